@@ -436,11 +436,12 @@ bench: ## Run the benchmarks. Compare figures only within one run.
 	$(GOTEST) -run '^$$' -bench . -benchmem ./internal/... ./operator/... ./pkg/...
 
 .PHONY: bench-api
-bench-api: $(LAB) ## On a real API server: the operator over 5,000 nodes and 50 cluster configs, networks of 10,000 and 100,000 addresses, rails, and 1,000 NADs. Takes minutes.
+bench-api: $(LAB) ## On a real API server: the operator over 5,000 nodes and 50 cluster configs, networks of 10,000 and 100,000 addresses, rails, 1,000 NADs, and many classes. Takes minutes.
 	$(LAB) build --control-plane
 	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkAPI$$' -benchtime 1x -timeout 30m ./operator/pkg/networkdriver/config
 	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^Benchmark(Addresses|Rails)$$' -benchtime 1x -timeout 30m ./test/fleet
 	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkAPINADBesideMany$$' -benchtime 1x -timeout 30m ./operator/internal/multus/podnetworks
+	cd tools && NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$(../$(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkAPI' -benchtime 1x -timeout 30m ./chart
 
 .PHONY: bench-fleet
 bench-fleet: $(LAB) ## On a real API server: 100, 300 and 1,000 simulated agents that start at once and then run pods. Takes minutes.

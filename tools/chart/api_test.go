@@ -37,12 +37,13 @@ const testTimeout = time.Minute
 // cluster is a real API server.
 type cluster struct {
 	*kubernetes.Clientset
+	server  *lab.ControlPlane
 	config  *rest.Config
 	objects dynamic.Interface
 	mapper  *restmapper.DeferredDiscoveryRESTMapper
 }
 
-func startCluster(t *testing.T) *cluster {
+func startCluster(t testing.TB) *cluster {
 	t.Helper()
 	server, err := lab.StartControlPlane(t.Context(), lab.ControlPlaneOptions{Dir: t.TempDir(), Bin: []string{testenv.KubeBin(t)}})
 	require.NoError(t, err)
@@ -50,7 +51,7 @@ func startCluster(t *testing.T) *cluster {
 	config, err := server.RESTConfig()
 	require.NoError(t, err)
 	config.QPS = -1
-	c := &cluster{config: config}
+	c := &cluster{server: server, config: config}
 	c.Clientset, err = kubernetes.NewForConfig(config)
 	require.NoError(t, err)
 	c.objects, err = dynamic.NewForConfig(config)
@@ -60,7 +61,7 @@ func startCluster(t *testing.T) *cluster {
 }
 
 // resource returns the client for objects of a kind, nil for a kind that the API server does not know.
-func (c *cluster) resource(t *testing.T, client dynamic.Interface, object *unstructured.Unstructured) dynamic.ResourceInterface {
+func (c *cluster) resource(t testing.TB, client dynamic.Interface, object *unstructured.Unstructured) dynamic.ResourceInterface {
 	t.Helper()
 	kind := object.GroupVersionKind()
 	mapping, err := c.mapper.RESTMapping(kind.GroupKind(), kind.Version)
@@ -75,7 +76,7 @@ func (c *cluster) resource(t *testing.T, client dynamic.Interface, object *unstr
 }
 
 // apply applies objects as Helm does, and returns the first refusal.
-func (c *cluster) apply(t *testing.T, release string, options metav1.PatchOptions, all ...*unstructured.Unstructured) error {
+func (c *cluster) apply(t testing.TB, release string, options metav1.PatchOptions, all ...*unstructured.Unstructured) error {
 	t.Helper()
 	options.FieldManager, options.FieldValidation = "helm", metav1.FieldValidationStrict
 	for _, object := range all {
@@ -100,7 +101,7 @@ func (c *cluster) apply(t *testing.T, release string, options metav1.PatchOption
 	return nil
 }
 
-func (c *cluster) namespace(t *testing.T, name string) {
+func (c *cluster) namespace(t testing.TB, name string) {
 	t.Helper()
 	_, err := c.CoreV1().Namespaces().Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}}, metav1.CreateOptions{})
 	if !apierrors.IsAlreadyExists(err) {
@@ -139,6 +140,7 @@ func TestAPIChart(t *testing.T) {
 	}
 	t.Run("Refusals", c.testRefusals)
 	t.Run("StoredRevisions", c.testStoredRevisions)
+	t.Run("NoHooks", c.testNoHooks)
 	t.Run("BesideCilium", c.testBesideCilium)
 	t.Run("CiliumNodes", c.testCiliumNodes)
 	t.Run("DryRun", c.testDryRun)
@@ -258,7 +260,7 @@ func (c *cluster) testElsewhere(t *testing.T) {
 }
 
 // install creates the objects that the RBAC and policy tests need.
-func (c *cluster) install(t *testing.T, values map[string]any, opts Options) {
+func (c *cluster) install(t testing.TB, values map[string]any, opts Options) {
 	t.Helper()
 	for _, object := range objects(t, render(t, values, opts).YAML()) {
 		switch object.GetKind() {
@@ -271,7 +273,7 @@ func (c *cluster) install(t *testing.T, values map[string]any, opts Options) {
 }
 
 // waitDenied retries until a policy takes effect, and checks its message.
-func waitDenied(t *testing.T, try func() error, words ...string) {
+func waitDenied(t testing.TB, try func() error, words ...string) {
 	t.Helper()
 	var err error
 	require.Eventually(t, func() bool {

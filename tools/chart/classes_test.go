@@ -5,6 +5,7 @@ package chart
 
 import (
 	"encoding/json"
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -13,13 +14,16 @@ import (
 	"github.com/stretchr/testify/require"
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/rest"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/provision"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
 )
 
@@ -102,6 +106,79 @@ func (g *gitOps) testClasses() {
 		require.NoError(t, err)
 		require.NotContains(t, string(status), v2alpha1.ConditionNetworkClassReady)
 	})
+}
+
+// testUnowned moves a network of "kubectl ndev create" into Git. A restore leaves the same objects without an owner.
+func (g *gitOps) testUnowned() {
+	const name, kind = "moved", v2alpha1.NetworkKind
+	t, ctx := g.t, g.t.Context()
+	classes, templates := g.ResourceV1().DeviceClasses(), g.ResourceV1().ResourceClaimTemplates("default")
+	var request provision.Request
+	request.Name, request.Manager, request.NIC, request.Pool = name, blueprint.SRIOV, "ens1f0", "works"
+	request.VFs, request.Namespaces = 4, []string{"default"}
+	created, err := provision.Objects(request, io.Discard)
+	require.NoError(t, err)
+	g.write(created[1:]...)
+	g.patch(kind, name, `{"spec": {"deviceClass": {}}}`)
+	g.expectOf(kind, name, healthy, healthy, "or the claim template moved. The class will not follow")
+	class, err := classes.Get(ctx, blueprint.ClassName(name), metav1.GetOptions{})
+	require.NoError(t, err)
+	template, err := templates.Get(ctx, name, metav1.GetOptions{})
+	require.NoError(t, err)
+	require.Empty(t, append(class.OwnerReferences, template.OwnerReferences...))
+
+	t.Log("An edit reports each object that differs, and the advice works.")
+	g.patch(kind, name, `{"spec": {"pools": null, "rails": [{"pool": "works"}]}}`)
+	g.expectOf(kind, name, healthy, waits, "it differs from what the network needs; delete it")
+	require.NoError(t, classes.Delete(ctx, class.Name, *metav1.NewRVDeletionPrecondition(class.ResourceVersion)))
+	g.expectOf(kind, name, healthy, healthy, "ResourceClaimTemplate default/moved: it exists")
+	require.NoError(t, templates.Delete(ctx, name, *metav1.NewRVDeletionPrecondition(template.ResourceVersion)))
+	g.expectOf(kind, name, healthy, healthy, "Pods can use the limit")
+
+	t.Log("The operator labels a class that release 0.7.0 has written.")
+	_, err = classes.Patch(ctx, class.Name, types.MergePatchType, []byte(`{"metadata": {"labels": null}}`),
+		metav1.PatchOptions{})
+	require.NoError(t, err)
+	g.eventually(func(t *assert.CollectT) {
+		own, err := classes.Get(ctx, class.Name, metav1.GetOptions{})
+		require.NoError(t, err)
+		require.Equal(t, class.Labels, own.Labels)
+	})
+}
+
+// testRails follows the advice in the status of a network with rails of VFs.
+func (g *gitOps) testRails() {
+	for _, rail := range []string{"rail0", "rail1"} {
+		g.write(g.site(rail, rail, 1)...)
+		g.report(rail+"-0", serves(0))
+	}
+	g.writeNetwork("fabric", "rails: [{pool: rail0}, {pool: rail1}]", "none")
+	g.awaitClass("fabric", "Do not use a limit.* Set publish: PFs in the pools rail0, rail1, or")
+	g.patch(v2alpha1.ClusterConfigKind, "rail0",
+		`{"spec": {"spec": {"pools": [{"name": "rail0", "publish": "PFs", "filter": {"pfNames": ["ens1f0"]}}]}}}`)
+	g.awaitClass("fabric", "Set publish: PFs in the pools rail1, or")
+}
+
+// writeNetwork writes a network with deviceClass for the namespaces of a team.
+func (g *gitOps) writeNetwork(name, spec, team string) {
+	g.write(object(g.t, "{apiVersion: cilium.io/v2alpha1, kind: %s, metadata: {name: %s}, "+
+		"spec: {%s, deviceClass: {}, namespaceSelector: {matchLabels: {team: %s}}}}", v2alpha1.NetworkKind, name, spec, team))
+}
+
+// awaitClass waits until the message of a true condition ClassReady matches the pattern.
+func (g *gitOps) awaitClass(name, pattern string) {
+	g.t.Helper()
+	g.eventually(func(t *assert.CollectT) { require.Regexp(t, pattern, g.classMessage(name)) })
+}
+
+// classMessage returns the message of the condition ClassReady, or "" unless that is true.
+func (g *gitOps) classMessage(name string) string {
+	var n v2alpha1.CiliumNetworkDriverNetwork
+	assert.NoError(g.t, runtime.DefaultUnstructuredConverter.FromUnstructured(g.get(v2alpha1.NetworkKind, name).Object, &n))
+	if !meta.IsStatusConditionTrue(n.Status.Conditions, v2alpha1.ConditionNetworkClassReady) {
+		return ""
+	}
+	return meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionNetworkClassReady).Message
 }
 
 // testClassesPolicy checks that the operator may write what package blueprint builds, and no variation of it.

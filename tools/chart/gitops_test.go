@@ -39,14 +39,12 @@ import (
 // gitOps is a cluster with the chart's permissions and policies. The test plays the agents.
 type gitOps struct {
 	*cluster
-	t      *testing.T
+	t      testing.TB
 	checks healthChecks
 }
 
-// TestAPIGitOps runs the operator on the manual's objects.
-func TestAPIGitOps(t *testing.T) {
-	t.Parallel() // It mostly waits until failures have lasted.
-	g := &gitOps{startCluster(t), t, readHealthChecks(t)}
+func startGitOps(t testing.TB) *gitOps {
+	g := &gitOps{cluster: startCluster(t), t: t}
 	g.namespace(t, "kube-system")
 	values := enabled()
 	values["ciliumNodes"] = map[string]any{"create": true}
@@ -55,6 +53,14 @@ func TestAPIGitOps(t *testing.T) {
 		g.mapper.Reset()
 		return g.apply(t, "", metav1.PatchOptions{DryRun: dryRun}, g.site("probe", "probe", 0)...) == nil
 	}, testTimeout, 100*time.Millisecond)
+	return g
+}
+
+// TestAPIGitOps runs the operator on the manual's objects.
+func TestAPIGitOps(t *testing.T) {
+	t.Parallel() // It mostly waits until failures have lasted.
+	g := startGitOps(t)
+	g.checks = readHealthChecks(t)
 
 	// A site is a ClusterConfig with its own nodes, and a network of the same name.
 	sites := map[string]int{
@@ -102,6 +108,9 @@ func TestAPIGitOps(t *testing.T) {
 	g.report("works-2", serves(1))
 
 	t.Run("Classes", func(t *testing.T) { (&gitOps{g.cluster, t, g.checks}).testClasses() })
+	t.Run("Unowned", func(t *testing.T) { (&gitOps{g.cluster, t, g.checks}).testUnowned() })
+	t.Run("Rails", func(t *testing.T) { (&gitOps{g.cluster, t, g.checks}).testRails() })
+	t.Run("HelmWait", g.testHelmWait)
 
 	for name, cause := range map[string]string{
 		"wrong-pf": missing, "old-agents": missing, "dead-and-wrong": missing, "too-many": tooMany,
@@ -119,6 +128,7 @@ func TestAPIGitOps(t *testing.T) {
 		`{"spec": {"nodeGroups": [{"name": "a", "nodeSelector": {}, "patch": {"poolz": []}}]}}`)
 	g.expectOf(v2alpha1.ClusterConfigKind, "no-nodes", fails, fails, "poolz")
 	g.expectOf(v2alpha1.NetworkKind, "no-nodes", waits, waits, "ClusterConfig no-nodes has its pool, but is not in effect")
+	t.Run("LargeNetworks", func(t *testing.T) { (&gitOps{g.cluster, t, g.checks}).testLargeNetworks() })
 	stop()
 	g.patch(v2alpha1.NetworkKind, "works", `{"spec": {"mtu": 1400}}`)
 	g.expectOf(v2alpha1.NetworkKind, "works", waits, waits, "")

@@ -21,7 +21,7 @@ import (
 const healthy, waits, fails = "healthy", "waits", "fails"
 
 // gitOpsBlocks returns the YAML blocks of the manual's page that contain the text.
-func gitOpsBlocks(t *testing.T, text string) (blocks []string) {
+func gitOpsBlocks(t testing.TB, text string) (blocks []string) {
 	page, err := os.ReadFile("../../Documentation/gitops.md")
 	require.NoError(t, err)
 	for _, match := range regexp.MustCompile("(?s)```yaml[^\n]*\n(.*?)```").FindAllStringSubmatch(string(page), -1) {

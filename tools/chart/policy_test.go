@@ -34,7 +34,7 @@ var (
 var dryRun = []string{metav1.DryRunAll}
 
 // object decodes a YAML document.
-func object(t *testing.T, format string, args ...any) *unstructured.Unstructured {
+func object(t testing.TB, format string, args ...any) *unstructured.Unstructured {
 	t.Helper()
 	o := &unstructured.Unstructured{}
 	require.NoError(t, yaml.Unmarshal(fmt.Appendf(nil, format, args...), &o.Object))

@@ -26,7 +26,7 @@ var update = flag.Bool("update", false, "write what the chart renders to testdat
 
 const chartDir = "../../install/helm/cilium-network-driver"
 
-func render(t *testing.T, values map[string]any, opts Options) *Rendered {
+func render(t testing.TB, values map[string]any, opts Options) *Rendered {
 	t.Helper()
 	rendered, err := Render(values, opts)
 	require.NoError(t, err)
@@ -54,7 +54,7 @@ func valueSets(t *testing.T) map[string]map[string]any {
 	return sets
 }
 
-func objects(t *testing.T, stream []byte) []*unstructured.Unstructured {
+func objects(t testing.TB, stream []byte) []*unstructured.Unstructured {
 	t.Helper()
 	var found []*unstructured.Unstructured
 	for decoder := utilyaml.NewYAMLOrJSONDecoder(bytes.NewReader(stream), 4096); ; {

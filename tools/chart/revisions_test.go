@@ -50,7 +50,7 @@ func (r release) chart(stored bool) *chartv2.Chart {
 		if stored {
 			file.Data = []byte(strings.ReplaceAll(string(file.Data), `"helm.sh/hook"`, `"example.com/no-hook"`))
 		}
-		if file.Name == "templates/crds.yaml" || file.Name == "templates/_helpers.tpl" {
+		if file.Name == "templates/crds.yaml" || file.Name == "templates/_helpers.tpl" || file.Name == "templates/NOTES.txt" {
 			kept = append(kept, file)
 		}
 	}
@@ -64,11 +64,15 @@ func (release) values() map[string]any {
 	return values
 }
 
-func (r release) install(chart *chartv2.Chart) (manifest string) {
+func (r release) newInstall() *action.Install {
 	install := action.NewInstall(r.helm)
 	install.ReleaseName, install.Namespace, install.WaitStrategy = r.name, "kube-system", kube.HookOnlyStrategy
 	install.Timeout = testTimeout
-	installed, err := install.RunWithContext(r.Context(), chart, r.values())
+	return install
+}
+
+func (r release) install(chart *chartv2.Chart) (manifest string) {
+	installed, err := r.newInstall().RunWithContext(r.Context(), chart, r.values())
 	require.NoError(r, err)
 	return installed.(*releasev1.Release).Manifest
 }
@@ -138,6 +142,36 @@ func (c *cluster) testStoredRevisions(t *testing.T) {
 	require.NoError(t, old.rollBack())
 	require.NotEqual(t, ciliums, old.crd().Object["spec"], "the control: the older chart's revision is unsafe")
 	old.deleteCRD()
+}
+
+// testNoHooks follows the advice that an installation without hooks prints.
+func (c *cluster) testNoHooks(t *testing.T) {
+	r := c.newRelease(t, "no-hooks")
+	install := r.newInstall()
+	install.DisableHooks = true
+	installed, err := install.RunWithContext(t.Context(), r.chart(false), r.values())
+	require.NoError(t, err)
+	require.Contains(t, installed.(*releasev1.Release).Info.Notes, "--no-hooks")
+	r.upgrade()
+	require.NotContains(t, render(t, enabled(), Options{Cluster: c.config}).Notes, "--no-hooks")
+	r.deleteCRD()
+}
+
+// testHelmWait installs a user's chart whose network precedes its pool, also in the way that the manual advises.
+func (c *cluster) testHelmWait(t *testing.T) {
+	for strategy, succeeds := range map[kube.WaitStrategy]bool{kube.StatusWatcherStrategy: false, kube.LegacyStrategy: true} {
+		install := c.newRelease(t, string(strategy)).newInstall()
+		if install.WaitStrategy = strategy; !succeeds {
+			install.Timeout = time.Second
+		}
+		network := strings.NewReplacer("backup", install.ReleaseName, "vfs", install.ReleaseName).
+			Replace(gitOpsBlocks(t, "name: backup")[0])
+		_, err := install.RunWithContext(t.Context(), &chartv2.Chart{
+			Metadata:  &chartv2.Metadata{APIVersion: chartv2.APIVersionV2, Name: "app", Version: "1.0.0"},
+			Templates: []*common.File{{Name: "templates/network.yaml", Data: []byte(network)}},
+		}, nil)
+		require.Equal(t, succeeds, err == nil, "--wait=%s: %v", strategy, err)
+	}
 }
 
 // Flux appends a digest to the version of a chart.

@@ -12,8 +12,13 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/blueprint"
 )
 
 func (c *cluster) testWorkloadPolicies(t *testing.T) {
@@ -61,6 +66,22 @@ func (c *cluster) testNodeNamePolicy(t *testing.T) {
 	require.NoError(t, create("", lan, "example.com/vf: 1"))
 	require.NoError(t, create("worker1", "", "cpu: 1, example.com/gpu: 1, networkdriver.cilium.io/lan: 0"))
 	require.Empty(t, warnings.String())
+
+	t.Log("A class with the label of a generated class is no parameter. It gets a warning if its names need a check.")
+	classes := kubernetes.NewForConfigOrDie(config).ResourceV1().DeviceClasses()
+	generated := blueprint.Access{Network: "generated", Driver: v2alpha1.DefaultDriverName, Pools: []string{"a"}}.Class()
+	_, err := classes.Create(t.Context(), generated, metav1.CreateOptions{DryRun: dryRun})
+	require.NoError(t, err)
+	require.Empty(t, warnings.String())
+	require.ErrorContains(t, create("worker1", "", "example.com/vf: 1"), "the label "+labels.FormatLabels(generated.Labels))
+	vf, err := classes.Get(t.Context(), "vf", metav1.GetOptions{})
+	require.NoError(t, err)
+	vf.Labels = generated.Labels
+	_, err = classes.Update(t.Context(), vf, metav1.UpdateOptions{})
+	require.NoError(t, err)
+	require.Contains(t, warnings.String(), "will run without the network")
+	require.Eventually(t, func() bool { return create("worker1", "", "example.com/vf: 1") == nil },
+		testTimeout, 50*time.Millisecond)
 }
 
 func (c *cluster) testFixedAddressesPolicy(t *testing.T) {

@@ -149,7 +149,7 @@ func alerts(t *testing.T) []rulefmt.Rule {
 
 // exposed returns the series that the metrics consist of, with the labels of each.
 func exposed(metrics map[string][]string) map[string][]string {
-	all := map[string][]string{}
+	all := map[string][]string{"up": targetLabels}
 	for name, names := range metrics {
 		names = slices.Concat(names, targetLabels)
 		if !isHistogram(name) {
@@ -198,7 +198,7 @@ func TestQueries(t *testing.T) {
 					continue
 				}
 				require.Contains(t, there[s.Name], m.Name, "%s: %s has no such label", q.where, s.Name)
-				if m.Value == ".*" || m.Value == "" {
+				if m.Value == ".*" || m.Value == "" || m.Name == "job" {
 					continue
 				}
 				row := explanation(t, string(reference), s.Name)
@@ -316,6 +316,9 @@ func TestAlerts(t *testing.T) {
 		return [2][]*series{{growing(name, well, pairs...)}, {growing(name, ill, pairs...)}}
 	}
 	states := map[string][2][]*series{ // The healthy series, then the unhealthy ones.
+		"NetworkDriverNoAgents":             {{constant("registered", 1)}, nil},
+		"NetworkDriverAgentDown":            {nil, {constant("operator_agent_gone", 1)}},
+		"NetworkDriverNetworkDown":          gauge("operator_network_down", 0, 1, "network", "a"),
 		"NetworkDriverDeviceFailed":         gauge("allocations", 0, 1, "state", "Failed"),
 		"NetworkDriverDeviceUnhealthy":      gauge("unhealthy_devices", 0, 1, "cause", "CarrierLost"),
 		"NetworkDriverDeviceQuarantined":    gauge("quarantined_devices", 0, 1),
@@ -352,9 +355,7 @@ func TestAlerts(t *testing.T) {
 			require.GreaterOrEqual(t, time.Duration(last[len(last)-1].T-last[0].T)*time.Millisecond, time.Duration(rule.For))
 			require.Len(t, last, int((last[len(last)-1].T-last[0].T)/step.Milliseconds())+1, "without a gap")
 
-			url, anchor, _ := strings.Cut(rule.Annotations["runbook_url"], "#")
-			require.True(t, strings.HasSuffix(url, "/Documentation/troubleshoot.md"))
-			require.Equal(t, strings.ToLower(rule.Alert), anchor)
+			require.Equal(t, "Documentation/troubleshoot.md#"+strings.ToLower(rule.Alert), rule.Annotations["runbook"])
 			require.Contains(t, string(troubleshoot), "\n### "+rule.Alert+"\n")
 			for _, label := range regexp.MustCompile(`\$labels\.(\w+)`).FindAllStringSubmatch(rule.Annotations["summary"], -1) {
 				require.NotEmpty(t, matrix[0].Metric.Get(label[1]), "%s is in the summary", label[1])

@@ -109,6 +109,9 @@ agent:
     port: 9972
   # Additional flags without the dashes, such as `{renew-interfaces: never}`. They override other values.
   extraConfig: {}
+  networkManagers:
+    # Mount the directories below /run through which the agent keeps network managers off its interfaces.
+    enabled: true
   # Share the host's process IDs, so that the agent finds devices in network namespaces that only a process holds.
   hostPID: true
   # Capabilities of the agent's container. SECURITY.md explains each one.
@@ -297,6 +300,8 @@ prometheus:
     enabled: false
     # Labels by which Prometheus selects the PrometheusRule.
     labels: {}
+    # The URL under which your copy of the repository has the directory Documentation. It gives each alert a runbook_url.
+    runbookBaseURL: ""
 
 # Objects for Grafana's dashboard sidecar.
 grafana:

@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 spec:
   maxUnavailable: 1
@@ -29,9 +29,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 ---
 apiVersion: v1
@@ -43,9 +43,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 ---
 # The agent's flags, one key per flag.
@@ -58,9 +58,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "false"
@@ -68,6 +68,7 @@ data:
   debug: "false"
   enable-network-driver: "true"
   gate-hook-path: /opt/cilium-network-driver/networkdriver-hook
+  host-run-dir: /host/run
   k8s-client-burst: "20"
   k8s-client-qps: "10"
   kubelet-root-dir: /var/lib/kubelet
@@ -88,9 +89,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 data:
   debug: "false"
@@ -116,9 +117,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -195,9 +196,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [cilium.io]
@@ -264,9 +265,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -296,9 +297,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -336,9 +337,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -357,9 +358,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -378,9 +379,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -401,9 +402,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [events.k8s.io]
@@ -420,9 +421,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [coordination.k8s.io]
@@ -449,9 +450,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -471,9 +472,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -493,9 +494,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -517,7 +518,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: cilium-agent
         # The agent reads its flags only at startup, so a change must replace the pods.
-        checksum/config: 9fc4143f729d26fd47188a729debf27bc938e0985dd1a46dd08008ffd9b016b9
+        checksum/config: 348f245c7d1ee857ff3af287b5724ab796d83cd7652b5a91dbb0147b126fbc26
     spec:
       serviceAccountName: "nic-agent"
       # The token is mounted explicitly below, so that the init containers do not get it.
@@ -546,7 +547,7 @@ spec:
           type: spc_t
       initContainers:
       - name: install-gate-hook
-        image: "localhost/cilium/network-driver-agent:0.7.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.8.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/install-cni]
         terminationMessagePolicy: FallbackToLogsOnError
@@ -565,7 +566,7 @@ spec:
           mountPath: /host/gate-hook
       containers:
       - name: cilium-agent
-        image: "localhost/cilium/network-driver-agent:0.7.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.8.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-agent]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -672,6 +673,17 @@ spec:
         # accept_ra, which netlink cannot set.
         - name: proc-sys-net
           mountPath: /host/proc/sys/net
+        # The files that keep network managers off the driver's interfaces, and the managers' state of each interface.
+        - name: udev-rules
+          mountPath: /host/run/udev/rules.d
+        - name: networkd-config
+          mountPath: /host/run/systemd/network
+        - name: networkd-links
+          mountPath: /host/run/systemd/netif/links
+          readOnly: true
+        - name: networkmanager-devices
+          mountPath: /host/run/NetworkManager/devices
+          readOnly: true
       volumes:
       - name: kube-api-access
         projected:
@@ -745,6 +757,22 @@ spec:
         hostPath:
           path: /proc/sys/net
           type: Directory
+      - name: udev-rules
+        hostPath:
+          path: /run/udev/rules.d
+          type: DirectoryOrCreate
+      - name: networkd-config
+        hostPath:
+          path: /run/systemd/network
+          type: DirectoryOrCreate
+      - name: networkd-links
+        hostPath:
+          path: /run/systemd/netif/links
+          type: DirectoryOrCreate
+      - name: networkmanager-devices
+        hostPath:
+          path: /run/NetworkManager/devices
+          type: DirectoryOrCreate
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -755,9 +783,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 spec:
   replicas: 2
@@ -812,7 +840,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: cilium-operator
-        image: "localhost/cilium/network-driver-operator:0.7.0-dev"
+        image: "localhost/cilium/network-driver-operator:0.8.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-operator]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -900,9 +928,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -941,9 +969,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -979,9 +1007,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1029,9 +1057,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1084,9 +1112,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -1154,9 +1182,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1187,9 +1215,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -1251,9 +1279,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1618,9 +1646,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1661,9 +1689,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1694,9 +1722,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1734,9 +1762,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -1772,7 +1800,8 @@ spec:
     reason: Invalid
     messageExpression: >-
       'a pod with nodeName bypasses the scheduler, so it would run without the network in its limits; ' +
-      'replace nodeName with nodeSelector: {kubernetes.io/hostname: ' + object.spec.nodeName + '}'
+      'replace nodeName with nodeSelector: {kubernetes.io/hostname: ' + object.spec.nodeName + '}' +
+      '; if a device plugin serves the limit, give its DeviceClass the label networkdriver.cilium.io/skip-limit-check=true'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -1782,9 +1811,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -1820,7 +1849,37 @@ spec:
     reason: Invalid
     messageExpression: >-
       'a pod with nodeName bypasses the scheduler, so it would run without the network in its limits; ' +
-      'replace nodeName with nodeSelector: {kubernetes.io/hostname: ' + object.spec.nodeName + '}'
+      'replace nodeName with nodeSelector: {kubernetes.io/hostname: ' + object.spec.nodeName + '}' +
+      '; if a device plugin serves the limit, give its DeviceClass the label networkdriver.cilium.io/skip-limit-check=true'
+---
+# A copy of a generated class keeps the label, also if it gets other names.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cilium-network-driver-node-name-skipped
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "nics"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [resource.k8s.io]
+      apiVersions: [v1]
+      operations: [CREATE, UPDATE]
+      resources: [deviceclasses]
+  validations:
+  - expression: >-
+      object.metadata.?labels[?'networkdriver.cilium.io/skip-limit-check'].orValue('') != 'true' ||
+      object.metadata.name.endsWith('.networkdriver.cilium.io') &&
+      object.spec.?extendedResourceName.orValue('networkdriver.cilium.io/').startsWith('networkdriver.cilium.io/')
+    message: >-
+      a pod with nodeName and this class's limit will run without the network; unless a device plugin serves the limit,
+      remove the label networkdriver.cilium.io/skip-limit-check
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -1830,9 +1889,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceslices
@@ -1846,9 +1905,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-nodes
@@ -1862,9 +1921,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-addresses
@@ -1878,9 +1937,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceclaims
@@ -1894,9 +1953,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-classes
@@ -1910,9 +1969,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   policyName: cilium-network-driver-configs
   validationActions: [Deny]
@@ -1925,9 +1984,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-operator
@@ -1941,9 +2000,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   policyName: cilium-network-driver-parameters
   validationActions: [Deny]
@@ -1956,9 +2015,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   policyName: cilium-network-driver-pools
   validationActions: [Warn]
@@ -1971,9 +2030,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   policyName: cilium-network-driver-fixed-addresses
   validationActions: [Warn]
@@ -1986,9 +2045,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   policyName: cilium-network-driver-node-name
   validationActions: [Deny]
@@ -2001,12 +2060,15 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   policyName: cilium-network-driver-node-name-classes
-  paramRef: {selector: {}, parameterNotFoundAction: Allow}
+  paramRef:
+    selector:
+      matchExpressions: [{key: networkdriver.cilium.io/skip-limit-check, operator: NotIn, values: ["true"]}]
+    parameterNotFoundAction: Allow
   validationActions: [Deny]
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -2017,10 +2079,28 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   policyName: cilium-network-driver-node-name-converted
-  paramRef: {selector: {}, parameterNotFoundAction: Allow}
+  paramRef:
+    selector:
+      matchExpressions: [{key: networkdriver.cilium.io/skip-limit-check, operator: NotIn, values: ["true"]}]
+    parameterNotFoundAction: Allow
+  validationActions: [Warn]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cilium-network-driver-node-name-skipped
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "nics"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
+spec:
+  policyName: cilium-network-driver-node-name-skipped
   validationActions: [Warn]

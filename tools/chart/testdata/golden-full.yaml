@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 spec:
   maxUnavailable: 1
@@ -29,9 +29,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
   annotations:
     example.com/owner: net
@@ -45,9 +45,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
   annotations:
     example.com/owner: net
@@ -62,9 +62,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 type: Opaque
 ---
@@ -78,9 +78,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "true"
@@ -88,6 +88,7 @@ data:
   debug: "true"
   enable-network-driver: "true"
   gate-hook-path: /usr/libexec/nics/networkdriver-hook
+  host-run-dir: /host/run
   k8s-client-burst: "20"
   k8s-client-qps: "30"
   kubelet-root-dir: /data/kubelet
@@ -108,9 +109,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     grafana_dashboard: "1"
   annotations:
     grafana_folder: Network
@@ -1025,9 +1026,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 data:
   debug: "true"
@@ -1058,9 +1059,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -1140,9 +1141,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -1160,9 +1161,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -1190,9 +1191,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [resource.k8s.io]
@@ -1207,9 +1208,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1257,9 +1258,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [cilium.io]
@@ -1326,9 +1327,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1358,9 +1359,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -1401,9 +1402,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1422,9 +1423,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1443,9 +1444,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1465,9 +1466,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1486,9 +1487,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1507,9 +1508,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1528,9 +1529,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1549,9 +1550,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1571,9 +1572,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1595,9 +1596,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [events.k8s.io]
@@ -1614,9 +1615,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [coordination.k8s.io]
@@ -1643,9 +1644,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1665,9 +1666,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1687,9 +1688,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1709,9 +1710,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 spec:
   clusterIP: None
@@ -1734,9 +1735,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 spec:
   clusterIP: None
@@ -1759,9 +1760,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 spec:
   selector:
@@ -1782,9 +1783,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -1807,7 +1808,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: cilium-agent
         # The agent reads its flags only at startup, so a change must replace the pods.
-        checksum/config: df33b68870e4c1483324c51349dba55b03b486c36e56ee162c246bf408d13f76
+        checksum/config: 598f8b7af1ec69387f0764fac0002742727a2b5be8ecbe92619379146dffd538
         example.com/note: agent
     spec:
       serviceAccountName: "cilium-network-driver"
@@ -1994,6 +1995,17 @@ spec:
         # accept_ra, which netlink cannot set.
         - name: proc-sys-net
           mountPath: /host/proc/sys/net
+        # The files that keep network managers off the driver's interfaces, and the managers' state of each interface.
+        - name: udev-rules
+          mountPath: /host/run/udev/rules.d
+        - name: networkd-config
+          mountPath: /host/run/systemd/network
+        - name: networkd-links
+          mountPath: /host/run/systemd/netif/links
+          readOnly: true
+        - name: networkmanager-devices
+          mountPath: /host/run/NetworkManager/devices
+          readOnly: true
       volumes:
       - name: kube-api-access
         projected:
@@ -2067,6 +2079,22 @@ spec:
         hostPath:
           path: /proc/sys/net
           type: Directory
+      - name: udev-rules
+        hostPath:
+          path: /run/udev/rules.d
+          type: DirectoryOrCreate
+      - name: networkd-config
+        hostPath:
+          path: /run/systemd/network
+          type: DirectoryOrCreate
+      - name: networkd-links
+        hostPath:
+          path: /run/systemd/netif/links
+          type: DirectoryOrCreate
+      - name: networkmanager-devices
+        hostPath:
+          path: /run/NetworkManager/devices
+          type: DirectoryOrCreate
       - name: cni-bin
         hostPath:
           path: /usr/libexec/cni
@@ -2081,9 +2109,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 spec:
   replicas: 3
@@ -2228,9 +2256,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 webhooks:
 - name: multus-annotations.networkdriver.cilium.io
@@ -2295,9 +2323,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
     release: prometheus
 spec:
@@ -2323,9 +2351,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
     release: prometheus
 spec:
@@ -2351,142 +2379,193 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     release: prometheus
 spec:
   groups:
   - name: cilium-network-driver
     rules:
+    - alert: NetworkDriverNoAgents
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdrivernoagents
+        summary: No agent reports metrics; if the agents are down, pods with claims do
+          not start.
+      expr: absent(cilium_networkdriver_registered)
+      for: 5m
+      labels:
+        severity: critical
+    - alert: NetworkDriverAgentDown
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdriveragentdown
+        summary: The agent on {{ $labels.node }} is down; pods with claims do not start
+          there.
+      expr: group by (node) (cilium_networkdriver_operator_agent_gone == 1 or (up{job=~".*cilium-network-driver-agent.*"}
+        == 0 unless on (job, instance) last_over_time(cilium_networkdriver_awaiting_config[1d])
+        == 1))
+      for: 10m
+      labels:
+        severity: critical
+    - alert: NetworkDriverNetworkDown
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdrivernetworkdown
+        summary: No node serves the network {{ $labels.network }}; its new pods do not
+          start.
+      expr: max by (network) (cilium_networkdriver_operator_network_down) == 1
+      for: 5m
+      labels:
+        severity: critical
     - alert: NetworkDriverDeviceFailed
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdriverdevicefailed
+        summary: '{{ $value }} prepared devices on {{ $labels.node }} could not be attached
+          or released.'
       expr: sum by (node) (cilium_networkdriver_allocations{state="Failed"}) > 0
       for: 5m
       labels:
         severity: warning
-      annotations:
-        summary: "{{ $value }} prepared devices on {{ $labels.node }} could not be attached or released."
-        runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverdevicefailed
     - alert: NetworkDriverDeviceQuarantined
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdriverdevicequarantined
+        summary: '{{ $value }} devices on {{ $labels.node }} are not published, because
+          their state is unknown.'
       expr: cilium_networkdriver_quarantined_devices > 0
       for: 5m
       labels:
         severity: warning
-      annotations:
-        summary: "{{ $value }} devices on {{ $labels.node }} are not published, because their state is unknown."
-        runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverdevicequarantined
     - alert: NetworkDriverDeviceUnhealthy
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdriverdeviceunhealthy
+        summary: '{{ $value }} devices on {{ $labels.node }} are unhealthy: {{ $labels.cause
+          }}.'
       expr: sum by (node, cause) (cilium_networkdriver_unhealthy_devices) > 0
       for: 5m
       labels:
         severity: warning
-      annotations:
-        summary: "{{ $value }} devices on {{ $labels.node }} are unhealthy: {{ $labels.cause }}."
-        runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverdeviceunhealthy
     - alert: NetworkDriverPublicationStale
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdriverpublicationstale
+        summary: The ResourceSlices of {{ $labels.node }} cannot be updated, so the scheduler
+          uses stale data.
       expr: cilium_networkdriver_publication_failing == 1
       for: 5m
       labels:
         severity: warning
-      annotations:
-        summary: "The ResourceSlices of {{ $labels.node }} cannot be updated, so the scheduler uses stale data."
-        runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverpublicationstale
     - alert: NetworkDriverNotRegistered
-      expr: cilium_networkdriver_registered == 0
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdrivernotregistered
+        summary: The agent on {{ $labels.node }} is not registered with kubelet; pods
+          with claims do not start.
+      expr: cilium_networkdriver_registered == 0 unless cilium_networkdriver_awaiting_config
+        == 1
       for: 5m
       labels:
         severity: critical
-      annotations:
-        summary: "The agent on {{ $labels.node }} is not registered with kubelet; pods with claims do not start."
-        runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdrivernotregistered
     - alert: NetworkDriverRuntimeAway
-      expr: cilium_networkdriver_nri_connected == 0
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdriverruntimeaway
+        summary: The agent on {{ $labels.node }} has no connection to the container runtime;
+          pods with claims do not start.
+      expr: cilium_networkdriver_nri_connected == 0 unless cilium_networkdriver_awaiting_config
+        == 1
       for: 5m
       labels:
         severity: critical
-      annotations:
-        summary: "The agent on {{ $labels.node }} has no connection to the container runtime; pods with claims do not start."
-        runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverruntimeaway
     - alert: NetworkDriverLastConfig
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdriverlastconfig
+        summary: The agent on {{ $labels.node }} uses its last saved NodeConfig, because
+          the API server has not responded.
       expr: cilium_networkdriver_last_config == 1
       for: 15m
       labels:
         severity: warning
-      annotations:
-        summary: "The agent on {{ $labels.node }} uses its last saved NodeConfig, because the API server has not responded."
-        runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverlastconfig
     - alert: NetworkDriverPrepareSlow
-      expr: histogram_quantile(0.9, sum by (node, le) (rate(cilium_networkdriver_claim_operation_duration_seconds_bucket{operation="prepare",stage="none"}[15m]))) > 10
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdriverprepareslow
+        summary: One in ten claims on {{ $labels.node }} takes more than {{ $value | humanizeDuration
+          }} to prepare.
+      expr: histogram_quantile(0.9, sum by (node, le) (rate(cilium_networkdriver_claim_operation_duration_seconds_bucket{operation="prepare",stage="none"}[15m])))
+        > 10
       for: 15m
       labels:
         severity: warning
-      annotations:
-        summary: "One in ten claims on {{ $labels.node }} takes more than {{ $value | humanizeDuration }} to prepare."
-        runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverprepareslow
     - alert: NetworkDriverPrepareFails
-      expr: sum by (node) (increase(cilium_networkdriver_claim_operations_total{operation="prepare",result="error"}[15m])) > 3
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdriverpreparefails
+        summary: Claims on {{ $labels.node }} repeatedly fail to be prepared.
+      expr: sum by (node) (increase(cilium_networkdriver_claim_operations_total{operation="prepare",result="error"}[15m]))
+        > 3
       for: 15m
       labels:
         severity: warning
-      annotations:
-        summary: "Claims on {{ $labels.node }} repeatedly fail to be prepared."
-        runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverpreparefails
     - alert: NetworkDriverMovesFail
-      expr: sum by (node, operation) (increase(cilium_networkdriver_moves_total{result="failure"}[15m])) > 3
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdrivermovesfail
+        summary: Devices on {{ $labels.node }} repeatedly fail to {{ $labels.operation
+          }}.
+      expr: sum by (node, operation) (increase(cilium_networkdriver_moves_total{result="failure"}[15m]))
+        > 3
       for: 15m
       labels:
         severity: warning
-      annotations:
-        summary: "Devices on {{ $labels.node }} repeatedly fail to {{ $labels.operation }}."
-        runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdrivermovesfail
     - alert: NetworkDriverPoolConflict
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdriverpoolconflict
+        summary: '{{ $value }} devices on {{ $labels.node }} match more than one pool.'
       expr: cilium_networkdriver_pool_conflicts > 0
       for: 15m
       labels:
         severity: warning
-      annotations:
-        summary: "{{ $value }} devices on {{ $labels.node }} match more than one pool."
-        runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverpoolconflict
     - alert: NetworkDriverPoolFull
-      expr: sum by (pool) (cilium_networkdriver_pool_devices{state="free"}) == 0 and sum by (pool) (cilium_networkdriver_pool_devices{state="offered"}) > 0
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdriverpoolfull
+        summary: Pool {{ $labels.pool }} has no free device on any node; new pods stay
+          Pending.
+      expr: sum by (pool) (cilium_networkdriver_pool_devices{state="free"}) == 0 and sum
+        by (pool) (cilium_networkdriver_pool_devices{state="offered"}) > 0
       for: 30m
       labels:
         severity: info
-      annotations:
-        summary: "Pool {{ $labels.pool }} has no free device on any node; new pods stay Pending."
-        runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverpoolfull
     - alert: NetworkDriverNetworkNearlyFull
-      expr: sum by (network, family) (cilium_networkdriver_operator_network_addresses{state="free"}) / sum by (network, family) (cilium_networkdriver_operator_network_addresses) < 0.1
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdrivernetworknearlyfull
+        summary: Network {{ $labels.network }} has {{ $value | humanizePercentage }} of
+          its {{ $labels.family }} addresses left.
+      expr: sum by (network, family) (cilium_networkdriver_operator_network_addresses{state="free"})
+        / sum by (network, family) (cilium_networkdriver_operator_network_addresses) <
+        0.1
       for: 15m
       labels:
         severity: warning
-      annotations:
-        summary: "Network {{ $labels.network }} has {{ $value | humanizePercentage }} of its {{ $labels.family }} addresses left."
-        runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdrivernetworknearlyfull
     - alert: NetworkDriverClusterConfigRefused
-      expr: sum by (state) (cilium_networkdriver_operator_cluster_configs{state!="active"}) > 0
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdriverclusterconfigrefused
+        summary: '{{ $value }} ClusterConfigs are in state {{ $labels.state }}.'
+      expr: sum by (state) (cilium_networkdriver_operator_cluster_configs{state!="active"})
+        > 0
       for: 15m
       labels:
         severity: warning
-      annotations:
-        summary: "{{ $value }} ClusterConfigs are in state {{ $labels.state }}."
-        runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverclusterconfigrefused
     - alert: NetworkDriverNoLeader
-      expr: sum(cilium_networkdriver_operator_leader) != 1
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdrivernoleader
+        summary: The operator has {{ $value }} leaders instead of one.
+      expr: (sum(cilium_networkdriver_operator_leader) or vector(0)) != 1
       for: 5m
       labels:
         severity: warning
-      annotations:
-        summary: "The operator has {{ $value }} leaders instead of one."
-        runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdrivernoleader
     - alert: NetworkDriverAPIRetries
-      expr: sum by (job) (rate(cilium_networkdriver_api_requests_total{result="retry"}[15m])) > 1
+      annotations:
+        runbook: Documentation/troubleshoot.md#networkdriverapiretries
+        summary: '{{ $labels.job }} retries {{ $value | humanize }} requests per second,
+          because the API server is unavailable or busy.'
+      expr: sum by (job) (rate(cilium_networkdriver_api_requests_total{result="retry"}[15m]))
+        > 1
       for: 15m
       labels:
         severity: warning
-      annotations:
-        summary: "{{ $labels.job }} retries {{ $value | humanize }} requests per second, because the API server is unavailable or busy."
-        runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverapiretries
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
@@ -2497,9 +2576,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
     release: prometheus
 spec:
@@ -2525,9 +2604,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
     release: prometheus
 spec:
@@ -2554,9 +2633,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2595,9 +2674,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2633,9 +2712,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2683,9 +2762,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2738,9 +2817,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -2808,9 +2887,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -2841,9 +2920,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -2909,9 +2988,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -3276,9 +3355,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3319,9 +3398,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3352,9 +3431,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3392,9 +3471,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -3430,7 +3509,8 @@ spec:
     reason: Invalid
     messageExpression: >-
       'a pod with nodeName bypasses the scheduler, so it would run without the network in its limits; ' +
-      'replace nodeName with nodeSelector: {kubernetes.io/hostname: ' + object.spec.nodeName + '}'
+      'replace nodeName with nodeSelector: {kubernetes.io/hostname: ' + object.spec.nodeName + '}' +
+      '; if a device plugin serves the limit, give its DeviceClass the label networkdriver.cilium.io/skip-limit-check=true'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -3440,9 +3520,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -3478,7 +3558,37 @@ spec:
     reason: Invalid
     messageExpression: >-
       'a pod with nodeName bypasses the scheduler, so it would run without the network in its limits; ' +
-      'replace nodeName with nodeSelector: {kubernetes.io/hostname: ' + object.spec.nodeName + '}'
+      'replace nodeName with nodeSelector: {kubernetes.io/hostname: ' + object.spec.nodeName + '}' +
+      '; if a device plugin serves the limit, give its DeviceClass the label networkdriver.cilium.io/skip-limit-check=true'
+---
+# A copy of a generated class keeps the label, also if it gets other names.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cilium-network-driver-node-name-skipped
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [resource.k8s.io]
+      apiVersions: [v1]
+      operations: [CREATE, UPDATE]
+      resources: [deviceclasses]
+  validations:
+  - expression: >-
+      object.metadata.?labels[?'networkdriver.cilium.io/skip-limit-check'].orValue('') != 'true' ||
+      object.metadata.name.endsWith('.networkdriver.cilium.io') &&
+      object.spec.?extendedResourceName.orValue('networkdriver.cilium.io/').startsWith('networkdriver.cilium.io/')
+    message: >-
+      a pod with nodeName and this class's limit will run without the network; unless a device plugin serves the limit,
+      remove the label networkdriver.cilium.io/skip-limit-check
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -3488,9 +3598,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceslices
@@ -3504,9 +3614,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-nodes
@@ -3520,9 +3630,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-addresses
@@ -3536,9 +3646,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceclaims
@@ -3552,9 +3662,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-classes
@@ -3568,9 +3678,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   policyName: cilium-network-driver-configs
   validationActions: [Deny]
@@ -3583,9 +3693,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-operator
@@ -3599,9 +3709,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   policyName: cilium-network-driver-parameters
   validationActions: [Deny]
@@ -3614,9 +3724,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   policyName: cilium-network-driver-pools
   validationActions: [Warn]
@@ -3629,9 +3739,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   policyName: cilium-network-driver-fixed-addresses
   validationActions: [Warn]
@@ -3644,9 +3754,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   policyName: cilium-network-driver-node-name
   validationActions: [Deny]
@@ -3659,12 +3769,15 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   policyName: cilium-network-driver-node-name-classes
-  paramRef: {selector: {}, parameterNotFoundAction: Allow}
+  paramRef:
+    selector:
+      matchExpressions: [{key: networkdriver.cilium.io/skip-limit-check, operator: NotIn, values: ["true"]}]
+    parameterNotFoundAction: Allow
   validationActions: [Deny]
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -3675,10 +3788,28 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   policyName: cilium-network-driver-node-name-converted
-  paramRef: {selector: {}, parameterNotFoundAction: Allow}
+  paramRef:
+    selector:
+      matchExpressions: [{key: networkdriver.cilium.io/skip-limit-check, operator: NotIn, values: ["true"]}]
+    parameterNotFoundAction: Allow
   validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cilium-network-driver-node-name-skipped
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
+spec:
+  policyName: cilium-network-driver-node-name-skipped
+  validationActions: [Warn]

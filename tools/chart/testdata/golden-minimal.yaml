@@ -9,15 +9,16 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "false"
   cdi-spec-dir: /var/run/cdi
   debug: "false"
   enable-network-driver: "true"
+  host-run-dir: /host/run
   k8s-client-burst: "20"
   k8s-client-qps: "10"
   kubelet-root-dir: /var/lib/kubelet
@@ -37,9 +38,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -117,9 +118,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -157,9 +158,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -179,9 +180,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -203,7 +204,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: cilium-agent
         # The agent reads its flags only at startup, so a change must replace the pods.
-        checksum/config: 1469b53515aec2272335f10792cfcc0010791c0822aca0486b9fb431f3503be9
+        checksum/config: 99b122ffca646eca0b94a0765e4f386af610f0d385e023ce50ca20b7d332be41
     spec:
       serviceAccountName: "nics"
       # The token is mounted explicitly below, so that the init containers do not get it.
@@ -225,7 +226,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: cilium-agent
-        image: "localhost/cilium/network-driver-agent:0.7.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.8.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-agent]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -321,6 +322,17 @@ spec:
         # accept_ra, which netlink cannot set.
         - name: proc-sys-net
           mountPath: /host/proc/sys/net
+        # The files that keep network managers off the driver's interfaces, and the managers' state of each interface.
+        - name: udev-rules
+          mountPath: /host/run/udev/rules.d
+        - name: networkd-config
+          mountPath: /host/run/systemd/network
+        - name: networkd-links
+          mountPath: /host/run/systemd/netif/links
+          readOnly: true
+        - name: networkmanager-devices
+          mountPath: /host/run/NetworkManager/devices
+          readOnly: true
       volumes:
       - name: kube-api-access
         projected:
@@ -390,6 +402,22 @@ spec:
         hostPath:
           path: /proc/sys/net
           type: Directory
+      - name: udev-rules
+        hostPath:
+          path: /run/udev/rules.d
+          type: DirectoryOrCreate
+      - name: networkd-config
+        hostPath:
+          path: /run/systemd/network
+          type: DirectoryOrCreate
+      - name: networkd-links
+        hostPath:
+          path: /run/systemd/netif/links
+          type: DirectoryOrCreate
+      - name: networkmanager-devices
+        hostPath:
+          path: /run/NetworkManager/devices
+          type: DirectoryOrCreate
 ---
 # Under a foreign CRD, any write would permanently drop the restrictions of a config's pools. The driver's CRDs have a
 # default for the field claims, so a pool lacks that field only under a foreign CRD.
@@ -401,9 +429,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -434,9 +462,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -477,9 +505,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -510,9 +538,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -550,9 +578,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -588,7 +616,8 @@ spec:
     reason: Invalid
     messageExpression: >-
       'a pod with nodeName bypasses the scheduler, so it would run without the network in its limits; ' +
-      'replace nodeName with nodeSelector: {kubernetes.io/hostname: ' + object.spec.nodeName + '}'
+      'replace nodeName with nodeSelector: {kubernetes.io/hostname: ' + object.spec.nodeName + '}' +
+      '; if a device plugin serves the limit, give its DeviceClass the label networkdriver.cilium.io/skip-limit-check=true'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -598,9 +627,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -636,7 +665,37 @@ spec:
     reason: Invalid
     messageExpression: >-
       'a pod with nodeName bypasses the scheduler, so it would run without the network in its limits; ' +
-      'replace nodeName with nodeSelector: {kubernetes.io/hostname: ' + object.spec.nodeName + '}'
+      'replace nodeName with nodeSelector: {kubernetes.io/hostname: ' + object.spec.nodeName + '}' +
+      '; if a device plugin serves the limit, give its DeviceClass the label networkdriver.cilium.io/skip-limit-check=true'
+---
+# A copy of a generated class keeps the label, also if it gets other names.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cilium-network-driver-node-name-skipped
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [resource.k8s.io]
+      apiVersions: [v1]
+      operations: [CREATE, UPDATE]
+      resources: [deviceclasses]
+  validations:
+  - expression: >-
+      object.metadata.?labels[?'networkdriver.cilium.io/skip-limit-check'].orValue('') != 'true' ||
+      object.metadata.name.endsWith('.networkdriver.cilium.io') &&
+      object.spec.?extendedResourceName.orValue('networkdriver.cilium.io/').startsWith('networkdriver.cilium.io/')
+    message: >-
+      a pod with nodeName and this class's limit will run without the network; unless a device plugin serves the limit,
+      remove the label networkdriver.cilium.io/skip-limit-check
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -646,9 +705,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   policyName: cilium-network-driver-configs
   validationActions: [Deny]
@@ -661,9 +720,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   policyName: cilium-network-driver-pools
   validationActions: [Warn]
@@ -676,9 +735,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   policyName: cilium-network-driver-fixed-addresses
   validationActions: [Warn]
@@ -691,9 +750,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   policyName: cilium-network-driver-node-name
   validationActions: [Deny]
@@ -706,12 +765,15 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   policyName: cilium-network-driver-node-name-classes
-  paramRef: {selector: {}, parameterNotFoundAction: Allow}
+  paramRef:
+    selector:
+      matchExpressions: [{key: networkdriver.cilium.io/skip-limit-check, operator: NotIn, values: ["true"]}]
+    parameterNotFoundAction: Allow
   validationActions: [Deny]
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -722,10 +784,28 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.7.0-dev"
+    app.kubernetes.io/version: "0.8.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.7.0-dev
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
 spec:
   policyName: cilium-network-driver-node-name-converted
-  paramRef: {selector: {}, parameterNotFoundAction: Allow}
+  paramRef:
+    selector:
+      matchExpressions: [{key: networkdriver.cilium.io/skip-limit-check, operator: NotIn, values: ["true"]}]
+    parameterNotFoundAction: Allow
+  validationActions: [Warn]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cilium-network-driver-node-name-skipped
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.8.0-dev
+spec:
+  policyName: cilium-network-driver-node-name-skipped
   validationActions: [Warn]

@@ -92,7 +92,21 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  {{- $.Files.Get "files/monitoring/rules.yaml" | nindent 2 }}
+  {{- /* These alerts would always fire for a component that exports no metrics. */}}
+  {{- $omitted := dict "NetworkDriverNoAgents" (not $.Values.agent.prometheus.enabled)
+    "NetworkDriverNoLeader" (not (and $.Values.operator.enabled $.Values.operator.prometheus.enabled)) }}
+  {{- $group := first ($.Files.Get "files/monitoring/rules.yaml" | fromYaml).groups }}
+  groups:
+  - name: {{ $group.name }}
+    rules:
+    {{- range $rule := $group.rules }}
+    {{- with $.Values.prometheus.rules.runbookBaseURL }}
+    {{- $_ := set $rule.annotations "runbook_url" (printf "%s/%s" (trimSuffix "/" .) $rule.annotations.runbook) }}
+    {{- end }}
+    {{- if not (get $omitted $rule.alert) }}
+    {{- toYaml (list $rule) | nindent 4 }}
+    {{- end }}
+    {{- end }}
 {{- end }}
 {{- end }}
 {{- with .Values.grafana.dashboard }}

@@ -46,7 +46,9 @@ spec:
 Only the scheduler creates the claim for a limit, and kubelet ignores a limit that its node does not advertise. The first
 policy knows the driver's own names, also before their class exists. The others get each DeviceClass as a parameter. A
 converted class has the name of a device plugin's resource, which still serves such a pod until Multus is replaced.
+Each parameter costs every pod of the cluster CPU time, so a label excludes the classes that the first policy covers.
 */}}
+{{- $skip := "networkdriver.cilium.io/skip-limit-check" }}
 {{- $converted := "'networkdriver.cilium.io/nad-device' in params.metadata.?annotations.orValue({})" }}
 {{- $policies := list
   (dict "name" "node-name" "action" "Deny")
@@ -105,6 +107,9 @@ spec:
     messageExpression: >-
       'a pod with nodeName bypasses the scheduler, so it would run without the network in its limits; ' +
       'replace nodeName with nodeSelector: {kubernetes.io/hostname: ' + object.spec.nodeName + '}'
+      {{- if .classes }} +
+      '; if a device plugin serves the limit, give its DeviceClass the label {{ $skip }}=true'
+      {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -115,8 +120,45 @@ metadata:
 spec:
   policyName: cilium-network-driver-{{ .name }}
   {{- if .classes }}
-  paramRef: {selector: {}, parameterNotFoundAction: Allow}
+  paramRef:
+    selector:
+      matchExpressions: [{key: {{ $skip }}, operator: NotIn, values: ["true"]}]
+    parameterNotFoundAction: Allow
   {{- end }}
   validationActions: [{{ .action }}]
 {{- end }}
+---
+# A copy of a generated class keeps the label, also if it gets other names.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cilium-network-driver-node-name-skipped
+  labels:
+    {{- include "network-driver.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [resource.k8s.io]
+      apiVersions: [v1]
+      operations: [CREATE, UPDATE]
+      resources: [deviceclasses]
+  validations:
+  - expression: >-
+      object.metadata.?labels[?'{{ $skip }}'].orValue('') != 'true' ||
+      object.metadata.name.endsWith('.networkdriver.cilium.io') &&
+      object.spec.?extendedResourceName.orValue('networkdriver.cilium.io/').startsWith('networkdriver.cilium.io/')
+    message: >-
+      a pod with nodeName and this class's limit will run without the network; unless a device plugin serves the limit,
+      remove the label {{ $skip }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cilium-network-driver-node-name-skipped
+  labels:
+    {{- include "network-driver.labels" . | nindent 4 }}
+spec:
+  policyName: cilium-network-driver-node-name-skipped
+  validationActions: [Warn]
 {{- end }}
