@@ -102,12 +102,13 @@ func (w *sliceWriter) restart(ctx context.Context, owner kubetypes.UID) error {
 	limiter := workqueue.NewTypedItemExponentialFailureRateLimiter[string](minWriteBackoff, maxWriteBackoff)
 	queue := workqueue.NewTypedRateLimitingQueueWithConfig(limiter,
 		workqueue.TypedRateLimitingQueueConfig[string]{Name: "networkdriver_resourceslices"})
+	scheduler := &wakeUp{writer: w}
 	controller, err := resourceslice.StartController(ctx, resourceslice.Options{
 		DriverName:   w.driver,
 		KubeClient:   w.client,
 		Owner:        &resourceslice.Owner{APIVersion: "v1", Kind: "Node", Name: w.node, UID: owner},
 		Resources:    w.controller.desired,
-		Queue:        syncQueue{queue, w},
+		Queue:        syncQueue{queue, w, func(pool string) { scheduler.afterSync(ctx, pool) }},
 		SyncDelay:    new(syncDelay),
 		ErrorHandler: w.handleError,
 	})

@@ -77,11 +77,14 @@ type sliceWriter struct {
 type syncQueue struct {
 	workqueue.TypedRateLimitingInterface[string]
 	writer *sliceWriter
+	// synced is called after each sync that has succeeded.
+	synced func(pool string)
 }
 
 // Forget is called by the controller after it brought the pool's slices up to date.
 func (q syncQueue) Forget(pool string) {
 	q.writer.syncDone(pool, false)
+	q.synced(pool)
 	q.TypedRateLimitingInterface.Forget(pool)
 }
 
@@ -149,13 +152,17 @@ func (w *sliceWriter) features(ctx context.Context) (Features, error) {
 	}
 }
 
-// checkAccess returns the node's slices if they can be listed and watched.
-func (w *sliceWriter) checkAccess(ctx context.Context) ([]resourceapi.ResourceSlice, error) {
-	selector := fields.Set{
+// selector selects the driver's slices on this node.
+func (w *sliceWriter) selector() string {
+	return fields.Set{
 		resourceapi.ResourceSliceSelectorDriver:   w.driver,
 		resourceapi.ResourceSliceSelectorNodeName: w.node,
 	}.String()
-	client := w.client.ResourceV1().ResourceSlices()
+}
+
+// checkAccess returns the node's slices if they can be listed and watched.
+func (w *sliceWriter) checkAccess(ctx context.Context) ([]resourceapi.ResourceSlice, error) {
+	selector, client := w.selector(), w.client.ResourceV1().ResourceSlices()
 	list, err := client.List(ctx, metav1.ListOptions{FieldSelector: selector})
 	if err != nil {
 		return nil, fmt.Errorf("list ResourceSlices of the node: %w", err)
