@@ -199,6 +199,7 @@ func TestAPIMultusAnnotations(t *testing.T) {
 	require.NoError(t, c.Delete(ctx, foreign))
 	t.Run("edited annotation", c.testEditedAnnotation)
 	t.Run("copied pod", c.testCopiedPod)
+	t.Run("restored pod", c.testRestoredPod)
 	t.Run("apply twice", c.testApplyTwice)
 	t.Run("virtual machine", c.testVirtualMachine)
 	t.Run("named node", c.testNamedNode) // last, because its pods keep their template

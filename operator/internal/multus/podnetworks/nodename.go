@@ -20,7 +20,7 @@ var anyNoSchedule = corev1.Toleration{Operator: corev1.TolerationOpExists, Effec
 // canBypassScheduler reports whether the operator can allocate all claims of a pod that names its node. Some operators
 // delete a pod whose spec.nodeName is not what they have set.
 func (m mutator) canBypassScheduler(ctx context.Context, pod *corev1.Pod, planned []plan.Claim) bool {
-	if len(planned) != len(pod.Spec.ResourceClaims) {
+	if len(generatedTemplates(pod)) != len(pod.Spec.ResourceClaims) {
 		return false
 	}
 	claims := make([]*resourceapi.ResourceClaim, len(planned))

@@ -77,6 +77,5 @@ func (r *outdatedReconciler) isOutdated(ctx context.Context, pod *corev1.Pod) bo
 		return false
 	}
 	p, err := plan.Claims(ctx, r.objects, selections, pod.Namespace)
-	return err == nil && !slices.EqualFunc(p.Claims, generatedTemplates(pod),
-		func(c plan.Claim, name string) bool { return c.Template.Name == name })
+	return err == nil && len(p.TemplatesOf(pod)) != max(len(p.Claims), len(generatedTemplates(pod)))
 }

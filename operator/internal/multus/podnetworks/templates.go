@@ -126,11 +126,11 @@ func (r *templateReconciler) create(ctx context.Context, name string, pod *corev
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(p.Claims, func(c plan.Claim) bool { return c.Template.Name == name })
-	if i < 0 {
+	template := p.TemplatesOf(pod)[name]
+	if template == nil {
 		return problem.Errorf("one of the pod's networks changed after the pod was created").Fix("recreate the pod")
 	}
-	return client.IgnoreAlreadyExists(r.client.Create(ctx, p.Claims[i].Template))
+	return client.IgnoreAlreadyExists(r.client.Create(ctx, template))
 }
 
 // planOf plans the claims of a stored pod again.

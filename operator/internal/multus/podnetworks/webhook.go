@@ -100,25 +100,36 @@ func (m mutator) mutate(ctx context.Context, pod *corev1.Pod, namespace string) 
 	for i := 0; i < cacheRetries && errors.Is(err, plan.ErrUnavailable) && pause.For(ctx, cacheRetryDelay); i++ {
 		p, err = plan.Claims(ctx, m.objects, selections, namespace)
 	}
+	if errors.Is(err, plan.ErrUnavailable) {
+		// A restore creates pods before their networks, and does not try a refused pod again.
+		if claims := plan.Deferred(pod, namespace); len(claims) > 0 && len(claims) <= len(selections) {
+			admit(pod, claims, false)
+			return plan.Plan{Warnings: []string{fmt.Sprintf("the pod waits for its networks: %v", err)}}, nil
+		}
+	}
 	if err != nil {
 		return plan.Plan{}, err
 	}
 	if err := errors.Join(assignResourceDevices(pod, p.Replaced), p.RemoveReplaced(pod)); err != nil {
 		return plan.Plan{}, err
 	}
-	setClaims(pod, p.Claims)
+	admit(pod, p.Claims, pod.Spec.NodeName != "" && m.canBypassScheduler(ctx, pod, p.Claims))
+	return p, nil
+}
+
+// admit gives a pod its claims, and marks it for the controllers.
+func admit(pod *corev1.Pod, claims []plan.Claim, bypassesScheduler bool) {
+	setClaims(pod, claims)
 	addReadinessGate(pod)
 	switch delete(pod.Annotations, multus.AllocatedAnnotation); {
-	case pod.Spec.NodeName == "":
-	case m.canBypassScheduler(ctx, pod, p.Claims):
+	case bypassesScheduler:
 		pod.Annotations[multus.AllocatedAnnotation] = "false"
-	default:
+	case pod.Spec.NodeName != "":
 		scheduleToNamedNode(pod)
 	}
 	metav1.SetMetaDataLabel(&pod.ObjectMeta, multus.GeneratedLabel, "true")
 	pod.Annotations[multus.AdmittedAnnotation] = pod.Annotations[multus.NetworksAnnotation]
 	delete(pod.Annotations, multus.NetworkStatusAnnotation)
-	return p, nil
 }
 
 // setClaims replaces the generated claims. Every container lists them, so that none starts without the devices.
