@@ -154,6 +154,9 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	if err != nil {
 		return err
 	}
+	if err := addAddressCheck(ctx, mgr, o.Logger, addresses); err != nil {
+		return err
+	}
 	if agentPods.Empty() {
 		return nil
 	}

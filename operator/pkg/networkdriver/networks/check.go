@@ -1,0 +1,177 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package networks
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/builder"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/handler"
+	"sigs.k8s.io/controller-runtime/pkg/manager"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+
+	"github.com/cilium/networkdriver/internal/objects/addresscheck"
+	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
+)
+
+const (
+	// checkPatience is how long a node's digest may differ from its Addresses before the agent is asked to check.
+	checkPatience = addresscheck.ReportDelay + 2*time.Second
+	// maxCheckInterval limits the growing pause between requests to an agent that changes nothing.
+	maxCheckInterval = time.Hour
+	// duplicatesField indexes NodeConfigs by the duplicates that they report.
+	duplicatesField = "status.duplicateAddresses"
+)
+
+// checkReconciler wakes the agent of a node whose Addresses someone else has changed, as package addresscheck
+// describes.
+type checkReconciler struct {
+	log    *slog.Logger
+	client client.Client
+	index  *addressIndex
+	// mismatches is keyed by node. The controller has one worker.
+	mismatches map[string]mismatch
+}
+
+// mismatch is a lasting difference between a node's digest and its Addresses.
+type mismatch struct {
+	// due is the time of the next request.
+	due time.Time
+	// asked is the digest of the Addresses at the last request, and interval is the pause after it.
+	asked    addresscheck.Digest
+	interval time.Duration
+}
+
+func addAddressCheck(ctx context.Context, mgr manager.Manager, log *slog.Logger, index *addressIndex) error {
+	if err := mgr.GetFieldIndexer().IndexField(ctx, &nodeconfigs.NodeConfig{}, duplicatesField, duplicatesOf); err != nil {
+		return err
+	}
+	r := &checkReconciler{log: log, client: mgr.GetClient(), index: index, mismatches: map[string]mismatch{}}
+	return builder.ControllerManagedBy(mgr).Named("address-check").
+		Watches(&nodeconfigs.NodeConfig{}, handler.EnqueueRequestsFromMapFunc(r.affected)).
+		WatchesRawSource(index.source(func(a *address) string { return a.node })).
+		WatchesRawSource(index.source((*address).secondNode)).
+		Complete(r)
+}
+
+func duplicatesOf(config client.Object) []string {
+	return config.(*nodeconfigs.NodeConfig).Status.DuplicateAddresses
+}
+
+// affected returns the config's node, and the nodes that own the addresses which it reports as duplicates.
+func (r *checkReconciler) affected(_ context.Context, config client.Object) (requests []reconcile.Request) {
+	for _, node := range append(r.index.nodesOf(duplicatesOf(config)), config.GetName()) {
+		requests = append(requests, reconcile.Request{NamespacedName: types.NamespacedName{Name: node}})
+	}
+	return requests
+}
+
+// Reconcile implements [reconcile.Reconciler]. The request names a node.
+func (r *checkReconciler) Reconcile(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
+	if !r.index.ready() {
+		return reconcile.Result{RequeueAfter: countDelay}, nil
+	}
+	config := &nodeconfigs.NodeConfig{}
+	if err := r.client.Get(ctx, request.NamespacedName, config); err != nil || config.Status.AddressDigest == "" {
+		delete(r.mismatches, request.Name) // An earlier release's agent reports no digest.
+		return reconcile.Result{}, client.IgnoreNotFound(err)
+	}
+	used := r.index.usedOn(config.Name)
+	if err := r.announceDuplicates(ctx, config, used); err != nil {
+		return reconcile.Result{}, err
+	}
+	wait, err := r.compare(ctx, config, digestOf(config.Name, used))
+	return reconcile.Result{RequeueAfter: wait}, err
+}
+
+// compare asks the agent to check once a mismatch has lasted. It returns the time until the next request, or 0.
+func (r *checkReconciler) compare(ctx context.Context, config *nodeconfigs.NodeConfig, stored addresscheck.Digest,
+) (time.Duration, error) {
+	m, known := r.mismatches[config.Name]
+	now := time.Now()
+	switch {
+	case stored.String() == config.Status.AddressDigest:
+		delete(r.mismatches, config.Name)
+		return 0, nil
+	case !known, m.interval > 0 && m.asked != stored:
+		m = mismatch{due: now.Add(checkPatience)}
+	case !now.Before(m.due):
+		if err := r.annotate(ctx, config, addresscheck.RequestAnnotation, addresscheck.Request(stored, now)); err != nil {
+			return 0, err
+		}
+		r.log.Info("Asked an agent to check its addresses, which differ from their objects", "node", config.Name)
+		interval := min(max(2*m.interval, time.Minute), maxCheckInterval)
+		m = mismatch{due: now.Add(interval), asked: stored, interval: interval}
+	}
+	r.mismatches[config.Name] = m
+	return m.due.Sub(now), nil
+}
+
+// announceDuplicates tells a node which of its addresses other devices use. Their agents cannot write to its objects.
+func (r *checkReconciler) announceDuplicates(ctx context.Context, config *nodeconfigs.NodeConfig, used []*address) error {
+	var names []string
+	for _, a := range used {
+		reporters := &nodeconfigs.List{}
+		if err := r.client.List(ctx, reporters, client.MatchingFields{duplicatesField: a.name}); err != nil {
+			return err
+		}
+		if len(reporters.Items) > 0 {
+			names = append(names, a.name)
+		}
+	}
+	slices.Sort(names)
+	value := strings.Join(names[:min(len(names), addresscheck.MaxDuplicates)], " ")
+	if value == config.Annotations[addresscheck.DuplicatesAnnotation] {
+		return nil
+	}
+	return r.annotate(ctx, config, addresscheck.DuplicatesAnnotation, value)
+}
+
+// annotate sets an annotation, or removes it if the value is empty.
+func (r *checkReconciler) annotate(ctx context.Context, config *nodeconfigs.NodeConfig, key, value string) error {
+	annotations := map[string]any{key: nil}
+	if value != "" {
+		annotations[key] = value
+	}
+	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"annotations": annotations}})
+	if err == nil {
+		err = r.client.Patch(ctx, config, client.RawPatch(types.MergePatchType, patch))
+	}
+	if client.IgnoreNotFound(err) != nil {
+		return fmt.Errorf("write the annotation %s of node config %s: %w", key, config.Name, err)
+	}
+	return nil
+}
+
+func digestOf(node string, used []*address) (digest addresscheck.Digest) {
+	for _, a := range used {
+		if a.node == node {
+			digest.Add(a.name, a.claimUID)
+		}
+		if a.secondNode() == node {
+			digest.Add(a.name, a.shared.SecondUser.Claim.UID)
+		}
+	}
+	return digest
+}
+
+// nodesOf returns the nodes of the named addresses.
+func (l *addressIndex) nodesOf(names []string) (nodes []string) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for _, name := range names {
+		if a := l.byName[name]; a != nil {
+			nodes = append(nodes, a.node, a.secondNode())
+		}
+	}
+	return slices.DeleteFunc(nodes, func(node string) bool { return node == "" })
+}
