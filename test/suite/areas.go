@@ -51,6 +51,7 @@ func clusters() []cluster {
 				"TestClusterConfig", "TestPinning", "TestAgentGone", "TestOutdatedCRDs", "TestSecondDay",
 			}},
 			{name: "gitops", tests: []string{"TestNetworkFromGit"}},
+			{name: "operations", tests: []string{"TestBackup", "TestAlerts"}},
 			{name: "lan", tests: []string{"TestLAN", "TestFixedAddresses", "TestServicesWithIPTables"}},
 			{name: "bridges", tests: []string{"TestBridgeLinks", "TestPolicyCases", "TestMigration", "TestGuestLease"}},
 			{name: "cilium", tests: []string{"TestBesideCilium", "TestInsideCilium"}},
