@@ -17,6 +17,7 @@ var knownFixes = []string{
 	"delete the pod to get another device",
 	"delete the pod, so that its claim is prepared again",
 	"make the pool's filter match it again, or delete the pod to get another device",
+	"correct the name or, if they are for another alternative, name its subrequest in their requests field",
 	"recreate the pod",
 	"delete the pods that use the claim, so that it is allocated again",
 	"recreate the pod to apply them",
