@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
+	"github.com/cilium/networkdriver/internal/crdschema/crdtest"
 	"github.com/cilium/networkdriver/internal/multus/manifest"
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/test/lab"
@@ -104,12 +105,19 @@ func TestAPIConvert(t *testing.T) {
 		kubectl(strings.Join(all, "\n---\n"), "create --dry-run=server -f -")
 	}
 
+	installCRDsOf := func(release string) {
+		files, err := filepath.Glob("../../api/released/v" + release + "/cilium.io_*.yaml")
+		require.NoError(t, err)
+		kubectl("", "delete -f ../../api/crds")
+		kubectl("", "create -f "+strings.Join(files, ","))
+		kubectl("", "wait --for=condition=Established --timeout=1m crd --all")
+	}
+	previous, _ := crdtest.Previous(t, "../..")
+	installCRDsOf(previous)
+	kubectl(fromFile, "create --dry-run=server -f -")
+
 	t.Log("The report names the release that the output needs, and the flag for an older one.")
-	oldCRDs, err := filepath.Glob("../../api/released/v0.6.0/cilium.io_*.yaml")
-	require.NoError(t, err)
-	kubectl("", "delete -f ../../api/crds")
-	kubectl("", "create -f "+strings.Join(oldCRDs, ","))
-	kubectl("", "wait --for=condition=Established --timeout=1m crd --all")
+	installCRDsOf("0.6.0")
 	_, report, _ := runConvert(t, "", "-f", convertSample)
 	require.Contains(t, report, "waitForDrain needs release 0.7.0 of the driver. For an older one, set --driver-version")
 	older, report, err := runConvert(t, "", "-f", convertSample, "--driver-version", "v0.6.0")

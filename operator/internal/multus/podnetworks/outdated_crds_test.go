@@ -52,14 +52,11 @@ func (c cluster) testOutdatedCRDs(t *testing.T) {
 
 	t.Log("The controllers cannot write a newer field.")
 	writer := <-clients
-	create := func(class *v2alpha1.NetworkDeviceClass) error {
-		return writer.Create(ctx, &v2alpha1.CiliumNetworkDriverNetwork{
-			ObjectMeta: metav1.ObjectMeta{Name: "nad-outdated"},
-			Spec: v2alpha1.CiliumNetworkDriverNetworkSpec{
-				NamespaceSelector: &v2alpha1.LabelSelector{}, Pools: []string{"lan"}, DeviceClass: class,
-			},
-		}, client.DryRunAll)
+	create := func(unmanaged bool) error {
+		config := &v2alpha1.CiliumNetworkDriverClusterConfig{ObjectMeta: metav1.ObjectMeta{Name: "outdated"}}
+		config.Spec.Spec.Pools = []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{PoolName: "vfs", Unmanaged: unmanaged}}
+		return writer.Create(ctx, config, client.DryRunAll)
 	}
-	require.ErrorContains(t, create(nil), "is forbidden", "the control reaches the API server")
-	require.ErrorContains(t, create(&v2alpha1.NetworkDeviceClass{}), "would drop the field spec.deviceClass")
+	require.ErrorContains(t, create(false), "is forbidden", "the control reaches the API server")
+	require.ErrorContains(t, create(true), "would drop the field spec.spec.pools.unmanaged")
 }
