@@ -6,6 +6,7 @@ package e2e
 import (
 	"context"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 
@@ -31,7 +32,8 @@ func startOnNamespaces(t *testing.T, nodes int, options lab.NodeOptions) *T {
 	require.NoError(t, err)
 	options.Namespaces, options.PFs = true, 2
 	l, err := lab.Up(t.Context(), lab.Options{
-		Artifacts: built, NodeOptions: options, Nodes: nodes, State: filepath.Join(stateDir(), t.Name()),
+		Artifacts: built, NodeOptions: options, Nodes: nodes,
+		State: filepath.Join(stateDir(), strings.ReplaceAll(t.Name(), "/", "-")),
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, l.Down()) })

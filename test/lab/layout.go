@@ -106,7 +106,7 @@ func (cp *ControlPlane) commandLines(l layout, bin []string, opts ControlPlaneOp
 	kubeconfig := func(name string) string { return filepath.Join(cp.dir, name+".kubeconfig") }
 	lines := [][]string{
 		{
-			Etcd, "--name=lab", "--data-dir=" + filepath.Join(cp.dir, "etcd"), "--unsafe-no-fsync",
+			Etcd, "--name=lab", "--data-dir=" + cp.etcdDir(), "--unsafe-no-fsync",
 			"--listen-client-urls=" + etcd, "--advertise-client-urls=" + etcd,
 			"--listen-peer-urls=" + peer, "--initial-advertise-peer-urls=" + peer, "--initial-cluster=lab=" + peer,
 			"--log-level=warn",

@@ -52,6 +52,7 @@ func clusters() []cluster {
 			}},
 			{name: "gitops", tests: []string{"TestNetworkFromGit"}},
 			{name: "operations", tests: []string{"TestBackup", "TestAlerts"}},
+			{name: "records", tests: []string{"TestRecovery", "TestBothWaysToJoin"}},
 			{name: "lan", tests: []string{"TestLAN", "TestFixedAddresses", "TestServicesWithIPTables"}},
 			{name: "bridges", tests: []string{"TestBridgeLinks", "TestPolicyCases", "TestMigration", "TestGuestLease"}},
 			{name: "cilium", tests: []string{"TestBesideCilium", "TestInsideCilium"}},
@@ -109,6 +110,7 @@ func clusters() []cluster {
 			{name: "waiting", inChart: []string{"TestWaitingPods"}},
 			{name: "crun", inChart: []string{"TestMainJobWithCrun"}},
 		}},
+		{soak, []string{"NETWORKDRIVER_E2E_NODES=0"}, 3, []area{{name: "recoveries", tests: []string{"TestManyRecoveries"}}}},
 		{soak, twoRoots, 1, []area{{name: "pages", inChart: []string{"TestPages"}}}},
 		{soak, []string{lab.KubeProxyEnv + "=" + lab.NFTables, lab.PrimaryNetworkEnv + "=" + lab.Overlay}, 1, []area{
 			{name: "nftables", inChart: []string{"TestServicesWithNFTables"}},
