@@ -50,24 +50,31 @@ const (
 	Unknown        Manager = "a network manager or a router advertisement"
 )
 
-const networkManagerStates = "NetworkManager/devices"
+// Each manager keeps a file for each interface in one of these directories.
+const networkdStates, networkManagerStates = "systemd/netif/links", "NetworkManager/devices"
 
 // Of returns the manager whose state file says that it manages an interface, or "".
 func (h *Host) Of(index int) Manager {
-	if !h.Enabled() {
-		return ""
-	}
-	has := func(dir string, lines ...string) bool {
-		data, _ := os.ReadFile(filepath.Join(h.run, dir, strconv.Itoa(index))) // Only a running manager has the file.
-		return slices.ContainsFunc(strings.Fields(string(data)), func(l string) bool { return slices.Contains(lines, l) })
-	}
 	switch {
-	case has("systemd/netif/links", "ADMIN_STATE=configuring", "ADMIN_STATE=configured"):
+	case h.hasState(networkdStates, index, "ADMIN_STATE=configuring", "ADMIN_STATE=configured"):
 		return Networkd
-	case has(networkManagerStates, "managed=true"):
+	case h.hasState(networkManagerStates, index, "managed=true"):
 		return NetworkManager
 	}
 	return ""
+}
+
+// IsUndecided reports whether systemd-networkd still waits for udev before it takes or ignores a new interface.
+func (h *Host) IsUndecided(index int) bool {
+	return h.hasState(networkdStates, index, "ADMIN_STATE=pending", "ADMIN_STATE=initialized")
+}
+
+func (h *Host) hasState(dir string, index int, lines ...string) bool {
+	if !h.Enabled() {
+		return false
+	}
+	data, _ := os.ReadFile(filepath.Join(h.run, dir, strconv.Itoa(index))) // Only a running manager has the file.
+	return slices.ContainsFunc(strings.Fields(string(data)), func(l string) bool { return slices.Contains(lines, l) })
 }
 
 // ReloadCommand makes systemd-networkd before version 255 obey the rules. The copy makes that last beyond a reboot,

@@ -117,8 +117,8 @@ func blockOf(c *nftables.Chain, f Flow) Block {
 	own, iptables := f.family()
 	switch {
 	case c.Table.Name == "firewalld":
-		return Block{"firewalld",
-			fmt.Sprintf("firewall-cmd --permanent --add-interface=%s --add-forward && firewall-cmd --reload", f.Bridge)}
+		return Block{"firewalld", "firewall-cmd --permanent --add-interface=" + f.Bridge +
+			" && firewall-cmd --permanent --add-forward && firewall-cmd --reload"}
 	case c.Table.Family == own && c.Table.Name == "filter" && c.Name == "FORWARD":
 		return Block{iptables, fmt.Sprintf("%s -I FORWARD -i %s -o %[2]s -j ACCEPT", iptables, f.Bridge)}
 	}

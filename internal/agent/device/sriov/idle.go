@@ -58,8 +58,10 @@ func (m *Manager) isIdle(d *Device, table *vfTable) bool {
 	return dev != nil && d.hasLink() && table.settings[d.VFID].sameVLAN(d.Original.VF) && !d.wasRecreated()
 }
 
-// isLearned reports whether an address comes from DHCP or a router advertisement.
-func isLearned(a nic.Address) bool { return a.Valid != nic.Forever }
+// isLearned reports whether an address comes from DHCP or a router advertisement, whose prefix may never expire.
+func isLearned(a nic.Address) bool {
+	return a.Valid != nic.Forever || a.Flags&unix.IFA_F_MANAGETEMPADDR != 0
+}
 
 // isConfigured reports whether an address is static, and not the kernel's link-local one.
 func isConfigured(a nic.Address) bool { return !isLearned(a) && a.Scope != unix.RT_SCOPE_LINK }

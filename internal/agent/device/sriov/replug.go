@@ -6,49 +6,53 @@ package sriov
 import (
 	"errors"
 	"fmt"
-	"time"
 
-	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/kernel/tempns"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// unpluggedTime lets udev report an interface's removal before its return. NetworkManager would otherwise combine the
-// new interface with the old properties.
-const unpluggedTime = time.Second
+// Replug needs no journal entry, unlike a driver rebind, because the kernel returns an interface after a crash.
+func (k rtnetlink) Replug(indexes ...int) (err error) {
+	for _, index := range indexes {
+		err = errors.Join(err, tempns.With(func(netns string) error {
+			outside, err := nic.Open(k.log, netns, "")
+			if err != nil {
+				return err
+			}
+			defer outside.Close()
+			return k.with(func(host *nic.Place) error { return replug(host, outside, index) })
+		}))
+	}
+	return err
+}
 
-// Replug needs no journal entry, unlike a driver rebind, because the kernel returns the interfaces after a crash.
-func (k rtnetlink) Replug(indexes ...int) error {
-	return tempns.With(func(netns string) error {
-		outside, err := nic.Open(k.log, netns, "")
-		if err != nil {
-			return err
+// replug returns the interface with a new index, because a busy NetworkManager misses the absence of one that keeps its
+// index. Outside, the interface has the index of another link of the host, so the kernel must choose a new one.
+func replug(host, outside *nic.Place, index int) error {
+	links, err := host.List()
+	if err != nil {
+		return err
+	}
+	borrowed := index
+	for _, l := range links {
+		if taken, _ := outside.ByIndex(l.Attrs().Index); taken == nil && l.Attrs().Index != index {
+			borrowed = l.Attrs().Index
+			break
 		}
-		defer outside.Close()
-		return k.with(func(host *nic.Place) (errs error) {
-			var moved []netlink.Link
-			for _, index := range indexes {
-				l, err := host.RequireIndex(index)
-				if err == nil {
-					err = host.Change(index, rtlink.Change{To: outside.NS})
-				}
-				if errs = errors.Join(errs, err); err == nil {
-					moved = append(moved, l)
-				}
-			}
-			time.Sleep(unpluggedTime)
-			for _, before := range moved {
-				l, err := outside.RequireName(before.Attrs().Name)
-				if err == nil {
-					err = outside.Change(l.Attrs().Index, rtlink.Change{To: host.NS})
-				}
-				if err != nil {
-					errs = errors.Join(errs, fmt.Errorf("return %s to the host: %w", before.Attrs().Name, err))
-				}
-			}
-			return errs
-		})
-	})
+	}
+	header := nl.NewIfInfomsg(unix.AF_UNSPEC)
+	header.Index = int32(index)
+	err = host.Request(unix.RTM_NEWLINK, 0, header, nl.NewRtAttr(unix.IFLA_NET_NS_FD, nl.Uint32Attr(uint32(outside.NS.FD))),
+		nl.NewRtAttr(unix.IFLA_NEW_IFINDEX, nl.Uint32Attr(uint32(borrowed))))
+	if err == nil {
+		err = outside.Change(borrowed, rtlink.Change{To: host.NS})
+	}
+	if err != nil {
+		return fmt.Errorf("move interface %d off the host and back: %w", index, err)
+	}
+	return nil
 }

@@ -130,11 +130,13 @@ func (h *hider) examine(s *types.Snapshot, vf seenVF, view *hostnet.View, pool p
 		return p, false
 	}
 	manager, isTaken := h.managerOf(vf.netdev), hostnet.IsOnlyLearned(view, vf.netdev.index)
-	if manager == "" && !isTaken {
-		return p, false
-	}
 	p = v2alpha1.Problem{
 		Impact: v2alpha1.ImpactNotice, Manager: h.Type().String(), Interface: vf.pf.ifName, Pools: []string{pool.PoolName},
+	}
+	if manager == "" && !isTaken {
+		p.Impact = v2alpha1.ImpactWaiting
+		p.Message = fmt.Sprintf("%s has not examined the VFs of %s yet", netmanager.Networkd, vf.pf.ifName)
+		return p, isCovered && h.managers.IsUndecided(vf.netdev.index)
 	}
 	if manager != "" && (isTaken || pool.Unmanaged) { // A tenant can send a router advertisement.
 		p.Impact = v2alpha1.ImpactDegraded
@@ -165,10 +167,10 @@ func (h *hider) examine(s *types.Snapshot, vf seenVF, view *hostnet.View, pool p
 	return p, true
 }
 
-// managerOf ignores an interface that is down, because NetworkManager keeps the state file of one that has left the host.
+// managerOf ignores NetworkManager's state file for an interface that is down, because that file outlasts a move.
 func (h *hider) managerOf(dev *netdev) netmanager.Manager {
 	if manager := h.managers.Of(dev.index); manager != "" {
-		if l, _ := h.kernel.Link(dev.index); l.Up {
+		if l, _ := h.kernel.Link(dev.index); l.Up || manager != netmanager.NetworkManager {
 			return manager
 		}
 	}

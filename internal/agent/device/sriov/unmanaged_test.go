@@ -105,7 +105,9 @@ func TestRulesPrecedeVFsAndOutlastTheirPool(t *testing.T) {
 		require.Greater(t, waited, 3*time.Second, "in virtual time")
 		require.Equal(t, "0", n.read("ipv6/conf/"+pfName+"/accept_ra"))
 
-		n.addVFs()
+		n.mkdir("run/systemd/netif/links")
+		n.write(fmt.Sprint("run/systemd/netif/links/", n.addVFs()), "ADMIN_STATE=pending")
+		require.Contains(t, n.round(), "Waiting systemd-networkd", "create must not say ready yet")
 		n.held, n.pool = true, poolConfig{}
 		n.round()
 		require.Equal(t, []string{firstVF}, n.managers.VFs())

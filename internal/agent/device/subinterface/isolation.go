@@ -106,8 +106,10 @@ func isOnParent(l netlink.Link, links []netlink.Link, parents []Parent) bool {
 	})
 }
 
-// isLearned reports whether an address comes from DHCP or a router advertisement.
-func isLearned(a netlink.Addr) bool { return a.Flags&unix.IFA_F_PERMANENT == 0 }
+// isLearned reports whether an address comes from DHCP or a router advertisement, whose prefix may never expire.
+func isLearned(a netlink.Addr) bool {
+	return a.Flags&unix.IFA_F_PERMANENT == 0 || a.Flags&unix.IFA_F_MANAGETEMPADDR != 0
+}
 
 // mayNeedLease reports whether an interface may have the Node's address or its only default route, or whether the
 // administrator leaves all interfaces to the network managers.
