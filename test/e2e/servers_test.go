@@ -47,7 +47,7 @@ func TestServers(t *testing.T) {
 	e.importImages(images)
 	for _, n := range e.nodes {
 		e.eventually("the leases of "+n.Name(), func() string {
-			out := e.onNode(n, "ip -o address show dynamic")
+			out := e.onNode(n, "ip -o address show scope global | grep -v mgmt0 || true")
 			return problemIf(strings.Count(out, " inet") != 4, "each PF needs one of each family: "+out)
 		})
 		var err error
@@ -209,10 +209,18 @@ func (e servers) rebootWithPods() {
 		containers[pod] = containerOf(e.getPod(pod))
 	}
 	e.reboot()
+	for _, n := range e.nodes {
+		e.waitVFsOnHost(n, "virtfn*")
+	}
 	for pod, old := range containers {
 		e.waitNextContainer(pod, old)
 	}
 	e.requireTraffic()
+}
+
+// waitVFsOnHost waits until the PF's directory in sysfs has a matching file for each VF.
+func (e servers) waitVFsOnHost(n *lab.Node, pattern string) {
+	e.onNode(n, "for i in $(seq 90); do set -- /sys/class/net/ens1f0/device/"+pattern+"; [ $# = 4 ] && exit; sleep 2; done; false")
 }
 
 // deleteWithoutAgent lets the kernel return the pods' VFs, and calls meanwhile before the agents are back.
@@ -220,7 +228,7 @@ func (e servers) deleteWithoutAgent(pods []string, meanwhile func()) {
 	restoreAgents := e.removeAgents()
 	e.mustShell("kubectl delete pod --force --grace-period=0 " + strings.Join(pods, " "))
 	for _, n := range e.nodes {
-		e.waitForText(func() string { return e.onNode(n, "ls -d /sys/class/net/*/device/physfn | wc -l") }, "4")
+		e.waitVFsOnHost(n, "virtfn*/net/*")
 		require.Contains(e, e.vlans(n), 100)
 	}
 	meanwhile()
@@ -304,7 +312,8 @@ func (e servers) takeVFsBack() {
 
 	// An administrator can override the rules.
 	n := e.nodes[1]
-	e.onNode(n, "vf=$(ls /sys/class/net/ens1f0/device/virtfn3/net); nmcli device set $vf managed yes")
+	e.onNode(n, `vf=$(ls /sys/class/net/ens1f0/device/virtfn3/net)
+nmcli device set $vf managed yes; nmcli device connect $vf`)
 	e.waitForText(func() string { return e.changes(n) }, "address 10.77.9.")
 	e.onNode(n, e.commandIn(e.waitDegraded(n, "nmcli")))
 	e.waitRecovered(n)

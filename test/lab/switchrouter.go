@@ -40,8 +40,8 @@ func (l *Lab) StartRouter(dir string, vlan int) (*Server, error) {
 	}
 	server, err := l.startServer(dir, link, address, 24,
 		"dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--port=0", "--interface="+link, "--except-interface=lo",
-		"--bind-dynamic", "--no-ping", "--dhcp-authoritative", "--dhcp-range="+leases+",2h",
-		"--dhcp-range="+prefix+",ra-only", "--ra-param="+link+",10,1800", "--dhcp-leasefile="+filepath.Join(dir, "leases"))
+		"--bind-dynamic", "--no-ping", "--quiet-ra", "--dhcp-authoritative", "--dhcp-range="+leases+",2h",
+		"--dhcp-range="+prefix+",ra-only,2h", "--ra-param="+link+",10,1800", "--dhcp-leasefile="+filepath.Join(dir, "leases"))
 	if err != nil {
 		unplug()
 		return nil, err

@@ -34,6 +34,7 @@ const serverLayout = "1"
 // without its compiled modules.
 const serverSetup = `ldconfig
 systemd-sysusers
+ln -s org.fedoraproject.FirewallD1.server.policy.choice /usr/share/polkit-1/actions/org.fedoraproject.FirewallD1.policy
 python3 -m compileall -q /usr/lib/python3* /usr/share/netplan || true
 : > /etc/machine-id
 systemctl mask ldconfig.service systemd-hwdb-update.service systemd-journal-catalog-update.service getty.target`
@@ -92,7 +93,8 @@ func (n *Node) serverFiles() map[string]string {
 	case NetworkManager:
 		units += " firewalld.service"
 		files["/etc/NetworkManager/system-connections/mgmt0.nmconnection"] = fmt.Sprintf(managementProfile, address)
-		files["/etc/firewalld/zones/trusted.xml"] = `<zone target="ACCEPT"><source address="` + clusterCIDR + `"/></zone>`
+		files["/etc/firewalld/zones/trusted.xml"] = `<zone target="ACCEPT"><source address="` + clusterCIDR + `"/>` +
+			`<source address="` + managementAddress + `"/></zone>`
 	default:
 		return nil
 	}
@@ -132,7 +134,6 @@ const managementProfile = `[connection]
 id=mgmt0
 type=ethernet
 interface-name=mgmt0
-zone=trusted
 [ipv4]
 method=manual
 address1=%s,` + managementAddress + `

@@ -4,6 +4,7 @@
 package nodestate
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"regexp"
@@ -22,11 +23,13 @@ type OwnNetwork struct {
 	want sets.Set[string]
 	// logged is the length of the node's [lab.NetworkLog] that is already judged.
 	logged int
+	// names maps an interface's index and its earlier names to its name in the log.
+	names map[string]string
 }
 
 // RecordOwnNetwork takes the present state of a server as the one without the driver.
 func RecordOwnNetwork(ctx context.Context, n *lab.Node) (o *OwnNetwork, err error) {
-	o = &OwnNetwork{node: n}
+	o = &OwnNetwork{node: n, names: map[string]string{}}
 	if o.want, err = o.read(ctx); err == nil {
 		_, err = o.Gained()
 	}
@@ -48,7 +51,27 @@ func (o *OwnNetwork) Gained() ([]string, error) {
 	log := string(data[o.logged:])
 	log = log[:strings.LastIndex(log, "\n")+1]
 	o.logged += len(log)
-	return sets.List(parseOwn(log).Difference(o.want)), nil
+	return sets.List(parseOwn(o.withPresentNames(log)).Difference(o.want)), nil
+}
+
+var indexedLink = regexp.MustCompile(`^\[(LINK|ADDR)\](\d+): ([^ :@]+)`)
+
+// withPresentNames corrects ip monitor, which keeps using the name that an interface had before udev renamed it.
+func (o *OwnNetwork) withPresentNames(log string) string {
+	var out strings.Builder
+	for line := range strings.Lines(log) {
+		if m := indexedLink.FindStringSubmatch(line); m != nil && m[1] == "LINK" {
+			o.names[m[2]] = m[3]
+		} else if m != nil {
+			o.names[m[3]] = o.names[m[2]]
+			line = strings.Replace(line, m[3], cmp.Or(o.names[m[3]], m[3]), 1)
+		}
+		out.WriteString(routeLink.ReplaceAllStringFunc(line, func(link string) string {
+			name := strings.TrimPrefix(link, " dev ")
+			return " dev " + cmp.Or(o.names[name], name)
+		}))
+	}
+	return out.String()
 }
 
 // read labels its lines as ip monitor does.
