@@ -4,7 +4,7 @@
 package advice
 
 // knownFixes are the fixes of the agent and the operator that the plugin adopts from a quoted message. A tenant can
-// select any of them, so none names an object or disturbs other tenants.
+// select any of them, so none names an object or lifts a restriction.
 var knownFixes = []string{
 	// Pods and claims
 	"remove hostNetwork or the claim from the pod",
@@ -40,12 +40,11 @@ var knownFixes = []string{
 	"recreate one of the two pods",
 	"check the DHCP server",
 	"check the server's log",
-	// Routes and policy
+	// Routes
 	"write preferred: true to use this route instead, or metric: 2000 to add it as a fallback",
 	"give this route another metric",
 	"choose a next hop that is a router on this link, and not on another interface of the pod",
 	"ask an administrator to list the node, pod and Service ranges in the Helm value clusterCIDRs (--cluster-cidrs)",
-	"set the Helm value networkPolicy.enabled, or remove the network's spec.policy",
 	"restore that in the pod, or recreate the pod",
 	"set it up there, or recreate the pod",
 	// NICs

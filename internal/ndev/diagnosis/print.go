@@ -181,7 +181,7 @@ func (p page) device(d *inventory.Device) {
 	p.line("            driver %s, manager %s, PF %s, on the host %s", d.Driver, cmp.Or(d.Manager, "-"),
 		cmp.Or(d.PF, "-"),
 		cmp.Or(d.HostInterface, "-"))
-	p.line("  status    %s", strings.TrimSuffix(d.State+": "+problem.Unmark(d.Use.Message), ": "))
+	p.line("  status    %s", strings.TrimSuffix(d.State+": "+advice.Name(problem.Unmark(d.Use.Message)), ": "))
 	if u := d.Use; u.Interface != "" || u.MAC != "" {
 		p.line("            interface %s, MAC %s, addresses %s", cmp.Or(u.Interface, "-"), cmp.Or(u.MAC, "-"),
 			cmp.Or(strings.Join(u.Addresses, ", "), "-"))
@@ -225,7 +225,7 @@ func (p page) node(n *NodeState) {
 
 func (p page) conditions(conditions []metav1.Condition) {
 	for _, c := range conditions {
-		p.line("  %s %s (%s): %s", c.Type, string(c.Status), c.Reason, c.Message)
+		p.line("  %s %s (%s): %s", c.Type, string(c.Status), c.Reason, advice.Name(c.Message))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -18,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/internal/ndev/supply"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/internal/objects/ownership"
+	"github.com/cilium/networkdriver/internal/objects/podaddress"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
@@ -52,18 +54,20 @@ func (t *diagnoser) explain(state *ClaimState, p problem.Problem) advice.Advice 
 }
 
 // expectedFixes returns those fixes of the agent that depend on the claim's devices, their pool or their network.
+// One that lifts a restriction or changes a NIC counts only if the objects show that the pod asks for it.
 func (t *diagnoser) expectedFixes(state *ClaimState, p problem.Problem) (fixes []string) {
-	if p.Reason == problem.CapabilityRefused {
-		const orAllow = ", or set the pool's podCapabilities: "
-		return []string{"do without it" + orAllow + v2alpha1.CapabilitiesNetAdmin,
-			"name it in the container's securityContext.capabilities.drop" + orAllow + v2alpha1.CapabilitiesNetRaw}
+	if p.Reason == problem.CapabilityRefused &&
+		slices.ContainsFunc(slices.Concat(t.pod.Spec.InitContainers, t.pod.Spec.Containers), addsNetAdmin) {
+		return []string{"do without it, or set the pool's podCapabilities: " + v2alpha1.CapabilitiesNetAdmin}
 	}
 	for i := range state.Devices {
 		fixes = append(fixes, t.commandsForNIC(&state.Devices[i])...)
 	}
 	for _, n := range t.networks {
-		fixes = append(fixes,
-			`ask an administrator to set its allowChosenMAC with "kubectl ndev set `+n.Name+` --allow-mac"`)
+		if podaddress.Parse(t.pod.Annotations)[n.Name].MAC != "" {
+			fixes = append(fixes,
+				`ask an administrator to set its allowChosenMAC with "kubectl ndev set `+n.Name+` --allow-mac"`)
+		}
 		for _, subnet := range n.Spec.Subnets {
 			fixes = append(fixes, "choose an address in "+subnet.Prefix().String())
 		}
@@ -71,11 +75,18 @@ func (t *diagnoser) expectedFixes(state *ClaimState, p problem.Problem) (fixes [
 	return fixes
 }
 
+func addsNetAdmin(c corev1.Container) bool {
+	s := c.SecurityContext
+	return s != nil && s.Capabilities != nil && slices.Contains(s.Capabilities.Add, "NET_ADMIN")
+}
+
 // commandsForNIC returns the agent's fixes for the NIC that the node has published for a device.
-func (t *diagnoser) commandsForNIC(d *inventory.Device) []string {
+func (t *diagnoser) commandsForNIC(d *inventory.Device) (commands []string) {
 	set := "on the node, run: ip link set " + cmp.Or(d.PF, d.HostInterface)
-	commands := []string{set + " up"}
-	if d.Manager == "bridge" {
+	if len(d.Problems) > 0 {
+		commands = append(commands, set+" up")
+	}
+	if d.Manager == "bridge" && slices.ContainsFunc(t.Networks, func(n NetworkState) bool { return n.VLAN != 0 }) {
 		commands = append(commands, set+" type bridge vlan_filtering 1")
 	}
 	if slices.ContainsFunc(d.Problems, func(p inventory.Problem) bool { return p.Value == "MTUTooSmall" }) {
@@ -97,6 +108,8 @@ func (t *diagnoser) adviceForReason(state *ClaimState, p problem.Problem) advice
 	switch p.Reason {
 	case problem.InvalidClaim:
 		a.Fix = "correct " + sources + ", and recreate the pod"
+	case problem.CapabilityRefused:
+		a.Fix = "drop that capability in the container's securityContext, and recreate the pod"
 	case problem.InvalidAnnotation:
 		a.Fix = "correct or remove that annotation of the pod"
 	case problem.NoNetwork:

@@ -160,8 +160,8 @@
 - name: policy is not installed
   <<: *limit
   patch: {network: {spec: {policy: {mode: Strict}}}}
-  cause: the policies of network $ID
-  fix: set the Helm value networkPolicy.enabled
+  cause: the policies of network $ID.*set the Helm value networkPolicy.enabled
+  fix: verify the quoted advice
 - name: the MAC address is taken
   <<: *template
   patch: {parameters: {mac: "02:00:00:00:00:07"}}
