@@ -185,7 +185,7 @@ func TestRoutedFeed(t *testing.T) {
 		run("only a gateway", false, false, nil)
 		run("strict by choice", true, false, func(n *spec) { n.Interface = &v2alpha1.NetworkInterface{RPFilter: new(int32(1))} })
 		if !s.dhcp {
-			run("route to the source", false, true,
+			run("route to the source", true, true,
 				func(n *spec) { n.Routes = append(n.Routes, v2alpha1.NetworkRoute{To: remoteSubnet}) })
 		}
 	})

@@ -16,11 +16,11 @@ import (
 
 const strictFilter, looseFilter = 1, 2
 
-// expectsFeeds reports whether a network routes IPv4 multicast, or has a route that the filter does not see.
+// expectsFeeds reports whether a network routes IPv4 multicast.
 func expectsFeeds(config types.DeviceConfig) bool {
 	n, cni := config.InPod(), config.CNISettings()
 	return cni.Plugin == "" && cni.SourceRouting == nil && slices.ContainsFunc(n.Routes, func(r types.Route) bool {
-		return r.To.Addr().Is4() && (ipspec.IsMulticast(r.To) || n.PolicyRouting && isSpecific(r.To) && !r.AlsoInMain)
+		return r.To.Addr().Is4() && ipspec.IsMulticast(r.To)
 	})
 }
 

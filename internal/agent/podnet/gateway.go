@@ -127,7 +127,7 @@ func (p podLinks) forAddedAddresses(link int, selecting, given []*netlink.Rule, 
 			}
 		}
 	}
-	for _, a := range unicast(p.addrs, link, netlink.FAMILY_ALL) {
+	for _, a := range append(unicast(p.addrs, link, netlink.FAMILY_ALL), p.stackedAddresses(link)...) {
 		from := netip.PrefixFrom(a, a.BitLen())
 		model := slices.IndexFunc(selecting, func(r *netlink.Rule) bool { return r.Family == familyOf(a) })
 		if model >= 0 && len(covered) < maxSources && !slices.ContainsFunc(covered, from.Overlaps) {
@@ -135,6 +135,26 @@ func (p podLinks) forAddedAddresses(link int, selecting, given []*netlink.Rule, 
 		}
 	}
 	return rules
+}
+
+// stackedAddresses returns the floating addresses on a link's virtual MAC addresses. It omits one with a subnet of its
+// own, whose neighbors the link's table would look for behind the gateway.
+func (p podLinks) stackedAddresses(link int) (found []netip.Addr) {
+	own := p.links[slices.IndexFunc(p.links, func(l netlink.Link) bool { return l.Attrs().Index == link })]
+	stacked, subnets := map[int]bool{}, p.subnets(link)
+	for _, l := range p.links {
+		attrs := l.Attrs()
+		isSibling := own.Type() == "macvlan" && attrs.ParentIndex == own.Attrs().ParentIndex
+		stacked[attrs.Index] = holdsFor(link, l) && (attrs.ParentIndex == link || isSibling)
+	}
+	for _, a := range p.addrs {
+		prefix, _ := netipx.FromStdIPNet(a.IPNet)
+		if stacked[a.LinkIndex] && prefix.Addr().IsGlobalUnicast() &&
+			(prefix.IsSingleIP() || slices.Contains(subnets, prefix.Masked())) {
+			found = append(found, prefix.Addr())
+		}
+	}
+	return found
 }
 
 // maxSources limits the addresses and subnets of a link that get rules. A pod can add any number.

@@ -58,7 +58,9 @@ func TestTwoGatewayLinksFollowOnlyTheirOwnRoutes(t *testing.T) {
 	f := setupLAN(t)
 	f.attachNIC(withGateway("net1", "192.0.2.10"))
 	f.attachNIC(withGateway("net2", "192.0.2.11"))
-	require.NoError(t, f.examine().Drift)
+	for range 2 { // The second round remembers the routes.
+		require.NoError(t, f.examine().Drift)
+	}
 
 	f.pod.ip("route add 198.18.0.0/24 via 192.0.2.7 dev net2 protocol bird")
 	f.repair()
@@ -73,6 +75,14 @@ func TestTwoGatewayLinksFollowOnlyTheirOwnRoutes(t *testing.T) {
 	f.pod.ip("route del 198.18.0.0/24")
 	f.repair()
 	f.requireHops("from 192.0.2.11", map[string]string{"198.18.0.1": "via 192.0.2.1 dev net2"})
+}
+
+func TestRoutedAddressOnAVirtualMAC(t *testing.T) {
+	f := setupLAN(t)
+	f.attach("macvlan", withGateway("net1", "192.0.2.10"))
+	f.pod.ip("link add vrrp link net1 address 00:00:5e:00:01:07 up type macvlan", "address add 100.64.0.1/32 dev vrrp")
+	f.repair()
+	f.requireHops("from 100.64.0.1", map[string]string{"203.0.113.1": "via 192.0.2.1"})
 }
 
 func TestPodCannotMultiplyItsRules(t *testing.T) {

@@ -93,18 +93,18 @@ func RouteDrift(m *Mover, dev types.Device, a *types.Attachment) error {
 	return drift
 }
 
-// routeDrift also reports whether the result holds until an address changes.
-func (m *Mover) routeDrift(dev types.Device, a *types.Attachment) (lasts bool, drift, err error) {
+// routeDrift also reports whether the agent copies the link's routes.
+func (m *Mover) routeDrift(dev types.Device, a *types.Attachment) (copiesRoutes bool, drift, err error) {
 	var outdated bool
 	err = m.inPod(a.NetNS, func(host, pod *nic.Place) error {
 		u, err := m.planPrimary(host, pod, dev.Link().Kind, a.IfIndex)
-		outdated, lasts = len(u.routes)+len(u.stale)+len(u.missing) > 0, !u.copiesRoutes
+		outdated, copiesRoutes = len(u.routes)+len(u.stale)+len(u.missing) > 0, u.copiesRoutes
 		return err
 	})
 	if err != nil || !outdated {
-		return lasts, nil, err
+		return copiesRoutes, nil, err
 	}
-	return false, device.RepairableDrift{
+	return copiesRoutes, device.RepairableDrift{
 		Reason: "the agent's routes and rules no longer match the addresses and routes of the pod and its node",
 		Repair: func(context.Context) error {
 			return m.inPod(a.NetNS, func(host, pod *nic.Place) error {

@@ -34,8 +34,8 @@ type Finding struct {
 }
 
 // Survey examines the links in pods for the periodic scan. Entering a pod's network namespace costs several times more
-// than reading it from the host, so a survey enters only the pods whose addresses, or whose node's, have changed,
-// and those whose routes it copies.
+// than reading it from the host, so a survey enters only the pods whose addresses, or whose node's, have changed.
+// Of a link whose routes the agent copies, it also compares those.
 type Survey struct {
 	// passed holds the addresses with which each link's routes through eth0 were right in the last round.
 	passed atomic.Pointer[map[linkInPod]addressState]
@@ -49,6 +49,9 @@ type linkInPod struct {
 type addressState struct {
 	host, pod uint64
 	period    time.Time
+	// routes is the digest of the link's routes, which counts only if the agent copies them.
+	copiesRoutes bool
+	routes       uint64
 }
 
 // Examine returns a finding for each device. A device that it cannot read gets the zero Finding.
@@ -78,18 +81,40 @@ func (s *Survey) Examine(m *Mover, devices []types.Prepared) []Finding {
 			continue
 		}
 		ofPod, podErr := digestOfAddresses(strict, namespace)
-		link, state := linkInPod{a.NetNS, a.DeviceIndex()}, addressState{ofHost, ofPod, period}
+		link, state := linkInPod{a.NetNS, a.DeviceIndex()}, addressState{host: ofHost, pod: ofPod, period: period}
 		known := found && errors.Join(hostErr, podErr) == nil
+		if state.copiesRoutes = before[link].copiesRoutes; state.copiesRoutes {
+			state.routes, err = m.digestOfRoutes(a)
+			known = known && err == nil
+		}
 		if !known || before[link] != state {
-			var lasts bool
-			lasts, findings[i].Drift, err = m.routeDrift(p.Device, a)
-			known = known && err == nil && lasts
+			state.copiesRoutes, findings[i].Drift, err = m.routeDrift(p.Device, a)
+			known = known && err == nil && findings[i].Drift == nil
 		}
 		if known {
 			passed[link] = state
 		}
 	}
 	return findings
+}
+
+// digestOfRoutes reads a link's routes in the main table.
+func (m *Mover) digestOfRoutes(a *types.Attachment) (uint64, error) {
+	ns, err := netnamespace.Open(a.NetNS)
+	if err != nil {
+		return 0, err
+	}
+	defer ns.Close()
+	lister, digest := m.routesOf(ns), fnv.New64a()
+	defer lister.close()
+	for _, family := range []int{unix.AF_INET, unix.AF_INET6} {
+		routes, err := lister.list(routeFilter{family: family, table: unix.RT_TABLE_MAIN, link: a.IfIndex, limit: maxListedRoutes})
+		if err != nil {
+			return 0, err
+		}
+		fmt.Fprint(digest, routes)
+	}
+	return digest.Sum64(), nil
 }
 
 // findFromHost reports whether the attached link has the identity, and returns the host's ID of the pod's namespace.
