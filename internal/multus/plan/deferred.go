@@ -19,6 +19,9 @@ import (
 // deferredPrefix starts the name of a generated template whose content was not known when its pod was admitted.
 const deferredPrefix = multus.NamePrefix + "000000"
 
+// PlannedAnnotation is the name that follows from the content of a deferred template.
+const PlannedAnnotation = "networkdriver.cilium.io/planned-name"
+
 // Deferred returns the claims with which a restored pod waits for its networks, or nil for a pod that was never
 // admitted. Anyone can make a pod look restored, so the claims name new templates, which have no content. They come to
 // exist only when the pod passes [Claims].
@@ -44,12 +47,12 @@ func (p Plan) TemplatesOf(pod *corev1.Pod) map[string]*resourceapi.ResourceClaim
 	templates := map[string]*resourceapi.ResourceClaimTemplate{}
 	for i, entry := range entries {
 		name := *entry.ResourceClaimTemplateName
-		if !sameEntries || !strings.HasPrefix(name, deferredPrefix) {
-			i = slices.IndexFunc(p.Claims, func(c Claim) bool { return c.Template.Name == name })
-		}
-		if i >= 0 {
-			templates[name] = p.Claims[i].Template.DeepCopy()
-			templates[name].Name = name
+		if j := slices.IndexFunc(p.Claims, func(c Claim) bool { return c.Template.Name == name }); j >= 0 {
+			templates[name] = p.Claims[j].Template
+		} else if sameEntries && strings.HasPrefix(name, deferredPrefix) {
+			t := p.Claims[i].Template.DeepCopy()
+			t.Name, t.Annotations = name, map[string]string{PlannedAnnotation: t.Name}
+			templates[name] = t
 		}
 	}
 	return templates

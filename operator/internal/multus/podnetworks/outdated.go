@@ -77,5 +77,18 @@ func (r *outdatedReconciler) isOutdated(ctx context.Context, pod *corev1.Pod) bo
 		return false
 	}
 	p, err := plan.Claims(ctx, r.objects, selections, pod.Namespace)
-	return err == nil && len(p.TemplatesOf(pod)) != max(len(p.Claims), len(generatedTemplates(pod)))
+	return err == nil && !r.fits(ctx, p, pod)
+}
+
+// fits reports whether the pod has the planned claims. A deferred template fits until it exists with other content.
+func (r *outdatedReconciler) fits(ctx context.Context, p plan.Plan, pod *corev1.Pod) bool {
+	templates := p.TemplatesOf(pod)
+	for _, planned := range templates {
+		stored := &resourceapi.ResourceClaimTemplate{}
+		if r.client.Get(ctx, client.ObjectKeyFromObject(planned), stored) == nil &&
+			stored.Annotations[plan.PlannedAnnotation] != planned.Annotations[plan.PlannedAnnotation] {
+			return false
+		}
+	}
+	return len(templates) == max(len(p.Claims), len(generatedTemplates(pod)))
 }

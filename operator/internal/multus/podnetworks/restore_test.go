@@ -47,4 +47,11 @@ func (c cluster) testRestoredPod(t *testing.T) {
 	r := &templateReconciler{client: c.Client, objects: c.Client}
 	require.ErrorContains(t, r.create(ctx, generatedTemplates(foreign)[0], foreign), "not available to namespace blue")
 	require.ErrorContains(t, r.create(ctx, generatedTemplates(partial)[0], partial), "recreate the pod")
+
+	t.Log("The pod is outdated once its network gives another claim.")
+	for networks, fits := range map[string]bool{"late": true, "plain": false} {
+		p, err := planFor(t, c.Client, "red", networks)
+		require.NoError(t, err)
+		require.Equal(t, fits, (&outdatedReconciler{client: c.Client}).fits(ctx, p, restored))
+	}
 }
