@@ -319,7 +319,7 @@ func TestAlerts(t *testing.T) {
 		"NetworkDriverNoAgents":             {{constant("registered", 1)}, nil},
 		"NetworkDriverAgentDown":            {nil, {constant("operator_agent_gone", 1)}},
 		"NetworkDriverNetworkDown":          gauge("operator_network_down", 0, 1, "network", "a"),
-		"NetworkDriverDeviceFailed":         gauge("allocations", 0, 1, "state", "Failed"),
+		"NetworkDriverDeviceFailed":         gauge("failed_devices", 0, 1),
 		"NetworkDriverDeviceUnhealthy":      gauge("unhealthy_devices", 0, 1, "cause", "CarrierLost"),
 		"NetworkDriverDeviceQuarantined":    gauge("quarantined_devices", 0, 1),
 		"NetworkDriverPublicationStale":     gauge("publication_failing", 0, 1),

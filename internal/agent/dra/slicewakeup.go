@@ -33,7 +33,8 @@ func (u *wakeUp) afterSync(ctx context.Context, pool string) {
 		return
 	}
 	u.seen = controller.GetStats()
-	if u.seen.NumDeletes == before.NumDeletes || u.seen.NumCreates+u.seen.NumUpdates > before.NumCreates+before.NumUpdates {
+	if u.seen.NumDeletes == before.NumDeletes ||
+		u.seen.NumCreates+u.seen.NumUpdates > before.NumCreates+before.NumUpdates {
 		return
 	}
 	if err := u.touch(ctx, pool); err != nil && ctx.Err() == nil {

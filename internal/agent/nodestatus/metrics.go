@@ -18,6 +18,7 @@ type Metrics struct {
 	Quarantined    prometheus.Gauge
 	allocations    *prometheus.GaugeVec
 	pools          *prometheus.GaugeVec
+	failed         prometheus.Gauge
 	awaitingConfig prometheus.Gauge
 	degraded       *prometheus.GaugeVec
 }
@@ -41,6 +42,10 @@ func NewMetrics() *Metrics {
 			Namespace: "cilium", Subsystem: "networkdriver", Name: "pool_devices",
 			Help: "Devices of each pool, by state: offered (published), free or allocated.",
 		}, []string{"pool", "state"}),
+		failed: prometheus.NewGauge(prometheus.GaugeOpts{
+			Namespace: "cilium", Subsystem: "networkdriver", Name: "failed_devices",
+			Help: "Prepared devices that have failed, unless their pod is the cause.",
+		}),
 		awaitingConfig: prometheus.NewGauge(prometheus.GaugeOpts{
 			Namespace: "cilium", Subsystem: "networkdriver", Name: "awaiting_config",
 			Help: "1 while the agent is ready, but has had no node config.",
@@ -54,24 +59,29 @@ func NewMetrics() *Metrics {
 
 // Collectors returns the collectors to register.
 func (m *Metrics) Collectors() []prometheus.Collector {
-	return []prometheus.Collector{m.LastConfig, m.Quarantined, m.allocations, m.pools, m.awaitingConfig, m.degraded}
+	return []prometheus.Collector{m.LastConfig, m.Quarantined, m.allocations, m.pools, m.failed, m.awaitingConfig, m.degraded}
 }
 
 // ExportState exports whether the node only waits for a config, and its condition Degraded.
 func ExportState(m *Metrics, awaitsConfig bool, conditions []metav1.Condition) {
 	m.awaitingConfig.Set(map[bool]float64{true: 1}[awaitsConfig])
 	m.degraded.Reset()
-	if c := meta.FindStatusCondition(conditions, v2alpha1.ConditionDegraded); c != nil && c.Status == metav1.ConditionTrue {
+	c := meta.FindStatusCondition(conditions, v2alpha1.ConditionDegraded)
+	if c != nil && c.Status == metav1.ConditionTrue {
 		m.degraded.WithLabelValues(c.Reason).Set(1)
 	}
 }
 
 // CountDevices counts devices by their states and pools.
 func (m *Metrics) CountDevices(rows []*tables.DRAAllocation, pools []v2alpha1.DevicePoolStatus) {
-	states := map[string]int{}
+	states, failed := map[string]int{}, 0.0
 	for _, row := range rows {
 		states[row.State()]++
+		if failedByNode(row) {
+			failed++
+		}
 	}
+	m.failed.Set(failed)
 	for _, state := range tables.States {
 		m.allocations.WithLabelValues(state).Set(float64(states[state]))
 	}
@@ -82,3 +92,5 @@ func (m *Metrics) CountDevices(rows []*tables.DRAAllocation, pools []v2alpha1.De
 		m.pools.WithLabelValues(p.Name, "allocated").Set(float64(p.Allocated))
 	}
 }
+
+func failedByNode(row *tables.DRAAllocation) bool { return row.Error != "" && !row.PodFault }

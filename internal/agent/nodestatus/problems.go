@@ -38,7 +38,7 @@ func (v View) problems() (all []Problem) {
 		}
 	}
 	for _, a := range v.Allocations {
-		if a.Error != "" && !a.PodFault {
+		if failedByNode(a) {
 			degraded = append(degraded, Problem{Reason: ReasonDeviceFailed, Pools: []string{a.Pool},
 				Message: fmt.Sprintf("device %s of claim %s: %s", a.DeviceName, a.Claim(), problem.Unmark(a.Error))})
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -141,4 +142,10 @@ func TestStatusExplainsEmptyPools(t *testing.T) {
 	v.AddKubelet(dra.State{Publication: &dra.Publication{Pools: map[string]int{}}})
 	v.ExplainPools(configs, nil)
 	require.Equal(t, "no device matches: the pool's device managers have found none", v.Status().Pools[0].Message)
+}
+
+func TestPodFaultIsNoFailedDevice(t *testing.T) {
+	m := NewMetrics()
+	m.CountDevices([]*tables.DRAAllocation{{}, {Error: "of the node"}, {Error: "of the pod", PodFault: true}}, nil)
+	require.Equal(t, 1.0, testutil.ToFloat64(m.failed))
 }

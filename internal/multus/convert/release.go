@@ -25,7 +25,8 @@ var (
 )
 
 func checkRelease(release string) error {
-	if v, err := version.ParseGeneric(release); release != "" && (err != nil || v.LessThan(version.MustParse(oldestRelease))) {
+	v, err := version.ParseGeneric(release)
+	if release != "" && (err != nil || v.LessThan(version.MustParse(oldestRelease))) {
 		return fmt.Errorf("--driver-version: %.64q is not a release from %s on", release, oldestRelease)
 	}
 	return nil

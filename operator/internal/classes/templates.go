@@ -116,7 +116,8 @@ func (c *Controller) reconcileTemplate(ctx context.Context, request reconcile.Re
 
 // keepTemplate creates, recreates or deletes a namespace's template. wanted is nil if the namespace needs none.
 // Claims are copies of their template, so running pods keep their devices.
-func (w owner) keepTemplate(ctx context.Context, key client.ObjectKey, wanted *resourceapi.ResourceClaimTemplate) error {
+func (w owner) keepTemplate(ctx context.Context, key client.ObjectKey, wanted *resourceapi.ResourceClaimTemplate,
+) error {
 	if wanted != nil {
 		spec, err := json.Marshal(wanted.Spec)
 		if err != nil {

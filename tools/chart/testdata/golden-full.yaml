@@ -2421,7 +2421,7 @@ spec:
         runbook: Documentation/troubleshoot.md#networkdriverdevicefailed
         summary: '{{ $value }} prepared devices on {{ $labels.node }} could not be attached
           or released.'
-      expr: sum by (node) (cilium_networkdriver_allocations{state="Failed"}) > 0
+      expr: sum by (node) (cilium_networkdriver_failed_devices) > 0
       for: 5m
       labels:
         severity: warning

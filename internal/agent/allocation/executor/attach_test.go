@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/cilium/statedb"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 	kubetypes "k8s.io/apimachinery/pkg/types"
@@ -437,4 +438,5 @@ func TestPodFault(t *testing.T) {
 		require.ErrorIs(t, f.Attach(t.Context(), newSandbox("pod", "s1")), tt.err)
 		require.Equal(t, tt.podFault, f.row("a").PodFault, "%v", tt.err)
 	}
+	require.Equal(t, 1.0, testutil.ToFloat64(f.metrics.moves.WithLabelValues("attach", "failure")), "only the node's")
 }

@@ -45,7 +45,10 @@ func NewMetrics(registry prometheus.Registerer) (*Metrics, error) {
 
 func (m *Metrics) observe(operation string, took time.Duration, err error) {
 	result := "success"
-	if err != nil {
+	switch {
+	case err != nil && operation == "attach" && isPodFault(err):
+		result = "invalid"
+	case err != nil:
 		result = "failure"
 	}
 	m.moves.WithLabelValues(operation, result).Inc()

@@ -143,6 +143,10 @@ func TestAPINetworks(t *testing.T) {
 	require.NoError(t, c.Delete(t.Context(), &kept))
 	require.Equal(t, v2alpha1.AddressInUse, get("kept.198.51.100.1").Spec.State, "pods keep their addresses")
 	require.NoError(t, c.Update(t.Context(), reserve(get("kept.198.51.100.1"), time.Now())))
+	eventually("a deleted network that pods use is down", func() bool {
+		return testutil.CollectAndCount(m.down) == testutil.CollectAndCount(m.stalled)+1 &&
+			testutil.ToFloat64(m.down.WithLabelValues("kept")) == 1
+	})
 	kept.ObjectMeta = metav1.ObjectMeta{Name: "kept"}
 	require.NoError(t, c.Create(t.Context(), &kept))
 	eventually("a network that returns without addressReuse ends its reservations", func() bool {

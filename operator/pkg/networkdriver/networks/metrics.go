@@ -34,7 +34,7 @@ func newMetrics(registerer prometheus.Registerer) (m *metrics, err error) {
 			"network", "family", "state"),
 		servingNodes: gauge("network_serving_nodes", "Nodes that serve a network.", "network"),
 		stalled:      gauge("network_stalled", "1 while a network has the condition Stalled.", "network"),
-		down:         gauge("network_down", "1 while a network is stalled, or lacks its pool or all its agents.", "network"),
+		down:         gauge("network_down", "1 while a network has an outage.", "network"),
 		agentGone:    gauge("agent_gone", "1 for each node that has a node config but no agent.", "node"),
 	}
 	return m, err
@@ -78,8 +78,12 @@ func (m *metrics) set(network *v2alpha1.CiliumNetworkDriverNetwork) {
 	}
 }
 
-func (m *metrics) forget(network string) {
+// setMissing counts a deleted network as down while pods have its addresses, because they cannot start again.
+func (m *metrics) setMissing(network string, isUsed bool) {
 	for _, g := range m.ofNetworks() {
 		g.DeletePartialMatch(prometheus.Labels{"network": network})
+	}
+	if isUsed {
+		m.down.WithLabelValues(network).Set(1)
 	}
 }

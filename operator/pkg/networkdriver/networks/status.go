@@ -139,7 +139,7 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	}
 	network := &v2alpha1.CiliumNetworkDriverNetwork{}
 	if err := r.client.Get(ctx, request.NamespacedName, network); err != nil {
-		r.metrics.forget(request.Name)
+		r.metrics.setMissing(request.Name, r.index.claimsOf(request.Name) > 0)
 		return reconcile.Result{}, client.IgnoreNotFound(err)
 	}
 	neighbors, err := r.list(ctx, sharesSubnetWith(network))

@@ -29,7 +29,7 @@ groups:
       summary: "No node serves the network {{ $labels.network }}; its new pods do not start."
       runbook: Documentation/troubleshoot.md#networkdrivernetworkdown
   - alert: NetworkDriverDeviceFailed
-    expr: sum by (node) (cilium_networkdriver_allocations{state="Failed"}) > 0
+    expr: sum by (node) (cilium_networkdriver_failed_devices) > 0
     for: 5m
     labels:
       severity: warning
