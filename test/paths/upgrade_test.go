@@ -23,7 +23,7 @@ import (
 
 var recordRelease = flag.String("record-release", "", "Write the rules of this checkout to testdata, as that release")
 
-// acceptedRoutes is the manual's name for homeRoutes, which Tailscale adds for a subnet router at home.
+// acceptedRoutes is the manual's name for homeRoutes, which Tailscale adds for a subnet router on the LAN.
 const (
 	acceptedRoutes = "Tailscale with routes to your own subnets"
 	homeRoutes     = "route add 10.88.0.0/24 dev own table 52\nroute add 10.50.0.0/16 dev own table 52"

@@ -105,3 +105,20 @@ func TestEth0InTheGatewaysSubnetKeepsItsPath(t *testing.T) {
 	f.attachNIC(withGateway("net1", "192.0.2.10"))
 	f.requireHops("from 192.0.2.77", map[string]string{"203.0.113.1": "dev eth0", "192.0.2.7": "dev eth0"})
 }
+
+func TestRejectRouteDoesNotHideTheGateway(t *testing.T) {
+	for _, reject := range []string{"blackhole 198.0.0.0/8", "unreachable 128.0.0.0/1", "prohibit 198.19.0.0/16"} {
+		f := setupLAN(t)
+		f.attachNIC(withGateway("net1", "192.0.2.10"))
+		for range 2 { // The second round remembers the routes.
+			require.NoError(t, f.examine().Drift)
+		}
+		f.pod.ip("route add "+reject, "route add 198.18.0.0/24 via 192.0.2.7")
+		f.repair()
+		hops := map[string]string{"198.19.0.1": "via 192.0.2.1", "198.18.0.1": "via 192.0.2.7"}
+		f.requireHops("from 192.0.2.10", hops)
+		f.pod.ip("route del " + reject)
+		f.repair()
+		f.requireHops("from 192.0.2.10", hops)
+	}
+}

@@ -15,7 +15,16 @@ import (
 
 // A workload adds its routes to the main table. Traffic that has a link's own table must follow those on that link, and
 // no others. A rule can reject the routes of only one link group, which is enough while all other links are in group 0.
-// Otherwise, the periodic scan copies the link's routes into its table.
+// No rule can ignore a blackhole. With one of those, or with another group, the periodic scan therefore copies the
+// link's routes into its table.
+
+// routeWatch is which routes of the workload call for another update.
+type routeWatch int
+
+const (
+	watchRejects routeWatch = iota + 1 // the first blackhole, unreachable or prohibit route
+	watchAll                           // also each route on the link
+)
 
 // copyMetric tells those copies from the network's routes.
 const copyMetric = 1<<31 - 79
@@ -26,6 +35,13 @@ func (u *update) planLinkRoutes(lister *routeLister, pod podLinks, link int, sel
 ) (rules []*netlink.Rule, _ error) {
 	needsCopies := slices.ContainsFunc(pod.links,
 		func(l netlink.Link) bool { return l.Attrs().Index != link && l.Attrs().Group != 0 })
+	if !needsCopies && len(selecting) > 0 {
+		var err error
+		if needsCopies, err = lister.hasRejectRoute(); err != nil {
+			return nil, err
+		}
+		u.watch = max(u.watch, watchRejects)
+	}
 	if needsCopies && link != index {
 		return nil, nil
 	}
@@ -51,7 +67,7 @@ func (u *update) planCopies(lister *routeLister, table routeFilter, needed bool)
 	var present, wanted, inMain []netlink.Route
 	routes, err := lister.list(table)
 	if err == nil && needed {
-		u.copiesRoutes = true
+		u.watch = watchAll
 		inMain, err = lister.list(
 			routeFilter{family: table.family, table: unix.RT_TABLE_MAIN, link: table.link, limit: maxListedRoutes})
 	}

@@ -94,17 +94,17 @@ func RouteDrift(m *Mover, dev types.Device, a *types.Attachment) error {
 }
 
 // routeDrift also reports whether the agent copies the link's routes.
-func (m *Mover) routeDrift(dev types.Device, a *types.Attachment) (copiesRoutes bool, drift, err error) {
+func (m *Mover) routeDrift(dev types.Device, a *types.Attachment) (watch routeWatch, drift, err error) {
 	var outdated bool
 	err = m.inPod(a.NetNS, func(host, pod *nic.Place) error {
 		u, err := m.planPrimary(host, pod, dev.Link().Kind, a.IfIndex)
-		outdated, copiesRoutes = len(u.routes)+len(u.stale)+len(u.missing) > 0, u.copiesRoutes
+		outdated, watch = len(u.routes)+len(u.stale)+len(u.missing) > 0, u.watch
 		return err
 	})
 	if err != nil || !outdated {
-		return copiesRoutes, nil, err
+		return watch, nil, err
 	}
-	return copiesRoutes, device.RepairableDrift{
+	return watch, device.RepairableDrift{
 		Reason: "the agent's routes and rules no longer match the addresses and routes of the pod and its node",
 		Repair: func(context.Context) error {
 			return m.inPod(a.NetNS, func(host, pod *nic.Place) error {
@@ -133,8 +133,7 @@ func (m *Mover) keepPrimary(host, pod *nic.Place, kind string, index int) error 
 type update struct {
 	routes         []routeChange
 	stale, missing []*netlink.Rule
-	// copiesRoutes is true if any route that the workload adds to the link needs another update.
-	copiesRoutes bool
+	watch          routeWatch
 }
 
 // planPrimary returns the update that the pod needs.

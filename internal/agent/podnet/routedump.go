@@ -4,6 +4,7 @@
 package podnet
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -22,6 +23,8 @@ import (
 type routeFilter struct {
 	family, table, link int
 	protocol            uint8
+	// kind selects another type than unicast, such as RTN_BLACKHOLE.
+	kind uint8
 	// limit is the number of routes after which the others are skipped. A pod can add any number.
 	limit int
 }
@@ -67,7 +70,7 @@ func (l *routeLister) list(f routeFilter) (routes []netlink.Route, err error) {
 			return nil, err
 		}
 	}
-	header := &nl.RtMsg{RtMsg: unix.RtMsg{Family: uint8(f.family), Protocol: f.protocol, Type: unix.RTN_UNICAST}}
+	header := &nl.RtMsg{RtMsg: unix.RtMsg{Family: uint8(f.family), Protocol: f.protocol, Type: cmp.Or(f.kind, unix.RTN_UNICAST)}}
 	request := []nl.NetlinkRequestData{header, nl.NewRtAttr(unix.RTA_TABLE, nl.Uint32Attr(uint32(f.table)))}
 	if f.link != 0 {
 		request = append(request, nl.NewRtAttr(unix.RTA_OIF, nl.Uint32Attr(uint32(f.link))))
@@ -85,6 +88,19 @@ func (l *routeLister) list(f routeFilter) (routes []netlink.Route, err error) {
 		return nil, fmt.Errorf("list the routes of table %d: %w", f.table, err)
 	}
 	return routes, nil
+}
+
+// hasRejectRoute reports whether the main table has a blackhole, unreachable or prohibit route.
+func (l *routeLister) hasRejectRoute() (bool, error) {
+	for _, family := range []int{unix.AF_INET, unix.AF_INET6} {
+		for _, kind := range []uint8{unix.RTN_BLACKHOLE, unix.RTN_UNREACHABLE, unix.RTN_PROHIBIT} {
+			found, err := l.list(routeFilter{family: family, table: unix.RT_TABLE_MAIN, kind: kind, limit: 1})
+			if err != nil || len(found) > 0 {
+				return err == nil, err
+			}
+		}
+	}
+	return false, nil
 }
 
 var errEnough = errors.New("the limit of routes is reached")

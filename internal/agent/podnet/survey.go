@@ -35,7 +35,7 @@ type Finding struct {
 
 // Survey examines the links in pods for the periodic scan. Entering a pod's network namespace costs several times more
 // than reading it from the host, so a survey enters only the pods whose addresses, or whose node's, have changed.
-// Of a link whose routes the agent copies, it also compares those.
+// Of a link with a gateway's table, it also compares the routes that its [routeWatch] names.
 type Survey struct {
 	// passed holds the addresses with which each link's routes through eth0 were right in the last round.
 	passed atomic.Pointer[map[linkInPod]addressState]
@@ -49,9 +49,9 @@ type linkInPod struct {
 type addressState struct {
 	host, pod uint64
 	period    time.Time
-	// routes is the digest of the link's routes, which counts only if the agent copies them.
-	copiesRoutes bool
-	routes       uint64
+	// routes is the digest of the routes that watch names.
+	watch  routeWatch
+	routes uint64
 }
 
 // Examine returns a finding for each device. A device that it cannot read gets the zero Finding.
@@ -83,12 +83,12 @@ func (s *Survey) Examine(m *Mover, devices []types.Prepared) []Finding {
 		ofPod, podErr := digestOfAddresses(strict, namespace)
 		link, state := linkInPod{a.NetNS, a.DeviceIndex()}, addressState{host: ofHost, pod: ofPod, period: period}
 		known := found && errors.Join(hostErr, podErr) == nil
-		if state.copiesRoutes = before[link].copiesRoutes; state.copiesRoutes {
-			state.routes, err = m.digestOfRoutes(a)
+		if state.watch = before[link].watch; state.watch != 0 {
+			state.routes, err = m.digestOfRoutes(a, state.watch)
 			known = known && err == nil
 		}
 		if !known || before[link] != state {
-			state.copiesRoutes, findings[i].Drift, err = m.routeDrift(p.Device, a)
+			state.watch, findings[i].Drift, err = m.routeDrift(p.Device, a)
 			known = known && err == nil && findings[i].Drift == nil
 		}
 		if known {
@@ -98,8 +98,8 @@ func (s *Survey) Examine(m *Mover, devices []types.Prepared) []Finding {
 	return findings
 }
 
-// digestOfRoutes reads a link's routes in the main table.
-func (m *Mover) digestOfRoutes(a *types.Attachment) (uint64, error) {
+// digestOfRoutes reads the watched routes in the main table.
+func (m *Mover) digestOfRoutes(a *types.Attachment, watch routeWatch) (uint64, error) {
 	ns, err := netnamespace.Open(a.NetNS)
 	if err != nil {
 		return 0, err
@@ -107,6 +107,11 @@ func (m *Mover) digestOfRoutes(a *types.Attachment) (uint64, error) {
 	defer ns.Close()
 	lister, digest := m.routesOf(ns), fnv.New64a()
 	defer lister.close()
+	rejects, err := lister.hasRejectRoute()
+	if err != nil || !rejects && watch == watchRejects {
+		return 0, err
+	}
+	fmt.Fprint(digest, rejects)
 	for _, family := range []int{unix.AF_INET, unix.AF_INET6} {
 		routes, err := lister.list(routeFilter{family: family, table: unix.RT_TABLE_MAIN, link: a.IfIndex, limit: maxListedRoutes})
 		if err != nil {
