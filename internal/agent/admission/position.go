@@ -22,8 +22,10 @@ const limitsRequest = "resources.limits"
 //
 // Kubernetes generates the name of a claim from a template, so the name in the pod's spec counts. For limits it also
 // generates the requests' names, which change with the pod's containers and other limits, so the class counts.
-func setPositions(claim *resourceapi.ResourceClaim, results []resourceapi.DeviceRequestAllocationResult, devices []*wanted) {
-	nameInPod, ofClass := cmp.Or(claim.Annotations[resourceapi.PodResourceClaimAnnotation], claim.Name), map[string]int32{}
+func setPositions(claim *resourceapi.ResourceClaim, results []resourceapi.DeviceRequestAllocationResult,
+	devices []*wanted) {
+	nameInPod := cmp.Or(claim.Annotations[resourceapi.PodResourceClaimAnnotation], claim.Name)
+	ofClass := map[string]int32{}
 	for i, w := range devices {
 		class, request := w.asked.Class, resourceclaim.BaseRequestRef(w.request)
 		w.position = v2alpha1.AddressReservation{Claim: nameInPod, Request: request, Ordinal: w.ordinal}

@@ -77,6 +77,17 @@ func TestChangedClass(t *testing.T) {
 	}
 }
 
+func TestEmptyValueHidesNoForgedParameter(t *testing.T) {
+	const class = `{"vlan":100,"rdma":false}`
+	for _, forged := range []string{`{"ipv4Addr":"10.0.0.1/24"}`, `{"rdma":true}`} {
+		f := newFixture(t, "a")
+		f.Networks.Rules["pool"], f.Networks.Classes["class"] = v2alpha1.ClaimsNetworkOnly, []string{class}
+		_, err := f.Prepare(t.Context(),
+			newClaim("c", with("net", "a"), fromClass(forged), fromClass(`{"ipv4Addr":""}`), fromClass(class)))
+		assert.ErrorContains(t, err, "the class was changed since", forged)
+	}
+}
+
 // The plugin cannot use admission's own rule, which builds only on Linux.
 func TestClaimsMaySetWhatAClassMayChange(t *testing.T) {
 	f := newFixture(t)

@@ -69,7 +69,8 @@ func (d Device) className(request string) string {
 func (d Device) parameters(source resourceapi.AllocationConfigSource, request string) (found [][]byte) {
 	for _, c := range d.Claim.Status.Allocation.Devices.Config {
 		if c.Source == source && c.Opaque != nil && c.Opaque.Driver == d.Driver && (len(c.Requests) == 0 ||
-			slices.Contains(c.Requests, request) || slices.Contains(c.Requests, resourceclaim.BaseRequestRef(request))) {
+			slices.Contains(c.Requests, request) ||
+			slices.Contains(c.Requests, resourceclaim.BaseRequestRef(request))) {
 			found = append(found, c.Opaque.Parameters.Raw)
 		}
 	}
@@ -89,7 +90,8 @@ func (d Device) refusals(r record, request string, spec *networkSpec, known Clus
 	case r.Driver != "" || r.RDMA:
 		found = append(found, because("a Strict policy refuses VFIO and RDMA"))
 	default:
-		found = append(found, NoReboot+" if a container is privileged or has NET_RAW or NET_ADMIN, which a Strict policy refuses")
+		found = append(found, NoReboot+
+			" if a container is privileged or has NET_RAW or NET_ADMIN, which a Strict policy refuses")
 	}
 	if r.Driver != "" && spec.DHCP != nil {
 		found = append(found, because("a VF with %s cannot get a lease", r.Driver))
@@ -97,7 +99,7 @@ func (d Device) refusals(r record, request string, spec *networkSpec, known Clus
 	return found
 }
 
-// refusals returns a sentence for each reason why the device would get no address. rule returns its pool's claims field.
+// refusals returns a sentence for each reason why the device would get no address. rule is [Device.rule].
 func (a addressing) refusals(rule func() string) (found []string) {
 	if len(a.own.Subnets) > 0 &&
 		!slices.ContainsFunc(a.own.Subnets, func(s v2alpha1.NetworkSubnet) bool { return a.selectsNode(&s, true) }) {

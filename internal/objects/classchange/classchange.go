@@ -39,8 +39,8 @@ func Refused(rule, driver string, allocated [][]byte, class *resourceapi.DeviceC
 	if gone < 0 || rule == v2alpha1.ClaimsAny {
 		return nil
 	}
-	had := merge(allocated...)
-	if rule == v2alpha1.ClaimsNetworkOnly && (claimCouldSet(had, nil) || claimCouldSet(had, merge(present...))) {
+	if rule == v2alpha1.ClaimsNetworkOnly &&
+		(claimCouldSet(allocated, nil) || claimCouldSet(allocated, merge(present...))) {
 		return nil
 	}
 	return allocated[gone]
@@ -57,13 +57,16 @@ func merge(layers ...[]byte) parameters {
 	return merged
 }
 
-// claimCouldSet reports whether a claim in a NetworkOnly pool could get the wanted parameters from the class's.
-func claimCouldSet(wanted, class parameters) bool {
-	for name, value := range wanted {
-		if !reflect.DeepEqual(value, class[name]) && !IsFree(name, value) {
-			return false
+// claimCouldSet reports whether a claim in a NetworkOnly pool could get the allocated parameters from the class's.
+func claimCouldSet(allocated [][]byte, class parameters) bool {
+	for _, layer := range allocated { // Each one counts, because the agent lets no empty value override an earlier one.
+		for name, value := range merge(layer) {
+			if !reflect.DeepEqual(value, class[name]) && !IsFree(name, value) {
+				return false
+			}
 		}
 	}
+	wanted := merge(allocated...)
 	for name, value := range class { // Without its class's network or VLAN, a device would reach every VLAN.
 		if wanted[name] == nil && (name == "network" || !IsFree(name, value)) {
 			return false
