@@ -65,7 +65,8 @@ func (l *Losses) Changed(m *Mover, devices []types.Prepared) []bool {
 }
 
 // Restore makes one attempt to add what the kernel has dropped from the device's link. It returns what remains lost.
-func (l *Losses) Restore(m *Mover, p types.Prepared) (loss types.Loss) {
+func (l *Losses) Restore(m *Mover, p types.Prepared) types.Loss {
+	loss := p.Attachment.Loss // A failed read changes nothing.
 	m.readPods(func(readerOf func(string) (podReader, error)) {
 		pod, err := readerOf(p.Attachment.NetNS)
 		if err != nil {

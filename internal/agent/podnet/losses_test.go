@@ -4,6 +4,8 @@
 package podnet
 
 import (
+	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/objects/claimdevices"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -115,6 +118,29 @@ func TestWhatThePodRemovesIsOnlyReported(t *testing.T) {
 			f.bounce()
 		}
 	}
+}
+
+func TestRoutesOutsideThePlanAreFollowed(t *testing.T) {
+	config := withAddresses(false)
+	config.Joined.Addresses, config.Joined.DHCP = nil, &v2alpha1.NetworkDHCP{}
+	f := setupLosses(t, config)
+	f.device.Config = config.WithLease(&types.Lease{
+		Address: netip.MustParsePrefix("192.0.2.10/24"), Router: netip.MustParseAddr(lan4.neighbor),
+		Expires: time.Now().Add(time.Hour),
+	})
+	require.NoError(t, f.ApplyLease(f.attached, f.device.Config))
+	want := f.routing()
+	f.bounce()
+	require.Zero(t, f.scan())
+	require.ElementsMatch(t, want, f.routing())
+	f.pod.ip("route flush dev net1", fmt.Sprint("route flush table ", firstLeaseTable+f.attached.IfIndex))
+	require.Contains(t, f.scan().Message, "has lost its route to 0.0.0.0/0, 192.0.2.0/24 in")
+
+	f = setupLosses(t, withAddresses(true))
+	f.pod.ip(fmt.Sprint("route flush table ", firstTable+f.attached.IfIndex))
+	require.Contains(t, f.scan().Message, "has lost its route to 192.0.2.0/24 in")
+	f.attached.NetNS += "-unreadable"
+	require.Equal(t, claimdevices.ReasonRouteLost, f.losses.Restore(f.Mover, f.device).Reason)
 }
 
 func TestLossWhileTheAgentWasStoppedIsReported(t *testing.T) {

@@ -43,6 +43,8 @@ const (
 	prepend
 	// remove deletes the route.
 	remove
+	// expect is for a route that something else adds. Only the search for lost routes uses it.
+	expect
 )
 
 func (p *plan) route(action routeAction, route *netlink.Route) {

@@ -37,7 +37,29 @@ type shortfall struct {
 func routeName(r *netlink.Route) string { return fmt.Sprint(r.Dst, " in table ", r.Table) }
 
 // isRequired reports whether the link has certainly got the route at its attach.
-func (c routeChange) isRequired() bool { return c.action == addOrFail || c.action == prepend }
+func (c routeChange) isRequired() bool {
+	return c.action != remove && (c.action != addIfMissing || isTableOf(c.route.LinkIndex, c.route.Table))
+}
+
+// expectImplied adds the routes that a link gets outside its plan: from the kernel, and from [Mover.routeThroughRouter].
+func (p *plan) expectImplied(config types.DeviceConfig) {
+	vrf := config.LinkSettings().VRF
+	for _, a := range p.addresses {
+		removes := func(c routeChange) bool { return c.action == remove && destination(*c.route) == a.Masked() }
+		if !a.IsSingleIP() && !slices.ContainsFunc(p.routes, removes) {
+			p.route(expect, p.subnetRoute(vrfTable(vrf), a.Addr(), a.Masked()))
+		}
+	}
+	lease := config.Lease()
+	if lease != nil && config.CNI == nil && vrf.Name == "" && lease.Router.IsValid() &&
+		lease.Router != lease.Address.Addr() {
+		p.route(expect, p.routerRoute())
+	}
+}
+
+func (p *plan) routerRoute() *netlink.Route {
+	return p.kernelRoute(types.Route{To: netip.PrefixFrom(netip.IPv4Unspecified(), 0)}, firstLeaseTable+p.link.Index)
+}
 
 func (s shortfall) names() sets.Set[string] {
 	names := sets.New[string]()
@@ -71,7 +93,8 @@ func (s shortfall) loss() types.Loss {
 	switch {
 	case s.down:
 		return types.Loss{Reason: claimdevices.ReasonInterfaceDown,
-			Message: problem.Sprintf("interface %s is down in the pod", s.name).Fix("set it up there, or recreate the pod")}
+			Message: problem.Sprintf("interface %s is down in the pod", s.name).
+				Fix("set it up there, or recreate the pod")}
 	case len(addresses) > 0:
 		return lost(claimdevices.ReasonAddressLost, "address", addresses)
 	case len(routes) > 0:
@@ -90,6 +113,7 @@ func (m *Mover) findShortfall(pod podReader, p types.Prepared) (s shortfall, _ e
 	if err != nil {
 		return s, err
 	}
+	wanted.expectImplied(config)
 	links, err := pod.linksByAddress()
 	if err != nil {
 		return s, err
@@ -131,7 +155,8 @@ func (m *Mover) withoutPresent(a *types.Attachment, planned []routeChange) (miss
 	for _, c := range planned {
 		present, listed := byFamily[c.route.Family]
 		if !listed {
-			if present, err = lister.list(routeFilter{family: c.route.Family, link: a.IfIndex, limit: maxListedRoutes}); err != nil {
+			present, err = lister.list(routeFilter{family: c.route.Family, link: a.IfIndex, limit: maxListedRoutes})
+			if err != nil {
 				return nil, err
 			}
 			byFamily[c.route.Family] = present
@@ -165,14 +190,14 @@ func (m *Mover) restoreDropped(p types.Prepared, s shortfall, removed sets.Set[s
 			func(a netip.Prefix) bool { return removed.Has(a.String()) })}
 		errs := []error{dropped.apply(pod, true)}
 		for _, c := range s.routes {
-			if removed.Has(routeName(c.route)) {
+			if c.action == expect || removed.Has(routeName(c.route)) {
 				continue
 			}
 			if err := c.apply(pod); err != nil && !errors.Is(err, unix.EEXIST) {
 				errs = append(errs, c.explain(err))
 			}
 		}
-		if p.Config.Lease() != nil {
+		if p.Config.Lease() != nil && !removed.Has(routeName(dropped.routerRoute())) {
 			errs = append(errs, m.routeThroughRouter(pod, attrs, p.Config))
 		}
 		if len(removed) == 0 {

@@ -151,8 +151,9 @@ func addresses(allocated []netip.Prefix, onInterface []string) []netip.Addr {
 	return found
 }
 
-// passesTraffic interprets the condition Healthy, whose reason is the most severe health condition.
+// passesTraffic interprets the condition Healthy, whose reason is the most severe health condition. A pod that has
+// removed an address or a route may still serve, in its other IP family or from a userspace stack.
 func passesTraffic(healthy *metav1.Condition) bool {
-	return healthy == nil || healthy.Status != metav1.ConditionFalse || healthy.Reason == "SlowLink" ||
-		healthy.Reason == ReasonRouteLost
+	return healthy == nil || healthy.Status != metav1.ConditionFalse ||
+		slices.Contains([]string{"SlowLink", ReasonAddressLost, ReasonRouteLost}, healthy.Reason)
 }
