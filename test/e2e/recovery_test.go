@@ -168,18 +168,20 @@ func (r *recovery) requireNewPodStarts() {
 	r.requireAudit()
 }
 
-// restore goes back to a backup in which one pod has yet to get its addresses, and a deleted one still has them.
+// restore goes back to a backup in which one pod has yet to get its addresses, and a deleted one still has them. Nothing
+// else is wrong on the latter's node, so only the operator can notice.
 func (r *recovery) restore(bump bool) {
 	n, other := r.twoNodes()
-	leaving, backup := r.visit(n, ""), r.TempDir()
+	leaving, backup := r.visit(other, ""), r.TempDir()
 	r.waitRunning(leaving)
-	resume := r.pause(n, lab.Kubelet)
+	resume, resumeOther := r.pause(n, lab.Kubelet), r.pause(other, lab.Kubelet)
 	r.deletePods(leaving)
 	starting := r.visit(n, "")
 	r.mustShell("kubectl wait --timeout=3m --for=condition=PodScheduled pod/" + starting)
 	require.NoError(r, r.BackUpEtcd(r.ctx, backup))
 	resume()
-	r.waitRunning(starting, r.visit(other, ""))
+	resumeOther()
+	r.waitRunning(starting, r.visit(n, ""))
 	r.requirePolicyEnforced() // The agents' watches now have a revision that the backup has not reached.
 	r.requireAudit()
 

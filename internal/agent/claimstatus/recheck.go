@@ -137,7 +137,8 @@ func (s deviceStatus) notPrepared(cause string) deviceStatus {
 	}
 	return deviceStatus{
 		Pool: s.Pool, Device: s.Device, Share: s.Share, Data: withoutAddresses(s.Data),
-		Ready: metav1.ConditionFalse, Reason: claimdevices.ReasonNotPrepared, Message: truncate.UTF8(message, maxMessageLen),
+		Ready: metav1.ConditionFalse, Reason: claimdevices.ReasonNotPrepared,
+		Message: truncate.UTF8(message, maxMessageLen),
 	}
 }
 

@@ -37,7 +37,8 @@ func DuplicatesOf(k *Keeper) (Duplicates, <-chan struct{}) { return k.duplicates
 // ownerOf returns the named object if it belongs to another device than the row's, and otherwise nil.
 func (d Duplicates) ownerOf(name string, row *tables.DRAAllocation) *v2alpha1.CiliumNetworkDriverAddress {
 	for _, u := range d.unowned {
-		if u.want.Name == name && u.want.Spec.Claim.UID == string(row.ClaimUID) && u.want.Spec.Device == row.DeviceName {
+		if u.want.Name == name && u.want.Spec.Claim.UID == string(row.ClaimUID) &&
+			u.want.Spec.Device == row.DeviceName {
 			return u.owner
 		}
 	}
@@ -77,8 +78,9 @@ func (d Duplicates) Summarize(rows []*tables.DRAAllocation) (digest addresscheck
 	return digest, unowned[:min(len(unowned), addresscheck.MaxDuplicates)]
 }
 
-// Recheck makes the keeper compare the node's Address objects with its devices soon.
-func Recheck(k *Keeper) { k.reconcileSoon() }
+// Recheck makes the keeper read the objects of its devices' addresses by name, and repair them. All nodes do that at
+// once, and a list would scan all Addresses for each. The operator finds the objects that no device has.
+func Recheck(k *Keeper) { k.doubt.Notify() }
 
 // FollowOperator passes the annotations of the node's NodeConfig to the keeper. See package addresscheck.
 func FollowOperator(k *Keeper, annotations map[string]string) {

@@ -57,6 +57,14 @@ func TestOperatorWakesTheKeeper(t *testing.T) {
 		require.NoError(t, n.CheckOwnership(t.Context(), row))
 		time.Sleep(30 * time.Minute)
 		require.Equal(t, 2, objects.listsOfNode1(), "a repair costs one list")
+
+		Recheck(n.Keeper)
+		time.Sleep(time.Minute)
+		require.Equal(t, 2, objects.listsOfNode1(), "a mere reconnection costs none")
+		objects.lose()
+		Recheck(n.Keeper)
+		synctest.Wait()
+		require.NoError(t, n.CheckOwnership(t.Context(), row))
 	})
 }
 

@@ -92,8 +92,8 @@ type Keeper struct {
 
 	full, crowded fullSubnets
 
-	// wake tells Run to reconcile soon.
-	wake watchable.Signal
+	// wake tells Run to reconcile soon, and doubt to do so only if an address of a device has lost its object.
+	wake, doubt watchable.Signal
 }
 
 // claimDevice identifies a device of a claim.

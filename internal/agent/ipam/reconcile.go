@@ -43,7 +43,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	retry := backoff.New(minRetry, maxRetry)
 	var nextList time.Time // zero if a list is due now
 	for ctx.Err() == nil {
-		woken := k.wake.Changed()
+		woken, doubted := k.wake.Changed(), k.doubt.Changed()
 		wait := reconcileInterval
 		var err error
 		if !time.Now().Before(nextList) || !k.ownsAll(ctx) {
@@ -58,15 +58,15 @@ func (k *Keeper) Run(ctx context.Context) error {
 		if err != nil {
 			k.log.Warn("Cannot reconcile the node's addresses with its devices, retrying", "after", wait, "error", err)
 		}
-		if k.awaitChange(ctx, woken, wait) {
+		if k.awaitChange(ctx, woken, doubted, wait) {
 			nextList = time.Time{}
 		}
 	}
 	return nil
 }
 
-// awaitChange returns true as soon as there is a reason to reconcile, and false after the limit.
-func (k *Keeper) awaitChange(ctx context.Context, woken <-chan struct{}, limit time.Duration) bool {
+// awaitChange returns true as soon as there is a reason to reconcile, and false after a doubt or the limit.
+func (k *Keeper) awaitChange(ctx context.Context, woken, doubted <-chan struct{}, limit time.Duration) bool {
 	for timeout := time.After(limit); ; {
 		var followUp <-chan time.Time
 		duplicates, _ := k.duplicates.Get()
@@ -80,11 +80,22 @@ func (k *Keeper) awaitChange(ctx context.Context, woken <-chan struct{}, limit t
 			}
 		case <-woken:
 			return pause.For(ctx, minRetry)
+		case <-doubted:
+			return isClosed(woken)
 		case <-timeout:
-			return false
+			return isClosed(woken)
 		case <-ctx.Done():
 			return false
 		}
+	}
+}
+
+func isClosed(signal <-chan struct{}) bool {
+	select {
+	case <-signal:
+		return true
+	default:
+		return false
 	}
 }
 

@@ -10,6 +10,8 @@ package relist
 import (
 	"context"
 	"math/rand/v2"
+	"net/http/httptrace"
+	"sync/atomic"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -59,8 +61,8 @@ func Notifying(list cache.ListWithContextFunc, reconnected func()) cache.ListWit
 // continuity needs no lock, because a reflector makes one call at a time.
 type continuity struct {
 	source cache.ListerWatcherWithContext
-	// listed is true from a list until the next watch.
-	listed bool
+	// current is true from a list, or from a watch that the server has put off, until the next watch.
+	current bool
 	// timeout is when the last watch was to end. It is zero after a failure.
 	timeout time.Time
 }
@@ -68,7 +70,7 @@ type continuity struct {
 func (c *continuity) list(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 	options.ResourceVersion = ""
 	found, err := c.source.ListWithContext(ctx, options)
-	c.listed = err == nil
+	c.current = err == nil
 	return found, err
 }
 
@@ -77,22 +79,27 @@ func (c *continuity) watch(ctx context.Context, options metav1.ListOptions) (wat
 	if streamsList {
 		options.ResourceVersion = ""
 	}
-	missesNothing := func() bool { return streamsList || c.listed || time.Since(c.timeout).Abs() <= maxGap }
+	missesNothing := func() bool { return streamsList || c.current || time.Since(c.timeout).Abs() <= maxGap }
 	if !missesNothing() {
 		return nil, expire(ctx)
 	}
-	w, err := c.source.WatchWithContext(ctx, options)
+	var dialed atomic.Bool
+	trace := &httptrace.ClientTrace{ConnectStart: func(_, _ string) { dialed.Store(true) }}
+	w, err := c.source.WatchWithContext(httptrace.WithClientTrace(ctx, trace), options)
+	// The client retries by itself. On its old connection, a late answer only means that the server is busy.
+	lost := dialed.Load() && !missesNothing()
 	switch {
-	case apierrors.IsTooManyRequests(err): // The server is there, and a list would add to its load.
+	case apierrors.IsTooManyRequests(err) && !lost: // A list would add to the server's load.
+		c.current = true
 		return nil, err
 	case err != nil:
-		c.listed, c.timeout = false, time.Time{}
+		c.current, c.timeout = false, time.Time{}
 		return nil, err
-	case !missesNothing(): // The client has retried for a while.
+	case lost:
 		w.Stop()
 		return nil, expire(ctx)
 	}
-	c.listed, c.timeout = false, time.Now().Add(time.Duration(ptr.Deref(options.TimeoutSeconds, 0))*time.Second)
+	c.current, c.timeout = false, time.Now().Add(time.Duration(ptr.Deref(options.TimeoutSeconds, 0))*time.Second)
 	return w, nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/wait"
@@ -23,11 +24,11 @@ import (
 
 // server counts lists, and ends each watch at its timeout.
 type server struct {
-	t       *testing.T
-	streams bool
-	lists   atomic.Int32
-	down    atomic.Bool
-	current atomic.Pointer[watch.RaceFreeFakeWatcher]
+	t          *testing.T
+	streams    bool
+	lists      atomic.Int32
+	down, busy atomic.Bool
+	current    atomic.Pointer[watch.RaceFreeFakeWatcher]
 }
 
 func (s *server) IsWatchListSemanticsUnSupported() bool { return !s.streams }
@@ -44,6 +45,10 @@ func (s *server) List(options metav1.ListOptions) (runtime.Object, error) {
 func (s *server) Watch(options metav1.ListOptions) (watch.Interface, error) {
 	if s.down.Load() {
 		return nil, syscall.ECONNREFUSED
+	}
+	if s.busy.Load() {
+		time.Sleep(20 * time.Second)
+		return nil, apierrors.NewTooManyRequests("busy", 1)
 	}
 	w := watch.NewRaceFreeFake()
 	if options.SendInitialEvents != nil {
@@ -73,6 +78,12 @@ func TestListsAgainOnlyAfterALoss(t *testing.T) {
 
 			time.Sleep(time.Hour)
 			require.EqualValues(t, 2, s.lists.Load(), "watches have reached their timeouts")
+
+			s.busy.Store(true)
+			time.Sleep(11 * time.Minute)
+			s.busy.Store(false)
+			time.Sleep(3 * time.Minute)
+			require.EqualValues(t, 2, s.lists.Load(), "the server was busy at a timeout")
 
 			s.down.Store(true)
 			time.Sleep(11 * time.Minute)

@@ -4,6 +4,7 @@
 package networks
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -40,6 +41,8 @@ type checkReconciler struct {
 	index  *addressIndex
 	// mismatches is keyed by node. The controller has one worker.
 	mismatches map[string]mismatch
+	// began is the time of this term's first comparison.
+	began time.Time
 }
 
 // mismatch is a lasting difference between a node's digest and its Addresses.
@@ -52,7 +55,8 @@ type mismatch struct {
 }
 
 func addAddressCheck(ctx context.Context, mgr manager.Manager, log *slog.Logger, index *addressIndex) error {
-	if err := mgr.GetFieldIndexer().IndexField(ctx, &nodeconfigs.NodeConfig{}, duplicatesField, duplicatesOf); err != nil {
+	err := mgr.GetFieldIndexer().IndexField(ctx, &nodeconfigs.NodeConfig{}, duplicatesField, duplicatesOf)
+	if err != nil {
 		return err
 	}
 	r := &checkReconciler{log: log, client: mgr.GetClient(), index: index, mismatches: map[string]mismatch{}}
@@ -98,14 +102,18 @@ func (r *checkReconciler) compare(ctx context.Context, config *nodeconfigs.NodeC
 ) (time.Duration, error) {
 	m, known := r.mismatches[config.Name]
 	now := time.Now()
+	r.began = cmp.Or(r.began, now)
 	switch {
 	case stored.String() == config.Status.AddressDigest:
 		delete(r.mismatches, config.Name)
 		return 0, nil
+	case !known && now.Sub(r.began) < checkPatience: // A restore of etcd begins a term, and the election took its time.
+		m = mismatch{due: now.Add(countDelay)}
 	case !known, m.interval > 0 && m.asked != stored:
 		m = mismatch{due: now.Add(checkPatience)}
 	case !now.Before(m.due):
-		if err := r.annotate(ctx, config, addresscheck.RequestAnnotation, addresscheck.Request(stored, now)); err != nil {
+		err := r.annotate(ctx, config, addresscheck.RequestAnnotation, addresscheck.Request(stored, now))
+		if err != nil {
 			return 0, err
 		}
 		r.log.Info("Asked an agent to check its addresses, which differ from their objects", "node", config.Name)
@@ -117,7 +125,8 @@ func (r *checkReconciler) compare(ctx context.Context, config *nodeconfigs.NodeC
 }
 
 // announceDuplicates tells a node which of its addresses other devices use. Their agents cannot write to its objects.
-func (r *checkReconciler) announceDuplicates(ctx context.Context, config *nodeconfigs.NodeConfig, used []*address) error {
+func (r *checkReconciler) announceDuplicates(ctx context.Context, config *nodeconfigs.NodeConfig, used []*address,
+) error {
 	var names []string
 	for _, a := range used {
 		reporters := &nodeconfigs.List{}

@@ -38,7 +38,9 @@ func newCheckedNode(t *testing.T) *checkedNode {
 		Spec:       v2alpha1.CiliumNetworkDriverAddressSpec{Node: "node1", Claim: v2alpha1.AddressOwner{UID: "claim"}},
 	}}
 	n.config.Name, n.config.Status.AddressDigest = "node1", "acf90e1ef4a5cf7c" // Released agents compute this value.
-	n.reconciler = &checkReconciler{slog.New(slog.DiscardHandler), n, newAddressIndex(), map[string]mismatch{}}
+	n.reconciler = &checkReconciler{
+		log: slog.New(slog.DiscardHandler), client: n, index: newAddressIndex(), mismatches: map[string]mismatch{},
+	}
 	require.NoError(t, n.reconciler.index.Replace([]any{n.address}, ""))
 	return n
 }
@@ -87,6 +89,14 @@ func TestOnlyALastingMismatchWakesTheAgent(t *testing.T) {
 
 		n.config.Status.AddressDigest = ""
 		require.Empty(t, n.patchesWithin(t, time.Hour), "an earlier release would not understand")
+	})
+}
+
+func TestNewTermAsksSoon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newCheckedNode(t)
+		require.NoError(t, n.reconciler.index.Delete(n.address))
+		require.Len(t, n.patchesWithin(t, 3*time.Second), 1)
 	})
 }
 
