@@ -24,7 +24,9 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/rest"
+	"k8s.io/client-go/util/connrotation"
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -39,6 +41,9 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/nodeconfig"
 	"github.com/cilium/networkdriver/internal/agent/nodestatus"
 	"github.com/cilium/networkdriver/internal/l2segment"
+	"github.com/cilium/networkdriver/internal/objects/addresscheck"
+	"github.com/cilium/networkdriver/internal/util/relist"
+	"github.com/cilium/networkdriver/internal/util/watchable"
 	"github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -50,16 +55,18 @@ const devices = 16
 
 // agent is the part of an agent that talks to the API server, on a fake node.
 type agent struct {
-	name     string
-	node     *claimtest.Node
-	kubelet  *kubelet
-	exec     *executor.Executor
-	manager  *allocation.Manager
-	driver   *dra.Driver
-	networks *ipam.Client
-	configs  *nodeconfig.Watcher
-	statuses *nodeconfig.StatusWriter
-	jobs     []func(context.Context) error
+	name        string
+	node        *claimtest.Node
+	kubelet     *kubelet
+	exec        *executor.Executor
+	manager     *allocation.Manager
+	driver      *dra.Driver
+	networks    *ipam.Client
+	keeper      *ipam.Keeper
+	connections *connrotation.Dialer
+	configs     *nodeconfig.Watcher
+	statuses    *nodeconfig.StatusWriter
+	jobs        []func(context.Context) error
 	// stored is the NodeConfig as the API server has it.
 	stored atomic.Pointer[v2alpha1.CiliumNetworkDriverNodeConfig]
 }
@@ -76,10 +83,11 @@ func (c *cluster) newAgents(n int, requests *requests) []*agent {
 
 func (c *cluster) newAgent(name string, requests *requests) *agent {
 	tb, log := c.tb, slog.New(slog.DiscardHandler)
-	config := c.connect(requests)
+	config, connections := c.connect(requests)
 	// These are the agent's default rate limits.
 	background, priority := newClientset(tb, config, 10, 20), newClientset(tb, config, 50, 100)
 	a := &agent{name: name, node: claimtest.NewNode(tb), kubelet: &kubelet{root: hostnode.SocketDir(tb)}}
+	a.connections = connections
 	a.addDevices()
 
 	var err error
@@ -89,7 +97,12 @@ func (c *cluster) newAgent(name string, requests *requests) *agent {
 	require.NoError(tb, err)
 	events := nodestatus.NewEvents(background, name)
 	a.statuses = nodeconfig.NewStatusWriter(log, configClient, name, events.ConditionChanged)
-	a.configs = nodeconfig.NewWatcher(log, configClient, name, a.statuses.Observe, a.stored.Store)
+	a.configs = nodeconfig.NewWatcher(log, configClient, name, a.statuses.Observe, a.stored.Store,
+		func(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
+			if config != nil {
+				ipam.FollowOperator(a.keeper, config.Annotations)
+			}
+		})
 	guard := &consumers.Guard{Node: name, Client: background.CoreV1()}
 	nodes := background.CoreV1().Nodes()
 	ownNode := &client.Follower[*corev1.Node]{
@@ -108,6 +121,13 @@ func (c *cluster) newAgent(name string, requests *requests) *agent {
 	})
 	keeper := ipam.NewBackgroundKeeper(ipam.Params{Logger: log, Objects: a.networks, Node: name, Held: a.node.Rows})
 	a.node.Dependencies.StatusWriter, a.node.Dependencies.Addresses = writer, keeper
+	a.keeper = keeper.Keeper
+	var reconnected watchable.Signal
+	ownNode.List = relist.Notifying(ownNode.List, func() {
+		ipam.Recheck(a.keeper)
+		claimstatus.Corrector{Writer: writer}.Recheck()
+		reconnected.Notify()
+	})
 	exec, checker := a.node.NewComponents(log)
 	checker.NodeName = name
 	resolver := ipam.NewResolver(a.networks, func() labels.Set { return nil }, l2segment.NewTable().Between)
@@ -127,13 +147,17 @@ func (c *cluster) newAgent(name string, requests *requests) *agent {
 			RetryInterval: time.Second, Timeout: patience, MaxAttempts: 1,
 		},
 	})
+	dra.FollowConnection(a.driver, reconnected.Changed)
 
 	health, _ := cell.NewSimpleHealth()
 	a.jobs = []func(context.Context) error{
 		writer.Run, keeper.Run, manager.Run, a.driver.Run, a.report,
 		func(ctx context.Context) error {
 			// An agent lists its node's pods to restore their claims. This node has none yet.
-			_, err := guard.Client.Pods(metav1.NamespaceAll).List(ctx, metav1.ListOptions{FieldSelector: "spec.nodeName=" + name})
+			err := wait.PollUntilContextCancel(ctx, 2*time.Second, true, func(ctx context.Context) (bool, error) {
+				_, err := guard.Client.Pods(metav1.NamespaceAll).List(ctx, metav1.ListOptions{FieldSelector: "spec.nodeName=" + name})
+				return err == nil, nil
+			})
 			if err := errors.Join(err, exec.Restore(nil)); err != nil {
 				return err
 			}
@@ -147,12 +171,12 @@ func (c *cluster) newAgent(name string, requests *requests) *agent {
 }
 
 // connect returns the configuration for an agent's clients, which share one connection.
-func (c *cluster) connect(requests *requests) *rest.Config {
-	config := rest.CopyConfig(c.agentConfig)
-	config.Dial = (&net.Dialer{}).DialContext // otherwise, client-go gives all agents the same transport
+func (c *cluster) connect(requests *requests) (*rest.Config, *connrotation.Dialer) {
+	config, dialer := rest.CopyConfig(c.agentConfig), connrotation.NewDialer((&net.Dialer{}).DialContext)
+	config.Dial = dialer.DialContext // otherwise, client-go gives all agents the same transport
 	transport, err := rest.TransportFor(config)
 	require.NoError(c.tb, err)
-	return &rest.Config{Host: config.Host, Transport: counted{transport, requests}, QPS: 10, Burst: 20}
+	return &rest.Config{Host: config.Host, Transport: counted{transport, requests}, QPS: 10, Burst: 20}, dialer
 }
 
 // vf is a fake device with the attributes of a VF.
@@ -189,7 +213,10 @@ func (a *agent) report(ctx context.Context) error {
 				Allocations: statedb.Collect(rows),
 			}
 			view.AddKubelet(state)
-			a.statuses.Update(config, view.Status())
+			status := view.Status()
+			digest, _ := ipam.Duplicates{}.Summarize(view.Allocations)
+			status.AddressDigest = digest.String()
+			a.statuses.Update(config, status)
 		}
 		select {
 		case event := <-a.configs.Events():
@@ -222,6 +249,29 @@ func (c *cluster) start(agents []*agent, requests *requests) {
 	c.awaitAllocated(agents, 0)
 	require.Eventually(c.tb, func() bool { return requests.count("create resourceslices") >= 2*len(agents) }, patience, tick,
 		"each agent creates one slice in a dry run and one for its devices")
+}
+
+// reconnect breaks the connections of all agents at once, and waits until they have read their records again.
+func (c *cluster) reconnect(agents []*agent, claims int, requests *requests) {
+	for _, a := range agents {
+		a.connections.CloseAll()
+	}
+	for kind, want := range map[string]int{
+		"get resourceclaims": claims, "get " + v2alpha1.AddressResource: claims, "watch pods": len(agents),
+		"watch " + v2alpha1.NodeConfigResource: len(agents), "watch resourceslices": len(agents),
+	} {
+		require.Eventually(c.tb, func() bool { return requests.count(kind) >= want }, patience, tick, kind)
+	}
+}
+
+// countAsked returns how many agents the operator has asked to check their addresses.
+func countAsked(agents []*agent) (asked float64) {
+	for _, a := range agents {
+		if a.stored.Load().Annotations[addresscheck.RequestAnnotation] != "" {
+			asked++
+		}
+	}
+	return asked
 }
 
 // awaitAllocated waits until every NodeConfig is ready and reports that number of allocated devices.

@@ -9,10 +9,15 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
 )
 
 // BenchmarkFleet starts all agents at once. Each then starts and stops four pods with an address. Whatever the size of
-// the fleet, 100 pods start at a time. They all stop at once, because Unprepare does not wait for the API server.
+// the fleet, 100 pods start at a time. They all stop at once, because Unprepare does not wait for the API server. While
+// the pods run, all agents lose their connections once.
 func BenchmarkFleet(b *testing.B) {
 	const podsPerNode, concurrentPods = 4, 100
 	for _, size := range []int{100, 300, 1000} {
@@ -21,14 +26,15 @@ func BenchmarkFleet(b *testing.B) {
 			c.install(`subnets: [{cidr: 10.0.0.0/14}]`)
 			b.ReportMetric(c.operatorMiB(), "empty-operator-MiB")
 			agents := c.newAgents(size, requests)
+			totals := map[string]float64{}
 			measure := func(phase string, work func()) {
 				began := time.Now()
 				millis := c.serverMillis(work)
 				byKind, sum := requests.take()
 				b.Logf("%s: %s, %v", phase, time.Since(began).Round(time.Second), byKind)
-				b.ReportMetric(float64(sum)/float64(size), phase+"-requests/agent")
-				b.ReportMetric(float64(byKind[throttled])/float64(size), phase+"-throttled/agent")
-				b.ReportMetric(millis/float64(size), phase+"-server-ms/agent")
+				totals[phase+"-requests"] += float64(sum)
+				totals[phase+"-throttled"] += float64(byKind[throttled])
+				totals[phase+"-server-ms"] += millis
 			}
 			measure("start", func() { c.start(agents, requests) })
 			pods := c.schedule(agents, podsPerNode, "claim")
@@ -38,12 +44,48 @@ func BenchmarkFleet(b *testing.B) {
 				c.awaitAllocated(agents, podsPerNode)
 				c.awaitUsed(len(pods))
 				b.ReportMetric(c.operatorMiB(), "operator-MiB")
+			})
+			measure("reconnect", func() { c.reconnect(agents, len(pods), requests) })
+			measure("pods", func() {
 				each(b, pods, concurrentPods, (*pod).stop)
 				c.awaitAllocated(agents, 0)
 				c.awaitUsed(0)
 			})
+			totals["needless-checks"] = countAsked(agents)
+			for name, total := range totals {
+				b.ReportMetric(total/float64(size), name+"/agent")
+			}
 			b.ReportMetric(1000*c.stat(c.operatorPID).CPUTime()/float64(size), "operator-ms/agent")
 			b.ReportMetric(0, "ns/op")
 		})
 	}
+}
+
+// BenchmarkAddressWatches measures what an Address would cost if each agent watched those of its node.
+func BenchmarkAddressWatches(b *testing.B) {
+	const addresses = 500
+	c := startCluster(b)
+	c.install(`subnets: [{cidr: 10.0.0.0/14}]`)
+	api, err := ipam.NewClient(c.adminConfig, newClientset(b, c.adminConfig, 1e6, 1e6).CoreV1())
+	require.NoError(b, err)
+	churn := func() {
+		for i := range addresses {
+			address := addressObject(nth(i))
+			require.NoError(b, api.Create(b.Context(), address))
+			require.NoError(b, api.Delete(b.Context(), address))
+		}
+	}
+	churn() // The API server has then finished its start.
+	watches := 0
+	for _, nodes := range []int{0, 1000, 5000} {
+		for ; watches < nodes; watches++ {
+			events, err := c.admin.RESTClient().Get().AbsPath(customAPI, "v2alpha1", v2alpha1.AddressResource).
+				SetHeader("Accept", runtime.ContentTypeJSON).Param("watch", "true").Param("resourceVersion", "0").
+				Param("fieldSelector", fmt.Sprint("spec.node=node-", watches)).Stream(b.Context())
+			require.NoError(b, err)
+			b.Cleanup(func() { events.Close() })
+		}
+		b.ReportMetric(c.serverMillis(churn)/addresses, fmt.Sprintf("server-ms/address-with-%d-watches", nodes))
+	}
+	b.ReportMetric(0, "ns/op")
 }
