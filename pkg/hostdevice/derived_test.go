@@ -53,14 +53,16 @@ func (o oneNetwork) NamespaceLabels(context.Context, string) (labels.Set, error)
 func (o oneNetwork) Create(context.Context, *v2alpha1.CiliumNetworkDriverAddress) error { return nil }
 
 // tableOf returns the rules for traffic from the address and all routes in the table that they select. It omits the
-// table number and the rule priority, which each program chooses for itself.
+// table number and the rule priority, which each program chooses for itself. It also omits the driver's rules for the
+// workload's own routes, which all suppress some results.
 func (s *testNS) tableOf(addr netip.Addr) (rules, routes []string) {
 	s.t.Helper()
 	list, err := s.RuleList(netlink.FAMILY_V4)
 	require.NoError(s.t, err)
 	table := 0
 	for _, r := range list {
-		if r.Src != nil && r.Src.String() == netip.PrefixFrom(addr, addr.BitLen()).String() {
+		suppresses := r.SuppressIfgroup >= 0 || r.SuppressPrefixlen >= 0
+		if !suppresses && r.Src != nil && r.Src.String() == netip.PrefixFrom(addr, addr.BitLen()).String() {
 			rules = append(rules, fmt.Sprintf("from %s to %v iif %q oif %q mark %d", r.Src, r.Dst, r.IifName, r.OifName, r.Mark))
 			table = r.Table
 		}

@@ -27,6 +27,7 @@ spec:
         pfNames:
         - ens1f0
       name: sriov-ens1f0
+      unmanaged: true
 ---
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNetwork
