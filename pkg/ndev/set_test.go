@@ -90,6 +90,7 @@ func (s *site) testGroupsOfOthers(t *testing.T) {
 	s.must(t, "create lan --dhcp --wait=false")
 	require.Contains(t, s.must(t, "create red --dhcp -n red --wait=false"), "--allow-mac=false on both networks")
 	s.must(t, createStorage+" -l rack=1 --wait=false")
+	require.Contains(t, s.must(t, "create b --sriov ens1f0 --vlan 200 --dry-run=server -o yaml"), "unmanaged: true")
 	s.must(t, "create b --sriov ens1f0 --vlan 200 --wait=false")
 	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverClusterConfig, metadata: {name: all-nodes},
   spec: {spec: {pools: [{name: sriov-ens1f0, claims: None}]}, nodeGroups: [{name: own, nodeSelector: {},

@@ -123,7 +123,8 @@ func (c *config) dropCopiesOf(name string) (err error) {
 			continue
 		}
 		same := *common
-		if same.Attributes = own.Attributes; reflect.DeepEqual(same, *own) {
+		if same.Attributes, same.Unmanaged = own.Attributes, own.Unmanaged; reflect.DeepEqual(same, *own) {
+			common.Unmanaged = common.Unmanaged || own.Unmanaged // A manager would otherwise take the group's VFs.
 			*own = poolConfig{PoolName: name, Attributes: own.Attributes}
 			err = errors.Join(err, g.save())
 		}
