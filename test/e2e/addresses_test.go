@@ -266,10 +266,11 @@ func TestNetworkReuse(t *testing.T) {
 	require.Empty(e, differ("InUse", one))
 	e.waitReachable("peer", addrs[0])
 
-	// Retained addresses are deleted together with their network.
+	// Retained addresses outlive their network, which a restore may bring back.
 	e.mustShell("kubectl delete statefulset db")
 	e.eventually("addresses of db-0", func() string { return differ("Released", one) })
 	e.deletePods("peer")
+	e.waitNoAllocations(one)
 	e.deleteNetwork("db")
-	e.waitNoAddresses("db")
+	require.Contains(e, e.mustShell("kubectl get ndaddr -o json"), addrs[0])
 }
