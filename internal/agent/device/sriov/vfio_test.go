@@ -76,12 +76,18 @@ func TestLostMinor(t *testing.T) {
 	require.NoError(t, m.binder().CheckMinor(other.Addr))
 }
 
+// newPreboundNode returns a node that has bound its VF to vfio-pci itself.
+func newPreboundNode(t *testing.T) *tree {
+	node := newVFIONode(t)
+	node.hideNetdev(vfAddr, "ens1f0v0")
+	node.bind(vfAddr, "vfio-pci")
+	return node
+}
+
 // If the agent exits after any of its writes, the next agent finishes the change.
 func TestRevokeCutOff(t *testing.T) {
 	for writes := range 4 {
-		node := newVFIONode(t)
-		node.hideNetdev(vfAddr, "ens1f0v0")
-		node.bind(vfAddr, "vfio-pci")
+		node := newPreboundNode(t)
 		m, d, pf := rebindable(t, node)
 		dev, err := d.Prepare(t.Context(), onVFIO(7))
 		require.NoError(t, err)
@@ -132,9 +138,7 @@ func TestReboundByPod(t *testing.T) {
 }
 
 func TestPreboundVFWithKernelDriver(t *testing.T) {
-	node := newVFIONode(t)
-	node.hideNetdev(vfAddr, "ens1f0v0")
-	node.bind(vfAddr, "vfio-pci")
+	node := newPreboundNode(t)
 	m, d, pf := rebindable(t, node)
 	dev, err := d.Prepare(t.Context(), onVFIO(7))
 	require.NoError(t, err)
