@@ -10,7 +10,6 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
@@ -35,29 +34,6 @@ type linkState struct {
 func (s linkState) wasDownSince(earlier linkState) bool {
 	// The first carrier advances the stamp too. A link that has to wait for one loses it when it is set down.
 	return !earlier.up || s.stamp != earlier.stamp && (earlier.running || s.carrierLosses != earlier.carrierLosses)
-}
-
-// readPod calls use with the reader for the network namespace at a path, unless that namespace cannot be read.
-func (m *Mover) readPod(path string, use func(podReader)) {
-	host, err := m.openHost()
-	var strict *rtlink.Conn
-	if err == nil {
-		defer host.Close()
-		strict, err = m.dialStrict(host.NS)
-	}
-	if err != nil {
-		m.log.Warn("Cannot read the interfaces in pods", "error", err)
-		return
-	}
-	defer strict.Close()
-	ns, err := netnamespace.Open(path)
-	if err != nil {
-		return
-	}
-	defer ns.Close()
-	if id, err := host.NamespaceID(ns); err == nil {
-		use(podReader{strict, id})
-	}
 }
 
 func (r podReader) link(index int) (s linkState, _ error) {

@@ -49,11 +49,13 @@ func (l *Losses) Attached(m *Mover, a *types.Attachment) {
 // something else than its attachment says. Each device must have a completely configured interface in its pod.
 // The result for a pod that is slow to read comes with a later call.
 func (l *Losses) Changed(m *Mover, devices []types.Prepared) []bool {
+	sockets := &hostSockets{mover: m}
+	defer sockets.close()
 	reads := map[linkInPod]func() bool{}
 	for _, p := range devices {
 		reads[linkInPod{p.Attachment.NetNS, p.Attachment.IfIndex}] = func() (changed bool) {
 			// The search for misplaced links deals with one that cannot be read.
-			m.readPod(p.Attachment.NetNS, func(pod podReader) {
+			sockets.readPod(p.Attachment.NetNS, func(pod podReader) {
 				found, h, err := l.examine(m, pod, p)
 				changed = err == nil && (h.wasDown && h.state.up || found.loss() != p.Attachment.Loss)
 			})

@@ -72,12 +72,14 @@ func (s *Survey) Examine(m *Mover, devices []types.Prepared) []Finding {
 		return findings
 	}
 	defer host.Close()
-	strict, err := m.dialStrict(host.NS)
+	sockets := &hostSockets{mover: m}
+	defer sockets.close()
+	strict, err := sockets.take()
 	if err != nil {
 		return findings
 	}
-	defer strict.Close()
 	ofHost, hostErr := digestOfAddresses(strict, ownNamespace)
+	sockets.put(strict)
 	period := time.Now().Truncate(recheckInterval)
 	reads, places := map[linkInPod]func() verdict{}, map[linkInPod]int{}
 	for i, p := range devices {
@@ -92,7 +94,7 @@ func (s *Survey) Examine(m *Mover, devices []types.Prepared) []Finding {
 		link := linkInPod{a.NetNS, a.DeviceIndex()}
 		places[link], reads[link] = i, func() (v verdict) {
 			state := addressState{host: ofHost, period: period, watch: before[link].watch}
-			known := found && hostErr == nil && m.readState(a, &state)
+			known := found && hostErr == nil && m.readState(sockets, a, &state)
 			if !known || before[link] != state {
 				var err error
 				state.watch, v.drift, err = m.routeDrift(p.Device, a)
@@ -113,8 +115,8 @@ func (s *Survey) Examine(m *Mover, devices []types.Prepared) []Finding {
 }
 
 // readState fills in the digests of the pod, and reports whether it could.
-func (m *Mover) readState(a *types.Attachment, state *addressState) (ok bool) {
-	m.readPod(a.NetNS, func(pod podReader) {
+func (m *Mover) readState(sockets *hostSockets, a *types.Attachment, state *addressState) (ok bool) {
+	sockets.readPod(a.NetNS, func(pod podReader) {
 		var err error
 		if state.pod, err = digestOfAddresses(pod.strict, pod.namespace); err == nil && state.watch != 0 {
 			state.routes, err = m.digestOfRoutes(a, state.watch)
