@@ -10,8 +10,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// hostSockets passes a strict socket on the host from one read of a scan to the next, because opening one costs more
-// than a read. Overlapping reads get a socket each, so that none waits for a slow pod.
+// hostSockets lets the reads of one scan reuse a netlink socket in the host's network namespace, because opening one
+// is expensive. Overlapping reads get a socket each, so that none waits for a slow pod. See [Mover.dialStrict].
 type hostSockets struct {
 	mover *Mover
 

@@ -26,8 +26,10 @@ func TestReadsOfOneScanShareASocket(t *testing.T) {
 		return used
 	}
 
-	first := read(func() {})
-	var overlapping podReader
+	var first, overlapping podReader
+	surplus := read(func() { first = read(func() {}) })
+	require.False(t, isOpen(surplus), "only the first socket to return is kept")
+
 	late := read(func() {
 		overlapping = read(func() {})
 		sockets.close()
