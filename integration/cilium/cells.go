@@ -1,128 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package cilium runs the network driver inside Cilium's agent and operator. README.md shows how to add the cells.
+// Package cilium forwards to the packages agent and operator. Import those instead, so that each of Cilium's programs
+// links only its own cell.
 package cilium
 
 import (
-	"errors"
-	"fmt"
-
-	"github.com/cilium/cilium/pkg/metrics"
-	nodetypes "github.com/cilium/cilium/pkg/node/types"
-	"github.com/cilium/cilium/pkg/option"
 	"github.com/cilium/hive/cell"
-	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
-	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
-	"github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"
-	"github.com/cilium/networkdriver/operator/pkg/networkdriver/workloads"
-	"github.com/cilium/networkdriver/pkg/client"
-	"github.com/cilium/networkdriver/pkg/health"
-	"github.com/cilium/networkdriver/pkg/networkdriver"
+	"github.com/cilium/networkdriver/integration/cilium/agent"
+	"github.com/cilium/networkdriver/integration/cilium/operator"
 )
 
-// Clientset is what the cells need of the type Clientset in Cilium's package pkg/k8s/client. They take that type as a
-// parameter, because that package of Cilium 1.20 compiles with the driver's client-go only in a prepared checkout.
+// Clientset has the methods of [agent.Clientset].
 type Clientset interface {
 	kubernetes.Interface
 	IsEnabled() bool
 	RestConfig() *rest.Config
 }
 
-// AgentCell returns the driver's cell for Cilium's agent.
-func AgentCell[C Clientset]() cell.Cell {
-	flags := newFlags(networkdriver.DefaultConfig(), option.AutoCreateCiliumNodeResource, "node-name")
-	return cell.Module("network-driver-agent", "Adapts the network driver to the Cilium agent",
-		cell.Config(flags),
-		cell.ProvidePrivate(func(settings cell.AllSettings) (networkdriver.Config, enabled, error) {
-			c, err := flags.parse(settings)
-			c.NodeName, c.AutoCreateCiliumNodeResource = nodetypes.GetName(), false // Cilium owns the CiliumNode.
-			return c, enabled(c.Enabled()), err
-		}),
-		hosted[C](networkdriver.CellWithoutFlags),
-	)
-}
+// AgentCell returns [agent.Cell].
+func AgentCell[C Clientset]() cell.Cell { return agent.Cell[C]() }
 
-// OperatorCell returns the driver's cell for Cilium's operator. It elects its own leader, and its webhook runs on every
-// replica, so add it outside Cilium's leader lifecycle.
-func OperatorCell[C Clientset]() cell.Cell {
-	defaults := config.DefaultConfig()
-	defaults.NetworkDriverAgentSelector = "k8s-app=cilium"
-	flags := newFlags(defaults, option.K8sNamespaceName,
-		"leader-election-lease-duration", "leader-election-renew-deadline", "leader-election-retry-period")
-	return cell.Module("network-driver-operator", "Adapts the network driver to the Cilium operator",
-		cell.Config(flags),
-		cell.ProvidePrivate(func(settings cell.AllSettings) (config.Config, enabled, error) {
-			c, err := flags.parse(settings)
-			return c, enabled(c.Enabled()), err
-		}),
-		hosted[C](config.CellWithoutFlags, networks.Cell, workloads.Cell),
-	)
-}
-
-// enabled is the value of --enable-network-driver.
-type enabled bool
-
-// hosted derives the cells' dependencies from Cilium's, without making them visible to Cilium's own cells.
-func hosted[C Clientset](cells ...cell.Cell) cell.Cell {
-	return cell.Group(
-		cell.ProvidePrivate(
-			newClients[C],
-			func(r *metrics.Registry) prometheus.Registerer { return r },
-			func() *health.Checks { return &health.Checks{} },
-		),
-		cell.Decorate(newRestartRequest, cells...),
-		cell.Invoke(reportChecks),
-	)
-}
-
-type clients struct {
-	cell.Out
-
-	Clientset  kubernetes.Interface
-	Priority   client.PriorityClient
-	RESTConfig *rest.Config
-}
-
-func newClients[C Clientset](on enabled, clientset C) (clients, error) {
-	if !on {
-		return clients{}, nil
-	}
-	if !clientset.IsEnabled() {
-		return clients{}, errors.New("--enable-network-driver needs Kubernetes, which is disabled in Cilium")
-	}
-	shared, err := sharedConfig(clientset)
-	if err != nil {
-		return clients{}, err
-	}
-	// Kubelet's calls get kubelet's rate limit, so that they do not compete with Cilium's requests.
-	restConfig := rest.CopyConfig(shared)
-	restConfig.QPS, restConfig.Burst, restConfig.RateLimiter = 50, 100, nil
-	priority, err := kubernetes.NewForConfig(restConfig)
-	if err != nil {
-		return clients{}, fmt.Errorf("create the network driver's client: %w", err)
-	}
-	return clients{Clientset: clientset, Priority: client.PriorityClient{Interface: priority}, RESTConfig: shared}, nil
-}
-
-// sharedConfig returns a configuration for clients that use Cilium's connections. Cilium's RestConfig lacks the dialer
-// that bypasses the host firewall. With several API servers, a client made from it also replaces Cilium's transport.
-func sharedConfig(clientset Clientset) (*rest.Config, error) {
-	original := clientset.RestConfig()
-	core, ok := clientset.CoreV1().RESTClient().(*rest.RESTClient)
-	if !ok || core == nil || core.Client == nil {
-		return original, nil // A fake client has no connections.
-	}
-	// The default scheme depends on the TLS settings, which stay in the transport.
-	server, _, err := rest.DefaultServerUrlFor(original)
-	if err != nil {
-		return nil, fmt.Errorf("read the address of Cilium's API server: %w", err)
-	}
-	return &rest.Config{
-		Host: server.String(), Transport: core.Client.Transport,
-		UserAgent: original.UserAgent, QPS: original.QPS, Burst: original.Burst,
-	}, nil
-}
+// OperatorCell returns [operator.Cell].
+func OperatorCell[C Clientset]() cell.Cell { return operator.Cell[C]() }

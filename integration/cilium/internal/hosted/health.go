@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package cilium
+package hosted
 
 import (
 	"context"
@@ -22,7 +22,7 @@ const checkInterval = 2 * time.Second
 
 // reportChecks shows the driver's probes in Cilium's module health. They must not reach Cilium's own probes, because a
 // problem of a second network would then disturb all pods of the node.
-func reportChecks(on enabled, jobs job.Group, checks *health.Checks) {
+func reportChecks(on Enabled, jobs job.Group, checks *health.Checks) {
 	if !on {
 		return
 	}

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package cilium
+package hosted
 
 import (
 	"log/slog"
@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// flags registers the flags of the configuration T, except those whose values come from Cilium.
-type flags[T cell.Flagger] struct {
+// Flags registers the flags of the configuration T, except those whose values come from Cilium.
+type Flags[T cell.Flagger] struct {
 	// Values accepts the flags' values, because Hive requires a field for each flag.
 	Values map[string]any `mapstructure:",remain"`
 
@@ -21,12 +21,13 @@ type flags[T cell.Flagger] struct {
 	omitted  []string
 }
 
-func newFlags[T cell.Flagger](defaults T, omitted ...string) flags[T] {
-	return flags[T]{defaults: defaults, omitted: omitted}
+// NewFlags returns the flags of defaults without the omitted ones.
+func NewFlags[T cell.Flagger](defaults T, omitted ...string) Flags[T] {
+	return Flags[T]{defaults: defaults, omitted: omitted}
 }
 
 // Flags implements [cell.Flagger].
-func (f flags[T]) Flags(set *pflag.FlagSet) {
+func (f Flags[T]) Flags(set *pflag.FlagSet) {
 	all := pflag.NewFlagSet("", pflag.ContinueOnError)
 	f.defaults.Flags(all)
 	all.VisitAll(func(flag *pflag.Flag) {
@@ -36,8 +37,8 @@ func (f flags[T]) Flags(set *pflag.FlagSet) {
 	})
 }
 
-// parse builds T from the settings of the whole program. A Hive that never starts decodes them by the usual rules.
-func (f flags[T]) parse(settings cell.AllSettings) (T, error) {
+// Parse builds T from the settings of the whole program. A Hive that never starts decodes them by the usual rules.
+func (f Flags[T]) Parse(settings cell.AllSettings) (T, error) {
 	var parsed T
 	h := hive.New(cell.Config(f.defaults), cell.Invoke(func(c T) { parsed = c }))
 	for _, name := range h.Viper().AllKeys() {

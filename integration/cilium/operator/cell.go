@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package operator runs the network driver's operator inside Cilium's operator.
+package operator
+
+import (
+	"github.com/cilium/cilium/pkg/option"
+	"github.com/cilium/hive/cell"
+
+	"github.com/cilium/networkdriver/integration/cilium/internal/hosted"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/workloads"
+)
+
+// Clientset is what the cell needs of the type Clientset in Cilium's package pkg/k8s/client.
+type Clientset = hosted.Clientset
+
+// Cell returns the driver's cell for Cilium's operator. It elects its own leader, and its webhook runs on every
+// replica, so add it outside Cilium's leader lifecycle.
+func Cell[C Clientset]() cell.Cell {
+	defaults := config.DefaultConfig()
+	defaults.NetworkDriverAgentSelector = "k8s-app=cilium"
+	flags := hosted.NewFlags(defaults, option.K8sNamespaceName,
+		"leader-election-lease-duration", "leader-election-renew-deadline", "leader-election-retry-period")
+	return cell.Module("network-driver-operator", "Adapts the network driver to the Cilium operator",
+		cell.Config(flags),
+		cell.ProvidePrivate(func(settings cell.AllSettings) (config.Config, hosted.Enabled, error) {
+			c, err := flags.Parse(settings)
+			return c, hosted.Enabled(c.Enabled()), err
+		}),
+		hosted.Cell[C](config.CellWithoutFlags, networks.Cell, workloads.Cell),
+	)
+}
