@@ -148,7 +148,8 @@ func TestAPIDriverFirst(t *testing.T) {
 	c.must(`kubectl create -f - <<<'{"apiVersion": "cilium.io/v2", "kind": "CiliumNode", "metadata": {"name": "n"},
 		"spec": {"ipam": {"podCIDRs": ["10.0.0.0/24"]}}}'`)
 	health := startHost(t, testhost.Operator, cell.Group(cell.Config(commandFlags{}), OperatorCell[k8sclient.Clientset]()),
-		"--enable-network-driver", "--k8s-namespace=default", "--k8s-kubeconfig-path="+c.Kubeconfig())
+		"--enable-network-driver", "--network-driver-socket-path=", "--k8s-namespace=default",
+		"--k8s-kubeconfig-path="+c.Kubeconfig())
 	const nodeConfig = `kubectl get ndnc n -o jsonpath="{.metadata.generation} {.spec.pools[0].claims}"`
 	c.awaitOutput(nodeConfig, "1 NetworkOnly")
 	c.must("kubectl -n default get lease cilium-network-driver-operator")

@@ -29,9 +29,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/client-go/kubernetes"
 
+	"github.com/cilium/networkdriver/integration/cilium/internal/hosted"
 	"github.com/cilium/networkdriver/integration/cilium/internal/testhost"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
-	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/networkdriver"
 )
 
@@ -61,7 +61,7 @@ func startHost(t *testing.T, newHive host, c cell.Cell, args ...string) (moduleH
 		moduleHealth = func() (lines string) {
 			for s := range table.All(db.ReadTxn()) {
 				if strings.Contains(s.ID.String(), "network-driver") {
-					lines += s.ID.String() + ": " + s.Message + "\n"
+					lines += s.ID.String() + ": " + s.Message + ": " + s.Error + "\n"
 				}
 			}
 			return lines
@@ -97,38 +97,12 @@ func TestCells(t *testing.T) {
 			require.Empty(t, startHost(t, c.host, cell.Group(flags, c.hosted()), "--enable-k8s=false")(),
 				"a disabled cell has no job and uses no client")
 
-			h := c.host(c.hosted())
-			h.Viper().Set(option.EnableK8s, false)
-			h.Viper().Set("enable-network-driver", true)
-			require.ErrorContains(t, h.Populate(hivetest.Logger(t)), "needs Kubernetes")
+			health := startHost(t, c.host, c.hosted(),
+				"--enable-k8s=false", "--enable-network-driver", "--network-driver-socket-path=")
+			eventuallyContains(t, health, "checks: The network driver has stopped: the network driver cannot start: "+
+				"--enable-network-driver needs Kubernetes")
 		})
 	}
-}
-
-func TestSettingsOfTheHost(t *testing.T) {
-	got, err := newFlags(config.DefaultConfig(), "k8s-namespace").parse(cell.AllSettings{
-		"k8s-namespace": "", "leader-election-lease-duration": "1m", "network-driver-agent-selector": "", "other": 1,
-	})
-	require.NoError(t, err)
-	want := config.DefaultConfig()
-	want.LeaderElectionLeaseDuration, want.NetworkDriverAgentSelector = time.Minute, ""
-	require.Equal(t, want, got)
-}
-
-// The driver's request for a shutdown fails a check. The host's own request still ends the program.
-func TestHostKeepsRunning(t *testing.T) {
-	byHost := errors.New("stopped by the host")
-	driver := cell.Module("driver", "Driver", cell.Invoke(func(s hive.Shutdowner, checks *health.Checks) {
-		s.Shutdown(hive.ShutdownWithError(errors.New("stopped by the driver")))
-		require.False(t, checks.Status().Live)
-	}))
-	h := testhost.Agent(
-		cell.Module("adapter", "Adapter",
-			cell.ProvidePrivate(func() enabled { return false }), hosted[k8sclient.Clientset](driver)),
-		cell.Invoke(func(s hive.Shutdowner) { s.Shutdown(hive.ShutdownWithError(byHost)) }),
-	)
-	h.Viper().Set(option.EnableK8s, false)
-	require.ErrorIs(t, h.Run(hivetest.Logger(t)), byHost)
 }
 
 // failingDialer makes each connection of Cilium's dialer fail with its error.
@@ -150,11 +124,9 @@ func TestAllClientsUseCiliumsDialer(t *testing.T) {
 	)
 	h.Viper().Set(option.K8sAPIServerURLs, []string{server.URL, server.URL})
 	require.NoError(t, h.Populate(hivetest.Logger(t)))
-	ours, err := newClients(true, cilium)
+	ours, err := hosted.Connect(cilium)
 	require.NoError(t, err)
-	for name, c := range map[string]kubernetes.Interface{
-		"Cilium's": cilium, "priority": ours.Priority, "derived": kubernetes.NewForConfigOrDie(ours.RESTConfig),
-	} {
+	for name, c := range map[string]kubernetes.Interface{"Cilium's": cilium, "ours": kubernetes.NewForConfigOrDie(ours)} {
 		_, err := c.Discovery().ServerVersion()
 		assert.ErrorIs(t, err, dialer.err, name)
 	}

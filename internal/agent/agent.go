@@ -46,6 +46,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/nodeconfig"
 	"github.com/cilium/networkdriver/internal/agent/nodestatus"
 	"github.com/cilium/networkdriver/internal/objects/problem"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/watchable"
 	"github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -101,6 +102,7 @@ type Params struct {
 type Agent struct {
 	Params
 	supervisor *supervisor
+	lock       *nodeLock
 	node       *ownNode
 	crds       *crdGuard
 	bootID     string
@@ -206,6 +208,7 @@ func New(p Params) (*Agent, error) {
 		waiting:    &nodestatus.Problem{Reason: nodestatus.ReasonStarting, Message: "waiting for the Kubernetes API"},
 	}
 	a.configs = nodeconfig.NewWatcher(p.Logger, configClient, p.Config.NodeName, statuses.Observe, a.observeAnnotations)
+	a.lock = newNodeLock(a.newJournal(""))
 	a.netManagers = netmanager.New(p.Config.HostRunDir)
 	a.notReady.Store(a.waiting)
 	return a, nil
@@ -241,12 +244,10 @@ func (a *Agent) Alive() error {
 
 // startedSession returns the session, or nil if there is none yet. Any goroutine may call it.
 func (a *Agent) startedSession() *session {
-	select {
-	case <-a.started:
-		return a.session
-	default:
+	if !isClosed(a.started) {
 		return nil
 	}
+	return a.session
 }
 
 // run is the driver's main loop. It starts a session when the first valid node config arrives, or if pods already have
@@ -257,11 +258,11 @@ func (a *Agent) run(ctx context.Context, health cell.Health) error {
 	a.netManagers.CoverLinks()
 	a.removeStaleSocket(v2alpha1.DefaultDriverName)
 	cluster := make(chan *nodestatus.Problem, 1)
-	go func() {
+	go panics.Guard(func() {
 		tooOld := a.checkKubernetes(ctx)
 		a.node.wait(ctx)
 		cluster <- tooOld
-	}()
+	})()
 	patience := time.NewTimer(apiPatience)
 	defer patience.Stop()
 	var events <-chan nodeconfig.Event // nil until the cluster is known
@@ -273,10 +274,10 @@ func (a *Agent) run(ctx context.Context, health cell.Health) error {
 		a.report(watch, health)
 		waiting, cancel := context.WithCancel(ctx)
 		changed := make(chan struct{})
-		go func() {
+		go panics.Guard(func() {
 			defer close(changed)
 			_, _ = watch.Wait(waiting, reportInterval)
-		}()
+		})()
 		select {
 		case a.tooOld = <-cluster:
 			events = a.configs.Events()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/allocation"
 	"github.com/cilium/networkdriver/internal/util/logonce"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/pause"
 )
 
@@ -67,22 +68,24 @@ var sessionJobs = slices.Concat([]sessionJob{
 
 // restartHelps reports whether restarting the agent may fix a job that keeps failing.
 func restartHelps(name string) bool {
-	return !slices.ContainsFunc(sessionJobs, func(r sessionJob) bool { return r.name == name && r.external })
+	return name != lockJob &&
+		!slices.ContainsFunc(sessionJobs, func(r sessionJob) bool { return r.name == name && r.external })
 }
 
 // Jobs returns the agent's jobs in start order. They stop in reverse order, so that a running job does not report a
 // stopped one as a problem.
 func (a *Agent) Jobs() []job.Job {
 	jobs := []job.Job{
+		a.supervised(lockJob, a.holdLock),
+		a.supervised("events", a.events.Run),
 		a.Job("node", a.node.Run),
-		a.Job("events", a.events.Run),
 		a.Job("crd-schemas", a.crds.run),
 		a.Job("node-config-watcher", a.crds.whileUsable(a.configs.Run)),
-		job.OneShot("cluster-cidrs", a.checkClusterCIDRs),
+		job.OneShot("cluster-cidrs", panics.Guard(a.checkClusterCIDRs)),
 		a.Job("node-config-status", a.statuses.Run),
-		job.Timer("link-names", a.repairLinkNames, repairInterval),
-		job.Timer("nic-owners", a.repairOwners, repairInterval),
-		job.Timer("udev-rules", a.repairUdevRules, repairInterval),
+		a.repairJob("link-names", a.repairLinkNames),
+		a.repairJob("nic-owners", a.repairOwners),
+		a.repairJob("udev-rules", a.repairUdevRules),
 		a.Job("journal-repair", a.repairJournal),
 	}
 	for _, r := range sessionJobs {
@@ -96,12 +99,12 @@ func (a *Agent) Jobs() []job.Job {
 	return append(jobs, a.Job("driver", a.run))
 }
 
-// Job returns a job that is restarted after each failure until the agent stops.
-func (a *Agent) Job(name string, run job.OneShotFunc) job.Job {
-	return job.OneShot(name, func(ctx context.Context, health cell.Health) error {
+// supervised returns a job that is restarted after each failure until the agent stops.
+func (a *Agent) supervised(name string, run job.OneShotFunc) job.Job {
+	return job.OneShot(name, panics.Guard(func(ctx context.Context, health cell.Health) error {
 		a.supervisor.run(ctx, health, name, func(ctx context.Context) error { return run(ctx, health) })
 		return nil
-	})
+	}))
 }
 
 // repairLinkNames retries the renames of links that returned to the host while their name was taken.

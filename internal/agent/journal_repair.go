@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
+	"github.com/cilium/networkdriver/internal/util/crashpoint"
 	"github.com/cilium/networkdriver/internal/util/logonce"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -30,15 +31,16 @@ func (a *Agent) repairJournal(ctx context.Context, health cell.Health) error {
 	dirs := a.newJournal("")
 	var failing logonce.Problems[string]
 	for pause.For(ctx, journalRepairInterval) {
+		crashpoint.Here(crashpoint.AgentTimer)
 		var err error
 		if s := a.startedSession(); s != nil {
 			err = s.journal.Repair()
 		}
 		if lost := dirs.CheckMounts(); lost != nil {
 			a.Logger.Error("The agent needs a restart, which restores the journal from the other copy", "reason", lost)
-			a.Shutdowner.Shutdown(hive.ShutdownWithError(fmt.Errorf("the agent must be restarted: %w", lost)))
-			<-ctx.Done()
-			return nil
+			err := fmt.Errorf("the agent must be restarted: %w", lost)
+			a.Shutdowner.Shutdown(hive.ShutdownWithError(err))
+			return err // Cilium's agent keeps running, and the NodeConfig then has the error.
 		}
 		if err == nil {
 			if failing.Solved() {

@@ -125,7 +125,7 @@ func (a *Agent) view(watch *statedb.WatchSet) nodestatus.View {
 	if v.RDMAMode, err = rdma.Mode(); err != nil {
 		v.Degraded = append(v.Degraded, nodestatus.Problem{Reason: nodestatus.ReasonRDMA, Message: err.Error()})
 	}
-	otherAgent, otherAgentChanged := a.session.otherAgent.Get()
+	otherAgent, otherAgentChanged := a.lock.problem.Get()
 	if restored && otherAgent != "" {
 		v.Degraded = append(v.Degraded, nodestatus.Problem{Reason: nodestatus.ReasonOtherAgent, Message: otherAgent})
 	}

@@ -73,9 +73,8 @@ type session struct {
 
 	// fromLast is true if the session started from the saved node config, because the API server did not answer.
 	fromLast bool
-	// otherAgent and journalOnly are status messages. The first is set while another agent holds the node's lock, the
-	// second while the state comes from the journal alone.
-	otherAgent, journalOnly watchable.Value[string]
+	// journalOnly is a status message that is set while the state comes from the journal alone.
+	journalOnly watchable.Value[string]
 	// compared is closed once the restored devices have been compared with the claims.
 	compared chan struct{}
 }

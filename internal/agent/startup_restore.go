@@ -9,21 +9,11 @@ import (
 	"github.com/cilium/hive/cell"
 )
 
-// restore takes the node's agent lock and rebuilds the allocation table from the journal and the claims. It keeps the
-// lock until the agent stops, even while it retries: other jobs may already be changing devices by then.
+// restore rebuilds the allocation table from the journal and the claims, once the agent has the node's lock.
 func (s *session) restore(ctx context.Context, health cell.Health) error {
-	unlock, err := s.journal.Lock(ctx, s.otherAgent.Set)
-	if err != nil {
-		return err
+	if !wait(ctx, s.agent.lock.held) {
+		return nil
 	}
-	defer unlock()
-	s.agent.supervisor.run(ctx, health, restoreJob, func(ctx context.Context) error {
-		return s.restoreLocked(ctx, health)
-	})
-	return nil
-}
-
-func (s *session) restoreLocked(ctx context.Context, health cell.Health) error {
 	if err := s.journal.Open(); err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/cilium/networkdriver/internal/util/backoff"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/internal/util/watchable"
 )
@@ -61,11 +62,11 @@ func (s *supervisor) run(ctx context.Context, health cell.Health, name string, r
 	delays := backoff.New(minRestartDelay, maxRestartDelay)
 	for {
 		before := s.failure(name)
-		stable := time.AfterFunc(stableAfter, func() {
+		stable := time.AfterFunc(stableAfter, panics.Guard(func() {
 			if s.clear(before) {
 				health.OK("Running again")
 			}
-		})
+		}))
 		started := time.Now()
 		err := cmp.Or(run(ctx), errExited)
 		stable.Stop()

@@ -21,6 +21,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/utils/ptr"
 
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/watchable"
 	"github.com/cilium/networkdriver/pkg/client"
 )
@@ -93,7 +94,7 @@ func (g *Guard) follow(ctx context.Context, health cell.Health, log *slog.Logger
 	}
 	var publishing sync.WaitGroup
 	defer publishing.Wait()
-	publishing.Go(func() { g.publish(ctx, log, &seen.state) })
+	publishing.Go(panics.Guard(func() { g.publish(ctx, log, &seen.state) }))
 	return client.Reflector{
 		Logger: log, What: "the driver's CRDs", Resource: Resource.GroupResource(), Selector: fields.Everything(),
 		ListWatcher: client.ListWatcher{List: list, Watch: api.Watch}, Store: seen,
@@ -170,10 +171,10 @@ func (g *Guard) WhileUsable(ctx context.Context, run func(context.Context) error
 			break
 		}
 		usable, cancel := context.WithCancel(ctx)
-		go func() {
+		go panics.Guard(func() {
 			defer cancel()
 			_, _ = g.await(usable, func(s State) bool { return s.Problem != "" || s.repairs != start.repairs })
-		}()
+		})()
 		err = run(usable)
 		interrupted := usable.Err() != nil
 		cancel()

@@ -19,6 +19,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
+
+	"github.com/cilium/networkdriver/internal/embedded/hostapi"
 )
 
 // Cell provides a [*rest.Config], a [kubernetes.Interface] and a [PriorityClient]. Hive constructs them only on demand,
@@ -53,8 +55,9 @@ func newCountedConfig(p struct {
 
 	Config  Config
 	Metrics prometheus.Registerer `optional:"true"`
+	Host    hostapi.Connect       `optional:"true"`
 }) (*rest.Config, error) {
-	cfg, err := newRESTConfig(p.Config)
+	cfg, err := newRESTConfig(p.Config, p.Host)
 	if err != nil || p.Metrics == nil {
 		return cfg, err
 	}
@@ -66,9 +69,12 @@ func newCountedConfig(p struct {
 	return cfg, nil
 }
 
-// newRESTConfig returns a configuration that uses JSON, which every API group supports.
-func newRESTConfig(c Config) (*rest.Config, error) {
-	cfg, err := load(c.K8sKubeconfigPath)
+// newRESTConfig returns a configuration that uses JSON, which every API group supports. connect may be nil.
+func newRESTConfig(c Config, connect hostapi.Connect) (*rest.Config, error) {
+	if connect == nil {
+		connect = func() (*rest.Config, error) { return load(c.K8sKubeconfigPath) }
+	}
+	cfg, err := connect()
 	if err != nil {
 		return nil, err
 	}

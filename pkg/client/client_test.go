@@ -62,17 +62,17 @@ func TestWaitForVersion(t *testing.T) {
 
 func TestConfig(t *testing.T) {
 	t.Setenv("KUBERNETES_SERVICE_HOST", "")
-	_, err := newRESTConfig(defaultConfig)
+	_, err := newRESTConfig(defaultConfig, nil)
 	require.EqualError(t, err, "not running in a Kubernetes pod: set --k8s-kubeconfig-path")
 
 	path := filepath.Join(t.TempDir(), "kubeconfig")
-	_, err = newRESTConfig(Config{K8sKubeconfigPath: path})
+	_, err = newRESTConfig(Config{K8sKubeconfigPath: path}, nil)
 	require.ErrorContains(t, err, "kubeconfig "+path)
 
 	require.NoError(t, os.WriteFile(path, []byte(`{"apiVersion":"v1","kind":"Config","current-context":"c",
 		"clusters":[{"name":"c","cluster":{"server":"https://192.0.2.1:6443"}}],
 		"contexts":[{"name":"c","context":{"cluster":"c"}}]}`), 0o600))
-	cfg, err := newRESTConfig(Config{K8sKubeconfigPath: path, K8sClientQPS: 7, K8sClientBurst: 9})
+	cfg, err := newRESTConfig(Config{K8sKubeconfigPath: path, K8sClientQPS: 7, K8sClientBurst: 9}, nil)
 	require.NoError(t, err)
 	require.Equal(t, "https://192.0.2.1:6443", cfg.Host)
 	require.Equal(t, float32(7), cfg.QPS)

@@ -23,13 +23,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
-	"path/filepath"
-	"syscall"
 
 	"github.com/cilium/hive/cell"
 	"github.com/cilium/statedb"
@@ -37,6 +33,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/nodecheck"
 	"github.com/cilium/networkdriver/internal/util/lastlog"
+	"github.com/cilium/networkdriver/internal/util/localsocket"
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/httpserver"
 	"github.com/cilium/networkdriver/pkg/version"
@@ -176,28 +173,10 @@ func errInUse(path string) error {
 		"same default paths, set both --socket-path and --shell-sock-path", path)
 }
 
-// listen replaces a stale socket left by a previous process, but refuses to replace one that is still in use.
 func listen(ctx context.Context, path string) (net.Listener, error) {
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return nil, err
-	}
-	var dialer net.Dialer
-	switch conn, err := dialer.DialContext(ctx, "unix", path); {
-	case err == nil:
-		conn.Close()
+	listener, err := localsocket.Listen(ctx, path)
+	if errors.Is(err, localsocket.ErrInUse) {
 		return nil, errInUse(path)
-	case errors.Is(err, syscall.ECONNREFUSED):
-		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("remove the stale socket: %w", err)
-		}
 	}
-	listener, err := (&net.ListenConfig{}).Listen(ctx, "unix", path)
-	if err != nil {
-		return nil, err
-	}
-	if err := os.Chmod(path, 0o600); err != nil {
-		listener.Close()
-		return nil, err
-	}
-	return listener, nil
+	return listener, err
 }

@@ -433,10 +433,29 @@ func TestDriverWaitsForAnotherAgent(t *testing.T) {
 	config := nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{})
 	first := startAgentIn(t, dir, &nodeConfigs{first: config}, node())
 	first.waitFor(t, nodestatus.ReasonWaitingForNRI)
-	second := startAgentIn(t, dir, &nodeConfigs{first: config}, node())
+	configs := &outage{nodeConfigs: nodeConfigs{first: config}}
+	second := startAgentIn(t, dir, configs, node())
 	second.waitFor(t, nodestatus.ReasonRestoring+": another agent is running on this node")
+	second.waitForEvent(t, nodestatus.ReasonOtherAgent, "either inside Cilium or as its own release")
+	require.False(t, configs.has(""), "the status belongs to the first agent")
+	for _, action := range second.client.(*fake.Clientset).Actions() {
+		require.Contains(t, []string{"events", "endpointslices"}, action.GetResource().Resource)
+	}
 	first.stop()
 	second.waitFor(t, nodestatus.ReasonWaitingForNRI)
+	require.Eventually(t, func() bool { return configs.has(nodestatus.ReasonWaitingForNRI) },
+		time.Minute, 10*time.Millisecond)
+}
+
+func TestDriverReportsAnUnusableJournalDirectory(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "journal"), nil, 0o600))
+	configs := &outage{nodeConfigs: nodeConfigs{first: nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{})}}
+	a := startAgentIn(t, dir, configs, node())
+	a.waitFor(t, nodestatus.ReasonRestoring+": cannot lock the journal")
+	require.Eventually(t, func() bool { return configs.has("cannot lock the journal") }, time.Minute, 10*time.Millisecond)
+	require.NoError(t, os.Remove(filepath.Join(dir, "journal")))
+	a.waitFor(t, nodestatus.ReasonWaitingForNRI)
 }
 
 // The claims of pods do not choose the name that the agent registers with kubelet.

@@ -6,11 +6,10 @@ package agent
 
 import (
 	nodetypes "github.com/cilium/cilium/pkg/node/types"
-	"github.com/cilium/cilium/pkg/option"
 	"github.com/cilium/hive/cell"
 
 	"github.com/cilium/networkdriver/integration/cilium/internal/hosted"
-	"github.com/cilium/networkdriver/pkg/networkdriver"
+	"github.com/cilium/networkdriver/internal/embedded/agentdriver"
 )
 
 // Clientset is what the cell needs of the type Clientset in Cilium's package pkg/k8s/client.
@@ -18,14 +17,6 @@ type Clientset = hosted.Clientset
 
 // Cell returns the driver's cell for Cilium's agent.
 func Cell[C Clientset]() cell.Cell {
-	flags := hosted.NewFlags(networkdriver.DefaultConfig(), option.AutoCreateCiliumNodeResource, "node-name")
 	return cell.Module("network-driver-agent", "Adapts the network driver to the Cilium agent",
-		cell.Config(flags),
-		cell.ProvidePrivate(func(settings cell.AllSettings) (networkdriver.Config, hosted.Enabled, error) {
-			c, err := flags.Parse(settings)
-			c.NodeName, c.AutoCreateCiliumNodeResource = nodetypes.GetName(), false // Cilium owns the CiliumNode.
-			return c, hosted.Enabled(c.Enabled()), err
-		}),
-		hosted.Cell[C](networkdriver.CellWithoutFlags),
-	)
+		hosted.Cell[C](agentdriver.New(nodetypes.GetName)))
 }

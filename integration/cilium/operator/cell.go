@@ -9,6 +9,7 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/cilium/networkdriver/integration/cilium/internal/hosted"
+	"github.com/cilium/networkdriver/internal/embedded"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/workloads"
@@ -22,14 +23,12 @@ type Clientset = hosted.Clientset
 func Cell[C Clientset]() cell.Cell {
 	defaults := config.DefaultConfig()
 	defaults.NetworkDriverAgentSelector = "k8s-app=cilium"
-	flags := hosted.NewFlags(defaults, option.K8sNamespaceName,
-		"leader-election-lease-duration", "leader-election-renew-deadline", "leader-election-retry-period")
 	return cell.Module("network-driver-operator", "Adapts the network driver to the Cilium operator",
-		cell.Config(flags),
-		cell.ProvidePrivate(func(settings cell.AllSettings) (config.Config, hosted.Enabled, error) {
-			c, err := flags.Parse(settings)
-			return c, hosted.Enabled(c.Enabled()), err
-		}),
-		hosted.Cell[C](config.CellWithoutFlags, networks.Cell, workloads.Cell),
-	)
+		hosted.Cell[C](embedded.Driver{
+			Cells: []cell.Cell{cell.Config(defaults), config.CellWithoutFlags, networks.Cell, workloads.Cell},
+			HostFlags: []string{
+				option.K8sNamespaceName,
+				"leader-election-lease-duration", "leader-election-renew-deadline", "leader-election-retry-period",
+			},
+		}))
 }

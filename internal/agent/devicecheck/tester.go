@@ -25,6 +25,7 @@ import (
 	"github.com/cilium/networkdriver/internal/conformance"
 	"github.com/cilium/networkdriver/internal/nodecheck"
 	"github.com/cilium/networkdriver/internal/objects/problem"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -96,7 +97,7 @@ func (t *Tester) Test(caller context.Context, r nodecheck.DeviceRequest) (report
 		defer close(done)
 		ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 		defer cancel()
-		defer context.AfterFunc(caller, cancel)()
+		defer context.AfterFunc(caller, panics.Guard(cancel))()
 		report, err = t.test(ctx, r)
 	}
 	select {

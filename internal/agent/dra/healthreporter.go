@@ -13,6 +13,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
 
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -53,6 +54,7 @@ func newReporter(p Params) *reporter {
 // query fails it sends no report, so that kubelet eventually marks the health as unknown. If no device is prepared, the
 // report is empty.
 func (r *reporter) run(ctx context.Context, reports chan<- kubeletplugin.DeviceHealthReport) {
+	defer panics.Contain() // kubeletplugin starts the goroutine
 	for ctx.Err() == nil {
 		interval, cancel := context.WithTimeout(ctx, reportInterval)
 		if unknown, err := r.health.Look(interval); err == nil {

@@ -22,6 +22,7 @@ import (
 	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
 
 	"github.com/cilium/networkdriver/internal/objects/problem"
+	"github.com/cilium/networkdriver/internal/util/panics"
 )
 
 const (
@@ -121,6 +122,7 @@ func (d *Driver) startServer(ctx context.Context) (*server, error) {
 
 // intercept observes kubelet's registration result, and completes the responses of kubeletplugin.
 func (s *server) intercept(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	defer panics.Contain()
 	resp, err := handler(ctx, req)
 	switch req := req.(type) {
 	case *registerapi.RegistrationStatus:

@@ -24,6 +24,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/internal/util/backoff"
+	"github.com/cilium/networkdriver/internal/util/panics"
 )
 
 const (
@@ -83,6 +84,7 @@ type syncQueue struct {
 
 // Forget is called by the controller after it brought the pool's slices up to date.
 func (q syncQueue) Forget(pool string) {
+	defer panics.Contain()
 	q.writer.syncDone(pool, false)
 	q.synced(pool)
 	q.TypedRateLimitingInterface.Forget(pool)
@@ -90,6 +92,7 @@ func (q syncQueue) Forget(pool string) {
 
 // AddRateLimited is called by the controller after it failed to sync the pool's slices.
 func (q syncQueue) AddRateLimited(pool string) {
+	defer panics.Contain()
 	q.writer.syncDone(pool, true)
 	q.TypedRateLimitingInterface.AddRateLimited(pool)
 }
@@ -179,6 +182,7 @@ func (w *sliceWriter) checkAccess(ctx context.Context) ([]resourceapi.ResourceSl
 
 // handleError records an error of the controller, which retries on its own.
 func (w *sliceWriter) handleError(ctx context.Context, err error, msg string) {
+	defer panics.Contain()
 	err = fmt.Errorf("%s: %w", msg, err)
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/objects/problem"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/internal/util/statedir"
 )
@@ -58,16 +59,35 @@ func (j *Journal) Lock(ctx context.Context, report func(problem string)) (unlock
 			break // the stuck agent also holds the other lock; Repair takes it later
 		}
 	}
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.locks = files
+	j.swapLocks(files)
 	return func() {
 		stopTrying()
-		j.mu.Lock()
-		defer j.mu.Unlock()
-		closeAll(j.locks)
-		j.locks = nil
+		closeAll(j.swapLocks(nil))
 	}, nil
+}
+
+// MoveLock passes the lock from one journal of an agent to another, because the agent takes it before it knows the
+// driver's name. Call unlock after the function that [Journal.Lock] has returned.
+func MoveLock(from, to *Journal) (unlock func()) {
+	to.swapLocks(from.swapLocks(nil))
+	return func() { closeAll(to.swapLocks(nil)) }
+}
+
+func (j *Journal) swapLocks(files []*os.File) (earlier []*os.File) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	earlier, j.locks = j.locks, files
+	return earlier
+}
+
+// IsLocked reports whether an agent holds the lock in a journal's directory. It needs no write access.
+func IsLocked(dir string) bool {
+	f, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	return errors.Is(unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB), unix.EWOULDBLOCK)
 }
 
 func openLock(dir string) (*os.File, error) {
@@ -110,7 +130,8 @@ func (j *Journal) awaitLock(ctx context.Context, f *os.File, report func(string)
 			report(message)
 			return false, nil
 		}
-		message := fmt.Sprintf("another agent is running on this node and must exit first (%s, held by process %d)", f.Name(), pid)
+		message := problem.Sprintf("another agent is running on this node and must exit first (%s, held by process %d)",
+			f.Name(), pid).Fix("if this lasts, run the driver either inside Cilium or as its own release, not both")
 		if message != reported {
 			reported = message
 			j.Logger.Warn("Waiting for another agent to exit", "reason", message)
@@ -149,7 +170,7 @@ func (j *Journal) relock(dir string) error {
 func keepTrying(ctx context.Context, f *os.File, report func(string)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
-	go func() {
+	go panics.Guard(func() {
 		defer close(done)
 		for pause.For(ctx, lockInterval) {
 			if held, err := tryLock(f); held || err != nil {
@@ -157,7 +178,7 @@ func keepTrying(ctx context.Context, f *os.File, report func(string)) (stop func
 				return
 			}
 		}
-	}()
+	})()
 	return func() {
 		cancel()
 		<-done

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/util/panics"
 )
 
 // startupPatience is how long one step of the agent's start may take before it is a problem.
@@ -44,6 +45,6 @@ func (s *startup) isStep(c metav1.Condition, warn func()) bool {
 	if s.finished || !slices.Contains(startupReasons, c.Reason) {
 		return false
 	}
-	s.overdue = time.AfterFunc(startupPatience, warn)
+	s.overdue = time.AfterFunc(startupPatience, panics.Guard(warn))
 	return true
 }

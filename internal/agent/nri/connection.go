@@ -17,9 +17,11 @@ import (
 
 	"github.com/containerd/nri/pkg/api"
 	"github.com/containerd/nri/pkg/stub"
+	"github.com/containerd/ttrpc"
 
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/backoff"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/pause"
 )
 
@@ -146,6 +148,7 @@ func (p *Plugin) serve(ctx context.Context) error {
 		stub.WithPluginIdx(p.index),
 		stub.WithConnection(conn),
 		stub.WithOnClose(cancel),
+		stub.WithTTRPCOptions(nil, []ttrpc.ServerOpt{ttrpc.WithUnaryServerInterceptor(containPanic)}),
 		// The plugin sets no failure policy. That policy covers all pods, so a hung agent would fail or delay those
 		// without a claim too. The gate protects the others, and a new connection brings a new list of sandboxes.
 	)
@@ -155,16 +158,16 @@ func (p *Plugin) serve(ctx context.Context) error {
 	session.stub = plugin
 	returned := make(chan struct{})
 	defer close(returned)
-	go session.unblock(ctx, conn, returned)
+	go panics.Guard(session.unblock)(ctx, conn, returned)
 
 	relist := make(chan bool)
-	go func() {
+	go panics.Guard(func() {
 		again := session.awaitRelist(ctx)
 		if again {
 			cancel()
 		}
 		relist <- again
-	}()
+	})()
 
 	err = plugin.Run(ctx)
 	plugin.Stop()
@@ -176,6 +179,12 @@ func (p *Plugin) serve(ctx context.Context) error {
 		return nil
 	}
 	return err
+}
+
+func containPanic(ctx context.Context, unmarshal ttrpc.Unmarshaler, _ *ttrpc.UnaryServerInfo, method ttrpc.Method,
+) (any, error) {
+	defer panics.Contain()
+	return method(ctx, unmarshal)
 }
 
 // explain describes a connection failure so that an administrator can fix it.

@@ -91,7 +91,7 @@ func Agent(config *nodeConfig) Verdict {
 	switch {
 	case ready.Status == metav1.ConditionTrue:
 		return Verdict{}
-	case ready.Status == metav1.ConditionUnknown:
+	case ready.Status == metav1.ConditionUnknown, ready.Reason == problem.ReasonAgentFailed:
 		v.State = Gone
 	case isStale(config), slices.Contains([]string{
 		problem.ReasonStarting, problem.ReasonRestoring, problem.ReasonDiscovering, problem.ReasonRegistering,

@@ -44,6 +44,8 @@ func act(action, reached string) {
 		select {} // until the signal arrives
 	case Stop:
 		_ = unix.Kill(os.Getpid(), unix.SIGSTOP)
+	case Panic:
+		panic("provoked at " + filepath.Base(strings.TrimSuffix(reached, Reached)))
 	case Block:
 		for {
 			if _, err := os.Stat(reached); err != nil {

@@ -2,8 +2,8 @@
 // Copyright Authors of Cilium
 
 // Package crashpoint names the places in the driver where tests inject a crash. In a build with the tag crashpoints, a
-// test can make the process exit, stop or block there. In any other build, [Here] is empty and the program contains
-// none of this package.
+// test can make the process exit, stop, block or panic there. In any other build, [Here] is empty and the program
+// contains none of this package.
 //
 // To arm a point, write a file with its name to [Dir]. The file contains an action, optionally followed by a space and
 // a delay. The action runs once, because the file first gets the suffix [Reached].
@@ -28,6 +28,8 @@ const (
 	// Block blocks the goroutine that reached the point until the renamed file is removed. Other goroutines keep
 	// running.
 	Block = "BLOCK"
+	// Panic panics in the goroutine that reached the point. It takes no delay.
+	Panic = "PANIC"
 )
 
 // The points, in the order in which a claim's life cycle reaches them.
@@ -73,7 +75,17 @@ const (
 	RestoreRows     Point = "crashpoint-restore-rows"
 )
 
-// Points returns all points, in their order.
+// The points outside a claim's life cycle.
+const (
+	// AgentTimer is in a job of the agent, which reaches it every two seconds.
+	AgentTimer Point = "crashpoint-agent-timer"
+	// OperatorPlan is reached by each operator after a change of a ClusterConfig, and OperatorWrite by the leader's
+	// reconcilers of NodeConfigs and statuses.
+	OperatorPlan  Point = "crashpoint-operator-plan"
+	OperatorWrite Point = "crashpoint-operator-write"
+)
+
+// Points returns the points of a claim's life cycle, in their order.
 func Points() []Point {
 	return []Point{
 		JournalBefore, JournalAfter, AddressBefore, AddressAfter, SetupBefore, DriverChosen, DriverUnbound, DriverBound, SetupAfter,

@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/cilium/networkdriver/internal/util/panics"
 )
 
 // Tracker is a set of running operations. The zero value is ready to use.
@@ -52,7 +54,7 @@ func (o *Tracker) Await(ctx context.Context, what string, patience time.Duration
 ) (finished bool, err error) {
 	result, gaveUp := make(chan error), make(chan struct{})
 	end := o.Begin(what)
-	go func() {
+	go panics.Guard(func() {
 		defer end()
 		err := work()
 		select {
@@ -60,7 +62,7 @@ func (o *Tracker) Await(ctx context.Context, what string, patience time.Duration
 		case <-gaveUp:
 			late(err)
 		}
-	}()
+	})()
 	timer := time.NewTimer(patience)
 	defer timer.Stop()
 	select {

@@ -8,6 +8,8 @@ import (
 	"runtime"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/internal/util/panics"
 )
 
 // Run calls fn on a dedicated thread that exits afterwards. No other code runs on that thread, and whatever only the
@@ -15,7 +17,7 @@ import (
 // exits. fn must return: Run blocks indefinitely if fn exits its goroutine, as t.FailNow does.
 func Run(fn func() error) error {
 	done := make(chan error)
-	go func() {
+	go panics.Guard(func() {
 		runtime.LockOSThread() // the thread stays locked, so it exits with the goroutine
 		if unix.Gettid() == unix.Getpid() {
 			err := Run(fn) // the main thread is locked here, so this runs on another thread
@@ -24,6 +26,6 @@ func Run(fn func() error) error {
 			return
 		}
 		done <- fn()
-	}()
+	})()
 	return <-done
 }

@@ -22,6 +22,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
 )
 
@@ -89,7 +90,7 @@ func Selecting(mgr manager.Manager, options cache.Options) (manager.Manager, err
 		return nil, err
 	}
 	// Only the leader fills the selection. Its controllers wait for that.
-	return selection{mgr, selected, c}, mgr.Add(manager.RunnableFunc(selected.Start))
+	return selection{mgr, selected, c}, mgr.Add(manager.RunnableFunc(panics.Guard(selected.Start)))
 }
 
 type selection struct {

@@ -26,6 +26,7 @@ import (
 	"github.com/cilium/networkdriver/internal/crdschema"
 	"github.com/cilium/networkdriver/internal/util/backoff"
 	"github.com/cilium/networkdriver/internal/util/logonce"
+	"github.com/cilium/networkdriver/internal/util/panics"
 )
 
 // Component is a set of controllers. Only Name and Setup are required.
@@ -76,10 +77,10 @@ func (m *Manager) Add(c Component) {
 		return
 	}
 	m.jobs.Add(
-		job.OneShot("crd-schemas", func(ctx context.Context, health cell.Health) error {
+		job.OneShot("crd-schemas", panics.Guard(func(ctx context.Context, health cell.Health) error {
 			return m.CRDs.Run(ctx, health, m.log, m.restConfig)
-		}),
-		job.OneShot("controllers", m.run),
+		})),
+		job.OneShot("controllers", panics.Guard(m.run)),
 	)
 }
 
@@ -101,15 +102,15 @@ func (m *Manager) term(ctx context.Context, health cell.Health) error {
 		if c.Needs != nil {
 			if err := c.Needs(ctx); err != nil {
 				health.Degraded("Waiting for the Kubernetes API", err)
-				group.Go(func() error { return m.await(ctx, c, err) })
+				group.Go(panics.Guard(func() error { return m.await(ctx, c, err) }))
 				continue
 			}
 		}
 		running = append(running, c)
 	}
 	if len(running) > 0 {
-		group.Go(func() error { return failOnReconnect(ctx, m.restConfig) })
-		group.Go(func() error { return m.start(ctx, running) })
+		group.Go(panics.Guard(func() error { return failOnReconnect(ctx, m.restConfig) }))
+		group.Go(panics.Guard(func() error { return m.start(ctx, running) }))
 	}
 	err := group.Wait()
 	for _, c := range running {

@@ -20,6 +20,7 @@ import (
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/operator/internal/election"
 	"github.com/cilium/networkdriver/operator/internal/runner"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
@@ -72,5 +73,5 @@ func (p params) setup(_ context.Context, mgr manager.Manager) error {
 	if err != nil {
 		return err
 	}
-	return mgr.Add(manager.RunnableFunc(func(ctx context.Context) error { return runController(ctx, p.Logger, client) }))
+	return mgr.Add(manager.RunnableFunc(panics.Guard(func(ctx context.Context) error { return runController(ctx, p.Logger, client) })))
 }

@@ -27,6 +27,7 @@ import (
 	"k8s.io/endpointslice"
 	sliceutil "k8s.io/endpointslice/util"
 
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/operator/internal/fairqueue"
 )
 
@@ -94,11 +95,11 @@ func runController(ctx context.Context, log *slog.Logger, client kubernetes.Inte
 	if err := c.addHandlers(); err != nil {
 		return err
 	}
-	c.running.Go(func() { c.services.RunWithContext(ctx) })
-	c.running.Go(func() { c.slices.RunWithContext(ctx) })
+	c.running.Go(panics.Guard(func() { c.services.RunWithContext(ctx) }))
+	c.running.Go(panics.Guard(func() { c.slices.RunWithContext(ctx) }))
 	if cache.WaitForCacheSync(ctx.Done(), c.services.HasSynced, c.slices.HasSynced) {
 		for range workers {
-			c.running.Go(func() { c.work(ctx) })
+			c.running.Go(panics.Guard(func() { c.work(ctx) }))
 		}
 	}
 	<-ctx.Done()
@@ -230,7 +231,7 @@ func (c *controller) watch(ctx context.Context, name cache.ObjectName, t target)
 		}
 		ctx, w.stop = context.WithCancel(ctx)
 		c.namespaces[name.Namespace] = w
-		c.running.Go(func() { w.run(ctx) })
+		c.running.Go(panics.Guard(func() { w.run(ctx) }))
 	}
 	w.setService(name.Name, t.selector)
 	return w.namespaceWatch, nil

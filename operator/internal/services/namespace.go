@@ -20,6 +20,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/cilium/networkdriver/internal/objects/claimdevices"
+	"github.com/cilium/networkdriver/internal/util/panics"
 )
 
 // byPodUID indexes pods by their UID, and claims by the UIDs of the pods that their devices are prepared for.
@@ -62,9 +63,9 @@ func newNamespaceWatch(client kubernetes.Interface, namespace string, enqueue fu
 func (w *namespaceWatch) run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	running.Go(func() { w.pods.RunWithContext(ctx) })
-	running.Go(func() { w.claims.RunWithContext(ctx) })
-	running.Go(func() { w.foreign.RunWithContext(ctx) })
+	running.Go(panics.Guard(func() { w.pods.RunWithContext(ctx) }))
+	running.Go(panics.Guard(func() { w.claims.RunWithContext(ctx) }))
+	running.Go(panics.Guard(func() { w.foreign.RunWithContext(ctx) }))
 	if !cache.WaitForCacheSync(ctx.Done(), w.synced) {
 		return
 	}

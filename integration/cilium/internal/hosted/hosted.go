@@ -14,8 +14,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
-	"github.com/cilium/networkdriver/pkg/client"
-	"github.com/cilium/networkdriver/pkg/health"
+	"github.com/cilium/networkdriver/internal/embedded"
+	"github.com/cilium/networkdriver/internal/embedded/hostapi"
 )
 
 // Clientset is what the cells need of the type Clientset in Cilium's package pkg/k8s/client. They take that type as a
@@ -26,66 +26,33 @@ type Clientset interface {
 	RestConfig() *rest.Config
 }
 
-// Enabled is the value of --enable-network-driver.
-type Enabled bool
-
-// Cell derives the cells' dependencies from Cilium's, without making them visible to Cilium's own cells.
-func Cell[C Clientset](cells ...cell.Cell) cell.Cell {
+// Cell runs the driver with Cilium's connections and metrics registry. Put it in a module of its own.
+func Cell[C Clientset](driver embedded.Driver) cell.Cell {
 	return cell.Group(
 		cell.ProvidePrivate(
-			newClients[C],
+			func(clientset C) hostapi.Connect { return func() (*rest.Config, error) { return Connect(clientset) } },
 			func(r *metrics.Registry) prometheus.Registerer { return r },
-			func() *health.Checks { return &health.Checks{} },
 		),
-		cell.Decorate(newRestartRequest, cells...),
-		cell.Invoke(reportChecks),
+		embedded.Cell(driver),
 	)
 }
 
-type clients struct {
-	cell.Out
-
-	Clientset  kubernetes.Interface
-	Priority   client.PriorityClient
-	RESTConfig *rest.Config
-}
-
-func newClients[C Clientset](on Enabled, clientset C) (clients, error) {
-	if !on {
-		return clients{}, nil
-	}
+// Connect returns a configuration for clients that use Cilium's connections, but not its rate limit. Cilium's RestConfig
+// lacks the dialer that bypasses the host firewall. With several API servers, a client made from it also replaces
+// Cilium's transport.
+func Connect(clientset Clientset) (*rest.Config, error) {
 	if !clientset.IsEnabled() {
-		return clients{}, errors.New("--enable-network-driver needs Kubernetes, which is disabled in Cilium")
+		return nil, errors.New("--enable-network-driver needs Kubernetes, which is disabled in Cilium")
 	}
-	shared, err := sharedConfig(clientset)
-	if err != nil {
-		return clients{}, err
-	}
-	// Kubelet's calls get kubelet's rate limit, so that they do not compete with Cilium's requests.
-	restConfig := rest.CopyConfig(shared)
-	restConfig.QPS, restConfig.Burst, restConfig.RateLimiter = 50, 100, nil
-	priority, err := kubernetes.NewForConfig(restConfig)
-	if err != nil {
-		return clients{}, fmt.Errorf("create the network driver's client: %w", err)
-	}
-	return clients{Clientset: clientset, Priority: client.PriorityClient{Interface: priority}, RESTConfig: shared}, nil
-}
-
-// sharedConfig returns a configuration for clients that use Cilium's connections. Cilium's RestConfig lacks the dialer
-// that bypasses the host firewall. With several API servers, a client made from it also replaces Cilium's transport.
-func sharedConfig(clientset Clientset) (*rest.Config, error) {
 	original := clientset.RestConfig()
 	core, ok := clientset.CoreV1().RESTClient().(*rest.RESTClient)
 	if !ok || core == nil || core.Client == nil {
-		return original, nil // A fake client has no connections.
+		return rest.CopyConfig(original), nil // A fake client has no connections.
 	}
 	// The default scheme depends on the TLS settings, which stay in the transport.
 	server, _, err := rest.DefaultServerUrlFor(original)
 	if err != nil {
 		return nil, fmt.Errorf("read the address of Cilium's API server: %w", err)
 	}
-	return &rest.Config{
-		Host: server.String(), Transport: core.Client.Transport,
-		UserAgent: original.UserAgent, QPS: original.QPS, Burst: original.Burst,
-	}, nil
+	return &rest.Config{Host: server.String(), Transport: core.Client.Transport}, nil
 }

@@ -32,6 +32,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/util/logonce"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/watchable"
 	"github.com/cilium/networkdriver/pkg/client"
 )
@@ -82,8 +83,8 @@ func (p *Publisher) Run(ctx context.Context, health cell.Health) error {
 	defer following.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	following.Go(func() { p.follow(ctx, health.NewScope("node"), "the Node", nodes, &p.node) })
-	following.Go(func() { p.follow(ctx, health.NewScope("cilium-node"), "the CiliumNode", ciliumNodes, &p.published) })
+	following.Go(panics.Guard(func() { p.follow(ctx, health.NewScope("node"), "the Node", nodes, &p.node) }))
+	following.Go(panics.Guard(func() { p.follow(ctx, health.NewScope("cilium-node"), "the CiliumNode", ciliumNodes, &p.published) }))
 
 	backoff := retry
 	var failing logonce.Problems[metav1.StatusReason]

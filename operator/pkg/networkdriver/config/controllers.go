@@ -15,6 +15,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/controller"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 	"sigs.k8s.io/controller-runtime/pkg/source"
+
+	"github.com/cilium/networkdriver/internal/util/crashpoint"
+	"github.com/cilium/networkdriver/internal/util/panics"
 )
 
 const (
@@ -60,20 +63,21 @@ func (t *term) addController(name string, from source.TypedSource[string], r rec
 				return reconcile.Result{}, nil // The term has ended.
 			}
 			defer t.writing.RUnlock()
+			crashpoint.Here(crashpoint.OperatorWrite)
 			return r.Reconcile(ctx, key)
 		}))
 }
 
 // changedRows reports the rows that a table has, and then each change. It skips a row if key returns "".
 func changedRows[Row any](db *statedb.DB, table statedb.Table[Row], key func(Row) string) source.TypedSource[string] {
-	return source.TypedFunc[string](func(ctx context.Context, queue workqueue.TypedRateLimitingInterface[string]) error {
-		statedb.Observable(db, table).Observe(ctx, func(change statedb.Change[Row]) {
+	return source.TypedFunc[string](panics.Guard(func(ctx context.Context, queue workqueue.TypedRateLimitingInterface[string]) error {
+		statedb.Observable(db, table).Observe(ctx, panics.Guard(func(change statedb.Change[Row]) {
 			if name := key(change.Object); name != "" {
 				queue.Add(name)
 			}
-		}, func(error) {})
+		}), func(error) {})
 		return nil
-	})
+	}))
 }
 
 // pendingNode leaves out a failed write, which the controller retries with back-off.

@@ -19,6 +19,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/util/crashpoint"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
 )
@@ -76,7 +78,7 @@ func (t *term) setup(ctx context.Context, ready func()) error {
 	for _, add := range []manager.Runnable{
 		onEveryReplica(func(ctx context.Context) error { return t.plan(ctx, ready) }),
 		onEveryReplica(t.report),
-		manager.RunnableFunc(t.lead),
+		manager.RunnableFunc(panics.Guard(t.lead)),
 	} {
 		if err := t.manager.Add(add); err != nil {
 			return err
@@ -88,7 +90,7 @@ func (t *term) setup(ctx context.Context, ready func()) error {
 // onEveryReplica is a runnable that also runs on replicas that are not the leader.
 type onEveryReplica func(context.Context) error
 
-func (f onEveryReplica) Start(ctx context.Context) error { return f(ctx) }
+func (f onEveryReplica) Start(ctx context.Context) error { return panics.Guard(f)(ctx) }
 
 // NeedLeaderElection implements [manager.LeaderElectionRunnable].
 func (onEveryReplica) NeedLeaderElection() bool { return false }
@@ -127,6 +129,7 @@ func (t *term) plan(ctx context.Context, ready func()) error {
 	}
 	for first := true; ; first = false {
 		start := time.Now()
+		crashpoint.Here(crashpoint.OperatorPlan)
 		b := t.inbox.take()
 		if first || b.hasDeletions() {
 			if err := t.checkCRDsUnchanged(ctx); err != nil {

@@ -1,0 +1,7 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package problem
+
+// ReasonAgentFailed is the reason of an agent inside Cilium's that has stopped, while Cilium keeps running.
+const ReasonAgentFailed = "AgentFailed"
