@@ -57,10 +57,11 @@ func checkDevice(cmd *cobra.Command, agent *debugapi.Client, request nodecheck.D
 	case err != nil:
 		return err
 	case !report.Restored():
-		return errors.New("a device is not restored; if cilium-dbg networkdriver lists it as Releasing or Failed, the " +
-			"agent keeps trying, and otherwise you have to undo the differences listed above")
+		return fmt.Errorf("a device is not restored; if %s networkdriver lists it as Releasing or Failed, the "+
+			"agent keeps trying, and otherwise you have to undo the differences listed above", cmd.Root().Name())
 	case report.Failed():
-		return errors.New("a feature was accepted and did not work; report that with the output of cilium-dbg bugreport")
+		return fmt.Errorf("a feature was accepted and did not work; report that with the output of %s bugreport",
+			cmd.Root().Name())
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,6 +22,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/embedded/hostapi"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/bugreport"
 	"github.com/cilium/networkdriver/pkg/debugapi"
@@ -34,17 +36,22 @@ const (
 )
 
 func main() {
-	if err := command().Execute(); err != nil {
+	if err := command(filepath.Base(os.Args[0])).Execute(); err != nil {
 		os.Exit(1)
 	}
 }
 
-func command() *cobra.Command {
+// command returns the program with the name under which it was started. Cilium's images have a cilium-dbg of their own.
+func command(name string) *cobra.Command {
+	defaultSocket := hostapi.SocketPath
+	if name != hostapi.DebugCommand {
+		name, defaultSocket = "cilium-dbg", debugapi.DefaultSocketPath
+	}
 	root := &cobra.Command{
-		Use: "cilium-dbg", Short: "Inspect a running agent or operator",
+		Use: name, Short: "Inspect a running agent or operator",
 		Version: version.String(), SilenceUsage: true,
 	}
-	socket := root.PersistentFlags().String("socket-path", debugapi.DefaultSocketPath, "Path of the unix socket of the agent or operator")
+	socket := root.PersistentFlags().String("socket-path", defaultSocket, "Path of the unix socket of the agent or operator")
 	program := func() *debugapi.Client { return debugapi.NewClient(*socket) }
 	root.AddCommand(statedbCommand(program), devicesCommand(program), statusCommand(program), bugreportCommand(program), shellCommand())
 	root.AddCommand(probeCommand())

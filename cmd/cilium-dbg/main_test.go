@@ -116,7 +116,7 @@ func startAgent(t *testing.T, socket string, more ...cell.Cell) *health.Checks {
 func dbg(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	var out bytes.Buffer
-	cmd := command()
+	cmd := command("cilium-dbg")
 	cmd.SetArgs(args)
 	cmd.SetOut(&out)
 	cmd.SetErr(&bytes.Buffer{})
@@ -284,4 +284,12 @@ func TestSecondAgentKeepsOut(t *testing.T) {
 	h := hive.New(statedb.Cell, health.Cell, debugapi.Cell)
 	h.Viper().Set("socket-path", socket)
 	require.ErrorContains(t, h.Start(hivetest.Logger(t), t.Context()), "another process listens on "+socket)
+}
+
+func TestNameInCiliumsImage(t *testing.T) {
+	for name, socket := range map[string]string{"networkdriver-dbg": "networkdriver.sock", "cilium-dbg": "cilium.sock"} {
+		usage := command(name).UsageString()
+		require.Contains(t, usage, name+" [command]")
+		require.Contains(t, usage, "/var/run/cilium/"+socket)
+	}
 }

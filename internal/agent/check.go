@@ -58,7 +58,7 @@ func withoutChecked(s types.Snapshot, names []string) types.Snapshot {
 		s.Devices = slices.DeleteFunc(slices.Clone(s.Devices), func(d types.Device) bool { return d.IfName() == name })
 		s.Skipped = slices.DeleteFunc(slices.Clone(s.Skipped), func(d types.Skipped) bool { return d.Device == name })
 		if len(s.Devices)+len(s.Skipped) < before {
-			s.Skipped = append(s.Skipped, types.Skipped{Device: name, Reason: "cilium-dbg networkdriver check is testing it"})
+			s.Skipped = append(s.Skipped, types.Skipped{Device: name, Reason: "a device check is testing it"})
 		}
 	}
 	return s
@@ -69,7 +69,7 @@ func (a *Agent) CheckDevice(ctx context.Context, r nodecheck.DeviceRequest) (nod
 	tester := a.checks.tester.Load()
 	if tester == nil {
 		return nodecheck.DeviceReport{},
-			errors.New("the agent manages no devices yet; cilium-dbg networkdriver check without --device shows why")
+			errors.New("the agent manages no devices yet; the check without --device shows why")
 	}
 	return tester.Test(ctx, r)
 }

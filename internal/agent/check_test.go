@@ -43,7 +43,7 @@ func TestCheckedDeviceIsUnpublished(t *testing.T) {
 		}
 		snapshots <- types.Snapshot{Devices: all}
 		expect(2)
-		checked := types.Skipped{Device: "d1", Reason: "cilium-dbg networkdriver check is testing it"}
+		checked := types.Skipped{Device: "d1", Reason: "a device check is testing it"}
 		r.checked.Set([]string{"d1", "of-another-manager"})
 		expect(1, checked)
 		r.checked.Set(nil)

@@ -38,6 +38,9 @@ func listCommand(config *genericclioptions.ConfigFlags, print *printing) *cobra.
 				return safe(err)
 			}
 			warnUnread(cmd.ErrOrStderr(), list.Unread)
+			if trouble := list.Trouble; trouble.Cause != "" {
+				cmd.PrintErrf("Warning: %s; %s\n", trouble.Cause, trouble.Fix)
+			}
 			if printed, err := print.object(cmd.OutOrStdout(), list); printed {
 				return err
 			}

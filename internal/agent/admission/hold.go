@@ -37,7 +37,8 @@ func (c *Checker) Hold(claim tables.ClaimRef, name string) (held Held, err error
 	}
 	entry, _, found := c.Devices.Get(txn, tables.DeviceByName(name))
 	if !found {
-		return Held{}, fmt.Errorf("the node has no usable device %.64q; cilium-dbg networkdriver lists the devices", name)
+		return Held{}, fmt.Errorf("the node has no usable device %.64q; the subcommand networkdriver lists the devices",
+			name)
 	}
 	pool := c.poolOf(txn, entry)
 	if pool == "" {

@@ -29,7 +29,7 @@ func (s *pods) probe(ctx context.Context, from *port, request probe.Request) (re
 	}
 	url := s.kube.CoreV1().RESTClient().Get().Namespace(s.Namespace).Resource("pods").Name(from.pod).SubResource("exec").
 		VersionedParams(&corev1.PodExecOptions{
-			Container: probeName, Command: probeCommand(string(argument)), Stdout: true, Stderr: true,
+			Container: probeName, Command: s.image.command(string(argument)), Stdout: true, Stderr: true,
 		}, scheme.ParameterCodec).URL()
 	executor, err := remotecommand.NewWebSocketExecutor(s.config, http.MethodGet, url.String())
 	if err != nil {

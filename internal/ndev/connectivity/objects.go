@@ -21,8 +21,6 @@ const (
 	probeUser = int64(65532)
 )
 
-func probeCommand(args ...string) []string { return append([]string{"cilium-dbg", "probe"}, args...) }
-
 func (s *pods) metaOf(p *port) metav1.ObjectMeta {
 	return metav1.ObjectMeta{Name: p.pod, Labels: map[string]string{runLabel: s.run}}
 }
@@ -77,7 +75,7 @@ func (s *pods) podOf(p *port) *corev1.Pod {
 		TerminationGracePeriodSeconds: new(int64(1)),
 		AutomountServiceAccountToken:  new(false),
 		EnableServiceLinks:            new(false),
-		ImagePullSecrets:              s.pullSecrets,
+		ImagePullSecrets:              s.image.pullSecrets,
 		ResourceClaims:                []corev1.PodResourceClaim{{Name: probeName, ResourceClaimName: new(p.pod)}},
 		SecurityContext: &corev1.PodSecurityContext{
 			RunAsNonRoot: new(true), RunAsUser: new(probeUser), RunAsGroup: new(probeUser),
@@ -85,7 +83,7 @@ func (s *pods) podOf(p *port) *corev1.Pod {
 			Sysctls:        []corev1.Sysctl{{Name: "net.ipv4.ping_group_range", Value: fmt.Sprint(probeUser, probeUser)}},
 		},
 		Containers: []corev1.Container{{
-			Name: probeName, Image: s.image, ImagePullPolicy: corev1.PullIfNotPresent, Command: probeCommand(),
+			Name: probeName, Image: s.image.name, ImagePullPolicy: corev1.PullIfNotPresent, Command: s.image.command(),
 			Resources: corev1.ResourceRequirements{
 				Requests: amounts("1m", "16Mi"), Limits: amounts("1", "128Mi"),
 				Claims: []corev1.ResourceClaim{{Name: probeName}},

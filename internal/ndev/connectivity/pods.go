@@ -24,8 +24,7 @@ import (
 )
 
 const (
-	agentSelector = "app.kubernetes.io/name=cilium-network-driver,app.kubernetes.io/component=agent"
-	pollInterval  = 2 * time.Second
+	pollInterval = 2 * time.Second
 	// stuckAfter is how long the test waits for further progress once all remaining pods have a warning.
 	stuckAfter     = 45 * time.Second
 	requestTimeout = 30 * time.Second
@@ -36,33 +35,21 @@ const (
 type pods struct {
 	*cluster
 	// run is the value of runLabel, and the prefix of the names.
-	run         string
-	image       string
-	pullSecrets []corev1.LocalObjectReference
+	run   string
+	image probeImage
 	// retainsAddresses is true if the network keeps the addresses of deleted pods.
 	retainsAddresses bool
 }
 
 func (c *cluster) newPods(ctx context.Context, network *v2alpha1.CiliumNetworkDriverNetworkSpec) (*pods, error) {
-	s := &pods{
-		cluster: c, run: "ndev-probe-" + rand.String(6), image: c.Image,
-		retainsAddresses: network.AddressReuse != nil && network.AddressReuse.Mode == v2alpha1.AddressReusePodName,
-	}
-	if s.image != "" {
-		return s, nil
-	}
-	agents, err := c.kube.AppsV1().DaemonSets("").List(ctx, metav1.ListOptions{LabelSelector: agentSelector})
+	image, err := findImage(ctx, c.kube, c.Image)
 	if err != nil {
-		return nil, fmt.Errorf("find the agents' image: %w; pass --image", err)
+		return nil, err
 	}
-	// A tenant can give a DaemonSet the same labels, and must not get to choose the image.
-	if len(agents.Items) != 1 {
-		return nil, fmt.Errorf("%d DaemonSets have the labels %s; pass the agents' image as --image",
-			len(agents.Items), agentSelector)
-	}
-	agent := agents.Items[0].Spec.Template.Spec
-	s.image, s.pullSecrets = agent.Containers[0].Image, agent.ImagePullSecrets
-	return s, nil
+	return &pods{
+		cluster: c, run: "ndev-probe-" + rand.String(6), image: image,
+		retainsAddresses: network.AddressReuse != nil && network.AddressReuse.Mode == v2alpha1.AddressReusePodName,
+	}, nil
 }
 
 func (s *pods) own() metav1.ListOptions {

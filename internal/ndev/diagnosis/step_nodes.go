@@ -58,6 +58,9 @@ func (t *diagnoser) closed(node *corev1.Node) (o obstacle, found bool) {
 		o.Cause, o.Fix, o.distance = "the node is cordoned", "run: kubectl uncordon "+node.Name, nodeDown
 	case corev1.TaintNodeNotReady, corev1.TaintNodeUnreachable:
 		o.Cause, o.Fix, o.distance = "the node is not ready", "start the node and its kubelet", nodeDown
+	case "node.cilium.io/agent-not-ready": // A pod that tolerates this taint would start without its primary network.
+		o.Cause, o.distance = "Cilium's agent on the node is not ready", nodeDown
+		o.Fix = "wait for Cilium's agent; to see its state, run: kubectl get pods -A -o wide -l k8s-app=cilium"
 	case "node-role.kubernetes.io/control-plane":
 		o.distance = controlPlane
 	}

@@ -19,7 +19,7 @@ import (
 )
 
 const checkOperator = "start the operator, or read its log; to find it, run: " +
-	"kubectl get pods -A -l app.kubernetes.io/name=cilium-network-driver"
+	"kubectl get pods -A -l 'app.kubernetes.io/name in (cilium-network-driver,cilium-operator)'"
 
 // checkRequest checks that the pod asks for devices, in a way from which Kubernetes can make claims.
 func (t *diagnoser) checkRequest() {

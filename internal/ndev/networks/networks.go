@@ -19,6 +19,8 @@ type List struct {
 	Items []*Network `json:"items"`
 	// Unread lists the data that could not be read and is missing from the result.
 	Unread []string `json:"unread,omitempty"`
+	// Trouble concerns all networks.
+	Trouble advice.Advice `json:"trouble,omitzero"`
 }
 
 // Network summarizes a network.

@@ -26,7 +26,7 @@ import (
 type nodeState struct {
 	config *v2alpha1.CiliumNetworkDriverNodeConfig
 	pools  []poolState
-	// trouble is set if no subnet selects the node.
+	// trouble is set if no subnet selects the node, or the CRDs are not usable.
 	trouble advice.Advice
 }
 
@@ -57,6 +57,11 @@ func (s *survey) readNodes(ctx context.Context) {
 		e.addNodes(configs)
 	}
 	s.readLabels(ctx)
+	for _, e := range s.networks {
+		for _, n := range e.nodes {
+			n.trouble = cmp.Or(s.foreignCRD, n.trouble)
+		}
+	}
 	if !complete || !s.readDevices(ctx) {
 		return
 	}

@@ -23,9 +23,9 @@ import (
 
 // The advice in this file does not name its node, so that callers can group the nodes that have the same trouble.
 
-// CheckAgent is the fix for an agent that does not answer.
+// CheckAgent is the fix for an agent that does not answer. The agent may run inside Cilium's.
 const CheckAgent = "start the node's agent, or read its log; to find it, run: " +
-	"kubectl get pods -A -o wide -l app.kubernetes.io/name=cilium-network-driver"
+	"kubectl get pods -A -o wide -l 'app.kubernetes.io/name in (cilium-network-driver,cilium-agent)'"
 
 // NoSlices is the trouble of a node whose agent has crashed. Kubelet deletes its slices before its status changes.
 func NoSlices() advice.Advice {

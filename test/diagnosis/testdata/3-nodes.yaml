@@ -145,6 +145,12 @@
   reasons: [Unschedulable]
   cause: does not tolerate the node's taint gpu:NoSchedule
   fix: add a toleration
+- name: Cilium's agent restarts
+  ways: [limit]
+  patch: {node: {spec: {taints: [{key: node.cilium.io/agent-not-ready, effect: NoSchedule}]}}}
+  reasons: [Unschedulable]
+  cause: Cilium's agent on the node is not ready
+  fix: wait for Cilium's agent
 - name: only the control plane has a NodeConfig
   ways: [limit]
   before:
