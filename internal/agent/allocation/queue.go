@@ -77,6 +77,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		return fmt.Errorf("follow table %s: %w", tables.AllocationTableName, err)
 	}
 	defer changes.Close()
+	defer executor.FollowPods(m.Executor)()
 	queue := workqueue.NewTypedDelayingQueue[Key]()
 	m.mu.Lock()
 	m.queue = queue

@@ -23,8 +23,7 @@ import (
 )
 
 // carrierLossDelay is how long an interface in a pod must lack a carrier before that counts. An interface gets its
-// carrier a few seconds after it is brought up. The host receives no link events from pods, so the agent cannot observe
-// shorter losses.
+// carrier a few seconds after it is brought up. The monitor polls, and so cannot observe shorter losses.
 const carrierLossDelay = 5 * time.Second
 
 // lacpDelay replaces carrierLossDelay for a member of a bond that has not agreed with its partner. A new bond needs up

@@ -58,9 +58,7 @@ func TestTwoGatewayLinksFollowOnlyTheirOwnRoutes(t *testing.T) {
 	f := setupLAN(t)
 	f.attachNIC(withGateway("net1", "192.0.2.10"))
 	f.attachNIC(withGateway("net2", "192.0.2.11"))
-	for range 2 { // The second round remembers the routes.
-		require.NoError(t, f.examine().Drift)
-	}
+	require.NoError(t, f.examine().Drift)
 
 	f.pod.ip("route add 198.18.0.0/24 via 192.0.2.7 dev net2 protocol bird")
 	f.repair()
@@ -110,9 +108,7 @@ func TestRejectRouteDoesNotHideTheGateway(t *testing.T) {
 	for _, reject := range []string{"blackhole 198.0.0.0/8", "unreachable 128.0.0.0/1", "prohibit 198.19.0.0/16"} {
 		f := setupLAN(t)
 		f.attachNIC(withGateway("net1", "192.0.2.10"))
-		for range 2 { // The second round remembers the routes.
-			require.NoError(t, f.examine().Drift)
-		}
+		require.NoError(t, f.examine().Drift)
 		f.pod.ip("route add "+reject, "route add 198.18.0.0/24 via 192.0.2.7")
 		f.repair()
 		hops := map[string]string{"198.19.0.1": "via 192.0.2.1", "198.18.0.1": "via 192.0.2.7"}

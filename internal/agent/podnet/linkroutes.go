@@ -18,14 +18,6 @@ import (
 // No rule can ignore a blackhole. With one of those, or with another group, the periodic scan therefore copies the
 // link's routes into its table.
 
-// routeWatch is which routes of the workload call for another update.
-type routeWatch int
-
-const (
-	watchRejects routeWatch = iota + 1 // the first blackhole, unreachable or prohibit route
-	watchAll                           // also each route on the link
-)
-
 // copyMetric tells those copies from the network's routes.
 const copyMetric = 1<<31 - 79
 
@@ -40,7 +32,6 @@ func (u *update) planLinkRoutes(lister *routeLister, pod podLinks, link int, sel
 		if needsCopies, err = lister.hasRejectRoute(); err != nil {
 			return nil, err
 		}
-		u.watch = max(u.watch, watchRejects)
 	}
 	if needsCopies && link != index {
 		return nil, nil
@@ -67,7 +58,6 @@ func (u *update) planCopies(lister *routeLister, table routeFilter, needed bool)
 	var present, wanted, inMain []netlink.Route
 	routes, err := lister.list(table)
 	if err == nil && needed {
-		u.watch = watchAll
 		inMain, err = lister.list(
 			routeFilter{family: table.family, table: unix.RT_TABLE_MAIN, link: table.link, limit: maxListedRoutes})
 	}

@@ -10,100 +10,80 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// historyLifetime is how long the history of a link outlasts its last examination.
+// A survey also finds the addresses and routes that have vanished from interfaces in pods. It restores only those that
+// the kernel dropped because the link went down, since pods also move and delete them on purpose. It tells the two
+// apart by its memory, so it merely reports what happened while the agent was stopped.
+
+// historyLifetime is how long the history of a link outlasts the last scan that had the link.
 const historyLifetime = 5 * time.Minute
-
-// Losses finds the addresses and routes that have vanished from interfaces in pods. It restores only those that the
-// kernel dropped because the link went down, since pods also move and delete them on purpose. It tells the two apart by
-// its memory, so it merely reports what happened while the agent was stopped. The zero value is ready to use.
-type Losses struct {
-	reads podReads[bool]
-
-	mu    sync.Mutex // guards links
-	links map[linkInPod]history
-}
 
 // history is what the last examination has found out about a link.
 type history struct {
-	at    time.Time
+	at    moment
 	state linkState
 	// wasDown stays true until the link is restored.
 	wasDown bool
 	// removed names what the link lacked without having been down.
 	removed sets.Set[string]
+
+	// version counts the writes, and used is the time of the last write or scan.
+	version int
+	used    time.Time
 }
 
 // Attached starts the history of a link that has just been configured.
-func (l *Losses) Attached(m *Mover, a *types.Attachment) {
-	m.readPod(a.NetNS, func(pod podReader) {
-		if state, err := pod.link(a.IfIndex); err == nil {
-			l.store(a, history{state: state})
-		}
-	})
-}
-
-// Changed reports for each device whether it needs [Losses.Restore]: its link has been down and is up again, or lacks
-// something else than its attachment says. Each device must have a completely configured interface in its pod.
-// The result for a pod that is slow to read comes with a later call.
-func (l *Losses) Changed(m *Mover, devices []types.Prepared) []bool {
-	sockets := &hostSockets{mover: m}
-	defer sockets.close()
-	reads := map[linkInPod]func() bool{}
-	for _, p := range devices {
-		reads[linkInPod{p.Attachment.NetNS, p.Attachment.IfIndex}] = func() (changed bool) {
-			// The search for misplaced links deals with one that cannot be read.
-			sockets.readPod(p.Attachment.NetNS, func(pod podReader) {
-				found, h, err := l.examine(m, pod, p)
-				changed = err == nil && (h.wasDown && h.state.up || found.loss() != p.Attachment.Loss)
-			})
-			return changed
-		}
+func (s *Survey) Attached(m *Mover, a *types.Attachment) {
+	host, err := m.openHost()
+	if err != nil {
+		return
 	}
-	results, changed := l.reads.run(reads), make([]bool, len(devices))
-	for i, p := range devices {
-		changed[i] = results[linkInPod{p.Attachment.NetNS, p.Attachment.IfIndex}]
+	defer host.Close()
+	ns, err := netnamespace.Open(a.NetNS)
+	if err != nil {
+		return
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	maps.DeleteFunc(l.links, func(_ linkInPod, h history) bool { return time.Since(h.at) > historyLifetime })
-	return changed
+	defer ns.Close()
+	if state, err := readLinkState(host, ns, a.IfIndex); err == nil {
+		s.losses.store(a, history{at: s.events.now(), state: state})
+	}
 }
 
 // Restore makes one attempt to add what the kernel has dropped from the device's link. It returns what remains lost.
-func (l *Losses) Restore(m *Mover, p types.Prepared) types.Loss {
-	loss := p.Attachment.Loss // A failed read changes nothing.
-	m.readPod(p.Attachment.NetNS, func(pod podReader) {
-		found, h, err := l.examine(m, pod, p)
-		if err == nil && h.wasDown && h.state.up {
-			failure := m.restoreDropped(p, found, h.removed)
-			m.log.Info("An interface in a pod was down; restoring what the kernel has dropped",
-				"device", p.Device.IfName(), "netns", p.Attachment.NetNS, "error", failure)
-			h.wasDown = false
-			l.store(p.Attachment, h)
-			found, _, err = l.examine(m, pod, p)
+func (s *Survey) Restore(m *Mover, p types.Prepared) types.Loss {
+	var found shortfall
+	err := m.inPod(p.Attachment.NetNS, func(host, pod *nic.Place) (err error) {
+		var h history
+		if found, h, err = s.compare(m, host, pod, p); err != nil || !h.wasDown || !h.state.up {
+			return err
 		}
-		if err == nil {
-			loss = found.loss()
-		}
+		failure := m.restoreDropped(p, found, h.removed)
+		m.log.Info("An interface in a pod was down; restoring what the kernel has dropped",
+			"device", p.Device.IfName(), "netns", p.Attachment.NetNS, "error", failure)
+		h.wasDown = false
+		s.losses.store(p.Attachment, h)
+		found, _, err = s.compare(m, host, pod, p)
+		return err
 	})
-	return loss
+	if err != nil {
+		return p.Attachment.Loss // A failed read changes nothing.
+	}
+	return found.loss()
 }
 
-// examine compares a link with its configuration, and continues its history.
-func (l *Losses) examine(m *Mover, pod podReader, p types.Prepared) (shortfall, history, error) {
-	link := linkInPod{p.Attachment.NetNS, p.Attachment.IfIndex}
-	l.mu.Lock()
-	h, known := l.links[link]
-	l.mu.Unlock()
+// compare compares a link with its configuration, and continues its history.
+func (s *Survey) compare(m *Mover, host, pod *nic.Place, p types.Prepared) (shortfall, history, error) {
+	h := s.losses.of(p.Attachment)
 	found, err := m.findShortfall(pod, p)
 	if err != nil {
 		return found, h, err
 	}
-	// The link comes last, so that its state shows each time that it was down before the comparison.
-	state, err := pod.link(p.Attachment.IfIndex)
+	// The link and the events come last, so that they show each time that the link was down before the comparison.
+	state, err := readLinkState(host, pod.NS, p.Attachment.IfIndex)
 	if err != nil {
 		return found, h, err
 	}
@@ -111,28 +91,72 @@ func (l *Losses) examine(m *Mover, pod podReader, p types.Prepared) (shortfall, 
 		found = shortfall{} // The pod has made it a port, and has taken over its configuration.
 	}
 	found.name, found.down = p.Attachment.IfName, !state.up
-	h.wasDown, h.state = h.wasDown || !state.up || known && state.wasDownSince(h.state), state
-	if !h.wasDown {
-		h.removed = found.names()
+	next := h
+	next.at, next.state = s.events.now(), state
+	if next.wasDown = h.wasDown || !state.up || h.at != 0 && s.wasDownSince(h, state); !next.wasDown {
+		next.removed = found.names()
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.links[link].at.Equal(h.at) { // A slow read must not overwrite what an attach or a restore has stored meanwhile.
-		l.storeLocked(link, h)
-	}
-	return found, h, nil
+	s.losses.replace(p.Attachment, h, next)
+	return found, next, nil
 }
 
-func (l *Losses) store(a *types.Attachment, h history) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.storeLocked(linkInPod{a.NetNS, a.IfIndex}, h)
+func (s *Survey) wasDownSince(earlier history, now linkState) bool {
+	down, certain := s.events.wentDownSince(earlier.at, now.link)
+	return down || !earlier.state.up || !certain && now.seemsCycledSince(earlier.state)
 }
 
-func (l *Losses) storeLocked(link linkInPod, h history) {
+// histories holds the history of each link. The zero value is empty.
+type histories struct {
+	mu    sync.Mutex // guards links
+	links map[linkInPod]history
+}
+
+func (l *histories) of(a *types.Attachment) history {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.links[linkInPod{a.NetNS, a.IfIndex}]
+}
+
+func (l *histories) store(a *types.Attachment, h history) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.storeLocked(a, h)
+}
+
+// replace does nothing if an attach or a restore has stored a history during a slow read.
+func (l *histories) replace(a *types.Attachment, before, h history) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.links[linkInPod{a.NetNS, a.IfIndex}].version == before.version {
+		l.storeLocked(a, h)
+	}
+}
+
+func (l *histories) storeLocked(a *types.Attachment, h history) {
 	if l.links == nil {
 		l.links = map[linkInPod]history{}
 	}
-	h.at = time.Now()
+	link := linkInPod{a.NetNS, a.IfIndex}
+	h.used, h.version = time.Now(), l.links[link].version+1
 	l.links[link] = h
+}
+
+// keep forgets the links that no device has had for some time, and returns the others.
+func (l *histories) keep(devices []Subject) map[linkInNamespace]bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now, kept := time.Now(), make(map[linkInNamespace]bool, len(l.links))
+	for i := range devices {
+		if a := devices[i].Attachment; a != nil {
+			if h, found := l.links[linkInPod{a.NetNS, a.IfIndex}]; found {
+				h.used = now
+				l.links[linkInPod{a.NetNS, a.IfIndex}] = h
+			}
+		}
+	}
+	maps.DeleteFunc(l.links, func(_ linkInPod, h history) bool { return now.Sub(h.used) > historyLifetime })
+	for _, h := range l.links {
+		kept[h.state.link] = true
+	}
+	return kept
 }

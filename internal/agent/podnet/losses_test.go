@@ -12,9 +12,11 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/objects/claimdevices"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/policyroute"
@@ -22,15 +24,14 @@ import (
 
 type lossFixture struct {
 	*lanFixture
-	losses *Losses
 	device types.Prepared
 }
 
 func setupLosses(t *testing.T, config types.DeviceConfig) *lossFixture {
-	f := &lossFixture{lanFixture: setupLAN(t), losses: &Losses{}}
+	f := &lossFixture{lanFixture: setupLAN(t)}
 	f.attach("macvlan", config)
 	f.device = types.Prepared{Device: f.dev, Config: config, Attachment: f.attached}
-	f.losses.Attached(f.Mover, f.attached)
+	f.survey.Attached(f.Mover, f.attached)
 	return f
 }
 
@@ -41,23 +42,32 @@ func routedConfig(policy bool) types.DeviceConfig {
 
 // scan does what the executor does periodically.
 func (f *lossFixture) scan() types.Loss {
-	if f.losses.Changed(f.Mover, []types.Prepared{f.device})[0] {
-		f.attached.Loss = f.losses.Restore(f.Mover, f.device)
+	if f.needsRestore() {
+		f.attached.Loss = f.survey.Restore(f.Mover, f.device)
 	}
-	require.False(f.tb, f.losses.Changed(f.Mover, []types.Prepared{f.device})[0], "the next scan has nothing to do")
+	require.False(f.tb, f.needsRestore(), "the next scan has nothing to do")
 	return f.attached.Loss
 }
 
-// bounce sets the link down and up. It repeats that until the kernel's clock, which counts in 10 ms, shows it.
+func (f *lossFixture) needsRestore() bool {
+	return f.survey.Examine(f.Mover, []Subject{{Prepared: f.device, Revision: f, IsConfigured: true}})[0].NeedsRestore
+}
+
+// bounce sets the link down and up.
 func (f *lossFixture) bounce() {
-	before := f.losses.links[linkInPod{f.attached.NetNS, f.attached.IfIndex}].state
-	require.Eventually(f.tb, func() (isShown bool) {
-		f.pod.ip("link set net1 down", "link set net1 up")
-		f.readPod(f.pod.path, func(pod podReader) {
-			now, err := pod.link(f.attached.IfIndex)
-			isShown = err == nil && now.stamp != before.stamp
-		})
-		return isShown
+	f.advanceStamp(func() { f.pod.ip("link set net1 down", "link set net1 up") })
+}
+
+// advanceStamp repeats a change until the kernel's clock, which counts in 10 ms, shows it.
+func (f *lossFixture) advanceStamp(change func()) {
+	before := f.survey.losses.of(f.attached).state
+	require.Eventually(f.tb, func() bool {
+		change()
+		var now linkState
+		return f.inPod(f.pod.path, func(host, pod *nic.Place) (err error) {
+			now, err = readLinkState(host, pod.NS, f.attached.IfIndex)
+			return err
+		}) == nil && now.stamp != before.stamp
 	}, time.Minute, time.Millisecond)
 }
 
@@ -141,13 +151,13 @@ func TestRoutesOutsideThePlanAreFollowed(t *testing.T) {
 	f.pod.ip(fmt.Sprint("route flush table ", firstTable+f.attached.IfIndex))
 	require.Contains(t, f.scan().Message, "has lost its route to 192.0.2.0/24 in")
 	f.attached.NetNS += "-unreadable"
-	require.Equal(t, claimdevices.ReasonRouteLost, f.losses.Restore(f.Mover, f.device).Reason)
+	require.Equal(t, claimdevices.ReasonRouteLost, f.survey.Restore(f.Mover, f.device).Reason)
 }
 
 func TestLossWhileTheAgentWasStoppedIsReported(t *testing.T) {
 	f := setupLosses(t, routedConfig(true))
 	f.bounce()
-	f.losses = &Losses{}
+	f.survey = &Survey{}
 	require.Equal(t, claimdevices.ReasonAddressLost, f.scan().Reason)
 }
 
@@ -162,4 +172,61 @@ func TestDerivedRouteOfAConvertedNetworkReturns(t *testing.T) {
 	f.bounce()
 	require.Zero(t, f.scan())
 	require.Contains(t, f.pod.ip("route show dev net1"), "192.0.0.0/16 via 192.0.2.1")
+}
+
+// Both changes advance IPv6's time stamp, as a link does that goes down and up.
+func TestDeletedRouteStaysDeletedWhenIPv6Changes(t *testing.T) {
+	for name, change := range map[string]func(*lossFixture){
+		"disable_ipv6": func(f *lossFixture) {
+			f.pod.setSysctl("ipv6/conf/net1/disable_ipv6", "0")
+			f.pod.setSysctl("ipv6/conf/net1/disable_ipv6", "1")
+		},
+		"router advertisement": (*lossFixture).advertiseRetransmissionTimer,
+	} {
+		for _, hasEvents := range []bool{true, false} {
+			f := setupLosses(t, routedConfig(false))
+			if !hasEvents { // The control shows that the change misleads the time stamp.
+				f.survey.events.listen(nil)
+			}
+			f.pod.ip("route del 198.51.100.0/24")
+			f.advanceStamp(func() { change(f) })
+			f.scan()
+			require.Equal(t, !hasEvents, strings.Contains(f.pod.ip("route show dev net1"), "198.51.100.0"), name)
+		}
+	}
+}
+
+func (f *lossFixture) advertiseRetransmissionTimer() {
+	f.pod.setSysctl("ipv6/conf/net1/accept_ra", "1")
+	fd, err := testenv.InNetNS(f.neighbor.path, func() (int, error) {
+		return unix.Socket(unix.AF_INET6, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_ICMPV6)
+	})
+	require.NoError(f.tb, err)
+	defer unix.Close(fd)
+	require.NoError(f.tb, unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_MULTICAST_HOPS, 255))
+	allNodes := &unix.SockaddrInet6{
+		Addr: netip.IPv6LinkLocalAllNodes().As16(), ZoneId: uint32(f.neighbor.link("lan").Attrs().Index),
+	}
+	// This fails until the neighbor has its link-local address, and the caller repeats it.
+	_ = unix.Sendto(fd, []byte{0: 134, 14: 2000 >> 8, 15: 2000 & 0xff}, 0, allNodes)
+}
+
+func TestShortDownIsRestoredWithoutEvents(t *testing.T) {
+	for name, disturb := range map[string]func(*lossFixture){
+		"no capability": func(f *lossFixture) { f.survey.events.listen(nil) },
+		"flood": func(f *lossFixture) {
+			f.flood()
+			f.survey.events.now()
+			require.Nil(t, f.survey.events.socket, "the events are lost")
+		},
+	} {
+		f := setupLosses(t, routedConfig(true))
+		want := f.routing()
+		require.Zero(t, f.scan())
+		disturb(f)
+		f.bounce()
+		require.NotContains(t, f.pod.ip("route show table all dev net1"), "198.51.100.0")
+		require.Zero(t, f.scan(), name)
+		require.ElementsMatch(t, want, f.routing(), name)
+	}
 }

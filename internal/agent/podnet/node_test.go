@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -41,13 +42,14 @@ type lanFixture struct {
 	// dev is the pod's subinterface, and attached is the result of its attach.
 	dev      fakeDevice
 	attached *types.Attachment
-	survey   Survey
+	survey   *Survey
 }
 
 // setupLAN sets eth0 up as Cilium and Calico do: it has single addresses and link-local gateways, and the node drops
 // what arrives from it with another source address.
 func setupLAN(tb testing.TB) *lanFixture {
-	f := &lanFixture{fixture: setup(tb), tb: tb, neighbor: newNS(tb)}
+	f := &lanFixture{fixture: setup(tb), tb: tb, neighbor: newNS(tb), survey: &Survey{}}
+	tb.Cleanup(f.survey.Listen(f.Mover))
 	for _, ns := range []*testNS{f.host, f.pod, f.neighbor} {
 		ns.setSysctl("ipv6/conf/default/accept_dad", "0")
 	}
@@ -153,7 +155,7 @@ func (f *lanFixture) requireKeepsNode(families ...lanFamily) {
 }
 
 func (f *lanFixture) examine() Finding {
-	return f.survey.Examine(f.Mover, []types.Prepared{{Device: f.dev, Attachment: f.attached}})[0]
+	return f.survey.Examine(f.Mover, []Subject{{Prepared: types.Prepared{Device: f.dev, Attachment: f.attached}}})[0]
 }
 
 // repair does what the periodic scan does, and requires that it finds drift.
@@ -331,9 +333,13 @@ func TestNodeWithItsOwnMacvlan(t *testing.T) {
 	}
 	f.requireKeepsNode(lan6) // IPv6 answers only for the addresses of the interface that is asked
 
+	var periods time.Duration
 	recheck := func() { // these changes involve no address
-		f.survey = Survey{}
-		f.repair()
+		synctest.Test(t, func(*testing.T) {
+			periods++
+			time.Sleep(periods * recheckInterval)
+			f.repair()
+		})
 	}
 	f.host.setSysctl("ipv4/conf/all/arp_ignore", "1") // as kube-proxy's strictARP does
 	recheck()

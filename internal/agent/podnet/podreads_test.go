@@ -28,5 +28,12 @@ func TestSlowPodHoldsUpNoOther(t *testing.T) {
 		require.Equal(t, map[linkInPod]int{quick: 2, busy: 2}, reads.run(all))
 		time.Sleep(time.Minute)
 		require.Equal(t, map[linkInPod]int{quick: 3, busy: 3, router: 1}, reads.run(all))
+		time.Sleep(2 * time.Minute)
+		require.NotContains(t, reads.run(all), router)
+		require.Empty(t, reads.late, "the router rests")
+		time.Sleep(2 * time.Minute)
+		reads.run(all)
+		require.Contains(t, reads.late, router)
+		time.Sleep(time.Minute) // The last read must end before the test.
 	})
 }

@@ -83,35 +83,40 @@ func (eth0 primary) routeTo(to netip.Prefix, table int) *netlink.Route {
 	return nil
 }
 
+// ErrRoutesOutdated is the cause of each [RouteDrift]. It is no fault, because pods may change their own addresses.
+var ErrRoutesOutdated = errors.New(
+	"the agent's routes and rules no longer match the addresses and routes of the pod and its node")
+
 // RouteDrift returns a [device.RepairableDrift] if the device's pod needs other routes through eth0, for example
 // because an address has changed. It changes nothing, and returns nil for a pod that it cannot read.
 func RouteDrift(m *Mover, dev types.Device, a *types.Attachment) error {
 	if a == nil || a.Moved || dev.Link().IsZero() {
 		return nil
 	}
-	_, drift, _ := m.routeDrift(dev, a)
-	return drift
-}
-
-// routeDrift also reports whether the agent copies the link's routes.
-func (m *Mover) routeDrift(dev types.Device, a *types.Attachment) (watch routeWatch, drift, err error) {
-	var outdated bool
-	err = m.inPod(a.NetNS, func(host, pod *nic.Place) error {
-		u, err := m.planPrimary(host, pod, dev.Link().Kind, a.IfIndex)
-		outdated, watch = len(u.routes)+len(u.stale)+len(u.missing) > 0, u.watch
+	var u update
+	err := m.inPod(a.NetNS, func(host, pod *nic.Place) (err error) {
+		u, err = m.planPrimary(host, pod, dev.Link().Kind, a.IfIndex)
 		return err
 	})
-	if err != nil || !outdated {
-		return watch, nil, err
+	if err != nil {
+		return nil
 	}
-	return watch, device.RepairableDrift{
-		Reason: "the agent's routes and rules no longer match the addresses and routes of the pod and its node",
+	return m.driftOf(u, dev, a)
+}
+
+// driftOf returns nil if the update changes nothing.
+func (m *Mover) driftOf(u update, dev types.Device, a *types.Attachment) error {
+	if len(u.routes)+len(u.stale)+len(u.missing) == 0 {
+		return nil
+	}
+	return device.RepairableDrift{
+		Reason: ErrRoutesOutdated.Error(), Cause: ErrRoutesOutdated,
 		Repair: func(context.Context) error {
 			return m.inPod(a.NetNS, func(host, pod *nic.Place) error {
 				return m.keepPrimary(host, pod, dev.Link().Kind, a.IfIndex)
 			})
 		},
-	}, nil
+	}
 }
 
 // keepPrimary updates the pod's routes through eth0 and the order of its rules, after a link of the given kind has
@@ -133,7 +138,8 @@ func (m *Mover) keepPrimary(host, pod *nic.Place, kind string, index int) error 
 type update struct {
 	routes         []routeChange
 	stale, missing []*netlink.Rule
-	watch          routeWatch
+	// followsNode is true if the update also depends on the node's addresses.
+	followsNode bool
 }
 
 // planPrimary returns the update that the pod needs.
@@ -158,6 +164,7 @@ func (m *Mover) planPrimary(host, pod *nic.Place, kind string, index int) (u upd
 	wanted = slices.Concat(wanted, given, ofGateways)
 	if isSubinterface(kind) || kind == "bond" ||
 		slices.ContainsFunc(present, func(r ownRule) bool { return r.stage == exemptStage }) {
+		u.followsNode = true
 		hidden, err := m.hiddenAddresses(host, pod)
 		if err != nil {
 			return u, fmt.Errorf("find the node's addresses that the pod cannot reach: %w", err)

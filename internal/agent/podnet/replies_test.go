@@ -136,8 +136,6 @@ func TestListRoutesOfMissingObjects(t *testing.T) {
 		require.NoError(t, err)
 		require.Empty(t, routes)
 	}
-	_, err := digestOfAddresses(lister.conn, 77)
-	require.Error(t, err, "a namespace can vanish during the scan")
 }
 
 func (ns *testNS) routeLister() *routeLister {

@@ -12,12 +12,12 @@ import (
 	"strings"
 
 	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/internal/objects/claimdevices"
 	"github.com/cilium/networkdriver/internal/objects/problem"
-	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -110,7 +110,7 @@ func appliedConfig(p types.Prepared) types.DeviceConfig {
 }
 
 // findShortfall compares a link with its plan.
-func (m *Mover) findShortfall(pod podReader, p types.Prepared) (s shortfall, _ error) {
+func (m *Mover) findShortfall(pod *nic.Place, p types.Prepared) (s shortfall, _ error) {
 	a, config := p.Attachment, appliedConfig(p)
 	if config.InPod() == nil || config.VirtualMachine() != nil { // A guest has its own addresses and routes.
 		return s, nil
@@ -120,9 +120,14 @@ func (m *Mover) findShortfall(pod podReader, p types.Prepared) (s shortfall, _ e
 		return s, err
 	}
 	wanted.expectImplied(config)
-	links, err := pod.linksByAddress()
+	present, err := pod.Addrs(0)
 	if err != nil {
 		return s, err
+	}
+	links := map[netip.Addr][]int{}
+	for _, p := range present {
+		addr, _ := netipx.FromStdIP(p.IP)
+		links[addr] = append(links[addr], p.LinkIndex)
 	}
 	addresses, moved := slices.Clone(wanted.addresses), map[int]bool{}
 	for _, kept := range hostAddressing(p.Device, config).Addresses {
@@ -140,28 +145,20 @@ func (m *Mover) findShortfall(pod podReader, p types.Prepared) (s shortfall, _ e
 			moved[familyOf(address.Addr())] = true
 		}
 	}
-	s.routes, err = m.withoutPresent(a, slices.DeleteFunc(wanted.routes, func(c routeChange) bool {
+	s.routes, err = m.withoutPresent(pod, a.IfIndex, slices.DeleteFunc(wanted.routes, func(c routeChange) bool {
 		return c.route.LinkIndex != a.IfIndex || moved[c.route.Family]
 	}))
 	return s, err
 }
 
 // withoutPresent omits the routes that the link has. The pod may have given one another next hop or metric.
-func (m *Mover) withoutPresent(a *types.Attachment, planned []routeChange) (missing []routeChange, _ error) {
-	if len(planned) == 0 {
-		return nil, nil
-	}
-	ns, err := netnamespace.Open(a.NetNS)
-	if err != nil {
-		return nil, err
-	}
-	defer ns.Close()
-	lister, byFamily := m.routesOf(ns), map[int][]netlink.Route{}
+func (m *Mover) withoutPresent(pod *nic.Place, link int, planned []routeChange) (missing []routeChange, err error) {
+	lister, byFamily := m.routesOf(pod.NS), map[int][]netlink.Route{}
 	defer lister.close()
 	for _, c := range planned {
 		present, listed := byFamily[c.route.Family]
 		if !listed {
-			present, err = lister.list(routeFilter{family: c.route.Family, link: a.IfIndex, limit: maxListedRoutes})
+			present, err = lister.list(routeFilter{family: c.route.Family, link: link, limit: maxListedRoutes})
 			if err != nil {
 				return nil, err
 			}

@@ -5,24 +5,30 @@ package podnet
 
 import (
 	"fmt"
-	"hash/fnv"
-	"net/netip"
-	"sync/atomic"
+	"net"
+	"slices"
+	"sync"
 	"time"
 
-	"github.com/vishvananda/netlink/nl"
-	"golang.org/x/sys/unix"
-	"k8s.io/utils/ptr"
+	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
-	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// recheckInterval limits how long the routes through eth0 stay wrong after a change that involves no address, such as
-// a pod that deletes the rules.
+// recheckInterval limits how long the routes to a node with a subinterface of its own stay wrong. They depend on a
+// sysctl, whose change causes no event. See [Mover.hasDirectPath].
 const recheckInterval = 5 * time.Minute
+
+// Subject is a device that a [Survey] examines.
+type Subject struct {
+	types.Prepared
+	// Revision differs whenever the rest does.
+	Revision any
+	// IsConfigured is true if the device has a completely configured interface in its pod.
+	IsConfigured bool
+}
 
 // Finding is what a [Survey] knows about one device.
 type Finding struct {
@@ -30,15 +36,25 @@ type Finding struct {
 	InPod bool
 	// Drift is the result of [RouteDrift].
 	Drift error
+	// NeedsRestore is true if the device needs [Survey.Restore]: its link has been down and is up again, or lacks
+	// something else than its attachment says.
+	NeedsRestore bool
 }
 
-// Survey examines the links in pods for the periodic scan. Entering a pod's network namespace costs several times more
-// than reading it from the host, so a survey enters only the pods whose addresses, or whose node's, have changed.
-// Of a link with a gateway's table, it also compares the routes that its [routeWatch] names.
+// Survey examines the links in pods for the periodic scan. A link that has passed costs no request until the kernel
+// reports a change in its pod, or until the node changes in a way that the pod's routes follow. If events are lost or
+// unavailable, a survey examines every pod. The zero value is ready to use, and gets no events.
 type Survey struct {
-	// passed holds the addresses with which each link's routes through eth0 were right in the last round.
-	passed atomic.Pointer[map[linkInPod]addressState]
+	events podEvents
+	losses histories
 	reads  podReads[verdict]
+
+	mu     sync.Mutex // serializes the scans, and guards the fields below
+	passed map[linkInPod]pass
+	// node was read at nodeRead, in the given period.
+	node       nodeState
+	nodeRead   moment
+	nodePeriod time.Time
 }
 
 type linkInPod struct {
@@ -46,151 +62,170 @@ type linkInPod struct {
 	index int
 }
 
-type addressState struct {
-	host, pod uint64
-	period    time.Time
-	// routes is the digest of the routes that watch names.
-	watch  routeWatch
-	routes uint64
+// pass holds the conditions under which a link was last found to be right.
+type pass struct {
+	at        moment
+	revision  any
+	namespace int
+	inPod     bool
+	// node is nil unless the pod's routes follow the node's addresses.
+	node *nodeState
 }
 
-// verdict is the result of the survey of one link.
+// nodeState is what the routes of pods with subinterfaces depend on.
+type nodeState struct {
+	addresses string
+	// period is zero unless the node has a subinterface of its own.
+	period time.Time
+}
+
+// verdict is the result of reading one link's pod.
 type verdict struct {
-	// passedWith is nil unless the routes are right and the whole state is known.
-	passedWith *addressState
-	drift      error
+	drift        error
+	needsRestore bool
+	// pass is nil unless the link was read completely and needs nothing.
+	pass *pass
+}
+
+// Listen subscribes to the kernel's events, until stop is called.
+func (s *Survey) Listen(m *Mover) (stop func()) {
+	s.events.listen(m)
+	return func() { s.events.listen(nil) }
 }
 
 // Examine returns a finding for each device. A device that it cannot read gets the zero Finding. The drift of
 // a pod that is slow to read comes with a later call.
-func (s *Survey) Examine(m *Mover, devices []types.Prepared) []Finding {
-	findings, before := make([]Finding, len(devices)), ptr.Deref(s.passed.Load(), nil)
-	passed := map[linkInPod]addressState{}
-	defer s.passed.Store(&passed)
-	host, err := m.openHost()
-	if err != nil {
-		return findings
+func (s *Survey) Examine(m *Mover, devices []Subject) []Finding {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now, findings, before := s.events.beginScan(), make([]Finding, len(devices)), s.passed
+	s.passed = make(map[linkInPod]pass, len(before))
+	var host *nic.Place
+	openHost := sync.OnceValue(func() (err error) {
+		host, err = m.openHost()
+		return err
+	})
+	if len(devices) > 0 && s.isNodeOutdated() {
+		if openHost() != nil || s.readNode(host, now) != nil {
+			s.node = nodeState{} // It differs from every state that was read, so its pods are examined.
+		}
 	}
-	defer host.Close()
-	sockets := &hostSockets{mover: m}
-	defer sockets.close()
-	strict, err := sockets.take()
-	if err != nil {
-		return findings
-	}
-	ofHost, hostErr := digestOfAddresses(strict, ownNamespace)
-	sockets.put(strict)
-	period := time.Now().Truncate(recheckInterval)
 	reads, places := map[linkInPod]func() verdict{}, map[linkInPod]int{}
-	for i, p := range devices {
-		a, id := p.Attachment, p.Device.Link()
-		if a == nil || a.Moved || id.IsZero() {
+	for i := range devices {
+		d := &devices[i]
+		if d.Attachment == nil || d.Attachment.Moved {
 			continue
 		}
-		found := isInPod(host, a, id)
-		if findings[i].InPod = found; p.Config.AllocateOnly {
+		link := linkInPod{d.Attachment.NetNS, d.Attachment.DeviceIndex()}
+		if last, found := before[link]; found && s.stillPasses(last, d) {
+			findings[i].InPod, s.passed[link] = true, last
 			continue
 		}
-		link := linkInPod{a.NetNS, a.DeviceIndex()}
-		places[link], reads[link] = i, func() (v verdict) {
-			state := addressState{host: ofHost, period: period, watch: before[link].watch}
-			known := found && hostErr == nil && m.readState(sockets, a, &state)
-			if !known || before[link] != state {
-				var err error
-				state.watch, v.drift, err = m.routeDrift(p.Device, a)
-				known = known && err == nil && v.drift == nil
-			}
-			if known {
-				v.passedWith = &state
-			}
-			return v
+		if d.Device.Link().IsZero() || openHost() != nil {
+			continue
 		}
+		current := pass{at: now, revision: d.Revision, node: new(s.node)}
+		current.namespace, current.inPod = findInPod(host, d.Attachment, d.Device.Link())
+		findings[i].InPod = current.inPod
+		places[link], reads[link] = i, func() verdict { return s.read(m, *d, current) }
+	}
+	if host != nil {
+		host.Close()
 	}
 	for link, v := range s.reads.run(reads) {
-		if findings[places[link]].Drift = v.drift; v.passedWith != nil {
-			passed[link] = *v.passedWith
+		found := &findings[places[link]]
+		if found.Drift, found.NeedsRestore = v.drift, v.needsRestore; v.pass != nil && v.pass.inPod {
+			s.passed[link] = *v.pass
 		}
 	}
+	s.events.forgetDownsExcept(s.losses.keep(devices), now)
 	return findings
 }
 
-// readState fills in the digests of the pod, and reports whether it could.
-func (m *Mover) readState(sockets *hostSockets, a *types.Attachment, state *addressState) (ok bool) {
-	sockets.readPod(a.NetNS, func(pod podReader) {
-		var err error
-		if state.pod, err = digestOfAddresses(pod.strict, pod.namespace); err == nil && state.watch != 0 {
-			state.routes, err = m.digestOfRoutes(a, state.watch)
+func (s *Survey) stillPasses(last pass, d *Subject) bool {
+	return last.revision == d.Revision && !s.events.changedSince(last.at, last.namespace) &&
+		(last.node == nil || *last.node == s.node)
+}
+
+// read enters a link's pod. The search for misplaced links deals with one that cannot be read.
+func (s *Survey) read(m *Mover, d Subject, current pass) (v verdict) {
+	if d.Config.AllocateOnly {
+		current.node = nil
+		return verdict{pass: &current}
+	}
+	err := m.inPod(d.Attachment.NetNS, func(host, pod *nic.Place) error {
+		u, planErr := m.planPrimary(host, pod, d.Device.Link().Kind, d.Attachment.IfIndex)
+		if planErr == nil {
+			v.drift = m.driftOf(u, d.Device, d.Attachment)
 		}
-		ok = err == nil
+		if !u.followsNode {
+			current.node = nil
+		}
+		if d.IsConfigured {
+			found, h, err := s.compare(m, host, pod, d.Prepared)
+			if err != nil {
+				return err
+			}
+			v.needsRestore = h.wasDown && h.state.up || found.loss() != d.Attachment.Loss
+		}
+		return planErr
 	})
-	return ok
+	if err == nil && v.drift == nil && !v.needsRestore {
+		v.pass = &current
+	}
+	return v
 }
 
-// digestOfRoutes reads the watched routes in the main table.
-func (m *Mover) digestOfRoutes(a *types.Attachment, watch routeWatch) (uint64, error) {
-	ns, err := netnamespace.Open(a.NetNS)
+func (s *Survey) isNodeOutdated() bool {
+	return s.node == nodeState{} || s.events.addressChangedSince(s.nodeRead) ||
+		!s.nodePeriod.Equal(time.Now().Truncate(recheckInterval))
+}
+
+// readNode omits lifetimes, flags and link-local addresses, which the kernel changes by itself and on which the routes
+// through eth0 do not depend.
+func (s *Survey) readNode(host *nic.Place, now moment) error {
+	addrs, err := host.Addrs(0)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	defer ns.Close()
-	lister, digest := m.routesOf(ns), fnv.New64a()
-	defer lister.close()
-	rejects, err := lister.hasRejectRoute()
-	if err != nil || !rejects && watch == watchRejects {
-		return 0, err
-	}
-	fmt.Fprint(digest, rejects)
-	for _, family := range []int{unix.AF_INET, unix.AF_INET6} {
-		routes, err := lister.list(routeFilter{family: family, table: unix.RT_TABLE_MAIN, link: a.IfIndex, limit: maxListedRoutes})
-		if err != nil {
-			return 0, err
+	list := []byte("addresses:")
+	for _, a := range addrs {
+		if a.IP.IsGlobalUnicast() {
+			list = fmt.Appendln(list, a.LinkIndex, a.IPNet)
 		}
-		fmt.Fprint(digest, routes)
 	}
-	return digest.Sum64(), nil
+	node, period := nodeState{string(list), s.node.period}, time.Now().Truncate(recheckInterval)
+	if node != s.node || !period.Equal(s.nodePeriod) {
+		links, err := host.List()
+		if err != nil {
+			return err
+		}
+		if node.period = (time.Time{}); slices.ContainsFunc(links, isOwnSubinterface) {
+			node.period = period
+		}
+	}
+	s.node, s.nodeRead, s.nodePeriod = node, now, period
+	return nil
 }
 
-// isInPod reports whether the attached link has the identity. It does not enter the pod.
-func isInPod(host *nic.Place, a *types.Attachment, id nic.Identity) bool {
+func isOwnSubinterface(l netlink.Link) bool {
+	return isSubinterface(l.Type()) && l.Attrs().Flags&net.FlagUp != 0
+}
+
+// findInPod reports whether the attached link has the identity. It does not enter the pod. It returns the host's ID of
+// the pod's namespace, and assigns one if necessary, so that the namespace sends events from now on.
+func findInPod(host *nic.Place, a *types.Attachment, id nic.Identity) (namespace int, found bool) {
 	ns, err := netnamespace.Open(a.NetNS)
 	if err != nil {
-		return false
+		return 0, false
 	}
 	defer ns.Close()
 	if ns.ID == host.NS.ID {
-		return false
+		return 0, false
 	}
-	namespace, err := host.NamespaceID(ns)
-	if err != nil {
-		return false
+	if namespace, err = host.NamespaceID(ns); err != nil {
+		return 0, false
 	}
 	link, _, _ := host.Counters(namespace, a.DeviceIndex())
-	return link != nil && id.Matches(link)
-}
-
-// ownNamespace stands for the namespace of the socket, in place of an ID.
-const ownNamespace = -1
-
-// digestOfAddresses reads the addresses of a namespace through a strict socket on the host. It omits lifetimes, flags
-// and link-local addresses, which the kernel changes by itself and on which the routes through eth0 do not depend.
-func digestOfAddresses(strict *rtlink.Conn, namespace int) (uint64, error) {
-	request := []nl.NetlinkRequestData{nl.NewIfAddrmsg(unix.AF_UNSPEC)}
-	if namespace != ownNamespace {
-		request = append(request, nl.NewRtAttr(unix.IFA_TARGET_NETNSID, nl.Uint32Attr(uint32(namespace))))
-	}
-	state, err := rtlink.Dump(strict, unix.RTM_GETADDR, unix.RTM_NEWADDR, func(message []byte) ([]byte, error) {
-		var fields []byte
-		header := nl.DeserializeIfAddrmsg(message)
-		attributes, err := rtlink.Attributes(message[unix.SizeofIfAddrmsg:])
-		for _, a := range attributes {
-			addr, _ := netip.AddrFromSlice(a.Value)
-			if (a.Attr.Type == unix.IFA_ADDRESS || a.Attr.Type == unix.IFA_LOCAL) && addr.IsGlobalUnicast() {
-				fields = fmt.Appendln(fields, header.Index, addr, header.Prefixlen)
-			}
-		}
-		return fields, err
-	}, request...)
-	digest := fnv.New64a()
-	digest.Write(state)
-	return digest.Sum64(), err
+	return namespace, link != nil && id.Matches(link)
 }

@@ -35,7 +35,7 @@ func (h *Host) attachWithUndo(
 	if !config.AllocateOnly {
 		a, err := podnet.AttachWithUndo(ctx, h.Mover, netns, dev, link, config, undo)
 		if err == nil && a.IfIndex != 0 && config.InPod() != nil {
-			h.losses.Attached(h.Mover, a)
+			h.survey.Attached(h.Mover, a)
 		}
 		return a, err
 	}

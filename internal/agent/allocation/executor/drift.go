@@ -90,6 +90,10 @@ func (e *Executor) repair(ctx context.Context, m *move, drift error) {
 	if isIdle(m.now, drift) {
 		return
 	}
+	if errors.Is(drift, podnet.ErrRoutesOutdated) {
+		e.log.Debug("The routes of a pod follow a change", "device", m.row.DeviceName, "pod", m.row.Pod())
+		return
+	}
 	e.log.Warn("Device had drifted from its claim's configuration and was set up again", "device", m.row.DeviceName,
 		"claim", m.row.Claim(), "pod", m.row.Pod(), "vlan", m.row.Config.VLAN(), "reason", drift)
 }
@@ -143,14 +147,14 @@ func (e *Executor) ScanForDrift(ctx context.Context) []*tables.DRAAllocation {
 		return nil
 	}
 	var suspects []*tables.DRAAllocation
-	seen, lossChanged := map[kubetypes.UID]bool{}, e.withChangedLoss(rows)
+	seen := map[kubetypes.UID]bool{}
 	for i, found := range e.examine(ctx, rows) {
 		row := rows[i]
 		if seen[row.PodUID] || e.Attaching(row.PodUID) {
 			continue
 		}
 		if found.Drift != nil && !isIdle(row, found.Drift) ||
-			row.Error != "" || lossChanged.Has(row) || e.clockChanged(row) ||
+			row.Error != "" || found.NeedsRestore || e.clockChanged(row) ||
 			!found.InPod && (e.linkMisplaced(ctx, row) || e.sandboxGone(ctx, row)) {
 			seen[row.PodUID] = true
 			suspects = append(suspects, row)

@@ -53,7 +53,6 @@ type HostParams struct {
 type Host struct {
 	HostParams
 	survey podnet.Survey
-	losses podnet.Losses
 }
 
 // NewHost returns a Host.
@@ -191,9 +190,9 @@ func (h *Host) Check(ctx context.Context, rows []*tables.DRAAllocation) []error 
 
 // examine is a cheaper [Host.Check] for all of the node's devices, which also finds most links in their pods.
 func (h *Host) examine(ctx context.Context, rows []*tables.DRAAllocation) []podnet.Finding {
-	devices := make([]types.Prepared, len(rows))
-	for i, row := range rows {
-		devices[i] = preparedOf(row)
+	devices := make([]podnet.Subject, len(rows))
+	for i, row := range rows { // Rows are immutable, so a changed row is a new pointer.
+		devices[i] = podnet.Subject{Prepared: preparedOf(row), Revision: row, IsConfigured: canLose(row)}
 	}
 	findings := h.survey.Examine(h.Mover, devices)
 	for i, err := range h.askManagers(ctx, rows) {

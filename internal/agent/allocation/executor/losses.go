@@ -4,27 +4,31 @@
 package executor
 
 import (
-	"slices"
-
-	"k8s.io/apimachinery/pkg/util/sets"
-
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// lossFinder is an optional extension of [Devices] that follows what interfaces lose inside their pods.
-type lossFinder interface {
-	lossChanged(devices []types.Prepared) []bool
+// podFollower is an optional extension of [Devices] that follows what happens to interfaces inside their pods.
+type podFollower interface {
+	listen() (stop func())
 	restoreLoss(device types.Prepared) types.Loss
 }
 
-var _ lossFinder = (*Host)(nil)
+var _ podFollower = (*Host)(nil)
 
-func (h *Host) lossChanged(devices []types.Prepared) []bool {
-	return h.losses.Changed(h.Mover, devices)
-}
+func (h *Host) listen() (stop func()) { return h.survey.Listen(h.Mover) }
+
 func (h *Host) restoreLoss(device types.Prepared) types.Loss {
-	return h.losses.Restore(h.Mover, device)
+	return h.survey.Restore(h.Mover, device)
+}
+
+// FollowPods subscribes to the kernel's events until stop is called, so that [Executor.ScanForDrift] enters only the
+// pods that have changed.
+func FollowPods(e *Executor) (stop func()) {
+	if follower, ok := e.deps.Devices.(podFollower); ok {
+		return follower.listen()
+	}
+	return func() {}
 }
 
 // canLose reports whether the row describes an interface that the agent has configured in the pod.
@@ -38,29 +42,10 @@ func preparedOf(row *tables.DRAAllocation) types.Prepared {
 	return types.Prepared{Device: row.PreparedDevice, Config: row.Config, Attachment: row.Attachment}
 }
 
-// withChangedLoss returns the rows that need [Executor.restoreLoss].
-func (e *Executor) withChangedLoss(rows []*tables.DRAAllocation) sets.Set[*tables.DRAAllocation] {
-	finder, ok := e.deps.Devices.(lossFinder)
-	if !ok {
-		return nil
-	}
-	rows = slices.DeleteFunc(slices.Clone(rows), func(row *tables.DRAAllocation) bool { return !canLose(row) })
-	devices, found := make([]types.Prepared, len(rows)), sets.New[*tables.DRAAllocation]()
-	for i, row := range rows {
-		devices[i] = preparedOf(row)
-	}
-	for i, changed := range finder.lossChanged(devices) {
-		if changed {
-			found.Insert(rows[i])
-		}
-	}
-	return found
-}
-
 // restoreLoss adds what the kernel has dropped from the row's interface, and returns what remains lost.
 func (e *Executor) restoreLoss(row *tables.DRAAllocation) types.Loss {
-	if finder, ok := e.deps.Devices.(lossFinder); ok && canLose(row) {
-		return finder.restoreLoss(preparedOf(row))
+	if follower, ok := e.deps.Devices.(podFollower); ok && canLose(row) {
+		return follower.restoreLoss(preparedOf(row))
 	}
 	return types.Loss{}
 }

@@ -60,9 +60,11 @@ func (p *pod) linkReaders(manager device.Manager) map[string]func(context.Contex
 				return err
 			})
 		},
-		"drift":    func(ctx context.Context) error { return manager.Check(ctx, all)[0] },
-		"routes":   func(context.Context) error { return podnet.RouteDrift(mover, p.Device, a) },
-		"survey":   func(context.Context) error { return new(podnet.Survey).Examine(mover, all)[0].Drift },
+		"drift":  func(ctx context.Context) error { return manager.Check(ctx, all)[0] },
+		"routes": func(context.Context) error { return podnet.RouteDrift(mover, p.Device, a) },
+		"survey": func(context.Context) error {
+			return new(podnet.Survey).Examine(mover, []podnet.Subject{{Prepared: all[0], IsConfigured: true}})[0].Drift
+		},
 		"location": func(ctx context.Context) error { return failure(mover.Locate(ctx, a.NetNS, p.Device)) },
 		"failover": func(context.Context) error { return failure(mover.SteerBond([]*types.Attachment{a}, nil)) },
 		"lease": func(context.Context) error {
