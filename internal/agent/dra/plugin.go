@@ -21,6 +21,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/allocation"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/objects/problem"
+	"github.com/cilium/networkdriver/internal/util/slots"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -113,10 +114,11 @@ func (p *kubeletPlugin) prepare(ctx context.Context, claim *resourceapi.Resource
 	}
 	p.claims.AwaitDevices(ctx, claim)
 	result, err := allocation.RetryWhileNoAddress(ctx, func() (admission.Result, error) {
-		if err := p.prepareSlots.Acquire(ctx, 1); err != nil {
+		ctx, release, err := slots.Take(ctx, p.prepareSlots)
+		if err != nil {
 			return admission.Result{}, fmt.Errorf("waiting for other claims: %w", err)
 		}
-		defer p.prepareSlots.Release(1)
+		defer release()
 		return p.claims.Prepare(ctx, claim)
 	})
 	if waiter, ok := p.claims.(serverWaiter); ok && err == nil {

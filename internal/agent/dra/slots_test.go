@@ -18,6 +18,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/admission"
 	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/util/slots"
 )
 
 func manyClaims(n int) (cs []*resourceapi.ResourceClaim) {
@@ -75,5 +76,20 @@ func TestWaitingForAddressTakesNoSlot(t *testing.T) {
 		for uid, result := range results {
 			require.NoError(t, result.Err, uid)
 		}
+	})
+}
+
+func TestPrepareCanLeaveItsSlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		prepare := func(ctx context.Context, _ *resourceapi.ResourceClaim) (admission.Result, error) {
+			slots.Leave(ctx)
+			time.Sleep(time.Second)
+			return admission.Result{}, nil
+		}
+		p := newKubeletPlugin(nil, "", fakeClaims{prepare: prepare}, nil, noMetadata{}, fakeRuntime{})
+		_, err := p.PrepareResourceClaims(t.Context(), manyClaims(2*maxClaims))
+		require.NoError(t, err)
+		require.Equal(t, time.Second, time.Since(start))
 	})
 }

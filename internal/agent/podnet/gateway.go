@@ -78,12 +78,17 @@ func (u *update) planGateways(pod *nic.Place, lister *routeLister, given []*netl
 		return nil, err
 	}
 	all, given := podLinks{links, addrs}, given[:min(len(given), maxGatewayRules)]
+	examined := 0
 	for _, l := range links {
 		link := l.Attrs().Index
-		if l.Attrs().Group != gatewayGroup || len(rules) >= maxGatewayRules {
+		isOwn := func(r *netlink.Rule) bool { return isTableOf(link, r.Table) }
+		if l.Attrs().Group != gatewayGroup || !slices.ContainsFunc(given, isOwn) {
 			continue
 		}
-		own := slices.DeleteFunc(slices.Clone(given), func(r *netlink.Rule) bool { return !isTableOf(link, r.Table) })
+		if examined++; examined > maxLinks || len(rules) >= maxGatewayRules {
+			break
+		}
+		own := slices.DeleteFunc(slices.Clone(given), func(r *netlink.Rule) bool { return !isOwn(r) })
 		added := all.forAddedAddresses(link, inStages(own, sourceStage), given, addedStage)
 		routed, err := u.planLinkRoutes(lister, all, link, append(inStages(own, sourceStage, boundStage), added...), index)
 		if err != nil {
@@ -94,6 +99,10 @@ func (u *update) planGateways(pod *nic.Place, lister *routeLister, given []*netl
 	}
 	return rules[:min(len(rules), maxGatewayRules)], nil
 }
+
+// maxLinks limits the links of a pod that get routes or rules, because each costs a pass over all links and addresses.
+// A pod can create any number.
+const maxLinks = 64
 
 // maxGatewayRules limits the work that a pod can cause, because its addresses and its prefix lengths multiply.
 const maxGatewayRules = 1024
@@ -106,6 +115,9 @@ func inStages(rules []*netlink.Rule, stages ...stage) []*netlink.Rule {
 // forAddedAddresses routes the addresses that the workload adds to a link like the link's own. selecting has the rule
 // that selects a table for each own address. The given rules of that address and stage are repeated in the stage s.
 func (p podLinks) forAddedAddresses(link int, selecting, given []*netlink.Rule, s stage) (rules []*netlink.Rule) {
+	if len(selecting) == 0 {
+		return nil
+	}
 	var covered []netip.Prefix
 	repeat := func(model *netlink.Rule, from netip.Prefix) {
 		covered = append(covered, from)
@@ -118,10 +130,14 @@ func (p podLinks) forAddedAddresses(link int, selecting, given []*netlink.Rule, 
 		}
 	}
 	selecting = selecting[:min(len(selecting), 2*types.MaxAddresses)] // a pod can forge any number
+	subnets, shared := p.subnets(link), map[netip.Prefix]bool{}
 	for _, r := range selecting {
 		covered = append(covered, sourceOf(r))
-		for _, subnet := range p.subnets(link) {
-			if subnet.Contains(sourceOf(r).Addr()) && !slices.Contains(covered, subnet) && !p.isShared(subnet, link) {
+		for _, subnet := range subnets {
+			if !subnet.Contains(sourceOf(r).Addr()) || slices.Contains(covered, subnet) || shared[subnet] {
+				continue
+			}
+			if shared[subnet] = p.isShared(subnet, link); !shared[subnet] {
 				repeat(r, subnet)
 				break
 			}

@@ -10,8 +10,10 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
 )
 
 func withGateway(name, address string, routes ...types.Route) types.DeviceConfig {
@@ -117,4 +119,44 @@ func TestRejectRouteDoesNotHideTheGateway(t *testing.T) {
 		f.repair()
 		f.requireHops("from 192.0.2.10", hops)
 	}
+}
+
+// The counts of allocations stand for the work, because times vary on a busy machine.
+func TestPlanIsLinearInWhatThePodCreates(t *testing.T) {
+	f := setupLAN(t)
+	f.attach("macvlan", withGateway("net1", "192.0.2.10"))
+	created := 0
+	workWith := func(links int) float64 {
+		var script []string
+		for ; created < links; created++ {
+			index, host := 1000+created, fmt.Sprintf("100.64.%d.%d", created/256, created%256)
+			script = append(script,
+				fmt.Sprintf("link add name x%d index %[1]d link net1 group %d type macvlan", index, gatewayGroup),
+				fmt.Sprintf("address add %s/32 dev x%d", host, index),
+				fmt.Sprintf("route add %s dev eth0 table 7 metric %d protocol %d", host, index, replyProtocol),
+				fmt.Sprintf("rule add priority %d from %s lookup %d protocol %d",
+					rulePriority, host, firstTable+index, sourceStage))
+		}
+		f.pod.ip(script...)
+		return testing.AllocsPerRun(1, func() { require.Error(t, RouteDrift(f.Mover, f.dev, f.attached)) })
+	}
+	few, many := workWith(2*maxLinks), workWith(8*maxLinks)
+	require.Less(t, many, 5*few)
+}
+
+func TestForgedRulesBeyondTheLimitAreLeftAlone(t *testing.T) {
+	f := setupLAN(t)
+	f.attachNIC(withGateway("net1", "192.0.2.10"))
+	forge := func(count int) {
+		require.NoError(t, f.inPod(f.pod.path, func(_, pod *nic.Place) error {
+			for range count {
+				require.NoError(t, appendRule(pod, newRule(netlink.FAMILY_V4, replyStage, 7)))
+			}
+			return nil
+		}))
+	}
+	forge(1)
+	require.Error(t, f.examine().Drift)
+	forge(maxOwnRules)
+	require.NoError(t, f.examine().Drift)
 }

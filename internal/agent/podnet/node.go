@@ -12,6 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -82,9 +83,10 @@ func (m *Mover) hiddenAddresses(host, pod *nic.Place) (hidden []hiddenAddress, _
 		return nil, err
 	}
 	ofHost, err := host.Addrs(0)
+	parents, bonds := linksWithUnicast(ofHost, netlink.FAMILY_ALL), bondsOf(links)
 	candidates := slices.DeleteFunc(slices.Clone(links), func(l netlink.Link) bool {
-		return l == links[eth0] || !isSubinterface(l.Type()) || routedLink(l, links) == 0 ||
-			len(unicast(ofHost, l.Attrs().ParentIndex, netlink.FAMILY_ALL)) == 0
+		return l == links[eth0] || !isSubinterface(l.Type()) || routedLink(l, bonds) == 0 ||
+			!parents.Has(l.Attrs().ParentIndex)
 	})
 	if err != nil || len(candidates) == 0 {
 		return nil, err
@@ -94,11 +96,10 @@ func (m *Mover) hiddenAddresses(host, pod *nic.Place) (hidden []hiddenAddress, _
 	if err := errors.Join(idErr, err); err != nil {
 		return nil, err
 	}
-	for _, link := range candidates {
-		if link.Attrs().NetNsID != hostID {
-			continue // the pod has created the link on a parent of its own
-		}
-		routed := routedLink(link, links)
+	// The pod has created the other links on parents of its own.
+	candidates = slices.DeleteFunc(candidates, func(l netlink.Link) bool { return l.Attrs().NetNsID != hostID })
+	for _, link := range candidates[:min(len(candidates), maxLinks)] {
+		routed := routedLink(link, bonds)
 		for _, node := range unicast(ofHost, link.Attrs().ParentIndex, netlink.FAMILY_ALL) {
 			if len(unicast(ofPod, links[eth0].Attrs().Index, familyOf(node))) == 0 {
 				continue
@@ -120,16 +121,36 @@ func (m *Mover) hiddenAddresses(host, pod *nic.Place) (hidden []hiddenAddress, _
 
 // routedLink returns the index of the link that has a subinterface's addresses, which is its bond if it has one. The
 // result is 0 in a VRF or a bridge.
-func routedLink(link netlink.Link, all []netlink.Link) int {
-	for _, master := range all {
-		if master.Type() == "bond" && master.Attrs().Index == link.Attrs().MasterIndex {
-			link = master
-		}
+func routedLink(link netlink.Link, bonds map[int]netlink.Link) int {
+	if bond := bonds[link.Attrs().MasterIndex]; bond != nil {
+		link = bond
 	}
 	if link.Attrs().MasterIndex != 0 {
 		return 0
 	}
 	return link.Attrs().Index
+}
+
+// bondsOf returns the bonds by index.
+func bondsOf(links []netlink.Link) map[int]netlink.Link {
+	bonds := map[int]netlink.Link{}
+	for _, l := range links {
+		if l.Type() == "bond" {
+			bonds[l.Attrs().Index] = l
+		}
+	}
+	return bonds
+}
+
+// linksWithUnicast returns the indexes of the links for which [unicast] finds an address.
+func linksWithUnicast(all []netlink.Addr, family int) sets.Set[int] {
+	links := sets.New[int]()
+	for i, a := range all {
+		if len(unicast(all[i:i+1], a.LinkIndex, family)) > 0 {
+			links.Insert(a.LinkIndex)
+		}
+	}
+	return links
 }
 
 // unicast returns a link's addresses of a family, without link-local ones.

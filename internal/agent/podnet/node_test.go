@@ -412,6 +412,6 @@ func TestRoutedLink(t *testing.T) {
 		&netlink.Bond{LinkAttrs: netlink.LinkAttrs{Index: 3, MasterIndex: 1}},
 	}
 	for master, want := range []int{9, 0, 2, 0} {
-		require.Equal(t, want, routedLink(macvlan(master), masters), "master %d", master)
+		require.Equal(t, want, routedLink(macvlan(master), bondsOf(masters)), "master %d", master)
 	}
 }

@@ -152,6 +152,9 @@ func (m *Mover) planPrimary(host, pod *nic.Place, kind string, index int) (u upd
 		return u, err
 	}
 	present := ownRules(all)
+	if len(present) > maxOwnRules {
+		return u, nil
+	}
 	wanted, err := u.planReplies(pod, lister, eth0, index)
 	if err != nil {
 		return u, err

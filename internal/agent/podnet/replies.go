@@ -43,7 +43,7 @@ func (u *update) planReplies(pod *nic.Place, lister *routeLister, eth0 primary, 
 	}
 	for _, family := range eth0.families {
 		// A link without an address sends from that of eth0, and must go on doing so.
-		hasAddress := func(link int) bool { return len(unicast(addrs, link, family)) > 0 }
+		hasAddress := linksWithUnicast(addrs, family).Has
 		var wanted []netlink.Route
 		present, err := lister.list(routeFilter{family: family, protocol: replyProtocol, limit: 64 * maxListedRoutes})
 		if err == nil && index != eth0.index && hasAddress(index) {

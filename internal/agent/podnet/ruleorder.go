@@ -23,7 +23,11 @@ type ownRule struct {
 	stage stage
 }
 
-// ownRules returns this package's rules, in the kernel's order.
+// maxOwnRules is more rules than this package gives a pod. A pod can forge any number, and the kernel walks them all
+// for each change, so the agent does not update a longer list.
+const maxOwnRules = 4 * maxGatewayRules
+
+// ownRules returns this package's rules, in the kernel's order. It stops after one more than maxOwnRules.
 func ownRules(all []netlink.Rule) (own []ownRule) {
 	jumps := map[string]bool{}
 	for _, r := range all {
@@ -43,7 +47,9 @@ func ownRules(all []netlink.Rule) (own []ownRule) {
 		case s < lengthStage || s > addedLeaseStage || r.Priority != rulePriority:
 			continue
 		}
-		own = append(own, ownRule{&r, s})
+		if own = append(own, ownRule{&r, s}); len(own) > maxOwnRules {
+			break
+		}
 	}
 	return own
 }

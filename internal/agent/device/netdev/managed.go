@@ -14,6 +14,7 @@ import (
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/pause"
+	"github.com/cilium/networkdriver/internal/util/slots"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
@@ -32,8 +33,12 @@ func (d *Device) awaitAddress(ctx context.Context) error {
 	defer cancel()
 	for link != nil && d.manager.managers.Of(link.Attrs().Index) != "" {
 		addrs, err := host.Addresses(link.Attrs().Index)
-		if err != nil || slices.ContainsFunc(addrs, nic.Address.ForPod) || !pause.For(ctx, leasePoll) {
+		if err != nil || slices.ContainsFunc(addrs, nic.Address.ForPod) {
 			return err
+		}
+		slots.Leave(ctx) // Other claims must not wait too. The number of NICs limits the claims that do.
+		if !pause.For(ctx, leasePoll) {
+			break
 		}
 	}
 	return nil
