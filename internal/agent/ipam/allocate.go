@@ -40,6 +40,7 @@ func (k *Keeper) Allocate(ctx context.Context, row *tables.DRAAllocation, save f
 	}
 	a := &allocation{
 		Keeper: k, row: row, save: save, network: network, blocks: map[string][]v2alpha1.CiliumNetworkDriverAddress{},
+		usesSpares: k.mayUseSpares(row),
 	}
 	start := time.Now()
 	allocated, err := a.allocateAll(ctx)
@@ -67,6 +68,8 @@ type allocation struct {
 	// blocks caches the addresses of all networks by block. The addresses are read after the network itself, so they
 	// include every address that was allocated before the network last changed.
 	blocks map[string][]v2alpha1.CiliumNetworkDriverAddress
+	// usesSpares is the result of [Keeper.mayUseSpares]. gotSpare is true if the latest address was a spare.
+	usesSpares, gotSpare bool
 }
 
 // allocateAll allocates one address of each IP family. It prefers an address that the pod's virtual machine has, or that
@@ -91,7 +94,13 @@ func (a *allocation) allocateAll(ctx context.Context) (*tables.DRAAllocation, er
 			if subnet.Prefix.Addr().Is4() != ipv4 {
 				continue
 			}
+			a.gotSpare = false
 			err := a.allocateInSubnet(ctx, subnet)
+			if err == nil && a.usesSpares && !subnet.Certain {
+				network := a.row.Config.Network
+				a.spares.allocated(networkSubnet{network, subnet.Prefix}, subnet,
+					!a.gotSpare && a.crowded.has(network, subnet.Prefix))
+			}
 			if err == nil {
 				full = nil
 				break
@@ -178,8 +187,12 @@ func (a *allocation) allocateInBlock(ctx context.Context, subnet types.Subnet, b
 			return ok, err
 		}
 	}
-	for _, addr := range freeIn(subnet.Addresses, block, taken, seed) {
+	free := freeIn(subnet.Addresses, block, taken, seed)
+	for i, addr := range free {
 		if ok, err := a.tryAddress(ctx, subnet, addr); ok || err != nil {
+			if ok && a.usesSpares {
+				a.spares.add(networkSubnet{a.row.Config.Network, subnet.Prefix}, free[i+1:]...)
+			}
 			return ok, err
 		}
 	}

@@ -24,7 +24,8 @@ import (
 const backgroundTimeout = 30 * time.Second
 
 // BackgroundKeeper is a [Keeper] whose Release does not wait for the API server, so that Unprepare does not wait
-// either. If the agent is killed first, its next run finds the addresses unused and releases them.
+// either. If the agent is killed first, its next run finds the addresses unused and releases them. It also
+// searches for [spares].
 type BackgroundKeeper struct {
 	*Keeper
 	created *createdObjects
@@ -40,9 +41,9 @@ type BackgroundKeeper struct {
 func NewBackgroundKeeper(p Params, cluster Cluster) *BackgroundKeeper {
 	created := &createdObjects{Objects: p.Objects, byName: map[string]*v2alpha1.CiliumNetworkDriverAddress{}}
 	p.Objects = created
-	return &BackgroundKeeper{
-		Keeper: NewKeeper(p, cluster), created: created, queued: map[kubetypes.UID][]*tables.DRAAllocation{},
-	}
+	keeper := NewKeeper(p, cluster)
+	keeper.spares = &spares{subnets: map[networkSubnet]*stock{}}
+	return &BackgroundKeeper{Keeper: keeper, created: created, queued: map[kubetypes.UID][]*tables.DRAAllocation{}}
 }
 
 // Release queues the release of the row's addresses for [BackgroundKeeper.Run].
@@ -69,9 +70,10 @@ func (b *BackgroundKeeper) Allocate(ctx context.Context, row *tables.DRAAllocati
 // Run releases the queued addresses and runs [Keeper.Run]. When the context ends, Run continues to process the queue
 // for a short time.
 func (b *BackgroundKeeper) Run(ctx context.Context) error {
-	var releasing sync.WaitGroup
-	defer releasing.Wait()
-	releasing.Go(func() {
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { b.keepSpares(ctx) })
+	running.Go(func() {
 		for ctx.Err() == nil {
 			added := b.added.Changed()
 			b.flushAll(ctx)

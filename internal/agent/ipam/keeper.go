@@ -91,6 +91,8 @@ type Keeper struct {
 	duplicates watchable.Value[Duplicates]
 
 	full, crowded fullSubnets
+	// spares is nil unless a [BackgroundKeeper] searches for them.
+	spares *spares
 
 	// wake tells Run to reconcile soon, and doubt to do so only if an address of a device has lost its object.
 	wake, doubt watchable.Signal

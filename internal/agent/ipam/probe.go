@@ -31,16 +31,27 @@ const (
 // probe tries the seed's candidates one by one, and adds the unavailable ones to the set taken. The API server finds an
 // object by name at a constant cost, whereas any list makes the API server scan all addresses of the cluster.
 func (a *allocation) probe(ctx context.Context, subnet types.Subnet, seed string, taken map[netip.Addr]bool) (bool, error) {
-	left := maxProbes
+	left, key := maxProbes, networkSubnet{a.row.Config.Network, subnet.Prefix}
 	if a.full.has(a.row.Config.Network, subnet.Prefix) {
 		left = 1
 	}
 	for addr := range draws(subnet.Addresses, seed) {
+		// A concurrent allocation may have found spares since the last candidate.
+		if ok, err := a.trySpares(ctx, subnet); ok || err != nil {
+			return ok, err
+		}
+		if a.usesSpares && a.spares.beginList(key) {
+			break
+		}
 		if !taken[addr] {
 			// The first choice is created without a prior read, so that a free address costs one request. In a crowded
 			// subnet that create would usually fail, after a journal write and at several times the cost of a read.
 			readFirst := len(taken) > 0 || a.crowded.has(a.row.Config.Network, subnet.Prefix)
-			if ok, err := a.tryCandidate(ctx, subnet, addr, readFirst); ok || err != nil {
+			ok, err := a.tryCandidate(ctx, subnet, addr, readFirst)
+			if a.usesSpares && err == nil {
+				a.spares.noteRead(key, ok)
+			}
+			if ok || err != nil {
 				return ok, err
 			}
 			if taken[addr] = true; len(taken) == crowdedAfter {
