@@ -4,7 +4,8 @@
 package fleet
 
 import (
-	"errors"
+	"flag"
+	"fmt"
 	"net/netip"
 	"testing"
 	"time"
@@ -15,41 +16,41 @@ import (
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 )
 
-// BenchmarkIdle measures what an agent costs its node while 30 pods with macvlan interfaces run and nothing changes.
+var idleTime = flag.Duration("idle", 5*time.Minute,
+	"How long BenchmarkIdle measures; the default is one period of the slowest pass over pods")
+
+// BenchmarkIdle measures what an agent costs its node while pods with macvlan interfaces run and nothing changes. Each
+// program has a node for each number of pods, and all are measured at the same time.
 func BenchmarkIdle(b *testing.B) {
-	// The first interval lets the announcements, probes and status writes of the pods' start end.
-	const pods, warmUp, interval = 30, 45 * time.Second, 2 * time.Minute
+	// This lets the announcements, probes and status writes of the pods' start end.
+	const warmUp = 45 * time.Second
 	testenv.Privileged(b)
 	c := startCluster(b)
-	driver := c.installRealDriver(netip.MustParsePrefix(peersSubnet))
+	driver := c.installRealDriver(netip.MustParsePrefix("10.0.0.0/20"))
 	agents := map[string]int{}
 	var sandboxes []*sandbox
-	for name, program := range map[string]string{"agent": *agentProgram, "other": *otherAgent} {
-		if program == "" {
-			continue
-		}
-		node := c.addRealNode(name)
-		testenv.IP(b, node.netns, "address add 192.0.2.2/24 dev "+parentName)
-		agents[name] = driver.startAgent(node, program).pid
-		for range pods {
-			sandboxes = append(sandboxes, c.newSandbox(node))
+	for name, program := range programs() {
+		for _, pods := range numbersOfPods(b, "30,250") {
+			node := c.addRealNode(fmt.Sprint(name, "-", pods))
+			testenv.IP(b, node.netns, "address add 192.0.2.2/24 dev "+parentName)
+			for i := range pods {
+				sandboxes = append(sandboxes, c.newSandbox(node))
+				c.addPrimary(sandboxes[len(sandboxes)-1], i)
+			}
+			agents[node.name] = driver.startAgent(node, program).pid
 		}
 	}
 	driver.schedule(sandboxes)
-	each(b, sandboxes, 1, func(s *sandbox) error {
-		err := driver.attach(s)
-		_, missing := s.awaitAddress()
-		return errors.Join(err, missing)
-	})
+	each(b, sandboxes, 1, driver.start)
 
 	time.Sleep(warmUp)
 	before := map[string]time.Duration{}
 	for name, pid := range agents {
 		before[name] = runTime(b, pid)
 	}
-	time.Sleep(interval)
+	time.Sleep(*idleTime)
 	for name, pid := range agents {
-		b.ReportMetric(1000*(runTime(b, pid)-before[name]).Seconds()/interval.Seconds(), name+"-cpu-ms/s")
+		b.ReportMetric(1000*(runTime(b, pid)-before[name]).Seconds()/idleTime.Seconds(), name+"-cpu-ms/s")
 		b.ReportMetric(float64(c.stat(pid).ResidentMemory())/(1<<20), name+"-MiB")
 	}
 	b.ReportMetric(0, "ns/op")

@@ -26,13 +26,25 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-var podCounts = flag.String("pods", "1,50,500", "The numbers of pods that BenchmarkPeers starts at once")
+var podCounts = flag.String("pods", "", "The numbers of pods of BenchmarkPeers or BenchmarkIdle, such as 1,50")
+
+// numbersOfPods returns the numbers of the flag, or else the defaults.
+func numbersOfPods(tb testing.TB, defaults string) (counts []int) {
+	for text := range strings.SplitSeq(cmp.Or(*podCounts, defaults), ",") {
+		count, err := strconv.Atoi(text)
+		require.NoError(tb, err)
+		counts = append(counts, count)
+	}
+	return counts
+}
 
 const (
 	// The subnet has 16 slices. With takenPerSlice addresses in each, it is 80% full.
 	peersSubnet, sliceBits, sliceCount, takenPerSlice = "10.0.0.0/22", 26, 16, 51
 	// The pods are spread evenly over the first activeNodes nodes.
 	activeNodes, maxPodsPerNode = 10, 50
+	// afterStart lets the costs of a round include the driver's search for the next pods' addresses.
+	afterStart = 500 * time.Millisecond
 )
 
 // contender is one way to give pods a macvlan interface with an address that is unique in the cluster. Only attach and
@@ -89,9 +101,7 @@ func BenchmarkPeers(b *testing.B) {
 	defer table.Flush()
 	fmt.Fprintln(table, "\nPODS\tBY\tMEDIAN\t99%\tALL\tRELEASE\tFAILED\tREQUESTS/POD\tCPU/POD\tSERVER CPU/POD")
 	var sandboxes []*sandbox
-	for text := range strings.SplitSeq(*podCounts, ",") {
-		count, err := strconv.Atoi(text)
-		require.NoError(b, err)
+	for _, count := range numbersOfPods(b, "1,50,500") {
 		require.LessOrEqual(b, count, activeNodes*maxPodsPerNode)
 		for len(sandboxes) < count {
 			sandboxes = append(sandboxes, c.newSandbox(nodes[len(sandboxes)%activeNodes]))
@@ -176,6 +186,7 @@ func (c *cluster) runRound(by contender, pods []*sandbox, taken []netip.Addr, r 
 		return err
 	})
 	require.Empty(c.tb, twice, "%s gave these addresses twice", by.name())
+	time.Sleep(afterStart)
 	by.terminate(pods)
 	releases, _ := c.atOnce(by, pods, r, by.release)
 	by.awaitReleased(len(taken))

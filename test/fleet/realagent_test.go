@@ -62,9 +62,13 @@ type realPod struct {
 
 // installRealDriver installs the driver for macvlan interfaces in the subnet, but starts no agent.
 func (c *cluster) installRealDriver(subnet netip.Prefix) *realDriver {
+	return c.installRealDriverWith(fmt.Sprintf(`{cidr: %s}`, subnet))
+}
+
+// installRealDriverWith is [cluster.installRealDriver] for a subnet in YAML.
+func (c *cluster) installRealDriverWith(subnet string) *realDriver {
 	require.NotEmpty(c.tb, *agentProgram, "Run this benchmark with make, which sets -agent.")
-	c.installWith(`{macvlan: {enabled: true, parents: [{ifName: `+parentName+`, links: 64}]}}`,
-		fmt.Sprintf(`subnets: [{cidr: %s}]`, subnet))
+	c.installWith(`{macvlan: {enabled: true, parents: [{ifName: `+parentName+`, links: 256}]}}`, `subnets: [`+subnet+`]`)
 	return c.newRealDriver("")
 }
 
@@ -91,6 +95,23 @@ func (d *realDriver) startAgent(node *realNode, program string) *realAgent {
 	}, patience, tick)
 	d.agents[node] = a
 	return a
+}
+
+// programs returns the agents to compare, by the name that their metrics get.
+func programs() map[string]string {
+	if *otherAgent == "" {
+		return map[string]string{"agent": *agentProgram}
+	}
+	return map[string]string{"agent": *agentProgram, "other": *otherAgent}
+}
+
+// start is [realDriver.attach], and waits for the pod's address.
+func (d *realDriver) start(s *sandbox) error {
+	if err := d.attach(s); err != nil {
+		return err
+	}
+	_, err := s.awaitAddress()
+	return err
 }
 
 func (d *realDriver) name() string { return "this driver" + d.suffix }

@@ -87,6 +87,15 @@ func (c *cluster) newSandbox(node *realNode) *sandbox {
 	return &sandbox{node: node, path: fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), fd), links: links}
 }
 
+// addPrimary connects the pod to its node, as a CNI plugin does. The number is unique on the node.
+func (c *cluster) addPrimary(s *sandbox, number int) {
+	address, peer := fmt.Sprintf("10.244.%d.%d", number/250, 1+number%250), fmt.Sprint("lxc", number)
+	testenv.IP(c.tb, s.node.netns, "link add name "+peer+" up type veth peer name eth0 netns "+s.path,
+		"route add "+address+" dev "+peer)
+	testenv.IP(c.tb, s.path, "link set eth0 up", "address add "+address+"/32 dev eth0",
+		"route add 169.254.1.1 dev eth0", "route add default via 169.254.1.1")
+}
+
 // awaitAddress returns the address of the pod's interface as soon as it has one.
 func (s *sandbox) awaitAddress() (netip.Addr, error) {
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
@@ -94,8 +103,10 @@ func (s *sandbox) awaitAddress() (netip.Addr, error) {
 		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
 			return netip.Addr{}, err
 		}
-		if len(addresses) > 0 && addresses[0].Label == podIfName {
-			return netip.ParseAddr(addresses[0].IP.String())
+		for _, a := range addresses {
+			if a.Label == podIfName {
+				return netip.ParseAddr(a.IP.String())
+			}
 		}
 	}
 	return netip.Addr{}, errors.New("the pod has no address on " + podIfName)
