@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/util/atomicfile"
+	"github.com/cilium/networkdriver/internal/util/dirwatch"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/internal/util/statedir"
 )
@@ -55,6 +56,11 @@ type Set struct {
 	log      *slog.Logger
 	onChange func()
 	groups   map[string]*group
+	// dirs has the directories of all files. They are few, and do not depend on the claim.
+	dirs  []string
+	watch dirwatch.Watch
+	// hasFailed is true if a group may not be in its desired state although nobody has changed its files.
+	hasFailed bool
 }
 
 // group is a list of files in which each file depends on those before it.
@@ -95,12 +101,21 @@ func (s *Set) replace(key string, files []File, removed bool) error {
 		s.groups[key] = g
 	}
 	g.files, g.removed, g.verified = files, removed, map[string]inode{}
+	for _, file := range files {
+		if dir := filepath.Dir(file.Path); !slices.Contains(s.dirs, dir) {
+			s.dirs = append(s.dirs, dir)
+		}
+	}
 	_, err := s.sync(key, g)
 	return err
 }
 
 // Repair brings all files to their desired state.
 func (s *Set) Repair() {
+	if !s.watch.Changed(s.dirs...) && !s.hasFailed {
+		return
+	}
+	s.hasFailed = false
 	for key, g := range s.groups {
 		written, _ := s.sync(key, g) // sync logs the error and keeps it for Err
 		for _, path := range written {
@@ -149,6 +164,7 @@ func (s *Set) sync(key string, g *group) (written []string, err error) {
 	} else {
 		written, err = g.write()
 	}
+	s.hasFailed = s.hasFailed || err != nil
 	if SameError(g.err, err) {
 		return written, err
 	}
@@ -208,8 +224,10 @@ func SameError(a, b error) bool {
 	return a == nil && b == nil || a != nil && b != nil && a.Error() == b.Error()
 }
 
-// RepairLoop calls repair immediately and then every ten seconds, until the context is done.
-func RepairLoop(ctx context.Context, repair func()) {
+// RepairLoop calls repair immediately and then every ten seconds, until the context is done. Meanwhile, [Set.Repair]
+// reads the files only if the kernel has reported a change. RepairLoop needs no lock.
+func (s *Set) RepairLoop(ctx context.Context, repair func()) {
+	defer s.watch.Start()()
 	repair()
 	for pause.For(ctx, repairInterval) {
 		repair()

@@ -5,12 +5,14 @@ package journal
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -137,12 +139,42 @@ func filesIn(dir string) (map[string]bool, error) {
 func (j *Journal) Repair() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return errors.Join(j.repair(j.Dir), j.repair(j.Backup))
+	now, isReliable := j.stampDirs()
+	if isReliable && now == j.repaired && (j.Backup == "" || len(j.outdated) == 0) {
+		return nil
+	}
+	err := errors.Join(j.repair(j.Dir), j.repair(j.Backup))
+	if j.repaired = (dirStamps{}); err == nil && isReliable && j.isInUse() {
+		j.repaired = now
+	}
+	return err
 }
+
+// dirStamps change whenever a file of Dir or Backup is created, replaced or deleted. They save the periodic repair from
+// listing a file for each device.
+type dirStamps [2]struct {
+	inode   uint64
+	changed unix.Timespec
+}
+
+func (j *Journal) stampDirs() (stamps dirStamps, isReliable bool) {
+	for i, dir := range []string{j.Dir, cmp.Or(j.Backup, j.Dir)} {
+		var st unix.Stat_t
+		// File times are coarse, so a change just after a recent one may not show.
+		if unix.Stat(dir, &st) != nil || time.Since(time.Unix(st.Ctim.Unix())) < time.Second {
+			return stamps, false
+		}
+		stamps[i].inode, stamps[i].changed = st.Ino, st.Ctim
+	}
+	return stamps, true
+}
+
+// isInUse reports whether the journal is locked and open. The caller must hold j.mu.
+func (j *Journal) isInUse() bool { return j.id != "" && len(j.locks) > 0 }
 
 // repair repairs Dir or Backup. The caller must hold j.mu.
 func (j *Journal) repair(dir string) error {
-	if dir == "" || j.id == "" || len(j.locks) == 0 {
+	if dir == "" || !j.isInUse() {
 		return nil
 	}
 	err := j.relock(dir)

@@ -68,6 +68,8 @@ type Journal struct {
 	// files has the content of the files in Dir, by name. outdated names those that Backup may not have yet.
 	files    map[string][]byte
 	outdated map[string]bool
+	// repaired is the state of the directories in which Repair last succeeded.
+	repaired dirStamps
 	// locks are the open lock files.
 	locks []*os.File
 	// needsReprepare lists the claims that kubelet may consider prepared although their devices were released.

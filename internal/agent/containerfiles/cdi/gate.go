@@ -206,7 +206,7 @@ func (f *Files) claimsIn(dir, prefix, suffix string) (claims []kubetypes.UID) {
 
 // Run repairs the files periodically until the context is done.
 func (f *Files) Run(ctx context.Context) error {
-	containerfiles.RepairLoop(ctx, f.Repair)
+	f.files.RepairLoop(ctx, f.Repair)
 	return nil
 }
 

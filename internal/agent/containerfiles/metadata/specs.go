@@ -44,7 +44,7 @@ func (f *Files) claimOf(name string) (claim kubetypes.UID, ours bool) {
 
 // Run repairs the CDI spec files periodically until the context is done.
 func (f *Files) Run(ctx context.Context) error {
-	containerfiles.RepairLoop(ctx, f.Repair)
+	f.specs.RepairLoop(ctx, f.Repair)
 	return nil
 }
 
