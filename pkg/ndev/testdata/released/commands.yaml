@@ -88,3 +88,5 @@
 - args: create fast --sriov ens1f0 --vfs 4 --dpdk --publish-pfs --dry-run=client -o json
 - args: create roce --sriov ens1f0 --rdma --subnet 10.1.0.0/24 --dry-run=client -o json
 - args: convert -f testdata/released/multus.yaml --restrict-claims -o json
+- args: create fast --nic ens2f0 --dpdk --dry-run=client -o json
+- args: convert -f testdata/released/dpdk.yaml --driver-version 0.7.0 -o json
