@@ -59,6 +59,9 @@ RELEASE_PROGRAMS := _out/release-programs
 RELEASE_CACHE ?= $(shell $(GO) env GOCACHE)
 LAST_RELEASE := _out/last-release
 FAULTS := _out/faults
+# CILIUM_BUILD gets a copy of Cilium's source, the programs and the chart. CILIUM_TAGS are added to Cilium's build tags.
+CILIUM_BUILD := _out/cilium
+CILIUM_TAGS := grpcnotrace
 KIND_DIR := _out/kind
 IN_KIND = KUBECONFIG="$(abspath $(KIND_DIR))/kubeconfig"
 # The images of a trial are built without SMALL, which would compile every library a second time.
@@ -129,8 +132,13 @@ push-files: bin/release
 	@$(MAKE) --no-print-directory images IMAGES=$(PUSH) IMAGE_TAG=$(PUSH_VERSION) VERSION=v$(PUSH_VERSION) OMIT=%/kubectl-ndev >/dev/null
 
 .PHONY: prepare-cilium
-prepare-cilium: ## Add the driver's cells to the checkout of Cilium 1.20 in the directory CILIUM.
-	@checkout=$(if $(CILIUM),$$(cd "$(CILIUM)" && pwd)) && cd integration/cilium && $(GO) run ./internal/prepare "$$checkout"
+prepare-cilium: ## Add the driver's cells and chart to the checkout of Cilium 1.20 in the directory CILIUM.
+	@checkout=$(if $(CILIUM),$$(cd "$(CILIUM)" && pwd)) && cd tools && $(GO) run ./cilium/cmd/prepare "$$checkout"
+
+.PHONY: push-cilium
+push-cilium: need-registry bin/release ## Build Cilium with the driver in it, push its images and chart to REGISTRY, and print the Helm command.
+	@bin/release push-cilium --registry "$(REGISTRY)" --version $(PUSH_VERSION) --arch "$(IMAGE_ARCHS)" --dir "$(CILIUM_BUILD)" \
+		--cilium "$(CILIUM)" --cilium-registry "$(CILIUM_REGISTRY)" --tags "$(CILIUM_TAGS)"
 
 ##@ Release
 
@@ -214,10 +222,10 @@ test: ## Run the quick checks, the tests against an API server, and the main job
 	@test/steps.sh setup-browser lint check-generate test-compat test-unit test-simulation-short test-integration test-main-job
 
 .PHONY: test-all
-test-all: ## Test every feature once: make test, and then nodes that are namespaces, two emulated nodes, two servers, and RDMA. Needs root.
+test-all: ## Test every feature once: make test, and then nodes that are namespaces, two emulated nodes, two servers, RDMA, and the real Cilium. Needs root.
 	@test/preflight.sh $@
 	@test/steps.sh test test-installer test-release test-cilium test-diagnosis "test-e2e AREA=namespaces" "test-e2e AREA=emulated" \
-		"test-e2e AREA=servers" "test-e2e AREA=rdma"
+		"test-e2e AREA=servers" "test-e2e AREA=rdma" "test-e2e AREA=inside-cilium" "demo-cilium DEMO_FLAGS=--test"
 
 # The nightly workflow runs each of these parts on a machine of its own.
 SOAK_seeds := test-race test-simulation "test-fuzz FUZZTIME=20s" test-crash test-paths test-model
@@ -375,7 +383,7 @@ lint-cilium: bin/lint ## Run go vet and staticcheck on the module integration/ci
 	cd integration/cilium && $(GO) mod tidy -diff && ./adapted.sh ../../bin/lint ./...
 
 .PHONY: test-cilium
-test-cilium: $(HELM) $(LAB) ## Test prepare-cilium, the cells on Cilium's client, and the chart beside Cilium's CRDs.
+test-cilium: $(HELM) $(LAB) ## Test the cells on Cilium's client, and the chart beside Cilium's CRDs.
 	$(LAB) build --control-plane
 	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) integration/cilium/adapted.sh $(GOTEST) -count=1 -timeout 30m ./...
 
@@ -520,6 +528,15 @@ demo: ## Boot a cluster with emulated SR-IOV, use the driver in it, and leave it
 	@$(GO) run ./test/demo --build-only
 	$(call step,5 of 5,boot the cluster and connect two pods)
 	@$(GO) run ./test/demo --nodes $(NODES)
+
+.PHONY: demo-cilium
+demo-cilium: ## Boot an emulated node with the real Cilium, enable the driver inside it, and give a pod a VF.
+	$(call step,1 of 3,check this machine)
+	@test/preflight.sh $@
+	$(call step,2 of 3,build Helm and the lab)
+	@$(MAKE) --no-print-directory setup $(HELM) $(LAB)
+	$(call step,3 of 3,build Kubernetes and Cilium; then boot the cluster and use the driver)
+	@$(GO) run ./test/demo --cilium $(DEMO_FLAGS)
 
 .PHONY: demo-down
 demo-down: $(LAB) ## Stop the demo's cluster.

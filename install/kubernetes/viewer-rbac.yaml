@@ -34,3 +34,7 @@ rules:
 - apiGroups: [""]
   resources: [events, nodes]
   verbs: [list]
+# The plugin warns of a foreign CRD, under which no status can report that.
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  verbs: [list]

@@ -17,5 +17,5 @@ cd "$copy"
 # With -trimpath, Go's build cache does not depend on the copy's name.
 export GOFLAGS="${GOFLAGS:-} -trimpath -buildvcs=false -tags=grpcnotrace,adapted"
 go mod vendor
-go run ./internal/prepare --vendored .
+go run -C ../../tools ./cilium/cmd/prepare --vendored "$copy"
 "$@"

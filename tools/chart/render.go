@@ -86,6 +86,13 @@ func Render(values map[string]any, opts Options) (*Rendered, error) {
 	if err != nil {
 		return nil, err
 	}
+	return renderChart(c, values, opts)
+}
+
+func renderChart(c *chartv2.Chart, values map[string]any, opts Options) (*Rendered, error) {
+	if err := chartutil.ProcessDependencies(c, values); err != nil {
+		return nil, err
+	}
 	c.Metadata.Version = cmp.Or(opts.Version, c.Metadata.Version)
 	caps := common.DefaultCapabilities.Copy()
 	version, err := common.ParseKubeVersion(cmp.Or(opts.Kubernetes, "v1.34.0"))

@@ -11,6 +11,7 @@
 //	release chart --version 1.2.3 --dir DIR        # pack only the chart
 //	release push --registry HOST/PATH --dir DIR    # push the images and the chart; without --dir, only check
 //	release install --registry HOST/PATH --dir DIR ... COMMAND   # check the cluster, run COMMAND, push and install
+//	release push-cilium --registry HOST/PATH --version 1.2.3 --dir DIR ...   # build and push Cilium with the driver
 //	release last --dir DIR                         # check out the last release and print its version
 package main
 
@@ -60,7 +61,7 @@ func (s *source) baseURL() string { return cmp.Or(s.url, "https://"+product+".in
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 0 {
-		return errors.New("specify a command: check, pack, ndev, chart, push, install or last")
+		return errors.New("specify a command: check, pack, ndev, chart, push, push-cilium, install or last")
 	}
 	var s source
 	var programs, dir, registry string
@@ -77,6 +78,10 @@ func run(ctx context.Context, args []string) error {
 	flags.StringVar(&options.PluginDir, "plugin-dir", "", "directory to install the kubectl plugin in")
 	architectures := flags.String("arch", "", "space-separated architectures of the images to install")
 	from := flags.String("from", "", "directory with the files of a release to install, in place of those in --dir")
+	var inside ciliumOptions
+	flags.StringVar(&inside.checkout, "cilium", "", "checkout of Cilium to build, in place of its Go module")
+	flags.StringVar(&inside.mirror, "cilium-registry", "", "registry and path that mirror Cilium's images")
+	flags.StringVar(&inside.tags, "tags", "", "comma-separated build tags in addition to Cilium's")
 	if err := flags.Parse(args[1:]); err != nil {
 		return err
 	}
@@ -103,6 +108,9 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 	switch args[0] {
+	case "push-cilium":
+		inside.architectures = strings.Fields(*architectures)
+		return s.pushCilium(ctx, os.Stdout, inside, dir, registry)
 	case "pack":
 		return s.pack(programs, dir)
 	case "chart":
@@ -110,6 +118,6 @@ func run(ctx context.Context, args []string) error {
 	case "ndev":
 		return s.packPlugin(dir, dir)
 	default:
-		return fmt.Errorf("unknown command %q; use check, pack, ndev, chart, push, install or last", args[0])
+		return fmt.Errorf("unknown command %q; use check, pack, ndev, chart, push, push-cilium, install or last", args[0])
 	}
 }

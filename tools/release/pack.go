@@ -19,7 +19,7 @@ import (
 
 	"github.com/distribution/reference"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
-	"helm.sh/helm/v4/pkg/chart/common"
+	chartv2 "helm.sh/helm/v4/pkg/chart/v2"
 	chartutil "helm.sh/helm/v4/pkg/chart/v2/util"
 
 	"github.com/cilium/networkdriver/tools/chart"
@@ -59,16 +59,23 @@ func (s *source) packChart(dir string) error {
 	}
 	c.Metadata.Version, c.Metadata.AppVersion = s.version, s.version
 	c.Metadata.Home = s.url
-	c.ModTime, c.SchemaModTime = s.time, s.time
-	for _, files := range [][]*common.File{c.Raw, c.Templates, c.Files} {
-		for _, f := range files {
+	_, err = s.saveChart(c, dir)
+	return err
+}
+
+// saveChart packs a chart into dir, and returns the file. All times in it are the commit's.
+func (s *source) saveChart(c *chartv2.Chart, dir string) (string, error) {
+	for _, c := range append(c.Dependencies(), c) {
+		c.ModTime, c.SchemaModTime = s.time, s.time
+		for _, f := range slices.Concat(c.Raw, c.Templates, c.Files) {
 			f.ModTime = s.time
 		}
 	}
-	if _, err := chartutil.Save(c, dir); err != nil {
-		return fmt.Errorf("pack the chart: %w", err)
+	file, err := chartutil.Save(c, dir)
+	if err != nil {
+		return "", fmt.Errorf("pack the chart: %w", err)
 	}
-	return nil
+	return filepath.Abs(file)
 }
 
 // packPlugin packs the kubectl plugin and fills in its Krew manifest.

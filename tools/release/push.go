@@ -109,12 +109,14 @@ func (r *registry) pushFiles(ctx context.Context, out io.Writer, f files) (*push
 // printVariables prints the variables of the manual's Helm commands. They name the chart's file, which unlike the
 // reference needs no flags for its version or for a registry without TLS.
 func (p *pushed) printVariables(out io.Writer) {
-	fmt.Fprintf(out, "\nFor the Helm commands of the manual, set:\n\nexport CHART='%s' IMAGE_REGISTRY=%s\n",
-		strings.ReplaceAll(p.file, "'", `'\''`), p.prefix)
+	fmt.Fprintf(out, "\nFor the Helm commands of the manual, set:\n\nexport CHART=%s IMAGE_REGISTRY=%s\n",
+		shellQuote(p.file), p.prefix)
 	if flags := p.helmFlags(); flags != "" {
 		fmt.Fprintf(out, "\nWith this registry, add to those commands:%s\n", flags)
 	}
 }
+
+func shellQuote(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
 
 // helmFlags returns [registry.helmValues] as flags, each after a space.
 func (r *registry) helmFlags() (flags string) {

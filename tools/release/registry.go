@@ -28,6 +28,8 @@ type registry struct {
 	client    *auth.Client
 	// isFlat is true if the registry refuses the usual names of the repositories, and accepts those of one level.
 	isFlat bool
+	// repositories are the usual names of the repositories to push to.
+	repositories []string
 }
 
 // parseRegistry returns host/path for the value of REGISTRY, and whether that value asks for plain HTTP.
@@ -47,9 +49,14 @@ func parseRegistry(value string) (prefix string, plainHTTP bool, err error) {
 	return prefix, plainHTTP, nil
 }
 
-// openRegistry checks that the registry accepts uploads, with the credentials of "helm registry login" and
-// "docker login".
+// openRegistry is [openRepositories] for the driver's own images and chart.
 func openRegistry(ctx context.Context, value string) (*registry, error) {
+	return openRepositories(ctx, value, agentRepository, operatorRepository, chartRepository)
+}
+
+// openRepositories checks that the registry accepts uploads, with the credentials of "helm registry login" and
+// "docker login".
+func openRepositories(ctx context.Context, value string, repositories ...string) (*registry, error) {
 	prefix, plainHTTP, err := parseRegistry(value)
 	if err != nil {
 		return nil, err
@@ -67,6 +74,7 @@ func openRegistry(ctx context.Context, value string) (*registry, error) {
 		Client: retry.DefaultClient, Cache: auth.NewCache(),
 		Credential: credentials.Credential(credentials.NewStoreWithFallbacks(helmLogins, dockerLogins)),
 	}}
+	r.repositories = repositories
 	if err := r.ping(ctx); err != nil {
 		return nil, err
 	}

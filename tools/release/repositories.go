@@ -36,8 +36,11 @@ func (r *registry) path(usual string) string {
 
 func (r *registry) name(usual string) string { return r.prefix + "/" + r.path(usual) }
 
-func (r *registry) names() []string {
-	return []string{r.name(agentRepository), r.name(operatorRepository), r.name(chartRepository)}
+func (r *registry) names() (names []string) {
+	for _, usual := range r.repositories {
+		names = append(names, r.name(usual))
+	}
+	return names
 }
 
 // helmValues returns the values that the chart needs beside image.registry.

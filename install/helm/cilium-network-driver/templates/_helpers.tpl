@@ -1,9 +1,12 @@
 {{/* SPDX-License-Identifier: Apache-2.0 */}}
 {{/* Copyright Authors of Cilium */}}
 
-{{/* Returns "true" if the chart should create objects. It first fails for a release that would be unsafe. */}}
+{{/*
+Returns "true" if the chart should create objects. It first fails for a release that would be unsafe. Cilium's chart can
+also render these templates; see tools/cilium. The root then has that chart's root under the key Cilium.
+*/}}
 {{- define "network-driver.enabled" -}}
-{{- include "network-driver.refuse" . -}}
+{{- if not .Cilium }}{{ include "network-driver.refuse" . }}{{ end -}}
 {{- if .Values.networkDriver.enabled -}}true{{- end -}}
 {{- end -}}
 
@@ -25,6 +28,11 @@ therefore remove Cilium. `lookup` finds nothing in `helm template`, so Cilium's 
 {{- end -}}
 {{- end -}}
 {{- end -}}
+{{- end -}}
+{{- $role := lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" "cilium-network-driver" -}}
+{{- if and .Values.networkDriver.enabled (dig "metadata" "labels" "networkdriver.cilium.io/inside" "" $role) -}}
+{{- $owner := dig "metadata" "annotations" dict $role -}}
+{{- fail (printf "the network driver runs inside Cilium, and two agents cannot share a node. Running pods keep their devices if you switch: run helm upgrade %s <Cilium's chart> -n %s --reset-then-reuse-values --set networkDriver.enabled=false, and then repeat this command with --take-ownership" (get $owner "meta.helm.sh/release-name" | default "cilium") (get $owner "meta.helm.sh/release-namespace" | default "kube-system")) -}}
 {{- end -}}
 {{- range $namespace := uniq (list .Release.Namespace "kube-system") -}}
 {{- $config := lookup "v1" "ConfigMap" $namespace "cilium-config" -}}
@@ -57,6 +65,22 @@ true
 {{- end -}}
 {{- end -}}
 
+{{/*
+Returns "true" if a CRD in the cluster is this release's, or if the driver left it there before a switch between Cilium's
+release and a separate one. The argument is a list of the root and the CRD.
+*/}}
+{{- define "network-driver.ownsCRD" -}}
+{{- $root := first . -}}
+{{- $release := ($root.Cilium | default $root).Release -}}
+{{- $labels := dig "metadata" "labels" dict (last .) -}}
+{{- $annotations := dig "metadata" "annotations" dict (last .) -}}
+{{- if and (eq (get $annotations "meta.helm.sh/release-name") $release.Name) (eq (get $annotations "meta.helm.sh/release-namespace") $release.Namespace) -}}
+true
+{{- else if and (eq (get $labels "app.kubernetes.io/part-of") "cilium-network-driver") (ne (hasKey $labels "networkdriver.cilium.io/inside") (not (empty $root.Cilium))) -}}
+true
+{{- end -}}
+{{- end -}}
+
 {{/* Annotations that stop Helm, Argo CD and Flux from deleting a CRD, which would delete all its objects. */}}
 {{- define "network-driver.keep" -}}
 helm.sh/resource-policy: keep
@@ -73,13 +97,20 @@ app.kubernetes.io/part-of: cilium-network-driver
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63 | trimAll "-_." }}
+{{- if .Cilium }}
+networkdriver.cilium.io/inside: cilium
+{{- end }}
 {{- end -}}
 
 {{/* Selector labels of a component's pods. The argument is a dict with the keys component and root. */}}
 {{- define "network-driver.selector" -}}
+{{- if .root.Cilium -}}
+app.kubernetes.io/name: cilium-{{ .component }}
+{{- else -}}
 app.kubernetes.io/name: cilium-network-driver
 app.kubernetes.io/instance: {{ .root.Release.Name | quote }}
 app.kubernetes.io/component: {{ .component }}
+{{- end -}}
 {{- end -}}
 
 {{/* Labels of a component's objects. */}}
@@ -158,7 +189,7 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ .Values.agent.serviceAccount.n
 {{- if kindIs "slice" .Values.agent.refusedRuntimeHandlers -}}
 {{- $_ := set $config "refused-runtime-handlers" (join "," .Values.agent.refusedRuntimeHandlers) -}}
 {{- end -}}
-{{- if or .Values.agent.ciliumVLANBypass (include "network-driver.ciliumPassesVLANs" .) -}}
+{{- if or .Values.agent.ciliumVLANBypass (and (not .Cilium) (include "network-driver.ciliumPassesVLANs" .)) -}}
 {{- $_ := set $config "cilium-vlan-bypass" "true" -}}
 {{- end -}}
 {{- if (.Values.networkPolicy).enabled -}}

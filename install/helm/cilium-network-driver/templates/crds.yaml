@@ -8,8 +8,7 @@
 {{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
 {{- $crd := $.Files.Get $path | fromYaml }}
 {{- $existing := lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" $crd.metadata.name }}
-{{- $annotated := dig "metadata" "annotations" dict $existing }}
-{{- $ours := and (eq (get $annotated "meta.helm.sh/release-name") $.Release.Name) (eq (get $annotated "meta.helm.sh/release-namespace") $.Release.Namespace) }}
+{{- $ours := include "network-driver.ownsCRD" (list $ $existing) }}
 {{- /* Cilium 1.21 creates two CRDs of the same names. Helm replaces them if it is run with --take-ownership. */}}
 {{- $label := "io.cilium.k8s.crd.schema.version" }}
 {{- $ciliums := not (has (dig "metadata" "labels" $label "" $existing) (list "" (get $crd.metadata.labels $label))) }}

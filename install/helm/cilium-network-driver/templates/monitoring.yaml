@@ -3,7 +3,10 @@
 {{- if include "network-driver.enabled" . }}
 {{- range $component := list "agent" "operator" }}
 {{- $values := index $.Values $component }}
-{{- if and $values.prometheus.enabled (ne (toString (dig "enabled" true $values)) "false") }}
+{{- /* Cilium's own ServiceMonitor also collects the driver's metrics, and a second monitor would double them. */}}
+{{- $isScraped := and $.Cilium (ternary $.Cilium.Values $.Cilium.Values.operator (eq $component "agent")).prometheus.serviceMonitor.enabled }}
+{{- if and $values.prometheus.enabled (ne (toString (dig "enabled" true $values)) "false") (not $isScraped) }}
+{{- $port := ternary "metrics" "prometheus" (empty $.Cilium) }}
 {{- $name := printf "cilium-network-driver-%s" $component }}
 {{- $labels := include "network-driver.componentLabels" (dict "root" $ "component" $component) }}
 {{- $selector := include "network-driver.selector" (dict "root" $ "component" $component) }}
@@ -24,7 +27,7 @@ spec:
   ports:
   - name: metrics
     port: {{ $values.prometheus.port }}
-    targetPort: metrics
+    targetPort: {{ $port }}
     protocol: TCP
 ---
 apiVersion: monitoring.coreos.com/v1
@@ -40,7 +43,7 @@ metadata:
 spec:
   selector:
     matchLabels:
-      {{- $selector | nindent 6 }}
+      {{- ternary $selector (omit (fromYaml $labels) "app.kubernetes.io/version" "helm.sh/chart" | toYaml) (empty $.Cilium) | nindent 6 }}
   endpoints:
   - port: metrics
     interval: {{ .interval }}
@@ -68,7 +71,7 @@ spec:
     matchLabels:
       {{- $selector | nindent 6 }}
   podMetricsEndpoints:
-  - port: metrics
+  - port: {{ $port }}
     interval: {{ .interval }}
     honorLabels: true # keep the namespace and pod labels of the pod that has the device
     relabelings:
@@ -100,6 +103,9 @@ spec:
   - name: {{ $group.name }}
     rules:
     {{- range $rule := $group.rules }}
+    {{- if $.Cilium }}
+    {{- $_ := set $rule "expr" (replace "cilium-network-driver-agent" "cilium-(network-driver-)?agent" $rule.expr) }}
+    {{- end }}
     {{- with $.Values.prometheus.rules.runbookBaseURL }}
     {{- $_ := set $rule.annotations "runbook_url" (printf "%s/%s" (trimSuffix "/" .) $rule.annotations.runbook) }}
     {{- end }}

@@ -6,8 +6,7 @@
 {{- end }}
 {{- $crd := .Files.Get "files/multinetworkpolicy-crd.yaml" | fromYaml }}
 {{- $existing := lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" $crd.metadata.name }}
-{{- $annotated := dig "metadata" "annotations" dict $existing }}
-{{- $ours := and (eq (get $annotated "meta.helm.sh/release-name") .Release.Name) (eq (get $annotated "meta.helm.sh/release-namespace") .Release.Namespace) }}
+{{- $ours := include "network-driver.ownsCRD" (list . $existing) }}
 {{- if and (ne (toString .Values.networkPolicy.installCRD) "false") (or (not $existing) $ours) }}
 {{- $_ := set $crd.metadata "annotations" (include "network-driver.keep" . | fromYaml) }}
 {{- $_ := set $crd.metadata "labels" (include "network-driver.labels" . | fromYaml) }}

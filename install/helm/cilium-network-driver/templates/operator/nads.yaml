@@ -5,7 +5,7 @@
 {{- $labels := include "network-driver.componentLabels" (dict "root" . "component" "operator") }}
 {{- if $nads.installCRD }}
 {{- $existing := lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" "network-attachment-definitions.k8s.cni.cncf.io" }}
-{{- if or (not $existing) (eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $existing) .Release.Name) }}
+{{- if or (not $existing) (include "network-driver.ownsCRD" (list . $existing)) }}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition

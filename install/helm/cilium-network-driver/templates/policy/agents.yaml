@@ -50,8 +50,10 @@ spec:
       resources:
       - ciliumnetworkdrivernodeconfigs
       - ciliumnetworkdrivernodeconfigs/status
+      {{- if not .Cilium }}
       - ciliumnodes
       - ciliumnodes/status
+      {{- end }}
   {{- include "network-driver.agentCondition" . }}
   variables:
   {{- include "network-driver.agentNode" . }}

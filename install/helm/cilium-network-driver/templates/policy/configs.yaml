@@ -28,7 +28,7 @@ spec:
     message: >-
       the CRD is not the network driver's, so this write would drop the pools' restrictions; repair it with:
       helm upgrade {{ .Release.Name }} CHART -n {{ .Release.Namespace }} --reset-then-reuse-values
-      --set crds.networkDriver=true --take-ownership --server-side=true --force-conflicts
+      --set {{ if .Cilium }}networkDriver.{{ end }}crds.networkDriver=true --take-ownership --server-side=true --force-conflicts
       (with Helm 3, omit the last two flags)
 ---
 apiVersion: admissionregistration.k8s.io/v1

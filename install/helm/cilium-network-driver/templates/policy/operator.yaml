@@ -15,7 +15,8 @@ spec:
   failurePolicy: Fail
   matchConstraints:
     resourceRules:
-    - apiGroups: ["", discovery.k8s.io, resource.k8s.io]
+    {{- /* Cilium's operator deletes pods and writes EndpointSlices with the same service account. */}}
+    - apiGroups: [{{ if not .Cilium }}"", discovery.k8s.io, {{ end }}resource.k8s.io]
       apiVersions: ["*"]
       operations: [CREATE, UPDATE, DELETE]
       resources:

@@ -1,18 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Command prepare adds the driver to a checkout of Cilium 1.20. It runs in the directory of this module.
-package main
+// Package cilium adds the driver to the source of Cilium 1.20 and to its chart, and builds its programs.
+package cilium
 
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/mod/modfile"
@@ -25,40 +24,16 @@ const (
 	cellsModule   = driverModule + "/integration/cilium"
 )
 
-func main() {
-	vendored := flag.Bool("vendored", false, "only adapt the clients, in a module that vendors Cilium")
-	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	var err error
-	switch dir := flag.Arg(0); {
-	case flag.NArg() != 1 || dir == "":
-		err = errors.New("name one checkout of Cilium 1.20, as in: make prepare-cilium CILIUM=../cilium")
-	case *vendored:
-		err = apply(dir, clientEdits("vendor/"+ciliumModule))
-	default:
-		if err = prepare(ctx, dir, "../.."); err == nil {
-			fmt.Printf("%s has the driver's cells. Run this command again after each \"go mod vendor\" there.\n", dir)
-		}
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "prepare:", err)
-		os.Exit(1)
-	}
-}
-
-// prepare adds the driver, whose repository is in the directory driver, to the checkout.
-func prepare(ctx context.Context, checkout, driver string) error {
+// Prepare adds the driver, whose repository is in the directory driver, to a checkout of Cilium and to its chart.
+func Prepare(ctx context.Context, checkout, driver string) error {
 	driver, err := filepath.Abs(driver)
 	if err != nil {
 		return err
 	}
 	// go.sum is listed so that it is restored too.
-	edits := append([]edit{{"go.mod", addModules(driver)}, {"go.sum", keep}}, cellEdits()...)
-	before, after, err := plan(checkout, edits)
-	if err == nil {
-		_, _, err = plan(checkout, append([]edit{{"VERSION", checkVersion}}, clientEdits(".")...))
-	}
+	before, after, err := plan(checkout, slices.Concat(
+		[]edit{{"VERSION", checkVersion}, {"go.mod", addModules(driver)}, {"go.sum", keep}},
+		cellEdits(), clientEdits("."), chartEdits(ChartDir)))
 	if err != nil {
 		return fmt.Errorf("%w; nothing has changed. Use a Git checkout of Cilium 1.20, such as the tag v1.20.5", err)
 	}
@@ -68,8 +43,12 @@ func prepare(ctx context.Context, checkout, driver string) error {
 	if err != nil {
 		return errors.Join(err, before.write())
 	}
-	// Vendoring restores the original clients of other modules, so this comes last.
-	return apply(checkout, clientEdits("."))
+	return addSubchart(filepath.Join(checkout, ChartDir))
+}
+
+// AdaptVendored adapts the clients in a module that vendors Cilium, as [Prepare] adapts those of a checkout.
+func AdaptVendored(module string) error {
+	return apply(filepath.Join(module, "vendor"), append(clientEdits(ciliumModule), vendorEdits()...))
 }
 
 // vendor replaces the checkout's directory vendor only once the new one is complete.
@@ -80,17 +59,29 @@ func vendor(ctx context.Context, checkout string) error {
 	}
 	defer os.RemoveAll(temp)
 	for _, args := range [][]string{{"mod", "tidy"}, {"mod", "vendor", "-o", filepath.Base(temp) + "/new"}} {
-		cmd := exec.CommandContext(ctx, "go", args...)
-		cmd.Dir, cmd.Stderr = checkout, os.Stderr
-		if err := cmd.Run(); err != nil {
-			return fmt.Errorf("go mod %s in %s: %w", args[1], checkout, err)
+		if _, err := runGo(ctx, checkout, nil, args...); err != nil {
+			return err
 		}
+	}
+	if err := apply(filepath.Join(temp, "new"), vendorEdits()); err != nil {
+		return err
 	}
 	// An overlay file system cannot rename a directory of a lower layer, so the old one is removed.
 	if err := os.RemoveAll(filepath.Join(checkout, "vendor")); err != nil {
 		return err
 	}
 	return os.Rename(filepath.Join(temp, "new"), filepath.Join(checkout, "vendor"))
+}
+
+// runGo runs the go command with further environment variables, and returns its output.
+func runGo(ctx context.Context, dir string, env []string, args ...string) ([]byte, error) {
+	cmd := exec.CommandContext(ctx, "go", args...)
+	cmd.Dir, cmd.Env, cmd.Stderr = dir, append(os.Environ(), env...), os.Stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("go %s %s in %s: %w%s", args[0], args[1], dir, err, out)
+	}
+	return out, nil
 }
 
 func keep(text string) (string, error) { return text, nil }

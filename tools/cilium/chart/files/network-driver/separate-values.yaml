@@ -1,0 +1,46 @@
+# SPDX-License-Identifier: Apache-2.0
+# Copyright Authors of Cilium
+
+# The values of the driver's chart that apply only to a separate release. Inside Cilium, the pods are Cilium's.
+- agent.affinity
+- agent.appArmorProfile
+- agent.extraEnv
+- agent.image
+- agent.k8sClient
+- agent.nodeSelector
+- agent.podAnnotations
+- agent.podLabels
+- agent.priorityClassName
+- agent.prometheus
+- agent.resources
+- agent.seLinuxOptions
+- agent.serviceAccount
+- agent.terminationGracePeriodSeconds
+- agent.tolerations
+- agent.updateStrategy
+- ciliumNodes
+- debug
+- image
+- imagePullSecrets
+- logFormat
+- networkDriver
+- operator.affinity
+- operator.enabled
+- operator.extraEnv
+- operator.healthPort
+- operator.hostNetwork
+- operator.image
+- operator.leaderElection
+- operator.map
+- operator.nodeSelector
+- operator.podAnnotations
+- operator.podDisruptionBudget
+- operator.podLabels
+- operator.priorityClassName
+- operator.prometheus
+- operator.replicas
+- operator.resources
+- operator.serviceAccount
+- operator.tolerations
+- operator.updateStrategy
+- securityContextConstraints

@@ -1,0 +1,104 @@
+{{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
+{{- /* Copyright Authors of Cilium */ -}}
+
+{{/*
+Renders a part of what the driver adds to Cilium's chart, or nothing if the driver is off. The argument is a list of the
+root and the part's name. The part gets the root of the driver's chart, with the values that Cilium decides, and with
+Cilium's root under the key Cilium.
+*/}}
+{{- define "network-driver.inside" -}}
+{{- $cilium := first . -}}
+{{- if and ($cilium.Values.networkDriver).enabled (not $cilium.Values.preflight.enabled) -}}
+{{- $own := $cilium.Subcharts.networkDriver -}}
+{{- $defaults := $own.Files.Get "files/defaults.yaml" | fromYaml -}}
+{{- $values := mergeOverwrite (toJson $own.Values | fromJson) (include "network-driver.inside.values" $cilium | fromYaml) -}}
+{{- /* A mount that fails stops Cilium. Its own directory for CNI plugins is writable, and allows execution. */ -}}
+{{- if eq $values.agent.gateHook.hostDir $defaults.agent.gateHook.hostDir -}}
+{{- $parent := ternary $cilium.Values.cni.binPath "/run" $cilium.Values.cni.install -}}
+{{- $_ := set $values.agent.gateHook "hostDir" (printf "%s/cilium-network-driver-hook" (clean $parent)) -}}
+{{- end -}}
+{{- if eq $values.amdHostDevice.cniBinDir $defaults.amdHostDevice.cniBinDir -}}
+{{- $_ := set $values.amdHostDevice "cniBinDir" $cilium.Values.cni.binPath -}}
+{{- end -}}
+{{- $release := dict "Name" $cilium.Release.Name "Service" $cilium.Release.Service "Namespace" (include "cilium.namespace" $cilium) -}}
+{{- include (printf "network-driver.inside.%s" (last .)) (dict "Cilium" $cilium "Values" $values "Release" $release
+  "Chart" $own.Chart "Files" $own.Files "Capabilities" $cilium.Capabilities) | trim -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The values of the driver's chart that follow from Cilium's. */}}
+{{- define "network-driver.inside.values" -}}
+networkDriver: {enabled: true}
+ciliumNodes: {create: false}
+agent:
+  serviceAccount: {name: {{ .Values.serviceAccounts.cilium.name | quote }}, create: false}
+  prometheus: {{ pick .Values.prometheus "enabled" "port" | toJson }}
+  {{- if has "0" (regexFindAll "[0-9]+" (toJson (.Values.bpf.vlanBypass | default list)) -1) }}
+  ciliumVLANBypass: true
+  {{- end }}
+operator:
+  enabled: {{ .Values.operator.enabled }}
+  serviceAccount: {name: {{ .Values.serviceAccounts.operator.name | quote }}, create: false}
+  prometheus: {{ pick .Values.operator.prometheus "enabled" "port" | toJson }}
+{{- end -}}
+
+{{/* Renders a template of the driver's chart. The argument is a list of that chart's root and the file's path. */}}
+{{- define "network-driver.inside.template" -}}
+{{- $root := first . -}}
+{{- include (printf "%s/charts/networkDriver/%s" $root.Cilium.Chart.Name (last .)) $root -}}
+{{- end -}}
+
+{{/* The driver's objects, without its pods and their configuration. */}}
+{{- define "network-driver.inside.objects" -}}
+{{- $omitted := list "_NOTES.txt" "_configmap.yaml" "_daemonset.yaml" "_deployment.yaml" "_poddisruptionbudget.yaml" -}}
+{{- range .Files.Get "files/templates.txt" | trim | splitList "\n" }}
+{{- if not (has (base .) $omitted) }}
+---
+{{ include "network-driver.inside.template" (list $ .) }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/* The flags of both programs, without those that Cilium has under the same name. */}}
+{{- define "network-driver.inside.config" -}}
+{{- $flags := merge (include "network-driver.agentConfig" . | fromYaml) (include "network-driver.operatorConfig" . | fromYaml) -}}
+{{- range include "network-driver.inside.ciliumFlags" . | fromYamlArray }}{{ $_ := unset $flags . }}{{ end -}}
+{{- range keys (.Cilium.Values.extraConfig | default dict) }}{{ $_ := unset $flags . }}{{ end -}}
+{{- toYaml $flags -}}
+{{- end -}}
+
+{{- define "network-driver.inside.ciliumFlags" -}}
+- auto-create-cilium-node-resource
+- debug
+- k8s-client-burst
+- k8s-client-qps
+- k8s-namespace
+- leader-election-lease-duration
+- leader-election-renew-deadline
+- leader-election-retry-period
+- log-format
+- operator-api-serve-addr
+- prometheus-serve-addr
+{{- end -}}
+
+{{/* Cilium's pods read their flags only at startup, and by default nothing restarts them when those change. */}}
+{{- define "network-driver.inside.annotations" -}}
+networkdriver.cilium.io/config-checksum: {{ include "network-driver.inside.config" . | sha256sum | quote }}
+{{- end -}}
+
+{{- define "network-driver.inside.notes" -}}
+{{- with include "network-driver.inside.versionWarning" . }}
+
+WARNING: {{ . }}
+{{- end }}
+{{- if (.Values.networkDriver).enabled }}
+
+Cilium's pods now include the network driver. The agents publish no devices until you configure them, for example with:
+
+  kubectl ndev create lan --dhcp
+
+Cilium's pods stay Ready if the driver fails. To see the driver's own state, run:
+
+  kubectl -n {{ include "cilium.namespace" . }} exec ds/{{ .Values.name }} -c cilium-agent -- networkdriver-dbg status
+{{- end }}
+{{- end -}}

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+
+	ocidigest "github.com/opencontainers/go-digest"
+	"helm.sh/helm/v4/pkg/chart/v2/loader"
+
+	"github.com/cilium/networkdriver/tools/cilium"
+)
+
+// The usual names of the repositories for Cilium with the driver, below REGISTRY.
+const (
+	ciliumAgentRepository    = "cilium/cilium"
+	ciliumOperatorRepository = "cilium/operator-generic"
+	ciliumChartRepository    = "charts/cilium"
+)
+
+type ciliumOptions struct {
+	checkout, mirror, tags string
+	architectures          []string
+}
+
+// pushCilium builds Cilium with the driver in dir, pushes its images and chart, and prints the Helm command.
+func (s *source) pushCilium(ctx context.Context, out io.Writer, o ciliumOptions, dir, to string) error {
+	if dir == "" || len(o.architectures) == 0 {
+		return fmt.Errorf("the build directory is %q and the architectures are %q; set both", dir, o.architectures)
+	}
+	r, err := openRepositories(ctx, to, ciliumAgentRepository, ciliumOperatorRepository, ciliumChartRepository)
+	if err != nil {
+		return err
+	}
+	from, err := cilium.OpenSource(ctx, o.checkout, s.repository)
+	if err != nil {
+		return err
+	}
+	// The build takes many minutes, so everything that it needs is checked first.
+	agents, err := r.openBases(ctx, from.Images.Agent, o.mirror, o.architectures)
+	if err != nil {
+		return err
+	}
+	operators, err := r.openBases(ctx, from.Images.Operator, o.mirror, o.architectures)
+	if err != nil {
+		return err
+	}
+	prepared := filepath.Join(dir, "source")
+	fmt.Fprintf(out, "Adding the driver to a copy of Cilium %s\n", from.Version)
+	if err := from.PrepareCopy(ctx, prepared); err != nil {
+		return err
+	}
+	var digests strings.Builder
+	for i, arch := range o.architectures {
+		fmt.Fprintf(out, "Building for %s; the first build takes about 25 CPU minutes\n", arch)
+		agent, operator, err := from.Build(ctx, cilium.Build{
+			Prepared: prepared, Arch: arch, DriverVersion: s.version, Tags: o.tags,
+		}, filepath.Join(dir, "linux-"+arch))
+		if err != nil {
+			return err
+		}
+		if agents[i], err = agents[i].withPrograms(ctx, agent); err != nil {
+			return err
+		}
+		if operators[i], err = operators[i].withPrograms(ctx, operator); err != nil {
+			return err
+		}
+		fmt.Fprint(&digests, agents[i].manifest.Digest, operators[i].manifest.Digest)
+	}
+	// The content is part of the name, because the driver's version says nothing about the checkout or the base images.
+	build := "networkdriver-" + s.version + "-" + ocidigest.FromString(digests.String()).Encoded()[:8]
+	tag := ":v" + from.Version + "-" + build
+	images := cilium.Images{Agent: r.name(ciliumAgentRepository) + tag, Operator: r.name(ciliumOperatorRepository) + tag}
+	chart, err := s.packCiliumChart(filepath.Join(prepared, cilium.ChartDir), from.Version+"+"+build, images, dir)
+	if err != nil {
+		return err
+	}
+	if err := r.pushImage(ctx, out, images.Agent, agents); err != nil {
+		return fmt.Errorf("push %s: %w", images.Agent, err)
+	}
+	if err := r.pushImage(ctx, out, images.Operator, operators); err != nil {
+		return fmt.Errorf("push %s: %w", images.Operator, err)
+	}
+	name, version := r.name(ciliumChartRepository), chart.chart.Metadata.Version
+	if err := r.pushChart(ctx, out, name+":"+version, chart); err != nil {
+		return fmt.Errorf("push %s:%s: %w", name, version, err)
+	}
+	command := fmt.Sprintf("helm upgrade cilium oci://%s --version %s -n kube-system --reset-then-reuse-values "+
+		"--set networkDriver.enabled=true", name, version)
+	if r.plainHTTP {
+		command += " --plain-http"
+	}
+	fmt.Fprintf(out, "\nFor the Helm commands of the manual, set:\n\nexport CILIUM_CHART=%s\n", shellQuote(chart.file))
+	fmt.Fprintf(out, "\nReplace Cilium's programs and enable the driver with:\n\n%s\n", command)
+	return nil
+}
+
+// packCiliumChart gives the prepared chart its images and version, and packs it into dir.
+func (s *source) packCiliumChart(prepared, version string, images cilium.Images, dir string) (f files, err error) {
+	if err := cilium.UseImages(prepared, images); err != nil {
+		return f, err
+	}
+	if f.chart, err = loader.Load(prepared); err != nil {
+		return f, fmt.Errorf("read %s: %w", prepared, err)
+	}
+	f.chart.Metadata.Version = version
+	f.file, err = s.saveChart(f.chart, dir)
+	return f, err
+}
