@@ -22,10 +22,18 @@ import (
 func main() {
 	nodes := flag.Int("nodes", 1, "how many nodes")
 	buildOnly := flag.Bool("build-only", false, "only build Kubernetes and the nodes")
+	cilium := flag.Bool("cilium", false, "run the driver inside the real Cilium, on one node")
+	isTest := flag.Bool("test", false, "with --cilium, use a cluster of its own and stop it")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGINT, unix.SIGTERM)
 	defer stop()
-	if err := run(ctx, *nodes, *buildOnly); err != nil {
+	var err error
+	if *cilium {
+		err = runInsideCilium(ctx, *isTest)
+	} else {
+		err = run(ctx, *nodes, *buildOnly)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "demo:", err)
 		os.Exit(1)
 	}

@@ -35,6 +35,9 @@ func (l *Lab) WriteEnv(w io.Writer) error {
 		}
 	}
 	_, err = fmt.Fprintf(w, "export KUBECONFIG=%s\nexport PATH=%s:$PATH\n", quote(l.Kubeconfig()), quote(bin))
+	if err == nil && l.cilium.Chart != "" {
+		_, err = fmt.Fprintf(w, "export CILIUM_CHART=%s\nexport SSL_CERT_FILE=%s\n", quote(l.cilium.Chart), quote(l.cilium.CAFile))
+	}
 	return err
 }
 

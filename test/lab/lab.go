@@ -4,6 +4,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -69,6 +70,7 @@ type Lab struct {
 	cp       *ControlPlane
 
 	nodeOptions NodeOptions
+	cilium      CiliumRelease
 
 	processes proc.Table // the control plane's programs and the nodes' machines
 
@@ -83,6 +85,7 @@ type record struct {
 	Network      network
 	Artifacts    *Artifacts
 	NodeOptions  NodeOptions
+	Cilium       CiliumRelease
 	ControlPlane *controlPlaneRecord
 	NodeNumbers  []int
 	Processes    *proc.Table
@@ -133,13 +136,13 @@ func Up(ctx context.Context, opts Options) (*Lab, error) {
 		}
 	}
 	l := &Lab{state: state, arts: arts, nodeOptions: nodeOptions, progress: b.progress}
-	if err := l.up(ctx, opts); err != nil {
+	if err := l.up(ctx, b, opts); err != nil {
 		return nil, errors.Join(fmt.Errorf("lab up: %w; logs are in %s", err, state), l.Down())
 	}
 	return l, nil
 }
 
-func (l *Lab) up(ctx context.Context, opts Options) error {
+func (l *Lab) up(ctx context.Context, b *builder, opts Options) error {
 	// Remove the logs and disks of an earlier lab.
 	if err := clearState(l.state); err != nil {
 		return err
@@ -159,6 +162,12 @@ func (l *Lab) up(ctx context.Context, opts Options) error {
 	}
 	if l.spawner, err = proc.NewSpawner(l.network.path(), opts.Detach); err != nil {
 		return err
+	}
+	hasCilium := l.nodeOptions.PrimaryNetwork == Cilium
+	if hasCilium {
+		if err := l.buildCilium(ctx, b); err != nil {
+			return fmt.Errorf("build Cilium: %w", err)
+		}
 	}
 	l.progress.step("starting the control plane")
 	l.cp, err = prepareControlPlane(ControlPlaneOptions{
@@ -188,7 +197,10 @@ func (l *Lab) up(ctx context.Context, opts Options) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	return l.waitControllers(ctx)
+	if err := l.waitControllers(ctx); err != nil || !hasCilium {
+		return err
+	}
+	return l.installCilium(ctx, b)
 }
 
 // waitControllers returns when pods can be created. Namespace nodes are Ready before the controller manager has made
@@ -233,7 +245,7 @@ func (l *Lab) alive() bool {
 
 // clearState removes the lab's files from a state directory, and leaves other files.
 func clearState(dir string) error {
-	for _, d := range []string{"control-plane", "nodes", "share", "bin"} {
+	for _, d := range []string{"control-plane", "nodes", "share", "bin", "images"} {
 		if err := os.RemoveAll(filepath.Join(dir, d)); err != nil {
 			return err
 		}
@@ -286,9 +298,9 @@ func (l *Lab) fits(opts Options) error {
 	}
 	describe := func(kubernetes, containerd, kernel, arch string, o NodeOptions) string {
 		return fmt.Sprintf("Kubernetes %s, containerd %s, kernel %s, %s, CDI %q, PFs %d, CPUs %d, virtio %t, default NRI timeout %t, "+
-			"kube-proxy %q, overlay %t, namespaces %t, servers %t",
+			"kube-proxy %q, primary network %s, namespaces %t, servers %t",
 			kubernetes, containerd, kernel, arch, o.CDI, o.PFs, o.CPUs, o.Virtio, o.DefaultNRITimeout,
-			o.KubeProxy, o.PrimaryNetwork == Overlay, o.Namespaces, o.Servers)
+			o.KubeProxy, cmp.Or(o.PrimaryNetwork, Routed), o.Namespaces, o.Servers)
 	}
 	want := describe(b.opts.Kubernetes, b.opts.Containerd, b.opts.Kernel, b.opts.Arch, nodeOptions)
 	if have := describe(l.arts.Kubernetes, l.arts.Node.Containerd, l.arts.Node.KernelChoice, l.Arch(), l.nodeOptions); have != want {
@@ -315,7 +327,7 @@ func load(opts Options) (*Lab, error) {
 	if err := json.Unmarshal(data, &r); err != nil {
 		return nil, fmt.Errorf("record %s: %w", l.recordPath(), err)
 	}
-	l.network, l.arts, l.nodeOptions = r.Network, r.Artifacts, r.NodeOptions
+	l.network, l.arts, l.nodeOptions, l.cilium = r.Network, r.Artifacts, r.NodeOptions, r.Cilium
 	for _, index := range r.NodeNumbers {
 		l.nodes = append(l.nodes, l.newNode(index))
 	}
@@ -332,7 +344,7 @@ func load(opts Options) (*Lab, error) {
 func (l *Lab) save() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	r := record{Network: l.network, Artifacts: l.arts, NodeOptions: l.nodeOptions, Processes: &l.processes}
+	r := record{Network: l.network, Artifacts: l.arts, NodeOptions: l.nodeOptions, Cilium: l.cilium, Processes: &l.processes}
 	if l.cp != nil {
 		r.ControlPlane = l.cp.record()
 	}
@@ -367,7 +379,12 @@ func Down(opts Options) error {
 func (l *Lab) Down() error {
 	var errs []error
 	for _, n := range l.Nodes() {
-		errs = append(errs, n.stopMachine(), os.RemoveAll(n.diskPath()))
+		errs = append(errs, n.stopMachine(), os.RemoveAll(n.diskPath()), n.removeCgroup())
+	}
+	for _, name := range []string{compilerProcess, registryProcess} {
+		if p := l.processes.Get(name); p != nil {
+			errs = append(errs, p.Stop(stopGrace))
+		}
 	}
 	if l.cp != nil {
 		errs = append(errs, l.cp.Stop())

@@ -42,9 +42,12 @@ func (n *Node) modelKubeletDaemon() Daemon {
 // processes of the node when that process exits.
 func (n *Node) startNamespaces(ctx context.Context) error {
 	arts := n.lab.arts.Node
+	command, err := n.inOwnCgroup(arts.LabNode, guest.NamespacesArg, arts.Root, n.guestDir(), n.lab.ShareDir())
+	if err != nil {
+		return err
+	}
 	p, err := n.lab.spawner.Start(proc.Command{
-		Name: n.Name(), Log: n.ConsoleLog(),
-		Args:       []string{arts.LabNode, guest.NamespacesArg, arts.Root, n.guestDir(), n.lab.ShareDir()},
+		Name: n.Name(), Log: n.ConsoleLog(), Args: command,
 		Namespaces: unix.CLONE_NEWNS | unix.CLONE_NEWPID | unix.CLONE_NEWNET | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC,
 	})
 	if err != nil {

@@ -64,6 +64,8 @@ var extraModules = []string{
 	// kube-proxy, portmap and the source check need these.
 	"ip6t_REJECT", "ipt_REJECT", "nf_conntrack_netlink", "nft_fib_inet", "nft_numgen", "nft_reject_ipv4",
 	"nft_reject_ipv6", "xt_nfacct", "xt_recent", "xt_statistic",
+	// Cilium needs these.
+	"inet_diag", "ip_set", "tcp_diag", "udp_diag", "xt_CT", "xt_socket", "xt_TPROXY",
 }
 
 // bootModules are what the initial RAM disk needs to find the disk.
@@ -283,17 +285,19 @@ func (b *builder) disk(ctx context.Context, t trees) (string, error) {
 				return err
 			}
 		}
-		mke2fs, err := b.debianCommand(ctx, "e2fsprogs", "usr/sbin/mke2fs")
-		if err != nil {
-			return err
-		}
-		// Sparse: it takes the space of its files. Inode tables need no zeroing
-		// in a new file.
-		image := filepath.Join(dir, "disk.img")
-		return run(ctx, dir, nil, mke2fs[0],
-			append(mke2fs[1:], "-q", "-t", "ext4", "-E", "lazy_itable_init=1,root_owner=0:0", "-d", root, image, "6G")...)
+		return b.makeFileSystem(ctx, root, filepath.Join(dir, "disk.img"))
 	})
 	return filepath.Join(dir, "disk.img"), err
+}
+
+// makeFileSystem writes a sparse disk image with the files below root. Inode tables need no zeroing in a new file.
+func (b *builder) makeFileSystem(ctx context.Context, root, image string) error {
+	mke2fs, err := b.debianCommand(ctx, "e2fsprogs", "usr/sbin/mke2fs")
+	if err != nil {
+		return err
+	}
+	return run(ctx, "", nil, mke2fs[0],
+		append(mke2fs[1:], "-q", "-t", "ext4", "-E", "lazy_itable_init=1,root_owner=0:0", "-d", root, image, "6G")...)
 }
 
 // trim removes the files that no node reads.

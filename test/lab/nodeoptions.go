@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -55,7 +56,7 @@ type NodeOptions struct {
 	// the portmap plugin, which are slow in emulation.
 	KubeProxy string
 
-	// PrimaryNetwork is the network of the pods' eth0: [Routed], the default, or [Overlay].
+	// PrimaryNetwork is the network of the pods' eth0: [Routed], the default, [Overlay] or [Cilium].
 	PrimaryNetwork string
 
 	// PFs is how many SR-IOV NICs a node has, 1 or 2. By default 1.
@@ -103,8 +104,10 @@ func (o NodeOptions) withDefaults(containerd string) (NodeOptions, error) {
 		return o, fmt.Errorf("CDI off: containerd %s always has it on; 2.1 and older can have it off", containerd)
 	case o.KubeProxy != "" && o.KubeProxy != IPTables && o.KubeProxy != NFTables:
 		return o, fmt.Errorf("kube-proxy mode %q: want %s or %s", o.KubeProxy, IPTables, NFTables)
-	case o.PrimaryNetwork != "" && o.PrimaryNetwork != Routed && o.PrimaryNetwork != Overlay:
-		return o, fmt.Errorf("primary network %q: want %s or %s", o.PrimaryNetwork, Routed, Overlay)
+	case !slices.Contains([]string{"", Routed, Overlay, Cilium}, o.PrimaryNetwork):
+		return o, fmt.Errorf("primary network %q: want %s, %s or %s", o.PrimaryNetwork, Routed, Overlay, Cilium)
+	case o.Servers && o.PrimaryNetwork == Cilium:
+		return o, errors.New("servers cannot have Cilium, because each of them needs its own disk")
 	case o.PFs < 1 || o.PFs > maxPFs:
 		return o, fmt.Errorf("%d PFs of a node: want 1 to %d", o.PFs, maxPFs)
 	case o.CPUs < 0 || o.CPUs > maxCPUs:

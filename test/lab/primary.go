@@ -17,6 +17,8 @@ const (
 	Routed = "routed"
 	// Overlay has a bridge on each node, VXLAN between the nodes, and masquerading, as flannel does.
 	Overlay = "overlay"
+	// Cilium is the real Cilium, with a tunnel. It replaces kube-proxy unless the nodes run that.
+	Cilium = "cilium"
 )
 
 // The modes of kube-proxy.
@@ -79,10 +81,14 @@ func (n *Node) cniConfig() string {
 }
 
 func (n *Node) primaryNetworkScript() string {
-	if n.lab.nodeOptions.PrimaryNetwork == Overlay {
+	switch n.lab.nodeOptions.PrimaryNetwork {
+	case Overlay:
 		return fmt.Sprintf(overlayScript, n.index)
+	case Cilium:
+		return ciliumScript
+	default:
+		return routedScript
 	}
-	return routedScript
 }
 
 // shareKubeProxy builds kube-proxy for the nodes, if they run it. It is not on their disk, so that other labs need not

@@ -36,6 +36,24 @@ http: {addr: "%[2]s", tls: {certificate: %[1]s/registry.crt, key: %[1]s/registry
 // StartRegistry starts an empty registry, Debian's build of the CNCF Distribution project, and makes the nodes trust
 // it. It restarts containerd.
 func (l *Lab) StartRegistry(ctx context.Context) (*Registry, error) {
+	spawner, err := proc.NewSpawner(l.network.path(), false)
+	if err != nil {
+		return nil, err
+	}
+	r, err := l.serveRegistry(ctx, spawner)
+	for _, n := range l.Nodes() {
+		if err == nil {
+			err = errors.Join(n.CopyFile(ctx, r.CAFile, "/etc/ssl/certs/registry.pem"), n.Restart(ctx, Containerd))
+		}
+	}
+	if err != nil {
+		spawner.Close()
+		return nil, err
+	}
+	return r, nil
+}
+
+func (l *Lab) serveRegistry(ctx context.Context, spawner *proc.Spawner) (*Registry, error) {
 	packages, err := l.hostPackages()
 	if err != nil {
 		return nil, err
@@ -45,7 +63,7 @@ func (l *Lab) StartRegistry(ctx context.Context) (*Registry, error) {
 		return nil, err
 	}
 	dir := filepath.Join(l.state, "registry")
-	r := &Registry{Host: net.JoinHostPort(l.network.Address, "5000"), CAFile: filepath.Join(dir, "ca.crt")}
+	r := &Registry{Host: net.JoinHostPort(l.network.Address, "5000"), CAFile: filepath.Join(dir, "ca.crt"), spawner: spawner}
 	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
 		return nil, err
 	}
@@ -59,27 +77,14 @@ func (l *Lab) StartRegistry(ctx context.Context) (*Registry, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, n := range l.Nodes() {
-		err := errors.Join(n.CopyFile(ctx, r.CAFile, "/etc/ssl/certs/registry.pem"), n.Restart(ctx, Containerd))
-		if err != nil {
-			return nil, err
-		}
-	}
-	if r.spawner, err = proc.NewSpawner(l.network.path(), false); err != nil {
-		return nil, err
-	}
 	r.process, err = r.spawner.Start(proc.Command{
 		Name: "registry", Args: []string{filepath.Join(root, "usr/bin/docker-registry"), "serve", config},
 		Log: filepath.Join(dir, "registry.log"),
 	})
-	if err == nil {
-		err = r.waitListening(ctx)
-	}
 	if err != nil {
-		r.spawner.Close()
 		return nil, err
 	}
-	return r, nil
+	return r, r.waitListening(ctx)
 }
 
 func (r *Registry) waitListening(ctx context.Context) error {

@@ -81,7 +81,6 @@ func clusters() []cluster {
 			{name: "latency", tests: []string{"TestLowLatency", "TestTunedVF"}},
 			{name: "health", tests: []string{"TestHealth", "TestQuarantined", "TestFaultElsewhere", "TestVanishedVF"}},
 			{name: "cni", tests: []string{"TestHostDeviceVF", "TestHostDevicePF", "TestHostDeviceRenews"}},
-			{name: "cilium-vf", tests: []string{"TestVFInsideCilium"}},
 			{name: "kernel", tests: []string{"TestPackagesOnNode", "TestConformanceOnNode", "TestSeedsOnNode"}},
 			// The upgrade leaves the release that the following tests share.
 			{name: "upgrade", inChart: []string{"TestUpgrade"}},
@@ -104,6 +103,10 @@ func clusters() []cluster {
 		{"rdma", []string{lab.KernelEnv + "=" + lab.KernelRDMA}, 2, []area{{
 			name: "roce", tests: []string{"TestRDMATraffic", "TestRDMANamesakes", "TestRailQdiscs"}, inChart: []string{"TestRDMAInChart"},
 		}}},
+		// The first build of Cilium is too long for "make test" and CI.
+		{"inside-cilium", []string{"NETWORKDRIVER_E2E_NODES=0", lab.CiliumTagsEnv + "=crashpoints"}, 1, []area{
+			{name: "real-cilium", tests: []string{"TestInsideCilium", "TestCiliumNeedsItsOwnCgroup"}},
+		}},
 
 		{soak, allNICs, 2, []area{
 			{name: "rounds", tests: []string{"TestManyDriverRounds", "TestManySeedsOnNode", "TestAllPackagesOnNode", "TestFullNICs"}},
@@ -115,7 +118,6 @@ func clusters() []cluster {
 		}},
 		{soak, []string{"NETWORKDRIVER_E2E_NODES=0"}, 3, []area{
 			{name: "recoveries", tests: []string{"TestManyRecoveries"}},
-			{name: "cilium-macvlan", tests: []string{"TestInsideCilium"}},
 		}},
 		{soak, twoRoots, 1, []area{{name: "pages", inChart: []string{"TestPages"}}}},
 		{soak, []string{lab.KubeProxyEnv + "=" + lab.NFTables, lab.PrimaryNetworkEnv + "=" + lab.Overlay}, 1, []area{

@@ -10,13 +10,14 @@ import (
 	"path/filepath"
 	goruntime "runtime"
 	"slices"
+	"strings"
 	"sync"
 )
 
 // layerDir is not on the node's root, because the kernel limits how many overlays can be stacked.
 const layerDir = "/run/model-kubelet/layers"
 
-// images finds images of one layer in archives that have Docker's manifest.json.
+// images finds images in archives that have Docker's manifest.json.
 type images struct {
 	dirs     []string
 	fallback string
@@ -26,7 +27,8 @@ type images struct {
 type image struct {
 	Architecture string
 	Config       struct{ Entrypoint, Cmd, Env []string }
-	dir          string
+	// layers are the unpacked layers, as the option lowerdir of an overlay lists them.
+	layers string
 }
 
 // get reads the archives for each container, because tests add and replace them.
@@ -35,16 +37,17 @@ func (i *images) get(name string) (*image, error) {
 		for _, dir := range i.dirs {
 			archives, _ := filepath.Glob(filepath.Join(dir, "*.tar"))
 			for _, archive := range archives {
-				var manifest [1]struct {
-					Config   string
-					RepoTags []string
-					Layers   [1]string
+				var manifests []struct {
+					Config           string
+					RepoTags, Layers []string
 				}
-				found := &image{}
-				if readJSON(archive, "manifest.json", &manifest) && slices.Contains(manifest[0].RepoTags, tag) &&
-					readJSON(archive, manifest[0].Config, found) && found.Architecture == goruntime.GOARCH {
-					found.dir = filepath.Join(layerDir, manifest[0].Layers[0]) // The name has the layer's digest.
-					return found, i.unpack(archive, manifest[0].Layers[0], found.dir)
+				readJSON(archive, "manifest.json", &manifests)
+				for _, m := range manifests {
+					found := &image{}
+					if slices.Contains(m.RepoTags, tag) && readJSON(archive, m.Config, found) &&
+						found.Architecture == goruntime.GOARCH {
+						return found, i.unpack(archive, m.Layers, found)
+					}
 				}
 			}
 		}
@@ -58,13 +61,19 @@ func readJSON(archive, member string, into any) bool {
 	return err == nil && json.Unmarshal(data, into) == nil
 }
 
-func (i *images) unpack(archive, layer, dir string) error {
+func (i *images) unpack(archive string, layers []string, into *image) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if _, err := os.Stat(dir); err == nil {
-		return nil
+	for _, layer := range layers {
+		dir := filepath.Join(layerDir, layer) // The name has the layer's digest.
+		into.layers = strings.TrimSuffix(dir+":"+into.layers, ":")
+		if _, err := os.Stat(dir); err == nil {
+			continue
+		}
+		if _, err := shell(`mkdir -p "$2.new"; tar -xOf "$0" "$1" | gzip -dcf | tar -xm -C "$2.new"; mv "$2.new" "$2"`,
+			archive, layer, dir); err != nil {
+			return err
+		}
 	}
-	_, err := shell(`mkdir -p "$2.new"; tar -xOf "$0" "$1" | gzip -dcf | tar -xm -C "$2.new"; mv "$2.new" "$2"`,
-		archive, layer, dir)
-	return err
+	return nil
 }

@@ -34,6 +34,7 @@ import (
 
 const (
 	kubeletDir = "/var/lib/kubelet"
+	memoryGiB  = 64
 	// nriTimeout is that of the emulated nodes, because the default is too short for a busy machine.
 	apiTimeout, nriTimeout = 5 * time.Second, 8 * time.Second
 )
@@ -98,7 +99,7 @@ func createNode(ctx context.Context, k *hostnode.Kubelet) error {
 		Status: corev1.NodeStatus{
 			Capacity: corev1.ResourceList{
 				"pods": resource.MustParse("110"),
-				"cpu":  resource.MustParse("16"), "memory": resource.MustParse("64Gi"),
+				"cpu":  resource.MustParse("16"), "memory": *resource.NewQuantity(memoryGiB<<30, resource.BinarySI),
 			},
 			Addresses: []corev1.NodeAddress{
 				{Type: corev1.NodeInternalIP, Address: k.Address}, {Type: corev1.NodeHostName, Address: k.Node},

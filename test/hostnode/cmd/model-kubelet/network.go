@@ -86,6 +86,10 @@ func cniCall(s *hostnode.Sandbox) (*libcni.NetworkConfigList, *libcni.RuntimeCon
 	list, err := libcni.NetworkConfFromFile(files[0])
 	return list, &libcni.RuntimeConf{
 		ContainerID: s.ID, NetNS: s.NetNS, IfName: "eth0", CapabilityArgs: map[string]any{"portMappings": ports},
+		Args: [][2]string{
+			{"IgnoreUnknown", "1"}, {"K8S_POD_NAMESPACE", s.Pod.Namespace}, {"K8S_POD_NAME", s.Pod.Name},
+			{"K8S_POD_UID", string(s.Pod.UID)},
+		},
 	}, err
 }
 

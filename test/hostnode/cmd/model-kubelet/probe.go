@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/http"
@@ -48,7 +49,7 @@ func probe(ctx context.Context, s *hostnode.Sandbox, c hostnode.Container, p *ho
 			port = strconv.Itoa(int(named.ContainerPort))
 		}
 	}
-	url := "http://" + net.JoinHostPort(s.IPs[0], port) + action.Path
+	url := "http://" + net.JoinHostPort(cmp.Or(action.Host, s.IPs[0]), port) + action.Path
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return false

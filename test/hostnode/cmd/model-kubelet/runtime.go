@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 
 	oci "github.com/opencontainers/runtime-spec/specs-go"
@@ -81,7 +82,7 @@ func (r *runtime) describe(ctx context.Context, s *hostnode.Sandbox, c hostnode.
 		return nil, err
 	}
 	spec := &containerSpec{
-		Image: image.dir, NetNS: s.NetNS, Hostname: cmp.Or(s.Pod.Spec.Hostname, s.Pod.Name), Mounts: edits.Mounts,
+		Image: image.layers, NetNS: s.NetNS, Hostname: cmp.Or(s.Pod.Spec.Hostname, s.Pod.Name), Mounts: edits.Mounts,
 		ResolvConf: fmt.Sprintf("nameserver %s\nsearch %s.svc.cluster.local svc.cluster.local cluster.local\n"+
 			"options ndots:5\n", r.dns, s.Pod.Namespace),
 		Args: slices.Concat(c.Command, c.Args),
@@ -95,11 +96,14 @@ func (r *runtime) describe(ctx context.Context, s *hostnode.Sandbox, c hostnode.
 	}
 	for _, v := range c.Env {
 		if v.ValueFrom != nil {
-			if v.Value, err = field(s.Pod, v.ValueFrom.FieldRef); err != nil {
+			if v.Value, err = r.valueFrom(ctx, s.Pod, v.ValueFrom); err != nil {
 				return nil, fmt.Errorf("variable %s: %w", v.Name, err)
 			}
 		}
 		spec.env = append(spec.env, v.Name+"="+v.Value)
+		for i, arg := range spec.Args {
+			spec.Args[i] = strings.ReplaceAll(arg, "$("+v.Name+")", v.Value)
+		}
 	}
 	spec.env = append(spec.env, edits.Process.Env...)
 	for _, m := range c.VolumeMounts {

@@ -4,11 +4,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -20,8 +23,13 @@ func (r *runtime) volume(ctx context.Context, pod *corev1.Pod, v corev1.Volume) 
 	var kind string
 	var sources []corev1.VolumeProjection
 	switch {
+	case v.HostPath != nil && strings.HasPrefix(filepath.Clean(v.HostPath.Path), bpfDir):
+		return v.HostPath.Path, checkBPFIsolation()
 	case v.HostPath != nil && *v.HostPath.Type == corev1.HostPathDirectoryOrCreate:
 		return v.HostPath.Path, os.MkdirAll(v.HostPath.Path, 0o755)
+	case v.HostPath != nil && *v.HostPath.Type == corev1.HostPathFileOrCreate:
+		f, err := os.OpenFile(v.HostPath.Path, os.O_CREATE, 0o644)
+		return v.HostPath.Path, cmp.Or(err, f.Close())
 	case v.HostPath != nil:
 		return v.HostPath.Path, nil
 	case v.EmptyDir != nil:
@@ -84,6 +92,22 @@ func (r *runtime) project(ctx context.Context, pod *corev1.Pod, s corev1.VolumeP
 		}
 	}
 	return nil
+}
+
+// valueFrom returns the value of an environment variable. A limit is that of the node's memory.
+func (r *runtime) valueFrom(ctx context.Context, pod *corev1.Pod, from *corev1.EnvVarSource) (string, error) {
+	switch {
+	case from.ResourceFieldRef != nil:
+		return strconv.Itoa(memoryGiB << 30), nil
+	case from.ConfigMapKeyRef != nil:
+		object, err := r.Client.CoreV1().ConfigMaps(pod.Namespace).Get(ctx, from.ConfigMapKeyRef.Name, metav1.GetOptions{})
+		if err != nil {
+			return "", err
+		}
+		return object.Data[from.ConfigMapKeyRef.Key], nil
+	default:
+		return field(pod, from.FieldRef)
+	}
 }
 
 func field(pod *corev1.Pod, selector *corev1.ObjectFieldSelector) (string, error) {

@@ -107,7 +107,7 @@ func upCommand(opts *lab.Options) *cobra.Command {
 	flags.StringVar(&opts.KubeProxy, "kube-proxy", "",
 		"run kube-proxy in mode iptables or nftables (default $"+lab.KubeProxyEnv+", or none)")
 	flags.StringVar(&opts.PrimaryNetwork, "primary-network", "",
-		"the pods' network, routed or overlay (default $"+lab.PrimaryNetworkEnv+", or routed)")
+		"the pods' network, routed, overlay or cilium (default $"+lab.PrimaryNetworkEnv+", or routed)")
 	flags.StringVar(&opts.CDI, "cdi", "",
 		"set CDI to on or off in containerd (default $"+lab.CDIEnv+", or containerd's default)")
 	return cmd

@@ -29,6 +29,7 @@ type Image struct {
 	Files map[string]string // path in the image to file on this machine
 	Links map[string]string // path in the image to a link's target
 	Cmd   []string
+	Env   []string // in addition to PATH
 }
 
 // Write writes the image.
@@ -41,7 +42,7 @@ func (i Image) Write(w io.Writer) error {
 	config, err := json.Marshal(map[string]any{
 		"architecture": i.Arch,
 		"os":           "linux",
-		"config":       map[string]any{"Cmd": i.Cmd, "Env": []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}},
+		"config":       map[string]any{"Cmd": i.Cmd, "Env": append(i.Env, "PATH=/usr/sbin:/usr/bin:/sbin:/bin")},
 		"rootfs":       map[string]any{"type": "layers", "diff_ids": []string{"sha256:" + layerSum}},
 	})
 	if err != nil {
