@@ -257,6 +257,8 @@ multusAnnotations:
   port: 9443
   # Namespaces in which a Multus DaemonSet makes the webhook refuse annotated pods.
   multusNamespaces: [kube-system, openshift-multus]
+  # Mount /etc/podnetinfo in pods whose network names a resource. Turn it off if a policy forbids downward API volumes.
+  podnetinfo: true
   nads:
     # Label selector of the namespaces whose NetworkAttachmentDefinitions the operator converts, such as nads=live.
     namespaceSelector: ""

@@ -245,6 +245,9 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ .Values.agent.serviceAccount.n
 {{- $_ := set $config "network-driver-nad-namespaces" . -}}
 {{- $_ := set $config "network-driver-nad-isolation" (toString (dig "namespaceIsolation" true $.Values.multusAnnotations.nads)) -}}
 {{- end -}}
+{{- if not (dig "podnetinfo" true .Values.multusAnnotations) -}}
+{{- $_ := set $config "network-driver-omit-podnetinfo" "true" -}}
+{{- end -}}
 {{- with .Values.multusAnnotations.multusNamespaces -}}
 {{- $_ := set $config "network-driver-multus-namespaces" (join "," .) -}}
 {{- end -}}
