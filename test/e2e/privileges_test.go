@@ -31,9 +31,9 @@ type privilege struct {
 	template string
 }
 
-// privileges lists everything that the chart grants to the agent, except NET_RAW, SYS_PTRACE and hostPID, which the
-// chart's TestCapabilities covers. Without the last two, the agent cannot find a network namespace that only another
-// user's process holds.
+// privileges lists everything that the chart grants to the agent, except NET_BROADCAST, NET_RAW, SYS_PTRACE and
+// hostPID, which the chart's TestCapabilities covers. Without the last two, the agent cannot find a network namespace
+// that only another user's process holds.
 //
 // The two nodes take the cases in turn, in this order. Each case with a pod may leave a VF for the final agent to
 // release, so a node can run at most four such cases. The case without the journal must come before them, because that

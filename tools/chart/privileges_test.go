@@ -24,10 +24,13 @@ func TestCapabilities(t *testing.T) {
 	const (
 		move = "TestRepeatedAttachAndDetachChangeNothing"
 		tell = "TestSendAnnouncement"
+		hear = "TestSurveyEntersOnlyChangedPods"
 		find = "TestNamespaceOfAnotherUsersProcess"
 	)
 	programs := map[string]string{}
-	for test, pkg := range map[string]string{move: "internal/agent/podnet", tell: "internal/agent/podnet", find: "pkg/netnamespace"} {
+	for test, pkg := range map[string]string{
+		move: "internal/agent/podnet", tell: "internal/agent/podnet", hear: "internal/agent/podnet", find: "pkg/netnamespace",
+	} {
 		programs[test] = filepath.Join(t.TempDir(), test)
 		build := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", programs[test], "./"+pkg)
 		build.Dir = "../.." // the packages' tests need their own module's dependencies
@@ -50,7 +53,9 @@ func TestCapabilities(t *testing.T) {
 		return err == nil, string(out)
 	}
 	all := agentCapabilities(t)
-	needs := map[string]string{"NET_ADMIN": move, "NET_RAW": tell, "SYS_ADMIN": move, "SYS_PTRACE": find}
+	needs := map[string]string{
+		"NET_ADMIN": move, "NET_BROADCAST": hear, "NET_RAW": tell, "SYS_ADMIN": move, "SYS_PTRACE": find,
+	}
 	require.Len(t, needs, len(all), "a test for each capability")
 	for _, name := range all {
 		test := needs[name]

@@ -115,7 +115,7 @@ agent:
   # Share the host's process IDs, so that the agent finds devices in network namespaces that only a process holds.
   hostPID: true
   # Capabilities of the agent's container. SECURITY.md explains each one.
-  capabilities: [NET_ADMIN, NET_RAW, SYS_ADMIN, SYS_PTRACE]
+  capabilities: [NET_ADMIN, NET_BROADCAST, NET_RAW, SYS_ADMIN, SYS_PTRACE]
   # AppArmor profile. The runtime's default profile blocks access to other processes' network namespaces.
   appArmorProfile:
     type: Unconfined

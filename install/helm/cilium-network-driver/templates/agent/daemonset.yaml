@@ -118,6 +118,7 @@ spec:
           capabilities:
             drop: [ALL]
             # NET_ADMIN  to change, move and rename interfaces, and to set the VLANs of VFs
+            # NET_BROADCAST to hear of changes in the network namespaces of pods
             # NET_RAW    to announce the addresses that devices get from networks
             # SYS_ADMIN  to enter the network namespaces of pods (setns)
             # SYS_PTRACE to open the namespaces of other users' processes, which also needs hostPID
