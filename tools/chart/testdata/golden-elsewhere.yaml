@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: operator
 spec:
   maxUnavailable: 1
@@ -29,9 +29,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: agent
 ---
 apiVersion: v1
@@ -43,9 +43,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: operator
 ---
 # The agent's flags, one key per flag.
@@ -58,9 +58,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "false"
@@ -89,9 +89,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: operator
 data:
   debug: "false"
@@ -117,9 +117,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -196,9 +196,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [cilium.io]
@@ -265,9 +265,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -297,9 +297,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -328,6 +328,10 @@ rules:
 - apiGroups: [""]
   resources: [events, nodes]
   verbs: [list]
+# The plugin warns of a foreign CRD, under which no status can report that.
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -337,9 +341,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -358,9 +362,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -379,9 +383,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -402,9 +406,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [events.k8s.io]
@@ -421,9 +425,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [coordination.k8s.io]
@@ -450,9 +454,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -472,9 +476,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -494,9 +498,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -547,7 +551,7 @@ spec:
           type: spc_t
       initContainers:
       - name: install-gate-hook
-        image: "localhost/cilium/network-driver-agent:0.8.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.9.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/install-cni]
         terminationMessagePolicy: FallbackToLogsOnError
@@ -566,7 +570,7 @@ spec:
           mountPath: /host/gate-hook
       containers:
       - name: cilium-agent
-        image: "localhost/cilium/network-driver-agent:0.8.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.9.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-agent]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -587,11 +591,13 @@ spec:
           capabilities:
             drop: [ALL]
             # NET_ADMIN  to change, move and rename interfaces, and to set the VLANs of VFs
+            # NET_BROADCAST to hear of changes in the network namespaces of pods
             # NET_RAW    to announce the addresses that devices get from networks
             # SYS_ADMIN  to enter the network namespaces of pods (setns)
             # SYS_PTRACE to open the namespaces of other users' processes, which also needs hostPID
             add:
               - NET_ADMIN
+              - NET_BROADCAST
               - NET_RAW
               - SYS_ADMIN
               - SYS_PTRACE
@@ -783,9 +789,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: operator
 spec:
   replicas: 2
@@ -840,7 +846,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: cilium-operator
-        image: "localhost/cilium/network-driver-operator:0.8.0-dev"
+        image: "localhost/cilium/network-driver-operator:0.9.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-operator]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -928,9 +934,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -969,9 +975,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1007,9 +1013,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1057,9 +1063,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1112,9 +1118,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -1182,9 +1188,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1215,9 +1221,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -1279,9 +1285,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1653,9 +1659,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1696,9 +1702,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1729,9 +1735,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1769,9 +1775,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -1818,9 +1824,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -1868,9 +1874,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1896,9 +1902,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceslices
@@ -1912,9 +1918,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-nodes
@@ -1928,9 +1934,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-addresses
@@ -1944,9 +1950,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceclaims
@@ -1960,9 +1966,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-classes
@@ -1976,9 +1982,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   policyName: cilium-network-driver-configs
   validationActions: [Deny]
@@ -1991,9 +1997,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-operator
@@ -2007,9 +2013,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   policyName: cilium-network-driver-parameters
   validationActions: [Deny]
@@ -2022,9 +2028,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   policyName: cilium-network-driver-pools
   validationActions: [Warn]
@@ -2037,9 +2043,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   policyName: cilium-network-driver-fixed-addresses
   validationActions: [Warn]
@@ -2052,9 +2058,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   policyName: cilium-network-driver-node-name
   validationActions: [Deny]
@@ -2067,9 +2073,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   policyName: cilium-network-driver-node-name-classes
   paramRef:
@@ -2086,9 +2092,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   policyName: cilium-network-driver-node-name-converted
   paramRef:
@@ -2105,9 +2111,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   policyName: cilium-network-driver-node-name-skipped
   validationActions: [Warn]

@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "false"
@@ -38,9 +38,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -118,9 +118,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -149,6 +149,10 @@ rules:
 - apiGroups: [""]
   resources: [events, nodes]
   verbs: [list]
+# The plugin warns of a foreign CRD, under which no status can report that.
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -158,9 +162,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -180,9 +184,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -226,7 +230,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: cilium-agent
-        image: "localhost/cilium/network-driver-agent:0.8.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.9.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-agent]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -242,6 +246,7 @@ spec:
           capabilities:
             drop: [ALL]
             # NET_ADMIN  to change, move and rename interfaces, and to set the VLANs of VFs
+            # NET_BROADCAST to hear of changes in the network namespaces of pods
             # NET_RAW    to announce the addresses that devices get from networks
             # SYS_ADMIN  to enter the network namespaces of pods (setns)
             # SYS_PTRACE to open the namespaces of other users' processes, which also needs hostPID
@@ -429,9 +434,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -462,9 +467,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -505,9 +510,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -538,9 +543,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -578,9 +583,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -627,9 +632,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -677,9 +682,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -705,9 +710,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   policyName: cilium-network-driver-configs
   validationActions: [Deny]
@@ -720,9 +725,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   policyName: cilium-network-driver-pools
   validationActions: [Warn]
@@ -735,9 +740,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   policyName: cilium-network-driver-fixed-addresses
   validationActions: [Warn]
@@ -750,9 +755,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   policyName: cilium-network-driver-node-name
   validationActions: [Deny]
@@ -765,9 +770,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   policyName: cilium-network-driver-node-name-classes
   paramRef:
@@ -784,9 +789,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   policyName: cilium-network-driver-node-name-converted
   paramRef:
@@ -803,9 +808,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.9.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.8.0-dev
+    helm.sh/chart: cilium-network-driver-0.9.0-dev
 spec:
   policyName: cilium-network-driver-node-name-skipped
   validationActions: [Warn]
