@@ -12,10 +12,11 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/numa"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/kernel/tuning"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
-func (s *session) tune(row *tables.DRAAllocation) error {
+func (s *session) tune(row *tables.DRAAllocation) ([]tuning.Deviation, error) {
 	return podnet.Tune(s.mover, row.PreparedDevice, row.Config)
 }
 

@@ -4,12 +4,18 @@
 package e2e
 
 import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
+	"sigs.k8s.io/yaml"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/test/lab"
 )
 
@@ -124,4 +130,38 @@ func TestTunedVF(t *testing.T) {
 	e.deletePods("tuned")
 	e.waitNoAllocations(n)
 	assert.Equal(e, original, state())
+
+	start := func(name string, settings v2alpha1.NetworkTuning) {
+		text, err := json.Marshal(settings)
+		require.NoError(e, err)
+		e.network(name, "{namespaceSelector: {}, interface: "+string(text)+"}")
+		e.networkTemplate(name, "vf", name, `{"network": %q, "podIfName": "data"}`)
+		e.unprivilegedPod(name, n.Name(), name, lab.TestImage, "exec sleep 1000000")
+	}
+	settings := manualTuning(t)
+	start("channels", settings)
+	e.waitForEvent("channels", "interface.channels: the card does not report this setting") // igbvf has one queue
+	e.deletePods("channels")
+	e.waitNoAllocations(n)
+
+	settings.Channels = v2alpha1.NetworkTuning{}.Channels
+	start("manual", settings)
+	e.waitRunning("manual")
+	e.waitForEvent("manual", "interface.coalescing.rxUsecs is 1 instead of 0")
+	assert.Equal(e, "tuning RX: 1024 rx-usecs: 1 2 200000", e.mustInPod("manual", "nic=data; "+showTuning))
+	e.deletePods("manual")
+	e.waitNoAllocations(n)
+	assert.Equal(e, original, state())
+}
+
+// manualTuning returns the tuning of the manual's example.
+func manualTuning(t *testing.T) v2alpha1.NetworkTuning {
+	manual, err := os.ReadFile(filepath.Join(repository, "Documentation/devices/low-latency.md"))
+	require.NoError(t, err)
+	_, rest, _ := strings.Cut(string(manual), "\n  interface:\n")
+	text, _, _ := strings.Cut(rest, "---")
+	var settings v2alpha1.NetworkTuning
+	require.NoError(t, yaml.UnmarshalStrict([]byte(text), &settings))
+	require.NotZero(t, settings.Coalescing)
+	return settings
 }

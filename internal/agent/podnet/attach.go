@@ -174,7 +174,7 @@ func (m *Mover) attach(
 func (m *Mover) moveAndConfigure(
 	host, pod *nic.Place, link netlink.Link, name string, dev types.Device, config types.DeviceConfig,
 ) (*types.Attachment, error) {
-	if err := tune(host, link, config); err != nil {
+	if _, err := m.tune(host, link, dev, config); err != nil {
 		return nil, err
 	}
 	if err := m.moveIn(host, pod, link, name, dev, config); err != nil {

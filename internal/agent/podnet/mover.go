@@ -83,6 +83,8 @@ type Mover struct {
 	podLocks keylock.Locks[netnamespace.ID]
 	// createdIn maps the identity of a link that was created in its pod to the host's ID of that namespace.
 	createdIn sync.Map
+	// deviations maps the name of a tuned device to the values that its card has not kept.
+	deviations sync.Map
 	// mu guards renames.
 	mu sync.Mutex
 	// renames tracks the links that returned to the host while other links were using their names.

@@ -10,31 +10,38 @@ import (
 
 	"github.com/cilium/networkdriver/internal/kernel/tuning"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// Tune applies the network's tuning to a device on the host. [Mover.Attach] does so too, for a link that was recreated
-// since, but a card can take seconds to change its queues, and the runtime waits for the attach.
-func Tune(m *Mover, dev types.Device, config types.DeviceConfig) error {
+// Tune applies the network's tuning to a device on the host, and returns the values that the card has not kept.
+// [Mover.Attach] does so too, for a link that was recreated or restored since, but a card can take seconds to change
+// its queues, and the runtime waits for the attach.
+func Tune(m *Mover, dev types.Device, config types.DeviceConfig) ([]tuning.Deviation, error) {
 	host, err := m.openHost()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer host.Close()
+	m.deviations.Delete(dev.IfName())
 	link, err := host.Find(dev.Link(), nil)
 	if link == nil || err != nil {
-		return err
+		return nil, err
 	}
-	return tune(host, link, config)
+	return m.tune(host, link, dev, config)
 }
 
 // tune runs before the move, because the agent's sysfs shows only the host's links.
-func tune(host *nic.Place, link netlink.Link, config types.DeviceConfig) error {
+func (m *Mover) tune(
+	host tuning.Host, link netlink.Link, dev types.Device, config types.DeviceConfig,
+) ([]tuning.Deviation, error) {
 	if !config.IsTuned() {
-		return nil
+		return nil, nil
 	}
-	if err := tuning.Apply(host, link, config.LinkSettings().Tuning); err != nil {
-		return podConflict{fmt.Errorf("network %s: %w", config.Network, err)}
+	stored, _ := m.deviations.Load(dev.IfName())
+	known, _ := stored.([]tuning.Deviation)
+	deviations, err := tuning.Apply(host, link, config.LinkSettings().Tuning, known)
+	if err != nil {
+		return nil, podConflict{fmt.Errorf("network %s: %w", config.Network, err)}
 	}
-	return nil
+	m.deviations.Store(dev.IfName(), deviations)
+	return deviations, nil
 }

@@ -7,6 +7,7 @@ package tuning
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -76,16 +77,35 @@ func adaptive(on *bool, usecs, frames *int32) *int32 {
 	return nil
 }
 
-// Apply gives the link the settings that it lacks. It checks all limits that the card reports before the first change.
-// After any other failure, the caller must restore the link. An error starts with the network's field.
-func Apply(host Host, link netlink.Link, t v2alpha1.NetworkTuning) error {
+// Deviation is a value that a card has taken, and then rounded or ignored.
+type Deviation struct {
+	// Field is the network's field.
+	Field            string
+	Wanted, InEffect uint32
+}
+
+func (d Deviation) String() string {
+	return fmt.Sprintf("%s is %d instead of %d", d.Field, d.InEffect, d.Wanted)
+}
+
+// Apply gives the link the settings that it lacks, and returns those that the card has not kept. A known deviation is
+// not written again, because each write can reset the card.
+//
+// Apply checks all limits that the card reports before the first change. After any other failure, the caller must
+// restore the link. An error starts with the network's field.
+func Apply(host Host, link netlink.Link, t v2alpha1.NetworkTuning, known []Deviation) (all []Deviation, _ error) {
 	c, groups := card{host, link.Attrs().Name}, groupsOf(t)
-	for _, step := range []func(group) error{c.checkLimits, c.apply} {
-		for _, g := range groups {
-			if err := step(g); err != nil {
-				return err
-			}
+	for _, g := range groups {
+		if err := c.checkLimits(g); err != nil {
+			return nil, err
 		}
+	}
+	for _, g := range groups {
+		deviations, err := c.apply(g, known)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, deviations...)
 	}
 	polling := nic.Settings{}
 	for name, value := range map[string]*int32{
@@ -96,9 +116,9 @@ func Apply(host Host, link netlink.Link, t v2alpha1.NetworkTuning) error {
 		}
 	}
 	if err := host.RestoreSettings(link, polling); err != nil {
-		return fmt.Errorf("interface: %w", err)
+		return nil, fmt.Errorf("interface: %w", err)
 	}
-	return nil
+	return all, nil
 }
 
 type card struct {
@@ -122,38 +142,68 @@ func (c card) checkLimits(g group) error {
 
 // apply reads the result back, because drivers round some values and ignore others. It tries twice, because mlx5
 // discards the delays of a request that turns adaptive coalescing off.
-func (c card) apply(g group) error {
+func (c card) apply(g group, known []Deviation) ([]Deviation, error) {
+	isNew := func(d Deviation) bool { return !slices.Contains(known, d) }
 	for attempts := 2; ; attempts-- {
 		numbers, err := c.read(g)
 		if err != nil {
-			return err
+			return nil, err
 		}
+		var deviations []Deviation
 		var changes []string
 		for _, f := range g.fields {
-			switch want, got := uint32(*f.value), numbers[f.index]; {
-			case got == want:
-			case attempts == 0:
-				return problem.Errorf("interface.%s.%s: the card turns %d into %d", g.name, f.name, want, got).
-					Fix("choose a value that the card keeps")
-			default:
+			if want, got := uint32(*f.value), numbers[f.index]; got != want {
+				deviations = append(deviations, Deviation{"interface." + g.name + "." + f.name, want, got})
 				numbers[f.index], changes = want, append(changes, fmt.Sprint(f.name, " ", want))
 			}
 		}
-		if changes == nil {
-			return nil
+		if attempts == 0 || !slices.ContainsFunc(deviations, isNew) {
+			return deviations, nil
 		}
 		if err := c.request(g.set, numbers); err != nil {
-			return problem.Errorf("interface.%s: the card refuses %s: %w", g.name, strings.Join(changes, ", "), err).
-				Fix("choose values that ethtool can set on this card")
+			return nil, c.refusal(g, strings.Join(changes, ", "), err)
 		}
 	}
 }
 
+// refusal advises other values only if they can help.
+func (c card) refusal(g group, changes string, err error) error {
+	cause, fix := "the card refuses "+changes, "choose values that ethtool can set on this card"
+	switch {
+	case errors.Is(err, unix.EBUSY) && g.set == unix.ETHTOOL_SCHANNELS && c.driver() == "ice": // ice_set_channels
+		cause = "the driver ice changes no channels while the RDMA driver irdma uses the card"
+		fix = "remove channels, or unload and blacklist the kernel module irdma on the node"
+	case nicdriver.IsTransient(err):
+		cause, fix = "the card is too busy to set "+changes, "if this lasts, look for the cause in the node's kernel log"
+	case errors.Is(err, unix.ENOMEM):
+		cause, fix = "the node lacks the memory for "+changes, "lower the values"
+	case errors.Is(err, unix.EOPNOTSUPP):
+		cause, fix = "the card's driver does not support one or all of "+changes, "remove them, or use another card"
+	case !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ERANGE):
+		cause, fix = "the card fails to set "+changes, "look for the cause in the node's kernel log"
+	}
+	return problem.Errorf("interface.%s: %s: %w", g.name, cause, err).Fix("%s", fix)
+}
+
+// driver returns the name of the card's driver, or "".
+func (c card) driver() string {
+	info := unix.EthtoolDrvinfo{Cmd: unix.ETHTOOL_GDRVINFO}
+	data, err := binary.Append(nil, binary.NativeEndian, info)
+	if err != nil || c.host.Ethtool(c.ifName, data) != nil {
+		return ""
+	}
+	return unix.ByteSliceToString(data[4:][:len(info.Driver)])
+}
+
 func (c card) read(g group) ([]uint32, error) {
 	numbers := make([]uint32, g.size)
-	if err := c.request(g.get, numbers); err != nil {
+	switch err := c.request(g.get, numbers); {
+	case errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.EINVAL):
 		return nil, problem.Errorf("interface.%s: the card does not report this setting: %w", g.name, err).
 			Fix("remove it, or use another card")
+	case err != nil:
+		return nil, problem.Errorf("interface.%s: the card does not answer: %w", g.name, err).
+			Fix("if this lasts, look for the cause in the node's kernel log")
 	}
 	return numbers, nil
 }

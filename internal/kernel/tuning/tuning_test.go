@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
@@ -30,6 +31,9 @@ func parse(t *testing.T, text string) (tuning v2alpha1.NetworkTuning) {
 type model struct {
 	rings, coalescing []uint32
 	writes            int
+	// driver is its name. Only a card with a name has channels, and refusal is its answer to a change of them.
+	driver  string
+	refusal error
 }
 
 func newModel() *model {
@@ -57,16 +61,31 @@ func (m *model) Ethtool(_ string, data []byte) error {
 			sent[0] = 8
 		}
 		m.coalescing, m.writes = sent, m.writes+1
+	case unix.ETHTOOL_GDRVINFO:
+		copy(data[4:], m.driver)
+	case unix.ETHTOOL_GCHANNELS:
+		if m.driver == "" {
+			return unix.EOPNOTSUPP
+		}
+		_, err = binary.Encode(data[4:], binary.NativeEndian, []uint32{3: 64, 7: 8})
+	case unix.ETHTOOL_SCHANNELS:
+		return m.refusal
 	default:
 		return unix.EOPNOTSUPP
 	}
 	return err
 }
 
+func apply(t *testing.T, host Host, link netlink.Link, text string) error {
+	deviations, err := Apply(host, link, parse(t, text), nil)
+	require.Empty(t, deviations)
+	return err
+}
+
 func TestApply(t *testing.T) {
 	m := newModel()
 	for range 2 {
-		require.NoError(t, Apply(m, &netlink.Device{}, parse(t, "{rings: {rx: 4096, tx: 64}, coalescing: {rxUsecs: 0}}")))
+		require.NoError(t, apply(t, m, &netlink.Device{}, "{rings: {rx: 4096, tx: 64}, coalescing: {rxUsecs: 0}}"))
 		require.Equal(t, []uint32{4096, 0, 0, 64}, m.rings[4:])
 		require.Equal(t, []uint32{10: 1, 21: 0}, m.coalescing, "only sending stays adaptive")
 		require.Equal(t, 3, m.writes, "a second call resets no card")
@@ -76,11 +95,44 @@ func TestApply(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	for text, want := range map[string]string{
 		"rings: {tx: 4096}":           "interface.rings.tx: 4096 is more than the card's limit of 2048",
-		"rings: {rx: 100}":            "interface.rings.rx: the card turns 100 into 104",
 		"coalescing: {rxUsecs: 9000}": "interface.coalescing: the card refuses rxUsecs 9000",
 		"channels: {combined: 2}":     "interface.channels: the card does not report",
 	} {
-		require.ErrorContains(t, Apply(newModel(), &netlink.Device{}, parse(t, text)), want)
+		require.ErrorContains(t, apply(t, newModel(), &netlink.Device{}, text), want)
+	}
+}
+
+func TestRoundedAndIgnoredValues(t *testing.T) {
+	m, tuning := newModel(), parse(t, "{channels: {combined: 2}, rings: {rx: 100, tx: 64}}")
+	m.driver = "deaf"
+	want := []Deviation{{"interface.channels.combined", 2, 8}, {"interface.rings.rx", 100, 104}}
+	requireDeviations := func(known []Deviation) {
+		got, err := Apply(m, &netlink.Device{}, tuning, known)
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+		require.Equal(t, []uint32{104, 0, 0, 64}, m.rings[4:])
+	}
+	requireDeviations(nil)
+	m.writes = 0
+	requireDeviations(want)
+	require.Zero(t, m.writes, "the attach after a Prepare resets no card")
+	m.rings = newModel().rings
+	requireDeviations(want)
+	require.Equal(t, 1, m.writes, "a restored or recreated link is tuned again")
+}
+
+func TestRefusalHasTrueCause(t *testing.T) {
+	for want, m := range map[string]*model{
+		"blacklist the kernel module irdma": {driver: "ice", refusal: unix.EBUSY},
+		"too busy to set combined 2":        {driver: "iavf", refusal: unix.EBUSY},
+		"choose values":                     {driver: "ice", refusal: unix.EINVAL},
+		"does not support":                  {driver: "ice", refusal: unix.EOPNOTSUPP},
+		"lacks the memory":                  {driver: "ice", refusal: unix.ENOMEM},
+		"fails to set":                      {driver: "ice", refusal: unix.EIO},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			require.ErrorContains(t, apply(t, m, &netlink.Device{}, "channels: {combined: 2}"), want)
+		})
 	}
 }
 
@@ -113,10 +165,10 @@ func TestApplyAndRestoreOnKernel(t *testing.T) {
 	saved, err := host.Settings(link)
 	require.NoError(t, err)
 
-	require.ErrorContains(t, Apply(host, link, parse(t, "channels: {rx: 5}")), "limit of 4")
-	require.ErrorContains(t, Apply(host, link, parse(t, "{channels: {rx: 2}, rings: {rx: 8}}")), "interface.rings")
+	require.ErrorContains(t, apply(t, host, link, "channels: {rx: 5}"), "limit of 4")
+	require.ErrorContains(t, apply(t, host, link, "{channels: {rx: 2}, rings: {rx: 8}}"), "interface.rings")
 	require.Equal(t, original, state())
-	require.NoError(t, Apply(host, link, parse(t, "{channels: {rx: 2}, napiDeferHardIRQs: 3, groFlushTimeout: 200}")))
+	require.NoError(t, apply(t, host, link, "{channels: {rx: 2}, napiDeferHardIRQs: 3, groFlushTimeout: 200}"))
 	require.Equal(t, []string{"3", "200", "false"}, state())
 	require.NoError(t, host.RestoreSettings(link, saved))
 	require.Equal(t, original, state())

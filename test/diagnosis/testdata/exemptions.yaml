@@ -8,7 +8,7 @@
   reasons: [Starting, Restoring, Discovering, Configuring, Pending]
 - because: These concern a Service, a policy or a node, and keep no device from a pod.
   reasons: [InvalidNetworkService, NoPodOnNetwork, FailedToUpdateEndpointSlices, ForeignEndpointSlices, PolicyNotEnforced,
-    PolicyAmbiguous, Bypassable, OutsideClusterCIDRs, RestartRequired, OutdatedCRD, PartFailed]
+    PolicyAmbiguous, Bypassable, OutsideClusterCIDRs, RestartRequired, OutdatedCRD, PartFailed, CardInUse]
 - because: No pod is left to diagnose, because the webhook refuses it or the operator deletes it.
   reasons: [NotConverted, NetworkChanged]
 - because: These events repeat a condition that has a row.
@@ -39,6 +39,8 @@
   reasons: [ManagedByHost, BridgeFiltered, NoHostAddress]
 - because: This needs two NUMA nodes. The tests of package numa cause it, and the diagnosis quotes the event.
   reasons: [NUMAMisaligned]
+- because: This needs a card that rounds a value, and stops no pod. TestTunedVF causes it.
+  reasons: [TuningAdjusted]
 - because: A lease of dnsmasq lasts at least two minutes. The diagnosis quotes the claim's condition.
   reasons: [LeaseLost]
 - because: The diagnosis quotes the condition PolicyEnforced, which the end-to-end tests of policy check.

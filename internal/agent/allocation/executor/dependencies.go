@@ -12,6 +12,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/clockhold"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/kernel/tuning"
 	"github.com/cilium/networkdriver/internal/objects/kubevirt"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -48,8 +49,8 @@ type Dependencies struct {
 	AuditPolicy func(*tables.DRAAllocation) tables.PolicyState
 	// VM returns the virtual machine that a pod runs, if that is known. It must not block, and may be nil.
 	VM func(pod kubetypes.UID) kubevirt.VM
-	// Tune applies a network's tuning ahead of the attach. It may be nil.
-	Tune func(*tables.DRAAllocation) error
+	// Tune applies a network's tuning ahead of the attach, and returns what the card has not kept. It may be nil.
+	Tune func(*tables.DRAAllocation) ([]tuning.Deviation, error)
 	// FindPTPClock is needed only for the parameter clock.
 	FindPTPClock func(*tables.DRAAllocation) (clockhold.Clock, error)
 	// RefusedHandlers are the runtime handlers whose pods get no devices.

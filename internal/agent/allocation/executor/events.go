@@ -18,6 +18,8 @@ const (
 	ReasonAddressNotKept = "AddressNotKept"
 	// ReasonNoHostAddress is the reason for a pod with keepAddresses whose NIC had no address on the host.
 	ReasonNoHostAddress = "NoHostAddress"
+	// ReasonTuningAdjusted is the reason for a pod whose card has rounded or ignored a value of its network's tuning.
+	ReasonTuningAdjusted = "TuningAdjusted"
 	// ReasonFailedPrepare is the reason for a pod to which a claim cannot be reassigned. When kubelet's own Prepare
 	// call fails, kubelet records the event.
 	ReasonFailedPrepare = "FailedPrepare"

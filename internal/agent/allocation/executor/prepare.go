@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/cilium/statedb"
 
@@ -222,9 +223,24 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 		return row, stage.In("journal", err)
 	}
 	if row.Config.IsTuned() && e.deps.Tune != nil { // only now does the journal have the settings of a recreated VF
-		return row, stage.In("setup", e.deps.Tune(row))
+		return row, stage.In("setup", e.tune(row))
 	}
 	return row, nil
+}
+
+func (e *Executor) tune(row *tables.DRAAllocation) error {
+	deviations, err := e.deps.Tune(row)
+	if len(deviations) > 0 {
+		values := make([]string, len(deviations))
+		for i, d := range deviations {
+			values[i] = d.String()
+		}
+		e.deps.Events.Warn(podOf(row), ReasonTuningAdjusted, problem.Sprintf(
+			"network %s: the card of %s has rounded or ignored a value: %s",
+			row.Config.Network, describe(row), strings.Join(values, ", ")).
+			Fix("if the value in effect does not suit the pod, choose another value or card"))
+	}
+	return err
 }
 
 func (e *Executor) warnIfNothingToKeep(row *tables.DRAAllocation) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/kernel/tuning"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -22,7 +23,7 @@ func tunedNetwork() *types.Network {
 // A card can refuse one setting after it has taken another.
 func TestRefusedTuningReleasesDevice(t *testing.T) {
 	f, refusal := newFixture(t), errors.New("refused")
-	f.deps.Tune = func(*tables.DRAAllocation) error { return refusal }
+	f.deps.Tune = func(*tables.DRAAllocation) ([]tuning.Deviation, error) { return nil, refusal }
 	row, _ := f.newRow("pod", "a", 1)
 	row.Config.Joined = tunedNetwork()
 	require.ErrorIs(t, f.lock().Prepare(t.Context(), Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}), refusal)
@@ -38,4 +39,17 @@ func TestOnlyHardwareHasTuningAndClock(t *testing.T) {
 		require.NoError(t, hardware.Validate(config))
 		require.ErrorContains(t, share.Validate(config), want)
 	}
+}
+
+func TestRoundedTuningIsReportedOnce(t *testing.T) {
+	f := newFixture(t)
+	f.deps.Tune = func(*tables.DRAAllocation) ([]tuning.Deviation, error) {
+		return []tuning.Deviation{{Field: "interface.coalescing.rxUsecs", InEffect: 1}}, nil
+	}
+	row, _ := f.newRow("pod", "a", 1)
+	row.Config.Joined = tunedNetwork()
+	claim := f.lock()
+	require.NoError(t, claim.Prepare(t.Context(), Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}))
+	require.NoError(t, claim.Prepare(t.Context(), Plan{Claim: ref, Keep: f.rows()}))
+	require.Equal(t, []string{"pod " + ReasonTuningAdjusted}, f.node.events)
 }
