@@ -55,6 +55,23 @@ func addNetInfo(pod *corev1.Pod, p plan.Plan) {
 	}
 }
 
+// removeRepeatedNetInfo removes what the Network Resources Injector has added after this webhook's first call. Before
+// version 1.9.0, the injector does not look for the volume or the mount, and the API server refuses a second one.
+func removeRepeatedNetInfo(pod *corev1.Pod) {
+	pod.Spec.Volumes = keepFirst(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.Name == netInfoName })
+	for i := range pod.Spec.Containers {
+		c := &pod.Spec.Containers[i]
+		c.VolumeMounts = keepFirst(c.VolumeMounts,
+			func(m corev1.VolumeMount) bool { return path.Join("/", m.MountPath) == netInfoDir })
+	}
+}
+
+// keepFirst removes all items that match, except the first.
+func keepFirst[T any](items []T, matches func(T) bool) []T {
+	next := slices.IndexFunc(items, matches) + 1
+	return items[:next+len(slices.DeleteFunc(items[next:], matches))]
+}
+
 // netInfoVolume sets the API server's defaults, so that [mutator.reapply] recognizes the stored volume.
 func netInfoVolume(pod *corev1.Pod) corev1.Volume {
 	source := &corev1.DownwardAPIVolumeSource{DefaultMode: new(corev1.DownwardAPIVolumeSourceDefaultMode)}

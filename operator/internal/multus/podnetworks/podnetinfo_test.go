@@ -51,3 +51,37 @@ func TestNetInfoYieldsToThePod(t *testing.T) {
 		}
 	}
 }
+
+// The API server calls the webhook, the injector, and the webhook again.
+func TestNetInfoBesideInjector(t *testing.T) {
+	m, pod := mutator{objects: fakeObjects(t)}, newPod("forwarder", "storage", 0)
+	_, err := m.mutate(t.Context(), pod, "red")
+	require.NoError(t, err)
+	app := &pod.Spec.Containers[0]
+	pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: "sidecar"})
+	app.VolumeMounts = append(app.VolumeMounts, corev1.VolumeMount{Name: "sidecar", MountPath: "/sidecar"})
+	want := pod.DeepCopy()
+	pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{
+		Name: "podnetinfo", VolumeSource: corev1.VolumeSource{DownwardAPI: &corev1.DownwardAPIVolumeSource{}},
+	})
+	app.VolumeMounts = append(app.VolumeMounts, corev1.VolumeMount{Name: "podnetinfo", MountPath: "/etc/podnetinfo"})
+	_, err = m.mutate(t.Context(), pod, "red")
+	require.NoError(t, err)
+	require.Equal(t, want.Spec, pod.Spec)
+}
+
+// A manifest can be applied again to a pod from before a change of the flag.
+func TestNetInfoCanBeOmitted(t *testing.T) {
+	for omits, volumes := range map[bool]int{true: 0, false: 1} {
+		m, stored := mutator{objects: fakeObjects(t), omitsNetInfo: omits}, newPod("forwarder", "storage", 0)
+		stored.Namespace = "red"
+		again := stored.DeepCopy()
+		_, err := m.mutate(t.Context(), stored, "red")
+		require.NoError(t, err)
+		require.Len(t, stored.Spec.Volumes, volumes)
+		require.Len(t, stored.Spec.Containers[0].VolumeMounts, volumes)
+		m.omitsNetInfo, again.Annotations = !omits, stored.Annotations
+		m.reapply(t.Context(), again, stored)
+		require.Equal(t, stored.Spec.Volumes, again.Spec.Volumes)
+	}
+}

@@ -20,7 +20,9 @@ func (m mutator) reapply(ctx context.Context, pod, stored *corev1.Pod) {
 	again := pod.DeepCopy()
 	if p, err := planOf(ctx, m.objects, again); err == nil && p.RemoveReplaced(again) == nil {
 		setClaims(again, p.Claims)
-		addNetInfo(again, p)
+		if hasNetInfo(stored) { // The flag may have changed since.
+			addNetInfo(again, p)
+		}
 	}
 	addReadinessGate(again)
 	if node := pod.Spec.NodeName; isScheduledTo(stored, node) {

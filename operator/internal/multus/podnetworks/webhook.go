@@ -40,6 +40,7 @@ type mutator struct {
 	// multusNamespaces are the namespaces in which a DaemonSet can count as Multus.
 	multusNamespaces []string
 	early            *earlyTemplates
+	omitsNetInfo     bool
 }
 
 // Handle implements [admission.Handler].
@@ -113,7 +114,9 @@ func (m mutator) mutate(ctx context.Context, pod *corev1.Pod, namespace string) 
 	if err := errors.Join(assignResourceDevices(pod, p.Replaced), p.RemoveReplaced(pod)); err != nil {
 		return plan.Plan{}, err
 	}
-	addNetInfo(pod, p)
+	if removeRepeatedNetInfo(pod); !m.omitsNetInfo {
+		addNetInfo(pod, p)
+	}
 	admit(pod, p.Claims, pod.Spec.NodeName != "" && m.canBypassScheduler(ctx, pod, p.Claims))
 	return p, nil
 }
