@@ -33,7 +33,7 @@ func (a *Agent) newManagers(log *slog.Logger, state nodeState, devices *inventor
 				Logger: log, SysfsPath: a.Config.SysfsPath, NetSysctls: a.Config.NetSysctlPath,
 				Addresses: a.node.addresses, Prepared: state.prepared, Shared: state.shared, Pools: state.pools.get,
 				PreparedShares: state.preparedShares, ReserveGUIDs: a.guids.Reserve,
-				Cordoned: a.node.cordoned.Get, Pods: state.pods,
+				Cordoned: a.node.cordoned.Get, Pods: state.pods, JournalDir: a.Config.JournalDir,
 			}),
 		}
 		runners, managers = append(runners, runner), append(managers, runner.make(nil))

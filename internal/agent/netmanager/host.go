@@ -6,6 +6,7 @@
 package netmanager
 
 import (
+	"cmp"
 	"maps"
 	"os"
 	"path/filepath"
@@ -99,7 +100,7 @@ func (h *Host) Fix(m Manager, ifName string) string {
 	return "make the node's DHCP client ignore " + ifName
 }
 
-// Report replaces the problems that a source has found. It sets their reason.
+// Report replaces the problems that a source has found. The default reason is ManagedByHost.
 func (h *Host) Report(source string, problems ...v2alpha1.Problem) {
 	if h == nil {
 		return
@@ -111,7 +112,7 @@ func (h *Host) Report(source string, problems ...v2alpha1.Problem) {
 
 func (h *Host) report(source string, problems ...v2alpha1.Problem) {
 	for i := range problems {
-		problems[i].Reason = problem.ReasonManagedByHost
+		problems[i].Reason = cmp.Or(problems[i].Reason, problem.ReasonManagedByHost)
 	}
 	if !reflect.DeepEqual(h.problems[source], problems) {
 		h.problems[source] = problems

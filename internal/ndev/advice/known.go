@@ -50,6 +50,7 @@ var knownFixes = []string{
 	// NICs
 	"remove vlan from the claim or its network",
 	"check the cable and the switch",
+	"give the bridge an uplink again; it counts as private only after its last pod is gone",
 	"check the cable, the switch, and the kernel's log on the node",
 	"enable LACP on its switch port, or use the mode ActiveBackup",
 	"lower it, or ask an administrator to raise the parent's",

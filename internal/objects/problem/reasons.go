@@ -30,6 +30,8 @@ const (
 	ReasonInProgress = "InProgress"
 	// ReasonManagedByHost is an interface of the driver that a network manager of the node configures.
 	ReasonManagedByHost = "ManagedByHost"
+	// ReasonCardInUse means that a userspace driver on a NIC can disturb a port of the same card that the node uses.
+	ReasonCardInUse = "CardInUse"
 	// ReasonPoolUnhealthy is a pool in which no device is healthy.
 	ReasonPoolUnhealthy = "PoolUnhealthy"
 )

@@ -19,6 +19,8 @@ type Node struct {
 	SysfsPath string
 	// NetSysctls is a writable mount of the host's /proc/sys/net.
 	NetSysctls string
+	// JournalDir may hold subdirectories for what a manager must remember until the node reboots. It may be empty.
+	JournalDir string
 	// Addresses returns the Node's current addresses and a channel that is closed when they change. A NIC with one of
 	// these addresses is not published.
 	Addresses func() ([]netip.Addr, <-chan struct{})

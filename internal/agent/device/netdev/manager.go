@@ -84,6 +84,7 @@ func (m *Manager) Type() types.DeviceManagerType { return Type }
 
 // Run implements [device.Manager].
 func (m *Manager) Run(ctx context.Context, publish func(types.Snapshot)) error {
+	defer m.managers.Report(Type.String())
 	return rescan.Loop[types.Snapshot]{
 		Logger: m.log, What: "physical NICs", Watch: m.watch,
 		Scan: func(*types.Snapshot) (types.Snapshot, error) { return m.scan() },

@@ -46,6 +46,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		s.Devices = append(s.Devices, device.Row(dev))
 	}
 	s.Skipped = append(s.Skipped, m.virtual(links)...)
+	m.managers.Report(Type.String(), m.cardsInUse(s.Devices, cards, links, view)...)
 	return s, nil
 }
 
@@ -111,7 +112,7 @@ func (m *Manager) refuse(c card, link *netlink.LinkAttrs, need func(index int) s
 	case m.selectedForVFs(c, namesOf(link)):
 		return fmt.Sprintf("its interface %s is selected as an SR-IOV PF (deviceManagerConfigs.sriov.pfSelectors)", link.Name)
 	}
-	for _, name := range namesOf(link) {
+	for _, name := range append(namesOf(link), link.Alias) { // A parent can be named by its alias.
 		switch {
 		case m.config.needed[name] != "":
 			return fmt.Sprintf("its interface %s %s", name, m.config.needed[name])

@@ -5,9 +5,11 @@ package netdev
 
 import (
 	"errors"
+	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -17,6 +19,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/agent/netmanager"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -358,4 +361,32 @@ func TestBoundRecord(t *testing.T) {
 	written, err := trusted.Encode(device.Journal)
 	require.NoError(t, err)
 	require.JSONEq(t, string(golden), string(written))
+}
+
+func TestNoticeOfACardInUse(t *testing.T) {
+	for name, c := range map[string]struct {
+		own, driver        string
+		allowVFIO, noticed bool
+	}{
+		"the other port": {"0000:03:00.1", "i40e", true, true}, "another card": {"0000:04:00.1", "i40e", true, false},
+		"another driver": {"0000:03:00.1", "ice", true, false}, "no DPDK": {"0000:03:00.1", "i40e", false, false},
+	} {
+		h := newHost(t)
+		h.card(nicAddr, "ens1", "pci", nicAddr)
+		h.addIOMMU()
+		h.card(c.own, "uplink", "pci", c.own)
+		h.symlink(c.driver, "bus/pci/devices/"+c.own+"/driver")
+		h.pools = poolWith(c.allowVFIO, "igb")
+		m := h.manager(&config{})
+		m.managers = netmanager.New("")
+		notices := func() string {
+			devices, _ := h.scan(m)
+			require.Contains(t, devices, nicName, name)
+			problems, _ := m.managers.Problems()
+			return fmt.Sprint(problems)
+		}
+		require.Equal(t, "[]", notices(), "the node does not use its port")
+		h.routes = []hostnet.DefaultRoute{{Index: 3}}
+		require.Equal(t, c.noticed, regexp.MustCompile("CardInUse Notice .*support-multi-driver=1").MatchString(notices()), name)
+	}
 }

@@ -8,9 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
@@ -76,6 +79,31 @@ func (m *Manager) checkInterface(c card, link *netlink.LinkAttrs, view *hostnet.
 			Fix("if the node does not need %s, remove its addresses, and turn off DHCP and accept_ra for it", link.Name)
 	}
 	return m.checkFunction(c)
+}
+
+// cardsInUse returns a notice for each card of the driver i40e that has both a port for pods with vfio-pci and a port of
+// the node. DPDK's driver writes the registers that all ports of such a card share.
+func (m *Manager) cardsInUse(published []types.Device, cards []card, links []netlink.Link, view *hostnet.View,
+) (notices []v2alpha1.Problem) {
+	slotOf := func(addr string) string { return strings.TrimSuffix(addr, filepath.Ext(addr)) }
+	for _, c := range cards {
+		own := slices.IndexFunc(links, func(l netlink.Link) bool { return c.id.Matches(l) && view.Need(l.Attrs().Index) != "" })
+		if c.driver != "i40e" || own < 0 {
+			continue
+		}
+		for _, dev := range published {
+			info, name := device.InfoOf(dev), links[own].Attrs().Name
+			if pool := device.PoolOf(info, m.pools()); pool.AllowVFIO && slotOf(info.PCI.Address) == slotOf(c.addr) {
+				notices = append(notices, v2alpha1.Problem{
+					Reason: problem.ReasonCardInUse, Impact: v2alpha1.ImpactNotice, Manager: Type.String(), Interface: name,
+					Pools: []string{pool.PoolName}, Message: problem.Sprintf(
+						"DPDK on %s can disturb the node's interface %s, which is on the same card", info.Name, name).
+						Fix("give DPDK the device argument support-multi-driver=1, or use another card"),
+				})
+			}
+		}
+	}
+	return notices
 }
 
 // owns reports whether the agent has taken the PCI function for a claim.

@@ -42,7 +42,11 @@ func describePods(pods []string) string {
 
 // subinterfaceUsers describes each pod that has a subinterface of the PF, or of one of the other interfaces.
 func (p *provisioner) subinterfaceUsers(pf link, others ...string) (users []string) {
-	for _, name := range slices.Concat([]string{pf.Name}, pf.AltNames, others) {
+	names := []string{pf.Name}
+	if pf.Alias != nil && *pf.Alias != "" && *pf.Alias != pf.Name {
+		names = append(names, *pf.Alias)
+	}
+	for _, name := range slices.Concat(names, pf.AltNames, others) {
 		for _, parent := range subinterface.DevicesOn(name) {
 			if p.shared == nil || !p.shared(parent) {
 				continue

@@ -103,7 +103,12 @@ func (p port) add(ctx context.Context) (index int, err error) {
 			}
 		}
 		index = end.Attrs().ParentIndex
-		return p.connect(h, bridge, end)
+		if err := p.connect(h, bridge, end); err != nil {
+			return err
+		}
+		links, err := h.List()
+		p.rememberUplink(uplinksOf(links)[bridge.Index])
+		return err
 	})
 	if err != nil {
 		return 0, errors.Join(err, p.remove(context.WithoutCancel(ctx)))
@@ -217,6 +222,9 @@ func (p port) remove(ctx context.Context) error {
 	end, err := p.hostEnd(h)
 	if end != nil {
 		err = h.Delete(end.Attrs().Index)
+	}
+	if err == nil {
+		err = p.forgetUplink(h)
 	}
 	if err != nil {
 		return err

@@ -179,7 +179,9 @@ func TestBridgeHealth(t *testing.T) {
 	h.ip("link add br0 up type bridge")
 	require.Len(t, h.scan().Devices, 1, "a bridge without ports is usable")
 	require.NoError(t, h.repair(p))
-	require.Equal(t, "[]", h.health(p))
+	require.Contains(t, h.health(p), "has lost its last uplink", "the new bridge lacks it")
+	h.ip("link set up0 up mtu 1500 master br0")
+	require.Eventually(t, func() bool { return h.health(p) == "[]" }, time.Minute, 20*time.Millisecond)
 	h.m.parents[0].IfName = "nic0"
 	require.Contains(t, h.scan().Problems[0].Message, "is not a Linux bridge")
 }

@@ -56,7 +56,7 @@ func (l *link) ciliumVLANFilter(vlan int) ([]types.Fault, error) {
 		return nil, err
 	}
 	defer h.Close()
-	lower, err := h.ByName(l.placement.Parent)
+	lower, err := l.findParent(h)
 	if lower != nil && vlan != 0 {
 		lower, err = l.trunkOf(h, lower)
 	}

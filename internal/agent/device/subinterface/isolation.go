@@ -81,13 +81,23 @@ func (k kernel) checkIsolation(parents []Parent) error {
 			problems = append(problems, v2alpha1.Problem{
 				Impact: v2alpha1.ImpactDegraded, Manager: k.kind, Interface: attrs.Name,
 				Message: problem.Sprintf("%s configures %s, so the node can join its pods' network", manager, attrs.Name).
-					Fix("%s", k.state.managers.Fix(manager, attrs.Name)),
+					Fix("%s", k.fixManaged(manager, attrs.Name)),
 			})
 		}
 	}
 	k.state.managers.ShareLinks(k.kind, shared, hidden)
 	k.state.managers.Report(k.kind, problems...)
 	return err
+}
+
+// fixManaged covers an interface that udev has seen before the agent's rules existed. A reload does not release that.
+func (k kernel) fixManaged(manager netmanager.Manager, ifName string) string {
+	fix := k.state.managers.Fix(manager, ifName)
+	if manager != netmanager.Networkd {
+		return fix
+	}
+	return fmt.Sprintf("if an agent before release 0.8.0 has created %s, delete all pods that use it; otherwise, %s",
+		ifName, fix)
 }
 
 // managerOf returns the manager that configures a virtual interface, or "". NetworkManager also lists those that it only

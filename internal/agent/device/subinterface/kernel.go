@@ -72,6 +72,7 @@ type state struct {
 	remembered sync.Map
 	// accepting has each [segment] as a key on which the last creation of a macvlan interface has succeeded.
 	accepting sync.Map
+	uplinks   lastUplinks
 	// watched holds the indexes of the interfaces that the last Examine has read.
 	watched atomic.Pointer[map[int]bool]
 	// defaultNIC is the last result of [kernel.chooseDefault].
@@ -170,7 +171,7 @@ func (k kernel) add(ctx context.Context, l *link, cfg types.DeviceConfig, create
 
 // preparePath returns the interfaces below the subinterface once they can carry the claim's frames.
 func (k kernel) preparePath(ctx context.Context, h *nic.Place, l *link, cfg types.DeviceConfig) (p path, err error) {
-	if p.parent, err = h.ByName(l.placement.Parent); err != nil {
+	if p.parent, err = l.findParent(h.Conn); err != nil {
 		return path{}, err
 	} else if p.parent == nil {
 		return path{}, problem.NoParent.Wrap(errors.New("there is no such interface on the node"))

@@ -24,7 +24,7 @@ import (
 
 // Parent is the configuration of one macvlan or ipvlan parent.
 type Parent struct {
-	// IfName is its interface name, or one of its alternative names.
+	// IfName is its interface name, one of its alternative names, or its alias.
 	IfName string
 	// Mode is the macvlan or ipvlan mode, as the API names it.
 	Mode string
@@ -68,7 +68,9 @@ func kind(managers *netmanager.Host, manager types.DeviceManagerType,
 	return device.NewKind(manager, parentsOf, func(node types.Node) func(*[]Parent) device.Manager {
 		k := kernel{
 			log: node.Logger, node: &node, kind: manager.String(), sysfs: node.SysfsPath, sysctls: node.NetSysctls,
-			state: &state{namespaces: netnamespace.Reachable, managers: managers},
+			state: &state{
+				namespaces: netnamespace.Reachable, managers: managers, uplinks: lastUplinks{dir: uplinksDir(node.JournalDir)},
+			},
 		}
 		return func(parents *[]Parent) device.Manager {
 			m := &Manager{log: node.Logger, kernel: k, kind: manager}

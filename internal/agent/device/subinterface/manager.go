@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 
@@ -134,6 +135,9 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		dev := &parent{
 			kernel: m.kernel, Parent: p, manager: m.kind, kernelName: found.attrs.Name, altNames: found.attrs.AltNames,
 			mtu: found.attrs.MTU, ports: found.ports, vlanFiltering: found.vlanFiltering, isDefault: isDefault,
+		}
+		if p.IfName == found.attrs.Alias { // A pool's parentIfNames must match it too.
+			dev.altNames = append(slices.Clip(dev.altNames), p.IfName)
 		}
 		if trunk := trunkAmong(nics, found); isDefault && trunk.attrs != found.attrs {
 			dev.ports = append([]string{trunk.attrs.Name}, trunk.ports...) // claims with a VLAN are on its L2 segments

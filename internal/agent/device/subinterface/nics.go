@@ -15,6 +15,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -41,17 +42,41 @@ type nicInfo struct {
 	unsuitable string
 }
 
-// hasName reports whether the name is the interface's name or one of its alternative names, because ip-link(8) accepts
-// both.
+// hasName reports whether the name is the interface's name, one of its alternative names, or its alias.
 func hasName(attrs *netlink.LinkAttrs, name string) bool {
-	return attrs.Name == name || slices.Contains(attrs.AltNames, name)
+	return attrs.Name == name || slices.Contains(attrs.AltNames, name) || attrs.Alias == name
+}
+
+// byAlias returns the interfaces that a parent's name stands for if no interface has that name. Talos gives a NIC such
+// an alias for each device selector, and names VLAN interfaces after it. A bridge is found only by its name, because the
+// agent may have to create it, and the name of the default parent has its own meaning.
+func (k kernel) byAlias(links []netlink.Link) map[string][]netlink.Link {
+	found := map[string][]netlink.Link{}
+	for _, l := range links {
+		if alias := l.Attrs().Alias; alias != "" && alias != v2alpha1.DefaultParent && !k.isForBridges() {
+			found[alias] = append(found[alias], l)
+		}
+	}
+	return found
+}
+
+// findParent returns the interface that the subinterface's placement names, or nil.
+func (l *link) findParent(h *rtlink.Conn) (netlink.Link, error) {
+	if parent, err := h.ByName(l.placement.Parent); parent != nil || err != nil {
+		return parent, err
+	}
+	links, err := h.List()
+	if aliased := l.kernel.byAlias(links)[l.placement.Parent]; len(aliased) == 1 {
+		return aliased[0], err
+	}
+	return nil, err
 }
 
 func isParent(l netlink.Link, parents []Parent) bool {
 	return slices.ContainsFunc(parents, func(p Parent) bool { return hasName(l.Attrs(), p.IfName) })
 }
 
-// nics returns the interfaces of the namespace by name and by alternative name.
+// nics returns the interfaces of the namespace by name, by alternative name and by alias.
 func (k kernel) nics() (map[string]nicInfo, error) {
 	h, err := k.open()
 	if err != nil {
@@ -93,6 +118,16 @@ func (k kernel) nics() (map[string]nicInfo, error) {
 				cards: cards, uplinks: uplinks[attrs.Index], kind: l.Type(), vlanFiltering: vlanFilteringOf(l),
 			}
 		}
+	}
+	for alias, aliased := range k.byAlias(links) {
+		if _, isName := nics[alias]; isName {
+			continue
+		}
+		n := nics[aliased[0].Attrs().Name]
+		if len(aliased) > 1 {
+			n.unsuitable = fmt.Sprintf("is the alias of both %s and %s", n.attrs.Name, aliased[1].Attrs().Name)
+		}
+		nics[alias] = n
 	}
 	return nics, nil
 }

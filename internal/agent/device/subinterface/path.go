@@ -154,7 +154,7 @@ func (s share) observeByName(h *rtlink.Conn) (_ *observed, err error) {
 		return nil, nil
 	}
 	o := &observed{share: s}
-	if o.parent, err = h.ByName(s.placement.Parent); o.parent == nil {
+	if o.parent, err = s.findParent(h); o.parent == nil {
 		return nil, err
 	}
 	if vlan := s.config.VLAN(); vlan != 0 {

@@ -206,7 +206,7 @@ func (k kernel) leaveVLAN(ctx context.Context, h *nic.Place, l *link, vlan int) 
 	if err == nil && v == nil && l.placement != nil {
 		// The agent may have crashed before it added the mark.
 		var parent netlink.Link
-		if parent, err = h.ByName(l.placement.Parent); err == nil && parent != nil {
+		if parent, err = l.findParent(h.Conn); err == nil && parent != nil {
 			parent, err = l.trunkOf(h.Conn, parent)
 		}
 		if errors.Is(err, errNoTrunk) {

@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package subinterface
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestBridgeLosesItsLastUplink(t *testing.T) {
+	const lost = "BridgeFiltered pf the bridge br0 has lost its last uplink, up0"
+	h, dir := newBridgeHost(t, ""), filepath.Join(t.TempDir(), "uplinks")
+	restartAgent := func() { h.k.state.uplinks = lastUplinks{dir: dir} }
+	restartAgent()
+	first := h.start(h.claim(1, ""))
+	stored, err := os.ReadFile(filepath.Join(dir, "bridge-br0"))
+	require.NoError(t, err)
+	require.Equal(t, "up0", string(stored), "later releases must read this format")
+
+	restartAgent()
+	h.ip("link set up0 nomaster")
+	require.Contains(t, h.health(first), lost)
+	second := h.start(h.claim(2, ""))
+	first.stop()
+	require.Contains(t, h.health(second), lost, "a new pod is cut off too")
+	h.ip("link set up0 master br0")
+	require.NotContains(t, h.health(second), lost)
+
+	h.ip("link set up0 nomaster")
+	second.stop()
+	restartAgent()
+	private := h.start(h.claim(3, ""))
+	require.Equal(t, "[]", h.health(private))
+	h.ip("link set up0 master br0")
+	require.NotContains(t, h.health(private), lost)
+	h.ip("link del up0")
+	require.Contains(t, h.health(private), lost, "the uplink has joined after the pod")
+}
