@@ -5,6 +5,7 @@ package ndev
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
@@ -33,10 +34,13 @@ type fakeAPI struct {
 	// denied lists the resources that the user may not read.
 	denied map[string]bool
 	// page limits the number of objects per page.
-	page int
+	page          int
+	allowsUnpaged bool
 	// pages counts the pages of lists.
 	pages map[string]int
 	url   string
+	// onRequest may be nil.
+	onRequest func(resource string)
 }
 
 func newFakeAPI(t *testing.T, file string) *fakeAPI {
@@ -59,6 +63,9 @@ func newFakeAPI(t *testing.T, file string) *fakeAPI {
 		if resource.Group == "cilium.io" {
 			resource.Resource = strings.ToLower(object.GetKind()) + map[bool]string{true: "es", false: "s"}[strings.HasSuffix(object.GetKind(),
 				"Address")]
+		}
+		if resource.Group == "k8s.cni.cncf.io" {
+			resource.Resource = strings.NewReplacer("multi", "multi-", "attachment", "-attachment-").Replace(resource.Resource)
 		}
 		api.objects[resource.Resource] = append(api.objects[resource.Resource], object)
 	}
@@ -87,6 +94,15 @@ func (a *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	refuse := func(err *apierrors.StatusError) { answer(int(err.ErrStatus.Code), err.Status()) }
 	if a.denied[resource] || namespace == "" && a.denied[resource+" in all namespaces"] {
 		refuse(apierrors.NewForbidden(schema.GroupResource{Resource: resource}, "", errors.New("the user may not")))
+		return
+	}
+	if a.onRequest != nil {
+		a.onRequest(resource)
+	}
+	if r.Method != http.MethodGet { // It accepts every write, and stores none.
+		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
+		body, _ := io.ReadAll(r.Body) // The client reports an incomplete answer.
+		_, _ = w.Write(body)
 		return
 	}
 	if len(parts) > 1 {
@@ -125,7 +141,9 @@ func (a *fakeAPI) list(r *http.Request, resource, namespace string, answer func(
 		return
 	}
 	limit, _ := strconv.Atoi(query.Get("limit"))
-	if limit == 0 {
+	if limit == 0 && a.allowsUnpaged {
+		limit = a.page
+	} else if limit == 0 {
 		a.t.Errorf("%s are asked for all at once", resource)
 	}
 	from, _ := strconv.Atoi(query.Get("continue"))
@@ -153,7 +171,7 @@ func emptyList(path, resource string) map[string]any {
 	if parts[0] == "apis" {
 		version = parts[1] + "/" + parts[2]
 	}
-	return map[string]any{"kind": kinds[resource], "apiVersion": version, "metadata": metav1.ListMeta{}, "items": []any{}}
+	return map[string]any{"kind": cmp.Or(kinds[resource], "List"), "apiVersion": version, "metadata": metav1.ListMeta{}, "items": []any{}}
 }
 
 // only removes the objects of the resource for which keep returns false.

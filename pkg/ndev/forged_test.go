@@ -5,13 +5,18 @@ package ndev
 
 import (
 	"encoding/json"
+	"maps"
 	"regexp"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"k8s.io/cli-runtime/pkg/genericiooptions"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
@@ -26,7 +31,7 @@ var forgeries = []string{
 var (
 	quotation = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 	// validated matches the fields in which the API server accepts only a name or a fixed form.
-	validated = regexp.MustCompile(`(apiVersion|kind|namespace|Time|Timestamp|At|phase|driver|pool|device|request|` +
+	validated = regexp.MustCompile(`(apiVersion|kind|namespace|Time|Timestamp|At|phase|driver|pool|device|request|ips|` +
 		`(node|Claim|Template|Class)Name|requests|devices\.conditions\.(type|reason|status)|` +
 		`(metadata|[cC]laims|containers|Statuses|requests|firstAvailable)\.name)$`)
 )
@@ -47,6 +52,9 @@ func forgeEach(path string, value any, set func(any), check func(path string)) {
 			return
 		}
 		defer set(value)
+		if forgeInJSON(path, value, set, check) {
+			return
+		}
 		for _, text := range forgeries {
 			if set(text); strings.HasSuffix(path, ".expression") {
 				set(`device.attributes["a"]['` + text + `']`)
@@ -54,6 +62,18 @@ func forgeEach(path string, value any, set func(any), check func(path string)) {
 			check(path)
 		}
 	}
+}
+
+// forgeInJSON replaces one key or value of an embedded document at a time. It returns false for any other text.
+func forgeInJSON(path, text string, set func(any), check func(path string)) bool {
+	if !strings.HasPrefix(text, "{") {
+		return false
+	}
+	for _, at := range quotation.FindAllStringIndex(text, -1) {
+		set(text[:at[0]] + strconv.Quote(forgeries[1]) + text[at[1]:])
+		check(path + " " + text[at[0]:at[1]])
+	}
+	return true
 }
 
 // requireOnlyQuoted reports whether a finding shows the forged text.
@@ -67,11 +87,9 @@ func requireOnlyQuoted(t *testing.T, api *fakeAPI, pod, field string) (shown boo
 		assert.NotContains(t, quotation.ReplaceAllString(f.What, ""), "forged", field)
 		shown = shown || strings.Contains(f.What, "forged")
 	}
-	if !strings.HasPrefix(field, "resourceclaims.status") { // The details list those fields under their own labels.
-		out, _, err = api.run("pod", "default/"+pod, "-o", "wide")
-		require.NoError(t, err, field)
-		assert.NotContains(t, quotation.ReplaceAllString(out, ""), "forged", field)
-	}
+	out, _, err = api.run("pod", "default/"+pod, "-o", "wide")
+	require.NoError(t, err, field)
+	assert.NotContains(t, quotation.ReplaceAllString(out, ""), "forged", field)
 	return shown
 }
 
@@ -91,6 +109,71 @@ func TestForgedTextIsOnlyQuoted(t *testing.T) {
 				shown = requireOnlyQuoted(t, api, pod, field) || shown
 			})
 			assert.True(t, shown || resource != "events", "No finding reads the event %s.", object.GetName())
+		}
+	}
+}
+
+// commandLines has, for each command, lines that reach its messages about a tenant's objects, and a part of the answer.
+var commandLines = map[string]map[string]string{
+	"kubectl-ndev": {"-A -o wide": "default/web"},
+	"list":         {"list": "lan"},
+	"describe": {
+		"describe lan -o wide": "Outdated pods", "describe storage": "resourceClaimTemplateName: storage",
+		"describe gone": "cannot start again: default/web",
+	},
+	"pod":    {"pod web -o wide": "NoCarrier"},
+	"policy": {"policy 192.0.2.9 web 80": "the agent reports", "policy 192.168.178.9 192.168.178.10 80": "(default/web)"},
+	"create": {"create new --sriov ens1f0 --mtu 9000 --dhcp --dry-run=server": "pod default/web"},
+	"set":    {"set lan --namespaces media --dry-run": "cannot start again: pod default/web"},
+	"delete": {"delete lan": "first delete pod default/"},
+	// The package connectivity tests what follows the start of the pods.
+	"connectivity": {"connectivity lan": "create the probe pod"},
+	"convert":      {"convert": "Pod default/web"},
+	"version":      {"version": "version"},
+	"options":      {"options": "--kubeconfig"},
+}
+
+// textOf returns what a command shows to its user. The converter's standard output is a file.
+func (a *fakeAPI) textOf(line string) string {
+	out, errOut, _ := a.run(strings.Fields(line)...)
+	if line == "convert" {
+		return errOut
+	}
+	return out + errOut
+}
+
+func TestNoCommandRepeatsForgedText(t *testing.T) {
+	root := Command(genericiooptions.NewTestIOStreamsDiscard())
+	for _, cmd := range append(root.Commands(), root) {
+		require.NotEmpty(t, commandLines[cmd.Name()], "the command %s needs an entry in commandLines", cmd.Name())
+		for line, want := range commandLines[cmd.Name()] {
+			t.Run(line, func(t *testing.T) {
+				t.Parallel()
+				api, tenants := newFakeAPI(t, "testdata/networks.yaml"), newFakeAPI(t, "testdata/tenant.yaml").objects
+				api.page, api.denied["pods"] = 100, cmd.Name() == "connectivity"
+				api.allowsUnpaged = true
+				api.objects[v2alpha1.NetworkResource][0].SetAnnotations(map[string]string{"networkdriver.cilium.io/ndev-created": "lan"})
+				for _, config := range api.objects[v2alpha1.NodeConfigResource] {
+					config.Object["spec"].(map[string]any)["driverName"] = v2alpha1.DefaultDriverName
+				}
+				maps.Copy(api.objects, tenants)
+				var read sync.Map
+				api.onRequest = func(resource string) { read.Store(resource, true) }
+				require.Contains(t, api.textOf(line), want)
+				for resource, objects := range tenants {
+					if _, isRead := read.Load(resource); !isRead || objects[0].GetNamespace() == "" {
+						continue
+					}
+					for _, object := range objects {
+						forgeEach(resource, object.Object, nil, func(field string) {
+							for text := range strings.Lines(api.textOf(line)) {
+								// A generated name may have the word, as any name of a pod may.
+								assert.NotRegexp(t, "[^-]forged", quotation.ReplaceAllString(text, ""), field)
+							}
+						})
+					}
+				}
+			})
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -81,7 +82,7 @@ func (p *printing) policyPaths(w io.Writer, paths []reach.Path) error {
 			text += " (" + strings.Join(s.Policies, ", ") + ")"
 		}
 		if s.Note != "" {
-			text += "; the agent reports: " + s.Note
+			text += "; the agent reports: " + strconv.Quote(s.Note)
 		}
 		return advice.Safe(text)
 	}

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/cilium/networkdriver/internal/objects/problem"
 )
@@ -44,6 +45,9 @@ func IsName(text string) bool { return plainName.MatchString(text) }
 func Name(text string) string {
 	if text == "" || IsName(text) {
 		return text
+	}
+	if word := Word(text); word != text || strings.HasPrefix(text, `"`) { // [Confine] may have quoted it.
+		return word
 	}
 	return strconv.Quote(text)
 }

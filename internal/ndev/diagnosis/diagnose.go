@@ -17,6 +17,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/ndev/reader"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
@@ -185,6 +186,7 @@ func (t *diagnoser) readClaim(ctx context.Context, state *ClaimState) error {
 	if err != nil {
 		return reader.Explain("get claim "+state.Name, err)
 	}
+	advice.Confine(claim)
 	t.claims[state.PodClaim] = claim
 	for _, r := range claim.Spec.Devices.Requests {
 		state.Requests = append(state.Requests, requestsOf(r)...)

@@ -22,6 +22,7 @@ import (
 	"k8s.io/client-go/tools/pager"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/version"
 )
@@ -75,6 +76,7 @@ func each[L runtime.Object, T any](ctx context.Context, what string, where field
 		if !ok {
 			return fmt.Errorf("unexpected object type %T", object)
 		}
+		advice.Confine(item)
 		visit(item)
 		return nil
 	})

@@ -176,7 +176,7 @@ func (n names) decide(d netpolicy.Direction, self, peer endpoint, to service) Si
 	case self.Attached && self.Interface == "":
 		return Side{Verdict: Allowed, Reason: "the device has no kernel interface, so nothing is filtered"}
 	case self.PolicyProblem.Reason == netpolicy.ReasonAddressHeld, self.PolicyProblem.Reason == netpolicy.ReasonBridgeBlocked:
-		return Side{Verdict: Denied, Reason: self.PolicyProblem.Message}
+		return Side{Verdict: Denied, Reason: "the agent blocks the interface", Note: self.PolicyProblem.Message}
 	case self.policiesHidden:
 		return Side{Verdict: Unknown, Reason: "you may not list the MultiNetworkPolicies of namespace " + self.namespace}
 	}

@@ -23,6 +23,7 @@ import (
 	"k8s.io/client-go/tools/pager"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/internal/objects/claimdevices"
 )
@@ -139,6 +140,7 @@ func (c Cluster) eachDevice(ctx context.Context, namespace string,
 	return c.each(ctx, claims, namespace, func(object *unstructured.Unstructured) error {
 		var claim resourceapi.ResourceClaim
 		err := runtime.DefaultUnstructuredConverter.FromUnstructured(object.Object, &claim)
+		advice.Confine(&claim)
 		for _, d := range claimdevices.Of(&claim) {
 			visit(&claim, d)
 		}
