@@ -17,6 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/multus/manifest"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
 	"github.com/cilium/networkdriver/internal/objects/multus"
 )
@@ -48,6 +49,10 @@ type attachment struct {
 	ownPool *pool
 	// vlanMaster is the VLAN interface that the configuration names, while the parent is the link below it.
 	vlanMaster string
+	// hasDefaultMaster is true if its parent is the interface of the default route.
+	hasDefaultMaster bool
+	// refusal is why the agent will or may refuse its device.
+	refusal shortage
 	// resource is set by completeAttachments, except for a bond.
 	resource  *resource
 	bondLinks []string
@@ -73,7 +78,7 @@ func (c *converter) readDefinition(root *fields, name types.NamespacedName) {
 	a.digest = Digest(object)
 	a.readPolicyMode(object)
 	a.readAddressOwner(object)
-	a.resourceName = object.Text("metadata", "annotations", multus.ResourceNameAnnotation)
+	a.resourceName = advice.Word(object.Text("metadata", "annotations", multus.ResourceNameAnnotation))
 	spec := root.child("spec")
 	if !spec.has("config") {
 		spec.fail("config", "is missing; copy the CNI configuration from the nodes into it")

@@ -13,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/objects/ifsysctl"
 )
 
@@ -40,6 +41,9 @@ func (a *attachment) readChainedPlugin(f *fields) {
 func dropPlugin(f *fields, plugin string) {
 	what := fmt.Sprintf("the driver has no equivalent of the plugin %.64q", plugin)
 	if settings := f.unreadKeys(); len(settings) > 0 {
+		for i := range settings {
+			settings[i] = advice.Word(settings[i])
+		}
 		what += " and its settings " + strings.Join(settings, ", ")
 	}
 	f.ignore(f.keys()...)
@@ -88,7 +92,7 @@ func (a *attachment) readTuning(f *fields) {
 var interfaceSysctl = regexp.MustCompile(`^net[./](ipv[46])[./]conf[./]([\w-]+)[./](\w+)$`)
 
 func (a *attachment) readSysctl(f *fields, key string) {
-	value, match := f.text(key), interfaceSysctl.FindStringSubmatch(key)
+	value, match := f.rawText(key), interfaceSysctl.FindStringSubmatch(key)
 	if match == nil || slices.Contains([]string{"default", "lo", "eth0"}, match[2]) {
 		f.dropped(key, "the driver sets only sysctls in the conf directory of IFNAME; "+
 			"set others in the pod's securityContext.sysctls, or in an init container if they name the interface")

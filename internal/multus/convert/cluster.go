@@ -81,6 +81,7 @@ func (c *Cluster) Objects(ctx context.Context) ([]manifest.Object, error) {
 	for _, resource := range []schema.GroupVersionResource{
 		v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.NodeConfigResource),
 		{Group: "nmstate.io", Version: "v1beta1", Resource: "nodenetworkstates"},
+		{Group: operatorGroup, Version: "v1", Resource: "sriovnetworkpoolconfigs"},
 	} {
 		states, err := c.list(ctx, resource, isInput)
 		if all = append(all, states...); err != nil && !apierrors.IsForbidden(err) { // The report then names the risk.
@@ -115,7 +116,9 @@ func (c *Cluster) list(ctx context.Context, r schema.GroupVersionResource, keep 
 	pages.PageSize, pages.PageBufferSize = 200, 0 // Most pods and ConfigMaps are discarded.
 	err := pages.EachListItem(ctx, metav1.ListOptions{}, func(object runtime.Object) error {
 		if o := object.(*unstructured.Unstructured); keep(o) {
-			if !showsLinks(o.GetKind()) {
+			if o.GetKind() == "Node" {
+				unstructured.RemoveNestedField(o.Object, "status", "images")
+			} else if !showsLinks(o.GetKind()) {
 				delete(o.Object, "status")
 			}
 			o.SetManagedFields(nil)

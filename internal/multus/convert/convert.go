@@ -158,7 +158,7 @@ func Convert(objects []manifest.Object, options Options) (Result, error) {
 	}
 	c.chooseVLANForms()
 	attachments := c.completeAttachments()
-	noteSplitMasters(attachments)
+	c.checkDevices(attachments)
 	c.provideGUIDs(attachments)
 	c.shortenSearches(attachments)
 	configs, err := c.clusterConfigs()

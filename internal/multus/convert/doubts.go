@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/internal/multus/manifest"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 )
 
 // This file finds what decides whether a workload starts, but is not part of the checks of its pod.
@@ -32,12 +33,12 @@ func doubtsAbout(o manifest.Object) (doubts []string) {
 			schedulers = append(schedulers, name)
 		}
 		if name, _ := m["runtimeClassName"].(string); sandboxedRuntime.MatchString(name) {
-			doubts = append(doubts, "the agent gives no devices to a sandboxed runtime, which "+name+" seems to be")
+			doubts = append(doubts, "the agent gives no devices to a sandboxed runtime, which "+advice.Word(name)+" seems to be")
 		}
 		return true
 	})
 	for _, name := range schedulers {
-		doubts = append(doubts, "its scheduler "+name+" must support dynamic resource allocation (DRA)")
+		doubts = append(doubts, "its scheduler "+advice.Word(name)+" must support dynamic resource allocation (DRA)")
 	}
 	return doubts
 }
@@ -85,7 +86,7 @@ func (c *converter) checkBindingPlugins(w *workload) {
 			w.failf("the driver cannot run the CNI plugin of its binding %.64q; use the binding bridge, sriov or "+
 				"masquerade", name)
 		case !isKnown:
-			w.doubts = append(w.doubts, "the webhook refuses it if its binding "+name+" has a "+
+			w.doubts = append(w.doubts, "the webhook refuses it if its binding "+advice.Word(name)+" has a "+
 				"networkAttachmentDefinition; to have that checked, include the KubeVirt object")
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/cilium/networkdriver/internal/multus/manifest"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 )
 
 // source collects what the report says about one object of the input.
@@ -85,7 +86,7 @@ func (s *source) open(path string, values map[string]any, foldCase bool) *fields
 }
 
 // pathOf returns the path of a key, or that of the mapping if key is empty.
-func (f *fields) pathOf(key string) string { return strings.Trim(f.path+"."+key, ".") }
+func (f *fields) pathOf(key string) string { return strings.Trim(f.path+"."+advice.Word(key), ".") }
 
 func (f *fields) keys() []string { return slices.Sorted(maps.Keys(f.values)) }
 
@@ -176,7 +177,11 @@ func (f *fields) get(key string) any {
 
 func (f *fields) has(key string) bool { return f.get(key) != nil }
 
-func (f *fields) text(key string) string { return f.scalar(key, f.get(key)) }
+// text returns a value that the report may repeat. Tenants write definitions, so it quotes all but a single word.
+func (f *fields) text(key string) string { return advice.Word(f.rawText(key)) }
+
+// rawText is for a value that may have spaces. Report it only with %q.
+func (f *fields) rawText(key string) string { return f.scalar(key, f.get(key)) }
 
 func (f *fields) required(key string) string {
 	if !f.has(key) {
@@ -209,14 +214,14 @@ func (f *fields) list(key string) []any {
 func (f *fields) texts(key string) []string {
 	var texts []string
 	for _, item := range f.list(key) {
-		texts = append(texts, f.scalar(key, item))
+		texts = append(texts, advice.Word(f.scalar(key, item)))
 	}
 	slices.Sort(texts)
 	return slices.Compact(texts)
 }
 
 func (f *fields) optionalNumber(key string) *int32 {
-	text := f.text(key)
+	text := f.rawText(key)
 	if text == "" {
 		return nil
 	}
@@ -232,7 +237,7 @@ func (f *fields) optionalNumber(key string) *int32 {
 func (f *fields) number(key string) int32 { return *cmp.Or(f.optionalNumber(key), new(int32)) }
 
 func (f *fields) optionalFlag(key string) *bool {
-	switch text := f.text(key); strings.ToLower(text) {
+	switch text := f.rawText(key); strings.ToLower(text) {
 	case "":
 	case "true", "on", "yes":
 		return new(true)
@@ -248,7 +253,7 @@ func (f *fields) flag(key string) bool { return *cmp.Or(f.optionalFlag(key), new
 
 // address returns an IP address, or the zero value if the field is unset.
 func (f *fields) address(key string) netip.Addr {
-	if text := f.text(key); text != "" {
+	if text := f.rawText(key); text != "" {
 		return f.parseAddress(key, text)
 	}
 	return netip.Addr{}
@@ -296,7 +301,7 @@ func (f *fields) mappings(key string, items []any, foldCase bool) []*fields {
 // embedded returns the JSON object that a field has as text.
 func (f *fields) embedded(key string) *fields {
 	var value any
-	if text := f.text(key); text != "" {
+	if text := f.rawText(key); text != "" {
 		value = f.parseJSON(key, text)
 	}
 	return f.mapping(key, value, true)

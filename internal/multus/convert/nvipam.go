@@ -88,7 +88,7 @@ func (c *converter) readNVIPAM(a *attachment, f *fields) {
 		f.required("poolName")
 	}
 	// The plugin's default is the name of the network.
-	for name := range strings.SplitSeq(cmp.Or(f.text("poolName"), a.cniName, a.name.Name), ",") {
+	for name := range strings.SplitSeq(cmp.Or(f.rawText("poolName"), a.cniName, a.name.Name), ",") {
 		pool := c.nvPools[nvPoolName{kind, strings.TrimSpace(name)}]
 		if pool == nil {
 			f.fail("poolName", "the input has no valid %s %.64q of nv-ipam; include it", kind, name)

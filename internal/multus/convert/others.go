@@ -48,6 +48,9 @@ func (c *converter) readOthers(objects []manifest.Object) {
 			c.newSource(describe(o)).failf("%s", reason)
 		case kind == "Node" && o.Text("apiVersion") == "v1":
 			c.nodes = append(c.nodes, textsAt(o.Content, "metadata", "labels"))
+			c.links.readNode(o)
+		case kind == "SriovNetworkPoolConfig" && o.Text("spec", "rdmaMode") == "exclusive":
+			c.links.hasExclusiveRDMA = true
 		case showsLinks(kind):
 			c.links.read(o)
 		case kind == "ResourceQuota":
@@ -68,7 +71,7 @@ func (c *converter) readOthers(objects []manifest.Object) {
 }
 
 // whyNotConverted returns "" unless an object of an unknown kind defines a network or a resource.
-func whyNotConverted(o manifest.Object) (reason string) {
+func whyNotConverted(o manifest.Object) string {
 	name, group := o.Text("kind"), path.Dir(o.Text("apiVersion"))
 	i := slices.IndexFunc(kinds, func(k kind) bool { return strings.EqualFold(k.Kind, name) })
 	switch {
@@ -76,6 +79,8 @@ func whyNotConverted(o manifest.Object) (reason string) {
 		return ""
 	case i >= 0 && networkKind.MatchString(name):
 		return fmt.Sprintf("check its apiVersion and kind; the converter reads %s of %s", kinds[i].Kind, kinds[i].Group)
+	case strings.HasSuffix(strings.ToLower(name), "list") && definesNetwork(o):
+		return `the kind of a list ends in "List", and its objects are in "items"; correct that`
 	case len(devicePluginKeys(o.Content["data"])) > 0:
 		return "it configures a device plugin, but is not a ConfigMap of v1; check its apiVersion and kind"
 	case group == "kubevirt.io" && strings.HasPrefix(name, "VirtualMachine") && hasStrayNetwork(o):
@@ -85,17 +90,22 @@ func whyNotConverted(o manifest.Object) (reason string) {
 	case networkKind.MatchString(name), name == "Network" && group == "networking.gke.io",
 		o.Text("data", "DP_MACVTAP_CONF") != "":
 		return "the driver has no equivalent of this kind; if it generates a NetworkAttachmentDefinition, convert that"
+	case definesNetwork(o):
+		return "it defines a network inside another kind; convert the objects that it creates in its place"
 	}
+	return ""
+}
+
+// definesNetwork looks at any depth of an object.
+func definesNetwork(o manifest.Object) (found bool) {
 	walk(o.Content, func(m map[string]any) bool {
 		inner := manifest.Object{Content: m}
 		additional, _ := m["additionalNetworks"].([]any)
-		if networkKind.MatchString(inner.Text("kind")) && m["spec"] != nil || len(additional) > 0 ||
-			strings.Contains(inner.Text("spec", "config"), `"cniVersion"`) {
-			reason = "it defines a network inside another kind; convert the objects that it creates in its place"
-		}
-		return reason == ""
+		found = found || networkKind.MatchString(inner.Text("kind")) && m["spec"] != nil || len(additional) > 0 ||
+			strings.Contains(inner.Text("spec", "config"), `"cniVersion"`)
+		return !found
 	})
-	return reason
+	return found
 }
 
 // noteQuotas reports the quotas on extended resources that the webhook removes from pods.

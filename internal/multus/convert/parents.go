@@ -30,6 +30,7 @@ func splitVLAN(name string) (lower string, vlan int32, isVLAN bool) {
 // readSubinterface reads the plugins macvlan, ipvlan and vlan.
 func (a *attachment) readSubinterface(f *fields, defaultMaster string) {
 	parent := cmp.Or(f.text("master"), defaultMaster)
+	a.hasDefaultMaster = f.text("master") == ""
 	if parent == "" && a.plugin == pluginMacvlan {
 		parent = v2alpha1.DefaultParent
 	}

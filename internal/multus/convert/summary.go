@@ -103,6 +103,7 @@ func (c *converter) judge(w *workload) {
 		c.addResourceChanges(w, limit)
 	}
 	c.judgeSupply(w)
+	c.judgeRefusals(w)
 }
 
 // addResourceChanges adds the changes of all objects that define an extended resource.

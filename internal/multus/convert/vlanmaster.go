@@ -6,7 +6,6 @@ package convert
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -15,7 +14,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/multus/manifest"
 	"github.com/cilium/networkdriver/internal/objects/multus"
 )
 
@@ -82,67 +80,6 @@ func (a *attachment) possibleAddresses() *netipx.IPSet {
 	}
 	set, _ := all.IPSet() // The addresses are valid.
 	return set
-}
-
-func noteSplitMasters(attachments []*attachment) {
-	for _, a := range attachments {
-		if a.vlanMaster != "" {
-			a.source.remarkf("%s is taken as VLAN %d of %s; if the nodes have no link called %[3]s, its pods stay "+
-				"Pending, so pass --keep-master %[1]s", a.vlanMaster, a.spec.Vlan, a.parent())
-		}
-	}
-}
-
-// nodeLinks lists interfaces of nodes.
-type nodeLinks struct {
-	// missing are the lower links that the name of a VLAN interface suggests, but that its node lacks.
-	missing []string
-	// parents are the driver's macvlan and ipvlan parents. ipvlan lists only the ipvlan parents, and refused lists the
-	// parents that have a problem.
-	parents, ipvlan, refused []string
-}
-
-// showsLinks reports whether objects of the kind describe a node's interfaces. The second kind is NMState's.
-func showsLinks(kind string) bool {
-	return kind == v2alpha1.NodeConfigKind || kind == "NodeNetworkState"
-}
-
-// missingParent matches the agent's report of a parent that its node lacks.
-var missingParent = regexp.MustCompile(`(\S+) is not an interface of the node \(candidates: ([^)]*)`)
-
-func (l *nodeLinks) read(o manifest.Object) {
-	for _, parent := range listAt(o.Content, "spec", "deviceManagerConfigs", "macvlan", "parents") {
-		l.parents = append(l.parents, textsAt(parent)["ifName"])
-	}
-	for i, parent := range listAt(o.Content, "spec", "deviceManagerConfigs", "ipvlan", "parents") {
-		name := textsAt(parent)["ifName"]
-		l.parents, l.ipvlan = append(l.parents, name), append(l.ipvlan, name)
-		if strings.Contains(fmt.Sprint(valueAt(o.Content, "status", "conditions")), fmt.Sprintf("ipvlan.parents[%d]", i)) {
-			l.refused = append(l.refused, name)
-		}
-	}
-	for _, condition := range listAt(o.Content, "status", "conditions") {
-		for _, match := range missingParent.FindAllStringSubmatch(textsAt(condition)["message"], -1) {
-			l.add(multus.SplitList(match[2]), func(lower string) bool { return lower == match[1] })
-		}
-	}
-	var all []string
-	for _, link := range listAt(o.Content, "status", "currentState", "interfaces") {
-		all = append(all, textsAt(link)["name"])
-	}
-	l.add(all, func(lower string) bool { return !slices.Contains(all, lower) })
-}
-
-func (l *nodeLinks) servesIPvlan(name string) bool {
-	return slices.Contains(l.ipvlan, name) && !slices.Contains(l.refused, name)
-}
-
-func (l *nodeLinks) add(names []string, isMissing func(lower string) bool) {
-	for _, name := range names {
-		if lower, _, isVLAN := splitVLAN(name); isVLAN && isMissing(lower) {
-			l.missing = append(l.missing, lower)
-		}
-	}
 }
 
 // Parents has the pools of the parents that DeviceClasses publish, by the parent's name.

@@ -32,7 +32,7 @@ func TestVLANMasters(t *testing.T) {
 	requireOutcomes(t, map[string]outcome{
 		"a working ipvlan":     has(ipvlan+config(onLAN), split),
 		"a refused ipvlan":     has(ipvlan+config(onLAN+", status: {conditions: [{message: 'ipvlan.parents[0].ifName'}]}"), kept),
-		"by default":           has(macvlan, split, `"vlan":50`, "stay Pending, so pass --keep-master lan.50"),
+		"by default":           has(macvlan, split, `"vlan":50`, "will start: ", "!--keep-master"),
 		"ipvlan":               has(ipvlan+deployment("b"), kept, `!"vlan":50`, "!--keep-master", "0 will not start"),
 		"a lower link":         has(macvlan+state("lan"), split),
 		"no lower link":        has(macvlan+state("eno1"), kept, "no link called lan"),

@@ -42,8 +42,8 @@ type workload struct {
 	coreBindings map[int]string
 	// isMachine is true for a KubeVirt machine.
 	isMachine bool
-	// hasExclusiveCPUs and mayBindDrivers are the results of the functions with these names.
-	hasExclusiveCPUs, mayBindDrivers bool
+	// These are the results of the functions with the same names.
+	hasExclusiveCPUs, mayBindDrivers, mayBypassPolicy bool
 }
 
 func (w *workload) failf(format string, args ...any) {
@@ -76,6 +76,9 @@ func (c *converter) readWorkloads(o manifest.Object) (found bool) {
 			w.attachments = append(w.attachments, c.findAttachment(s.Network, o))
 			c.general["Pods keep their annotation. They need the Helm value multusAnnotations.enabled, and Multus must "+
 				"be removed, also from any chart or operator that installs it."] = true
+		}
+		if o.Text("metadata", "annotations", corev1.MirrorPodAnnotationKey) != "" {
+			w.failf("a static pod cannot have a claim; make it a DaemonSet")
 		}
 		if w.isMachine {
 			w.serveMachine()
@@ -111,6 +114,7 @@ func findPods(content map[string]any) (pods []*workload) {
 		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Annotations: annotations}, Spec: podSpec(spec)}
 		pods = append(pods, &workload{
 			pod: pod, limits: limitsOf(pod), hasExclusiveCPUs: hasExclusiveCPUs(spec), mayBindDrivers: mayBindDrivers(spec),
+			mayBypassPolicy: mayBypassPolicy(spec),
 		})
 		return pods[len(pods)-1]
 	}
@@ -155,6 +159,7 @@ func podSpec(value any) corev1.PodSpec {
 	spec := corev1.PodSpec{
 		HostNetwork:     strings.EqualFold(textsAt(value)["hostNetwork"], "true"),
 		SecurityContext: &corev1.PodSecurityContext{},
+		NodeSelector:    textsAt(value, "nodeSelector"),
 	}
 	for _, item := range listAt(value, "securityContext", "sysctls") {
 		s := textsAt(item)

@@ -53,13 +53,17 @@ func TestBadInput(t *testing.T) {
 		bomb += fmt.Sprintf("a%d: &a%[1]d [*a%d, *a%[2]d]\n", i+1, i)
 	}
 	for text, want := range map[string]string{
-		"kind: A\nkind: B\n":       `line 2: the key "kind" is repeated`,
-		"a: 1\n---\nb: 1\n c: 2":   "line 4",
-		"name: {{ .Values.name }}": "render it first",
-		"a: 1\n---\nb:\n\tc: 2":    "line 4 is indented with a tab",
-		" ```yaml\n a: 1\n ```":    "Markdown fence",
-		"a: &a [*a]":               "nested too deeply",
-		bomb:                       "aliases expand too far",
+		"kind: A\nkind: B\n":                          `line 2: the key "kind" is repeated`,
+		"a: 1\n---\nb: 1\n c: 2":                      "line 4",
+		"name: {{ .Values.name }}":                    "render it first",
+		"a: 1\n---\nb:\n\tc: 2":                       "line 4 is indented with a tab",
+		" ```yaml\n a: 1\n ```":                       "Markdown fence",
+		"a: 1\n---\nb: 1\nc:\n  d: 1\n e: 2\nf: 3":    "line 6 does not line up",
+		"a:\n  - b: 1\n    c: [1,\n      2]\n   d: 2": "line 5 does not line up",
+		"{\n\"a\": \"http://b\",\n// c: d\n\"e\": 1}": "line 3 has a comment",
+		"// a\n{\n\"b\": 1}":                          "line 1 has a comment",
+		"a: &a [*a]":                                  "nested too deeply",
+		bomb:                                          "aliases expand too far",
 	} {
 		objects, err := parse(text + "\n---\nkind: Next")
 		require.NoError(t, err)

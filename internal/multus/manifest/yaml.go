@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"sort"
 	"strconv"
 	"strings"
 
@@ -27,6 +28,10 @@ var (
 	// fence matches the first or last line of a Markdown code block, which is never valid inside a mapping.
 	fence      = regexp.MustCompile("(?m)^(```|~~~)[`~]* ?\\w*[ \t\r]*$")
 	lineNumber = regexp.MustCompile(`line [0-9]+`)
+	misplaced  = regexp.MustCompile(`did not find expected (key|'-')`)
+	// jsonStart allows comments before the document, and jsonComment skips strings, which can hold URLs.
+	jsonStart   = regexp.MustCompile(`^(---)?(\s|//.*|/\*(?s:.*?)\*/)*[{[]\s*["{/]`)
+	jsonComment = regexp.MustCompile(`^([^"]|"([^"\\]|\\.)*")*?/[/*]`)
 )
 
 // decodeYAML returns the documents of a stream, with an [*InvalidDocument] for each that cannot be decoded.
@@ -58,6 +63,12 @@ func explain(err error, text string, linesBefore int) error {
 		number, _ := strconv.Atoi(strings.TrimPrefix(match, "line "))
 		return fmt.Sprint("line ", linesBefore+number)
 	})
+	isJSON := jsonStart.MatchString(text)
+	for i, line := range strings.Split(text, "\n") {
+		if isJSON && jsonComment.MatchString(line) {
+			return fmt.Errorf("line %d has a comment, which JSON does not allow; remove it", linesBefore+i+1)
+		}
+	}
 	for i, line := range strings.Split(text, "\n") {
 		var cause string
 		switch line = strings.TrimLeft(line, " "); {
@@ -74,7 +85,24 @@ func explain(err error, text string, linesBefore int) error {
 		}
 		return fmt.Errorf("%s; line %d %s", message, linesBefore+i+1, cause)
 	}
+	// The parser names the start of the mapping or list that the line should have continued.
+	if misplaced.MatchString(message) {
+		if line := firstBadLine(text); line > 0 {
+			return fmt.Errorf("line %d does not line up with the keys or items before it; check its indentation",
+				linesBefore+line)
+		}
+	}
 	return errors.New(message)
+}
+
+// firstBadLine returns the number of the first line after which a document's mappings and lists no longer fit, or 0.
+func firstBadLine(text string) int {
+	lines := strings.SplitAfter(text, "\n")
+	count := sort.Search(len(lines)+1, func(count int) bool {
+		err := yaml.Unmarshal([]byte(strings.Join(lines[:count], "")), &yaml.Node{})
+		return err != nil && misplaced.MatchString(err.Error())
+	})
+	return count % (len(lines) + 1)
 }
 
 func (e *expander) decode(data []byte) ([]any, error) {

@@ -168,6 +168,11 @@ func NamespaceMetadata() *metav1.PartialObjectMetadata {
 	return &metav1.PartialObjectMetadata{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Namespace"}}
 }
 
+// hasParent reports whether the attachment's CNI plugin has created an interface on a link of the node.
+func (a *attachment) hasParent() bool {
+	return slices.Contains([]string{"macvlan", "ipvlan", "vlan", "ipoib", "bridge"}, a.config.CNISettings().Plugin)
+}
+
 func (a *attachment) isBond() bool { return len(a.bondLinks()) > 0 }
 
 // bondLinks returns the interface names of a bond's members.

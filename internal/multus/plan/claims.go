@@ -38,6 +38,8 @@ type Plan struct {
 	Replaced map[corev1.ResourceName][]string
 	// Warnings name the keys of the annotation that have no effect.
 	Warnings []string
+	// uncounted has the resources that give a pod the same for any count: a parent's RDMA device, or a bridge's marker.
+	uncounted map[corev1.ResourceName]bool
 	// sysctls are the pod's sysctls that the claims set.
 	sysctls map[string]string
 }
@@ -51,7 +53,10 @@ type Claim struct {
 
 // Claims returns one claim for each selection, except that a bond's claim includes its members.
 func Claims(ctx context.Context, objects Objects, selections []multus.Selection, namespace string) (Plan, error) {
-	p := Plan{Replaced: map[corev1.ResourceName][]string{}, sysctls: map[string]string{}}
+	p := Plan{
+		Replaced: map[corev1.ResourceName][]string{}, uncounted: map[corev1.ResourceName]bool{},
+		sysctls: map[string]string{},
+	}
 	var attachments []*attachment
 	replacesDefault := slices.ContainsFunc(selections, func(s multus.Selection) bool { return s.DefaultRoute })
 	for i, s := range selections {
@@ -62,8 +67,9 @@ func Claims(ctx context.Context, objects Objects, selections []multus.Selection,
 		a.later, a.podReplacesDefault = selections[i+1:], replacesDefault
 		attachments, p.Warnings = append(attachments, a), append(p.Warnings, a.dropIgnoredKeys()...)
 		maps.Copy(p.sysctls, s.Sysctls)
-		if name := a.template.Annotations[multus.ResourceNameAnnotation]; name != "" && !a.isBond() {
-			p.Replaced[corev1.ResourceName(name)] = append(p.Replaced[corev1.ResourceName(name)], a.ID)
+		if name := corev1.ResourceName(a.template.Annotations[multus.ResourceNameAnnotation]); name != "" && !a.isBond() {
+			p.Replaced[name] = append(p.Replaced[name], a.ID)
+			p.uncounted[name] = p.uncounted[name] || a.hasParent()
 		}
 	}
 	bondOf, err := assignMembers(attachments)

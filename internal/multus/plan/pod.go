@@ -118,15 +118,15 @@ func (p Plan) RemoveReplaced(pod *corev1.Pod) error {
 		security.Sysctls = slices.DeleteFunc(security.Sysctls,
 			func(s corev1.Sysctl) bool { return p.sysctls[s.Name] != "" })
 	}
-	return removeResources(pod, p.Replaced)
+	return p.removeResources(pod)
 }
 
 // removeResources removes the extended resources that claims replace, because no device plugin serves them.
-func removeResources(pod *corev1.Pod, replaced map[corev1.ResourceName][]string) error {
+func (p Plan) removeResources(pod *corev1.Pod) error {
 	for _, c := range Containers(pod) {
-		for name, devices := range replaced {
+		for name, devices := range p.Replaced {
 			for _, list := range []corev1.ResourceList{c.Resources.Limits, c.Resources.Requests} {
-				if quantity := list[name]; quantity.CmpInt64(int64(len(devices))) > 0 {
+				if quantity := list[name]; !p.uncounted[name] && quantity.CmpInt64(int64(len(devices))) > 0 {
 					return fmt.Errorf("container %s requests %s of %s, but the networks provide %d; list a network once "+
 						"for each device", c.Name, quantity.String(), name, len(devices))
 				}
