@@ -198,6 +198,8 @@ func TestAPICreate(t *testing.T) {
 	s.scenario(t, "Resets", s.testResets)
 	s.scenario(t, "GitOps", s.testGitOps)
 	s.scenario(t, "NetworksInFiles", s.testNetworksInFiles)
+	s.scenario(t, "InterruptedDelete", s.testInterruptedDelete)
+	s.scenario(t, "Finalizer", s.testFinalizer)
 	s.scenario(t, "Refusals", s.testRefusals)
 	s.scenario(t, "WrongNIC", s.testWrongNIC)
 	s.scenario(t, "InUse", s.testInUse)

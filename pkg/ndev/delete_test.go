@@ -4,17 +4,25 @@
 package ndev
 
 import (
+	"context"
+	"fmt"
+	"io"
 	"maps"
 	"os"
 	"slices"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	resourceapi "k8s.io/api/resource/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/util/pause"
 )
 
 func TestDeleteRefusesContradictingFlags(t *testing.T) {
@@ -119,4 +127,53 @@ func (s *site) testRefusedPod(t *testing.T) {
 		})
 	}
 	s.must(t, "delete lan --ignore-not-found")
+}
+
+// afterEachLine lets a test act between the steps of a command.
+type afterEachLine func(line string)
+
+func (f afterEachLine) Write(line []byte) (int, error) {
+	f(string(line))
+	return len(line), nil
+}
+
+// testInterruptedDelete stops the command after each of its steps. The operator would replace the class and the template
+// of this network.
+func (s *site) testInterruptedDelete(t *testing.T) {
+	s.must(t, createLAN+" --wait=false")
+	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork, metadata: {name: lan},
+  spec: {deviceClass: {}}}`)
+	var deleted []string
+	for left := 4; left > 0; left-- {
+		ctx, interrupt := context.WithCancel(t.Context())
+		cmd := Command(genericiooptions.IOStreams{ErrOut: io.Discard, Out: afterEachLine(func(line string) {
+			deleted = append(deleted, line)
+			interrupt()
+		})})
+		cmd.SetArgs([]string{"delete", "lan", "--kubeconfig", s.kubeconfig})
+		require.Equal(t, left == 1, cmd.ExecuteContext(ctx) == nil)
+		interrupt()
+		require.Len(t, s.snapshot(t), left-1, deleted)
+	}
+	require.Equal(t, "Deleted Network lan.\n", deleted[1], "the network goes before its class and its template")
+}
+
+func (s *site) testFinalizer(t *testing.T) {
+	s.must(t, createLAN+" --wait=false")
+	const network = `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork, metadata: {name: lan%s}}`
+	s.apply(t, fmt.Sprintf(network, ", finalizers: [example.com/backup]"))
+	var removal sync.WaitGroup
+	t.Cleanup(removal.Wait)
+	removal.Go(func() {
+		for n := (&v2alpha1.CiliumNetworkDriverNetwork{}); pause.For(t.Context(), 200*time.Millisecond); {
+			if s.Get(t.Context(), client.ObjectKey{Name: "lan"}, n) != nil || n.DeletionTimestamp != nil {
+				n.Finalizers = nil
+				if !apierrors.IsConflict(s.Update(t.Context(), n)) {
+					return
+				}
+			}
+		}
+	})
+	require.Contains(t, s.must(t, "delete lan"), "Deleted Network lan.")
+	require.Empty(t, s.snapshot(t))
 }

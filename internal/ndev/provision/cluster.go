@@ -11,6 +11,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -28,6 +29,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/util/pause"
 )
 
 const (
@@ -118,6 +120,7 @@ func decode[T any](object *unstructured.Unstructured) (*T, error) {
 	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(object.Object, typed); err != nil {
 		return nil, fmt.Errorf("read %s: %w", describe(object), err)
 	}
+	advice.Confine(typed)
 	return typed, nil
 }
 
@@ -165,8 +168,30 @@ func (c *Cluster) delete(ctx context.Context, object *unstructured.Unstructured,
 	if err != nil && !apierrors.IsNotFound(err) {
 		return fmt.Errorf("delete %s: %w", describe(object), err)
 	}
+	if !dryRun && len(object.GetFinalizers()) > 0 {
+		if left, err := c.awaitFinalizers(ctx, object); err != nil || left != nil {
+			c.report("Started to delete %s, which stays until its finalizers are removed.", describe(object))
+			return err
+		}
+	}
 	c.report("%s %s.", verb, describe(object))
 	return nil
+}
+
+// awaitFinalizers waits briefly for a deleted object. It returns nil once the object is gone.
+func (c *Cluster) awaitFinalizers(ctx context.Context, object *unstructured.Unstructured,
+) (*unstructured.Unstructured, error) {
+	for deadline := time.Now().Add(cleanUpWait); ; {
+		left, err := c.get(ctx, object.GroupVersionKind(), object.GetNamespace(), object.GetName())
+		switch {
+		case err != nil || left == nil || left.GetUID() != object.GetUID():
+			return nil, err
+		case time.Now().After(deadline):
+			return left, nil
+		case !pause.For(ctx, pollInterval(1)):
+			return nil, context.Cause(ctx)
+		}
+	}
 }
 
 // modify passes the current version of an object to change, or nil if it does not exist. It repeats that if change loses

@@ -23,7 +23,7 @@ import (
 	"github.com/cilium/networkdriver/internal/util/pause"
 )
 
-// cleanUpWait limits the wait for the operator after the deletion of a ClusterConfig.
+// cleanUpWait limits the wait for finalizers, and for the operator after the deletion of a ClusterConfig.
 const cleanUpWait = 15 * time.Second
 
 // DeleteOptions are those of "kubectl delete".
@@ -105,12 +105,13 @@ func (c *Cluster) Delete(ctx context.Context, name string, o DeleteOptions) erro
 	return nil
 }
 
-// createdFor returns the templates, the class and the network that were created for a name, in that order.
+// createdFor returns the network, the templates and the class that were created for a name, in that order. While a
+// network with deviceClass exists, the operator replaces a class or a template that is deleted.
 func (c *Cluster) createdFor(ctx context.Context, name string) (objects []*unstructured.Unstructured, err error) {
 	for _, query := range []struct {
 		kind schema.GroupVersionKind
 		name string
-	}{{templateKind, name}, {classKind, blueprint.ClassName(name)}, {networkKind, name}} {
+	}{{networkKind, name}, {templateKind, name}, {classKind, blueprint.ClassName(name)}} {
 		selector := fields.OneTermEqualSelector(metav1.ObjectNameField, query.name).String()
 		err := c.each(ctx, query.kind, selector, func(object *unstructured.Unstructured) error {
 			if wasCreatedHere(object) {

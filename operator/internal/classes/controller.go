@@ -124,6 +124,10 @@ func (c *Controller) managed(ctx context.Context, name string) (*network, error)
 	return n, nil
 }
 
+func (c *Controller) ownerFor(n *network) owner {
+	return owner{c.watches.client, c.watches.mgr.GetAPIReader(), n}
+}
+
 // reconcileClass reconciles the class of the network that the request names.
 func (c *Controller) reconcileClass(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
 	n, err := c.managed(ctx, request.Name)
@@ -141,7 +145,7 @@ func (c *Controller) reconcileClass(ctx context.Context, request reconcile.Reque
 		if access == nil && apierrors.IsForbidden(class.err) {
 			return reconcile.Result{}, nil // RBAC rules that predate the field suffice without it.
 		}
-	} else if class = (owner{c.watches.client, n}).keepClass(ctx, access); isStale(class.err) {
+	} else if class = c.ownerFor(n).keepClass(ctx, access); isStale(class.err) {
 		return retryAfter(ctx, class.err), nil
 	} else if p, err = c.pursue(ctx, n.Name, goalOf(n, access, class)); err != nil {
 		return reconcile.Result{}, err

@@ -28,6 +28,8 @@ const (
 	errTerminating obstacle = "it is being deleted; remove its finalizers"
 )
 
+var errChanged = errors.New("the network has changed")
+
 // isRefusal reports whether the API server has refused a write.
 func isRefusal(err error) bool {
 	_, isObstacle := errors.AsType[obstacle](err)
@@ -37,12 +39,14 @@ func isRefusal(err error) bool {
 // isStale reports whether an error only means that the cache is behind.
 func isStale(err error) bool {
 	return apierrors.IsAlreadyExists(err) || apierrors.IsConflict(err) || apierrors.IsNotFound(err) ||
-		apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause)
+		apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause) || errors.Is(err, errChanged)
 }
 
 // owner writes the objects of one network. A network that does not exist has only a name.
 type owner struct {
-	client  client.Client
+	client client.Client
+	// live reads from the API server.
+	live    client.Reader
 	network *network
 }
 
@@ -61,7 +65,16 @@ func (w owner) keepOrDelete(ctx context.Context, o client.Object, isWanted, isUs
 		client.Preconditions{UID: new(o.GetUID()), ResourceVersion: new(o.GetResourceVersion())})
 }
 
+// create first checks the cached network. Whoever deletes or narrows a network and then deletes its objects must not see
+// them return, and the caches can get those events in either order.
 func (w owner) create(ctx context.Context, o client.Object) error {
+	now := &network{}
+	if err := w.live.Get(ctx, client.ObjectKeyFromObject(w.network), now); err != nil {
+		return err
+	}
+	if now.UID != w.network.UID || now.Generation != w.network.Generation {
+		return errChanged
+	}
 	o.SetOwnerReferences([]metav1.OwnerReference{{
 		APIVersion: v2alpha1.SchemeGroupVersion.String(), Kind: v2alpha1.NetworkKind,
 		Name: w.network.Name, UID: w.network.UID, Controller: new(true),

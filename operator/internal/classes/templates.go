@@ -107,7 +107,7 @@ func (c *Controller) reconcileTemplate(ctx context.Context, request reconcile.Re
 	case err == nil && p != nil && p.goal.admits(namespace):
 		wanted = p.goal.access.Template(request.Namespace)
 	}
-	err = owner{c.watches.client, n}.keepTemplate(ctx, request.NamespacedName, wanted)
+	err = c.ownerFor(n).keepTemplate(ctx, request.NamespacedName, wanted)
 	if p != nil && !isStale(err) && p.setTemplate(request.Namespace, wanted != nil, err) {
 		send(ctx, c.reported, client.ObjectKeyFromObject(n))
 	}
