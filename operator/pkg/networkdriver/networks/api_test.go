@@ -51,11 +51,12 @@ func TestAPINetworks(t *testing.T) {
 	var p Params
 	p.Logger, p.RESTConfig = slog.New(slog.DiscardHandler), restConfig
 	p.Config = config.Config{K8sNamespace: "kube-system", LeaderElectionLeaseDuration: 3 * time.Second, LeaderElectionRenewDeadline: 2 * time.Second, LeaderElectionRetryPeriod: 500 * time.Millisecond,
-		NetworkDriverAddressGracePeriod: 2 * time.Second}
+		NetworkDriverAddressGracePeriod: 2 * time.Second, NetworkDriverAgentSelector: "app=agent"}
 	apitest.RunJobs(t, func(jobs job.Group) {
 		p.Jobs = jobs
 		addComponent(p, m)
 	})
+	t.Run("AgentGone", func(t *testing.T) { testAgentGone(t, c, m) })
 
 	one := network("storage", 0, 7, nil, "192.0.2.0/24")
 	one.ObjectMeta = metav1.ObjectMeta{Name: "storage"}

@@ -158,7 +158,7 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 		return err
 	}
 	if agentPods.Empty() {
-		return nil
+		return addAgentGone(mgr, nil, o.metrics)
 	}
 	pods, err := runner.Selecting(mgr, cache.Options{
 		DefaultNamespaces: map[string]cache.Config{c.K8sNamespace: {}}, DefaultLabelSelector: agentPods,
@@ -167,5 +167,8 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	if err != nil {
 		return err
 	}
-	return agents.AddWithPods(ctx, mgr, pods.GetCache(), o.Logger)
+	if err := agents.AddWithPods(ctx, mgr, pods.GetCache(), o.Logger); err != nil {
+		return err
+	}
+	return addAgentGone(mgr, pods.GetCache(), o.metrics)
 }

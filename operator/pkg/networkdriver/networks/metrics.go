@@ -35,7 +35,7 @@ func newMetrics(registerer prometheus.Registerer) (m *metrics, err error) {
 		servingNodes: gauge("network_serving_nodes", "Nodes that serve a network.", "network"),
 		stalled:      gauge("network_stalled", "1 while a network has the condition Stalled.", "network"),
 		down:         gauge("network_down", "1 while a network has an outage.", "network"),
-		agentGone:    gauge("agent_gone", "1 for each node that has a node config but no agent.", "node"),
+		agentGone:    gauge("agent_gone", "1 for each node whose agent is gone or does not start.", "node"),
 	}
 	return m, err
 }

@@ -59,8 +59,7 @@ type statusReconciler struct {
 	events   events.EventRecorder
 }
 
-// nodeConfigs returns a handler that tracks which pools share PFs, and enqueues all networks when that changes. It
-// also exports which nodes have no agent.
+// nodeConfigs returns a handler that tracks which pools share PFs, and enqueues all networks when that changes.
 func (r *statusReconciler) nodeConfigs() handler.EventHandler {
 	set := func(ctx context.Context, node client.Object, pools []nodeconfigs.Pool, q queue) {
 		pfs := map[string][]string{}
@@ -76,17 +75,13 @@ func (r *statusReconciler) nodeConfigs() handler.EventHandler {
 	}
 	present := func(ctx context.Context, o client.Object, q queue) {
 		if c, ok := o.(*nodeconfigs.NodeConfig); ok {
-			r.metrics.setAgentGone(c.Name, c.Verdicts.Config.State == serving.Gone)
 			set(ctx, c, c.Status.Pools, q)
 		}
 	}
 	return handler.Funcs{
 		CreateFunc: func(ctx context.Context, e event.CreateEvent, q queue) { present(ctx, e.Object, q) },
 		UpdateFunc: func(ctx context.Context, e event.UpdateEvent, q queue) { present(ctx, e.ObjectNew, q) },
-		DeleteFunc: func(ctx context.Context, e event.DeleteEvent, q queue) {
-			r.metrics.setAgentGone(e.Object.GetName(), false)
-			set(ctx, e.Object, nil, q)
-		},
+		DeleteFunc: func(ctx context.Context, e event.DeleteEvent, q queue) { set(ctx, e.Object, nil, q) },
 	}
 }
 
