@@ -67,6 +67,6 @@ echo "  - Try the driver on kind, with Docker or Podman: make kind"
 if [ "$(uname -s)" = Linux ]; then echo "  - Run the checks that need no root: make check"; fi
 if [ "$(uname -m)" = x86_64 ]; then
   echo "  - Open a privileged Debian container, and run \"git config --global safe.directory /src; make $target\" in it:"
-  echo "    docker run --rm -it --init --privileged -v \"\$PWD:/src\" -w /src golang:1.26-bookworm"
+  echo "    docker run --rm -it --init --privileged -v \"\$PWD:/src\" -w /src golang:1.26-trixie"
 fi
 exit 1

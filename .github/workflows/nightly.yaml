@@ -18,9 +18,14 @@ jobs:
     runs-on: ubuntu-latest
     # The lab builds its nodes from Debian packages, and the privileged tests need root.
     container:
-      image: buildpack-deps:bookworm
+      image: buildpack-deps:trixie
       options: --privileged --init
+      # The runner's preinstalled tools take the disk space that the lab needs.
+      volumes: ["/usr/local/lib/android:/unused/android", "/usr/share/dotnet:/unused/dotnet"]
+      # The tests' time limits are known only for emulation.
+      env: {NETWORKDRIVER_LAB_KVM: "off"}
     steps:
+    - run: find /unused -mindepth 2 -delete && df -h .
     - uses: actions/checkout@v4
       with:
         # The upgrade test builds the last release.

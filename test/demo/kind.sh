@@ -15,11 +15,12 @@ fail() {
 
 for program in kind kubectl; do
   command -v $program >/dev/null ||
-    fail "$program is not on the PATH. Install kind 0.30 or later, kubectl, and Docker or Podman."
+    fail "$program is not on the PATH. Install kind 0.31 or later, kubectl, and Docker or Podman."
 done
 
 case $1 in
 create)
+  command -v "${GO:-go}" >/dev/null || fail "Go is not on the PATH. Install Go 1.26, which builds the driver's images."
   mkdir -p "$(dirname "$KUBECONFIG")"
   clusters=$(kind get clusters)
   if grep -qx $name <<<"$clusters"; then
@@ -29,7 +30,10 @@ create)
   fi
   versions=$(kubectl api-versions)
   grep -qx resource.k8s.io/v1 <<<"$versions" ||
-    fail "The cluster is older than Kubernetes 1.34. Run make kind-down, and install kind 0.30 or later."
+    fail "The cluster is older than Kubernetes 1.34. Run make kind-down, and install kind 0.31 or later."
+  if kubectl get nodes -o 'jsonpath={..kubeletVersion}' | grep -Eq 'v1\.34\.[01]([^0-9]|$)'; then
+    echo "Warning: a kubelet before 1.34.2 stops preparing claims after 30 idle minutes. Install kind 0.31 or later." >&2
+  fi
   ;;
 load)
   for archive in "${@:2}"; do kind load image-archive --name $name "$archive"; done

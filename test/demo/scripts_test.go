@@ -36,7 +36,7 @@ func (m machine) run(t *testing.T, command string) (string, error) {
 		require.NoError(t, os.WriteFile(filepath.Join(root, path), []byte(text), 0o755))
 	}
 	// Go's test cache notices a change only of files that the test itself has looked at.
-	for _, script := range []string{"kind.sh", "../preflight.sh", "../../Makefile"} {
+	for _, script := range []string{"kind.sh", "trial.sh", "../preflight.sh", "../../Makefile"} {
 		require.FileExists(t, script)
 	}
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", command)
@@ -100,4 +100,31 @@ func TestKindCluster(t *testing.T) {
 	out, _ = machine{"bin/kubectl": "echo resource.k8s.io/v1beta1"}.run(t, command)
 	require.Contains(t, out, "older than Kubernetes 1.34")
 	require.NotContains(t, out, "ran go")
+}
+
+func TestKindNamesWhatItNeeds(t *testing.T) {
+	const command = `KUBECONFIG="$ROOT/kubeconfig" test/demo/kind.sh create`
+	out, err := machine{}.run(t, "GO=missing-go "+command)
+	require.Error(t, err)
+	require.Contains(t, out, "Go is not on the PATH")
+	require.NotContains(t, out, "ran kind")
+
+	for kubelet, warns := range map[string]bool{"v1.34.0": true, "v1.34.1": true, "v1.34.2": false, "v1.34.10": false} {
+		out, err := machine{"bin/kubectl": "echo resource.k8s.io/v1; echo " + kubelet}.run(t, command)
+		require.NoError(t, err, out)
+		require.Equal(t, warns, strings.Contains(out, "stops preparing claims"), kubelet)
+	}
+}
+
+// The copy of the script finds the simulated programs, and not those in the repository's bin.
+func TestFailedTrialShowsTheDriver(t *testing.T) {
+	const command = `mkdir -p "$ROOT/test/demo" && cp test/demo/trial.sh "$ROOT/test/demo" &&
+		KUBECONFIG=none "$ROOT/test/demo/trial.sh"`
+	out, err := machine{"bin/helm": "", "bin/kubectl": `[ "$3" != rollout ]`}.run(t, command)
+	require.Error(t, err)
+	require.Regexp(t, "(?s)rollout status.*get pods.*get events.*logs", out)
+
+	out, err = machine{"bin/helm": "", "bin/kubectl": ""}.run(t, command)
+	require.NoError(t, err, out)
+	require.NotContains(t, out, "logs")
 }

@@ -14,6 +14,16 @@ run() {
   "$@"
 }
 
+# explain prints the driver's state after a failure, because the cluster may not outlast this script.
+explain() {
+  local driver=app.kubernetes.io/name=cilium-network-driver
+  set +e
+  run kubectl -n kube-system get pods -l $driver -o wide
+  run kubectl get events -A --field-selector type=Warning
+  run kubectl -n kube-system logs -l $driver --all-containers --prefix --ignore-errors --tail=50
+}
+trap 'status=$?; [ $status = 0 ] || explain; exit $status' EXIT
+
 run helm upgrade --install network-driver ./install/helm/cilium-network-driver -n kube-system \
   --set networkDriver.enabled=true ${TRIAL_TAG:+"--set-string=image.tag=$TRIAL_TAG"}
 run kubectl -n kube-system rollout status daemonset/cilium-network-driver --timeout=5m

@@ -67,7 +67,7 @@ func (n *Node) startMachine(ctx context.Context) error {
 	board := boards[arts.Arch]
 	args := []string{"-accel", "tcg", "-cpu", board.cpu}
 	cpus := cmp.Or(n.lab.nodeOptions.CPUs, 1)
-	if arts.Arch == AMD64 && arts.kvmWorks(ctx) {
+	if arts.Arch == AMD64 && mayUseKVM() && arts.kvmWorks(ctx) {
 		args, cpus = []string{"-accel", "kvm", "-cpu", "host"}, cmp.Or(n.lab.nodeOptions.CPUs, 2)
 	}
 	args = append(args, board.machine...)
@@ -130,6 +130,9 @@ func (n *Node) stopMachine() error {
 	n.agent.http.CloseIdleConnections()
 	return nil
 }
+
+// mayUseKVM is false if the environment asks for emulation, so that results compare with those of machines without KVM.
+func mayUseKVM() bool { return os.Getenv("NETWORKDRIVER_LAB_KVM") != "off" }
 
 // kvmWorks reports whether a guest boots with KVM, because guests can crash even if /dev/kvm exists. The result is
 // cached until this machine reboots.

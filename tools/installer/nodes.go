@@ -18,6 +18,8 @@ import (
 const (
 	minKubernetes = "1.34"
 	minKernel     = "5.14"
+	// kubeletWithoutDeadlock has the fix of Kubernetes issue 133920.
+	kubeletWithoutDeadlock = "1.34.2"
 	// talosWithNRI is the first Talos that does not turn NRI off in its containerd.
 	talosWithNRI = "1.14"
 	runtimePage  = "Documentation/requirements.md#prepare-the-container-runtime"
@@ -89,6 +91,9 @@ func (c nodeChecks) checkNode(node *corev1.Node, architectures []string) {
 	info := node.Status.NodeInfo
 	if before(info.KubeletVersion, minKubernetes) {
 		c.refusals.add(node.Name, "kubelet is %s; upgrade it to %s or later", info.KubeletVersion, minKubernetes)
+	} else if before(info.KubeletVersion, kubeletWithoutDeadlock) {
+		c.warnings.add(node.Name, "kubelet %s stops preparing claims after 30 idle minutes, until it restarts; "+
+			"upgrade it to %s or later", info.KubeletVersion, kubeletWithoutDeadlock)
 	}
 	if before(info.KernelVersion, minKernel) {
 		c.refusals.add(node.Name, "the kernel is %s; upgrade it to %s or later", info.KernelVersion, minKernel)

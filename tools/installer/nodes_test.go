@@ -28,7 +28,7 @@ func node(name string, changes ...string) corev1.Node {
 		Status: corev1.NodeStatus{
 			Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}},
 			NodeInfo: corev1.NodeSystemInfo{
-				KubeletVersion: "v1.34.0", KernelVersion: "5.14.0-427.el9.x86_64", Architecture: "arm64",
+				KubeletVersion: "v1.34.2", KernelVersion: "5.14.0-427.el9.x86_64", Architecture: "arm64",
 				ContainerRuntimeVersion: "containerd://2.0.0", OSImage: "Debian GNU/Linux 13 (trixie)",
 			},
 		},
@@ -50,7 +50,8 @@ func node(name string, changes ...string) corev1.Node {
 
 func TestCheckNodes(t *testing.T) {
 	for change, want := range map[string]struct{ refusal, warning string }{
-		"kubelet=v1.34.0-rc.1":             {},
+		"kubelet=v1.34.0-rc.1":             {warning: "b: kubelet v1.34.0-rc.1 stops preparing claims"},
+		"kubelet=v1.34.1+k3s1":             {warning: "b: kubelet v1.34.1+k3s1 stops preparing claims"},
 		"kubelet=v1.33.9+k3s1":             {refusal: "b: kubelet is v1.33.9+k3s1; upgrade it to 1.34"},
 		"kernel=5.4.0-150-generic":         {refusal: "b: the kernel is 5.4.0-150-generic; upgrade it to 5.14"},
 		"kernel=6.12.34+rpt-rpi-2712":      {},

@@ -79,8 +79,27 @@ func Open(dir, arch string, only ...string) (*Archive, error) {
 // Update fetches the package lists.
 func (a *Archive) Update(ctx context.Context) error {
 	_, err := a.apt(ctx, a.dir, "apt-get", "update")
-	return err
+	return a.explain(err)
 }
+
+// explain names the way out if the backports are missing. Debian removes them some time after a release's regular
+// support has ended.
+func (a *Archive) explain(failure error) error {
+	if failure == nil || a.Newer == a.Release {
+		return failure
+	}
+	for line := range strings.Lines(failure.Error()) {
+		if strings.HasPrefix(line, "E: ") && strings.Contains(line, a.Newer) && isWithdrawn.MatchString(line) {
+			return fmt.Errorf("the mirror no longer serves %s, which has the lab's QEMU; use Debian 13, for example in "+
+				"a container (docker run --rm -it --init --privileged -v \"$PWD:/src\" -w /src golang:1.26-trixie), "+
+				"or try the driver with make kind: %w", a.Newer, failure)
+		}
+	}
+	return failure
+}
+
+// isWithdrawn matches apt's errors about a suite that is gone, or that nobody signs again.
+var isWithdrawn = regexp.MustCompile(`(does not have|no longer has) a Release file|is expired`)
 
 // Closure returns the named packages and all their dependencies, as name=version. It prefers versions from the given
 // suite.

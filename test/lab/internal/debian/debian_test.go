@@ -4,8 +4,12 @@
 package debian
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -78,4 +82,22 @@ func TestOSRelease(t *testing.T) {
 	require.Equal(t, "bookworm", osRelease(text, "VERSION_CODENAME"))
 	require.Equal(t, "debian", osRelease(text, "ID"))
 	require.Empty(t, osRelease(text, "MISSING"))
+}
+
+// The real apt asks a local mirror that lacks the suite.
+func TestWithdrawnBackports(t *testing.T) {
+	if _, err := exec.LookPath("apt-get"); err != nil {
+		t.Skip("this machine has no apt")
+	}
+	mirror := httptest.NewServer(http.NotFoundHandler())
+	defer mirror.Close()
+	for newer, advises := range map[string]bool{"bookworm-backports": true, "bookworm": false} {
+		a := &Archive{Release: "bookworm", Newer: newer, Arch: "amd64", dir: t.TempDir()}
+		require.NoError(t, os.MkdirAll(filepath.Join(a.dir, "lists/partial"), 0o755))
+		list := source{uris: []string{mirror.URL}}.list(newer)
+		require.NoError(t, os.WriteFile(filepath.Join(a.dir, "sources.list"), []byte(list), 0o644))
+		err := a.Update(t.Context())
+		require.Error(t, err)
+		require.Equal(t, advises, strings.Contains(err.Error(), "use Debian 13"), err)
+	}
 }
