@@ -275,7 +275,7 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 		err = addOutdatedReconciler(mgr, &o.inputs)
 	}
 	return errors.Join(err, addTemplateReconciler(ctx, mgr, &o.inputs, o.templateGrace), addStatusReconciler(mgr),
-		addAllocationReconciler(ctx, mgr, &o.inputs))
+		addAllocationReconciler(ctx, mgr, &o.inputs), addMissedPods(mgr, o.Logger, o.Config.NetworkDriverMultusNamespaces))
 }
 
 // controllerOptions limits the back-off, so that a waiting pod starts soon after the cause of a failure is gone. The
