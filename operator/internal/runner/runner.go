@@ -8,7 +8,9 @@
 package runner
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"time"
 
@@ -21,12 +23,15 @@ import (
 // The pause between two terms grows from minRestartDelay to maxRestartDelay. A longer term resets it.
 const minRestartDelay, maxRestartDelay = time.Second, 5 * time.Second
 
+// errEnded stands for a term's missing error, because Cilium's module health panics without one.
+var errEnded = errors.New("the term ended without an error")
+
 // Restart calls term again each time it returns, until ctx is canceled. It reports the error of each term to health.
 func Restart(ctx context.Context, log *slog.Logger, health cell.Health, term func(context.Context, cell.Health) error) {
 	delays := backoff.New(minRestartDelay, maxRestartDelay)
 	for {
 		start := time.Now()
-		err := term(ctx, health)
+		err := cmp.Or(term(ctx, health), errEnded)
 		if ctx.Err() != nil {
 			return
 		}
