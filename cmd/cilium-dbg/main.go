@@ -51,7 +51,8 @@ func command(name string) *cobra.Command {
 		Use: name, Short: "Inspect a running agent or operator",
 		Version: version.String(), SilenceUsage: true,
 	}
-	socket := root.PersistentFlags().String("socket-path", defaultSocket, "Path of the unix socket of the agent or operator")
+	socket := root.PersistentFlags().String("socket-path", defaultSocket,
+		"Path of the unix socket of the agent or operator")
 	program := func() *debugapi.Client { return debugapi.NewClient(*socket) }
 	root.AddCommand(statedbCommand(program), devicesCommand(program), statusCommand(program), bugreportCommand(program), shellCommand())
 	root.AddCommand(probeCommand())

@@ -82,7 +82,8 @@ func Guard[F any](fn F) F {
 }
 
 // fromKubernetes gets the panics that Kubernetes' libraries catch in informers, reflectors, reconcilers and webhooks.
-// Cilium's handler terminates the process, so the host's handlers get only the panics without the driver in their stack.
+// Cilium's handler terminates the process, so the host's handlers get only the panics without the driver in their
+// stack.
 func fromKubernetes(ctx context.Context, value any, host []func(context.Context, any)) {
 	const driver, self = "github.com/cilium/networkdriver/", "github.com/cilium/networkdriver/internal/util/panics."
 	const repanics = "k8s.io/apimachinery/pkg/util/runtime.handleCrash" // controller-runtime returns an error instead

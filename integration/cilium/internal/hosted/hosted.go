@@ -37,9 +37,9 @@ func Cell[C Clientset](driver embedded.Driver) cell.Cell {
 	)
 }
 
-// Connect returns a configuration for clients that use Cilium's connections, but not its rate limit. Cilium's RestConfig
-// lacks the dialer that bypasses the host firewall. With several API servers, a client made from it also replaces
-// Cilium's transport.
+// Connect returns a configuration for clients that use Cilium's connections, but not its rate limit. Cilium's
+// RestConfig lacks the dialer that bypasses the host firewall. With several API servers, a client made from it also
+// replaces Cilium's transport.
 func Connect(clientset Clientset) (*rest.Config, error) {
 	if !clientset.IsEnabled() {
 		return nil, errors.New("--enable-network-driver needs Kubernetes, which is disabled in Cilium")

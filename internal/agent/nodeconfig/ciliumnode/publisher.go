@@ -84,7 +84,9 @@ func (p *Publisher) Run(ctx context.Context, health cell.Health) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	following.Go(panics.Guard(func() { p.follow(ctx, health.NewScope("node"), "the Node", nodes, &p.node) }))
-	following.Go(panics.Guard(func() { p.follow(ctx, health.NewScope("cilium-node"), "the CiliumNode", ciliumNodes, &p.published) }))
+	following.Go(panics.Guard(func() {
+		p.follow(ctx, health.NewScope("cilium-node"), "the CiliumNode", ciliumNodes, &p.published)
+	}))
 
 	backoff := retry
 	var failing logonce.Problems[metav1.StatusReason]
