@@ -119,7 +119,7 @@ func (t *diagnoser) unappliedConfig(d *demand, node *corev1.Node) advice.Advice 
 			return advice.Advice{Cause: "the operator has not applied ClusterConfig " + c.Name, Fix: checkOperator}
 		case ready.Status != metav1.ConditionTrue:
 			return advice.Split("ClusterConfig "+c.Name+" is not in effect: "+ready.Message,
-				"correct it: kubectl edit ndcc "+c.Name)
+				"correct it: "+supply.EditClusterConfig(c))
 		case !excludes(c.Spec.NodeSelector.AsLabelSelector(), node) && (forAll || !excludes(&group.NodeSelector, node)):
 			// The operator sees a node only through its CiliumNode, and leaves its last status behind when it stops.
 			return advice.Advice{
@@ -130,7 +130,7 @@ func (t *diagnoser) unappliedConfig(d *demand, node *corev1.Node) advice.Advice 
 		case ready.Reason == "NoMatchingNodes":
 			return advice.Advice{
 				Cause: "ClusterConfig " + c.Name + " selects no node",
-				Fix:   "label the node, or correct the nodeSelector: kubectl edit ndcc " + c.Name,
+				Fix:   "label the node, or correct the nodeSelector: " + supply.EditClusterConfig(c),
 			}
 		}
 	}

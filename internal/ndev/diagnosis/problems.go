@@ -44,7 +44,7 @@ func (t *diagnoser) explain(state *ClaimState, p problem.Problem) advice.Advice 
 		a.Fix = "kubelet retries within 90 seconds; if it fails again, " + supply.CheckAgent
 	case a.Fix != p.Fix: // The fix for the reason is complete.
 	case p.Reason == problem.CapabilityRefused && config != nil:
-		a.Fix += ` (with "` + supply.EditConfig(config) + `")`
+		a.Fix += " (" + supply.EditConfig(config) + ")"
 	case p.Reason == problem.RouteConflict: // A prepared device keeps its routes.
 		a.Fix += "; then recreate the pod"
 	case p.Permanent:

@@ -190,7 +190,7 @@ func removeGateways(spec *networkSpec) error {
 	return nil
 }
 
-const editRoutes = `change the gateway and the routes together with "kubectl edit ndnet"`
+const editRoutes = `change the gateway and the routes together, in the network's file or with "kubectl edit ndnet"`
 
 func isUnicastRoute(r v2alpha1.NetworkRoute) bool {
 	to, _ := ipspec.ParseDestination(r.To)

@@ -25,6 +25,7 @@ import (
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/ownership"
 	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/objects/scheduling"
@@ -154,6 +155,9 @@ func (c *Cluster) poll(ctx context.Context, p *plan, results map[string]result) 
 	devices := sync.OnceValues(func() (map[string]result, error) { return c.judgeDevices(ctx, p) })
 	for _, t := range p.targets {
 		for _, node := range t.nodes {
+			if config := reported[node]; config != nil {
+				ownership.NoteSource(&config.ObjectMeta, t.object)
+			}
 			r := t.addition.judge(reported[node])
 			if r.phase == ready && results[node].phase != ready { // The slices are large, so read them only for news.
 				published, err := devices()

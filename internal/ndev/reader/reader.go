@@ -8,6 +8,7 @@ package reader
 import (
 	"context"
 	"fmt"
+	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -23,6 +24,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/objects/ownership"
 	"github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/version"
 )
@@ -92,11 +94,22 @@ func (r *Reader) customList(resource string, empty runtime.Object) pager.ListPag
 
 func named(name string) fields.Set { return fields.Set{metav1.ObjectNameField: name} }
 
-// NodeConfigs visits the config of a node.
+// NodeConfigs visits the config of a node. A generated config has the [ownership.Tool] of its ClusterConfig.
 func (r *Reader) NodeConfigs(ctx context.Context, node string, visit func(*v2alpha1.CiliumNetworkDriverNodeConfig),
 ) error {
 	list := r.customList(v2alpha1.NodeConfigResource, &v2alpha1.CiliumNetworkDriverNodeConfigList{})
-	return each(ctx, "NodeConfigs", named(node), list, visit)
+	sources := sync.OnceValue(func() map[string]metav1.Object {
+		all := map[string]metav1.Object{}
+		// Only the wording of advice depends on them, and a tenant may be unable to read them.
+		_ = r.ClusterConfigs(ctx, func(c *v2alpha1.CiliumNetworkDriverClusterConfig) { all[c.Name] = c })
+		return all
+	})
+	return each(ctx, "NodeConfigs", named(node), list, func(c *v2alpha1.CiliumNetworkDriverNodeConfig) {
+		if name := c.Annotations[v2alpha1.AnnotationClusterConfig]; name != "" && sources()[name] != nil {
+			ownership.NoteSource(&c.ObjectMeta, sources()[name])
+		}
+		visit(c)
+	})
 }
 
 // ClusterConfigs visits the ClusterConfigs.

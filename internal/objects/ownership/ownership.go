@@ -20,6 +20,27 @@ const NAD = "a NetworkAttachmentDefinition"
 
 // Of names the program that would revert a change to the object, or returns "".
 func Of(object metav1.Object) string {
+	switch tool, controller := Tool(object), metav1.GetControllerOf(object); {
+	case tool != "":
+		return tool
+	case object.GetLabels()[multus.LiveLabel] != "":
+		return NAD
+	case controller != nil:
+		return controller.Kind + " " + controller.Name
+	}
+	return ""
+}
+
+// sourceTool is an annotation that exists only in a reader's memory.
+const sourceTool = "networkdriver.cilium.io/source-tool"
+
+// NoteSource lets [Tool] answer for a generated object as for the object from which it is generated.
+func NoteSource(generated *metav1.ObjectMeta, source metav1.Object) {
+	metav1.SetMetaDataAnnotation(generated, sourceTool, Tool(source))
+}
+
+// Tool names the program that applies the object from a file, or returns "".
+func Tool(object metav1.Object) string {
 	has := func(keys ...string) bool {
 		return slices.ContainsFunc(keys, func(key string) bool {
 			return object.GetLabels()[key] != "" || object.GetAnnotations()[key] != ""
@@ -29,19 +50,15 @@ func Of(object metav1.Object) string {
 	writtenByArgo := slices.ContainsFunc(object.GetManagedFields(), func(e metav1.ManagedFieldsEntry) bool {
 		return strings.HasPrefix(e.Manager, "argocd")
 	})
-	switch controller := metav1.GetControllerOf(object); {
+	switch {
 	case has("kustomize.toolkit.fluxcd.io/name", "helm.toolkit.fluxcd.io/name"):
 		return "Flux"
 	case has("argocd.argoproj.io/tracking-id", "argocd.argoproj.io/instance"), writtenByArgo:
 		return "Argo CD"
 	case has("meta.helm.sh/release-name"), object.GetLabels()["app.kubernetes.io/managed-by"] == "Helm":
 		return "Helm"
-	case object.GetLabels()[multus.LiveLabel] != "":
-		return NAD
-	case controller != nil:
-		return controller.Kind + " " + controller.Name
 	}
-	return ""
+	return object.GetAnnotations()[sourceTool]
 }
 
 // IsApplied reports whether the object comes from a file, by client-side or server-side apply.
