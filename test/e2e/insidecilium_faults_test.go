@@ -90,9 +90,8 @@ func (e *T) faultsInsideCilium() {
 		}},
 		{"SecondAgent", func(e *T) {
 			// Without a cluster to look at, as under Argo CD, the chart refuses nothing.
-			const manifests = `helm template second "$CHART" -n kube-system --set networkDriver.enabled=true ` +
-				"--set agent.serviceAccount.name=cilium -s templates/agent/configmap.yaml -s templates/agent/daemonset.yaml"
-			e.mustShell(manifests + " | kubectl apply -f -")
+			e.mustShell(`helm template second "$CHART" -n kube-system --set networkDriver.enabled=true,operator.enabled=false ` +
+				`--set crds.networkDriver=false | kubectl create -f - || true # Both have the same ClusterRoles.`)
 			second := func() *corev1.Pod { return e.ciliumPod(agentLabels, "spec.nodeName=node1") }
 			e.waitOutput(second, "cilium-dbg status", "another agent is running on this node")
 			e.requireClaimWorks("first")
@@ -100,7 +99,8 @@ func (e *T) faultsInsideCilium() {
 			e.waitOutput(e.ciliumAgent, agentHealth, "another agent is running on this node")
 			e.requireClaimWorks("second")
 			e.requirePrimaryNetworkWorks()
-			e.mustShell(manifests + " | kubectl delete --cascade=foreground -f -")
+			e.mustShell("kubectl delete -A -l app.kubernetes.io/instance=second --cascade=foreground daemonsets,configmaps," +
+				"serviceaccounts,clusterrolebindings,validatingadmissionpolicies,validatingadmissionpolicybindings")
 			e.requireClaimWorks("first-again")
 		}},
 	})

@@ -4,13 +4,18 @@
 package chart
 
 import (
+	"errors"
+	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/cilium/hive/cell"
+	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 	corev1 "k8s.io/api/core/v1"
@@ -19,6 +24,8 @@ import (
 	"sigs.k8s.io/yaml"
 
 	manifests "github.com/cilium/networkdriver/install/kubernetes"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
+	"github.com/cilium/networkdriver/pkg/networkdriver"
 	"github.com/cilium/networkdriver/tools/cilium"
 )
 
@@ -118,6 +125,33 @@ func TestInsideCilium(t *testing.T) {
 		require.NotContains(t, flags, "auto-create-cilium-node-resource")
 	})
 
+	t.Run("KnowsEachFlag", func(t *testing.T) {
+		var listed []string
+		data, err := os.ReadFile(filepath.Join(string(pushed), "files/network-driver/flags.yaml"))
+		require.NoError(t, errors.Join(err, yaml.Unmarshal(data, &listed)))
+		registered := map[string]bool{}
+		for _, cell := range []cell.Flagger{networkdriver.DefaultConfig(), config.DefaultConfig()} {
+			flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+			cell.Flags(flags)
+			flags.VisitAll(func(flag *pflag.Flag) { registered[flag.Name] = true })
+		}
+		ciliums := regexp.MustCompile("^(auto-create-cilium-node-resource|k8s-namespace|leader-election-.*|node-name)$")
+		require.ElementsMatch(t, listed, slices.DeleteFunc(slices.Collect(maps.Keys(registered)), ciliums.MatchString))
+	})
+
+	t.Run("SecondInstallationTakesNoPermission", func(t *testing.T) {
+		separate := render(t, valueSets(t)["full"], Options{})
+		inside := pushed.render(t, allFeatures, Options{})
+		for _, kind := range []string{"ClusterRoleBinding", "RoleBinding", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"} {
+			require.NotEmpty(t, ofKind(t, inside, kind))
+			for _, a := range ofKind(t, inside, kind) {
+				for _, b := range ofKind(t, separate, kind) {
+					require.NotEqual(t, a.GetName(), b.GetName(), kind)
+				}
+			}
+		}
+	})
+
 	t.Run("FlagsRestartBothPrograms", func(t *testing.T) {
 		before := pushed.render(t, driverOn, Options{})
 		after := pushed.render(t, "networkDriver: {enabled: true, operator: {refreshInterval: 1m}}", Options{})
@@ -175,7 +209,9 @@ func TestInsideCilium(t *testing.T) {
 			"image: {repository: mirror.example.com/cilium}":           "select mirror.example.com/cilium:v1.20.5-networkdriver-1",
 			"networkDriver: {enabled: true, agent: {nodeSelector: {a: b}}, debug: true}": "networkDriver.agent.nodeSelector, " +
 				"networkDriver.debug: inside Cilium",
-			"networkDriver: {enabled: true, agent: {extraConfig: {debug: true}}}":             "agent.extraConfig.debug",
+			"networkDriver: {enabled: true, agent: {extraConfig: {socket-path: a}}}": "agent.extraConfig.socket-path",
+			"networkDriver: {enabled: true, agent: {nriSocketPath: /run/nri.sock}}":  "would hide /run in",
+			driverOn + "\nagent: false": "needs Cilium's agent",
 			"networkDriver: {enabled: true, prometheus: {rules: {enabled: true}}}":            "set prometheus.enabled",
 			"networkDriver: {enabled: true, multusAnnotations: {enabled: true, port: 10250}}": "port 10250 belongs",
 			"networkDriver: {enabled: true, unknown: 1}":                                      "unknown",
@@ -184,6 +220,8 @@ func TestInsideCilium(t *testing.T) {
 			require.ErrorContains(t, err, want, values)
 		}
 		pushed.render(t, "image: {override: old}", Options{})
+		pushed.render(t, "networkDriver: {enabled: true, multusAnnotations: null, agent: {extraConfig: {renew-interfaces: never}}}",
+			Options{})
 		_, err := pushed.try(t, driverOn, Options{Kubernetes: "v1.33.0"})
 		require.ErrorContains(t, err, "needs Kubernetes >=1.34")
 		pushed.render(t, "", Options{Kubernetes: "v1.33.0"})
@@ -203,7 +241,7 @@ func TestAPIInsideCilium(t *testing.T) {
 	require.NoError(t, c.apply(t, "network-driver", force, objects(t, separate.YAML())...))
 	_, err := pushed.try(t, driverOn, inCluster)
 	require.ErrorContains(t, err, "run helm uninstall network-driver -n kube-system")
-	require.NoError(t, c.AppsV1().DaemonSets("kube-system").Delete(ctx, "cilium-network-driver", metav1.DeleteOptions{}))
+	require.NoError(t, c.RbacV1().ClusterRoles().Delete(ctx, "cilium-network-driver", metav1.DeleteOptions{}))
 	require.NoError(t, c.apply(t, "cilium", force, ofKind(t, pushed.render(t, driverOn, inCluster), "Namespace")...))
 	require.NoError(t, c.apply(t, "cilium", metav1.PatchOptions{Force: new(true), DryRun: dryRun},
 		objects(t, pushed.render(t, allFeatures, inCluster).YAML())...))

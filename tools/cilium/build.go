@@ -6,9 +6,11 @@ package cilium
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 )
 
 // operatorVariant ends the names of the program and the image of the operator that needs no cloud.
@@ -24,11 +26,11 @@ type Build struct {
 	Tags string
 }
 
-// Programs maps the names in /usr/bin of an image to the files that were built.
-type Programs map[string]string
+// Layer maps the paths in an image, without the first slash, to files on this machine.
+type Layer map[string]string
 
 // Build builds into dir what the images of the agent and of the operator get.
-func (s Source) Build(ctx context.Context, b Build, dir string) (agent, operator Programs, _ error) {
+func (s Source) Build(ctx context.Context, b Build, dir string) (agent, operator Layer, _ error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return nil, nil, err
@@ -41,18 +43,18 @@ func (s Source) Build(ctx context.Context, b Build, dir string) (agent, operator
 	ldflags := fmt.Sprintf("-s -w -X '%[1]s/pkg/version.ciliumVersion=%[2]s networkdriver-%[5]s unknown' "+
 		"-X %[1]s/pkg/envoy.requiredEnvoyVersionSHA=%[3]s -X %[4]s/pkg/version.Version=v%[5]s",
 		ciliumModule, s.Version, envoy, driverModule, b.DriverVersion)
-	agent, operator = Programs{}, Programs{}
+	agent, operator = Layer{}, Layer{}
 	for _, p := range []struct {
 		name, module, pkg, tags string
-		images                  []Programs
+		images                  []Layer
 	}{
 		// The tags are those of Cilium's Makefile.defs and operator/Makefile.
-		{"cilium-agent", b.Prepared, "./daemon", "osusergo", []Programs{agent}},
-		{"cilium-operator" + operatorVariant, b.Prepared, "./operator", "osusergo,ipam_provider_operator", []Programs{operator}},
-		{"networkdriver-dbg", s.driver, "./cmd/cilium-dbg", "", []Programs{agent, operator}},
-		{"networkdriver-hook", s.driver, "./cmd/networkdriver-hook", "", []Programs{agent}},
-		{"install-cni", s.driver, "./cmd/install-cni", "", []Programs{agent}},
-		{"amd-host-device", s.driver, "./cmd/amd-host-device", "", []Programs{agent}},
+		{"cilium-agent", b.Prepared, "./daemon", "osusergo", []Layer{agent}},
+		{"cilium-operator" + operatorVariant, b.Prepared, "./operator", "osusergo,ipam_provider_operator", []Layer{operator}},
+		{"networkdriver-dbg", s.driver, "./cmd/cilium-dbg", "", []Layer{agent, operator}},
+		{"networkdriver-hook", s.driver, "./cmd/networkdriver-hook", "", []Layer{agent}},
+		{"install-cni", s.driver, "./cmd/install-cni", "", []Layer{agent}},
+		{"amd-host-device", s.driver, "./cmd/amd-host-device", "", []Layer{agent}},
 	} {
 		file := filepath.Join(dir, p.name)
 		tags := p.tags + "," + b.Tags
@@ -61,10 +63,23 @@ func (s Source) Build(ctx context.Context, b Build, dir string) (agent, operator
 			return nil, nil, err
 		}
 		for _, image := range p.images {
-			image[p.name] = file
+			image["usr/bin/"+p.name] = file
 		}
 	}
-	return agent, operator, nil
+	if s.isCheckout {
+		err = addDatapath(agent, b.Prepared)
+	}
+	return agent, operator, err
+}
+
+// addDatapath adds the sources that the agent compiles on each node. A checkout's may differ from the published image's.
+func addDatapath(agent Layer, source string) error {
+	return fs.WalkDir(os.DirFS(source), "bpf", func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Type().IsRegular() && !strings.Contains(name, "tests/") {
+			agent["var/lib/cilium/"+name] = filepath.Join(source, name)
+		}
+		return err
+	})
 }
 
 var envoyImage = regexp.MustCompile(`(?m)^ARG CILIUM_ENVOY_IMAGE=[^:]+:(?:[^@]*-)?([0-9a-f]{40})@`)

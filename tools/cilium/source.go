@@ -26,7 +26,8 @@ type Source struct {
 	// Images are Cilium's published images of that version.
 	Images Images
 
-	driver string // the directory of the driver's repository
+	driver     string // the directory of the driver's repository
+	isCheckout bool
 }
 
 // Images are references to the images of Cilium's agent and its generic operator.
@@ -37,7 +38,7 @@ type Images struct {
 
 // OpenSource opens a checkout. Without one, it downloads the module that integration/cilium of the driver requires.
 func OpenSource(ctx context.Context, checkout, driver string) (Source, error) {
-	s := Source{Dir: checkout, driver: driver}
+	s := Source{Dir: checkout, driver: driver, isCheckout: checkout != ""}
 	if checkout == "" {
 		out, err := runGo(ctx, filepath.Join(driver, "integration", "cilium"), nil, "mod", "download", "-json", ciliumModule)
 		if err != nil {

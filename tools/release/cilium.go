@@ -64,10 +64,10 @@ func (s *source) pushCilium(ctx context.Context, out io.Writer, o ciliumOptions,
 		if err != nil {
 			return err
 		}
-		if agents[i], err = agents[i].withPrograms(ctx, agent); err != nil {
+		if agents[i], err = agents[i].withLayer(ctx, agent); err != nil {
 			return err
 		}
-		if operators[i], err = operators[i].withPrograms(ctx, operator); err != nil {
+		if operators[i], err = operators[i].withLayer(ctx, operator); err != nil {
 			return err
 		}
 		fmt.Fprint(&digests, agents[i].manifest.Digest, operators[i].manifest.Digest)

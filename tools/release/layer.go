@@ -56,8 +56,8 @@ func (r *registry) openBases(ctx context.Context, name, mirror string, architect
 	return bases, nil
 }
 
-// withPrograms returns the image with one more layer, which has the programs in /usr/bin.
-func (base platformImage) withPrograms(ctx context.Context, programs cilium.Programs) (platformImage, error) {
+// withLayer returns the image with one more layer.
+func (base platformImage) withLayer(ctx context.Context, files cilium.Layer) (platformImage, error) {
 	var manifest ocispec.Manifest
 	var config ocispec.Image
 	if err := readJSON(ctx, base.archive, base.manifest, &manifest); err != nil {
@@ -66,7 +66,7 @@ func (base platformImage) withPrograms(ctx context.Context, programs cilium.Prog
 	if err := readJSON(ctx, base.archive, manifest.Config, &config); err != nil {
 		return base, fmt.Errorf("read the configuration of Cilium's image: %w", err)
 	}
-	layer, diffID, err := packLayer(programs)
+	layer, diffID, err := packLayer(files)
 	if err != nil {
 		return base, err
 	}
@@ -98,15 +98,15 @@ func (base platformImage) withPrograms(ctx context.Context, programs cilium.Prog
 
 // packLayer returns a compressed layer, and the digest of its uncompressed content. It has no entry for a directory,
 // so that the base image's owners and modes stay.
-func packLayer(programs cilium.Programs) ([]byte, ocidigest.Digest, error) {
+func packLayer(files cilium.Layer) ([]byte, ocidigest.Digest, error) {
 	var layer bytes.Buffer
 	zip, _ := gzip.NewWriterLevel(&layer, gzip.BestSpeed) // The level is valid.
 	digester := ocidigest.Canonical.Digester()
 	archive := tar.NewWriter(io.MultiWriter(zip, digester.Hash()))
-	for _, name := range slices.Sorted(maps.Keys(programs)) {
-		data, err := os.ReadFile(programs[name])
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		data, err := os.ReadFile(files[name])
 		if err == nil {
-			err = archive.WriteHeader(&tar.Header{Name: "usr/bin/" + name, Mode: 0o755, Size: int64(len(data))})
+			err = archive.WriteHeader(&tar.Header{Name: name, Mode: 0o755, Size: int64(len(data))})
 		}
 		if err == nil {
 			_, err = archive.Write(data)

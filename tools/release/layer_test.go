@@ -34,7 +34,7 @@ func TestLayerOnPublishedImage(t *testing.T) {
 	for i, base := range images {
 		program := filepath.Join(t.TempDir(), "program")
 		require.NoError(t, os.WriteFile(program, []byte(base.manifest.Platform.Architecture), 0o600))
-		images[i], err = base.withPrograms(ctx, cilium.Programs{"cilium-agent": program})
+		images[i], err = base.withLayer(ctx, cilium.Layer{"usr/bin/cilium-agent": program})
 		require.NoError(t, err)
 	}
 	require.NoError(t, r.pushImage(ctx, io.Discard, r.name(ciliumAgentRepository)+":new", images))

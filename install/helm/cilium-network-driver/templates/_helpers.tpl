@@ -76,7 +76,7 @@ release and a separate one. The argument is a list of the root and the CRD.
 {{- $annotations := dig "metadata" "annotations" dict (last .) -}}
 {{- if and (eq (get $annotations "meta.helm.sh/release-name") $release.Name) (eq (get $annotations "meta.helm.sh/release-namespace") $release.Namespace) -}}
 true
-{{- else if and (eq (get $labels "app.kubernetes.io/part-of") "cilium-network-driver") (ne (hasKey $labels "networkdriver.cilium.io/inside") (not (empty $root.Cilium))) -}}
+{{- else if and (eq (get $labels "app.kubernetes.io/part-of") "cilium-network-driver") (ne (hasPrefix "networkDriver-" (get $labels "helm.sh/chart")) (not (empty $root.Cilium))) -}}
 true
 {{- end -}}
 {{- end -}}

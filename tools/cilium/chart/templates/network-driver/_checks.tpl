@@ -61,10 +61,10 @@ The version of Cilium in the cluster was {{ $running }}, and this chart replaces
 {{- if not (semverCompare $needed .Capabilities.KubeVersion.Version) -}}
 {{- fail (printf "the network driver needs Kubernetes %s, but the cluster has %s; set networkDriver.enabled to false" $needed .Capabilities.KubeVersion.Version) -}}
 {{- end -}}
-{{- range (lookup "apps/v1" "DaemonSet" "" "").items -}}
-{{- if eq .metadata.name "cilium-network-driver" -}}
-{{- fail (printf "the network driver runs as a separate release, and two agents cannot share a node. Running pods keep their devices if you switch: run helm uninstall %s -n %s --wait, and then repeat this command with --take-ownership" (dig "annotations" "meta.helm.sh/release-name" "RELEASE" .metadata) .metadata.namespace) -}}
-{{- end -}}
+{{- $role := lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" "cilium-network-driver" -}}
+{{- if and $role (not (dig "metadata" "labels" "networkdriver.cilium.io/inside" "" $role)) -}}
+{{- $owner := dig "metadata" "annotations" dict $role -}}
+{{- fail (printf "the network driver runs as a separate release, and two agents cannot share a node. Running pods keep their devices if you switch: run helm uninstall %s -n %s --wait, and then repeat this command with --take-ownership" (get $owner "meta.helm.sh/release-name" | default "network-driver") (get $owner "meta.helm.sh/release-namespace" | default "kube-system")) -}}
 {{- end -}}
 {{- end -}}
 
@@ -78,20 +78,24 @@ The version of Cilium in the cluster was {{ $running }}, and this chart replaces
 {{- range splitList "." $path }}{{ $set = get $set . }}{{ $default = get $default . }}{{ end -}}
 {{- if ne (toJson $set) (toJson $default) }}{{ $ignored = append $ignored $path }}{{ end -}}
 {{- end -}}
+{{- $flags := .Files.Get "files/network-driver/flags.yaml" | fromYamlArray -}}
 {{- range $component := list "agent" "operator" -}}
-{{- range include "network-driver.inside.ciliumFlags" $ | fromYamlArray -}}
-{{- if hasKey (dig $component "extraConfig" dict $values) . }}{{ $ignored = append $ignored (printf "%s.extraConfig.%s" $component .) }}{{ end -}}
+{{- range $flag, $_ := dig $component "extraConfig" dict $values -}}
+{{- if not (has $flag $flags) }}{{ $ignored = append $ignored (printf "%s.extraConfig.%s" $component $flag) }}{{ end -}}
 {{- end -}}
+{{- end -}}
+{{- if not (or .Values.agent .Values.preflight.enabled) -}}
+{{- fail "networkDriver.enabled needs Cilium's agent, in which the driver runs; set agent to true" -}}
 {{- end -}}
 {{- with $ignored -}}
 {{- fail (printf "networkDriver.%s: inside Cilium, the driver runs in Cilium's pods, so these values have no effect; remove them, and use Cilium's own" (join ", networkDriver." .)) -}}
 {{- end -}}
 {{- with $values.prometheus -}}
-{{- if and (or .serviceMonitor.enabled .podMonitor.enabled .rules.enabled) (not $.Values.prometheus.enabled) -}}
+{{- if and (or (.serviceMonitor).enabled (.podMonitor).enabled (.rules).enabled) (not $.Values.prometheus.enabled) -}}
 {{- fail "networkDriver.prometheus needs the metrics of Cilium's agent, which include the driver's; set prometheus.enabled to true" -}}
 {{- end -}}
 {{- end -}}
-{{- if and $values.multusAnnotations.enabled .Values.operator.hostNetwork -}}
+{{- if and ($values.multusAnnotations).enabled .Values.operator.hostNetwork -}}
 {{- $port := int $values.multusAnnotations.port -}}
 {{- if has $port (list 4240 4244 9234 10250 (int .Values.healthPort) (int .Values.prometheus.port) (int .Values.operator.prometheus.port)) -}}
 {{- fail (printf "Cilium's operator is on its node's network, where port %d belongs to Cilium or kubelet; set networkDriver.multusAnnotations.port to a free port that the control plane can reach" $port) -}}

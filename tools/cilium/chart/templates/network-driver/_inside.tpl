@@ -48,13 +48,17 @@ operator:
 {{- include (printf "%s/charts/networkDriver/%s" $root.Cilium.Chart.Name (last .)) $root -}}
 {{- end -}}
 
-{{/* The driver's objects, without its pods and their configuration. */}}
+{{/*
+The driver's objects, without its pods and their configuration. Bindings and policies name service accounts, so they get
+names of their own. Under Argo CD, a second installation would otherwise take them from the agents that serve.
+*/}}
 {{- define "network-driver.inside.objects" -}}
 {{- $omitted := list "_NOTES.txt" "_configmap.yaml" "_daemonset.yaml" "_deployment.yaml" "_poddisruptionbudget.yaml" -}}
+{{- $names := `(?m)^(kind: (ClusterRoleBinding|RoleBinding|ValidatingAdmissionPolicy\w*)\nmetadata:\n  name|  policyName): \S+` -}}
 {{- range .Files.Get "files/templates.txt" | trim | splitList "\n" }}
 {{- if not (has (base .) $omitted) }}
 ---
-{{ include "network-driver.inside.template" (list $ .) }}
+{{ regexReplaceAll $names (include "network-driver.inside.template" (list $ .)) "${0}-inside" }}
 {{- end }}
 {{- end }}
 {{- end -}}
@@ -62,23 +66,11 @@ operator:
 {{/* The flags of both programs, without those that Cilium has under the same name. */}}
 {{- define "network-driver.inside.config" -}}
 {{- $flags := merge (include "network-driver.agentConfig" . | fromYaml) (include "network-driver.operatorConfig" . | fromYaml) -}}
-{{- range include "network-driver.inside.ciliumFlags" . | fromYamlArray }}{{ $_ := unset $flags . }}{{ end -}}
-{{- range keys (.Cilium.Values.extraConfig | default dict) }}{{ $_ := unset $flags . }}{{ end -}}
-{{- toYaml $flags -}}
-{{- end -}}
-
-{{- define "network-driver.inside.ciliumFlags" -}}
-- auto-create-cilium-node-resource
-- debug
-- k8s-client-burst
-- k8s-client-qps
-- k8s-namespace
-- leader-election-lease-duration
-- leader-election-renew-deadline
-- leader-election-retry-period
-- log-format
-- operator-api-serve-addr
-- prometheus-serve-addr
+{{- range .Cilium.Files.Get "files/network-driver/flags.yaml" | fromYamlArray }}
+{{- if and (hasKey $flags .) (not (hasKey ($.Cilium.Values.extraConfig | default dict) .)) }}
+{{ pick $flags . | toYaml }}
+{{- end }}
+{{- end }}
 {{- end -}}
 
 {{/* Cilium's pods read their flags only at startup, and by default nothing restarts them when those change. */}}

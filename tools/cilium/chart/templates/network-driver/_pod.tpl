@@ -49,6 +49,9 @@
 {{- range (first (include "network-driver.inside.pod" . | fromYaml).containers).volumeMounts }}
 {{- $path := eq .name "sys-bus-pci" | ternary "/host/sys/bus" .mountPath }}
 {{- if not (or (has .name $shared) (hasKey $taken (clean $path))) }}
+{{- if regexMatch "^/(etc|host|opt|proc|sys|tmp|usr|var|var/lib|var/lib/cilium|opt/cni/bin|(var/)?run(/cilium(/netns)?)?)?$" (clean $path) }}
+{{- fail (printf "the network driver's volume %s would hide %s in Cilium's container; under networkDriver.agent, name a directory that only serves that purpose" .name $path) }}
+{{- end }}
 {{ list (merge (dict "name" (printf "network-driver-%s" .name) "mountPath" $path) .) | toYaml }}
 {{- end }}
 {{- end }}
