@@ -11,12 +11,14 @@
     PolicyAmbiguous, Bypassable, OutsideClusterCIDRs, RestartRequired, OutdatedCRD, PartFailed, CardInUse]
 - because: No pod is left to diagnose, because the webhook refuses it or the operator deletes it.
   reasons: [NotConverted, NetworkChanged]
+- because: The diagnosis finds an annotation that the webhook has not seen in the pod itself.
+  reasons: [NetworksIgnored]
 - because: These events repeat a condition that has a row.
   reasons: [ConfigurationConflict, NetworkNotReady]
 - because: >-
     These need another API server, other CRDs or permissions, or agents in pods, which the rows' shared cluster lacks.
     The diagnosis quotes the config's Ready condition, or its absence, as in the rows "NRI is off" and "no agent".
-  reasons: [UnsupportedKubernetes, ForeignCRD, LastConfig, PublicationFailed, WriteFailed, AgentGone]
+  reasons: [UnsupportedKubernetes, ForeignCRD, LastConfig, PublicationFailed, WriteFailed, AgentGone, AgentFailed]
 - because: >-
     The agent refuses the claim with the operator's finding, as in the rows "the network overlaps another" and "the node
     has no prefix".
