@@ -32,12 +32,12 @@ func NoSlices() advice.Advice {
 	return advice.Advice{Cause: "the agent's ResourceSlices are missing", Fix: CheckAgent}
 }
 
-// EditConfig returns the command that edits the source of a node's config.
+// EditConfig says how to make a change of a node's config that lasts.
 func EditConfig(config *v2alpha1.CiliumNetworkDriverNodeConfig) string {
 	if source := config.Annotations[v2alpha1.AnnotationClusterConfig]; source != "" {
-		return "kubectl edit ndcc " + source
+		return edit(config, "ndcc", source)
 	}
-	return "kubectl edit ndnc " + config.Name
+	return edit(config, "ndnc", config.Name)
 }
 
 // Advise adds the fix to a verdict on a node. It returns the zero value for a node that serves.
