@@ -88,6 +88,7 @@ type Config struct {
 	NetworkDriverMultusNamespaces []string
 	NetworkDriverNADNamespaces    string
 	NetworkDriverNADIsolation     bool
+	NetworkDriverOmitPodnetinfo   bool
 }
 
 // Flags implements [cell.Flagger].
@@ -100,6 +101,8 @@ func (c Config) Flags(flags *pflag.FlagSet) {
 		"Label selector of the namespaces whose NetworkAttachmentDefinitions stay converted; empty means none")
 	flags.Bool("network-driver-nad-isolation", c.NetworkDriverNADIsolation,
 		"Restrict such a definition to the pods of its namespace, unless that is the namespace default")
+	flags.Bool("network-driver-omit-podnetinfo", c.NetworkDriverOmitPodnetinfo,
+		"Do not give annotated pods the downward API volume /etc/podnetinfo")
 }
 
 type params struct {
@@ -250,6 +253,7 @@ func (o *operator) serve(ctx context.Context, objects client.Reader) error {
 	handler := &admission.Webhook{Handler: mutator{
 		objects: objects, parents: parents.NewAllocator(objects), early: newEarlyTemplates(o.Logger, writer),
 		multusNamespaces: o.Config.NetworkDriverMultusNamespaces, api: api,
+		omitsNetInfo: o.Config.NetworkDriverOmitPodnetinfo,
 	}}
 	server.Register(webhookPath, handler)
 	server.Register(updatePath, handler)
