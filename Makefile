@@ -533,8 +533,8 @@ demo: ## Boot a cluster with emulated SR-IOV, use the driver in it, and leave it
 demo-cilium: ## Boot an emulated node with the real Cilium, enable the driver inside it, and give a pod a VF.
 	$(call step,1 of 3,check this machine)
 	@test/preflight.sh $@
-	$(call step,2 of 3,build Helm and the lab)
-	@$(MAKE) --no-print-directory setup $(HELM) $(LAB)
+	$(call step,2 of 3,build Helm and the command-line tools)
+	@$(MAKE) --no-print-directory setup $(HELM) bin/kubectl-ndev $(LAB)
 	$(call step,3 of 3,build Kubernetes and Cilium; then boot the cluster and use the driver)
 	@$(GO) run ./test/demo --cilium $(DEMO_FLAGS)
 

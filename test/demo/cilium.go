@@ -22,6 +22,12 @@ A shell command on a node:   bin/lab exec node1 -- 'ip link'
 Stop it:                     make demo-down
 `
 
+// toolsScript runs what needs the real kubelet's exec, which the tests on namespace nodes lack.
+const toolsScript = `kubectl delete pod app --grace-period=1
+kubectl delete ndnc node1
+kubectl ndev create lan --macvlan mgmt0 --subnet 10.88.0.0/24 --range 10.88.0.200-10.88.0.209 --gateway 10.88.0.1
+kubectl ndev connectivity lan --timeout 5m`
+
 // runInsideCilium follows the specification's steps on a node whose CNI is Cilium. As a test, it has a cluster of its
 // own, and stops it.
 func runInsideCilium(ctx context.Context, isTest bool) (err error) {
@@ -52,8 +58,10 @@ func runInsideCilium(ctx context.Context, isTest bool) (err error) {
 		return fmt.Errorf("the PF has no VF in VLAN 1001: %w", err)
 	}
 	fmt.Printf("\nThe node's PF has:\n%s\n", vf)
-	if !isTest {
-		fmt.Print(ciliumHints)
+	if isTest {
+		_, err = c.Shell(ctx, ".", toolsScript, os.Stdout)
+		return err
 	}
+	fmt.Print(ciliumHints)
 	return nil
 }

@@ -31,7 +31,7 @@ func (e *T) faultsInsideCilium() {
 			e.requireAgentFault(cause)
 		}
 	}
-	e.runSteps([]step{
+	e.runEach([]step{
 		{"InvalidValue", withFlag(`"cluster-cidrs": "x"`, "is not a range")},
 		{"WrongType", withFlag(`"allow-shared-rdma": "maybe"`, "allow-shared-rdma")},
 		{"UnusableJournalDirectory", withFlag(`"journal-dir": "/proc/x"`, "cannot lock the journal")},

@@ -42,16 +42,18 @@ func TestInsideCilium(t *testing.T) {
 		fmt.Sprintf(lanPod, "server", "node2", "labels: {app: server}", withLimit) +
 		"\nkubectl expose pod server --port 80")
 	e.waitRunning("client", "server")
-	server := e.addressesOf("lan")["server"][0]
+	server := e.serverAddress()
 	e.waitReachable("client", server)
 	e.mustInPod("client", "ping -i 0.2 "+server+" >/tmp/ping 2>&1 </dev/null &")
 
-	e.runSteps([]step{
+	e.runEach([]step{
 		{"SwitchIn", (*T).switchIntoCilium},
 		{"Tools", (*T).useToolsInsideCilium},
 		{"Restart", func(e *T) {
 			e.mustShell("kubectl -n kube-system rollout restart daemonset/cilium" + ciliumRolledOut)
 			e.requireClaimWorks("restarted")
+			e.waitForEvent("gap", "NetworksIgnored")
+			e.deletePods("gap")
 		}},
 		{"Faults", (*T).faultsInsideCilium},
 		{"SwitchOut", func(e *T) {
@@ -72,9 +74,11 @@ func TestInsideCilium(t *testing.T) {
 	})
 }
 
-// runInsideBlock runs the manual's block that has the text, and keeps its files out of the repository.
-func (e *T) runInsideBlock(file string) {
-	e.mustShell(strings.ReplaceAll(e.pageBlock(insidePage, ">"+file), file, e.TempDir()+"/"+file))
+// runInsideBlock runs the manual's block that writes a file, with pairs of old and new text replaced. It keeps that file
+// out of the repository.
+func (e *T) runInsideBlock(file string, replacements ...string) {
+	replacer := strings.NewReplacer(append(replacements, file, e.TempDir()+"/"+file)...)
+	e.mustShell(replacer.Replace(e.pageBlock(insidePage, ">"+file)))
 }
 
 func (e *T) requireRefusal(script, message string) {
@@ -87,18 +91,15 @@ func (e *T) requireRefusal(script, message string) {
 func (e *T) switchIntoCilium() {
 	e.requireRefusal(e.Cilium().Command, "run helm uninstall network-driver -n kube-system")
 	// An annotated pod is created while no webhook exists.
-	const uninstall = "helm uninstall network-driver -n kube-system --wait\n"
-	block := strings.ReplaceAll(e.pageBlock(insidePage, ">inside.json"), "inside.json", e.TempDir()+"/inside.json")
-	require.Contains(e, block, uninstall)
-	e.mustShell(strings.Replace(block, uninstall, uninstall+fmt.Sprintf(lanPod, "gap", "node1", withAnnotation, "")+"\n", 1) +
-		operatorRolledOut)
+	const uninstall = "helm uninstall network-driver -n kube-system --wait"
+	gap := "{ " + uninstall + "\n" + fmt.Sprintf(lanPod, "gap", "node1", withAnnotation, "") + "\n}"
+	e.runInsideBlock("inside.json", uninstall, gap)
+	e.mustShell(operatorRolledOut)
 	require.Equal(e, "cilium\n", e.mustShell(crdOwners))
 	e.mustShell(e.Cilium().Command + ciliumRolledOut)
 	require.Equal(e, "cluster-pool 10.244.0.0/16 true", e.mustShell("kubectl -n kube-system get configmap cilium-config "+
 		"-o jsonpath='{.data.ipam} {.data.cluster-pool-ipv4-cidr} {.data.enable-network-driver}'"), "the user's values")
 	e.requireClaimWorks("inside")
-	e.waitForEvent("gap", "delete")
-	e.deletePods("gap")
 }
 
 // requireClaimWorks starts a pod on the network, and pings a pod that has been running on the other node.
@@ -106,8 +107,12 @@ func (e *T) requireClaimWorks(pod string) {
 	e.Helper()
 	e.mustShell(fmt.Sprintf(lanPod, pod, "node1", "", withLimit))
 	e.waitRunning(pod)
-	e.waitReachable(pod, e.addressesOf("lan")["server"][0])
+	e.waitReachable(pod, e.serverAddress())
 	e.deletePods(pod)
+}
+
+func (e *T) serverAddress() string {
+	return e.mustShell(`kubectl get ndaddr -o jsonpath='{.items[?(@.spec.pod.name=="server")].spec.address}'`)
 }
 
 // requirePrimaryNetworkWorks starts a pod without a claim on node1, which must reach a Service on the other node.
@@ -161,7 +166,6 @@ func (e *T) useToolsInsideCilium() {
 	e.waitOutput(e.ciliumAgent, "wget -q -O - http://127.0.0.1:9962/metrics", "cilium_networkdriver_registered 1")
 	e.waitOutput(e.ciliumAgent, "wget -q -O - http://"+e.ciliumOperator().Status.HostIP+":9963/metrics",
 		"cilium_networkdriver_operator_leader 1")
-	require.Contains(e, e.mustShell("kubectl ndev connectivity lan"), "2 passed, 0 failed")
 	e.eventually("the webhook", func() string {
 		out, err := e.Shell(e.ctx, repository, fmt.Sprintf(lanPod, "annotated", "node1", withAnnotation, ""), nil)
 		return problemIf(err != nil, out)
