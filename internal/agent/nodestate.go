@@ -111,8 +111,10 @@ func (s nodeState) pods(device string) (pods []string) {
 }
 
 // preparedShares returns the shares of all devices that are prepared for claims.
-func (s nodeState) preparedShares() (shares []types.Prepared) {
-	for row := range s.allocations.All(s.db.ReadTxn()) {
+func (s nodeState) preparedShares() []types.Prepared {
+	txn := s.db.ReadTxn()
+	shares := make([]types.Prepared, 0, s.allocations.NumObjects(txn))
+	for row := range s.allocations.All(txn) {
 		if row.Inventoried() != row.DeviceName {
 			shares = append(shares,
 				types.Prepared{Device: row.PreparedDevice, Config: row.Config, Attachment: row.Attachment})

@@ -74,10 +74,20 @@ func InfoOf(d types.Device) Info {
 	return From(d).Info()
 }
 
+// Share is a [Device] that is a share of another one. The periodic checks ask each device for its parent many times,
+// and a whole [Info] costs far more.
+type Share interface {
+	// ShareOf returns [Info.ShareOf].
+	ShareOf() string
+}
+
 // SharingOf returns [Info.ShareOf] and [Info.Shares] for the device that a table row holds. Unlike [InfoOf], it calls
 // no unrelated method of a [types.Device], so a table index can use it with a device that implements only some methods.
 func SharingOf(d types.Device) (shareOf string, shares int) {
-	if _, ok := unwrap(d); ok {
+	if native, ok := unwrap(d); ok {
+		if share, ok := native.(Share); ok {
+			return share.ShareOf(), 0
+		}
 		i := InfoOf(d)
 		return i.ShareOf, i.Shares
 	}

@@ -198,7 +198,7 @@ func (m *Monitor) update(seen *observation) (until time.Time) {
 	txn := m.DB.WriteTxn(m.Table)
 	defer txn.Abort()
 	var report []func()
-	changed := map[string]bool{}
+	changed := make(map[string]bool, len(seen.faults))
 	for name, faults := range seen.faults {
 		d, known := m.devices[name]
 		if !known {

@@ -68,7 +68,7 @@ type examined struct {
 
 // observe examines all devices.
 func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
-	s := &observation{faults: map[string][]types.Fault{}, unknown: map[string]error{}}
+	s := &observation{faults: make(map[string][]types.Fault, len(m.devices)), unknown: map[string]error{}}
 	txn := m.DB.ReadTxn()
 	devices, devicesChanged := m.Devices.AllWatch(txn)
 	allocations, allocationsChanged := m.Allocations.AllWatch(txn)
@@ -76,7 +76,7 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 	quarantined, quarantineChanged := m.Quarantine()
 	s.changes = [4]<-chan struct{}{devicesChanged, allocationsChanged, reportsChanged, quarantineChanged}
 	if fresh {
-		m.passedShares = sets.New[string]()
+		m.passedShares = make(sets.Set[string], len(m.passedShares))
 	}
 
 	skipped, reported := map[string]types.Skipped{}, map[types.DeviceManagerType]bool{}
@@ -86,7 +86,7 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 			skipped[left.Device] = left
 		}
 	}
-	prepared := map[string]*tables.DRAAllocation{}
+	prepared := make(map[string]*tables.DRAAllocation, m.Allocations.NumObjects(txn))
 	for row := range allocations {
 		prepared[row.DeviceName] = row
 	}
@@ -95,7 +95,7 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 	enlist := func(manager types.DeviceManagerType, name string, device types.Prepared) {
 		e := byManager[manager]
 		if e == nil {
-			e = &examined{}
+			e = &examined{devices: make([]types.Prepared, 0, len(m.devices))}
 			byManager[manager] = e
 		}
 		e.names, e.devices = append(e.names, name), append(e.devices, device)

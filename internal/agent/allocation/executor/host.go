@@ -206,17 +206,16 @@ func (h *Host) examine(ctx context.Context, rows []*tables.DRAAllocation) []podn
 // askManagers asks each device manager once for the drift of its devices.
 func (h *Host) askManagers(ctx context.Context, rows []*tables.DRAAllocation) []error {
 	errs := make([]error, len(rows))
-	for manager, checker := range h.Checkers {
-		var devices []types.Prepared
-		var places []int
-		for i, row := range rows {
-			if row.Manager == manager && !row.Config.AllocateOnly {
-				devices = append(devices, preparedOf(row))
-				places = append(places, i)
-			}
+	byManager := map[types.DeviceManagerType][]int{}
+	for i, row := range rows {
+		if h.Checkers[row.Manager] != nil && !row.Config.AllocateOnly {
+			byManager[row.Manager] = append(byManager[row.Manager], i)
 		}
-		if len(devices) == 0 {
-			continue
+	}
+	for manager, places := range byManager {
+		checker, devices := h.Checkers[manager], make([]types.Prepared, len(places))
+		for i, place := range places {
+			devices[i] = preparedOf(rows[place])
 		}
 		for i, err := range checker.Check(ctx, devices) {
 			errs[places[i]] = err

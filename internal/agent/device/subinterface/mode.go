@@ -25,6 +25,12 @@ var (
 	ipvlanModes = map[string]netlink.IPVlanMode{"L2": netlink.IPVLAN_MODE_L2, "L3": netlink.IPVLAN_MODE_L3}
 )
 
+// macvlanNames also has the modes that the API lacks.
+var macvlanNames = map[netlink.MacvlanMode]string{
+	netlink.MACVLAN_MODE_BRIDGE: "bridge", netlink.MACVLAN_MODE_PRIVATE: "private", netlink.MACVLAN_MODE_VEPA: "vepa",
+	netlink.MACVLAN_MODE_PASSTHRU: passthru, netlink.MACVLAN_MODE_SOURCE: "source",
+}
+
 // passthru is the macvlan mode in which one interface has exclusive use of its lower interface.
 const passthru = "passthru"
 
@@ -48,11 +54,7 @@ func modeOf(l netlink.Link) mode {
 	case *netlink.IPVtap:
 		return modeOf(&l.IPVlan)
 	case *netlink.Macvlan:
-		return mode{types.DeviceManagerTypeMacvlan, map[netlink.MacvlanMode]string{
-			netlink.MACVLAN_MODE_BRIDGE: "bridge", netlink.MACVLAN_MODE_PRIVATE: "private",
-			netlink.MACVLAN_MODE_VEPA: "vepa", netlink.MACVLAN_MODE_PASSTHRU: passthru,
-			netlink.MACVLAN_MODE_SOURCE: "source",
-		}[l.Mode]}
+		return mode{types.DeviceManagerTypeMacvlan, macvlanNames[l.Mode]}
 	case *netlink.IPVlan:
 		name := map[netlink.IPVlanMode]string{
 			netlink.IPVLAN_MODE_L2: "L2", netlink.IPVLAN_MODE_L3: "L3", netlink.IPVLAN_MODE_L3S: "L3S",
@@ -113,17 +115,18 @@ func (k kernel) sharesOf(parent *netlink.LinkAttrs) []share {
 }
 
 // shares returns the prepared subinterfaces whose parent is known.
-func (k kernel) shares() (shares []share) {
+func (k kernel) shares() []share { return slices.Collect(k.eachShare) }
+
+func (k kernel) eachShare(yield func(share) bool) {
 	if k.node == nil || k.node.PreparedShares == nil {
-		return nil
+		return
 	}
 	for _, p := range k.node.PreparedShares() {
 		l, ok := device.From(p.Device).(*link)
-		if ok && l.placement != nil {
-			shares = append(shares, share{l, p.Config, p.Attachment})
+		if ok && l.placement != nil && !yield(share{l, p.Config, p.Attachment}) {
+			return
 		}
 	}
-	return shares
 }
 
 // pendingMode returns why the configured mode of a parent cannot take effect yet, or "". It enters no namespace,
@@ -132,8 +135,8 @@ func (k kernel) pendingMode(found nicInfo, wanted mode) string {
 	if k.isForBridges() {
 		return ""
 	}
-	for _, s := range k.sharesOf(found.attrs) {
-		if s.mode().excludes(wanted) {
+	for s := range k.eachShare {
+		if hasName(found.attrs, s.placement.Parent) && s.mode().excludes(wanted) {
 			return problem.Sprintf("has pods in %s, so the change to %s is pending", s.mode(), wanted).
 				Fix("delete those pods, or undo the change")
 		}

@@ -8,8 +8,14 @@ package subinterface
 import (
 	"github.com/vishvananda/netlink"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
+
+var _ device.Share = (*link)(nil)
+
+// ShareOf implements [device.Share].
+func (l *link) ShareOf() string { return l.of }
 
 // sharedLinks remembers the host's interfaces by index, so that the subinterfaces of one parent cause one request.
 type sharedLinks map[int]netlink.Link
@@ -35,6 +41,9 @@ type rememberedLink struct {
 // remember keeps a macvlan interface for [share.recall]. Its lower interface is fixed, and no other interface can change
 // its mode, so only a new MTU below it is a reason to read it again. The executor notices if it leaves the pod.
 func (o *observed) remember() {
+	if last, found := o.kernel.state.remembered.Load(o.name); found && last.(rememberedLink).own == o.own {
+		return // It was recalled.
+	}
 	_, isMacvlan := o.own.(*netlink.Macvlan)
 	_, forced := o.kernel.state.forcedMTUs.Load(o.name)
 	if _, wrongMode := o.modeFault(); !isMacvlan || forced || wrongMode || o.attachment == nil {
