@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
@@ -108,6 +109,18 @@ func TestDeletedFilesAreRewritten(t *testing.T) {
 	require.NoError(t, os.RemoveAll(d.dir))
 	require.NoError(t, j.MarkNeedsReprepare(secondClaim), "a write does not wait for the next repair")
 	require.Len(t, contentOf(t, d.dir), 2)
+}
+
+func TestRepairNoticesADeletionAfterAQuietTime(t *testing.T) {
+	d := newDirectories(t)
+	j, _ := d.start(t)
+	require.NoError(t, j.MarkNeedsReprepare(firstClaim))
+	require.Eventually(t, func() bool { return j.Repair() == nil && j.repaired != dirStamps{} },
+		time.Minute, 50*time.Millisecond)
+	backup := filepath.Join(d.backup, "first.claim")
+	require.NoError(t, os.Remove(backup))
+	require.NoError(t, j.Repair())
+	require.FileExists(t, backup)
 }
 
 func TestRestoreFromBackup(t *testing.T) {
