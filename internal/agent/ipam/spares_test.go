@@ -33,7 +33,8 @@ func discardRow(*tables.DRAAllocation) error { return nil }
 
 func newSpareNode(t *testing.T, name string, objects *fakeObjects, s types.Subnet) *spareNode {
 	n := &spareNode{t: t, objects: objects, subnet: s}
-	n.BackgroundKeeper = NewBackgroundKeeper(Params{Logger: slog.New(slog.DiscardHandler), Objects: objects, Node: name}, nil)
+	params := Params{Logger: slog.New(slog.DiscardHandler), Objects: objects, Node: name}
+	n.BackgroundKeeper = NewBackgroundKeeper(params, nil)
 	go n.keepSpares(t.Context())
 	return n
 }
