@@ -40,9 +40,6 @@ func (a *allocation) probe(ctx context.Context, subnet types.Subnet, seed string
 		if ok, err := a.trySpares(ctx, subnet); ok || err != nil {
 			return ok, err
 		}
-		if a.usesSpares && a.spares.beginList(key) {
-			break
-		}
 		if !taken[addr] {
 			// The first choice is created without a prior read, so that a free address costs one request. In a crowded
 			// subnet that create would usually fail, after a journal write and at several times the cost of a read.

@@ -71,9 +71,9 @@ func (s *spares) take(key networkSubnet) (addr netip.Addr) {
 	return addr
 }
 
-// discard drops spares that have turned out to be outdated. A list then finds new ones sooner than reads do.
+// discard drops spares that have turned out to be outdated.
 func (s *spares) discard(key networkSubnet) {
-	s.with(key, func(k *stock) { k.free, k.misses = nil, missesPerList })
+	s.with(key, func(k *stock) { k.free, k.misses = nil, 0 })
 }
 
 // add keeps addresses that were found to be free.
@@ -98,7 +98,7 @@ func (s *spares) noteRead(key networkSubnet, isFree bool) {
 	})
 }
 
-// beginList reports whether the caller should list a block instead of reading more addresses. It tells only one caller.
+// beginList reports whether the caller should list a block instead of reading more addresses.
 func (s *spares) beginList(key networkSubnet) (isDue bool) {
 	s.with(key, func(k *stock) {
 		if isDue = k.misses >= missesPerList && key.prefix.Addr().BitLen()-key.prefix.Bits() <= maxListedBits; isDue {
