@@ -170,6 +170,12 @@ func (a *allocation) allocateInSubnet(ctx context.Context, subnet types.Subnet) 
 
 // allocateInBlock allocates an address in the block, and skips those that are known to be taken.
 func (a *allocation) allocateInBlock(ctx context.Context, subnet types.Subnet, block netip.Prefix, seed string, taken map[netip.Addr]bool) (bool, error) {
+	if a.usesSpares { // The names are enough, because a retry finds any object that this device had before a reboot.
+		if err := a.markTaken(ctx, a.row.Config.Network, block, taken); err != nil {
+			return false, err
+		}
+		return a.tryFree(ctx, subnet, freeIn(subnet.Addresses, block, taken, seed))
+	}
 	// A stale list costs at most one more attempt. Only a reservation needs a fresh list, because the pod must wait for
 	// its reserved address and not get another one.
 	fresh := ownerLabel(a.row) != ""
@@ -187,7 +193,11 @@ func (a *allocation) allocateInBlock(ctx context.Context, subnet types.Subnet, b
 			return ok, err
 		}
 	}
-	free := freeIn(subnet.Addresses, block, taken, seed)
+	return a.tryFree(ctx, subnet, freeIn(subnet.Addresses, block, taken, seed))
+}
+
+// tryFree allocates the first of the addresses that is still free. The later ones become spares.
+func (a *allocation) tryFree(ctx context.Context, subnet types.Subnet, free []netip.Addr) (bool, error) {
 	for i, addr := range free {
 		if ok, err := a.tryAddress(ctx, subnet, addr); ok || err != nil {
 			if ok && a.usesSpares {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/util/crashpoint"
@@ -147,6 +148,10 @@ type createdObjects struct {
 
 func (c *createdObjects) getCached(ctx context.Context, name string) (*v2alpha1.CiliumNetworkDriverAddress, error) {
 	return cachedGet(c.Objects)(ctx, name)
+}
+
+func (c *createdObjects) namesInBlock(ctx context.Context, network, block string) (sets.Set[string], error) {
+	return namesInBlock(ctx, c.Objects, network, block)
 }
 
 func (c *createdObjects) Create(ctx context.Context, address *v2alpha1.CiliumNetworkDriverAddress) error {

@@ -14,7 +14,9 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/sets"
 	coreclient "k8s.io/client-go/kubernetes/typed/core/v1"
+	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/flowcontrol"
 
@@ -34,6 +36,8 @@ type Client struct {
 	custom rest.Interface
 	params runtime.ParameterCodec
 	gets   flowcontrol.RateLimiter
+	// names reads only the metadata of addresses.
+	names metadata.ResourceInterface
 }
 
 var (
@@ -41,6 +45,7 @@ var (
 	_ namedReader  = (*Client)(nil)
 	_ Objects      = (*Client)(nil)
 	_ cachedGetter = (*Client)(nil)
+	_ nameLister   = (*Client)(nil)
 )
 
 // NewClient returns a client for the API server in config. Except for Get, it shares the rate limiter of core.
@@ -51,8 +56,14 @@ func NewClient(config *rest.Config, core coreclient.CoreV1Interface) (*Client, e
 	if err != nil {
 		return nil, fmt.Errorf("create the client for networks and addresses: %w", err)
 	}
-	gets := flowcontrol.NewTokenBucketRateLimiter(getQPS, getBurst)
-	return &Client{core: core, custom: custom, params: params, gets: gets}, nil
+	partial, err := metadata.NewForConfig(config)
+	if err != nil {
+		return nil, fmt.Errorf("create the client for the names of addresses: %w", err)
+	}
+	return &Client{
+		core: core, custom: custom, params: params, gets: flowcontrol.NewTokenBucketRateLimiter(getQPS, getBurst),
+		names: partial.Resource(v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.AddressResource)),
+	}, nil
 }
 
 // ListNetworks implements [Reader].
@@ -131,6 +142,20 @@ func (c *Client) InBlock(ctx context.Context, network, block string, fresh bool)
 		options.ResourceVersion = "0"
 	}
 	return c.list(ctx, options)
+}
+
+// namesInBlock implements [nameLister].
+func (c *Client) namesInBlock(ctx context.Context, network, block string) (sets.Set[string], error) {
+	selector := labels.Set{v2alpha1.LabelNetwork: network, v2alpha1.LabelBlock: block}
+	list, err := c.names.List(ctx, metav1.ListOptions{LabelSelector: selector.String(), ResourceVersion: "0"})
+	if err != nil {
+		return nil, err
+	}
+	names := sets.New[string]()
+	for i := range list.Items {
+		names.Insert(list.Items[i].Name)
+	}
+	return names, nil
 }
 
 // Reserved implements [Objects].

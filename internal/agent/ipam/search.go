@@ -13,6 +13,7 @@ import (
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/util/pause"
@@ -95,14 +96,9 @@ func (k *Keeper) searchSpares(ctx context.Context, key networkSubnet, subnet typ
 			break
 		}
 		if k.spares.beginList(key) {
-			objects, err := k.objects.InBlock(ctx, key.network, v2alpha1.AddressBlock(addr), false)
-			if err != nil {
-				return err
-			}
 			taken := map[netip.Addr]bool{}
-			for i := range objects {
-				other, _ := netip.ParseAddr(objects[i].Spec.Address)
-				taken[other] = true
+			if err := k.markTaken(ctx, key.network, blockOf(addr), taken); err != nil {
+				return err
 			}
 			k.spares.add(key, freeIn(subnet.Addresses, blockOf(addr), taken, seed)...)
 			break
@@ -113,6 +109,38 @@ func (k *Keeper) searchSpares(ctx context.Context, key networkSubnet, subnet typ
 		}
 		if k.spares.noteRead(key, err != nil); err != nil {
 			k.spares.add(key, addr)
+		}
+	}
+	return nil
+}
+
+// nameLister is an optional extension of [Objects], which is released and so cannot get another method.
+type nameLister interface {
+	// namesInBlock is InBlock from the API server's cache for the names alone, which costs far less CPU time.
+	namesInBlock(ctx context.Context, network, block string) (sets.Set[string], error)
+}
+
+func namesInBlock(ctx context.Context, objects Objects, network, block string) (sets.Set[string], error) {
+	if lister, ok := objects.(nameLister); ok {
+		return lister.namesInBlock(ctx, network, block)
+	}
+	list, err := objects.InBlock(ctx, network, block, false)
+	names := sets.New[string]()
+	for i := range list {
+		names.Insert(list[i].Name)
+	}
+	return names, err
+}
+
+// markTaken adds the block's addresses that have an object to the set taken.
+func (k *Keeper) markTaken(ctx context.Context, network string, block netip.Prefix, taken map[netip.Addr]bool) error {
+	names, err := namesInBlock(ctx, k.objects, network, v2alpha1.AddressBlock(block.Addr()))
+	if err != nil {
+		return fmt.Errorf("list the addresses in %s: %w", block, err)
+	}
+	for addr := block.Addr(); block.Contains(addr); addr = addr.Next() {
+		if names.Has(v2alpha1.AddressName(network, addr)) {
+			taken[addr] = true
 		}
 	}
 	return nil
