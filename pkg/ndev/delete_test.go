@@ -106,7 +106,8 @@ func (s *site) testInUse(t *testing.T) {
 	require.Empty(t, s.snapshot(t))
 }
 
-// testRefusedPod checks that a namespace that may not join blocks the deletion only with a device that is on the network.
+// testRefusedPod checks that a namespace that may not join blocks the deletion only with a device that is on the
+// network.
 func (s *site) testRefusedPod(t *testing.T) {
 	for network, blocks := range map[string]bool{"": false, "own": false, "lan": true} {
 		t.Run(network, func(t *testing.T) {
@@ -137,8 +138,8 @@ func (f afterEachLine) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// testInterruptedDelete stops the command after each of its steps. The operator would replace the class and the template
-// of this network.
+// testInterruptedDelete stops the command after each of its steps. The operator would replace the class and the
+// template of this network.
 func (s *site) testInterruptedDelete(t *testing.T) {
 	s.must(t, createLAN+" --wait=false")
 	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork, metadata: {name: lan},

@@ -171,7 +171,8 @@ func emptyList(path, resource string) map[string]any {
 	if parts[0] == "apis" {
 		version = parts[1] + "/" + parts[2]
 	}
-	return map[string]any{"kind": cmp.Or(kinds[resource], "List"), "apiVersion": version, "metadata": metav1.ListMeta{}, "items": []any{}}
+	kind := cmp.Or(kinds[resource], "List")
+	return map[string]any{"kind": kind, "apiVersion": version, "metadata": metav1.ListMeta{}, "items": []any{}}
 }
 
 // only removes the objects of the resource for which keep returns false.

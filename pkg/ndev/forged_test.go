@@ -152,7 +152,8 @@ func TestNoCommandRepeatsForgedText(t *testing.T) {
 				api, tenants := newFakeAPI(t, "testdata/networks.yaml"), newFakeAPI(t, "testdata/tenant.yaml").objects
 				api.page, api.denied["pods"] = 100, cmd.Name() == "connectivity"
 				api.allowsUnpaged = true
-				api.objects[v2alpha1.NetworkResource][0].SetAnnotations(map[string]string{"networkdriver.cilium.io/ndev-created": "lan"})
+				api.objects[v2alpha1.NetworkResource][0].SetAnnotations(
+					map[string]string{"networkdriver.cilium.io/ndev-created": "lan"})
 				for _, config := range api.objects[v2alpha1.NodeConfigResource] {
 					config.Object["spec"].(map[string]any)["driverName"] = v2alpha1.DefaultDriverName
 				}

@@ -32,7 +32,7 @@ create)
   grep -qx resource.k8s.io/v1 <<<"$versions" ||
     fail "The cluster is older than Kubernetes 1.34. Run make kind-down, and install kind 0.31 or later."
   if kubectl get nodes -o 'jsonpath={..kubeletVersion}' | grep -Eq 'v1\.34\.[01]([^0-9]|$)'; then
-    echo "Warning: a kubelet before 1.34.2 stops preparing claims after 30 idle minutes. Install kind 0.31 or later." >&2
+    echo "Warning: kubelet before 1.34.2 stops preparing claims after 30 idle minutes. Install kind 0.31 or later." >&2
   fi
   ;;
 load)

@@ -49,11 +49,13 @@ func TestRefusals(t *testing.T) {
 		"a bridge of OVS":         has(on("type: bridge, bridge: br0")+state("{name: br0, type: ovs-bridge}"), stops),
 		"a bridge to create":      has(on("type: bridge, bridge: br0")+state(""), starts),
 
-		"ipvlan on any NIC":       has(on(ipvlan+"eth0"), may, "use macvlan then"),
-		"ipvlan on the node's":    has(on(ipvlan+"eth0")+state(""), stops, "default route"),
-		"ipvlan on a spare NIC":   has(on(ipvlan+"eth1")+state("{name: eth1}"), changes),
-		"ipvlan beside a Node IP": has(on(ipvlan+"eth1")+state("{name: eth1, ipv4: {address: [{ip: 10.1.0.2}]}}")+node("v1.36.0"), stops),
-		"ipvlan on a VLAN":        has(on(ipvlan+"eth1.5, ipam: {type: whereabouts, range: 10.2.0.0/24}")+node("v1.36.0"), changes),
+		"ipvlan on any NIC":     has(on(ipvlan+"eth0"), may, "use macvlan then"),
+		"ipvlan on the node's":  has(on(ipvlan+"eth0")+state(""), stops, "default route"),
+		"ipvlan on a spare NIC": has(on(ipvlan+"eth1")+state("{name: eth1}"), changes),
+		"ipvlan beside a Node IP": has(on(ipvlan+"eth1")+state("{name: eth1, ipv4: {address: [{ip: 10.1.0.2}]}}")+
+			node("v1.36.0"), stops),
+		"ipvlan on a VLAN": has(on(ipvlan+"eth1.5, ipam: {type: whereabouts, range: 10.2.0.0/24}")+
+			node("v1.36.0"), changes),
 		"ipvlan on the node's VLAN": has(on(ipvlan+"eth1.5, ipam: {type: whereabouts, range: 10.1.0.0/24}")+node("v1.36.0"),
 			may),
 		"DHCP in the mode L3": has(on(ipvlan+"eth1, mode: l3, ipam: {type: dhcp}"), stops, "use l2"),

@@ -15,9 +15,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Confine quotes each name in an object that the API server has not validated, unless that name is one word. Each reader
-// of the plugin calls it, so that no command can put such a name into its own sentence. A quoted name matches no object.
-// Messages stay as they are, and need [Quote].
+// Confine quotes each name in an object that the API server has not validated, unless that name is one word. Each
+// reader of the plugin calls it, so that no command can put such a name into its own sentence. A quoted name matches no
+// object. Messages stay as they are, and need [Quote].
 func Confine(object any) {
 	if o, ok := object.(metav1.Object); ok {
 		owners := o.GetOwnerReferences()

@@ -15,7 +15,8 @@ func EditClusterConfig(config *v2alpha1.CiliumNetworkDriverClusterConfig) string
 	return edit(config, "ndcc", config.Name)
 }
 
-// edit names the file of a config if a tool would revert kubectl's change. object is the config, or is generated from it.
+// edit names the file of a config if a tool would revert kubectl's change. object is the config, or is generated from
+// it.
 func edit(object metav1.Object, shortKind, name string) string {
 	if tool := ownership.Tool(object); tool != "" {
 		kind := map[string]string{"ndcc": "ClusterConfig", "ndnc": "NodeConfig"}[shortKind]

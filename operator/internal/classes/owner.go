@@ -65,8 +65,8 @@ func (w owner) keepOrDelete(ctx context.Context, o client.Object, isWanted, isUs
 		client.Preconditions{UID: new(o.GetUID()), ResourceVersion: new(o.GetResourceVersion())})
 }
 
-// create first checks the cached network. Whoever deletes or narrows a network and then deletes its objects must not see
-// them return, and the caches can get those events in either order.
+// create first checks the cached network. Whoever deletes or narrows a network and then deletes its objects must not
+// see them return, and the caches can get those events in either order.
 func (w owner) create(ctx context.Context, o client.Object) error {
 	now := &network{}
 	if err := w.live.Get(ctx, client.ObjectKeyFromObject(w.network), now); err != nil {

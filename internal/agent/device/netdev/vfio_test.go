@@ -387,6 +387,7 @@ func TestNoticeOfACardInUse(t *testing.T) {
 		}
 		require.Equal(t, "[]", notices(), "the node does not use its port")
 		h.routes = []hostnet.DefaultRoute{{Index: 3}}
-		require.Equal(t, c.noticed, regexp.MustCompile("CardInUse Notice .*support-multi-driver=1").MatchString(notices()), name)
+		notice := regexp.MustCompile("CardInUse Notice .*support-multi-driver=1")
+		require.Equal(t, c.noticed, notice.MatchString(notices()), name)
 	}
 }

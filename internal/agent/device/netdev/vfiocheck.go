@@ -81,13 +81,15 @@ func (m *Manager) checkInterface(c card, link *netlink.LinkAttrs, view *hostnet.
 	return m.checkFunction(c)
 }
 
-// cardsInUse returns a notice for each card of the driver i40e that has both a port for pods with vfio-pci and a port of
-// the node. DPDK's driver writes the registers that all ports of such a card share.
+// cardsInUse returns a notice for each card of the driver i40e that has both a port for pods with vfio-pci and a port
+// of the node. DPDK's driver writes the registers that all ports of such a card share.
 func (m *Manager) cardsInUse(published []types.Device, cards []card, links []netlink.Link, view *hostnet.View,
 ) (notices []v2alpha1.Problem) {
 	slotOf := func(addr string) string { return strings.TrimSuffix(addr, filepath.Ext(addr)) }
 	for _, c := range cards {
-		own := slices.IndexFunc(links, func(l netlink.Link) bool { return c.id.Matches(l) && view.Need(l.Attrs().Index) != "" })
+		own := slices.IndexFunc(links, func(l netlink.Link) bool {
+			return c.id.Matches(l) && view.Need(l.Attrs().Index) != ""
+		})
 		if c.driver != "i40e" || own < 0 {
 			continue
 		}

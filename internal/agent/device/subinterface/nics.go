@@ -48,8 +48,8 @@ func hasName(attrs *netlink.LinkAttrs, name string) bool {
 }
 
 // byAlias returns the interfaces that a parent's name stands for if no interface has that name. Talos gives a NIC such
-// an alias for each device selector, and names VLAN interfaces after it. A bridge is found only by its name, because the
-// agent may have to create it, and the name of the default parent has its own meaning.
+// an alias for each device selector, and names VLAN interfaces after it. A bridge is found only by its name, because
+// the agent may have to create it, and the name of the default parent has its own meaning.
 func (k kernel) byAlias(links []netlink.Link) map[string][]netlink.Link {
 	found := map[string][]netlink.Link{}
 	for _, l := range links {
