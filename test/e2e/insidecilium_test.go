@@ -122,10 +122,14 @@ func (e *T) requirePrimaryNetworkWorks() {
 	e.waitRunning("plain")
 	address := e.mustShell("kubectl get service server -o jsonpath={.spec.clusterIP}")
 	e.eventually("the Service", func() string {
-		out, _ := e.inPod("plain", "wget -q -T 3 -O - http://"+address)
-		return problemIf(out != "served", out)
+		out, _ := e.inContainer(e.getPod("plain"), httpGet(address, 80, "/"))
+		return problemIf(!strings.HasSuffix(out, "served"), out)
 	})
 	e.deletePods("plain")
+}
+
+func httpGet(host string, port int, path string) string {
+	return fmt.Sprintf(`sh -c '(printf "GET %s HTTP/1.0\r\n\r\n"; sleep 1) | nc -w 3 %s %d'`, path, host, port)
 }
 
 // ciliumPod waits for the only running pod with a label, such as Cilium's agent on node1.
@@ -161,10 +165,10 @@ func (e *T) useToolsInsideCilium() {
 	e.waitOutput(e.ciliumAgent, "cilium-dbg version", "Daemon: 1.20.5 networkdriver-")
 	e.waitOutput(e.ciliumAgent, "cilium-dbg statedb", "networkdriver-dra-allocations", `"lan"`)
 	e.waitOutput(e.ciliumAgent, "networkdriver-dbg networkdriver", "client", "Attached")
-	e.waitOutput(e.ciliumAgent, "networkdriver-dbg networkdriver check", lab.Uplink)
+	e.waitOutput(e.ciliumAgent, "networkdriver-dbg networkdriver check", "connected")
 	e.waitOutput(e.ciliumAgent, "sh -c 'networkdriver-dbg bugreport | /bin/busybox tar -tz'", "journal")
-	e.waitOutput(e.ciliumAgent, "wget -q -O - http://127.0.0.1:9962/metrics", "cilium_networkdriver_registered 1")
-	e.waitOutput(e.ciliumAgent, "wget -q -O - http://"+e.ciliumOperator().Status.HostIP+":9963/metrics",
+	e.waitOutput(e.ciliumAgent, httpGet("127.0.0.1", 9962, "/metrics"), "cilium_networkdriver_registered 1")
+	e.waitOutput(e.ciliumAgent, httpGet(e.ciliumOperator().Status.HostIP, 9963, "/metrics"),
 		"cilium_networkdriver_operator_leader 1")
 	e.eventually("the webhook", func() string {
 		out, err := e.Shell(e.ctx, repository, fmt.Sprintf(lanPod, "annotated", "node1", withAnnotation, ""), nil)
