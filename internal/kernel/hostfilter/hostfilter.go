@@ -34,9 +34,9 @@ type chainKey struct {
 	name  string
 }
 
-// Open lists the chains of the namespace at a path, or of the caller's if that is empty. sysfs and sysctls are that
-// namespace's /sys and /proc/sys/net.
-func Open(netns, sysfs, sysctls string) (_ *Rules, err error) {
+// Open reads the forward chains of the namespace at a path, or of the caller's if that is empty. sysfs and sysctls are
+// that namespace's /sys and /proc/sys/net.
+func (h *Hooks) Open(netns, sysfs, sysctls string) (_ *Rules, err error) {
 	options := []nftables.ConnOption{nftables.AsLasting()}
 	if netns != "" {
 		ns, err := netnamespace.Open(netns)
@@ -50,15 +50,9 @@ func Open(netns, sysfs, sysctls string) (_ *Rules, err error) {
 	if r.conn, err = nftables.New(options...); err != nil {
 		return nil, fmt.Errorf("connect to nftables: %w", err)
 	}
-	chains, err := r.conn.ListChains()
-	if err != nil {
+	if r.forward, err = h.forwardChains(r.conn, netns); err != nil {
 		r.Close()
-		return nil, fmt.Errorf("list the chains of nftables: %w", err)
-	}
-	for _, c := range chains {
-		if c.Hooknum != nil && *c.Hooknum == *nftables.ChainHookForward {
-			r.forward = append(r.forward, c)
-		}
+		return nil, err
 	}
 	return r, nil
 }

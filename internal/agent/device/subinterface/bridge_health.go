@@ -146,7 +146,8 @@ func (m bridgeManager) Examine(_ context.Context, devices []types.Prepared, _ bo
 	var firewall *hostfilter.Rules
 	if slices.ContainsFunc(devices, func(d types.Prepared) bool { return d.Attachment != nil }) {
 		// A kernel without nftables has no rules that the agent could read.
-		if firewall, _ = hostfilter.Open(m.kernel.netns, m.kernel.sysfs, m.kernel.sysctls); firewall != nil {
+		firewall, _ = m.kernel.state.hooks.Open(m.kernel.netns, m.kernel.sysfs, m.kernel.sysctls)
+		if firewall != nil {
 			defer firewall.Close()
 		}
 	}

@@ -44,9 +44,10 @@ func (m *Manager) Examine(_ context.Context, devices []types.Prepared, _ bool) (
 
 // WatchLinks implements [device.Manager].
 func (m *Manager) WatchLinks(ctx context.Context, notify func()) error {
-	return m.kernel.watch(ctx, notify, func(l netlink.Link) bool {
-		watched := m.kernel.state.watched.Load()
-		return watched != nil && (*watched)[l.Attrs().Index]
+	return rtlink.Subscribe(ctx, m.kernel.netns, notify, func(l netlink.Link) {
+		if watched := m.kernel.state.watched.Load(); watched != nil && (*watched)[l.Attrs().Index] {
+			notify()
+		}
 	})
 }
 

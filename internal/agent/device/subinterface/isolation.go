@@ -52,7 +52,7 @@ func (k kernel) checkIsolation(parents []Parent) error {
 		return err
 	}
 	defer h.Close()
-	links, err := h.List()
+	links, err := k.state.links.list(h)
 	if err != nil {
 		return err
 	}

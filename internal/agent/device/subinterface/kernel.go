@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/agent/netmanager"
+	"github.com/cilium/networkdriver/internal/kernel/hostfilter"
 	"github.com/cilium/networkdriver/internal/kernel/linkmark"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/keylock"
@@ -75,6 +76,9 @@ type state struct {
 	uplinks   lastUplinks
 	// watched holds the indexes of the interfaces that the last Examine has read.
 	watched atomic.Pointer[map[int]bool]
+	// links and hooks save the periodic checks from reading an object for each pod or endpoint of the node.
+	links hostLinks
+	hooks hostfilter.Hooks
 	// defaultNIC is the last result of [kernel.chooseDefault].
 	defaultNIC atomic.Pointer[defaultChoice]
 }
@@ -87,14 +91,6 @@ func (k kernel) openHost() (*nic.Place, error) {
 		return nic.OpenOwn(k.log, "")
 	}
 	return nic.Open(k.log, k.netns, "")
-}
-
-func (k kernel) watch(ctx context.Context, notify func(), matters func(netlink.Link) bool) error {
-	return rtlink.Subscribe(ctx, k.netns, notify, func(l netlink.Link) {
-		if matters(l) {
-			notify()
-		}
-	})
 }
 
 // isOurs reports whether this package created the interface for the device with the given host name and alias, for any
@@ -111,7 +107,7 @@ func (k kernel) find(h *rtlink.Conn, device string) (netlink.Link, error) {
 	if err != nil || l != nil && matches(l) {
 		return l, err
 	}
-	all, err := h.List() // the interface may have returned from a pod under another name
+	all, err := linksOfKind(h, k.kind) // the interface may have returned from a pod under another name
 	if err != nil {
 		return nil, err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
 // Manager implements [device.Manager] for either macvlan or ipvlan.
@@ -55,8 +56,12 @@ func (m *Manager) sweep(ctx context.Context) error {
 }
 
 func (m *Manager) watch(ctx context.Context, notify func()) error {
-	return m.kernel.watch(ctx, notify, func(l netlink.Link) bool {
-		return isParent(l, m.resolvedParents()) || m.kernel.isForBridges() && isUplink(l)
+	links := &m.kernel.state.links
+	defer links.outdate(false)
+	return rtlink.Subscribe(ctx, m.kernel.netns, func() { links.outdate(true); notify() }, func(l netlink.Link) {
+		if links.outdate(true); isParent(l, m.resolvedParents()) || m.kernel.isForBridges() && isUplink(l) {
+			notify()
+		}
 	})
 }
 

@@ -83,7 +83,7 @@ func (k kernel) nics() (map[string]nicInfo, error) {
 		return nil, err
 	}
 	defer h.Close()
-	links, err := h.List()
+	links, err := k.state.links.list(h)
 	if err != nil {
 		return nil, err
 	}
@@ -192,6 +192,8 @@ func (k kernel) unsuitable(l netlink.Link, names map[int]string) string {
 		return "was created by the driver, which gives it to a pod or removes it"
 	case attrs.MasterIndex != 0:
 		return "is a port of " + names[attrs.MasterIndex]
+	case l.Type() == "veth": // This saves a look at sysfs for each pod.
+		return ""
 	}
 	if _, err := os.Lstat(filepath.Join(k.sysfs, "class/net", attrs.Name, "device/physfn")); err == nil {
 		return "is a VF, which is given to pods as a whole"

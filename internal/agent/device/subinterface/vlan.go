@@ -252,7 +252,7 @@ func (k kernel) sweepVLANs(ctx context.Context, parents []Parent) error {
 		return err
 	}
 	defer h.Close()
-	links, err := h.List()
+	links, err := k.state.links.list(h.Conn)
 	for _, l := range links {
 		v, ok := l.(*netlink.Vlan)
 		if ok && isIdleVLAN(v) && isOnParent(v, links, parents) {

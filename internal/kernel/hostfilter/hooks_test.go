@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package hostfilter
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+)
+
+func TestLargeRulesetIsNotListedAtEachCheck(t *testing.T) {
+	testenv.Privileged(t)
+	netns := testenv.NetNS(t)
+	nft := func(script string) {
+		command := testenv.Command(t, netns, "nft", "-f", "-")
+		command.Stdin = strings.NewReader(script)
+		out, err := command.CombinedOutput()
+		require.NoError(t, err, "%s", out)
+	}
+	var script strings.Builder
+	for i := range 1000 {
+		fmt.Fprintf(&script, "add chain bridge t endpoint%d\n", i)
+	}
+	nft("add table bridge t\n" + script.String())
+	synctest.Test(t, func(t *testing.T) {
+		var hooks Hooks
+		blocks := func() bool {
+			rules, err := hooks.Open(netns, "", "")
+			require.NoError(t, err)
+			defer rules.Close()
+			_, found := rules.Blocks(Flow{Bridge: "br0"})
+			return found
+		}
+		const chain = "add chain bridge t c { type filter hook forward priority 0; policy %s; }"
+		require.False(t, blocks())
+		nft(fmt.Sprintf(chain, "drop"))
+		require.False(t, blocks(), "only a list finds the new chain")
+		time.Sleep(restPerThousand)
+		require.True(t, blocks())
+		for _, policy := range []string{"accept", "drop"} {
+			nft(fmt.Sprintf(chain, policy))
+			require.Equal(t, policy == "drop", blocks(), "a known chain is read at each check")
+		}
+		nft("delete chain bridge t c")
+		require.False(t, blocks())
+	})
+}
