@@ -498,9 +498,14 @@ bench-peers: build $(LAB) ## On this kernel and a real API server: 1, 50 and 500
 	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkPeers' -benchtime 1x -timeout 30m ./test/fleet -agent $(CURDIR)/bin/cilium-agent $(BENCH_FLAGS)
 
 .PHONY: bench-idle
-bench-idle: build $(LAB) ## On this kernel: the CPU time of an idle agent with 30 pods. BENCH_FLAGS="-compare PROGRAM" adds another agent. Needs root.
+bench-idle: build $(LAB) ## On this kernel: the CPU time of an idle agent with 30 and 250 pods, over five minutes. BENCH_FLAGS="-compare PROGRAM" adds another agent. Needs root.
 	$(LAB) build --control-plane
-	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkIdle$$' -benchtime 1x ./test/fleet -agent $(CURDIR)/bin/cilium-agent $(BENCH_FLAGS)
+	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkIdle$$' -benchtime 1x -timeout 30m ./test/fleet -agent $(CURDIR)/bin/cilium-agent $(BENCH_FLAGS)
+
+.PHONY: bench-burst
+bench-burst: build $(LAB) ## On this kernel: 1,000 pods that take the last addresses of a network, and the agent's memory when 110 pods start after a reboot. Needs root.
+	$(LAB) build --control-plane
+	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkBurst' -benchtime 1x -timeout 30m ./test/fleet -agent $(CURDIR)/bin/cilium-agent $(BENCH_FLAGS)
 
 .PHONY: bench-node
 bench-node: ## On an emulated node: time to bind vfio-pci and to attach a physical NIC and a macvlan device, beside the kernel's share, and throughput under a policy.
