@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
 	"github.com/cilium/networkdriver/internal/agent/device/kinds"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/watchable"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -112,8 +113,8 @@ func (r *managerRunner) start(ctx context.Context, health cell.Health, config an
 	var running sync.WaitGroup
 	manager := r.make(config)
 	snapshots := make(chan types.Snapshot)
-	running.Go(func() { r.publish(ctx, config, snapshots) })
-	running.Go(func() {
+	running.Go(panics.Guard(func() { r.publish(ctx, config, snapshots) }))
+	running.Go(panics.Guard(func() {
 		r.supervisor.run(ctx, health, managerJobName(r.Type), func(ctx context.Context) error {
 			return manager.Run(ctx, func(s types.Snapshot) {
 				select {
@@ -122,7 +123,7 @@ func (r *managerRunner) start(ctx context.Context, health cell.Health, config an
 				}
 			})
 		})
-	})
+	}))
 	return func() {
 		cancel()
 		running.Wait()

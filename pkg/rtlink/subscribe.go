@@ -13,6 +13,8 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/internal/util/panics"
 )
 
 // Subscribe calls changed for every link in a namespace that is added, changed or removed. It returns an error when the
@@ -41,7 +43,7 @@ func SubscribeRaw(ctx context.Context, path string, ready func(), changed func(s
 		return fmt.Errorf("subscribe to link events: %w", err)
 	}
 	defer socket.Close()
-	defer context.AfterFunc(ctx, func() { socket.Close() })() // in Cilium's version of the library, Close has a result
+	defer context.AfterFunc(ctx, panics.Guard(func() { socket.Close() }))() // in Cilium's version of the library, Close has a result
 	ready()
 	for {
 		messages, from, err := socket.Receive()

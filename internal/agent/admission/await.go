@@ -15,6 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/dra/claiminfo"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -34,7 +35,7 @@ const prepareTime = 7 * time.Second
 func (c *Checker) AwaitDevices(ctx context.Context, claim *resourceapi.ResourceClaim) {
 	patient, giveUp := context.WithCancel(ctx)
 	defer giveUp()
-	patience := time.AfterFunc(c.HolderPatience, giveUp)
+	patience := time.AfterFunc(c.HolderPatience, panics.Guard(giveUp))
 	defer patience.Stop()
 	for _, result := range claiminfo.Results(claim, c.DriverName) {
 		pool, ours := pools.Configured(c.NodeName, result.Pool)

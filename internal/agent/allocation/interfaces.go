@@ -13,6 +13,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/podinterface"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -97,7 +98,7 @@ func (m *Manager) startInterfaceStep(ctx context.Context, step Step, key Key) {
 	m.mu.Unlock()
 
 	i, end := t.podInterface.Interface, m.running.Begin(fmt.Sprintf("step %s for %s", step, key))
-	go func() {
+	go panics.Guard(func() {
 		defer end()
 		defer cancel()
 		final, err := m.runInterfaceStep(ctx, step, i, failed)
@@ -116,7 +117,7 @@ func (m *Manager) startInterfaceStep(ctx context.Context, step Step, key Key) {
 				t.schedule = t.schedule.after(step, m.Now())
 			}
 		})
-	}()
+	})()
 }
 
 // runInterfaceStep runs one step. final is true if the step need not run again after a success.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/podinterface"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -87,7 +88,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	defer running.Wait()
 	defer queue.ShutDown()
 	for range workers {
-		running.Go(func() { m.work(ctx, queue) })
+		running.Go(panics.Guard(func() { m.work(ctx, queue) }))
 	}
 
 	sandboxEnded := m.Executor.SandboxEnded()

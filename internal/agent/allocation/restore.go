@@ -29,6 +29,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/journal"
 	"github.com/cilium/networkdriver/internal/util/backoff"
 	"github.com/cilium/networkdriver/internal/util/crashpoint"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -297,10 +298,10 @@ func (r *Restorer) readAll(ctx context.Context, claims []*podClaim) ([]*podClaim
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(readers)
 	for _, c := range claims {
-		group.Go(func() (err error) {
+		group.Go(panics.Guard(func() (err error) {
 			c.object, err = r.read(groupCtx, c)
 			return err
-		})
+		}))
 	}
 	if err := group.Wait(); err != nil {
 		return nil, err

@@ -26,6 +26,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/dra/claiminfo"
 	"github.com/cilium/networkdriver/internal/util/keylock"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/truncate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -189,12 +190,12 @@ func (w *Writer) Run(ctx context.Context) error {
 	queue := w.startQueue()
 	var running sync.WaitGroup
 	for range writers {
-		running.Go(func() { w.work(ctx, queue) })
+		running.Go(panics.Guard(func() { w.work(ctx, queue) }))
 	}
 	defer running.Wait()
 	defer queue.ShutDown()
 	if w.Faults != nil {
-		running.Go(func() { w.followFaults(ctx, queue) })
+		running.Go(panics.Guard(func() { w.followFaults(ctx, queue) }))
 	}
 
 	for {

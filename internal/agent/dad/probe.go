@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/agent/packet"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
@@ -68,11 +69,11 @@ func (p Prober) Probe(ctx context.Context, a *types.Attachment, addresses []neti
 	conflicts := make([]Conflict, len(addresses))
 	var probing errgroup.Group
 	for i, address := range addresses {
-		probing.Go(func() (err error) {
+		probing.Go(panics.Guard(func() (err error) {
 			conflicts[i].Address = address.Addr()
 			conflicts[i].MAC, err = from.probe(ctx, address.Addr())
 			return err
-		})
+		}))
 	}
 	if err := probing.Wait(); err != nil {
 		return nil, err

@@ -25,6 +25,7 @@ import (
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/keylock"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -137,7 +138,7 @@ func (c *Client) tryInTurn(ctx context.Context, a *acquisition) (*types.Lease, e
 	}
 	unlock = sync.OnceFunc(unlock)
 	defer unlock()
-	defer time.AfterFunc(turnTime, unlock).Stop()
+	defer time.AfterFunc(turnTime, panics.Guard(unlock)).Stop()
 	return a.try(ctx)
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
 	"github.com/cilium/networkdriver/internal/util/backoff"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -179,7 +180,7 @@ func (d *Driver) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		once.Do(func() { publishing.Go(publish) })
+		once.Do(func() { publishing.Go(panics.Guard(publish)) })
 
 		since := time.Now()
 		lost := server.watch(ctx)

@@ -21,6 +21,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/allocation"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/objects/problem"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/slots"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -207,12 +208,12 @@ func each[C, R any](cs []C, work func(C) (kubetypes.UID, R)) map[kubetypes.UID]R
 	var mu sync.Mutex // guards results
 	results := make(map[kubetypes.UID]R, len(cs))
 	for _, c := range cs {
-		wg.Go(func() {
+		wg.Go(panics.Guard(func() {
 			uid, result := work(c)
 			mu.Lock()
 			defer mu.Unlock()
 			results[uid] = result
-		})
+		}))
 	}
 	wg.Wait()
 	return results

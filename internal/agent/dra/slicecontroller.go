@@ -12,6 +12,8 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/workqueue"
 	"k8s.io/dynamic-resource-allocation/resourceslice"
+
+	"github.com/cilium/networkdriver/internal/util/panics"
 )
 
 // sliceController holds the DRA library's controller. That controller keeps its owner's UID for its lifetime, and the
@@ -56,7 +58,7 @@ func (w *sliceWriter) write(ctx context.Context, resources *resourceslice.Driver
 	}
 	following, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
-	running.Go(func() { w.followNode(following) })
+	running.Go(panics.Guard(func() { w.followNode(following) }))
 	c.stopFollowing = func() { cancel(); running.Wait() }
 	return nil
 }

@@ -8,6 +8,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/cilium/networkdriver/internal/util/panics"
 )
 
 const (
@@ -48,7 +50,7 @@ func (l *sliceLosses) synced(pool string, creations int64, expired func()) {
 	if p.complete && creations > l.creations {
 		p.count, p.last = p.recent()+1, time.Now()
 		l.stopTimer()
-		l.expiry = time.AfterFunc(lossInterval, expired)
+		l.expiry = time.AfterFunc(lossInterval, panics.Guard(expired))
 	}
 	if l.pools == nil {
 		l.pools = map[string]poolLosses{}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
 	"github.com/cilium/networkdriver/internal/agent/health"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -68,7 +69,7 @@ func (p *publisher) faultsToPublish(txn statedb.ReadTxn, watch *statedb.WatchSet
 	}
 	if wait := faultInterval - time.Since(p.faultsChangedAt); wait > 0 {
 		due := make(chan struct{})
-		time.AfterFunc(wait, func() { close(due) })
+		time.AfterFunc(wait, panics.Guard(func() { close(due) }))
 		watch.Add(due)
 		return p.publishedFaults
 	}

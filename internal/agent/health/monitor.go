@@ -18,6 +18,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
 	"github.com/cilium/networkdriver/internal/agent/device/rescan"
 	"github.com/cilium/networkdriver/internal/util/logonce"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -144,7 +145,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		for _, manager := range seen.examined {
 			if e, found := unwatched[manager]; found {
 				delete(unwatched, manager)
-				watching.Go(func() { rescan.Follow(ctx, m.Logger, e.WatchLinks, links) })
+				watching.Go(panics.Guard(func() { rescan.Follow(ctx, m.Logger, e.WatchLinks, links) }))
 			}
 		}
 		m.reportFailedMembers(seen)

@@ -16,6 +16,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/util/crashpoint"
 	"github.com/cilium/networkdriver/internal/util/keylock"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/watchable"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -73,8 +74,8 @@ func (b *BackgroundKeeper) Allocate(ctx context.Context, row *tables.DRAAllocati
 func (b *BackgroundKeeper) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
-	running.Go(func() { b.keepSpares(ctx) })
-	running.Go(func() {
+	running.Go(panics.Guard(func() { b.keepSpares(ctx) }))
+	running.Go(panics.Guard(func() {
 		for ctx.Err() == nil {
 			added := b.added.Changed()
 			b.flushAll(ctx)
@@ -86,7 +87,7 @@ func (b *BackgroundKeeper) Run(ctx context.Context) error {
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 		defer cancel()
 		b.flushAll(last)
-	})
+	}))
 	return b.Keeper.Run(ctx)
 }
 

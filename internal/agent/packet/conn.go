@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/util/osthread"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 )
 
@@ -129,7 +130,7 @@ func (c *Conn) Receive(ctx context.Context, deadline time.Time) (*Frame, error) 
 	if err := c.file.SetReadDeadline(deadline); err != nil {
 		return nil, err
 	}
-	defer context.AfterFunc(ctx, func() { _ = c.file.SetReadDeadline(time.Now()) })()
+	defer context.AfterFunc(ctx, panics.Guard(func() { _ = c.file.SetReadDeadline(time.Now()) }))()
 	buffer := make([]byte, maxPayload)
 	for {
 		var n int

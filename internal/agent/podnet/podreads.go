@@ -6,6 +6,8 @@ package podnet
 import (
 	"context"
 	"time"
+
+	"github.com/cilium/networkdriver/internal/util/panics"
 )
 
 const (
@@ -50,7 +52,7 @@ func (r *podReads[T]) run(reads map[linkInPod]func() T) map[linkInPod]T {
 		result := r.late[link]
 		if result == nil {
 			result = make(chan timed[T], 1)
-			go func(began time.Time) { result <- timed[T]{read(), began, time.Now()} }(time.Now())
+			go panics.Guard(func(began time.Time) { result <- timed[T]{read(), began, time.Now()} })(time.Now())
 		}
 		select {
 		case value := <-result:

@@ -28,6 +28,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/internal/objects/problem"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -57,7 +58,7 @@ func watchNamespace(log *slog.Logger, api dynamic.Interface, namespace string, c
 		r.Logger, r.Resource, r.Watch = log.With("namespace", namespace), resource.GroupResource(), objects.Watch
 		r.List = func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) { return objects.List(ctx, o) }
 		health, _ := cell.NewSimpleHealth() // one tenant's watch does not decide the node's health
-		running.Go(func() { _ = r.Run(ctx, health) })
+		running.Go(panics.Guard(func() { _ = r.Run(ctx, health) }))
 	}
 	follow(netpolicy.Resource, namespace, client.Reflector{
 		What: "a namespace's network policies", Store: &w.policies, Selector: fields.Everything(),

@@ -20,6 +20,7 @@ import (
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/crashpoint"
 	"github.com/cilium/networkdriver/internal/util/keylock"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/nic/sysfs"
 )
@@ -208,10 +209,10 @@ func (c *Changes) Do(ctx context.Context, addr string, do func() error) error {
 		return fmt.Errorf("wait for an earlier change of its driver: %w", err)
 	}
 	result := make(chan error, 1)
-	go func() {
+	go panics.Guard(func() {
 		defer unlock()
 		result <- do()
-	}()
+	})()
 	select {
 	case err := <-result:
 		return err

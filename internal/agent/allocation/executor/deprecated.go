@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/cilium/networkdriver/internal/agent/podinterface"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -32,7 +33,7 @@ func (e *Executor) FollowInterfaces(ctx context.Context, wanted func(*tables.DRA
 			if delete(ended, i.Revision()); followed[i.Revision()] == nil {
 				ctx, cancel := context.WithCancel(ctx)
 				followed[i.Revision()] = cancel
-				running.Go(func() { work(ctx, i.Row()) })
+				running.Go(panics.Guard(func() { work(ctx, i.Row()) }))
 			}
 		}
 		for revision, cancel := range ended {

@@ -13,6 +13,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/internal/objects/problem"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -80,7 +81,7 @@ func concurrently[T any](items []T, work func(T)) {
 	var others sync.WaitGroup
 	defer others.Wait()
 	for _, item := range items[1:] {
-		others.Go(func() { work(item) })
+		others.Go(panics.Guard(func() { work(item) }))
 	}
 	work(items[0])
 }

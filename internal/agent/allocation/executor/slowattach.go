@@ -15,6 +15,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/internal/objects/problem"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -65,7 +66,7 @@ func (e *Executor) watchForDelay(claims []kubetypes.UID, moves []*move, s Sandbo
 	case caller.StopWaiting == nil:
 		return func() bool { return false }
 	}
-	timer := time.AfterFunc(caller.Patience, delayed)
+	timer := time.AfterFunc(caller.Patience, panics.Guard(delayed))
 	return func() bool {
 		if timer.Stop() {
 			return false

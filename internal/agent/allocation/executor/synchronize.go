@@ -15,6 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/objects/problem"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -53,11 +54,11 @@ func (e *Executor) SynchronizeFor(ctx context.Context, sandboxes []Sandbox, stop
 	for _, uid := range slices.Sorted(maps.Keys(pods)) {
 		slots <- struct{}{}
 		awaited.Add(1)
-		running.Go(func() {
+		running.Go(panics.Guard(func() {
 			if err := e.syncPod(ctx, uid, pods[uid], func() { <-slots }, awaited.Done); err != nil {
 				e.log.Error("Pod could not be synchronized with the runtime", "podUID", uid, "error", err)
 			}
-		})
+		}))
 	}
 	awaited.Wait()
 	stopWaiting()

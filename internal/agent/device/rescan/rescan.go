@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/pause"
 )
 
@@ -38,7 +39,7 @@ func Run(ctx context.Context, log *slog.Logger, watch func(ctx context.Context, 
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	defer cancel()
-	watcher.Go(func() { Follow(ctx, log, watch, changed) })
+	watcher.Go(panics.Guard(func() { Follow(ctx, log, watch, changed) }))
 
 	poll := time.NewTicker(PollInterval)
 	defer poll.Stop()

@@ -22,6 +22,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/netmanager"
 	"github.com/cilium/networkdriver/internal/kernel/rdmaname"
 	"github.com/cilium/networkdriver/internal/kernel/vfio"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
@@ -171,7 +172,7 @@ func (m *Manager) watch(ctx context.Context, notify func()) error {
 	var others sync.WaitGroup
 	defer others.Wait()
 	defer cancel()
-	others.Go(func() {
+	others.Go(panics.Guard(func() {
 		for {
 			_, changed := m.nodeIPs()
 			_, cordonChanged := m.provisioner.cordoned()
@@ -186,7 +187,7 @@ func (m *Manager) watch(ctx context.Context, notify func()) error {
 				return
 			}
 		}
-	})
+	}))
 	defer m.stackedLinks.reset(false)
 	return m.kernel.WatchLinks(ctx,
 		func() { m.stackedLinks.reset(true); notify() },

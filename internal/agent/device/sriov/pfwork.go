@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/util/panics"
 )
 
 // hangLimit is how long a PF's driver may block without adding or removing a VF before that is reported. Creating all
@@ -100,7 +101,7 @@ func (w *PFWork) begin(t target, vfs int, apply func(*pfState) result) []finding
 			pf.want, pf.found = t.want, nil
 		}
 		pf.running = true
-		go func() { w.finish(pf, apply(pf)) }()
+		go panics.Guard(func() { w.finish(pf, apply(pf)) })()
 	case time.Since(pf.progressAt) >= hangLimit:
 		pf.found = []finding{t.failed("vfCount", "its driver has not answered or made progress for %s and cannot be "+
 			"interrupted, but other PFs keep working", hangLimit).withFix("check dmesg, and reboot the node if this persists")}
@@ -134,7 +135,7 @@ func (w *PFWork) finish(pf *pfState, r result) {
 		pf.withdrawnAt = time.Time{}
 	case !withdrawn:
 		pf.withdrawnAt = time.Now()
-		time.AfterFunc(withdrawDelay, w.notify)
+		time.AfterFunc(withdrawDelay, panics.Guard(w.notify))
 	}
 	pf.found, pf.running, pf.step = r.found, false, ""
 }

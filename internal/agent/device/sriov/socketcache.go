@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cilium/networkdriver/internal/agent/device/rescan"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
@@ -54,7 +55,7 @@ func (s *socketCache) swap(host *nic.Place) (former *nic.Place) {
 	switch {
 	case host == nil:
 	case s.expiry == nil:
-		s.expiry = time.AfterFunc(socketIdleTimeout, func() { s.replace(nil) })
+		s.expiry = time.AfterFunc(socketIdleTimeout, panics.Guard(func() { s.replace(nil) }))
 	default:
 		s.expiry.Reset(socketIdleTimeout)
 	}

@@ -10,6 +10,7 @@ import (
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/watchable"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -65,7 +66,7 @@ func (p *Promises) Make(vf string, promise Promise) {
 	maps.Copy(after, before)
 	p.current.Set(after)
 	if !promise.InPod {
-		time.AfterFunc(bootPatience, func() { p.end(func(other Promise) bool { return other == promise }) })
+		time.AfterFunc(bootPatience, panics.Guard(func() { p.end(func(other Promise) bool { return other == promise }) }))
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/util/logonce"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
@@ -91,11 +92,11 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	select {
 	case c.turn <- struct{}{}:
 		done := make(chan struct{})
-		go func() {
+		go panics.Guard(func() {
 			defer close(done)
 			defer func() { <-c.turn }()
 			c.refresh()
-		}()
+		})()
 		select {
 		case <-done:
 		case <-late:

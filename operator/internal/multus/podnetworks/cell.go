@@ -47,6 +47,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/multus/plan"
 	"github.com/cilium/networkdriver/internal/objects/multus"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/relist"
 	"github.com/cilium/networkdriver/operator/internal/election"
 	"github.com/cilium/networkdriver/operator/internal/fairqueue"
@@ -168,7 +169,7 @@ func newOperator(p params) (*operator, error) {
 		}
 		o.Controllers.Add(nads.Component(settings, &o.Controllers.CRDs, p.RESTConfig))
 	}
-	p.Jobs.Add(job.OneShot("multus-annotations", o.run))
+	p.Jobs.Add(job.OneShot("multus-annotations", panics.Guard(o.run)))
 	return o, errors.Join(clientscheme.AddToScheme(o.scheme), v2alpha1.AddToScheme(o.scheme))
 }
 
@@ -196,12 +197,12 @@ func (o *operator) runWebhook(ctx context.Context, health cell.Health) error {
 		return fmt.Errorf("watch the objects that the webhook needs: %w", err)
 	}
 	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { return objects.Start(ctx) })
-	group.Go(func() error { o.certificate.Run(ctx); return nil })
+	group.Go(panics.Guard(func() error { return objects.Start(ctx) }))
+	group.Go(panics.Guard(func() error { o.certificate.Run(ctx); return nil }))
 	if objects.WaitForCacheSync(ctx) {
 		o.inputs.current.Set(objects)
 		defer o.inputs.current.Set(nil)
-		group.Go(func() error { return o.serve(ctx, objects) })
+		group.Go(panics.Guard(func() error { return o.serve(ctx, objects) }))
 		if err := refuseBesideMultus(ctx, objects, o.Config.NetworkDriverMultusNamespaces); err != nil {
 			o.Logger.Error("Refusing pods with the annotation "+multus.NetworksAnnotation, "error", err)
 		}

@@ -23,6 +23,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/pkg/client"
 )
 
@@ -121,7 +122,7 @@ func (l *addressIndex) run(ctx context.Context, log logr.Logger, config *rest.Co
 // source returns an event source that enqueues nameOf(address) after an address changes. The delay merges a burst of
 // changes into one reconciliation.
 func (l *addressIndex) source(nameOf func(*address) string) source.Source {
-	return source.Func(func(ctx context.Context, q queue) error {
+	return source.Func(panics.Guard(func(ctx context.Context, q queue) error {
 		notify := func(a *address) {
 			if name := nameOf(a); name != "" && ctx.Err() == nil {
 				q.AddAfter(reconcile.Request{NamespacedName: types.NamespacedName{Name: name}}, countDelay)
@@ -134,7 +135,7 @@ func (l *addressIndex) source(nameOf func(*address) string) source.Source {
 			notify(a)
 		}
 		return nil
-	})
+	}))
 }
 
 // ready reports whether the initial list has been loaded.

@@ -31,6 +31,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/l2segment"
+	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/operator/internal/classes"
 	"github.com/cilium/networkdriver/operator/internal/election"
 	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
@@ -98,12 +99,12 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	if err != nil {
 		return fmt.Errorf("--network-driver-agent-selector: %w", err)
 	}
-	if err := mgr.Add(manager.RunnableFunc(o.metrics.resetAfterTerm)); err != nil {
+	if err := mgr.Add(manager.RunnableFunc(panics.Guard(o.metrics.resetAfterTerm))); err != nil {
 		return err
 	}
 	// Only the leader watches the addresses.
 	addresses := newAddressIndex()
-	if err := mgr.Add(manager.RunnableFunc(func(ctx context.Context) error { return addresses.run(ctx, mgr.GetLogger(), o.RESTConfig) })); err != nil {
+	if err := mgr.Add(manager.RunnableFunc(panics.Guard(func(ctx context.Context) error { return addresses.run(ctx, mgr.GetLogger(), o.RESTConfig) }))); err != nil {
 		return err
 	}
 	nodePrefixes, err := prefixes.Add(mgr,
