@@ -328,7 +328,7 @@ var failures = map[string]string{
 	pluginConfig(`{"resourceName": "r", "selectors": {"pKeys": ["0x1"]}}`):   "no such selector",
 	object("sriovnetwork.openshift.io/v1 OVSNetwork", ""):                    "no equivalent of this kind",
 	object("v1 Policy", "items: [{kind: SriovNetwork, spec: {vlan: 1}}]"):    "inside another kind",
-	"---\n{kind: LIST, items: [{kind: SriovNetwork, spec: {vlan: 1}}]}\n":      `ends in "List"`,
+	"---\n{kind: LIST, items: [{kind: SriovNetwork, spec: {vlan: 1}}]}\n":    `ends in "List"`,
 	strings.ToLower(policy("p", "")):                                         "check its apiVersion and kind",
 	policy("p", "numVfs: 5"):                                                 "is repeated",
 	sharedRDMAPolicy:                                                         "only with an interface",
