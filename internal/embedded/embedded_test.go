@@ -21,7 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/client-go/rest"
 
-	"github.com/cilium/networkdriver/internal/embedded/embeddedtest"
+	"github.com/cilium/networkdriver/internal/testsupport/embeddedtest"
 	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"

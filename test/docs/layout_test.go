@@ -23,7 +23,7 @@ func TestLayout(t *testing.T) {
 	for _, name := range atTop {
 		assert.NotEmpty(t, manual["Documentation/"+name], "a released message names %s", name)
 	}
-	atTop = append(atTop, "README.md", "concepts.md", "install.md")
+	atTop = append(atTop, "README.md", "concepts.md", "inside-cilium.md", "install.md")
 	headings := map[string]string{
 		"networks": "Set up networks", "devices": "Choose a device", "sharing": "Share a cluster",
 		"multus": "Leave Multus", "operate": "Operate", "reference": "Look up",

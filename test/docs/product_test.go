@@ -41,6 +41,9 @@ func readProduct(t *testing.T) *product {
 		if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return
 		}
+		if strings.HasPrefix(path, "internal/testsupport/") {
+			return
+		}
 		file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(root, path), nil, parser.SkipObjectResolution)
 		require.NoError(t, err)
 		p.add(path, file)

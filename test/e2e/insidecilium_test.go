@@ -46,7 +46,7 @@ func TestInsideCilium(t *testing.T) {
 	e.waitReachable("client", server)
 	e.mustInPod("client", "ping -i 0.2 "+server+" >/tmp/ping 2>&1 </dev/null &")
 
-	e.runEach([]step{
+	e.runSteps([]step{
 		{"SwitchIn", (*T).switchIntoCilium},
 		{"Tools", (*T).useToolsInsideCilium},
 		{"Restart", func(e *T) {
@@ -170,6 +170,7 @@ func (e *T) useToolsInsideCilium() {
 	e.waitOutput(e.ciliumAgent, httpGet("127.0.0.1", 9962, "/metrics"), "cilium_networkdriver_registered 1")
 	e.waitOutput(e.ciliumAgent, httpGet(e.ciliumOperator().Status.HostIP, 9963, "/metrics"),
 		"cilium_networkdriver_operator_leader 1")
+	e.mustShell("kubectl label resourceclaimtemplate lan networkdriver.cilium.io/network-attachment=true")
 	e.eventually("the webhook", func() string {
 		out, err := e.Shell(e.ctx, repository, fmt.Sprintf(lanPod, "annotated", "node1", withAnnotation, ""), nil)
 		return problemIf(err != nil, out)

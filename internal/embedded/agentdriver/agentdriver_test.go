@@ -20,7 +20,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/journal"
 	"github.com/cilium/networkdriver/internal/embedded"
-	"github.com/cilium/networkdriver/internal/embedded/embeddedtest"
+	"github.com/cilium/networkdriver/internal/testsupport/embeddedtest"
 	"github.com/cilium/networkdriver/internal/util/panics"
 )
 
