@@ -68,11 +68,12 @@ func (w owner) keepOrDelete(ctx context.Context, o client.Object, isWanted, isUs
 // create first checks the cached network. Whoever deletes or narrows a network and then deletes its objects must not
 // see them return, and the caches can get those events in either order.
 func (w owner) create(ctx context.Context, o client.Object) error {
-	now := &network{}
-	if err := w.live.Get(ctx, client.ObjectKeyFromObject(w.network), now); err != nil {
+	// The operator's role allows list, but not get.
+	now := &v2alpha1.CiliumNetworkDriverNetworkList{}
+	if err := w.live.List(ctx, now, client.MatchingFields{metav1.ObjectNameField: w.network.Name}); err != nil {
 		return err
 	}
-	if now.UID != w.network.UID || now.Generation != w.network.Generation {
+	if len(now.Items) == 0 || now.Items[0].UID != w.network.UID || now.Items[0].Generation != w.network.Generation {
 		return errChanged
 	}
 	o.SetOwnerReferences([]metav1.OwnerReference{{

@@ -27,7 +27,8 @@ func TestOutdatedNetworkGetsNoObject(t *testing.T) {
 		"current": cached.ObjectMeta, "deleted": {Name: "other"},
 		"changed": {Name: "lan", UID: "a", Generation: 2}, "recreated": {Name: "lan", UID: "b", Generation: 1},
 	} {
-		api := fake.NewClientBuilder().WithScheme(scheme).WithObjects(&network{ObjectMeta: stored}).Build()
+		api := fake.NewClientBuilder().WithScheme(scheme).WithObjects(&network{ObjectMeta: stored}).
+			WithIndex(&network{}, metav1.ObjectNameField, func(o client.Object) []string { return []string{o.GetName()} }).Build()
 		w, access := owner{api, api, cached}, &blueprint.Access{Network: "lan"}
 		template := access.Template("red")
 		for object, err := range map[client.Object]error{
