@@ -70,13 +70,19 @@ var unusableParents = []struct {
 func (c *converter) parentRefusal(a *attachment) shortage {
 	name, manager := a.parent(), a.ownPool.filter.DeviceManagers[0]
 	_, _, isVLAN := splitVLAN(name)
+	hasStates := len(c.links.states) > 0 && name != v2alpha1.DefaultParent
+	if hasStates {
+		why := func(link nodeLink) string { return c.whyNoParent(a, link) }
+		if found := c.onNodes(name, a.ownPool.createsBridge, why); found.risk != noRisk {
+			return found
+		}
+	}
 	switch {
-	case len(c.links.states) > 0 && name != v2alpha1.DefaultParent:
-		return c.onNodes(name, a.ownPool.createsBridge, func(link nodeLink) string { return c.whyNoParent(a, link) })
 	case manager == managerBridge || manager == managerIPoIB:
 		return shortage{}
 	case slices.Contains(c.links.refused, name):
 		return probably("a NodeConfig reports a problem with the parent %s; see its conditions", name)
+	case hasStates: // The states have answered the next two questions.
 	case manager == managerIPvlan && a.hasDefaultMaster:
 		return certainly("the agent refuses the interface of the default route, %s, as an ipvlan parent; use macvlan", name)
 	case manager == managerIPvlan && !c.links.servesIPvlan(name) && (!isVLAN || a.hasSubnetOf(c.links.addresses)):
@@ -261,7 +267,9 @@ func mayBypassPolicy(spec any) bool {
 	return slices.ContainsFunc(containersAt(spec), func(container any) bool {
 		lists := func(key string, names ...string) bool {
 			return slices.ContainsFunc(listAt(container, "securityContext", "capabilities", key), func(name any) bool {
-				return slices.Contains(names, strings.TrimPrefix(strings.ToUpper(fmt.Sprint(name)), "CAP_"))
+				upper := strings.ToUpper(fmt.Sprint(name))
+				// As in the agent, the prefix counts only where it grants more: some runtimes ignore it in drop.
+				return slices.Contains(names, upper) || key == "add" && slices.Contains(names, strings.TrimPrefix(upper, "CAP_"))
 			})
 		}
 		return strings.EqualFold(textsAt(container, "securityContext")["privileged"], "true") ||

@@ -37,6 +37,7 @@ func TestRefusals(t *testing.T) {
 		"a PF as the parent":      has(on("type: macvlan, master: ens1f0np0"), starts),
 		"a macvlan as the parent": has(on("type: macvlan, master: macvlan0"), may, "the NIC below it"),
 		"a tunnel as the parent":  has(on("type: macvlan, master: wg0"), may, "no Ethernet"),
+		"a tunnel in a state":     has(on("type: macvlan, master: wg0")+state("{name: wg0, type: other}"), may, "no Ethernet"),
 		"an alias of Talos":       has(on("type: macvlan, master: ethSel0.40"), starts, "!keep-master"),
 		"a usable parent":         has(on(onEth1)+state("{name: eth1, mtu: 1500}"), starts),
 		"a parent on some nodes":  has(on(onEth1)+state("{name: eth1}")+state(""), starts),
@@ -76,6 +77,8 @@ func TestRefusals(t *testing.T) {
 		"a bond on one PF":           has(bond("balance-xor"), may, "two members of one PF"),
 		"a backup on one PF":         has(bond("active-backup"), changes),
 		"Strict with NET_RAW":        has(strict+deployment("a"), stops, "drop them"),
+		"Strict with a prefix": has(strict+strings.Replace(deployment("a"), "{name: c}",
+			"{name: c, securityContext: {capabilities: {drop: [CAP_NET_RAW]}}}", 1), stops),
 		"Strict without NET_RAW": has(strict+strings.Replace(deployment("a"), "{name: c}",
 			"{name: c, securityContext: {capabilities: {drop: [ALL]}}}", 1), "0 will not start"),
 
