@@ -119,6 +119,17 @@ func TestAgentThatComesBack(t *testing.T) {
 	require.Equal(t, gracePeriod, look())
 }
 
+func TestUnscheduledAgentHasItsNode(t *testing.T) {
+	pending := &corev1.Pod{Spec: corev1.PodSpec{Affinity: &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{
+		RequiredDuringSchedulingIgnoredDuringExecution: &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{{
+			MatchFields: []corev1.NodeSelectorRequirement{{Key: "metadata.name", Operator: "In", Values: []string{"n"}}},
+		}}},
+	}}}}
+	stripped, err := StripPod(pending)
+	require.NoError(t, err)
+	require.Equal(t, "n", stripped.(*corev1.Pod).Spec.NodeName)
+}
+
 func TestStripPod(t *testing.T) {
 	full := pod("n", corev1.ConditionTrue)
 	full.Spec.Containers = []corev1.Container{{Name: "c"}}
