@@ -106,9 +106,9 @@ func (p port) add(ctx context.Context) (index int, err error) {
 		if err := p.connect(h, bridge, end); err != nil {
 			return err
 		}
-		links, err := h.List()
+		links, _ := h.List() // After a failure, the next health check records the uplink.
 		p.rememberUplink(uplinksOf(links)[bridge.Index])
-		return err
+		return nil
 	})
 	if err != nil {
 		return 0, errors.Join(err, p.remove(context.WithoutCancel(ctx)))
@@ -223,11 +223,12 @@ func (p port) remove(ctx context.Context) error {
 	if end != nil {
 		err = h.Delete(end.Attrs().Index)
 	}
-	if err == nil {
-		err = p.forgetUplink(h)
-	}
 	if err != nil {
 		return err
+	}
+	if err := p.forgetUplink(h); err != nil {
+		p.kernel.log.Warn("Cannot forget a bridge's uplink; if the bridge becomes private, its next pods report a lost uplink",
+			"bridge", p.parentName(), "error", err)
 	}
 	return p.kernel.sweepBridges(ctx)
 }
