@@ -162,6 +162,13 @@ func (e *podEvents) wentDownSince(m moment, link linkInNamespace) (down, certain
 	return e.wentDown[link] > m, e.isCompleteSince(m)
 }
 
+// forgetChangesExcept frees the memory for other namespaces, whose IDs a pod can choose.
+func (e *podEvents) forgetChangesExcept(followed map[int]bool, before moment) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	maps.DeleteFunc(e.changed, func(namespace int, at moment) bool { return !followed[namespace] && at < before })
+}
+
 // forgetDownsExcept frees the memory for the links that pods have created themselves.
 func (e *podEvents) forgetDownsExcept(followed map[linkInNamespace]bool, before moment) {
 	e.mu.Lock()

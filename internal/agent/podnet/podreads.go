@@ -15,7 +15,7 @@ const (
 	readHeadStart = 10 * time.Millisecond
 	// readPatience is how long a scan waits for all slower reads together.
 	readPatience = 2 * time.Second
-	// restFactor limits a pod to a fifth of one CPU, as readPatience does for the quicker reads.
+	// restFactor limits each link of a pod to a fifth of one CPU, as readPatience does for the quicker reads.
 	restFactor = 4
 )
 

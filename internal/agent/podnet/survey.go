@@ -111,6 +111,7 @@ func (s *Survey) Examine(m *Mover, devices []Subject) []Finding {
 		}
 	}
 	reads, places := map[linkInPod]func() verdict{}, map[linkInPod]int{}
+	followed := map[int]bool{}
 	for i := range devices {
 		d := &devices[i]
 		if d.Attachment == nil || d.Attachment.Moved {
@@ -118,7 +119,7 @@ func (s *Survey) Examine(m *Mover, devices []Subject) []Finding {
 		}
 		link := linkInPod{d.Attachment.NetNS, d.Attachment.DeviceIndex()}
 		if last, found := before[link]; found && s.stillPasses(last, d) {
-			findings[i].InPod, s.passed[link] = true, last
+			findings[i].InPod, s.passed[link], followed[last.namespace] = true, last, true
 			continue
 		}
 		if d.Device.Link().IsZero() || openHost() != nil {
@@ -126,7 +127,7 @@ func (s *Survey) Examine(m *Mover, devices []Subject) []Finding {
 		}
 		current := pass{at: now, revision: d.Revision, node: new(s.node)}
 		current.namespace, current.inPod = findInPod(host, d.Attachment, d.Device.Link())
-		findings[i].InPod = current.inPod
+		findings[i].InPod, followed[current.namespace] = current.inPod, true
 		places[link], reads[link] = i, func() verdict { return s.read(m, *d, current) }
 	}
 	if host != nil {
@@ -138,6 +139,7 @@ func (s *Survey) Examine(m *Mover, devices []Subject) []Finding {
 			s.passed[link] = *v.pass
 		}
 	}
+	s.events.forgetChangesExcept(followed, now)
 	s.events.forgetDownsExcept(s.losses.keep(devices), now)
 	return findings
 }

@@ -27,6 +27,13 @@ type Hooks struct {
 	restUntil  time.Time
 }
 
+// EndRest lets the next check list the chains again, so that a new port is judged by the present ruleset.
+func (h *Hooks) EndRest() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.restUntil = time.Time{}
+}
+
 // forwardChains lists the chains only if the ruleset has changed. During a rest, it reads the known ones by name.
 func (h *Hooks) forwardChains(conn *nftables.Conn, netns string) (chains []*nftables.Chain, _ error) {
 	generation, err := firewall.Kernel{}.Generation(netns)

@@ -143,9 +143,7 @@ func (e *Executor) ScanForDrift(ctx context.Context) []*tables.DRAAllocation {
 			rows = append(rows, row)
 		}
 	}
-	if len(rows) == 0 {
-		return nil
-	}
+	// A scan without rows still reads the kernel's events, whose queue must not be full when the first pod starts.
 	var suspects []*tables.DRAAllocation
 	seen := map[kubetypes.UID]bool{}
 	for i, found := range e.examine(ctx, rows) {

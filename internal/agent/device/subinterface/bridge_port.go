@@ -106,6 +106,7 @@ func (p port) add(ctx context.Context) (index int, err error) {
 		if err := p.connect(h, bridge, end); err != nil {
 			return err
 		}
+		p.kernel.state.hooks.EndRest()
 		links, _ := h.List() // After a failure, the next health check records the uplink.
 		p.rememberUplink(uplinksOf(links)[bridge.Index])
 		return nil
