@@ -94,7 +94,7 @@ func (e *podEvents) renew() {
 	switch {
 	case errors.Is(err, unix.EPERM):
 		e.mover.log.Log(context.Background(), e.problems.Level(err.Error(), slog.LevelInfo),
-			"Each scan examines all pods; to save that CPU time, give the agent the capability NET_BROADCAST",
+			"Each scan examines all pods, which costs CPU time, because the agent lacks the capability NET_BROADCAST",
 			"error", err)
 	case err != nil:
 		e.mover.log.Log(context.Background(), e.problems.Level(err.Error(), slog.LevelWarn),
