@@ -173,6 +173,9 @@ func (e *Executor) examine(ctx context.Context, rows []*tables.DRAAllocation) (f
 	if devices, ok := e.deps.Devices.(examiner); ok {
 		return devices.examine(ctx, rows)
 	}
+	if len(rows) == 0 {
+		return nil
+	}
 	for _, drift := range e.deps.Devices.Check(ctx, rows) {
 		findings = append(findings, podnet.Finding{Drift: drift})
 	}
