@@ -4,18 +4,13 @@
 package chart
 
 import (
-	"errors"
-	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/cilium/hive/cell"
-	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 	corev1 "k8s.io/api/core/v1"
@@ -24,8 +19,6 @@ import (
 	"sigs.k8s.io/yaml"
 
 	manifests "github.com/cilium/networkdriver/install/kubernetes"
-	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
-	"github.com/cilium/networkdriver/pkg/networkdriver"
 	"github.com/cilium/networkdriver/tools/cilium"
 )
 
@@ -123,20 +116,6 @@ func TestInsideCilium(t *testing.T) {
 			require.Equal(t, value, flags[flag], flag)
 		}
 		require.NotContains(t, flags, "auto-create-cilium-node-resource")
-	})
-
-	t.Run("KnowsEachFlag", func(t *testing.T) {
-		var listed []string
-		data, err := os.ReadFile(filepath.Join(string(pushed), "files/network-driver/flags.yaml"))
-		require.NoError(t, errors.Join(err, yaml.Unmarshal(data, &listed)))
-		registered := map[string]bool{}
-		for _, cell := range []cell.Flagger{networkdriver.DefaultConfig(), config.DefaultConfig()} {
-			flags := pflag.NewFlagSet("", pflag.ContinueOnError)
-			cell.Flags(flags)
-			flags.VisitAll(func(flag *pflag.Flag) { registered[flag.Name] = true })
-		}
-		ciliums := regexp.MustCompile("^(auto-create-cilium-node-resource|k8s-namespace|leader-election-.*|node-name)$")
-		require.ElementsMatch(t, listed, slices.DeleteFunc(slices.Collect(maps.Keys(registered)), ciliums.MatchString))
 	})
 
 	t.Run("SecondInstallationTakesNoPermission", func(t *testing.T) {

@@ -338,7 +338,7 @@ func TestReadCommit(t *testing.T) {
 
 func TestRun(t *testing.T) {
 	require.ErrorContains(t, run(t.Context(), []string{"check", "--url", "team/driver"}), "set PROJECT_URL")
-	require.EqualError(t, run(t.Context(), nil), "specify a command: check, pack, ndev, chart, push, install or last")
-	require.EqualError(t, run(t.Context(), []string{"sign", "--repository", repository}), `unknown command "sign"; use check, pack, ndev, chart, push, install or last`)
+	require.EqualError(t, run(t.Context(), nil), "specify a command: check, pack, ndev, chart, push, push-cilium, install or last")
+	require.EqualError(t, run(t.Context(), []string{"sign", "--repository", repository}), `unknown command "sign"; use check, pack, ndev, chart, push, push-cilium, install or last`)
 	require.ErrorContains(t, run(t.Context(), []string{"check", "--repository", repository, "--version", "x"}), "VERSION=x is not a version")
 }
