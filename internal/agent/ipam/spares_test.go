@@ -56,6 +56,7 @@ func (n *spareNode) start(row *tables.DRAAllocation) (addr netip.Addr, during, a
 	require.NoError(n.t, err)
 	during = n.objects.takeVerbs()
 	time.Sleep(time.Second)
+	synctest.Wait() // This orders the search before the test's own access to the spares.
 	return row.Config.Joined.Addresses[0].Addr(), during, n.objects.takeVerbs()
 }
 
