@@ -175,6 +175,7 @@ func TestAPICreate(t *testing.T) {
 			s.testTwoNetworks(t, test.want)
 		})
 	}
+	s.scenario(t, "QuickStart", s.testQuickStart)
 	s.scenario(t, "SharedPool", s.testSharedPool)
 	s.scenario(t, "UsersPool", s.testUsersPool)
 	s.scenario(t, "UsersAdditions", s.testUsersAdditions)
@@ -401,8 +402,8 @@ func TestAPICreateWithoutExtendedResources(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, "1.34")
 	out := s.must(t, createLAN+" --wait=false")
-	require.Contains(t, out, "- {name: lan, resourceClaimTemplateName: lan}\n")
-	require.NotContains(t, out, "limits")
+	_, lines, _ := strings.Cut(out, "\n\n")
+	requireShown(t, quickStart, lines)
 	require.NotRegexp(t, "Created|Updated", s.must(t, createLAN+" --wait=false"))
 	s.must(t, "delete lan")
 	require.Empty(t, s.snapshot(t))

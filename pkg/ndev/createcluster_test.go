@@ -164,6 +164,9 @@ func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkD
 		p := v2alpha1.DevicePoolStatus{Name: pool.PoolName}
 		if slices.ContainsFunc(slices.Concat(pool.Filter.ParentIfNames, pool.Filter.PfNames, pool.Filter.IfNames), has) {
 			p.Devices, p.PFs = 1, pool.Filter.ParentIfNames
+			if slices.Equal(p.PFs, []string{v2alpha1.DefaultParent}) {
+				p.PFs = []string{"eth0"}
+			}
 		}
 		status.Pools = append(status.Pools, p)
 	}

@@ -28,9 +28,9 @@ const chartDir = "install/helm/cilium-network-driver"
 // foreignNames are the names that the pages quote from other software, such as Kubernetes, Linux, Helm and Cilium.
 var foreignNames = strings.Fields(`
 	--no-hooks --reset-then-reuse-values --set --take-ownership cni.binPath eni.enabled
-	--force --reuse-values --shell-sock-path NodeResourcesFit
+	--reuse-values --shell-sock-path NodeResourcesFit
 	DRAConsumableCapacity DRAExtendedResource ResourceHealthStatus FailedCreatePodSandBox CreateContainerError
-	addSourceHints bpf.vlanBypass cleanState cni.exclusive --keep-annotations disableWait socketLB.hostNamespaceOnly
+	addSourceHints bpf.vlanBypass cleanState cni.exclusive --keep-annotations disableWait
 	bnxt_re fail_over_mac lacp_rate xmit_hash_policy plugin_request_timeout ib_umad mlx5_ib spc_t
 	nri_plugin_request_timeout nri_validator_reject_oci_hook_adjustment
 	port_rcv_data port_xmit_data port_xmit_wait rcvd_bytes send_err sent_bytes

@@ -32,6 +32,7 @@ var wantedOutput = map[string]string{
 	"ip address show net1":          `inet 10\.88\.0\.1\d\d/24`,
 	"ip address show bond0":         `inet 10\.77\.9\.\d+/24`,
 	"wget -qO-":                     "Hello from server",
+	"kubectl ndev --network":        `Attached +default/client +storage +10\.1\.0\.\d+/24 +ok`,
 	"kubectl ndev connectivity":     "2 passed, 0 failed",
 	"kubectl ndev pod client":       "Cause: .*no ResourceClaimTemplate storge",
 	"cilium-dbg statedb\n":          `"networkdriver-dra-devices"`,
@@ -75,6 +76,10 @@ func (e *T) runPage(blocks []docs.Block) {
 			assert.Empty(e, cmp.Diff(before, e.mustShell(listObjects)), "the page must remove its examples")
 		}()
 	}
+	if slices.ContainsFunc(blocks, func(b docs.Block) bool { return b.Mark == docs.Edit }) {
+		undo := e.mustShell(`kubectl get ndcc all-nodes -o json | jq -c '[{op: "replace", path: "/spec", value: .spec}]'`)
+		defer e.mustShell("kubectl patch ndcc all-nodes --type=json -p '" + undo + "'")
+	}
 	for _, b := range blocks {
 		began := time.Now()
 		out, err := e.runBlock(b)
@@ -98,6 +103,8 @@ func (e *T) runBlock(b docs.Block) (out string, err error) {
 	switch b.Mark {
 	case docs.Apply:
 		script = applying(script)
+	case docs.Edit:
+		script = "kubectl apply --server-side --force-conflicts -f - <<'END'\n" + b.EditedConfig() + "END"
 	case docs.OnNode:
 		for _, n := range e.nodes {
 			if out, err = n.Run(e.ctx, "set -e\n"+script); err != nil {
