@@ -44,6 +44,12 @@ const listObjects = `kubectl get -A -o name namespaces,deployments,deviceclasses
 kubectl get pods -o name
 kubectl get ndcc,ndnet -o json | jq '.items[] | {name: .metadata.name, spec}'`
 
+// printUndo prints a patch that reverts a page's edits. It also restores the field managers, because the plugin takes a
+// server-side apply, unlike the reader's "kubectl edit", for a sign that the config comes from a file.
+const printUndo = `kubectl get ndcc all-nodes -o json --show-managed-fields | jq -c '[
+  {op: "replace", path: "/spec", value: .spec},
+  {op: "replace", path: "/metadata/managedFields", value: .metadata.managedFields}]'`
+
 // TestPages reads the manual as a user would: it runs the blocks of all pages in one order on one cluster, and cleans up
 // nothing between them. A page that fails does not stop the later ones.
 func TestPages(t *testing.T) {
@@ -77,7 +83,7 @@ func (e *T) runPage(blocks []docs.Block) {
 		}()
 	}
 	if slices.ContainsFunc(blocks, func(b docs.Block) bool { return b.Mark == docs.Edit }) {
-		undo := e.mustShell(`kubectl get ndcc all-nodes -o json | jq -c '[{op: "replace", path: "/spec", value: .spec}]'`)
+		undo := e.mustShell(printUndo)
 		defer e.mustShell("kubectl patch ndcc all-nodes --type=json -p '" + undo + "'")
 	}
 	for _, b := range blocks {
