@@ -4,15 +4,17 @@
 package types
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/internal/util/strictjson"
 )
 
-// The versions of the record format. A reader refuses versions that it does not know. A new field needs a new version
-// only if an older agent would do harm by ignoring the field.
+// The versions of the record format. A reader refuses versions that it does not know.
 const (
 	// RecordVersion is the version of a record without a network.
 	RecordVersion = 1
@@ -47,11 +49,16 @@ const (
 	// RecordVersion12 marks a record with a setting that release 0.7.0 does not know, such as clock. That release
 	// leaves the device alone, for the same reasons.
 	RecordVersion12 = 12
+	// RecordVersionStrict marks a record with any field that release 0.8.0 lacks. It is the last version: a reader
+	// refuses its unknown fields, so a new field needs no new version.
+	RecordVersionStrict = 13
 )
 
 // RecordVersionOf returns the version in which a device with the configuration is recorded.
 func RecordVersionOf(cfg DeviceConfig) int {
 	switch {
+	case !cfg.fitsVersion12():
+		return RecordVersionStrict
 	case cfg.Clock != "" || cfg.IsTuned():
 		return RecordVersion12
 	case cfg.PFShare != nil || cfg.Numbered != nil:
@@ -124,6 +131,13 @@ func DecodeRecord(raw []byte) (Record, error) {
 	var r Record
 	if err := json.Unmarshal(raw, &r); err != nil {
 		return Record{}, fmt.Errorf("decode record: %w", err)
+	}
+	if r.Version == RecordVersionStrict {
+		var stored struct{ Config json.RawMessage }
+		err := json.Unmarshal(raw, &stored)
+		if err = cmp.Or(err, strictjson.Unmarshal(stored.Config, &DeviceConfig{})); err != nil {
+			return Record{}, fmt.Errorf("record: config, which a newer release may have written: %w", err)
+		}
 	}
 	switch {
 	case r.Version != RecordVersionOf(r.Config):

@@ -4,10 +4,10 @@
 package types
 
 import (
+	"cmp"
 	"encoding"
 	"encoding/json"
 	"fmt"
-	"os"
 	"reflect"
 	"strings"
 	"testing"
@@ -16,12 +16,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A field without its own version would be recorded as version 8, so an older agent would accept and ignore it.
+// Each released field keeps its version, and every later field gets the strict one.
 func TestEveryRecordFieldHasAVersion(t *testing.T) {
-	text, err := os.ReadFile("testdata/fields.txt")
-	require.NoError(t, err)
 	listed := map[string]int{}
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(version12Text) {
 		var path string
 		var version int
 		if _, err := fmt.Sscan(line, &version, &path); err == nil {
@@ -34,15 +32,30 @@ func TestEveryRecordFieldHasAVersion(t *testing.T) {
 			return // only the journal stores a lease
 		}
 		got := max(RecordVersionOf(config), RecordVersionExtended)
-		if version, found := listed[path]; found {
-			assert.Equal(t, version, got, "RecordVersionOf for the field %s", path)
-		} else {
-			t.Errorf("unlisted field %s gets version %d; give it the unreleased version in RecordVersionOf, "+
-				"and add it to testdata/fields.txt", path, got)
-		}
+		assert.Equal(t, cmp.Or(listed[path], RecordVersionStrict), got, "RecordVersionOf for the field %s", path)
 		delete(listed, path)
 	})
 	require.Empty(t, listed, "these fields are stored in clusters, and must stay")
+}
+
+func TestLaterFields(t *testing.T) {
+	for config, isLater := range map[string]bool{
+		`{"vlan":5,"joined":{"routes":[{"to":"::/0"}]},"interfaceSysctlIPv4":{"any_key":"1"}}`: false,
+
+		`{"later":1}`:            true,
+		`{"joined":{"later":{}}}`: true,
+		`{"joined":{"routes":[{"to":"::/0"},{"later":1}]}}`: true,
+	} {
+		var decoded any
+		require.NoError(t, json.Unmarshal([]byte(config), &decoded))
+		assert.Equal(t, isLater, hasLaterField(decoded, ""), config)
+	}
+
+	const record = `{"version":%d,"manager":"m","podUID":"p","bootID":"b","device":{},"config":{"cni":{"later":1}}}`
+	_, err := DecodeRecord(fmt.Appendf(nil, record, RecordVersionStrict))
+	require.ErrorContains(t, err, `unknown field "later"`)
+	_, err = DecodeRecord(fmt.Appendf(nil, record, RecordVersionExtended))
+	require.NoError(t, err, "the released versions are read as their releases read them")
 }
 
 // eachField sets one stored field of v at a time, and calls visit with its JSON path.

@@ -39,8 +39,7 @@ type networkVersion7 struct {
 	}
 }
 
-// fitsVersion7 reports whether release 0.3.0 knows every field of the recorded configuration. It cannot tell the
-// later versions apart, so [RecordVersionOf] must name each of their fields.
+// fitsVersion7 reports whether release 0.3.0 knows every field of the recorded configuration.
 func (c DeviceConfig) fitsVersion7() bool {
 	encoded, err := json.Marshal(c.WithLease(nil))
 	return err == nil && strictjson.Unmarshal(encoded, &configVersion7{}) == nil
