@@ -42,7 +42,7 @@ func TestLaterFields(t *testing.T) {
 	for config, isLater := range map[string]bool{
 		`{"vlan":5,"joined":{"routes":[{"to":"::/0"}]},"interfaceSysctlIPv4":{"any_key":"1"}}`: false,
 
-		`{"later":1}`:            true,
+		`{"later":1}`:             true,
 		`{"joined":{"later":{}}}`: true,
 		`{"joined":{"routes":[{"to":"::/0"},{"later":1}]}}`: true,
 	} {

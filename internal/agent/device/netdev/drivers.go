@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"sync"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/vfio"
@@ -20,34 +19,10 @@ import (
 // drivers tracks the driver changes of the node's NICs. Successive managers share one.
 type drivers struct {
 	*vfio.Node
-
-	mu sync.Mutex // guards changed
-	// changed has the snapshot of each NIC whose driver the agent has changed, by PCI address.
-	changed map[string]*Device
+	originals vfio.Originals[Device]
 }
 
-func newDrivers(bindings *vfio.Node) *drivers {
-	return &drivers{Node: cmp.Or(bindings, &vfio.Node{}), changed: map[string]*Device{}}
-}
-
-func (d *drivers) markChanged(snapshot *Device) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.changed[snapshot.Addr] = snapshot
-}
-
-func (d *drivers) clearChanged(addr string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	delete(d.changed, addr)
-}
-
-// snapshotOf returns nil unless the agent has changed the NIC's driver.
-func (d *drivers) snapshotOf(addr string) *Device {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.changed[addr]
-}
+func newDrivers(bindings *vfio.Node) *drivers { return &drivers{Node: cmp.Or(bindings, &vfio.Node{})} }
 
 func (m *Manager) binder() vfio.Binder {
 	return vfio.Binder{Node: m.drivers.Node, Bus: m.bus, Log: m.log, Noun: "NIC"}
@@ -63,7 +38,7 @@ func (d *Device) pciDriver() string {
 
 // needsItsDriver reports whether the agent or a privileged pod has unbound a prepared NIC's kernel driver.
 func (d *Device) needsItsDriver() bool {
-	return d.manager.drivers.snapshotOf(d.Addr) != nil ||
+	return d.manager.drivers.originals.Of(d.Addr) != nil ||
 		d.Original.Own != nil && d.manager.binder().HasLost(d.Addr, d.pciDriver())
 }
 
@@ -95,7 +70,7 @@ func (d *Device) restoreWithDriver(ctx context.Context, opts device.ReleaseOptio
 		return err
 	}
 	d, m := d.beforeRebind(), d.manager
-	m.drivers.markChanged(d)
+	m.drivers.originals.Keep(d.Addr, d)
 	if err := m.binder().Restore(ctx, d.Addr, d.pciDriver(), nil); err != nil {
 		return fmt.Errorf("bind the driver %s back: %w", d.pciDriver(), err)
 	}

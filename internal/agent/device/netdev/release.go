@@ -36,7 +36,7 @@ func (d *Device) Release(ctx context.Context, cfg types.DeviceConfig, opts devic
 	if err != nil {
 		return fmt.Errorf("free NIC %s: %w", d.Addr, err)
 	}
-	d.manager.drivers.clearChanged(d.Addr)
+	d.manager.drivers.originals.Forget(d.Addr)
 	return nil
 }
 

@@ -143,7 +143,7 @@ func (b *boundNIC) bind(ctx context.Context) (_ *boundNIC, err error) {
 	if _, err := m.owners.Take(d.ownerKey(), d.name()); err != nil {
 		return nil, err
 	}
-	m.drivers.markChanged(d)
+	m.drivers.originals.Keep(d.Addr, d)
 	if err := m.binder().CheckUsable(d.Addr); err != nil {
 		return nil, fmt.Errorf("driver: %w", err)
 	}
@@ -192,7 +192,7 @@ func (b *boundNIC) Release(ctx context.Context, cfg types.DeviceConfig, opts dev
 	if _, isTaken := errors.AsType[*nicowner.TakenError](m.owners.CheckFree(d.ownerKey())); isTaken {
 		return nil // Prepare has failed for that reason, before any change.
 	}
-	m.drivers.markChanged(d)
+	m.drivers.originals.Keep(d.Addr, d)
 	var err error
 	switch {
 	case d.isPrebound():
@@ -208,7 +208,7 @@ func (b *boundNIC) Release(ctx context.Context, cfg types.DeviceConfig, opts dev
 	if err != nil {
 		return fmt.Errorf("free NIC %s: %w", d.Addr, err)
 	}
-	m.drivers.clearChanged(d.Addr)
+	m.drivers.originals.Forget(d.Addr)
 	return nil
 }
 

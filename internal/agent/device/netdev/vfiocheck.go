@@ -120,7 +120,7 @@ func (m *Manager) scanLinkless(addr string) (_ *Device, reason string) {
 	if err != nil {
 		return nil, m.sysfs.whyNoCard(addr)
 	}
-	d, snapshot := m.device(c), m.drivers.snapshotOf(addr)
+	d, snapshot := m.device(c), m.drivers.originals.Of(addr)
 	switch isHeld := m.owns(addr); {
 	case isHeld && snapshot != nil:
 		return d.withAttributesOf(snapshot), ""

@@ -50,8 +50,8 @@ func (m *Manager) decodeBound(record boundRecord, from device.Store) (device.Dev
 	snapshot, _ := device.As[*Device](decoded)
 	b := newBoundNIC(snapshot, record.vfioState)
 	m.drivers.AddMinors(snapshot.Addr, b.Minors)
-	if from != device.ClaimStatus || m.drivers.snapshotOf(snapshot.Addr) == nil {
-		m.drivers.markChanged(b.snapshot)
+	if from != device.ClaimStatus || m.drivers.originals.Of(snapshot.Addr) == nil {
+		m.drivers.originals.Keep(b.snapshot.Addr, b.snapshot)
 	}
 	return b, nil
 }

@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/cilium/networkdriver/internal/kernel/driverbind"
 	"github.com/cilium/networkdriver/internal/kernel/vfio"
@@ -20,36 +19,8 @@ import (
 // Drivers tracks the driver changes of the node's VFs. Successive managers must share one.
 type Drivers struct {
 	// own is for managers that share no such state with other kinds of device.
-	own vfio.Node
-
-	mu sync.Mutex // guards found
-	// found holds the original state of the VFs whose driver the agent has changed. Scans publish this state instead of
-	// the temporary one.
-	found map[string]*Device
-}
-
-// markRebound records that the VF's driver is about to change. clearRebound records that the original driver is bound
-// again.
-func (d *Drivers) markRebound(dev *Device) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.found == nil {
-		d.found = map[string]*Device{}
-	}
-	d.found[dev.Addr] = dev
-}
-
-func (d *Drivers) clearRebound(addr string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	delete(d.found, addr)
-}
-
-// originalOf returns the original state of a VF whose driver the agent has changed, or nil.
-func (d *Drivers) originalOf(addr string) *Device {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.found[addr]
+	own       vfio.Node
+	originals vfio.Originals[Device]
 }
 
 func (m *Manager) binder() vfio.Binder {
@@ -85,7 +56,7 @@ func (m *Manager) mustBind(vf *virtFn, d *Device, cfg types.DeviceConfig) bool {
 // unbindFor unbinds the VF's driver, and gives the VF the MAC address for the driver that is bound next. mac may be
 // empty.
 func (m *Manager) unbindFor(ctx context.Context, vf *virtFn, d *Device, driver, mac string) error {
-	m.drivers.markRebound(d)
+	m.drivers.originals.Keep(d.Addr, d)
 	if err := m.binder().UnbindFor(ctx, d.Addr, driver); err != nil || mac == "" {
 		return err
 	}
@@ -185,7 +156,7 @@ func (m *Manager) bindOriginalDriver(ctx context.Context, d *Device) error {
 	if macChanged {
 		restoreMAC = func() error { return m.setAdminMAC(ctx, vf, mac) }
 	}
-	m.drivers.markRebound(d)
+	m.drivers.originals.Keep(d.Addr, d)
 	if err := m.binder().Restore(ctx, d.Addr, d.Driver, restoreMAC); err != nil {
 		return err
 	}

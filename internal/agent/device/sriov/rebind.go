@@ -49,7 +49,7 @@ func (m *Manager) rebind(ctx context.Context, d *Device, resume bool) error {
 			return err
 		}
 	}
-	m.drivers.markRebound(d)
+	m.drivers.originals.Keep(d.Addr, d)
 	var bound bool
 	err := m.binder().Changes.Do(ctx, d.Addr, func() (err error) {
 		bound, err = m.sysfs.bus().Rebind(d.Addr, d.Driver, resume)

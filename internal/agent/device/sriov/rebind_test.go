@@ -85,7 +85,7 @@ func TestRebindIsRepeated(t *testing.T) {
 	m.sysfs.write = node.writeSysfs
 	require.NoError(t, dev.Rebind(t.Context(), device.RebindOptions{Resume: true}))
 	require.NoError(t, node.release(t.Context(), dev, withVLAN(1001)))
-	require.Nil(t, m.drivers.originalOf(vfAddr))
+	require.Nil(t, m.drivers.originals.Of(vfAddr))
 }
 
 // The journal carries the state that a CNI plugin restored on the VF over to the VF's new interface.

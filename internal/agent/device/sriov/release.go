@@ -21,7 +21,7 @@ import (
 func (d *Device) Release(ctx context.Context, cfg types.DeviceConfig, opts device.ReleaseOptions) error {
 	restored, err := d.restoreDriver(ctx)
 	// An earlier attempt may have bound the driver, and then failed.
-	isNewLink := restored != d || d.hasLink() && d.manager.drivers.originalOf(d.Addr) != nil
+	isNewLink := restored != d || d.hasLink() && d.manager.drivers.originals.Of(d.Addr) != nil
 	if err == nil && isNewLink && opts.RestoreLink != nil {
 		err = opts.RestoreLink(restored)
 	}
@@ -43,7 +43,7 @@ func (d *Device) restoreState(ctx context.Context, cfg types.DeviceConfig) error
 		err = d.manager.removeHostFromVLAN(ctx, d)
 	}
 	if err == nil && cfg.Driver != "" && cfg.Driver == d.Driver {
-		d.manager.drivers.markRebound(d)
+		d.manager.drivers.originals.Keep(d.Addr, d)
 		err = d.manager.binder().Revoke(ctx, d.Addr, d.Original.NoOverride, d.manager.hostNetwork)
 	}
 	if err == nil {
@@ -64,7 +64,7 @@ func (d *Device) restoreState(ctx context.Context, cfg types.DeviceConfig) error
 	if err != nil {
 		return fmt.Errorf("free VF %s: %w", d.Addr, err)
 	}
-	d.manager.drivers.clearRebound(d.Addr)
+	d.manager.drivers.originals.Forget(d.Addr)
 	d.manager.binder().DropMinors(d.Addr) // the VF's journal entry may have been decoded again in the meantime
 	return nil
 }

@@ -55,7 +55,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 			d = m.device(vf)
 			d.facts = m.filterFactsOf(vf, view, pfFacts)
 			seen = append(seen, seenVF{vf, d})
-			if was := m.drivers.originalOf(addr); was != nil && vf.pf.reachable() && !was.wasRecreated() {
+			if was := m.drivers.originals.Of(addr); was != nil && vf.pf.reachable() && !was.wasRecreated() {
 				s.Devices = append(s.Devices, device.Row(d.WithPrepared(was)))
 				continue
 			}
