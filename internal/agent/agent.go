@@ -38,6 +38,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
 	"github.com/cilium/networkdriver/internal/agent/guids"
 	"github.com/cilium/networkdriver/internal/agent/ipam"
@@ -93,9 +94,14 @@ type Params struct {
 	Devices     statedb.RWTable[*tables.DRADevice]
 	Allocations statedb.RWTable[*tables.DRAAllocation]
 	Reports     statedb.RWTable[*inventory.Report]
-	Pools       statedb.RWTable[*tables.Pool]
 	Journal     statedb.RWTable[*journal.Entry]
 	Faults      statedb.RWTable[*tables.DeviceHealth]
+
+	// Kinds are in the order in which their managers start. NetManagers are the node's network managers.
+	Kinds       []device.Kind
+	NetManagers *netmanager.Host
+	DRA         DRAPlugin
+	NRI         NRIPlugin
 }
 
 // Agent follows the NodeConfig: it starts the session, keeps it configured, and reports its status.
@@ -119,8 +125,7 @@ type Agent struct {
 	// annotations are those of the NodeConfig.
 	annotations watchable.Value[map[string]string]
 
-	checks      checkState
-	netManagers *netmanager.Host
+	checks checkState
 
 	// started is closed once the session exists.
 	started chan struct{}
@@ -209,7 +214,6 @@ func New(p Params) (*Agent, error) {
 	}
 	a.configs = nodeconfig.NewWatcher(p.Logger, configClient, p.Config.NodeName, statuses.Observe, a.observeAnnotations)
 	a.lock = newNodeLock(a.newJournal(""))
-	a.netManagers = netmanager.New(p.Config.HostRunDir)
 	a.notReady.Store(a.waiting)
 	return a, nil
 }
@@ -255,7 +259,7 @@ func (a *Agent) startedSession() *session {
 // the API server is unreachable, the last applied config serves as the first one.
 func (a *Agent) run(ctx context.Context, health cell.Health) error {
 	a.Logger.Info("Starting the network driver", "node", a.Config.NodeName, "sysfs", a.Config.SysfsPath)
-	a.netManagers.CoverLinks()
+	a.NetManagers.CoverLinks()
 	a.removeStaleSocket(v2alpha1.DefaultDriverName)
 	cluster := make(chan *nodestatus.Problem, 1)
 	go panics.Guard(func() {

@@ -16,7 +16,6 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
-	"github.com/cilium/networkdriver/internal/agent/device/kinds"
 	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/watchable"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -26,7 +25,7 @@ import (
 // devices. They only restore prepared devices and check their drift and health.
 func (a *Agent) newManagers(log *slog.Logger, state nodeState, devices *inventory.Inventory, configs *managerConfigs,
 ) (runners []*managerRunner, managers []device.Manager) {
-	for _, kind := range kinds.All(a.netManagers) {
+	for _, kind := range a.Kinds {
 		runner := &managerRunner{
 			Kind: kind, log: log, inventory: devices, supervisor: a.supervisor, configs: configs,
 			quarantine: state.quarantine, checked: &a.checks.devices,
@@ -43,8 +42,8 @@ func (a *Agent) newManagers(log *slog.Logger, state nodeState, devices *inventor
 }
 
 // managerJobs returns one session job for each device manager.
-func managerJobs() (jobs []sessionJob) {
-	for i, kind := range kinds.All(nil) {
+func managerJobs(kinds []device.Kind) (jobs []sessionJob) {
+	for i, kind := range kinds {
 		jobs = append(jobs, sessionJob{managerJobName(kind.Type), func(s *session, ctx context.Context, health cell.Health) error {
 			return s.manage(ctx, health, s.managers[i])
 		}, true})
@@ -52,9 +51,11 @@ func managerJobs() (jobs []sessionJob) {
 	return jobs
 }
 
+const managerJobPrefix = "device-manager-"
+
 // managerJobName returns the name of a device manager's job.
 func managerJobName(manager types.DeviceManagerType) string {
-	return "device-manager-" + manager.String()
+	return managerJobPrefix + manager.String()
 }
 
 // managerConfigs holds the configuration of the device managers. It is nil when all of them are disabled.

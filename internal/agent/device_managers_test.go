@@ -20,7 +20,6 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory/inventorytest"
-	"github.com/cilium/networkdriver/internal/agent/device/kinds"
 	"github.com/cilium/networkdriver/internal/util/watchable"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -144,14 +143,8 @@ func receive[T any](t *testing.T, from <-chan T) T {
 	}
 }
 
-// Each kind of device is registered once, and its manager has a job.
-func TestEachManagerHasAJob(t *testing.T) {
-	seen := map[types.DeviceManagerType]bool{}
-	for _, kind := range kinds.All(nil) {
-		require.False(t, seen[kind.Type], kind.Type)
-		seen[kind.Type] = true
-		require.False(t, restartHelps(managerJobName(kind.Type)), kind.Type)
-		require.Nil(t, kind.Config(nil), kind.Type)
-		require.Nil(t, kind.Config(&v2alpha1.CiliumNetworkDriverDeviceManagerConfig{}), kind.Type)
-	}
+// A restart of the agent would not repair a device manager, and would interrupt the others.
+func TestFailingManagerKeepsTheAgentAlive(t *testing.T) {
+	require.False(t, restartHelps(managerJobName("any")))
+	require.True(t, restartHelps(restoreJob))
 }

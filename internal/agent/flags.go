@@ -21,7 +21,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// Config has the values of the agent's flags. Package networkdriver declares the flags and documents them.
+// Config has the values of the agent's flags. Package networkdriver declares the flags, and its Config has these
+// fields, so they are released names.
 type Config struct {
 	EnableNetworkDriver       bool
 	EnableCiliumNetworkDriver bool

@@ -14,19 +14,19 @@ import (
 // repairUdevRules writes the rules for links again if they have changed. While no SR-IOV manager keeps the rules for VFs,
 // it removes those of the VFs that no claim has.
 func (a *Agent) repairUdevRules(context.Context) error {
-	a.netManagers.CoverLinks()
+	a.NetManagers.CoverLinks()
 	applied, _ := a.applied.Get()
 	s := a.startedSession()
 	if s == nil {
 		if applied != nil { // The node has neither a config nor a prepared device.
-			a.netManagers.CoverVFs(nil)
+			a.NetManagers.CoverVFs(nil)
 		}
 		return nil
 	}
 	configs, _ := s.configs.Get()
 	restored, _ := s.allocations.Initialized(s.db.ReadTxn())
 	if restored && (configs == nil || configs.SRIOV == nil || !configs.SRIOV.Enabled) {
-		a.netManagers.CoverVFs(slices.DeleteFunc(a.netManagers.VFs(),
+		a.NetManagers.CoverVFs(slices.DeleteFunc(a.NetManagers.VFs(),
 			func(addr string) bool { return !s.prepared(device.PCIName(addr)) }))
 	}
 	return nil

@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cilium/hive/cell"
 	"github.com/cilium/hive/job"
 
 	"github.com/cilium/networkdriver/internal/agent/allocation"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/util/logonce"
 	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/pause"
@@ -42,34 +44,40 @@ type sessionJob struct {
 // sessionJobs lists the jobs of a session in start order: the allocations are restored, the device managers fill the
 // inventory, the devices are checked, the runtime is connected, drift is corrected, and then kubelet may call. The jobs
 // stop in the reverse order.
-var sessionJobs = slices.Concat([]sessionJob{
-	{"inventory", func(s *session, ctx context.Context, _ cell.Health) error { return s.inventory.Run(ctx) }, false},
-	{"claim-status", func(s *session, ctx context.Context, _ cell.Health) error { return s.writer.Run(ctx) }, false},
-	{restoreJob, (*session).restore, false},
-	{"consumers", func(s *session, ctx context.Context, h cell.Health) error { return s.guard.Follow(ctx, h, s.log) }, true},
-	{"last-config", (*session).keepConfig, true},
-	{"container-gate", func(s *session, ctx context.Context, _ cell.Health) error { return s.gate.Run(ctx) }, true},
-	{"device-metadata", func(s *session, ctx context.Context, _ cell.Health) error { return s.metadata.Run(ctx) }, true},
-	{"claim-queue", (*session).runClaimQueue, false},
-	{"give-back", (*session).enableRelease, false},
-	{"quarantine", (*session).watchQuarantine, false},
-	{"addresses", (*session).keepAddresses, true},
-	{"records", (*session).followRecords, false},
-	{"announce", func(s *session, ctx context.Context, _ cell.Health) error { return s.announcer.Run(ctx) }, false},
-	{"release-unclaimed", enableWhenConnected(allocation.StepReleaseOrphan), false},
-}, managerJobs(), []sessionJob{
-	{"health", func(s *session, ctx context.Context, _ cell.Health) error { return s.health.Run(ctx) }, false},
-	{"nri", (*session).connectRuntime, false},
-	{"hand-over", enableWhenConnected(allocation.StepReassign, allocation.StepForget), false},
-	{"ensure", (*session).scanForDrift, false},
-	{"device-check", (*session).serveChecks, false},
-	{"kubelet", (*session).serveKubelet, true},
-})
+func sessionJobs(kinds []device.Kind) []sessionJob {
+	return slices.Concat([]sessionJob{
+		{"inventory", func(s *session, ctx context.Context, _ cell.Health) error { return s.inventory.Run(ctx) }, false},
+		{"claim-status", func(s *session, ctx context.Context, _ cell.Health) error { return s.writer.Run(ctx) }, false},
+		{restoreJob, (*session).restore, false},
+		{"consumers", func(s *session, ctx context.Context, h cell.Health) error {
+			return s.guard.Follow(ctx, h, s.log)
+		}, true},
+		{"last-config", (*session).keepConfig, true},
+		{"container-gate", func(s *session, ctx context.Context, _ cell.Health) error { return s.gate.Run(ctx) }, true},
+		{"device-metadata", func(s *session, ctx context.Context, _ cell.Health) error {
+			return s.metadata.Run(ctx)
+		}, true},
+		{"claim-queue", (*session).runClaimQueue, false},
+		{"give-back", (*session).enableRelease, false},
+		{"quarantine", (*session).watchQuarantine, false},
+		{"addresses", (*session).keepAddresses, true},
+		{"records", (*session).followRecords, false},
+		{"announce", func(s *session, ctx context.Context, _ cell.Health) error { return s.announcer.Run(ctx) }, false},
+		{"release-unclaimed", enableWhenConnected(allocation.StepReleaseOrphan), false},
+	}, managerJobs(kinds), []sessionJob{
+		{"health", func(s *session, ctx context.Context, _ cell.Health) error { return s.health.Run(ctx) }, false},
+		{"nri", (*session).connectRuntime, false},
+		{"hand-over", enableWhenConnected(allocation.StepReassign, allocation.StepForget), false},
+		{"ensure", (*session).scanForDrift, false},
+		{"device-check", (*session).serveChecks, false},
+		{"kubelet", (*session).serveKubelet, true},
+	})
+}
 
 // restartHelps reports whether restarting the agent may fix a job that keeps failing.
 func restartHelps(name string) bool {
-	return name != lockJob &&
-		!slices.ContainsFunc(sessionJobs, func(r sessionJob) bool { return r.name == name && r.external })
+	return name != lockJob && !strings.HasPrefix(name, managerJobPrefix) &&
+		!slices.ContainsFunc(sessionJobs(nil), func(r sessionJob) bool { return r.name == name && r.external })
 }
 
 // Jobs returns the agent's jobs in start order. They stop in reverse order, so that a running job does not report a
@@ -88,7 +96,7 @@ func (a *Agent) Jobs() []job.Job {
 		a.repairJob("udev-rules", a.repairUdevRules),
 		a.Job("journal-repair", a.repairJournal),
 	}
-	for _, r := range sessionJobs {
+	for _, r := range sessionJobs(a.Kinds) {
 		jobs = append(jobs, a.Job(r.name, func(ctx context.Context, health cell.Health) error {
 			if !wait(ctx, a.started) {
 				return nil
@@ -191,27 +199,6 @@ func (s *session) manage(ctx context.Context, health cell.Health, r *managerRunn
 		r.run(ctx, health)
 	}
 	return nil
-}
-
-// connectRuntime connects to the runtime when both tables are complete.
-func (s *session) connectRuntime(ctx context.Context, _ cell.Health) error {
-	txn := s.db.ReadTxn()
-	_, restored := s.allocations.Initialized(txn)
-	_, discovered := s.devices.Initialized(txn)
-	if !wait(ctx, restored) || !wait(ctx, discovered) {
-		return nil
-	}
-	return s.nri.Run(ctx)
-}
-
-// serveKubelet registers with kubelet once the runtime is connected. Before that, nothing could move a prepared device
-// into its pod.
-func (s *session) serveKubelet(ctx context.Context, _ cell.Health) error {
-	if err := s.nri.WaitConnected(ctx); err != nil {
-		return err
-	}
-	s.agent.netManagers.AwaitLinkRules(ctx) // This happens once after a boot, so that no Prepare has to wait.
-	return s.kubelet.Run(ctx)
 }
 
 // wait waits until the channel is closed. It returns false if the context ends first.

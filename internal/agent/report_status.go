@@ -150,7 +150,7 @@ func (a *Agent) view(watch *statedb.WatchSet) nodestatus.View {
 		v.NotReady = append(v.NotReady, nodestatus.Problem{Reason: nodestatus.ReasonWaitingForNRI, Message: runtime.Reason})
 	}
 	v.AddKubelet(kubelet)
-	managed, managedChanged := a.netManagers.Problems()
+	managed, managedChanged := a.NetManagers.Problems()
 	watch.Add(managedChanged)
 	v.Add(managed)
 

@@ -5,10 +5,8 @@ package agent
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"path/filepath"
-	"time"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/admission"
@@ -221,18 +219,8 @@ func (s *session) buildPlugins(managers []device.Manager) {
 		Events: a.events, Metrics: a.metrics.health, ExamineShare: a.Config.examineShare(),
 		FailedMembers: s.Manager.SetFailedMembers,
 	})
-	s.nri = nri.NewPlugin(a.Config.NRISocketPath, a.Config.NRIPluginIndex, s.Hooks, a.metrics.nri, a.Logger)
-	s.kubelet = dra.New(dra.Params{
-		Logger: s.log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Pools: a.Pools,
-		Client: a.Clientset, Prompt: a.PriorityClient, Claims: s.Manager, Metadata: s.metadata,
-		Runtime: comparedRuntime{s.nri, s.compared}, Metrics: a.metrics.dra, Faults: a.Faults, Health: s.health,
-		Config: dra.Config{
-			DriverName: s.spec.DriverName, NodeName: s.node, KubeletRootDir: a.Config.KubeletRootDir,
-			RetryInterval: time.Duration(s.spec.DraRegistrationRetryInterval) * time.Second,
-			Timeout:       time.Duration(s.spec.DraRegistrationTimeout) * time.Second,
-			MaxAttempts:   int(s.spec.DraRegistrationMaxAttempts),
-		},
-	}, dra.Sources{NodeUID: a.node.uid.Get, Reconnected: a.node.reconnected.Changed, Promises: s.Promises})
+	s.nri = a.NRI.build(s)
+	s.kubelet = a.DRA.build(s)
 }
 
 // connect sets the released fields of the hooks, and connects the components that need each other.
@@ -256,19 +244,4 @@ func (s *session) permit(ctx context.Context, row *tables.DRAAllocation) error {
 		return err
 	}
 	return s.enforcer.Permit(ctx, row)
-}
-
-// comparedRuntime reports the container runtime as connected only once the restored devices have been compared with the
-// claims. No claim may be prepared before that.
-type comparedRuntime struct {
-	dra.Runtime
-	compared <-chan struct{}
-}
-
-// WaitConnected implements [dra.Runtime].
-func (r comparedRuntime) WaitConnected(ctx context.Context) error {
-	if !wait(ctx, r.compared) {
-		return fmt.Errorf("the API server has not answered since the agent was started, so the claims' devices are unknown: %w", ctx.Err())
-	}
-	return r.Runtime.WaitConnected(ctx)
 }

@@ -4,8 +4,8 @@
 // Package embedded runs the driver inside another Hive program, the host, which no failure of the driver may stop.
 //
 // The driver's cells run in a Hive of their own. Of the host they get only StateDB, the connections to the API server,
-// the log and a scope of module health. An error or a panic therefore cannot fail the host's start, and no hook can
-// hold up its stop.
+// the log, a scope of module health and their [Imports]. An error or a panic therefore cannot fail the host's start,
+// and no hook can hold up its stop.
 //
 // A driver that cannot be built, or that panics, stops until the host restarts. For pods, that equals an agent that is
 // down. The driver does not start again by itself, because its old goroutines may still hold locks and change devices.
@@ -39,6 +39,8 @@ import (
 type Driver struct {
 	// Cells are the driver's cells, with their flags.
 	Cells []cell.Cell
+	// Import is a constructor of [Imports] in the host's Hive. It may be nil.
+	Import any
 	// HostFlags names the flags that the host declares. They take the host's values, unless those are empty.
 	HostFlags []string
 	// Overrides returns values that replace those of the host. It may be nil.
@@ -46,6 +48,9 @@ type Driver struct {
 	// ReportFailure runs after the driver has failed, until the context ends. It may be nil.
 	ReportFailure func(context.Context, Failure) error
 }
+
+// Imports are cells for the driver's Hive that provide objects of the host.
+type Imports struct{ Cells []cell.Cell }
 
 // Failure is why the driver has stopped, with the means to report that.
 type Failure struct {
@@ -74,11 +79,18 @@ type Host struct {
 func Cell(d Driver) cell.Cell {
 	d.HostFlags = slices.Concat(d.HostFlags, []string{"k8s-kubeconfig-path", "k8s-client-qps", "k8s-client-burst"})
 	_, flags := d.newHive()
-	return cell.Group(cell.Config(newHostFlags(flags, d.HostFlags)), cell.Invoke(func(host Host) {
-		if isEnabled(host.Settings) {
-			d.start(host)
-		}
-	}))
+	if d.Import == nil {
+		d.Import = func() Imports { return Imports{} }
+	}
+	return cell.Group(
+		cell.Config(newHostFlags(flags, d.HostFlags)),
+		cell.ProvidePrivate(d.Import),
+		cell.Invoke(func(host Host, imports Imports) {
+			if isEnabled(host.Settings) {
+				d.start(host, imports)
+			}
+		}),
+	)
 }
 
 // newHive returns the driver's Hive and its flags. The driver's cells get the dependencies in place of Hive's own.
@@ -99,14 +111,14 @@ func (d Driver) newHive(dependencies ...any) (*hive.Hive, *pflag.FlagSet) {
 	return h, flags
 }
 
-func (d Driver) start(host Host) {
+func (d Driver) start(host Host, imports Imports) {
 	lines := lastlog.New()
 	log := slog.New(slog.NewMultiHandler((*slog.Logger)(host.Logger).Handler(), slog.NewTextHandler(lines, nil)))
 	s := newSupervisor(log.With("module", "network-driver"))
 	panics.Intercept(s.panicked)
 	api := localAPI{db: host.DB, checks: s.checks, lines: lines, node: &nodecheck.Slot{}}
 	registry := prometheus.NewRegistry()
-	d.Cells = slices.Concat(d.Cells, []cell.Cell{cell.Provide(
+	d.Cells = slices.Concat(d.Cells, imports.Cells, []cell.Cell{cell.Provide(
 		func() (*statedb.DB, hostapi.Connect, cell.Health) { return host.DB, host.Connect, host.Health },
 		func() (prometheus.Registerer, *health.Checks, *nodecheck.Slot) { return registry, s.checks, api.node },
 	)})

@@ -7,32 +7,27 @@
 // Data flows one way. The node config selects the device managers, which fill the inventory. Pools turn the inventory
 // into ResourceSlices. kubelet's calls prepare the devices of claims, and the runtime's events move their links into
 // the pod's network namespace. After a restart, prepared devices are restored from the node's journal and the claims'
-// status. This package adds those components to a Hive application.
+// status. README.md has the order in which to read the code.
 package networkdriver
 
 import (
-	"fmt"
-	"log/slog"
-
-	"github.com/cilium/hive"
 	"github.com/cilium/hive/cell"
-	"github.com/cilium/hive/job"
 	"github.com/cilium/statedb"
-	"github.com/prometheus/client_golang/prometheus"
-	"k8s.io/client-go/kubernetes"
-	"k8s.io/client-go/rest"
 
 	"github.com/cilium/networkdriver/internal/agent"
+	"github.com/cilium/networkdriver/internal/agent/device/dummy"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
+	"github.com/cilium/networkdriver/internal/agent/device/netdev"
+	"github.com/cilium/networkdriver/internal/agent/device/sriov"
+	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
 	"github.com/cilium/networkdriver/internal/agent/journal"
-	"github.com/cilium/networkdriver/internal/agent/nodeconfig/ciliumnode"
-	"github.com/cilium/networkdriver/internal/nodecheck"
-	"github.com/cilium/networkdriver/pkg/client"
-	"github.com/cilium/networkdriver/pkg/health"
+	"github.com/cilium/networkdriver/internal/agent/netmanager"
+	"github.com/cilium/networkdriver/internal/kernel/vfio"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
-// Cell is the network driver. [Params] lists what it needs from the application.
+// Cell is the network driver. [Params] lists what it needs from the application, and [NewDeviceKind] adds a device
+// manager to it.
 var Cell = cell.Group(cell.Config(defaultConfig), CellWithoutFlags)
 
 // CellWithoutFlags is [Cell] for an application that provides [Config] itself, starting from [DefaultConfig].
@@ -40,84 +35,41 @@ var CellWithoutFlags = cell.Module(
 	"network-driver",
 	"Gives pods real network devices through DRA and NRI",
 
+	// The device kinds. The manager of each kind discovers its devices, sets them up for a claim, and frees them.
+	cell.ProvidePrivate(func(managers *netmanager.Host) builtinKindsOut {
+		bindings := &vfio.Node{}
+		return builtinKinds(
+			sriov.Kind(managers, bindings),  // SR-IOV virtual functions (VFs), with their VLANs on the PF
+			dummy.Kind(),                    // dummy interfaces, for tests
+			subinterface.Macvlan(managers),  // macvlan subinterfaces of a shared NIC
+			subinterface.IPvlan(managers),   // ipvlan subinterfaces of a shared NIC
+			netdev.Kind(managers, bindings), // physical NICs
+			subinterface.Bridge(managers),   // ports of a Linux bridge
+			subinterface.IPoIB(managers),    // child interfaces of an InfiniBand port
+		)
+	}),
+	// The node's network managers, such as NetworkManager, which the kinds keep off their interfaces.
+	cell.ProvidePrivate(func(c Config) *netmanager.Host { return netmanager.New(c.HostRunDir) }),
+
+	// The StateDB tables.
 	cell.ProvidePrivate(
-		tables.NewDeviceTable,
-		tables.NewAllocationTable, statedb.RWTable[*tables.DRAAllocation].ToTable,
-		inventory.NewReportTable,
-		tables.NewPoolTable,
-		journal.NewTable,
-		tables.NewHealthTable,
+		tables.NewDeviceTable,     // the inventory: what the managers see now
+		tables.NewAllocationTable, // the prepared devices, each with its claim, its pod and its configuration
+		inventory.NewReportTable,  // what each manager has skipped or could not apply
+		tables.NewPoolTable,       // the pools as they are published
+		journal.NewTable,          // the original state of each prepared device, as stored on the node
+		tables.NewHealthTable,     // the health conditions of devices
+
+		statedb.RWTable[*tables.DRAAllocation].ToTable,
 	),
+
+	// The DRA plugin publishes the inventory in ResourceSlices, and serves kubelet's Prepare and Unprepare.
+	cell.ProvidePrivate(agent.NewDRAPlugin),
+
+	// The NRI plugin moves prepared devices into a pod when the container runtime starts its sandbox, and back.
+	cell.ProvidePrivate(agent.NewNRIPlugin),
+
+	// The agent waits for the NodeConfig and restores the prepared devices. It then starts the managers, the NRI plugin
+	// and the DRA plugin, in that order.
 	cell.Invoke(register),
 )
-
-// Params are what the driver takes from the application. Another Hive application provides these and adds [Cell].
-type Params struct {
-	cell.In
-
-	Config     Config
-	Logger     *slog.Logger
-	Jobs       job.Group
-	DB         *statedb.DB
-	Clientset  kubernetes.Interface
-	RESTConfig *rest.Config
-	// Prompt is the priority client, for requests that kubelet or the runtime wait for. The default is Clientset.
-	Prompt  client.PriorityClient `optional:"true"`
-	Metrics prometheus.Registerer
-	Health  *health.Checks
-	// Shutdowner stops the application if only a restart can fix the driver. Every hive provides one.
-	Shutdowner hive.Shutdowner
-	// NodeCheck comes from the cell of package debugapi. Without it, cilium-dbg cannot check the node.
-	NodeCheck *nodecheck.Slot `optional:"true"`
-
-	Devices     statedb.RWTable[*tables.DRADevice]
-	Allocations statedb.Table[*tables.DRAAllocation]
-	Reports     statedb.RWTable[*inventory.Report]
-	Pools       statedb.RWTable[*tables.Pool]
-	Journal     statedb.RWTable[*journal.Entry]
-	Faults      statedb.RWTable[*tables.DeviceHealth]
-}
-
-func register(p Params, allocations statedb.RWTable[*tables.DRAAllocation]) error {
-	if !p.Config.Enabled() {
-		return nil
-	}
-	if err := addAgent(p, allocations); err != nil {
-		return fmt.Errorf("network driver: %w", err)
-	}
-	return nil
-}
-
-// addAgent builds the agent and adds its jobs and probes to the application.
-func addAgent(p Params, allocations statedb.RWTable[*tables.DRAAllocation]) error {
-	config, err := agent.Config(p.Config).Complete()
-	if err != nil {
-		return err
-	}
-	if p.Prompt.Interface == nil {
-		p.Prompt.Interface = p.Clientset
-	}
-	a, err := agent.New(agent.Params{
-		Config: config, Logger: p.Logger, DB: p.DB, Clientset: p.Clientset, PriorityClient: p.Prompt,
-		RESTConfig: p.RESTConfig, Metrics: p.Metrics, Shutdowner: p.Shutdowner,
-		Devices: p.Devices, Allocations: allocations, Reports: p.Reports, Pools: p.Pools, Journal: p.Journal,
-		Faults: p.Faults,
-	})
-	if err != nil {
-		return err
-	}
-	p.Health.AddReadiness("network-driver", a.Ready)
-	p.Health.AddLiveness("network-driver", a.Alive)
-	p.Jobs.Add(a.Jobs()...)
-	if p.NodeCheck != nil {
-		p.NodeCheck.Agent = a
-	}
-	if config.AutoCreateCiliumNodeResource {
-		publisher, err := ciliumnode.NewPublisher(p.Logger, p.RESTConfig, config.NodeName)
-		if err != nil {
-			return err
-		}
-		p.Jobs.Add(a.Job("cilium-node", publisher.Run))
-	}
-	return nil
-}

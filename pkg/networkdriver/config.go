@@ -10,30 +10,8 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/nri"
 )
 
-// Config holds the driver's flags.
-type Config struct {
-	EnableNetworkDriver       bool
-	EnableCiliumNetworkDriver bool
-	NodeName                  string
-	SysfsPath                 string
-	NetSysctlPath             string
-	KubeletRootDir            string
-	NRISocketPath             string
-	NRIPluginIndex            string
-	CDISpecDir                string
-	GateHookPath              string
-	JournalDir                string
-	AllowSharedRDMA           bool
-	RenewInterfaces           string
-	JournalBackupDir          string
-	RefusedRuntimeHandlers    string
-	CiliumVLANBypass          bool
-	ClusterCIDRs              string
-	ReportUnenforcedPolicies  bool
-	HostRunDir                string
-
-	AutoCreateCiliumNodeResource bool
-}
+// Config holds the driver's flags. It has one field for each flag of [Config.Flags].
+type Config agent.Config
 
 // Flags implements [cell.Flagger].
 func (c Config) Flags(flags *pflag.FlagSet) {

@@ -25,7 +25,10 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
-	"github.com/cilium/networkdriver/internal/agent/device/kinds"
+	"github.com/cilium/networkdriver/internal/agent/device/dummy"
+	"github.com/cilium/networkdriver/internal/agent/device/netdev"
+	"github.com/cilium/networkdriver/internal/agent/device/sriov"
+	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/multus/convert"
 	"github.com/cilium/networkdriver/internal/multus/dryrun"
@@ -133,7 +136,10 @@ func discover(ctx context.Context, node v2alpha1.CiliumNetworkDriverNodeConfigSp
 ) (found device.Info, err error) {
 	ctx, stop := context.WithTimeout(ctx, 30*time.Second)
 	defer stop()
-	all := kinds.All(nil)
+	all := []device.Kind{
+		sriov.Kind(nil, nil), dummy.Kind(), netdev.Kind(nil, nil),
+		subinterface.Macvlan(nil), subinterface.IPvlan(nil), subinterface.Bridge(nil), subinterface.IPoIB(nil),
+	}
 	kind := all[slices.IndexFunc(all, func(k device.Kind) bool { return k.Type.String() == filter.DeviceManagers[0] })]
 	create := kind.Start(types.Node{Logger: quiet, SysfsPath: "/sys", NetSysctls: "/proc/sys/net"})
 	var skipped []types.Skipped

@@ -9,6 +9,7 @@ package device
 // which programs outside the agent implement. It holds every type assertion on devices and managers.
 
 import (
+	"cmp"
 	"context"
 
 	resourceapi "k8s.io/api/resource/v1"
@@ -130,6 +131,7 @@ func (a adaptedDevice) Info() Info {
 		i = d.Builtin().Info()
 	}
 	i.Name, i.KernelIfName, i.adapted = a.device.IfName(), a.device.KernelIfName(), a.device
+	i.Noun = cmp.Or(i.Noun, "a device of the application's own manager")
 	_, i.Rebindable = a.device.(types.Renewable)
 	if d, ok := a.device.(types.Owned); ok {
 		i.OwnerKey = d.NIC()

@@ -2,7 +2,7 @@
 // Copyright Authors of Cilium
 
 // Package device defines what the agent needs from a kind of network device. Each subdirectory with a kind (sriov,
-// netdev, subinterface, dummy) implements [Device] and [Manager], and package kinds lists them.
+// netdev, subinterface, dummy) implements [Device] and [Manager], and the driver's cell lists them.
 //
 // A device describes itself in an [Info]. Attributes, pool filters and the validation of claim parameters are
 // derived from that description, so a kind does not implement them. [Defaults] and [ManagerDefaults] supply the

@@ -21,10 +21,26 @@ const nodeFlag, ciliumNodeFlag = "node-name", "auto-create-cilium-node-resource"
 func New(nodeName func() string) embedded.Driver {
 	return embedded.Driver{
 		Cells:         []cell.Cell{networkdriver.Cell},
+		Import:        importKinds,
 		HostFlags:     []string{nodeFlag, ciliumNodeFlag},
 		Overrides:     func() map[string]string { return map[string]string{nodeFlag: nodeName(), ciliumNodeFlag: "false"} },
 		ReportFailure: reportFailure,
 	}
+}
+
+type hostKinds struct {
+	cell.In
+
+	Kinds []networkdriver.DeviceKind `group:"network-driver-device-kinds"`
+}
+
+// importKinds passes on the kinds that the host's cells add. Only the driver builds and runs their managers.
+func importKinds(host hostKinds) (imports embedded.Imports) {
+	for _, kind := range host.Kinds {
+		imports.Cells = append(imports.Cells,
+			cell.Provide(func() networkdriver.DeviceKindOut { return networkdriver.DeviceKindOut{Kind: kind} }))
+	}
+	return imports
 }
 
 // reportFailure shares nothing with the failed agent.

@@ -69,7 +69,7 @@ func New(log *slog.Logger, db *statedb.DB, devices statedb.RWTable[*tables.DRADe
 		waiting:     map[types.DeviceManagerType]func(statedb.WriteTxn){},
 	}
 	txn := db.WriteTxn(devices)
-	i.expected = devices.RegisterInitializer(txn, "device-managers")
+	i.expected = devices.RegisterInitializer(txn, "device managers") // No manager can have this name.
 	txn.Commit()
 	return i
 }

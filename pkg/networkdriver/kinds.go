@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package networkdriver
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/cilium/hive/cell"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/objects/problem"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// DeviceKind is a member of the Hive value group from which the driver takes its device managers.
+type DeviceKind struct {
+	kind device.Kind
+	// rank is the kind's place in the cell's list. The kinds of applications share the last rank.
+	rank int
+}
+
+// DeviceKindOut adds a kind to the group. Return it from a constructor in [cell.Provide].
+type DeviceKindOut struct {
+	cell.Out
+
+	Kind DeviceKind `group:"network-driver-device-kinds"`
+}
+
+// NewDeviceKind adds an application's own device manager to the driver. The name is a DNS label, and equals the
+// manager's Type. testdata/application has an example.
+//
+// The driver calls newManager once, when it starts to serve the node. It then runs the manager whatever
+// deviceManagerConfigs says, and serves no claim until Run has published or failed. A failed Run is reported in the
+// NodeConfig's status and called again. A panic in newManager, Run or RestoreDevice counts as an error, and any other
+// one is a panic of the driver. The manager must recover in goroutines of its own.
+//
+// A pool's deviceManagers cannot name the manager, so pools select its devices by the other fields of a filter. The
+// driver relies on each device's Match and Validate, and on the manager not to publish the node's own network.
+func NewDeviceKind(name types.DeviceManagerType, newManager func(types.Node) types.DeviceManager) DeviceKindOut {
+	return DeviceKindOut{Kind: DeviceKind{kind: device.ForeignKind(name, newManager), rank: math.MaxInt}}
+}
+
+type builtinKindsOut struct {
+	cell.Out
+
+	Kinds []DeviceKind `group:"network-driver-device-kinds,flatten"`
+}
+
+// builtinKinds adds the driver's own kinds to the group. Their managers start in this order.
+func builtinKinds(kinds ...device.Kind) (out builtinKindsOut) {
+	for rank, kind := range kinds {
+		out.Kinds = append(out.Kinds, DeviceKind{kind: kind, rank: rank})
+	}
+	return out
+}
+
+// inStartOrder sorts the group, which Hive shuffles: first the driver's own kinds, and then the others by name.
+func inStartOrder(group []DeviceKind) (kinds []device.Kind, _ error) {
+	for _, member := range slices.SortedFunc(slices.Values(group), func(a, b DeviceKind) int {
+		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.kind.Type, b.kind.Type))
+	}) {
+		switch name := member.kind.Type; {
+		case len(validation.IsDNS1123Label(name.String())) > 0:
+			return nil, problem.Errorf("the name %q of a device manager is not a DNS label", name).
+				Fix("pass at most 63 lower case letters, digits and '-' to NewDeviceKind")
+		case slices.ContainsFunc(kinds, func(k device.Kind) bool { return k.Type == name }):
+			return nil, problem.Errorf("two device managers have the name %s", name).
+				Fix("pass another name to NewDeviceKind")
+		}
+		kinds = append(kinds, member.kind)
+	}
+	return kinds, nil
+}

@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package networkdriver
+
+import (
+	"fmt"
+	"log/slog"
+
+	"github.com/cilium/hive"
+	"github.com/cilium/hive/cell"
+	"github.com/cilium/hive/job"
+	"github.com/cilium/statedb"
+	"github.com/prometheus/client_golang/prometheus"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
+
+	"github.com/cilium/networkdriver/internal/agent"
+	"github.com/cilium/networkdriver/internal/agent/device/inventory"
+	"github.com/cilium/networkdriver/internal/agent/journal"
+	"github.com/cilium/networkdriver/internal/agent/netmanager"
+	"github.com/cilium/networkdriver/internal/agent/nodeconfig/ciliumnode"
+	"github.com/cilium/networkdriver/internal/nodecheck"
+	"github.com/cilium/networkdriver/pkg/client"
+	"github.com/cilium/networkdriver/pkg/health"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+// Params are what the driver takes from the application. Another Hive application provides these and adds [Cell].
+type Params struct {
+	cell.In
+
+	Config     Config
+	Logger     *slog.Logger
+	Jobs       job.Group
+	DB         *statedb.DB
+	Clientset  kubernetes.Interface
+	RESTConfig *rest.Config
+	// Prompt is the priority client, for requests that kubelet or the runtime wait for. The default is Clientset.
+	Prompt  client.PriorityClient `optional:"true"`
+	Metrics prometheus.Registerer
+	Health  *health.Checks
+	// Shutdowner stops the application if only a restart can fix the driver. Every hive provides one.
+	Shutdowner hive.Shutdowner
+	// NodeCheck comes from the cell of package debugapi. Without it, cilium-dbg cannot check the node.
+	NodeCheck *nodecheck.Slot `optional:"true"`
+
+	Devices     statedb.RWTable[*tables.DRADevice]
+	Allocations statedb.Table[*tables.DRAAllocation]
+	Reports     statedb.RWTable[*inventory.Report]
+	Pools       statedb.RWTable[*tables.Pool]
+	Journal     statedb.RWTable[*journal.Entry]
+	Faults      statedb.RWTable[*tables.DeviceHealth]
+}
+
+// parts are what the cell itself provides beyond the tables in [Params].
+type parts struct {
+	cell.In
+
+	Kinds       []DeviceKind `group:"network-driver-device-kinds"`
+	NetManagers *netmanager.Host
+	Allocations statedb.RWTable[*tables.DRAAllocation]
+	DRA         agent.DRAPlugin
+	NRI         agent.NRIPlugin
+}
+
+func register(p Params, own parts) error {
+	if !p.Config.Enabled() {
+		return nil
+	}
+	if err := addAgent(p, own); err != nil {
+		return fmt.Errorf("network driver: %w", err)
+	}
+	return nil
+}
+
+// addAgent builds the agent and adds its jobs and probes to the application.
+func addAgent(p Params, own parts) error {
+	config, err := agent.Config(p.Config).Complete()
+	if err != nil {
+		return err
+	}
+	kinds, err := inStartOrder(own.Kinds)
+	if err != nil {
+		return err
+	}
+	if p.Prompt.Interface == nil {
+		p.Prompt.Interface = p.Clientset
+	}
+	a, err := agent.New(agent.Params{
+		Config: config, Logger: p.Logger, DB: p.DB, Clientset: p.Clientset, PriorityClient: p.Prompt,
+		RESTConfig: p.RESTConfig, Metrics: p.Metrics, Shutdowner: p.Shutdowner,
+		Devices: p.Devices, Allocations: own.Allocations, Reports: p.Reports, Journal: p.Journal, Faults: p.Faults,
+		Kinds: kinds, NetManagers: own.NetManagers, DRA: own.DRA, NRI: own.NRI,
+	})
+	if err != nil {
+		return err
+	}
+	p.Health.AddReadiness("network-driver", a.Ready)
+	p.Health.AddLiveness("network-driver", a.Alive)
+	p.Jobs.Add(a.Jobs()...)
+	if p.NodeCheck != nil {
+		p.NodeCheck.Agent = a
+	}
+	if config.AutoCreateCiliumNodeResource {
+		publisher, err := ciliumnode.NewPublisher(p.Logger, p.RESTConfig, config.NodeName)
+		if err != nil {
+			return err
+		}
+		p.Jobs.Add(a.Job("cilium-node", publisher.Run))
+	}
+	return nil
+}
