@@ -22,10 +22,13 @@ func TestAnotherApplication(t *testing.T) {
 	root, err := filepath.Abs("../..")
 	require.NoError(t, err)
 	dir := t.TempDir()
-	for name, source := range map[string]string{"main.go": "testdata/application/main.go", "go.sum": filepath.Join(root, "go.sum")} {
-		data, err := os.ReadFile(source)
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "tap"), 0o700))
+	const example, ownPath = "testdata/application/", "application.example/"
+	for name, from := range map[string]string{"main.go": example, "tap/tap.go": example, "go.sum": root} {
+		data, err := os.ReadFile(filepath.Join(from, name))
 		require.NoError(t, err)
-		require.NoError(t, os.WriteFile(filepath.Join(dir, name), data, 0o600))
+		text := strings.ReplaceAll(string(data), "github.com/cilium/networkdriver/pkg/networkdriver/"+example, ownPath)
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte(`module application.example
 

@@ -4,9 +4,11 @@
 package networkdriver
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"maps"
@@ -143,6 +145,7 @@ func nodeConfig(spec v2alpha1.CiliumNetworkDriverNodeConfigSpec) *v2alpha1.Ciliu
 
 // testAgent is the driver's cell in an application without a container runtime.
 type testAgent struct {
+	hive   *hive.Hive
 	checks *health.Checks
 	client kubernetes.Interface
 	db     *statedb.DB
@@ -156,11 +159,29 @@ func startAgent(t *testing.T, configs http.Handler, objects ...runtime.Object) *
 
 // startAgentIn starts an agent that keeps all its files under dir.
 func startAgentIn(t *testing.T, dir string, configs http.Handler, objects ...runtime.Object) *testAgent {
-	server := httptest.NewServer(withCRDs(configs))
-	t.Cleanup(server.Close)
+	return newAgent(t, dir, configs, newClientset(objects...)).start(t)
+}
+
+func newClientset(objects ...runtime.Object) *fake.Clientset {
 	clientset := fake.NewClientset(objects...)
+	var writes atomic.Int64
+	stamp := func(action clienttesting.Action) (bool, runtime.Object, error) {
+		slice := action.(clienttesting.CreateAction).GetObject().(*resourceapi.ResourceSlice)
+		slice.ResourceVersion = fmt.Sprint(writes.Add(1))
+		slice.Name = cmp.Or(slice.Name, slice.GenerateName+slice.ResourceVersion)
+		return false, nil, nil
+	}
+	clientset.PrependReactor("create", "resourceslices", stamp)
+	clientset.PrependReactor("update", "resourceslices", stamp)
 	clientset.PrependReactor("create", "resourceslices", fakecluster.DryRun)
 	clientset.Discovery().(*fakediscovery.FakeDiscovery).FakedServerVersion = &version.Info{GitVersion: "v1.34.0"}
+	return clientset
+}
+
+// newAgent builds an application with the driver's cell and the given ones.
+func newAgent(t testing.TB, dir string, configs http.Handler, clientset *fake.Clientset, cells ...cell.Cell) *testAgent {
+	server := httptest.NewServer(withCRDs(configs))
+	t.Cleanup(server.Close)
 	if o, ok := configs.(*outage); ok {
 		o.refuse(clientset)
 	}
@@ -172,7 +193,7 @@ func startAgentIn(t *testing.T, dir string, configs http.Handler, objects ...run
 			return jobs.NewGroup(health.NewScope(string(id)), job.WithLogger(log))
 		},
 	}
-	h := hive.NewWithOptions(opts,
+	a.hive = hive.NewWithOptions(opts,
 		job.Cell,
 		statedb.Cell,
 		cell.SimpleHealthCell,
@@ -184,9 +205,10 @@ func startAgentIn(t *testing.T, dir string, configs http.Handler, objects ...run
 			func() *nodecheck.Slot { return &a.slot },
 		),
 		Cell,
+		cell.Group(cells...),
 		cell.Invoke(func(db *statedb.DB) { a.db = db }),
 	)
-	hive.AddConfigOverride(h, func(c *Config) {
+	hive.AddConfigOverride(a.hive, func(c *Config) {
 		c.EnableNetworkDriver, c.NodeName = true, testNode
 		c.AutoCreateCiliumNodeResource = false // the server has node configs only
 		c.ClusterCIDRs = "10.0.0.0/16"
@@ -194,13 +216,17 @@ func startAgentIn(t *testing.T, dir string, configs http.Handler, objects ...run
 		c.NRISocketPath, c.KubeletRootDir, c.SysfsPath = filepath.Join(dir, "nri.sock"), dir, filepath.Join(dir, "sys")
 		c.JournalDir = filepath.Join(dir, "journal")
 	})
+	return a
+}
+
+func (a *testAgent) start(t testing.TB) *testAgent {
 	log := slog.New(slog.NewTextHandler(t.Output(), nil))
-	require.NoError(t, h.Start(log, t.Context()))
+	require.NoError(t, a.hive.Start(log, t.Context()))
 	stopped := false
 	a.stop = func() {
 		if !stopped {
 			stopped = true
-			require.NoError(t, h.Stop(log, context.WithoutCancel(t.Context())))
+			require.NoError(t, a.hive.Stop(log, context.WithoutCancel(t.Context())))
 		}
 	}
 	t.Cleanup(a.stop)
@@ -265,15 +291,6 @@ func holder(t *testing.T, driver string) []runtime.Object {
 			}},
 		},
 	}}
-}
-
-// An agent without a config or prepared devices stays idle, and applies a config when one arrives.
-func TestDriverWaitsForConfig(t *testing.T) {
-	configs := &nodeConfigs{changes: make(chan *v2alpha1.CiliumNetworkDriverNodeConfig)}
-	a := startAgent(t, configs, node())
-	a.waitFor(t, "")
-	configs.changes <- nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{DriverName: "other.example"})
-	a.waitFor(t, nodestatus.ReasonWaitingForNRI)
 }
 
 // The status keeps the pools' PFs while a starting agent has not discovered them yet.

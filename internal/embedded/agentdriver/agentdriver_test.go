@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cilium/hive/cell"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
 	"k8s.io/client-go/rest"
@@ -22,6 +23,7 @@ import (
 	"github.com/cilium/networkdriver/internal/embedded"
 	"github.com/cilium/networkdriver/internal/testsupport/embeddedtest"
 	"github.com/cilium/networkdriver/internal/util/panics"
+	"github.com/cilium/networkdriver/pkg/networkdriver"
 )
 
 // start runs the agent with an API server that has only its NodeConfig. The channel gets each write of the status.
@@ -59,6 +61,17 @@ func TestPanicStopsTheAgent(t *testing.T) {
 	go panics.Guard(func() { panic("broken") })()
 	require.Regexp(t, `"reason":"AgentFailed".*panic: broken`, <-statuses)
 	require.False(t, journal.IsLocked(dir), "another agent can take over")
+}
+
+// The driver gets the kinds of the host's cells. A bad one stops the driver, and the host starts.
+func TestKindOfTheHost(t *testing.T) {
+	kind := cell.Provide(func() networkdriver.DeviceKindOut { return networkdriver.NewDeviceKind("dummy", nil) })
+	driver := cell.Module("driver", "Driver", embedded.Cell(New(func() string { return "node-1" })))
+	server := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(server.Close)
+	host := embeddedtest.Start(t, &rest.Config{Host: server.URL}, cell.Group(kind, driver),
+		"--enable-network-driver", "--journal-dir="+t.TempDir())
+	host.AwaitHealth("two device managers have the name dummy")
 }
 
 // An agent that cannot start reports that in its NodeConfig, but only while no other agent serves the node.

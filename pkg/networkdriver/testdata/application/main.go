@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Command application is a Hive application that includes the network driver and provides the driver's dependencies.
+// Command application is a Hive application that includes the network driver. It provides the driver's dependencies, and
+// a device manager of its own.
 package main
 
 import (
@@ -19,6 +20,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/networkdriver"
+	"github.com/cilium/networkdriver/pkg/networkdriver/testdata/application/tap"
 )
 
 func main() {
@@ -39,6 +41,7 @@ func main() {
 			func() *health.Checks { return &health.Checks{} },
 		),
 		networkdriver.Cell,
+		cell.Provide(tap.Kind),
 	)
 	// A real program would call Run.
 	if err := h.Populate(slog.Default()); err != nil {
