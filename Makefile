@@ -493,7 +493,6 @@ bench-scheduler: $(LAB) ## On a real scheduler: its CPU time for a pod on 1,000 
 
 .PHONY: bench-peers
 bench-peers: build $(LAB) ## On this kernel and a real API server: 1, 50 and 500 pods at once, through the agent and through macvlan with whereabouts. Needs root.
-	@./test/setup.sh strace
 	$(LAB) build --control-plane
 	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkPeers' -benchtime 1x -timeout 30m ./test/fleet -agent $(CURDIR)/bin/cilium-agent $(BENCH_FLAGS)
 

@@ -3,8 +3,8 @@
 # Copyright Authors of Cilium
 #
 # Install the few Debian packages that testing needs and that are missing here. None of them may enable a service: the
-# lab unpacks such packages into its cache. The argument "browser" adds the browser that looks at the map, "arm64" the
-# emulator for arm64 programs, and "strace" the tracer for the timeline of a pod's start.
+# lab unpacks such packages into its cache. The argument "browser" adds the browser that looks at the map, and "arm64"
+# the emulator for arm64 programs.
 set -euo pipefail
 
 missing=()
@@ -19,7 +19,6 @@ need nft nftables
 [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)
 # Chromium without windows, 64 MB. A whole one serves as well.
 if [ "${1:-}" = browser ] && ! command -v chromium >/dev/null; then need chromium-headless-shell chromium-headless-shell; fi
-if [ "${1:-}" = strace ]; then need strace strace; fi
 if [ "${1:-}" = arm64 ]; then need qemu-aarch64 qemu-user; fi
 [ ${#missing[@]} -eq 0 ] && exit 0
 

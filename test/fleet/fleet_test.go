@@ -9,10 +9,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"k8s.io/apimachinery/pkg/runtime"
-
-	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/agent/ipam"
 )
 
 // BenchmarkFleet starts all agents at once. Each then starts and stops four pods with an address. Whatever the size of
@@ -59,33 +55,4 @@ func BenchmarkFleet(b *testing.B) {
 			b.ReportMetric(0, "ns/op")
 		})
 	}
-}
-
-// BenchmarkAddressWatches measures what an Address would cost if each agent watched those of its node.
-func BenchmarkAddressWatches(b *testing.B) {
-	const addresses = 500
-	c := startCluster(b)
-	c.install(`subnets: [{cidr: 10.0.0.0/14}]`)
-	api, err := ipam.NewClient(c.adminConfig, newClientset(b, c.adminConfig, 1e6, 1e6).CoreV1())
-	require.NoError(b, err)
-	churn := func() {
-		for i := range addresses {
-			address := addressObject(nth(i))
-			require.NoError(b, api.Create(b.Context(), address))
-			require.NoError(b, api.Delete(b.Context(), address))
-		}
-	}
-	churn() // The API server has then finished its start.
-	watches := 0
-	for _, nodes := range []int{0, 1000, 5000} {
-		for ; watches < nodes; watches++ {
-			events, err := c.admin.RESTClient().Get().AbsPath(customAPI, "v2alpha1", v2alpha1.AddressResource).
-				SetHeader("Accept", runtime.ContentTypeJSON).Param("watch", "true").Param("resourceVersion", "0").
-				Param("fieldSelector", fmt.Sprint("spec.node=node-", watches)).Stream(b.Context())
-			require.NoError(b, err)
-			b.Cleanup(func() { events.Close() })
-		}
-		b.ReportMetric(c.serverMillis(churn)/addresses, fmt.Sprintf("server-ms/address-with-%d-watches", nodes))
-	}
-	b.ReportMetric(0, "ns/op")
 }
