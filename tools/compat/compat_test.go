@@ -35,10 +35,17 @@ func releases(t *testing.T) []string {
 	return versions
 }
 
+// oldestGoAPI is the oldest release with a description of its Go API. It has passed this check against all earlier ones,
+// so it has their names.
+const oldestGoAPI = "v0.7.0"
+
 // baselines returns the contents of a baseline file by release.
 func baselines(t *testing.T, file string) map[string]string {
 	versions, err := crdcompat.Baselines(filepath.Join(repository, "api/released"))
 	require.NoError(t, err)
+	if file == apiFile {
+		versions = versions[slices.Index(versions, oldestGoAPI):]
+	}
 	contents := map[string]string{}
 	for _, version := range versions {
 		contents[version] = read(t, "api/released", version, file)
