@@ -88,9 +88,10 @@ all: build
 build: ## Build the programs into bin/.
 	$(call programs,-o bin/)
 
-# Go cannot read version control information in every kind of checkout, so VERSION alone identifies the build.
+# Build the programs for each architecture, into _out/images. Go cannot read version control information in every kind
+# of checkout, so VERSION alone identifies the build.
 .PHONY: programs
-programs: ## Build the programs for each architecture, into _out/images.
+programs:
 	@for arch in $(IMAGE_ARCHS); do \
 		rm -rf $(IMAGES)/linux-$$arch && export GOOS=linux GOARCH=$$arch && $(call programs,-buildvcs=false -o $(IMAGES)/linux-$$arch/) || exit 1; \
 	done
@@ -247,12 +248,14 @@ lint: bin/lint bin/words ## Check formatting, licence headers and wording, and r
 	bin/lint ./...
 	cd tools && ../bin/lint ./...
 
+# Check the GitHub workflows with actionlint.
 .PHONY: lint-workflows
-lint-workflows: ## Check the GitHub workflows with actionlint.
+lint-workflows:
 	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 
+# Check the programs and this Go version with govulncheck. Needs the Internet.
 .PHONY: check-vulnerabilities
-check-vulnerabilities: ## Check the programs and this Go version with govulncheck. Needs the Internet.
+check-vulnerabilities:
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./cmd/...
 
 .PHONY: generate
@@ -265,9 +268,10 @@ generate: bin/controller-gen bin/crd-ref-docs ## Generate deepcopy functions, CR
 		--source-path api/v2alpha1 --output-path Documentation/reference/api.md --log-level ERROR
 	$(if $(wildcard $(CILIUMNODE)),cp $(CILIUMNODE) $(CHART)/files/)
 
-# The check compares with a copy and not with git, so it also works with uncommitted changes and in a source archive.
+# Fail if make generate changes a file. The check compares with a copy and not with git, so it also works with
+# uncommitted changes and in a source archive.
 .PHONY: check-generate
-check-generate: ## Fail if make generate changes a file.
+check-generate:
 	@set -e; before=$$(mktemp -d); trap 'rm -rf $$before' EXIT; cp -r --parents $(GENERATED) $$before; \
 		$(MAKE) --no-print-directory generate; \
 		for path in $(GENERATED); do \
@@ -288,10 +292,11 @@ test-compat: ## Check that the API, commands, manifests, Helm values, metrics, C
 	cd tools && $(GOTEST) -count=1 $(COMPAT_TOOLS)
 	@$(MAKE) --no-print-directory test-released-simulation
 
-# The archive is the output of "git archive COMMIT test/simulation", so the test needs no Git history. That simulation
-# imports only public packages and brings its own devices, as a program written for the release does.
+# Run the unchanged simulation of release 0.2.0 against the current code. The archive is the output of "git archive
+# COMMIT test/simulation", so the test needs no Git history. That simulation imports only public packages and brings its
+# own devices, as a program written for the release does.
 .PHONY: test-released-simulation
-test-released-simulation: ## Run the unchanged simulation of release 0.2.0 against the current code.
+test-released-simulation:
 	@mkdir -p _out/v0.2.0 && tar -xzf api/released/v0.2.0/simulation.tar.gz -C _out/v0.2.0
 	NETWORKDRIVER_SIMULATION_STEPS=20000 $(GOTEST) -run '^TestSimulation$$' ./_out/v0.2.0/test/simulation
 
@@ -314,20 +319,24 @@ test-arm64: ## Run the product's unit and cell tests for arm64 under QEMU's user
 	@./test/setup.sh arm64
 	GOARCH=arm64 $(GOTEST) -exec 'env -u GOARCH unshare --user qemu-aarch64' $(filter-out ./test/%,$(UNIT))
 
+# Run each fuzz target for FUZZTIME (1m).
 .PHONY: test-fuzz
-test-fuzz: ## Run each fuzz target for FUZZTIME (1m).
+test-fuzz:
 	set -e; for f in $(FUZZ); do $(GOTEST) -run '^$$' -fuzz "^$${f##*/}$$" -fuzztime $(FUZZTIME) ./$${f%/*}; done
 
+# Kill the CNI plugin at random moments, with CRASH (50x20) NICs x rounds. Needs root.
 .PHONY: test-crash
-test-crash: ## Kill the CNI plugin at random moments, with CRASH (50x20) NICs x rounds. Needs root.
+test-crash:
 	NETWORKDRIVER_REQUIRE=privileged NETWORKDRIVER_CRASH=$(CRASH) $(GOTEST) -count=1 -v -timeout 60m -run '^TestKilledAnywhere$$' ./pkg/hostdevice
 
+# Compare a pod's paths with and without its second network, for 2,000 seeds. Needs root.
 .PHONY: test-paths
-test-paths: ## Compare a pod's paths with and without its second network, for 2,000 seeds. Needs root.
+test-paths:
 	NETWORKDRIVER_REQUIRE=privileged $(GOTEST) -count=1 -timeout 30m ./test/paths -cases 2000
 
+# Run 20,000 steps of the simulation, and check that it detects its mutants.
 .PHONY: test-simulation-short
-test-simulation-short: ## Run 20,000 steps of the simulation, and check that it detects its mutants.
+test-simulation-short:
 	NETWORKDRIVER_SIMULATION_STEPS=20000 $(GOTEST) ./test/simulation
 
 .PHONY: test-simulation
@@ -348,14 +357,16 @@ api-main:
 api-tools:
 	cd tools && $(GOTEST) $(LAZY_GC) -count=1 -run '^TestAPI' ./chart
 
-# This test runs Helm many times, and would take make test over its budget.
+# Test the installer of make install against a real kube-apiserver and etcd. This test runs Helm many times, and would
+# take make test over its budget.
 .PHONY: test-installer
-test-installer: $(LAB) ## Test the installer of make install against a real kube-apiserver and etcd.
+test-installer: $(LAB)
 	$(LAB) build --control-plane
 	cd tools && NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$(../$(LAB) bin-dir) $(GOTEST) $(LAZY_GC) -count=1 -run '^TestAPI' ./installer
 
+# Run the release workflow's steps with empty programs, against a registry of the test.
 .PHONY: test-release
-test-release: ## Run the release workflow's steps with empty programs, against a registry of the test.
+test-release:
 	cd tools && $(GOTEST) -count=1 -timeout 30m -run '^TestWorkflow$$' ./release -workflow
 
 # The rows mostly wait, so eight run at a time. The new network namespace keeps the webhook's port off the machine.
@@ -366,20 +377,23 @@ test-diagnosis: setup build $(LAB) ## Cause each reason for which a pod can wait
 	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -exec 'unshare --net' -count=1 \
 		-parallel 8 -timeout 20m ./test/diagnosis -programs $(CURDIR)/bin $(DIAGNOSIS_FLAGS)
 
+# Run the catalogue of diagnoses with the agent of the last release. Needs root.
 .PHONY: test-diagnosis-released
-test-diagnosis-released: last-release ## Run the catalogue of diagnoses with the agent of the last release. Needs root.
+test-diagnosis-released: last-release
 	@$(MAKE) --no-print-directory test-diagnosis \
 		DIAGNOSIS_FLAGS="-released $(CURDIR)/$(LAST_RELEASE)/_out/images/linux-amd64 -run Catalogue $(DIAGNOSIS_FLAGS)"
 
+# Run the operator's model test against a real kube-apiserver: SEEDS (200) seeds, or those from SEED.
 .PHONY: test-model
-test-model: $(LAB) ## Run the operator's model test against a real kube-apiserver: SEEDS (200) seeds, or those from SEED.
+test-model: $(LAB)
 	$(LAB) build --control-plane
 	NETWORKDRIVER_MODEL_SEEDS=$(SEEDS) NETWORKDRIVER_MODEL_SEED=$(SEED) NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) \
 		$(GOTEST) -count=1 -timeout 60m -run '^TestAPIModel$$' ./operator/internal/multus/podnetworks
 
-# Cilium needs other versions of some libraries, so these two targets compile the Kubernetes packages a second time.
+# Run go vet and staticcheck on the module integration/cilium. Cilium needs other versions of some libraries, so these
+# two targets compile the Kubernetes packages a second time.
 .PHONY: lint-cilium
-lint-cilium: bin/lint ## Run go vet and staticcheck on the module integration/cilium.
+lint-cilium: bin/lint
 	cd integration/cilium && $(GO) mod tidy -diff && ./adapted.sh ../../bin/lint ./...
 
 .PHONY: test-cilium
@@ -398,8 +412,9 @@ lab-programs: images $(HELM) $(LAB)
 	cp $(IMAGES)/linux-amd64/* bin/
 	$(LAB) build
 
+# Install the chart on one emulated node and use the driver as a user does. Needs root.
 .PHONY: test-main-job
-test-main-job: ## Install the chart on one emulated node and use the driver as a user does. Needs root.
+test-main-job:
 	@$(MAKE) --no-print-directory test-e2e AREA=main
 
 .PHONY: test-areas
@@ -416,10 +431,11 @@ last-release: bin/release
 	bin/release last --dir $(LAST_RELEASE)
 	$(MAKE) -C $(LAST_RELEASE) images IMAGE_ARCHS=amd64 IMAGE_TAG=released SMALL= >/dev/null
 
+# Build the programs with the crash points at which the fault matrix kills them.
 .PHONY: faults-programs
 faults-programs: SMALL =
 faults-programs: TAGS := -tags=grpcnotrace,crashpoints
-faults-programs: bin/images $(HELM) $(LAB) ## Build the programs with the crash points at which the fault matrix kills them.
+faults-programs: bin/images $(HELM) $(LAB)
 	export GOOS=linux GOARCH=amd64 && $(call programs,$(TAGS) -buildvcs=false -o $(FAULTS)/linux-amd64/)
 	@bin/images --dir $(FAULTS) --tag $(IMAGE_TAG) --arch amd64
 	$(LAB) build
@@ -428,12 +444,14 @@ faults-programs: bin/images $(HELM) $(LAB) ## Build the programs with the crash 
 test-faults: faults-programs ## Run the whole fault matrix, for hours. FAULTS_FLAGS="--only regexp --budget 20m --resume" runs a subset.
 	$(GO) run ./test/faults --nodes 2 $(FAULTS_FLAGS)
 
+# Run a selection of the fault matrix, each fault once.
 .PHONY: test-faults-short
-test-faults-short: faults-programs ## Run a selection of the fault matrix, each fault once.
+test-faults-short: faults-programs
 	$(GO) run ./test/faults --short --nodes 2
 
+# Start and delete 100 pods, and check that nothing is left on the node.
 .PHONY: test-churn
-test-churn: faults-programs ## Start and delete 100 pods, and check that nothing is left on the node.
+test-churn: faults-programs
 	$(GO) run ./test/faults --churn-pods 100 --only '^load/churn-100-pods'
 
 # Each row of the matrix pairs a Kubernetes version with the containerd of its time. The oldest pair also has the older
@@ -462,8 +480,9 @@ test-row-%: FORCE
 map-screenshot: ## Take the manual's picture of the device map in the lab.
 	NETWORKDRIVER_MAP_SCREENSHOT=$(CURDIR)/Documentation/images/map.png $(MAKE) test-e2e AREA=TestChart E2E_FLAGS='-test.run ^TestChart$$$$/Map'
 
+# Test the lab itself: reboots, power cuts and packet capture.
 .PHONY: test-lab
-test-lab: $(LAB) ## Test the lab itself: reboots, power cuts and packet capture.
+test-lab: $(LAB)
 	$(LAB) build
 	NETWORKDRIVER_REQUIRE=lab $(GOTEST) -count=1 -v -timeout 40m -run '^TestLab$$' ./test/lab
 
@@ -569,6 +588,7 @@ kind-down: ## Delete the cluster of make kind.
 clean: ## Remove build output; the lab's cache stays.
 	rm -rf bin _out
 
+# A target is listed if it has a "##" comment. Give none to a target that only other targets or the workflows make.
 .PHONY: help
 help:
 	@awk -F ':.*## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  %-26s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
