@@ -93,6 +93,8 @@ func TestPrepareRefuses(t *testing.T) {
 			err: `request "net": parameters: vlan: 4095 is not in 0..4094`, permanent: true},
 		{name: "vlan on a dummy", claim: newClaim("c", with("x", "b"), with("net", "dummy0"), fromClaim(`{"vlan":7}`, "net")),
 			err: `request "net": device dummy0: parameters: vlan: a dummy device has no VLAN filter`, permanent: true},
+		{name: "reserved name", claim: newClaim("c", with("net", "dummy0"), fromClaim(`{"podIfName":"lo"}`)),
+			err: `request "net": parameters: podIfName: "lo" is reserved: every pod has it`, permanent: true},
 		{name: "one name for two requests", claim: newClaim("c", with("x", "b"), with("net", "a"), fromClaim(`{"podIfName":"net1"}`)),
 			err: `request "net": podIfName: "net1" is also the interface name of request "x"`, permanent: true},
 		{name: "one name for two devices of a request", claim: newClaim("c", with("net", "a"), with("net", "b"), fromClaim(`{"podIfName":"net1"}`)),
@@ -100,7 +102,7 @@ func TestPrepareRefuses(t *testing.T) {
 		{name: "podIfName that another device keeps", claim: newClaim("c", with("x", "kernel"), with("net", "a"), fromClaim(`{"podIfName":"ens1v0"}`, "net")),
 			err: `request "net": podIfName: "ens1v0" is also the interface name of request "x"`, permanent: true},
 		{name: "own name that every pod has", claim: newClaim("c", with("x", "b"), with("net", "first")),
-			err: `request "net": device first: parameters: podIfName is needed, since the interface's own name cannot be kept: "eth0" is taken in every pod`, permanent: true},
+			err: `request "net": device first: parameters: podIfName is needed, since the interface's own name cannot be kept: "eth0" is reserved: every pod has it`, permanent: true},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

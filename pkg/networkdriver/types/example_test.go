@@ -28,7 +28,7 @@ func ExampleParseDeviceConfig() {
 	// VLAN 1001, interface sriov0
 	// refused: unknown field "vlna", allowed are addresses, bond, bridgePort, clock, cni, driver, interfaceSysctlIPv4, interfaceSysctlIPv6, ipv4Addr, ipv6Addr, keepAddresses, mac, mtu, network, podIfName, rdma, rdmaEnv, routes, vhost and vlan
 	// refused: vlan: 4095 is not in 0..4094
-	// refused: podIfName: "eth0" is taken in every pod
+	// refused: podIfName: "eth0" is reserved: every pod has it
 }
 
 // The class sets a VLAN and a name, and the claim sets another name. The claim overrides the class field by field.

@@ -123,9 +123,9 @@ func validateDriver(name string) error {
 func ValidatePodIfName(name string) error {
 	switch name {
 	case "lo", "eth0":
-		return fmt.Errorf("%q is taken in every pod", name)
+		return fmt.Errorf("%q is reserved: every pod has it", name)
 	case "all", "default":
-		return fmt.Errorf("%q means every interface in the kernel's settings (/proc/sys/net/ipv4/conf)", name)
+		return fmt.Errorf("%q is reserved: it means every interface in the kernel's settings (/proc/sys/net/ipv4/conf)", name)
 	}
 	return nic.ValidateName(name)
 }

@@ -1399,8 +1399,8 @@ spec:
         n == '' ? 'must not be empty' :
         bytes(n).size() > 15 ? strings.quote(n.size() > 64 ? n.substring(0, 64) : n) + ' is ' + string(bytes(n).size()) + ' bytes long, at most 15 are allowed' :
         n in ['.', '..'] ? strings.quote(n) + ' is not an interface name' :
-        n in ['lo', 'eth0'] ? strings.quote(n) + ' is taken in every pod' :
-        n in ['all', 'default'] ? strings.quote(n) + " means every interface in the kernel's settings (/proc/sys/net/ipv4/conf)" :
+        n in ['lo', 'eth0'] ? strings.quote(n) + ' is reserved: every pod has it' :
+        n in ['all', 'default'] ? strings.quote(n) + " is reserved: it means every interface in the kernel's settings (/proc/sys/net/ipv4/conf)" :
         n.matches('[^\\p{L}\\p{M}\\p{N}\\p{P}\\p{S}]|[/:%\\x{FFFD}]') ?
           strings.quote(n) + " contains '" + n.find('[^\\p{L}\\p{M}\\p{N}\\p{P}\\p{S}]|[/:%\\x{FFFD}]') + "', which an interface name must not" : '')).filter(m, m != 'podIfName: ')
   - name: networks
