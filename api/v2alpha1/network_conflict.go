@@ -12,6 +12,7 @@ import (
 
 	"go4.org/netipx"
 
+	"github.com/cilium/networkdriver/internal/objects/ipspec"
 	"github.com/cilium/networkdriver/internal/objects/multus"
 )
 
@@ -102,8 +103,8 @@ func (s *CiliumNetworkDriverNetworkSpec) overlap(
 ) string {
 	own, theirs := s.ManagedAddresses(), other.ManagedAddresses()
 	var common netipx.IPSetBuilder
-	common.AddSet(without(own, without(own, theirs, without(other.routers(), ownPods))))
-	common.AddSet(without(theirs, without(theirs, s.routers()), theirPods))
+	common.AddSet(ipspec.Without(own, ipspec.Without(own, theirs, ipspec.Without(other.routers(), ownPods))))
+	common.AddSet(ipspec.Without(theirs, ipspec.Without(theirs, s.routers()), theirPods))
 	prefixes := s.prefixes()
 	if i := slices.IndexFunc(prefixes, build(&common).OverlapsPrefix); i >= 0 {
 		return prefixes[i].String()
@@ -137,7 +138,8 @@ func (n *CiliumNetworkDriverNetwork) SpareAddresses(
 	all []CiliumNetworkDriverNetwork, segment SharedSegment,
 ) *netipx.IPSet {
 	var spare netipx.IPSetBuilder
-	spare.AddSet(n.Spec.collect(func(sets subnetSets) *netipx.IPSet { return without(sets.hosts, sets.managed) }))
+	unmanaged := func(sets subnetSets) *netipx.IPSet { return ipspec.Without(sets.hosts, sets.managed) }
+	spare.AddSet(n.Spec.collect(unmanaged))
 	for i := range all {
 		other := &all[i]
 		if other.Name == n.Name {

@@ -13,6 +13,10 @@ const ConditionNetworkConflicting = "Conflicting"
 // frames and reach every VLAN that the PF's port carries.
 const ConditionNetworkUntagged = "Untagged"
 
+// ConditionLoadBalancerConflict is True on a network while one of its pods has the address of a LoadBalancer Service,
+// and Unknown while pods may get such an address unnoticed. It is absent if there is nothing to report.
+const ConditionLoadBalancerConflict = "LoadBalancerConflict"
+
 // ConditionNetworkClassReady is True on a network with deviceClass if its class and all its claim templates exist.
 const ConditionNetworkClassReady = "ClassReady"
 
@@ -40,7 +44,7 @@ type CiliumNetworkDriverNetworkStatus struct {
 	DisjointGeneration int64 `json:"disjointGeneration,omitempty"`
 
 	// conditions are Ready, Serving, Conflicting and Untagged. Where they apply, there are also ClassReady,
-	// PrefixesAssigned, Reconciling and Stalled.
+	// PrefixesAssigned, LoadBalancerConflict, Reconciling and Stalled.
 	//
 	// +optional
 	// +listType=map
@@ -87,6 +91,14 @@ type CiliumNetworkDriverNetworkStatus struct {
 	// +listMapKey=cidr
 	// +kubebuilder:validation:MaxItems=256
 	Subnets []NetworkSubnetStatus `json:"subnets,omitempty"`
+
+	// loadBalancerAddresses belong to LoadBalancer Services. Automatic allocation skips them.
+	//
+	// +optional
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=1024
+	// +kubebuilder:validation:items:MaxLength=45
+	LoadBalancerAddresses []string `json:"loadBalancerAddresses,omitempty"`
 }
 
 // NetworkSubnetStatus counts the addresses of a subnet.

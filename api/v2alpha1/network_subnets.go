@@ -20,7 +20,7 @@ func (s *CiliumNetworkDriverNetworkSpec) Addresses(i int) (*netipx.IPSet, error)
 	if err != nil {
 		return nil, err
 	}
-	return without(subnet, s.routers(), s.keptOnEth0()), nil
+	return ipspec.Without(subnet, s.routers(), s.keptOnEth0()), nil
 }
 
 // ManagedAddresses returns the addresses that the network allocates, dynamically or from its staticRanges. A subnet
@@ -37,16 +37,12 @@ func (s *CiliumNetworkDriverNetworkSpec) collect(pick func(subnetSets) *netipx.I
 			union.AddSet(pick(sets))
 		}
 	}
-	return without(build(&union), s.routers(), s.keptOnEth0())
+	return ipspec.Without(build(&union), s.routers(), s.keptOnEth0())
 }
 
 // keptOnEth0 returns the addresses of keepOnEth0. They are never allocated, because no other pod would reach them.
 func (s *CiliumNetworkDriverNetworkSpec) keptOnEth0() *netipx.IPSet {
-	var kept netipx.IPSetBuilder
-	for _, r := range ipspec.ValidRanges(s.KeepOnEth0) {
-		kept.AddRange(r)
-	}
-	return build(&kept)
+	return ipspec.ValidSet(s.KeepOnEth0)
 }
 
 // routers returns the gateways and next hops. They are never allocated, because a pod with a router's address would
@@ -89,15 +85,6 @@ func (s *CiliumNetworkDriverNetworkSpec) prefixes() (prefixes []netip.Prefix) {
 func build(b *netipx.IPSetBuilder) *netipx.IPSet {
 	set, _ := b.IPSet()
 	return set
-}
-
-func without(set *netipx.IPSet, others ...*netipx.IPSet) *netipx.IPSet {
-	var rest netipx.IPSetBuilder
-	rest.AddSet(set)
-	for _, other := range others {
-		rest.RemoveSet(other)
-	}
-	return build(&rest)
 }
 
 // nextHop returns the next hop of the routes derived from the subnet's addresses. It returns false for a /31, where
@@ -149,8 +136,8 @@ func (s *NetworkSubnet) sets() (subnetSets, error) {
 			return subnetSets{}, fmt.Errorf("ranges%w", err)
 		}
 	}
-	managed := without(hosts, without(hosts, ranges, static))
-	return subnetSets{hosts: hosts, managed: managed, dynamic: without(managed, static)}, nil
+	managed := ipspec.Without(hosts, ipspec.Without(hosts, ranges, static))
+	return subnetSets{hosts: hosts, managed: managed, dynamic: ipspec.Without(managed, static)}, nil
 }
 
 func (s *NetworkSubnet) hosts(cidr netip.Prefix) (*netipx.IPSet, error) {

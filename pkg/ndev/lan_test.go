@@ -17,6 +17,7 @@ func (s *site) testLANRoutes(t *testing.T) {
   status: {loadBalancer: {ingress: [{ip: 192.0.2.240}, {ip: 192.0.2.250}, {ip: 203.0.113.1}, {hostname: lb.example}]}}}`)
 	const create = "create lan --subnet 192.0.2.0/24 --vlan 30 --multicast --keep-on-eth0 "
 	out := s.must(t, create+"192.0.2.248/30")
+	require.Contains(t, out, "range contains LoadBalancer addresses: 192.0.2.240 (default/web). ")
 	require.Contains(t, out, "on this LAN: 192.0.2.240 (default/web). ")
 	require.Contains(t, out, "set lan --keep-on-eth0 192.0.2.240,192.0.2.248-192.0.2.251")
 
@@ -27,7 +28,10 @@ func (s *site) testLANRoutes(t *testing.T) {
 		spec.Routes)
 	require.Len(t, spec.ManagedAddresses().Ranges(), 3, "no pod gets a LoadBalancer address")
 
-	s.must(t, "set lan --multicast=false --keep-on-eth0=")
+	out = s.must(t, "set lan --range 192.0.2.10-192.0.2.99 --multicast=false --keep-on-eth0=")
+	require.NotContains(t, out, "range contains")
+	out = s.must(t, "set lan --range 192.0.2.10-192.0.2.245")
+	require.Contains(t, out, "range contains LoadBalancer addresses: 192.0.2.240 (default/web). ")
 	require.Empty(t, s.network(t, "lan").Routes)
 	require.Empty(t, s.network(t, "lan").KeepOnEth0)
 	s.must(t, "create leased --dhcp --multicast --keep-on-eth0 192.0.2.240")

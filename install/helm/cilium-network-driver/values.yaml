@@ -247,7 +247,7 @@ operator:
   extraEnv: []
 
 services:
-  # Publish the endpoints of Services on a second network.
+  # Publish the endpoints of Services on a second network, and let allocation skip LoadBalancer addresses.
   enabled: true
 
 multusAnnotations:

@@ -89,7 +89,7 @@ func (a *allocation) allocateAll(ctx context.Context) (*tables.DRAAllocation, er
 		} else if ok {
 			continue
 		}
-		var full []string
+		var full []types.Subnet
 		for _, subnet := range a.network.Offer.Subnets {
 			if subnet.Prefix.Addr().Is4() != ipv4 {
 				continue
@@ -98,7 +98,7 @@ func (a *allocation) allocateAll(ctx context.Context) (*tables.DRAAllocation, er
 			err := a.allocateInSubnet(ctx, subnet)
 			if err == nil && a.usesSpares && !subnet.Certain {
 				network := a.row.Config.Network
-				a.spares.allocated(networkSubnet{network, subnet.Prefix}, subnet,
+				a.spares.allocated(networkSubnet{network, subnet.Prefix}, withoutBalancers(a.network.Offer, subnet),
 					!a.gotSpare && a.crowded.has(network, subnet.Prefix))
 			}
 			if err == nil {
@@ -108,7 +108,7 @@ func (a *allocation) allocateAll(ctx context.Context) (*tables.DRAAllocation, er
 			if !errors.Is(err, errFull) || subnet.Certain {
 				return nil, err
 			}
-			full = append(full, subnet.Prefix.String())
+			full = append(full, subnet)
 		}
 		if len(full) > 0 {
 			return nil, a.fullError(full)
@@ -198,6 +198,7 @@ func (a *allocation) allocateInBlock(ctx context.Context, subnet types.Subnet, b
 
 // tryFree allocates the first of the addresses that is still free. The later ones become spares.
 func (a *allocation) tryFree(ctx context.Context, subnet types.Subnet, free []netip.Addr) (bool, error) {
+	free = slices.DeleteFunc(free, a.isBalancer)
 	for i, addr := range free {
 		if ok, err := a.tryAddress(ctx, subnet, addr); ok || err != nil {
 			if ok && a.usesSpares {

@@ -11,6 +11,7 @@ import (
 	"go4.org/netipx"
 	"k8s.io/utils/ptr"
 
+	"github.com/cilium/networkdriver/internal/objects/ipspec"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -59,6 +60,21 @@ func withoutAddresses(n *types.Network, addrs []netip.Addr) (*types.Network, err
 		}
 	}
 	return &rest, nil
+}
+
+// isBalancer reports whether a LoadBalancer Service has the address. Such an address stays in the subnet's set, because
+// a pod keeps an address that is reserved for it, and because the order of a seed's candidates must not depend on the
+// Services that tenants create.
+func (a *allocation) isBalancer(addr netip.Addr) bool {
+	return contains(a.network.Offer.LoadBalancers, addr)
+}
+
+// withoutBalancers returns the subnet with only the addresses that a device may get for the first time.
+func withoutBalancers(offer *types.Offer, subnet types.Subnet) types.Subnet {
+	if !subnet.Certain {
+		subnet.Addresses = ipspec.Without(subnet.Addresses, offer.LoadBalancers)
+	}
+	return subnet
 }
 
 func isEmpty(set *netipx.IPSet) bool { return set != nil && len(set.Ranges()) == 0 }

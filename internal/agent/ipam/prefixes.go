@@ -19,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/internal/objects/ipspec"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/client"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // errNoPrefix means that the operator has not assigned a prefix that a device needs.
@@ -130,8 +131,20 @@ func (o *ownPrefixes) partsOf(subnet v2alpha1.NetworkSubnet, parent string) (par
 
 // fullError reports the subnets that have no address for the device. A network with perNode subnets can have free
 // addresses on other nodes, so the error then names the remedy.
-func (a *allocation) fullError(subnets []string) error {
-	err := fmt.Errorf("%w in %s", errFull, strings.Join(subnets, ", "))
+func (a *allocation) fullError(subnets []types.Subnet) error {
+	var names []string
+	hasBalancers := false
+	for _, s := range subnets {
+		names = append(names, s.Prefix.String())
+		if balancers := a.network.Offer.LoadBalancers; balancers != nil && s.Addresses != nil {
+			hasBalancers = hasBalancers || s.Addresses.Overlaps(balancers)
+		}
+	}
+	err := fmt.Errorf("%w in %s", errFull, strings.Join(names, ", "))
+	if hasBalancers {
+		err = fmt.Errorf("%w, where LoadBalancer Services have addresses too (see the network's condition %s)",
+			err, v2alpha1.ConditionLoadBalancerConflict)
+	}
 	if !a.network.Offer.PerNode {
 		return err
 	}

@@ -23,7 +23,7 @@ func Preview(n *types.Network, taken []netip.Addr) (*types.Network, error) {
 	served := map[types.Family]bool{}
 	for _, s := range n.Offer.Subnets {
 		var builder netipx.IPSetBuilder
-		builder.AddSet(s.Addresses)
+		builder.AddSet(withoutBalancers(n.Offer, s).Addresses)
 		for _, a := range taken {
 			builder.Remove(a)
 		}

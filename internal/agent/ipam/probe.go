@@ -66,7 +66,7 @@ func (a *allocation) probe(ctx context.Context, subnet types.Subnet, seed string
 func (a *allocation) tryCandidate(ctx context.Context, subnet types.Subnet, addr netip.Addr, readFirst bool) (bool, error) {
 	var present *v2alpha1.CiliumNetworkDriverAddress
 	var err error
-	if readFirst {
+	if readFirst || a.isBalancer(addr) {
 		// Create decides who gets the address, so a stale answer costs at most another attempt. Only two nodes that
 		// allocate for the same owner must agree on the first free candidate.
 		get := a.objects.Get
@@ -78,6 +78,9 @@ func (a *allocation) tryCandidate(ctx context.Context, subnet types.Subnet, addr
 		}
 	}
 	if present == nil {
+		if a.isBalancer(addr) {
+			return false, nil
+		}
 		if ok, err := a.tryAddress(ctx, subnet, addr); ok || err != nil {
 			return ok, err
 		}

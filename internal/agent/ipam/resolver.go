@@ -21,6 +21,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/confidential"
 	"github.com/cilium/networkdriver/internal/l2segment"
+	"github.com/cilium/networkdriver/internal/objects/ipspec"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -106,6 +107,7 @@ func (r *Resolver) answer(ctx context.Context, network *v2alpha1.CiliumNetworkDr
 	needsCheck := network.Status.ObservedGeneration != network.Generation || network.HasOverlap(all, r.sharedSegment) ||
 		meta.IsStatusConditionTrue(network.Status.Conditions, v2alpha1.ConditionNetworkConflicting)
 	spare := network.SpareAddresses(all, r.sharedSegment)
+	balancers := ipspec.ValidSet(network.Status.LoadBalancerAddresses)
 	var first error
 	for i, q := range queries {
 		if q.Network != network.Name {
@@ -114,7 +116,7 @@ func (r *Resolver) answer(ctx context.Context, network *v2alpha1.CiliumNetworkDr
 		if found[i], err = r.deviceSettings(&network.Spec, q, prefixes); err != nil {
 			first = cmp.Or(first, err)
 		} else if offer := found[i].Offer; offer != nil {
-			offer.Unjudged, offer.Spare = needsCheck, spare
+			offer.Unjudged, offer.Spare, offer.LoadBalancers = needsCheck, spare, balancers
 		}
 	}
 	return cmp.Or(prefixes.save(ctx), first)

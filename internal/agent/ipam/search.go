@@ -50,7 +50,7 @@ func (a *allocation) trySpares(ctx context.Context, subnet types.Subnet) (bool, 
 		if !addr.IsValid() {
 			break
 		}
-		if !subnet.Addresses.Contains(addr) { // The network or the node has changed.
+		if !subnet.Addresses.Contains(addr) || a.isBalancer(addr) { // The network or the node has changed.
 			continue
 		}
 		if ok, err := a.tryAddress(ctx, subnet, addr); ok || err != nil {

@@ -181,6 +181,10 @@ func (e *entry) fill(n *v2alpha1.CiliumNetworkDriverNetwork) {
 	}
 	e.object, e.refusesNetRaw = n, n.Spec.Policy != nil && n.Spec.Policy.Mode == v2alpha1.PolicyStrict
 	e.Trouble, _ = supply.ClassTrouble(n)
+	if c := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionLoadBalancerConflict); c != nil &&
+		c.Status == metav1.ConditionTrue {
+		e.Trouble = cmp.Or(e.Trouble, advice.Split(c.Message, ""))
+	}
 	e.blocked = meta.IsStatusConditionFalse(n.Status.Conditions, v2alpha1.ConditionReady)
 	for _, kind := range []string{"PrefixesAssigned", v2alpha1.ConditionReady} {
 		if c := meta.FindStatusCondition(n.Status.Conditions, kind); c != nil && c.Status == metav1.ConditionFalse {

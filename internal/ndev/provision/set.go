@@ -141,6 +141,7 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 		}
 		if grows {
 			u.warnings = s.protectHosts(&after.Spec, flags)
+			u.warnings = append(u.warnings, c.checkLoadBalancers(ctx, s, after.Name, &after.Spec)...)
 		}
 		if err := c.checkHeldAddresses(ctx, u, before, after); err != nil {
 			return nil, err

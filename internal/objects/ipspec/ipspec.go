@@ -134,3 +134,24 @@ func ValidRanges(texts []string) (ranges []netipx.IPRange) {
 	}
 	return ranges
 }
+
+// ValidSet returns the union of the [ValidRanges].
+func ValidSet(texts []string) *netipx.IPSet {
+	var union netipx.IPSetBuilder
+	for _, r := range ValidRanges(texts) {
+		union.AddRange(r)
+	}
+	set, _ := union.IPSet() // it got only valid ranges
+	return set
+}
+
+// Without returns the addresses of a set that none of the others has. Any set may be nil.
+func Without(set *netipx.IPSet, others ...*netipx.IPSet) *netipx.IPSet {
+	var rest netipx.IPSetBuilder
+	rest.AddSet(set)
+	for _, other := range others {
+		rest.RemoveSet(other)
+	}
+	result, _ := rest.IPSet() // it got only valid sets
+	return result
+}

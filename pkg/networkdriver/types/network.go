@@ -109,6 +109,9 @@ type Offer struct {
 	// nil.
 	Spare      *netipx.IPSet
 	AllowSpare bool
+	// LoadBalancers holds the addresses of LoadBalancer Services. A device gets one only if it requests the address or
+	// has had it. It may be nil.
+	LoadBalancers *netipx.IPSet
 	// Routes are the network's routes, which [Subnet.Route] resolves.
 	Routes []Route
 	// Derive specifies the routes to derive from IPv4 addresses, or is nil.

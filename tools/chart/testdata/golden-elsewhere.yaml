@@ -256,7 +256,7 @@ rules:
   resources: [customresourcedefinitions]
   verbs: [list, watch]
 ---
-# The operator's permissions for Services on a second network.
+# The operator's permissions for Services on a second network, and for the addresses of LoadBalancer Services.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -9,9 +9,11 @@ import (
 	"testing"
 
 	"github.com/cilium/hive/job"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	apiextensionsclient "k8s.io/apiextensions-apiserver/pkg/client/clientset/clientset/typed/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 
@@ -50,13 +52,16 @@ func (c cluster) testOutdatedCRDs(t *testing.T) {
 	})
 	c.awaitAdmission(t, "storage", "")
 
-	t.Log("The controllers cannot write a newer field.")
-	writer := <-clients
-	create := func(unmanaged bool) error {
-		config := &v2alpha1.CiliumNetworkDriverClusterConfig{ObjectMeta: metav1.ObjectMeta{Name: "outdated"}}
-		config.Spec.Spec.Pools = []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{PoolName: "vfs", Unmanaged: unmanaged}}
-		return writer.Create(ctx, config, client.DryRunAll)
+	t.Log("The controllers' writes omit a newer field. The API server would refuse it in a strict request.")
+	n := &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "outdated"}}
+	n.Spec.NamespaceSelector = &v2alpha1.LabelSelector{}
+	require.NoError(t, c.Create(ctx, n))
+	write := func(writer client.Client) error {
+		patch := client.RawPatch(types.MergePatchType, []byte(`{"status": {"loadBalancerAddresses": ["192.0.2.1"]}}`))
+		return writer.Status().Patch(ctx, n, patch, client.FieldValidation(metav1.FieldValidationStrict))
 	}
-	require.ErrorContains(t, create(false), "is forbidden", "the control reaches the API server")
-	require.ErrorContains(t, create(true), "would drop the field spec.spec.pools.unmanaged")
+	apitest.Eventually(t, func(collect *assert.CollectT) {
+		require.ErrorContains(collect, write(c.Client), "unknown field", "the control")
+	})
+	require.NoError(t, write(<-clients))
 }

@@ -156,6 +156,13 @@ func (l *addressIndex) ofNetwork(network string) iter.Seq[*address] {
 	})
 }
 
+// allocatedIn is [addressIndex.ofNetwork] for the addresses alone, and whether each is in use.
+func (l *addressIndex) allocatedIn(network string) iter.Seq2[netip.Addr, bool] {
+	return func(yield func(netip.Addr, bool) bool) {
+		l.ofNetwork(network)(func(a *address) bool { return yield(a.addr, a.inUse()) })
+	}
+}
+
 // ofNetworks iterates over the addresses of the selected networks, including deleted networks. The index is read-locked
 // during the iteration.
 func (l *addressIndex) ofNetworks(asked func(network string) bool) iter.Seq[*address] {

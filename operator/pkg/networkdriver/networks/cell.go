@@ -32,6 +32,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/l2segment"
 	"github.com/cilium/networkdriver/internal/util/panics"
+	"github.com/cilium/networkdriver/operator/internal/balancers"
 	"github.com/cilium/networkdriver/operator/internal/classes"
 	"github.com/cilium/networkdriver/operator/internal/election"
 	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
@@ -116,15 +117,20 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	if err != nil {
 		return err
 	}
+	loadBalancers, err := balancers.Add(mgr, o.Logger, &o.Controllers.CRDs)
+	if err != nil {
+		return err
+	}
 	network := func(a *address) string { return a.network }
 	statuses := &statusReconciler{log: o.Logger, client: mgr.GetClient(), index: addresses,
 		segments: l2segment.NewTable(), metrics: o.metrics, prefixes: nodePrefixes,
-		classes: ownClasses, events: mgr.GetEventRecorder("cilium-operator")}
+		classes: ownClasses, balancers: loadBalancers, events: mgr.GetEventRecorder("cilium-operator")}
 	status := builder.ControllerManagedBy(mgr).Named("network-status").
 		Watches(&v2alpha1.CiliumNetworkDriverNetwork{}, handler.EnqueueRequestsFromMapFunc(statuses.affected)).
 		Watches(&nodeconfigs.NodeConfig{}, statuses.nodeConfigs()).
 		WatchesRawSource(addresses.source(network)).
 		WatchesRawSource(nodePrefixes.Reported()).
+		WatchesRawSource(loadBalancers.Changes()).
 		WatchesRawSource(ownClasses.Reported())
 	if statuses.pools, err = poolindex.Watch(mgr, status); err != nil {
 		return err

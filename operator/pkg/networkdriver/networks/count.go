@@ -16,6 +16,7 @@ import (
 	"go4.org/netipx"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/ipspec"
 )
 
 // subnetCount counts the addresses of a subnet.
@@ -30,14 +31,15 @@ type subnetCount struct {
 }
 
 // subnetCounts returns a count for each valid subnet. The Ready condition reports the invalid subnets.
-func subnetCounts(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, assigned *netipx.IPSet) (counts []*subnetCount) {
+func subnetCounts(network *v2alpha1.CiliumNetworkDriverNetwork, assigned *netipx.IPSet) (counts []*subnetCount) {
+	spec, skipped := &network.Spec, ipspec.ValidSet(network.Status.LoadBalancerAddresses)
 	for i := range spec.Subnets {
 		prefix, prefixErr := netip.ParsePrefix(spec.Subnets[i].CIDR)
 		if set, err := spec.Addresses(i); err == nil && prefixErr == nil {
 			if spec.Subnets[i].PerNode != nil {
 				set = intersection(set, assigned)
 			}
-			counts = append(counts, &subnetCount{prefix: prefix, dynamic: set})
+			counts = append(counts, &subnetCount{prefix: prefix, dynamic: ipspec.Without(set, skipped)})
 		}
 	}
 	return counts
@@ -69,7 +71,7 @@ func count(network *v2alpha1.CiliumNetworkDriverNetwork, addresses iter.Seq[*add
 	status := &network.Status
 	status.UsedAddresses, status.ReservedAddresses, status.FreeAddresses, status.Subnets = 0, 0, 0, nil
 	status.Claims = int32(min(claims, math.MaxInt32))
-	subnets := subnetCounts(&network.Spec, assigned)
+	subnets := subnetCounts(network, assigned)
 	for a := range addresses {
 		if a.inUse() {
 			status.UsedAddresses++

@@ -28,6 +28,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/l2segment"
 	"github.com/cilium/networkdriver/internal/objects/serving"
+	"github.com/cilium/networkdriver/operator/internal/balancers"
 	"github.com/cilium/networkdriver/operator/internal/classes"
 	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
 	"github.com/cilium/networkdriver/operator/internal/poolindex"
@@ -48,15 +49,16 @@ const (
 
 // statusReconciler writes the status of networks.
 type statusReconciler struct {
-	log      *slog.Logger
-	client   client.Client
-	index    *addressIndex
-	segments *l2segment.Table
-	prefixes *prefixes.Controller
-	classes  *classes.Controller
-	pools    *poolindex.Index
-	metrics  *metrics
-	events   events.EventRecorder
+	log       *slog.Logger
+	client    client.Client
+	index     *addressIndex
+	segments  *l2segment.Table
+	prefixes  *prefixes.Controller
+	classes   *classes.Controller
+	balancers *balancers.Tracker
+	pools     *poolindex.Index
+	metrics   *metrics
+	events    events.EventRecorder
 }
 
 // nodeConfigs returns a handler that tracks which pools share PFs, and enqueues all networks when that changes.
@@ -132,6 +134,9 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	if !r.index.ready() {
 		return reconcile.Result{RequeueAfter: countDelay}, nil
 	}
+	if !r.balancers.Ready() {
+		return reconcile.Result{}, nil
+	}
 	network := &v2alpha1.CiliumNetworkDriverNetwork{}
 	if err := r.client.Get(ctx, request.NamespacedName, network); err != nil {
 		r.metrics.setMissing(request.Name, r.index.claimsOf(request.Name) > 0)
@@ -143,6 +148,7 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	}
 	before := network.DeepCopy()
 	network.Status.ObservedGeneration = network.Generation
+	r.balancers.Report(network, r.index.allocatedIn(network.Name))
 	count(network, r.index.ofNetwork(network.Name), r.index.claimsOf(network.Name), r.reportPrefixes(network))
 	setConditions(network, neighbors, r.index.ofNetworks(func(name string) bool { return name != network.Name }),
 		r.segments.Between)
@@ -165,13 +171,30 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 		if is == reasonReady {
 			kind = corev1.EventTypeNormal
 		}
-		regarding := &corev1.ObjectReference{
-			APIVersion: v2alpha1.SchemeGroupVersion.String(), Kind: v2alpha1.NetworkKind, Name: network.Name, UID: network.UID,
-		}
-		message := meta.FindStatusCondition(network.Status.Conditions, v2alpha1.ConditionReady).Message
-		r.events.Eventf(regarding, nil, kind, is, "Judge", "%s", truncated(message))
+		r.announce(network, kind, "Judge", meta.FindStatusCondition(network.Status.Conditions, v2alpha1.ConditionReady))
+	}
+	if c := newBalancerConflict(before, network); c != nil {
+		r.announce(network, corev1.EventTypeWarning, "CompareAddresses", c)
 	}
 	return result, nil
+}
+
+// announce records an event with the reason and the message of a condition.
+func (r *statusReconciler) announce(n *v2alpha1.CiliumNetworkDriverNetwork, kind, action string, c *metav1.Condition) {
+	regarding := &corev1.ObjectReference{
+		APIVersion: v2alpha1.SchemeGroupVersion.String(), Kind: v2alpha1.NetworkKind, Name: n.Name, UID: n.UID,
+	}
+	r.events.Eventf(regarding, nil, kind, c.Reason, action, "%s", truncated(c.Message))
+}
+
+// newBalancerConflict returns the condition LoadBalancerConflict if it has become True, and otherwise nil.
+func newBalancerConflict(before, after *v2alpha1.CiliumNetworkDriverNetwork) *metav1.Condition {
+	const kind = v2alpha1.ConditionLoadBalancerConflict
+	if meta.IsStatusConditionTrue(before.Status.Conditions, kind) ||
+		!meta.IsStatusConditionTrue(after.Status.Conditions, kind) {
+		return nil
+	}
+	return meta.FindStatusCondition(after.Status.Conditions, kind)
 }
 
 // reportNodes counts the nodes that serve a network whose condition Ready is set. It returns the time after which the

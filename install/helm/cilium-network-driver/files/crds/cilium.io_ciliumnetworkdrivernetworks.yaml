@@ -1176,7 +1176,7 @@ spec:
               conditions:
                 description: |-
                   conditions are Ready, Serving, Conflicting and Untagged. Where they apply, there are also ClassReady,
-                  PrefixesAssigned, Reconciling and Stalled.
+                  PrefixesAssigned, LoadBalancerConflict, Reconciling and Stalled.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -1251,6 +1251,15 @@ spec:
                   at 2^63-1.
                 format: int64
                 type: integer
+              loadBalancerAddresses:
+                description: loadBalancerAddresses belong to LoadBalancer Services.
+                  Automatic allocation skips them.
+                items:
+                  maxLength: 45
+                  type: string
+                maxItems: 1024
+                type: array
+                x-kubernetes-list-type: atomic
               observedGeneration:
                 description: observedGeneration is the generation that this status
                   describes.
