@@ -17,9 +17,9 @@ import (
 
 var cgroup2Mount = regexp.MustCompile(`(?m)^\S+ (\S+) cgroup2 `)
 
-// cgroup returns the directory of a namespace node's own cgroup, or "" if it needs none. Cilium mounts cgroup2 and
+// Cgroup returns the directory of a namespace node's own cgroup, or "" if it needs none. Cilium mounts cgroup2 and
 // attaches programs to its root, which without a cgroup namespace is the machine's.
-func (n *Node) cgroup() (string, error) {
+func (n *Node) Cgroup() (string, error) {
 	if !n.lab.HasNamespaceNodes() || n.lab.nodeOptions.PrimaryNetwork != Cilium {
 		return "", nil
 	}
@@ -36,7 +36,7 @@ func (n *Node) cgroup() (string, error) {
 
 // inOwnCgroup returns the command that runs another in the node's cgroup, as the root of a new cgroup namespace.
 func (n *Node) inOwnCgroup(command ...string) ([]string, error) {
-	dir, err := n.cgroup()
+	dir, err := n.Cgroup()
 	if dir == "" {
 		return command, err
 	}
@@ -46,7 +46,7 @@ func (n *Node) inOwnCgroup(command ...string) ([]string, error) {
 
 // removeCgroup removes the cgroup of a stopped node, and with it the programs that Cilium has attached.
 func (n *Node) removeCgroup() error {
-	dir, _ := n.cgroup() // Without a mount of cgroup2, the node has never started.
+	dir, _ := n.Cgroup() // Without a mount of cgroup2, the node has never started.
 	for deadline := time.Now().Add(stopGrace); dir != ""; time.Sleep(50 * time.Millisecond) {
 		err := unix.Rmdir(dir)
 		if err == nil || errors.Is(err, fs.ErrNotExist) {

@@ -27,6 +27,8 @@ type CiliumRelease struct {
 	Command, Chart string
 	// CAFile is the certificate of the registry that the command names.
 	CAFile string
+	// OwnChart is the directory of Cilium's own chart.
+	OwnChart string
 }
 
 // Cilium returns the result of "make push-cilium". The lab itself has installed Cilium's own chart, without the driver.
@@ -36,7 +38,8 @@ func (l *Lab) Cilium() CiliumRelease { return l.cilium }
 const ciliumValues = `k8sServiceHost: ` + managementAddress + `
 k8sServicePort: 443
 kubeProxyReplacement: %t
-ipam: {operator: {clusterPoolIPv4PodCIDRList: [` + clusterCIDR + `]}}
+ipv6: {enabled: %t}
+ipam: {operator: {clusterPoolIPv4PodCIDRList: [` + clusterCIDR + `], clusterPoolIPv6PodCIDRList: ["%s"]}}
 operator: {replicas: 1}
 # The lab's image has no Envoy, and none of the programs that mount or write sysctls outside the pod.
 l7Proxy: false
@@ -128,7 +131,9 @@ func (l *Lab) buildCilium(ctx context.Context, b *builder) error {
 	if err != nil || len(pushed) != 2 || chart == nil {
 		return errors.Join(fmt.Errorf("make push-cilium did not push two images and a chart:\n%s", out), err)
 	}
-	l.cilium = CiliumRelease{Command: printedHelm.FindString(out), Chart: chart[1], CAFile: registry.CAFile}
+	l.cilium = CiliumRelease{
+		Command: printedHelm.FindString(out), Chart: chart[1], CAFile: registry.CAFile, OwnChart: module.chart(),
+	}
 	for _, image := range pushed {
 		// Cilium's published images are out of reach, so these also get the names in Cilium's own chart.
 		if err := store.pull(ctx, image[1], "quay.io/"+image[2]+":"+module.Version); err != nil {
@@ -171,19 +176,19 @@ const compilerProcess, registryProcess = "clang", "registry"
 // installCilium installs Cilium's own chart. Its agents then disable the CNI configuration that the nodes booted with.
 func (l *Lab) installCilium(ctx context.Context, b *builder) error {
 	l.progress.step("installing Cilium from its own chart")
-	module, err := b.ciliumModule(ctx)
-	if err != nil {
+	if err := errors.Join(l.addIPv6Router(), run(ctx, b.root, nil, "make", "bin/helm")); err != nil {
 		return err
 	}
-	values := filepath.Join(l.state, "cilium-values.yaml")
-	if err := os.WriteFile(values, fmt.Appendf(nil, ciliumValues, l.nodeOptions.KubeProxy == ""), 0o644); err != nil {
-		return err
+	install := []string{"install", "cilium", l.cilium.OwnChart, "--kubeconfig", l.Kubeconfig(), "-n", "kube-system"}
+	own := fmt.Sprintf(ciliumValues, l.nodeOptions.KubeProxy == "", l.hasIPv6(), inIPv6(clusterCIDR))
+	for i, values := range []string{own, l.nodeOptions.CiliumValues} {
+		file := filepath.Join(l.state, fmt.Sprintf("cilium-values-%d.yaml", i))
+		if err := os.WriteFile(file, []byte(values), 0o644); err != nil {
+			return err
+		}
+		install = append(install, "-f", file)
 	}
-	if err := run(ctx, b.root, nil, "make", "bin/helm"); err != nil {
-		return err
-	}
-	if err := run(ctx, b.root, nil, filepath.Join(b.root, "bin", "helm"), "install", "cilium", module.chart(),
-		"--kubeconfig", l.Kubeconfig(), "-n", "kube-system", "-f", values); err != nil {
+	if err := run(ctx, b.root, nil, filepath.Join(b.root, "bin", "helm"), install...); err != nil {
 		return err
 	}
 	kubectl := filepath.Join(l.arts.Bin, "kubectl")
@@ -193,10 +198,14 @@ func (l *Lab) installCilium(ctx context.Context, b *builder) error {
 	}
 	// The control plane reaches webhooks in pods through these routes.
 	for _, n := range l.Nodes() {
-		cidr, err := exec.CommandContext(ctx, kubectl, "--kubeconfig", l.Kubeconfig(), "get", "ciliumnode", n.Name(),
-			"-o", "jsonpath={.spec.ipam.podCIDRs[0]}").Output()
-		if err == nil {
-			err = l.network.routeTo(strings.TrimSpace(string(cidr)), n.Address())
+		cidrs, err := exec.CommandContext(ctx, kubectl, "--kubeconfig", l.Kubeconfig(), "get", "ciliumnode", n.Name(),
+			"-o", "jsonpath={.spec.ipam.podCIDRs[*]}").Output()
+		for cidr := range strings.FieldsSeq(string(cidrs)) {
+			via := n.Address()
+			if strings.Contains(cidr, ":") {
+				via = n.ipv6Address()
+			}
+			err = errors.Join(err, l.network.routeTo(cidr, via))
 		}
 		if err != nil {
 			return fmt.Errorf("add the route to the pods of %s: %w", n.Name(), err)

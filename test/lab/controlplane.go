@@ -62,6 +62,7 @@ type controlPlaneNetwork struct {
 	processes *proc.Table
 	advertise string   // address for the nodes
 	addresses []string // the addresses in the serving certificate; the host uses the first
+	services  string   // the ranges of Services
 }
 
 // ControlPlane is a running etcd and API server, with scheduler and controller

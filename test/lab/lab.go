@@ -174,6 +174,7 @@ func (l *Lab) up(ctx context.Context, b *builder, opts Options) error {
 		Dir: filepath.Join(l.state, "control-plane"), Bin: []string{l.arts.Bin}, Controllers: true, Detach: opts.Detach,
 		network: &controlPlaneNetwork{
 			spawner: l.spawner, processes: &l.processes, advertise: managementAddress, addresses: []string{l.network.Address},
+			services: l.inEachFamily(serviceCIDR),
 		},
 	})
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 // layout is the addresses and ports that a control plane uses.
 type layout struct {
 	host                        string // address that this program connects to
-	bind, advertise             string
+	bind, advertise, services   string
 	hosts                       []string
 	apiPort, etcdPort, peerPort int
 	schedulerPort, managerPort  int
@@ -28,7 +28,7 @@ type layout struct {
 func newLayout(network *controlPlaneNetwork) (layout, error) {
 	if network != nil {
 		return layout{
-			host: network.addresses[0], bind: "0.0.0.0", advertise: network.advertise,
+			host: network.addresses[0], bind: "0.0.0.0", advertise: network.advertise, services: network.services,
 			hosts:   append([]string{network.advertise}, network.addresses...),
 			apiPort: 443, etcdPort: 2379, peerPort: 2380, schedulerPort: 10259, managerPort: 10257,
 			reconciler: "lease", hasNodes: true,
@@ -39,7 +39,7 @@ func newLayout(network *controlPlaneNetwork) (layout, error) {
 		return layout{}, err
 	}
 	return layout{
-		host: "127.0.0.1", bind: "127.0.0.1",
+		host: "127.0.0.1", bind: "127.0.0.1", services: serviceCIDR,
 		// The endpoints of the kubernetes Service must not be loopback addresses. Advertise a documentation address
 		// instead, and keep it out of the endpoints.
 		advertise: "192.0.2.1", reconciler: "none",
@@ -121,7 +121,7 @@ func (cp *ControlPlane) commandLines(l layout, bin []string, opts ControlPlaneOp
 			"--service-account-issuer=https://kubernetes.default.svc",
 			"--service-account-key-file=" + pki("service-account.key"),
 			"--service-account-signing-key-file=" + pki("service-account.key"),
-			"--service-cluster-ip-range=10.96.0.0/16", "--allow-privileged=true",
+			"--service-cluster-ip-range=" + l.services, "--allow-privileged=true",
 			"--kubelet-preferred-address-types=InternalIP",
 			// Without kube-proxy, a webhook on a node is reachable only at its pods' addresses.
 			fmt.Sprintf("--enable-aggregator-routing=%t", l.hasNodes),

@@ -33,10 +33,14 @@ func (l *Lab) shareModelKubelet(ctx context.Context) error {
 func (n *Node) modelKubeletDaemon() Daemon {
 	return Daemon{Name: Kubelet, Socket: "/var/run/nri/nri.sock", Args: []string{
 		filepath.Join(ShareDir, modelKubelet), "--name", n.Name(), "--address", n.Address(),
+		"--ipv6-address", n.ipv6Address(),
 		"--kubeconfig", AdminKubeconfig, "--dns", dnsAddress,
 		"--images", guest.ImageDir + "," + ShareDir, "--default-image", TestImage,
 	}}
 }
+
+// ProcDir returns the directory in /proc that has a running namespace node's namespaces and root.
+func (n *Node) ProcDir() string { return fmt.Sprint("/proc/", n.lab.processes.Get(n.Name()).PID) }
 
 // startNamespaces powers a namespace node on. Its process is process 1 of a PID namespace, so the kernel kills all
 // processes of the node when that process exits.

@@ -31,6 +31,7 @@ const (
 	// serviceAddress is the cluster IP of the kubernetes Service, by which pods reach the API server. The control plane
 	// has this address itself, so this Service works without kube-proxy.
 	serviceAddress = "10.96.0.1"
+	serviceCIDR    = "10.96.0.0/16"
 )
 
 // network describes how a lab is connected to this machine.

@@ -59,6 +59,9 @@ type NodeOptions struct {
 	// PrimaryNetwork is the network of the pods' eth0: [Routed], the default, [Overlay] or [Cilium].
 	PrimaryNetwork string
 
+	// CiliumValues are Helm values for Cilium's chart, in YAML. They override the lab's own.
+	CiliumValues string
+
 	// PFs is how many SR-IOV NICs a node has, 1 or 2. By default 1.
 	PFs int
 

@@ -17,7 +17,8 @@ const (
 	Routed = "routed"
 	// Overlay has a bridge on each node, VXLAN between the nodes, and masquerading, as flannel does.
 	Overlay = "overlay"
-	// Cilium is the real Cilium, with a tunnel. It replaces kube-proxy unless the nodes run that.
+	// Cilium is the real Cilium, with a tunnel. It replaces kube-proxy unless the nodes run that. Namespace nodes
+	// with Cilium also have IPv6.
 	Cilium = "cilium"
 )
 
@@ -85,7 +86,7 @@ func (n *Node) primaryNetworkScript() string {
 	case Overlay:
 		return fmt.Sprintf(overlayScript, n.index)
 	case Cilium:
-		return ciliumScript
+		return ciliumScript + n.ipv6Script()
 	default:
 		return routedScript
 	}
@@ -119,7 +120,7 @@ func (n *Node) kubeProxyDaemons() []guest.Daemon {
 	return []guest.Daemon{{Name: "kube-proxy", Env: lazyGC, Args: []string{
 		"/bin/sh", "-c", supervise,
 		filepath.Join(ShareDir, "kube-proxy"), "--kubeconfig=" + AdminKubeconfig, "--hostname-override=" + n.Name(),
-		"--proxy-mode=" + n.lab.nodeOptions.KubeProxy, "--cluster-cidr=" + clusterCIDR, "--conntrack-max-per-core=0",
-		"--bind-address=" + n.Address(),
+		"--proxy-mode=" + n.lab.nodeOptions.KubeProxy, "--cluster-cidr=" + n.lab.inEachFamily(clusterCIDR),
+		"--conntrack-max-per-core=0", "--bind-address=" + n.Address(),
 	}}}
 }

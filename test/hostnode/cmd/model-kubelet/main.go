@@ -49,16 +49,17 @@ func main() {
 	flag.StringVar(&r.Address, "address", "", "The node's IP address")
 	flag.StringVar(&r.dns, "dns", "", "The IP address of the pods' name server")
 	flag.StringVar(&r.images.fallback, "default-image", "", "The image that replaces one that no archive has")
+	ipv6 := flag.String("ipv6-address", "", "The second IP address of a dual-stack node")
 	kubeconfig := flag.String("kubeconfig", "", "The path of the kubeconfig")
 	images := flag.String("images", "", "The comma-separated directories with image archives")
 	flag.Parse()
 	r.images.dirs = strings.Split(*images, ",")
-	if err := run(context.Background(), r.Kubelet, *kubeconfig); err != nil {
+	if err := run(context.Background(), r.Kubelet, *kubeconfig, *ipv6); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(ctx context.Context, k *hostnode.Kubelet, kubeconfig string) error {
+func run(ctx context.Context, k *hostnode.Kubelet, kubeconfig, ipv6 string) error {
 	config, err := clientcmd.BuildConfigFromFlags("", kubeconfig)
 	if err != nil {
 		return fmt.Errorf("read --kubeconfig: %w", err)
@@ -77,7 +78,7 @@ func run(ctx context.Context, k *hostnode.Kubelet, kubeconfig string) error {
 	if k.NRI, err = hostnode.ServeNRI("/var/run/nri", &k.Running); err != nil {
 		return fmt.Errorf("serve NRI: %w", err)
 	}
-	for err := createNode(ctx, k); err != nil && !apierrors.IsAlreadyExists(err); err = createNode(ctx, k) {
+	for err := createNode(ctx, k, ipv6); err != nil && !apierrors.IsAlreadyExists(err); err = createNode(ctx, k, ipv6) {
 		log.Printf("Cannot create node %s, retrying: %v", k.Node, err)
 		time.Sleep(time.Second)
 	}
@@ -86,10 +87,16 @@ func run(ctx context.Context, k *hostnode.Kubelet, kubeconfig string) error {
 	return nil
 }
 
-func createNode(ctx context.Context, k *hostnode.Kubelet) error {
+func createNode(ctx context.Context, k *hostnode.Kubelet, ipv6 string) error {
 	version, err := k.Client.Discovery().ServerVersion()
 	if err != nil {
 		return err
+	}
+	addresses := []corev1.NodeAddress{
+		{Type: corev1.NodeInternalIP, Address: k.Address}, {Type: corev1.NodeHostName, Address: k.Node},
+	}
+	if ipv6 != "" {
+		addresses = append(addresses, corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: ipv6})
 	}
 	_, err = k.Client.CoreV1().Nodes().Create(ctx, &corev1.Node{
 		ObjectMeta: metav1.ObjectMeta{Name: k.Node, Labels: map[string]string{
@@ -101,9 +108,7 @@ func createNode(ctx context.Context, k *hostnode.Kubelet) error {
 				"pods": resource.MustParse("110"),
 				"cpu":  resource.MustParse("16"), "memory": *resource.NewQuantity(memoryGiB<<30, resource.BinarySI),
 			},
-			Addresses: []corev1.NodeAddress{
-				{Type: corev1.NodeInternalIP, Address: k.Address}, {Type: corev1.NodeHostName, Address: k.Node},
-			},
+			Addresses: addresses,
 			NodeInfo: corev1.NodeSystemInfo{
 				KubeletVersion:          version.GitVersion,
 				ContainerRuntimeVersion: "containerd://" + hostnode.ContainerdVersion,

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -49,7 +50,11 @@ func (r *runtime) Connect(ctx context.Context, s *hostnode.Sandbox) error {
 		return err
 	}
 	for _, ip := range result.IPs {
-		s.IPs = append(s.IPs, ip.Address.IP.String())
+		if ip.Address.IP.To4() != nil { // Kubelet puts the family of the node's first address first.
+			s.IPs = slices.Insert(s.IPs, 0, ip.Address.IP.String())
+		} else {
+			s.IPs = append(s.IPs, ip.Address.IP.String())
+		}
 	}
 	return nil
 }
