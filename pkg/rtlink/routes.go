@@ -23,6 +23,15 @@ func (c *Conn) PrependRoute(route *netlink.Route) error {
 	return h.RouteAddEcmp(route)
 }
 
+// ReplaceRoute replaces the first route with the same destination and metric, or adds the route if there is none.
+func (c *Conn) ReplaceRoute(route *netlink.Route) error {
+	h, err := c.library()
+	if err != nil {
+		return err
+	}
+	return h.RouteReplace(route)
+}
+
 // DeleteRoute deletes a route. It is not an error if the route does not exist.
 func (c *Conn) DeleteRoute(route *netlink.Route) error {
 	h, err := c.library()

@@ -9,5 +9,5 @@
 //
 // kube-proxy, the leases, the multicast router and the rules of Istio, Tailscale, gluetun and wg-quick are models, and a
 // veth stands for a VF. BIRD and keepalived are real. TestServicesWithIPTables and TestServicesWithNFTables in test/e2e
-// use the real kube-proxy and DHCP server.
+// use the real kube-proxy and DHCP server. With -cilium, the primary network and the Services are the real Cilium's.
 package paths

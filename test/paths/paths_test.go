@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
@@ -141,9 +142,9 @@ func (p plainPod) measure(t *testing.T, s *site) *baseline {
 	require.True(t, t.Run("without", func(t *testing.T) {
 		p.start(t, s, func(string) {})
 		for _, f := range p.families {
-			for _, path := range ordinaryPaths(f) {
-				b.seen[path] = path.probe(s.hosts[path.from], *patience)
-				require.True(t, b.seen[path].IsValid(), "%+v does not work even without a second network", path)
+			for _, path := range byClient(ordinaryPaths(f)) {
+				b.seen[path] = s.probe(t, path)
+				assert.True(t, b.seen[path].IsValid(), "%+v does not work even without a second network", path)
 			}
 		}
 		b.replyRoutes = p.replyRoutes(t, s)
@@ -152,11 +153,18 @@ func (p plainPod) measure(t *testing.T, s *site) *baseline {
 }
 
 func TestSecondNetworkTakesNothing(t *testing.T) {
-	sites, baselines := map[bool]*site{false: newSite(t, false), true: newSite(t, true)}, map[string]*baseline{}
-	counts := map[string]int{}
+	sites, baselines, counts := map[bool]*site{}, map[string]*baseline{}, map[string]int{}
+	if *realCilium != "" {
+		sites[false] = newCiliumSite(t)
+	} else {
+		sites[false], sites[true] = newSite(t, false), newSite(t, true)
+	}
 	for seed := *firstSeed; seed < *firstSeed+*cases; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := generate(seed, *modules)
+			if *realCilium != "" {
+				s = s.onCilium()
+			}
 			site, key := sites[s.overlay], fmt.Sprint(s.plainPod)
 			t.Logf("%+v", s)
 			if baselines[key] == nil {

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -108,10 +110,22 @@ func (p path) probe(netns string, patience time.Duration) (seen netip.Addr) {
 	return seen
 }
 
+// byClient sorts the paths, because a change of the client is slow on the real Cilium.
+func byClient(paths []path) []path {
+	return slices.SortedStableFunc(slices.Values(paths), func(a, b path) int { return strings.Compare(a.from, b.from) })
+}
+
+func (s *site) probe(t *testing.T, p path) (seen netip.Addr) {
+	if s.cilium != nil {
+		s.cilium.enter(t, p.from)
+	}
+	return p.probe(s.hosts[p.from], *patience)
+}
+
 func (s *site) requirePaths(t *testing.T, paths ...path) {
 	t.Helper()
-	for _, p := range paths {
-		if !p.probe(s.hosts[p.from], *patience).IsValid() {
+	for _, p := range byClient(paths) {
+		if !s.probe(t, p).IsValid() {
 			t.Fatalf("%+v does not work. The pod has:\n%s", p,
 				testenv.IP(t, s.hosts[podAddress], "rule", "route show table all type unicast"))
 		}

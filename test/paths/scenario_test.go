@@ -232,14 +232,15 @@ func (s scenario) attach(t *testing.T, site *site, pod string) attachment {
 	case "macvlan":
 		id.Kind = s.kind
 		// The tables in testdata have their numbers from this index.
-		testenv.IP(t, node, "link add lan index 90000 link nic"+mac+" type macvlan mode bridge")
+		testenv.IP(t, node, "link add lan index 90000 link "+site.nic+mac+" type macvlan mode bridge")
 	case "ipvlan":
 		id.Kind = s.kind
-		testenv.IP(t, node, "link add lan link nic type ipvlan mode l2")
+		testenv.IP(t, node, "link add lan link "+site.nic+" type ipvlan mode l2")
 	case "bridge port":
 		testenv.IP(t, node, "link add port up master nic type veth peer name lan"+mac)
 	default:
-		testenv.IP(t, site.hosts[router], "link add port up master switch type veth peer name lan"+mac+" netns "+node)
+		testenv.IP(t, site.hosts[router],
+			"link add port up master "+site.lanSwitch+" type veth peer name lan"+mac+" netns "+node)
 	}
 	owner := node
 	t.Cleanup(func() { deleteLink(t, owner, "lan") })

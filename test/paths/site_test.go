@@ -4,6 +4,7 @@
 package paths
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"os"
@@ -35,20 +36,29 @@ type family int
 
 const ipv4, ipv6 family = 4, 6
 
+var bothFamilies = []family{ipv4, ipv6}
+
 var ipv4Text = regexp.MustCompile(`\b10(\.\d+){3}(/\d+)?`)
 
 // of translates the addresses and nftables keywords in a text.
 func (f family) of(text string) string {
+	if f == ipv6 {
+		text = strings.NewReplacer("ip ", "ip6 ", "0.0.0.0/0", "::/0", "<", "[", ">", "]").Replace(text)
+	}
+	return ipv4Text.ReplaceAllStringFunc(text, func(found string) string {
+		return cmp.Or(assigned[f.literal(found)], f.literal(found))
+	})
+}
+
+// literal returns an IPv4 address or prefix in the family.
+func (f family) literal(text string) string {
 	if f == ipv4 {
 		return text
 	}
-	text = strings.NewReplacer("ip ", "ip6 ", "0.0.0.0/0", "::/0", "<", "[", ">", "]").Replace(text)
-	return ipv4Text.ReplaceAllStringFunc(text, func(found string) string {
-		if prefix, err := netip.ParsePrefix(found); err == nil {
-			return fmt.Sprint(f.of(prefix.Addr().String()), "/", 96+prefix.Bits())
-		}
-		return netip.MustParseAddr("fd00::" + found).String()
-	})
+	if prefix, err := netip.ParsePrefix(text); err == nil {
+		return fmt.Sprint(f.literal(prefix.Addr().String()), "/", 96+prefix.Bits())
+	}
+	return netip.MustParseAddr("fd00::" + text).String()
 }
 
 func (f family) addr(text string) netip.Addr { return netip.MustParseAddr(f.of(text)) }
@@ -69,9 +79,14 @@ func feed(t *testing.T, netns, input string, command ...string) {
 	require.NoError(t, err, "%s\n%s", out, input)
 }
 
-// newHost returns a network namespace with servers. A sysctl has the form path=value.
 func newHost(t *testing.T, sysctls ...string) string {
 	netns := testenv.NetNS(t)
+	prepareHost(t, netns, sysctls...)
+	return netns
+}
+
+// prepareHost gives a network namespace its servers. A sysctl has the form path=value.
+func prepareHost(t *testing.T, netns string, sysctls ...string) {
 	defaults := []string{"ipv6/conf/default/accept_dad=0", "ipv4/conf/all/rp_filter=0", "ipv4/conf/default/rp_filter=0"}
 	if _, err := os.Stat("/proc/sys/net/bridge"); err == nil { // the result must not depend on the module br_netfilter
 		defaults = append(defaults, "bridge/bridge-nf-call-iptables=0", "bridge/bridge-nf-call-ip6tables=0")
@@ -85,7 +100,6 @@ func newHost(t *testing.T, sysctls ...string) string {
 	}
 	testenv.IP(t, netns, "link set lo up")
 	serve(t, netns)
-	return netns
 }
 
 // site is everything but the pod under test.
@@ -93,6 +107,10 @@ type site struct {
 	overlay bool
 	// hosts maps the address of each host to its namespace. That of the router also has the LAN's switch.
 	hosts map[string]string
+	// nic is the nodes' interface on the LAN, and lanSwitch the router's.
+	nic, lanSwitch string
+	// cilium is nil if the primary network is a model.
+	cilium *ciliumCluster
 }
 
 // proxyRules does what kube-proxy and the CNI plugin do on node N.
@@ -124,16 +142,13 @@ const proxyRules = `table ip cluster {
 }`
 
 func newSite(t *testing.T, overlay bool) *site {
-	s, both := &site{overlay, map[string]string{}}, []family{ipv4, ipv6}
+	s, both := &site{overlay: overlay, hosts: map[string]string{}, nic: "nic", lanSwitch: "switch"}, bothFamilies
 	for _, address := range []string{router, lanHost, remoteHost, ownNode, otherNode} {
 		s.hosts[address] = newHost(t, "ipv4/ip_forward=1", "ipv6/conf/all/forwarding=1")
 	}
-	testenv.IP(t, s.hosts[router], "link add switch address 02:00:00:00:00:01 up type bridge mcast_snooping 0",
-		"link add wan up type veth peer name nic netns "+s.hosts[remoteHost])
-	ip(t, s.hosts[router], both, `address add 10.88.0.1/24 dev switch
-		address add 10.50.0.1/24 dev wan
-		route add 10.244.1.0/24 via 10.88.0.11`)
-	ip(t, s.hosts[remoteHost], both, "link set nic up\naddress add 10.50.0.2/24 dev nic\nroute add default via 10.50.0.1")
+	testenv.IP(t, s.hosts[router], "link add switch address 02:00:00:00:00:01 up type bridge mcast_snooping 0")
+	ip(t, s.hosts[router], both, "address add 10.88.0.1/24 dev switch\nroute add 10.244.1.0/24 via 10.88.0.11")
+	s.addRemoteHost(t)
 	for i, address := range []string{lanHost, ownNode, otherNode} {
 		testenv.IP(t, s.hosts[router],
 			fmt.Sprintf("link add port%d up master switch type veth peer name cable netns %s", i, s.hosts[address]))
@@ -161,9 +176,19 @@ func newSite(t *testing.T, overlay bool) *site {
 	return s
 }
 
+func (s *site) addRemoteHost(t *testing.T) {
+	testenv.IP(t, s.hosts[router], "link add wan up type veth peer name nic netns "+s.hosts[remoteHost])
+	ip(t, s.hosts[router], bothFamilies, "address add 10.50.0.1/24 dev wan")
+	ip(t, s.hosts[remoteHost], bothFamilies,
+		"link set nic up\naddress add 10.50.0.2/24 dev nic\nroute add default via 10.50.0.1")
+}
+
 // newPod returns the namespace of the pod 10.244.NODE.HOST, which has only eth0.
 func (s *site) newPod(t *testing.T, node, host int, families []family, sysctls ...string) string {
 	numbered := strings.NewReplacer("N", fmt.Sprint(node), "H", fmt.Sprint(host)).Replace
+	if s.cilium != nil {
+		return s.cilium.newPod(t, node, numbered("10.244.N.H"), sysctls...)
+	}
 	pod, onNode := newHost(t, sysctls...), s.hosts[numbered("10.88.0.1N")]
 	peer := numbered(" up type veth peer name eth0 address 02:00:00:00:03:0H netns ") + pod
 	if s.overlay {

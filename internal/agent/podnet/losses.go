@@ -16,8 +16,9 @@ import (
 )
 
 // A survey also finds the addresses and routes that have vanished from interfaces in pods. It restores only those that
-// the kernel dropped because the link went down, since pods also move and delete them on purpose. It tells the two
-// apart by its memory, so it merely reports what happened while the agent was stopped.
+// the kernel dropped because the link went down, or that Cilium has overwritten, since pods also move and delete them
+// on purpose. It knows of a link that was down by its memory, so it merely reports what happened while the agent was
+// stopped.
 
 // historyLifetime is how long the history of a link outlasts the last scan that had the link.
 const historyLifetime = 5 * time.Minute
@@ -26,7 +27,7 @@ const historyLifetime = 5 * time.Minute
 type history struct {
 	at    moment
 	state linkState
-	// wasDown stays true until the link is restored.
+	// wasDown stays true until the link is restored. It is also set if Cilium has overwritten a route of the link.
 	wasDown bool
 	// removed names what the link lacked without having been down.
 	removed sets.Set[string]
@@ -62,7 +63,7 @@ func (s *Survey) Restore(m *Mover, p types.Prepared) types.Loss {
 			return err
 		}
 		failure := m.restoreDropped(p, found, h.removed)
-		m.log.Info("An interface in a pod was down; restoring what the kernel has dropped",
+		m.log.Info("Restoring what an interface in a pod has lost to the kernel or to Cilium",
 			"device", p.Device.IfName(), "netns", p.Attachment.NetNS, "error", failure)
 		h.wasDown = false
 		s.losses.store(p.Attachment, h)
@@ -94,7 +95,7 @@ func (s *Survey) compare(m *Mover, host, pod *nic.Place, p types.Prepared) (shor
 	next := h
 	next.at, next.state = s.events.now(), state
 	if next.wasDown = h.wasDown || !state.up || h.at != 0 && s.wasDownSince(h, state); !next.wasDown {
-		next.removed = found.names()
+		next.removed, next.wasDown = found.names().Delete(found.overwritten), found.overwritten != ""
 	}
 	s.losses.replace(p.Attachment, h, next)
 	return found, next, nil

@@ -41,6 +41,10 @@ const (
 	addIfMissing
 	// prepend keeps both routes, as the CNI plugins do.
 	prepend
+	// replace changes the other route in place.
+	replace
+	// yield raises the route's own metric by one.
+	yield
 	// remove deletes the route.
 	remove
 	// expect is for a route that something else adds. Only the search for lost routes uses it.
@@ -51,23 +55,32 @@ func (p *plan) route(action routeAction, route *netlink.Route) {
 	p.routes = append(p.routes, routeChange{action, route})
 }
 
-// changeRoutes returns the changes that turn the present routes of a table into the wanted ones.
+// changeRoutes returns the changes that turn the present routes of a table into the wanted ones. The removals come
+// first. A route that only needs another MTU is replaced, so that no packet misses it.
 func changeRoutes(present, wanted []netlink.Route) (changes []routeChange) {
-	key := func(r netlink.Route) string { return fmt.Sprint(r.Dst, r.Priority, r.LinkIndex, r.Gw, r.MTU) }
-	forAllBut := func(action routeAction, routes, others []netlink.Route) {
-		known := map[string]bool{}
-		for _, r := range others {
-			known[key(r)] = true
+	place := func(r netlink.Route) string { return fmt.Sprint(r.Dst, r.Priority, r.LinkIndex, r.Gw) }
+	key := func(r netlink.Route) string { return fmt.Sprint(place(r), " ", r.MTU) }
+	exists, stays, missing := map[string]bool{}, map[string]bool{}, map[string]int{}
+	for _, r := range present {
+		exists[key(r)] = true
+	}
+	var additions []routeChange
+	for _, r := range wanted {
+		if !exists[key(r)] && !stays[key(r)] {
+			missing[place(r)], additions = len(additions), append(additions, routeChange{prepend, &r})
 		}
-		for _, r := range routes {
-			if !known[key(r)] {
-				changes = append(changes, routeChange{action, &r})
-			}
+		stays[key(r)] = true
+	}
+	for _, r := range present {
+		switch i, isMissing := missing[place(r)]; {
+		case stays[key(r)]:
+		case isMissing && additions[i].action != replace:
+			additions[i].action = replace
+		default:
+			changes = append(changes, routeChange{remove, &r})
 		}
 	}
-	forAllBut(remove, present, wanted)
-	forAllBut(prepend, wanted, present)
-	return changes
+	return append(changes, additions...)
 }
 
 // apply carries the plan out. If resuming is true, an earlier attempt may have done some of it. apply undoes nothing on
@@ -111,8 +124,17 @@ func (c routeChange) apply(pod *nic.Place) error {
 	switch c.action {
 	case remove:
 		return pod.DeleteRoute(c.route)
+	case yield:
+		later := *c.route
+		later.Priority++
+		if err := pod.PrependRoute(&later); err != nil && !errors.Is(err, unix.EEXIST) {
+			return err
+		}
+		return pod.DeleteRoute(c.route)
 	case prepend:
 		add = pod.PrependRoute
+	case replace:
+		add = pod.ReplaceRoute
 	}
 	err := add(c.route)
 	// IPv6 refuses a next hop in the subnet if another route hides the subnet. With the plugins' routes, IPv4 can do so

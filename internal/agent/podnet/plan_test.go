@@ -49,7 +49,7 @@ func TestPlans(t *testing.T) {
 	require.NoError(t, err)
 	everything := route("0.0.0.0/0", "192.0.2.1", 0)
 	eth0 := primary{
-		addresses: []netip.Addr{netip.MustParseAddr("10.244.1.5")},
+		addresses: []netip.Addr{netip.MustParseAddr("10.244.1.5")}, families: []int{netlink.FAMILY_V4},
 		routes: []netlink.Route{{
 			Family: netlink.FAMILY_V4, Table: unix.RT_TABLE_MAIN, LinkIndex: 2,
 			Dst: netipx.PrefixIPNet(everything.To), Gw: net.ParseIP("169.254.1.1"),
@@ -87,7 +87,7 @@ func TestPlans(t *testing.T) {
 			[]string{
 				"rule primary suppress 0: main",
 				"rule primary to 10.96.0.0/12: primary",
-				"ensure 0.0.0.0/0 via 169.254.1.1 dev 2: primary",
+				"ensure 0.0.0.0/0 via 169.254.1.1 dev 2 metric 2097152: primary",
 				"remove 0.0.0.0/0 via 169.254.1.1 dev 2: main",
 				"prepend 0.0.0.0/0 via 192.0.2.1 dev 3: main",
 			},

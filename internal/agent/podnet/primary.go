@@ -29,9 +29,9 @@ const primaryInterface = "eth0"
 
 // primary describes the interface that the pod's CNI plugin has created. It is zero if the pod has none.
 type primary struct {
-	index     int
-	addresses []netip.Addr
-	families  []int
+	index, mtu int
+	addresses  []netip.Addr
+	families   []int
 	// routes are its routes in the main table and in primaryTable, in the families of its addresses. The kernel prefers
 	// earlier ones.
 	routes []netlink.Route
@@ -42,7 +42,7 @@ func readPrimary(pod *nic.Place, lister *routeLister) (eth0 primary, _ error) {
 	if err != nil || link == nil {
 		return eth0, err
 	}
-	eth0.index = link.Attrs().Index
+	eth0.index, eth0.mtu = link.Attrs().Index, link.Attrs().MTU
 	found, err := pod.Addrs(eth0.index)
 	if err != nil {
 		return eth0, err
@@ -155,11 +155,17 @@ func (m *Mover) planPrimary(host, pod *nic.Place, kind string, index int) (u upd
 	if len(present) > maxOwnRules {
 		return u, nil
 	}
+	if err := u.planDefaultRoutes(lister, &eth0); err != nil {
+		return u, err
+	}
 	wanted, err := u.planReplies(pod, lister, eth0, index)
 	if err != nil {
 		return u, err
 	}
 	given := keptRules(present, derivedStages...)
+	if err := u.planKept(lister, eth0, given); err != nil {
+		return u, err
+	}
 	ofGateways, err := u.planGateways(pod, lister, given, index)
 	if err != nil {
 		return u, err

@@ -75,6 +75,7 @@ func planFor(link netlink.LinkAttrs, config types.DeviceConfig, eth0 primary, cl
 			p.route(addIfMissing, p.kernelRoute(r, 0))
 		}
 	}
+	p.shareMetric(eth0)
 	if config.LinkSettings().VRF.Name == "" { // a VRF takes nothing from eth0
 		p.keepOnEth0(n.KeepOnEth0, eth0)
 	}

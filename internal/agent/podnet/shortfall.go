@@ -33,6 +33,8 @@ type shortfall struct {
 	// keepsIPv4 is true if the link has all its IPv4 addresses. The kernel drops none, so otherwise the pod has
 	// configured the link itself.
 	keepsIPv4 bool
+	// overwritten names the route that Cilium has removed, if any. See cilium.go.
+	overwritten string
 }
 
 func routeName(r *netlink.Route) string { return fmt.Sprint(r.Dst, " in table ", r.Table) }
@@ -148,7 +150,27 @@ func (m *Mover) findShortfall(pod *nic.Place, p types.Prepared) (s shortfall, _ 
 	s.routes, err = m.withoutPresent(pod, a.IfIndex, slices.DeleteFunc(wanted.routes, func(c routeChange) bool {
 		return c.route.LinkIndex != a.IfIndex || moved[c.route.Family]
 	}))
+	if err == nil {
+		s.overwritten, err = m.findOverwritten(pod, s.routes)
+	}
 	return s, err
+}
+
+// findOverwritten returns the name of the missing route that Cilium has overwritten, or "".
+func (m *Mover) findOverwritten(pod *nic.Place, missing []routeChange) (string, error) {
+	i := slices.IndexFunc(missing, func(c routeChange) bool {
+		return c.action == prepend && c.route.Family == netlink.FAMILY_V4 && c.route.Table == unix.RT_TABLE_MAIN &&
+			isDefault(*c.route)
+	})
+	if i < 0 {
+		return "", nil
+	}
+	lister := m.routesOf(pod.NS)
+	defer lister.close()
+	if eth0, err := readPrimary(pod, lister); err != nil || !eth0.hasOverwritten() {
+		return "", err
+	}
+	return routeName(missing[i].route), nil
 }
 
 // withoutPresent omits the routes that the link has. The pod may have given one another next hop or metric.
