@@ -1157,6 +1157,27 @@ spec:
                         ConfigNotMet.
                       maxLength: 63
                       type: string
+                    vlans:
+                      description: vlans are the VLANs on the interface that the problem
+                        concerns.
+                      items:
+                        description: VLANRange is a range of VLAN IDs.
+                        properties:
+                          from:
+                            description: from is the first ID. 0 stands for untagged
+                              frames.
+                            format: int32
+                            type: integer
+                          to:
+                            description: to is the last ID.
+                            format: int32
+                            type: integer
+                        required:
+                        - from
+                        - to
+                        type: object
+                      type: array
+                      x-kubernetes-list-type: atomic
                   required:
                   - impact
                   - message

@@ -46,6 +46,25 @@ type Problem struct {
 	// +optional
 	// +listType=atomic
 	Pools []string `json:"pools,omitempty"`
+
+	// vlans are the VLANs on the interface that the problem concerns.
+	//
+	// +optional
+	// +listType=atomic
+	VLANs []VLANRange `json:"vlans,omitempty"`
+}
+
+// VLANRange is a range of VLAN IDs.
+type VLANRange struct {
+	// from is the first ID. 0 stands for untagged frames.
+	//
+	// +required
+	From int32 `json:"from"`
+
+	// to is the last ID.
+	//
+	// +required
+	To int32 `json:"to"`
 }
 
 // ProblemImpact is what a problem means for its node.

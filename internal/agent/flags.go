@@ -15,10 +15,8 @@ import (
 	"go4.org/netipx"
 
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
-	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
-	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // Config has the values of the agent's flags. Package networkdriver declares the flags, and its Config has these
@@ -61,14 +59,6 @@ func (c Config) rebindReason(auto executor.RebindReason) executor.RebindReason {
 		}
 		return auto(ctx, row)
 	}
-}
-
-// examineShare returns the health check of subinterfaces, or nil if they need none.
-func (c Config) examineShare() func(types.Prepared) ([]types.Fault, error) {
-	if c.CiliumVLANBypass {
-		return nil
-	}
-	return subinterface.CiliumVLANFilter()
 }
 
 // clusterEntries parses --cluster-cidrs. The result is nil if the flag is empty or invalid.

@@ -86,6 +86,12 @@ func (a *Agent) report(watch *statedb.WatchSet, health cell.Health) {
 		digest, unowned := duplicates.Summarize(v.Allocations)
 		status.AddressDigest, status.DuplicateAddresses = digest.String(), unowned
 	}
+	// The writer would otherwise repeat its write, because the stored status differs.
+	if a.crds.Lacks(v2alpha1.NodeConfigKind, "status.problems.vlans") {
+		for i := range status.Problems {
+			status.Problems[i].VLANs = nil
+		}
+	}
 	a.statuses.Update(a.config, status)
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
 	"github.com/cilium/networkdriver/internal/agent/device/sriov"
+	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
 	"github.com/cilium/networkdriver/internal/agent/dhcp"
 	"github.com/cilium/networkdriver/internal/agent/dra"
 	"github.com/cilium/networkdriver/internal/agent/health"
@@ -216,7 +217,7 @@ func (s *session) buildPlugins(managers []device.Manager) {
 	s.health = health.New(health.Params{
 		Logger: s.log, DB: a.DB, Table: a.Faults, Devices: a.Devices, Allocations: a.Allocations, Reports: a.Reports,
 		Examiners: device.Examiners(managers), Pods: health.Kernel{Logger: s.log}, Quarantine: s.quarantine,
-		Events: a.events, Metrics: a.metrics.health, ExamineShare: a.Config.examineShare(),
+		Events: a.events, Metrics: a.metrics.health, ExamineShare: subinterface.CiliumVLANFilter(),
 		FailedMembers: s.Manager.SetFailedMembers,
 	})
 	s.nri = a.NRI.build(s)

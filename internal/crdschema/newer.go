@@ -32,6 +32,7 @@ type newerField struct {
 // object's next write, so the changelog must name the field under "Upgrading".
 var newerFields = []newerField{
 	{v2alpha1.NetworkKind, "status.loadBalancerAddresses", omit},
+	{v2alpha1.NodeConfigKind, "status.problems.vlans", omit},
 }
 
 // absentField is a newer field that the cluster's CRD lacks.

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"k8s.io/dynamic-resource-allocation/cel"
@@ -203,6 +204,7 @@ func TestAPICreate(t *testing.T) {
 	s.scenario(t, "Finalizer", s.testFinalizer)
 	s.scenario(t, "Refusals", s.testRefusals)
 	s.scenario(t, "WrongNIC", s.testWrongNIC)
+	s.scenario(t, "VLANsBesideCilium", s.testVLANsBesideCilium)
 	s.scenario(t, "InUse", s.testInUse)
 	s.scenario(t, "RefusedPod", s.testRefusedPod)
 	s.scenario(t, "Concurrent", s.testConcurrent)
@@ -382,6 +384,29 @@ func (s *site) testWrongNIC(t *testing.T) {
 	out := s.must(t, "create lan --macvlan eth2 --dhcp")
 	require.Contains(t, out, "ready on 1 of 2 nodes")
 	require.Contains(t, out, "do not run on node2")
+}
+
+func (s *site) testVLANsBesideCilium(t *testing.T) {
+	requireServing := func(name string, status metav1.ConditionStatus, message string) {
+		eventually(t, func(c *assert.CollectT) {
+			var network v2alpha1.CiliumNetworkDriverNetwork
+			require.NoError(c, s.Get(t.Context(), client.ObjectKey{Name: name}, &network))
+			require.True(c, meta.IsStatusConditionTrue(network.Status.Conditions, v2alpha1.ConditionReady))
+			serving := meta.FindStatusCondition(network.Status.Conditions, v2alpha1.ConditionServing)
+			require.Equal(c, []string{string(status), message}, []string{string(serving.Status), serving.Message})
+		})
+	}
+	out := s.must(t, "create dropped --macvlan eth1 --vlan 3009")
+	require.Contains(t, out, "node1, node2: blocked: the agent says VLANFiltered\n")
+	require.NotContains(t, out, "ready")
+	requireServing("dropped", "False", "0 of 2 nodes serve it; node1: the agent says VLANFiltered")
+
+	out = s.must(t, "create guessed --macvlan eth1 --vlan 3010")
+	require.Contains(t, out, ", but the agent says VLANMaybeFiltered\nThe network guessed is ready on 2 of 2 nodes.")
+	requireServing("guessed", "True", "2 of 2 nodes serve it; node1: the agent says VLANMaybeFiltered")
+
+	require.NotContains(t, s.must(t, "create passed --macvlan eth1 --vlan 2999"), "the agent says")
+	requireServing("passed", "True", "2 of 2 nodes serve it")
 }
 
 func (s *site) testConcurrent(t *testing.T) {

@@ -139,7 +139,8 @@ func condition(kind, message string) metav1.Condition {
 	}
 }
 
-// statusOf models nodes with the NICs eth0, eth1 and ens1f0. Only node1 also has eth2.
+// statusOf models nodes with the NICs eth0, eth1 and ens1f0. Only node1 also has eth2. On eth1, Cilium drops the VLANs
+// 3000 to 3009, and is guessed to drop the next ten.
 func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 	has := func(name string) bool {
 		nic, _, _ := strings.Cut(name, "#")
@@ -149,6 +150,14 @@ func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkD
 	var problems []string
 	if m := n.Spec.DeviceManagerConfigs; m != nil && m.Macvlan != nil {
 		for i, p := range m.Macvlan.Parents {
+			for first, reason := range map[int32]string{3000: "VLANFiltered", 3010: "VLANMaybeFiltered"} {
+				if p.IfName == "eth1" && len(m.Macvlan.Parents) == 1 {
+					status.Problems = append(status.Problems, v2alpha1.Problem{
+						Reason: reason, Impact: v2alpha1.ImpactNotice, Message: "the agent says " + reason,
+						Manager: "macvlan", Interface: p.IfName, VLANs: []v2alpha1.VLANRange{{From: first, To: first + 9}},
+					})
+				}
+			}
 			if !has(p.IfName) {
 				problems = append(problems, fmt.Sprintf(
 					"macvlan.parents[%d].ifName: %s is not an interface of the node (candidates: eth0, eth1)", i, p.IfName))

@@ -11,10 +11,13 @@
 package networkdriver
 
 import (
+	"log/slog"
+
 	"github.com/cilium/hive/cell"
 	"github.com/cilium/statedb"
 
 	"github.com/cilium/networkdriver/internal/agent"
+	"github.com/cilium/networkdriver/internal/agent/ciliumvlan"
 	"github.com/cilium/networkdriver/internal/agent/device/dummy"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
 	"github.com/cilium/networkdriver/internal/agent/device/netdev"
@@ -36,20 +39,22 @@ var CellWithoutFlags = cell.Module(
 	"Gives pods real network devices through DRA and NRI",
 
 	// The device kinds. The manager of each kind discovers its devices, sets them up for a claim, and frees them.
-	cell.ProvidePrivate(func(managers *netmanager.Host) builtinKindsOut {
+	cell.ProvidePrivate(func(managers *netmanager.Host, cilium *ciliumvlan.Node) builtinKindsOut {
 		bindings := &vfio.Node{}
 		return builtinKinds(
-			sriov.Kind(managers, bindings),  // SR-IOV virtual functions (VFs), with their VLANs on the PF
-			dummy.Kind(),                    // dummy interfaces, for tests
-			subinterface.Macvlan(managers),  // macvlan subinterfaces of a shared NIC
-			subinterface.IPvlan(managers),   // ipvlan subinterfaces of a shared NIC
-			netdev.Kind(managers, bindings), // physical NICs
-			subinterface.Bridge(managers),   // ports of a Linux bridge
-			subinterface.IPoIB(managers),    // child interfaces of an InfiniBand port
+			sriov.Kind(managers, bindings),         // SR-IOV virtual functions (VFs), with their VLANs on the PF
+			dummy.Kind(),                           // dummy interfaces, for tests
+			subinterface.Macvlan(managers, cilium), // macvlan subinterfaces of a shared NIC
+			subinterface.IPvlan(managers, cilium),  // ipvlan subinterfaces of a shared NIC
+			netdev.Kind(managers, bindings),        // physical NICs
+			subinterface.Bridge(managers, cilium),  // ports of a Linux bridge
+			subinterface.IPoIB(managers),           // child interfaces of an InfiniBand port
 		)
 	}),
 	// The node's network managers, such as NetworkManager, which the kinds keep off their interfaces.
 	cell.ProvidePrivate(func(c Config) *netmanager.Host { return netmanager.New(c.HostRunDir) }),
+	// The node's Cilium, whose VLAN filter the shared NICs must pass.
+	cell.ProvidePrivate(func(log *slog.Logger, c Config) *ciliumvlan.Node { return ciliumvlan.New(log, c.CiliumVLANBypass) }),
 
 	// The StateDB tables.
 	cell.ProvidePrivate(

@@ -29,7 +29,7 @@ func (c Config) Flags(flags *pflag.FlagSet) {
 	flags.String("journal-dir", c.JournalDir, "Host directory in which the agent records devices' original state; it must outlive the agent's pod, but not a reboot")
 	flags.String("journal-backup-dir", c.JournalBackupDir, "Directory on the node for a second copy of the journal (default /run/cilium-network-driver if --journal-dir is in /run/cilium, else none)")
 	flags.String("refused-runtime-handlers", c.RefusedRuntimeHandlers, "Comma-separated shell patterns of the runtime handlers whose pods get no devices, because they do not use the pod's network namespace")
-	flags.Bool("cilium-vlan-bypass", c.CiliumVLANBypass, "Do not report VLANFiltered on macvlan and ipvlan parents; set this if Cilium passes all VLANs")
+	flags.Bool("cilium-vlan-bypass", c.CiliumVLANBypass, "Assume that Cilium passes all VLANs if the agent cannot read Cilium's settings")
 	flags.String("cluster-cidrs", c.ClusterCIDRs, "Comma-separated node, pod and Service ranges, which stay reachable by eth0 in a pod with a preferred route")
 	flags.Bool("report-unenforced-policies", c.ReportUnenforcedPolicies, "Report in a claim if a MultiNetworkPolicy selects its pod on a network that does not enforce it")
 	flags.Bool("allow-shared-rdma", c.AllowSharedRDMA, "Give NICs' RDMA devices to pods although the kernel shares them among network namespaces; for pods that trust each other")

@@ -45,7 +45,7 @@ func openJournal(t *testing.T, samples ...sample) *journal.Journal {
 func restoreDevice(t *testing.T, manager types.DeviceManagerType, data []byte) types.Device {
 	for _, kind := range []types.Kind{
 		sriov.Kind(), netdev.Kind(), dummy.Kind(), childlink.Macvlan(), childlink.IPvlan(),
-		device.ToKind(subinterface.Bridge(nil)), device.ToKind(subinterface.IPoIB(nil)),
+		device.ToKind(subinterface.Bridge(nil, nil)), device.ToKind(subinterface.IPoIB(nil)),
 	} {
 		if kind.Type == manager {
 			device, err := kind.Start(types.Node{Logger: logger, SysfsPath: t.TempDir()})(nil).RestoreDevice(data)

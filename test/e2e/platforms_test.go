@@ -209,8 +209,8 @@ func (e *T) attachCiliumPrograms() {
 	e.class("shared", "shared")
 	e.template("tagged", e.one("shared"), config(`{"vlan": 1003}`))
 	e.pod("tagged", e.node.Name(), "tagged")
-	e.waitForEvent("tagged", "DeviceUnhealthy", "cil_from_netdev", "VLAN 1003", "bpf.vlanBypass={0}")
-	e.waitForOutput("kubectl get resourceclaims -o jsonpath='{..conditions..reason}'", "VLANFiltered")
+	e.waitForEvent("tagged", "DeviceUnhealthy", "VLAN 1003", "this is a guess", "bpf.vlanBypass={0}")
+	e.waitForOutput("kubectl get resourceclaims -o jsonpath='{..conditions..reason}'", "VLANMaybeFiltered")
 
 	e.waitDevices(e.node.Name(), "sriov-pool", vfCount-1)
 	e.waitForOutput("kubectl get ndnc -o jsonpath='{..skippedDevices}'", vfName(0)+" has Cilium's program cil_from_netdev")

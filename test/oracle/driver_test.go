@@ -138,7 +138,8 @@ func discover(ctx context.Context, node v2alpha1.CiliumNetworkDriverNodeConfigSp
 	defer stop()
 	all := []device.Kind{
 		sriov.Kind(nil, nil), dummy.Kind(), netdev.Kind(nil, nil),
-		subinterface.Macvlan(nil), subinterface.IPvlan(nil), subinterface.Bridge(nil), subinterface.IPoIB(nil),
+		subinterface.Macvlan(nil, nil), subinterface.IPvlan(nil, nil), subinterface.Bridge(nil, nil),
+		subinterface.IPoIB(nil),
 	}
 	kind := all[slices.IndexFunc(all, func(k device.Kind) bool { return k.Type.String() == filter.DeviceManagers[0] })]
 	create := kind.Start(types.Node{Logger: quiet, SysfsPath: "/sys", NetSysctls: "/proc/sys/net"})

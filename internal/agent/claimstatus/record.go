@@ -79,7 +79,8 @@ func healthOf(h *tables.DeviceHealth) deviceHealth {
 
 // withLoss adds what the interface has lost in its pod. A condition of the device that stops all traffic comes first.
 func (h deviceHealth) withLoss(a *types.Attachment) deviceHealth {
-	if a == nil || a.Loss.Reason == "" || h.Status == metav1.ConditionFalse && h.Reason != string(types.CauseSlowLink) {
+	mayWork := h.Reason == string(types.CauseSlowLink) || h.Reason == string(types.CauseVLANMaybeFiltered)
+	if a == nil || a.Loss.Reason == "" || h.Status == metav1.ConditionFalse && !mayWork {
 		return h
 	}
 	return deviceHealth{metav1.ConditionFalse, a.Loss.Reason, truncate.UTF8(a.Loss.Message, maxMessageLen)}

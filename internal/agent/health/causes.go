@@ -55,6 +55,8 @@ var rules = map[types.Cause]rule{
 	types.CauseWrongParent:    {"wrong-parent", debounceDelay, false, false},
 	types.CauseMTUTooSmall:    {"mtu-too-small", debounceDelay, false, false},
 	types.CauseSlowLink:       {"slow-link", debounceDelay, false, false},
+
+	types.CauseVLANMaybeFiltered: {"vlan-filtered", debounceDelay, false, false},
 }
 
 // Taints returns the taints of a device in a pool with the given faultEffect (v2alpha1.FaultEffect...). The publisher

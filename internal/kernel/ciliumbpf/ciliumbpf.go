@@ -17,6 +17,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
+// AndRestart ends a fix that changes a value of Cilium's chart, which by default restarts no agent.
+const AndRestart = ", and then run: kubectl -n kube-system rollout restart daemonset/cilium"
+
 // prefix starts the names of Cilium's programs.
 const prefix = "cil_"
 

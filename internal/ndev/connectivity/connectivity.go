@@ -21,6 +21,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ndev/connectivity/probe"
 	"github.com/cilium/networkdriver/internal/ndev/inventory"
+	"github.com/cilium/networkdriver/internal/objects/serving"
 	"github.com/cilium/networkdriver/pkg/client"
 )
 
@@ -56,13 +57,15 @@ type port struct {
 	link           probe.Link
 	// err explains why the port cannot be probed, although it should work.
 	err error
+	// cilium is the agent's verdict on the segment's VLAN.
+	cilium serving.Verdict
 }
 
 func (p *port) skip(reason string) { p.Result, p.Reason = Skipped, reason }
 
 // usable returns the ports that are still part of the test.
 func usable(ports []*port) []*port {
-	return filter(ports, func(p *port) bool { return p.Result != Skipped && p.err == nil })
+	return filter(ports, func(p *port) bool { return p.Result != Skipped && p.err == nil && p.cilium.State == serving.Serves })
 }
 
 func filter[T any](all []T, keep func(T) bool) (kept []T) {

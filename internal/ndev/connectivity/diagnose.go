@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/ndev/connectivity/probe"
 	"github.com/cilium/networkdriver/internal/ndev/inventory"
+	"github.com/cilium/networkdriver/internal/objects/serving"
 )
 
 // diagnosis derives findings from checks. It blames as few ports as explain the failed checks.
@@ -46,6 +47,10 @@ func diagnose(network string, ports []*port, groups []*group) *Report {
 	}
 	for _, p := range ports {
 		switch {
+		case p.cilium.State != serving.Serves:
+			d.add(VLANFiltered, "", []*port{p}, "%s", p.cilium.Detail)
+		case p.cilium.Warning != "" && (p.Peers == Failed || p.Gateway == Failed):
+			d.add(VLANFiltered, "", []*port{p}, "%s", p.cilium.Warning)
 		case p.Result != "":
 		case p.err != nil:
 			d.add(NotProbed, "", []*port{p}, "%v", p.err)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ndev/connectivity/probe"
+	"github.com/cilium/networkdriver/internal/objects/serving"
 )
 
 // jack is the switch port that a NIC or a gateway is cabled to.
@@ -139,6 +140,21 @@ func TestDiagnosis(t *testing.T) {
 			require.Zero(t, report.count(Skipped))
 		})
 	}
+}
+
+func TestCiliumIsNamed(t *testing.T) {
+	f := newFabric(4, 1)
+	f.ports[0].cilium = serving.Verdict{State: serving.Failed, Detail: "Cilium drops it"}
+	f.ports[1].cilium.Warning, f.rails[0][2].segment = "Cilium probably drops it", -1
+	f.ports[2].cilium.Warning = "the probes disprove this guess"
+	require.NotContains(t, usable(f.ports), f.ports[0], "that port needs no pod")
+	report := f.test(t)
+	var named []string
+	for _, finding := range filter(report.Findings, func(f Finding) bool { return f.Cause == VLANFiltered }) {
+		named = append(named, finding.Message)
+	}
+	require.Equal(t, []string{"node1 eth0: Cilium drops it", "node2 eth0: Cilium probably drops it"}, named)
+	require.ErrorContains(t, report.Err(), "2 of 4 ports failed")
 }
 
 func TestProbesGrowLinearly(t *testing.T) {

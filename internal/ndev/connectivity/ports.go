@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -20,6 +22,8 @@ import (
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/ndev/reader"
+	"github.com/cilium/networkdriver/internal/objects/poolfilter"
+	"github.com/cilium/networkdriver/internal/objects/serving"
 )
 
 // readNetwork returns the network's spec, or an error if no probe pod could use the network.
@@ -82,7 +86,36 @@ func (c *cluster) findPorts(ctx context.Context, network *v2alpha1.CiliumNetwork
 		return nil, err
 	}
 	ports := portsOf(segments, nodes.Items, devices.Items)
+	c.judgeVLANs(ctx, read, usable(ports))
 	return ports, c.chooseClasses(ctx, usable(ports))
+}
+
+// judgeVLANs finds the ports whose VLAN Cilium drops. Those get no pod, unless the agent only guesses.
+func (c *cluster) judgeVLANs(ctx context.Context, read *reader.Reader, ports []*port) {
+	byNode, warned := map[string][]*port{}, map[string][]*port{}
+	for _, p := range ports {
+		byNode[p.Node] = append(byNode[p.Node], p)
+	}
+	// A user who may not read the NodeConfigs still gets the probes' results.
+	_ = read.NodeConfigs(ctx, "", func(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
+		for _, p := range byNode[config.Name] {
+			if p.cilium = serving.VLANsOf(config, p.isOn).Judge(p.segment.Vlan); p.cilium.Warning != "" {
+				warned[p.cilium.Warning] = append(warned[p.cilium.Warning], p)
+			}
+		}
+	})
+	for _, warning := range slices.Sorted(maps.Keys(warned)) {
+		fmt.Fprintln(c.Progress, advice.Safe("Warning: "+namesOf(warned[warning])+": "+warning))
+	}
+}
+
+// isOn reports whether the port's devices are those of a parent. A device is the parent or one of its numbered shares.
+func (p *port) isOn(parent poolfilter.Port) bool {
+	return slices.ContainsFunc(p.candidates, func(d inventory.Device) bool {
+		number, found := strings.CutPrefix(d.Device, parent.ParentDevice())
+		_, err := strconv.ParseUint(strings.TrimPrefix(number, "-"), 10, 32)
+		return found && (number == "" || number[0] == '-' && err == nil)
+	})
 }
 
 func allowsPool(segment *v2alpha1.CiliumNetworkDriverNetworkSpec, pool string) bool {

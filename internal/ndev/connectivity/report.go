@@ -47,6 +47,8 @@ const (
 	SwappedRails Cause = "SwappedRails"
 	// NoGateway means that a gateway does not answer.
 	NoGateway Cause = "NoGateway"
+	// VLANFiltered means that the network's VLAN cannot work beside the node's Cilium, or that the agent guesses so.
+	VLANFiltered Cause = "VLANFiltered"
 	// SmallMTU means that only packets below the full MTU pass.
 	SmallMTU Cause = "SmallMTU"
 )

@@ -128,7 +128,7 @@ func (t *diagnoser) checkFailed(state *ClaimState, d *inventory.Device) {
 func (t *diagnoser) checkLink(d *inventory.Device) {
 	for _, p := range d.Problems {
 		if p.Name == conditionHealthy && slices.Contains([]string{"LinkMissing", "DriverGone", "PFDown", "NoCarrier",
-			"VLANFiltered", "MTUTooSmall"}, p.Value) {
+			"VLANFiltered", "VLANMaybeFiltered", "MTUTooSmall"}, p.Value) {
 			t.reportCondition(d, p)
 		}
 	}

@@ -91,6 +91,8 @@ type Node struct {
 	IsFull bool `json:"full,omitempty"`
 	// Pending is a setting that waits or has failed, although the pool still has working devices.
 	Pending string `json:"pending,omitempty"`
+	// Warning is what may keep the node's pods from passing traffic.
+	Warning string `json:"warning,omitempty"`
 }
 
 // DeepCopyObject implements [runtime.Object]. A shallow copy is enough for printers.

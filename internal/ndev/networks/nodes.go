@@ -211,7 +211,7 @@ func (e *entry) judgeNodes() {
 		}
 		pool, verdict := serving.Network(e.withUsableRails(n), verdicts)
 		node.Trouble = cmp.Or(n.trouble, troubles[pool], supply.Advise(n.config, verdict))
-		if node.Trouble.Cause == "" {
+		if node.Warning = verdict.Warning; node.Trouble.Cause == "" {
 			node.IsFull = !slices.Contains(full, false) || len(e.spec.Rails) > 0 && slices.Contains(full, true)
 			if !e.blocked {
 				e.NodeCount.Ready++
@@ -226,7 +226,8 @@ func (e *entry) judgeNodes() {
 func (p poolState) judge(config *v2alpha1.CiliumNetworkDriverNodeConfig) (serving.Verdict, advice.Advice) {
 	hasDevices := p.verdict.State == serving.Serves || p.verdict.Cause == serving.Unhealthy
 	if !hasDevices || p.workingNIC != "" {
-		return p.verdict, supply.Advise(config, p.verdict)
+		verdict := cmp.Or(p.verdict, serving.VLANsOf(config, serving.Draws(p.config)).Judge(p.vlan))
+		return verdict, supply.Advise(config, verdict)
 	}
 	return serving.Verdict{State: serving.Failed}, cmp.Or(p.trouble, supply.NoSlices())
 }

@@ -130,7 +130,7 @@ func (p page) nodes(nodes []Node) {
 	var groups []Node
 	names := map[Node][]string{}
 	for _, n := range nodes {
-		group := Node{NIC: n.NIC, Trouble: n.Trouble, IsFull: n.IsFull, Pending: n.Pending}
+		group := Node{NIC: n.NIC, Trouble: n.Trouble, IsFull: n.IsFull, Pending: n.Pending, Warning: n.Warning}
 		if names[group] = append(names[group], n.Name); len(names[group]) == 1 {
 			groups = append(groups, group)
 		}
@@ -147,6 +147,9 @@ func (p page) nodes(nodes []Node) {
 		p.row("  " + members + ": " + cmp.Or(group.Trouble.Cause, state))
 		if group.Pending != "" {
 			p.row("    Not applied: " + group.Pending)
+		}
+		if group.Warning != "" {
+			p.row("    Warning: " + group.Warning)
 		}
 		if group.Trouble.Fix != "" {
 			p.row("    Fix: " + group.Trouble.Fix)

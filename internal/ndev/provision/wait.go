@@ -48,6 +48,8 @@ const (
 	failed  phase = "failed"
 	// unavailable means that the settings are right, but the devices are unhealthy or in use.
 	unavailable phase = "unavailable"
+	// blocked means that the settings are right, but the network's VLAN cannot work beside the node's Cilium.
+	blocked phase = "blocked"
 	// conflicting means that the new pool competes with another for devices.
 	conflicting phase = "conflicting"
 )
@@ -90,7 +92,7 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 			continue
 		case problem.phase == waiting:
 			return fmt.Errorf("after %s, %s", timeout, problem.message)
-		case len(nodes[ready])+len(nodes[unavailable]) == 0:
+		case len(nodes[ready])+len(nodes[unavailable])+len(nodes[blocked]) == 0:
 			return fmt.Errorf("no node was ready after %s; check the agents, or raise --timeout", timeout)
 		}
 		if !confirmed && c.awaitTaints(ctx, p) {
@@ -98,7 +100,7 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 			clear(results)
 			continue
 		}
-		c.reportNodes(results, shown, ready, unavailable)
+		c.reportNodes(results, shown, ready, unavailable, blocked)
 		c.summarize(p, nodes, len(results))
 		return nil
 	}
@@ -132,6 +134,10 @@ func (c *Cluster) reportNodes(results, shown map[string]result, phases ...phase)
 }
 
 func (c *Cluster) summarize(p *plan, nodes map[phase][]string, all int) {
+	if len(nodes[ready]) == 0 && len(nodes[blocked]) > 0 {
+		c.report("The network %s exists, but passes no traffic until you change Cilium as shown above.", p.Name)
+		return
+	}
 	if len(nodes[ready]) == 0 {
 		c.report("The network %s exists, but no pod can start on it until a device is available.", p.Name)
 		return
@@ -143,6 +149,9 @@ func (c *Cluster) summarize(p *plan, nodes map[phase][]string, all int) {
 	c.report("The network %s is ready on %d of %d nodes%s.", p.Name, len(nodes[ready]), all, condition)
 	if others := slices.Concat(nodes[failed], nodes[waiting], nodes[unavailable]); len(others) > 0 {
 		c.report("Its pods do not run on %s. \"kubectl ndev describe %s\" shows each node.", advice.Some(others), p.Name)
+	}
+	if len(nodes[blocked]) > 0 {
+		c.report("It passes no traffic on %s until you change Cilium as shown above.", advice.Some(nodes[blocked]))
 	}
 }
 
@@ -169,6 +178,9 @@ func (c *Cluster) poll(ctx context.Context, p *plan, results map[string]result) 
 				case !found && p.needsDevices():
 					r = result{waiting, "its agent has not published a device of " + p.NIC}
 				}
+			}
+			if r.phase == ready {
+				r = t.addition.withVLAN(r, reported[node], p.VLAN)
 			}
 			results[node] = r
 		}
@@ -237,6 +249,17 @@ func (a addition) judge(n *nodeConfig) result {
 		return result{ready, fmt.Sprintf("%s has %d VFs, which all its networks share", a.NIC, pf.VFs)}
 	}
 	return result{ready, fmt.Sprintf("%s is in the pool %s", a.port().label(), a.pool)}
+}
+
+// withVLAN adds what the agent reports about the network's VLAN to the result of a node that is otherwise ready.
+func (a addition) withVLAN(r result, n *nodeConfig, vlan int32) result {
+	switch v := serving.VLANsOf(n, func(p poolfilter.Port) bool { return p == a.port().Port }).Judge(vlan); {
+	case v.State != serving.Serves:
+		return result{blocked, v.Detail}
+	case v.Warning != "":
+		r.message += ", but " + v.Warning
+	}
+	return r
 }
 
 // whyNoDevices returns why a NIC whose settings are applied has no devices, or "".

@@ -131,8 +131,9 @@ func addresses(allocated []netip.Prefix, onInterface []string) []netip.Addr {
 }
 
 // passesTraffic interprets the condition Healthy, whose reason is the most severe health condition. A pod that has
-// removed an address or a route may still serve, in its other IP family or from a userspace stack.
+// removed an address or a route may still serve, in its other IP family or from a userspace stack. A guess
+// must not empty a Service.
 func passesTraffic(healthy *metav1.Condition) bool {
 	return healthy == nil || healthy.Status != metav1.ConditionFalse ||
-		slices.Contains([]string{"SlowLink", ReasonAddressLost, ReasonRouteLost}, healthy.Reason)
+		slices.Contains([]string{"SlowLink", "VLANMaybeFiltered", ReasonAddressLost, ReasonRouteLost}, healthy.Reason)
 }

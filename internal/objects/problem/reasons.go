@@ -36,6 +36,17 @@ const (
 	ReasonPoolUnhealthy = "PoolUnhealthy"
 )
 
+// Reasons of a parent beside Cilium. The problem lists the VLANs that it concerns.
+const (
+	// ReasonVLANFiltered means that Cilium drops the VLANs, and ReasonVLANMaybeFiltered that the agent guesses so.
+	ReasonVLANFiltered      = "VLANFiltered"
+	ReasonVLANMaybeFiltered = "VLANMaybeFiltered"
+	// ReasonVLANLimit means that the agent refuses the VLANs, because a further VLAN interface would stop Cilium.
+	ReasonVLANLimit = "VLANLimit"
+	// ReasonTooManyVLANs warns that the existing VLAN interfaces endanger Cilium.
+	ReasonTooManyVLANs = "TooManyVLANs"
+)
+
 // Reason is why an agent has not prepared or attached a device. A failure has one of its own only if the plugin knows
 // more about the fix than the agent does, such as the template from which the claim was made.
 type Reason string

@@ -37,6 +37,8 @@ type Tally struct {
 	counts [Gone + 1]int32
 	// first has the verdict of the alphabetically first node in each state.
 	first [Gone + 1]nodeVerdict
+	// warned is the first node with a warning.
+	warned nodeVerdict
 
 	// NoPool names a network's pools that no config has. NeedsPool is true if it cannot work without them.
 	NoPool    string
@@ -55,6 +57,9 @@ func (t *Tally) Add(node string, v Verdict) {
 	if t.counts[v.State]++; t.counts[v.State] == 1 || node < t.first[v.State].node {
 		t.first[v.State] = nodeVerdict{node, v}
 	}
+	if v.Warning != "" && (t.warned.node == "" || node < t.warned.node) {
+		t.warned = nodeVerdict{node, v}
+	}
 }
 
 // Nodes returns the number of all counted nodes.
@@ -71,6 +76,9 @@ func (t *Tally) judge() (reason, message string) {
 			cause.Detail = "a PF is changing or waits for its pods; the NodeConfig has the details"
 		}
 		message += fmt.Sprintf("; %s: %s", cause.node, cause.Verdict)
+	}
+	if t.warned.node != "" {
+		message += fmt.Sprintf("; %s: %s", t.warned.node, t.warned.Warning)
 	}
 	switch {
 	case t.counts[Serves] > 0 && t.NoPool != "":

@@ -17,6 +17,8 @@ import (
 type Node struct {
 	Config Verdict
 	Pools  map[string]Verdict
+	// VLANs has the pools on whose parents some VLANs have a problem.
+	VLANs map[string]VLANProblems
 	// VFPools are the pools that publish each of their VFs, but could publish PFs.
 	VFPools []string
 	// Driver is the name of the node's driver.
@@ -31,6 +33,12 @@ func Of(config *nodeConfig) Node {
 	}
 	for _, pool := range config.Spec.Pools {
 		n.Pools[pool.PoolName] = Pool(config, pool)
+		if problems := VLANsOf(config, Draws(pool)); problems != nil {
+			if n.VLANs == nil {
+				n.VLANs = map[string]VLANProblems{}
+			}
+			n.VLANs[pool.PoolName] = problems
+		}
 		if publishesVFs(config, pool) {
 			n.VFPools = append(n.VFPools, pool.PoolName)
 		}
@@ -46,6 +54,24 @@ func publishesVFs(config *nodeConfig, pool poolConfig) bool {
 
 func mayHaveVFs(pool poolConfig) bool {
 	return poolfilter.Port{Manager: blueprint.SRIOV}.In(pool.Filter) != poolfilter.Excludes
+}
+
+// Network is the function of that name for the node's pools, each with the network's VLAN on it.
+func (n Node) Network(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (pool string, v Verdict) {
+	if n.VLANs == nil {
+		return Network(spec, n.Pools)
+	}
+	pools := maps.Clone(n.Pools)
+	for name, problems := range n.VLANs {
+		vlan := spec.Vlan
+		for _, segment := range spec.Segments() {
+			if slices.Contains(segment.Pools, name) {
+				vlan = segment.Vlan
+			}
+		}
+		pools[name] = cmp.Or(pools[name], problems.Judge(vlan))
+	}
+	return Network(spec, pools)
 }
 
 // Network judges a network by the verdicts of a node's pools. One pool must serve, or with rails, all of them. It

@@ -58,6 +58,8 @@ const (
 	Unhealthy
 	// NoRail means that the node has only some of a network's rails.
 	NoRail
+	// VLANBlocked means that the network's VLAN cannot work beside the node's Cilium.
+	VLANBlocked
 )
 
 // Verdict is the judgment of one node. The zero value means that it serves.
@@ -70,6 +72,8 @@ type Verdict struct {
 	Field string
 	// Subject says what is wrong, such as "pool a is empty". Detail is the agent's message. Either may be empty.
 	Subject, Detail string
+	// Warning is what may go wrong on a node that serves.
+	Warning string
 }
 
 // String returns the subject with the detail.

@@ -122,6 +122,7 @@ func (x *Index) setNode(name string, o client.Object) (changed []string) {
 	for _, pool := range slices.AppendSeq(slices.Collect(maps.Keys(before.Pools)), maps.Keys(now.Pools)) {
 		was, had := before.Pools[pool]
 		if is, has := now.Pools[pool]; had != has || was != is || before.Driver != now.Driver ||
+			!reflect.DeepEqual(before.VLANs[pool], now.VLANs[pool]) ||
 			slices.Contains(before.VFPools, pool) != slices.Contains(now.VFPools, pool) {
 			changed = append(changed, pool)
 		}
@@ -172,7 +173,7 @@ func (x *Index) Tally(spec *networkSpec) *serving.Tally {
 	defer x.mu.RUnlock()
 	tally, isAllowed := &serving.Tally{}, allowedBy(spec)
 	for name, node := range x.nodes {
-		if pool, verdict := serving.Network(spec, node.Pools); pool != "" {
+		if pool, verdict := node.Network(spec); pool != "" {
 			tally.Add(name, verdict)
 		}
 	}

@@ -20,11 +20,11 @@ type (
 )
 
 func Macvlan() types.Kind {
-	return device.ToKind(subinterface.Macvlan(nil))
+	return device.ToKind(subinterface.Macvlan(nil, nil))
 }
 
 func IPvlan() types.Kind {
-	return device.ToKind(subinterface.IPvlan(nil))
+	return device.ToKind(subinterface.IPvlan(nil, nil))
 }
 
 func DevicesOn(ifName string) []string {

@@ -27,7 +27,7 @@ const (
 	CauseFailing Cause = "Failing"
 	// CauseLeaseLost means that the device's DHCP lease has ended and no server has granted a new one.
 	CauseLeaseLost Cause = "LeaseLost"
-	// CauseVLANFiltered means that Cilium's program on a macvlan or ipvlan parent drops the subinterface's VLAN, or
+	// CauseVLANFiltered means that Cilium's program on a parent or on a bridge's uplink drops the device's VLAN, or
 	// that no uplink of a bridge carries the VLAN.
 	CauseVLANFiltered Cause = "VLANFiltered"
 	// CauseBridgeFiltered means that the node's firewall or a setting of the uplinks drops the frames of a bridge port.
@@ -40,6 +40,8 @@ const (
 	CauseMTUTooSmall Cause = "MTUTooSmall"
 	// CauseSlowLink means that the PF's link is slower than its highest speed since the agent started.
 	CauseSlowLink Cause = "SlowLink"
+	// CauseVLANMaybeFiltered is [CauseVLANFiltered] as a guess, because the agent cannot read Cilium's settings.
+	CauseVLANMaybeFiltered Cause = "VLANMaybeFiltered"
 )
 
 // Causes returns all causes, the most severe first.
@@ -47,7 +49,7 @@ func Causes() []Cause {
 	return []Cause{
 		CauseQuarantined, CauseLinkMissing, CauseDriverGone, CausePFDown, CauseNoCarrier, CauseDuplicateMAC,
 		CauseFailing, CauseLeaseLost, CauseVLANFiltered, CauseBridgeFiltered, CauseWrongMode, CauseWrongParent,
-		CauseMTUTooSmall, CauseSlowLink,
+		CauseMTUTooSmall, CauseSlowLink, CauseVLANMaybeFiltered,
 	}
 }
 

@@ -32,6 +32,10 @@
   reasons: [DriverGone, DuplicateMAC, SlowLink, LinkMissing, DeviceFailed,
     VLANFiltered, WrongMode, BondDegraded, DeviceExpelled, DeviceAstray]
 - because: >-
+    These need Cilium and VLAN interfaces. The diagnosis quotes the agent, and TestVLANsBesideCilium and TestChart
+    cause the first two.
+  reasons: [VLANLimit, VLANMaybeFiltered, TooManyVLANs]
+- because: >-
     This needs a second uplink with a default route. The diagnosis quotes the claim's condition, and
     TestPodOnTheWrongNIC causes it.
   reasons: [WrongParent]

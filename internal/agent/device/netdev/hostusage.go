@@ -90,7 +90,7 @@ func addCilium(view *hostnet.View, conn *rtlink.Conn, links []netlink.Link) erro
 		}
 		if program != "" {
 			view.Add(a.Index, "is one of Cilium's devices, with its program "+program+
-				" (exclude it in Cilium's Helm value devices)")
+				" (exclude it in Cilium's Helm value devices"+ciliumbpf.AndRestart+")")
 		}
 	}
 	return nil

@@ -23,7 +23,7 @@ func (m *Manager) checkNotCiliums(dev *netdev) error {
 		return fmt.Errorf("list the BPF programs on its interface %s: %w", dev.name, err)
 	case program != "":
 		return problem.Errorf("its interface %s has Cilium's program %s", dev.name, program).
-			Fix("set Cilium's Helm value devices so that it matches no VF")
+			Fix("set Cilium's Helm value devices so that it matches no VF" + ciliumbpf.AndRestart)
 	}
 	return nil
 }

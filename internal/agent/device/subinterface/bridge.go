@@ -14,6 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/ciliumvlan"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/netmanager"
 	"github.com/cilium/networkdriver/internal/kernel/bridgeport"
@@ -34,8 +35,8 @@ const (
 )
 
 // Bridge returns the kind for ports of Linux bridges.
-func Bridge(managers *netmanager.Host) device.Kind {
-	return kind(managers, types.DeviceManagerTypeBridge, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
+func Bridge(managers *netmanager.Host, cilium *ciliumvlan.Node) device.Kind {
+	return kind(managers, cilium, types.DeviceManagerTypeBridge, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
 		if all.Bridge == nil || !all.Bridge.Enabled {
 			return nil
 		}

@@ -16,7 +16,10 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/ciliumvlan"
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/agent/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -33,6 +36,7 @@ func testCiliumVLANFilter(t *testing.T, h *host) {
 		t.Skipf("the kernel does not load a program: %v", err)
 	}
 	defer program.Close()
+	h.k.state.cilium = ciliumvlan.New(h.k.log, false)
 	share := device.Row(&link{kernel: h.k, placement: &placement{Parent: "nic0"}})
 	examine := CiliumVLANFilter()
 	faults := func(vlan int32) []types.Fault {
@@ -42,7 +46,15 @@ func testCiliumVLANFilter(t *testing.T, h *host) {
 		require.NoError(t, err)
 		return found
 	}
+	problems := func() []v2alpha1.Problem {
+		h.k.state.managers = netmanager.New("")
+		_, err := h.manager(Parent{IfName: "nic0", Mode: "bridge", Links: 1}).scan()
+		require.NoError(t, err)
+		found, _ := h.k.state.managers.Problems()
+		return found
+	}
 	require.Empty(t, faults(7))
+	require.Empty(t, problems())
 
 	nic, err := h.LinkByName("nic0")
 	require.NoError(t, err)
@@ -59,5 +71,14 @@ func testCiliumVLANFilter(t *testing.T, h *host) {
 	require.Len(t, faults(8), 1)
 	<-time.After(2 * roundLength)
 	require.Len(t, faults(7), 1)
-	require.Contains(t, faults(7)[0].Message, "drops the frames of VLAN 7 by default; to fix it: set Cilium's Helm value bpf.vlanBypass={0}")
+	// The machine of this test runs no Cilium whose settings the agent could read.
+	require.Equal(t, types.CauseVLANMaybeFiltered, faults(7)[0].Cause)
+	require.Contains(t, faults(7)[0].Message, "VLAN 7 on nic0; this is a guess")
+	require.Contains(t, faults(7)[0].Message, "rollout restart daemonset/cilium")
+	found := problems()
+	require.Len(t, found, 1)
+	require.Equal(t, v2alpha1.Problem{
+		Reason: "VLANMaybeFiltered", Impact: v2alpha1.ImpactNotice, Message: found[0].Message, Manager: "macvlan",
+		Interface: "nic0", VLANs: []v2alpha1.VLANRange{{From: 1, To: 4094}},
+	}, found[0])
 }

@@ -21,7 +21,7 @@ import (
 // nothing like a VLAN interface below it. The kernel returns it to the host when its pod's namespace is destroyed
 // (netns_refund), where Release finds it by its alias.
 func IPoIB(managers *netmanager.Host) device.Kind {
-	return kind(managers, types.DeviceManagerTypeIPoIB, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
+	return kind(managers, nil, types.DeviceManagerTypeIPoIB, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
 		if all.IPoIB == nil || !all.IPoIB.Enabled {
 			return nil
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/agent/ciliumvlan"
 	"github.com/cilium/networkdriver/internal/agent/netmanager"
 	"github.com/cilium/networkdriver/internal/kernel/hostfilter"
 	"github.com/cilium/networkdriver/internal/kernel/linkmark"
@@ -65,6 +66,7 @@ type state struct {
 	// namespaces finds the network namespaces that may have interfaces on a parent.
 	namespaces netnamespace.Search
 	managers   *netmanager.Host
+	cilium     *ciliumvlan.Node
 	// locks serializes the changes in each VLAN, and is keyed by VLAN ID. The ID 0 stands for the parents themselves.
 	locks keylock.Locks[int]
 	// forcedMTUs maps the name of a subinterface to its MTU. See [observed.noteForcedMTU].

@@ -16,6 +16,7 @@ package subinterface
 
 import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/ciliumvlan"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/netmanager"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
@@ -35,8 +36,8 @@ type Parent struct {
 }
 
 // Macvlan returns the kind for macvlan subinterfaces.
-func Macvlan(managers *netmanager.Host) device.Kind {
-	return kind(managers, types.DeviceManagerTypeMacvlan, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
+func Macvlan(managers *netmanager.Host, cilium *ciliumvlan.Node) device.Kind {
+	return kind(managers, cilium, types.DeviceManagerTypeMacvlan, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
 		if all.Macvlan == nil || !all.Macvlan.Enabled {
 			return nil
 		}
@@ -49,8 +50,8 @@ func Macvlan(managers *netmanager.Host) device.Kind {
 }
 
 // IPvlan returns the kind for ipvlan subinterfaces.
-func IPvlan(managers *netmanager.Host) device.Kind {
-	return kind(managers, types.DeviceManagerTypeIPvlan, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
+func IPvlan(managers *netmanager.Host, cilium *ciliumvlan.Node) device.Kind {
+	return kind(managers, cilium, types.DeviceManagerTypeIPvlan, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
 		if all.IPvlan == nil || !all.IPvlan.Enabled {
 			return nil
 		}
@@ -62,14 +63,15 @@ func IPvlan(managers *netmanager.Host) device.Kind {
 	})
 }
 
-func kind(managers *netmanager.Host, manager types.DeviceManagerType,
+func kind(managers *netmanager.Host, cilium *ciliumvlan.Node, manager types.DeviceManagerType,
 	parentsOf func(v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent,
 ) device.Kind {
 	return device.NewKind(manager, parentsOf, func(node types.Node) func(*[]Parent) device.Manager {
 		k := kernel{
 			log: node.Logger, node: &node, kind: manager.String(), sysfs: node.SysfsPath, sysctls: node.NetSysctls,
 			state: &state{
-				namespaces: netnamespace.Reachable, managers: managers, uplinks: lastUplinks{dir: uplinksDir(node.JournalDir)},
+				namespaces: netnamespace.Reachable, managers: managers, cilium: cilium,
+				uplinks: lastUplinks{dir: uplinksDir(node.JournalDir)},
 			},
 		}
 		return func(parents *[]Parent) device.Manager {

@@ -37,6 +37,7 @@ func (m *Manager) Type() types.DeviceManagerType { return m.kind }
 // Run implements [device.Manager].
 func (m *Manager) Run(ctx context.Context, publish func(types.Snapshot)) error {
 	defer m.kernel.state.managers.Report(m.kernel.kind)
+	defer m.kernel.reportCilium(nil)
 	return rescan.Loop[types.Snapshot]{
 		Logger: m.log, What: m.kind.String() + " parents", Watch: m.watch,
 		Scan: func(*types.Snapshot) (types.Snapshot, error) { return m.scan() },
@@ -74,6 +75,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		return s, err
 	}
 	configured := map[int]string{} // the first name under which the configuration lists each interface
+	var published []scannedParent
 	for i, p := range m.parents {
 		ifName, subject, isDefault := p.IfName, p.IfName, m.followsDefaultRoute(p, nics)
 		unmet := func(field, message string) {
@@ -144,15 +146,19 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		if p.IfName == found.attrs.Alias { // A pool's parentIfNames must match it too.
 			dev.altNames = append(slices.Clip(dev.altNames), p.IfName)
 		}
+		scanned := scannedParent{p.IfName, found.link, found.link}
 		if trunk := trunkAmong(nics, found); isDefault && trunk.attrs != found.attrs {
 			dev.ports = append([]string{trunk.attrs.Name}, trunk.ports...) // claims with a VLAN are on its L2 segments
+			scanned.trunk = trunk.link
 		}
+		published = append(published, scanned)
 		p.IfName = found.attrs.Name // sysfs does not know alternative names
 		if dev.hardware = m.kernel.hardwareOf(p, found.cards); p.RDMA && dev.hardware.rdma.Name == "" {
 			unmet("rdma", problem.Sprintf("has no RDMA device").Fix("load the NIC's RDMA kernel module on the node"))
 		}
 		s.Devices = append(s.Devices, device.Row(dev))
 	}
+	m.kernel.reportCilium(published) // The status thus never has the devices without the verdict.
 	return s, nil
 }
 

@@ -25,6 +25,7 @@ import (
 
 // nicInfo describes a NIC that may become a parent.
 type nicInfo struct {
+	link  netlink.Link
 	attrs *netlink.LinkAttrs
 	// kind is the link type, such as "bond".
 	kind string
@@ -114,7 +115,7 @@ func (k kernel) nics() (map[string]nicInfo, error) {
 		}
 		for _, name := range append([]string{attrs.Name}, attrs.AltNames...) {
 			nics[name] = nicInfo{
-				attrs: attrs, uppers: uppers[attrs.Index], ports: ports[attrs.Index], unsuitable: unsuitable,
+				link: l, attrs: attrs, uppers: uppers[attrs.Index], ports: ports[attrs.Index], unsuitable: unsuitable,
 				cards: cards, uplinks: uplinks[attrs.Index], kind: l.Type(), vlanFiltering: vlanFilteringOf(l),
 			}
 		}

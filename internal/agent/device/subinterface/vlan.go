@@ -78,7 +78,7 @@ func (k kernel) joinVLAN(
 ) (netlink.Link, error) {
 	l, err := vlanOf(h.Conn, parent.Attrs().Index, vlan)
 	if err == nil && l == nil {
-		l, err = createVLAN(h.Conn, parent, vlan)
+		l, err = k.createVLAN(h.Conn, parent, vlan)
 	}
 	if err != nil || !isOurVLAN(l) {
 		return l, err
@@ -104,7 +104,7 @@ func (k kernel) joinVLAN(
 }
 
 // createVLAN creates the parent's interface for the VLAN. The interface is down and has no alias yet.
-func createVLAN(h *rtlink.Conn, parent netlink.Link, vlan int) (netlink.Link, error) {
+func (k kernel) createVLAN(h *rtlink.Conn, parent netlink.Link, vlan int) (netlink.Link, error) {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = vlanName(parent.Attrs().Name, vlan)
 	attrs.ParentIndex, attrs.Group = parent.Attrs().Index, unfinishedGroup
@@ -113,7 +113,9 @@ func createVLAN(h *rtlink.Conn, parent netlink.Link, vlan int) (netlink.Link, er
 	} else if taken != nil { // the name is taken, for example by an 802.1ad interface
 		attrs.Name = hashedVLANName(attrs.Name)
 	}
-	err := h.AddLink(&netlink.Vlan{LinkAttrs: attrs, VlanId: vlan, VlanProtocol: netlink.VLAN_PROTOCOL_8021Q})
+	err := k.state.cilium.Admit(liveHost{h}, parent, vlan, attrs.Name, func() error {
+		return h.AddLink(&netlink.Vlan{LinkAttrs: attrs, VlanId: vlan, VlanProtocol: netlink.VLAN_PROTOCOL_8021Q})
+	})
 	if errors.Is(err, unix.EEXIST) {
 		return nil, problem.Errorf(
 			"the interface for VLAN %d of %s is in another network namespace, and the kernel allows only one",

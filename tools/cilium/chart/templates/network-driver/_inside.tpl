@@ -33,9 +33,6 @@ ciliumNodes: {create: false}
 agent:
   serviceAccount: {name: {{ .Values.serviceAccounts.cilium.name | quote }}, create: false}
   prometheus: {{ pick .Values.prometheus "enabled" "port" | toJson }}
-  {{- if has "0" (regexFindAll "[0-9]+" (toJson (.Values.bpf.vlanBypass | default list)) -1) }}
-  ciliumVLANBypass: true
-  {{- end }}
 operator:
   enabled: {{ .Values.operator.enabled }}
   serviceAccount: {name: {{ .Values.serviceAccounts.operator.name | quote }}, create: false}

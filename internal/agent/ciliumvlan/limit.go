@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ciliumvlan
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/cilium/networkdriver/internal/objects/problem"
+)
+
+// maxVLANs is the length of Cilium's list.
+const maxVLANs = 5
+
+// Admit calls create, unless the new VLAN interface is known to stop Cilium. On a guess, it only warns.
+func (n *Node) Admit(k Kernel, parent netlink.Link, vlan int, name string, create func() error) error {
+	if n == nil {
+		return create()
+	}
+	n.creating.Lock()
+	defer n.creating.Unlock()
+	v := n.View(k)
+	if len(slices.DeleteFunc(slices.Clone(v.links()), func(l netlink.Link) bool { return l.Type() != "vlan" })) < maxVLANs {
+		if v.err != nil {
+			return v.err
+		}
+		return create()
+	}
+	stops, isStarting := v.wouldStopCilium(parent, vlan, func(int) string { return name }), v.isStarting()
+	switch {
+	case v.err != nil:
+		return v.err
+	case stops:
+		return errors.New(Verdict{Reason: problem.ReasonVLANLimit, NIC: parent.Attrs().Name}.Message(vlan))
+	case isStarting:
+		return problem.Errorf("Cilium is starting, and more than %d VLAN interfaces can keep it from that", maxVLANs).
+			Fix("wait until Cilium runs on the node")
+	}
+	if warning := v.LimitWarning(); warning != "" {
+		n.log.Warn("A new VLAN interface may stop Cilium", "interface", name, "cause", warning)
+	}
+	return create()
+}
+
+func (v *View) wouldStopCilium(parent netlink.Link, vlan int, nameOf func(vlan int) string) bool {
+	return !v.state().bypasses(0) && v.counted() >= maxVLANs && v.isDevice(parent) &&
+		(v.state().bypasses(vlan) || v.wouldSelect(nameOf(vlan)))
+}
+
+// isStarting reports whether Cilium is about to show its settings. After a reboot, kubelet prepares the claims of all
+// pods before Cilium runs, also one that was refused before.
+func (v *View) isStarting() bool {
+	switch s := v.state(); {
+	case v.node.makesNoGuess:
+		return false
+	case s.bypass != nil:
+		return !s.bypasses(0) && !s.hasAnswered && time.Since(s.started) < startTime
+	}
+	return v.node.uptime() < startTime && v.node.isInstalled() &&
+		!slices.ContainsFunc(v.links(), func(l netlink.Link) bool { return l.Attrs().Name == hostInterface })
+}
+
+// LimitWarning describes existing VLAN interfaces that endanger Cilium, or returns "".
+func (v *View) LimitWarning() string {
+	const consequence = "With more than %d, no pod on the node gets eth0 after Cilium's next restart"
+	switch s := v.state(); {
+	case s.bypasses(0) || v.counted() < maxVLANs:
+	case s.bypass != nil && v.counted() > maxVLANs:
+		return problem.Sprintf("Cilium filters by %d VLAN interfaces. "+consequence, v.counted(), maxVLANs).Fix(passAll)
+	case s.devices == nil && !v.node.makesNoGuess:
+		return problem.Sprintf("Cilium probably filters by %d VLAN interfaces; this is a guess, because the agent cannot "+
+			"read Cilium's settings. "+consequence, v.counted(), maxVLANs).Fix(passAll)
+	}
+	return ""
+}
