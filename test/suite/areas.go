@@ -106,7 +106,12 @@ func clusters() []cluster {
 		// The first build of Cilium is too long for "make test" and CI.
 		{"inside-cilium", []string{"NETWORKDRIVER_E2E_NODES=0", lab.CiliumTagsEnv + "=crashpoints"}, 1, []area{
 			{name: "real-cilium", tests: []string{"TestInsideCilium", "TestCiliumNeedsItsOwnCgroup"}},
+			{name: "cilium-routes", tests: []string{"TestRoutesBesideCilium"}},
 		}},
+		{"cilium-vlans", []string{
+			"NETWORKDRIVER_E2E_NODES=1", lab.PFsEnv + "=2", lab.PrimaryNetworkEnv + "=" + lab.Cilium,
+			lab.CiliumTagsEnv + "=crashpoints", // The same tags save a second build.
+		}, 1, []area{{name: "vlan-filter", inChart: []string{"TestVLANsBesideCilium"}}}},
 
 		{soak, allNICs, 2, []area{
 			{name: "rounds", tests: []string{"TestManyDriverRounds", "TestManySeedsOnNode", "TestAllPackagesOnNode", "TestFullNICs"}},
