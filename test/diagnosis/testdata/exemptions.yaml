@@ -9,6 +9,8 @@
 - because: These concern a Service, a policy or a node, and keep no device from a pod.
   reasons: [InvalidNetworkService, NoPodOnNetwork, FailedToUpdateEndpointSlices, ForeignEndpointSlices, PolicyNotEnforced,
     PolicyAmbiguous, Bypassable, OutsideClusterCIDRs, RestartRequired, OutdatedCRD, PartFailed, CardInUse]
+- because: These concern LoadBalancer Services, and stop no pod. The tests of package balancers cause them.
+  reasons: [LoadBalancerConflict, AddressShared, AddressesSkipped, TooManyAddresses, CannotList]
 - because: No pod is left to diagnose, because the webhook refuses it or the operator deletes it.
   reasons: [NotConverted, NetworkChanged]
 - because: The diagnosis finds an annotation that the webhook has not seen in the pod itself.
