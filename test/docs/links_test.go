@@ -93,6 +93,15 @@ func TestLinks(t *testing.T) {
 	for _, p := range all {
 		anchors[p.file] = p.anchors()
 	}
+	// anchorsOf also reads a file that is no page, such as the README of a package.
+	anchorsOf := func(file string) map[string]bool {
+		if anchors[file] == nil {
+			p, err := readPage(file, readFile(t, file))
+			require.NoError(t, err)
+			anchors[file] = p.anchors()
+		}
+		return anchors[file]
+	}
 	seen := 0
 	for _, p := range all {
 		for _, l := range p.links() {
@@ -109,7 +118,7 @@ func TestLinks(t *testing.T) {
 			_, err := os.Stat(filepath.Join(root, target))
 			if err != nil {
 				t.Errorf("%s: %v", where, err)
-			} else if named && !anchors[target][name] {
+			} else if named && !anchorsOf(target)[name] {
 				t.Errorf("%s: the target has no such heading", where)
 			}
 		}
