@@ -226,11 +226,12 @@ test: ## Run the quick checks, the tests against an API server, and the main job
 test-all: ## Test every feature once: make test, and then nodes that are namespaces, two emulated nodes, two servers, RDMA, and the real Cilium. Needs root.
 	@test/preflight.sh $@
 	@test/steps.sh test test-installer test-release test-cilium test-diagnosis "test-e2e AREA=namespaces" "test-e2e AREA=emulated" \
-		"test-e2e AREA=servers" "test-e2e AREA=rdma" "test-e2e AREA=inside-cilium" "demo-cilium DEMO_FLAGS=--test"
+		"test-e2e AREA=servers" "test-e2e AREA=rdma" "test-e2e AREA=inside-cilium,cilium-vlans" \
+		"demo-cilium DEMO_FLAGS=--test"
 
 # The nightly workflow runs each of these parts on a machine of its own.
 SOAK_seeds := test-race test-simulation "test-fuzz FUZZTIME=20s" test-crash test-paths test-model
-SOAK_nodes := "test-e2e AREA=soak" test-lab
+SOAK_nodes := "test-e2e AREA=soak" test-lab test-paths-cilium
 SOAK_faults := test-faults-short test-churn
 SOAK_versions := test-diagnosis-released test-matrix
 PART ?= seeds nodes faults versions
@@ -333,6 +334,13 @@ test-crash:
 .PHONY: test-paths
 test-paths:
 	NETWORKDRIVER_REQUIRE=privileged $(GOTEST) -count=1 -timeout 30m ./test/paths -cases 2000
+
+# Do that for 60 seeds with the real Cilium: with a tunnel and kube-proxy, and with native routing and none. Needs root.
+.PHONY: test-paths-cilium
+test-paths-cilium:
+	for mode in tunnel native; do \
+		NETWORKDRIVER_REQUIRE=privileged $(GOTEST) -count=1 -timeout 60m -v ./test/paths -run TakesNothing -cilium $$mode || exit; \
+	done
 
 # Run 20,000 steps of the simulation, and check that it detects its mutants.
 .PHONY: test-simulation-short
