@@ -130,7 +130,7 @@ func (g *gitOps) testUnowned() {
 
 	t.Log("An edit reports each object that differs, and the advice works.")
 	g.patch(kind, name, `{"spec": {"pools": null, "rails": [{"pool": "works"}]}}`)
-	g.expectOf(kind, name, healthy, waits, "it differs from what the network needs; delete it")
+	g.expectOf(kind, name, healthy, waits, "it differs from what the network needs; to fix it: delete it")
 	require.NoError(t, classes.Delete(ctx, class.Name, *metav1.NewRVDeletionPrecondition(class.ResourceVersion)))
 	g.expectOf(kind, name, healthy, healthy, "ResourceClaimTemplate default/moved: it exists")
 	require.NoError(t, templates.Delete(ctx, name, *metav1.NewRVDeletionPrecondition(template.ResourceVersion)))

@@ -14,6 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 // obstacle is an object that is in the way. A watch reports its end, so it needs no retry.
@@ -21,11 +22,12 @@ type obstacle string
 
 func (o obstacle) Error() string { return string(o) }
 
-const (
-	errDiffers obstacle = "it exists and is not this network's, and it differs from what the network needs; " +
-		"delete it, and the operator creates its own"
-	errLimitTaken  obstacle = "so this network's class does not get it; remove it there"
-	errTerminating obstacle = "it is being deleted; remove its finalizers"
+var (
+	errDiffers = obstacle(problem.Sprintf("it exists and is not this network's, and it differs from what the " +
+		"network needs").
+		Fix("delete it, and the operator creates its own"))
+	errLimitTaken  = obstacle(problem.Sprintf("so this network's class does not get it").Fix("remove it there"))
+	errTerminating = obstacle(problem.Sprintf("it is being deleted").Fix("remove its finalizers"))
 )
 
 var errChanged = errors.New("the network has changed")
