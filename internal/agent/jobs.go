@@ -46,8 +46,12 @@ type sessionJob struct {
 // stop in the reverse order.
 func sessionJobs(kinds []device.Kind) []sessionJob {
 	return slices.Concat([]sessionJob{
-		{"inventory", func(s *session, ctx context.Context, _ cell.Health) error { return s.inventory.Run(ctx) }, false},
-		{"claim-status", func(s *session, ctx context.Context, _ cell.Health) error { return s.writer.Run(ctx) }, false},
+		{"inventory", func(s *session, ctx context.Context, _ cell.Health) error {
+			return s.inventory.Run(ctx)
+		}, false},
+		{"claim-status", func(s *session, ctx context.Context, _ cell.Health) error {
+			return s.writer.Run(ctx)
+		}, false},
 		{restoreJob, (*session).restore, false},
 		{"consumers", func(s *session, ctx context.Context, h cell.Health) error {
 			return s.guard.Follow(ctx, h, s.log)

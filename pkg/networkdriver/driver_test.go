@@ -179,7 +179,8 @@ func newClientset(objects ...runtime.Object) *fake.Clientset {
 }
 
 // newAgent builds an application with the driver's cell and the given ones.
-func newAgent(t testing.TB, dir string, configs http.Handler, clientset *fake.Clientset, cells ...cell.Cell) *testAgent {
+func newAgent(t testing.TB, dir string, configs http.Handler, clientset *fake.Clientset, cells ...cell.Cell,
+) *testAgent {
 	server := httptest.NewServer(withCRDs(configs))
 	t.Cleanup(server.Close)
 	if o, ok := configs.(*outage); ok {

@@ -75,10 +75,10 @@ func runScript(t *testing.T, file string, setUp func(testing.TB) (cell.Cell, []s
 	t.Cleanup(cancel)
 	kind, env := setUp(t)
 	scripttest.Test(t, ctx, func(tb testing.TB, _ []string) *script.Engine {
+		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node-1", UID: "node-uid"}}
 		n := &scriptNode{
-			tb: tb, dir: hostnode.SocketDir(tb), kind: kind, changes: make(chan *v2alpha1.CiliumNetworkDriverNodeConfig),
-			client: networkdriver.NewClientset(&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node-1", UID: "node-uid"}}),
-			cmds:   script.DefaultCmds(),
+			tb: tb, dir: hostnode.SocketDir(tb), kind: kind, cmds: script.DefaultCmds(),
+			client: networkdriver.NewClientset(node), changes: make(chan *v2alpha1.CiliumNetworkDriverNodeConfig),
 		}
 		require.NoError(tb, os.Mkdir(filepath.Join(n.dir, "plugins_registry"), 0o700))
 		n.runtime = hostnode.StartRuntime(tb, n.dir, &n.running)
@@ -127,6 +127,9 @@ func (n *scriptNode) addCommands() {
 	}
 	add("agent/start", "Build and start a new Hive, with its db commands", n.startAgent)
 	add("agent/stop", "Stop the Hive", func(*script.State, string) (string, error) { n.stop(); return "", nil })
+	add("agent/lose-journal", "Delete the journal", func(*script.State, string) (string, error) {
+		return "", os.RemoveAll(filepath.Join(n.dir, "journal"))
+	})
 	add("agent/ready", "Run the readiness check", n.ready)
 	add("k8s/config FILE", "Create or replace the NodeConfig", n.setConfig)
 	add("k8s/add FILE", "Create the objects", n.addObjects)
@@ -140,7 +143,8 @@ func (n *scriptNode) addCommands() {
 }
 
 func (n *scriptNode) startAgent(*script.State, string) (string, error) {
-	h, checks, stop := networkdriver.StartAgent(n.tb, n.dir, networkdriver.NodeConfigs(n.config, n.changes), n.client, n.kind)
+	configs := networkdriver.NodeConfigs(n.config, n.changes)
+	h, checks, stop := networkdriver.StartAgent(n.tb, n.dir, configs, n.client, n.kind)
 	n.checks, n.stop = checks, stop
 	cmds, err := h.ScriptCommands(slog.New(slog.DiscardHandler))
 	maps.Copy(n.cmds, cmds)
@@ -192,7 +196,8 @@ func (n *scriptNode) slices(s *script.State, _ string) (string, error) {
 	var lines []string
 	for _, slice := range list.Items {
 		for _, d := range slice.Spec.Devices {
-			lines = append(lines, fmt.Sprintln(slice.Spec.Pool.Name, d.Name, *d.Attributes["deviceManager"].StringValue))
+			manager := *d.Attributes["deviceManager"].StringValue
+			lines = append(lines, fmt.Sprintln(slice.Spec.Pool.Name, d.Name, manager))
 		}
 	}
 	slices.Sort(lines)
@@ -200,7 +205,8 @@ func (n *scriptNode) slices(s *script.State, _ string) (string, error) {
 }
 
 func (n *scriptNode) status(s *script.State, name string) (string, error) {
-	claim, err := n.client.ResourceV1().ResourceClaims(metav1.NamespaceDefault).Get(s.Context(), name, metav1.GetOptions{})
+	claims := n.client.ResourceV1().ResourceClaims(metav1.NamespaceDefault)
+	claim, err := claims.Get(s.Context(), name, metav1.GetOptions{})
 	if err != nil {
 		return "", err
 	}
@@ -221,7 +227,8 @@ func claimNamed(name string) []*drapb.Claim {
 }
 
 func (n *scriptNode) prepare(s *script.State, claim string) (string, error) {
-	answer, err := n.kubelet.NodePrepareResources(s.Context(), &drapb.NodePrepareResourcesRequest{Claims: claimNamed(claim)})
+	answer, err := n.kubelet.NodePrepareResources(s.Context(),
+		&drapb.NodePrepareResourcesRequest{Claims: claimNamed(claim)})
 	if failure := answer.GetClaims()[claim].GetError(); failure != "" {
 		err = errors.New(failure)
 	}

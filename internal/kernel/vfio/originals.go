@@ -5,8 +5,8 @@ package vfio
 
 import "sync"
 
-// Originals holds, by PCI address, the original state of each function whose driver the agent has changed. Scans publish
-// that state instead of the temporary one. The zero value is ready for use.
+// Originals holds, by PCI address, the original state of each function whose driver the agent has changed. Scans
+// publish that state instead of the temporary one. The zero value is ready for use.
 type Originals[D any] struct {
 	mu     sync.Mutex // guards byAddr
 	byAddr map[string]*D

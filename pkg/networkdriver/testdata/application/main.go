@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Command application is a Hive application that includes the network driver. It provides the driver's dependencies, and
-// a device manager of its own.
+// Command application is a Hive application that includes the network driver. It provides the driver's dependencies,
+// and a device manager of its own.
 package main
 
 import (
