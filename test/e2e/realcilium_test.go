@@ -238,6 +238,6 @@ func (e *T) passHostFirewall() {
 	e.waitInPod("hub", ping("fd89"))
 	_, passes := e.inPod("hub", ping("fd88"))
 	require.False(e, passes)
-	e.changeCilium(e.remedyFor("hostFirewall.enabled"))
+	e.changeCilium("ipv6.enabled=true") // The nodes still have their pod CIDRs of IPv6.
 	e.waitInPod("hub", ping("fd88"))
 }

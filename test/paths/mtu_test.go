@@ -93,6 +93,7 @@ func TestRunningPodIsCorrectedForCilium(t *testing.T) {
 		return a, pod, s.nextHops(t, pod)
 	}
 	requireSound := func(t *testing.T, a attachment, pod string, want map[string]string) {
+		a.repair(t) // A second route of eth0 can take two scans.
 		a.scan(t)
 		for _, mtu := range []int{1400, 1500} {
 			require.NoError(t, changeMTU(pod, mtu))
@@ -120,6 +121,22 @@ func TestRunningPodIsCorrectedForCilium(t *testing.T) {
 		require.Contains(t, testenv.IP(t, pod, "route get "+remoteHost), "dev eth0")
 		require.Empty(t, examine(a))
 		requireSound(t, a, pod, want)
+	})
+	t.Run("Cilium has raced with the agent", func(t *testing.T) {
+		a, pod, want := start(t)
+		a.scan(t)
+		testenv.IP(t, pod, "route change default via 10.244.1.1 mtu 1350")
+		require.Empty(t, examine(a))
+		requireSound(t, a, pod, want)
+	})
+	t.Run("a copy whose MTU is outdated", func(t *testing.T) {
+		a, pod := besideCilium(multusDefault).start(t, site), site.hosts[podAddress]
+		testenv.IP(t, pod, "route del default table 536870911", "route add default via 10.244.1.1 mtu 1450 table 536870911")
+		for _, mtu := range []int{9000, 1500} {
+			require.NoError(t, changeMTU(pod, mtu))
+			a.scan(t)
+			require.Contains(t, testenv.IP(t, pod, "route get "+otherService), fmt.Sprint("mtu ", mtu-200))
+		}
 	})
 	t.Run("a route that the pod has deleted stays deleted", func(t *testing.T) {
 		a, pod, _ := start(t)

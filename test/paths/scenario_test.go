@@ -208,11 +208,16 @@ func (a attachment) requireNoDrift(t *testing.T) {
 	require.NoError(t, podnet.RouteDrift(a.mover, a.Device, a.Attachment))
 }
 
-// scan does what the agent's periodic scan does.
-func (a attachment) scan(t *testing.T) {
+// repair does what the agent's periodic scan does.
+func (a attachment) repair(t *testing.T) {
 	if drift, found := errors.AsType[device.RepairableDrift](podnet.RouteDrift(a.mover, a.Device, a.Attachment)); found {
 		require.NoError(t, drift.Repair(t.Context()))
 	}
+}
+
+// scan requires that one repair is enough.
+func (a attachment) scan(t *testing.T) {
+	a.repair(t)
 	a.requireNoDrift(t)
 }
 

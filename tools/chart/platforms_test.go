@@ -4,6 +4,7 @@
 package chart
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"slices"
@@ -168,4 +169,15 @@ spec:
 		_, err := c.objects.Resource(definitionResource).Get(t.Context(), name, metav1.GetOptions{})
 		return apierrors.IsNotFound(err)
 	}, time.Minute, 100*time.Millisecond)
+
+	configs := c.CoreV1().ConfigMaps("kube-system")
+	for vlans, all := range map[string]bool{"10 4000": false, "0": true} {
+		_, err := configs.Create(t.Context(), &corev1.ConfigMap{
+			ObjectMeta: metav1.ObjectMeta{Name: "cilium-config"}, Data: map[string]string{"vlan-bpf-bypass": vlans},
+		}, metav1.CreateOptions{})
+		require.NoError(t, err)
+		rendered := render(t, enabled(), Options{Cluster: c.config}).YAML()
+		require.Equal(t, all, bytes.Contains(rendered, []byte(`cilium-vlan-bypass: "true"`)), vlans)
+		require.NoError(t, configs.Delete(t.Context(), "cilium-config", metav1.DeleteOptions{}))
+	}
 }

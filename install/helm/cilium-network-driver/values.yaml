@@ -90,7 +90,7 @@ agent:
     hostDir: /opt/cilium-network-driver
   # Shell patterns of the runtime handlers whose pods get no devices.
   refusedRuntimeHandlers: [runsc*, gvisor*, kata*]
-  # Assume Cilium's `bpf.vlanBypass={0}` where the agent cannot read Cilium's settings.
+  # Assume `bpf.vlanBypass={0}` where the agent cannot read Cilium's settings. Helm also detects that value.
   ciliumVLANBypass: false
   # Two digits that set the agent's order among the runtime's NRI plugins.
   nriPluginIndex: "10"

@@ -21,7 +21,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
-	"github.com/cilium/networkdriver/internal/kernel/linkmark"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 )
@@ -56,7 +55,7 @@ func newHost(t *testing.T) *host {
 	t.Cleanup(func() { require.NoError(t, os.RemoveAll(root)) })
 	h := &host{t: t, root: root}
 	h.Node = New(slog.New(slog.NewTextHandler(&h.log, nil)), false)
-	h.roots, h.uptime = []string{filepath.Join(root, "other"), root}, func() time.Duration { return time.Minute }
+	h.roots, h.proc = []string{filepath.Join(root, "other"), root}, root
 	h.eth0, h.eth1 = h.add(&netlink.Device{}, "eth0"), h.add(&netlink.Device{}, "eth1")
 	h.programs = []netlink.Link{h.eth0}
 	return h
@@ -118,7 +117,7 @@ func (h *host) start(bypass, devices, macro string) (stop func()) {
 }
 
 func (h *host) judge(parent netlink.Link, vlan int) Verdict {
-	return h.View(h).Parent(parent, nameOn(parent)).Judge(vlan)
+	return h.View(h).Through(parent, nameOn(parent)).Judge(vlan)
 }
 
 func (h *host) requireReasons(parent netlink.Link, want map[int]string) {
@@ -170,13 +169,13 @@ func TestWhatTheAgentCannotReadIsAGuess(t *testing.T) {
 	h.requireReasons(h.eth0, map[int]string{20: drops, 30: guess})
 	h.writeFiles("", "another(format)")
 	h.requireReasons(h.eth0, map[int]string{20: guess})
+}
 
-	// Cilium's API shows no pattern that is on its command line.
-	h = newHost(t)
+func TestPatternsOnCiliumsCommandLine(t *testing.T) {
+	h := newHost(t)
+	h.write(fmt.Sprint(os.Getpid(), "/cmdline"), "cilium-agent\x00--devices\x00eth0.1+\x00--devices=eth1,eth0.2+\x00")
 	h.start("", "", noVLANs)
-	ours := h.addVLANs(h.eth0, 20)[0]
-	ours.Attrs().Alias, h.programs = linkmark.AliasPrefix+"vlan-eth0.20", append(h.programs, ours)
-	h.requireReasons(h.eth0, map[int]string{20: passes, 30: guess})
+	h.requireReasons(h.eth0, map[int]string{10: passes, 20: passes, 30: drops})
 }
 
 func TestProgramsBelowTheParent(t *testing.T) {
@@ -191,13 +190,6 @@ func TestProgramsBelowTheParent(t *testing.T) {
 	h.requireReasons(bond, map[int]string{30: passes})
 	h.programs = append(h.programs, h.eth1)
 	require.Equal(t, Verdict{drops, "eth1", 0}, h.judge(bond, 30))
-
-	uplinks := func(uplink netlink.Link) Path {
-		return h.View(h).Uplinks([]netlink.Link{uplink}, func(netlink.Link) []int { return []int{10} })
-	}
-	require.Equal(t, drops, uplinks(bond).Judge(30).Reason)
-	require.Zero(t, uplinks(bond).Judge(10), "the uplink removes that tag")
-	require.Equal(t, drops, uplinks(tagged).Judge(0).Reason)
 }
 
 func TestSixthVLANIsRefused(t *testing.T) {
@@ -249,7 +241,9 @@ func TestSixthVLANWaitsForCiliumAfterAReboot(t *testing.T) {
 		"started":            {func(h *host) { h.start("", "", noVLANs) }, false},
 		"passes all":         {func(h *host) { h.writeFiles("0", noVLANs) }, false},
 		"running, but apart": {func(h *host) { h.add(&netlink.Veth{}, hostInterface) }, false},
-		"long ago":           {func(h *host) { h.uptime = func() time.Duration { return startTime } }, false},
+		"long ago":           {func(h *host) { h.waitingSince = time.Now().Add(-startTime) }, false},
+		"not attached yet":   {func(h *host) { h.start("6", "", noVLANs) }, true},
+		"attached":           {func(h *host) { h.start("6", "", noVLANs); h.programs = h.links[:1] }, false},
 		"not installed":      {func(h *host) { require.NoError(t, os.Remove(filepath.Join(h.root, cniConfigFile))) }, false},
 	} {
 		h := newHost(t)

@@ -10,11 +10,14 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // This file knows Cilium's paths and formats, as of version 1.20.
@@ -26,6 +29,10 @@ const (
 	cniConfigFile = "etc/cni/net.d/05-cilium.conflist"
 	hostInterface = "cilium_host"
 )
+
+func isCiliumsOwn(ifName string) bool {
+	return strings.HasPrefix(ifName, "cilium_") || strings.HasPrefix(ifName, "lxc")
+}
 
 // bypassList is the value of bpf.vlanBypass with which Cilium has started.
 type bypassList struct{ IDs []int }
@@ -88,13 +95,23 @@ func (patterns devicePatterns) selects(names ...string) bool {
 	return false
 }
 
+var errNotListening = errors.New("nothing listens on Cilium's socket")
+
 // askForDevices gets the setting from Cilium's API, because no file has it.
-func askForDevices(socket string) (*devicePatterns, error) {
-	client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{
+func askForDevices(socket, proc string) (*devicePatterns, error) {
+	const timeout = 5 * time.Second
+	conn, err := net.DialTimeout("unix", socket, timeout)
+	if err != nil {
+		return nil, errors.Join(errNotListening, err)
+	}
+	defer conn.Close()
+	// The API shows a value from the command line as empty.
+	if patterns := flagOfPeer(conn.(*net.UnixConn), proc, "--devices"); patterns != "" {
+		return parsePatterns(patterns), nil
+	}
+	client := http.Client{Timeout: timeout, Transport: &http.Transport{
 		DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return (&net.Dialer{}).DialContext(ctx, "unix", socket)
-		},
+		DialContext:       func(context.Context, string, string) (net.Conn, error) { return conn, nil },
 	}}
 	response, err := client.Get("http://localhost/v1/debuginfo")
 	if err != nil {
@@ -112,7 +129,29 @@ func askForDevices(socket string) (*devicePatterns, error) {
 	if i < 0 {
 		return nil, errors.New("/v1/debuginfo lacks the setting devices")
 	}
-	return new(devicePatterns(strings.Fields(strings.ReplaceAll(settings[i][len("devices:"):], ",", " ")))), nil
+	return parsePatterns(strings.TrimPrefix(settings[i], "devices:")), nil
+}
+
+func parsePatterns(text string) *devicePatterns {
+	return new(devicePatterns(strings.Fields(strings.ReplaceAll(text, ",", " "))))
+}
+
+// flagOfPeer returns the values that a flag has on the command line of the socket's server, each followed by a comma.
+func flagOfPeer(conn *net.UnixConn, proc, flag string) (values string) {
+	var commandLine []byte // An agent that can reach the socket can read this too.
+	if raw, err := conn.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) {
+			if peer, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
+				commandLine, _ = os.ReadFile(fmt.Sprintf("%s/%d/cmdline", proc, peer.Pid))
+			}
+		})
+	}
+	for arg := range strings.SplitSeq(strings.ReplaceAll(string(commandLine), "\x00"+flag+"\x00", "\x00"+flag+"="), "\x00") {
+		if value, found := strings.CutPrefix(arg, flag+"="); found {
+			values += value + ","
+		}
+	}
+	return values
 }
 
 // decodeSettings stops after the settings, because all Services and policies of the cluster follow them.

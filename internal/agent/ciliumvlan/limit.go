@@ -30,7 +30,7 @@ func (n *Node) Admit(k Kernel, parent netlink.Link, vlan int, name string, creat
 		}
 		return create()
 	}
-	stops, isStarting := v.wouldStopCilium(parent, vlan, func(int) string { return name }), v.isStarting()
+	stops, isStarting := v.wouldStopCilium(parent, vlan, func(int) string { return name }), n.waitsForCilium(v, vlan)
 	switch {
 	case v.err != nil:
 		return v.err
@@ -51,17 +51,31 @@ func (v *View) wouldStopCilium(parent netlink.Link, vlan int, nameOf func(vlan i
 		(v.state().bypasses(vlan) || v.wouldSelect(nameOf(vlan)))
 }
 
-// isStarting reports whether Cilium is about to show its settings. After a reboot, kubelet prepares the claims of all
-// pods before Cilium runs, also one that was refused before.
-func (v *View) isStarting() bool {
-	switch s := v.state(); {
-	case v.node.makesNoGuess:
+// waitsForCilium reports whether a VLAN must wait, because it is too early to tell whether Cilium would count it. After
+// a reboot, kubelet prepares the claims of all pods before Cilium runs, also one that was refused before.
+func (n *Node) waitsForCilium(v *View, vlan int) bool {
+	if n.makesNoGuess || !v.isStarting(vlan) {
 		return false
-	case s.bypass != nil:
-		return !s.bypasses(0) && !s.hasAnswered && time.Since(s.started) < startTime
 	}
-	return v.node.uptime() < startTime && v.node.isInstalled() &&
-		!slices.ContainsFunc(v.links(), func(l netlink.Link) bool { return l.Attrs().Name == hostInterface })
+	if n.waitingSince.IsZero() {
+		n.waitingSince = time.Now()
+	}
+	return time.Since(n.waitingSince) < startTime
+}
+
+func (v *View) isStarting(vlan int) bool {
+	switch s := v.state(); {
+	case s.bypass == nil:
+		return v.node.isInstalled() &&
+			!slices.ContainsFunc(v.links(), func(l netlink.Link) bool { return l.Attrs().Name == hostInterface })
+	case s.bypasses(0):
+		return false
+	case s.hasListened: // Only its programs show which devices Cilium has found by itself.
+		return s.bypasses(vlan) && !slices.ContainsFunc(v.links(), func(l netlink.Link) bool {
+			return !isCiliumsOwn(l.Attrs().Name) && v.hasProgram(l)
+		})
+	}
+	return true
 }
 
 // LimitWarning describes existing VLAN interfaces that endanger Cilium, or returns "".

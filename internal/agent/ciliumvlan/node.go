@@ -11,15 +11,13 @@
 package ciliumvlan
 
 import (
-	"cmp"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // startTime limits how long the agent waits for a Cilium that is starting.
@@ -32,10 +30,13 @@ type Node struct {
 	roots []string
 	// makesNoGuess is true if an administrator has said that Cilium passes all VLANs.
 	makesNoGuess bool
-	uptime       func() time.Duration
+	// proc is where the processes are.
+	proc string
 
 	// creating serializes the creation of VLAN interfaces, so that each one is counted before the next.
 	creating sync.Mutex
+	// waitingSince is when a new VLAN interface began to wait for Cilium's start. creating guards it.
+	waitingSince time.Time
 
 	mu     sync.Mutex // guards the fields below
 	config watchedFile[bypassList]
@@ -43,19 +44,17 @@ type Node struct {
 	// devices is Cilium's last answer, which outlasts its restart. answeredFor is the config of that run.
 	devices     *devicePatterns
 	answeredFor os.FileInfo
+	// hasListened is true once Cilium has accepted a connection.
+	hasListened bool
+	// The pause between requests grows while those fail, because each costs Cilium and holds up a scan.
+	pause       time.Duration
 	nextAttempt time.Time
 }
 
-// New returns the Cilium of this node. Inside Cilium's pod, the agent has Cilium's directory. Beside it, the agent
+// New returns the Cilium of this node. Inside Cilium's pod, the agent has Cilium's directories. Beside it, the agent
 // reaches the host's root through process 1, which needs hostPID and SYS_PTRACE.
 func New(log *slog.Logger, passesAll bool) *Node {
-	return &Node{log: log, roots: []string{"/", "/proc/1/root"}, makesNoGuess: passesAll, uptime: uptime}
-}
-
-func uptime() time.Duration {
-	var since unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &since) // It cannot fail for this clock.
-	return time.Duration(since.Nano())
+	return &Node{log: log, roots: []string{"/", "/host", "/proc/1/root"}, proc: "/proc", makesNoGuess: passesAll}
 }
 
 // state is what the running Cilium shows. Each pointer is nil if that part is unknown.
@@ -63,9 +62,8 @@ type state struct {
 	bypass   *bypassList
 	compiled *compiledList
 	devices  *devicePatterns
-	// started is when Cilium has written its config, and hasAnswered is true if some run has answered on its socket.
-	started     time.Time
-	hasAnswered bool
+	// hasListened is true if some run of Cilium has got as far as its API.
+	hasListened bool
 }
 
 func (s state) bypasses(vlan int) bool { return s.bypass != nil && slices.Contains(s.bypass.IDs, vlan) }
@@ -80,19 +78,27 @@ func (n *Node) read() (s state) {
 			continue
 		}
 		s.compiled = n.header.read(filepath.Join(dir, headerFile), parseCompiled)
-		if began := time.Now(); !s.bypasses(0) && !isSame(n.answeredFor, n.config.info) && began.After(n.nextAttempt) {
-			devices, err := askForDevices(filepath.Join(dir, socketFile))
-			if n.devices = cmp.Or(devices, n.devices); err == nil {
-				n.answeredFor = n.config.info
-			} else { // A Cilium that hangs must not hold up each scan.
-				n.nextAttempt = time.Now().Add(10 * time.Since(began))
-				n.log.Debug("Cannot read Cilium's setting devices", "error", err)
-			}
+		if !s.bypasses(0) && !isSame(n.answeredFor, n.config.info) && !time.Now().Before(n.nextAttempt) {
+			n.ask(filepath.Join(dir, socketFile))
 		}
-		s.devices, s.started, s.hasAnswered = n.devices, n.config.info.ModTime(), n.devices != nil
+		s.devices, s.hasListened = n.devices, n.hasListened
 		break
 	}
 	return s
+}
+
+func (n *Node) ask(socket string) {
+	devices, err := askForDevices(socket, n.proc)
+	if errors.Is(err, errNotListening) {
+		return
+	}
+	if n.hasListened = true; err != nil {
+		n.pause = min(max(2*n.pause, 10*time.Second), time.Hour)
+		n.nextAttempt = time.Now().Add(n.pause)
+		n.log.Info("Cannot read Cilium's setting devices, retrying", "in", n.pause, "error", err)
+		return
+	}
+	n.devices, n.answeredFor, n.pause = devices, n.config.info, 0
 }
 
 // isInstalled reports whether Cilium has run on the node before, because its CNI configuration outlasts a reboot.

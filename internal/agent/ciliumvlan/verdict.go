@@ -55,30 +55,12 @@ type filter struct {
 	tag int
 	// nameOf names the interface that the driver creates on the link for a VLAN. It is nil if the driver creates none.
 	nameOf func(vlan int) string
-	// untagged are the VLANs whose frames have no tag at the link.
-	untagged []int
 }
 
-// Parent returns the path of subinterfaces. nameOf names the VLAN interface that the driver would create on the parent.
-func (v *View) Parent(parent netlink.Link, nameOf func(vlan int) string) Path {
-	return Path{v, v.below(filter{link: parent, nameOf: nameOf}, nil)}
-}
-
-// Uplinks returns the path of a bridge's ports. Their frames do not pass a program on the bridge itself. untagged
-// returns the VLANs that an uplink carries without a tag.
-func (v *View) Uplinks(uplinks []netlink.Link, untagged func(netlink.Link) []int) Path {
-	p := Path{view: v}
-	for _, uplink := range uplinks {
-		filters := v.below(filter{link: uplink}, nil)
-		if len(filters) > 0 {
-			vlans := untagged(uplink)
-			for i := range filters {
-				filters[i].untagged = vlans
-			}
-		}
-		p.filters = append(p.filters, filters...)
-	}
-	return p
+// Through returns the path through a parent or a bridge's uplink. nameOf names the VLAN interface that the driver would
+// create on it, and is nil if the driver creates none.
+func (v *View) Through(l netlink.Link, nameOf func(vlan int) string) Path {
+	return Path{v, v.below(filter{link: l, nameOf: nameOf}, nil)}
 }
 
 // below returns the filters on an interface and on those that carry its frames. above guards against a cycle, which a
@@ -110,11 +92,7 @@ func (p Path) IsOpen() bool { return len(p.filters) == 0 }
 // Judge returns the verdict on a VLAN, which is 0 for untagged frames. It prefers knowledge to a guess.
 func (p Path) Judge(vlan int) (guess Verdict) {
 	for _, f := range p.filters {
-		tag := vlan
-		if slices.Contains(f.untagged, vlan) {
-			tag = 0
-		}
-		verdict := Verdict{p.view.judge(f, cmp.Or(f.tag, tag)), f.link.Attrs().Name, f.tag}
+		verdict := Verdict{p.view.judge(f, cmp.Or(f.tag, vlan)), f.link.Attrs().Name, f.tag}
 		switch {
 		case verdict.Reason == "":
 		case verdict.Reason != problem.ReasonVLANMaybeFiltered:

@@ -7,12 +7,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/vishvananda/netlink"
-
-	"github.com/cilium/networkdriver/internal/kernel/linkmark"
 )
 
 // Kernel reads the node's interfaces.
@@ -45,7 +42,7 @@ func (n *Node) View(k Kernel) *View {
 		v.err = cmp.Or(v.err, err)
 		return links
 	})
-	v.vlans, v.state, v.counted = sync.OnceValue(v.findVLANs), sync.OnceValue(v.readState), sync.OnceValue(v.count)
+	v.vlans, v.state, v.counted = sync.OnceValue(v.findVLANs), sync.OnceValue(n.read), sync.OnceValue(v.count)
 	return v
 }
 
@@ -79,19 +76,6 @@ func (v *View) findVLANs() map[vlanOnLink]netlink.Link {
 		}
 	}
 	return vlans
-}
-
-// readState distrusts patterns that do not explain a program on one of the driver's interfaces. Cilium's API shows
-// none if they come from its command line.
-func (v *View) readState() state {
-	s := v.node.read()
-	for _, l := range v.vlans() {
-		if s.devices != nil && strings.HasPrefix(l.Attrs().Alias, linkmark.AliasPrefix) && v.hasProgram(l) &&
-			!s.devices.selects(namesOf(l)...) {
-			s.devices = nil
-		}
-	}
-	return s
 }
 
 func namesOf(l netlink.Link) []string { return append([]string{l.Attrs().Name}, l.Attrs().AltNames...) }

@@ -29,8 +29,12 @@ func (eth0 primary) ciliumDefaults() []netlink.Route {
 		func(r netlink.Route) bool { return r.Priority != first.Priority || !r.Gw.Equal(first.Gw) })
 }
 
-// hasOverwritten reports whether Cilium has turned a device's default route into a second one of eth0.
-func (eth0 primary) hasOverwritten() bool { return len(eth0.ciliumDefaults()) > 1 }
+// hasOverwritten reports whether Cilium has turned a device's default route into a second one of eth0. If it has
+// listed the routes just before the agent raised the metric, the two differ by one.
+func (eth0 primary) hasOverwritten() bool {
+	own, all := eth0.ciliumDefaults(), eth0.defaultRoutes(netlink.FAMILY_V4, unix.RT_TABLE_MAIN)
+	return len(own) > 0 && len(all) > 1 && all[1].Gw.Equal(own[0].Gw) && all[1].Priority <= own[0].Priority+1
+}
 
 // yieldToDevices raises the metric of Cilium's route if that is not the first with its metric, in eth0 too. It also
 // removes a second route of eth0, on which Cilium would fail when it returns to that route's MTU.

@@ -23,6 +23,13 @@ const (
 	overheadMetric = 1 << 21
 )
 
+const (
+	// maxOverhead is more than a tunnel and encryption need together.
+	maxOverhead = 200
+	// highestMTU is the kernel's limit for a route.
+	highestMTU = 65520
+)
+
 // takeDefaultRoute prepares the main table for a device's default route. If exclusively is true, it removes the default
 // routes of eth0 in both families, as Multus does.
 func (p *plan) takeDefaultRoute(eth0 primary, cluster *netipx.IPSet, exclusively bool) {
@@ -49,7 +56,6 @@ func (eth0 primary) defaultRoutes(family, table int) []netlink.Route {
 
 // copyOfDefault returns the route for primaryTable. r is the default route of eth0, or an earlier copy.
 func (eth0 primary) copyOfDefault(r netlink.Route) netlink.Route {
-	const lowestMTU, highestMTU = 68, 65520 // of a route in the kernel
 	overhead := 0
 	switch {
 	case r.MTU == 0:
@@ -57,9 +63,12 @@ func (eth0 primary) copyOfDefault(r netlink.Route) netlink.Route {
 		overhead = max(0, eth0.mtu-r.MTU)
 	default:
 		if overhead = r.Priority - overheadMetric; overhead < 0 { // Release 0.8.0 has kept the original's metric.
-			overhead = max(0, eth0.mtu-r.MTU)
+			if overhead = eth0.mtu - r.MTU; overhead < 0 || overhead > maxOverhead { // The MTU has changed since.
+				overhead = maxOverhead
+			}
 		}
-		r.MTU = min(max(eth0.mtu-overhead, lowestMTU), highestMTU)
+		lowest := map[int]int{netlink.FAMILY_V4: 68, netlink.FAMILY_V6: 1280}[r.Family]
+		r.MTU = min(max(eth0.mtu-overhead, lowest), highestMTU)
 	}
 	r.Table, r.Priority = primaryTable, overheadMetric+overhead
 	return r

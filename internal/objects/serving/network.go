@@ -18,7 +18,7 @@ type Node struct {
 	Config Verdict
 	Pools  map[string]Verdict
 	// VLANs has the pools on whose parents some VLANs have a problem.
-	VLANs map[string]VLANProblems
+	VLANs map[string]*VLANProblems
 	// VFPools are the pools that publish each of their VFs, but could publish PFs.
 	VFPools []string
 	// Driver is the name of the node's driver.
@@ -35,7 +35,7 @@ func Of(config *nodeConfig) Node {
 		n.Pools[pool.PoolName] = Pool(config, pool)
 		if problems := VLANsOf(config, Draws(pool)); problems != nil {
 			if n.VLANs == nil {
-				n.VLANs = map[string]VLANProblems{}
+				n.VLANs = map[string]*VLANProblems{}
 			}
 			n.VLANs[pool.PoolName] = problems
 		}

@@ -90,6 +90,37 @@ func TestNetwork(t *testing.T) {
 	}
 }
 
+func TestVLANs(t *testing.T) {
+	config := &nodeConfig{}
+	require.NoError(t, yaml.UnmarshalStrict([]byte(`
+spec:
+  deviceManagerConfigs: {macvlan: {enabled: true, parents: [{ifName: eth0}, {ifName: eth1}, {ifName: absent}]}}
+  pools:
+  - {name: one, filter: {parentIfNames: [eth0, absent]}}
+  - {name: both, filter: {parentIfNames: [eth0, eth1]}}
+  - {name: other, filter: {parentIfNames: [eth1]}}
+status:
+  conditions: [{type: Ready, status: "True"}]
+  pools: [{name: one, devices: 1}, {name: both, devices: 2}, {name: other, devices: 1}]
+  problems:
+  - {reason: ConfigNotMet, manager: macvlan, interface: absent, field: "macvlan.parents[2].ifName"}
+  - {reason: VLANFiltered, manager: macvlan, interface: eth0, message: dropped, vlans: [{from: 1, to: 19}]}
+  - {reason: VLANMaybeFiltered, manager: macvlan, interface: eth0, message: guess, vlans: [{from: 21, to: 21}]}`), config))
+	dropped := Verdict{State: Failed, Cause: VLANBlocked, Detail: "dropped"}
+	for spec, want := range map[string]Verdict{
+		"{pools: [one]}": {}, "{pools: [one], vlan: 19}": dropped, "{pools: [one], vlan: 20}": {},
+		"{pools: [one], vlan: 21}": {Warning: "guess"}, "{pools: [both], vlan: 19}": {Warning: "dropped"},
+		"{pools: [one, other], vlan: 19}":                           {},
+		"{rails: [{pool: one, vlan: 20}, {pool: other, vlan: 19}]}": {},
+		"{rails: [{pool: one, vlan: 19}, {pool: other, vlan: 20}]}": dropped,
+	} {
+		parsed := &v2alpha1.CiliumNetworkDriverNetworkSpec{}
+		require.NoError(t, yaml.UnmarshalStrict([]byte(spec), parsed))
+		_, verdict := Of(config).Network(parsed)
+		require.Equal(t, want, verdict, spec)
+	}
+}
+
 func TestFailureMustLast(t *testing.T) {
 	var conditions []metav1.Condition
 	now := time.Unix(1_000_000, 0)

@@ -57,6 +57,14 @@ true
 {{- end -}}
 {{- end -}}
 
+{{/* Returns a non-empty string if Cilium's list of VLANs to pass has 0, which means all. */}}
+{{- define "network-driver.ciliumPassesVLANs" -}}
+{{- range $namespace := uniq (list .Release.Namespace "kube-system") -}}
+{{- $config := lookup "v1" "ConfigMap" $namespace "cilium-config" -}}
+{{- if has "0" (regexFindAll "[0-9]+" (dig "data" "vlan-bpf-bypass" "" $config) -1) -}}true{{- end -}}
+{{- end -}}
+{{- end -}}
+
 {{/*
 Returns "true" if a CRD in the cluster is this release's, or if the driver left it there before a switch between Cilium's
 release and a separate one. The argument is a list of the root and the CRD.
@@ -181,7 +189,7 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ .Values.agent.serviceAccount.n
 {{- if kindIs "slice" .Values.agent.refusedRuntimeHandlers -}}
 {{- $_ := set $config "refused-runtime-handlers" (join "," .Values.agent.refusedRuntimeHandlers) -}}
 {{- end -}}
-{{- if .Values.agent.ciliumVLANBypass -}}
+{{- if or .Values.agent.ciliumVLANBypass (and (not .Cilium) (include "network-driver.ciliumPassesVLANs" .)) -}}
 {{- $_ := set $config "cilium-vlan-bypass" "true" -}}
 {{- end -}}
 {{- if (.Values.networkPolicy).enabled -}}

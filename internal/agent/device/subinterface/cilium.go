@@ -5,10 +5,12 @@ package subinterface
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/vishvananda/netlink"
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/ciliumvlan"
@@ -47,25 +49,63 @@ func (k kernel) ciliumView(h *rtlink.Conn) *ciliumvlan.View {
 	return k.state.cilium.View(scannedHost{liveHost{h}, &k.state.links})
 }
 
-// ciliumPath returns where the frames of a parent pass Cilium's programs.
-func (k kernel) ciliumPath(h *rtlink.Conn, view *ciliumvlan.View, parent netlink.Link) (ciliumvlan.Path, error) {
-	if !k.isForBridges() {
-		return view.Parent(parent, func(vlan int) string { return vlanName(parent.Attrs().Name, vlan) }), nil
+// vlanJudge returns what Cilium does to a VLAN of one parent. It is nil if the frames pass no program of Cilium's.
+type vlanJudge func(vlan int) ciliumvlan.Verdict
+
+func (judge vlanJudge) of(vlan int) ciliumvlan.Verdict {
+	if judge == nil {
+		return ciliumvlan.Verdict{}
 	}
+	return judge(vlan)
+}
+
+func (k kernel) ciliumJudge(h *rtlink.Conn, view *ciliumvlan.View, parent netlink.Link) (vlanJudge, error) {
+	if bridge, ok := parent.(*netlink.Bridge); ok && k.isForBridges() {
+		return k.judgeUplinks(h, view, bridge)
+	}
+	path := view.Through(parent, func(vlan int) string { return vlanName(parent.Attrs().Name, vlan) })
+	if path.IsOpen() {
+		return nil, nil
+	}
+	return path.Judge, nil
+}
+
+// judgeUplinks passes a VLAN if one uplink that carries it does. A port's frames pass no program on the bridge itself.
+func (k kernel) judgeUplinks(h *rtlink.Conn, view *ciliumvlan.View, bridge *netlink.Bridge) (vlanJudge, error) {
 	links, err := k.state.links.list(h)
-	path := view.Uplinks(uplinksOf(links)[parent.Attrs().Index], func(uplink netlink.Link) (untagged []int) {
-		carried, failure := bridgeport.Port{Conn: h, Index: uplink.Attrs().Index}.VLANs()
-		if err = cmp.Or(err, failure); failure != nil {
-			return nil
-		}
-		for vlan, membership := range carried {
-			if membership == bridgeport.Untagged {
-				untagged = append(untagged, vlan)
+	uplinks := slices.DeleteFunc(uplinksOf(links)[bridge.Index], func(l netlink.Link) bool {
+		_, isDown := stateFault("", l.Attrs())
+		return isDown
+	})
+	if err != nil || !slices.ContainsFunc(uplinks, func(l netlink.Link) bool { return !view.Through(l, nil).IsOpen() }) {
+		return nil, err
+	}
+	paths, carried := make([]ciliumvlan.Path, len(uplinks)), make([]*bridgeport.VLANs, len(uplinks))
+	for i, uplink := range uplinks {
+		if paths[i] = view.Through(uplink, nil); filtersVLANs(bridge) {
+			if carried[i], err = (bridgeport.Port{Conn: h, Index: uplink.Attrs().Index}).VLANs(); err != nil {
+				return nil, err
 			}
 		}
-		return untagged
-	})
-	return path, err
+	}
+	return func(vlan int) (first ciliumvlan.Verdict) {
+		for i, path := range paths {
+			tag := vlan
+			if carried[i] != nil {
+				if tag = cmp.Or(vlan, int(ptr.Deref(bridge.VlanDefaultPVID, 0))); carried[i][tag] == 0 {
+					continue
+				} else if carried[i][tag] != bridgeport.Tagged {
+					tag = 0
+				}
+			}
+			verdict := path.Judge(tag)
+			if verdict.Reason == "" {
+				return verdict
+			}
+			first = cmp.Or(first, verdict)
+		}
+		return first
+	}, nil
 }
 
 // scannedParent is a parent that a scan publishes. trunk gets its VLAN interfaces.
@@ -97,12 +137,12 @@ func (k kernel) ciliumProblems(parents []scannedParent) (problems []v2alpha1.Pro
 	defer h.Close()
 	view := k.ciliumView(h)
 	for _, p := range parents {
-		untagged, untaggedErr := k.ciliumPath(h, view, p.link)
-		tagged, err := k.ciliumPath(h, view, p.trunk)
+		untagged, untaggedErr := k.ciliumJudge(h, view, p.link)
+		tagged, err := k.ciliumJudge(h, view, p.trunk)
 		if err = cmp.Or(untaggedErr, err); err != nil {
 			return nil, err
 		}
-		if untagged.IsOpen() && tagged.IsOpen() {
+		if untagged == nil && tagged == nil {
 			continue
 		}
 		found := groupVerdicts(untagged, tagged)
@@ -120,9 +160,9 @@ func (k kernel) ciliumProblems(parents []scannedParent) (problems []v2alpha1.Pro
 }
 
 // groupVerdicts returns a problem for each reason that some VLAN has.
-func groupVerdicts(untagged, tagged ciliumvlan.Path) (problems []v2alpha1.Problem) {
-	for vlan, path := int32(0), untagged; vlan <= highestVLAN; vlan, path = vlan+1, tagged {
-		verdict := path.Judge(int(vlan))
+func groupVerdicts(untagged, tagged vlanJudge) (problems []v2alpha1.Problem) {
+	for vlan, judge := int32(0), untagged; vlan <= highestVLAN; vlan, judge = vlan+1, tagged {
+		verdict := judge.of(int(vlan))
 		if verdict.Reason == "" {
 			continue
 		}
@@ -147,6 +187,7 @@ func CiliumVLANFilter() func(types.Prepared) ([]types.Fault, error) {
 		// device is the parent's. It decides whether the VLAN may be on the NIC below the parent.
 		device, parent string
 		vlan           int
+		trunk          string
 	}
 	var found map[lower][]types.Fault
 	var began time.Time
@@ -158,11 +199,15 @@ func CiliumVLANFilter() func(types.Prepared) ([]types.Fault, error) {
 		if time.Since(began) > roundLength {
 			found, began = map[lower][]types.Fault{}, time.Now()
 		}
-		key := lower{l.of, l.placement.Parent, prepared.Config.VLAN()}
+		key := lower{l.of, l.placement.Parent, prepared.Config.VLAN(), ""}
+		trunk := port{l, prepared.Config}.settings().Trunk
+		if len(trunk) > 0 {
+			key.trunk = fmt.Sprint(trunk)
+		}
 		if faults, isKnown := found[key]; isKnown {
 			return faults, nil
 		}
-		faults, err := l.ciliumFaults(key.vlan)
+		faults, err := l.ciliumFaults(key.vlan, trunk)
 		if err == nil {
 			found[key] = faults
 		}
@@ -170,7 +215,8 @@ func CiliumVLANFilter() func(types.Prepared) ([]types.Fault, error) {
 	}
 }
 
-func (l *link) ciliumFaults(vlan int) ([]types.Fault, error) {
+// ciliumFaults judges a bridge port without a VLAN by its trunk, of whose VLANs one must pass.
+func (l *link) ciliumFaults(vlan int, trunk []types.VLANRange) ([]types.Fault, error) {
 	h, err := l.kernel.open()
 	if err != nil {
 		return nil, err
@@ -184,8 +230,16 @@ func (l *link) ciliumFaults(vlan int) ([]types.Fault, error) {
 		return nil, err
 	}
 	view := l.kernel.ciliumView(h)
-	path, err := l.kernel.ciliumPath(h, view, parent)
-	verdict := path.Judge(vlan)
+	judge, err := l.kernel.ciliumJudge(h, view, parent)
+	if vlan == 0 && len(trunk) > 0 {
+		vlan = trunk[0].First
+		for _, r := range trunk {
+			for id := r.First; id <= r.Last && judge.of(vlan).Reason != ""; id++ {
+				vlan = id
+			}
+		}
+	}
+	verdict := judge.of(vlan)
 	if err = cmp.Or(err, view.Err()); err != nil || verdict.Reason == "" {
 		return nil, err
 	}

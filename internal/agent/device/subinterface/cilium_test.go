@@ -23,19 +23,62 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
+// attachCilium gives an interface a program with the name of Cilium's.
+func (h *host) attachCilium(name string) {
+	program, err := ebpf.NewProgram(&ebpf.ProgramSpec{
+		Type: ebpf.SchedCLS, License: "GPL", Instructions: asm.Instructions{asm.Mov.Imm(asm.R0, 0), asm.Return()},
+	})
+	require.NoError(h.t, err)
+	defer program.Close()
+	index := h.link(name).Attrs().Index
+	require.NoError(h.t, h.QdiscAdd(&netlink.Clsact{QdiscAttrs: netlink.QdiscAttrs{
+		LinkIndex: index, Parent: netlink.HANDLE_CLSACT, Handle: netlink.MakeHandle(0xffff, 0),
+	}}))
+	require.NoError(h.t, h.FilterAdd(&netlink.BpfFilter{
+		FilterAttrs: netlink.FilterAttrs{LinkIndex: index, Parent: netlink.HANDLE_MIN_INGRESS, Priority: 1, Protocol: unix.ETH_P_ALL},
+		Fd:          program.FD(), Name: "cil_from_netdev-" + name, DirectAction: true,
+	}))
+}
+
+func TestCiliumOnTheUplinksOfABridge(t *testing.T) {
+	h := newBridgeHost(t, "")
+	h.k.state.cilium = ciliumvlan.New(h.k.log, false)
+	isReported := func(parameters string) bool {
+		dev, config := h.claim(1, parameters)
+		faults, err := CiliumVLANFilter()(types.Prepared{Device: device.Row(dev), Config: config})
+		require.NoError(t, err)
+		return len(faults) > 0
+	}
+	const tagged, trunk = `"vlan": 10,`, `"bridgePort": {"trunk": [10, 20]},`
+	h.attachCilium("br0")
+	require.False(t, isReported(tagged), "the frames between ports do not pass the bridge's own program")
+	h.attachCilium("up0")
+	require.True(t, isReported(tagged))
+	require.True(t, isReported(trunk))
+	require.False(t, isReported(""))
+	h.ip("link add name up1 link nic0 master br0 type macvlan")
+	require.True(t, isReported(tagged))
+	h.ip("link set up1 up")
+	require.False(t, isReported(tagged))
+
+	t.Run("VLANs of the uplinks", func(t *testing.T) {
+		h.t = t
+		h.needsVLANFiltering()
+		h.ip("link set br0 type bridge vlan_filtering 1")
+		require.NoError(t, h.BridgeVlanAdd(h.link("up0"), 10, false, false, false, true))
+		require.NoError(t, h.BridgeVlanAdd(h.link("up0"), 20, true, true, false, true))
+		require.True(t, isReported(tagged), "the other uplink does not carry the VLAN")
+		require.False(t, isReported(`"vlan": 20,`), "the uplink removes that tag")
+		require.False(t, isReported(trunk))
+	})
+}
+
 func TestCiliumVLANFilter(t *testing.T) {
 	h := newHost(t, types.DeviceManagerTypeMacvlan)
 	synctest.Test(t, func(t *testing.T) { testCiliumVLANFilter(t, h) })
 }
 
 func testCiliumVLANFilter(t *testing.T, h *host) {
-	program, err := ebpf.NewProgram(&ebpf.ProgramSpec{
-		Type: ebpf.SchedCLS, License: "GPL", Instructions: asm.Instructions{asm.Mov.Imm(asm.R0, 0), asm.Return()},
-	})
-	if err != nil {
-		t.Skipf("the kernel does not load a program: %v", err)
-	}
-	defer program.Close()
 	h.k.state.cilium = ciliumvlan.New(h.k.log, false)
 	share := device.Row(&link{kernel: h.k, placement: &placement{Parent: "nic0"}})
 	examine := CiliumVLANFilter()
@@ -56,16 +99,7 @@ func testCiliumVLANFilter(t *testing.T, h *host) {
 	require.Empty(t, faults(7))
 	require.Empty(t, problems())
 
-	nic, err := h.LinkByName("nic0")
-	require.NoError(t, err)
-	index := nic.Attrs().Index
-	require.NoError(t, h.QdiscAdd(&netlink.Clsact{QdiscAttrs: netlink.QdiscAttrs{
-		LinkIndex: index, Parent: netlink.HANDLE_CLSACT, Handle: netlink.MakeHandle(0xffff, 0),
-	}}))
-	require.NoError(t, h.FilterAdd(&netlink.BpfFilter{
-		FilterAttrs: netlink.FilterAttrs{LinkIndex: index, Parent: netlink.HANDLE_MIN_INGRESS, Priority: 1, Protocol: unix.ETH_P_ALL},
-		Fd:          program.FD(), Name: "cil_from_netdev-nic0", DirectAction: true,
-	}))
+	h.attachCilium("nic0")
 	require.Empty(t, faults(0))
 	require.Empty(t, faults(7), "a VLAN that has passed is not examined again in the same round")
 	require.Len(t, faults(8), 1)
