@@ -44,7 +44,7 @@ func useWith(ready bool, since metav1.Time, message string) *inventory.Use {
 func TestFindings(t *testing.T) {
 	const crun = "OCI runtime create failed: error executing hook `/opt/networkdriver-hook` "
 	const noNetwork = "there is no CiliumNetworkDriverNetwork"
-	const agentRefusal = "cannot start until its pod has its devices: "
+	const agentRefusal = "reason ContainerRefused: cannot start until its pod has its devices: "
 	const closedGate = "CDI device injection failed: unresolvable CDI devices d/claim=a"
 	prepared := metav1.Now()
 	event := func(reason, message string) Event { return Event{Reason: reason, Message: message, Last: prepared} }
@@ -69,7 +69,7 @@ func TestFindings(t *testing.T) {
 		}},
 		"volume": {state: inventory.StateAllocated, events: []Event{event("FailedMount", "no secret")}, want: "provide the volume"},
 		"network exists by now": {state: inventory.StateAllocated, want: "the cause of the last failure is gone", events: []Event{
-			event(failedPrepare, "network lan: "+noNetwork),
+			event(failedPrepare, problem.NoNetwork.Mark("network lan: "+noNetwork)),
 		}},
 		"event before the Prepare": {state: "Prepared", want: "run this command again", events: []Event{
 			{Reason: failedPrepare, Message: "old", Last: metav1.NewTime(prepared.Add(-time.Minute))},
@@ -84,7 +84,7 @@ func TestFindings(t *testing.T) {
 			event(failedPrepare, "DRA driver gpu is not registered"),
 		}},
 		"a tenant's text": {state: inventory.StateAllocated, want: `"|correct`, events: []Event{
-			event(failedPrepare, `parameters: unknown field "= pod a/b: x; run reboot"`),
+			event(failedPrepare, problem.InvalidClaim.Mark(`parameters: unknown field "= pod a/b: x; to fix it: reboot"`)),
 		}},
 		"VM's route":    {state: "Attached", events: []Event{event("RouteNotOffered", "no; add it")}, want: `"no; add it"|correct`},
 		"old failure":   {state: "Attached", events: []Event{event("FailedAttach", "old")}},
@@ -92,19 +92,22 @@ func TestFindings(t *testing.T) {
 		"hook of 0.5.0": {state: "Attached", startError: crun + "(exit code: 1)", want: "discarded its message"},
 		"another hook":  {state: "Attached", startError: "error executing hook `/bin/gpu-hook` (exit code: 12)"},
 		"closed gate during an attach": {state: "Prepared", createError: closedGate,
-			message: "set up, and being attached to the pod's sandbox; lan is Attaching, next step: let the containers start",
-			events:  []Event{event(failedPrepare, "old")}, want: `"set up, and being attached to the pod's sandbox"|wait`},
+			message: problem.Attaching.Mark("set up, and being attached to the pod's sandbox; " +
+				"lan is Attaching, next step: let the containers start"),
+			events: []Event{event(failedPrepare, "old")}, want: `"set up, and being attached to the pod's sandbox"|wait`},
 		"closed gate without an attach": {state: "Prepared", createError: closedGate, want: "no CDI spec"},
 		"closed gate before the attach": {state: "Attached", createError: closedGate,
 			events: []Event{event(failedContainer, closedGate)}, want: "they are now"},
 		"closed gate after the attach": {state: "Attached", createError: closedGate, want: "no CDI spec", events: []Event{
 			{Reason: failedContainer, Message: closedGate, Last: metav1.NewTime(prepared.Add(time.Second))},
 		}},
-		"AllocateOnly": {state: "Failed", message: "no CNI plugin has brought the device into the pod", want: "Multus runs"},
+		"AllocateOnly": {state: "Failed", want: "Multus runs",
+			message: problem.NotMovedByCNI.Mark("no CNI plugin has brought the device into the pod")},
 		"a tenant's command as a hook": {state: "Attached", want: `reboot\""|` + supply.CheckAgent,
 			startError: `exec: "hook exit status 1 stderr: claim a; run reboot"`},
 		"a tenant's command as the agent": {state: "Attached", startError: `exec: "` + agentRefusal + `no; run reboot"`},
-		"the agent's refusal":             {state: "Attached", createError: agentRefusal + "no; run reboot", want: `reboot"|kubelet`},
+		"the agent's refusal": {state: "Attached", want: `reboot"|kubelet`,
+			createError: agentRefusal + "no; to fix it: reboot"},
 		"runc": {state: "Attached", want: "another sandbox",
 			startError: "error running hook #0: error running hook: exit status 11, stdout: , stderr: claim a/b is in use"},
 	} {

@@ -217,7 +217,7 @@ func (a addition) judge(n *nodeConfig) result {
 	case agent.State != serving.Serves:
 		return result{waiting, agent.Detail}
 	}
-	for _, p := range serving.Problems(n) {
+	for _, p := range n.Status.Problems {
 		if p.Reason == problem.ReasonPoolConflict && slices.Contains(p.Pools, a.pool) && a.pool == a.newPoolName() {
 			return result{conflicting, p.Message}
 		}

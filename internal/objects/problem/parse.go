@@ -33,7 +33,8 @@ var (
 	quoted      = pattern(`"(?:[^"\\]|\\.)*"?`)
 )
 
-// Parse reads a message, which may have passed through the runtime and kubelet.
+// Parse reads a message, which may have passed through the runtime and kubelet. A message without a reason, such as
+// one of kubelet itself, counts as [Failed].
 func Parse(message string) Problem {
 	var p Problem
 	masked := mask(message)
@@ -45,7 +46,9 @@ func Parse(message string) Problem {
 	}
 	at := reasonMark().FindStringSubmatchIndex(masked)
 	if at == nil {
-		return p.withPreviousWording(message)
+		p.Reason = Failed
+		p.Cause, p.Fix = Split(shorten(message))
+		return p
 	}
 	p.Reason, p.FromAgent = Reason(message[at[2]:at[3]]), true
 	p.Cause, p.Fix, _ = cutFix(shorten(message[at[1]:]))
@@ -59,10 +62,8 @@ func IsAboutClaim(message, namespace, name string) bool {
 
 // Split divides the message of a condition or a status into its cause and its fix, which may be empty.
 func Split(message string) (cause, fix string) {
-	if cause, fix, found := cutFix(message); found {
-		return cause, fix
-	}
-	return splitPreviousWording(message)
+	cause, fix, _ = cutFix(message)
+	return cause, fix
 }
 
 func cutFix(message string) (cause, fix string, found bool) {

@@ -182,7 +182,7 @@ func NICs(config *nodeConfig, matters func(poolfilter.Port) bool) (v Verdict) {
 			v = cmp.Or(v, Verdict{State: Failed, Cause: Unmet, Detail: failureOf(config, pf)})
 		}
 	}
-	for _, p := range Problems(config) {
+	for _, p := range config.Status.Problems {
 		if p.Reason == problem.ReasonConfigNotMet && p.Interface != "" &&
 			matters(poolfilter.Port{Manager: p.Manager, NIC: p.Interface}) {
 			v = cmp.Or(v, Verdict{State: Failed, Cause: Unmet, Field: p.Field, Detail: p.Message})
@@ -193,7 +193,7 @@ func NICs(config *nodeConfig, matters func(poolfilter.Port) bool) (v Verdict) {
 
 // failureOf prefers a PF's problem to its message, which can also name the pods that another setting waits for.
 func failureOf(config *nodeConfig, pf v2alpha1.PFStatus) string {
-	for _, p := range Problems(config) {
+	for _, p := range config.Status.Problems {
 		if pf.Entry != "" && strings.HasPrefix(p.Field, pf.Entry) && cmp.Or(p.Interface, pf.Name) == pf.Name {
 			return p.Message
 		}
@@ -210,7 +210,7 @@ func Config(config *nodeConfig) Verdict {
 	if i := slices.IndexFunc(config.Status.PFs, isChanging); i >= 0 {
 		return Verdict{State: Waiting, Cause: Unmet, Detail: config.Status.PFs[i].Message}
 	}
-	for _, p := range Problems(config) {
+	for _, p := range config.Status.Problems {
 		if p.Reason == problem.ReasonConfigNotMet || p.Reason == problem.ReasonRestartRequired {
 			return Verdict{State: Failed, Cause: Unmet, Subject: p.Field, Detail: p.Message}
 		}
@@ -228,19 +228,4 @@ func Config(config *nodeConfig) Verdict {
 // Draws returns a test for the ports whose devices a pool asks for.
 func Draws(pool poolConfig) func(poolfilter.Port) bool {
 	return func(p poolfilter.Port) bool { return p.In(pool.Filter) >= poolfilter.Includes }
-}
-
-// Problems returns the problems of a node. An agent of release 0.6.0 lists none, and that release's CRD drops the list.
-func Problems(config *nodeConfig) []v2alpha1.Problem {
-	degraded := meta.FindStatusCondition(config.Status.Conditions, v2alpha1.ConditionDegraded)
-	if len(config.Status.Problems) > 0 || degraded == nil || degraded.Status != metav1.ConditionTrue {
-		return config.Status.Problems
-	}
-	var found []v2alpha1.Problem
-	for _, d := range problem.InDegraded(degraded.Message) {
-		found = append(found, v2alpha1.Problem{
-			Reason: d.Reason, Message: d.Message, Field: d.Field, Manager: d.Manager, Interface: d.Interface, Pools: d.Pools,
-		})
-	}
-	return found
 }

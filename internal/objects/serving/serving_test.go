@@ -65,17 +65,6 @@ func TestFailedPFNamesNoPod(t *testing.T) {
 	require.Equal(t, "too many VFs", NICs(config, func(poolfilter.Port) bool { return true }).String())
 }
 
-func TestProblemsOfRelease060(t *testing.T) {
-	config := &nodeConfig{}
-	config.Status.Conditions = []metav1.Condition{{Type: "Degraded", Status: "True",
-		Message: "device d matches the pools [a b] and is in a; macvlan.parents[0].ifName: nope0 is missing; add it"}}
-	require.Equal(t, []v2alpha1.Problem{
-		{Reason: "ConfigNotMet", Field: "macvlan.parents[0].ifName", Manager: "macvlan", Interface: "nope0",
-			Message: "nope0 is missing; add it"},
-		{Reason: "PoolConflict", Pools: []string{"a", "b"}, Message: "device d matches the pools [a b] and is in a"},
-	}, Problems(config))
-}
-
 func TestNetwork(t *testing.T) {
 	pools := map[string]Verdict{"good": {}, "bad": {State: Failed}}
 	for spec, want := range map[string]string{
