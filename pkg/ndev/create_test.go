@@ -181,6 +181,7 @@ func TestAPICreate(t *testing.T) {
 	s.scenario(t, "UsersPool", s.testUsersPool)
 	s.scenario(t, "UsersAdditions", s.testUsersAdditions)
 	s.scenario(t, "LANRoutes", s.testLANRoutes)
+	s.scenario(t, "CRDsWithoutUnmanaged", s.testCRDsWithoutUnmanaged)
 	s.scenario(t, "Selectors", s.testSelectors)
 	s.scenario(t, "NodeGroups", s.testNodeGroups)
 	s.scenario(t, "GroupsOfOthers", s.testGroupsOfOthers)

@@ -28,7 +28,9 @@ func (s *site) testLANRoutes(t *testing.T) {
 		spec.Routes)
 	require.Len(t, spec.ManagedAddresses().Ranges(), 3, "no pod gets a LoadBalancer address")
 
-	out = s.must(t, "set lan --range 192.0.2.10-192.0.2.99 --multicast=false --keep-on-eth0=")
+	s.must(t, "set lan --range 192.0.2.10-192.0.2.99 --multicast=false --keep-on-eth0=")
+	out = s.must(t, "set lan --range 192.0.2.10-192.0.2.199")
+	require.Contains(t, out, "on this LAN: 192.0.2.240", "a range that grows is checked")
 	require.NotContains(t, out, "range contains")
 	out = s.must(t, "set lan --range 192.0.2.10-192.0.2.245")
 	require.Contains(t, out, "range contains LoadBalancer addresses: 192.0.2.240 (default/web). ")

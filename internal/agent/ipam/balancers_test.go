@@ -58,7 +58,8 @@ func TestLoadBalancerAddressesAreSkipped(t *testing.T) {
 	require.ElementsMatch(t, []string{"10.88.0.252/24", "10.88.0.253/24", "10.88.0.254/24"}, got)
 	_, err = n.allocateFrom(t, "more", network)
 	require.ErrorIs(t, err, ErrUnavailable)
-	require.ErrorContains(t, err, "LoadBalancer Services have addresses too")
+	require.ErrorContains(t, err, "LoadBalancer Services have addresses too; to fix it: ask an administrator to keep "+
+		"the load balancer's pool and the network's ranges apart")
 
 	address, err := n.allocateFrom(t, "more", besideBalancers(t, 2, 251))
 	require.NoError(t, err)

@@ -141,18 +141,22 @@ func (a *allocation) fullError(subnets []types.Subnet) error {
 		}
 	}
 	err := fmt.Errorf("%w in %s", errFull, strings.Join(names, ", "))
+	var fixes []string
 	if hasBalancers {
-		err = fmt.Errorf("%w, where LoadBalancer Services have addresses too (see the network's condition %s)",
-			err, v2alpha1.ConditionLoadBalancerConflict)
+		err = fmt.Errorf("%w, where LoadBalancer Services have addresses too", err)
+		fixes = append(fixes, "ask an administrator to keep the load balancer's pool and the network's ranges apart")
 	}
-	if !a.network.Offer.PerNode {
+	if a.network.Offer.PerNode {
+		err = fmt.Errorf(
+			"%w: node %s has used up its prefix, which a change of perNode.prefixLength does not enlarge", err, a.node)
+		fixes = append(fixes, fmt.Sprintf("run the pod on another node, or add a free prefix of the subnet to "+
+			"spec.prefixes of %s %s (with the source Parent, give the parent a larger prefix)",
+			v2alpha1.PrefixSetKind, v2alpha1.NewPrefixSet(a.row.Config.Network, a.node).Name))
+	}
+	if len(fixes) == 0 {
 		return err
 	}
-	return problem.Errorf(
-		"%w: node %s has used up its prefix, which a change of perNode.prefixLength does not enlarge", err, a.node).
-		Fix("run the pod on another node, or add a free prefix of the subnet to spec.prefixes of %s %s (with the "+
-			"source Parent, give the parent a larger prefix)",
-			v2alpha1.PrefixSetKind, v2alpha1.NewPrefixSet(a.row.Config.Network, a.node).Name)
+	return problem.Errorf("%w", err).Fix("%s", strings.Join(fixes, ", or "))
 }
 
 const smallParentFix = "give the interface a larger prefix, or claim the physical NIC with keepAddresses"

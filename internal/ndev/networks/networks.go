@@ -56,6 +56,8 @@ type Description struct {
 	metav1.TypeMeta `json:",inline"`
 	Network
 
+	// Warning is what may harm the network's pods, although they start.
+	Warning advice.Advice `json:"warning,omitzero"`
 	// Namespaces describes the namespaces that may join.
 	Namespaces   string   `json:"namespaces,omitempty"`
 	Ranges       []string `json:"ranges,omitempty"`

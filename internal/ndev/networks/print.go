@@ -103,6 +103,8 @@ func (d *Description) Print(w io.Writer, wide bool) error {
 	field("Name", d.Name)
 	field("Trouble", d.Trouble.Cause)
 	field("Fix", d.Trouble.Fix)
+	field("Warning", d.Warning.Cause)
+	field("Fix", d.Warning.Fix)
 	field("Kind", d.Managers...)
 	field("NIC", d.NICs...)
 	field("VLAN", d.vlans()...)

@@ -181,9 +181,12 @@ func (e *entry) fill(n *v2alpha1.CiliumNetworkDriverNetwork) {
 	}
 	e.object, e.refusesNetRaw = n, n.Spec.Policy != nil && n.Spec.Policy.Mode == v2alpha1.PolicyStrict
 	e.Trouble, _ = supply.ClassTrouble(n)
-	if c := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionLoadBalancerConflict); c != nil &&
-		c.Status == metav1.ConditionTrue {
+	switch c := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionLoadBalancerConflict); {
+	case c == nil:
+	case c.Status == metav1.ConditionTrue:
 		e.Trouble = cmp.Or(e.Trouble, advice.Split(c.Message, ""))
+	case c.Status == metav1.ConditionUnknown && len(e.addresses()) > 0: // Other networks give their pods no address.
+		e.Warning = advice.Split(c.Message, "")
 	}
 	e.blocked = meta.IsStatusConditionFalse(n.Status.Conditions, v2alpha1.ConditionReady)
 	for _, kind := range []string{"PrefixesAssigned", v2alpha1.ConditionReady} {

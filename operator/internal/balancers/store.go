@@ -5,7 +5,6 @@ package balancers
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -28,10 +27,12 @@ import (
 	"github.com/cilium/networkdriver/internal/util/watchable"
 )
 
-// patience is how long the status of networks waits for a store's first list.
-const patience = 10 * time.Second
-
-var errUnanswered = errors.New("the API server has not answered")
+const (
+	// patience is how long the status of networks waits for a store's first list.
+	patience = 10 * time.Second
+	// lastingRefusal is how long refusals must go on to count. An API server that starts refuses everything briefly.
+	lastingRefusal = time.Minute
+)
 
 // entry is an address, with the namespace of the Service or the network of the device that has it.
 type entry struct {
@@ -78,13 +79,15 @@ type store struct {
 	// byObject is nil unless access is listed. A reflector reports single objects only after a successful list.
 	byObject map[cache.ObjectName][]entry
 	access   access
+	// refusedSince is the time of the first of the consecutive refusals, or zero.
+	refusedSince time.Time
 }
 
 var _ cache.TransformingStore = (*store)(nil)
 
 // run follows the objects until ctx is canceled.
 func (s *store) run(ctx context.Context, log *slog.Logger, api *cache.ListWatch, kind runtime.Object) {
-	defer time.AfterFunc(patience, panics.Guard(func() { s.fail(errUnanswered) })).Stop()
+	defer time.AfterFunc(patience, panics.Guard(s.stopWaiting)).Stop()
 	var logged logonce.Problems[metav1.StatusReason]
 	list := func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 		found, err := api.ListWithContext(ctx, options)
@@ -105,15 +108,30 @@ func (s *store) run(ctx context.Context, log *slog.Logger, api *cache.ListWatch,
 	).RunWithContext(klog.NewContext(ctx, silent))
 }
 
-// fail records a failed list. An earlier result outlasts every error but a refusal, which may be permanent.
+// stopWaiting treats a first list that is still unanswered as failed.
+func (s *store) stopWaiting() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.access == unanswered {
+		s.access = failing
+		s.changed.Notify()
+	}
+}
+
+// fail records a failed list. An earlier result outlasts every error but a lasting refusal, which may be permanent.
 func (s *store) fail(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch {
-	case apierrors.IsForbidden(err):
+	state := refused
+	if !apierrors.IsForbidden(err) {
+		state, s.refusedSince = failing, time.Time{}
+	} else if s.refusedSince.IsZero() {
+		s.refusedSince = time.Now()
+	} else if time.Since(s.refusedSince) >= lastingRefusal {
 		s.byObject, s.access = nil, forbidden
-	case s.access == unanswered:
-		s.access = failing
+	}
+	if s.access != listed && s.access != forbidden {
+		s.access = state
 	}
 	s.changed.Notify()
 }
@@ -166,7 +184,7 @@ func (s *store) Replace(objects []any, _ string) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.byObject, s.access = byObject, listed
+	s.byObject, s.access, s.refusedSince = byObject, listed, time.Time{}
 	s.changed.Notify()
 	return nil
 }

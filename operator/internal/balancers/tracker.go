@@ -56,9 +56,11 @@ type Tracker struct {
 	changed          watchable.Signal
 	// current is nil until the first list of Services has ended.
 	current atomic.Pointer[view]
-	// needsClaims is closed for the first network that needs the claims. Most clusters never pay for that watch.
+	// needsClaims is closed once there are both a LoadBalancer address and a network with DHCP or without subnets. The
+	// watch of all claims then runs until the term ends.
 	needsClaims chan struct{}
 	askOnce     sync.Once
+	announcer   announcer
 }
 
 // Add adds a tracker to the manager. It has its own watches, because one that may not list would stop the manager's
@@ -71,6 +73,7 @@ func Add(mgr manager.Manager, log *slog.Logger, crds CRDs) (*Tracker, error) {
 		return nil, err
 	}
 	t := &Tracker{log: log, crds: crds, networks: mgr.GetClient(), api: api, needsClaims: make(chan struct{})}
+	t.announcer.events, t.announcer.byNetwork = mgr.GetEventRecorder("cilium-operator"), map[string]*announced{}
 	t.services.changed, t.claims.changed = &t.changed, &t.changed
 	return t, mgr.Add(manager.RunnableFunc(panics.Guard(t.run)))
 }
@@ -96,15 +99,20 @@ func (t *Tracker) run(ctx context.Context) error {
 // Ready reports whether [Tracker.Report] may be called. [Tracker.Changes] enqueues all networks when that begins.
 func (t *Tracker) Ready() bool { return t.current.Load() != nil }
 
-// Report sets the network's status.loadBalancerAddresses and its condition LoadBalancerConflict. allocated yields the
-// addresses of the network's Address objects, and whether each is in use.
-func (t *Tracker) Report(n *v2alpha1.CiliumNetworkDriverNetwork, allocated iter.Seq2[netip.Addr, bool]) {
+// Report sets the network's status.loadBalancerAddresses and its condition LoadBalancerConflict, and records events for
+// new conflicts. allocated yields the addresses of the network's Address objects, and whether each is in use. Report
+// returns the time after which it has more events to record, or 0.
+func (t *Tracker) Report(n *v2alpha1.CiliumNetworkDriverNetwork, allocated iter.Seq2[netip.Addr, bool]) time.Duration {
 	current := t.current.Load()
 	if current.needsClaims(n) {
 		t.askOnce.Do(func() { close(t.needsClaims) })
 	}
-	current.report(n, allocated, !t.crds.Lacks(v2alpha1.NetworkKind, "status.loadBalancerAddresses"))
+	canStore := !t.crds.Lacks(v2alpha1.NetworkKind, "status.loadBalancerAddresses")
+	return t.announcer.announce(n, current.report(n, allocated, canStore))
 }
+
+// Forget drops what the tracker holds for a deleted network.
+func (t *Tracker) Forget(name string) { t.announcer.forget(name) }
 
 type queue = workqueue.TypedRateLimitingInterface[reconcile.Request]
 

@@ -20,9 +20,14 @@ type access int
 const (
 	unanswered access = iota
 	listed
+	// refused becomes forbidden after lastingRefusal.
+	refused
 	forbidden
 	failing
 )
+
+// mayRecover reports whether there is no list for a cause that may end by itself.
+func (a access) mayRecover() bool { return a == refused || a == failing }
 
 // view is what the operator knows at one time. It is immutable.
 type view struct {
@@ -70,8 +75,9 @@ func (v view) within(subnet netip.Prefix) []entry {
 	return rest[:sort.Search(len(rest), func(i int) bool { return !subnet.Contains(rest[i].addr) })]
 }
 
-// automatic returns the balancers that the network would allocate automatically, in ascending order.
-func (v view) automatic(n *network) (found []entry) {
+// inSubnets returns the balancers that the network would allocate automatically, and the others in its subnets. Both
+// are in ascending order.
+func (v view) inSubnets(n *network) (automatic, others []entry) {
 	for i := range n.Spec.Subnets {
 		inside := v.within(n.Spec.Subnets[i].Prefix())
 		if len(inside) == 0 {
@@ -83,11 +89,13 @@ func (v view) automatic(n *network) (found []entry) {
 		}
 		for _, e := range inside {
 			if dynamic.Contains(e.addr) {
-				found = append(found, e)
+				automatic = append(automatic, e)
+			} else {
+				others = append(others, e)
 			}
 		}
 	}
-	return sortedByAddress(found)
+	return sortedByAddress(automatic), sortedByAddress(others)
 }
 
 // needsClaims reports whether the network's devices can have a balancer's address without an Address object. They get

@@ -59,10 +59,7 @@ func Add(mgr manager.Manager) (*Controller, error) {
 		due: make(chan event.GenericEvent), reported: make(chan event.GenericEvent),
 	}
 	b := builder.ControllerManagedBy(mgr).Named("network-classes").
-		For(&network{}, builder.WithPredicates(predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) bool {
-			before, now := e.ObjectOld, e.ObjectNew
-			return before.GetGeneration() != now.GetGeneration() || before.GetUID() != now.GetUID()
-		}})).
+		For(&network{}, builder.WithPredicates(predicate.Funcs{UpdateFunc: concernsClass})).
 		WithOptions(controller.Options{MaxConcurrentReconciles: workers})
 	var err error
 	if c.pools, err = poolindex.Watch(mgr, b); err != nil {
@@ -84,6 +81,17 @@ func Add(mgr manager.Manager) (*Controller, error) {
 	}
 	c.watches, err = newWatches(mgr, c.ledger, classes, templates)
 	return c, err
+}
+
+func concernsClass(e event.UpdateEvent) bool {
+	before, now := e.ObjectOld.(*network), e.ObjectNew.(*network)
+	return before.Generation != now.Generation || before.UID != now.UID || awaitsStatus(before) != awaitsStatus(now)
+}
+
+// awaitsStatus reports whether a new network's class must wait. Its pods would not yet skip the addresses of
+// LoadBalancer Services, which the status lists.
+func awaitsStatus(n *network) bool {
+	return n.Spec.DeviceClass != nil && n.Status.ObservedGeneration == 0
 }
 
 // Reported is the source of the networks whose condition has changed.
@@ -131,7 +139,7 @@ func (c *Controller) ownerFor(n *network) owner {
 // reconcileClass reconciles the class of the network that the request names.
 func (c *Controller) reconcileClass(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
 	n, err := c.managed(ctx, request.Name)
-	if n == nil {
+	if n == nil || awaitsStatus(n) {
 		return reconcile.Result{}, err
 	}
 	var access *blueprint.Access

@@ -11,6 +11,8 @@
     PolicyAmbiguous, Bypassable, OutsideClusterCIDRs, RestartRequired, OutdatedCRD, PartFailed, CardInUse]
 - because: These concern LoadBalancer Services, and stop no pod. The tests of package balancers cause them.
   reasons: [LoadBalancerConflict, AddressShared, AddressesSkipped, TooManyAddresses, CannotList]
+- because: The diagnosis shows the event WaitsForAddress of the pod, which has the same cause and fix.
+  reasons: [NoAddressLeft]
 - because: No pod is left to diagnose, because the webhook refuses it or the operator deletes it.
   reasons: [NotConverted, NetworkChanged]
 - because: The diagnosis finds an annotation that the webhook has not seen in the pod itself.

@@ -101,11 +101,32 @@ func TestAPILoadBalancers(t *testing.T) {
 	c.RequireEvent(t, lan, "AddressShared", "10.88.0.7")
 	await("leased", `^\[] 0 True: .* both have 10.89.0.7;`)
 
-	t.Log("The printed fix ends the conflict.")
+	t.Log("A second conflict has its own event.")
+	second := addressObject("lan", "10.88.0.8", "node1", "second")
+	require.NoError(t, c.Create(ctx, second))
+	announce("10.88.0.7", "10.88.0.8", "10.89.0.7")
+	c.RequireEvent(t, lan, "AddressShared", "both have 10.88.0.8;")
+
+	t.Log("Each printed fix ends a conflict.")
+	announce("10.88.0.7", "10.89.0.7")
+	await("lan", `^\[10.88.0.7] 252 True: .* both have 10.88.0.7;`)
+	require.NoError(t, c.Delete(ctx, second))
 	require.NoError(t, c.Patch(ctx, lan, client.RawPatch("application/merge-patch+json",
 		[]byte(`{"spec": {"keepOnEth0": ["10.88.0.4/30"]}}`))))
 	require.NoError(t, c.Delete(ctx, addressObject("lan", "10.88.0.7", "node1", "claim")))
-	await("lan", `^\[] 250$`)
+	await("lan", `^\[10.88.0.7] 250$`)
+
+	t.Log("Only the address of a Service is left, until the range moves.")
+	setRange := func(only string) {
+		patch := `{"spec": {"subnets": [{"cidr": "10.88.0.0/24", "ranges": [{"from": %[1]q, "to": %[1]q}]}]}}`
+		require.NoError(t, c.Patch(ctx, lan, client.RawPatch("application/merge-patch+json", fmt.Appendf(nil, patch, only))))
+	}
+	announce("10.88.0.240", "10.89.0.7")
+	setRange("10.88.0.240")
+	await("lan", `^\[10.88.0.240] 0 True: new pods get no address`)
+	c.RequireEvent(t, lan, "NoAddressLeft", "ranges apart")
+	setRange("10.88.0.10")
+	await("lan", `^\[10.88.0.240] 1$`)
 
 	t.Log("A Service of another type has no LoadBalancer address.")
 	service.Spec.Type = corev1.ServiceTypeNodePort

@@ -139,6 +139,7 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	}
 	network := &v2alpha1.CiliumNetworkDriverNetwork{}
 	if err := r.client.Get(ctx, request.NamespacedName, network); err != nil {
+		r.balancers.Forget(request.Name)
 		r.metrics.setMissing(request.Name, r.index.claimsOf(request.Name) > 0)
 		return reconcile.Result{}, client.IgnoreNotFound(err)
 	}
@@ -148,7 +149,7 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	}
 	before := network.DeepCopy()
 	network.Status.ObservedGeneration = network.Generation
-	r.balancers.Report(network, r.index.allocatedIn(network.Name))
+	moreEventsIn := r.balancers.Report(network, r.index.allocatedIn(network.Name))
 	count(network, r.index.ofNetwork(network.Name), r.index.claimsOf(network.Name), r.reportPrefixes(network))
 	setConditions(network, neighbors, r.index.ofNetworks(func(name string) bool { return name != network.Name }),
 		r.segments.Between)
@@ -157,6 +158,9 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	r.metrics.set(network)
 	if meta.IsStatusConditionTrue(network.Status.Conditions, v2alpha1.ConditionNetworkConflicting) {
 		result.RequeueAfter = conflictDelay // No event reports the release of another network's address.
+	}
+	if moreEventsIn > 0 && (result.RequeueAfter == 0 || moreEventsIn < result.RequeueAfter) {
+		result.RequeueAfter = moreEventsIn
 	}
 	if reflect.DeepEqual(before.Status, network.Status) {
 		return result, nil
@@ -171,30 +175,14 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 		if is == reasonReady {
 			kind = corev1.EventTypeNormal
 		}
-		r.announce(network, kind, "Judge", meta.FindStatusCondition(network.Status.Conditions, v2alpha1.ConditionReady))
-	}
-	if c := newBalancerConflict(before, network); c != nil {
-		r.announce(network, corev1.EventTypeWarning, "CompareAddresses", c)
+		regarding := &corev1.ObjectReference{
+			APIVersion: v2alpha1.SchemeGroupVersion.String(), Kind: v2alpha1.NetworkKind,
+			Name: network.Name, UID: network.UID,
+		}
+		ready := meta.FindStatusCondition(network.Status.Conditions, v2alpha1.ConditionReady)
+		r.events.Eventf(regarding, nil, kind, is, "Judge", "%s", truncated(ready.Message))
 	}
 	return result, nil
-}
-
-// announce records an event with the reason and the message of a condition.
-func (r *statusReconciler) announce(n *v2alpha1.CiliumNetworkDriverNetwork, kind, action string, c *metav1.Condition) {
-	regarding := &corev1.ObjectReference{
-		APIVersion: v2alpha1.SchemeGroupVersion.String(), Kind: v2alpha1.NetworkKind, Name: n.Name, UID: n.UID,
-	}
-	r.events.Eventf(regarding, nil, kind, c.Reason, action, "%s", truncated(c.Message))
-}
-
-// newBalancerConflict returns the condition LoadBalancerConflict if it has become True, and otherwise nil.
-func newBalancerConflict(before, after *v2alpha1.CiliumNetworkDriverNetwork) *metav1.Condition {
-	const kind = v2alpha1.ConditionLoadBalancerConflict
-	if meta.IsStatusConditionTrue(before.Status.Conditions, kind) ||
-		!meta.IsStatusConditionTrue(after.Status.Conditions, kind) {
-		return nil
-	}
-	return meta.FindStatusCondition(after.Status.Conditions, kind)
 }
 
 // reportNodes counts the nodes that serve a network whose condition Ready is set. It returns the time after which the
