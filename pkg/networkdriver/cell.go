@@ -42,7 +42,7 @@ var CellWithoutFlags = cell.Module(
 	cell.ProvidePrivate(func(managers *netmanager.Host, cilium *ciliumvlan.Node) builtinKindsOut {
 		bindings := &vfio.Node{}
 		return builtinKinds(
-			sriov.Kind(managers, bindings),         // SR-IOV virtual functions (VFs), with their VLANs on the PF
+			sriov.Kind(managers, bindings),         // SR-IOV virtual functions (VFs), and their VLANs
 			dummy.Kind(),                           // dummy interfaces, for tests
 			subinterface.Macvlan(managers, cilium), // macvlan subinterfaces of a shared NIC
 			subinterface.IPvlan(managers, cilium),  // ipvlan subinterfaces of a shared NIC
@@ -53,7 +53,7 @@ var CellWithoutFlags = cell.Module(
 	}),
 	// The node's network managers, such as NetworkManager, which the kinds keep off their interfaces.
 	cell.ProvidePrivate(func(c Config) *netmanager.Host { return netmanager.New(c.HostRunDir) }),
-	// The node's Cilium, whose VLAN filter the shared NICs must pass.
+	// The node's Cilium, whose VLAN filter applies to subinterfaces and bridge ports, but not to VFs.
 	cell.ProvidePrivate(func(log *slog.Logger, c Config) *ciliumvlan.Node { return ciliumvlan.New(log, c.CiliumVLANBypass) }),
 
 	// The StateDB tables.
