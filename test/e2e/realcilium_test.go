@@ -214,7 +214,7 @@ kubectl wait service/web --for=jsonpath={.status.loadBalancer.ingress[0].ip}=` +
 	e.startOn("client", "node1", "lan")
 	e.waitRunning("client")
 	require.Contains(e, e.mustInPod("client", "ip address show lan"), "10.88.0.241/")
-	require.False(e, reaches(), "the pod's own node announces the address")
+	e.eventually("the loss of the address", func() string { return problemIf(reaches(), "it still answers") })
 
 	remedy := strings.NewReplacer("POOL", balancer, "NETWORK", "lan").Replace(e.remedyFor("socketLB.hostNamespaceOnly"))
 	e.mustShell(remedy)
@@ -236,8 +236,7 @@ func (e *T) passHostFirewall() {
 		return "ping -c 1 -W 2 " + prefix + "::10 && ping -c 1 -W 2 " + prefix + "::11"
 	}
 	e.waitInPod("hub", ping("fd89"))
-	_, passes := e.inPod("hub", ping("fd88"))
-	require.False(e, passes)
+	e.waitInPod("hub", "! { "+ping("fd88")+"; }") // Cilium is Ready before it has replaced its programs.
 	e.changeCilium("ipv6.enabled=true") // The nodes still have their pod CIDRs of IPv6.
 	e.waitInPod("hub", ping("fd88"))
 }

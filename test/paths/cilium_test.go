@@ -51,7 +51,7 @@ func newCiliumSite(t *testing.T) *site {
 	options, found := ciliumModes[*realCilium]
 	require.True(t, found, "-cilium must be tunnel or native")
 	options.Namespaces, options.PrimaryNetwork = true, lab.Cilium
-	l, err := lab.Up(t.Context(), lab.Options{NodeOptions: options, Nodes: 2, State: "../../_out/paths"})
+	l, err := lab.Up(t.Context(), lab.Options{NodeOptions: options, Nodes: 2, State: "../../_out/paths-" + *realCilium})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, l.Down()) })
 	client, err := l.Client()
