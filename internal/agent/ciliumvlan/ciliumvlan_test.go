@@ -4,6 +4,7 @@
 package ciliumvlan
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -43,6 +44,8 @@ type host struct {
 	root       string
 	eth0, eth1 netlink.Link
 	requests   atomic.Int32
+	// status is that of the answers of Cilium's API, unless it is 0.
+	status int
 
 	lock     sync.Mutex
 	links    []netlink.Link
@@ -108,6 +111,7 @@ func (h *host) start(bypass, devices, macro string) (stop func()) {
 	require.NoError(h.t, err)
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		h.requests.Add(1)
+		w.WriteHeader(cmp.Or(h.status, http.StatusOK))
 		fmt.Fprintf(w, `{"endpoint-list": [{"a": 1}], "environment-variables": ["x:1", "devices:%s"], "policy": `, devices)
 	})}
 	go func() { _ = server.Serve(listener) }()
@@ -242,6 +246,10 @@ func TestSixthVLANWaitsForCiliumAfterAReboot(t *testing.T) {
 		"passes all":         {func(h *host) { h.writeFiles("0", noVLANs) }, false},
 		"running, but apart": {func(h *host) { h.add(&netlink.Veth{}, hostInterface) }, false},
 		"long ago":           {func(h *host) { h.waitingSince = time.Now().Add(-startTime) }, false},
+		"slow answer":        {func(h *host) { h.status = http.StatusInternalServerError; h.start("", "", noVLANs) }, true},
+		"refusal":            {func(h *host) { h.status = http.StatusForbidden; h.start("", "", noVLANs) }, false},
+		"flag":               {func(h *host) { h.makesNoGuess = true }, false},
+		"wrong flag":         {func(h *host) { h.makesNoGuess = true; h.writeFiles("", noVLANs) }, true},
 		"not attached yet":   {func(h *host) { h.start("6", "", noVLANs) }, true},
 		"attached":           {func(h *host) { h.start("6", "", noVLANs); h.programs = h.links[:1] }, false},
 		"not installed":      {func(h *host) { require.NoError(t, os.Remove(filepath.Join(h.root, cniConfigFile))) }, false},
@@ -254,7 +262,7 @@ func TestSixthVLANWaitsForCiliumAfterAReboot(t *testing.T) {
 			require.NoError(t, h.admit(h.eth0, 1+vlan), name)
 		}
 		err := h.admit(h.eth0, 6)
-		require.Equal(t, test.waits, strings.Contains(fmt.Sprint(err), "Cilium is starting"), "%s: %v", name, err)
+		require.Equal(t, test.waits, strings.Contains(fmt.Sprint(err), "Cilium has not started yet"), "%s: %v", name, err)
 		require.Equal(t, test.waits, err != nil, name)
 	}
 }

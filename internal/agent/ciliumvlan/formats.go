@@ -30,10 +30,6 @@ const (
 	hostInterface = "cilium_host"
 )
 
-func isCiliumsOwn(ifName string) bool {
-	return strings.HasPrefix(ifName, "cilium_") || strings.HasPrefix(ifName, "lxc")
-}
-
 // bypassList is the value of bpf.vlanBypass with which Cilium has started.
 type bypassList struct{ IDs []int }
 
@@ -95,7 +91,10 @@ func (patterns devicePatterns) selects(names ...string) bool {
 	return false
 }
 
-var errNotListening = errors.New("nothing listens on Cilium's socket")
+var (
+	errNotListening = errors.New("nothing listens on Cilium's socket")
+	errRefused      = errors.New("the API of Cilium does not show the setting")
+)
 
 // askForDevices gets the setting from Cilium's API, because no file has it.
 func askForDevices(socket, proc string) (*devicePatterns, error) {
@@ -118,7 +117,9 @@ func askForDevices(socket, proc string) (*devicePatterns, error) {
 		return nil, err
 	}
 	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
+	if response.StatusCode == http.StatusForbidden || response.StatusCode == http.StatusNotFound {
+		return nil, fmt.Errorf("%w: GET /v1/debuginfo: %s", errRefused, response.Status)
+	} else if response.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("GET /v1/debuginfo: %s", response.Status)
 	}
 	settings, err := decodeSettings(json.NewDecoder(response.Body))
@@ -127,7 +128,7 @@ func askForDevices(socket, proc string) (*devicePatterns, error) {
 	}
 	i := slices.IndexFunc(settings, func(setting string) bool { return strings.HasPrefix(setting, "devices:") })
 	if i < 0 {
-		return nil, errors.New("/v1/debuginfo lacks the setting devices")
+		return nil, errRefused
 	}
 	return parsePatterns(strings.TrimPrefix(settings[i], "devices:")), nil
 }

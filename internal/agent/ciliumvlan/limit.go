@@ -30,17 +30,21 @@ func (n *Node) Admit(k Kernel, parent netlink.Link, vlan int, name string, creat
 		}
 		return create()
 	}
-	stops, isStarting := v.wouldStopCilium(parent, vlan, func(int) string { return name }), n.waitsForCilium(v, vlan)
+	stops, isStarting := v.wouldStopCilium(parent, vlan, func(int) string { return name }), n.waitsForCilium(v, parent, vlan)
 	switch {
 	case v.err != nil:
 		return v.err
 	case stops:
 		return errors.New(Verdict{Reason: problem.ReasonVLANLimit, NIC: parent.Attrs().Name}.Message(vlan))
 	case isStarting:
-		return problem.Errorf("Cilium is starting, and more than %d VLAN interfaces can keep it from that", maxVLANs).
+		return problem.Errorf("Cilium has not started yet, and more than %d VLAN interfaces can stop it", maxVLANs).
 			Fix("wait until Cilium runs on the node")
 	}
-	if warning := v.LimitWarning(); warning != "" {
+	warning := v.LimitWarning()
+	if s := v.state(); warning == "" && s.bypass != nil && !s.bypasses(0) && s.devices == nil {
+		warning = "the agent cannot read Cilium's setting devices"
+	}
+	if warning != "" {
 		n.log.Warn("A new VLAN interface may stop Cilium", "interface", name, "cause", warning)
 	}
 	return create()
@@ -53,29 +57,21 @@ func (v *View) wouldStopCilium(parent netlink.Link, vlan int, nameOf func(vlan i
 
 // waitsForCilium reports whether a VLAN must wait, because it is too early to tell whether Cilium would count it. After
 // a reboot, kubelet prepares the claims of all pods before Cilium runs, also one that was refused before.
-func (n *Node) waitsForCilium(v *View, vlan int) bool {
-	if n.makesNoGuess || !v.isStarting(vlan) {
+func (n *Node) waitsForCilium(v *View, parent netlink.Link, vlan int) bool {
+	if s := v.state(); s.bypass != nil {
+		n.waitingSince = time.Time{}
+		// Only its program shows that Cilium has found a device by itself.
+		isUnknown := !s.hasAnswered && s.devices == nil || s.bypasses(vlan) && !v.isDevice(parent)
+		return !s.bypasses(0) && isUnknown && time.Since(s.started) < startTime
+	}
+	if n.makesNoGuess || !n.isInstalled() ||
+		slices.ContainsFunc(v.links(), func(l netlink.Link) bool { return l.Attrs().Name == hostInterface }) {
 		return false
 	}
 	if n.waitingSince.IsZero() {
 		n.waitingSince = time.Now()
 	}
 	return time.Since(n.waitingSince) < startTime
-}
-
-func (v *View) isStarting(vlan int) bool {
-	switch s := v.state(); {
-	case s.bypass == nil:
-		return v.node.isInstalled() &&
-			!slices.ContainsFunc(v.links(), func(l netlink.Link) bool { return l.Attrs().Name == hostInterface })
-	case s.bypasses(0):
-		return false
-	case s.hasListened: // Only its programs show which devices Cilium has found by itself.
-		return s.bypasses(vlan) && !slices.ContainsFunc(v.links(), func(l netlink.Link) bool {
-			return !isCiliumsOwn(l.Attrs().Name) && v.hasProgram(l)
-		})
-	}
-	return true
 }
 
 // LimitWarning describes existing VLAN interfaces that endanger Cilium, or returns "".

@@ -41,14 +41,20 @@ type Node struct {
 	mu     sync.Mutex // guards the fields below
 	config watchedFile[bypassList]
 	header watchedFile[compiledList]
-	// devices is Cilium's last answer, which outlasts its restart. answeredFor is the config of that run.
-	devices     *devicePatterns
-	answeredFor os.FileInfo
-	// hasListened is true once Cilium has accepted a connection.
-	hasListened bool
-	// The pause between requests grows while those fail, because each costs Cilium and holds up a scan.
-	pause       time.Duration
-	nextAttempt time.Time
+	// devices is Cilium's last answer, which outlasts its restart.
+	devices *devicePatterns
+	request request
+}
+
+// request is the state of the question to one run of Cilium.
+type request struct {
+	// config identifies the run.
+	config os.FileInfo
+	// isOver is true once Cilium has answered or refused.
+	isOver bool
+	// The pause between attempts grows, because each costs Cilium and holds up a scan.
+	pause time.Duration
+	next  time.Time
 }
 
 // New returns the Cilium of this node. Inside Cilium's pod, the agent has Cilium's directories. Beside it, the agent
@@ -62,8 +68,9 @@ type state struct {
 	bypass   *bypassList
 	compiled *compiledList
 	devices  *devicePatterns
-	// hasListened is true if some run of Cilium has got as far as its API.
-	hasListened bool
+	// started is when Cilium has written its config. hasAnswered is true once that run has answered or refused.
+	started     time.Time
+	hasAnswered bool
 }
 
 func (s state) bypasses(vlan int) bool { return s.bypass != nil && slices.Contains(s.bypass.IDs, vlan) }
@@ -78,27 +85,32 @@ func (n *Node) read() (s state) {
 			continue
 		}
 		s.compiled = n.header.read(filepath.Join(dir, headerFile), parseCompiled)
-		if !s.bypasses(0) && !isSame(n.answeredFor, n.config.info) && !time.Now().Before(n.nextAttempt) {
+		if !isSame(n.request.config, n.config.info) {
+			n.request = request{config: n.config.info}
+		}
+		if !s.bypasses(0) && !n.request.isOver && !time.Now().Before(n.request.next) {
 			n.ask(filepath.Join(dir, socketFile))
 		}
-		s.devices, s.hasListened = n.devices, n.hasListened
+		s.devices, s.started, s.hasAnswered = n.devices, n.config.info.ModTime(), n.request.isOver
 		break
 	}
 	return s
 }
 
 func (n *Node) ask(socket string) {
-	devices, err := askForDevices(socket, n.proc)
-	if errors.Is(err, errNotListening) {
-		return
+	r := &n.request
+	switch devices, err := askForDevices(socket, n.proc); {
+	case errors.Is(err, errNotListening):
+	case err == nil:
+		n.devices, r.isOver = devices, true
+	case errors.Is(err, errRefused):
+		n.devices, r.isOver = nil, true
+		n.log.Info("Cannot read Cilium's setting devices", "error", err)
+	default:
+		r.pause = min(max(2*r.pause, 10*time.Second), time.Hour)
+		r.next = time.Now().Add(r.pause)
+		n.log.Info("Cannot read Cilium's setting devices, retrying", "in", r.pause, "error", err)
 	}
-	if n.hasListened = true; err != nil {
-		n.pause = min(max(2*n.pause, 10*time.Second), time.Hour)
-		n.nextAttempt = time.Now().Add(n.pause)
-		n.log.Info("Cannot read Cilium's setting devices, retrying", "in", n.pause, "error", err)
-		return
-	}
-	n.devices, n.answeredFor, n.pause = devices, n.config.info, 0
 }
 
 // isInstalled reports whether Cilium has run on the node before, because its CNI configuration outlasts a reboot.

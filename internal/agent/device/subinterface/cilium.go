@@ -50,13 +50,14 @@ func (k kernel) ciliumView(h *rtlink.Conn) *ciliumvlan.View {
 }
 
 // vlanJudge returns what Cilium does to a VLAN of one parent. It is nil if the frames pass no program of Cilium's.
-type vlanJudge func(vlan int) ciliumvlan.Verdict
+// Of several VLANs, such as those of a trunk, one must pass.
+type vlanJudge func(vlans ...int) ciliumvlan.Verdict
 
-func (judge vlanJudge) of(vlan int) ciliumvlan.Verdict {
+func (judge vlanJudge) of(vlans ...int) ciliumvlan.Verdict {
 	if judge == nil {
 		return ciliumvlan.Verdict{}
 	}
-	return judge(vlan)
+	return judge(vlans...)
 }
 
 func (k kernel) ciliumJudge(h *rtlink.Conn, view *ciliumvlan.View, parent netlink.Link) (vlanJudge, error) {
@@ -67,7 +68,7 @@ func (k kernel) ciliumJudge(h *rtlink.Conn, view *ciliumvlan.View, parent netlin
 	if path.IsOpen() {
 		return nil, nil
 	}
-	return path.Judge, nil
+	return func(vlans ...int) ciliumvlan.Verdict { return path.Judge(vlans[0]) }, nil // Only a bridge has trunks.
 }
 
 // judgeUplinks passes a VLAN if one uplink that carries it does. A port's frames pass no program on the bridge itself.
@@ -88,24 +89,33 @@ func (k kernel) judgeUplinks(h *rtlink.Conn, view *ciliumvlan.View, bridge *netl
 			}
 		}
 	}
-	return func(vlan int) (first ciliumvlan.Verdict) {
+	return func(vlans ...int) (first ciliumvlan.Verdict) {
 		for i, path := range paths {
-			tag := vlan
-			if carried[i] != nil {
-				if tag = cmp.Or(vlan, int(ptr.Deref(bridge.VlanDefaultPVID, 0))); carried[i][tag] == 0 {
+			for _, vlan := range vlans {
+				tag, isCarried := tagOn(carried[i], vlan, bridge)
+				if !isCarried {
 					continue
-				} else if carried[i][tag] != bridgeport.Tagged {
-					tag = 0
 				}
+				verdict := path.Judge(tag)
+				if verdict.Reason == "" {
+					return verdict
+				}
+				first = cmp.Or(first, verdict)
 			}
-			verdict := path.Judge(tag)
-			if verdict.Reason == "" {
-				return verdict
-			}
-			first = cmp.Or(first, verdict)
 		}
 		return first
 	}, nil
+}
+
+// tagOn returns the tag that a port's frames have on an uplink. carried is nil if the bridge does not filter VLANs.
+func tagOn(carried *bridgeport.VLANs, vlan int, bridge *netlink.Bridge) (tag int, isCarried bool) {
+	if carried == nil {
+		return vlan, true
+	}
+	if vlan = cmp.Or(vlan, int(ptr.Deref(bridge.VlanDefaultPVID, 0))); carried[vlan] == bridgeport.Tagged {
+		return vlan, true
+	}
+	return 0, carried[vlan] != 0
 }
 
 // scannedParent is a parent that a scan publishes. trunk gets its VLAN interfaces.
@@ -215,7 +225,7 @@ func CiliumVLANFilter() func(types.Prepared) ([]types.Fault, error) {
 	}
 }
 
-// ciliumFaults judges a bridge port without a VLAN by its trunk, of whose VLANs one must pass.
+// ciliumFaults judges a bridge port without a VLAN by its trunk.
 func (l *link) ciliumFaults(vlan int, trunk []types.VLANRange) ([]types.Fault, error) {
 	h, err := l.kernel.open()
 	if err != nil {
@@ -231,15 +241,16 @@ func (l *link) ciliumFaults(vlan int, trunk []types.VLANRange) ([]types.Fault, e
 	}
 	view := l.kernel.ciliumView(h)
 	judge, err := l.kernel.ciliumJudge(h, view, parent)
-	if vlan == 0 && len(trunk) > 0 {
-		vlan = trunk[0].First
+	vlans := []int{vlan}
+	if vlan == 0 && len(trunk) > 0 && judge != nil {
+		vlans = nil
 		for _, r := range trunk {
-			for id := r.First; id <= r.Last && judge.of(vlan).Reason != ""; id++ {
-				vlan = id
+			for id := r.First; id <= r.Last; id++ {
+				vlans = append(vlans, id)
 			}
 		}
 	}
-	verdict := judge.of(vlan)
+	verdict := judge.of(vlans...)
 	if err = cmp.Or(err, view.Err()); err != nil || verdict.Reason == "" {
 		return nil, err
 	}

@@ -70,6 +70,7 @@ func TestCiliumOnTheUplinksOfABridge(t *testing.T) {
 		require.True(t, isReported(tagged), "the other uplink does not carry the VLAN")
 		require.False(t, isReported(`"vlan": 20,`), "the uplink removes that tag")
 		require.False(t, isReported(trunk))
+		require.True(t, isReported(`"bridgePort": {"trunk": [10, 30]},`), "no uplink carries the second")
 	})
 }
 
