@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cilium/hive/cell"
 
@@ -115,14 +116,22 @@ func (r *managerRunner) start(ctx context.Context, health cell.Health, config an
 	manager := r.make(config)
 	snapshots := make(chan types.Snapshot)
 	running.Go(panics.Guard(func() { r.publish(ctx, config, snapshots) }))
+	var hasPublished atomic.Bool
 	running.Go(panics.Guard(func() {
 		r.supervisor.run(ctx, health, managerJobName(r.Type), func(ctx context.Context) error {
-			return manager.Run(ctx, func(s types.Snapshot) {
+			err := manager.Run(ctx, func(s types.Snapshot) {
+				hasPublished.Store(true)
 				select {
 				case snapshots <- s:
 				case <-ctx.Done():
 				}
 			})
+			// An empty inventory would make the devices of running pods count as missing.
+			if r.IsOptional && !hasPublished.Load() {
+				r.inventory.Withdraw(r.Type)
+				r.scanned.Set(config)
+			}
+			return err
 		})
 	}))
 	return func() {

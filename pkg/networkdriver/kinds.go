@@ -39,7 +39,12 @@ type DeviceKindOut struct {
 // one is a panic of the driver. The manager must recover in goroutines of its own.
 //
 // A pool's deviceManagers cannot name the manager, so pools select its devices by the other fields of a filter. The
-// driver relies on each device's Match and Validate, and on the manager not to publish the node's own network.
+// driver relies on each device's Match and Validate, and on the manager not to publish the node's own network. A
+// Validate that accepts the parameter network must also refuse what it cannot apply of the config's Tag, Rights and
+// Joined. The driver gives such a device no derived MAC address.
+//
+// The journal gets a device before its Setup. After a crash, RestoreDevice and Free therefore also get devices whose
+// Setup has not finished. A device whose Setup changes existing state implements [types.Rememberer] for that case.
 func NewDeviceKind(name types.DeviceManagerType, newManager func(types.Node) types.DeviceManager) DeviceKindOut {
 	return DeviceKindOut{Kind: DeviceKind{kind: device.ForeignKind(name, newManager), rank: math.MaxInt}}
 }

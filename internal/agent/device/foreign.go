@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
-	"sync/atomic"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/objects/problem"
@@ -20,7 +19,7 @@ import (
 // kind is always enabled, and one manager serves until the agent stops.
 func ForeignKind(name types.DeviceManagerType, newManager func(types.Node) types.DeviceManager) Kind {
 	return Kind{
-		Type:   name,
+		Type: name, IsOptional: true,
 		Config: func(*v2alpha1.CiliumNetworkDriverDeviceManagerConfig) any { return struct{}{} },
 		Start: func(node types.Node) func(any) Manager {
 			m := &foreignManager{name: name, log: node.Logger}
@@ -35,9 +34,8 @@ func ForeignKind(name types.DeviceManagerType, newManager func(types.Node) types
 // foreignManager keeps an application's manager that cannot be built, run or restored from stopping the other kinds.
 type foreignManager struct {
 	Manager
-	name      types.DeviceManagerType
-	log       *slog.Logger
-	published atomic.Bool
+	name types.DeviceManagerType
+	log  *slog.Logger
 }
 
 func (m *foreignManager) build(newManager func() types.DeviceManager) (err error) {
@@ -50,25 +48,18 @@ func (m *foreignManager) build(newManager func() types.DeviceManager) (err error
 	return nil
 }
 
-// Run publishes an empty inventory if the manager fails before its first one, because the agent serves no claim until
-// every manager has published.
 func (m *foreignManager) Run(ctx context.Context, publish func(types.Snapshot)) (err error) {
-	defer func() {
-		if !m.published.Load() {
-			publish(types.Snapshot{})
-		}
-	}()
 	defer m.recoverAs(&err)
-	return m.Manager.Run(ctx, func(s types.Snapshot) {
-		m.published.Store(true)
-		publish(s)
-	})
+	return m.Manager.Run(ctx, publish)
 }
 
 // Decode survives a panic, because untrusted data could otherwise keep the agent from ever starting.
-func (m *foreignManager) Decode(data []byte, from Store) (_ Device, err error) {
+func (m *foreignManager) Decode(data []byte, from Store) (d Device, err error) {
 	defer m.recoverAs(&err)
-	return m.Manager.Decode(data, from)
+	if d, err = m.Manager.Decode(data, from); err == nil && d == nil {
+		err = fmt.Errorf("device manager %s has restored no device", m.name)
+	}
+	return d, err
 }
 
 // recoverAs turns a panic into an error. It works only if it is deferred directly.

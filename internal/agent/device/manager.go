@@ -85,4 +85,6 @@ type Kind struct {
 	// constructor that takes a result of Config. A manager created from nil serves prepared devices but the agent does
 	// not call its Run method.
 	Start func(types.Node) func(config any) Manager
+	// IsOptional lets the agent serve the other kinds if the manager fails before its first inventory.
+	IsOptional bool
 }

@@ -28,14 +28,6 @@ type Unfinished interface {
 	RestoreUnfinished(data []byte) (Device, error)
 }
 
-// Rememberer is a device with host state that Setup changes.
-//
-// Deprecated: The agent still supports this interface, but its own devices no longer depend on it.
-type Rememberer interface {
-	// Remember returns the device with a snapshot of that state, and changes nothing. An existing snapshot is kept.
-	Remember(ctx context.Context, cfg DeviceConfig) (Device, error)
-}
-
 // Noted is a device that stores more in the journal than in the claim status. The additional data is too large for a
 // claim status or must not be trusted from there, and it is valid only until the node reboots.
 //

@@ -92,3 +92,9 @@ type Exposure struct {
 	// device is recreated.
 	IOMMUGroup *int64
 }
+
+// Rememberer is a device with host state that Setup changes. The journal gets the result before Setup.
+type Rememberer interface {
+	// Remember returns the device with a snapshot of that state, and changes nothing. An existing snapshot is kept.
+	Remember(ctx context.Context, cfg DeviceConfig) (Device, error)
+}

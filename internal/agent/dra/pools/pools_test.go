@@ -196,6 +196,7 @@ func TestSlicesAttributes(t *testing.T) {
 		{name: "resource.kubernetes.io/pciBusID", value: str("0000:03:00.1")},
 		{name: "vfID", value: resourceapi.DeviceAttribute{IntValue: ptr.To[int64](9)}},
 		{name: "longValue", value: str(strings.Repeat("x", 65)), want: "longer than 64"},
+		{name: "link-speed", value: str("x"), want: "identifier"},
 		{name: "binary", value: str("\xff"), want: "UTF-8"},
 	}
 	bad, good := dummy("dummy0"), dummy("dummy1")
