@@ -18,7 +18,8 @@ import (
 // Helm 3 installed, and then refuses --force-conflicts.
 const Repair = "repair it with: helm upgrade RELEASE CHART -n NAMESPACE --reset-then-reuse-values " +
 	"--set crds.networkDriver=true --take-ownership --server-side=true --force-conflicts " +
-	"(with Helm 3, omit the last two flags; without Helm: kubectl apply --server-side --force-conflicts -f api/crds)"
+	"(with Helm 3, omit the last two flags; inside Cilium, the value is networkDriver.crds.networkDriver; " +
+	"without Helm: kubectl apply --server-side --force-conflicts -f api/crds)"
 
 // store is a reflector's store that keeps only the result of each CRD's check.
 type store struct {

@@ -219,7 +219,12 @@ func TestAPIInsideCilium(t *testing.T) {
 	separate := render(t, enabled(), Options{})
 	require.NoError(t, c.apply(t, "network-driver", force, objects(t, separate.YAML())...))
 	_, err := pushed.try(t, driverOn, inCluster)
-	require.ErrorContains(t, err, "run helm uninstall network-driver -n kube-system")
+	require.ErrorContains(t, err, "already installed without Helm")
+	_, err = c.RbacV1().ClusterRoles().Patch(ctx, "cilium-network-driver", "application/merge-patch+json", []byte(`{"metadata":
+{"annotations": {"meta.helm.sh/release-name": "own", "meta.helm.sh/release-namespace": "net"}}}`), metav1.PatchOptions{})
+	require.NoError(t, err)
+	_, err = pushed.try(t, driverOn, inCluster)
+	require.ErrorContains(t, err, "run helm uninstall own -n net")
 	require.NoError(t, c.RbacV1().ClusterRoles().Delete(ctx, "cilium-network-driver", metav1.DeleteOptions{}))
 	require.NoError(t, c.apply(t, "cilium", force, ofKind(t, pushed.render(t, driverOn, inCluster), "Namespace")...))
 	require.NoError(t, c.apply(t, "cilium", metav1.PatchOptions{Force: new(true), DryRun: dryRun},

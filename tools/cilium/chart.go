@@ -50,7 +50,7 @@ func chartEdits(dir string) []edit {
 		{templates + "NOTES.txt", appendText(`{{- include "network-driver.inside.notes" . }}` + "\n")},
 		{templates + "cilium-configmap.yaml", insertBefore("{{- if .Values.extraConfig }}", part("config", 2))},
 		{templates + "cilium-operator/deployment.yaml",
-			insertBefore("        {{- if .Values.operator.rollOutPods }}", part("annotations", 8))},
+			insertBefore("        {{- if .Values.operator.rollOutPods }}", part("operatorAnnotations", 8))},
 		{agent, insertBefore("        {{- if .Values.rollOutCiliumPods }}", part("annotations", 8))},
 		{agent, insertAfter("      hostNetwork: true", part("podSpec", 6))},
 		{agent, insertBefore("      {{- if .Values.extraInitContainers }}", part("initContainers", 6))},

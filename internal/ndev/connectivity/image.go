@@ -24,7 +24,7 @@ const (
 )
 
 // ciliumImage matches a reference to the image of Cilium's agent, whose own cilium-dbg has no probe.
-var ciliumImage = regexp.MustCompile(`(^|/)cilium([:@][^/]*)?$`)
+var ciliumImage = regexp.MustCompile(`(^|/)(cilium-)?cilium([:@][^/]*)?$`)
 
 // probeImage is what the probe pods run.
 type probeImage struct {

@@ -33,6 +33,7 @@ func TestFindImage(t *testing.T) {
 		{sets: []runtime.Object{beside}, want: "0 DaemonSets"},
 		{sets: []runtime.Object{inside, own}, want: "2 DaemonSets"},
 		{named: "example.com/team/cilium:v1@sha256:0", want: " networkdriver-dbg"},
+		{named: "example.com/team/cilium-cilium:v1", want: " networkdriver-dbg"},
 		{named: "cilium:5000/cilium/network-driver-agent:v1", want: " cilium-dbg"},
 	} {
 		image, err := findImage(t.Context(), fake.NewClientset(c.sets...), c.named)

@@ -64,7 +64,10 @@ The version of Cilium in the cluster was {{ $running }}, and this chart replaces
 {{- $role := lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" "cilium-network-driver" -}}
 {{- if and $role (not (dig "metadata" "labels" "networkdriver.cilium.io/inside" "" $role)) -}}
 {{- $owner := dig "metadata" "annotations" dict $role -}}
-{{- fail (printf "the network driver runs as a separate release, and two agents cannot share a node. Running pods keep their devices if you switch: run helm uninstall %s -n %s --wait, and then repeat this command with --take-ownership" (get $owner "meta.helm.sh/release-name" | default "network-driver") (get $owner "meta.helm.sh/release-namespace" | default "kube-system")) -}}
+{{- if not (get $owner "meta.helm.sh/release-name") -}}
+{{- fail "the network driver is already installed without Helm. Running pods keep their devices if you switch: delete the objects that you have applied, except for the CRDs, and then repeat this command with --take-ownership" -}}
+{{- end -}}
+{{- fail (printf "the network driver runs as a separate release, and two agents cannot share a node. Running pods keep their devices if you switch: run helm uninstall %s -n %s --wait, and then repeat this command with --take-ownership" (get $owner "meta.helm.sh/release-name") (get $owner "meta.helm.sh/release-namespace")) -}}
 {{- end -}}
 {{- end -}}
 

@@ -72,7 +72,11 @@ names of their own. Under Argo CD, a second installation would otherwise take th
 
 {{/* Cilium's pods read their flags only at startup, and by default nothing restarts them when those change. */}}
 {{- define "network-driver.inside.annotations" -}}
-networkdriver.cilium.io/config-checksum: {{ include "network-driver.inside.config" . | sha256sum | quote }}
+networkdriver.cilium.io/config-checksum: {{ include "network-driver.agentConfig" . | sha256sum | quote }}
+{{- end -}}
+
+{{- define "network-driver.inside.operatorAnnotations" -}}
+networkdriver.cilium.io/config-checksum: {{ include "network-driver.operatorConfig" . | sha256sum | quote }}
 {{- end -}}
 
 {{- define "network-driver.inside.notes" -}}
