@@ -6,7 +6,6 @@ package classes
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -27,6 +26,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/operator/internal/runner"
 )
 
@@ -97,7 +97,7 @@ func (w *watches) start(ctx context.Context) error {
 		&resourceapi.DeviceClassList{}, namespaceList(), &resourceapi.ResourceClaimTemplateList{},
 	} {
 		if err := w.mgr.GetAPIReader().List(ctx, list, client.Limit(1)); err != nil {
-			return fmt.Errorf("%w; check that the operator has this release's RBAC rules", err)
+			return problem.Errorf("%w", err).Fix("check that the operator has this release's RBAC rules")
 		}
 	}
 	byName := func(o client.Object) []string { return []string{o.GetName()} }

@@ -7,7 +7,6 @@ import (
 	"context"
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -86,7 +85,8 @@ func (m missedPods) report(ctx context.Context) (found bool, _ error) {
 
 // isServed reports whether a pod has its networks from the webhook or from Multus, or needs none.
 func isServed(pod corev1.Pod) bool {
-	return strings.TrimSpace(pod.Annotations[multus.NetworksAnnotation]) == "" || pod.Spec.HostNetwork ||
+	selections, err := multus.ParseNetworks(pod.Annotations[multus.NetworksAnnotation], pod.Namespace)
+	return err == nil && len(selections) == 0 || pod.Spec.HostNetwork ||
 		pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed ||
 		pod.Annotations[multus.NetworkStatusAnnotation] != "" || pod.Annotations[multus.AdmittedAnnotation] != "" ||
 		slices.ContainsFunc(pod.Spec.ResourceClaims, plan.IsGenerated)

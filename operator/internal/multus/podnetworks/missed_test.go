@@ -18,6 +18,7 @@ func TestMissedPodsAreReported(t *testing.T) {
 	for name, change := range map[string]func(*corev1.Pod){
 		"missed":       func(*corev1.Pod) {},
 		"plain":        func(p *corev1.Pod) { p.Annotations = nil },
+		"empty list":   func(p *corev1.Pod) { p.Annotations[multus.NetworksAnnotation] = "[]" },
 		"admitted":     func(p *corev1.Pod) { p.Annotations[multus.AdmittedAnnotation] = "lan" },
 		"of Multus":    func(p *corev1.Pod) { p.Annotations[multus.NetworkStatusAnnotation] = "[]" },
 		"host network": func(p *corev1.Pod) { p.Spec.HostNetwork = true },
