@@ -335,9 +335,8 @@ test-crash:
 test-paths:
 	NETWORKDRIVER_REQUIRE=privileged $(GOTEST) -count=1 -timeout 30m ./test/paths -cases 2000
 
-# Do that for 60 seeds with the real Cilium: with a tunnel and kube-proxy, and with native routing and none. Needs root.
 .PHONY: test-paths-cilium
-test-paths-cilium:
+test-paths-cilium: ## Compare a pod's paths for 60 seeds with the real Cilium: with a tunnel and kube-proxy, and with native routing and none. Needs root.
 	for mode in tunnel native; do \
 		NETWORKDRIVER_REQUIRE=privileged $(GOTEST) -count=1 -timeout 60m -v ./test/paths -run TakesNothing -cilium $$mode || exit; \
 	done
@@ -368,7 +367,7 @@ api-tools:
 # Test the installer of make install against a real kube-apiserver and etcd. This test runs Helm many times, and would
 # take make test over its budget.
 .PHONY: test-installer
-test-installer: $(LAB)
+test-installer: $(LAB) ## Test make install against a real kube-apiserver.
 	$(LAB) build --control-plane
 	cd tools && NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$(../$(LAB) bin-dir) $(GOTEST) $(LAZY_GC) -count=1 -run '^TestAPI' ./installer
 
@@ -385,15 +384,13 @@ test-diagnosis: setup build $(LAB) ## Cause each reason for which a pod can wait
 	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -exec 'unshare --net' -count=1 \
 		-parallel 8 -timeout 20m ./test/diagnosis -programs $(CURDIR)/bin $(DIAGNOSIS_FLAGS)
 
-# Run the catalogue of diagnoses with the agent of the last release. Needs root.
 .PHONY: test-diagnosis-released
-test-diagnosis-released: last-release
+test-diagnosis-released: last-release ## Run the catalogue of diagnoses with the agent of the last release. Needs root.
 	@$(MAKE) --no-print-directory test-diagnosis \
 		DIAGNOSIS_FLAGS="-released $(CURDIR)/$(LAST_RELEASE)/_out/images/linux-amd64 -run Catalogue $(DIAGNOSIS_FLAGS)"
 
-# Run the operator's model test against a real kube-apiserver: SEEDS (200) seeds, or those from SEED.
 .PHONY: test-model
-test-model: $(LAB)
+test-model: $(LAB) ## Run the operator's model test against a real kube-apiserver: SEEDS (200) seeds, or those from SEED.
 	$(LAB) build --control-plane
 	NETWORKDRIVER_MODEL_SEEDS=$(SEEDS) NETWORKDRIVER_MODEL_SEED=$(SEED) NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) \
 		$(GOTEST) -count=1 -timeout 60m -run '^TestAPIModel$$' ./operator/internal/multus/podnetworks
@@ -401,7 +398,7 @@ test-model: $(LAB)
 # Run go vet and staticcheck on the module integration/cilium. Cilium needs other versions of some libraries, so these
 # two targets compile the Kubernetes packages a second time.
 .PHONY: lint-cilium
-lint-cilium: bin/lint
+lint-cilium: bin/lint ## Lint the module integration/cilium.
 	cd integration/cilium && $(GO) mod tidy -diff && ./adapted.sh ../../bin/lint ./...
 
 .PHONY: test-cilium

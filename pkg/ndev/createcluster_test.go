@@ -147,7 +147,6 @@ func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkD
 		return slices.Contains([]string{"eth0", "eth1", "ens1f0", "default"}, nic) || nic == "eth2" && n.Name == "node1"
 	}
 	status := v2alpha1.CiliumNetworkDriverNodeConfigStatus{ObservedGeneration: n.Generation, DriverName: n.Spec.DriverName}
-	var problems []string
 	if m := n.Spec.DeviceManagerConfigs; m != nil && m.Macvlan != nil {
 		for i, p := range m.Macvlan.Parents {
 			for first, reason := range map[int32]string{3000: "VLANFiltered", 3010: "VLANMaybeFiltered"} {
@@ -159,8 +158,11 @@ func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkD
 				}
 			}
 			if !has(p.IfName) {
-				problems = append(problems, fmt.Sprintf(
-					"macvlan.parents[%d].ifName: %s is not an interface of the node (candidates: eth0, eth1)", i, p.IfName))
+				status.Problems = append(status.Problems, v2alpha1.Problem{
+					Reason: "ConfigNotMet", Impact: v2alpha1.ImpactDegraded, Manager: "macvlan", Interface: p.IfName,
+					Field:   fmt.Sprintf("macvlan.parents[%d].ifName", i),
+					Message: p.IfName + " is not an interface of the node (candidates: eth0, eth1)",
+				})
 			}
 		}
 	}
@@ -179,9 +181,7 @@ func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkD
 		}
 		status.Pools = append(status.Pools, p)
 	}
-	status.Conditions = []metav1.Condition{
-		condition(v2alpha1.ConditionReady, ""), condition(v2alpha1.ConditionDegraded, strings.Join(problems, "; ")),
-	}
+	status.Conditions = []metav1.Condition{condition(v2alpha1.ConditionReady, "")}
 	return status
 }
 
