@@ -121,7 +121,7 @@ func (c *ciliumCluster) newPod(t *testing.T, node int, address string, sysctls .
 		require.NoError(c, err)
 		require.Equal(c, corev1.PodRunning, current.Status.Phase)
 		pod = current
-	}, 2*time.Minute, 50*time.Millisecond)
+	}, 15*time.Minute, 50*time.Millisecond) // The first pod waits until Cilium has compiled its programs.
 
 	all, _ := filepath.Glob(n.ProcDir() + "/root/run/netns/*")
 	for _, path := range all {
