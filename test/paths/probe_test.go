@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/internal/util/pause"
 )
 
 // Each server answers with the client's address. The UDP server on plainPort lets the kernel choose the source address
@@ -116,10 +117,17 @@ func byClient(paths []path) []path {
 }
 
 func (s *site) probe(t *testing.T, p path) (seen netip.Addr) {
-	if s.cilium != nil {
-		s.cilium.enter(t, p.from)
+	if s.cilium == nil {
+		return p.probe(s.hosts[p.from], *patience)
 	}
-	return p.probe(s.hosts[p.from], *patience)
+	s.cilium.enter(t, p.from)
+	// A Service refuses clients until it has the new pod.
+	for end := time.Now().Add(*patience); !seen.IsValid() && time.Now().Before(end); {
+		if seen = p.probe(s.hosts[p.from], time.Second); !seen.IsValid() {
+			pause.For(t.Context(), 50*time.Millisecond)
+		}
+	}
+	return seen
 }
 
 func (s *site) requirePaths(t *testing.T, paths ...path) {
