@@ -226,8 +226,8 @@ test: ## Run the quick checks, the tests against an API server, and the main job
 test-all: ## Test every feature once: make test, and then nodes that are namespaces, two emulated nodes, two servers, RDMA, and the real Cilium. Needs root.
 	@test/preflight.sh $@
 	@test/steps.sh test test-installer test-release test-cilium test-diagnosis "test-e2e AREA=namespaces" "test-e2e AREA=emulated" \
-		"test-e2e AREA=servers" "test-e2e AREA=rdma" "test-e2e AREA=inside-cilium,cilium-vlans" \
-		"demo-cilium DEMO_FLAGS=--test"
+		"test-e2e AREA=servers" "test-e2e AREA=rdma" "test-e2e AREA=inside-cilium" \
+		"test-e2e AREA=cilium-vlans" "demo-cilium DEMO_FLAGS=--test"
 
 # The nightly workflow runs each of these parts on a machine of its own.
 SOAK_seeds := test-race test-simulation "test-fuzz FUZZTIME=20s" test-crash test-paths test-model

@@ -65,9 +65,13 @@ func TestVLANsBesideCilium(t *testing.T) {
 	require.NoError(e, err)
 	e.stopAtEnd(router)
 	// Cilium takes the NICs that have an address.
-	e.onNode(e.node, fmt.Sprintf("ip address add 10.77.9.11/24 dev %s; ip address add 10.78.9.11/24 dev %s\n"+
-		"ip link add %[1]s.20 up link %[1]s type vlan id 20", lab.Uplink, lab.Uplink2))
-	e.installChart()
+	e.onNode(e.node, fmt.Sprintf("ip address replace 10.77.9.11/24 dev %s; ip address replace 10.78.9.11/24 dev %s\n"+
+		"ip link show %[1]s.20 || ip link add %[1]s.20 up link %[1]s type vlan id 20", lab.Uplink, lab.Uplink2))
+	if !e.hasRelease() {
+		e.installChart()
+	}
+	e.waitForText(func() string { return e.onNode(e.node, "find /sys/fs/bpf/cilium/devices") },
+		lab.Uplink+"/links/cil_from_netdev", lab.Uplink2+"/links/cil_from_netdev")
 	e.runSteps([]step{{"DefaultValues", (*T).followCreate}, {"Patterns", (*T).reachCiliumsLimit}})
 }
 
@@ -91,6 +95,7 @@ func (e *T) followCreate() {
 	printed := e.createVLAN(30, "--subnet 10.1.0.0/24 --gateway "+lab.VLANRouterAddress)
 	require.Contains(e, printed, "node1: blocked: Cilium drops the network's VLAN on "+lab.Uplink)
 	e.waitForOutput(fmt.Sprintf(servingOf, "v30"), "0 of 1 nodes", "Cilium drops")
+	e.waitDevices(e.node.Name(), "macvlan-"+lab.Uplink, 1)
 	e.requireRefusal("kubectl ndev connectivity v30", "Cilium drops")
 	require.Empty(e, e.mustShell("kubectl get events --field-selector involvedObject.kind=Pod -o name"), "no pod has started")
 
@@ -138,7 +143,7 @@ func (e *T) reachCiliumsLimit() {
 	value, command := e.printedRemedy(printed)
 	e.setCilium(value)
 	e.mustShell(command + ciliumRolledOut)
-	e.waitRunning("sixth")
+	e.mustShell("kubectl wait pod/sixth --for=condition=Ready --timeout=10m") // Cilium loads a program for each VLAN.
 }
 
 // TestRoutesBesideCilium has a tunnel, kube-proxy replacement and both IP families.
@@ -237,6 +242,6 @@ func (e *T) passHostFirewall() {
 	}
 	e.waitInPod("hub", ping("fd89"))
 	e.waitInPod("hub", "! { "+ping("fd88")+"; }") // Cilium is Ready before it has replaced its programs.
-	e.changeCilium("ipv6.enabled=true") // The nodes still have their pod CIDRs of IPv6.
+	e.changeCilium("ipv6.enabled=true")           // The nodes still have their pod CIDRs of IPv6.
 	e.waitInPod("hub", ping("fd88"))
 }

@@ -33,6 +33,12 @@ var intended = map[string]func(difference) bool{
 		isCluster := d.name == serviceIP || d.from == podIPv4 || d.from == podIPv6
 		return d.topic == "lookup" && isCluster && strings.HasPrefix(d.driver[d.fact], "dev eth0 ")
 	},
+	"Cilium's default route": func(d difference) bool { // The routes must keep their order.
+		at := func(metric string) fact { return fact{topic: "route", name: "0.0.0.0/0", from: metric} }
+		first, next := at("0"), at("1")
+		return (d.fact == first || d.fact == next) && strings.HasPrefix(d.driver[next], "dev eth0 ") &&
+			d.plugins[first]+d.plugins[next] == d.driver[first]+d.driver[next]
+	},
 	"The pod's own node": func(d difference) bool {
 		isNode := slices.ContainsFunc(d.c.Attachments, func(a *attachment) bool {
 			address, _, _ := strings.Cut(d.name, "/") // the route to the node has a prefix length

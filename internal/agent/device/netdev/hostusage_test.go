@@ -73,7 +73,8 @@ func TestCiliumDevices(t *testing.T) {
 	attached, err := link.AttachTCX(link.TCXOptions{Interface: lo, Program: program, Attach: ebpf.AttachTCXIngress})
 	if err == nil { // a kernel with tcx
 		require.Equal(t, "is one of Cilium's devices, with its program cil_from_netdev"+
-			" (exclude it in Cilium's Helm value devices)", need())
+			" (exclude it in Cilium's Helm value devices, "+
+			"and then run: kubectl -n kube-system rollout restart daemonset/cilium)", need())
 		require.NoError(t, attached.Close())
 		require.Empty(t, need())
 	}
