@@ -63,7 +63,8 @@ func TestRoutesSurviveCiliumsMTU(t *testing.T) {
 			t.Run(fmt.Sprint(r, "/", dhcp), func(t *testing.T) {
 				s := besideCilium(r)
 				s.dhcp = dhcp
-				a, pod := s.start(t, site), site.hosts[podAddress]
+				a := s.start(t, site)
+				pod := site.hosts[podAddress]
 				ip(t, pod, s.families, "address add "+floating+" dev lan")
 				a.scan(t)
 				want := s.nextHops(t, pod)
@@ -84,7 +85,8 @@ func TestRunningPodIsCorrectedForCilium(t *testing.T) {
 	site, s := newSite(t, false), besideCilium(convertedRoute)
 	// start leaves the default routes of IPv4 as release 0.8.0 had them.
 	start := func(t *testing.T) (a attachment, pod string, want map[string]string) {
-		a, pod = s.start(t, site), site.hosts[podAddress]
+		a = s.start(t, site)
+		pod = site.hosts[podAddress]
 		ip(t, pod, s.families, "address add "+floating+" dev lan")
 		a.scan(t)
 		const route, table = " default via 10.244.1.1 mtu 1450", " table 536870911"
@@ -130,7 +132,8 @@ func TestRunningPodIsCorrectedForCilium(t *testing.T) {
 		requireSound(t, a, pod, want)
 	})
 	t.Run("a copy whose MTU is outdated", func(t *testing.T) {
-		a, pod := besideCilium(multusDefault).start(t, site), site.hosts[podAddress]
+		a := besideCilium(multusDefault).start(t, site)
+		pod := site.hosts[podAddress]
 		testenv.IP(t, pod, "route del default table 536870911", "route add default via 10.244.1.1 mtu 1450 table 536870911")
 		for _, mtu := range []int{9000, 1500} {
 			require.NoError(t, changeMTU(pod, mtu))
