@@ -6,6 +6,7 @@ package chart
 import (
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -131,11 +132,16 @@ func TestInsideCilium(t *testing.T) {
 		}
 	})
 
-	t.Run("FlagsRestartBothPrograms", func(t *testing.T) {
+	t.Run("FlagsRestartOnlyTheirProgram", func(t *testing.T) {
 		before := pushed.render(t, driverOn, Options{})
-		after := pushed.render(t, "networkDriver: {enabled: true, operator: {refreshInterval: 1m}}", Options{})
-		for kind, name := range map[string]string{"DaemonSet": "cilium", "Deployment": "cilium-operator"} {
-			require.NotEqual(t, named(t, before, kind, name), named(t, after, kind, name))
+		for value, restarts := range map[string]string{
+			"operator: {refreshInterval: 1m}": "Deployment", "agent: {ciliumVLANBypass: true}": "DaemonSet",
+		} {
+			after := pushed.render(t, "networkDriver: {enabled: true, "+value+"}", Options{})
+			for kind, name := range map[string]string{"DaemonSet": "cilium", "Deployment": "cilium-operator"} {
+				require.Equal(t, kind != restarts, reflect.DeepEqual(named(t, before, kind, name), named(t, after, kind, name)),
+					"%s after %s", kind, value)
+			}
 		}
 	})
 
@@ -219,12 +225,12 @@ func TestAPIInsideCilium(t *testing.T) {
 	separate := render(t, enabled(), Options{})
 	require.NoError(t, c.apply(t, "network-driver", force, objects(t, separate.YAML())...))
 	_, err := pushed.try(t, driverOn, inCluster)
-	require.ErrorContains(t, err, "already installed without Helm")
-	_, err = c.RbacV1().ClusterRoles().Patch(ctx, "cilium-network-driver", "application/merge-patch+json", []byte(`{"metadata":
-{"annotations": {"meta.helm.sh/release-name": "own", "meta.helm.sh/release-namespace": "net"}}}`), metav1.PatchOptions{})
+	require.ErrorContains(t, err, "run helm uninstall network-driver -n kube-system")
+	_, err = c.RbacV1().ClusterRoles().Patch(ctx, "cilium-network-driver", "application/merge-patch+json",
+		[]byte(`{"metadata": {"annotations": null}}`), metav1.PatchOptions{})
 	require.NoError(t, err)
 	_, err = pushed.try(t, driverOn, inCluster)
-	require.ErrorContains(t, err, "run helm uninstall own -n net")
+	require.ErrorContains(t, err, "already installed without Helm")
 	require.NoError(t, c.RbacV1().ClusterRoles().Delete(ctx, "cilium-network-driver", metav1.DeleteOptions{}))
 	require.NoError(t, c.apply(t, "cilium", force, ofKind(t, pushed.render(t, driverOn, inCluster), "Namespace")...))
 	require.NoError(t, c.apply(t, "cilium", metav1.PatchOptions{Force: new(true), DryRun: dryRun},
