@@ -123,7 +123,7 @@ func (c *ciliumCluster) newPod(t *testing.T, node int, address string, sysctls .
 		pod = current
 	}, 15*time.Minute, 50*time.Millisecond) // The first pod waits until Cilium has compiled its programs.
 
-	all, _ := filepath.Glob(n.ProcDir() + "/root/run/netns/*")
+	all, _ := filepath.Glob(filepath.Join(n.ProcDir(), "root", "run/netns/*"))
 	for _, path := range all {
 		// An earlier pod's namespace may be gone by now.
 		if out, _ := testenv.Command(t, path, "ip", "address").Output(); strings.Contains(string(out), " "+pod.Status.PodIP+"/") {

@@ -36,8 +36,9 @@ func (eth0 primary) hasOverwritten() bool {
 	return len(own) > 0 && len(all) > 1 && all[1].Gw.Equal(own[0].Gw) && all[1].Priority <= own[0].Priority+1
 }
 
-// yieldToDevices raises the metric of Cilium's route if that is not the first with its metric, in eth0 too. It also
-// removes a second route of eth0, on which Cilium would fail when it returns to that route's MTU.
+// yieldToDevices raises the metric of Cilium's route if that is not the first with its metric, and updates the
+// argument eth0. It also removes a second route of eth0, on which Cilium would fail when it returns to that route's
+// MTU.
 func (u *update) yieldToDevices(lister *routeLister, eth0 *primary) error {
 	own := eth0.ciliumDefaults()
 	if len(own) == 0 {

@@ -74,7 +74,8 @@ func (eth0 primary) copyOfDefault(r netlink.Route) netlink.Route {
 	return r
 }
 
-// planDefaultRoutes updates the default routes of eth0 in a pod whose device has taken one, in eth0 too.
+// planDefaultRoutes updates the default routes of eth0 in a pod whose device has taken one. It also updates
+// the argument eth0.
 func (u *update) planDefaultRoutes(lister *routeLister, eth0 *primary) error {
 	for _, family := range eth0.families {
 		copies := eth0.defaultRoutes(family, primaryTable)

@@ -56,7 +56,7 @@ func mayHaveVFs(pool poolConfig) bool {
 	return poolfilter.Port{Manager: blueprint.SRIOV}.In(pool.Filter) != poolfilter.Excludes
 }
 
-// Network is the function of that name for the node's pools, each with the network's VLAN on it.
+// Network calls [Network] for the node's pools, and takes into account what happens to the network's VLAN on each.
 func (n Node) Network(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (pool string, v Verdict) {
 	if n.VLANs == nil {
 		return Network(spec, n.Pools)

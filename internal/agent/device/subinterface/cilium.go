@@ -27,8 +27,6 @@ import (
 // roundLength is longer than the health monitor takes to examine all subinterfaces, and shorter than its debounce delay.
 const roundLength = time.Second
 
-const highestVLAN = 4094
-
 // liveHost implements [ciliumvlan.Kernel].
 type liveHost struct{ *rtlink.Conn }
 
@@ -131,10 +129,8 @@ func (k kernel) reportCilium(parents []scannedParent) {
 		k.log.Warn("Cannot find out which VLANs Cilium drops, retrying", "error", err)
 		return
 	}
-	k.state.managers.Report(k.ciliumSource(), problems...)
+	k.state.managers.Report(k.kind+"/cilium", problems...)
 }
-
-func (k kernel) ciliumSource() string { return k.kind + "/cilium" }
 
 func (k kernel) ciliumProblems(parents []scannedParent) (problems []v2alpha1.Problem, _ error) {
 	if k.state.cilium == nil || len(parents) == 0 {
@@ -158,7 +154,7 @@ func (k kernel) ciliumProblems(parents []scannedParent) (problems []v2alpha1.Pro
 		found := groupVerdicts(untagged, tagged)
 		if warning := view.LimitWarning(); warning != "" {
 			found = append(found, v2alpha1.Problem{
-				Reason: problem.ReasonTooManyVLANs, Message: warning, VLANs: []v2alpha1.VLANRange{{From: 1, To: highestVLAN}},
+				Reason: problem.ReasonTooManyVLANs, Message: warning, VLANs: []v2alpha1.VLANRange{{From: 1, To: types.MaxVLAN}},
 			})
 		}
 		for _, f := range found {
@@ -171,7 +167,7 @@ func (k kernel) ciliumProblems(parents []scannedParent) (problems []v2alpha1.Pro
 
 // groupVerdicts returns a problem for each reason that some VLAN has.
 func groupVerdicts(untagged, tagged vlanJudge) (problems []v2alpha1.Problem) {
-	for vlan, judge := int32(0), untagged; vlan <= highestVLAN; vlan, judge = vlan+1, tagged {
+	for vlan, judge := int32(0), untagged; vlan <= types.MaxVLAN; vlan, judge = vlan+1, tagged {
 		verdict := judge.of(int(vlan))
 		if verdict.Reason == "" {
 			continue
