@@ -217,7 +217,8 @@ func TestSixthVLANIsRefused(t *testing.T) {
 
 	stop()
 	h.writeFiles("20", noVLANs)
-	require.Error(t, h.admit(h.eth0, 31), "the patterns outlast a restart")
+	require.ErrorContains(t, h.admit(h.eth0, 31), "would stop Cilium", "the patterns outlast a restart")
+	require.ErrorContains(t, h.admit(h.eth0, 42), "may still be starting", "the restart may have added a pattern")
 	h.addVLANs(h.eth0, 32)
 	require.Contains(t, h.View(h).LimitWarning(), "Cilium filters by 6 VLAN interfaces")
 	h.writeFiles("0", allVLANs)
@@ -262,7 +263,7 @@ func TestSixthVLANWaitsForCiliumAfterAReboot(t *testing.T) {
 			require.NoError(t, h.admit(h.eth0, 1+vlan), name)
 		}
 		err := h.admit(h.eth0, 6)
-		require.Equal(t, test.waits, strings.Contains(fmt.Sprint(err), "Cilium has not started yet"), "%s: %v", name, err)
+		require.Equal(t, test.waits, strings.Contains(fmt.Sprint(err), "Cilium may still be starting"), "%s: %v", name, err)
 		require.Equal(t, test.waits, err != nil, name)
 	}
 }

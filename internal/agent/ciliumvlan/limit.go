@@ -37,8 +37,8 @@ func (n *Node) Admit(k Kernel, parent netlink.Link, vlan int, name string, creat
 	case stops:
 		return errors.New(Verdict{Reason: problem.ReasonVLANLimit, NIC: parent.Attrs().Name}.Message(vlan))
 	case isStarting:
-		return problem.Errorf("Cilium has not started yet, and more than %d VLAN interfaces can stop it", maxVLANs).
-			Fix("wait until Cilium runs on the node")
+		return problem.Errorf("Cilium may still be starting, and more than %d VLAN interfaces can stop it", maxVLANs).
+			Fix("wait up to %.0f minutes after Cilium's start, or %s", startTime.Minutes(), passAll)
 	}
 	warning := v.LimitWarning()
 	if s := v.state(); warning == "" && s.bypass != nil && !s.bypasses(0) && s.devices == nil {
@@ -60,8 +60,8 @@ func (v *View) wouldStopCilium(parent netlink.Link, vlan int, nameOf func(vlan i
 func (n *Node) waitsForCilium(v *View, parent netlink.Link, vlan int) bool {
 	if s := v.state(); s.bypass != nil {
 		n.waitingSince = time.Time{}
-		// Only its program shows that Cilium has found a device by itself.
-		isUnknown := !s.hasAnswered && s.devices == nil || s.bypasses(vlan) && !v.isDevice(parent)
+		// A restart may have changed the setting devices. Only its program shows that Cilium has found a device by itself.
+		isUnknown := !s.hasAnswered || s.bypasses(vlan) && !v.isDevice(parent)
 		return !s.bypasses(0) && isUnknown && time.Since(s.started) < startTime
 	}
 	if n.makesNoGuess || !n.isInstalled() ||
