@@ -37,6 +37,9 @@ const (
 	Blocking
 )
 
+// IsCutOff reports whether a port in this state passes no frames, and is not about to.
+func (s State) IsCutOff() bool { return s == Blocking || s == Disabled }
+
 func stateOf(attrs map[uint16][]byte) State {
 	if state := attrs[unix.IFLA_BRPORT_STATE]; len(state) == 1 {
 		return State(state[0])

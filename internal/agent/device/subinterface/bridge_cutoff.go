@@ -40,7 +40,7 @@ func (o observedPort) uplinkFault(uplink netlink.Link) (types.Fault, error) {
 	switch option, state, err := port.Obstacle(o.flags()); {
 	case err != nil:
 		return types.Fault{}, err
-	case state == bridgeport.Blocking || state == bridgeport.Disabled:
+	case state.IsCutOff():
 		return types.Fault{Cause: types.CauseBridgeFiltered, Of: types.OfPF, Message: problem.Sprintf(
 			"the bridge %s has blocked or disabled its uplink %s", o.bridge.Name, name).
 			Fix("check the spanning tree and the uplink's BPDU guard")}, nil

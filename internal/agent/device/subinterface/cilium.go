@@ -81,10 +81,9 @@ func (k kernel) judgeUplinks(h *rtlink.Conn, view *ciliumvlan.View, bridge *netl
 	}
 	paths, carried := make([]ciliumvlan.Path, len(uplinks)), make([]*bridgeport.VLANs, len(uplinks))
 	for i, uplink := range uplinks {
-		if paths[i] = view.Through(uplink, nil); filtersVLANs(bridge) {
-			if carried[i], err = (bridgeport.Port{Conn: h, Index: uplink.Attrs().Index}).VLANs(); err != nil {
-				return nil, err
-			}
+		paths[i] = view.Through(uplink, nil)
+		if carried[i], err = carriedBy(bridgeport.Port{Conn: h, Index: uplink.Attrs().Index}, bridge); err != nil {
+			return nil, err
 		}
 	}
 	return func(vlans ...int) (first ciliumvlan.Verdict) {
@@ -105,7 +104,20 @@ func (k kernel) judgeUplinks(h *rtlink.Conn, view *ciliumvlan.View, bridge *netl
 	}, nil
 }
 
-// tagOn returns the tag that a port's frames have on an uplink. carried is nil if the bridge does not filter VLANs.
+// carriedBy returns the VLANs that an uplink forwards, or nil if it forwards every frame unchanged.
+func carriedBy(uplink bridgeport.Port, bridge *netlink.Bridge) (*bridgeport.VLANs, error) {
+	switch _, state, err := uplink.Flags(); {
+	case err != nil:
+		return nil, err
+	case state.IsCutOff():
+		return &bridgeport.VLANs{}, nil
+	case !filtersVLANs(bridge):
+		return nil, nil
+	}
+	return uplink.VLANs()
+}
+
+// tagOn returns the tag that a port's frames have on an uplink. carried is the result of [carriedBy].
 func tagOn(carried *bridgeport.VLANs, vlan int, bridge *netlink.Bridge) (tag int, isCarried bool) {
 	if carried == nil {
 		return vlan, true
@@ -206,14 +218,14 @@ func CiliumVLANFilter() func(types.Prepared) ([]types.Fault, error) {
 			found, began = map[lower][]types.Fault{}, time.Now()
 		}
 		key := lower{l.of, l.placement.Parent, prepared.Config.VLAN(), ""}
-		trunk := port{l, prepared.Config}.settings().Trunk
-		if len(trunk) > 0 {
-			key.trunk = fmt.Sprint(trunk)
+		settings := port{l, prepared.Config}.settings()
+		if len(settings.Trunk) > 0 {
+			key.trunk = fmt.Sprint(settings.Trunk, settings.TaggedOnly)
 		}
 		if faults, isKnown := found[key]; isKnown {
 			return faults, nil
 		}
-		faults, err := l.ciliumFaults(key.vlan, trunk)
+		faults, err := l.ciliumFaults(key.vlan, settings)
 		if err == nil {
 			found[key] = faults
 		}
@@ -221,8 +233,20 @@ func CiliumVLANFilter() func(types.Prepared) ([]types.Fault, error) {
 	}
 }
 
+// taggedVLANs returns the VLANs in which a bridge port without a VLAN of its own sends tagged frames.
+func taggedVLANs(settings types.BridgePort, bridge *netlink.Bridge) (vlans []int) {
+	for _, r := range settings.Trunk {
+		for id := r.First; id <= r.Last; id++ {
+			if settings.TaggedOnly || id != int(ptr.Deref(bridge.VlanDefaultPVID, 0)) {
+				vlans = append(vlans, id)
+			}
+		}
+	}
+	return vlans
+}
+
 // ciliumFaults judges a bridge port without a VLAN by its trunk.
-func (l *link) ciliumFaults(vlan int, trunk []types.VLANRange) ([]types.Fault, error) {
+func (l *link) ciliumFaults(vlan int, settings types.BridgePort) ([]types.Fault, error) {
 	h, err := l.kernel.open()
 	if err != nil {
 		return nil, err
@@ -238,12 +262,9 @@ func (l *link) ciliumFaults(vlan int, trunk []types.VLANRange) ([]types.Fault, e
 	view := l.kernel.ciliumView(h)
 	judge, err := l.kernel.ciliumJudge(h, view, parent)
 	vlans := []int{vlan}
-	if vlan == 0 && len(trunk) > 0 && judge != nil {
-		vlans = nil
-		for _, r := range trunk {
-			for id := r.First; id <= r.Last; id++ {
-				vlans = append(vlans, id)
-			}
+	if bridge, ok := parent.(*netlink.Bridge); ok && vlan == 0 && judge != nil {
+		if tagged := taggedVLANs(settings, bridge); len(tagged) > 0 {
+			vlans = tagged
 		}
 	}
 	verdict := judge.of(vlans...)

@@ -60,6 +60,9 @@ func TestCiliumOnTheUplinksOfABridge(t *testing.T) {
 	require.True(t, isReported(tagged))
 	h.ip("link set up1 up")
 	require.False(t, isReported(tagged))
+	h.shell("bridge link set dev up1 state disabled")
+	require.True(t, isReported(tagged), "the bridge has disabled the other uplink")
+	h.shell("bridge link set dev up1 state forwarding")
 
 	t.Run("VLANs of the uplinks", func(t *testing.T) {
 		h.t = t
@@ -71,6 +74,8 @@ func TestCiliumOnTheUplinksOfABridge(t *testing.T) {
 		require.False(t, isReported(`"vlan": 20,`), "the uplink removes that tag")
 		require.False(t, isReported(trunk))
 		require.True(t, isReported(`"bridgePort": {"trunk": [10, 30]},`), "no uplink carries the second")
+		require.True(t, isReported(`"bridgePort": {"trunk": ["1-10"]},`), "the default VLAN is not tagged")
+		require.False(t, isReported(`"bridgePort": {"trunk": [1]},`))
 	})
 }
 
