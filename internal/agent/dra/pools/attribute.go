@@ -4,13 +4,16 @@
 package pools
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/blang/semver/v4"
 	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -35,7 +38,7 @@ func attributes(pool string, own Attributes, d *tables.DRADevice) (map[resourcea
 	}
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		value := given[name]
-		reason := checkAttribute(name, value)
+		reason := cmp.Or(checkName(name), checkValue(value))
 		if reason == "" && len(attrs)+driversOwn >= resourceapi.ResourceSliceMaxAttributesAndCapacitiesPerDevice {
 			reason = "the device has too many attributes"
 		}
@@ -54,12 +57,36 @@ func attributes(pool string, own Attributes, d *tables.DRADevice) (map[resourcea
 	return attrs, omissions
 }
 
-// checkAttribute returns why an attribute cannot be published, or "".
-func checkAttribute(name resourceapi.QualifiedName, a resourceapi.DeviceAttribute) string {
-	id := string(name[strings.IndexByte(string(name), '/')+1:])
-	switch s := a.StringValue; {
-	case len(id) > resourceapi.DeviceMaxIDLength || !isIdentifier(id):
+// checkName returns why the API server would refuse the name of an attribute, or "".
+func checkName(name resourceapi.QualifiedName) string {
+	id := string(name)
+	if domain, rest, isQualified := strings.Cut(id, "/"); isQualified {
+		if len(domain) > resourceapi.DeviceMaxDomainLength || len(validation.IsDNS1123Subdomain(strings.ToLower(domain))) > 0 {
+			return fmt.Sprintf("the domain is not a DNS name of at most %d characters", resourceapi.DeviceMaxDomainLength)
+		}
+		id = rest
+	}
+	if len(id) > resourceapi.DeviceMaxIDLength || !isIdentifier(id) {
 		return fmt.Sprintf("the name is not a C identifier of at most %d characters", resourceapi.DeviceMaxIDLength)
+	}
+	return ""
+}
+
+// checkValue returns why the API server would refuse the value of an attribute, or "". It does not look into lists.
+func checkValue(a resourceapi.DeviceAttribute) string {
+	isSet := []bool{
+		a.IntValue != nil, a.BoolValue != nil, a.StringValue != nil, a.VersionValue != nil,
+		len(a.IntValues) > 0, len(a.BoolValues) > 0, len(a.StringValues) > 0, len(a.VersionValues) > 0,
+	}
+	if first := slices.Index(isSet, true); first < 0 || slices.Contains(isSet[first+1:], true) {
+		return "the attribute does not have exactly one value"
+	}
+	if a.VersionValue != nil {
+		if _, err := semver.Parse(*a.VersionValue); err != nil {
+			return "the value is not a semantic version, such as 1.2.0"
+		}
+	}
+	switch s := cmp.Or(a.StringValue, a.VersionValue); {
 	case s == nil:
 	case len(*s) > resourceapi.DeviceAttributeMaxValueLength:
 		return fmt.Sprintf("the value is longer than %d characters", resourceapi.DeviceAttributeMaxValueLength)

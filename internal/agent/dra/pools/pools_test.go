@@ -198,6 +198,13 @@ func TestSlicesAttributes(t *testing.T) {
 		{name: "longValue", value: str(strings.Repeat("x", 65)), want: "longer than 64"},
 		{name: "link-speed", value: str("x"), want: "identifier"},
 		{name: "binary", value: str("\xff"), want: "UTF-8"},
+		{name: "Example.com/speed", value: str("x")},
+		{name: "example_corp/speed", value: str("x"), want: "domain"},
+		{name: "/speed", value: str("x"), want: "domain"},
+		{name: "unset", want: "exactly one"},
+		{name: "both", value: resourceapi.DeviceAttribute{IntValue: new(int64), BoolValue: new(bool)}, want: "exactly one"},
+		{name: "version", value: resourceapi.DeviceAttribute{VersionValue: ptr.To("1.2.0")}},
+		{name: "shortVersion", value: resourceapi.DeviceAttribute{VersionValue: ptr.To("1.2")}, want: "semantic version"},
 	}
 	bad, good := dummy("dummy0"), dummy("dummy1")
 	bad.Attributes = map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{}
