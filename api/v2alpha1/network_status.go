@@ -13,8 +13,8 @@ const ConditionNetworkConflicting = "Conflicting"
 // frames and reach every VLAN that the PF's port carries.
 const ConditionNetworkUntagged = "Untagged"
 
-// ConditionLoadBalancerConflict is True on a network while one of its pods has the address of a LoadBalancer Service,
-// and Unknown while pods may get such an address unnoticed. It is absent if there is nothing to report.
+// ConditionLoadBalancerConflict is True on a network while LoadBalancer Services have the address of one of its pods,
+// or all its free addresses. It is Unknown while pods may get such an address unnoticed, and otherwise absent.
 const ConditionLoadBalancerConflict = "LoadBalancerConflict"
 
 // ConditionNetworkClassReady is True on a network with deviceClass if its class and all its claim templates exist.
