@@ -113,3 +113,24 @@ func TestPlans(t *testing.T) {
 		})
 	}
 }
+
+// A network's route must not fail because the agent has moved Cilium's route to its metric.
+func TestPlanSharesTheMetricOfCiliumsRoute(t *testing.T) {
+	plan := func(metric, mtuOfEth0 int) []string {
+		r := route("0.0.0.0/0", "192.0.2.1", metric)
+		var eth0 primary
+		for _, table := range []int{unix.RT_TABLE_MAIN, primaryTable} {
+			eth0.routes = append(eth0.routes, netlink.Route{
+				Family: netlink.FAMILY_V4, Table: table, LinkIndex: 2, Priority: 1, MTU: mtuOfEth0,
+				Dst: netipx.PrefixIPNet(r.To), Gw: net.ParseIP("10.244.1.1"),
+			})
+		}
+		config := types.DeviceConfig{Network: "lan", Joined: &types.Network{Routes: []types.Route{r}}}
+		p, err := planFor(netlink.LinkAttrs{Index: 3, Name: "net1"}, config, eth0, nil)
+		require.NoError(t, err)
+		return p.lines()
+	}
+	require.Equal(t, []string{"prepend 0.0.0.0/0 via 192.0.2.1 dev 3 metric 1: main"}, plan(1, 1450))
+	require.Equal(t, []string{"add 0.0.0.0/0 via 192.0.2.1 dev 3 metric 2: main"}, plan(2, 1450))
+	require.Equal(t, []string{"add 0.0.0.0/0 via 192.0.2.1 dev 3 metric 1: main"}, plan(1, 0), "another CNI plugin")
+}

@@ -237,6 +237,23 @@ func TestSlicesAttributes(t *testing.T) {
 	}
 }
 
+func TestSlicesOmitSurplusAttributes(t *testing.T) {
+	const limit = resourceapi.ResourceSliceMaxAttributesAndCapacitiesPerDevice
+	dev := dummy("dummy0")
+	dev.Attributes = map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{
+		"k8s.cni.cncf.io/deviceID": {StringValue: ptr.To("0000:03:00.1")},
+	}
+	for i := range limit {
+		dev.Attributes[resourceapi.QualifiedName(fmt.Sprintf("x%02d", i))] = resourceapi.DeviceAttribute{BoolValue: new(bool)}
+	}
+	resources, omissions := NewDescriber(testNode).Slices(Assignment{"fast-net": rows(dev)}, nil, nil)
+	published := resources.Pools["worker-node-1/fast-net"].Slices[0].Devices[0].Attributes
+	assert.Len(t, published, limit)
+	assert.Contains(t, published, resourceapi.QualifiedName(AttributePool))
+	require.NotEmpty(t, omissions)
+	assert.Contains(t, omissions[0].Reason, "too many attributes")
+}
+
 func TestSlicesPoolAttributes(t *testing.T) {
 	str := func(s string) resourceapi.DeviceAttribute { return resourceapi.DeviceAttribute{StringValue: &s} }
 	vf, other := dummy("dummy0"), dummy("dummy1")
