@@ -14,7 +14,7 @@ const ConditionNetworkConflicting = "Conflicting"
 const ConditionNetworkUntagged = "Untagged"
 
 // ConditionLoadBalancerConflict is True on a network while LoadBalancer Services have the address of one of its pods,
-// or all its free addresses. It is Unknown while pods may get such an address unnoticed, and otherwise absent.
+// or all free ones of a subnet. It is Unknown while pods may get such an address unnoticed, and otherwise absent.
 const ConditionLoadBalancerConflict = "LoadBalancerConflict"
 
 // ConditionNetworkClassReady is True on a network with deviceClass if its class and all its claim templates exist.
