@@ -76,6 +76,10 @@ func TestCiliumOnTheUplinksOfABridge(t *testing.T) {
 		require.True(t, isReported(`"bridgePort": {"trunk": [10, 30]},`), "no uplink carries the second")
 		require.True(t, isReported(`"bridgePort": {"trunk": ["1-10"]},`), "the default VLAN is not tagged")
 		require.False(t, isReported(`"bridgePort": {"trunk": [1]},`))
+		require.False(t, isReported(`"bridgePort": {"trunk": [1, 10], "taggedOnly": true},`), "the uplinks untag VLAN 1")
+		require.NoError(t, h.BridgeVlanAdd(h.link("up0"), 1, false, false, false, true))
+		require.NoError(t, h.BridgeVlanDel(h.link("up1"), 1, false, false, false, true))
+		require.True(t, isReported(`"bridgePort": {"trunk": [1]},`), "the only uplink of the default VLAN tags it")
 	})
 }
 
