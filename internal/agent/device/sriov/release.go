@@ -49,6 +49,9 @@ func (d *Device) restoreState(ctx context.Context, cfg types.DeviceConfig) error
 	if err == nil {
 		err = errors.Join(d.manager.restoreInterface(ctx, d), d.manager.restorePFSettings(ctx, d, cfg))
 	}
+	if err == nil && d.changesVLAN(cfg) { // A manager may have got a lease just before the VF left the VLAN.
+		err = d.manager.removeHostFromVLAN(ctx, d)
+	}
 	if err == nil && d.Original.Link.Up {
 		err = d.manager.setUp(ctx, d.Addr)
 	}

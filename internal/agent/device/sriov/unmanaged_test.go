@@ -204,3 +204,17 @@ func TestReleaseRemovesWhatTheHostHasLearned(t *testing.T) {
 	require.Empty(t, n.kernel.addressing[vf].Addresses)
 	require.Equal(t, "0", n.read("ipv6/conf/vf0/accept_ra"))
 }
+
+// After a driver rebind, the new interface is down when the release begins, and still in the claim's VLAN.
+func TestReleaseRemovesALeaseThatArrivesMeanwhile(t *testing.T) {
+	n, cfg := newManagedNode(t), withVLAN(100)
+	vf := n.addVFs()
+	dev := n.prepare(cfg)
+	n.kernel.setVLAN = func(int, int, VFSettings) error {
+		n.lease(vf)
+		return nil
+	}
+	require.NoError(t, dev.Release(t.Context(), cfg, device.ReleaseOptions{}))
+	require.Empty(t, n.kernel.addressing[vf].Addresses)
+	require.Equal(t, []string{"vf 0 vlan 0 qos 0 proto 0", "replug vf0"}, n.kernel.changes)
+}
