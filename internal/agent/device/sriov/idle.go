@@ -76,36 +76,36 @@ func (d *Device) withoutLearned() *Device {
 
 // removeHostFromVLAN removes what the host may have learned in the claim's VLAN. The agent leaves the interface down, so
 // one that is up or has a lease was configured by someone else.
-func (m *Manager) removeHostFromVLAN(ctx context.Context, d *Device) error {
+func (m *Manager) removeHostFromVLAN(ctx context.Context, d *Device) (replugged bool, _ error) {
 	if dev, _ := m.sysfs.netdev(d.Addr); dev == nil {
-		return nil
+		return false, nil
 	}
 	l, err := m.hostLink(ctx, d.Addr)
 	if err != nil {
-		return err
+		return false, err
 	}
 	own, err := m.kernel.Addressing(l.index)
 	hasLease := slices.ContainsFunc(own.Addresses, isLearned)
 	if err != nil || !l.Up && !hasLease {
-		return err
+		return false, err
 	}
 	view, err := m.hostNetwork()
 	if err != nil || view.Configured(l.index) != "" {
-		return err
+		return false, err
 	}
 	// An interface that goes down loses its routes, so only addresses are left for the next attempt to find.
 	l.Up = false
 	wasInVLAN, err := m.restoreVLAN(ctx, d, func() error { return m.kernel.Restore(l.index, l.State) })
 	if err != nil || !wasInVLAN && !hasLease {
-		return err
+		return false, err
 	}
 	m.log.Info("Removing what the node has learned on a released VF", "device", d.name(), "interface", l.Name)
 	if err := m.kernel.Replug(l.index); err != nil {
-		return fmt.Errorf("remove what the node has learned on %s: %w", l.Name, err)
+		return false, fmt.Errorf("remove what the node has learned on %s: %w", l.Name, err)
 	}
 	if l, err = m.hostLink(ctx, d.Addr); err != nil || wasInVLAN { // A lease without an end looks like a static address.
-		return err
+		return true, err
 	}
 	own.Addresses = slices.DeleteFunc(own.Addresses, func(a nic.Address) bool { return !isConfigured(a) })
-	return m.kernel.RestoreAddresses(l.index, own)
+	return true, m.kernel.RestoreAddresses(l.index, own)
 }

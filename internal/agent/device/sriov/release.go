@@ -40,7 +40,7 @@ func (d *Device) restoreState(ctx context.Context, cfg types.DeviceConfig) error
 	var err error
 	if d.changesVLAN(cfg) { // Revoke would take an address from that VLAN for the node's own.
 		d = d.withoutLearned()
-		err = d.manager.removeHostFromVLAN(ctx, d)
+		_, err = d.manager.removeHostFromVLAN(ctx, d)
 	}
 	if err == nil && cfg.Driver != "" && cfg.Driver == d.Driver {
 		d.manager.drivers.originals.Keep(d.Addr, d)
@@ -50,7 +50,10 @@ func (d *Device) restoreState(ctx context.Context, cfg types.DeviceConfig) error
 		err = errors.Join(d.manager.restoreInterface(ctx, d), d.manager.restorePFSettings(ctx, d, cfg))
 	}
 	if err == nil && d.changesVLAN(cfg) { // A manager may have got a lease just before the VF left the VLAN.
-		err = d.manager.removeHostFromVLAN(ctx, d)
+		var replugged bool
+		if replugged, err = d.manager.removeHostFromVLAN(ctx, d); err == nil && replugged { // That resets sysctls.
+			err = d.manager.restoreInterface(ctx, d)
+		}
 	}
 	if err == nil && d.Original.Link.Up {
 		err = d.manager.setUp(ctx, d.Addr)

@@ -209,12 +209,16 @@ func TestReleaseRemovesWhatTheHostHasLearned(t *testing.T) {
 func TestReleaseRemovesALeaseThatArrivesMeanwhile(t *testing.T) {
 	n, cfg := newManagedNode(t), withVLAN(100)
 	vf := n.addVFs()
+	n.write("ipv6/conf/vf0/accept_ra", "0")
 	dev := n.prepare(cfg)
+	n.kernel.settings[vf], dev.(*Device).Original.Settings = nic.Settings{}, nic.Settings{}
 	n.kernel.setVLAN = func(int, int, VFSettings) error {
 		n.lease(vf)
+		n.write("ipv6/conf/vf0/accept_ra", "1") // as after the replug
 		return nil
 	}
 	require.NoError(t, dev.Release(t.Context(), cfg, device.ReleaseOptions{}))
 	require.Empty(t, n.kernel.addressing[vf].Addresses)
 	require.Equal(t, []string{"vf 0 vlan 0 qos 0 proto 0", "replug vf0"}, n.kernel.changes)
+	require.Equal(t, "0", n.read("ipv6/conf/vf0/accept_ra"))
 }
