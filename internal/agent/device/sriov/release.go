@@ -51,7 +51,7 @@ func (d *Device) restoreState(ctx context.Context, cfg types.DeviceConfig) error
 	}
 	if err == nil && d.changesVLAN(cfg) { // A manager may have got a lease just before the VF left the VLAN.
 		var replugged bool
-		if replugged, err = d.manager.removeHostFromVLAN(ctx, d); err == nil && replugged { // That resets sysctls.
+		if replugged, err = d.manager.removeHostFromVLAN(ctx, d); err == nil && replugged { // A replug resets sysctls.
 			err = d.manager.restoreInterface(ctx, d)
 		}
 	}
