@@ -202,7 +202,7 @@ func (s Suite) release(ctx context.Context, d device.Device, f feature, t *Timin
 	}
 	return timed(&t.Release, func() error {
 		if f.rebind {
-			err := d.Rebind(ctx, device.RebindOptions{Checkpoint: func(next device.Device) error {
+			err := d.Rebind(ctx, device.RebindOptions{Releasing: &f.config, Checkpoint: func(next device.Device) error {
 				if d = next; s.BeginRebind == nil {
 					return nil
 				}

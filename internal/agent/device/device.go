@@ -64,6 +64,9 @@ type RebindOptions struct {
 	Checkpoint func(Device) error
 	// Resume is true if an earlier attempt has already destroyed the old interface.
 	Resume bool
+	// Releasing is the configuration that [Device.Release] is going to undo next. If it is not nil, Rebind may already
+	// undo the part that must not apply to the new interface.
+	Releasing *types.DeviceConfig
 }
 
 // ReleaseOptions are what [Device.Release] needs from its caller.

@@ -145,6 +145,12 @@ func (b Bus) CheckLoaded(driver string) error {
 // does not unbind a second time. bound is false if the device no longer exists, or if somebody chose another driver for
 // the device while the device was unbound.
 func (b Bus) Rebind(addr, driver string, begun bool) (bound bool, err error) {
+	return RebindWith(b, addr, driver, begun, func() {})
+}
+
+// RebindWith is [Bus.Rebind], and calls whileUnbound just before it binds the driver. It is a function because a method
+// of Bus would join the released API.
+func RebindWith(b Bus, addr, driver string, begun bool, whileUnbound func()) (bound bool, err error) {
 	if _, err := os.Stat(b.path(addr, "")); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -177,6 +183,7 @@ func (b Bus) Rebind(addr, driver string, begun bool) (bound bool, err error) {
 		return false, err
 	}
 	crashpoint.Here(crashpoint.DriverReleased)
+	whileUnbound()
 	err = b.Bind(addr, driver)
 	crashpoint.Here(crashpoint.DriverBack)
 	return err == nil, err

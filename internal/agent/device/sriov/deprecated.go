@@ -148,7 +148,7 @@ func (d *Device) PF() (name string, vf int) { return d.PFName, d.VFID }
 //
 // Deprecated: Use Release.
 func (d *Device) BindBack(ctx context.Context) (types.Device, error) {
-	return device.RowResult(d.restoreDriver(ctx))
+	return device.RowResult(d.restoreDriver(ctx, nil))
 }
 
 // Spend is kept for programs that use package types.

@@ -121,21 +121,22 @@ func (d *Device) hasLostDriver() bool {
 
 // restoreDriver binds the original driver again, waits for its interface, and returns the device with that interface.
 // It returns d itself if the original driver was never unbound. The administrative MAC address is restored while no
-// driver is bound, because a running driver would not notice the change.
-func (d *Device) restoreDriver(ctx context.Context) (*Device, error) {
+// driver is bound, because a running driver would not notice the change. For releasing, see
+// [Device.leaveVLANUnbound].
+func (d *Device) restoreDriver(ctx context.Context, releasing *types.DeviceConfig) (*Device, error) {
 	d.manager.binder().DropMinors(d.Addr) // the claim's containers have exited
 	if d.Original == nil || !d.Original.unbinds() && !d.hasLostDriver() {
 		return d, nil
 	}
 	restored, original := *d, *d.Original
 	original.Rebound, original.AssignedMAC, restored.Original = false, "", &original
-	if err := d.manager.bindOriginalDriver(ctx, d); err != nil {
+	if err := d.manager.bindOriginalDriver(ctx, d, releasing); err != nil {
 		return nil, fmt.Errorf("bind the driver %s back to VF %s: %w", d.Driver, d.Addr, err)
 	}
 	return &restored, nil
 }
 
-func (m *Manager) bindOriginalDriver(ctx context.Context, d *Device) error {
+func (m *Manager) bindOriginalDriver(ctx context.Context, d *Device, releasing *types.DeviceConfig) error {
 	var vf *virtFn
 	// An earlier attempt may still wait for a process that can change the VF's MAC address.
 	err := m.binder().Changes.Do(ctx, d.Addr, func() (err error) {
@@ -152,12 +153,18 @@ func (m *Manager) bindOriginalDriver(ctx context.Context, d *Device) error {
 	if err != nil {
 		return err
 	}
-	var restoreMAC func() error
-	if macChanged {
-		restoreMAC = func() error { return m.setAdminMAC(ctx, vf, mac) }
+	var whileUnbound func() error // If it is nil, a VF that has its driver already keeps its interface.
+	if macChanged || vf.driver != d.Driver {
+		whileUnbound = func() error {
+			d.leaveVLANUnbound(ctx, releasing)
+			if !macChanged {
+				return nil
+			}
+			return m.setAdminMAC(ctx, vf, mac)
+		}
 	}
 	m.drivers.originals.Keep(d.Addr, d)
-	if err := m.binder().Restore(ctx, d.Addr, d.Driver, restoreMAC); err != nil {
+	if err := m.binder().Restore(ctx, d.Addr, d.Driver, whileUnbound); err != nil {
 		return err
 	}
 	return m.awaitInterface(ctx, d)

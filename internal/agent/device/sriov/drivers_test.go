@@ -238,7 +238,7 @@ func TestDriverOfItsOwn(t *testing.T) {
 	require.ErrorContains(t, err, "driver: the VF had vfio-pci bound to it and now has pci-stub; to fix it: bind vfio-pci again")
 	node.bind(vfAddr, "vfio-pci")
 
-	restored, err := dev.(*Device).restoreDriver(t.Context())
+	restored, err := dev.(*Device).restoreDriver(t.Context(), nil)
 	require.NoError(t, err)
 	require.Same(t, dev, restored)
 	require.NoError(t, release(t.Context(), restored, onVFIO(5)))
@@ -413,7 +413,7 @@ func TestDriverOfVFRecreated(t *testing.T) {
 	dev, err = d.Prepare(t.Context(), onVFIO(7))
 	require.NoError(t, err)
 	node.remove("bus/pci/devices/" + vfAddr)
-	restored, err := dev.(*Device).restoreDriver(t.Context())
+	restored, err := dev.(*Device).restoreDriver(t.Context(), nil)
 	require.NoError(t, err)
 	require.NoError(t, release(t.Context(), restored, onVFIO(7)))
 }
@@ -457,7 +457,7 @@ func TestDriverInUse(t *testing.T) {
 		}
 		for range 2 {
 			ctx, cancel := context.WithTimeout(t.Context(), driverbind.InterfaceTimeout)
-			_, err = dev.(*Device).restoreDriver(ctx)
+			_, err = dev.(*Device).restoreDriver(ctx, nil)
 			cancel()
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 		}

@@ -34,6 +34,18 @@ func LeaveVLAN(ctx context.Context, dev types.Device, cfg types.DeviceConfig, si
 	return err
 }
 
+// leaveVLANUnbound restores the VLAN of a VF that has no driver and so cannot send, which keeps its next interface out of
+// the VLAN of the configuration that is being released. It does nothing if releasing is nil. A failure does not keep the
+// VF from its driver, because the release tries again and cleans up.
+func (d *Device) leaveVLANUnbound(ctx context.Context, releasing *types.DeviceConfig) {
+	if releasing == nil || !d.changesVLAN(*releasing) {
+		return
+	}
+	if _, err := d.manager.restoreVLAN(ctx, d, func() error { return nil }); err != nil {
+		d.manager.log.Warn("A VF gets its driver back in its claim's VLAN", "device", d.name(), "error", err)
+	}
+}
+
 // restoreVLAN calls before and then restores the VLAN, unless the VF has it already. It changes nothing on a PF without
 // a VF table, because the next attach could not see that it has to apply the claim's VLAN.
 func (m *Manager) restoreVLAN(ctx context.Context, d *Device, before func() error) (changed bool, _ error) {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/kernel/driverbind"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -27,7 +28,7 @@ func (d *Device) beforeRebind(ctx context.Context) (*Device, error) {
 	return &next, nil
 }
 
-// Rebind implements [device.Device]. The PF keeps the VF in its VLAN throughout.
+// Rebind implements [device.Device]. The VF stays in its VLAN for as long as its old interface exists.
 func (d *Device) Rebind(ctx context.Context, opts device.RebindOptions) (err error) {
 	if opts.Checkpoint != nil {
 		if d, err = d.beforeRebind(ctx); err != nil {
@@ -37,14 +38,14 @@ func (d *Device) Rebind(ctx context.Context, opts device.RebindOptions) (err err
 			return err
 		}
 	}
-	if err := d.manager.rebind(ctx, d, opts.Resume); err != nil {
+	if err := d.manager.rebind(ctx, d, opts); err != nil {
 		return fmt.Errorf("recreate the interface of VF %s: %w", d.Addr, err)
 	}
 	return nil
 }
 
-func (m *Manager) rebind(ctx context.Context, d *Device, resume bool) error {
-	if !resume {
+func (m *Manager) rebind(ctx context.Context, d *Device, opts device.RebindOptions) error {
+	if !opts.Resume {
 		if err := m.checkCanRebind(d); err != nil {
 			return err
 		}
@@ -52,7 +53,8 @@ func (m *Manager) rebind(ctx context.Context, d *Device, resume bool) error {
 	m.drivers.originals.Keep(d.Addr, d)
 	var bound bool
 	err := m.binder().Changes.Do(ctx, d.Addr, func() (err error) {
-		bound, err = m.sysfs.bus().Rebind(d.Addr, d.Driver, resume)
+		bound, err = driverbind.RebindWith(m.sysfs.bus(), d.Addr, d.Driver, opts.Resume,
+			func() { d.leaveVLANUnbound(ctx, opts.Releasing) })
 		return err
 	})
 	if err != nil || !bound || nic.IsUserspaceDriver(d.Driver) {

@@ -58,10 +58,55 @@ func TestRebind(t *testing.T) {
 				require.NoError(t, err)
 			}
 			require.Equal(t, c.driver, node.driverOf(vfAddr))
-			require.Equal(t, 1001, node.kernel.vfs[pf][0].VLAN, "it leaves its VLAN when nothing is stacked on it any more")
+			require.Equal(t, 1001, node.kernel.vfs[pf][0].VLAN, "no release follows")
 			if c.driver == "igbvf" {
 				require.Equal(t, c.searchedAt, node.indexOf(vfAddr) != index)
 			}
+		})
+	}
+}
+
+// A link that a pod has stacked on the old interface must not send outside the VLAN, and a network manager must not find
+// the new interface inside it.
+func TestVFLeavesItsVLANBetweenDrivers(t *testing.T) {
+	rebind := func(node *tree, dev device.Device, cfg types.DeviceConfig) error {
+		return dev.Rebind(node.tb.Context(), device.RebindOptions{Releasing: &cfg})
+	}
+	release := func(node *tree, dev device.Device, cfg types.DeviceConfig) error {
+		return node.release(node.tb.Context(), dev, cfg)
+	}
+	for name, c := range map[string]struct {
+		cfg     types.DeviceConfig
+		action  func(*tree, device.Device, types.DeviceConfig) error
+		refused bool
+		atBind  int
+	}{
+		"rebind":                        {cfg: withVLAN(1001), action: rebind},
+		"from vfio-pci":                 {cfg: onVFIO(1001), action: release},
+		"rebind, the PF refuses":        {cfg: withVLAN(1001), action: rebind, refused: true, atBind: 1001},
+		"from vfio-pci, the PF refuses": {cfg: onVFIO(1001), action: release, refused: true, atBind: 1001},
+	} {
+		t.Run(name, func(t *testing.T) {
+			node := newVFIONode(t)
+			m, d, pf := rebindable(t, node)
+			dev, err := d.Prepare(t.Context(), c.cfg)
+			require.NoError(t, err)
+			node.kernel.setVLAN = func(int, int, VFSettings) error {
+				if c.refused && node.driverOf(vfAddr) == "" {
+					return unix.EPERM
+				}
+				return nil
+			}
+			vlans := map[string]int{}
+			m.sysfs.write = func(path, value string) error {
+				vlans[filepath.Base(path)] = node.kernel.vfs[pf][0].VLAN
+				return node.writeSysfs(path, value)
+			}
+			require.NoError(t, c.action(node, dev, c.cfg))
+			require.Subset(t, vlans, map[string]int{"unbind": 1001, "bind": c.atBind})
+			require.Equal(t, "igbvf", node.driverOf(vfAddr))
+			require.NoError(t, release(node, dev, c.cfg))
+			require.Zero(t, node.kernel.vfs[pf][0].VLAN)
 		})
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 // Release implements [device.Device]. The caller guarantees that the VF still belongs to the claim.
 func (d *Device) Release(ctx context.Context, cfg types.DeviceConfig, opts device.ReleaseOptions) error {
-	restored, err := d.restoreDriver(ctx)
+	restored, err := d.restoreDriver(ctx, &cfg)
 	// An earlier attempt may have bound the driver, and then failed.
 	isNewLink := restored != d || d.hasLink() && d.manager.drivers.originals.Of(d.Addr) != nil
 	if err == nil && isNewLink && opts.RestoreLink != nil {

@@ -205,7 +205,7 @@ func TestReleaseRemovesWhatTheHostHasLearned(t *testing.T) {
 	require.Equal(t, "0", n.read("ipv6/conf/vf0/accept_ra"))
 }
 
-// After a driver rebind, the new interface is down when the release begins, and still in the claim's VLAN.
+// A VF that has returned in its claim's VLAN may still be down when the release begins.
 func TestReleaseRemovesALeaseThatArrivesMeanwhile(t *testing.T) {
 	n, cfg := newManagedNode(t), withVLAN(100)
 	vf := n.addVFs()
