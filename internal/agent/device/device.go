@@ -57,7 +57,7 @@ type Device interface {
 	Encode(to Store) ([]byte, error)
 }
 
-// RebindOptions let a [Device.Rebind] survive a crash of the agent.
+// RebindOptions are what [Device.Rebind] needs from its caller, mostly to survive a crash of the agent.
 type RebindOptions struct {
 	// Checkpoint receives the device in the form that is valid after the rebind, before anything changes. The caller
 	// stores that device and uses it from then on. Checkpoint is nil if an earlier attempt has stored it already.

@@ -148,8 +148,9 @@ func (b Bus) Rebind(addr, driver string, begun bool) (bound bool, err error) {
 	return RebindWith(b, addr, driver, begun, func() {})
 }
 
-// RebindWith is [Bus.Rebind], and calls whileUnbound just before it binds the driver. It is a function because a method
-// of Bus would join the released API.
+// RebindWith is [Bus.Rebind], and calls whileUnbound after it has unbound the driver itself. An earlier unbind may still
+// be running, because sysfs stops showing a driver before that driver has let go of the device. RebindWith is a function
+// because a method of Bus would join the released API.
 func RebindWith(b Bus, addr, driver string, begun bool, whileUnbound func()) (bound bool, err error) {
 	if _, err := os.Stat(b.path(addr, "")); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -183,7 +184,9 @@ func RebindWith(b Bus, addr, driver string, begun bool, whileUnbound func()) (bo
 		return false, err
 	}
 	crashpoint.Here(crashpoint.DriverReleased)
-	whileUnbound()
+	if now != "" {
+		whileUnbound()
+	}
 	err = b.Bind(addr, driver)
 	crashpoint.Here(crashpoint.DriverBack)
 	return err == nil, err

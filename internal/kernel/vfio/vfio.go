@@ -135,7 +135,7 @@ func (b Binder) HasLost(addr, driver string) bool {
 // Restore binds a function's kernel driver again. If whileUnbound is not nil, it runs while no driver is bound.
 func (b Binder) Restore(ctx context.Context, addr, driver string, whileUnbound func() error) error {
 	isBound := false
-	// Reading driver_override blocks while the kernel waits for a process to close the device.
+	// Reading driver_override can block while the kernel waits for a process to close the device.
 	err := b.Changes.Do(ctx, addr, func() error {
 		override, err := b.Bus.Override(addr)
 		if err == nil && nic.IsUserspaceDriver(override) {

@@ -55,6 +55,30 @@ func TestNewAddressOfParentIsDrift(t *testing.T) {
 	require.NoError(t, host.Check(t.Context(), rows)[0])
 }
 
+// rebindSpy is a device that records the options of its rebind.
+type rebindSpy struct {
+	device.Device
+	opts device.RebindOptions
+}
+
+func (*rebindSpy) Info() device.Info {
+	return device.Info{Traits: device.Traits{Rebindable: true}, ReadLink: healthyMacvlan{}.Link}
+}
+
+func (s *rebindSpy) Rebind(_ context.Context, opts device.RebindOptions) error {
+	s.opts = opts
+	return errors.ErrUnsupported
+}
+
+// Only with the configuration can a VF leave its claim's VLAN before it has a new interface.
+func TestRebindIsToldOfTheRelease(t *testing.T) {
+	host := NewHost(HostParams{Mover: podnet.New(slog.New(slog.DiscardHandler), podnet.Config{HostNetNS: testenv.NetNS(t)})})
+	spy, config := &rebindSpy{}, types.DeviceConfig{Vlan: new(100)}
+	_, err := host.Rebind(t.Context(), &tables.DRAAllocation{PreparedDevice: device.Row(spy), Config: config, Spent: 7}, nil)
+	require.ErrorIs(t, err, errors.ErrUnsupported)
+	require.Equal(t, &config, spy.opts.Releasing)
+}
+
 func TestReconnectSkipsUnchangedPods(t *testing.T) {
 	node, log, db := testenv.NetNS(t), slog.New(slog.DiscardHandler), statedb.New()
 	testenv.IP(t, node, "link add name nic up type veth")

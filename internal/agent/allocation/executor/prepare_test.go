@@ -273,8 +273,8 @@ func TestPrepareRollsBack(t *testing.T) {
 	require.Empty(t, f.rows())
 }
 
-// A device whose driver rebind fails stays in its claim's VLAN and goes to no other claim. A device that no pod
-// received needs no rebind.
+// A device whose driver rebind fails is not released and goes to no other claim. A device that no pod received needs no
+// rebind.
 func TestRebindFails(t *testing.T) {
 	f := newFixture(t)
 	row, _ := f.newRow("pod", "a", 1)

@@ -41,6 +41,9 @@ func (d *Device) leaveVLANUnbound(ctx context.Context, releasing *types.DeviceCo
 	if releasing == nil || !d.changesVLAN(*releasing) {
 		return
 	}
+	// A rebind goes on after its caller has stopped waiting for a slow unbind.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+	defer cancel()
 	if _, err := d.manager.restoreVLAN(ctx, d, func() error { return nil }); err != nil {
 		d.manager.log.Warn("A VF gets its driver back in its claim's VLAN", "device", d.name(), "error", err)
 	}

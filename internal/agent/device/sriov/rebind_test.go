@@ -4,10 +4,12 @@
 package sriov
 
 import (
+	"context"
 	"net/netip"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
@@ -69,44 +71,62 @@ func TestRebind(t *testing.T) {
 // A link that a pod has stacked on the old interface must not send outside the VLAN, and a network manager must not find
 // the new interface inside it.
 func TestVFLeavesItsVLANBetweenDrivers(t *testing.T) {
-	rebind := func(node *tree, dev device.Device, cfg types.DeviceConfig) error {
-		return dev.Rebind(node.tb.Context(), device.RebindOptions{Releasing: &cfg})
-	}
-	release := func(node *tree, dev device.Device, cfg types.DeviceConfig) error {
-		return node.release(node.tb.Context(), dev, cfg)
-	}
 	for name, c := range map[string]struct {
-		cfg     types.DeviceConfig
-		action  func(*tree, device.Device, types.DeviceConfig) error
-		refused bool
-		atBind  int
+		vfio, refused, unbinding, givesUp bool
+		atBind                            int
 	}{
-		"rebind":                        {cfg: withVLAN(1001), action: rebind},
-		"from vfio-pci":                 {cfg: onVFIO(1001), action: release},
-		"rebind, the PF refuses":        {cfg: withVLAN(1001), action: rebind, refused: true, atBind: 1001},
-		"from vfio-pci, the PF refuses": {cfg: onVFIO(1001), action: release, refused: true, atBind: 1001},
+		"rebind":                            {},
+		"rebind, the caller gives up":       {givesUp: true},
+		"rebind, the PF refuses":            {refused: true, atBind: 1001},
+		"rebind, after an earlier unbind":   {unbinding: true, atBind: 1001},
+		"vfio-pci":                          {vfio: true},
+		"vfio-pci, the PF refuses":          {vfio: true, refused: true, atBind: 1001},
+		"vfio-pci, after an earlier unbind": {vfio: true, unbinding: true, atBind: 1001},
 	} {
+		cfg := withVLAN(1001)
+		if c.vfio {
+			cfg = onVFIO(1001)
+		}
 		t.Run(name, func(t *testing.T) {
-			node := newVFIONode(t)
-			m, d, pf := rebindable(t, node)
-			dev, err := d.Prepare(t.Context(), c.cfg)
-			require.NoError(t, err)
-			node.kernel.setVLAN = func(int, int, VFSettings) error {
-				if c.refused && node.driverOf(vfAddr) == "" {
-					return unix.EPERM
+			synctest.Test(t, func(t *testing.T) {
+				node := newVFIONode(t)
+				m, d, pf := rebindable(t, node)
+				dev, err := d.Prepare(t.Context(), cfg)
+				require.NoError(t, err)
+				if c.unbinding {
+					require.NoError(t, node.writeSysfs(node.path(bus, vfAddr, "driver/unbind"), vfAddr))
 				}
-				return nil
-			}
-			vlans := map[string]int{}
-			m.sysfs.write = func(path, value string) error {
-				vlans[filepath.Base(path)] = node.kernel.vfs[pf][0].VLAN
-				return node.writeSysfs(path, value)
-			}
-			require.NoError(t, c.action(node, dev, c.cfg))
-			require.Subset(t, vlans, map[string]int{"unbind": 1001, "bind": c.atBind})
-			require.Equal(t, "igbvf", node.driverOf(vfAddr))
-			require.NoError(t, release(node, dev, c.cfg))
-			require.Zero(t, node.kernel.vfs[pf][0].VLAN)
+				node.kernel.setVLAN = func(int, int, VFSettings) error {
+					if c.refused && node.driverOf(vfAddr) == "" {
+						return unix.EPERM
+					}
+					return nil
+				}
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				vlans := map[string]int{}
+				m.sysfs.write = func(path, value string) error {
+					vlans[filepath.Base(path)] = node.kernel.vfs[pf][0].VLAN
+					if c.givesUp {
+						cancel()
+					}
+					return node.writeSysfs(path, value)
+				}
+				if !c.vfio {
+					if err := dev.Rebind(ctx, device.RebindOptions{Releasing: &cfg, Resume: c.unbinding}); !c.givesUp {
+						require.NoError(t, err)
+					}
+					synctest.Wait()
+				}
+				require.NoError(t, node.release(t.Context(), dev, cfg))
+				want := map[string]int{"unbind": 1001, "bind": c.atBind}
+				if c.unbinding {
+					delete(want, "unbind")
+				}
+				require.Subset(t, vlans, want)
+				require.Equal(t, "igbvf", node.driverOf(vfAddr))
+				require.Zero(t, node.kernel.vfs[pf][0].VLAN)
+			})
 		})
 	}
 }
