@@ -133,8 +133,9 @@ func (b Binder) HasLost(addr, driver string) bool {
 }
 
 // Restore binds a function's kernel driver again. If whileUnbound is not nil, it runs while no driver is bound.
-func (b Binder) Restore(ctx context.Context, addr, driver string, whileUnbound func() error) error {
-	isBound := false
+// isSilent is true if Restore has unbound a driver itself. An earlier unbind may still wait for a process that sends.
+func (b Binder) Restore(ctx context.Context, addr, driver string, whileUnbound func(isSilent bool) error) error {
+	var isBound, hadDriver bool
 	// Reading driver_override can block while the kernel waits for a process to close the device.
 	err := b.Changes.Do(ctx, addr, func() error {
 		override, err := b.Bus.Override(addr)
@@ -142,7 +143,7 @@ func (b Binder) Restore(ctx context.Context, addr, driver string, whileUnbound f
 			err = b.Bus.SetOverride(addr, "")
 		}
 		now, driverErr := b.Bus.Driver(addr)
-		isBound = now == driver && whileUnbound == nil
+		isBound, hadDriver = now == driver && whileUnbound == nil, now != ""
 		if err := errors.Join(err, driverErr); err != nil || isBound {
 			return err
 		}
@@ -154,7 +155,7 @@ func (b Binder) Restore(ctx context.Context, addr, driver string, whileUnbound f
 	}
 	crashpoint.Here(crashpoint.DriverReleased)
 	if whileUnbound != nil {
-		if err := whileUnbound(); err != nil {
+		if err := whileUnbound(hadDriver); err != nil {
 			return err
 		}
 	}

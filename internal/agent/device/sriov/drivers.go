@@ -153,13 +153,12 @@ func (m *Manager) bindOriginalDriver(ctx context.Context, d *Device, releasing *
 	if err != nil {
 		return err
 	}
-	if vf.driver == "" { // An earlier unbind may still wait for a process that sends through the VF.
-		releasing = nil
-	}
-	var whileUnbound func() error // If it is nil, a VF that has its driver already keeps its interface.
+	var whileUnbound func(isSilent bool) error // If it is nil, a VF that has its driver already keeps its interface.
 	if macChanged || vf.driver != d.Driver {
-		whileUnbound = func() error {
-			d.leaveVLANUnbound(ctx, releasing)
+		whileUnbound = func(isSilent bool) error {
+			if isSilent {
+				d.leaveVLANUnbound(ctx, releasing)
+			}
 			if !macChanged {
 				return nil
 			}

@@ -35,15 +35,12 @@ func LeaveVLAN(ctx context.Context, dev types.Device, cfg types.DeviceConfig, si
 }
 
 // leaveVLANUnbound restores the VLAN of a VF that has no driver and so cannot send, which keeps its next interface out of
-// the VLAN of the configuration that is being released. It does nothing if releasing is nil. A failure does not keep the
-// VF from its driver, because the release tries again and cleans up.
+// the VLAN of the configuration that is being released. It does nothing if releasing is nil. A failure is only logged,
+// because the VF needs its driver, and the release tries again and cleans up.
 func (d *Device) leaveVLANUnbound(ctx context.Context, releasing *types.DeviceConfig) {
 	if releasing == nil || !d.changesVLAN(*releasing) {
 		return
 	}
-	// A rebind goes on after its caller has stopped waiting for a slow unbind.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
-	defer cancel()
 	if _, err := d.manager.restoreVLAN(ctx, d, func() error { return nil }); err != nil {
 		d.manager.log.Warn("A VF gets its driver back in its claim's VLAN", "device", d.name(), "error", err)
 	}
