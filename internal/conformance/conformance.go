@@ -202,12 +202,14 @@ func (s Suite) release(ctx context.Context, d device.Device, f feature, t *Timin
 	}
 	return timed(&t.Release, func() error {
 		if f.rebind {
-			err := d.Rebind(ctx, device.RebindOptions{Releasing: &f.config, Checkpoint: func(next device.Device) error {
+			opts := device.RebindBeforeRelease(f.config)
+			opts.Checkpoint = func(next device.Device) error {
 				if d = next; s.BeginRebind == nil {
 					return nil
 				}
 				return s.BeginRebind(ctx, next)
-			}})
+			}
+			err := d.Rebind(ctx, opts)
 			if err = errors.Join(err, detach(d)); err != nil {
 				return err
 			}

@@ -64,10 +64,16 @@ type RebindOptions struct {
 	Checkpoint func(Device) error
 	// Resume is true if an earlier attempt has already destroyed the old interface.
 	Resume bool
-	// Releasing is the configuration that [Device.Release] is going to undo next. If it is not nil, Rebind may already
-	// undo the part that must not apply to the new interface.
-	Releasing *types.DeviceConfig
+	// releasing is unexported because programs can reach this type, and a release would freeze the field.
+	releasing *types.DeviceConfig
 }
+
+// RebindBeforeRelease returns the options of a rebind after which [Device.Release] undoes the configuration. Such a
+// rebind may already undo the part that must not apply to the new interface.
+func RebindBeforeRelease(cfg types.DeviceConfig) RebindOptions { return RebindOptions{releasing: &cfg} }
+
+// Releasing returns the configuration of [RebindBeforeRelease], or nil for other options.
+func Releasing(opts RebindOptions) *types.DeviceConfig { return opts.releasing }
 
 // ReleaseOptions are what [Device.Release] needs from its caller.
 type ReleaseOptions struct {

@@ -147,7 +147,7 @@ func (h *Host) Rebind(ctx context.Context, row *tables.DRAAllocation,
 	if err != nil {
 		return nil, fmt.Errorf("look for the link on the host: %w", err)
 	}
-	opts := device.RebindOptions{Releasing: &row.Config}
+	opts := device.RebindBeforeRelease(row.Config)
 	switch {
 	case row.Spent != 0:
 		opts.Resume = index != row.Spent

@@ -76,7 +76,7 @@ func TestRebindIsToldOfTheRelease(t *testing.T) {
 	spy, config := &rebindSpy{}, types.DeviceConfig{Vlan: new(100)}
 	_, err := host.Rebind(t.Context(), &tables.DRAAllocation{PreparedDevice: device.Row(spy), Config: config, Spent: 7}, nil)
 	require.ErrorIs(t, err, errors.ErrUnsupported)
-	require.Equal(t, &config, spy.opts.Releasing)
+	require.Equal(t, &config, device.Releasing(spy.opts))
 }
 
 func TestReconnectSkipsUnchangedPods(t *testing.T) {

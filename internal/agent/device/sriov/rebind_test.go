@@ -113,7 +113,9 @@ func TestVFLeavesItsVLANBetweenDrivers(t *testing.T) {
 					return node.writeSysfs(path, value)
 				}
 				if !c.vfio {
-					if err := dev.Rebind(ctx, device.RebindOptions{Releasing: &cfg, Resume: c.unbinding}); !c.givesUp {
+					opts := device.RebindBeforeRelease(cfg)
+					opts.Resume = c.unbinding
+					if err := dev.Rebind(ctx, opts); !c.givesUp {
 						require.NoError(t, err)
 					}
 					synctest.Wait()
