@@ -52,3 +52,19 @@ func TestLargeRulesetIsNotListedAtEachCheck(t *testing.T) {
 		require.False(t, blocks())
 	})
 }
+
+// The agent passes no path, because it runs in the host's network namespace.
+func TestEmptyPathIsTheCallersNamespace(t *testing.T) {
+	testenv.Privileged(t)
+	for policy, blocks := range map[string]bool{"drop": true, "accept": false} {
+		netns := testenv.NetNS(t)
+		out, err := testenv.Command(t, netns, "nft",
+			"table bridge t { chain c { type filter hook forward priority 0; policy "+policy+"; }; }").CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		rules, err := testenv.InNetNS(netns, func() (*Rules, error) { return new(Hooks).Open("", "", "") })
+		require.NoError(t, err)
+		_, found := rules.Blocks(Flow{Bridge: "br0"})
+		rules.Close()
+		require.Equal(t, blocks, found, policy)
+	}
+}

@@ -7,6 +7,7 @@
 package hostfilter
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"os"
@@ -37,20 +38,16 @@ type chainKey struct {
 // Open reads the forward chains of the namespace at a path, or of the caller's if that is empty. sysfs and sysctls are
 // that namespace's /sys and /proc/sys/net.
 func (h *Hooks) Open(netns, sysfs, sysctls string) (_ *Rules, err error) {
-	options := []nftables.ConnOption{nftables.AsLasting()}
-	if netns != "" {
-		ns, err := netnamespace.Open(netns)
-		if err != nil {
-			return nil, err
-		}
-		defer ns.Close()
-		options = append(options, nftables.WithNetNSFd(ns.FD))
+	ns, err := netnamespace.Open(cmp.Or(netns, "/proc/thread-self/ns/net"))
+	if err != nil {
+		return nil, err
 	}
+	defer ns.Close()
 	r := &Rules{sysfs: sysfs, sysctls: sysctls, chains: map[chainKey][]*nftables.Rule{}}
-	if r.conn, err = nftables.New(options...); err != nil {
+	if r.conn, err = nftables.New(nftables.AsLasting(), nftables.WithNetNSFd(ns.FD)); err != nil {
 		return nil, fmt.Errorf("connect to nftables: %w", err)
 	}
-	if r.forward, err = h.forwardChains(r.conn, netns); err != nil {
+	if r.forward, err = h.forwardChains(r.conn, ns.Path); err != nil {
 		r.Close()
 		return nil, err
 	}

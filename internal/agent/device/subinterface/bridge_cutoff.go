@@ -80,6 +80,16 @@ func (o observedPort) uplinkFault(uplink netlink.Link) (types.Fault, error) {
 		Fix("on the node, run: bridge vlan add dev %s vid %d%s", name, vlan, options)}, nil
 }
 
+// openFirewall returns nil if the rules cannot be read. That is no fault of a port, because a kernel may lack nftables.
+func (k kernel) openFirewall() *hostfilter.Rules {
+	rules, err := k.state.hooks.Open(k.netns, k.sysfs, k.sysctls)
+	if failedBefore := k.state.isFirewallUnread.Swap(err != nil); err != nil && !failedBefore {
+		k.log.Warn("Cannot read the node's nftables rules; no claim will report a firewall that drops its bridge's traffic",
+			"error", err)
+	}
+	return rules
+}
+
 // firewallFaults reports a firewall of the node that drops the connections of one of the port's addresses.
 func (o observedPort) firewallFaults(rules *hostfilter.Rules) []types.Fault {
 	flows := []hostfilter.Flow{{Bridge: o.bridge.Name}}

@@ -145,9 +145,7 @@ func (m bridgeManager) Examine(_ context.Context, devices []types.Prepared, _ bo
 	faults, watched := make([][]types.Fault, len(devices)), map[int]bool{}
 	var firewall *hostfilter.Rules
 	if slices.ContainsFunc(devices, func(d types.Prepared) bool { return d.Attachment != nil }) {
-		// A kernel without nftables has no rules that the agent could read.
-		firewall, _ = m.kernel.state.hooks.Open(m.kernel.netns, m.kernel.sysfs, m.kernel.sysctls)
-		if firewall != nil {
+		if firewall = m.kernel.openFirewall(); firewall != nil {
 			defer firewall.Close()
 		}
 	}
