@@ -16,16 +16,12 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/test/deploy"
 	"github.com/cilium/networkdriver/test/lab"
 )
-
-// upTimeout limits how long the cluster may take to start when the lab's cache is complete.
-const upTimeout = 10 * time.Minute
 
 // options holds the command-line flags.
 type options struct {
@@ -68,9 +64,7 @@ func run(ctx context.Context, o options) (err error) {
 	if err := os.MkdirAll(o.out, 0o755); err != nil {
 		return err
 	}
-	upCtx, cancel := context.WithTimeout(ctx, upTimeout)
-	defer cancel()
-	l, err := lab.Ensure(upCtx, lab.Options{
+	l, err := lab.Ensure(ctx, lab.Options{
 		BuildOptions: lab.BuildOptions{Progress: os.Stderr}, State: filepath.Join(o.out, "state"), Detach: o.keep,
 	})
 	if err != nil {

@@ -19,7 +19,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -28,9 +27,6 @@ import (
 	"github.com/cilium/networkdriver/test/deploy"
 	"github.com/cilium/networkdriver/test/lab"
 )
-
-// upTimeout limits how long the cluster may take to start once all its components are built.
-const upTimeout = 10 * time.Minute
 
 const (
 	// keepEnv keeps the cluster running after the tests, for inspection or for another test run.
@@ -61,8 +57,7 @@ func run(m *testing.M) int {
 	if os.Getenv(nodesEnv) == "0" {
 		return m.Run()
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), upTimeout)
-	defer cancel()
+	ctx := context.Background()
 	l, err := up(ctx)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "start the lab:", err)

@@ -11,14 +11,10 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/cilium/networkdriver/test/deploy"
 	"github.com/cilium/networkdriver/test/lab"
 )
-
-// upTimeout limits how long the cluster may take to start when the lab's cache is complete.
-const upTimeout = 10 * time.Minute
 
 // tryAll runs the jobs. Jobs for physical NICs and subinterfaces run in a separate cluster, whose node has a second
 // NIC.
@@ -37,8 +33,6 @@ func tryAll(ctx context.Context, o options, jobs []job, r *report) error {
 
 // tryInCluster boots a cluster and runs the jobs in it. Jobs that need the agent to run as a pod come last.
 func tryInCluster(ctx context.Context, o options, kinds bool, jobs []job, r *report) (err error) {
-	upCtx, cancel := context.WithTimeout(ctx, upTimeout)
-	defer cancel()
 	cluster := lab.Options{
 		BuildOptions: lab.BuildOptions{Progress: os.Stdout,
 			Kubernetes: o.kubernetes}, Nodes: o.nodes, State: filepath.Join(o.out, "state"), Detach: o.keep,
@@ -46,7 +40,7 @@ func tryInCluster(ctx context.Context, o options, kinds bool, jobs []job, r *rep
 	if kinds {
 		cluster.Nodes, cluster.PFs, cluster.State = 1, 2, filepath.Join(o.out, "state-kinds")
 	}
-	l, err := lab.Ensure(upCtx, cluster)
+	l, err := lab.Ensure(ctx, cluster)
 	if err != nil {
 		return fmt.Errorf("start the lab: %w", err)
 	}

@@ -108,6 +108,9 @@ func stateDir(opts Options) (string, error) {
 // Up builds what is missing and starts a cluster. It returns when all nodes
 // are ready. On failure nothing is left running; the logs stay in the state
 // directory, which the error names. Labs with different state directories can start concurrently.
+//
+// Each wait for a component has its own time limit. Give ctx no deadline, because compiling Cilium with empty caches
+// takes longer than the rest of the start.
 func Up(ctx context.Context, opts Options) (*Lab, error) {
 	b, err := newBuilder(opts.BuildOptions)
 	if err != nil {
