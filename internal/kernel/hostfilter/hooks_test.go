@@ -5,11 +5,13 @@ package hostfilter
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/google/nftables"
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
@@ -67,4 +69,33 @@ func TestEmptyPathIsTheCallersNamespace(t *testing.T) {
 		rules.Close()
 		require.Equal(t, blocks, found, policy)
 	}
+}
+
+func TestUnreadableChainIsAnError(t *testing.T) {
+	testenv.Privileged(t)
+	netns := testenv.NetNS(t)
+	out, err := testenv.Command(t, netns, "nft",
+		"table bridge t { chain c { type filter hook forward priority 0; drop; }; }").CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	noNamespace, err := os.Open(os.DevNull)
+	require.NoError(t, err)
+	defer noNamespace.Close()
+	open := func() *Rules {
+		rules, err := new(Hooks).Open(netns, "", "")
+		require.NoError(t, err)
+		t.Cleanup(rules.Close)
+		return rules
+	}
+
+	rules := open()
+	_, found := rules.Blocks(Flow{Bridge: "br0"})
+	require.True(t, found)
+	require.NoError(t, rules.Err())
+
+	rules = open()
+	rules.Close()
+	rules.conn = &nftables.Conn{NetNS: int(noNamespace.Fd())}
+	_, found = rules.Blocks(Flow{Bridge: "br0"})
+	require.False(t, found, "a port is not reported on a guess")
+	require.ErrorContains(t, rules.Err(), "read the chain c of the table t")
 }

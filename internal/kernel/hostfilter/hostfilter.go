@@ -8,7 +8,9 @@ package hostfilter
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -28,6 +30,7 @@ type Rules struct {
 	// forward has the chains of the forward hooks.
 	forward []*nftables.Chain
 	chains  map[chainKey][]*nftables.Rule
+	err     error
 }
 
 type chainKey struct {
@@ -56,6 +59,9 @@ func (h *Hooks) Open(netns, sysfs, sysctls string) (_ *Rules, err error) {
 
 // Close closes the connection.
 func (r *Rules) Close() { _ = r.conn.CloseLasting() }
+
+// Err returns the first read that failed in [Rules.Blocks], which lets a flow pass whatever it cannot read.
+func (r *Rules) Err() error { return r.err }
 
 // Flow is a new TCP connection between two ports of a bridge.
 type Flow struct {
@@ -99,9 +105,18 @@ func (r *Rules) sees(family nftables.TableFamily, f Flow) bool {
 	if family != own && family != nftables.TableFamilyINet {
 		return family == nftables.TableFamilyBridge
 	}
-	forAll, err := os.ReadFile(filepath.Join(r.sysctls, "bridge/bridge-nf-call-"+iptables))
-	forBridge, _ := os.ReadFile(filepath.Join(r.sysfs, "class/net", f.Bridge, "bridge/nf_call_"+iptables))
-	return err == nil && strings.Contains(string(forAll)+string(forBridge), "1")
+	forAll := r.setting(filepath.Join(r.sysctls, "bridge/bridge-nf-call-"+iptables))
+	forBridge := r.setting(filepath.Join(r.sysfs, "class/net", f.Bridge, "bridge/nf_call_"+iptables))
+	return forAll != "" && strings.Contains(forAll+forBridge, "1")
+}
+
+// setting returns "" if it cannot read the file. A missing one is no failure, because br_netfilter need not be loaded.
+func (r *Rules) setting(path string) string {
+	value, err := os.ReadFile(path)
+	if !errors.Is(err, fs.ErrNotExist) {
+		r.err = cmp.Or(r.err, err)
+	}
+	return string(value)
 }
 
 func blockOf(c *nftables.Chain, f Flow) Block {
@@ -143,6 +158,7 @@ func (w walk) chain(name string) (e ends) {
 	if !known {
 		var err error
 		if rules, err = w.conn.GetRules(w.table, &nftables.Chain{Name: name}); err != nil {
+			w.err = cmp.Or(w.err, fmt.Errorf("read the chain %s of the table %s: %w", name, w.table.Name, err))
 			return ends{accepted: true}
 		}
 		w.chains[key] = rules

@@ -83,11 +83,23 @@ func (o observedPort) uplinkFault(uplink netlink.Link) (types.Fault, error) {
 // openFirewall returns nil if the rules cannot be read. That is no fault of a port, because a kernel may lack nftables.
 func (k kernel) openFirewall() *hostfilter.Rules {
 	rules, err := k.state.hooks.Open(k.netns, k.sysfs, k.sysctls)
-	if failedBefore := k.state.isFirewallUnread.Swap(err != nil); err != nil && !failedBefore {
-		k.log.Warn("Cannot read the node's nftables rules; no claim will report a firewall that drops its bridge's traffic",
-			"error", err)
+	if err != nil {
+		k.noteFirewallRead(err)
 	}
 	return rules
+}
+
+func (k kernel) closeFirewall(rules *hostfilter.Rules) {
+	rules.Close()
+	k.noteFirewallRead(rules.Err())
+}
+
+// noteFirewallRead logs a lasting failure once.
+func (k kernel) noteFirewallRead(err error) {
+	if failedBefore := k.state.isFirewallUnread.Swap(err != nil); err != nil && !failedBefore {
+		k.log.Warn("Cannot read the node's firewall rules; a claim may not report a firewall that drops its bridge's traffic",
+			"error", err)
+	}
 }
 
 // firewallFaults reports a firewall of the node that drops the connections of one of the port's addresses.

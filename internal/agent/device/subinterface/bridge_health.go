@@ -146,7 +146,7 @@ func (m bridgeManager) Examine(_ context.Context, devices []types.Prepared, _ bo
 	var firewall *hostfilter.Rules
 	if slices.ContainsFunc(devices, func(d types.Prepared) bool { return d.Attachment != nil }) {
 		if firewall = m.kernel.openFirewall(); firewall != nil {
-			defer firewall.Close()
+			defer m.kernel.closeFirewall(firewall)
 		}
 	}
 	errs := m.eachPort(devices, func(i int, o observedPort) (err error) {

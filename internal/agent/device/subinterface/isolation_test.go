@@ -5,6 +5,7 @@ package subinterface
 
 import (
 	"fmt"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -134,4 +135,20 @@ func TestFirewallCutsPortOff(t *testing.T) {
 		require.Equal(t, "[]", h.health(one))
 		require.True(t, connects(time.Minute))
 	}
+}
+
+func TestUnreadableFirewallIsLoggedOnce(t *testing.T) {
+	h := newBridgeHost(t, modeCreate)
+	var log strings.Builder
+	h.m.kernel.log = slog.New(slog.NewTextHandler(&log, nil))
+	p := h.start(h.claim(1, ""))
+	h.shell("nft 'table ip t { chain c { type filter hook forward priority 0; policy drop; }; }'")
+	warnings := func() int {
+		require.Equal(t, "[]", h.health(p))
+		return strings.Count(log.String(), "Cannot read the node's firewall rules")
+	}
+	require.Zero(t, warnings(), "br_netfilter need not be loaded")
+	h.writeSysctl("bridge/bridge-nf-call-iptables/unreadable", "")
+	require.Equal(t, 1, warnings())
+	require.Equal(t, 1, warnings())
 }

@@ -81,7 +81,7 @@ type state struct {
 	// links and hooks save the periodic checks from reading an object for each pod or endpoint of the node.
 	links hostLinks
 	hooks hostfilter.Hooks
-	// isFirewallUnread is true if the last [kernel.openFirewall] has failed, so that a lasting failure is logged once.
+	// isFirewallUnread is true if the last read of the firewall has failed. See [kernel.noteFirewallRead].
 	isFirewallUnread atomic.Bool
 	// defaultNIC is the last result of [kernel.chooseDefault].
 	defaultNIC atomic.Pointer[defaultChoice]
