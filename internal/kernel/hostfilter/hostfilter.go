@@ -60,7 +60,8 @@ func (h *Hooks) Open(netns, sysfs, sysctls string) (_ *Rules, err error) {
 // Close closes the connection.
 func (r *Rules) Close() { _ = r.conn.CloseLasting() }
 
-// Err returns the first read that failed in [Rules.Blocks], which lets a flow pass whatever it cannot read.
+// Err returns why [Rules.Blocks] could not read a chain's rules or a setting of br_netfilter, and so let a flow pass.
+// The library cannot decode a rule with "ct original" or "ct reply", for example.
 func (r *Rules) Err() error { return r.err }
 
 // Flow is a new TCP connection between two ports of a bridge.

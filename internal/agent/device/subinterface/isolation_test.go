@@ -148,7 +148,11 @@ func TestUnreadableFirewallIsLoggedOnce(t *testing.T) {
 		return strings.Count(log.String(), "Cannot read the node's firewall rules")
 	}
 	require.Zero(t, warnings(), "br_netfilter need not be loaded")
-	h.writeSysctl("bridge/bridge-nf-call-iptables/unreadable", "")
-	require.Equal(t, 1, warnings())
-	require.Equal(t, 1, warnings())
+	for failures := 1; failures <= 2; failures++ {
+		sysctl := filepath.Dir(h.writeSysctl("bridge/bridge-nf-call-iptables/unreadable", ""))
+		require.Equal(t, failures, warnings())
+		require.Equal(t, failures, warnings(), "the failure lasts")
+		require.NoError(t, os.RemoveAll(sysctl))
+		require.Equal(t, failures, warnings(), "the failure has ended")
+	}
 }
