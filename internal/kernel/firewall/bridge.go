@@ -44,7 +44,6 @@ func (Kernel) Master(netns string, index int) (Master, error) {
 // isolated direction therefore drops what is neither IP nor ARP, which includes IP behind more VLAN tags than the
 // kernel parses.
 func (b *builder) buildBridge() {
-	inbound, outbound := b.policy()
 	receive, send := b.portHook("receive", expr.MetaKeyIIF), b.portHook("send", expr.MetaKeyOIF)
 	for _, chain := range []*nftables.Chain{receive, send} {
 		b.rule(chain, etherType(unix.ETH_P_ARP), accept())
@@ -52,7 +51,7 @@ func (b *builder) buildBridge() {
 	}
 	b.rule(receive, b.only(ipv4), udp(dhcpServer, dhcpClient), accept())
 	b.rule(receive, b.destination(ipv6), linkLocal(), udp(dhcpv6Server, dhcpv6Client), accept())
-	b.rule(receive, goTo(inbound))
+	b.rule(receive, goTo(b.inbound))
 
 	b.acceptDHCPRequests(send)
 	// A guest's packets are reassembled by now. The pod's own arrive in fragments, and only the first has the ports.
@@ -60,7 +59,7 @@ func (b *builder) buildBridge() {
 	for _, f := range families {
 		b.rule(send, b.only(f), laterFragment(f), tracked, accept())
 	}
-	b.rule(send, goTo(outbound))
+	b.rule(send, goTo(b.outbound))
 
 	if source := b.portHook("guest-source", expr.MetaKeyOIF); b.t.CheckSource {
 		b.checkGuestSource(source)

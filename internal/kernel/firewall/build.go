@@ -5,6 +5,7 @@ package firewall
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"net/netip"
@@ -35,23 +36,35 @@ var hooks = map[string]struct {
 // elementsPerMessage keeps a list of set elements within the 16-bit length of a netlink attribute.
 const elementsPerMessage = 400
 
-// builder queues the transaction for one table.
+// builder queues the changes to one table.
 type builder struct {
 	*conn
 	t Table
 	// suffix distinguishes the chains and sets from those that they replace.
 	suffix string
 	sets   uint32
-	err    error
+	// inbound and outbound apply the rules to the packets of the interface.
+	inbound, outbound *nftables.Chain
+	err               error
 }
 
 func counterName(d netpolicy.Direction) string { return d.String() + "-drops" }
 
-func (b *builder) build() {
+// prepare queues the table with its sets and the policy's chains. No packet reaches them before [builder.activate].
+func (c *conn) prepare(t Table, before Generation) *builder {
+	b := &builder{conn: c, t: t, suffix: fmt.Sprintf("-g%d", before+1)}
 	b.AddTable(b.table)
 	for d := range netpolicy.Directions {
 		b.AddObj(&nftables.CounterObj{Table: b.table, Name: counterName(d)})
 	}
+	if t.Layer != ClosedBridge {
+		b.policy()
+	}
+	return b
+}
+
+// activate replaces the rules of the hooks, and commits.
+func (b *builder) activate() error {
 	switch b.t.Layer {
 	case IP:
 		b.buildIP()
@@ -61,18 +74,30 @@ func (b *builder) build() {
 		b.rule(b.hook("receive"), indexed(expr.MetaKeyIIF, b.t.Index), drop(netpolicy.Ingress))
 		b.rule(b.hook("send"), indexed(expr.MetaKeyOIF, b.t.Index), drop(netpolicy.Egress))
 	}
+	return b.commit()
+}
+
+// commit sends what is queued as one transaction.
+func (b *builder) commit() error {
+	if b.err != nil {
+		return b.err
+	}
+	err := b.Flush()
+	if errno, ok := errors.AsType[unix.Errno](err); ok {
+		return errno // the library repeats it for each message
+	}
+	return err
 }
 
 func (b *builder) buildIP() {
 	t := b.t
-	inbound, outbound := b.policy()
 	receive, send, source := b.hook("receive"), b.hook("send"), b.hook("source")
 	if t.CheckSource {
 		b.acceptOwnSources(source)
 	}
 	match := func(in, out part) {
-		b.rule(receive, in, goTo(inbound))
-		b.rule(send, out, goTo(outbound))
+		b.rule(receive, in, goTo(b.inbound))
+		b.rule(send, out, goTo(b.outbound))
 		for _, f := range families {
 			if t.CheckSource && t.hasAddress(f) {
 				b.rule(source, out, b.only(f), drop(netpolicy.Egress))
@@ -90,7 +115,7 @@ func (b *builder) buildIP() {
 	if !t.InVRF {
 		b.rule(receive, named(expr.MetaKeyIIFNAME, "lo"), accept())
 		for _, addr := range t.Addresses {
-			b.rule(receive, b.destination(familyOf(addr)), equals(addr.AsSlice()...), goTo(inbound))
+			b.rule(receive, b.destination(familyOf(addr)), equals(addr.AsSlice()...), goTo(b.inbound))
 		}
 	}
 }
@@ -99,14 +124,14 @@ func (t Table) hasAddress(f family) bool {
 	return slices.ContainsFunc(t.Addresses, func(addr netip.Addr) bool { return familyOf(addr) == f })
 }
 
-// policy adds the chains that apply the rules to the packets of the interface.
-func (b *builder) policy() (inbound, outbound *nftables.Chain) {
+// policy adds the chains inbound and outbound.
+func (b *builder) policy() {
 	var peers [netpolicy.Directions][]*nftables.Set
 	for d := range netpolicy.Directions {
 		peers[d] = b.peerMaps(d, b.t.Rules[d])
 	}
-	return b.packets("inbound", netpolicy.Ingress, netpolicy.Egress, b.source, peers),
-		b.packets("outbound", netpolicy.Egress, netpolicy.Ingress, b.destination, peers)
+	b.inbound = b.packets("inbound", netpolicy.Ingress, netpolicy.Egress, b.source, peers)
+	b.outbound = b.packets("outbound", netpolicy.Egress, netpolicy.Ingress, b.destination, peers)
 }
 
 // packets adds the chain for the packets that travel one way. A packet passes if the direction forward allows it, or if

@@ -116,7 +116,7 @@ func (Kernel) Install(netns string, t Table) (Generation, error) {
 }
 
 // update keeps the table's hooks and counters. A packet that is passing the former rules during the transaction still
-// needs their sets, so the new ones get other names, and a second transaction deletes what is no longer used.
+// needs their sets, so the new ones get other names, and a later transaction deletes what is no longer used.
 func (c *conn) update(t Table) (Generation, error) {
 	before, err := c.generation()
 	if err != nil {
@@ -126,7 +126,16 @@ func (c *conn) update(t Table) (Generation, error) {
 	if err != nil {
 		return 0, err
 	}
-	if err := c.commit(t, before); err != nil || len(chains)+len(sets) == 0 {
+	b := c.prepare(t, before)
+	// Newer kernels fill a set of intervals only after the rules of its transaction have taken effect. Those rules
+	// would drop allowed packets meanwhile.
+	if b.sets > 0 {
+		if err := b.commit(); err != nil {
+			return 0, err
+		}
+		before++
+	}
+	if err := b.activate(); err != nil || len(chains)+len(sets) == 0 {
 		return before + 1, err
 	}
 	for _, chain := range chains {
@@ -154,19 +163,7 @@ func recreate(netns string, t Table) (Generation, error) {
 	if _, err := c.ListTableOfFamily(c.table.Name, c.table.Family); err == nil {
 		c.DelTable(c.table)
 	}
-	return before + 1, c.commit(t, before)
-}
-
-func (c *conn) commit(t Table, before Generation) error {
-	b := &builder{conn: c, t: t, suffix: fmt.Sprintf("-g%d", before+1)}
-	if b.build(); b.err != nil {
-		return b.err
-	}
-	err := c.Flush()
-	if errno, ok := errors.AsType[unix.Errno](err); ok {
-		return errno // the library repeats it for each message
-	}
-	return err
+	return before + 1, c.prepare(t, before).activate()
 }
 
 // contents returns the table's named sets, and its chains except for the hooks.
