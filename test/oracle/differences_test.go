@@ -27,6 +27,8 @@ var routeDestination = regexp.MustCompile(`"dst":"([^"]+)"`)
 
 var subnetRoute = regexp.MustCompile(`"dst":"[^"]+/(24|64)"`)
 
+var directRoute = regexp.MustCompile(`dev \S+ via <nil> src [^;]+;`)
+
 // intended recognizes the differences of the manual's list, by their names there.
 var intended = map[string]func(difference) bool{
 	"Cluster traffic": func(d difference) bool {
@@ -79,6 +81,20 @@ var intended = map[string]func(difference) bool{
 			config := a.config()
 			return a.plugin("sbr") != nil && max(strings.Count(config, `"::/0"`), strings.Count(config, "/48")) > 1
 		})
+	},
+	"Order of equal IPv6 routes": func(d difference) bool { // The multipath route itself must be the same.
+		for f, want := range d.plugins {
+			got := d.driver[f]
+			if f.topic != "route" || !strings.Contains(want, "multipath") || want == got ||
+				directRoute.ReplaceAllString(want, "") != directRoute.ReplaceAllString(got, "") {
+				continue
+			}
+			if d.fact == f || d.topic == "lookup" && directRoute.MatchString(d.driver[d.fact]+";") &&
+				netip.MustParsePrefix(f.name).Contains(netip.MustParseAddr(d.name)) {
+				return true
+			}
+		}
+		return false
 	},
 	"One subnet twice": func(d difference) bool {
 		return d.isRouting() && slices.ContainsFunc(d.c.Attachments, func(a *attachment) bool {
