@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
+	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/internal/crdschema/crdtest"
 	"github.com/cilium/networkdriver/internal/multus/manifest"
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
@@ -108,6 +109,10 @@ func TestAPIConvert(t *testing.T) {
 	installCRDsOf := func(release string) {
 		files, err := filepath.Glob("../../api/released/v" + release + "/cilium.io_*.yaml")
 		require.NoError(t, err)
+		// The API server can take five minutes to delete a CRD whose objects nobody has listed yet.
+		for _, crd := range crds.Objects() {
+			kubectl("", "get --raw /apis/cilium.io/v2alpha1/"+crd.Spec.Names.Plural)
+		}
 		kubectl("", "delete -f ../../api/crds")
 		kubectl("", "create -f "+strings.Join(files, ","))
 		kubectl("", "wait --for=condition=Established --timeout=1m crd --all")

@@ -113,6 +113,11 @@ func (r release) installCilium() (spec any) {
 }
 
 func (r release) deleteCRD() {
+	// The API server can take five minutes to delete a CRD whose objects nobody has listed yet.
+	require.Eventually(r, func() bool {
+		_, err := r.cluster.objects.Resource(ciliumNodeResource).List(r.Context(), metav1.ListOptions{})
+		return err == nil
+	}, testTimeout, 50*time.Millisecond)
 	definitions := r.cluster.objects.Resource(definitionResource)
 	require.NoError(r, definitions.Delete(r.Context(), ciliumNodeCRD, metav1.DeleteOptions{}))
 	require.Eventually(r, func() bool {
