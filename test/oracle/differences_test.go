@@ -27,8 +27,6 @@ var routeDestination = regexp.MustCompile(`"dst":"([^"]+)"`)
 
 var subnetRoute = regexp.MustCompile(`"dst":"[^"]+/(24|64)"`)
 
-var directRoute = regexp.MustCompile(`dev \S+ via <nil> src [^;]+;`)
-
 // intended recognizes the differences of the manual's list, by their names there.
 var intended = map[string]func(difference) bool{
 	"Cluster traffic": func(d difference) bool {
@@ -82,15 +80,15 @@ var intended = map[string]func(difference) bool{
 			return a.plugin("sbr") != nil && max(strings.Count(config, `"::/0"`), strings.Count(config, "/48")) > 1
 		})
 	},
-	"Order of equal IPv6 routes": func(d difference) bool { // The multipath route itself must be the same.
+	"Order of equal IPv6 routes": func(d difference) bool {
 		for f, want := range d.plugins {
-			got := d.driver[f]
-			if f.topic != "route" || !strings.Contains(want, "multipath") || want == got ||
-				directRoute.ReplaceAllString(want, "") != directRoute.ReplaceAllString(got, "") {
+			// The driver's dump has the same multipath route, and lacks only the direct route that follows it.
+			multipath, direct, _ := strings.Cut(strings.TrimSuffix(want, ";"), ";")
+			if f.topic != "route" || !strings.HasPrefix(multipath, "multipath") || d.driver[f] != multipath+";" ||
+				!strings.Contains(direct, "via <nil>") || strings.Contains(direct, ";") {
 				continue
 			}
-			if d.fact == f || d.topic == "lookup" && directRoute.MatchString(d.driver[d.fact]+";") &&
-				netip.MustParsePrefix(f.name).Contains(netip.MustParseAddr(d.name)) {
+			if d.fact == f || d.topic == "lookup" && d.plugins[d.fact] == multipath && d.driver[d.fact] == direct {
 				return true
 			}
 		}
