@@ -82,14 +82,18 @@ var intended = map[string]func(difference) bool{
 	},
 	"Order of equal IPv6 routes": func(d difference) bool {
 		for f, want := range d.plugins {
-			// The driver's dump has the same multipath route, and lacks only the direct route that follows it.
+			// The kernel's dump skips a direct route between the hops of a multipath route, so the driver cannot reorder
+			// it. The driver's routes must be the same in all else.
 			multipath, direct, _ := strings.Cut(strings.TrimSuffix(want, ";"), ";")
 			if f.topic != "route" || !strings.HasPrefix(multipath, "multipath") || d.driver[f] != multipath+";" ||
-				!strings.Contains(direct, "via <nil>") || strings.Contains(direct, ";") {
+				!strings.Contains(direct, "via <nil>") {
 				continue
 			}
-			if d.fact == f || d.topic == "lookup" && d.plugins[d.fact] == multipath && d.driver[d.fact] == direct {
-				return true
+			// A lookup must find the direct route, or it could be lost and not just hidden.
+			for lookup, got := range d.driver {
+				if got == direct && d.plugins[lookup] == multipath && (d.fact == f || d.fact == lookup) {
+					return true
+				}
 			}
 		}
 		return false

@@ -87,6 +87,25 @@ func TestRareCases(t *testing.T) {
 	}
 }
 
+// TestPriorityOrdersEqualIPv6Routes follows the manual's advice for the difference "Order of equal IPv6 routes".
+func TestPriorityOrdersEqualIPv6Routes(t *testing.T) {
+	testenv.Privileged(t)
+	c, changed := generate(581, false), 0
+	for _, a := range c.Attachments {
+		for _, route := range a.ipam()["routes"].([]object) {
+			if route["gw"] == nil {
+				route["priority"] = 3000
+				changed++
+			}
+		}
+	}
+	require.NotZero(t, changed)
+	unlisted, listed, err := compare(t, c, nil)
+	require.NoError(t, err)
+	require.Empty(t, unlisted)
+	require.NotContains(t, listed, "Order of equal IPv6 routes")
+}
+
 // TestMistakesAreCaught shows that the generator and the comparison notice a wrong sysctl, route order and table.
 func TestMistakesAreCaught(t *testing.T) {
 	testenv.Privileged(t)

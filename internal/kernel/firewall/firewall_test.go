@@ -129,6 +129,30 @@ func TestInstallRepairsAndKeepsOtherTables(t *testing.T) {
 	require.GreaterOrEqual(t, s.drops(), counted, "an update keeps the counters")
 }
 
+func TestCrashDuringAnUpdateKeepsThePolicy(t *testing.T) {
+	s := newSegment(t, "x/a /outside")
+	pod := s.hosts[0]
+	lines := func() int { return strings.Count(nft(t, pod, "list ruleset"), "\n") }
+	s.enforce(strings.ReplaceAll(onlyPort80, "80", "81"))
+	next := pod.table
+	s.enforce(onlyPort80)
+	clean := lines()
+
+	c, err := dial(pod.netns, next.id())
+	require.NoError(t, err)
+	defer c.close()
+	generation, err := c.generation()
+	require.NoError(t, err)
+	require.NoError(t, c.prepare(next, generation).commit())
+	require.Greater(t, lines(), clean)
+	s.requireAll(outcome("-*, +* * TCP/80"))
+
+	_, err = Kernel{}.Install(pod.netns, next)
+	require.NoError(t, err)
+	s.requireAll(outcome("-*, +* * TCP/81"))
+	require.Equal(t, clean, lines(), "the next update deletes what the crash has left")
+}
+
 func TestUpdatesAreAtomic(t *testing.T) {
 	s := newSegment(t, "x/a /outside")
 	pod, outside := s.hosts[0], s.hosts[1]
