@@ -114,6 +114,21 @@ func TestStaleSwitchEntryIsNoConflict(t *testing.T) {
 	require.Len(t, conflicts, 1)
 }
 
+// Not every kernel's bridge can play that switch. Here a host that ignores unicast frames stands for it.
+func TestModelOfStaleSwitchEntryIsNoConflict(t *testing.T) {
+	a, peer := newSegment(t)
+	conflicts, err := prober.Probe(t.Context(), a, taken[:1])
+	require.NoError(t, err)
+	require.Len(t, conflicts, 1)
+
+	out, err := testenv.Command(t, peer, "nft",
+		"table netdev t { chain c { type filter hook ingress device lan priority 0; meta pkttype host drop; }; }").CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	conflicts, err = prober.Probe(t.Context(), a, taken[:1])
+	require.NoError(t, err)
+	require.Empty(t, conflicts)
+}
+
 func TestProbeFromMacvlan(t *testing.T) {
 	parent, _ := newSegment(t)
 	a := &types.Attachment{NetNS: testenv.NetNS(t), IfName: "sub"}
