@@ -80,17 +80,11 @@ func (a *Agent) report(watch *statedb.WatchSet, health cell.Health) {
 	v.KeepPFs(a.config.Status.Pools)
 	status := v.Status()
 	nodestatus.ExportState(a.metrics.node, false, status.Conditions)
-	if a.session != nil && !a.crds.Lacks(v2alpha1.NodeConfigKind, "status.addressDigest") {
+	if a.session != nil {
 		duplicates, changed := ipam.DuplicatesOf(a.session.keeper.Keeper)
 		watch.Add(changed)
 		digest, unowned := duplicates.Summarize(v.Allocations)
 		status.AddressDigest, status.DuplicateAddresses = digest.String(), unowned
-	}
-	// The writer would otherwise repeat its write, because the stored status differs.
-	if a.crds.Lacks(v2alpha1.NodeConfigKind, "status.problems.vlans") {
-		for i := range status.Problems {
-			status.Problems[i].VLANs = nil
-		}
 	}
 	a.statuses.Update(a.config, status)
 }

@@ -288,10 +288,6 @@ helm install network-driver "$CHART" -n kube-system --set networkDriver.enabled=
 		e.waitDevices(n.Name(), "macvlan-"+lab.Uplink, 1)
 	}
 	e.waitOutdatedCRDs(true)
-	e.mustShell(`kubectl create service loadbalancer web --tcp 80
-kubectl patch service web --subresource=status -p '{"status":{"loadBalancer":{"ingress":[{"ip":"10.77.13.1"}]}}}'`)
-	const balancers = `kubectl get ndnet -o jsonpath='{..conditions[*].message} {..loadBalancerAddresses}'`
-	e.waitForOutput(balancers, "the CRD is outdated")
 	ready, end := e.driverReadiness(), time.Now().Add(outdatedPeriod)
 	require.NotContains(e, ready, "False")
 	e.startAnnotatedPods("upgrade")
@@ -301,15 +297,12 @@ kubectl patch service web --subresource=status -p '{"status":{"loadBalancer":{"i
 	e.mustShell(`helm upgrade network-driver "$CHART" -n kube-system --reset-then-reuse-values \
   --set crds.networkDriver=true --take-ownership --server-side=true --force-conflicts`)
 	e.waitOutdatedCRDs(false)
-	e.waitForOutput(balancers, `["10.77.13.1"]`)
 	e.mustShell(applyPrevious)
 	e.waitOutdatedCRDs(true)
 	e.startAnnotatedPods("rollback")
-	e.waitForOutput(balancers, "the CRD is outdated")
 	require.Equal(e, ready, e.driverReadiness())
 
 	e.deletePodsAndWaitForRelease("upgrade-0", "upgrade-1", "rollback-0", "rollback-1")
-	e.mustShell("kubectl delete service web")
 	e.mustShell(convert + " | kubectl delete --cascade=foreground -f -")
 }
 

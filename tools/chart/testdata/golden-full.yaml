@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 spec:
   maxUnavailable: 1
@@ -29,9 +29,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
   annotations:
     example.com/owner: net
@@ -45,9 +45,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
   annotations:
     example.com/owner: net
@@ -62,9 +62,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 type: Opaque
 ---
@@ -78,9 +78,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "true"
@@ -109,9 +109,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     grafana_dashboard: "1"
   annotations:
     grafana_folder: Network
@@ -1026,9 +1026,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 data:
   debug: "true"
@@ -1059,9 +1059,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -1141,9 +1141,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -1161,9 +1161,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -1191,9 +1191,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [resource.k8s.io]
@@ -1208,9 +1208,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1258,9 +1258,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [cilium.io]
@@ -1327,9 +1327,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1359,9 +1359,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -1406,9 +1406,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1427,9 +1427,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1448,9 +1448,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1470,9 +1470,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1491,9 +1491,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1512,9 +1512,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1533,9 +1533,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1554,9 +1554,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1576,9 +1576,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1600,9 +1600,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [events.k8s.io]
@@ -1619,9 +1619,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [coordination.k8s.io]
@@ -1648,9 +1648,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1670,9 +1670,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1692,9 +1692,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1714,9 +1714,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
 spec:
   clusterIP: None
@@ -1739,9 +1739,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 spec:
   clusterIP: None
@@ -1764,9 +1764,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 spec:
   selector:
@@ -1787,9 +1787,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -2115,9 +2115,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 spec:
   replicas: 3
@@ -2262,9 +2262,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 webhooks:
 - name: multus-annotations.networkdriver.cilium.io
@@ -2329,9 +2329,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
     release: prometheus
 spec:
@@ -2357,9 +2357,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
     release: prometheus
 spec:
@@ -2385,9 +2385,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     release: prometheus
 spec:
   groups:
@@ -2582,9 +2582,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
     release: prometheus
 spec:
@@ -2610,9 +2610,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
     release: prometheus
 spec:
@@ -2639,9 +2639,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2680,9 +2680,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2718,9 +2718,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2768,9 +2768,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2823,9 +2823,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -2893,9 +2893,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -2926,9 +2926,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -2994,9 +2994,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -3368,9 +3368,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3411,9 +3411,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3444,9 +3444,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3484,9 +3484,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -3533,9 +3533,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -3583,9 +3583,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3611,9 +3611,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceslices
@@ -3627,9 +3627,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-nodes
@@ -3643,9 +3643,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-addresses
@@ -3659,9 +3659,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceclaims
@@ -3675,9 +3675,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-classes
@@ -3691,9 +3691,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   policyName: cilium-network-driver-configs
   validationActions: [Deny]
@@ -3706,9 +3706,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-operator
@@ -3722,9 +3722,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   policyName: cilium-network-driver-parameters
   validationActions: [Deny]
@@ -3737,9 +3737,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   policyName: cilium-network-driver-pools
   validationActions: [Warn]
@@ -3752,9 +3752,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   policyName: cilium-network-driver-fixed-addresses
   validationActions: [Warn]
@@ -3767,9 +3767,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   policyName: cilium-network-driver-node-name
   validationActions: [Deny]
@@ -3782,9 +3782,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   policyName: cilium-network-driver-node-name-classes
   paramRef:
@@ -3801,9 +3801,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   policyName: cilium-network-driver-node-name-converted
   paramRef:
@@ -3820,9 +3820,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   policyName: cilium-network-driver-node-name-skipped
   validationActions: [Warn]

@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "false"
@@ -38,9 +38,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -118,9 +118,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -162,9 +162,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -184,9 +184,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -230,7 +230,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: cilium-agent
-        image: "localhost/cilium/network-driver-agent:0.9.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.10.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-agent]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -434,9 +434,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -467,9 +467,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -510,9 +510,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -543,9 +543,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -583,9 +583,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -632,9 +632,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -682,9 +682,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -710,9 +710,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   policyName: cilium-network-driver-configs
   validationActions: [Deny]
@@ -725,9 +725,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   policyName: cilium-network-driver-pools
   validationActions: [Warn]
@@ -740,9 +740,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   policyName: cilium-network-driver-fixed-addresses
   validationActions: [Warn]
@@ -755,9 +755,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   policyName: cilium-network-driver-node-name
   validationActions: [Deny]
@@ -770,9 +770,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   policyName: cilium-network-driver-node-name-classes
   paramRef:
@@ -789,9 +789,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   policyName: cilium-network-driver-node-name-converted
   paramRef:
@@ -808,9 +808,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.9.0-dev"
+    app.kubernetes.io/version: "0.10.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.9.0-dev
+    helm.sh/chart: cilium-network-driver-0.10.0-dev
 spec:
   policyName: cilium-network-driver-node-name-skipped
   validationActions: [Warn]
