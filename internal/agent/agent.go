@@ -124,6 +124,8 @@ type Agent struct {
 	silent *watchable.Value[[]string]
 	// annotations are those of the NodeConfig.
 	annotations watchable.Value[map[string]string]
+	// foreignMounts is the problem with the mounts of other programs in the agent's container, or "".
+	foreignMounts watchable.Value[string]
 
 	checks checkState
 

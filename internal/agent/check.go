@@ -91,6 +91,9 @@ func (a *Agent) CheckNode() nodecheck.Report {
 		degraded := meta.FindStatusCondition(conditions, v2alpha1.ConditionDegraded)
 		r.Add(nodecheck.Error, degraded.Reason, degraded.Message)
 	}
+	if message, _ := a.foreignMounts.Get(); message != "" {
+		r.Add(nodecheck.Warning, nodestatus.ReasonForeignMount, message)
+	}
 	if len(v.NotReady) == 0 && len(v.Advertised) == 0 {
 		r.Add(nodecheck.Warning, "pools", fmt.Sprintf("the node publishes no devices: create a NodeConfig named %s or "+
 			"a ClusterConfig, with a pool whose filter matches them", a.Config.NodeName))

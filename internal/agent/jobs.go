@@ -94,6 +94,7 @@ func (a *Agent) Jobs() []job.Job {
 		a.Job("crd-schemas", a.crds.run),
 		a.Job("node-config-watcher", a.crds.whileUsable(a.configs.Run)),
 		job.OneShot("cluster-cidrs", panics.Guard(a.checkClusterCIDRs)),
+		job.OneShot("foreign-mounts", panics.Guard(a.reportForeignMounts)),
 		a.Job("node-config-status", a.statuses.Run),
 		a.repairJob("link-names", a.repairLinkNames),
 		a.repairJob("nic-owners", a.repairOwners),

@@ -46,6 +46,11 @@ func (a *Agent) report(watch *statedb.WatchSet, health cell.Health) {
 			v.Degraded = append(v.Degraded, *p)
 		}
 	}
+	// A tenant's volume can be the mount, so this does not make the node Degraded.
+	foreignMounts, mountsChanged := a.foreignMounts.Get()
+	if watch.Add(mountsChanged); foreignMounts != "" {
+		v.Notices = append(v.Notices, nodestatus.Problem{Reason: nodestatus.ReasonForeignMount, Message: foreignMounts})
+	}
 	switch {
 	case len(v.NotReady) > 0:
 		health.Degraded(v.NotReady[0].Reason, errors.New(v.NotReady[0].Message))

@@ -40,6 +40,8 @@ until ping -c 1 -W 1 192.0.2.1 >/dev/null; do :; done; exec ping -i 0.2 192.0.2.
 const repliesThroughEth0 = `set -- $(ip -4 -brief address show eth0) && ip route get ` + lab.DHCPServerAddress +
 	` from ${3%/*} | grep -q "dev eth0"`
 
+const readMetadata = "find /var/run/kubernetes.io/dra-device-attributes -type f -exec cat {} +"
+
 const (
 	helmUpgrade = "helm upgrade network-driver ./install/helm/cilium-network-driver -n kube-system " +
 		"--reset-then-reuse-values --set image.tag="
@@ -101,8 +103,13 @@ func TestUpgrade(t *testing.T) {
 	e.startMacvlanPods("old-host", "old-macvlan")
 	e.waitRunning("pinged", "pinger", "old")
 	e.waitForPingReply()
+	metadata := e.mustInPod("pinger", readMetadata)
+	require.Contains(e, metadata, "sriov0")
+	volume := e.stageVolume(first, "upgrade")
 
 	e.replaceAgents(helmUpgrade)
+	require.Empty(e, e.unstage(volume), "the new agent holds another pod's volume")
+	require.Equal(e, metadata, e.mustInPod("pinger", readMetadata))
 	e.waitForJournalBackups()
 	e.deletePods("old") // The new agent releases a device that the old agent prepared.
 	e.vlanPod("new", second, 1002, "exec sleep 1000000")

@@ -41,7 +41,7 @@ type NodeArtifacts struct {
 // nodePackages are the Debian packages in a node's root file system: what
 // kubelet, containerd and the CNI plugins call, and what people and tests use.
 var nodePackages = []string{
-	"bash", "ca-certificates", "coreutils", "dash", "ethtool", "findutils", "grep", "gzip", "hostname",
+	"bash", "ca-certificates", "coreutils", "dash", "e2fsprogs", "ethtool", "findutils", "grep", "gzip", "hostname",
 	"iproute2", "iptables", "iputils-arping", "iputils-ping", "jq", "kmod", "less", "libc-bin", "mawk", "mount",
 	"nftables", "pciutils", "procps", "runc", "sed", "tar", "tcpdump", "util-linux",
 	"pigz", // containerd prefers it to Go's gzip, which unpacks images slowly in emulation
@@ -59,7 +59,7 @@ var extraModules = []string{
 	"8021q", "af_packet_diag", "bonding", "bridge", "br_netfilter", "ipvlan", "macvlan", "tun", "vrf", "vxlan", "nft_compat", "nft_chain_nat", "nft_ct", "nft_masq", "nft_nat", "nft_reject_inet", "nf_nat",
 	"nf_conntrack", "xt_addrtype", "xt_comment", "xt_conntrack", "xt_mark", "xt_MASQUERADE", "xt_nat", "xt_tcpudp", "xt_multiport",
 	"iptable_nat", "iptable_filter", "team", "ifb", "sch_ingress", "cls_bpf", "act_mirred", "vfio_iommu_type1", "xfrm_user", "nlmon",
-	"crc32_generic", "ib_umad", "rdma_rxe", "rdma_ucm", "vhost_net",
+	"crc32_generic", "ib_umad", "rdma_rxe", "rdma_ucm", "vhost_net", "loop",
 	"nf_conntrack_bridge", "nft_meta_bridge",
 	// kube-proxy, portmap and the source check need these.
 	"ip6t_REJECT", "ipt_REJECT", "nf_conntrack_netlink", "nft_fib_inet", "nft_numgen", "nft_reject_ipv4",

@@ -84,7 +84,7 @@ func clusters() []cluster {
 			{name: "kernel", tests: []string{"TestPackagesOnNode", "TestConformanceOnNode", "TestSeedsOnNode"}},
 			// The upgrade leaves the release that the following tests share.
 			{name: "upgrade", inChart: []string{"TestUpgrade"}},
-			{name: "chart", inChart: []string{"TestChart", "TestCheckCommand", "TestVFsFromGit"}},
+			{name: "chart", inChart: []string{"TestChart", "TestCheckCommand", "TestForeignMounts", "TestVFsFromGit"}},
 			{name: "kinds", inChart: []string{"TestChartKinds"}, tests: []string{
 				"TestPhysicalNIC", "TestUnlikeNodes", "TestKeptLink", "TestSharedNIC", "TestSharedNICCapabilities",
 				"TestSubinterfacePath",

@@ -42,15 +42,15 @@ func renderPlatform(t *testing.T, name string, opts Options) *Rendered {
 
 func TestPlatforms(t *testing.T) {
 	hostPaths := map[string][]string{
-		"k3s":       {"/var/lib/rancher/k3s/data/cni", "/var/lib/kubelet/plugins"},
-		"rke2":      {"/opt/cni/bin", "/var/lib/kubelet/plugins"},
-		"k0s":       {"/var/lib/k0s/kubelet/plugins", "/var/lib/k0s/kubelet/plugins_registry"},
-		"microk8s":  {"/var/snap/microk8s/common/var/lib/kubelet/plugins", "/var/snap/microk8s/current/opt/cni/bin"},
+		"k3s":       {"/var/lib/rancher/k3s/data/cni", "/var/lib/kubelet/plugins/networkdriver.cilium.io"},
+		"rke2":      {"/opt/cni/bin", "/var/lib/kubelet/plugins/networkdriver.cilium.io"},
+		"k0s":       {"/var/lib/k0s/kubelet/plugins/networkdriver.cilium.io", "/var/lib/k0s/kubelet/plugins_registry"},
+		"microk8s":  {"/var/snap/microk8s/common/var/lib/kubelet/plugins/networkdriver.cilium.io", "/var/snap/microk8s/current/opt/cni/bin"},
 		"talos":     {"/run/cdi"},
 		"gke-cos":   {"/var/lib/google/cilium-network-driver", "/home/kubernetes/bin"},
 		"openshift": {"/var/lib/cni/bin"},
 
-		"eks-overlay": {"/var/lib/kubelet/plugins"},
+		"eks-overlay": {"/var/lib/kubelet/plugins/networkdriver.cilium.io"},
 	}
 	files, err := os.ReadDir(filepath.Join(chartDir, "platforms"))
 	require.NoError(t, err)

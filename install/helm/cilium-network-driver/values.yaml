@@ -8,7 +8,7 @@ networkDriver:
   enabled: false
 
 # Every `spec.driverName` that the cluster's NodeConfigs use. The admission policies limit the agents to these drivers
-# and validate claim parameters for them.
+# and validate claim parameters for them. The agents mount the kubelet plugin directory of each.
 driverNames:
 - networkdriver.cilium.io
 
@@ -45,7 +45,7 @@ ciliumNodes:
   create: auto
 
 admissionPolicies:
-  # Reject an agent's writes to the objects of other nodes.
+  # Reject an agent's writes to the objects of other nodes. Without it, agents mount all of kubelet's `plugins`.
   agents: true
   # Reject claims, claim templates and DeviceClasses that have invalid parameters.
   parameters: true

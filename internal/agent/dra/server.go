@@ -21,6 +21,7 @@ import (
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
 
+	"github.com/cilium/networkdriver/internal/kernel/mounts"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/panics"
 )
@@ -82,8 +83,28 @@ func (c Config) validate() error {
 	return nil
 }
 
+// checkVisible refuses a driver name whose plugin directory would exist only in the agent's container. Kubelet would
+// get the registration, and then fail each call.
+func (c Config) checkVisible(table mounts.Table) error {
+	registrar, plugin := c.socketPaths()
+	dir := filepath.Dir(plugin)
+	if !table.IsMountPoint(filepath.Dir(registrar)) || table.IsMountPoint(c.KubeletRootDir) ||
+		table.IsMountPoint(filepath.Dir(dir)) || table.IsMountPoint(dir) {
+		return nil
+	}
+	return problem.Errorf("the agent's container does not mount the node's directory %s, so kubelet cannot reach the "+
+		"driver", dir).Fix("add %s to the Helm value driverNames", c.DriverName)
+}
+
 // startServer creates the sockets.
 func (d *Driver) startServer(ctx context.Context) (*server, error) {
+	table, err := mounts.Read()
+	if err != nil {
+		return nil, err
+	}
+	if err := d.config.checkVisible(table); err != nil {
+		return nil, err
+	}
 	registrar, plugin := d.config.socketPaths()
 	for _, dir := range []string{filepath.Dir(registrar), filepath.Dir(plugin)} {
 		if err := os.MkdirAll(dir, 0o750); err != nil {
@@ -96,7 +117,6 @@ func (d *Driver) startServer(ctx context.Context) (*server, error) {
 		statuses: make(chan *registerapi.RegistrationStatus, 16),
 		sockets:  map[string]os.FileInfo{},
 	}
-	var err error
 	s.helper, err = kubeletplugin.Start(klog.NewContext(ctx, logr.FromSlogHandler(d.log.Handler())), s.plugin, append(d.metadata.Options(),
 		kubeletplugin.DriverName(d.config.DriverName),
 		kubeletplugin.NodeName(d.config.NodeName),

@@ -48,6 +48,7 @@ const (
 	ReasonPoolConflict     = problem.ReasonPoolConflict
 	ReasonNotRepresentable = "NotRepresentable"
 	ReasonDeviceFailed     = "DeviceFailed"
+	ReasonForeignMount     = "ForeignMount"
 	ReasonGateFailed       = "ContainerGateFailed"
 	ReasonGateHolds        = "Resolved"
 	ReasonGateNotSeen      = "NotSeen"

@@ -1969,12 +1969,15 @@ spec:
           mountPath: /run/cilium-network-driver
         # The sockets through which kubelet registers the driver and calls it.
         - name: kubelet-plugins
-          mountPath: /data/kubelet/plugins
+          mountPath: /data/kubelet/plugins/networkdriver.cilium.io
+        - name: kubelet-plugins-1
+          mountPath: /data/kubelet/plugins/nics.example.com
         - name: kubelet-registry
           mountPath: /data/kubelet/plugins_registry
         # The runtime's NRI socket. Connecting to a socket works through a read-only mount.
         - name: nri
           mountPath: /run/containerd-nri
+          mountPropagation: HostToContainer
           readOnly: true
         # The CDI spec files of claims whose devices are in their pods.
         - name: cdi
@@ -1982,6 +1985,7 @@ spec:
         # The gate hook, at its host path. The agent adds the hook to containers only while the file exists.
         - name: gate-hook
           mountPath: /usr/libexec/nics
+          mountPropagation: HostToContainer
           readOnly: true
         # The pods' network namespaces. Mount propagation makes those of later pods visible too.
         - name: netns
@@ -2047,8 +2051,12 @@ spec:
           type: DirectoryOrCreate
       - name: kubelet-plugins
         hostPath:
-          path: /data/kubelet/plugins
-          type: Directory
+          path: /data/kubelet/plugins/networkdriver.cilium.io
+          type: DirectoryOrCreate
+      - name: kubelet-plugins-1
+        hostPath:
+          path: /data/kubelet/plugins/nics.example.com
+          type: DirectoryOrCreate
       - name: kubelet-registry
         hostPath:
           path: /data/kubelet/plugins_registry

@@ -300,6 +300,7 @@ spec:
         # The sockets through which kubelet registers the driver and calls it.
         - name: kubelet-plugins
           mountPath: /var/lib/kubelet/plugins
+          mountPropagation: HostToContainer
         - name: kubelet-registry
           mountPath: /var/lib/kubelet/plugins_registry
         # The runtime's NRI socket. Connecting to a socket works through a read-only mount.
@@ -374,7 +375,7 @@ spec:
       - name: kubelet-plugins
         hostPath:
           path: /var/lib/kubelet/plugins
-          type: Directory
+          type: DirectoryOrCreate
       - name: kubelet-registry
         hostPath:
           path: /var/lib/kubelet/plugins_registry

@@ -1,6 +1,7 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 {{- /* Copyright Authors of Cilium */ -}}
 {{- if include "network-driver.enabled" . }}
+{{- $pluginDirs := include "network-driver.pluginDirs" . | fromYaml }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -167,21 +168,27 @@ spec:
         - name: journal-backup
           mountPath: /run/cilium-network-driver
         # The sockets through which kubelet registers the driver and calls it.
-        - name: kubelet-plugins
-          mountPath: {{ .Values.agent.kubeletRootDir }}/plugins
+        {{- range $name, $dir := $pluginDirs }}
+        - name: {{ $name }}
+          mountPath: {{ $dir }}
+          {{- include "network-driver.followUnmounts" (list $ $dir) }}
+        {{- end }}
         - name: kubelet-registry
           mountPath: {{ .Values.agent.kubeletRootDir }}/plugins_registry
         # The runtime's NRI socket. Connecting to a socket works through a read-only mount.
         - name: nri
           mountPath: {{ dir .Values.agent.nriSocketPath }}
+          {{- include "network-driver.followUnmounts" (list . (dir .Values.agent.nriSocketPath)) }}
           readOnly: true
         # The CDI spec files of claims whose devices are in their pods.
         - name: cdi
           mountPath: {{ .Values.agent.cdiSpecDir }}
+          {{- include "network-driver.followUnmounts" (list . .Values.agent.cdiSpecDir) }}
         {{- if .Values.agent.gateHook.enabled }}
         # The gate hook, at its host path. The agent adds the hook to containers only while the file exists.
         - name: gate-hook
           mountPath: {{ .Values.agent.gateHook.hostDir }}
+          {{- include "network-driver.followUnmounts" (list . .Values.agent.gateHook.hostDir) }}
           readOnly: true
         {{- end }}
         # The pods' network namespaces. Mount propagation makes those of later pods visible too.
@@ -232,10 +239,12 @@ spec:
         hostPath:
           path: /run/cilium-network-driver
           type: DirectoryOrCreate
-      - name: kubelet-plugins
+      {{- range $name, $dir := $pluginDirs }}
+      - name: {{ $name }}
         hostPath:
-          path: {{ .Values.agent.kubeletRootDir }}/plugins
-          type: Directory
+          path: {{ $dir }}
+          type: DirectoryOrCreate
+      {{- end }}
       - name: kubelet-registry
         hostPath:
           path: {{ .Values.agent.kubeletRootDir }}/plugins_registry
