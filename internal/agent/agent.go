@@ -38,6 +38,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
+	"github.com/cilium/networkdriver/internal/agent/ciliumvlan"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
 	"github.com/cilium/networkdriver/internal/agent/guids"
@@ -100,6 +101,7 @@ type Params struct {
 	// Kinds are in the order in which their managers start. NetManagers are the node's network managers.
 	Kinds       []device.Kind
 	NetManagers *netmanager.Host
+	Cilium      *ciliumvlan.Node
 	DRA         DRAPlugin
 	NRI         NRIPlugin
 }

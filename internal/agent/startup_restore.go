@@ -64,5 +64,6 @@ func (s *session) readClaims(ctx context.Context) error {
 		return err
 	}
 	s.guard.Assume(pods)
+	s.agent.Cilium.NotePods(pods)
 	return s.Restorer.Restore(ctx, pods)
 }

@@ -16,6 +16,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/cilium/networkdriver/internal/agent"
+	"github.com/cilium/networkdriver/internal/agent/ciliumvlan"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
 	"github.com/cilium/networkdriver/internal/agent/journal"
 	"github.com/cilium/networkdriver/internal/agent/netmanager"
@@ -59,6 +60,7 @@ type parts struct {
 
 	Kinds       []DeviceKind `group:"network-driver-device-kinds"`
 	NetManagers *netmanager.Host
+	Cilium      *ciliumvlan.Node
 	Allocations statedb.RWTable[*tables.DRAAllocation]
 	DRA         agent.DRAPlugin
 	NRI         agent.NRIPlugin
@@ -91,7 +93,7 @@ func addAgent(p Params, own parts) error {
 		Config: config, Logger: p.Logger, DB: p.DB, Clientset: p.Clientset, PriorityClient: p.Prompt,
 		RESTConfig: p.RESTConfig, Metrics: p.Metrics, Shutdowner: p.Shutdowner,
 		Devices: p.Devices, Allocations: own.Allocations, Reports: p.Reports, Journal: p.Journal, Faults: p.Faults,
-		Kinds: kinds, NetManagers: own.NetManagers, DRA: own.DRA, NRI: own.NRI,
+		Kinds: kinds, NetManagers: own.NetManagers, Cilium: own.Cilium, DRA: own.DRA, NRI: own.NRI,
 	})
 	if err != nil {
 		return err

@@ -126,7 +126,8 @@ func (e *T) reachCiliumsLimit() {
 	// The node's own interface for VLAN 20 and four that match the pattern fill Cilium's list.
 	e.waitForOutput("kubectl get ndnc -o jsonpath='{..problems..vlans}'", `{"from":1,"to":2}`, `{"from":21,"to":29}`)
 	for _, vlan := range []int{20, 31, 32, 33} {
-		require.Regexp(e, `ready: \S+ is in the pool \S+\n`, e.createVLAN(vlan, ""))
+		// The node's interface is newer than Cilium's first start, and the others do not exist yet.
+		require.Regexp(e, `ready: \S+ is in the pool .*may drop.*this is a guess`, e.createVLAN(vlan, ""))
 	}
 	e.startOn("five", "node1", "v20", "v31", "v32", "v33")
 	e.waitRunning("five")
@@ -137,13 +138,18 @@ func (e *T) reachCiliumsLimit() {
 	e.startOn("sixth", "node1", "v34")
 	e.waitForEvent("sixth", "would stop Cilium", "bpf.vlanBypass={0}")
 	require.NotContains(e, e.onNode(e.node, "ip link"), lab.Uplink+".34")
-	require.NotContains(e, strings.Join(e.events("five"), "\n"), "DeviceUnhealthy")
+	e.waitForEvent("five", "DeviceUnhealthy", "may drop VLAN 20")
+	require.NotContains(e, strings.Join(e.events("five"), "\n"), "Cilium drops")
 	require.NotContains(e, e.mustShell("kubectl -n kube-system logs daemonset/cilium -c cilium-agent"), "VLAN list is too big")
 
 	value, command := e.printedRemedy(printed)
 	e.setCilium(value)
 	e.mustShell(command + ciliumRolledOut)
 	e.mustShell("kubectl wait pod/sixth --for=condition=Ready --timeout=10m") // Cilium loads a program for each VLAN.
+	e.eventually("the end of all verdicts", func() string {
+		reasons := e.mustShell("kubectl get resourceclaims,ndnc -o jsonpath='{..reason}'")
+		return problemIf(strings.Contains(reasons, "VLAN"), reasons)
+	})
 }
 
 // TestRoutesBesideCilium has a tunnel, kube-proxy replacement and both IP families.

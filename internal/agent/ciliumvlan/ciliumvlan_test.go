@@ -4,23 +4,21 @@
 package ciliumvlan
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
@@ -30,10 +28,7 @@ const (
 	passes, drops  = "", problem.ReasonVLANFiltered
 	guess, refuses = problem.ReasonVLANMaybeFiltered, problem.ReasonVLANLimit
 
-	// These macros are as Cilium 1.20.5 writes them.
-	noVLANs, allVLANs = "return false", "return true"
-	twoVLANs          = "switch (ifindex) { \\\ncase 1: \\\nswitch (vlan_id) { \\\ncase 20: \\\nreturn true; \\\n} \\\n" +
-		"break; \\\ncase 2: \\\nswitch (vlan_id) { \\\ncase 30: \\\nreturn true; \\\n} \\\nbreak; \\\n} \\\nreturn false;"
+	configDir, hostNetwork = "/tmp/cilium/config-map", "net:[1]"
 )
 
 // host models a node whose NIC eth0 has Cilium's program, and whose NIC eth1 has none.
@@ -41,11 +36,9 @@ type host struct {
 	*Node
 	t          *testing.T
 	log        testenv.LogBuffer
-	root       string
 	eth0, eth1 netlink.Link
-	requests   atomic.Int32
-	// status is that of the answers of Cilium's API, unless it is 0.
-	status int
+	// runs counts the starts of Cilium.
+	runs int
 
 	lock     sync.Mutex
 	links    []netlink.Link
@@ -53,12 +46,12 @@ type host struct {
 }
 
 func newHost(t *testing.T) *host {
-	root, err := os.MkdirTemp("", "cilium") // The path of a socket must be short.
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, os.RemoveAll(root)) })
-	h := &host{t: t, root: root}
+	h := &host{t: t}
 	h.Node = New(slog.New(slog.NewTextHandler(&h.log, nil)), false)
-	h.roots, h.proc = []string{filepath.Join(root, "other"), root}, root
+	h.proc = t.TempDir()
+	h.join("thread-self", hostNetwork)
+	// The driver's own agent has the same name and flag.
+	h.process("1", hostNetwork, "root"+configDir+"/vlan-bpf-bypass", "0")
 	h.eth0, h.eth1 = h.add(&netlink.Device{}, "eth0"), h.add(&netlink.Device{}, "eth1")
 	h.programs = []netlink.Link{h.eth0}
 	return h
@@ -94,30 +87,42 @@ func (h *host) addVLANs(parent netlink.Link, ids ...int) (added []netlink.Link) 
 	return added
 }
 
-func (h *host) write(name, content string) {
-	path := filepath.Join(h.root, name)
+func (h *host) write(process, name, content string) {
+	path := filepath.Join(h.proc, process, name)
 	require.NoError(h.t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(content), 0o600)))
 }
 
-func (h *host) writeFiles(bypass, macro string) {
-	h.write(filepath.Join(runDir, configFile), `{"Other": 1, "VLANBPFBypass": [`+bypass+`]}`)
-	h.write(filepath.Join(runDir, headerFile), "#define A 1\n#define VLAN_FILTER(ifindex, vlan_id) "+macro+"\n#define B 2\n")
+func (h *host) join(process, network string) {
+	dir := filepath.Join(h.proc, process, "ns")
+	require.NoError(h.t, errors.Join(os.MkdirAll(dir, 0o700), os.Symlink(network, dir+"/net")))
 }
 
-// start starts Cilium with the values of bpf.vlanBypass and devices.
-func (h *host) start(bypass, devices, macro string) (stop func()) {
-	h.writeFiles(bypass, macro)
-	listener, err := net.Listen("unix", filepath.Join(h.root, runDir, socketFile))
-	require.NoError(h.t, err)
-	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		h.requests.Add(1)
-		w.WriteHeader(cmp.Or(h.status, http.StatusOK))
-		fmt.Fprintf(w, `{"endpoint-list": [{"a": 1}], "environment-variables": ["x:1", "devices:%s"], "policy": `, devices)
-	})}
-	go func() { _ = server.Serve(listener) }()
-	stop = func() { _ = server.Close() }
-	h.t.Cleanup(stop)
-	return stop
+// process adds a process named like Cilium's agent. files are pairs of a name and a content.
+func (h *host) process(pid, network string, files ...string) {
+	h.join(pid, network)
+	defaults := []string{"comm", "cilium-agent\n", "cmdline", "cilium-agent\x00--config-dir=" + configDir + "\x00"}
+	for pair := range slices.Chunk(append(defaults, files...), 2) {
+		h.write(pid, pair[0], pair[1])
+	}
+}
+
+func (h *host) pid() string { return fmt.Sprint(100 + h.runs) }
+
+func (h *host) stop() { require.NoError(h.t, os.RemoveAll(filepath.Join(h.proc, h.pid()))) }
+
+// start starts or restarts Cilium with the values of bpf.vlanBypass and devices. Only its container has its files, and
+// none of them has its list of VLANs.
+func (h *host) start(bypass, devices string, files ...string) {
+	h.stop()
+	h.runs++
+	h.process(h.pid(), hostNetwork, slices.Concat([]string{
+		"root" + configDir + "/vlan-bpf-bypass", bypass, "root" + configDir + "/devices", devices, "root/" + runFile, "{}",
+	}, files)...)
+}
+
+func (h *host) setTime(name string, fromNow time.Duration) {
+	at := time.Now().Add(fromNow)
+	require.NoError(h.t, os.Chtimes(filepath.Join(h.proc, h.pid(), "root", name), at, at))
 }
 
 func (h *host) judge(parent netlink.Link, vlan int) Verdict {
@@ -140,65 +145,95 @@ func (h *host) admit(parent netlink.Link, vlan int) error {
 
 func TestVerdictFollowsTheRunningCilium(t *testing.T) {
 	h := newHost(t)
-	h.requireReasons(h.eth0, map[int]string{0: passes, 30: guess})
-	require.Contains(t, h.judge(h.eth0, 30).Message(30), "this is a guess")
 	h.makesNoGuess = true
-	h.requireReasons(h.eth0, map[int]string{30: passes})
-
-	stop := h.start("", "", noVLANs)
+	h.start("", "")
 	h.requireReasons(h.eth0, map[int]string{0: passes, 30: drops})
 	h.requireReasons(h.eth1, map[int]string{30: passes})
 	require.Equal(t, "Cilium drops VLAN 30 on eth0; to fix it: "+passAll, h.judge(h.eth0, 30).Message(30))
-	require.EqualValues(t, 1, h.requests.Load(), "one request serves a whole run of Cilium")
+	h.stop()
+	h.requireReasons(h.eth0, map[int]string{30: drops})
+}
 
-	// Cilium lists only those bypassed VLANs whose interfaces existed when it compiled its programs.
-	stop()
-	h.addVLANs(h.eth0, 20, 21)
-	stop = h.start("20, 21, 22", "", twoVLANs)
-	h.requireReasons(h.eth0, map[int]string{20: passes, 21: drops, 22: drops, 30: drops})
+func TestRemedyClearsEachVerdict(t *testing.T) {
+	h := newHost(t)
+	h.addVLANs(h.eth0, 10, 11, 12, 13, 14, 15)
+	h.start("", "eth0 eth0.1+")
+	h.requireReasons(h.eth0, map[int]string{10: guess, 16: refuses, 30: drops})
+	require.Contains(t, h.View(h).LimitWarning(), "select 6 VLAN interfaces")
+	h.start("0", "eth0 eth0.1+")
+	h.requireReasons(h.eth0, map[int]string{10: passes, 16: passes, 30: passes})
+	require.Empty(t, h.View(h).LimitWarning())
+	require.NoError(t, h.admit(h.eth0, 16))
+}
 
-	stop()
-	stop = h.start("", "!eth0.4+ eth0.31,eth0.4+ eth0.5+", noVLANs)
-	h.requireReasons(h.eth0, map[int]string{31: passes, 310: drops, 40: drops, 5: passes, 500: passes})
-
-	stop()
-	h.start("0", "", allVLANs)
+// Under Argo CD, the chart cannot look up Cilium's value, so the remedy must include the driver's own.
+func TestRemedyOfAnAgentThatCannotSeeCilium(t *testing.T) {
+	h := newHost(t)
+	h.requireReasons(h.eth0, map[int]string{0: passes, 30: guess})
+	require.Regexp(t, "this is a guess.*agent.ciliumVLANBypass=true.*bpf.vlanBypass", h.judge(h.eth0, 30).Message(30))
+	h.makesNoGuess = true
 	h.requireReasons(h.eth0, map[int]string{30: passes})
 }
 
-func TestWhatTheAgentCannotReadIsAGuess(t *testing.T) {
+// Cilium 1.18 skips an interface without an address, and later versions take it.
+func TestOnlyAProgramShowsThatAPatternHasMatched(t *testing.T) {
 	h := newHost(t)
-	h.addVLANs(h.eth0, 20)
-	h.writeFiles("", noVLANs)
-	h.requireReasons(h.eth0, map[int]string{20: drops, 30: guess})
-	h.writeFiles("", "another(format)")
-	h.requireReasons(h.eth0, map[int]string{20: guess})
+	h.start("", "!eth0.4+ eth0.31,eth0.4+ eth0.5+")
+	h.requireReasons(h.eth0, map[int]string{31: guess, 310: drops, 40: drops, 5: guess, 500: guess})
+	added := h.addVLANs(h.eth0, 31)
+	require.Equal(t, guess, h.judge(h.eth0, 31).Reason)
+	require.Regexp(t, "may drop VLAN 31 on eth0; this is a guess", h.judge(h.eth0, 31).Message(31))
+	h.programs = append(h.programs, added...)
+	h.requireReasons(h.eth0, map[int]string{31: passes})
 }
 
-func TestPatternsOnCiliumsCommandLine(t *testing.T) {
+func TestBypassedVLANPassesIfItsInterfaceIsOlderThanCilium(t *testing.T) {
 	h := newHost(t)
-	h.write(fmt.Sprint(os.Getpid(), "/cmdline"), "cilium-agent\x00--devices\x00eth0.1+\x00--devices=eth1,eth0.2+\x00")
-	h.start("", "", noVLANs)
-	h.requireReasons(h.eth0, map[int]string{10: passes, 20: passes, 30: drops})
+	h.addVLANs(h.eth0, 20, 30)
+	h.add(&netlink.Veth{}, hostInterface)
+	h.addVLANs(h.eth0, 21)
+	h.start("20 21 22", "")
+	h.requireReasons(h.eth0, map[int]string{20: passes, 21: guess, 22: drops, 30: drops})
+}
+
+func TestSourcesOfSettings(t *testing.T) {
+	h := newHost(t)
+	h.start("0", "eth0.3+", "environ", "CILIUM_DEVICES=eth0.4+\x00CILIUM_VLAN_BPF_BYPASS=7\x00", "cmdline",
+		"cilium-agent\x00--devices\x00eth0.1+\x00--devices=eth1,eth0.2+\x00--config-dir\x00"+configDir+"\x00")
+	h.requireReasons(h.eth0, map[int]string{10: guess, 20: guess, 30: drops, 40: drops})
+
+	h.start("0", "")
+	h.setTime(configDir, time.Minute)
+	require.Equal(t, drops, h.judge(h.eth0, 30).Reason, "Cilium has not started with these settings")
+	h.setTime(runFile, 2*time.Minute)
+	h.requireReasons(h.eth0, map[int]string{30: passes})
+}
+
+func TestPodCannotPoseAsCilium(t *testing.T) {
+	for network, want := range map[string]string{"net:[2]": guess, hostNetwork: passes} {
+		h := newHost(t)
+		h.process("2", network, "root"+configDir+"/vlan-bpf-bypass", "0", "root/"+runFile, "{}")
+		h.requireReasons(h.eth0, map[int]string{30: want})
+	}
 }
 
 func TestProgramsBelowTheParent(t *testing.T) {
 	h := newHost(t)
-	h.start("", "", noVLANs)
+	h.start("", "")
 	tagged := h.addVLANs(h.eth0, 40)[0]
-	require.Equal(t, Verdict{drops, "eth0", 40}, h.judge(tagged, 0))
+	require.Equal(t, Verdict{Reason: drops, NIC: "eth0", Tag: 40}, h.judge(tagged, 0))
 	require.Contains(t, h.judge(tagged, 7).Message(7), "VLAN 40 on eth0", "Cilium sees the outer tag")
 
 	bond := h.add(&netlink.Bond{}, "bond0")
 	h.eth1.Attrs().MasterIndex = bond.Attrs().Index
 	h.requireReasons(bond, map[int]string{30: passes})
 	h.programs = append(h.programs, h.eth1)
-	require.Equal(t, Verdict{drops, "eth1", 0}, h.judge(bond, 30))
+	require.Equal(t, Verdict{Reason: drops, NIC: "eth1"}, h.judge(bond, 30))
 }
 
 func TestSixthVLANIsRefused(t *testing.T) {
 	h := newHost(t)
-	stop := h.start("20, 21", "eth0.3+", noVLANs)
+	h.start("20 21", "eth0.3+")
 	h.addVLANs(h.eth0, 20, 40)     // Cilium counts the first.
 	h.addVLANs(h.eth1, 20, 21, 30) // It counts none, because eth1 is not its device.
 	errs := make([]error, 8)
@@ -215,15 +250,8 @@ func TestSixthVLANIsRefused(t *testing.T) {
 	require.NoError(t, errors.Join(h.admit(h.eth0, 41), h.admit(h.eth1, 31)))
 	require.Empty(t, h.View(h).LimitWarning())
 
-	stop()
-	h.writeFiles("20", noVLANs)
-	require.ErrorContains(t, h.admit(h.eth0, 31), "would stop Cilium", "the patterns outlast a restart")
-	require.ErrorContains(t, h.admit(h.eth0, 42), "may still be starting", "the restart may have added a pattern")
-	h.addVLANs(h.eth0, 32)
-	require.Contains(t, h.View(h).LimitWarning(), "Cilium filters by 6 VLAN interfaces")
-	h.writeFiles("0", allVLANs)
-	require.NoError(t, h.admit(h.eth0, 31))
-	require.Empty(t, h.View(h).LimitWarning())
+	h.stop()
+	require.ErrorContains(t, h.admit(h.eth0, 31), "would stop Cilium", "the settings outlast a restart")
 }
 
 func TestGuessOnlyWarnsOfTheSixthVLAN(t *testing.T) {
@@ -237,27 +265,27 @@ func TestGuessOnlyWarnsOfTheSixthVLAN(t *testing.T) {
 }
 
 func TestSixthVLANWaitsForCiliumAfterAReboot(t *testing.T) {
+	labeled := metav1.ObjectMeta{Labels: map[string]string{"k8s-app": "cilium"}}
 	for name, test := range map[string]struct {
 		prepare func(*host)
 		waits   bool
 	}{
 		"not started":        {func(*host) {}, true},
-		"no answer yet":      {func(h *host) { h.writeFiles("", noVLANs) }, true},
-		"started":            {func(h *host) { h.start("", "", noVLANs) }, false},
-		"passes all":         {func(h *host) { h.writeFiles("0", noVLANs) }, false},
+		"started":            {func(h *host) { h.start("", "") }, false},
+		"passes all":         {func(h *host) { h.start("0 6", "") }, false},
 		"running, but apart": {func(h *host) { h.add(&netlink.Veth{}, hostInterface) }, false},
-		"long ago":           {func(h *host) { h.waitingSince = time.Now().Add(-startTime) }, false},
-		"slow answer":        {func(h *host) { h.status = http.StatusInternalServerError; h.start("", "", noVLANs) }, true},
-		"refusal":            {func(h *host) { h.status = http.StatusForbidden; h.start("", "", noVLANs) }, false},
+		"long ago":           {func(h *host) { h.expectedSince = time.Now().Add(-startTime) }, false},
 		"flag":               {func(h *host) { h.makesNoGuess = true }, false},
-		"wrong flag":         {func(h *host) { h.makesNoGuess = true; h.writeFiles("", noVLANs) }, true},
-		"not attached yet":   {func(h *host) { h.start("6", "", noVLANs) }, true},
-		"attached":           {func(h *host) { h.start("6", "", noVLANs); h.programs = h.links[:1] }, false},
-		"not installed":      {func(h *host) { require.NoError(t, os.Remove(filepath.Join(h.root, cniConfigFile))) }, false},
+		"not attached yet":   {func(h *host) { h.start("6", "") }, true},
+		"attached":           {func(h *host) { h.start("6", ""); h.programs = h.links[:1] }, false},
+		"only a tenant's pod": {func(h *host) {
+			h.expectedSince = time.Time{}
+			h.NotePods([]*corev1.Pod{{ObjectMeta: labeled}, {Spec: corev1.PodSpec{HostNetwork: true}}})
+		}, false},
 	} {
 		h := newHost(t)
 		h.programs = nil
-		h.write(cniConfigFile, "{}")
+		h.NotePods([]*corev1.Pod{{ObjectMeta: labeled, Spec: corev1.PodSpec{HostNetwork: true}}})
 		test.prepare(h)
 		for vlan := range maxVLANs {
 			require.NoError(t, h.admit(h.eth0, 1+vlan), name)

@@ -14,8 +14,12 @@ import (
 	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
-// passAll is the remedy for each verdict.
-const passAll = "set Cilium's Helm value bpf.vlanBypass={0}" + ciliumbpf.AndRestart
+const (
+	// passAll is the remedy for each verdict.
+	passAll = "set Cilium's Helm value bpf.vlanBypass={0}" + ciliumbpf.AndRestart
+	// passAllUnread is the remedy for an agent that would not see Cilium's new value.
+	passAllUnread = "set the driver's Helm value agent.ciliumVLANBypass=true, " + passAll
+)
 
 // Verdict says what Cilium does to the frames of a VLAN. The zero value means that they pass.
 type Verdict struct {
@@ -24,6 +28,8 @@ type Verdict struct {
 	// NIC has Cilium's program. Tag is the VLAN that an administrator's interface adds on the way there, or 0.
 	NIC string
 	Tag int
+	// isUnread is true if the agent cannot read Cilium's settings.
+	isUnread bool
 }
 
 // Message returns the cause and the fix. With the VLAN 0, the message suits any network that the verdict concerns.
@@ -39,8 +45,12 @@ func (v Verdict) Message(id int) string {
 		return problem.Sprintf("an interface for %s on %s would stop Cilium, which supports only %d VLAN interfaces "+
 			"on a node", vlan, v.NIC, maxVLANs).Fix(passAll)
 	}
-	return problem.Sprintf("Cilium probably drops %s on %s; this is a guess, because the agent cannot read Cilium's "+
-		"settings", vlan, v.NIC).Fix(passAll)
+	if v.isUnread {
+		return problem.Sprintf("Cilium probably drops %s on %s; this is a guess, because the agent cannot read Cilium's "+
+			"settings", vlan, v.NIC).Fix(passAllUnread)
+	}
+	return problem.Sprintf("Cilium may drop %s on %s; this is a guess, because Cilium's settings allow the VLAN only "+
+		"once Cilium has found its interface", vlan, v.NIC).Fix(passAll)
 }
 
 // Path holds the interfaces with Cilium's program that the frames of a parent pass.
@@ -92,12 +102,13 @@ func (p Path) IsOpen() bool { return len(p.filters) == 0 }
 // Judge returns the verdict on a VLAN, which is 0 for untagged frames. It prefers knowledge to a guess.
 func (p Path) Judge(vlan int) (guess Verdict) {
 	for _, f := range p.filters {
-		verdict := Verdict{p.view.judge(f, cmp.Or(f.tag, vlan)), f.link.Attrs().Name, f.tag}
+		verdict := Verdict{Reason: p.view.judge(f, cmp.Or(f.tag, vlan)), NIC: f.link.Attrs().Name, Tag: f.tag}
 		switch {
 		case verdict.Reason == "":
 		case verdict.Reason != problem.ReasonVLANMaybeFiltered:
 			return verdict
 		case !p.view.node.makesNoGuess:
+			verdict.isUnread = p.view.settings() == nil
 			guess = cmp.Or(guess, verdict)
 		}
 	}
@@ -105,25 +116,18 @@ func (p Path) Judge(vlan int) (guess Verdict) {
 }
 
 func (v *View) judge(f filter, tag int) (reason string) {
-	if tag == 0 {
+	if tag == 0 || v.settings().bypasses(0) {
 		return ""
 	}
-	s, key := v.state(), vlanOnLink{f.link.Attrs().Index, tag}
-	if s.compiled != nil && s.compiled.all {
-		return ""
-	}
-	existing := v.vlans()[key]
+	s, existing := v.settings(), v.vlans()[vlanOnLink{f.link.Attrs().Index, tag}]
 	isNew := existing == nil && f.nameOf != nil
 	switch {
-	case isNew && v.wouldStopCilium(f.link, tag, f.nameOf):
+	case isNew && v.wouldStopCilium(f.link, tag, f.nameOf(tag)):
 		return problem.ReasonVLANLimit
-	case s.compiled != nil && s.compiled.passes[key]:
+	case existing != nil && (v.hasProgram(existing) || s.bypasses(tag) && existing.Attrs().Index < v.firstStart()):
 		return ""
-	// Cilium updates its list as soon as it has a new device.
-	case v.isDevice(existing) && v.counted() <= maxVLANs,
-		isNew && s.devices != nil && len(*s.devices) > 0 && v.wouldSelect(f.nameOf(tag)):
-		return ""
-	case s.compiled == nil, isNew && s.devices == nil:
+	// Cilium 1.18 takes no interface without an address, and no version renews its list for a bypassed VLAN alone.
+	case s == nil, isNew && s.selects(f.nameOf(tag)), existing != nil && (s.bypasses(tag) || v.isDevice(existing)):
 		return problem.ReasonVLANMaybeFiltered
 	}
 	return problem.ReasonVLANFiltered

@@ -12,6 +12,12 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
+// hostInterface exists from Cilium's first start until the node reboots.
+const hostInterface = "cilium_host"
+
+// vlanOnLink is a VLAN of the interface with that index.
+type vlanOnLink struct{ index, vlan int }
+
 // Kernel reads the node's interfaces.
 type Kernel interface {
 	List() ([]netlink.Link, error)
@@ -29,7 +35,9 @@ type View struct {
 	programs map[int]bool
 	links    func() []netlink.Link
 	vlans    func() map[vlanOnLink]netlink.Link
-	state    func() state
+	settings func() *settings
+	// firstStart is the index of hostInterface, or 0. An interface with a lower index is older than Cilium.
+	firstStart func() int
 	// counted is the number of VLAN interfaces that Cilium would put into its list.
 	counted func() int
 }
@@ -42,7 +50,13 @@ func (n *Node) View(k Kernel) *View {
 		v.err = cmp.Or(v.err, err)
 		return links
 	})
-	v.vlans, v.state, v.counted = sync.OnceValue(v.findVLANs), sync.OnceValue(n.read), sync.OnceValue(v.count)
+	v.vlans, v.settings, v.counted = sync.OnceValue(v.findVLANs), sync.OnceValue(n.settings), sync.OnceValue(v.count)
+	v.firstStart = sync.OnceValue(func() int {
+		if i := slices.IndexFunc(v.links(), func(l netlink.Link) bool { return l.Attrs().Name == hostInterface }); i >= 0 {
+			return v.links()[i].Attrs().Index
+		}
+		return 0
+	})
 	return v
 }
 
@@ -80,21 +94,16 @@ func (v *View) findVLANs() map[vlanOnLink]netlink.Link {
 
 func namesOf(l netlink.Link) []string { return append([]string{l.Attrs().Name}, l.Attrs().AltNames...) }
 
-// isDevice reports whether the interface is one of Cilium's devices, or will be one in a moment.
+// isDevice reports whether the interface is one of Cilium's devices, or its settings name it as one.
 func (v *View) isDevice(l netlink.Link) bool {
-	return l != nil && (v.hasProgram(l) || v.wouldSelect(namesOf(l)...))
+	return l != nil && (v.hasProgram(l) || v.settings().selects(namesOf(l)...))
 }
 
-func (v *View) wouldSelect(names ...string) bool {
-	devices := v.state().devices
-	return devices != nil && devices.selects(names...)
-}
-
-// count follows Cilium's function vlanFilterMacros, which also counts 802.1ad interfaces.
+// count includes 802.1ad interfaces, as Cilium does.
 func (v *View) count() (n int) {
 	for _, l := range v.links() {
 		vlan, ok := l.(*netlink.Vlan)
-		if ok && v.isDevice(v.byIndex(vlan.ParentIndex)) && (v.isDevice(l) || v.state().bypasses(vlan.VlanId)) {
+		if ok && v.isDevice(v.byIndex(vlan.ParentIndex)) && (v.isDevice(l) || v.settings().bypasses(vlan.VlanId)) {
 			n++
 		}
 	}
