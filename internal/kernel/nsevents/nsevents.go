@@ -54,7 +54,10 @@ func Open() (*Socket, error) {
 		}
 	}
 	set(unix.SOL_NETLINK, unix.NETLINK_LISTEN_ALL_NSID, 1)
-	set(unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, queueSize)
+	// In a user namespace, the queue cannot exceed net.core.rmem_max. A shorter one only loses events sooner.
+	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, queueSize) != nil {
+		set(unix.SOL_SOCKET, unix.SO_RCVBUF, queueSize)
+	}
 	for _, group := range []int{
 		unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR, unix.RTNLGRP_IPV4_ROUTE,
 		unix.RTNLGRP_IPV6_ROUTE, unix.RTNLGRP_IPV4_RULE, unix.RTNLGRP_IPV6_RULE,
