@@ -144,6 +144,9 @@ func (c routeChange) apply(pod *nic.Place) error {
 		c.route.Flags = unix.RTNH_F_ONLINK
 		err = add(c.route)
 	}
+	if errors.Is(err, unix.EEXIST) && c.action == addOrFail && c.route.Family == netlink.FAMILY_V6 {
+		return addOverLearned(pod, c.route)
+	}
 	return err
 }
 

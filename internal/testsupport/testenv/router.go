@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package testenv
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// AdvertiseRouter sends one router advertisement (RFC 4861, 4.2) from a link-local address of a link, with prefixes for
+// SLAAC. It sends nothing while the link is not ready, so the caller repeats it.
+func AdvertiseRouter(tb testing.TB, netns, link string, from netip.Addr, prefixes ...netip.Prefix) {
+	tb.Helper()
+	const advertisement, prefixOption, onLinkAndAutonomous = 134, 3, 0xc0
+	message := []byte{0: advertisement, 6: 0x10, 15: 0} // The lifetimes are about an hour.
+	for _, p := range prefixes {
+		option := []byte{prefixOption, 4, byte(p.Bits()), onLinkAndAutonomous, 6: 0x10, 10: 0x10, 15: 0}
+		message = append(append(message, option...), p.Addr().AsSlice()...)
+	}
+	_, err := InNetNS(netns, func() (none struct{}, _ error) {
+		found, err := net.InterfaceByName(link)
+		if err != nil {
+			return none, err
+		}
+		fd, err := unix.Socket(unix.AF_INET6, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_ICMPV6)
+		if err != nil {
+			return none, err
+		}
+		defer unix.Close(fd)
+		on := func(a netip.Addr) *unix.SockaddrInet6 {
+			return &unix.SockaddrInet6{Addr: a.As16(), ZoneId: uint32(found.Index)}
+		}
+		err = errors.Join(unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_MULTICAST_HOPS, 255),
+			unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_MULTICAST_LOOP, 0), unix.Bind(fd, on(from)))
+		if err != nil {
+			return none, err
+		}
+		return none, unix.Sendto(fd, message, 0, on(netip.IPv6LinkLocalAllNodes()))
+	})
+	if err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) && !errors.Is(err, unix.ENETUNREACH) {
+		tb.Errorf("advertise a router on %s: %v", link, err)
+	}
+}
