@@ -58,7 +58,7 @@ func TestStatusOfProbes(t *testing.T) {
 	s = attachedStatus(t, network, func(r *tables.DRAAllocation) { r.Probe.Skipped = "no broadcast" })
 	require.Equal(t,
 		"interface net1 is in the pod; its addresses were not probed for duplicates: no broadcast", s.Message)
-	require.NotContains(t, s.conditions(), "UniqueAddresses")
+	require.Len(t, s.conditions(), 1)
 
 	userspace := func(r *tables.DRAAllocation) { r.Config.Userspace = true }
 	require.Contains(t, attachedStatus(t, network, userspace).Message,
@@ -66,4 +66,17 @@ func TestStatusOfProbes(t *testing.T) {
 	network.Detection = v2alpha1.DetectionOff
 	require.NotContains(t, attachedStatus(t, network, userspace).Message, "probed")
 	require.Contains(t, attachedStatus(t, network, func(*tables.DRAAllocation) {}).Data, `"version":7`)
+}
+
+func TestLearnedAddressesAreNoEndpoints(t *testing.T) {
+	s := attachedStatus(t, types.Network{}, func(r *tables.DRAAllocation) {
+		r.Attachment.IPs, r.Attachment.Learned = []string{"192.0.2.5/24"}, []string{"2001:db8::1/64", "fd00::1/64"}
+	})
+	entries, err := configured(applyConfigOf(tables.ClaimRef{}, testDriver, []deviceStatus{s}, nil))
+	require.NoError(t, err)
+	require.Equal(t, []string{"192.0.2.5/24"}, entries[0].NetworkData.IPs)
+	require.True(t, meta.IsStatusConditionTrue(entries[0].Conditions, "LearnedAddresses"))
+	require.Equal(t, "2001:db8::1/64 fd00::1/64", meta.FindStatusCondition(entries[0].Conditions, "LearnedAddresses").Message)
+	read, _ := statusesIn(entries, Owner{Driver: testDriver, Node: testNode})
+	require.Equal(t, []deviceStatus{s}, read, "a restarted agent would write the claim again")
 }

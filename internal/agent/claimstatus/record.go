@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
@@ -22,6 +23,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
 	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/internal/objects/claimdevices"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/truncate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -37,6 +39,8 @@ const (
 	conditionHealthy = "Healthy"
 	// reasonBondDegraded is the reason of a bond member that has failed while another member works.
 	reasonBondDegraded = "BondDegraded"
+	// reasonAdvertised is the only reason of the condition LearnedAddresses.
+	reasonAdvertised = "RouterAdvertisement"
 	// maxMessageLen keeps a condition's message readable; the API allows 32 KiB.
 	maxMessageLen = 1024
 )
@@ -55,12 +59,14 @@ type deviceStatus struct {
 	Policy  deviceHealth
 	// Conflicts is the message of the condition UniqueAddresses, or empty if the entry has no such condition.
 	Conflicts string
-	IfName    string
-	MAC       string
-	IPs       []string
+	// Learned is the message of the condition LearnedAddresses, or empty if the entry has no such condition.
+	Learned string
+	IfName  string
+	MAC     string
+	IPs     []string
 }
 
-// deviceHealth is the content of the condition Healthy or PolicyEnforced. Without a Status, the entry has none.
+// deviceHealth is the content of a condition such as Healthy. Without a Status, the entry has none.
 type deviceHealth struct {
 	Status  metav1.ConditionStatus
 	Reason  string
@@ -144,7 +150,7 @@ func statusOf(row *tables.DRAAllocation, nodeName, bootID, journal string) (devi
 		s.Message = "the pod has moved the interface into a network namespace of its own"
 	case a != nil && a.IfName != "":
 		s.Ready = metav1.ConditionTrue
-		s.Message = fmt.Sprintf("interface %s is in the pod", a.IfName)
+		s.Message, s.Learned = fmt.Sprintf("interface %s is in the pod", a.IfName), strings.Join(a.Learned, " ")
 		if a.Again {
 			s.Message += " again, after it was gone from there: addresses and routes that it had are lost"
 		}
@@ -214,6 +220,8 @@ func statusesIn(entries []resourceapi.AllocatedDeviceStatus, owner Owner) ([]dev
 				s.Policy = deviceHealth{c.Status, c.Reason, c.Message}
 			case conditionUniqueAddresses:
 				s.Conflicts = c.Message
+			case claimdevices.ConditionLearnedAddresses:
+				s.Learned = c.Message
 			default:
 				continue
 			}
@@ -235,31 +243,39 @@ type transition struct {
 // transitions is keyed by the device's key and the condition's type.
 type transitions map[string]transition
 
-// conditions returns the status of each of a device's conditions.
-func (s *deviceStatus) conditions() map[string]metav1.ConditionStatus {
-	conditions := map[string]metav1.ConditionStatus{conditionReady: s.Ready}
-	if s.Health.Status != "" {
-		conditions[conditionHealthy] = s.Health.Status
+// namedCondition is a condition without its transition time.
+type namedCondition struct {
+	kind string
+	deviceHealth
+}
+
+// conditions returns a device's conditions.
+func (s *deviceStatus) conditions() []namedCondition {
+	all := []namedCondition{{conditionReady, deviceHealth{s.Ready, s.Reason, s.Message}}}
+	add := func(isPresent bool, kind string, content deviceHealth) {
+		if isPresent {
+			all = append(all, namedCondition{kind, content})
+		}
 	}
-	if s.Conflicts != "" {
-		conditions[conditionUniqueAddresses] = metav1.ConditionFalse
-	}
-	if s.Policy.Status != "" {
-		conditions[netpolicy.ConditionPolicyEnforced] = s.Policy.Status
-	}
-	return conditions
+	add(s.Health.Status != "", conditionHealthy, s.Health)
+	add(s.Conflicts != "", conditionUniqueAddresses,
+		deviceHealth{metav1.ConditionFalse, reasonDuplicateAddress, s.Conflicts})
+	add(s.Policy.Status != "", netpolicy.ConditionPolicyEnforced, s.Policy)
+	add(s.Learned != "", claimdevices.ConditionLearnedAddresses,
+		deviceHealth{metav1.ConditionTrue, reasonAdvertised, s.Learned})
+	return all
 }
 
 // transitionsOf returns the transition time of each condition. A condition whose status is unchanged keeps its time.
 func transitionsOf(statuses []deviceStatus, before transitions, now time.Time) transitions {
 	after := make(transitions, 2*len(statuses))
 	for _, s := range statuses {
-		for condition, status := range s.conditions() {
-			t, known := before[s.key()+"/"+condition]
-			if !known || t.status != status {
-				t = transition{status, metav1.NewTime(now.Truncate(time.Second))}
+		for _, c := range s.conditions() {
+			t, known := before[s.key()+"/"+c.kind]
+			if !known || t.status != c.Status {
+				t = transition{c.Status, metav1.NewTime(now.Truncate(time.Second))}
 			}
-			after[s.key()+"/"+condition] = t
+			after[s.key()+"/"+c.kind] = t
 		}
 	}
 	return after
@@ -274,39 +290,17 @@ func applyConfigOf(claim tables.ClaimRef, driver string, statuses []deviceStatus
 			WithDriver(driver).
 			WithPool(s.Pool).
 			WithDevice(s.Device).
-			WithData(runtime.RawExtension{Raw: []byte(s.Data)}).
-			WithConditions(metaapply.Condition().
-				WithType(conditionReady).
-				WithStatus(s.Ready).
-				WithReason(s.Reason).
-				WithMessage(s.Message).
-				WithLastTransitionTime(since[s.key()+"/"+conditionReady].at))
+			WithData(runtime.RawExtension{Raw: []byte(s.Data)})
 		if s.Share != "" {
 			entry.WithShareID(string(s.Share))
 		}
-		if s.Health.Status != "" {
+		for _, c := range s.conditions() {
 			entry.WithConditions(metaapply.Condition().
-				WithType(conditionHealthy).
-				WithStatus(s.Health.Status).
-				WithReason(s.Health.Reason).
-				WithMessage(s.Health.Message).
-				WithLastTransitionTime(since[s.key()+"/"+conditionHealthy].at))
-		}
-		if s.Conflicts != "" {
-			entry.WithConditions(metaapply.Condition().
-				WithType(conditionUniqueAddresses).
-				WithStatus(metav1.ConditionFalse).
-				WithReason(reasonDuplicateAddress).
-				WithMessage(s.Conflicts).
-				WithLastTransitionTime(since[s.key()+"/"+conditionUniqueAddresses].at))
-		}
-		if s.Policy.Status != "" {
-			entry.WithConditions(metaapply.Condition().
-				WithType(netpolicy.ConditionPolicyEnforced).
-				WithStatus(s.Policy.Status).
-				WithReason(s.Policy.Reason).
-				WithMessage(s.Policy.Message).
-				WithLastTransitionTime(since[s.key()+"/"+netpolicy.ConditionPolicyEnforced].at))
+				WithType(c.kind).
+				WithStatus(c.Status).
+				WithReason(c.Reason).
+				WithMessage(c.Message).
+				WithLastTransitionTime(since[s.key()+"/"+c.kind].at))
 		}
 		if s.IfName != "" || s.MAC != "" || len(s.IPs) > 0 {
 			network := resourceapply.NetworkDeviceData()

@@ -32,12 +32,6 @@ func (ns *testNS) sysctl(file string) string {
 	return strings.TrimSpace(string(value))
 }
 
-// disableIPv6 disables IPv6 in the namespace. which is "all" or "default".
-func (ns *testNS) disableIPv6(which string) {
-	ns.tb.Helper()
-	ns.setSysctl("ipv6/conf/"+which+"/disable_ipv6", "1")
-}
-
 func withAddresses(policy bool, routes ...types.Route) types.DeviceConfig {
 	return types.DeviceConfig{PodIfName: "net1", Network: "storage", Joined: &types.Network{
 		Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.10/24"), netip.MustParsePrefix("2001:db8::10/64")},
@@ -124,7 +118,7 @@ func TestAddresses(t *testing.T) {
 	require.Empty(t, addrs, "no address of the pod returns to the host")
 }
 
-// Attach writes the sysctls that the network specifies. Its only default is to ignore router advertisements.
+// Attach writes the sysctls that the network specifies. By default, it ignores router advertisements.
 func TestInterfaceSettings(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("v0")
@@ -241,9 +235,9 @@ func TestAddressesFail(t *testing.T) {
 func TestAddressesWithoutIPv6(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("v0")
-	f.pod.disableIPv6("default")
-	f.pod.disableIPv6("all")
-	_, err := f.Attach(f.ctx, f.pod.path, dev, withAddresses(true))
+	config := withAddresses(true)
+	config.InterfaceSysctlIPv6 = map[string]string{"disable_ipv6": "1"}
+	_, err := f.Attach(f.ctx, f.pod.path, dev, config)
 	require.ErrorContains(t, err, "add address 2001:db8::10/64: ")
 	f.host.requireRestored(dev)
 	require.Empty(t, f.pod.names())

@@ -212,8 +212,7 @@ func (m *Mover) bringUp(
 		return err
 	}
 	config = withKeptAddresses(m.log, dev, config)
-	m.copyHostSysctls(pod.NS, attrs.Name, dev, config)
-	if err := m.writeSysctls(pod.NS, attrs.Name, config); err != nil {
+	if err := m.setSysctls(pod, *attrs, dev, config); err != nil {
 		return err
 	}
 	if err := pod.ChangeInPlace(attrs.Index, rtlink.Change{Flags: unix.IFF_UP, Mask: unix.IFF_UP}); err != nil {
@@ -252,12 +251,12 @@ func (m *Mover) describeAttachment(pod *nic.Place, link netlink.Link) (*types.At
 		return nil, err
 	}
 	shown := cmp.Or(guest, link)
-	ips, err := addresses(pod, shown.Attrs().Index)
+	ips, learned, err := addresses(pod, shown.Attrs().Index)
 	if err != nil {
 		return nil, err
 	}
 	att := attachment(pod.NS.Path, shown, ips)
-	att.IfIndex, att.MemberIndex = link.Attrs().Index, memberIndex
+	att.IfIndex, att.MemberIndex, att.Learned = link.Attrs().Index, memberIndex, learned
 	return att, nil
 }
 

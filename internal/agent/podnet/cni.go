@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -24,19 +25,15 @@ import (
 
 // pluginSysctls returns the sysctls that a CNI plugin writes, keyed like the result of [sysctls].
 func pluginSysctls(name string, config types.DeviceConfig) map[string]string {
-	n, files := config.InPod(), map[string]string{}
-	ipv4, ipv6 := "ipv4/conf/"+name+"/", "ipv6/conf/"+name+"/"
-	if slices.ContainsFunc(n.Addresses, func(a netip.Prefix) bool { return a.Addr().Is6() }) {
-		files[ipv6+"disable_ipv6"], files[ipv6+"keep_addr_on_down"] = "0", "1"
-	}
+	n, files := config.InPod(), sysctlsForIPv6(name, config)
 	if len(n.Addresses) == 0 && n.DHCP == nil {
 		return files
 	}
 	switch config.CNI.Plugin {
 	case "macvlan", "ipvlan":
-		files[ipv4+"arp_notify"], files[ipv6+"ndisc_notify"] = "1", "1"
+		maps.Copy(files, notifySysctls(name))
 	case "bridge":
-		files[ipv4+"arp_notify"], files[ipv6+"accept_dad"] = "1", "0"
+		files["ipv4/conf/"+name+"/arp_notify"], files["ipv6/conf/"+name+"/accept_dad"] = "1", "0"
 	}
 	return files
 }

@@ -80,7 +80,7 @@ func checkGuestLease(pod *nic.Place, index int, lease *types.Lease) (bridged boo
 	if guest == nil {
 		return false, err
 	}
-	ips, err := addresses(pod, guest.Attrs().Index)
+	ips, _, err := addresses(pod, guest.Attrs().Index)
 	if err == nil && !slices.Contains(ips, lease.Address.String()) {
 		err = problem.Errorf("the new lease is for %s, but the guest has %v", lease.Address, ips).
 			Fix("restart the virtual machine")

@@ -41,14 +41,19 @@ func hostConfig(dev types.Device) *linkconfig.Config {
 	return linkconfig.FromAddressing(info.Addressing, nil)
 }
 
-// copyHostSysctls gives a link in the pod the sysctls that it had on the host, except those that its configuration
-// sets. A failure is only logged, because a sysctl can depend on other sysctls that only the host has.
-func (m *Mover) copyHostSysctls(ns *netnamespace.Namespace, name string, dev types.Device, config types.DeviceConfig) {
+// keptSysctls returns the sysctls that a link keeps from the host, which are none that its configuration sets.
+func keptSysctls(name string, dev types.Device, config types.DeviceConfig) map[string]string {
 	if !config.KeepAddresses {
-		return
+		return nil
 	}
 	files, configured := hostConfig(dev).PodSysctls(name), sysctls(name, config)
 	maps.DeleteFunc(files, func(file, _ string) bool { return configured[file] != "" })
+	return files
+}
+
+// copyHostSysctls writes the result of [keptSysctls]. A failure is only logged, because a sysctl can depend on other
+// sysctls that only the host has.
+func (m *Mover) copyHostSysctls(ns *netnamespace.Namespace, dev types.Device, files map[string]string) {
 	if len(files) == 0 {
 		return
 	}

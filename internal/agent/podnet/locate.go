@@ -8,8 +8,6 @@ import (
 	"errors"
 	"fmt"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -95,20 +93,4 @@ func (m *Mover) locateInPod(host *nic.Place, netnsPath string, dev types.Device)
 	}
 	att, err := m.describeAttachment(pod, link)
 	return Location{Place: InPod, Attachment: att, NoMaster: link.Attrs().MasterIndex == 0}, err
-}
-
-// addresses returns the link's addresses with their prefix lengths. It omits link-scope addresses, which the kernel
-// generates by itself.
-func addresses(pod *nic.Place, index int) ([]string, error) {
-	addrs, err := pod.Addrs(index)
-	if err != nil {
-		return nil, err
-	}
-	var ips []string
-	for _, a := range addrs {
-		if a.Scope != unix.RT_SCOPE_LINK {
-			ips = append(ips, a.IPNet.String())
-		}
-	}
-	return ips, nil
 }

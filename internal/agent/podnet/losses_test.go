@@ -83,9 +83,11 @@ func TestLinkDownAndUpLosesNothing(t *testing.T) {
 	hints := bySource
 	hints.CNI = &types.CNIConfig{Plugin: "macvlan", SourceRouting: &types.SourceRouting{KeepSubnetRoutes: true}}
 	numbered.Numbered = &types.Numbered{Index: 1}
+	dropping := routedConfig(true)
+	dropping.InterfaceSysctlIPv6 = map[string]string{"keep_addr_on_down": "0"}
 	for name, config := range map[string]types.DeviceConfig{
 		"main table": routedConfig(false), "own table": routedConfig(true), "sbr": bySource, "sbr with hints": hints,
-		"numbered": numbered,
+		"numbered": numbered, "the kernel drops the addresses": dropping,
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := setupLosses(t, config)
@@ -158,7 +160,7 @@ func TestLossWhileTheAgentWasStoppedIsReported(t *testing.T) {
 	f := setupLosses(t, routedConfig(true))
 	f.bounce()
 	f.survey = &Survey{}
-	require.Equal(t, claimdevices.ReasonAddressLost, f.scan().Reason)
+	require.Equal(t, claimdevices.ReasonRouteLost, f.scan().Reason, "the addresses outlast that")
 }
 
 func TestDerivedRouteOfAConvertedNetworkReturns(t *testing.T) {

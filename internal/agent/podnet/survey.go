@@ -39,6 +39,8 @@ type Finding struct {
 	// NeedsRestore is true if the device needs [Survey.Restore]: its link has been down and is up again, or lacks
 	// something else than its attachment says.
 	NeedsRestore bool
+	// IsOutdated is true if the link has another MAC address or other learned addresses than its attachment.
+	IsOutdated bool
 }
 
 // Survey examines the links in pods for the periodic scan. A link that has passed costs no request until the kernel
@@ -83,6 +85,7 @@ type nodeState struct {
 type verdict struct {
 	drift        error
 	needsRestore bool
+	isOutdated   bool
 	// pass is nil unless the link was read completely and needs nothing.
 	pass *pass
 }
@@ -135,7 +138,8 @@ func (s *Survey) Examine(m *Mover, devices []Subject) []Finding {
 	}
 	for link, v := range s.reads.run(reads) {
 		found := &findings[places[link]]
-		if found.Drift, found.NeedsRestore = v.drift, v.needsRestore; v.pass != nil && v.pass.inPod {
+		found.Drift, found.NeedsRestore, found.IsOutdated = v.drift, v.needsRestore, v.isOutdated
+		if v.pass != nil && v.pass.inPod {
 			s.passed[link] = *v.pass
 		}
 	}
@@ -151,11 +155,16 @@ func (s *Survey) stillPasses(last pass, d *Subject) bool {
 
 // read enters a link's pod. The search for misplaced links deals with one that cannot be read.
 func (s *Survey) read(m *Mover, d Subject, current pass) (v verdict) {
-	if d.Config.AllocateOnly {
-		current.node = nil
-		return verdict{pass: &current}
-	}
-	err := m.inPod(d.Attachment.NetNS, func(host, pod *nic.Place) error {
+	err := m.inPod(d.Attachment.NetNS, func(host, pod *nic.Place) (err error) {
+		if current.inPod {
+			if v.isOutdated, err = m.isOutdated(pod, d.Prepared); err != nil {
+				return err
+			}
+		}
+		if d.Config.AllocateOnly {
+			current.node = nil
+			return nil
+		}
 		u, planErr := m.planPrimary(host, pod, d.Device.Link().Kind, d.Attachment.IfIndex)
 		if planErr == nil {
 			v.drift = m.driftOf(u, d.Device, d.Attachment)
@@ -172,7 +181,7 @@ func (s *Survey) read(m *Mover, d Subject, current pass) (v verdict) {
 		}
 		return planErr
 	})
-	if err == nil && v.drift == nil && !v.needsRestore {
+	if err == nil && v.drift == nil && !v.needsRestore && !v.isOutdated {
 		v.pass = &current
 	}
 	return v

@@ -14,11 +14,13 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/util/osthread"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
 )
 
 // sysctls returns the values to write for an interface, keyed by path below /proc/sys/net. The files are used instead
@@ -58,9 +60,26 @@ func sysctls(name string, config types.DeviceConfig) map[string]string {
 	return files
 }
 
+// setSysctls gives a link the sysctls of its configuration, then any others that it keeps from the host, and then the
+// defaults for the rest.
+func (m *Mover) setSysctls(pod *nic.Place, link netlink.LinkAttrs, dev types.Device, config types.DeviceConfig) error {
+	isNew, err := isUnconfigured(pod, link, config)
+	if err != nil {
+		return err
+	}
+	files, kept := sysctls(link.Name, config), keptSysctls(link.Name, dev, config)
+	m.copyHostSysctls(pod.NS, dev, kept)
+	for file, value := range defaultSysctls(link.Name, config) {
+		if isNew && files[file] == "" && kept[file] == "" {
+			files[file] = value
+		}
+	}
+	return m.writeSysctls(pod.NS, link.Name, files, config)
+}
+
 // writeSysctls writes the sysctls of an interface in a network namespace.
-func (m *Mover) writeSysctls(ns *netnamespace.Namespace, name string, config types.DeviceConfig) error {
-	files := sysctls(name, config)
+func (m *Mover) writeSysctls(ns *netnamespace.Namespace, name string, files map[string]string,
+	config types.DeviceConfig) error {
 	// Some sysctls need changes to the pod's other interfaces, which may be arriving at the same time.
 	unlock, err := m.podLocks.Lock(context.Background(), ns.ID)
 	if err != nil {

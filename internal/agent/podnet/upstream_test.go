@@ -16,13 +16,13 @@ import (
 // The parameters of Cilium's own driver work in each IP family and in both. No flag turns a family on or off.
 func TestParametersOfCiliumsDriver(t *testing.T) {
 	const (
-		ipv4 = `"ipv4Addr": "10.1.0.5/24", "interfaceSysctlIPv4": {"arp_notify": "1"}`
+		ipv4 = `"ipv4Addr": "10.1.0.5/24", "interfaceSysctlIPv4": {"arp_filter": "1"}`
 		ipv6 = `"ipv6Addr": "fd01::5/64", "interfaceSysctlIPv6": {"accept_dad": "0"}`
 	)
 	for name, tt := range map[string]struct {
 		parameters           string
 		ips                  []string
-		arpNotify, acceptDAD string
+		arpFilter, acceptDAD string
 	}{
 		"IPv4":       {ipv4, []string{"10.1.0.5/24"}, "1", "1"},
 		"IPv6":       {ipv6, []string{"fd01::5/64"}, "0", "0"},
@@ -48,7 +48,7 @@ func TestParametersOfCiliumsDriver(t *testing.T) {
 				}
 			}
 			require.ElementsMatch(t, tt.ips, usable)
-			require.Equal(t, tt.arpNotify, f.pod.sysctl("ipv4/conf/left/arp_notify"))
+			require.Equal(t, tt.arpFilter, f.pod.sysctl("ipv4/conf/left/arp_filter"))
 			require.Equal(t, tt.acceptDAD, f.pod.sysctl("ipv6/conf/left/accept_dad"))
 			require.Equal(t, "1", f.pod.sysctl("ipv6/conf/eth0/accept_dad"))
 			require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))

@@ -25,6 +25,10 @@ import (
 // ReasonNotPrepared is the reason of the condition Ready for a device that its pod had, and that is not prepared now.
 const ReasonNotPrepared = "NotPrepared"
 
+// ConditionLearnedAddresses is present, and true, while an interface has addresses from SLAAC. Its message lists them,
+// separated by spaces. They are not in networkData.ips, because a pod or a router can choose them.
+const ConditionLearnedAddresses = "LearnedAddresses"
+
 // Reasons of the condition Healthy for what has changed inside the pod.
 const (
 	ReasonInterfaceDown = "InterfaceDown"

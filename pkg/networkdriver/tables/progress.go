@@ -3,6 +3,8 @@
 
 package tables
 
+import "time"
+
 // Progress is zero unless a device's attach is slow or incomplete, or the device is a bond member that has failed.
 type Progress struct {
 	// AttachingTo is the sandbox of an attach that continues in the background.
@@ -13,4 +15,6 @@ type Progress struct {
 	Incomplete bool `json:",omitempty"`
 	// Bypassed is true for a bond member that cannot pass traffic.
 	Bypassed bool `json:",omitempty"`
+	// DescribedAt is when the attachment last followed a change of the link's MAC address or learned addresses.
+	DescribedAt time.Time `json:",omitzero"`
 }

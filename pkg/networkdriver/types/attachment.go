@@ -36,6 +36,8 @@ type Attachment struct {
 	Again bool `json:"again,omitempty"`
 	// IPs are addresses with prefix length, such as 192.0.2.4/24.
 	IPs []string `json:"ips,omitempty"`
+	// Learned are the addresses from SLAAC. A pod or a router can choose them, so they only inform.
+	Learned []string `json:"learned,omitempty"`
 	// Loss is what the interface lacks of the configuration that the agent gave it.
 	Loss Loss `json:"loss,omitzero"`
 }

@@ -32,13 +32,22 @@ func (h *Host) Attach(ctx context.Context, netns string, dev types.Device, link 
 func (h *Host) attachWithUndo(
 	ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig, undo func(),
 ) (*types.Attachment, error) {
-	if !config.AllocateOnly {
-		a, err := podnet.AttachWithUndo(ctx, h.Mover, netns, dev, link, config, undo)
-		if err == nil && a.IfIndex != 0 && config.InPod() != nil {
-			h.survey.Attached(h.Mover, a)
-		}
-		return a, err
+	var a *types.Attachment
+	var err error
+	if config.AllocateOnly {
+		a, err = h.findTaken(ctx, netns, dev)
+	} else if a, err = podnet.AttachWithUndo(ctx, h.Mover, netns, dev, link, config, undo); err == nil &&
+		a.IfIndex != 0 && config.InPod() != nil {
+		h.survey.Attached(h.Mover, a)
 	}
+	if err != nil {
+		return nil, err
+	}
+	return podnet.WithGivenAddresses(a, types.Prepared{Device: dev, Config: config}), nil
+}
+
+// findTaken describes the link that a CNI plugin has moved into the pod.
+func (h *Host) findTaken(ctx context.Context, netns string, dev types.Device) (*types.Attachment, error) {
 	seen, err := h.Locate(ctx, netns, dev)
 	if err == nil && seen.Place != podnet.InPod {
 		err = errNotTaken

@@ -244,9 +244,7 @@ func (e *Executor) locate(ctx context.Context, m *move, sandboxes []Sandbox) (in
 			return false, nil // a failed attach could not take the link out again
 		}
 		if seen.Place == podnet.InPod {
-			again := attachedTo(m.row, s.ID) && m.row.Attachment.Again
-			m.now.Attachment = s.holds(seen.Attachment)
-			m.now.Attachment.Again = again
+			e.recordLink(m, s, seen.Attachment)
 			return true, nil
 		}
 		looked = true

@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// The router hears only announcements: it keeps its neighbors for ten minutes, and the pod sends it nothing else.
+func TestRouterLearnsNewMAC(t *testing.T) {
+	const changed = "02:00:00:00:00:77"
+	for name, c := range map[string]struct {
+		kind   string
+		change func(*lanFixture)
+	}{
+		"the pod changes it":    {"macvlan", func(f *lanFixture) { f.pod.ip("link set net1 address " + changed) }},
+		"the parent changes it": {"ipvlan", func(f *lanFixture) { f.host.ip("link set nic address " + changed) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := setupLAN(t)
+			f.attach(c.kind, withAddresses(false))
+			f.requireRouterFollows(func() { c.change(f) }, changed)
+		})
+	}
+	t.Run("the parent fails over", func(t *testing.T) {
+		f := setupLAN(t)
+		f.requireKind(bondOf(types.DeviceConfig{Bond: &types.Bond{}, PodIfName: "bond"}, 1500))
+		// Both of the bond's members lead to the router, which has its addresses on a bridge.
+		f.neighbor.ip("link delete lan", "link add lan up address 02:00:00:00:00:01 type bridge",
+			"address add 192.0.2.1/24 dev lan", "address add 2001:db8::1/64 dev lan")
+		f.host.ip("link set bond name nic", "link add first type veth peer name port1 netns "+f.neighbor.path,
+			"link add second address "+changed+" type veth peer name port2 netns "+f.neighbor.path)
+		f.neighbor.ip("link set port1 up master lan", "link set port2 up master lan")
+		f.host.ip("link set nic up", "link set first master nic", "link set second master nic")
+		f.attach("ipvlan", withAddresses(false))
+		f.requireRouterFollows(func() { f.neighbor.ip("link set port1 down") }, changed)
+	})
+}
+
+func (f *lanFixture) requireRouterFollows(change func(), mac string) {
+	f.tb.Helper()
+	router := f.neighbor.link("lan").Attrs().Index
+	f.neighbor.setSysctl("ipv4/neigh/lan/locktime", "0") // A real change comes more than a second after the last one.
+	for family, pod := range map[string]string{"ipv4": lan4.podLAN, "ipv6": lan6.podLAN} {
+		f.neighbor.setSysctl(family+"/neigh/lan/base_reachable_time_ms", "1200000")
+		f.pod.setSysctl(family+"/neigh/net1/delay_first_probe_time", "600")
+		connect(f.neighbor, "", f.pod, pod)
+		require.Equal(f.tb, f.attached.MAC, f.neighbor.neighbour(router, pod))
+	}
+	change()
+	for _, pod := range []string{lan4.podLAN, lan6.podLAN} {
+		require.Eventually(f.tb, func() bool { return f.neighbor.neighbour(router, pod) == mac },
+			10*time.Second, 10*time.Millisecond, "the router still has the old MAC address of %s", pod)
+		connect(f.neighbor, "", f.pod, pod)
+	}
+}
+
+func TestDefaultSysctls(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*types.DeviceConfig)
+		want   string
+	}{
+		"a network": {func(*types.DeviceConfig) {}, "111"},
+		"the claim's sysctls": {func(c *types.DeviceConfig) {
+			c.InterfaceSysctlIPv4 = map[string]string{"arp_notify": "0"}
+			c.InterfaceSysctlIPv6 = map[string]string{"keep_addr_on_down": "0"}
+		}, "010"},
+		"a virtual machine":  {func(c *types.DeviceConfig) { c.Guest = types.GuestWithPodNetwork }, "000"},
+		"a migration target": {func(c *types.DeviceConfig) { c.Silent = true }, "000"},
+		"the plugin vlan":    {func(c *types.DeviceConfig) { c.CNI = &types.CNIConfig{Plugin: "vlan"} }, "001"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f, config := setupLAN(t), withAddresses(false)
+			c.change(&config)
+			f.attach("macvlan", config)
+			require.Equal(t, c.want, f.pod.defaultSysctls())
+		})
+	}
+}
+
+func (ns *testNS) defaultSysctls() string {
+	return ns.sysctl("ipv4/conf/net1/arp_notify") + ns.sysctl("ipv6/conf/net1/ndisc_notify") +
+		ns.sysctl("ipv6/conf/net1/keep_addr_on_down")
+}
+
+// An attach in two steps, as for an address probe, sets the defaults. One more, as for a returning member of a bond,
+// leaves what the pod or an earlier release has set.
+func TestRunningPodKeepsItsSysctls(t *testing.T) {
+	f := setupLAN(t)
+	f.pod.setSysctl("ipv6/conf/default/disable_ipv6", "1")
+	f.attach("macvlan", types.DeviceConfig{PodIfName: "net1", Network: "storage", Joined: &types.Network{}})
+	again := func() {
+		_, err := f.Attach(f.ctx, f.pod.path, f.dev, withAddresses(false))
+		require.NoError(t, err)
+	}
+	again()
+	require.Equal(t, "111", f.pod.defaultSysctls())
+	connect(f.neighbor, "", f.pod, lan6.podLAN)
+
+	f.pod.setSysctl("ipv4/conf/net1/arp_notify", "0")
+	again()
+	require.Equal(t, "011", f.pod.defaultSysctls())
+}
