@@ -120,6 +120,8 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 		left, isSkipped := skipped[row.Inventoried()]
 		switch {
 		case inventoried[row.Inventoried()]:
+		case left.Cause == types.CauseLinkMissing && isShare(row) && row.Error == "":
+			// Only the parent's name is missing. A share is deleted with its parent, and then has an error.
 		case left.Cause != "":
 			s.add(name, types.Fault{Cause: left.Cause, Of: left.Of, Message: left.Reason})
 		case row.Releasing: // the interface may be in the middle of being recreated

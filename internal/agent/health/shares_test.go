@@ -79,3 +79,23 @@ func TestNewShareDoesNotQueryOthers(t *testing.T) {
 		require.Len(t, w.causes(), shares)
 	})
 }
+
+// After a restart of the agent, the first scan misses a renamed parent before it can find the shares on that parent.
+func TestMissingNameIsNoFaultOfAWorkingShare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		txn := w.db.WriteTxn(w.allocations)
+		for name, failure := range map[string]string{"nic-0": "", "nic-1": "there is no such interface"} {
+			_, _, err := w.allocations.Insert(txn, &tables.DRAAllocation{
+				DeviceName: name, Manager: types.DeviceManagerTypeSRIOV, Pool: "pool", Error: failure,
+				PreparedDevice: shareOfNIC{&inventorytest.Device{Name: name, Manager: types.DeviceManagerTypeSRIOV}},
+			})
+			require.NoError(t, err)
+		}
+		txn.Commit()
+		w.publish(nil, types.Skipped{Device: "nic", Cause: types.CauseLinkMissing, Of: types.OfPF, Reason: "gone"})
+		w.run()
+		time.Sleep(2 * debounceDelay)
+		require.Equal(t, map[string][]string{"nic-1": {"LinkMissing"}}, w.causes())
+	})
+}

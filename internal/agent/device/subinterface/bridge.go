@@ -96,11 +96,21 @@ func bridgeFault(bridge *netlink.LinkAttrs, uplinks []netlink.Link) (fault types
 	return fault, found
 }
 
+// findBridge returns the interface with the name of the port's bridge, or nil. If none has that name, the bridge of the
+// port's end on the host was renamed, because a deleted bridge releases its ports. end may be nil.
+func (p port) findBridge(h *rtlink.Conn, end netlink.Link) (netlink.Link, error) {
+	named, err := h.ByName(p.placement.Parent)
+	if named != nil || err != nil || end == nil || end.Attrs().MasterIndex == 0 {
+		return named, err
+	}
+	return h.ByIndex(end.Attrs().MasterIndex)
+}
+
 // ensureBridge returns the port's bridge, which it creates or completes if the bridge is the driver's. The caller must
-// hold the lock of the parents until the bridge has the port.
-func (p port) ensureBridge(h *rtlink.Conn) (*netlink.Bridge, error) {
+// hold the lock of the parents until the bridge has the port. end is the port's end on the host, or nil.
+func (p port) ensureBridge(h *rtlink.Conn, end netlink.Link) (*netlink.Bridge, error) {
 	name := p.placement.Parent
-	l, err := h.ByName(name)
+	l, err := p.findBridge(h, end)
 	if err == nil && l == nil && p.placement.Mode == modeCreate {
 		if err := h.Add("bridge", name, unfinishedGroup); err != nil {
 			return nil, fmt.Errorf("create the bridge %s: %w", name, err)

@@ -65,8 +65,13 @@ func (o *observedPort) read(h *rtlink.Conn, uplinks func() (map[int][]netlink.Li
 		return err
 	}
 	o.own = bridgeport.Port{Conn: h, Index: o.end.Attrs().Index}
-	master, err := h.ByIndex(o.end.Attrs().MasterIndex)
-	if b, ok := master.(*netlink.Bridge); ok && (o.placement == nil || hasName(b.Attrs(), o.placement.Parent)) {
+	var bridge netlink.Link
+	if o.placement == nil {
+		bridge, err = h.ByIndex(o.end.Attrs().MasterIndex)
+	} else {
+		bridge, err = o.findBridge(h, o.end)
+	}
+	if b, ok := bridge.(*netlink.Bridge); ok && b.Index == o.end.Attrs().MasterIndex {
 		var byBridge map[int][]netlink.Link
 		byBridge, err = uplinks()
 		o.bridge, o.uplinks = b, byBridge[b.Index]

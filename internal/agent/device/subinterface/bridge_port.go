@@ -138,7 +138,7 @@ func (p port) onBridge(ctx context.Context, change func(*rtlink.Conn, *netlink.B
 	if err != nil {
 		return err
 	}
-	bridge, err := p.ensureBridge(h)
+	bridge, err := p.ensureBridge(h, end)
 	if err != nil {
 		return err
 	}
