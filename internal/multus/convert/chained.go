@@ -19,8 +19,9 @@ import (
 
 // readChainedPlugin reads a CNI plugin that changes the interface of the main plugin.
 func (a *attachment) readChainedPlugin(f *fields) {
-	switch plugin := f.text("type"); {
-	case plugin == "tuning" || plugin == "cnv-tuning":
+	plugin := f.text("type")
+	switch f.plugin = strings.TrimPrefix(plugin, "cnv-"); {
+	case f.plugin == "tuning":
 		a.readTuning(f)
 	case plugin == "sbr":
 		a.readSourceRouting(f)

@@ -92,6 +92,9 @@ func (c *converter) checkBindingPlugins(w *workload) {
 	}
 }
 
+// serviceNetworkAnnotation puts a Service on a network for the proxy of multus-service.
+const serviceNetworkAnnotation = "k8s.v1.cni.cncf.io/service-network"
+
 // noteReferences reports an object that is no workload but names a network, such as Longhorn's storage network or
 // KubeVirt's migration network. Its controller may create annotated pods.
 func (c *converter) noteReferences(o manifest.Object) (found bool) {
@@ -100,6 +103,9 @@ func (c *converter) noteReferences(o manifest.Object) (found bool) {
 		return false
 	}
 	names := map[string]bool{}
+	if name := o.Text("metadata", "annotations", serviceNetworkAnnotation); name != "" {
+		names[advice.Word(name)] = true
+	}
 	walk(o.Content, func(m map[string]any) bool {
 		for key, value := range m {
 			items, isList := value.([]any)
@@ -114,11 +120,18 @@ func (c *converter) noteReferences(o manifest.Object) (found bool) {
 		}
 		return true
 	})
-	if len(names) > 0 {
+	networks := strings.Join(slices.Sorted(maps.Keys(names)), ", ")
+	switch kind := o.Text("kind"); {
+	case len(names) == 0, slices.Contains([]string{"Endpoints", "EndpointSlice", "Event"}, kind):
+		return false // These only report what other objects have.
+	case kind == "Service" && o.Text("apiVersion") == "v1":
+		c.newSource(describe(o)).remarkf("the driver gives it no virtual IP on the network %s, so it depends on its own "+
+			"proxy; to replace it, use a headless Service, as Documentation/networks/addresses.md#services shows", networks)
+	default:
 		c.newSource(describe(o)).remarkf("it names the network %s, but the summary lacks the pods that it may create; "+
-			"to have them checked, include one", strings.Join(slices.Sorted(maps.Keys(names)), ", "))
+			"to have them checked, include one", networks)
 	}
-	return len(names) > 0
+	return true
 }
 
 // namesAttachment accepts NAMESPACE/NAME in any field, and a bare name only in a field that is about networks.

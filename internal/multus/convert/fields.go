@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/multus/manifest"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/util/strictjson"
 )
 
 // source collects what the report says about one object of the input.
@@ -77,6 +78,8 @@ type fields struct {
 	read   map[string]bool
 	// foldCase is set inside embedded JSON, whose readers ignore the case of keys.
 	foldCase bool
+	// plugin is the CNI or IPAM plugin that reads the mapping, or "". The mappings in its lists inherit it.
+	plugin string
 }
 
 func (s *source) open(path string, values map[string]any, foldCase bool) *fields {
@@ -113,6 +116,13 @@ func (f *fields) drop(key, reason string) {
 	}
 }
 
+// ineffective reports a field that is set, and that has no effect before the conversion either.
+func (f *fields) ineffective(key, reason string) {
+	if f.has(key) {
+		f.source.remarkf("%s: ignored: %s", f.pathOf(key), reason)
+	}
+}
+
 func (f *fields) fail(key, format string, args ...any) {
 	f.source.failf("%s: %s", f.pathOf(key), fmt.Sprintf(format, args...))
 }
@@ -127,24 +137,6 @@ func (f *fields) ignore(keys ...string) {
 // unreadKeys returns the keys that have a value and that nothing has read.
 func (f *fields) unreadKeys() []string {
 	return slices.DeleteFunc(f.keys(), func(key string) bool { return f.read[key] || isEmpty(f.values[key]) })
-}
-
-func (f *fields) noteUnread() {
-	asked := slices.Sorted(maps.Keys(f.read))
-	for _, key := range f.unreadKeys() {
-		reason := "the driver has no such setting"
-		if i := slices.IndexFunc(asked, func(known string) bool {
-			return f.values[known] == nil && simplify(known) == simplify(key)
-		}); i >= 0 {
-			reason = "the field is unknown; did you mean " + asked[i] + "?"
-		}
-		f.dropped(key, "%s", reason)
-	}
-}
-
-// simplify removes the differences between a key and its usual misspellings.
-func simplify(key string) string {
-	return strings.TrimSuffix(strings.ReplaceAll(strings.ToLower(key), "_", ""), "s")
 }
 
 func isEmpty(value any) bool {
@@ -294,6 +286,7 @@ func (f *fields) mappings(key string, items []any, foldCase bool) []*fields {
 	children := make([]*fields, len(items))
 	for i, item := range items {
 		children[i] = f.mapping(fmt.Sprintf("%s[%d]", key, i), item, foldCase)
+		children[i].plugin = f.plugin
 	}
 	return children
 }
@@ -302,16 +295,17 @@ func (f *fields) mappings(key string, items []any, foldCase bool) []*fields {
 func (f *fields) embedded(key string) *fields {
 	var value any
 	if text := f.rawText(key); text != "" {
-		value = f.parseJSON(key, text)
+		value = f.parseJSON(key, "", text, "")
 	}
 	return f.mapping(key, value, true)
 }
 
-func (f *fields) parseJSON(key, text string) any {
-	values, err := manifest.DecodeJSON([]byte(text))
+// parseJSON parses a field's text, around which its reader puts before and after.
+func (f *fields) parseJSON(key, before, text, after string) any {
+	values, err := manifest.DecodeJSON([]byte(before + text + after))
 	switch {
 	case err != nil:
-		f.fail(key, "is not valid JSON: %v", err)
+		f.fail(key, "is not valid JSON: %v", strictjson.WithPosition(err, before, text))
 	case len(values) != 1:
 		f.fail(key, "must have one JSON value")
 	default:

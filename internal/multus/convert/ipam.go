@@ -43,10 +43,11 @@ type subnet struct {
 }
 
 func (c *converter) readIPAM(a *attachment, f *fields) {
-	switch a.ipam = f.text("type"); a.ipam {
+	a.ipam = f.text("type")
+	switch f.plugin = a.ipam; a.ipam {
 	case "":
 		for _, key := range f.keys() {
-			f.drop(key, "an IPAM section without a type has no effect")
+			f.ineffective(key, "an IPAM section without a type has no effect")
 		}
 		return
 	case ipamHostLocal:

@@ -5,6 +5,7 @@ package convert
 
 import (
 	"fmt"
+	"slices"
 
 	resourceapi "k8s.io/api/resource/v1"
 
@@ -34,12 +35,29 @@ func (c *converter) hostOf(a *attachment) *pool {
 func (c *converter) addGuest(a *attachment, host *pool) {
 	a.resource, _ = c.resource(a.ownPool.resourceKey)
 	a.resource.host, a.resource.driver = c.resources[host.resourceKey], host.class.driver
+	// A pod may reserve the device with the host's limit. The webhook must replace that, or the pod would claim two.
+	a.resourceName = host.resourceKey
 	a.resource.address, _ = devicematch.ParsePCIAddress(a.ownPool.filter.PciAddrs[0]) // The host lists it.
 	if a.takesAnyNIC() {
 		c.includePhysicalNICs(host)
 	}
 	a.source.remarkf("its device is in the pool of %s, so it waits while a pod of that resource has the device",
 		host.resourceKey)
+}
+
+// doubtSecondDevice reports a workload whose limit may have reserved the device that one of its networks names.
+func (c *converter) doubtSecondDevice(w *workload, limit string) {
+	for _, a := range w.attachments {
+		if a == nil || a.ownPool == nil || !a.ownPool.isNamedDevice() || a.resourceName != "" {
+			continue
+		}
+		if slices.ContainsFunc(c.pools, func(p *pool) bool {
+			return p.resourceKey == c.findResource(limit) && overlapOf(p.filter, a.ownPool.filter) != overlapsNone
+		}) {
+			w.doubts = append(w.doubts, fmt.Sprintf("its limit %s now claims a device besides that of the network %s; "+
+				"if the limit only reserves that device, remove it", limit, a.name.Name))
+		}
+	}
 }
 
 // completeGuests gives each guest the pools that its host has got.

@@ -51,7 +51,7 @@ func (c *converter) readVFNetwork(a *attachment, spec *fields) {
 	a.readMainCapabilities(spec.embedded("capabilities"))
 	spec.ignore("logLevel", "logFile")
 	// The operator pastes this text into a JSON list.
-	chain, _ := spec.parseJSON("metaPlugins", "["+spec.rawText("metaPlugins")+"]").([]any)
+	chain, _ := spec.parseJSON("metaPlugins", "[", spec.rawText("metaPlugins"), "]").([]any)
 	for _, f := range spec.mappings("metaPlugins", chain, true) {
 		a.readChainedPlugin(f)
 	}

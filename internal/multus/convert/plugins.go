@@ -28,8 +28,9 @@ const (
 // readMainPlugin reads the CNI plugin that provides the interface.
 func (c *converter) readMainPlugin(a *attachment, f *fields) {
 	a.setPlugin(f.text("type"))
+	f.plugin = a.plugin
 	if a.takesAnyNIC() {
-		f.drop("mtu", "the plugin ignores it; chain tuning")
+		f.ineffective("mtu", "the plugin ignores it too; chain tuning")
 	} else {
 		a.spec.MTU = f.number("mtu")
 	}
@@ -58,7 +59,7 @@ func (c *converter) readMainPlugin(a *attachment, f *fields) {
 		a.otherResource, a.resourceName = a.resourceName, ""
 	}
 	if a.ignoresMAC || a.plugin == pluginBridge {
-		f.drop("mac", "the plugin ignores it")
+		f.ineffective("mac", "the plugin ignores it too")
 	} else {
 		a.readMAC(f)
 	}

@@ -170,6 +170,9 @@ func (p *pool) vfCounts(sriov *v2alpha1.SRIOVDeviceManagerConfig) (counts []int3
 
 // judgeSupply looks for a group of nodes on which each of the workload's resources can get a device.
 func (c *converter) judgeSupply(w *workload) {
+	for _, limit := range w.limits {
+		c.doubtSecondDevice(w, limit)
+	}
 	needed, worksWithPF := c.resourcesOf(w)
 	best := shortage{isEmptyPool, "no node has the pools of all its resources; give them a common nodeSelector"}
 	if c.lacksCombinations {

@@ -15,6 +15,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/cilium/networkdriver/internal/util/strictjson"
 )
 
 const (
@@ -118,12 +120,14 @@ func splitName(text string) types.NamespacedName {
 
 // parseJSONForm parses a list of objects, or a single object.
 func parseJSONForm(text string) ([]Selection, error) {
+	var before, after string
 	if strings.HasPrefix(text, "{") {
-		text = "[" + text + "]"
+		before, after = "[", "]"
 	}
 	var elements []map[string]json.RawMessage
-	if err := json.Unmarshal([]byte(text), &elements); err != nil {
-		return nil, fmt.Errorf(`it is not a JSON list such as [{"name": "storage"}]: %w`, err)
+	if err := json.Unmarshal([]byte(before+text+after), &elements); err != nil {
+		return nil, fmt.Errorf(`it is not a JSON list such as [{"name": "storage"}]: %w`,
+			strictjson.WithPosition(err, before, text))
 	}
 	selections := make([]Selection, len(elements))
 	for i, element := range elements {
