@@ -609,6 +609,11 @@ spec:
                   description: CiliumNetworkDriverDevicePoolConfig describes one pool
                     of devices.
                   properties:
+                    allowSharedRDMA:
+                      description: |-
+                        allowSharedRDMA allows claims for the RDMA devices of the pool's VFs and physical NICs while the kernel is in its
+                        default RDMA mode, shared, in which it does not keep a pod from opening another pod's device.
+                      type: boolean
                     allowVFIO:
                       description: |-
                         allowVFIO allows the driver vfio-pci for the pool's physical NICs. If filter.drivers names vfio-pci, the pool also

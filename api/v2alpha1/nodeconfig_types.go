@@ -269,6 +269,12 @@ type CiliumNetworkDriverDevicePoolConfig struct {
 	// +optional
 	AllowVFIO bool `json:"allowVFIO,omitempty"`
 
+	// allowSharedRDMA allows claims for the RDMA devices of the pool's VFs and physical NICs while the kernel is in its
+	// default RDMA mode, shared, in which it does not keep a pod from opening another pod's device.
+	//
+	// +optional
+	AllowSharedRDMA bool `json:"allowSharedRDMA,omitempty"`
+
 	// claims limits the parameters that a claim may set. Any allows all. NetworkOnly allows networks, their addresses,
 	// podIfName, and mac with the network's allowChosenMAC. None allows none. DeviceClass parameters are not limited.
 	//

@@ -76,9 +76,10 @@ func (a *Agent) CheckDevice(ctx context.Context, r nodecheck.DeviceRequest) (nod
 
 // CheckNode implements [nodecheck.Agent].
 func (a *Agent) CheckNode() nodecheck.Report {
-	r := nodecheck.Host{
-		Sysfs: a.Config.SysfsPath, Kernel: nodecheck.RunningKernel{}, SharedRDMA: a.Config.AllowSharedRDMA,
-	}.Check()
+	s := a.startedSession()
+	sharedRDMA := a.Config.AllowSharedRDMA || s != nil && slices.ContainsFunc(s.pools.get(),
+		func(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool { return pool.AllowSharedRDMA })
+	r := nodecheck.Host{Sysfs: a.Config.SysfsPath, Kernel: nodecheck.RunningKernel{}, SharedRDMA: sharedRDMA}.Check()
 	v := a.checks.view.Load()
 	if v == nil {
 		v = &nodestatus.View{NotReady: []nodestatus.Problem{*a.notReady.Load()}}

@@ -55,6 +55,7 @@ type LifecycleParams struct {
 	ContainerCreated nri.Created
 	VirtualMachineOf admission.VirtualMachineOf
 	ChoicesOf        admission.ChoicesOf
+	AllowsSharedRDMA func(pool string) bool
 
 	ClaimMetrics *allocation.Metrics
 	MoveMetrics  *executor.Metrics
@@ -92,6 +93,7 @@ func NewLifecycle(p LifecycleParams) *Lifecycle {
 		Networks: p.Networks, Pools: p.Pools, Classes: p.Classes, Permit: p.Permit, Events: p.Events,
 		Unhooked: p.Config.GateHookPath == "", RDMAMode: rdma.Mode, SharedRDMA: p.Config.AllowSharedRDMA,
 		KnowsClusterCIDRs: p.Config.ClusterCIDRs != "", VirtualMachineOf: p.VirtualMachineOf, ChoicesOf: p.ChoicesOf,
+		AllowsSharedRDMA: p.AllowsSharedRDMA,
 	})
 	manager := allocation.New(allocation.Params{
 		Logger: p.Logger, Executor: exec, Admission: checker, Restorer: restorer, Claims: p.Claims,

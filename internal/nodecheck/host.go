@@ -36,7 +36,7 @@ type Host struct {
 	// Sysfs is the mount point of the host's sysfs.
 	Sysfs  string
 	Kernel Kernel
-	// SharedRDMA is the agent's flag --allow-shared-rdma.
+	// SharedRDMA is true if a pool or the agent's flag allows RDMA in shared mode.
 	SharedRDMA bool
 }
 
@@ -147,7 +147,7 @@ func (h Host) checkRDMA(r *Report) {
 		}
 		if mode == rdma.ModeShared && !h.SharedRDMA {
 			r.Add(Warning, "RDMA", "claims for the RDMA device of a NIC or VF are refused in shared mode: "+
-				"set the module option netns_mode=0 for ib_core and reboot, or pass --allow-shared-rdma to the agent")
+				"set the module option netns_mode=0 for ib_core and reboot, or set allowSharedRDMA: true in the pool")
 		}
 		if _, err := rdma.Sysfs(h.Sysfs).DeviceFiles(d, pf.Address); err != nil {
 			r.Add(Warning, "RDMA", err.Error())

@@ -96,7 +96,7 @@ func (r *RDMA) move(name, to string, request func() error) error {
 	advice := ""
 	if errors.Is(err, unix.EOPNOTSUPP) {
 		advice = problem.Sprintf("; its kernel driver cannot change network namespaces").
-			Fix("use a newer kernel, or shared RDMA mode with the agent flag --allow-shared-rdma")
+			Fix("use a newer kernel, or shared RDMA mode with allowSharedRDMA: true in the pool")
 	}
 	return fmt.Errorf("move RDMA device %s from %s to %s: %w%s", name, r.netns, to, err, advice)
 }

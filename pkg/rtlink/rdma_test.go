@@ -32,5 +32,5 @@ func TestRDMAMoveRunsInSourceNamespace(t *testing.T) {
 
 	err = r.move("efa_0", "host", func() error { return unix.EOPNOTSUPP })
 	require.ErrorIs(t, err, unix.EOPNOTSUPP)
-	require.ErrorContains(t, err, "--allow-shared-rdma")
+	require.ErrorContains(t, err, "allowSharedRDMA")
 }

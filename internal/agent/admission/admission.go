@@ -68,8 +68,9 @@ type Params struct {
 	// RDMAMode returns whether RDMA devices are shared by all network namespaces or exclusive to one. It is called only
 	// for claims that request a NIC's RDMA device.
 	RDMAMode func() (string, error)
-	// SharedRDMA is true if the administrator allows pods to get RDMA devices in shared mode too.
-	SharedRDMA bool
+	// SharedRDMA is the flag --allow-shared-rdma. AllowsSharedRDMA returns a pool's allowSharedRDMA, and may be nil.
+	SharedRDMA       bool
+	AllowsSharedRDMA func(pool string) bool
 	// KnowsClusterCIDRs is true if the agent can keep the cluster reachable in a pod with a preferred route.
 	KnowsClusterCIDRs bool
 	// HolderPatience is the timeout of [Checker.AwaitDevices]. The default is 10 seconds.

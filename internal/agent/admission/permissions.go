@@ -125,21 +125,20 @@ func claimChoosesPlugin(pools Pools, w *wanted) bool {
 		})
 }
 
-// checkRDMA returns an error if a NIC's RDMA device is unsafe to give to pods that do not trust each other. A container
-// keeps the numbers of its device files, and those numbers can refer to other devices after modules are reloaded or VFs
-// are recreated. The kernel denies access to those devices only in exclusive mode.
-func (c *Checker) checkRDMA(w *wanted, device rdma.Device) error {
-	rule, _ := c.Pools.ClaimParameters(w.pool)
-	if !w.config.RDMA || device.Name == "" || device.Soft || c.SharedRDMA && rule == v2alpha1.ClaimsAny {
+// checkRDMA refuses a NIC's RDMA device in the kernel's shared mode, unless the administrator has accepted what package
+// rdmafiles describes.
+func (c *Checker) checkRDMA(w *wanted, d rdma.Device) error {
+	var pool v2alpha1.CiliumNetworkDriverDevicePoolConfig
+	pool.Claims, _ = c.Pools.ClaimParameters(w.pool)
+	pool.AllowSharedRDMA = c.AllowsSharedRDMA != nil && c.AllowsSharedRDMA(w.pool)
+	if !w.config.RDMA || !device.NeedsExclusiveRDMA(d, pool, c.SharedRDMA) {
 		return nil
 	}
 	switch mode, err := c.RDMAMode(); {
 	case err != nil:
 		return fmt.Errorf("request %q: rdma: read the node's mode: %w", w.request, err)
 	case mode != rdma.ModeExclusive:
-		return problem.Errorf("request %q: rdma: the node shares RDMA devices among all pods", w.request).
-			Fix("boot it with the option netns_mode=0 of ib_core; or, if its pods trust each other, give the agent "+
-				"--allow-shared-rdma and pool %s claims: Any", w.pool)
+		return fmt.Errorf("request %q: rdma: %w", w.request, device.SharedModeError(w.pool))
 	}
 	return nil
 }

@@ -219,6 +219,7 @@ func TestRDMAAmongTenants(t *testing.T) {
 	for _, c := range []struct {
 		rule, mode             string
 		allowed, soft, refused bool
+		allowedByPool          bool
 	}{
 		{rule: v2alpha1.ClaimsNetworkOnly, mode: rdma.ModeShared, allowed: true, refused: true},
 		{rule: v2alpha1.ClaimsNone, mode: rdma.ModeShared, allowed: true, refused: true},
@@ -226,11 +227,14 @@ func TestRDMAAmongTenants(t *testing.T) {
 		{rule: v2alpha1.ClaimsNone, mode: rdma.ModeExclusive},
 		{rule: v2alpha1.ClaimsAny, mode: rdma.ModeShared, refused: true},
 		{rule: v2alpha1.ClaimsAny, mode: rdma.ModeShared, allowed: true},
+		{rule: v2alpha1.ClaimsNetworkOnly, mode: rdma.ModeShared, allowedByPool: true},
+		{rule: v2alpha1.ClaimsNone, mode: rdma.ModeShared, allowedByPool: true},
 	} {
 		f := newFixture(t)
 		f.AddDevice(&claimtest.Device{Name: "a", RDMA: rdma.Device{Name: "mlx5_3", Soft: c.soft}})
 		f.Networks.Rules["pool"], f.Networks.Classes["class"] = c.rule, []string{parameters}
 		f.Admission.SharedRDMA, f.Admission.RDMAMode = c.allowed, func() (string, error) { return c.mode, nil }
+		f.Admission.AllowsSharedRDMA = func(pool string) bool { return pool == "pool" && c.allowedByPool }
 		_, err := f.Prepare(t.Context(), newClaim("c", with("net", "a"), fromClass(parameters)))
 		if c.refused {
 			require.ErrorContains(t, err, "the node shares RDMA devices among all pods", "%+v", c)

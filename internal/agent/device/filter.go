@@ -56,6 +56,15 @@ func PoolOf(
 	return first
 }
 
+// WantedBy returns the value of [types.Skipped.WantedBy] for an unpublished device. pools may be nil.
+func WantedBy(i Info, pools func() []v2alpha1.CiliumNetworkDriverDevicePoolConfig) string {
+	if !i.PolicyRouted || pools == nil || PoolOf(i, pools()).PoolName != "" {
+		return ""
+	}
+	i.PolicyRouted = false
+	return PoolOf(i, pools()).PoolName
+}
+
 // isNameOf compares a name with those of an interface, as ip link does.
 func isNameOf(name, ifName string, altNames []string) bool {
 	return name != "" && name == ifName || slices.Contains(altNames, name)

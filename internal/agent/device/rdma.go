@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/kernel/rdmaname"
 	"github.com/cilium/networkdriver/internal/kernel/rdmaport"
 	"github.com/cilium/networkdriver/internal/objects/problem"
@@ -27,6 +28,20 @@ func CheckRDMAOnly(name string, cfg types.DeviceConfig) error {
 			Fix("remove those parameters, or for InfiniBand, load the module ib_ipoib on the node")
 	}
 	return nil
+}
+
+// NeedsExclusiveRDMA reports whether a pool gives pods this RDMA device of a VF or physical NIC only in the kernel's
+// exclusive mode. allowedByFlag is the agent's flag --allow-shared-rdma.
+func NeedsExclusiveRDMA(d rdma.Device, pool v2alpha1.CiliumNetworkDriverDevicePoolConfig, allowedByFlag bool) bool {
+	isAllowed := pool.AllowSharedRDMA || allowedByFlag && pool.Claims == v2alpha1.ClaimsAny
+	return d.Name != "" && !d.Soft && !isAllowed
+}
+
+// SharedModeError says why a pool refuses RDMA in the kernel's shared mode.
+func SharedModeError(pool string) error {
+	return problem.Errorf("the node shares RDMA devices among all pods, so pool %s refuses claims for RDMA", pool).
+		Fix("set allowSharedRDMA: true in the pool, as kubectl ndev create --allow-shared-rdma does; or, to isolate " +
+			"the pods, boot the node with the option netns_mode=0 of ib_core")
 }
 
 // CurrentRDMADevice rereads the RDMA device that a PCI function had at the scan. A hardware device's name can change when

@@ -56,6 +56,7 @@ var rules = map[types.Cause]rule{
 	types.CauseMTUTooSmall:    {"mtu-too-small", debounceDelay, false, false},
 	types.CauseSlowLink:       {"slow-link", debounceDelay, false, false},
 
+	types.CauseRDMAFilesChanged:  {"rdma-files-changed", debounceDelay, true, false},
 	types.CauseVLANMaybeFiltered: {"vlan-filtered", debounceDelay, false, false},
 }
 

@@ -139,7 +139,7 @@ func readClass(f *fields, vfio bool) class {
 		k.rdma = false
 		f.dropped("isRdma", "a VF on vfio-pci has no RDMA device")
 	case k.rdma:
-		f.source.advise("For isRdma, nodes need the exclusive RDMA namespace mode, or the agent flag --allow-shared-rdma.")
+		f.source.advise("For isRdma, nodes need the exclusive RDMA namespace mode, or allowSharedRDMA: true in the pool.")
 	case k.vhost && !vfio:
 		k.vhost = false
 		f.dropped("needVhostNet", "the driver adds /dev/vhost-net only with vfio-pci or RDMA")

@@ -21,6 +21,7 @@ var knownFixes = []string{
 	"recreate the pod",
 	"delete the pods that use the claim, so that it is allocated again",
 	"recreate the pod to apply them",
+	"ask an administrator to recreate the pod that holds the file",
 	"wait for the next attempt",
 	"wait until it has stopped",
 	// Addresses

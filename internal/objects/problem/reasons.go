@@ -32,6 +32,8 @@ const (
 	ReasonManagedByHost = "ManagedByHost"
 	// ReasonCardInUse means that a userspace driver on a NIC can disturb a port of the same card that the node uses.
 	ReasonCardInUse = "CardInUse"
+	// ReasonRDMAShared is a pool that refuses claims for RDMA, because the kernel is in its shared mode.
+	ReasonRDMAShared = "RDMAShared"
 	// ReasonPoolUnhealthy is a pool in which no device is healthy.
 	ReasonPoolUnhealthy = "PoolUnhealthy"
 )

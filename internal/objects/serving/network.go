@@ -19,6 +19,8 @@ type Node struct {
 	Pools  map[string]Verdict
 	// VLANs has the pools on whose parents some VLANs have a problem.
 	VLANs map[string]*VLANProblems
+	// WithoutRDMA has the pools that refuse claims for RDMA.
+	WithoutRDMA map[string]Verdict
 	// VFPools are the pools that publish each of their VFs, but could publish PFs.
 	VFPools []string
 	// Driver is the name of the node's driver.
@@ -39,6 +41,12 @@ func Of(config *nodeConfig) Node {
 			}
 			n.VLANs[pool.PoolName] = problems
 		}
+		if v := RDMA(config, pool.PoolName); v.State != Serves {
+			if n.WithoutRDMA == nil {
+				n.WithoutRDMA = map[string]Verdict{}
+			}
+			n.WithoutRDMA[pool.PoolName] = v
+		}
 		if publishesVFs(config, pool) {
 			n.VFPools = append(n.VFPools, pool.PoolName)
 		}
@@ -56,12 +64,19 @@ func mayHaveVFs(pool poolConfig) bool {
 	return poolfilter.Port{Manager: blueprint.SRIOV}.In(pool.Filter) != poolfilter.Excludes
 }
 
-// Network calls [Network] for the node's pools, and takes into account what happens to the network's VLAN on each.
+// Network calls [Network] for the node's pools, and takes into account what happens to the network's VLAN and
+// RDMA on each.
 func (n Node) Network(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (pool string, v Verdict) {
-	if n.VLANs == nil {
+	needsRDMA := spec.DeviceClass != nil && spec.DeviceClass.RDMA
+	if n.VLANs == nil && !needsRDMA {
 		return Network(spec, n.Pools)
 	}
 	pools := maps.Clone(n.Pools)
+	if needsRDMA {
+		for name, refusal := range n.WithoutRDMA {
+			pools[name] = cmp.Or(pools[name], refusal)
+		}
+	}
 	for name, problems := range n.VLANs {
 		vlan := spec.Vlan
 		for _, segment := range spec.Segments() {

@@ -16,7 +16,22 @@ const (
 	clearedGUID = "0000:00ff:fe00:0000"
 )
 
-type rdmaDevice struct{ name, namespace, guid string }
+type rdmaDevice struct {
+	name, namespace, guid string
+	// verbs is the number of the device file, as in uverbs3.
+	verbs int
+}
+
+// freeVerbsNumber returns the lowest number that no device has (ib_uverbs_add_one). An open file reserves none.
+func (n *Node) freeVerbsNumber() int {
+	for number := 0; ; number++ {
+		if !slices.ContainsFunc(append([]*function{n.pf}, n.vfs...), func(f *function) bool {
+			return f != nil && f.rdma != nil && f.rdma.verbs == number
+		}) {
+			return number
+		}
+	}
+}
 
 // freeRDMAName returns the name of a new RDMA device. The kernel takes the lowest free number (alloc_name). Since Linux
 // 7.3, only the devices on the host count.
@@ -35,7 +50,9 @@ func (n *Node) addRDMA(f *function) {
 	if n.Card.RDMAPrefix == "" {
 		return
 	}
-	f.rdma = &rdmaDevice{name: n.freeRDMAName(), guid: fmt.Sprintf("0200:0000:0000:%04x", f.id+2)}
+	f.rdma = &rdmaDevice{
+		name: n.freeRDMAName(), verbs: n.freeVerbsNumber(), guid: fmt.Sprintf("0200:0000:0000:%04x", f.id+2),
+	}
 	if n.Card.GUIDFromMAC && f != n.pf && f.entry.MAC == "" {
 		f.rdma.guid = zeroGUID
 		if f.macWasSet {
@@ -49,7 +66,7 @@ func (n *Node) addRDMA(f *function) {
 }
 
 func (n *Node) showRDMA(f *function) {
-	n.write(f.path("infiniband_verbs", fmt.Sprint("uverbs", f.id+1), "ibdev"), f.rdma.name)
+	n.write(f.path("infiniband_verbs", fmt.Sprint("uverbs", f.rdma.verbs), "ibdev"), f.rdma.name)
 	n.write(f.path("infiniband", f.rdma.name, "node_guid"), f.rdma.guid)
 	n.write(f.path("infiniband", f.rdma.name, "ports/1/state"), "4: ACTIVE")
 }

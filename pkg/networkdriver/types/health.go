@@ -38,6 +38,9 @@ const (
 	CauseWrongParent Cause = "WrongParent"
 	// CauseMTUTooSmall means that a subinterface's parent or VLAN interface has a smaller MTU than its claim.
 	CauseMTUTooSmall Cause = "MTUTooSmall"
+	// CauseRDMAFilesChanged means that a running container has the number of an RDMA device file that no longer belongs
+	// to its device. Both that device and the one that has the number now get this condition.
+	CauseRDMAFilesChanged Cause = "RDMAFilesChanged"
 	// CauseSlowLink means that the PF's link is slower than its highest speed since the agent started.
 	CauseSlowLink Cause = "SlowLink"
 	// CauseVLANMaybeFiltered is [CauseVLANFiltered] as a guess, because the agent cannot read Cilium's settings.
@@ -49,7 +52,7 @@ func Causes() []Cause {
 	return []Cause{
 		CauseQuarantined, CauseLinkMissing, CauseDriverGone, CausePFDown, CauseNoCarrier, CauseDuplicateMAC,
 		CauseFailing, CauseLeaseLost, CauseVLANFiltered, CauseBridgeFiltered, CauseWrongMode, CauseWrongParent,
-		CauseMTUTooSmall, CauseSlowLink, CauseVLANMaybeFiltered,
+		CauseMTUTooSmall, CauseRDMAFilesChanged, CauseSlowLink, CauseVLANMaybeFiltered,
 	}
 }
 

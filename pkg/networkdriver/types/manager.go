@@ -65,6 +65,8 @@ type Skipped struct {
 	// Cause and Of identify the device's health condition. They are empty for a device that is skipped on purpose.
 	Cause Cause  `json:",omitempty"`
 	Of    string `json:",omitempty"`
+	// WantedBy is the pool that would have the device if its filter set policyRouted, or "".
+	WantedBy string `json:",omitempty"`
 }
 
 // Problem is something in the configuration or on the host that stops a manager from applying its configuration.

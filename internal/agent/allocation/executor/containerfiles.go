@@ -63,6 +63,9 @@ func (e *Executor) gateOf(claim kubetypes.UID, rows []*tables.DRAAllocation, in 
 			return gate, err
 		}
 		exposure, err := device.ExposureOf(device.From(row.PreparedDevice), row.Config)
+		if err == nil {
+			err = e.deps.RDMAFiles.Hold(row, in.SandboxID, exposure)
+		}
 		if err != nil {
 			return gate, fmt.Errorf("%s: %w", describe(row), err)
 		}

@@ -53,9 +53,24 @@ type Dependencies struct {
 	Tune func(*tables.DRAAllocation) ([]tuning.Deviation, error)
 	// FindPTPClock is needed only for the parameter clock.
 	FindPTPClock func(*tables.DRAAllocation) (clockhold.Clock, error)
+	// RDMAFiles may be nil.
+	RDMAFiles RDMAFiles
 	// RefusedHandlers are the runtime handlers whose pods get no devices.
 	RefusedHandlers Handlers
 }
+
+// RDMAFiles follows the numbers of the RDMA device files that containers have.
+type RDMAFiles interface {
+	// Hold records that the containers of the sandbox get the device's files.
+	Hold(row *tables.DRAAllocation, sandbox string, given types.Exposure) error
+	// Check returns an error if a container has one of the device's files for another device.
+	Check(row *tables.DRAAllocation) error
+}
+
+type noRDMAFiles struct{}
+
+func (noRDMAFiles) Hold(*tables.DRAAllocation, string, types.Exposure) error { return nil }
+func (noRDMAFiles) Check(*tables.DRAAllocation) error                        { return nil }
 
 // Links finds network interfaces and moves them between namespaces. [Host] implements it.
 type Links interface {

@@ -66,6 +66,9 @@ type Executor struct {
 // New returns the executor that owns the table. The table counts as initialized after [Executor.Restore].
 func New(log *slog.Logger, db *statedb.DB, table statedb.RWTable[*tables.DRAAllocation], deps Dependencies,
 	metrics *Metrics) *Executor {
+	if deps.RDMAFiles == nil {
+		deps.RDMAFiles = noRDMAFiles{}
+	}
 	txn := db.WriteTxn(table)
 	defer txn.Commit()
 	return &Executor{

@@ -147,8 +147,14 @@ func (e *Executor) setUpAll(ctx context.Context, rows []*tables.DRAAllocation) (
 	done, errs := make([]*tables.DRAAllocation, len(rows)), make([]error, len(rows))
 	concurrently(rows, func(row *tables.DRAAllocation) {
 		i := slices.Index(rows, row)
-		var err error
-		if done[i], err = e.setUp(ctx, row); err == nil {
+		err := e.deps.RDMAFiles.Check(row)
+		if err == nil {
+			done[i], err = e.setUp(ctx, row)
+		}
+		if err == nil { // A driver rebind gives the RDMA device the lowest free numbers.
+			err = e.deps.RDMAFiles.Check(done[i])
+		}
+		if err == nil {
 			err = e.fetchPolicy(ctx, done[i])
 		}
 		if err != nil {

@@ -45,3 +45,38 @@ func TestRDMADeviceWithoutLinkMoves(t *testing.T) {
 	require.NoError(t, f.Detach(t.Context(), newSandbox("pod", "s1")))
 	require.Equal(t, []string{"attach efa", "detach efa"}, f.node.takeCalls())
 }
+
+// heldFiles refuses a device from its nth check on.
+type heldFiles struct {
+	checks, refuseFrom int
+	sandboxes          []string
+}
+
+func (h *heldFiles) Hold(_ *tables.DRAAllocation, sandbox string, _ types.Exposure) error {
+	h.sandboxes = append(h.sandboxes, sandbox)
+	return nil
+}
+
+func (h *heldFiles) Check(*tables.DRAAllocation) error {
+	if h.checks++; h.checks >= h.refuseFrom {
+		return errors.New("held")
+	}
+	return nil
+}
+
+func TestRDMAFilesAreCheckedAroundTheSetup(t *testing.T) {
+	for refuseFrom, want := range map[int][]string{1: nil, 2: {"setup a", "free a"}, 3: {"setup a", "apply claim"}} {
+		f, files := newFixture(t), &heldFiles{refuseFrom: refuseFrom}
+		f.deps.RDMAFiles = files
+		row, _ := f.newRow("pod", "a", 1)
+		claim := f.lock()
+		err := claim.Prepare(t.Context(), Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}})
+		claim.Unlock()
+		require.Equal(t, refuseFrom < 3, err != nil, "%v", err)
+		require.Equal(t, want, f.node.takeCalls())
+		if err == nil {
+			require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "s1")))
+			require.Contains(t, files.sandboxes, "s1")
+		}
+	}
+}

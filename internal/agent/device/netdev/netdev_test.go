@@ -198,6 +198,9 @@ func TestPolicyRouted(t *testing.T) {
 	require.Equal(t, map[string]string{
 		"0000-03-00-0": "its interface rail0 carries a default route of a policy table, and no matching pool sets policyRouted",
 	}, skipped)
+	snapshot, err := m.scan()
+	require.NoError(t, err)
+	require.Equal(t, "p", snapshot.Skipped[0].WantedBy)
 	filter.PolicyRouted = true
 	devices, skipped = h.scan(m)
 	require.Empty(t, skipped)

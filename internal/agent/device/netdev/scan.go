@@ -40,7 +40,8 @@ func (m *Manager) scan() (types.Snapshot, error) {
 	for _, c := range cards {
 		dev := m.device(c)
 		if reason := m.skipReason(c, dev, links, view); reason != "" {
-			s.Skipped = append(s.Skipped, types.Skipped{Device: dev.name(), Reason: reason})
+			s.Skipped = append(s.Skipped,
+				types.Skipped{Device: dev.name(), Reason: reason, WantedBy: device.WantedBy(dev.Info(), m.pools)})
 			continue
 		}
 		s.Devices = append(s.Devices, device.Row(dev))

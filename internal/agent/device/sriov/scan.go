@@ -79,7 +79,11 @@ func (m *Manager) scan() (types.Snapshot, error) {
 			fault = types.Fault{Cause: types.CauseLinkMissing, Of: types.OfVF}
 		}
 		if reason != "" {
-			s.Skipped = append(s.Skipped, types.Skipped{Device: device.PCIName(addr), Reason: reason, Cause: fault.Cause, Of: fault.Of})
+			skipped := types.Skipped{Device: device.PCIName(addr), Reason: reason, Cause: fault.Cause, Of: fault.Of}
+			if d != nil {
+				skipped.WantedBy = device.WantedBy(d.Info(), m.hider.pools)
+			}
+			s.Skipped = append(s.Skipped, skipped)
 			continue
 		}
 		if vf.netdev != nil {

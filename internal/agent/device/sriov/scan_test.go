@@ -132,6 +132,11 @@ func TestPolicyRoutedVF(t *testing.T) {
 	m := node.manager(Params{Selected: func(d types.Device) bool { return device.InfoOf(d).Match(filter) }})
 	_, skipped := node.scan(m)
 	require.Equal(t, "its interface ens1f0v6 is part of the node's own network: it carries a default route", skipped["0000-03-11-4"])
+	m.hider.pools = func() []poolConfig { return []poolConfig{{PoolName: "p", Filter: filter}} }
+	snapshot, err := m.scan()
+	require.NoError(t, err)
+	require.Contains(t, snapshot.Skipped, types.Skipped{Device: "0000-03-11-4", Reason: skipped["0000-03-11-4"], WantedBy: "p"})
+	m.hider.pools = nil
 	filter.PolicyRouted = true
 	devices, skipped := node.scan(m)
 	require.Empty(t, skipped)

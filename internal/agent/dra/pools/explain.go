@@ -38,20 +38,44 @@ func Explain(configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig, node Node) 
 	for _, pool := range configs {
 		members := assignment[pool.PoolName]
 		var notes []string
+		withheld := node.policyRouted(pool.PoolName)
 		switch {
 		case pool.Filter == nil:
 			notes = []string{"the pool has no filter, so it matches no device; filter: {} matches all"}
+		case len(members) == 0 && withheld != nil:
+			notes = invalidRanges(pool.Filter)
 		case len(members) == 0:
 			notes = append(invalidRanges(pool.Filter), node.whyEmpty(pool.Filter, assignment))
 		default:
 			notes = slices.Concat(invalidRanges(pool.Filter), unusedValues(pool.Filter, infosOf(members)),
 				node.ineffective(pool, infosOf(members)))
 		}
-		if len(notes) > 0 {
+		if notes = append(notes, withheld...); len(notes) > 0 {
 			messages[pool.PoolName] = strings.Join(notes, "; ")
 		}
 	}
 	return messages
+}
+
+// policyRouted names the devices that the pool lacks only because of their default routes.
+func (n Node) policyRouted(pool string) (notes []string) {
+	var wanted []types.Skipped
+	for _, manager := range slices.Sorted(maps.Keys(n.Skipped)) {
+		for _, s := range n.Skipped[manager] {
+			if s.WantedBy == pool {
+				wanted = append(wanted, s)
+			}
+		}
+	}
+	if len(wanted) == 0 {
+		return nil
+	}
+	cause := fmt.Sprintf("%s is not published: %s", wanted[0].Device, wanted[0].Reason)
+	if len(wanted) > 1 {
+		cause += fmt.Sprintf(", and the same holds for %d more", len(wanted)-1)
+	}
+	return []string{problem.Sprintf("%s", cause).Fix("if the node does not need that route, set policyRouted: true in " +
+		"the pool's filter, as kubectl ndev create --policy-routed does")}
 }
 
 func infosOf(rows []*tables.DRADevice) []device.Info {
@@ -164,7 +188,13 @@ func (n Node) ineffective(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig, mem
 	if pool.AllowVFIO && pool.Mode == v2alpha1.ModeAllocateOnly {
 		note("allowVFIO binds no NIC in the mode AllocateOnly, which takes no parameters")
 	}
+	if pool.AllowSharedRDMA && pool.Mode == v2alpha1.ModeAllocateOnly {
+		note("allowSharedRDMA has no effect in the mode AllocateOnly, which takes no parameters")
+	}
 	for _, i := range members {
+		if pool.AllowSharedRDMA && (i.IsShared() || !i.Supports("rdma")) {
+			note("allowSharedRDMA does not apply to %s", i.Noun)
+		}
 		if pool.Publish == v2alpha1.PublishPFs && i.VF.PFName == "" {
 			note("publish: PFs does not apply to %s", i.Noun)
 		}

@@ -90,6 +90,16 @@ func TestExplainListsPhysicalNICs(t *testing.T) {
 	require.Contains(t, Explain([]v2alpha1.CiliumNetworkDriverDevicePoolConfig{wrong}, node)["p"], "(candidates: eth1, eth2)")
 }
 
+func TestExplainNamesPolicyRoutedNICs(t *testing.T) {
+	node := typicalNode()
+	node.Skipped["netdev"] = []types.Skipped{{Device: "nic0", Reason: "rail0 has a default route", WantedBy: "p"}}
+	for name, f := range map[string]*filter{"empty": {DeviceManagers: []string{"netdev"}}, "with other devices": {}} {
+		messages := Explain([]v2alpha1.CiliumNetworkDriverDevicePoolConfig{pool("p", f)}, node)
+		require.Regexp(t, "^nic0 is not published: rail0 has a default route; .*--policy-routed", messages["p"], name)
+	}
+	require.Empty(t, Explain([]v2alpha1.CiliumNetworkDriverDevicePoolConfig{pool("other", &filter{})}, node))
+}
+
 func TestExplainSettings(t *testing.T) {
 	all := pool("a", &filter{})
 	all.Mode, all.FaultEffect = v2alpha1.ModeAllocateOnly, v2alpha1.FaultEffectNoExecute

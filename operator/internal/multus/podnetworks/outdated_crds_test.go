@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 	apiextensionsclient "k8s.io/apiextensions-apiserver/pkg/client/clientset/clientset/typed/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 
@@ -52,16 +51,14 @@ func (c cluster) testOutdatedCRDs(t *testing.T) {
 	})
 	c.awaitAdmission(t, "storage", "")
 
-	t.Log("The controllers' writes omit a newer field. The API server would refuse it in a strict request.")
-	n := &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "outdated"}}
-	n.Spec.NamespaceSelector = &v2alpha1.LabelSelector{}
-	require.NoError(t, c.Create(ctx, n))
+	t.Log("The controllers' writes fail if the API server would drop a newer field.")
 	write := func(writer client.Client) error {
-		patch := client.RawPatch(types.MergePatchType, []byte(`{"status": {"loadBalancerAddresses": ["192.0.2.1"]}}`))
-		return writer.Status().Patch(ctx, n, patch, client.FieldValidation(metav1.FieldValidationStrict))
+		config := &v2alpha1.CiliumNetworkDriverNodeConfig{ObjectMeta: metav1.ObjectMeta{Name: "outdated"}}
+		config.Spec.Pools = []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{PoolName: "p", AllowSharedRDMA: true}}
+		return writer.Create(ctx, config, client.DryRunAll, client.FieldValidation(metav1.FieldValidationStrict))
 	}
 	apitest.Eventually(t, func(collect *assert.CollectT) {
 		require.ErrorContains(collect, write(c.Client), "unknown field", "the control")
 	})
-	require.NoError(t, write(<-clients))
+	require.ErrorContains(t, write(<-clients), "is outdated and would drop the field spec.pools.allowSharedRDMA")
 }
