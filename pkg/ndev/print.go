@@ -23,6 +23,7 @@ import (
 	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
@@ -164,7 +165,9 @@ var columns = []column{
 		return strconv.Itoa(u.VLAN)
 	})},
 	{"MAC", wide, ofUse(func(u *clusterdevices.Use) string { return u.MAC })},
-	{"ADDRESSES", both, ofUse(func(u *clusterdevices.Use) string { return strings.Join(u.Addresses, ",") })},
+	{"ADDRESSES", both, ofUse(func(u *clusterdevices.Use) string {
+		return strings.Join(inventory.AllAddresses(u.Addresses, u.Learned), ",")
+	})},
 	{"HEALTH", both, knownHealth},
 }
 

@@ -44,6 +44,8 @@ type diagnoser struct {
 	// events has all events, oldest first.
 	events       []Event
 	eventsUnread bool
+	// heldByOldPods names the networks on which a former revision of the pod's Deployment has addresses.
+	heldByOldPods []string
 	schedulerView
 }
 
@@ -72,6 +74,7 @@ func Diagnose(ctx context.Context, read *reader.Reader, namespace, name, driver 
 	t.readNetworks(ctx)
 	t.readOutdated(ctx)
 	t.readEvents(ctx)
+	t.readRollout(ctx)
 	t.readSupply(ctx)
 	t.find()
 	return t.Diagnosis, nil
@@ -100,7 +103,8 @@ func podState(pod *corev1.Pod) PodState {
 			state.Waiting = append(state.Waiting, c.Reason+": "+c.Message)
 		}
 	}
-	for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+	for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses,
+		pod.Status.EphemeralContainerStatuses) {
 		if w := s.State.Waiting; w != nil {
 			text := "container " + s.Name + ": " + w.Reason
 			if w.Message != "" {

@@ -22,24 +22,25 @@ type Finding struct {
 
 // Sections of the documentation that findings point to.
 const (
-	seePending     = "troubleshoot.md#pod-stays-pending"
-	seeScheduler   = "scheduling.md#pods-with-several-networks"
-	seeAutoscaler  = "scheduling.md#coming-from-a-device-plugin"
-	seeCreating    = "troubleshoot.md#pod-stays-in-containercreating"
-	seeNoInterface = "troubleshoot.md#pod-runs-but-has-no-interface"
-	seeNotUp       = "troubleshoot.md#an-interface-is-not-up"
-	seeNoDevices   = "troubleshoot.md#no-devices-in-the-slices"
-	seeAgent       = "troubleshoot.md#agent-is-not-ready"
-	seeGate        = "troubleshoot.md#the-container-gate"
-	seeHealth      = "troubleshoot.md#a-device-is-unhealthy"
-	seeTerminating = "troubleshoot.md#pod-stays-in-terminating"
-	seePolicy      = "network-policy.md#check-the-result"
-	seeDuplicate   = "dhcp.md#duplicate-addresses"
-	seeMultus      = "multus-annotations.md#rules"
-	seePod         = "use.md#3-a-pod"
-	seeShared      = "use.md#one-pod-per-claim"
-	seeGroup       = "use.md#pod-groups"
-	seeNever       = "use.md#never-run-without-the-device"
+	seePending      = "troubleshoot.md#pod-stays-pending"
+	seeScheduler    = "scheduling.md#pods-with-several-networks"
+	seeAutoscaler   = "scheduling.md#coming-from-a-device-plugin"
+	seeCreating     = "troubleshoot.md#pod-stays-in-containercreating"
+	seeNoInterface  = "troubleshoot.md#pod-runs-but-has-no-interface"
+	seeNotUp        = "troubleshoot.md#an-interface-is-not-up"
+	seeNoDevices    = "troubleshoot.md#no-devices-in-the-slices"
+	seeAgent        = "troubleshoot.md#agent-is-not-ready"
+	seeGate         = "troubleshoot.md#the-container-gate"
+	seeHealth       = "troubleshoot.md#a-device-is-unhealthy"
+	seeTerminating  = "troubleshoot.md#pod-stays-in-terminating"
+	seePolicy       = "network-policy.md#check-the-result"
+	seeDuplicate    = "dhcp.md#duplicate-addresses"
+	seeMultus       = "multus-annotations.md#rules"
+	seeCapabilities = "sharing/multi-tenancy.md#limit-pod-capabilities"
+	seePod          = "use.md#3-a-pod"
+	seeShared       = "use.md#one-pod-per-claim"
+	seeGroup        = "use.md#pod-groups"
+	seeNever        = "use.md#never-run-without-the-device"
 )
 
 // find follows the pod's path, and reports each step that fails for a reason of its own. It leaves out what is a mere
@@ -55,6 +56,7 @@ func (t *diagnoser) find() {
 		t.checkTraffic()
 		t.checkOutdated()
 		t.checkRisks()
+		t.checkEphemeralContainers()
 	}
 	t.checkStrayAddresses()
 }

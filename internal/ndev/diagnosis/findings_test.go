@@ -204,3 +204,26 @@ func TestSections(t *testing.T) {
 		assert.Contains(t, headings, "#"+f[2]+"\n", f[1])
 	}
 }
+
+func TestRefusedEphemeralContainer(t *testing.T) {
+	refusal := problem.Report(problem.ContainerRefused.Wrap(
+		problem.Errorf("container debugger has NET_ADMIN").Fix("do without it"))).Error()
+	for message, want := range map[string]int{refusal: 1, "cannot pull the image": 0} {
+		d := &diagnoser{Diagnosis: &Diagnosis{}, pod: &corev1.Pod{}}
+		d.Claims = []ClaimState{{Containers: []string{"app"}}}
+		d.pod.Status.EphemeralContainerStatuses = []corev1.ContainerStatus{{Name: "debugger", State: corev1.ContainerState{
+			Waiting: &corev1.ContainerStateWaiting{Reason: "CreateContainerError", Message: message},
+		}}}
+		d.claims = map[string]*resourceapi.ResourceClaim{
+			"": {Status: resourceapi.ResourceClaimStatus{Allocation: &resourceapi.AllocationResult{}}},
+		}
+		d.pod.Spec.NodeName = "node1"
+		d.find()
+		require.Len(t, d.Missing, want)
+		for _, f := range d.Missing {
+			require.Equal(t, `ephemeral container debugger was refused: "container debugger has NET_ADMIN"`, f.What)
+			require.Contains(t, f.Do, "--profile=baseline")
+		}
+		require.Contains(t, strings.Join(podState(d.pod).Waiting, ""), message)
+	}
+}

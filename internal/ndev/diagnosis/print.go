@@ -116,10 +116,14 @@ func (p page) interfaces(claims []ClaimState) {
 	for _, c := range claims {
 		for _, d := range c.Devices {
 			if u := d.Use; u.Message != "" {
-				p.line("  %s: %s", cmp.Or(strings.Join(u.Addresses, ", "), d.Device), advice.Name(u.Message))
+				p.line("  %s: %s", cmp.Or(addressesOf(u), d.Device), advice.Name(u.Message))
 			}
 		}
 	}
+}
+
+func addressesOf(u *inventory.Use) string {
+	return strings.Join(inventory.AllAddresses(u.Addresses, u.Learned), ", ")
 }
 
 func (p page) waiting(pod PodState) {
@@ -184,7 +188,7 @@ func (p page) device(d *inventory.Device) {
 	p.line("  status    %s", strings.TrimSuffix(d.State+": "+advice.Name(problem.Unmark(d.Use.Message)), ": "))
 	if u := d.Use; u.Interface != "" || u.MAC != "" {
 		p.line("            interface %s, MAC %s, addresses %s", cmp.Or(u.Interface, "-"), cmp.Or(u.MAC, "-"),
-			cmp.Or(strings.Join(u.Addresses, ", "), "-"))
+			cmp.Or(addressesOf(u), "-"))
 	}
 	if u := d.Use; u.Network != "" || u.VLAN != 0 {
 		p.line("            network %s, VLAN %d", cmp.Or(u.Network, "-"), u.VLAN)

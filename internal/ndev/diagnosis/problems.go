@@ -125,6 +125,9 @@ func (t *diagnoser) adviceForReason(state *ClaimState, p problem.Problem) advice
 		a.Fix = "use a class of those pools, or add the device's pool to the network" + edit
 	case problem.NoAddress:
 		a.Fix = `delete a pod that has an address ("kubectl ndev describe ` + p.Network + `"), or add a range or subnet` + edit
+		if p.Fix == "" && slices.Contains(t.heldByOldPods, p.Network) { // The agent explains a static IP itself.
+			a = t.adviseRollout()
+		}
 	case problem.NoParent:
 		a.Fix = "give the node that NIC again, or recreate the pod so that it runs on another node"
 	case problem.DeviceGone:

@@ -46,6 +46,20 @@ func (t *diagnoser) checkContainers() {
 	}
 }
 
+// checkEphemeralContainers reports a refused container of kubectl debug, which does not disturb the others.
+func (t *diagnoser) checkEphemeralContainers() {
+	for _, s := range slices.Backward(t.pod.Status.EphemeralContainerStatuses) {
+		if p := problem.Parse(startFailure(s)); p.Reason == problem.ContainerRefused {
+			t.advise(seeCapabilities, "ephemeral container "+s.Name+" was refused", advice.Advice{
+				Cause: strconv.Quote(p.Cause),
+				Fix: "it cannot be changed or removed, so start another one with fewer capabilities: " +
+					"kubectl debug --profile=baseline has no NET_ADMIN, and --profile=restricted has no NET_RAW either",
+			})
+			return
+		}
+	}
+}
+
 func (t *diagnoser) agentStartedAfter(exited *corev1.ContainerStateTerminated) bool {
 	return t.Node != nil && exited != nil && exited.Reason == "StartError" &&
 		slices.ContainsFunc(t.Node.Conditions, func(c metav1.Condition) bool {

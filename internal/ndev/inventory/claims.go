@@ -5,8 +5,10 @@ package inventory
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -77,6 +79,9 @@ func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 			u.state, u.Message = intern(c.Reason), intern(c.Message)
 			u.ready, u.since = c.Status == metav1.ConditionTrue, c.LastTransitionTime
 		}
+		if c.Type == claimdevices.ConditionLearnedAddresses {
+			u.Learned = prefixesIn(c.Message)
+		}
 		if c.Status == metav1.ConditionTrue && c.Reason != reasonBondDegraded || c.Type == conditionReady && slices.Contains(transientReasons, c.Reason) {
 			continue
 		}
@@ -97,6 +102,25 @@ func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 		u.VLAN = int(c.Joined.VLAN)
 	}
 	return string(r.PodUID)
+}
+
+// prefixesIn returns the words of a message that are prefixes. Whoever may write a claim's status chooses the message.
+func prefixesIn(message string) (prefixes []string) {
+	for word := range strings.FieldsSeq(message) {
+		if prefix, err := netip.ParsePrefix(word); err == nil {
+			prefixes = append(prefixes, prefix.String())
+		}
+	}
+	return prefixes
+}
+
+// AllAddresses returns a device's addresses for display, followed by the learned ones with a mark.
+func AllAddresses(given, learned []string) []string {
+	all := slices.Clone(given)
+	for _, a := range learned {
+		all = append(all, a+"(SLAAC)")
+	}
+	return all
 }
 
 // settingsOf returns the value for [Use.Settings].

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/utils/ptr"
 
@@ -36,4 +37,16 @@ func TestRecord(t *testing.T) {
 			require.Equal(t, tt.vlan, use.VLAN)
 		})
 	}
+}
+
+func TestLearnedAddressesAreShownApart(t *testing.T) {
+	var use Use
+	use.read(&resourceapi.AllocatedDeviceStatus{
+		NetworkData: &resourceapi.NetworkDeviceData{IPs: []string{"192.0.2.5/24"}},
+		Conditions: []metav1.Condition{
+			{Type: "LearnedAddresses", Status: metav1.ConditionTrue, Message: "2001:db8::5/64 ; reboot"},
+		},
+	})
+	require.Equal(t, []string{"192.0.2.5/24", "2001:db8::5/64(SLAAC)"}, AllAddresses(use.Addresses, use.Learned))
+	require.Empty(t, use.problems)
 }

@@ -102,6 +102,8 @@ type Use struct {
 	Interface string   `json:"interface,omitempty"`
 	MAC       string   `json:"mac,omitempty"`
 	Addresses []string `json:"addresses,omitempty"`
+	// Learned are the interface's addresses from SLAAC, which are no endpoints.
+	Learned []string `json:"learned,omitempty"`
 	// Network is the network that the device has joined.
 	Network string `json:"network,omitempty"`
 	VLAN    int    `json:"vlan,omitempty"`

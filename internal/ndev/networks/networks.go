@@ -76,7 +76,9 @@ type Pod struct {
 	Node      string   `json:"node"`
 	Interface string   `json:"interface,omitempty"`
 	Addresses []string `json:"addresses,omitempty"`
-	MAC       string   `json:"mac,omitempty"`
+	// Learned are the addresses from SLAAC.
+	Learned []string `json:"learned,omitempty"`
+	MAC     string   `json:"mac,omitempty"`
 	// State is the device's state, or the reason of its failing condition.
 	State string `json:"state"`
 	// Outdated lists the settings in which the device differs from the network, until the pod is recreated.

@@ -13,6 +13,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 )
 
 // unknown stands for a value that the caller may not read.
@@ -164,7 +165,8 @@ func (p page) pods(pods []Pod) {
 		p.row("  POD", "NODE", "INTERFACE", "ADDRESSES", "MAC", "STATE")
 	}
 	for _, pod := range pods {
-		p.row("  "+pod.Namespace+"/"+pod.Name, pod.Node, pod.Interface, strings.Join(pod.Addresses, ","), pod.MAC, pod.State)
+		addresses := strings.Join(inventory.AllAddresses(pod.Addresses, pod.Learned), ",")
+		p.row("  "+pod.Namespace+"/"+pod.Name, pod.Node, pod.Interface, addresses, pod.MAC, pod.State)
 	}
 	if i := slices.IndexFunc(pods, func(pod Pod) bool {
 		return pod.State != "Attached" && pod.State != "Moved" && advice.IsName(pod.Name)

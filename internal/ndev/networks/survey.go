@@ -254,8 +254,8 @@ func (s *survey) addClaim(claim *resourceapi.ResourceClaim) {
 		}
 		if e := s.networks[name]; e != nil {
 			e.Pods = append(e.Pods, Pod{
-				use.Namespace, use.Pod, key.Node(), use.Interface, use.Addresses, use.MAC, stateOf(key, use),
-				s.differences(claim, key, e),
+				use.Namespace, use.Pod, key.Node(), use.Interface, use.Addresses, use.Learned, use.MAC,
+				stateOf(key, use), s.differences(claim, key, e),
 			})
 		}
 	}
