@@ -89,9 +89,9 @@ func concernsClass(e event.UpdateEvent) bool {
 }
 
 // awaitsStatus reports whether a new network's class must wait. Its pods would not yet skip the addresses of
-// LoadBalancer Services, which the status lists.
+// LoadBalancer Services, which the status lists. The CRD's default for the observed generation is -1.
 func awaitsStatus(n *network) bool {
-	return n.Spec.DeviceClass != nil && n.Status.ObservedGeneration == 0
+	return n.Spec.DeviceClass != nil && n.Status.ObservedGeneration < 1
 }
 
 // Reported is the source of the networks whose condition has changed.

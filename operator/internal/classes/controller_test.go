@@ -11,7 +11,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/event"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
-	"sigs.k8s.io/yaml"
+
+	"github.com/cilium/networkdriver/internal/crdschema/crdtest"
 )
 
 type oneNetwork struct {
@@ -26,7 +27,7 @@ func (r oneNetwork) Get(_ context.Context, _ client.ObjectKey, into client.Objec
 
 func TestClassWaitsForFirstStatus(t *testing.T) {
 	created := &network{}
-	require.NoError(t, yaml.UnmarshalStrict([]byte("{metadata: {generation: 1}, spec: {deviceClass: {}}}"), created))
+	crdtest.Create(t, "{kind: CiliumNetworkDriverNetwork, spec: {deviceClass: {}}}", created)
 	c := &Controller{networks: oneNetwork{network: created}} // It has no client that could write.
 	require.NotPanics(t, func() {
 		_, err := c.reconcileClass(t.Context(), reconcile.Request{})
