@@ -11,8 +11,27 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
+
+func TestRenamedPFIsNoFault(t *testing.T) {
+	node := newNode(t)
+	m, d, pf := discovered(t, node, Params{})
+	dev, err := d.Prepare(t.Context(), withVLAN(5))
+	require.NoError(t, err)
+	node.rename(pf, "lan")
+
+	prepared := []types.Prepared{{Device: device.Row(dev), Config: withVLAN(5)}}
+	faults, errs := m.Examine(t.Context(), prepared, true)
+	require.NoError(t, errs[0])
+	require.Empty(t, faults[0])
+	require.NoError(t, m.Check(t.Context(), prepared)[0])
+	devices, skipped := node.scan(m)
+	require.Empty(t, skipped)
+	require.Equal(t, "lan", devices[vf0].PFName)
+	require.NoError(t, release(t.Context(), dev, withVLAN(5)))
+}
 
 // Each problem of a PF or its VF table is reported for every affected VF. That takes one read of the VF table, or none
 // if a cached result is acceptable.
