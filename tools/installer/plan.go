@@ -7,20 +7,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	chartv2 "helm.sh/helm/v4/pkg/chart/v2"
 	releaseutil "helm.sh/helm/v4/pkg/release/v1/util"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/metadata"
 	"sigs.k8s.io/yaml"
-
-	"github.com/cilium/networkdriver/internal/crdschema"
 )
 
 // crdPrefix starts the names of the driver's CRDs.
@@ -68,6 +62,7 @@ func (c *cluster) plan(ctx context.Context, chart *chartv2.Chart, o Options) (*p
 // check lets Helm try the plan in a dry run, and checks the nodes that would get an agent.
 func (c *cluster) check(ctx context.Context, p *plan, o Options) error {
 	c.reportLookalikes(ctx, p, o.Chart.Name())
+	c.reportOldCilium(ctx, p)
 	manifest, err := c.runHelm(ctx, o.Chart, p, dryRun)
 	if err != nil {
 		return err
@@ -83,46 +78,6 @@ func (c *cluster) check(ctx context.Context, p *plan, o Options) error {
 	warnings, err := checkNodes(p.nodes, agents.Spec.Template.Spec, o.Architectures)
 	p.notes = append(p.notes, warnings...)
 	return err
-}
-
-// checkCiliumsDriverIsOff looks wherever Cilium runs, because the chart knows only its own namespace and kube-system. A
-// tenant can imitate Cilium's objects, but cannot run pods on the host network.
-func (c *cluster) checkCiliumsDriverIsOff(ctx context.Context) error {
-	agents, err := c.client.AppsV1().DaemonSets(metav1.NamespaceAll).List(ctx,
-		metav1.ListOptions{LabelSelector: "k8s-app=cilium"})
-	if err != nil {
-		return fmt.Errorf("list Cilium's DaemonSets: %w", err)
-	}
-	for _, ds := range agents.Items {
-		if !ds.Spec.Template.Spec.HostNetwork || ds.Status.CurrentNumberScheduled == 0 {
-			continue
-		}
-		config, err := c.client.CoreV1().ConfigMaps(ds.Namespace).Get(ctx, "cilium-config", metav1.GetOptions{})
-		if err != nil && !apierrors.IsNotFound(err) {
-			return fmt.Errorf("read Cilium's settings: %w", err)
-		}
-		if err == nil && (config.Data["enable-network-driver"] == "true" || config.Data["enable-cilium-network-driver"] == "true") {
-			return fmt.Errorf("ConfigMap %s/cilium-config: Cilium's own network driver is enabled, and two drivers cannot "+
-				"share a node; disable one of them", ds.Namespace)
-		}
-	}
-	return nil
-}
-
-// hasCiliumsCRDs reports whether Cilium has created CRDs of the driver's names, as it does from 1.21.
-func (c *cluster) hasCiliumsCRDs(ctx context.Context) (bool, error) {
-	client, err := metadata.NewForConfig(c.config)
-	if err != nil {
-		return false, err
-	}
-	crds, err := client.Resource(apiextensionsv1.SchemeGroupVersion.WithResource("customresourcedefinitions")).List(ctx,
-		metav1.ListOptions{LabelSelector: fmt.Sprintf("%s,%[1]s!=%s", crdschema.VersionLabel, crdschema.Version)})
-	if err != nil {
-		return false, fmt.Errorf("list the CRDs: %w", err)
-	}
-	return slices.ContainsFunc(crds.Items, func(crd metav1.PartialObjectMetadata) bool {
-		return strings.HasPrefix(crd.Name, crdPrefix)
-	}), nil
 }
 
 // readManifest returns the agents' DaemonSet, and whether the manifest has a CRD of the driver.
