@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"helm.sh/helm/v4/pkg/chart/v2/loader"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -39,18 +38,16 @@ func ciliumCharts(t *testing.T) (own, prepared, pushed ciliumChart) {
 	for _, dir := range dirs {
 		require.NoError(t, source.PrepareChart(dir))
 	}
-	require.NoError(t, cilium.UseImages(dirs[1], pushedImages))
+	require.NoError(t, cilium.SetOrigin(dirs[1], pushedImages, pushedChart))
 	return ciliumChart(filepath.Join(source.Dir, cilium.ChartDir)), ciliumChart(dirs[0]), ciliumChart(dirs[1])
 }
 
 // try renders the chart as the release cilium. Hubble is off, because its certificates are random.
 func (dir ciliumChart) try(t *testing.T, values string, opts Options) (*Rendered, error) {
-	c, err := loader.Load(string(dir))
-	require.NoError(t, err)
 	parsed := map[string]any{"hubble": map[string]any{"enabled": false}}
 	require.NoError(t, yaml.Unmarshal([]byte(values), &parsed))
 	opts.Release = "cilium"
-	return renderChart(c, parsed, opts)
+	return renderChart(dir.load(t), parsed, opts)
 }
 
 func (dir ciliumChart) render(t *testing.T, values string, opts Options) *Rendered {
@@ -226,6 +223,7 @@ func TestAPIInsideCilium(t *testing.T) {
 	require.NoError(t, c.apply(t, "network-driver", force, objects(t, separate.YAML())...))
 	_, err := pushed.try(t, driverOn, inCluster)
 	require.ErrorContains(t, err, "run helm uninstall network-driver -n kube-system")
+	pushed.render(t, driverOn+preflight, inCluster)
 	_, err = c.RbacV1().ClusterRoles().Patch(ctx, "cilium-network-driver", "application/merge-patch+json",
 		[]byte(`{"metadata": {"annotations": null}}`), metav1.PatchOptions{})
 	require.NoError(t, err)

@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -122,7 +123,7 @@ func renderChart(c *chartv2.Chart, values map[string]any, opts Options) (*Render
 	rendered := &Rendered{}
 	notes := path.Join(c.Name(), "templates/NOTES.txt")
 	rendered.Notes = strings.TrimSpace(files[notes])
-	delete(files, notes)
+	maps.DeleteFunc(files, func(name, _ string) bool { return path.Base(name) == "NOTES.txt" }) // also of subcharts
 	hooks, manifests, err := releaseutil.SortManifests(files, caps.APIVersions, releaseutil.InstallOrder)
 	if err != nil {
 		return nil, err

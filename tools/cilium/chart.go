@@ -40,7 +40,13 @@ func chartEdits(dir string) []edit {
 	const label = `{{- printf "%%s-%%s" .Chart.Name .Chart.%s | replace "+" "_" | trunc 63 | trimSuffix "-" }}`
 	templates := dir + "/templates/"
 	agent := templates + "cilium-agent/daemonset.yaml"
+	pullSecrets := replaceLine("      {{- with .Values.imagePullSecrets }}",
+		`      {{- with include "network-driver.inside.pullSecrets" . | fromYamlArray }}`)
 	return []edit{
+		{agent, pullSecrets},
+		{templates + "cilium-operator/deployment.yaml", pullSecrets},
+		{templates + "cilium-preflight/daemonset.yaml", pullSecrets},
+		{templates + "cilium-preflight/deployment.yaml", pullSecrets},
 		{dir + "/Chart.yaml", appendText("dependencies:\n  - {name: " + helm.Name +
 			`, version: ">=0.0.0-0", alias: networkDriver, condition: networkDriver.enabled}` + "\n")},
 		{dir + "/values.yaml", appendText("# -- The values of the network driver's chart, which is in charts/.\n" +
@@ -165,8 +171,9 @@ func remove(values map[string]any, path []string) {
 	}
 }
 
-// UseImages makes these the default images of the prepared chart in dir. The chart then refuses others for the driver.
-func UseImages(dir string, images Images) error {
+// SetOrigin makes these the default images of the prepared chart in dir, which then refuses others for the driver.
+// chart has the arguments with which Helm finds the chart itself. The chart's advice names them.
+func SetOrigin(dir string, images Images, chart string) error {
 	record, err := yaml.Marshal(images)
 	if err != nil {
 		return err
@@ -175,10 +182,12 @@ func UseImages(dir string, images Images) error {
 	operator := strings.Replace(images.Operator, operatorVariant+":", ":", 1)
 	if err := apply(dir, []edit{
 		{"values.yaml", setImage(images.Agent, "image")}, {"values.yaml", setImage(operator, "operator", "image")},
+		{"values.yaml", setImage(images.Agent, "preflight", "image")},
 	}); err != nil {
 		return err
 	}
-	return files{filepath.Join(dir, "files", "network-driver", "images.yaml"): string(record)}.write()
+	dir = filepath.Join(dir, "files", "network-driver")
+	return files{filepath.Join(dir, "images.yaml"): string(record), filepath.Join(dir, "chart.txt"): chart}.write()
 }
 
 // setImage sets the image at a path of a values file, and keeps the file's comments.

@@ -76,7 +76,16 @@ func (s *source) pushCilium(ctx context.Context, out io.Writer, o ciliumOptions,
 	build := "networkdriver-" + s.version + "-" + ocidigest.FromString(digests.String()).Encoded()[:8]
 	tag := ":v" + from.Version + "-" + build
 	images := cilium.Images{Agent: r.name(ciliumAgentRepository) + tag, Operator: r.name(ciliumOperatorRepository) + tag}
-	chart, err := s.packCiliumChart(filepath.Join(prepared, cilium.ChartDir), from.Version+"+"+build, images, dir)
+	name, version := r.name(ciliumChartRepository), from.Version+"+"+build
+	reference := fmt.Sprintf("oci://%s --version %s", name, version)
+	if r.plainHTTP {
+		reference += " --plain-http"
+	}
+	chartDir := filepath.Join(prepared, cilium.ChartDir)
+	if err := cilium.SetOrigin(chartDir, images, reference); err != nil {
+		return err
+	}
+	chart, err := s.packCiliumChart(chartDir, version, dir)
 	if err != nil {
 		return err
 	}
@@ -86,25 +95,17 @@ func (s *source) pushCilium(ctx context.Context, out io.Writer, o ciliumOptions,
 	if err := r.pushImage(ctx, out, images.Operator, operators); err != nil {
 		return fmt.Errorf("push %s: %w", images.Operator, err)
 	}
-	name, version := r.name(ciliumChartRepository), chart.chart.Metadata.Version
 	if err := r.pushChart(ctx, out, name+":"+version, chart); err != nil {
 		return fmt.Errorf("push %s:%s: %w", name, version, err)
 	}
-	command := fmt.Sprintf("helm upgrade cilium oci://%s --version %s -n kube-system --reset-then-reuse-values "+
-		"--set networkDriver.enabled=true", name, version)
-	if r.plainHTTP {
-		command += " --plain-http"
-	}
+	command := "helm upgrade cilium " + reference + " -n kube-system --reset-then-reuse-values --set networkDriver.enabled=true"
 	fmt.Fprintf(out, "\nFor the Helm commands of the manual, set:\n\nexport CILIUM_CHART=%s\n", shellQuote(chart.file))
 	fmt.Fprintf(out, "\nReplace Cilium's programs and enable the driver with:\n\n%s\n", command)
 	return nil
 }
 
-// packCiliumChart gives the prepared chart its images and version, and packs it into dir.
-func (s *source) packCiliumChart(prepared, version string, images cilium.Images, dir string) (f files, err error) {
-	if err := cilium.UseImages(prepared, images); err != nil {
-		return f, err
-	}
+// packCiliumChart gives the prepared chart its version, and packs it into dir.
+func (s *source) packCiliumChart(prepared, version, dir string) (f files, err error) {
 	if f.chart, err = loader.Load(prepared); err != nil {
 		return f, fmt.Errorf("read %s: %w", prepared, err)
 	}

@@ -14,6 +14,10 @@
 {{- $ciliums := not (has (dig "metadata" "labels" $label "" $existing) (list "" (get $crd.metadata.labels $label))) }}
 {{- if or (eq $wanted "true") (and (eq $wanted "auto") (or (not $existing) $ours $ciliums)) }}
 {{- $annotations := merge (include "network-driver.keep" $ | fromYaml) (default dict $crd.metadata.annotations) }}
+{{- /* If an upgrade to Cilium's own chart removes the driver, "kubectl ndev" finds here how to bring it back. */}}
+{{- with $.Cilium }}
+{{- with include "network-driver.inside.chart" . }}{{ $_ := set $annotations "networkdriver.cilium.io/chart" . }}{{ end }}
+{{- end }}
 {{- $labels := merge (include "network-driver.labels" $ | fromYaml) (default dict $crd.metadata.labels) }}
 {{- /* The default of a status makes GitOps tools wait for the operator. */}}
 {{- if not $.Values.operator.enabled }}

@@ -21,7 +21,6 @@
 - ciliumNodes
 - debug
 - image
-- imagePullSecrets
 - logFormat
 - networkDriver
 - operator.affinity

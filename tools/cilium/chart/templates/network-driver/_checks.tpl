@@ -19,7 +19,7 @@ them, so a value that replaces only a part of a name is wrong even if the driver
 {{- $value := eq $component "agent" | ternary "image" "operator.image" -}}
 {{- $own := get $built $component -}}
 {{- if not $own -}}
-{{- if and $on (hasPrefix (printf "%s/" (dir $.Values.preflight.image.repository)) $image) -}}
+{{- if and $on (hasPrefix "quay.io/cilium/" $image) -}}
 {{- fail (printf "Cilium's published image %s lacks the network driver; set %s.override to the image that you built from this checkout" $image $value) -}}
 {{- end -}}
 {{- else if ne $image $own -}}
@@ -56,13 +56,32 @@ The version of Cilium in the cluster was {{ $running }}, and this chart replaces
 {{- end -}}
 {{- end -}}
 
+{{/* The preflight shows that each node can pull the next image only if it has that image. */}}
+{{- define "network-driver.inside.preflightWarning" -}}
+{{- if and .Values.preflight.enabled (or (.Values.networkDriver).enabled (.Files.Get "files/network-driver/images.yaml")) -}}
+{{- $pulled := include "cilium.image" .Values.preflight.image -}}
+{{- $next := include "cilium.image" .Values.image -}}
+{{- if ne $pulled $next -}}
+The preflight pulls {{ $pulled }}, which is not the agent's image; set preflight.image.override={{ $next }}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Helm stores a release's chart without its subcharts, and some commands of cilium-cli upgrade with that copy. */}}
+{{- define "network-driver.inside.checkSubchart" -}}
+{{- if not .Subcharts.networkDriver -}}
+{{- fail (printf "this copy of the chart lacks the network driver, because Helm stores no subchart in a release. Nothing has changed. Make the change with Helm: %s --set VALUE. For \"cilium hubble enable\", VALUE is hubble.relay.enabled=true, and for \"cilium clustermesh enable\" it is clustermesh.useAPIServer=true" (include "network-driver.inside.upgradeCommand" .)) -}}
+{{- end -}}
+{{- end -}}
+
 {{- define "network-driver.inside.checkCluster" -}}
 {{- $needed := .Subcharts.networkDriver.Chart.KubeVersion -}}
 {{- if not (semverCompare $needed .Capabilities.KubeVersion.Version) -}}
 {{- fail (printf "the network driver needs Kubernetes %s, but the cluster has %s; set networkDriver.enabled to false" $needed .Capabilities.KubeVersion.Version) -}}
 {{- end -}}
 {{- $role := lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" "cilium-network-driver" -}}
-{{- if and $role (not (dig "metadata" "labels" "networkdriver.cilium.io/inside" "" $role)) -}}
+{{- /* The preflight starts no agent, and comes before a switch. */ -}}
+{{- if and $role (not .Values.preflight.enabled) (not (dig "metadata" "labels" "networkdriver.cilium.io/inside" "" $role)) -}}
 {{- $owner := dig "metadata" "annotations" dict $role -}}
 {{- if not (get $owner "meta.helm.sh/release-name") -}}
 {{- fail "the network driver is already installed without Helm. Running pods keep their devices if you switch: delete the objects that you have applied, except for the CRDs, and then repeat this command with --take-ownership" -}}

@@ -9,6 +9,7 @@ Cilium's root under the key Cilium.
 {{- define "network-driver.inside" -}}
 {{- $cilium := first . -}}
 {{- if and ($cilium.Values.networkDriver).enabled (not $cilium.Values.preflight.enabled) -}}
+{{- include "network-driver.inside.checkSubchart" $cilium -}}
 {{- $own := $cilium.Subcharts.networkDriver -}}
 {{- $defaults := $own.Files.Get "files/defaults.yaml" | fromYaml -}}
 {{- $values := mergeOverwrite (toJson $own.Values | fromJson) (include "network-driver.inside.values" $cilium | fromYaml) -}}
@@ -42,7 +43,7 @@ operator:
 {{/* Renders a template of the driver's chart. The argument is a list of that chart's root and the file's path. */}}
 {{- define "network-driver.inside.template" -}}
 {{- $root := first . -}}
-{{- include (printf "%s/charts/networkDriver/%s" $root.Cilium.Chart.Name (last .)) $root -}}
+{{- include (printf "%s/charts/networkDriver/%s" (dir $root.Cilium.Template.BasePath) (last .)) $root -}}
 {{- end -}}
 
 {{/*
@@ -70,6 +71,11 @@ names of their own. Under Argo CD, a second installation would otherwise take th
 {{- end }}
 {{- end -}}
 
+{{/* The pods with the driver's images need its pull secrets, also while it is off. The argument is Cilium's root. */}}
+{{- define "network-driver.inside.pullSecrets" -}}
+{{- concat (.Values.imagePullSecrets | default list) ((.Values.networkDriver).imagePullSecrets | default list) | uniq | toYaml -}}
+{{- end -}}
+
 {{/* Cilium's pods read their flags only at startup, and by default nothing restarts them when those change. */}}
 {{- define "network-driver.inside.annotations" -}}
 networkdriver.cilium.io/config-checksum: {{ include "network-driver.agentConfig" . | sha256sum | quote }}
@@ -79,12 +85,23 @@ networkdriver.cilium.io/config-checksum: {{ include "network-driver.agentConfig"
 networkdriver.cilium.io/config-checksum: {{ include "network-driver.operatorConfig" . | sha256sum | quote }}
 {{- end -}}
 
+{{/* Helm's arguments for the pushed chart, or nothing if the release has another chart, such as a wrapper. */}}
+{{- define "network-driver.inside.chart" -}}
+{{- if .Chart.IsRoot }}{{ .Files.Get "files/network-driver/chart.txt" }}{{ end -}}
+{{- end -}}
+
+{{- define "network-driver.inside.upgradeCommand" -}}
+helm upgrade {{ .Release.Name }} {{ include "network-driver.inside.chart" . | default "CHART" }} -n {{ .Release.Namespace }} --reset-then-reuse-values --set networkDriver.enabled=true
+{{- end -}}
+
 {{- define "network-driver.inside.notes" -}}
-{{- with include "network-driver.inside.versionWarning" . }}
+{{- range list "versionWarning" "preflightWarning" }}
+{{- with include (printf "network-driver.inside.%s" .) $ }}
 
 WARNING: {{ . }}
 {{- end }}
-{{- if (.Values.networkDriver).enabled }}
+{{- end }}
+{{- if and (.Values.networkDriver).enabled (not .Values.preflight.enabled) }}
 
 Cilium's pods now include the network driver. The agents publish no devices until you configure them, for example with:
 
@@ -93,5 +110,10 @@ Cilium's pods now include the network driver. The agents publish no devices unti
 Cilium's pods stay Ready if the driver fails. To see the driver's own state, run:
 
   kubectl -n {{ include "cilium.namespace" . }} exec ds/{{ .Values.name }} -c cilium-agent -- networkdriver-dbg status
+
+WARNING: "cilium upgrade" and any other upgrade to Cilium's own chart remove the driver. Pods with claims then neither
+start nor terminate. To change a value, or to bring the driver back, use:
+
+  {{ include "network-driver.inside.upgradeCommand" . }}
 {{- end }}
 {{- end -}}
