@@ -87,12 +87,19 @@ func (s nodeState) shared(device string) bool {
 			return true
 		}
 	}
-	for row := range s.allocations.List(s.db.ReadTxn(), tables.AllocationsOf(subinterface.DefaultDevice)) {
-		if subinterface.IsOn(row.PreparedDevice, device) {
-			return true
+	return len(s.onDefaultParent(s.db.ReadTxn(), device)) > 0
+}
+
+// onDefaultParent returns the shares of the parent default that are on the NIC of a device.
+func (s nodeState) onDefaultParent(txn statedb.ReadTxn, device string) (rows []*tables.DRAAllocation) {
+	for _, parent := range subinterface.DefaultDevices() {
+		for row := range s.allocations.List(txn, tables.AllocationsOf(parent)) {
+			if subinterface.IsOn(row.PreparedDevice, device) {
+				rows = append(rows, row)
+			}
 		}
 	}
-	return false
+	return rows
 }
 
 // pods returns the sorted names of the pods that have the device or a share of it.
@@ -101,10 +108,8 @@ func (s nodeState) pods(device string) (pods []string) {
 	for row := range s.allocations.List(txn, tables.AllocationsOf(device)) {
 		pods = append(pods, row.Pod())
 	}
-	for row := range s.allocations.List(txn, tables.AllocationsOf(subinterface.DefaultDevice)) {
-		if subinterface.IsOn(row.PreparedDevice, device) {
-			pods = append(pods, row.Pod())
-		}
+	for _, row := range s.onDefaultParent(txn, device) {
+		pods = append(pods, row.Pod())
 	}
 	slices.Sort(pods)
 	return slices.Compact(pods)
@@ -121,6 +126,11 @@ func (s nodeState) preparedShares() []types.Prepared {
 		}
 	}
 	return shares
+}
+
+// siblings returns all shares of the row's parent.
+func (s nodeState) siblings(row *tables.DRAAllocation) []*tables.DRAAllocation {
+	return statedb.Collect(s.allocations.List(s.db.ReadTxn(), tables.AllocationsOf(row.Inventoried())))
 }
 
 // quarantine returns the reason for each quarantined device, and a channel that is closed when they may have changed.

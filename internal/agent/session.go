@@ -141,7 +141,7 @@ func (s *session) buildAddresses() addressing {
 	resolver.Prefixes = &ipam.Prefixes{Sets: a.networks, Node: s.node, AddressesOf: hostnet.InterfaceAddresses(s.log)}
 	clusterCIDRs, _ := a.Config.clusterEntries() // Config.Complete has checked the flag
 	servers, prober := dhcp.NewClient(s.log, clusterCIDRs), dad.Prober{Logger: s.log}
-	servers.Hostnames = consumers.Hostnames(s.guard)
+	servers.Hostnames, servers.Siblings = consumers.Hostnames(s.guard), s.siblings
 	return addressing{
 		resolver: resolver, dhcp: servers, reporter: dad.Reporter{Logger: s.log, Probes: prober, Events: a.events},
 		preventer: &dad.Preventer{
@@ -238,6 +238,9 @@ func (s *session) hookBlocks() bool { return nri.HookBlocks(s.nri) }
 
 // permit returns the reason why a device's pod may not have it.
 func (s *session) permit(ctx context.Context, row *tables.DRAAllocation) error {
+	if err := subinterface.Permit(row.PreparedDevice, row.Config, s.pools.named(row.Pool)); err != nil {
+		return err
+	}
 	if err := s.guard.Permit(ctx, row); err != nil {
 		return err
 	}

@@ -41,6 +41,8 @@ const (
 	turnTime = 5 * time.Second
 	// carrierTimeout bounds [Client.AwaitCarrier].
 	carrierTimeout = 5 * time.Second
+
+	fixServer = "correct the DHCP server's configuration"
 )
 
 var (
@@ -55,13 +57,16 @@ var (
 type Client struct {
 	// Hostnames returns a pod's host name, or "" while the pod is unknown. If it is nil, the pod's name is used.
 	Hostnames func(pod kubetypes.UID) string
+	// Siblings returns the prepared subinterfaces of a row's parent. It may be nil.
+	Siblings func(*tables.DRAAllocation) []*tables.DRAAllocation
 
 	log *slog.Logger
 	// clusterCIDRs are kept out of the servers' routes. They are as the administrator has written them, and not merged.
 	clusterCIDRs []netip.Prefix
 	// turns has a lock for each network and MAC address. ipvlan subinterfaces share their parent's MAC address, by which
 	// dnsmasq chooses its offer, so it would offer all of them the same address at the same time.
-	turns keylock.Locks[string]
+	turns   keylock.Locks[string]
+	granted grants
 
 	begin         func(*tables.DRAAllocation) (*transaction, error)
 	nodeAddresses func() ([]netip.Prefix, error)
@@ -94,6 +99,10 @@ func (c *Client) beginAcquisition(row *tables.DRAAllocation) (*acquisition, erro
 	if err != nil {
 		return nil, fmt.Errorf("list the node's addresses: %w", err)
 	}
+	checkIPvlan, err := c.ipvlanCheck(row, own)
+	if err != nil {
+		return nil, err
+	}
 	t, err := c.begin(row)
 	if err != nil {
 		return nil, err
@@ -102,7 +111,10 @@ func (c *Client) beginAcquisition(row *tables.DRAAllocation) (*acquisition, erro
 	// identifier, the MAC address identifies the client (RFC 2131, 4.2).
 	t.byMAC = row.Config.MAC != ""
 	t.hostname = c.hostname(row)
-	return &acquisition{transaction: t, config: row.Config, own: own, cluster: c.clusterCIDRs, problem: errNoAnswer}, nil
+	return &acquisition{
+		transaction: t, config: row.Config, own: own, cluster: c.clusterCIDRs, checkIPvlan: checkIPvlan,
+		problem: errNoAnswer,
+	}, nil
 }
 
 // Acquire implements [Servers].
@@ -113,7 +125,7 @@ func (c *Client) Acquire(ctx context.Context, row *tables.DRAAllocation) (*types
 	}
 	defer a.Close()
 	for delay := time.Duration(0); ; delay = restartDelay { // another client may just have taken the first offer
-		lease, err := c.tryInTurn(ctx, a)
+		lease, err := c.tryInTurn(ctx, row, a)
 		switch {
 		case lease != nil:
 			lease.ByMAC, lease.Hostname, lease.Routes = a.byMAC, a.hostname, c.outsideCluster(row, lease.Routes)
@@ -131,7 +143,7 @@ func (c *Client) Acquire(ctx context.Context, row *tables.DRAAllocation) (*types
 	}
 }
 
-func (c *Client) tryInTurn(ctx context.Context, a *acquisition) (*types.Lease, error) {
+func (c *Client) tryInTurn(ctx context.Context, row *tables.DRAAllocation, a *acquisition) (*types.Lease, error) {
 	unlock, err := c.turns.Lock(ctx, a.config.Network+"/"+a.mac.String())
 	if err != nil {
 		return nil, err
@@ -139,7 +151,11 @@ func (c *Client) tryInTurn(ctx context.Context, a *acquisition) (*types.Lease, e
 	unlock = sync.OnceFunc(unlock)
 	defer unlock()
 	defer time.AfterFunc(turnTime, panics.Guard(unlock)).Stop()
-	return a.try(ctx)
+	lease, err := a.try(ctx)
+	if lease != nil {
+		c.granted.add(row, lease)
+	}
+	return lease, err
 }
 
 // AwaitCarrier implements [Servers].
@@ -159,6 +175,7 @@ type acquisition struct {
 	config types.DeviceConfig
 	// own are the node's addresses, with their prefix lengths. cluster are the cluster's ranges.
 	own, cluster []netip.Prefix
+	checkIPvlan  func(*types.Lease) error
 	// problem is the best known reason why there is no lease.
 	problem error
 }
@@ -209,13 +226,17 @@ func (a *acquisition) try(ctx context.Context) (lease *types.Lease, err error) {
 func (a *acquisition) usable(r *reply, sent time.Time) *types.Lease {
 	lease, err := r.lease(sent)
 	if err == nil {
+		if refusal := a.checkIPvlan(lease); refusal != nil {
+			a.problem = refusal
+			return nil
+		}
 		err = a.checkOverlap(lease)
 	}
 	if err == nil {
 		lease.Routes, err = r.wantedRoutes(a.config, lease.Address, a.index)
 	}
 	if err != nil {
-		a.problem = problem.Errorf("%w", err).Fix("correct the DHCP server's configuration")
+		a.problem = problem.Errorf("%w", err).Fix(fixServer)
 		return nil
 	}
 	return lease
@@ -224,7 +245,7 @@ func (a *acquisition) usable(r *reply, sent time.Time) *types.Lease {
 // checkOverlap refuses a lease that would take traffic from the node, or cluster traffic from the pod's eth0.
 func (a *acquisition) checkOverlap(lease *types.Lease) error {
 	// A pod with an address of the node could intercept the node's traffic.
-	if slices.ContainsFunc(a.own, func(own netip.Prefix) bool { return own.Addr() == lease.Address.Addr() }) {
+	if isOwn(a.own, lease.Address.Addr()) {
 		return fmt.Errorf("server %s offered %s, which is an address of the node", lease.Server, lease.Address)
 	}
 	// A wide entry such as 10.0.0.0/8 includes VLANs that are no part of the cluster, so a smaller subnet may be right.
@@ -247,6 +268,10 @@ func (a *acquisition) rangesTakenBy(lease *types.Lease) []netip.Prefix {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(a.cluster), func(r netip.Prefix) bool { return !r.Overlaps(lease.Address) })
+}
+
+func isOwn(own []netip.Prefix, addr netip.Addr) bool {
+	return slices.ContainsFunc(own, func(p netip.Prefix) bool { return p.Addr() == addr })
 }
 
 func covers(outer, inner netip.Prefix) bool {
@@ -333,8 +358,9 @@ func (c *Client) Decline(_ context.Context, row *tables.DRAAllocation) error {
 	return c.tell(row, request{kind: dhcpv4.MessageTypeDecline, options: naming(row.Config.Lease())})
 }
 
-// tell sends a message that servers do not answer.
+// tell sends a message that ends a lease, which servers do not answer.
 func (c *Client) tell(row *tables.DRAAllocation, r request) error {
+	c.granted.remove(row)
 	t, err := c.begin(row)
 	if err != nil {
 		return err

@@ -35,6 +35,9 @@ func (k *Keeper) Allocate(ctx context.Context, row *tables.DRAAllocation, save f
 		return row, nil
 	}
 	network, err := k.withoutUsedAddresses(network, row.Config.Annotated)
+	if err == nil {
+		network, err = withoutNeededAddresses(network, row)
+	}
 	if err != nil {
 		return nil, problem.InNetwork(row.Config.Network, err)
 	}

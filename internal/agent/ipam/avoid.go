@@ -11,8 +11,10 @@ import (
 	"go4.org/netipx"
 	"k8s.io/utils/ptr"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/objects/ipspec"
 	"github.com/cilium/networkdriver/internal/objects/problem"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -39,8 +41,44 @@ func (k *Keeper) withoutUsedAddresses(n *types.Network, annotated *types.Annotat
 	return withoutAddresses(n, used)
 }
 
+// withoutNeededAddresses returns a copy of the network that does not allocate the addresses with which the row's device
+// would intercept the node's traffic. The device itself refuses such a static IP.
+func withoutNeededAddresses(n *types.Network, row *tables.DRAAllocation) (*types.Network, error) {
+	needed, err := device.NeededByNode(row.PreparedDevice, row.Config)
+	if err != nil {
+		return nil, err
+	}
+	rest, err := without(n, needed.RemoveFrom)
+	if err != nil {
+		return nil, err
+	}
+	for _, subnet := range n.Offer.Subnets {
+		hasMore := func(s types.Subnet) bool {
+			return s.Prefix.Addr().Is4() == subnet.Prefix.Addr().Is4() && !isEmpty(s.Addresses)
+		}
+		if !isEmpty(subnet.Addresses) && !slices.ContainsFunc(rest.Offer.Subnets, hasMore) {
+			first := subnet.Addresses.Ranges()[0].From()
+			return nil, problem.Errorf("the node needs every address of the range in %s: %w", subnet.Prefix,
+				device.InterceptError{Address: first, Why: needed.Why(first)}).
+				Fix("give the network a range on the NIC's own LAN")
+		}
+	}
+	return rest, nil
+}
+
 // withoutAddresses returns a copy of the network that does not allocate the addresses dynamically.
 func withoutAddresses(n *types.Network, addrs []netip.Addr) (*types.Network, error) {
+	return without(n, func(set *netipx.IPSetBuilder) {
+		for _, addr := range addrs {
+			if addr.IsValid() { // A route may have no next hop.
+				set.Remove(addr)
+			}
+		}
+	})
+}
+
+// without returns a copy of the network in which remove has reduced the dynamic addresses of each subnet.
+func without(n *types.Network, remove func(*netipx.IPSetBuilder)) (*types.Network, error) {
 	rest, offer := *n, *n.Offer
 	rest.Offer, offer.Subnets = &offer, slices.Clone(offer.Subnets)
 	for i, subnet := range offer.Subnets {
@@ -49,11 +87,7 @@ func withoutAddresses(n *types.Network, addrs []netip.Addr) (*types.Network, err
 		}
 		var set netipx.IPSetBuilder
 		set.AddSet(subnet.Addresses)
-		for _, addr := range addrs {
-			if subnet.Prefix.Contains(addr) {
-				set.Remove(addr)
-			}
-		}
+		remove(&set)
 		var err error
 		if offer.Subnets[i].Addresses, err = set.IPSet(); err != nil {
 			return nil, fmt.Errorf("subnet %s: %w", subnet.Prefix, err)

@@ -21,14 +21,25 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// driftError is the failure to correct a device's drift.
+// harm is a reason to take a device out of its pod.
+type harm string
+
+const (
+	wrongVLAN  harm = "it is in the wrong VLAN"
+	intercepts harm = "it has an address that the node needs"
+)
+
+// driftError is the failure to correct a device's drift. cause is nil if no correction exists.
 type driftError struct{ drift, cause error }
 
 func (e driftError) Error() string {
+	if e.cause == nil {
+		return e.drift.Error()
+	}
 	return fmt.Sprintf("set the device up again, since %v: %v", e.drift, e.cause)
 }
 
-func (e driftError) Unwrap() []error { return []error{e.drift, e.cause} }
+func (e driftError) Unwrap() error { return errors.Join(e.drift, e.cause) }
 
 // verifyBeforeMove corrects drift on links that are about to be moved. It first records their interface indexes. A VF
 // that is recreated after the check has a new index and no VLAN, so the move must refuse that VF.
@@ -78,13 +89,21 @@ func (e *Executor) drifted(ctx context.Context, moves []*move) iter.Seq2[*move, 
 }
 
 func (e *Executor) repair(ctx context.Context, m *move, drift error) {
+	if _, found := errors.AsType[device.InterceptError](drift); found {
+		drift = problem.Errorf("%w", drift).
+			Fix("exclude that address from the network and recreate the pod, or remove the address or route from the node")
+		m.err, m.harm = stage.In("setup", driftError{drift: drift}), intercepts
+		return
+	}
 	correct := func(ctx context.Context) error { return e.setUpAgain(ctx, m) }
 	if repairable, ok := errors.AsType[device.RepairableDrift](drift); ok {
 		correct = repairable.Repair
 	}
 	if err := correct(ctx); err != nil {
 		m.err = stage.In("setup", driftError{drift, err})
-		_, m.wrongVLAN = errors.AsType[types.WrongVLANError](drift)
+		if _, found := errors.AsType[types.WrongVLANError](drift); found {
+			m.harm = wrongVLAN
+		}
 		return
 	}
 	if isIdle(m.now, drift) {
@@ -104,9 +123,9 @@ func (e *Executor) logDrift(ctx context.Context, m *move) {
 }
 
 // expel removes a device from its pod if the device sends into a network other than its claim's and cannot be
-// corrected. The device is attached again after a correction succeeds.
+// corrected, or if it intercepts the node's traffic. The device is attached again once that has ended.
 func (e *Executor) expel(ctx context.Context, m *move, all []*move) {
-	if !m.wrongVLAN || m.now.Attachment == nil {
+	if m.harm == "" || m.now.Attachment == nil {
 		return
 	}
 	e.closeGates([]*move{m}, all...)
@@ -128,10 +147,13 @@ func (e *Executor) expel(ctx context.Context, m *move, all []*move) {
 		return
 	}
 	m.now.LostFrom = from.SandboxID
-	e.log.Error("Device is taken out of its pod because it is in the wrong VLAN", "device", m.row.DeviceName,
+	if m.harm == intercepts { // A later release of the lease could end that of the node.
+		m.now.Config = m.now.Config.WithLease(nil)
+	}
+	e.log.Error("Device is taken out of its pod", "reason", m.harm, "device", m.row.DeviceName,
 		"claim", m.row.Claim(), "pod", m.row.Pod(), "error", m.err)
 	e.deps.Events.Warn(podOf(m.row), ReasonExpelled,
-		describe(m.row)+" is taken out of the pod because it is in the wrong VLAN: "+m.err.Error())
+		fmt.Sprintf("%s is taken out of the pod because %s: %v", describe(m.row), m.harm, m.err))
 }
 
 // ScanForDrift returns one row for each pod that has a device which seems to differ from its row. It reads each PF once

@@ -23,7 +23,8 @@ const (
 	// ReasonFailedPrepare is the reason for a pod to which a claim cannot be reassigned. When kubelet's own Prepare
 	// call fails, kubelet records the event.
 	ReasonFailedPrepare = "FailedPrepare"
-	// ReasonExpelled is the reason for a pod whose device was removed because it could not be kept in its VLAN.
+	// ReasonExpelled is the reason for a pod whose device was removed because it could not be kept in its VLAN, or
+	// because it had an address that the node needs.
 	ReasonExpelled = "DeviceExpelled"
 	// ReasonWrongVLAN is the reason for a pod that still has a device that could be neither kept in its VLAN nor
 	// removed.

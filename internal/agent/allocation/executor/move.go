@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/internal/objects/problem"
@@ -29,9 +30,9 @@ type move struct {
 	filteredAs string
 	// setUpAgain is true if the device had to be set up again.
 	setUpAgain bool
-	// wrongVLAN is true if the device is in a VLAN other than the claim's and the agent could not correct that.
-	wrongVLAN bool
-	err       error
+	// harm is why the device must leave its pod, after a drift that the agent could not correct.
+	harm harm
+	err  error
 }
 
 func begin(row *tables.DRAAllocation) *move {
@@ -118,6 +119,7 @@ func (e *Executor) commit(moves []*move) (lost []*move) {
 func isPodFault(err error) bool {
 	_, inStep := errors.AsType[addressStepError](err)
 	_, ofClock := errors.AsType[clockError](err)
-	return inStep || ofClock || errors.Is(err, podnet.ErrPodConflict) || errors.Is(err, errNotTaken) ||
-		errors.Is(err, errSandboxedRuntime) || errors.Is(err, netpolicy.ErrOpenGuest)
+	_, intercepts := errors.AsType[device.InterceptError](err)
+	return inStep || ofClock || intercepts || errors.Is(err, podnet.ErrPodConflict) ||
+		errors.Is(err, errNotTaken) || errors.Is(err, errSandboxedRuntime) || errors.Is(err, netpolicy.ErrOpenGuest)
 }

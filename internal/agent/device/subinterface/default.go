@@ -23,15 +23,26 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// DefaultDevice is the device name of the parent [v2alpha1.DefaultParent]. It is a device of its own even if the
-// configuration also lists its NIC by name, because one configuration serves nodes with different NICs.
-const DefaultDevice = "macvlan-" + v2alpha1.DefaultParent
+// DefaultDevices returns the device names of the parent [v2alpha1.DefaultParent] for each kind. That parent is a device
+// of its own even if the configuration also lists its NIC by name, because one configuration serves nodes with
+// different NICs.
+func DefaultDevices() []string {
+	return []string{"macvlan-" + v2alpha1.DefaultParent, "ipvlan-" + v2alpha1.DefaultParent}
+}
+
+func (k kernel) defaultDevice() string { return k.kind + "-" + v2alpha1.DefaultParent }
+
+// hasDefaultParent reports whether the kind can follow the default route.
+func (k kernel) hasDefaultParent() bool { return !k.isForBridges() && !k.isForIPoIB() }
+
+// isOnDefault reports whether the subinterface is a share of the parent [v2alpha1.DefaultParent].
+func (l *link) isOnDefault() bool { return slices.Contains(DefaultDevices(), l.of) }
 
 // followsDefaultRoute reports whether a parent stands for the NIC of the default route. No interface can have that
 // name, but an administrator can choose the NIC by giving it that alternative name.
 func (m *Manager) followsDefaultRoute(p Parent, nics map[string]nicInfo) bool {
 	_, isAltName := nics[p.IfName]
-	return m.kind == types.DeviceManagerTypeMacvlan && p.IfName == v2alpha1.DefaultParent && !isAltName
+	return m.kernel.hasDefaultParent() && p.IfName == v2alpha1.DefaultParent && !isAltName
 }
 
 // routeNIC returns the name of the NIC that has the default route now, or a refusal that follows the parent's name.
@@ -61,6 +72,7 @@ func (k kernel) routeNIC(nics map[string]nicInfo) (name string, metric uint32, r
 			names = own
 		}
 	}
+	fix := "name a wired NIC instead"
 	switch {
 	case len(names) == 0:
 		refusal = "the node has no default route"
@@ -68,8 +80,8 @@ func (k kernel) routeNIC(nics map[string]nicInfo) (name string, metric uint32, r
 		refusal = strings.Join(names, " and ") + " have default routes with the same metric"
 	case isTunnel(nics[names[0]]):
 		refusal = names[0] + " is a tunnel"
-	case k.isWireless(names[0]):
-		refusal = names[0] + " uses Wi-Fi, which carries only one MAC address"
+	case k.isWireless(names[0]) && !k.isForIPvlan():
+		refusal, fix = names[0]+" uses Wi-Fi, which carries only one MAC address", "use ipvlan, or "+fix
 	case nics[names[0]].unsuitable != "":
 		refusal = names[0] + " " + nics[names[0]].unsuitable
 	default:
@@ -77,7 +89,7 @@ func (k kernel) routeNIC(nics map[string]nicInfo) (name string, metric uint32, r
 	}
 	wired := slices.DeleteFunc(candidatesOf(nics), k.isWireless)
 	return "", 0, problem.Sprintf("stands for the NIC of the default route, but %s", refusal).
-		Fix("name a wired NIC instead %s", device.Candidates(wired)), nil
+		Fix("%s %s", fix, device.Candidates(wired)), nil
 }
 
 func isTunnel(n nicInfo) bool {
@@ -100,7 +112,7 @@ func (m *Manager) resolvedParents() []Parent {
 
 // followsDefaultRoute reports whether the agent has chosen the subinterface's parent.
 func (l *link) followsDefaultRoute() bool {
-	return l.of == DefaultDevice && l.placement != nil && l.placement.Parent != v2alpha1.DefaultParent
+	return l.isOnDefault() && l.placement != nil && l.placement.Parent != v2alpha1.DefaultParent
 }
 
 // trunkOf returns the interface that gets the VLAN interface of a subinterface with that parent. For the default

@@ -18,15 +18,18 @@ import (
 
 // Check implements [device.Manager]. For a subinterface that waits for its pod, it reports everything that Prepare
 // repairs or refuses. For a subinterface in a pod, it reports only what the driver may repair, and leaves the rest to
-// Examine.
+// Examine. In both cases, it first reports an address that the node needs.
 func (m *Manager) Check(ctx context.Context, devices []types.Prepared) []error {
 	// Do not report an error as drift, because Prepare would then create a second subinterface beside the one in the
 	// pod. Examine reports the error.
 	seen, _ := m.observeAll(devices)
-	drift := make([]error, len(devices))
+	drift, read := make([]error, len(devices)), map[string]bool{}
 	for i, o := range seen {
+		if o != nil {
+			drift[i] = o.checkInterception(read)
+		}
 		switch {
-		case o == nil:
+		case o == nil, drift[i] != nil:
 		case o.attachment == nil:
 			drift[i] = o.check(o.config)
 			if fault, found := o.modeFault(); found {

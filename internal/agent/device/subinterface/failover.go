@@ -39,7 +39,7 @@ type defaultChoice struct {
 func (k kernel) chooseDefault(nics map[string]nicInfo) (_ defaultChoice, refusal string, _ error) {
 	var pinned string
 	for _, s := range k.shares() {
-		if s.of == DefaultDevice {
+		if s.of == k.defaultDevice() {
 			pinned = s.placement.Parent
 		}
 	}
@@ -141,7 +141,7 @@ func (k kernel) wrongParentProblem(c defaultChoice) string {
 	const maxListed = 8
 	var pods []string
 	if k.node.Pods != nil {
-		pods = k.node.Pods(DefaultDevice)
+		pods = k.node.Pods(k.defaultDevice())
 	}
 	if more := len(pods) - maxListed; more > 0 {
 		pods = append(pods[:maxListed], fmt.Sprintf("and %d more", more))

@@ -85,6 +85,9 @@ type state struct {
 	isFirewallUnread atomic.Bool
 	// defaultNIC is the last result of [kernel.chooseDefault].
 	defaultNIC atomic.Pointer[defaultChoice]
+	// nodeNICs is the last result of [kernel.nodeNICs], and needed maps an interface's name to that of [kernel.readNeeded].
+	nodeNICs atomic.Pointer[map[int]string]
+	needed   sync.Map
 }
 
 func (k kernel) open() (*rtlink.Conn, error) { return rtlink.DialPath(k.log, k.netns) }

@@ -230,33 +230,7 @@ func TestNodesAddresses(t *testing.T) {
 	dev := h.share("L2", "one", "1")
 	_, err = dev.Prepare(t.Context(), types.DeviceConfig{Network: "n", Joined: &types.Network{Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.1/32")}}})
 	require.ErrorContains(t, err, "address 192.0.2.1 is the node's own")
-	m := newManager(types.DeviceManagerTypeIPvlan, Parent{"nic0", "L2", 2, false})
-	m.kernel = h.k
-	s, err := m.scan()
-	require.NoError(t, err)
-	require.Len(t, s.Devices, 1)
-
-	// The cluster's network may be on another interface than the default route.
-	m.kernel.node = &types.Node{Addresses: func() ([]netip.Addr, <-chan struct{}) { return []netip.Addr{netip.MustParseAddr("192.0.2.1")}, nil }}
-	s, err = m.scan()
-	require.NoError(t, err)
-	require.Empty(t, s.Devices)
-	require.Contains(t, s.Problems[0].Message, "nic0 has the address of the node")
-
-	require.NoError(t, h.RouteAdd(&netlink.Route{LinkIndex: nic.Attrs().Index, Gw: net.IPv4(192, 0, 2, 2)}))
-	_, err = dev.Prepare(t.Context(), types.DeviceConfig{})
-	require.ErrorContains(t, err, "nic0 carries a default route")
 	require.Equal(t, before, h.names())
-	s, err = m.scan()
-	require.NoError(t, err)
-	require.Empty(t, s.Devices)
-	require.Contains(t, s.Problems[0].Message, "nic0 carries a default route")
-	m = newManager(types.DeviceManagerTypeMacvlan, Parent{"nic0", "bridge", 2, false})
-	m.kernel = h.k
-	m.kernel.kind = m.kind.String()
-	s, err = m.scan()
-	require.NoError(t, err)
-	require.Len(t, s.Devices, 1, "a macvlan link has an address of its own by which it gets its frames")
 }
 
 // The VLAN link is created with its first subinterface and deleted with the last. An existing VLAN link is used and

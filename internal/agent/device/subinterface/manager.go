@@ -132,19 +132,25 @@ func (m *Manager) scan() (types.Snapshot, error) {
 			skip(types.Fault{Message: fmt.Sprintf("its parent %s %s", p.IfName, found.unsuitable)})
 			continue
 		}
+		dev := &parent{
+			kernel: m.kernel, Parent: p, manager: m.kind, kernelName: found.attrs.Name, altNames: found.attrs.AltNames,
+			mtu: found.attrs.MTU, ports: found.ports, vlanFiltering: found.vlanFiltering, isDefault: isDefault,
+			isNodeNIC: found.isNodeNIC,
+		}
+		if p.IfName == found.attrs.Alias { // A pool's parentIfNames must match it too.
+			dev.altNames = append(slices.Clip(dev.altNames), p.IfName)
+		}
+		if refusal := dev.refusal(); refusal != "" {
+			unmet("ifName", refusal)
+			skip(types.Fault{Message: "its parent " + subject + " " + refusal})
+			continue
+		}
 		if pending := m.kernel.pendingMode(found, mode{m.kind, p.Mode}); pending != "" {
 			unmet("mode", pending)
 		}
 		if fault, faulty := m.kernel.faultOf(found); faulty {
 			skip(fault)
 			continue
-		}
-		dev := &parent{
-			kernel: m.kernel, Parent: p, manager: m.kind, kernelName: found.attrs.Name, altNames: found.attrs.AltNames,
-			mtu: found.attrs.MTU, ports: found.ports, vlanFiltering: found.vlanFiltering, isDefault: isDefault,
-		}
-		if p.IfName == found.attrs.Alias { // A pool's parentIfNames must match it too.
-			dev.altNames = append(slices.Clip(dev.altNames), p.IfName)
 		}
 		scanned := scannedParent{p.IfName, found.link, found.link}
 		if trunk := trunkAmong(nics, found); isDefault && trunk.attrs != found.attrs {

@@ -6,7 +6,6 @@ package subinterface
 import (
 	"fmt"
 	"net"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -41,6 +40,8 @@ type nicInfo struct {
 	vlanFiltering *bool
 	// unsuitable is why the NIC cannot be a parent, as a phrase that follows its name, or "" if it can be one.
 	unsuitable string
+	// isNodeNIC is its result of [kernel.nodeNICs].
+	isNodeNIC string
 }
 
 // hasName reports whether the name is the interface's name, one of its alternative names, or its alias.
@@ -95,7 +96,7 @@ func (k kernel) nics() (map[string]nicInfo, error) {
 			uppers[lower] = append(uppers[lower], l)
 		}
 	}
-	nodes, err := k.nodeInterfaces(h)
+	nodes, err := k.nodeNICs(h)
 	if err != nil {
 		return nil, err
 	}
@@ -110,13 +111,11 @@ func (k kernel) nics() (map[string]nicInfo, error) {
 				cards = []string{names[attrs.ParentIndex]}
 			}
 		}
-		if unsuitable == "" {
-			unsuitable = nodes[attrs.Index]
-		}
 		for _, name := range append([]string{attrs.Name}, attrs.AltNames...) {
 			nics[name] = nicInfo{
 				link: l, attrs: attrs, uppers: uppers[attrs.Index], ports: ports[attrs.Index], unsuitable: unsuitable,
 				cards: cards, uplinks: uplinks[attrs.Index], kind: l.Type(), vlanFiltering: vlanFilteringOf(l),
+				isNodeNIC: nodes[attrs.Index],
 			}
 		}
 	}
@@ -202,54 +201,13 @@ func (k kernel) unsuitable(l netlink.Link, names map[int]string) string {
 	return ""
 }
 
-// nodeInterfaces returns, by index, why interfaces must not be ipvlan parents. An ipvlan parent delivers a frame to the
-// subinterface that has its destination IP before it considers the host. On the node's own NIC, a pod could therefore
-// intercept traffic for the node and for hosts behind it.
-func (k kernel) nodeInterfaces(h *rtlink.Conn) (map[int]string, error) {
-	if k.kind != types.DeviceManagerTypeIPvlan.String() {
-		return nil, nil
-	}
-	routes, err := hostnet.Kernel{Conn: h}.DefaultRoutes()
-	if err != nil {
-		return nil, err
-	}
-	reasons := map[int]string{}
-	for _, r := range routes {
-		reasons[r.Index] = "carries a default route of the node, whose traffic pods could intercept"
-	}
-	if k.node == nil || k.node.Addresses == nil {
-		return reasons, nil
-	}
-	addrs, err := hostnet.Kernel{Conn: h}.Addresses()
-	if err != nil {
-		return nil, err
-	}
-	nodeIPs, _ := k.node.Addresses()
-	for _, a := range addrs {
-		if reasons[a.Index] == "" && slices.ContainsFunc(nodeIPs, func(ip netip.Addr) bool { return ip.Unmap() == a.Addr }) {
-			reasons[a.Index] = "has the address of the node, whose traffic pods could intercept"
-		}
-	}
-	return reasons, nil
-}
-
-// checkNode refuses a subinterface that would intercept the node's traffic. See [kernel.nodeInterfaces].
+// checkNode refuses a subinterface that would intercept the node's traffic.
 func (k kernel) checkNode(h *rtlink.Conn, lower netlink.Link, cfg types.DeviceConfig) error {
-	ipvlan := k.kind == types.DeviceManagerTypeIPvlan.String()
-	if ipvlan {
-		nodes, err := k.nodeInterfaces(h)
-		if err != nil {
-			return err
-		}
-		if reason := nodes[lower.Attrs().Index]; reason != "" {
-			return fmt.Errorf("%s %s", lower.Attrs().Name, reason)
-		}
-	}
 	if mac, err := net.ParseMAC(cfg.MAC); err == nil && slices.Equal(mac, lower.Attrs().HardwareAddr) {
 		return problem.Errorf("mac: %s is the address of %s itself", mac, lower.Attrs().Name).Fix("choose another one")
 	}
-	pod := cfg.InPod()
-	if pod == nil {
+	addrs := addressesOf(cfg.WithLease(nil)) // The DHCP client checks the next lease.
+	if len(addrs) == 0 {
 		return nil
 	}
 	taken, err := hostnet.Kernel{Conn: h}.Addresses()
@@ -258,9 +216,20 @@ func (k kernel) checkNode(h *rtlink.Conn, lower netlink.Link, cfg types.DeviceCo
 	}
 	for _, a := range taken {
 		// A macvlan subinterface intercepts traffic by answering ARP and NDP for the address.
-		if (ipvlan || a.Index == lower.Attrs().Index) && slices.ContainsFunc(pod.Addresses, func(p netip.Prefix) bool { return p.Addr() == a.Addr.Unmap() }) {
+		if (k.isForIPvlan() || a.Index == lower.Attrs().Index) && slices.Contains(addrs, a.Addr) {
 			return fmt.Errorf("address %s is the node's own, whose traffic the pod would intercept", a.Addr)
 		}
+	}
+	own, err := k.nodeNICs(h)
+	if own[lower.Attrs().Index] == "" {
+		return err
+	}
+	needed, err := k.readNeeded(h, lower)
+	if err != nil {
+		return err
+	}
+	if err := checkNeeded(needed, addrs); err != nil {
+		return problem.Refusal(problem.Errorf("%w", err).Fix("choose another address"))
 	}
 	return nil
 }

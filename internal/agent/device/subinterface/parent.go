@@ -32,6 +32,8 @@ type parent struct {
 	vlanFiltering *bool
 	// isDefault is true if the configuration names the interface only as that of the default route.
 	isDefault bool
+	// isNodeNIC is the interface's result of [kernel.nodeNICs].
+	isNodeNIC string
 }
 
 // Info implements [device.Device]. It has no link, because the parent itself never moves.
@@ -47,6 +49,9 @@ func (p *parent) Info() device.Info {
 		info.ExtraAttributes = map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{
 			"vlanFiltering": {BoolValue: new(*p.vlanFiltering)},
 		}
+	}
+	if p.isNodeNIC != "" {
+		info.ExtraAttributes = map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{"nodeNIC": {BoolValue: new(true)}}
 	}
 	if p.isDefault {
 		return device.AsDefaultParent(info)
