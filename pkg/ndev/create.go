@@ -36,7 +36,8 @@ func createCommand(config *genericclioptions.ConfigFlags, print *printing, strea
 		Use:   "create NAME [--dhcp|--subnet CIDR] [(--macvlan|--ipvlan|--bridge|--sriov|--nic) INTERFACE]",
 		Short: "Create a network for pods on an interface of the nodes",
 		Long: `Creates a network, a DeviceClass and a claim template, and adds a pool to the configs that manage the nodes.
-Without an interface, each node uses macvlan on the NIC of its default route.
+Without an interface, each node uses macvlan on the NIC of its default route. If a hypervisor or Wi-Fi allows
+only one MAC address, use --ipvlan default.
 Waits for the nodes, and prints what to add to a pod. If the network works on no node, the command undoes its changes.
 
 Running the command again adds only what is missing. If Helm, Argo CD or Flux manages a config, the command prints
@@ -71,7 +72,7 @@ the change instead of making it.`,
 	flags := cmd.Flags()
 	flags.SortFlags = false
 	flags.String("macvlan", "", "Give each pod a macvlan subinterface of this NIC, with its own MAC address")
-	flags.String("ipvlan", "", "Give each pod an ipvlan subinterface of this NIC, which must not be the node's own")
+	flags.String("ipvlan", "", "Give each pod an ipvlan subinterface of this NIC, with the NIC's MAC address")
 	flags.String("bridge", "", "Connect each pod to this existing Linux bridge")
 	flags.String("sriov", "", "Give each pod a virtual function (VF) of this NIC")
 	flags.String("nic", "", "Move this physical NIC into one pod of each node")

@@ -66,7 +66,7 @@ func TestCreateRefusesBadInput(t *testing.T) {
 		"lan --dpdk":                                       "--dpdk applies only to --sriov",
 		"lan --rdma":                                       "--rdma applies only to --sriov and --nic",
 		"lan --sriov eth0 --dpdk --dhcp":                   "without a kernel interface",
-		"lan --ipvlan default":                             "only macvlan",
+		"lan --bridge default":                             "only macvlan and ipvlan",
 		"lan --dhcp --static-range 10.0.0.1-10.0.0.9":      "reserve any fixed address on that server",
 		"lan --macvlan eth0 --sriov eth0":                  "name the nodes' interface with one of",
 		"LAN --macvlan eth0":                               "is not the name of a network",
@@ -204,6 +204,7 @@ func TestAPICreate(t *testing.T) {
 	s.scenario(t, "InterruptedDelete", s.testInterruptedDelete)
 	s.scenario(t, "Finalizer", s.testFinalizer)
 	s.scenario(t, "Refusals", s.testRefusals)
+	s.scenario(t, "IPvlan", s.testIPvlan)
 	s.scenario(t, "WrongNIC", s.testWrongNIC)
 	s.scenario(t, "VLANsBesideCilium", s.testVLANsBesideCilium)
 	s.scenario(t, "InUse", s.testInUse)

@@ -51,6 +51,7 @@ type addition struct {
 	pfSelector *v2alpha1.SRIOVPFSelector
 	// unmanaged is true if a new pool keeps network managers off its VFs.
 	unmanaged bool
+	netRaw    netRaw
 }
 
 // missing returns the parts that the config lacks. It returns an error if an existing setting would have to change.
@@ -90,7 +91,7 @@ func (a addition) missing(spec *configSpec) (parts []part, err error) {
 		need(partMTU, a.MTU != 0 && pf.MTU == 0)
 		err = a.checkPF(pf)
 	}
-	need(partPool, pool == nil)
+	need(partPool, pool == nil || a.netRaw == netRawGranted && pool.PodCapabilities == v2alpha1.CapabilitiesNone)
 	need(partAttribute, !a.selector.Empty() && (pool == nil || pool.Attributes[attributeOf(a.Name)] == ""))
 	return parts, err
 }
@@ -147,6 +148,9 @@ func (a addition) write(spec *configSpec, parts []part) {
 				filled.Publish = v2alpha1.PublishPFs
 			}
 			filled.Unmanaged, filled.AllowVFIO = a.unmanaged, a.bindsNICs()
+			if a.netRaw.isRefused() {
+				filled.PodCapabilities = v2alpha1.CapabilitiesNone
+			}
 			*pool = filled
 		case partAttribute:
 			pool := ensurePool(spec, a.pool)

@@ -37,7 +37,7 @@ type Options struct {
 // network again if that works on no node. It returns the configs and the other objects as the API server has them,
 // or after a dry run as manifests.
 func (c *Cluster) Create(ctx context.Context, r Request, o Options) ([]*unstructured.Unstructured, error) {
-	p, err := c.plan(ctx, r)
+	p, err := c.plan(ctx, r, o)
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +103,7 @@ func stripForGit(object *unstructured.Unstructured) {
 	}
 }
 
-func (c *Cluster) plan(ctx context.Context, r Request) (*plan, error) {
+func (c *Cluster) plan(ctx context.Context, r Request, o Options) (*plan, error) {
 	parsed, err := r.parse()
 	if err != nil {
 		return nil, err
@@ -138,6 +138,15 @@ func (c *Cluster) plan(ctx context.Context, r Request) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	parents, known, err := c.readParents(ctx, p)
+	if err == nil {
+		err = p.checkOneKind(parents)
+	}
+	if err != nil {
+		return nil, err
+	}
+	p.readsParents = known && o.Wait > 0 && !o.DryRun
+	p.chooseNetRaw(s)
 	p.warnings = append(p.warnings, c.checkLoadBalancers(ctx, s, r.Name, &p.spec)...)
 	p.warnings = append(p.warnings, c.checkResets(ctx, p)...)
 	return p, nil
@@ -316,10 +325,14 @@ func (c *Cluster) advise(p *plan, written []*unstructured.Unstructured) {
 	if slices.ContainsFunc(p.targets, func(t *target) bool { return t.isNew() && !t.isClusterConfig() }) {
 		c.report("Run this command again after you add a node. A new ClusterConfig could conflict with your configs.")
 	}
+	c.adviseOnIPvlan(p)
 	var drop string
 	if slices.ContainsFunc(p.targets, (*target).refusesNetRaw) {
 		drop = advice.DropNetRawLines
-		c.report("Pods must drop the capability NET_RAW, unless you set podCapabilities: NetRaw in the existing pool.")
+		c.report("Pods must drop the capability NET_RAW, unless you set podCapabilities: NetRaw in the pool.")
+		if p.isOnNodeNIC {
+			c.report("  On the node's own NIC, %s.", posesAsNode)
+		}
 	}
 	if ranges := p.StaticRanges; len(ranges) > 0 {
 		c.report("A pod chooses an address of %s with the annotation %s.", ranges[0], podaddress.AddressKey(p.Name))
@@ -345,8 +358,8 @@ func (c *Cluster) advise(p *plan, written []*unstructured.Unstructured) {
 	}
 }
 
-// refusesNetRaw reports whether the target's pool exists and refuses ordinary pods.
+// refusesNetRaw reports whether the target's pool refuses ordinary pods.
 func (t *target) refusesNetRaw() bool {
 	pool := findPool(t.seen, t.addition.pool)
-	return pool != nil && t.addition.port().RefusesNetRaw(pool)
+	return t.addition.netRaw.isRefused() || pool != nil && t.addition.port().RefusesNetRaw(pool)
 }

@@ -33,6 +33,12 @@ type plan struct {
 	warnings []string
 	// changes has each config that the command has written or kept.
 	changes []change
+	// networks are those that the cluster had before.
+	networks []v2alpha1.CiliumNetworkDriverNetwork
+	// readsParents is true if the command must see the published parent before it is done.
+	readsParents bool
+	// isOnNodeNIC is true once an agent has reported that the ipvlan parent is its node's own NIC.
+	isOnNodeNIC bool
 }
 
 // Objects returns the objects of a network for a cluster that has no config yet. It prints warnings to progress.
@@ -49,6 +55,10 @@ func Objects(r Request, progress io.Writer) ([]*unstructured.Unstructured, error
 	p, err := parsed.plan(&state{}, []*target{{config: c}})
 	if err != nil {
 		return nil, err
+	}
+	p.chooseNetRaw(&state{})
+	if p.targets[0].refusesNetRaw() {
+		p.warnf("Pods must drop the capability NET_RAW, because on the node's own NIC %s.", posesAsNode)
 	}
 	if _, err := p.targets[0].addition.applyTo(c); err != nil {
 		return nil, err
@@ -70,7 +80,7 @@ func Objects(r Request, progress io.Writer) ([]*unstructured.Unstructured, error
 }
 
 func (r *request) plan(s *state, targets []*target) (*plan, error) {
-	p := &plan{request: r, targets: targets, isNew: s.network(r.Name) == nil}
+	p := &plan{request: r, targets: targets, isNew: s.network(r.Name) == nil, networks: s.networks}
 	for _, t := range targets {
 		if t.spec.DriverName != r.Driver {
 			return nil, fmt.Errorf("%s is for the driver %s, not %s; choose the nodes of one driver with --selector",

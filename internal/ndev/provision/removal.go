@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/blueprint"
 	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 )
 
@@ -130,6 +131,9 @@ func (l *layer) render() configSpec {
 		a.Name, a.Manager, a.NIC, a.pool = network, u.Manager, u.NIC, u.Pool
 		a.VFs, a.MTU, a.PublishPFs = pf.VfCount, pf.MTU, pool.Publish == v2alpha1.PublishPFs
 		a.unmanaged, a.DPDK = pool.Unmanaged, pool.AllowVFIO
+		if u.Manager == blueprint.IPvlan && pool.PodCapabilities == v2alpha1.CapabilitiesNone {
+			a.netRaw = netRawRefused
+		}
 		// A group has only the attributes of a pool that the spec has gained.
 		a.write(&spec, slices.DeleteFunc(slices.Clone(u.Added), func(p part) bool { return p == partPool && pool.Filter == nil }))
 	}

@@ -76,8 +76,8 @@ func (r Request) parse() (*request, error) {
 	case strings.Contains(r.NIC, ","):
 		return nil, fmt.Errorf("--%s takes one interface; for several, list them in one pool of a ClusterConfig, "+
 			"and write a network with that pool and deviceClass: {}", DeviceFlags()[r.Manager])
-	case r.NIC == v2alpha1.DefaultParent && r.Manager != blueprint.Macvlan:
-		return nil, fmt.Errorf("--%s: only macvlan can use the NIC of the default route; name an interface",
+	case r.NIC == v2alpha1.DefaultParent && r.Manager != blueprint.Macvlan && r.Manager != blueprint.IPvlan:
+		return nil, fmt.Errorf("--%s: only macvlan and ipvlan can use the NIC of the default route; name an interface",
 			DeviceFlags()[r.Manager])
 	case r.VFs != 0 && r.Manager != blueprint.SRIOV:
 		return nil, errors.New("--vfs applies only to --sriov")

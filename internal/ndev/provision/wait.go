@@ -100,6 +100,12 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 			clear(results)
 			continue
 		}
+		if changed, err := c.learnFromParents(ctx, p); err != nil {
+			return err
+		} else if changed {
+			clear(results)
+			continue
+		}
 		c.reportNodes(results, shown, ready, unavailable, blocked)
 		c.summarize(p, nodes, len(results))
 		return nil
@@ -301,7 +307,8 @@ func pfStatus(n *nodeConfig, name string) v2alpha1.PFStatus {
 
 // needsDevices reports whether only a published device can show that the network works, and a NodeConfig cannot.
 func (p *plan) needsDevices() bool {
-	return p.selectsNIC || p.RDMA || p.MTU != 0 && p.port().IsParent() || p.VLAN != 0 && p.Manager == blueprint.Bridge
+	return p.readsParents || p.selectsNIC || p.RDMA ||
+		p.MTU != 0 && p.port().IsParent() || p.VLAN != 0 && p.Manager == blueprint.Bridge
 }
 
 // judgeDevices returns the result of the NIC's best device, for each node that publishes one.
