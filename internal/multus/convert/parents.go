@@ -91,7 +91,8 @@ func (a *attachment) readIPoIB(f *fields) {
 }
 
 func readIPvlanMode(f *fields) string {
-	f.changed("type", "the agent refuses an ipvlan parent that has the node's address or default route")
+	f.changed("type", "an ipvlan parent that has the node's address or default route needs the mode l2 and a "+
+		"restricted pool")
 	mode := strings.ToUpper(cmp.Or(f.text("mode"), "l2"))
 	if mode == "L3S" {
 		mode = "L3"

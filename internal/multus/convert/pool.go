@@ -67,6 +67,8 @@ type pool struct {
 	createsBridge bool
 	// claims is the pool's field of that name.
 	claims string
+	// isNodeNIC is true if the pool has ipvlan on the nodes' own NIC, and the restrictions that this needs.
+	isNodeNIC bool
 }
 
 // isNamedDevice reports whether the pool is that of one device, which a CNI configuration names.
@@ -128,6 +130,9 @@ func (p *pool) addTo(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, name stri
 	config.Claims = p.claims
 	if len(parents) > 0 {
 		config.PodCapabilities = v2alpha1.CapabilitiesNetAdmin // The default would refuse pods that Multus starts.
+	}
+	if p.isNodeNIC {
+		config.PodCapabilities = v2alpha1.CapabilitiesNone
 	}
 	if p.publishesPFs {
 		config.Publish = v2alpha1.PublishPFs

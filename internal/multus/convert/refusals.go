@@ -30,6 +30,7 @@ func (c *converter) checkDevices(attachments []*attachment) {
 	for _, a := range attachments {
 		// The plugin rdma and rdmaIsolation work only in the exclusive mode.
 		c.links.hasExclusiveRDMA = c.links.hasExclusiveRDMA || a.movesHardware() && a.parameters.RDMA
+		c.restrictNodeNIC(a)
 	}
 	for _, a := range attachments {
 		switch a.refusal = a.settingsRefusal(); {
@@ -82,12 +83,13 @@ func (c *converter) parentRefusal(a *attachment) shortage {
 		return shortage{}
 	case slices.Contains(c.links.refused, name):
 		return probably("a NodeConfig reports a problem with the parent %s; see its conditions", name)
-	case hasStates: // The states have answered the next two questions.
+	case hasStates, c.servesNodeNIC(a): // The next two questions have their answer.
 	case manager == managerIPvlan && a.hasDefaultMaster:
-		return certainly("the agent refuses the interface of the default route, %s, as an ipvlan parent; use macvlan", name)
+		return certainly("the agent refuses ipvlan on %s, the interface of the default route, with these settings; %s",
+			name, c.nodeNICFix(a))
 	case manager == managerIPvlan && !c.links.servesIPvlan(name) && (!isVLAN || a.hasSubnetOf(c.links.addresses)):
-		return probably("the agent refuses the ipvlan parent %s if it has the node's address or default route; use "+
-			"macvlan then, or include the NodeNetworkStates to have that checked", name)
+		return probably("the agent refuses the ipvlan parent %s if it has the node's address or default route; include "+
+			"the NodeNetworkStates to have that checked, or %s", name, c.nodeNICFix(a))
 	}
 	for _, unusable := range unusableParents {
 		if !isVLAN && unusable.name.MatchString(name) {
@@ -117,8 +119,8 @@ func (c *converter) whyNoParent(a *attachment, link nodeLink) string {
 		return "is a port of " + link.controller + "; name that interface"
 	case unusableParents[0].name.MatchString(a.parent()):
 		return "is " + unusableParents[0].what
-	case manager == managerIPvlan && c.links.isNodesOwn(link):
-		return "has the node's address or default route, so it cannot be an ipvlan parent; use macvlan"
+	case manager == managerIPvlan && c.links.isNodesOwn(link) && !c.servesNodeNIC(a):
+		return "has the node's address or default route, so the agent refuses ipvlan with these settings; " + c.nodeNICFix(a)
 	}
 	return ""
 }
@@ -214,6 +216,9 @@ func (c *converter) podRefusal(w *workload, index int) shortage {
 		return probably("the agent refuses its address on the node that has it too; choose another")
 	case a.ownPool != nil && a.ownPool.isNamedDevice() && slices.ContainsFunc(earlier, hasDevice):
 		return certainly("the pod requests its one device twice; remove one of the networks")
+	case w.hasNetCapability && c.servesNodeNIC(a):
+		return certainly("ipvlan on the node's own NIC refuses a container with NET_RAW or NET_ADMIN; drop them, or set " +
+			"the pool's podCapabilities to NetRaw, with which a pod can pose as its node")
 	case a.policyMode == v2alpha1.PolicyStrict && w.mayBypassPolicy:
 		return certainly("the policy mode Strict refuses a container that is privileged or has NET_RAW or NET_ADMIN; " +
 			"drop them")
@@ -264,6 +269,15 @@ func (c *converter) resourceRefusal(w *workload, r *resource) shortage {
 
 // mayBypassPolicy reports whether a container of a pod spec has what the policy mode Strict refuses.
 func mayBypassPolicy(spec any) bool {
+	return hasNetCapability(spec) || slices.ContainsFunc(containersAt(spec), isPrivileged)
+}
+
+func isPrivileged(container any) bool {
+	return strings.EqualFold(textsAt(container, "securityContext")["privileged"], "true")
+}
+
+// hasNetCapability reports whether a container of a pod spec has what podCapabilities: None refuses.
+func hasNetCapability(spec any) bool {
 	return slices.ContainsFunc(containersAt(spec), func(container any) bool {
 		lists := func(key string, names ...string) bool {
 			return slices.ContainsFunc(listAt(container, "securityContext", "capabilities", key), func(name any) bool {
@@ -272,7 +286,6 @@ func mayBypassPolicy(spec any) bool {
 				return slices.Contains(names, upper) || key == "add" && slices.Contains(names, strings.TrimPrefix(upper, "CAP_"))
 			})
 		}
-		return strings.EqualFold(textsAt(container, "securityContext")["privileged"], "true") ||
-			!lists("drop", "ALL", "NET_RAW") || lists("add", "ALL", "NET_RAW", "NET_ADMIN")
+		return !isPrivileged(container) && (!lists("drop", "ALL", "NET_RAW") || lists("add", "ALL", "NET_RAW", "NET_ADMIN"))
 	})
 }

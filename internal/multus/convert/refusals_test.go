@@ -4,6 +4,7 @@
 package convert
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 
@@ -50,8 +51,8 @@ func TestRefusals(t *testing.T) {
 		"a bridge of OVS":         has(on("type: bridge, bridge: br0")+state("{name: br0, type: ovs-bridge}"), stops),
 		"a bridge to create":      has(on("type: bridge, bridge: br0")+state(""), starts),
 
-		"ipvlan on any NIC":     has(on(ipvlan+"eth0"), may, "use macvlan then"),
-		"ipvlan on the node's":  has(on(ipvlan+"eth0")+state(""), stops, "default route"),
+		"ipvlan on any NIC":     has(on(ipvlan+"eth0"), may, "podCapabilities: None in the pool of eth0"),
+		"ipvlan on the node's":  has(on(ipvlan+"eth0")+state(""), stops, "default route", "pass --restrict-claims"),
 		"ipvlan on a spare NIC": has(on(ipvlan+"eth1")+state("{name: eth1}"), changes),
 		"ipvlan beside a Node IP": has(on(ipvlan+"eth1")+state("{name: eth1, ipv4: {address: [{ip: 10.1.0.2}]}}")+
 			node("v1.36.0"), stops),
@@ -93,4 +94,28 @@ func TestRefusals(t *testing.T) {
 	options := defaults()
 	options.DefaultMaster = "eth0"
 	require.Equal(t, 1, mustConvert(t, options, on("type: ipvlan")).Stopped)
+
+	options.RestrictClaims = true
+	const ipam = ", ipam: {type: whereabouts, range: 10.2.0.0/24}"
+	withContext := func(fields, context string) string {
+		return strings.Replace(on(fields+ipam), "{name: c}", "{name: c, securityContext: "+context+"}", 1)
+	}
+	const drops = "{capabilities: {drop: [NET_RAW]}}"
+	for name, c := range map[string]struct {
+		input, capabilities string
+		stopped             int
+	}{
+		"the default master": {withContext("type: ipvlan", drops), "None", 0},
+		"the node's NIC":     {withContext(ipvlan+"eth0", drops) + state(""), "None", 0},
+		"a privileged pod":   {withContext("type: ipvlan", "{privileged: true}"), "None", 0},
+		"NET_RAW":            {withContext("type: ipvlan", "{}"), "None", 1},
+		"the mode L3":        {withContext("type: ipvlan, mode: l3", drops), "NetAdmin", 1},
+		"a spare NIC":        {withContext(ipvlan+"eth1", "{}") + state("{name: eth1}"), "NetAdmin", 0},
+	} {
+		result := mustConvert(t, options, c.input)
+		require.Equal(t, c.stopped, result.Stopped, "%s: %s", name, result.Report)
+		objects, err := json.Marshal(result.Objects)
+		require.NoError(t, err)
+		require.Contains(t, string(objects), `"podCapabilities":"`+c.capabilities, name)
+	}
 }

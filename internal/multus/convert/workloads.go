@@ -43,7 +43,7 @@ type workload struct {
 	// isMachine is true for a KubeVirt machine.
 	isMachine bool
 	// These are the results of the functions with the same names.
-	hasExclusiveCPUs, mayBindDrivers, mayBypassPolicy bool
+	hasExclusiveCPUs, mayBindDrivers, mayBypassPolicy, hasNetCapability bool
 }
 
 func (w *workload) failf(format string, args ...any) {
@@ -114,7 +114,7 @@ func findPods(content map[string]any) (pods []*workload) {
 		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Annotations: annotations}, Spec: podSpec(spec)}
 		pods = append(pods, &workload{
 			pod: pod, limits: limitsOf(pod), hasExclusiveCPUs: hasExclusiveCPUs(spec), mayBindDrivers: mayBindDrivers(spec),
-			mayBypassPolicy: mayBypassPolicy(spec),
+			mayBypassPolicy: mayBypassPolicy(spec), hasNetCapability: hasNetCapability(spec),
 		})
 		return pods[len(pods)-1]
 	}
