@@ -34,10 +34,27 @@ func (n *Node) SetSwitchPort(ctx context.Context, pf string, port SwitchPort) er
 		rules += fmt.Sprintf("table bridge %s { chain port { type filter hook forward priority 0; "+
 			"iifname %[1]q vlan id %d drop; oifname %[1]q vlan id %d drop; }; }", u.tap, port.DroppedVLAN)
 	}
+	return n.configurePort(ctx, u.tap,
+		[]string{"nft", rules}, []string{"ip", "link", "set", u.tap, "mtu", strconv.Itoa(port.MTU)})
+}
+
+// DropForeignMACs sets whether the switch port of mgmt0 drops frames from other MAC addresses than that NIC's, as many
+// hypervisors do.
+func (n *Node) DropForeignMACs(ctx context.Context, drop bool) error {
+	tap := n.managementTap()
+	rules := fmt.Sprintf("add table bridge %s; delete table bridge %[1]s;", tap)
+	if drop {
+		rules += fmt.Sprintf("table bridge %s { chain port { type filter hook prerouting priority 0; "+
+			"iifname %[1]q ether saddr != %s drop; }; }", tap, n.managementMAC())
+	}
+	return n.configurePort(ctx, tap, []string{"nft", rules})
+}
+
+func (n *Node) configurePort(ctx context.Context, tap string, commands ...[]string) error {
 	return netns.Do(n.lab.network.path(), func() error {
-		for _, args := range [][]string{{"nft", rules}, {"ip", "link", "set", u.tap, "mtu", strconv.Itoa(port.MTU)}} {
+		for _, args := range commands {
 			if out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput(); err != nil {
-				return fmt.Errorf("configure switch port %s: %w: %s", u.tap, err, out)
+				return fmt.Errorf("configure switch port %s: %w: %s", tap, err, out)
 			}
 		}
 		return nil
