@@ -20,6 +20,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/pkg/clusterdevices"
 	"github.com/cilium/networkdriver/pkg/version"
 )
@@ -52,14 +53,15 @@ Without a command, it lists the devices of all nodes. It needs no access to node
 			if !wantsAllNamespaces(cmd) {
 				options.Namespace = *config.Namespace
 			}
-			c, err := connect(config)
+			read, _, err := connectInScope(cmd, config)
 			if err != nil {
 				return err
 			}
-			list, err := c.Devices(cmd.Context(), options)
+			list, err := inventory.List(cmd.Context(), read, options)
 			if err != nil {
 				return err
 			}
+			warnOutage(cmd, read.Removal(cmd.Context()))
 			return print.devices(streams, list, options)
 		},
 	}

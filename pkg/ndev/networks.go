@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/networks"
 	"github.com/cilium/networkdriver/internal/ndev/reader"
 )
@@ -38,9 +39,7 @@ func listCommand(config *genericclioptions.ConfigFlags, print *printing) *cobra.
 				return safe(err)
 			}
 			warnUnread(cmd.ErrOrStderr(), list.Unread)
-			if trouble := list.Trouble; trouble.Cause != "" {
-				cmd.PrintErrf("Warning: %s; %s\n", trouble.Cause, trouble.Fix)
-			}
+			warnOutage(cmd, list.Trouble)
 			if printed, err := print.object(cmd.OutOrStdout(), list); printed {
 				return err
 			}
@@ -110,4 +109,10 @@ func connectInScope(cmd *cobra.Command, config *genericclioptions.ConfigFlags) (
 	}
 	read, err := reader.Connect(restConfig, "kubectl-ndev")
 	return read, scope, err
+}
+
+func warnOutage(cmd *cobra.Command, outage advice.Advice) {
+	if outage.Cause != "" {
+		cmd.PrintErrln("Warning:", advice.Safe(outage.String()))
+	}
 }

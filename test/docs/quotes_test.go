@@ -32,6 +32,7 @@ var foreignNames = strings.Fields(`
 	DRAConsumableCapacity DRAExtendedResource ResourceHealthStatus FailedCreatePodSandBox CreateContainerError
 	addSourceHints bpf.vlanBypass cleanState cni.exclusive --keep-annotations disableWait
 	hostFirewall.enabled kubeProxyReplacement socketLB.hostNamespaceOnly
+	encryption.enabled daemon.runPath cni.confPath --detect-gops-pid
 	bnxt_re fail_over_mac lacp_rate xmit_hash_policy plugin_request_timeout ib_umad mlx5_ib spc_t
 	nri_plugin_request_timeout nri_validator_reject_oci_hook_adjustment
 	port_rcv_data port_xmit_data port_xmit_wait rcvd_bytes send_err sent_bytes

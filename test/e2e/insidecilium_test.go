@@ -55,6 +55,7 @@ func TestInsideCilium(t *testing.T) {
 			e.waitForEvent("gap", "NetworksIgnored")
 			e.deletePods("gap")
 		}},
+		{"OwnChart", (*T).upgradeToCiliumsOwnChart},
 		{"Faults", (*T).faultsInsideCilium},
 		{"SwitchOut", func(e *T) {
 			e.requireRefusal(installScript, "the network driver runs inside Cilium")
@@ -70,6 +71,10 @@ func TestInsideCilium(t *testing.T) {
 			}
 			require.Contains(e, e.mustInPod("client", "ps"), "ping -i", "the ping still runs")
 			e.Logf("%d pings in a row were answered", len(sequence))
+		}},
+		{"Preflight", func(e *T) {
+			const values = "preflight.enabled=true" // The lab has no Envoy.
+			e.mustShell(strings.Replace(e.pageBlock(insidePage, values), values, values+",envoy.enabled=false", 1))
 		}},
 	})
 }
@@ -100,6 +105,19 @@ func (e *T) switchIntoCilium() {
 	require.Equal(e, "cluster-pool 10.244.0.0/16 true", e.mustShell("kubectl -n kube-system get configmap cilium-config "+
 		"-o jsonpath='{.data.ipam} {.data.cluster-pool-ipv4-cidr} {.data.enable-network-driver}'"), "the user's values")
 	e.requireClaimWorks("inside")
+}
+
+// upgradeToCiliumsOwnChart removes the driver as "cilium upgrade" does, and follows the plugin's advice.
+func (e *T) upgradeToCiliumsOwnChart() {
+	e.mustShell("helm upgrade cilium " + e.Cilium().OwnChart + " -n kube-system --reset-then-reuse-values" + ciliumRolledOut)
+	e.mustShell(fmt.Sprintf(lanPod, "waiting", "node1", "", withLimit))
+	require.Contains(e, e.mustShell("kubectl ndev pod waiting || true"), "Cilium's own chart")
+	printed := e.mustShell("kubectl ndev list 2>&1")
+	require.Contains(e, printed, "run: "+e.Cilium().Command+"\n")
+	e.mustShell(e.Cilium().Command + ciliumRolledOut + operatorRolledOut)
+	e.waitRunning("waiting")
+	e.waitReachable("waiting", e.serverAddress())
+	e.deletePods("waiting")
 }
 
 // requireClaimWorks starts a pod on the network, and pings a pod that has been running on the other node.

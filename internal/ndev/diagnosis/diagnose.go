@@ -76,7 +76,11 @@ func Diagnose(ctx context.Context, read *reader.Reader, namespace, name, driver 
 	t.readEvents(ctx)
 	t.readRollout(ctx)
 	t.readSupply(ctx)
-	t.find()
+	if removal := read.Removal(ctx); removal.Cause != "" { // Each other finding would blame an agent that is gone.
+		t.missing(seeRemoval, removal.Fix, "%s", removal.Cause)
+	} else {
+		t.find()
+	}
 	return t.Diagnosis, nil
 }
 

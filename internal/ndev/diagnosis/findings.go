@@ -30,6 +30,7 @@ const (
 	seeNotUp        = "troubleshoot.md#an-interface-is-not-up"
 	seeNoDevices    = "troubleshoot.md#no-devices-in-the-slices"
 	seeAgent        = "troubleshoot.md#agent-is-not-ready"
+	seeRemoval      = "inside-cilium.md#ciliums-own-commands"
 	seeGate         = "troubleshoot.md#the-container-gate"
 	seeHealth       = "troubleshoot.md#a-device-is-unhealthy"
 	seeTerminating  = "troubleshoot.md#pod-stays-in-terminating"

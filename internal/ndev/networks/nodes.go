@@ -59,7 +59,7 @@ func (s *survey) readNodes(ctx context.Context) {
 	s.readLabels(ctx)
 	for _, e := range s.networks {
 		for _, n := range e.nodes {
-			n.trouble = cmp.Or(s.foreignCRD, n.trouble)
+			n.trouble = cmp.Or(s.outage, n.trouble)
 		}
 	}
 	if !complete || !s.readDevices(ctx) {

@@ -51,8 +51,8 @@ type survey struct {
 	classes []*resourceapi.DeviceClass
 	unread  []string
 	cluster outdated.Cluster
-	// foreignCRD is set while no agent prepares a device. The agents cannot report that in their NodeConfigs.
-	foreignCRD advice.Advice
+	// outage is set while no agent prepares a device. The agents cannot report that in their NodeConfigs.
+	outage advice.Advice
 }
 
 // entry collects the data of one network.
@@ -78,7 +78,7 @@ func ReadList(ctx context.Context, read *reader.Reader, scope Scope) (*List, err
 	if err := s.run(ctx); err != nil {
 		return nil, err
 	}
-	list := &List{TypeMeta: typeMeta("NetworkList"), Items: []*Network{}, Unread: s.unread, Trouble: s.foreignCRD}
+	list := &List{TypeMeta: typeMeta("NetworkList"), Items: []*Network{}, Unread: s.unread, Trouble: s.outage}
 	for _, name := range slices.Sorted(maps.Keys(s.networks)) {
 		list.Items = append(list.Items, &s.networks[name].Network)
 	}
@@ -96,7 +96,7 @@ func Describe(ctx context.Context, read *reader.Reader, name string, scope Scope
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Interface, b.Interface))
 	})
 	e.Usage = s.usage(ctx, e)
-	e.Unread, e.Trouble = s.unread, cmp.Or(s.foreignCRD, e.Trouble)
+	e.Unread, e.Trouble = s.unread, cmp.Or(s.outage, e.Trouble)
 	return &e.Description, nil
 }
 
@@ -114,8 +114,9 @@ func (s *survey) run(ctx context.Context) error {
 	// The check is only a hint, so a caller who may not list CRDs gets no warning.
 	if crds, _ := crdschema.Read(ctx, s.read.Kube.Discovery().RESTClient()); crds.Problem != "" {
 		cause, fix, _ := strings.Cut(crds.Problem, "; ")
-		s.foreignCRD = advice.Advice{Cause: "no agent prepares a device, because " + cause, Fix: fix}
+		s.outage = advice.Advice{Cause: "no agent prepares a device, because " + cause, Fix: fix}
 	}
+	s.outage = cmp.Or(s.read.Removal(ctx), s.outage)
 	var others []string
 	s.hidden = s.read.Networks(ctx, func(n *v2alpha1.CiliumNetworkDriverNetwork) {
 		if s.wants(n.Name) {
