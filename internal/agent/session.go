@@ -30,6 +30,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/agent/policy"
 	"github.com/cilium/networkdriver/internal/agent/ptp"
+	"github.com/cilium/networkdriver/internal/agent/rdmafiles"
 	"github.com/cilium/networkdriver/internal/kernel/firewall"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
 	"github.com/cilium/networkdriver/internal/kernel/rdmaport"
@@ -37,10 +38,14 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nicowner"
+	"github.com/cilium/networkdriver/pkg/rdma"
 )
 
 // gatesDir is the subdirectory of the journal directory that holds the files that the gate hook reads.
 const gatesDir = "gates"
+
+// rdmaFilesDir is the subdirectory of the journal directory that records the RDMA device files of running pods.
+const rdmaFilesDir = "rdma"
 
 // session holds the components that depend on the driver's name. It lasts until the agent stops.
 type session struct {
@@ -65,6 +70,7 @@ type session struct {
 	kubelet   *dra.Driver
 	clocks    ptp.Clocks
 	numa      *numa.Checker
+	rdmaFiles *rdmafiles.Holders
 
 	// configs holds the configuration of the device managers.
 	configs  *managerConfigs
@@ -113,6 +119,10 @@ func (s *session) buildContainerFiles() {
 		Logger: s.log, Folder: a.Config.CDISpecDir, Driver: driver,
 		Hook: a.Config.GateHookPath, Places: filepath.Join(a.Config.JournalDir, gatesDir),
 	}, s.hookBlocks)
+	s.rdmaFiles = &rdmafiles.Holders{
+		Logger: s.log, Dir: filepath.Join(a.Config.JournalDir, rdmaFilesDir), DB: a.DB, Allocations: a.Allocations,
+		Mode: rdma.Mode,
+	}
 	s.metadata = metadata.New(metadata.Params{
 		Logger: s.log, Driver: driver, Node: s.node,
 		PluginDir: dra.PluginDir(a.Config.KubeletRootDir, driver), CDIFolder: a.Config.CDISpecDir,
@@ -197,6 +207,7 @@ func (s *session) buildLifecycle(managers []device.Manager, addresses addressing
 			Gate: s.gate, EarlyGate: s.gate, Metadata: s.metadata, HookGivesUp: s.hookBlocks,
 			Policies: s.enforcer, AuditPolicy: audit, Restarts: s.guard.Restarts, VM: vms.Of,
 			Events: a.events, Clock: executor.SystemClock{}, Tune: s.tune, FindPTPClock: s.clocks.Find,
+			RDMAFiles: s.rdmaFiles,
 		},
 		DHCP: addresses.dhcp, Networks: addresses.resolver, Addresses: s.keeper, Pools: s.pools, Managers: managers,
 		Claims: claims, Observer: claimstatus.Corrector{Writer: s.writer}, Status: s.writer,
@@ -206,7 +217,8 @@ func (s *session) buildLifecycle(managers []device.Manager, addresses addressing
 		ChoicesOf:    consumers.WatchAnnotations(s.guard).Read,
 		Restored:     func(rows []*tables.DRAAllocation) { s.reclaimNICs(s.log, host.Owners, rows) },
 		ClaimMetrics: a.metrics.claims, MoveMetrics: a.metrics.moves, ContainerCreated: s.numa.Note,
-		MergedVariables: func(devices []string) map[string]string { return cdi.MergedVariables(s.gate, devices) },
+		AllowsSharedRDMA: func(pool string) bool { return s.pools.named(pool).AllowSharedRDMA },
+		MergedVariables:  func(devices []string) map[string]string { return cdi.MergedVariables(s.gate, devices) },
 	})
 }
 
@@ -216,7 +228,8 @@ func (s *session) buildPlugins(managers []device.Manager) {
 	a := s.agent
 	s.health = health.New(health.Params{
 		Logger: s.log, DB: a.DB, Table: a.Faults, Devices: a.Devices, Allocations: a.Allocations, Reports: a.Reports,
-		Examiners: device.Examiners(managers), Pods: health.Kernel{Logger: s.log}, Quarantine: s.quarantine,
+		Examiners: s.rdmaFiles.Examining(device.Examiners(managers)),
+		Pods:      health.Kernel{Logger: s.log}, Quarantine: s.quarantine,
 		Events: a.events, Metrics: a.metrics.health, ExamineShare: subinterface.CiliumVLANFilter(),
 		FailedMembers: s.Manager.SetFailedMembers,
 	})

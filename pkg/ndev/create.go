@@ -81,6 +81,10 @@ the change instead of making it.`,
 		"Publish the PF as one device instead of each VF, which keeps the scheduler fast for pods with several networks")
 	flags.BoolVar(&c.DPDK, "dpdk", false, "Bind each pod's VF or NIC to vfio-pci; every tenant of the pool can then do so")
 	flags.BoolVar(&c.RDMA, "rdma", false, "Give containers the RDMA files; every tenant of the pool can then get them")
+	flags.BoolVar(&c.AllowSharedRDMA, "allow-shared-rdma", false,
+		"Like --rdma, but also on nodes in the kernel's default RDMA mode, which isolates pods less")
+	flags.BoolVar(&c.PolicyRouted, "policy-routed", false,
+		"Also take a NIC or VF that has a default route in its own routing table")
 	flags.Int32Var(&c.VLAN, "vlan", 0, "The VLAN ID (default: untagged)")
 	flags.Int32Var(&c.MTU, "mtu", 0, "The MTU in pods (default: that of the NIC)")
 	flags.BoolVar(&c.DHCP, "dhcp", false, "Get IPv4 addresses from the DHCP server, and send it each pod's host name")

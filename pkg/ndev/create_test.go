@@ -63,6 +63,7 @@ func TestCreateRefusesBadInput(t *testing.T) {
 		"lan --publish-pfs":                                "applies only to --sriov",
 		"lan --sriov eth0 --driver vfio-pci":               "use --dpdk",
 		"lan --sriov ens1f0,ens2f0":                        "takes one interface",
+		"lan --policy-routed":                              "--policy-routed applies only to --sriov and --nic",
 		"lan --dpdk":                                       "--dpdk applies only to --sriov",
 		"lan --rdma":                                       "--rdma applies only to --sriov and --nic",
 		"lan --sriov eth0 --dpdk --dhcp":                   "without a kernel interface",
@@ -205,6 +206,7 @@ func TestAPICreate(t *testing.T) {
 	s.scenario(t, "Finalizer", s.testFinalizer)
 	s.scenario(t, "Refusals", s.testRefusals)
 	s.scenario(t, "IPvlan", s.testIPvlan)
+	s.scenario(t, "GPUNodes", s.testGPUNodes)
 	s.scenario(t, "WrongNIC", s.testWrongNIC)
 	s.scenario(t, "VLANsBesideCilium", s.testVLANsBesideCilium)
 	s.scenario(t, "InUse", s.testInUse)

@@ -140,7 +140,7 @@ func condition(kind, message string) metav1.Condition {
 }
 
 // statusOf models nodes with the NICs eth0, eth1 and ens1f0. Only node1 also has eth2. On eth1, Cilium drops the VLANs
-// 3000 to 3009, and is guessed to drop the next ten.
+// 3000 to 3009, and is guessed to drop the next ten. eth1 also has an RDMA device in shared mode.
 func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 	has := func(name string) bool {
 		nic, _, _ := strings.Cut(name, "#")
@@ -178,6 +178,11 @@ func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkD
 			if slices.Equal(p.PFs, []string{v2alpha1.DefaultParent}) {
 				p.PFs = []string{"eth0"}
 			}
+		}
+		if slices.Contains(pool.Filter.IfNames, "eth1") && !pool.AllowSharedRDMA {
+			status.Problems = append(status.Problems, v2alpha1.Problem{
+				Reason: "RDMAShared", Impact: v2alpha1.ImpactNotice, Message: "the agent says RDMAShared", Pools: []string{p.Name},
+			})
 		}
 		status.Pools = append(status.Pools, p)
 	}

@@ -258,7 +258,7 @@ func (c *converter) resourceRefusal(w *workload, r *resource) shortage {
 		return certainly("its nodeSelector excludes the nodes that have the pool %s; change one of the selectors", r.name)
 	case r.rdma && !c.links.hasExclusiveRDMA:
 		return probably("the agent refuses the RDMA devices of the pool %s in the kernel's default RDMA mode; boot the "+
-			"nodes with the option netns_mode=0 of ib_core, or give the agent --allow-shared-rdma", r.name)
+			"nodes with the option netns_mode=0 of ib_core, or set allowSharedRDMA: true in the pool", r.name)
 	case c.links.oldKubelet != "" && slices.Contains(w.limits, r.extendedName) &&
 		!slices.ContainsFunc(w.attachments, func(a *attachment) bool { return a != nil && a.resourceName == r.extendedName }):
 		return probably("its limit %s needs the feature gate DRAExtendedResource, which is off by default in Kubernetes "+

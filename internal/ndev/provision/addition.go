@@ -72,6 +72,12 @@ func (a addition) missing(spec *configSpec) (parts []part, err error) {
 	if a.bindsNICs() && pool != nil && !pool.AllowVFIO {
 		return nil, fmt.Errorf("its pool %s does not allow vfio-pci for physical NICs; set allowVFIO: true in that pool", a.pool)
 	}
+	if a.AllowSharedRDMA && pool != nil && !pool.AllowSharedRDMA {
+		return nil, errPoolLacks(a.pool, "allowSharedRDMA: true in that pool")
+	}
+	if a.PolicyRouted && pool != nil && (pool.Filter == nil || !pool.Filter.PolicyRouted) {
+		return nil, errPoolLacks(a.pool, "policyRouted: true in that pool's filter")
+	}
 	need(partManagers, spec.DeviceManagerConfigs == nil)
 	need(partManager, manager == nil)
 	isListed := manager != nil && slices.Contains(manager.nics, a.NIC)
@@ -94,6 +100,11 @@ func (a addition) missing(spec *configSpec) (parts []part, err error) {
 	need(partPool, pool == nil || a.netRaw == netRawGranted && pool.PodCapabilities == v2alpha1.CapabilitiesNone)
 	need(partAttribute, !a.selector.Empty() && (pool == nil || pool.Attributes[attributeOf(a.Name)] == ""))
 	return parts, err
+}
+
+// errPoolLacks refuses to widen an existing pool, because that would also concern its other networks.
+func errPoolLacks(pool, setting string) error {
+	return fmt.Errorf("its pool %s exists already; set %s, or first delete the networks that have created it", pool, setting)
 }
 
 func (a addition) checkPF(pf *v2alpha1.SRIOVDeviceConfig) error {
@@ -148,6 +159,7 @@ func (a addition) write(spec *configSpec, parts []part) {
 				filled.Publish = v2alpha1.PublishPFs
 			}
 			filled.Unmanaged, filled.AllowVFIO = a.unmanaged, a.bindsNICs()
+			filled.AllowSharedRDMA, filled.Filter.PolicyRouted = a.AllowSharedRDMA, a.PolicyRouted
 			if a.netRaw.isRefused() {
 				filled.PodCapabilities = v2alpha1.CapabilitiesNone
 			}

@@ -218,7 +218,7 @@ func (c *Cluster) apply(ctx context.Context, p *plan, dryRun bool) (written []*u
 // checkGroupFields returns the API server's error if a node group's new pool has a field that the CRDs lack. The server
 // does not check a group's patch, and an older operator would refuse the whole config.
 func (c *Cluster) checkGroupFields(ctx context.Context, a addition, object *unstructured.Unstructured) error {
-	if !a.inGroup || !a.unmanaged && !a.bindsNICs() {
+	if !a.inGroup || !a.unmanaged && !a.bindsNICs() && !a.AllowSharedRDMA {
 		return nil
 	}
 	trial := decodeConfig(object)

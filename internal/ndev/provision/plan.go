@@ -69,6 +69,9 @@ func Objects(r Request, progress io.Writer) ([]*unstructured.Unstructured, error
 	if p.bindsNICs() {
 		p.warnf("The pool's field allowVFIO needs release 0.8.0.")
 	}
+	if p.AllowSharedRDMA {
+		p.warnf("The pool's field allowSharedRDMA needs release 0.10.0.")
+	}
 	warn(progress, p.allWarnings())
 	clear(c.uses) // The objects belong to whoever applies them.
 	object, err := c.encode()

@@ -131,6 +131,7 @@ func (l *layer) render() configSpec {
 		a.Name, a.Manager, a.NIC, a.pool = network, u.Manager, u.NIC, u.Pool
 		a.VFs, a.MTU, a.PublishPFs = pf.VfCount, pf.MTU, pool.Publish == v2alpha1.PublishPFs
 		a.unmanaged, a.DPDK = pool.Unmanaged, pool.AllowVFIO
+		a.AllowSharedRDMA, a.PolicyRouted = pool.AllowSharedRDMA, pool.Filter != nil && pool.Filter.PolicyRouted
 		if u.Manager == blueprint.IPvlan && pool.PodCapabilities == v2alpha1.CapabilitiesNone {
 			a.netRaw = netRawRefused
 		}

@@ -38,6 +38,8 @@ type Request struct {
 	PublishPFs bool
 	// DPDK binds each VF or physical NIC to vfio-pci, and RDMA gives containers the device's RDMA files.
 	DPDK, RDMA bool
+	// AllowSharedRDMA and PolicyRouted set the fields of the same name in a new pool. AllowSharedRDMA implies RDMA.
+	AllowSharedRDMA, PolicyRouted bool
 
 	DHCP    bool
 	Subnets []string
@@ -69,6 +71,7 @@ func (r Request) parse() (*request, error) {
 	if r.Manager == "" {
 		r.Manager, r.NIC = blueprint.Macvlan, v2alpha1.DefaultParent
 	}
+	r.RDMA = r.RDMA || r.AllowSharedRDMA
 	if err := r.checkUserspace(); err != nil {
 		return nil, err
 	}
@@ -83,6 +86,8 @@ func (r Request) parse() (*request, error) {
 		return nil, errors.New("--vfs applies only to --sriov")
 	case r.PublishPFs && r.Manager != blueprint.SRIOV:
 		return nil, errors.New("--publish-pfs applies only to --sriov")
+	case r.PolicyRouted && r.Manager != blueprint.SRIOV && r.Manager != blueprint.Netdev:
+		return nil, errors.New("--policy-routed applies only to --sriov and --nic")
 	case r.VLAN != 0 && r.Manager == blueprint.Netdev:
 		return nil, errors.New("--vlan: the driver cannot confine a physical NIC to a VLAN; set it on the switch port")
 	case strings.Contains(r.NIC, "#"), strings.HasPrefix(r.NIC, "--"):
