@@ -192,8 +192,9 @@ type IPvlanDeviceManagerConfig struct {
 
 // IPvlanParent is a NIC on which the agent creates ipvlan subinterfaces.
 type IPvlanParent struct {
-	// ifName names a physical NIC, bond, bridge or VLAN interface. It may have VFs. It must not carry the node's
-	// default route, or be a VF or a port of a bond or bridge.
+	// ifName names a physical NIC, bond, bridge or VLAN interface. It may have VFs, but must not be a VF or a port of
+	// a bond or bridge. default is the NIC of the default route. The node's own NIC needs the mode L2, and a pool that
+	// restricts claims and refuses NET_ADMIN.
 	//
 	// +required
 	// +kubebuilder:validation:MaxLength=15

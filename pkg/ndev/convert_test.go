@@ -50,7 +50,7 @@ items:
 	require.ErrorContains(t, err, "the output is incomplete")
 	require.Equal(t, "converted macvlan-eth1.networkdriver.cilium.io good red nics.example.com", out)
 	require.Contains(t, report, "NetworkAttachmentDefinition bad: not converted")
-	require.Contains(t, report, `spec.config."\x1b[2J": not carried`, "the terminal gets no control characters")
+	require.Contains(t, report, `spec.config."\x1b[2J": ignored`, "the terminal gets no control characters")
 }
 
 func TestConvertFailsIfAPluginIsLost(t *testing.T) {

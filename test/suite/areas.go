@@ -90,6 +90,7 @@ func clusters() []cluster {
 				"TestSubinterfacePath",
 			}},
 			{name: "interfaces", inChart: []string{"TestDHCP", "TestInterfaces", "TestPodInterface", "TestRails"}},
+			{name: "node-nic", inChart: []string{"TestIPvlanOnNodeNIC"}},
 			{name: "changes", inChart: []string{"TestRollingResize", "TestLimitsOfVFs"}},
 			{name: "ndev", inChart: []string{"TestConnectivity", "TestDiagnosis"}},
 			{name: "policy", inChart: []string{"TestPolicy", "TestPolicyForGuest"}},
@@ -111,7 +112,10 @@ func clusters() []cluster {
 		{"cilium-vlans", []string{
 			"NETWORKDRIVER_E2E_NODES=1", lab.PFsEnv + "=2", lab.PrimaryNetworkEnv + "=" + lab.Cilium,
 			lab.CiliumTagsEnv + "=crashpoints", // The same tags save a second build.
-		}, 1, []area{{name: "vlan-filter", inChart: []string{"TestVLANsBesideCilium"}}}},
+		}, 1, []area{
+			{name: "ipvlan-cilium", inChart: []string{"TestIPvlanBesideCilium"}},
+			{name: "vlan-filter", inChart: []string{"TestVLANsBesideCilium"}},
+		}},
 
 		{soak, allNICs, 2, []area{
 			{name: "rounds", tests: []string{"TestManyDriverRounds", "TestManySeedsOnNode", "TestAllPackagesOnNode", "TestFullNICs"}},
