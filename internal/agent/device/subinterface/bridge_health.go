@@ -4,6 +4,7 @@
 package subinterface
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/bridgeport"
@@ -21,7 +23,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// bridgeManager is the manager of bridges. It checks the ports on the host, and so enters no pod's namespace.
+// bridgeManager is the manager of bridges. It checks the ports from the host, and enters a pod only if its MTU differs.
 type bridgeManager struct{ *Manager }
 
 // observedPort is a port together with its current state in the kernel.
@@ -148,6 +150,7 @@ func (p port) repair(ctx context.Context) error {
 // Examine implements [device.Manager]. It reports what the driver cannot repair.
 func (m bridgeManager) Examine(_ context.Context, devices []types.Prepared, _ bool) ([][]types.Fault, []error) {
 	faults, watched := make([][]types.Fault, len(devices)), map[int]bool{}
+	lastMTUs, mtus := ptr.Deref(m.kernel.state.podMTUs.Load(), nil), podMTUs{}
 	var firewall *hostfilter.Rules
 	if slices.ContainsFunc(devices, func(d types.Prepared) bool { return d.Attachment != nil }) {
 		if firewall = m.kernel.openFirewall(); firewall != nil {
@@ -165,7 +168,9 @@ func (m bridgeManager) Examine(_ context.Context, devices []types.Prepared, _ bo
 		if faults[i], err = o.faults(); firewall != nil {
 			faults[i] = append(faults[i], o.firewallFaults(firewall)...)
 		}
-		return err
+		lost, mtuErr := o.lostMTUFault(devices[i].Attachment, lastMTUs, mtus)
+		faults[i] = append(faults[i], lost...)
+		return cmp.Or(err, mtuErr)
 	})
 	for i, err := range errs {
 		if errors.Is(err, unix.ENODEV) {
@@ -173,6 +178,7 @@ func (m bridgeManager) Examine(_ context.Context, devices []types.Prepared, _ bo
 		}
 	}
 	m.kernel.state.watched.Store(&watched)
+	m.kernel.state.podMTUs.Store(&mtus)
 	return faults, errs
 }
 

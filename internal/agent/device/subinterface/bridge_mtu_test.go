@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 )
 
 func TestPortOfBridgePluginHasItsMTU(t *testing.T) {
@@ -26,4 +28,21 @@ func TestPortOfBridgePluginHasItsMTU(t *testing.T) {
 
 	h.ip("link set up0 mtu 1450")
 	require.Equal(t, 1450, mtu(4, plugin), "the bridge would drop larger frames")
+}
+
+func TestPortThatLosesItsMTU(t *testing.T) {
+	h := newBridgeHost(t, "")
+	h.ip("link set nic0 mtu 9000", "link set up0 mtu 9000")
+	for n, c := range map[int]struct{ parameters, mtu string }{1: {"", "9000"}, 2: {`"mtu": 1400,`, "1400"}} {
+		p := h.start(h.claim(n, c.parameters))
+		health := func(commands ...string) string {
+			testenv.IP(t, p.Attachment.NetNS, commands...)
+			return h.health(p)
+		}
+		require.NotContains(t, health("link add eth0 mtu 1500 type veth"), "MTU")
+		require.NotContains(t, health("link set net1 mtu 1300"), "MTU", "the pod's own choice")
+		require.Regexp(t, "MTUTooSmall .*1500 in place of "+c.mtu, health("link set net1 mtu 1500"))
+		require.NotContains(t, health("link set net1 mtu "+c.mtu), "MTU")
+		p.stop()
+	}
 }

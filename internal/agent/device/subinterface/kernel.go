@@ -78,6 +78,7 @@ type state struct {
 	uplinks   lastUplinks
 	// watched holds the indexes of the interfaces that the last Examine has read.
 	watched atomic.Pointer[map[int]bool]
+	podMTUs atomic.Pointer[podMTUs]
 	// links and hooks save the periodic checks from reading an object for each pod or endpoint of the node.
 	links hostLinks
 	hooks hostfilter.Hooks

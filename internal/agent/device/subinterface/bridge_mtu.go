@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package subinterface
+
+import (
+	"cmp"
+
+	"github.com/cilium/networkdriver/internal/objects/problem"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/rtlink"
+)
+
+// podMTUs maps the index of a port to the MTU that its end in the pod had when the agent first saw it.
+type podMTUs map[int]int
+
+// lostMTUFault reports a port whose end in the pod has got the MTU of eth0, which older versions of Cilium give to each
+// veth. Any other MTU is the pod's own choice. It takes the first MTU from last, and passes it on in next.
+func (o observedPort) lostMTUFault(a *types.Attachment, last, next podMTUs) ([]types.Fault, error) {
+	if a == nil || a.Moved {
+		return nil, nil
+	}
+	index := o.end.Attrs().Index
+	next[index] = last[index]
+	own, _, err := o.own.Conn.InNamespace(a.NetNS, a.DeviceIndex())
+	if own == nil {
+		return nil, err
+	}
+	mtu := own.Attrs().MTU
+	next[index] = cmp.Or(last[index], mtu)
+	wanted := cmp.Or(o.config.MTU(), next[index])
+	if mtu == wanted {
+		return nil, nil
+	}
+	pod, err := rtlink.DialPath(o.kernel.log, a.NetNS)
+	if err != nil {
+		return nil, err
+	}
+	defer pod.Close()
+	if eth0, err := pod.ByName("eth0"); eth0 == nil || eth0.Attrs().MTU != mtu || eth0.Attrs().Index == own.Attrs().Index {
+		return nil, err
+	}
+	return []types.Fault{{Cause: types.CauseMTUTooSmall, Of: types.OfVF, Message: problem.Sprintf(
+		"its interface in the pod has got the MTU of eth0, %d in place of %d, as after a start of Cilium before 1.18.11 "+
+			"or 1.19.5", mtu, wanted).Fix("upgrade such a Cilium, and recreate the pod")}}, nil
+}
