@@ -174,7 +174,7 @@ func (e *Executor) ScanForDrift(ctx context.Context) []*tables.DRAAllocation {
 			continue
 		}
 		if found.Drift != nil && !isIdle(row, found.Drift) ||
-			row.Error != "" || found.NeedsRestore || e.clockChanged(row) ||
+			row.Error != "" || found.NeedsRestore || found.IsOutdated && e.mayDescribe(row) || e.clockChanged(row) ||
 			!found.InPod && (e.linkMisplaced(ctx, row) || e.sandboxGone(ctx, row)) {
 			seen[row.PodUID] = true
 			suspects = append(suspects, row)

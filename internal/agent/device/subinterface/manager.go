@@ -105,6 +105,13 @@ func (m *Manager) scan() (types.Snapshot, error) {
 			}
 		}
 		found, ok := nics[ifName]
+		if name := m.podsElsewhere(p, found, nics); name != "" {
+			// The device gets no cause, because its pods would report that and be evicted.
+			unmet("ifName", problem.Sprintf("no longer names the interface that has its pods, which keep running on %s", name).
+				Fix("correct the name"))
+			skip(types.Fault{Message: "its parent " + subject + " is now named " + name})
+			continue
+		}
 		if p.Mode == modeCreate && (!ok || isOurBridge(found.attrs)) {
 			// The device does not change when its bridge is created or deleted.
 			s.Devices = append(s.Devices, device.Row(&parent{
