@@ -103,6 +103,9 @@ func (e *entry) addNodes(configs []*v2alpha1.CiliumNetworkDriverNodeConfig) {
 			p := poolState{
 				config: pool, verdict: serving.Pool(config, pool), vlan: segments[i].Vlan, nics: poolfilter.NICs(pool.Filter),
 			}
+			if !e.anyClass(func(s supply.Selector) bool { return !s.AsksForRDMA }) {
+				p.verdict = cmp.Or(p.verdict, serving.RDMA(config, pool.PoolName))
+			}
 			for _, selector := range e.selectors {
 				p.trouble = cmp.Or(p.trouble, selector.NamedNICTrouble(config))
 			}

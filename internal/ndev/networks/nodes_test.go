@@ -49,3 +49,22 @@ spec: {selectors: [{cel: {expression: 'device.attributes["networkdriver.cilium.i
 	require.Contains(t, e.Nodes[1].Trouble.Cause, "lacks the pool r1")
 	require.Equal(t, "no such PF", e.Nodes[1].Pending)
 }
+
+func TestNodeRefusesRDMA(t *testing.T) {
+	config := &v2alpha1.CiliumNetworkDriverNodeConfig{}
+	require.NoError(t, yaml.UnmarshalStrict([]byte(`
+spec: {pools: [{name: p, filter: {}}]}
+status:
+  conditions: [{type: Ready, status: "True"}]
+  pools: [{name: p, devices: 1}]
+  problems: [{reason: RDMAShared, pools: [p], message: it shares RDMA devices}]`), config))
+	for parameters, want := range map[string]string{"{rdma: true}": "it shares RDMA devices", "{}": ""} {
+		class := &resourceapi.DeviceClass{}
+		require.NoError(t, yaml.UnmarshalStrict([]byte("spec: {config: [{opaque: {driver: d, parameters: "+parameters+"}}]}"), class))
+		e := &entry{nodes: map[string]*nodeState{}, selectors: []supply.Selector{supply.NewSelector([]string{"d"}, class)}}
+		e.addNodes([]*v2alpha1.CiliumNetworkDriverNodeConfig{config})
+		e.nodes[""].pools[0].workingNIC = "eth0"
+		e.judgeNodes()
+		require.Equal(t, want, e.Nodes[0].Trouble.Cause)
+	}
+}

@@ -30,11 +30,16 @@ type Selector struct {
 	expressions []cel.CompilationResult
 	// drivers are the names of this driver in the cluster.
 	drivers []string
+	// AsksForRDMA is true if the class gives containers the RDMA device.
+	AsksForRDMA bool
 }
 
 // NewSelector compiles the selectors of a class, and those that a request adds.
 func NewSelector(drivers []string, class *resourceapi.DeviceClass, more ...string) Selector {
 	s, compiler := Selector{drivers: drivers}, cel.GetCompiler(celFeatures())
+	for _, config := range class.Spec.Config {
+		s.AsksForRDMA = s.AsksForRDMA || parametersIn(config.Opaque, drivers).RDMA
+	}
 	for _, text := range append(Expressions(class.Spec.Selectors), more...) {
 		s.expressions = append(s.expressions, compiler.CompileCELExpression(text, cel.Options{DisableCostEstimation: true}))
 	}
@@ -89,6 +94,7 @@ func Attribute(d *resourceapi.Device, name resourceapi.QualifiedName) string {
 // parameters are the claim parameters that this package needs.
 type parameters struct {
 	Network string `json:"network"`
+	RDMA    bool   `json:"rdma"`
 }
 
 func parametersIn(config *resourceapi.OpaqueDeviceConfiguration, drivers []string) (p parameters) {
