@@ -15,7 +15,8 @@ func (s *site) testGPUNodes(t *testing.T) {
 	require.NotContains(t, s.must(t, "create plain --nic eth1"), refusal, "the control")
 	s.must(t, "delete plain")
 
-	require.Contains(t, s.must(t, "create roce --nic eth1 --rdma"), "unavailable: "+refusal)
+	require.Contains(t, s.must(t, "create roce --nic eth1 --rdma"),
+		"unavailable: "+refusal+". Before you create the network with that flag, run kubectl ndev delete roce")
 	s.refuses(t, "create roce --nic eth1 --allow-shared-rdma", "set allowSharedRDMA: true in that pool, or first delete")
 	s.refuses(t, "create roce --nic eth1 --rdma --policy-routed", "set policyRouted: true")
 	s.must(t, "delete roce")

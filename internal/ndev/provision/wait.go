@@ -246,7 +246,8 @@ func (a addition) judge(n *nodeConfig) result {
 	case pool.Devices == 0, a.VFs != 0 && pf.Name != "" && pf.VFs != a.VFs:
 		return result{waiting, "its agent has not published the devices yet"}
 	case a.RDMA && serving.RDMA(n, a.pool).State != serving.Serves:
-		return result{unavailable, serving.RDMA(n, a.pool).Detail}
+		return result{unavailable, fmt.Sprintf("%s. Before you create the network with that flag, run kubectl ndev delete %s",
+			serving.RDMA(n, a.pool).Detail, a.Name)}
 	case supply.IsFull(pool):
 		return result{unavailable, "other pods have all devices of " + a.NIC + "; delete one of them, or add devices"}
 	case managed.State == serving.Failed:
