@@ -1,7 +1,8 @@
 # The reasons of events and conditions that no row causes.
 - because: These are types of conditions, or report that something works.
   reasons: [Degraded, ContainerGate, Untagged, PrefixesAssigned, Resolved, NotSeen, Configured, NoConflict, VLAN, Assigned,
-    NoVLAN, DeviceHealthy, ConflictResolved, Converted, ConvertedWithChanges, TakenOver, LeaderElection, Enforced]
+    NoVLAN, DeviceHealthy, ConflictResolved, Converted, ConvertedWithChanges, TakenOver, LeaderElection, Enforced,
+    LearnedAddresses, RouterAdvertisement]
 - because: These sum up the NodeConfigs or concern a network's own class. TestAPIGitOps in tools/chart causes them.
   reasons: [ClassReady, Created, NoNodes, NodesFailed]
 - because: These are steps that end by themselves.
