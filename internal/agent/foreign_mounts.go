@@ -61,7 +61,9 @@ func (c Config) describeForeignMounts(table mounts.Table) string {
 	for _, v := range volumes {
 		if held := table.Held(v.dir, own); len(held) > 0 {
 			return problem.Sprintf("the agent's container keeps the mount %s in use even if the node unmounts it, "+
-				"so a volume can lose its last writes", someOf(held[0], len(held))).Fix("%s", v.fix)
+				"so a volume can lose its last writes", someOf(held[0], len(held))).
+				Fix("if the node has unmounted it, first stop that volume's pod wherever it runs, because the agent's "+
+					"restart writes to it; then %s; inside Cilium, these values are below networkDriver", v.fix)
 		}
 	}
 	return ""

@@ -93,7 +93,8 @@ func (c Config) checkVisible(table mounts.Table) error {
 		return nil
 	}
 	return problem.Errorf("the agent's container does not mount the node's directory %s, so kubelet cannot reach the "+
-		"driver", dir).Fix("add %s to the Helm value driverNames", c.DriverName)
+		"driver", dir).
+		Fix("add %s to the Helm value driverNames, or inside Cilium to networkDriver.driverNames", c.DriverName)
 }
 
 // startServer creates the sockets.

@@ -49,6 +49,8 @@
     These need a network manager, a physical NIC or the node's firewall. TestServers causes the first two, and the
     diagnosis quotes the event of the third.
   reasons: [ManagedByHost, BridgeFiltered, NoHostAddress]
+- because: These need an RDMA card. The diagnosis quotes the agent, and tests on the card models cause them.
+  reasons: [RDMAShared, RDMAFilesChanged]
 - because: This needs two NUMA nodes. The tests of package numa cause it, and the diagnosis quotes the event.
   reasons: [NUMAMisaligned]
 - because: This needs a card that rounds a value, and stops no pod. TestTunedVF causes it.
