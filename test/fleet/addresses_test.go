@@ -22,63 +22,103 @@ import (
 	"k8s.io/apimachinery/pkg/util/uuid"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
 )
 
 // otherNode has the addresses that are in use from the start.
 const otherNode = "other"
 
-// BenchmarkAddresses starts and stops pods on a network that stays 90% full. It also measures one list of addresses,
-// which is what an agent's start and each claim with address reuse add.
+// BenchmarkAddresses starts and stops pods on a network that stays 90% full. Agents with and without the background
+// search for free addresses take turns, so that a change in the machine's speed affects both alike. It also measures one
+// list of addresses, which is what an agent's start and each claim with address reuse add.
 func BenchmarkAddresses(b *testing.B) {
 	// The claims are enough to span garbage collections of the API server. Each agent stays within its rate limits.
-	const nodes, podsPerNode, rounds, lists = 25, 2, 20, 20
+	const nodes, rounds = 10, 20
+	// The API server asks etcd at most every 100 ms whether its cache is current, as Prepare's list of networks requires.
+	// Without a pause, each pod would wait for the rest of that period, and all would take equally long.
+	const betweenPods = 110 * time.Millisecond
 	for _, size := range []int{10_000, 100_000} {
 		b.Run(fmt.Sprintf("addresses=%d", size), func(b *testing.B) {
-			c, requests := startCluster(b), newRequests()
+			c, random := startCluster(b), rand.New(rand.NewPCG(1, 2))
 			require.NoError(b, c.create("/api/v1/nodes", `{metadata: {name: `+otherNode+`}}`))
-			used := c.fill(rand.New(rand.NewPCG(1, 2)).Perm(size)[:size*9/10])
+			used := c.fill(random.Perm(size)[:size*9/10])
 			c.install(fmt.Sprintf(`subnets: [{cidr: 10.0.0.0/14, ranges: [{from: %s, to: %s}]}]`, nth(0), nth(size-1)))
 			c.awaitUsed(len(used))
-			agents := c.newAgents(nodes, requests)
-			c.start(agents, requests)
-			require.Eventually(b, func() bool { return requests.count("list "+v2alpha1.AddressResource) >= nodes }, patience, tick)
-			var batches [][]*pod
-			for round := range rounds {
-				batches = append(batches, c.schedule(agents, podsPerNode, fmt.Sprint("claim", round)))
+			groups := []*agentGroup{
+				c.startGroup("search", backgroundKeeper, nodes, rounds), c.startGroup("no-search", plainKeeper, nodes, rounds),
 			}
 
-			requests.take()
-			var prepares []time.Duration
 			millis := c.serverMillis(func() {
-				for _, pods := range batches {
-					each(b, pods, 1, (*pod).start)
+				for round := range rounds {
+					pods := slices.Concat(groups[0].rounds[round], groups[1].rounds[round])
+					random.Shuffle(len(pods), func(i, j int) { pods[i], pods[j] = pods[j], pods[i] })
+					each(b, pods, 1, func(p *pod) error {
+						time.Sleep(betweenPods)
+						return p.start()
+					})
 					require.NoError(b, checkUnique(pods, used))
-					for _, p := range pods {
-						prepares = append(prepares, p.prepare)
-					}
 					each(b, pods, 1, (*pod).stop)
 				}
 				c.awaitUsed(len(used))
 			})
-			byKind, sum := requests.take()
-			b.Log(byKind)
-			slices.Sort(prepares)
-			claims := len(prepares)
-			b.ReportMetric(1000*prepares[claims/2].Seconds(), "prepare-p50-ms")
-			b.ReportMetric(1000*prepares[claims*99/100].Seconds(), "prepare-p99-ms")
-			b.ReportMetric(millis/float64(claims), "server-ms/claim")
-			b.ReportMetric(float64(sum)/float64(claims), "requests/claim")
+			for _, g := range groups {
+				g.report(b)
+			}
+			b.ReportMetric(millis/float64(len(groups)*nodes*rounds), "server-ms/claim")
 			b.ReportMetric(c.operatorMiB(), "operator-MiB")
 			b.ReportMetric(c.serverMillis(func() {
-				for _, a := range agents[:lists] {
+				for _, a := range groups[0].agents {
 					left, err := a.networks.OfNode(b.Context(), a.name)
 					require.NoError(b, err)
 					require.Empty(b, left)
 				}
-			})/lists, "server-ms/list")
+			})/nodes, "server-ms/list")
 			b.ReportMetric(0, "ns/op")
 		})
 	}
+}
+
+// plainKeeper does nothing in the background. It also reads an address before it releases it, which Prepare does not
+// wait for.
+func plainKeeper(p ipam.Params) (addressKeeper, *ipam.Keeper) {
+	k := ipam.NewKeeper(p, nil)
+	return k, k
+}
+
+// agentGroup is a set of equal agents. Each round has one pod for each.
+type agentGroup struct {
+	name     string
+	agents   []*agent
+	requests *requests
+	rounds   [][]*pod
+}
+
+func (c *cluster) startGroup(name string, keeper newKeeper, nodes, rounds int) *agentGroup {
+	g := &agentGroup{name: name, requests: newRequests()}
+	g.agents = c.newAgentsWith(keeper, name+"-", nodes, g.requests)
+	c.start(g.agents, g.requests)
+	require.Eventually(c.tb, func() bool { return g.requests.count("list "+v2alpha1.AddressResource) >= nodes }, patience, tick)
+	for round := range rounds {
+		g.rounds = append(g.rounds, c.schedule(g.agents, 1, fmt.Sprint(name, round)))
+	}
+	g.requests.take()
+	return g
+}
+
+func (g *agentGroup) report(b *testing.B) {
+	var prepares []time.Duration
+	var total time.Duration
+	for _, p := range slices.Concat(g.rounds...) {
+		prepares, total = append(prepares, p.prepare), total+p.prepare
+	}
+	byKind, sum := g.requests.take()
+	b.Log(g.name, byKind)
+	slices.Sort(prepares)
+	claims := len(prepares)
+	b.ReportMetric(1000*total.Seconds()/float64(claims), g.name+"-prepare-mean-ms")
+	b.ReportMetric(1000*prepares[claims/2].Seconds(), g.name+"-prepare-p50-ms")
+	b.ReportMetric(1000*prepares[claims*99/100].Seconds(), g.name+"-prepare-p99-ms")
+	b.ReportMetric(float64(sum)/float64(claims), g.name+"-requests/claim")
 }
 
 // nth returns the range's address at a zero-based index.

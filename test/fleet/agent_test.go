@@ -73,15 +73,33 @@ type agent struct {
 
 // newAgents creates the nodes and returns their agents, which are not started.
 func (c *cluster) newAgents(n int, requests *requests) []*agent {
+	return c.newAgentsWith(backgroundKeeper, "node-", n, requests)
+}
+
+// newKeeper returns an agent's IPAM, and the Keeper in it.
+type newKeeper func(ipam.Params) (addressKeeper, *ipam.Keeper)
+
+type addressKeeper interface {
+	executor.Addresses
+	Run(context.Context) error
+}
+
+// backgroundKeeper is that of a real agent.
+func backgroundKeeper(p ipam.Params) (addressKeeper, *ipam.Keeper) {
+	k := ipam.NewBackgroundKeeper(p, nil)
+	return k, k.Keeper
+}
+
+func (c *cluster) newAgentsWith(keeper newKeeper, prefix string, n int, requests *requests) []*agent {
 	agents := make([]*agent, n)
 	for i := range agents {
-		agents[i] = c.newAgent(fmt.Sprint("node-", i), requests)
+		agents[i] = c.newAgent(fmt.Sprint(prefix, i), keeper, requests)
 	}
 	each(c.tb, agents, 8, func(a *agent) error { return c.addNode(a.name) })
 	return agents
 }
 
-func (c *cluster) newAgent(name string, requests *requests) *agent {
+func (c *cluster) newAgent(name string, newKeeper newKeeper, requests *requests) *agent {
 	tb, log := c.tb, slog.New(slog.DiscardHandler)
 	config, connections := c.connect(requests)
 	// These are the agent's default rate limits.
@@ -119,9 +137,9 @@ func (c *cluster) newAgent(name string, requests *requests) *agent {
 		Logger: log, DB: a.node.DB, Allocations: a.node.Allocations, Cache: cache, Client: claims,
 		Background: cache.Client(background.ResourceV1()), DriverName: claimtest.Driver, NodeName: name, BootID: claimtest.BootID,
 	})
-	keeper := ipam.NewBackgroundKeeper(ipam.Params{Logger: log, Objects: a.networks, Node: name, Held: a.node.Rows}, nil)
+	keeper, inner := newKeeper(ipam.Params{Logger: log, Objects: a.networks, Node: name, Held: a.node.Rows})
 	a.node.Dependencies.StatusWriter, a.node.Dependencies.Addresses = writer, keeper
-	a.keeper = keeper.Keeper
+	a.keeper = inner
 	var reconnected watchable.Signal
 	ownNode.List = relist.Notifying(ownNode.List, func() {
 		ipam.Recheck(a.keeper)
