@@ -37,18 +37,13 @@ type defaultChoice struct {
 
 // chooseDefault decides on the default parent's NICs. If none is in use, the refusal follows the parent's name.
 func (k kernel) chooseDefault(nics map[string]nicInfo) (_ defaultChoice, refusal string, _ error) {
-	var pinned string
-	for _, s := range k.shares() {
-		if s.of == k.defaultDevice() {
-			pinned = s.placement.Parent
-		}
-	}
-	// After a restart, the pods show which NIC had the route.
-	c := *cmp.Or(k.state.defaultNIC.Load(), &defaultChoice{intended: pinned, routedAt: time.Now()})
 	routed, metric, refusal, err := k.routeNIC(nics)
 	if err != nil {
-		return c, "", err
+		return defaultChoice{}, "", err
 	}
+	pinned := k.pinnedNIC(nics, routed)
+	// After a restart, the pods show which NIC had the route.
+	c := *cmp.Or(k.state.defaultNIC.Load(), &defaultChoice{intended: pinned, routedAt: time.Now()})
 	// A route that returns to its former NIC ends a failover, and does not begin one.
 	isFailover := routed != c.intended && (routed == "" || routed != c.former) && time.Since(c.routedAt) < failoverLimit
 	if isFailover {
@@ -151,12 +146,13 @@ func (k kernel) wrongParentProblem(c defaultChoice) string {
 }
 
 // parentFault returns the health condition of a subinterface of the default parent that is on the wrong NIC.
-func (l *link) parentFault() (_ types.Fault, found bool) {
-	c := l.kernel.state.defaultNIC.Load()
-	if !l.followsDefaultRoute() || !c.isWrong(l.placement.Parent) {
+// A NIC that was renamed since Prepare is still the right one.
+func (o *observed) parentFault() (_ types.Fault, found bool) {
+	c := o.kernel.state.defaultNIC.Load()
+	if !o.followsDefaultRoute() || !c.isWrong(o.placement.Parent) || !c.isWrong(o.parent.Attrs().Name) {
 		return types.Fault{}, false
 	}
 	return types.Fault{Cause: types.CauseWrongParent, Of: types.OfPF, Message: fmt.Sprintf(
 		"its parent is %s, but the node's default route uses %s, which may be in another L2 segment: the parent follows "+
-			"when no pod of the node uses it, so drain the node", l.placement.Parent, c.intended)}, true
+			"when no pod of the node uses it, so drain the node", o.placement.Parent, c.intended)}, true
 }

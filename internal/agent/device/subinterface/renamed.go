@@ -16,7 +16,7 @@ import (
 // with the configured name is missing or does not work. named is zero if it is missing. Otherwise, it returns "".
 func (m *Manager) podsElsewhere(p Parent, named nicInfo, nics map[string]nicInfo) (name string) {
 	if named.attrs != nil {
-		// The default parent has no name to lose, and the executor moves ports to the bridge that has the name.
+		// The default parent has no configured name, and the executor moves ports to the bridge that has the name.
 		if _, faulty := m.kernel.faultOf(named); !faulty || m.kernel.isForBridges() || m.followsDefaultRoute(p, nics) {
 			return ""
 		}
@@ -45,6 +45,30 @@ func (m *Manager) podsElsewhere(p Parent, named nicInfo, nics map[string]nicInfo
 		name = actual.attrs.Name
 	}
 	return name
+}
+
+// pinnedNIC returns the name of the NIC that the default parent's pods use, or "". That is the name in their records,
+// unless the NIC with the default route, routed, had that name until it was renamed.
+func (k kernel) pinnedNIC(nics map[string]nicInfo, routed string) (name string) {
+	for s := range k.eachShare {
+		if s.of != k.defaultDevice() {
+			continue
+		}
+		if name = s.placement.Parent; nics[name].attrs == nil && s.isOn(routed) {
+			return routed
+		}
+	}
+	return name
+}
+
+func (s share) isOn(name string) bool {
+	h, err := s.kernel.open()
+	if err != nil {
+		return false
+	}
+	defer h.Close()
+	parent := s.presentParent(h, sharedLinks{})
+	return parent != nil && parent.Attrs().Name == name
 }
 
 // presentParent returns the interface that the subinterface is on, or nil if that cannot be read.

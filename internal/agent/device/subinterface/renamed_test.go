@@ -69,6 +69,22 @@ func TestRenamedParentLeavesPodsHealthy(t *testing.T) {
 	}
 }
 
+func TestDefaultParentFollowsItsRenamedNIC(t *testing.T) {
+	h := withBackup(t)
+	p := h.runOnDefault(defaultParent, "0", network(0, 0))
+	h.hasNodeAndPods("192.0.2.2", p)
+	testenv.IP(t, h.k.netns, append(renaming("nic0", "lan"), "route add default dev lan metric 100")...)
+	for range 2 {
+		s, err := h.manager(defaultParent).scan()
+		require.NoError(t, err)
+		require.Empty(t, p.health())
+		require.Empty(t, s.Problems)
+		h.k.state.defaultNIC.Store(nil) // as after a restart
+	}
+	next := h.runOnDefault(defaultParent, "1", network(0, 0))
+	require.Equal(t, p.link().Attrs().ParentIndex, next.link().Attrs().ParentIndex)
+}
+
 func TestRenamedBridgeKeepsItsPorts(t *testing.T) {
 	for _, mode := range []string{"", modeCreate} {
 		t.Run("mode="+mode, func(t *testing.T) {
