@@ -125,8 +125,8 @@ func (e *T) reachCiliumsLimit() {
 
 	// The node's own interface for VLAN 20 and four that match the pattern fill Cilium's list.
 	e.waitForOutput("kubectl get ndnc -o jsonpath='{..problems..vlans}'", `{"from":1,"to":2}`, `{"from":21,"to":29}`)
-	for _, vlan := range []int{20, 31, 32, 33} {
-		// The node's interface is newer than Cilium's first start, and the others do not exist yet.
+	require.Regexp(e, `ready: \S+ is in the pool \S+\n`, e.createVLAN(20, ""), "the interface is older than the restart")
+	for _, vlan := range []int{31, 32, 33} { // Cilium 1.18 would not take their interfaces.
 		require.Regexp(e, `ready: \S+ is in the pool .*may drop.*this is a guess`, e.createVLAN(vlan, ""))
 	}
 	e.startOn("five", "node1", "v20", "v31", "v32", "v33")
@@ -138,7 +138,6 @@ func (e *T) reachCiliumsLimit() {
 	e.startOn("sixth", "node1", "v34")
 	e.waitForEvent("sixth", "would stop Cilium", "bpf.vlanBypass={0}")
 	require.NotContains(e, e.onNode(e.node, "ip link"), lab.Uplink+".34")
-	e.waitForEvent("five", "DeviceUnhealthy", "may drop VLAN 20")
 	require.NotContains(e, strings.Join(e.events("five"), "\n"), "Cilium drops")
 	require.NotContains(e, e.mustShell("kubectl -n kube-system logs daemonset/cilium -c cilium-agent"), "VLAN list is too big")
 

@@ -194,6 +194,9 @@ func TestBypassedVLANPassesIfItsInterfaceIsOlderThanCilium(t *testing.T) {
 	h.addVLANs(h.eth0, 21)
 	h.start("20 21 22", "")
 	h.requireReasons(h.eth0, map[int]string{20: passes, 21: guess, 22: drops, 30: drops})
+	h.start("20 21 22", "")
+	h.setTime(runFile, time.Minute) // The times of files are coarse.
+	h.requireReasons(h.eth0, map[int]string{21: passes, 22: drops, 30: drops})
 }
 
 func TestSourcesOfSettings(t *testing.T) {

@@ -13,11 +13,13 @@
 package ciliumvlan
 
 import (
+	"cmp"
 	"log/slog"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	corev1 "k8s.io/api/core/v1"
 )
 
@@ -34,7 +36,9 @@ type Node struct {
 	// expectedSince is when the agent saw Cilium's pod, or zero. creating guards it.
 	expectedSince time.Time
 
-	mu sync.Mutex // guards last
+	mu sync.Mutex // guards the fields below
+	// seen maps the index of each VLAN interface to when the agent first saw it.
+	seen map[int]time.Time
 	// last outlasts its run, as Cilium's programs do.
 	last *settings
 }
@@ -52,6 +56,18 @@ func (n *Node) NotePods(pods []*corev1.Pod) {
 		defer n.creating.Unlock()
 		n.expectedSince = time.Now()
 	}
+}
+
+// noteVLANs returns since when each VLAN interface is known to exist.
+func (n *Node) noteVLANs(vlans map[vlanOnLink]netlink.Link) map[int]time.Time {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	seen := map[int]time.Time{}
+	for _, l := range vlans {
+		seen[l.Attrs().Index] = cmp.Or(n.seen[l.Attrs().Index], time.Now())
+	}
+	n.seen = seen
+	return seen
 }
 
 // settings returns those of Cilium's latest run, or nil if the agent has seen none.

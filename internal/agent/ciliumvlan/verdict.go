@@ -124,7 +124,7 @@ func (v *View) judge(f filter, tag int) (reason string) {
 	switch {
 	case isNew && v.wouldStopCilium(f.link, tag, f.nameOf(tag)):
 		return problem.ReasonVLANLimit
-	case existing != nil && (v.hasProgram(existing) || s.bypasses(tag) && existing.Attrs().Index < v.firstStart()):
+	case existing != nil && (v.hasProgram(existing) || s.bypasses(tag) && v.isOlderThanRun(existing)):
 		return ""
 	// Cilium 1.18 takes no interface without an address, and no version renews its list for a bypassed VLAN alone.
 	case s == nil, isNew && s.selects(f.nameOf(tag)), existing != nil && (s.bypasses(tag) || v.isDevice(existing)):

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/vishvananda/netlink"
 )
@@ -33,6 +34,8 @@ type View struct {
 	err    error
 
 	programs map[int]bool
+	// seen is set by vlans.
+	seen     map[int]time.Time
 	links    func() []netlink.Link
 	vlans    func() map[vlanOnLink]netlink.Link
 	settings func() *settings
@@ -89,7 +92,13 @@ func (v *View) findVLANs() map[vlanOnLink]netlink.Link {
 			vlans[vlanOnLink{vlan.ParentIndex, vlan.VlanId}] = l
 		}
 	}
+	v.seen = v.node.noteVLANs(vlans)
 	return vlans
+}
+
+// isOlderThanRun reports whether one of the view's VLAN interfaces is known to have existed at Cilium's last start.
+func (v *View) isOlderThanRun(l netlink.Link) bool {
+	return l.Attrs().Index < v.firstStart() || v.seen[l.Attrs().Index].Before(v.settings().run.ModTime())
 }
 
 func namesOf(l netlink.Link) []string { return append([]string{l.Attrs().Name}, l.Attrs().AltNames...) }
