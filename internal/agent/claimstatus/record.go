@@ -85,7 +85,8 @@ func healthOf(h *tables.DeviceHealth) deviceHealth {
 
 // withLoss adds what the interface has lost in its pod. A condition of the device that stops all traffic comes first.
 func (h deviceHealth) withLoss(a *types.Attachment) deviceHealth {
-	mayWork := h.Reason == string(types.CauseSlowLink) || h.Reason == string(types.CauseVLANMaybeFiltered)
+	mayWork := slices.Contains([]types.Cause{types.CauseSlowLink, types.CauseMTUChanged, types.CauseVLANMaybeFiltered},
+		types.Cause(h.Reason))
 	if a == nil || a.Loss.Reason == "" || h.Status == metav1.ConditionFalse && !mayWork {
 		return h
 	}

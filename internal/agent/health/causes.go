@@ -54,6 +54,7 @@ var rules = map[types.Cause]rule{
 	types.CauseWrongMode:      {"wrong-mode", debounceDelay, false, false},
 	types.CauseWrongParent:    {"wrong-parent", debounceDelay, false, false},
 	types.CauseMTUTooSmall:    {"mtu-too-small", debounceDelay, false, false},
+	types.CauseMTUChanged:     {"mtu-changed", debounceDelay, false, false},
 	types.CauseSlowLink:       {"slow-link", debounceDelay, false, false},
 
 	types.CauseRDMAFilesChanged:  {"rdma-files-changed", debounceDelay, true, false},

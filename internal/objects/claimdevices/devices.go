@@ -139,5 +139,6 @@ func addresses(allocated []netip.Prefix, onInterface []string) []netip.Addr {
 // must not empty a Service.
 func passesTraffic(healthy *metav1.Condition) bool {
 	return healthy == nil || healthy.Status != metav1.ConditionFalse ||
-		slices.Contains([]string{"SlowLink", "VLANMaybeFiltered", ReasonAddressLost, ReasonRouteLost}, healthy.Reason)
+		slices.Contains([]string{"SlowLink", "MTUChanged", "VLANMaybeFiltered", ReasonAddressLost, ReasonRouteLost},
+			healthy.Reason)
 }

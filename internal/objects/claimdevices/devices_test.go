@@ -43,6 +43,7 @@ func TestConditions(t *testing.T) {
 	require.False(t, Of(claimWith(t, claimtest.Device{Detached: true}))[0].Attached)
 	require.False(t, Of(claimWith(t, claimtest.Device{Unhealthy: types.CauseNoCarrier}))[0].Healthy)
 	require.True(t, Of(claimWith(t, claimtest.Device{Unhealthy: types.CauseSlowLink}))[0].Healthy)
+	require.True(t, Of(claimWith(t, claimtest.Device{Unhealthy: types.CauseMTUChanged}))[0].Healthy)
 	require.True(t, Of(claimWith(t, claimtest.Device{Unhealthy: types.CauseVLANMaybeFiltered}))[0].Healthy)
 	require.False(t, Of(claimWith(t, claimtest.Device{Unhealthy: types.CauseVLANFiltered}))[0].Healthy)
 }

@@ -43,7 +43,10 @@ const (
 	CauseRDMAFilesChanged Cause = "RDMAFilesChanged"
 	// CauseSlowLink means that the PF's link is slower than its highest speed since the agent started.
 	CauseSlowLink Cause = "SlowLink"
-	// CauseVLANMaybeFiltered is [CauseVLANFiltered] as a guess, because the agent cannot read Cilium's settings.
+	// CauseMTUChanged means that the interface of a bridge port has got the MTU of its pod's eth0 in place of its own.
+	CauseMTUChanged Cause = "MTUChanged"
+	// CauseVLANMaybeFiltered is [CauseVLANFiltered] as a guess: the agent cannot read Cilium's settings, or cannot
+	// tell whether Cilium has found the VLAN's interface.
 	CauseVLANMaybeFiltered Cause = "VLANMaybeFiltered"
 )
 
@@ -52,7 +55,7 @@ func Causes() []Cause {
 	return []Cause{
 		CauseQuarantined, CauseLinkMissing, CauseDriverGone, CausePFDown, CauseNoCarrier, CauseDuplicateMAC,
 		CauseFailing, CauseLeaseLost, CauseVLANFiltered, CauseBridgeFiltered, CauseWrongMode, CauseWrongParent,
-		CauseMTUTooSmall, CauseRDMAFilesChanged, CauseSlowLink, CauseVLANMaybeFiltered,
+		CauseMTUTooSmall, CauseRDMAFilesChanged, CauseSlowLink, CauseMTUChanged, CauseVLANMaybeFiltered,
 	}
 }
 

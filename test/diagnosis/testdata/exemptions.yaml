@@ -42,6 +42,9 @@
     cause the first two.
   reasons: [VLANLimit, VLANMaybeFiltered, TooManyVLANs]
 - because: >-
+    No pod waits for this. The diagnosis quotes the claim's condition, and TestPortThatLosesItsMTU causes it.
+  reasons: [MTUChanged]
+- because: >-
     This needs a second uplink with a default route. The diagnosis quotes the claim's condition, and
     TestPodOnTheWrongNIC causes it.
   reasons: [WrongParent]

@@ -40,7 +40,7 @@ func (o observedPort) lostMTUFault(a *types.Attachment, last, next podMTUs) ([]t
 	if eth0, err := pod.ByName("eth0"); eth0 == nil || eth0.Attrs().MTU != mtu || eth0.Attrs().Index == own.Attrs().Index {
 		return nil, err
 	}
-	return []types.Fault{{Cause: types.CauseMTUTooSmall, Of: types.OfVF, Message: problem.Sprintf(
-		"its interface in the pod has got the MTU of eth0, %d in place of %d, as after a start of Cilium before 1.18.11 "+
-			"or 1.19.5", mtu, wanted).Fix("upgrade such a Cilium, and recreate the pod")}}, nil
+	return []types.Fault{{Cause: types.CauseMTUChanged, Of: types.OfVF, Message: problem.Sprintf(
+		"its interface in the pod has got the MTU of eth0, %d in place of %d, so large frames can be lost", mtu, wanted).
+		Fix("unless the pod has chosen that MTU, upgrade Cilium to 1.18.11, 1.19.5 or later, and recreate the pod")}}, nil
 }

@@ -41,7 +41,7 @@ func TestPortThatLosesItsMTU(t *testing.T) {
 		}
 		require.NotContains(t, health("link add eth0 mtu 1500 type veth"), "MTU")
 		require.NotContains(t, health("link set net1 mtu 1300"), "MTU", "the pod's own choice")
-		require.Regexp(t, "MTUTooSmall .*1500 in place of "+c.mtu, health("link set net1 mtu 1500"))
+		require.Regexp(t, "MTUChanged .*1500 in place of "+c.mtu, health("link set net1 mtu 1500"))
 		require.NotContains(t, health("link set net1 mtu "+c.mtu), "MTU")
 		p.stop()
 	}
