@@ -87,6 +87,10 @@ func TestCatalogue(t *testing.T) {
 			})
 		}
 	}
+	t.Run("a rollout on a full network", func(t *testing.T) {
+		t.Parallel()
+		rolloutOnFullNetwork(t, c, fmt.Sprintf("c%03d", cases+1))
+	})
 }
 
 // TestEveryReasonHasARow reads the reasons from the reference, where test/docs requires every reason of the programs.

@@ -32,6 +32,13 @@
   reasons: [Failing]
   cause: "lan0: there is no such interface on the node"
   fix: give the node that NIC again
+- name: the NIC is renamed
+  ways: [limit]
+  running: [on-node ip link set lan0 down, on-node ip link set lan0 name lan1 up]
+  reasons: [ConfigNotMet]
+  cause: the node no longer publishes its device
+  fix: kubectl describe ndnc $ID
+  repair: [on-node ip link property add dev lan1 altname lan0]
 - name: the gate hook is missing
   ways: [limit]
   boot: [rm $DIR/networkdriver-hook, start agent, await Serving]
