@@ -74,6 +74,7 @@ func (a *Agent) report(watch *statedb.WatchSet, health cell.Health) {
 		rows := statedb.Collect(devices)
 		v.ExplainPools(a.active.Pools, rows)
 		v.AddRefusedRDMA(a.active.Pools, rows, a.Config.AllowSharedRDMA)
+		v.AddNetRawOnNodeNIC(a.active.Pools, rows)
 		v.AddUnhealthyPools(a.active.Pools, rows, statedb.Collect(faults))
 	}
 	a.checks.view.Store(new(v))

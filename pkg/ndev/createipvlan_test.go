@@ -23,10 +23,13 @@ func TestCreateIPvlanWithoutCluster(t *testing.T) {
 	require.Contains(t, warnings, "If eth1 has a node's address")
 }
 
-// publishParent publishes a parent on both nodes, whose own NIC is eth0, until the returned function is called.
-func (s *site) publishParent(t *testing.T, manager, name, nic string) (unpublish func()) {
+// publishParent publishes a parent on the nodes, by default on both, until the returned function is called.
+func (s *site) publishParent(t *testing.T, manager, name, nic string, nodes ...string) (unpublish func()) {
+	if nodes == nil {
+		nodes = []string{"node1", "node2"}
+	}
 	var published []*resourceapi.ResourceSlice
-	for _, node := range []string{"node1", "node2"} {
+	for _, node := range nodes {
 		device := manager + "-" + name
 		attributes := map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{
 			"deviceManager": {StringValue: &manager}, "ifName": {StringValue: &device}, "pool": {StringValue: &device},
@@ -64,8 +67,14 @@ func (s *site) testIPvlan(t *testing.T) {
 		unpublish()
 	}
 
+	unpublish := s.publishParent(t, "ipvlan", "eth1", "eth1", "node1")
+	require.Contains(t, s.must(t, "create lan --ipvlan eth1 --timeout 2s"), "unknown whether eth1 is the own NIC of node2")
+	require.Contains(t, s.snapshot(t)["ClusterConfig/all-nodes"], "podCapabilities: None")
+	s.must(t, "delete lan")
+	unpublish()
+
 	s.must(t, "create other --macvlan ens1f0 --wait=false")
-	unpublish := s.publishParent(t, "ipvlan", "eth1", "eth1")
+	unpublish = s.publishParent(t, "ipvlan", "eth1", "eth1")
 	s.must(t, "create group --ipvlan eth1 -l rack=1")
 	require.NotContains(t, s.snapshot(t)["ClusterConfig/all-nodes"], "podCapabilities: None", "also in a node group")
 	s.must(t, "delete group")

@@ -61,7 +61,8 @@ func TestIPvlanBesideCilium(t *testing.T) {
 	e.filterMACsUntilEnd()
 	e.runSteps([]step{
 		{"MacvlanFails", (*T).failWithMacvlan}, {"IPvlanWorks", (*T).reachWithIPvlan},
-		{"NodesOwnIPvlan", (*T).giveNodeAnIPvlan},
+		{"NodesOwnIPvlan", (*T).giveNodeAnIPvlan}, {"NodeGetsAddress", (*T).giveNodeThePodsAddress},
+		{"PrivilegedContainer", (*T).addNodesAddressInPod},
 	})
 	e.deletePods("app", "web")
 	e.mustShell("kubectl delete service web; kubectl ndev delete lan; kubectl delete events --all")

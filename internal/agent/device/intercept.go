@@ -15,6 +15,14 @@ import (
 type Interceptor interface {
 	// NeededByNode reads the addresses that the device must not have with this configuration.
 	NeededByNode(cfg types.DeviceConfig) (hostnet.Needed, error)
+	// IsOnNodeNIC reports from memory whether the last check has found the device on the node's own NIC.
+	IsOnNodeNIC() bool
+}
+
+// IsOnNodeNIC is the method of the same name for the device of a table row.
+func IsOnNodeNIC(d types.Device) bool {
+	interceptor, ok := From(d).(Interceptor)
+	return ok && interceptor.IsOnNodeNIC()
 }
 
 // NeededByNode reads the addresses that the device of a table row must not have. Most devices may have any.

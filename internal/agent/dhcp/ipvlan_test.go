@@ -29,6 +29,8 @@ type interceptor struct {
 
 func (interceptor) Info() device.Info { return device.Info{ShareOf: "ipvlan-eth0"} }
 
+func (interceptor) IsOnNodeNIC() bool { return true }
+
 func (i interceptor) NeededByNode(types.DeviceConfig) (hostnet.Needed, error) { return i.needed, nil }
 
 func ipvlanRow(name string, needed hostnet.Needed) *tables.DRAAllocation {

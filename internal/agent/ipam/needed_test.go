@@ -24,6 +24,8 @@ type routingNode struct {
 
 func (routingNode) Info() device.Info { return device.Info{} }
 
+func (routingNode) IsOnNodeNIC() bool { return true }
+
 func (r routingNode) NeededByNode(types.DeviceConfig) (hostnet.Needed, error) {
 	return hostnet.ReadNeeded(r.conn, nil)
 }

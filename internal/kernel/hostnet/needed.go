@@ -20,8 +20,9 @@ import (
 // Needed holds the IP addresses whose packets must reach the node when they arrive on one of its interfaces: its own
 // addresses, its gateways, and what it routes through other interfaces. The zero value holds none.
 type Needed struct {
-	// rules are in ascending order of priority.
-	rules []need
+	// rules are in ascending order of priority. The first ones, up to the index routed, are the destinations of routes.
+	rules  []need
+	routed int
 }
 
 // need says why the node needs a prefix. If why is empty, the prefix is on the interface's own L2 segment.
@@ -94,7 +95,7 @@ func neededOf(addrs []Address, routes []netlink.Route, segment []int) Needed {
 	}
 	routed := append(elsewhere, here...)
 	slices.SortStableFunc(routed, func(a, b need) int { return cmp.Compare(a.prefix.Bits(), b.prefix.Bits()) })
-	return Needed{slices.Concat(routed, gateways, own)}
+	return Needed{slices.Concat(routed, gateways, own), len(routed)}
 }
 
 func hostPrefix(ip net.IP) netip.Prefix {
@@ -111,6 +112,9 @@ func (n Needed) Why(addr netip.Addr) string {
 	}
 	return ""
 }
+
+// WithoutRouted returns only the node's own addresses and its gateways.
+func (n Needed) WithoutRouted() Needed { return Needed{rules: n.rules[n.routed:]} }
 
 // RemoveFrom removes the needed addresses from a set.
 func (n Needed) RemoveFrom(set *netipx.IPSetBuilder) {

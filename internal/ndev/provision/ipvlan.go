@@ -15,6 +15,7 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -22,6 +23,7 @@ import (
 	"github.com/cilium/networkdriver/internal/ndev/supply"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
 	"github.com/cilium/networkdriver/internal/objects/poolfilter"
+	"github.com/cilium/networkdriver/internal/objects/serving"
 )
 
 // netRaw is what a new pool does about the capability NET_RAW.
@@ -171,8 +173,14 @@ func (c *Cluster) learnFromParents(ctx context.Context, p *plan) (changed bool, 
 		return false, err
 	}
 	p.isOnNodeNIC = slices.ContainsFunc(parents, func(d publishedParent) bool { return p.uses(d) && d.isNodeNIC })
+	if p.isOnNodeNIC || !slices.ContainsFunc(p.targets, func(t *target) bool { return t.addition.netRaw == netRawOnTrial }) {
+		return false, nil
+	}
+	if p.silentNodes, err = c.silentNodes(ctx, p, parents); err != nil || len(p.silentNodes) > 0 {
+		return false, err
+	}
 	for i, t := range p.targets {
-		if t.addition.netRaw == netRawOnTrial && !p.isOnNodeNIC {
+		if t.addition.netRaw == netRawOnTrial {
 			t.addition.netRaw, changed = netRawGranted, true
 			made, err := (&Cluster{c.api, io.Discard}).applyConfig(ctx, t, false)
 			if err != nil {
@@ -186,12 +194,34 @@ func (c *Cluster) learnFromParents(ctx context.Context, p *plan) (changed bool, 
 	return changed, nil
 }
 
+// silentNodes returns the nodes whose agents have neither published the parent nor reported that they cannot use it.
+func (c *Cluster) silentNodes(ctx context.Context, p *plan, parents []publishedParent) ([]string, error) {
+	silent := sets.New[string]()
+	for _, t := range p.targets {
+		silent.Insert(t.nodes...)
+	}
+	for _, d := range parents {
+		if p.uses(d) {
+			silent.Delete(d.node)
+		}
+	}
+	err := eachAs(ctx, c, nodeConfigKind, "", func(n *nodeConfig) {
+		if serving.NICs(n, func(port poolfilter.Port) bool { return port == p.port().Port }).State == serving.Failed {
+			silent.Delete(n.Name)
+		}
+	})
+	return sets.List(silent), err
+}
+
 // adviseOnIPvlan says what ipvlan needs outside the cluster, and what an existing pool gives up.
 func (c *Cluster) adviseOnIPvlan(p *plan) {
 	if p.Manager != blueprint.IPvlan {
 		return
 	}
 	c.report("If a cloud or a hypervisor filters IP addresses, each node's port must allow the pods' range.")
+	if len(p.silentNodes) > 0 {
+		c.report("It is unknown whether %s is the own NIC of %s, where %s.", p.NIC, advice.Some(p.silentNodes), posesAsNode)
+	}
 	if p.isOnNodeNIC && slices.ContainsFunc(p.targets, func(t *target) bool { return !t.refusesNetRaw() }) {
 		c.report("This is the node's own NIC, where %s. To prevent that, set podCapabilities: None in the pool.", posesAsNode)
 	}

@@ -39,6 +39,8 @@ type plan struct {
 	readsParents bool
 	// isOnNodeNIC is true once an agent has reported that the ipvlan parent is its node's own NIC.
 	isOnNodeNIC bool
+	// silentNodes are the nodes of which that is unknown.
+	silentNodes []string
 }
 
 // Objects returns the objects of a network for a cluster that has no config yet. It prints warnings to progress.

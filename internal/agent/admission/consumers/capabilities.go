@@ -162,10 +162,15 @@ func (g *Guard) permitLate(pod spec, name string, row *tables.DRAAllocation) err
 	}
 	i := slices.IndexFunc(pod.containers, func(c container) bool { return c.name == name })
 	if i >= 0 {
-		if c := pod.containers[i]; c.ephemeral {
+		switch c := pod.containers[i]; {
+		case c.ephemeral && c.has == netAdmin && device.IsOnNodeNIC(row.PreparedDevice): // The pool may have changed.
+			return problem.CapabilityRefused.Wrap(problem.Errorf(
+				"container %s has NET_ADMIN, with which it could take the node's addresses through ipvlan", name).
+				Fix("do without it"))
+		case c.ephemeral:
 			return g.check(c, row)
 		}
-	} else if most, _ := g.allowed(row); most < netAdmin {
+	} else if most, _ := g.allowed(row); most < netAdmin || device.IsOnNodeNIC(row.PreparedDevice) {
 		return fmt.Errorf("the agent has not yet read the capabilities of container %s from the API server, and pool %s limits them", name, row.Pool)
 	}
 	return nil

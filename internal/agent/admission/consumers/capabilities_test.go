@@ -11,6 +11,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory/inventorytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -136,4 +137,25 @@ func TestEphemeralContainers(t *testing.T) {
 
 	g.Pool = func(string) poolConfig { return poolConfig{PodCapabilities: v2alpha1.CapabilitiesNetAdmin} }
 	require.NoError(t, admit("unheard"))
+}
+
+// ipvlan is a subinterface whose parent may be the node's own NIC.
+type ipvlan struct {
+	device.Device
+	device.Interceptor
+	isOnNodeNIC bool
+}
+
+func (ipvlan) Info() device.Info   { return device.Info{Name: "ipvlan-eth0-0", ShareOf: "ipvlan-eth0"} }
+func (i ipvlan) IsOnNodeNIC() bool { return i.isOnNodeNIC }
+
+func TestNoLateNetAdminOnNodeNIC(t *testing.T) {
+	g := &Guard{Pool: func(string) poolConfig { return poolConfig{PodCapabilities: v2alpha1.CapabilitiesNetAdmin} }}
+	pod := spec{containers: []container{{name: "debug", has: netAdmin, ephemeral: true}}}
+	for _, isOnNodeNIC := range []bool{false, true} {
+		row := &tables.DRAAllocation{PreparedDevice: device.Row(ipvlan{isOnNodeNIC: isOnNodeNIC})}
+		for _, name := range []string{"debug", "unknown"} {
+			require.Equal(t, isOnNodeNIC, g.permitLate(pod, name, row) != nil, name)
+		}
+	}
 }

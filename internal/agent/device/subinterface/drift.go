@@ -23,10 +23,10 @@ func (m *Manager) Check(ctx context.Context, devices []types.Prepared) []error {
 	// Do not report an error as drift, because Prepare would then create a second subinterface beside the one in the
 	// pod. Examine reports the error.
 	seen, _ := m.observeAll(devices)
-	drift, read := make([]error, len(devices)), map[string]bool{}
+	drift := make([]error, len(devices))
 	for i, o := range seen {
 		if o != nil {
-			drift[i] = o.checkInterception(read)
+			drift[i] = o.checkInterception()
 		}
 		switch {
 		case o == nil, drift[i] != nil:

@@ -86,9 +86,9 @@ type state struct {
 	isFirewallUnread atomic.Bool
 	// defaultNIC is the last result of [kernel.chooseDefault].
 	defaultNIC atomic.Pointer[defaultChoice]
-	// nodeNICs is the last result of [kernel.nodeNICs], and needed maps an interface's name to that of [kernel.readNeeded].
+	// nodeNICs is the last result of [kernel.nodeNICs].
 	nodeNICs atomic.Pointer[map[int]string]
-	needed   sync.Map
+	guard    guard
 }
 
 func (k kernel) open() (*rtlink.Conn, error) { return rtlink.DialPath(k.log, k.netns) }
@@ -290,6 +290,7 @@ func (k kernel) remove(ctx context.Context, l *link, vlan int) error {
 	}
 	k.state.forcedMTUs.Delete(l.name)
 	k.state.remembered.Delete(l.name)
+	k.state.guard.forget(l.name)
 	if vlan == 0 {
 		return nil
 	}

@@ -142,7 +142,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		dev := &parent{
 			kernel: m.kernel, Parent: p, manager: m.kind, kernelName: found.attrs.Name, altNames: found.attrs.AltNames,
 			mtu: found.attrs.MTU, ports: found.ports, vlanFiltering: found.vlanFiltering, isDefault: isDefault,
-			isNodeNIC: found.isNodeNIC,
+			isNodeNIC: found.isNodeNIC, isBelowNodeNIC: found.isBelowNodeNIC,
 		}
 		if p.IfName == found.attrs.Alias { // A pool's parentIfNames must match it too.
 			dev.altNames = append(slices.Clip(dev.altNames), p.IfName)

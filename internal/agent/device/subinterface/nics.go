@@ -40,8 +40,9 @@ type nicInfo struct {
 	vlanFiltering *bool
 	// unsuitable is why the NIC cannot be a parent, as a phrase that follows its name, or "" if it can be one.
 	unsuitable string
-	// isNodeNIC is its result of [kernel.nodeNICs].
-	isNodeNIC string
+	// isNodeNIC is its result of [kernel.nodeNICs]. isBelowNodeNIC is true if one of its uppers has such a result.
+	isNodeNIC      string
+	isBelowNodeNIC bool
 }
 
 // hasName reports whether the name is the interface's name, one of its alternative names, or its alias.
@@ -116,6 +117,9 @@ func (k kernel) nics() (map[string]nicInfo, error) {
 				link: l, attrs: attrs, uppers: uppers[attrs.Index], ports: ports[attrs.Index], unsuitable: unsuitable,
 				cards: cards, uplinks: uplinks[attrs.Index], kind: l.Type(), vlanFiltering: vlanFilteringOf(l),
 				isNodeNIC: nodes[attrs.Index],
+				isBelowNodeNIC: slices.ContainsFunc(uppers[attrs.Index], func(upper netlink.Link) bool {
+					return nodes[upper.Attrs().Index] != ""
+				}),
 			}
 		}
 	}

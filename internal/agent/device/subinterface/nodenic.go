@@ -10,11 +10,8 @@ package subinterface
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 
 	"github.com/vishvananda/netlink"
-	"go4.org/netipx"
-	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
@@ -156,9 +153,10 @@ func (k kernel) readNeeded(h *rtlink.Conn, lower netlink.Link) (hostnet.Needed, 
 			segment = append(segment, l.Attrs().Index)
 		}
 	}
+	revision := k.state.guard.lastRevision()
 	needed, err := hostnet.ReadNeeded(h, segment)
 	if err == nil {
-		k.state.needed.Store(lower.Attrs().Name, needed)
+		k.state.guard.needed.Store(lower.Attrs().Name, neededAt{needed, revision})
 	}
 	return needed, err
 }
@@ -181,61 +179,4 @@ func checkNeeded(needed hostnet.Needed, addrs []netip.Addr) error {
 		}
 	}
 	return nil
-}
-
-// checkInterception returns a [device.InterceptError] if the subinterface has or would get an address that the node
-// needs. read has the names of the interfaces whose needs this round of checks has read already.
-//
-// The container runtime waits for the check before an attach, so that check reads the routes only to confirm an error.
-// A failed read is no reason to take an interface from its pod.
-func (o *observed) checkInterception(read map[string]bool) error {
-	k, lower := o.kernel, o.lower()
-	if !k.isForIPvlan() {
-		return nil
-	}
-	if own := k.state.nodeNICs.Load(); own == nil || (*own)[lower.Attrs().Index] == "" {
-		return nil
-	}
-	addrs := addressesOf(o.config.WithLease(nil)) // Each attach gets a new lease.
-	if o.attachment != nil {
-		addrs = append(addressesOf(o.config), o.addedInPod()...)
-	}
-	last, isKnown := k.state.needed.Load(lower.Attrs().Name)
-	if isKnown {
-		err := checkNeeded(last.(hostnet.Needed), addrs)
-		if read[lower.Attrs().Name] || err == nil && o.attachment == nil {
-			return err
-		}
-	}
-	var needed hostnet.Needed
-	h, err := k.open()
-	if err == nil {
-		defer h.Close()
-		needed, err = k.readNeeded(h, lower)
-	}
-	if err != nil {
-		k.log.Warn("Cannot read the addresses that the node needs", "interface", lower.Attrs().Name, "error", err)
-		return nil
-	}
-	read[lower.Attrs().Name] = true
-	return checkNeeded(needed, addrs)
-}
-
-// addedInPod returns the permanent addresses that the subinterface has in its pod, where a privileged container can add
-// any. A node that has lost its address in that way would never learn of the pod's deletion.
-func (o *observed) addedInPod() (addrs []netip.Addr) {
-	if o.own == nil {
-		return nil
-	}
-	pod, err := rtlink.DialPath(o.kernel.log, o.attachment.NetNS)
-	if err != nil {
-		return nil // The executor notices a namespace that is gone.
-	}
-	defer pod.Close()
-	found, _ := pod.Addrs(o.own.Attrs().Index)
-	for _, a := range slices.DeleteFunc(found, func(a netlink.Addr) bool { return a.Flags&unix.IFA_F_PERMANENT == 0 }) {
-		addr, _ := netipx.FromStdIP(a.IP)
-		addrs = append(addrs, addr)
-	}
-	return addrs
 }

@@ -8,7 +8,9 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	resourceapi "k8s.io/api/resource/v1"
@@ -136,7 +138,11 @@ func TestNodeGetsAddressOfPod(t *testing.T) {
 	}
 	waiting := *running
 	waiting.attachment = nil
-	check := func(o *observed) error { return o.checkInterception(map[string]bool{}) }
+	check := (*observed).checkInterception
+	defer h.k.state.guard.forget(running.name)
+	_, _, err := h.conn().InNamespace(p.Attachment.NetNS, p.link().Attrs().Index) // The pod now sends its events.
+	require.NoError(t, err)
+	require.False(t, running.IsOnNodeNIC())
 	for change, want := range map[string]string{
 		"address %s 192.0.2.50/32 dev switch": "is the node's own",
 		"route %s 10.9.0.0/16 via 192.0.2.50": "is a gateway",
@@ -150,8 +156,33 @@ func TestNodeGetsAddressOfPod(t *testing.T) {
 		require.NoError(t, check(&waiting))
 	}
 
-	testenv.IP(t, p.Attachment.NetNS, "address add 192.0.2.51/24 dev net1")
-	require.NoError(t, check(running))
-	testenv.IP(t, p.Attachment.NetNS, "address add 192.0.2.11/24 dev net1")
-	require.ErrorContains(t, check(running), "address 192.0.2.11 is the node's own")
+	require.True(t, running.IsOnNodeNIC())
+
+	testenv.IP(t, h.k.netns, "address add 2001:db8::11/64 dev nic0 nodad", "route add 2001:db8:1::/64 dev switch")
+	const lifetime = " valid_lft 100 preferred_lft 100"
+	testenv.IP(t, p.Attachment.NetNS, "address add 192.0.2.51/24 dev net1", "address add 2001:db8:1::5/64 dev net1"+lifetime)
+	for _, address := range []string{"192.0.2.11/24", "192.0.2.1/24" + lifetime, "2001:db8::11/64" + lifetime} {
+		require.NoError(t, check(running))
+		testenv.IP(t, p.Attachment.NetNS, "address add dev net1 "+address)
+		require.ErrorAs(t, check(running), new(device.InterceptError), address)
+		testenv.IP(t, p.Attachment.NetNS, "address del dev net1 "+strings.Fields(address)[0])
+	}
+
+	// The kernel's own events, such as those of DAD, end after a moment.
+	require.Eventually(t, func() bool {
+		_ = check(running)
+		h.k.state.guard.needed.Clear()
+		err := check(running)
+		_, isRead := h.k.state.guard.needed.Load("nic0")
+		return err == nil && !isRead
+	}, time.Minute, 10*time.Millisecond, "an idle node causes no read")
+}
+
+// A macvlan interface stands for the node's VLAN interface.
+func TestParentBelowNodeNIC(t *testing.T) {
+	h := newNodeNIC(t, poolConfig{PoolName: "open"})
+	testenv.IP(t, h.k.netns, "link add nic0.100 link nic0 up type macvlan", "route replace default dev nic0.100")
+	s, err := h.manager(Parent{IfName: "nic0", Mode: "L2", Links: 2}).scan()
+	require.NoError(t, err)
+	require.Contains(t, device.AttributesOf(s.Devices[0]), resourceapi.QualifiedName("nodeNIC"))
 }

@@ -32,8 +32,9 @@ type parent struct {
 	vlanFiltering *bool
 	// isDefault is true if the configuration names the interface only as that of the default route.
 	isDefault bool
-	// isNodeNIC is the interface's result of [kernel.nodeNICs].
-	isNodeNIC string
+	// These are the fields of the same names in [nicInfo].
+	isNodeNIC      string
+	isBelowNodeNIC bool
 }
 
 // Info implements [device.Device]. It has no link, because the parent itself never moves.
@@ -50,7 +51,7 @@ func (p *parent) Info() device.Info {
 			"vlanFiltering": {BoolValue: new(*p.vlanFiltering)},
 		}
 	}
-	if p.isNodeNIC != "" {
+	if p.isNodeNIC != "" || p.isBelowNodeNIC { // With NET_RAW, a pod can send in the node's VLAN.
 		info.ExtraAttributes = map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{"nodeNIC": {BoolValue: new(true)}}
 	}
 	if p.isDefault {
