@@ -10,7 +10,7 @@
 - because: These concern a Service, a policy or a node, and keep no device from a pod.
   reasons: [InvalidNetworkService, NoPodOnNetwork, FailedToUpdateEndpointSlices, ForeignEndpointSlices, PolicyNotEnforced,
     PolicyAmbiguous, Bypassable, OutsideClusterCIDRs, RestartRequired, OutdatedCRD, PartFailed, CardInUse,
-    ForeignMount]
+    ForeignMount, NetRawOnNodeNIC]
 - because: These concern LoadBalancer Services, and stop no pod. The tests of package balancers cause them.
   reasons: [LoadBalancerConflict, AddressShared, AddressesSkipped, TooManyAddresses, CannotList]
 - because: The diagnosis shows the event WaitsForAddress of the pod, which has the same cause and fix.
