@@ -65,7 +65,7 @@ func TestIPvlanBesideCilium(t *testing.T) {
 		{"PrivilegedContainer", (*T).addNodesAddressInPod},
 	})
 	e.deletePods("app", "web")
-	e.mustShell("kubectl delete service web; kubectl ndev delete lan; kubectl delete events --all")
+	e.mustShell("kubectl delete service web; kubectl ndev delete lan")
 	e.waitNoNetworks()
 }
 

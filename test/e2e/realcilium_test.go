@@ -72,6 +72,7 @@ func TestVLANsBesideCilium(t *testing.T) {
 	}
 	e.waitForText(func() string { return e.onNode(e.node, "find /sys/fs/bpf/cilium/devices") },
 		lab.Uplink+"/links/cil_from_netdev", lab.Uplink2+"/links/cil_from_netdev")
+	e.deleteEvents(e.ns) // An earlier test has had pods.
 	e.runSteps([]step{{"DefaultValues", (*T).followCreate}, {"Patterns", (*T).reachCiliumsLimit}})
 }
 
