@@ -140,6 +140,17 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 	return rows, upToDate, nil
 }
 
+// publishedIPs returns the addresses that a claim's status has for a row.
+func (r *Restorer) publishedIPs(claim *resourceapi.ResourceClaim, row *tables.DRAAllocation) []string {
+	for _, entry := range claim.Status.Devices {
+		if entry.Driver == r.DriverName && entry.Pool == pools.Name(r.NodeName, row.Pool) && entry.NetworkData != nil &&
+			entry.Device == row.Published() && ptr.Deref(entry.ShareID, "") == string(row.ShareID) {
+			return entry.NetworkData.IPs
+		}
+	}
+	return nil
+}
+
 // journaledVF returns the VF that the journal has for a claim's share of a PF, or "".
 func journaledVF(journaled map[string]*tables.DRAAllocation, claim kubetypes.UID, share string) string {
 	for name, row := range journaled {

@@ -100,12 +100,14 @@ const parameters = `{"podIfName":"net1","vlan":5}`
 
 func TestRestore(t *testing.T) {
 	claim := newClaim("c", forPod("p"), with("net", "a"), fromClaim(parameters), recorded("a", goodRecord("a", "p")))
+	ips := []string{"192.0.2.5/24"}
+	claim.Status.Devices[0].NetworkData = &resourceapi.NetworkDeviceData{IPs: ips}
 	r := newRestored(t, claimtest.NewAPI(claim))
 	require.NoError(t, r.restorer.Restore(t.Context(), []*corev1.Pod{podWith("p", "c")}))
 	require.Equal(t, []*tables.DRAAllocation{{
 		DeviceName: "a", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &claimtest.Device{Host: r.Host, Name: "a", Found: true},
 		Pool: "pool", PodUID: "uid-p", ClaimUID: "uid-c", Config: types.DeviceConfig{PodIfName: "net1", Vlan: ptr.To(5)},
-		ClaimNamespace: "default", ClaimName: "c", PodName: "p", Request: "net", Held: true,
+		ClaimNamespace: "default", ClaimName: "c", PodName: "p", Request: "net", Held: true, FormerIPs: ips,
 	}}, r.Rows())
 	require.Equal(t, fakeObserver{"uid-c": 1, "withdrawn uid-c": 1}, r.observed, "a record of a former version is rewritten")
 	require.Zero(t, r.log.Count("level=WARN"), r.log.String())

@@ -31,11 +31,9 @@ func addOverLearned(pod *nic.Place, route *netlink.Route) error {
 	}) {
 		return unix.EEXIST
 	}
-	for _, r := range rivals {
-		if r.LinkIndex == route.LinkIndex { // The next advertisement brings it back, unless it has the same next hop.
-			if err := pod.DeleteRoute(&r); err != nil {
-				return err
-			}
+	for _, r := range rivals { // The next advertisement brings each back, unless it has the same next hop.
+		if err := pod.DeleteRoute(&r); err != nil {
+			return err
 		}
 	}
 	return pod.PrependRoute(route)

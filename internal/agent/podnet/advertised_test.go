@@ -57,7 +57,7 @@ func TestLearnedRouteIsNoConflict(t *testing.T) {
 			require.NoError(t, err)
 			routes := f.pod.ip("route show table all")
 			require.Regexp(t, "default via "+c.via+" dev net1 +metric 1024", routes, "the route does not expire")
-			require.Equal(t, c.learner != "net1", strings.Contains(routes, learned+" proto ra"), routes)
+			require.Contains(t, f.pod.ip("route get 2001:db8:9::1"), "via "+c.via+" dev net1")
 		})
 	}
 }

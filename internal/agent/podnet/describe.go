@@ -40,17 +40,18 @@ func hasIPv6Flag(a netlink.Addr, flag int) bool { return a.IP.To4() == nil && a.
 // added. The others become endpoints and peers of policies. p.Attachment is the earlier result, or nil.
 func WithGivenAddresses(found *types.Attachment, p types.Prepared) *types.Attachment {
 	a := *found
-	given, isKnown := givenAddresses(p)
+	kept := hostAddressing(p.Device, p.Config).Addresses
+	// A CNI plugin does not report its addresses, and only the journal has kept and leased ones.
+	isForeign := p.Config.AllocateOnly ||
+		p.Config.KeepAddresses && len(kept) == 0 && device.InfoOf(p.Device).HostConfig == nil
 	switch {
-	case isKnown:
-		a.IPs = without(a.IPs, func(ip string) bool {
-			prefix, err := netip.ParsePrefix(ip)
-			return err != nil || !slices.Contains(given, prefix.Addr())
-		})
-	case p.Attachment != nil:
+	case p.Attachment != nil && (isForeign || p.Config.UsesDHCP() && p.Config.Lease() == nil):
 		a.IPs = p.Attachment.IPs
-	default:
+	case isForeign:
 		a.IPs = without(a.IPs, func(ip string) bool { return slices.Contains(a.Learned, ip) })
+	default:
+		given := givenAddresses(p.Config.InPod(), kept)
+		a.IPs = without(a.IPs, func(ip string) bool { return !slices.Contains(given, ip) })
 	}
 	a.Learned = without(a.Learned, func(ip string) bool { return slices.Contains(a.IPs, ip) })
 	slices.Sort(a.Learned)
@@ -58,20 +59,20 @@ func WithGivenAddresses(found *types.Attachment, p types.Prepared) *types.Attach
 	return &a
 }
 
-// givenAddresses returns the allocated, inline, leased and kept addresses. Those of a CNI plugin are unknown, and so are
-// the kept ones if the journal is lost.
-func givenAddresses(p types.Prepared) (given []netip.Addr, isKnown bool) {
-	if n := p.Config.InPod(); n != nil {
+// givenAddresses returns the allocated, inline, leased and kept addresses, as [addresses] lists them. n may be nil.
+func givenAddresses(n *types.Network, kept []nic.Address) (given []string) {
+	if n != nil {
 		for _, a := range n.Addresses {
-			given = append(given, a.Addr())
+			given = append(given, a.String())
 		}
 	}
-	kept := hostAddressing(p.Device, p.Config).Addresses
 	for _, a := range kept {
-		given = append(given, a.Local)
+		if a.Peer.IsValid() && a.Peer != a.Local { // The prefix length is the peer's.
+			a.PrefixLen = a.Local.BitLen()
+		}
+		given = append(given, netip.PrefixFrom(a.Local, a.PrefixLen).String())
 	}
-	isLost := p.Config.KeepAddresses && len(kept) == 0 && device.InfoOf(p.Device).HostConfig == nil
-	return given, !p.Config.AllocateOnly && !isLost
+	return given
 }
 
 // without returns a new list, which is nil if it is empty.

@@ -37,7 +37,8 @@ func (t *diagnoser) readRollout(ctx context.Context) {
 	if deployment == "" || t.pod.Status.Phase != corev1.PodPending || t.pod.Spec.NodeName == "" {
 		return
 	}
-	sibling := regexp.MustCompile(`^` + regexp.QuoteMeta(deployment) + `-(\w+)-\w{5}$`)
+	const generated = `[bcdfghjklmnpqrstvwxz2456789]` // the characters of Kubernetes' hashes and random suffixes
+	sibling := regexp.MustCompile(`^` + regexp.QuoteMeta(deployment) + `-(` + generated + `{6,})-` + generated + `{5}$`)
 	t.wasRead("the other claims of the pod's Deployment",
 		t.read.Claims(ctx, t.pod.Namespace, func(claim *resourceapi.ResourceClaim) {
 			for _, use := range inventory.UsesOf(claim) {

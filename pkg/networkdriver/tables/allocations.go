@@ -50,6 +50,8 @@ type DRAAllocation struct {
 	PodClaim string `json:",omitempty"`
 	// Attachment describes the link while it is in the pod. It is nil otherwise.
 	Attachment *types.Attachment `json:",omitempty"`
+	// FormerIPs are the addresses in the claim's status when the agent restored the row, until it has found the link.
+	FormerIPs []string `json:",omitempty"`
 	// Probe is the result of duplicate address detection while the link is in the pod. It is not persisted.
 	Probe ProbeResult `json:",omitzero"`
 	// Progress is what this run of the agent knows about the device's part in its pod's interface. It is not persisted.

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
@@ -59,7 +60,9 @@ func (p *runningPod) startAgent() {
 	p.deps.Links, p.deps.Devices = host, host
 	p.tb.Cleanup(FollowPods(p.Executor))
 	for _, row := range p.rows() {
-		p.insert(row.With(func(r *tables.DRAAllocation) { r.Attachment, r.Progress = nil, tables.Progress{} }))
+		p.insert(row.With(func(r *tables.DRAAllocation) {
+			r.Attachment, r.Progress, r.FormerIPs = nil, tables.Progress{}, row.NetworkData().IPs
+		}))
 	}
 	p.Synchronize(p.tb.Context(), []Sandbox{p.sandbox})
 }
@@ -109,19 +112,24 @@ func TestRowFollowsTheInterface(t *testing.T) {
 func TestOnlyGivenAddressesAreEndpoints(t *testing.T) {
 	p, given := newRunningPod(t), []string{"192.0.2.10/24"}
 	p.learn("2001:db8:1::/64")
-	p.ip("address add 198.51.100.7/24 dev net1", "address add 2001:db8:2::7/64 dev net1")
+	p.ip("address add 198.51.100.7/24 dev net1", "address add 2001:db8:2::7/64 dev net1",
+		"address add 192.0.2.10/8 dev net1")
 	p.startAgent()
 	require.Equal(t, given, p.row("sub").NetworkData().IPs, "after a restart")
 	p.ip("route delete 192.0.2.0/24")
 	require.Equal(t, given, p.scan().IPs, "after a repair")
 
 	// The addresses of an AllocateOnly device are its CNI plugin's.
-	p.insert(p.row("sub").With(func(r *tables.DRAAllocation) { r.Config = types.DeviceConfig{AllocateOnly: true} }))
-	p.startAgent()
-	given = append(given, "198.51.100.7/24", "2001:db8:2::7/64")
+	p.insert(p.row("sub").With(func(r *tables.DRAAllocation) {
+		r.Config, r.Attachment = types.DeviceConfig{AllocateOnly: true}, nil
+	}))
+	require.NoError(t, p.AttachFor(t.Context(), p.sandbox, Caller{Exists: func() bool { return true }}))
+	given = append(given, "198.51.100.7/24", "192.0.2.10/8", "2001:db8:2::7/64")
 	require.Equal(t, given, p.row("sub").NetworkData().IPs)
 	p.ip("address add 203.0.113.7/24 dev net1", "link set net1 address "+secondMAC)
 	require.Equal(t, secondMAC, p.scan().MAC)
+	require.Equal(t, given, p.row("sub").NetworkData().IPs)
+	p.startAgent()
 	require.Equal(t, given, p.row("sub").NetworkData().IPs)
 }
 
@@ -140,7 +148,8 @@ func TestKeptAndLeasedAddressesAreEndpoints(t *testing.T) {
 	original := p.row("sub")
 	for want, config := range map[string]types.DeviceConfig{
 		"198.51.100.7/24": {PodIfName: "net1", KeepAddresses: true},
-		"203.0.113.7/24": types.DeviceConfig{PodIfName: "net1", Network: "lan", Joined: &types.Network{}}.
+		"203.0.113.7/24": types.DeviceConfig{PodIfName: "net1", Network: "lan",
+			Joined: &types.Network{DHCP: &v2alpha1.NetworkDHCP{}}}.
 			WithLease(&types.Lease{Address: netip.MustParsePrefix("203.0.113.7/24")}),
 	} {
 		p.insert(original.With(func(r *tables.DRAAllocation) {
@@ -148,5 +157,13 @@ func TestKeptAndLeasedAddressesAreEndpoints(t *testing.T) {
 		}))
 		p.startAgent()
 		require.Equal(t, []string{want}, p.row("sub").NetworkData().IPs)
+
+		p.insert(p.row("sub").With(func(r *tables.DRAAllocation) {
+			if r.PreparedDevice = original.PreparedDevice; config.Lease() != nil {
+				r.Config = config.WithLease(nil)
+			}
+		}))
+		p.startAgent()
+		require.Equal(t, []string{want}, p.row("sub").NetworkData().IPs, "after the loss of the journal")
 	}
 }

@@ -81,6 +81,9 @@ func (s share) presentParent(h *rtlink.Conn, below sharedLinks) netlink.Link {
 		}
 	} else if o, _ := s.observe(h, below); o != nil {
 		return o.parent
+	} else if last, found := s.kernel.state.remembered.Load(s.name); found && s.attachment != nil && s.attachment.Moved {
+		p, _ := pathFrom(h, below, last.(rememberedLink).own.Attrs().ParentIndex, s.config)
+		return p.parent
 	}
 	return nil
 }

@@ -55,6 +55,12 @@ func TestRenamedParentLeavesPodsHealthy(t *testing.T) {
 			require.NoError(t, p.drift())
 			require.Empty(t, p.health())
 
+			if c.kind == macvlan {
+				p.Attachment.Moved = true // into a namespace of the pod's own
+				requireUnpublished(t, scan(), "")
+				p.Attachment.Moved = false
+			}
+
 			ip("link add nic0 type veth") // Another NIC gets the name, and is down.
 			requireUnpublished(t, scan(), "")
 			ip("link delete nic0", "link set lan down")
