@@ -121,7 +121,9 @@ func (e *T) reachCiliumsLimit() {
 {"op": "add", "path": "/spec/spec/deviceManagerConfigs/netdev", "value": {"enabled": true}},
 {"op": "add", "path": "/spec/spec/pools/-", "value": {"name": "nics", "filter": {"ifNames": ["` + lab.Uplink2 + `"]}}}]'`)
 	e.waitForOutput("kubectl get ndnc -o jsonpath='{..skippedDevices}'", "one of Cilium's devices", restartCilium)
-	e.changeCilium("bpf.vlanBypass={20}", "devices={mgmt0,"+lab.Uplink+","+lab.Uplink+".3+}")
+	e.setCilium("bpf.vlanBypass={20}", "devices={mgmt0,"+lab.Uplink+","+lab.Uplink+".3+}")
+	e.setValues("agent.ciliumVLANBypass=false") // The value would silence the guesses.
+	e.mustShell(e.pageBlock(ciliumPage, restartCilium) + ciliumRolledOut)
 	e.waitDevices(e.node.Name(), "nics", 1)
 
 	// The node's own interface for VLAN 20 and four that match the pattern fill Cilium's list.
