@@ -77,7 +77,10 @@ Validation: {{ .Message }}.
 {{- else if not (kindIs "invalid" $min) }}{{ $all = append $all (print (int64 $min) " or more") }}{{ end -}}
 {{- with index . "kubebuilder:validation:Enum" }}{{ $all = append $all (print "`" (join "`, `" (first .)) "`") }}{{ end -}}
 {{- with index . "kubebuilder:validation:MaxLength" }}{{ $all = append $all (print "at most " (first .) " chars") }}{{ end -}}
-{{- range index . "kubebuilder:validation:XValidation" }}{{ $all = append $all (regexReplaceAll $details .Message "${1}") }}{{ end -}}
+{{- range index . "kubebuilder:validation:XValidation" -}}
+{{- /* A rule with a fieldPath is about that field, which a message without a subject does not name. */ -}}
+{{- $field := ternary (printf "`%s`: " (trimPrefix "." .FieldPath)) "" (and (not (empty .FieldPath)) (regexMatch "^(must|is) " .Message)) -}}
+{{- $all = append $all (print $field (regexReplaceAll $details .Message "${1}")) }}{{ end -}}
 {{- with index . "kubebuilder:validation:MaxItems" }}{{ $all = append $all (print "at most " (first .)) }}{{ end -}}
 {{- with index . "listMapKey" }}{{ $all = append $all (print "unique `" (join "`, `" .) "`") }}{{ end -}}
 {{- with index . "listType" }}{{ if eq (toString (first .)) "set" }}{{ $all = append $all "unique" }}{{ end }}{{ end -}}
