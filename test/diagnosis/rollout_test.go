@@ -20,9 +20,11 @@ func rolloutOnFullNetwork(t *testing.T, c *cluster, id string) {
 	s.cause()
 	s.awaitRunning("app")
 	s.do("kubectl delete pod -n $ID app")
-	s.create(t, s.expand(`{"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web", "namespace": "$ID"},
+	s.create(t, s.expand(`{"apiVersion": "apps/v1", "kind": "Deployment",
+		"metadata": {"name": "web", "namespace": "$ID"},
 		"spec": {"selector": {"matchLabels": {"app": "web"}}, "template": `)+
-		s.render("pod", "{apiVersion: null, kind: null, metadata: {name: null, namespace: null, labels: {app: web}}}")+"}}")
+		s.render("pod",
+			"{apiVersion: null, kind: null, metadata: {name: null, namespace: null, labels: {app: web}}}")+"}}")
 	const rolledOut = "kubectl rollout status -n $ID deployment web --timeout=2m"
 	defer s.do("kubectl delete -n $ID deployment web")
 	s.do(rolledOut, "kubectl rollout restart -n $ID deployment web")

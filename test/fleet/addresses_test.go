@@ -29,13 +29,13 @@ import (
 const otherNode = "other"
 
 // BenchmarkAddresses starts and stops pods on a network that stays 90% full. Agents with and without the background
-// search for free addresses take turns, so that a change in the machine's speed affects both alike. It also measures one
-// list of addresses, which is what an agent's start and each claim with address reuse add.
+// search for free addresses take turns, so that a change in the machine's speed affects both alike. It also measures
+// one list of addresses, which is what an agent's start and each claim with address reuse add.
 func BenchmarkAddresses(b *testing.B) {
 	// The claims are enough to span garbage collections of the API server. Each agent stays within its rate limits.
 	const nodes, rounds = 10, 20
-	// The API server asks etcd at most every 100 ms whether its cache is current, as Prepare's list of networks requires.
-	// Without a pause, each pod would wait for the rest of that period, and all would take equally long.
+	// The API server asks etcd at most every 100 ms whether its cache is current, as Prepare's list of networks
+	// requires. Without a pause, each pod would wait for the rest of that period, and all would take equally long.
 	const betweenPods = 110 * time.Millisecond
 	for _, size := range []int{10_000, 100_000} {
 		b.Run(fmt.Sprintf("addresses=%d", size), func(b *testing.B) {
@@ -45,7 +45,8 @@ func BenchmarkAddresses(b *testing.B) {
 			c.install(fmt.Sprintf(`subnets: [{cidr: 10.0.0.0/14, ranges: [{from: %s, to: %s}]}]`, nth(0), nth(size-1)))
 			c.awaitUsed(len(used))
 			groups := []*agentGroup{
-				c.startGroup("search", backgroundKeeper, nodes, rounds), c.startGroup("no-search", plainKeeper, nodes, rounds),
+				c.startGroup("search", backgroundKeeper, nodes, rounds),
+				c.startGroup("no-search", plainKeeper, nodes, rounds),
 			}
 
 			millis := c.serverMillis(func() {
@@ -97,7 +98,8 @@ func (c *cluster) startGroup(name string, keeper newKeeper, nodes, rounds int) *
 	g := &agentGroup{name: name, requests: newRequests()}
 	g.agents = c.newAgentsWith(keeper, name+"-", nodes, g.requests)
 	c.start(g.agents, g.requests)
-	require.Eventually(c.tb, func() bool { return g.requests.count("list "+v2alpha1.AddressResource) >= nodes }, patience, tick)
+	require.Eventually(c.tb, func() bool { return g.requests.count("list "+v2alpha1.AddressResource) >= nodes },
+		patience, tick)
 	for round := range rounds {
 		g.rounds = append(g.rounds, c.schedule(g.agents, 1, fmt.Sprint(name, round)))
 	}

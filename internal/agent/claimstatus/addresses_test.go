@@ -76,7 +76,8 @@ func TestLearnedAddressesAreNoEndpoints(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"192.0.2.5/24"}, entries[0].NetworkData.IPs)
 	require.True(t, meta.IsStatusConditionTrue(entries[0].Conditions, "LearnedAddresses"))
-	require.Equal(t, "2001:db8::1/64 fd00::1/64", meta.FindStatusCondition(entries[0].Conditions, "LearnedAddresses").Message)
+	require.Equal(t, "2001:db8::1/64 fd00::1/64",
+		meta.FindStatusCondition(entries[0].Conditions, "LearnedAddresses").Message)
 	read, _ := statusesIn(entries, Owner{Driver: testDriver, Node: testNode})
 	require.Equal(t, []deviceStatus{s}, read, "a restarted agent would write the claim again")
 }

@@ -25,7 +25,8 @@ func addOverLearned(pod *nic.Place, route *netlink.Route) error {
 	}
 	to := destination(*route)
 	metric := ipspec.Metric(to, route.Priority)
-	rivals = slices.DeleteFunc(rivals, func(r netlink.Route) bool { return r.Priority != metric || destination(r) != to })
+	rivals = slices.DeleteFunc(rivals,
+		func(r netlink.Route) bool { return r.Priority != metric || destination(r) != to })
 	if slices.ContainsFunc(rivals, func(r netlink.Route) bool {
 		return r.Protocol != unix.RTPROT_RA || eth0 != nil && r.LinkIndex == eth0.Attrs().Index
 	}) {

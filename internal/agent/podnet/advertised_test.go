@@ -49,7 +49,8 @@ func TestLearnedRouteIsNoConflict(t *testing.T) {
 				return strings.Contains(f.pod.ip("route show table all"), learned)
 			}, time.Minute, 10*time.Millisecond)
 
-			_, err := f.Attach(f.ctx, f.pod.path, f.dev, accepting("net1", withAddresses(false, route("::/0", c.via, 0))))
+			_, err := f.Attach(f.ctx, f.pod.path, f.dev,
+				accepting("net1", withAddresses(false, route("::/0", c.via, 0))))
 			if c.conflicts {
 				require.ErrorIs(t, err, ErrPodConflict)
 				return

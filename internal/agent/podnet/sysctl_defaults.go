@@ -15,14 +15,14 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// defaultSysctls returns what an interface gets unless the user sets it, keyed like the result of [sysctls]. A converted
-// network has those of its plugin instead.
+// defaultSysctls returns what an interface gets unless the user sets it, keyed like the result of [sysctls]. A
+// converted network has those of its plugin instead.
 func defaultSysctls(name string, config types.DeviceConfig) map[string]string {
 	if config.CNISettings().Plugin != "" {
 		return nil
 	}
 	files := sysctlsForIPv6(name, config)
-	// KubeVirt sets the link down and changes its MAC address. The guest's addresses must neither stay nor be announced.
+	// KubeVirt sets the link down and changes its MAC address. It must not keep or announce the guest's addresses.
 	if config.Silent || config.Guest != types.NoGuest {
 		delete(files, "ipv6/conf/"+name+"/keep_addr_on_down")
 	} else {
@@ -36,7 +36,8 @@ func sysctlsForIPv6(name string, config types.DeviceConfig) map[string]string {
 	if !slices.ContainsFunc(config.InPod().Addresses, func(a netip.Prefix) bool { return a.Addr().Is6() }) {
 		return map[string]string{}
 	}
-	return map[string]string{"ipv6/conf/" + name + "/disable_ipv6": "0", "ipv6/conf/" + name + "/keep_addr_on_down": "1"}
+	dir := "ipv6/conf/" + name
+	return map[string]string{dir + "/disable_ipv6": "0", dir + "/keep_addr_on_down": "1"}
 }
 
 // notifySysctls make the kernel announce a new MAC address, as an ipvlan interface gets one whenever its parent does.

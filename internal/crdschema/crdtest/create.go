@@ -26,7 +26,9 @@ func Create(t testing.TB, manifest string, into runtime.Object) {
 	require.NoError(t, yaml.Unmarshal([]byte(manifest), &object))
 	all := crds.Objects()
 	i := slices.IndexFunc(all,
-		func(crd *apiextensionsv1.CustomResourceDefinition) bool { return crd.Spec.Names.Kind == object.GetKind() })
+		func(crd *apiextensionsv1.CustomResourceDefinition) bool {
+			return crd.Spec.Names.Kind == object.GetKind()
+		})
 	require.NotEqual(t, -1, i, "no CRD has the kind %q", object.GetKind())
 	var props apiextensions.JSONSchemaProps
 	require.NoError(t, apiextensionsv1.Convert_v1_JSONSchemaProps_To_apiextensions_JSONSchemaProps(

@@ -211,9 +211,9 @@ func TestRefusedEphemeralContainer(t *testing.T) {
 	for message, want := range map[string]int{refusal: 1, "cannot pull the image": 0} {
 		d := &diagnoser{Diagnosis: &Diagnosis{}, pod: &corev1.Pod{}}
 		d.Claims = []ClaimState{{Containers: []string{"app"}}}
-		d.pod.Status.EphemeralContainerStatuses = []corev1.ContainerStatus{{Name: "debugger", State: corev1.ContainerState{
-			Waiting: &corev1.ContainerStateWaiting{Reason: "CreateContainerError", Message: message},
-		}}}
+		status := corev1.ContainerStatus{Name: "debugger"}
+		status.State.Waiting = &corev1.ContainerStateWaiting{Reason: "CreateContainerError", Message: message}
+		d.pod.Status.EphemeralContainerStatuses = []corev1.ContainerStatus{status}
 		d.claims = map[string]*resourceapi.ResourceClaim{
 			"": {Status: resourceapi.ResourceClaimStatus{Allocation: &resourceapi.AllocationResult{}}},
 		}

@@ -40,7 +40,8 @@ func newRunningPod(t *testing.T) *runningPod {
 	row, _ := p.newRow("pod", "sub", -1)
 	row.PreparedDevice = fakeDevice{Name: "sub", ID: nic.Identity{Kind: "veth", Alias: "ours"}}
 	row.Config = types.DeviceConfig{
-		PodIfName: "net1", Network: "lan", InterfaceSysctlIPv6: map[string]string{"accept_dad": "0", "use_tempaddr": "2"},
+		PodIfName: "net1", Network: "lan",
+		InterfaceSysctlIPv6: map[string]string{"accept_dad": "0", "use_tempaddr": "2"},
 		Joined: &types.Network{
 			Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.10/24")},
 			Interface: types.InterfaceSettings{AcceptRA: new(1)},
@@ -55,7 +56,8 @@ func newRunningPod(t *testing.T) *runningPod {
 func (p *runningPod) startAgent() {
 	log := slog.New(slog.DiscardHandler)
 	host := NewHost(HostParams{
-		Mover: podnet.New(log, podnet.Config{HostNetNS: p.hostNetNS, Sysfs: p.tb.TempDir()}), Announcer: podnet.NewAnnouncer(log),
+		Mover:     podnet.New(log, podnet.Config{HostNetNS: p.hostNetNS, Sysfs: p.tb.TempDir()}),
+		Announcer: podnet.NewAnnouncer(log),
 	})
 	p.deps.Links, p.deps.Devices = host, host
 	p.tb.Cleanup(FollowPods(p.Executor))
@@ -80,7 +82,8 @@ func (p *runningPod) scan() *types.Attachment {
 // learn advertises a prefix until the pod has a stable and a temporary address in it.
 func (p *runningPod) learn(prefix string) {
 	require.Eventually(p.tb, func() bool {
-		testenv.AdvertiseRouter(p.tb, p.hostNetNS, "router", netip.MustParseAddr("fe80::1"), netip.MustParsePrefix(prefix))
+		testenv.AdvertiseRouter(p.tb, p.hostNetNS, "router",
+			netip.MustParseAddr("fe80::1"), netip.MustParsePrefix(prefix))
 		shown := p.ip("address show to " + prefix)
 		return strings.Count(shown, "inet6") == 2 && !strings.Contains(shown, "tentative")
 	}, time.Minute, 10*time.Millisecond)

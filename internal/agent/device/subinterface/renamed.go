@@ -12,8 +12,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// podsElsewhere returns the present name of the interface that a parent's pods are on, if that works while the interface
-// with the configured name is missing or does not work. named is zero if it is missing. Otherwise, it returns "".
+// podsElsewhere returns the present name of the interface that a parent's pods are on, if that works while the
+// interface with the configured name, named, is missing or does not work. Otherwise, it returns "".
 func (m *Manager) podsElsewhere(p Parent, named nicInfo, nics map[string]nicInfo) (name string) {
 	if named.attrs != nil {
 		// The default parent has no configured name, and the executor moves ports to the bridge that has the name.
@@ -81,7 +81,8 @@ func (s share) presentParent(h *rtlink.Conn, below sharedLinks) netlink.Link {
 		}
 	} else if o, _ := s.observe(h, below); o != nil {
 		return o.parent
-	} else if last, found := s.kernel.state.remembered.Load(s.name); found && s.attachment != nil && s.attachment.Moved {
+	} else if last, found := s.kernel.state.remembered.Load(s.name); found &&
+		s.attachment != nil && s.attachment.Moved {
 		p, _ := pathFrom(h, below, last.(rememberedLink).own.Attrs().ParentIndex, s.config)
 		return p.parent
 	}
