@@ -14,7 +14,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/cilium/networkdriver/internal/ndev/provision"
-	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 )
 
 // withoutUnmanaged makes the API server answer as if its CRDs lacked a pool's field unmanaged. It shows the server that
@@ -44,7 +44,7 @@ func (s *site) testCRDsWithoutUnmanaged(t *testing.T) {
 	var out strings.Builder
 	cluster, err := provision.Connect(config, &out)
 	require.NoError(t, err)
-	request := provision.Request{Name: "storage", Manager: blueprint.SRIOV, NIC: "ens1f0", VFs: 4, VLAN: 100}
+	request := provision.Request{Name: "storage", Manager: devicekind.SRIOV, NIC: "ens1f0", VFs: 4, VLAN: 100}
 	request.Namespaces = []string{"default"}
 	_, err = cluster.Create(t.Context(), request, provision.Options{})
 	require.NoError(t, err)

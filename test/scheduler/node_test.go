@@ -20,7 +20,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device/sriov"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
 	"github.com/cilium/networkdriver/internal/agent/health"
-	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/devicematch"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -50,7 +50,7 @@ func poolOf(config v2alpha1.CiliumNetworkDriverDevicePoolConfig, spec *v2alpha1.
 		return p
 	}
 	p.ports, p.vfs = []string{"ens1f0", "ens2f0"}, manyVFs
-	if len(f.DeviceManagers) > 0 && !slices.Contains(f.DeviceManagers, blueprint.SRIOV) {
+	if len(f.DeviceManagers) > 0 && !slices.Contains(f.DeviceManagers, devicekind.SRIOV) {
 		p.vfs = 0
 	} else if len(f.PfNames) > 0 {
 		p.ports = nil

@@ -25,6 +25,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ndev/provision"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 )
 
 // testClasses follows the manual's DPDK network through edits and obstacles.
@@ -115,7 +116,7 @@ func (g *gitOps) testUnowned() {
 	t, ctx := g.t, g.t.Context()
 	classes, templates := g.ResourceV1().DeviceClasses(), g.ResourceV1().ResourceClaimTemplates("default")
 	var request provision.Request
-	request.Name, request.Manager, request.NIC, request.Pool = name, blueprint.SRIOV, "ens1f0", "works"
+	request.Name, request.Manager, request.NIC, request.Pool = name, devicekind.SRIOV, "ens1f0", "works"
 	request.VFs, request.Namespaces = 4, []string{"default"}
 	created, err := provision.Objects(request, io.Discard)
 	require.NoError(t, err)

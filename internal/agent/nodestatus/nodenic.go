@@ -11,7 +11,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
-	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -24,14 +24,15 @@ const ReasonNetRawOnNodeNIC = "NetRawOnNodeNIC"
 // the node or its route, so nobody may have chosen that.
 func (v *View) AddNetRawOnNodeNIC(configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig, devices []*tables.DRADevice) {
 	devices = slices.DeleteFunc(slices.Clone(devices), func(d *tables.DRADevice) bool {
-		return d.Manager.String() != blueprint.IPvlan || !ptr.Deref(device.AttributesOf(d.Dev)["nodeNIC"].BoolValue, false)
+		return d.Manager.String() != devicekind.IPvlan ||
+			!ptr.Deref(device.AttributesOf(d.Dev)["nodeNIC"].BoolValue, false)
 	})
 	if len(devices) == 0 {
 		return
 	}
 	assignment, _ := pools.Assign(slices.Values(devices), slices.Values(v.Allocations), configs)
 	for _, pool := range configs {
-		if len(assignment[pool.PoolName]) > 0 && !(poolfilter.Port{Manager: blueprint.IPvlan}).RefusesNetRaw(&pool) {
+		if len(assignment[pool.PoolName]) > 0 && !(poolfilter.Port{Manager: devicekind.IPvlan}).RefusesNetRaw(&pool) {
 			v.Notices = append(v.Notices, Problem{Reason: ReasonNetRawOnNodeNIC, Pools: []string{pool.PoolName},
 				Message: problem.Sprintf("pool %s has ipvlan on the node's own NIC, where its pods can pose as the node "+
 					"with NET_RAW", pool.PoolName).Fix("unless you trust them, set podCapabilities: None in that pool")})

@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 )
 
 const maxVLAN, maxTrunkItems = 4094, 128
@@ -30,7 +31,7 @@ func (a *attachment) readBridge(f *fields) {
 		}
 	}
 	f.ignore("forceAddress", "ipMasqBackend")
-	a.setParent(managerBridge, cmp.Or(f.text("bridge"), "cni0"), "")
+	a.setParent(devicekind.Bridge, cmp.Or(f.text("bridge"), "cni0"), "")
 	// The resource of KubeVirt's bridge marker stands for the nodes that have the bridge already.
 	a.ownPool.createsBridge = a.resourceName == ""
 	a.spec.Vlan = f.number("vlan")

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 )
 
 const (
@@ -97,7 +98,7 @@ func readPluginSelector(f *fields, resourceKey string, nodes map[string]string) 
 	p := &pool{
 		source: f.source, resourceKey: resourceKey, nodes: nodes,
 		filter: v2alpha1.CiliumNetworkDriverDeviceFilter{
-			DeviceManagers: []string{managerSRIOV}, VendorIDs: f.texts("vendors"), DeviceIDs: f.texts("devices"),
+			DeviceManagers: []string{devicekind.SRIOV}, VendorIDs: f.texts("vendors"), DeviceIDs: f.texts("devices"),
 			Drivers: f.texts("drivers"), PciAddrs: f.texts("pciAddresses"), PfNames: f.texts("pfNames"),
 			PfPciAddrs: f.texts("rootDevices"),
 		},

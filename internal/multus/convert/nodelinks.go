@@ -15,6 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/multus/manifest"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/multus"
 )
 
@@ -54,13 +55,16 @@ var missingParent = regexp.MustCompile(`(\S+) is not an interface of the node \(
 
 func (l *nodeLinks) read(o manifest.Object) {
 	conditions := fmt.Sprint(valueAt(o.Content, "status", "conditions"))
-	for _, manager := range []string{managerMacvlan, managerIPvlan} {
-		for i, parent := range listAt(o.Content, "spec", "deviceManagerConfigs", manager, "parents") {
+	for _, kind := range devicekind.All {
+		if !kind.IsSubinterface {
+			continue
+		}
+		for i, parent := range listAt(o.Content, "spec", "deviceManagerConfigs", kind.Name, "parents") {
 			name := textsAt(parent)["ifName"]
-			if l.parents = append(l.parents, name); manager == managerIPvlan {
+			if l.parents = append(l.parents, name); kind.Name == devicekind.IPvlan {
 				l.ipvlan = append(l.ipvlan, name)
 			}
-			if strings.Contains(conditions, fmt.Sprintf("%s.parents[%d]", manager, i)) {
+			if strings.Contains(conditions, fmt.Sprintf("%s.parents[%d]", kind.Name, i)) {
 				l.refused = append(l.refused, name)
 			}
 		}

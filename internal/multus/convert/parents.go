@@ -12,6 +12,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 )
 
 // vlanInterface matches the usual name of a VLAN interface on an interface that is not in a VLAN itself.
@@ -40,12 +41,12 @@ func (a *attachment) readSubinterface(f *fields, defaultMaster string) {
 	if f.flag("linkInContainer") {
 		f.fail("linkInContainer", "the parent must be an interface of the node")
 	}
-	manager, mode := managerMacvlan, "bridge"
+	manager, mode := devicekind.Macvlan, "bridge"
 	switch a.plugin {
 	case pluginMacvlan:
 		mode = cmp.Or(f.text("mode"), mode)
 	case pluginIPvlan:
-		manager, mode = managerIPvlan, readIPvlanMode(f)
+		manager, mode = devicekind.IPvlan, readIPvlanMode(f)
 	case pluginVLAN:
 		a.spec.Vlan = f.number("vlanId")
 		f.changed("type", "the pod gets a macvlan interface in the VLAN, with its own MAC address")
@@ -72,7 +73,7 @@ func (a *attachment) replaceVirtualDevice(f *fields, keepsAddresses bool) {
 		return
 	}
 	a.plugin, a.spec.Vlan, a.vlanMaster = pluginVLAN, vlan, name
-	a.setParent(managerMacvlan, parent, "bridge")
+	a.setParent(devicekind.Macvlan, parent, "bridge")
 	f.changed("device", "in place of %s itself, each pod gets a macvlan interface in VLAN %d of %s, with its own MAC "+
 		"address", name, vlan, parent)
 }
@@ -86,7 +87,7 @@ func (a *attachment) readIPoIB(f *fields) {
 		key, _ := strconv.ParseInt(match[2], 16, 32) // The pattern admits only numbers.
 		parent, a.spec.PartitionKey = match[1], int32(key)
 	}
-	a.setParent(managerIPoIB, parent, "datagram")
+	a.setParent(devicekind.IPoIB, parent, "datagram")
 	a.source.advise("IPoIB children use the mode datagram. If a parent is in the mode connected, change its entry.")
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 )
 
 // Types of main CNI plugins.
@@ -167,10 +168,10 @@ func (a *attachment) readDevice(f *fields, addressKey string) {
 	if a.resourceName != "" {
 		return
 	}
-	filter := v2alpha1.CiliumNetworkDriverDeviceFilter{DeviceManagers: []string{managerSRIOV}}
+	filter := v2alpha1.CiliumNetworkDriverDeviceFilter{DeviceManagers: []string{devicekind.SRIOV}}
 	fix := "add the annotation k8s.v1.cni.cncf.io/resourceName or set " + addressKey
 	if a.takesAnyNIC() {
-		filter.DeviceManagers, filter.IfNames = []string{managerSRIOV, managerNetdev}, f.texts("device")
+		filter.DeviceManagers, filter.IfNames = []string{devicekind.SRIOV, devicekind.Netdev}, f.texts("device")
 		fix += " or device"
 	}
 	if len(filter.IfNames) == 0 {

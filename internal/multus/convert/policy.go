@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 )
 
 // readPolicy reads a SriovNetworkNodePolicy.
@@ -22,8 +23,8 @@ func (c *converter) readPolicy(root *fields, _ types.NamespacedName) {
 		priority: spec.number("priority"), mtu: spec.number("mtu"),
 		isPolicy: true, linkType: strings.ToLower(spec.text("linkType")), reportedTopology: !spec.flag("excludeTopology"),
 		filter: v2alpha1.CiliumNetworkDriverDeviceFilter{
-			DeviceManagers: []string{managerSRIOV}, VendorIDs: nic.texts("vendor"), PfDeviceIDs: nic.texts("deviceID"),
-			PfNames: nic.texts("pfNames"), PfPciAddrs: nic.texts("rootDevices"),
+			DeviceManagers: []string{devicekind.SRIOV}, VendorIDs: nic.texts("vendor"),
+			PfDeviceIDs: nic.texts("deviceID"), PfNames: nic.texts("pfNames"), PfPciAddrs: nic.texts("rootDevices"),
 		},
 	}
 	switch f := p.filter; {

@@ -17,16 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
-)
-
-// Names of device managers in a pool's filter.
-const (
-	managerSRIOV   = blueprint.SRIOV
-	managerNetdev  = blueprint.Netdev
-	managerMacvlan = blueprint.Macvlan
-	managerBridge  = blueprint.Bridge
-	managerIPoIB   = blueprint.IPoIB
-	managerIPvlan  = blueprint.IPvlan
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 )
 
 // maxPools is the API's limit for a node and for a network.
@@ -80,7 +71,7 @@ func (c *converter) includePhysicalNICs(p *pool) {
 	}
 	p.allowsVFIO = p.class.driver != "" && slices.Contains(p.filter.Drivers, vfioDriver) && c.maySet(fieldAllowVFIO)
 	if p.class.driver == "" || p.allowsVFIO {
-		p.filter.DeviceManagers = []string{managerSRIOV, managerNetdev}
+		p.filter.DeviceManagers = []string{devicekind.SRIOV, devicekind.Netdev}
 	}
 }
 
@@ -120,9 +111,9 @@ func (p *pool) addTo(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, name stri
 	m, parents := spec.DeviceManagerConfigs, p.filter.ParentIfNames
 	for _, manager := range p.filter.DeviceManagers {
 		switch blueprint.Enable(m, manager); {
-		case manager == managerSRIOV:
+		case manager == devicekind.SRIOV:
 			p.addPFs(m.SRIOV)
-		case manager != managerNetdev:
+		case devicekind.Of(manager).HasParent:
 			blueprint.AddParent(m, manager,
 				blueprint.Parent{IfName: parents[0], Mode: p.mode, Create: p.createsBridge, RDMA: p.sharesRDMA})
 		}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/devicematch"
 )
 
@@ -79,15 +80,15 @@ func (c *converter) parentRefusal(a *attachment) shortage {
 		}
 	}
 	switch {
-	case manager == managerBridge || manager == managerIPoIB:
+	case !devicekind.Of(manager).IsSubinterface:
 		return shortage{}
 	case slices.Contains(c.links.refused, name):
 		return probably("a NodeConfig reports a problem with the parent %s; see its conditions", name)
 	case hasStates, c.servesNodeNIC(a): // The next two questions have their answer.
-	case manager == managerIPvlan && a.hasDefaultMaster:
+	case manager == devicekind.IPvlan && a.hasDefaultMaster:
 		return certainly("the agent refuses ipvlan on %s, the interface of the default route, with these settings; %s",
 			name, c.nodeNICFix(a))
-	case manager == managerIPvlan && !c.links.servesIPvlan(name) && (!isVLAN || a.hasSubnetOf(c.links.addresses)):
+	case manager == devicekind.IPvlan && !c.links.servesIPvlan(name) && (!isVLAN || a.hasSubnetOf(c.links.addresses)):
 		return probably("the agent refuses the ipvlan parent %s if it has the node's address or default route; include "+
 			"the NodeNetworkStates to have that checked, or %s", name, c.nodeNICFix(a))
 	}
@@ -108,18 +109,18 @@ func (a *attachment) hasSubnetOf(addresses []netip.Addr) bool {
 // whyNoParent returns a phrase that follows the link's name, or "" if the link can be the attachment's parent.
 func (c *converter) whyNoParent(a *attachment, link nodeLink) string {
 	switch manager := a.ownPool.filter.DeviceManagers[0]; {
-	case manager == managerBridge && link.kind != "linux-bridge":
+	case manager == devicekind.Bridge && link.kind != "linux-bridge":
 		return "is not a Linux bridge; name one"
-	case link.mtu > 0 && int(max(a.spec.MTU, a.parameters.MTU)) > link.mtu && manager != managerIPoIB:
+	case devicekind.Of(manager).ParentLimitsMTU && link.mtu > 0 && int(max(a.spec.MTU, a.parameters.MTU)) > link.mtu:
 		return fmt.Sprintf("has the MTU %d; raise it, or lower the network's", link.mtu)
-	case manager == managerBridge || manager == managerIPoIB:
+	case !devicekind.Of(manager).IsSubinterface:
 	case slices.Contains([]string{"mac-vlan", "mac-vtap", "ipvlan", "infiniband", "loopback"}, link.kind):
 		return "is of the type " + link.kind + ", which cannot be a parent; name a NIC"
 	case link.controller != "" && link.kind != "ovs-interface":
 		return "is a port of " + link.controller + "; name that interface"
 	case unusableParents[0].name.MatchString(a.parent()):
 		return "is " + unusableParents[0].what
-	case manager == managerIPvlan && c.links.isNodesOwn(link) && !c.servesNodeNIC(a):
+	case manager == devicekind.IPvlan && c.links.isNodesOwn(link) && !c.servesNodeNIC(a):
 		return "has the node's address or default route, so the agent refuses ipvlan with these settings; " + c.nodeNICFix(a)
 	}
 	return ""

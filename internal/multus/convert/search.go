@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/devicematch"
 )
 
@@ -107,7 +108,7 @@ func (c *converter) combinations(draws []draw) float64 {
 // vfs estimates the number of the pool's VFs on a node.
 func (p *pool) vfs() (n int) {
 	switch {
-	case !slices.Contains(p.filter.DeviceManagers, managerSRIOV):
+	case !slices.Contains(p.filter.DeviceManagers, devicekind.SRIOV):
 		return 0
 	case len(p.filter.PciAddrs) > 0:
 		return len(p.filter.PciAddrs)

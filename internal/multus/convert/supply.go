@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/devicematch"
 )
 
@@ -84,10 +85,10 @@ func (p *pool) hardwareShortage() shortage {
 	case p.allowsVFIO:
 		return shortage{needsPF, "a physical NIC of " + p.resourceKey + " needs an IOMMU, which most cloud instances lack, " +
 			"and an IOMMU group of its own; the agent refuses no-IOMMU mode, and a virtio NIC that is already bound"}
-	case slices.Contains(f.DeviceManagers, managerNetdev) && slices.ContainsFunc(f.Drivers, isUserspaceDriver):
+	case slices.Contains(f.DeviceManagers, devicekind.Netdev) && slices.ContainsFunc(f.Drivers, isUserspaceDriver):
 		return shortage{needsPF, "the pool of " + p.resourceKey + " takes a physical NIC only while it has its kernel " +
 			"driver; for DPDK, bind it on the node and list only vfio-pci in drivers"}
-	case !slices.Equal(f.DeviceManagers, []string{managerSRIOV}):
+	case !slices.Equal(f.DeviceManagers, []string{devicekind.SRIOV}):
 	case len(f.VendorIDs) > 0 && !slices.ContainsFunc(f.VendorIDs, hasPF):
 		return shortage{isEmptyPool, fmt.Sprintf("the pool of %s takes only VFs, and a NIC of vendor %s shows no PF; "+
 			"such a NIC needs host-device or a limit, and either its kernel driver or vfio-pci with allowVFIO",

@@ -25,6 +25,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/confidential"
 	"github.com/cilium/networkdriver/internal/agent/ipam"
 	"github.com/cilium/networkdriver/internal/multus/plan"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -85,9 +86,9 @@ type Device struct {
 // sharesMAC reports whether two interfaces of one parent have the same MAC address in a VLAN. The devices of other
 // classes can be on different NICs.
 func (d Device) sharesMAC(other Device) bool {
-	hasParent := slices.Contains([]string{"macvlan", "vlan", "bridge"}, d.Config.CNISettings().Plugin)
-	return hasParent && d.Class == other.Class && d.Config.MAC != "" && d.Config.MAC == other.Config.MAC &&
-		!admission.InDifferentVLANs(d.Config, other.Config)
+	kind := devicekind.OfPlugin(d.Config.CNISettings().Plugin)
+	return kind.HasParent && kind.HasOwnMAC && d.Class == other.Class && d.Config.MAC != "" &&
+		d.Config.MAC == other.Config.MAC && !admission.InDifferentVLANs(d.Config, other.Config)
 }
 
 // Check is [Cluster.Admit] without the devices.

@@ -20,6 +20,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/multus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -170,7 +171,7 @@ func NamespaceMetadata() *metav1.PartialObjectMetadata {
 
 // hasParent reports whether the attachment's CNI plugin has created an interface on a link of the node.
 func (a *attachment) hasParent() bool {
-	return slices.Contains([]string{"macvlan", "ipvlan", "vlan", "ipoib", "bridge"}, a.config.CNISettings().Plugin)
+	return devicekind.OfPlugin(a.config.CNISettings().Plugin).HasParent
 }
 
 func (a *attachment) isBond() bool { return len(a.bondLinks()) > 0 }

@@ -22,6 +22,7 @@ import (
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/ndev/reader"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 	"github.com/cilium/networkdriver/internal/objects/serving"
 )
@@ -154,10 +155,11 @@ func portsOf(
 	return ports
 }
 
-// canJoin excludes dummy interfaces, which have no cable, and physical NICs in a VLAN, which cannot enforce it.
+// canJoin excludes dummy interfaces, which have no cable, and devices that cannot enforce the segment's VLAN.
 func canJoin(d inventory.Device, segment *v2alpha1.CiliumNetworkDriverNetworkSpec) bool {
-	return d.Pool != "" && allowsPool(segment, d.Pool) && d.Manager != "dummy" &&
-		(d.Manager != "netdev" || segment.Vlan == 0)
+	kind := devicekind.Of(d.Manager)
+	return d.Pool != "" && allowsPool(segment, d.Pool) && kind.Name != devicekind.Dummy &&
+		(segment.Vlan == 0 || kind.HasVLANs || !kind.IsBuiltIn())
 }
 
 func hasSubnetFor(segment *v2alpha1.CiliumNetworkDriverNetworkSpec, node labels.Set) bool {

@@ -18,6 +18,7 @@ import (
 	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
 	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/ownership"
 	"github.com/cilium/networkdriver/internal/objects/podaddress"
 	"github.com/cilium/networkdriver/internal/objects/problem"
@@ -86,7 +87,8 @@ func (t *diagnoser) commandsForNIC(d *inventory.Device) (commands []string) {
 	if len(d.Problems) > 0 {
 		commands = append(commands, set+" up")
 	}
-	if d.Manager == "bridge" && slices.ContainsFunc(t.Networks, func(n NetworkState) bool { return n.VLAN != 0 }) {
+	if d.Manager == devicekind.Bridge &&
+		slices.ContainsFunc(t.Networks, func(n NetworkState) bool { return n.VLAN != 0 }) {
 		commands = append(commands, set+" type bridge vlan_filtering 1")
 	}
 	if slices.ContainsFunc(d.Problems, func(p inventory.Problem) bool { return p.Value == "MTUTooSmall" }) {

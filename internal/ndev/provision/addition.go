@@ -11,6 +11,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 )
 
 // part is something that a network can add to a config. The values are stored.
@@ -89,7 +90,7 @@ func (a addition) missing(spec *configSpec) (parts []part, err error) {
 		if a.VFs != 0 && a.VFs != a.pfSelector.VfCount || a.MTU > a.pfSelector.MTU {
 			err = fmt.Errorf("an entry of its pfSelectors configures %s; set vfCount and mtu there", a.NIC)
 		}
-	case a.Manager == blueprint.SRIOV:
+	case a.Manager == devicekind.SRIOV:
 		// Even without settings, an entry makes the agent check the PF's name.
 		need(partNIC, !isListed && (a.VFs != 0 || a.MTU != 0 || pool == nil && len(pfSelectors(spec)) == 0))
 		pf := cmp.Or(findPF(spec, a.NIC), &v2alpha1.SRIOVDeviceConfig{})
@@ -120,7 +121,7 @@ func (a addition) checkPF(pf *v2alpha1.SRIOVDeviceConfig) error {
 // checkParent refuses an existing entry that cannot provide the network.
 func (a addition) checkParent(spec *configSpec) error {
 	m := cmp.Or(spec.DeviceManagerConfigs, &managerConfigs{})
-	if m.Macvlan != nil && a.Manager == blueprint.Macvlan {
+	if m.Macvlan != nil && a.Manager == devicekind.Macvlan {
 		for _, p := range m.Macvlan.Ifaces {
 			if p.ParentIfName == a.NIC && p.Count == 0 {
 				return fmt.Errorf("it allows no subinterface of %s; raise that entry's count", a.NIC)
@@ -231,7 +232,7 @@ func (a addition) add(c *config, parts []part) (err error) {
 // on its nodes. The group then keeps those VFs when the network that asked for them is deleted.
 func (a addition) shareVFs(c *config) {
 	for _, g := range c.groups {
-		if a.Manager == blueprint.SRIOV && a.VFs == 0 && len(g.uses) > 0 && findPF(&g.spec, a.NIC) != nil &&
+		if a.Manager == devicekind.SRIOV && a.VFs == 0 && len(g.uses) > 0 && findPF(&g.spec, a.NIC) != nil &&
 			!areDisjoint(g.selector, a.selector) {
 			a.record(&g.layer)
 		}

@@ -18,7 +18,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/l2segment"
-	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 )
 
@@ -83,7 +83,7 @@ func (p *plan) checkCapture(s *state, t *target, spec *configSpec) error {
 		}
 		risk := fmt.Sprintf("pool %s of %s offers %s to %s", pool.PoolName, t, p.port().label(), users)
 		if len(*p.port().Names(pool.Filter)) == 0 && p.Pool != pool.PoolName {
-			list := map[string]string{blueprint.SRIOV: "pfNames", blueprint.Netdev: "ifNames"}[p.Manager]
+			list := map[string]string{devicekind.SRIOV: "pfNames", devicekind.Netdev: "ifNames"}[p.Manager]
 			return fmt.Errorf("with this network, the %s; first narrow that pool's filter with deviceManagers and %s, "+
 				"or accept that with --pool %s", risk, cmp.Or(list, "parentIfNames"), pool.PoolName)
 		}

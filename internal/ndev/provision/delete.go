@@ -19,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/ownership"
 	"github.com/cilium/networkdriver/internal/util/pause"
 )
@@ -81,7 +82,7 @@ func (c *Cluster) Delete(ctx context.Context, name string, o DeleteOptions) erro
 
 	var pf string
 	for _, config := range configs {
-		if u := config.uses[name]; u.Manager == blueprint.SRIOV {
+		if u := config.uses[name]; u.Manager == devicekind.SRIOV {
 			pf = u.NIC
 		}
 		if err := c.removeFrom(ctx, config, name, others, o); err != nil {

@@ -21,7 +21,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
-	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 	"github.com/cilium/networkdriver/internal/objects/serving"
 )
@@ -44,7 +44,7 @@ const posesAsNode = "a pod with NET_RAW can pose as its node"
 
 // chooseNetRaw decides for each new ipvlan pool.
 func (p *plan) chooseNetRaw(s *state) {
-	if p.Manager != blueprint.IPvlan {
+	if p.Manager != devicekind.IPvlan {
 		return
 	}
 	isNodesLAN := p.VLAN == 0 && slices.ContainsFunc(p.spec.Subnets, func(subnet v2alpha1.NetworkSubnet) bool {
@@ -82,13 +82,14 @@ func (d publishedParent) isDefault() bool {
 
 // otherKind returns the kind of subinterface that excludes the request's, or "".
 func (r *request) otherKind() string {
-	return map[string]string{blueprint.Macvlan: blueprint.IPvlan, blueprint.IPvlan: blueprint.Macvlan}[r.Manager]
+	return map[string]string{devicekind.Macvlan: devicekind.IPvlan, devicekind.IPvlan: devicekind.Macvlan}[r.Manager]
 }
 
 // readParents returns the parents of the plan's nodes, if they matter. known is false if the user may not list them.
 func (c *Cluster) readParents(ctx context.Context, p *plan) (parents []publishedParent, known bool, _ error) {
-	hasIPvlan := func(t *target) bool { return sectionOf(t.seen, blueprint.IPvlan) != nil }
-	if p.Manager != blueprint.IPvlan && (p.Manager != blueprint.Macvlan || !slices.ContainsFunc(p.targets, hasIPvlan)) {
+	hasIPvlan := func(t *target) bool { return sectionOf(t.seen, devicekind.IPvlan) != nil }
+	if p.Manager != devicekind.IPvlan &&
+		(p.Manager != devicekind.Macvlan || !slices.ContainsFunc(p.targets, hasIPvlan)) {
 		return nil, false, nil
 	}
 	selector := resourceapi.ResourceSliceSelectorDriver + "=" + p.Driver
@@ -215,7 +216,7 @@ func (c *Cluster) silentNodes(ctx context.Context, p *plan, parents []publishedP
 
 // adviseOnIPvlan says what ipvlan needs outside the cluster, and what an existing pool gives up.
 func (c *Cluster) adviseOnIPvlan(p *plan) {
-	if p.Manager != blueprint.IPvlan {
+	if p.Manager != devicekind.IPvlan {
 		return
 	}
 	c.report("If a cloud or a hypervisor filters IP addresses, each node's port must allow the pods' range.")

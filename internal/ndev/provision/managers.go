@@ -8,6 +8,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 )
 
 type managerConfigs = v2alpha1.CiliumNetworkDriverDeviceManagerConfig
@@ -22,19 +23,19 @@ type section struct {
 // sectionOf returns nil if the config does not have the device manager.
 func sectionOf(spec *configSpec, manager string) *section {
 	switch m := cmp.Or(spec.DeviceManagerConfigs, &managerConfigs{}); {
-	case manager == blueprint.SRIOV && m.SRIOV != nil:
+	case manager == devicekind.SRIOV && m.SRIOV != nil:
 		return newSection(m.SRIOV.Enabled, m.SRIOV.Ifaces, func(pf v2alpha1.SRIOVDeviceConfig) string { return pf.IfName })
-	case manager == blueprint.Macvlan && m.Macvlan != nil:
+	case manager == devicekind.Macvlan && m.Macvlan != nil:
 		s := newSection(m.Macvlan.Enabled, m.Macvlan.Parents, func(p v2alpha1.MacvlanParent) string { return p.IfName })
 		for _, p := range m.Macvlan.Ifaces {
 			s.nics = append(s.nics, p.ParentIfName)
 		}
 		return s
-	case manager == blueprint.IPvlan && m.IPvlan != nil:
+	case manager == devicekind.IPvlan && m.IPvlan != nil:
 		return newSection(m.IPvlan.Enabled, m.IPvlan.Parents, func(p v2alpha1.IPvlanParent) string { return p.IfName })
-	case manager == blueprint.Bridge && m.Bridge != nil:
+	case manager == devicekind.Bridge && m.Bridge != nil:
 		return newSection(m.Bridge.Enabled, m.Bridge.Parents, func(p v2alpha1.BridgeParent) string { return p.IfName })
-	case manager == blueprint.Netdev && m.Netdev != nil:
+	case manager == devicekind.Netdev && m.Netdev != nil:
 		return &section{enabled: m.Netdev.Enabled}
 	}
 	return nil
@@ -70,7 +71,7 @@ func findPF(spec *configSpec, nic string) *v2alpha1.SRIOVDeviceConfig {
 func ensurePF(spec *configSpec, nic string) *v2alpha1.SRIOVDeviceConfig {
 	if findPF(spec, nic) == nil {
 		m := managersOf(spec)
-		blueprint.Enable(m, blueprint.SRIOV)
+		blueprint.Enable(m, devicekind.SRIOV)
 		m.SRIOV.Ifaces = append(m.SRIOV.Ifaces, v2alpha1.SRIOVDeviceConfig{IfName: nic})
 	}
 	return findPF(spec, nic)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 )
 
@@ -99,7 +100,7 @@ func (r *request) plan(s *state, targets []*target) (*plan, error) {
 		if t.addition.pool, err = r.choosePool(t); err != nil {
 			return nil, err
 		}
-		if r.Manager == blueprint.SRIOV {
+		if r.Manager == devicekind.SRIOV {
 			t.addition.pfSelector = t.pfSelectorOf(r.NIC)
 			t.addition.unmanaged = t.createsVFs()
 		}

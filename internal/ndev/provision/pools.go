@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 )
 
@@ -116,9 +116,9 @@ func (r *request) choosePool(t *target) (string, error) {
 
 // checkStaysOnHost refuses a parent or a PF that a pool moves into pods. That pool would lose its device.
 func (r *request) checkStaysOnHost(t *target, spec *configSpec) error {
-	physical := poolfilter.Port{Manager: blueprint.Netdev, NIC: r.NIC}
+	physical := poolfilter.Port{Manager: devicekind.Netdev, NIC: r.NIC}
 	for _, pool := range spec.Pools {
-		if r.Manager != blueprint.Netdev && physical.In(pool.Filter) == poolfilter.Equals {
+		if r.Manager != devicekind.Netdev && physical.In(pool.Filter) == poolfilter.Equals {
 			return fmt.Errorf("the pool %s of %s gives %s to pods as a physical NIC; choose another NIC",
 				pool.PoolName, t, r.NIC)
 		}

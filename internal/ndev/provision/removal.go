@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 )
 
@@ -132,7 +132,7 @@ func (l *layer) render() configSpec {
 		a.VFs, a.MTU, a.PublishPFs = pf.VfCount, pf.MTU, pool.Publish == v2alpha1.PublishPFs
 		a.unmanaged, a.DPDK = pool.Unmanaged, pool.AllowVFIO
 		a.AllowSharedRDMA, a.PolicyRouted = pool.AllowSharedRDMA, pool.Filter != nil && pool.Filter.PolicyRouted
-		if u.Manager == blueprint.IPvlan && pool.PodCapabilities == v2alpha1.CapabilitiesNone {
+		if u.Manager == devicekind.IPvlan && pool.PodCapabilities == v2alpha1.CapabilitiesNone {
 			a.netRaw = netRawRefused
 		}
 		// A group has only the attributes of a pool that the spec has gained.

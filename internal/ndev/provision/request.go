@@ -23,6 +23,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 )
 
 // Request describes a network in the terms of the command's flags.
@@ -69,7 +70,7 @@ func (r Request) parse() (*request, error) {
 		return nil, err
 	}
 	if r.Manager == "" {
-		r.Manager, r.NIC = blueprint.Macvlan, v2alpha1.DefaultParent
+		r.Manager, r.NIC = devicekind.Macvlan, v2alpha1.DefaultParent
 	}
 	r.RDMA = r.RDMA || r.AllowSharedRDMA
 	if err := r.checkUserspace(); err != nil {
@@ -79,16 +80,16 @@ func (r Request) parse() (*request, error) {
 	case strings.Contains(r.NIC, ","):
 		return nil, fmt.Errorf("--%s takes one interface; for several, list them in one pool of a ClusterConfig, "+
 			"and write a network with that pool and deviceClass: {}", DeviceFlags()[r.Manager])
-	case r.NIC == v2alpha1.DefaultParent && r.Manager != blueprint.Macvlan && r.Manager != blueprint.IPvlan:
+	case r.NIC == v2alpha1.DefaultParent && !devicekind.Of(r.Manager).IsSubinterface:
 		return nil, fmt.Errorf("--%s: only macvlan and ipvlan can use the NIC of the default route; name an interface",
 			DeviceFlags()[r.Manager])
-	case r.VFs != 0 && r.Manager != blueprint.SRIOV:
+	case r.VFs != 0 && r.Manager != devicekind.SRIOV:
 		return nil, errors.New("--vfs applies only to --sriov")
-	case r.PublishPFs && r.Manager != blueprint.SRIOV:
+	case r.PublishPFs && r.Manager != devicekind.SRIOV:
 		return nil, errors.New("--publish-pfs applies only to --sriov")
-	case r.PolicyRouted && r.Manager != blueprint.SRIOV && r.Manager != blueprint.Netdev:
+	case r.PolicyRouted && !devicekind.Of(r.Manager).IsHardware:
 		return nil, errors.New("--policy-routed applies only to --sriov and --nic")
-	case r.VLAN != 0 && r.Manager == blueprint.Netdev:
+	case r.VLAN != 0 && r.Manager == devicekind.Netdev:
 		return nil, errors.New("--vlan: the driver cannot confine a physical NIC to a VLAN; set it on the switch port")
 	case strings.Contains(r.NIC, "#"), strings.HasPrefix(r.NIC, "--"):
 		return nil, fmt.Errorf("%q is not the name of an interface", r.NIC)
@@ -123,11 +124,11 @@ func (r Request) checkUserspace() error {
 	switch {
 	case r.Driver == v2alpha1.DriverVFIO:
 		return errors.New("--driver names the DRA driver; to bind the devices to vfio-pci, use --dpdk")
-	case r.DPDK && r.Manager != blueprint.SRIOV && r.Manager != blueprint.Netdev:
+	case r.DPDK && !devicekind.Of(r.Manager).IsHardware:
 		return errors.New("--dpdk applies only to --sriov and --nic")
 	case r.DPDK && (r.RDMA || r.DHCP || r.Interface != ""):
 		return errors.New("--dpdk leaves the device without a kernel interface; remove --rdma, --dhcp and --interface")
-	case r.RDMA && r.Manager != blueprint.SRIOV && r.Manager != blueprint.Netdev:
+	case r.RDMA && !devicekind.Of(r.Manager).IsHardware:
 		return errors.New("--rdma applies only to --sriov and --nic; on a shared NIC, set rdma: true in the config's " +
 			"parent and in a network's deviceClass")
 	}
@@ -135,7 +136,7 @@ func (r Request) checkUserspace() error {
 }
 
 // bindsNICs reports whether the pool needs allowVFIO.
-func (r Request) bindsNICs() bool { return r.DPDK && r.Manager == blueprint.Netdev }
+func (r Request) bindsNICs() bool { return r.DPDK && r.Manager == devicekind.Netdev }
 
 func checkName(name string) error {
 	if len(validation.IsDNS1123Label(name)) > 0 {
@@ -153,8 +154,8 @@ func isPodIfName(name string) bool {
 // DeviceFlags maps each device manager that a request can name to its flag.
 func DeviceFlags() map[string]string {
 	return map[string]string{
-		blueprint.Macvlan: "macvlan", blueprint.IPvlan: "ipvlan", blueprint.Bridge: "bridge", blueprint.SRIOV: "sriov",
-		blueprint.Netdev: "nic",
+		devicekind.Macvlan: "macvlan", devicekind.IPvlan: "ipvlan", devicekind.Bridge: "bridge",
+		devicekind.SRIOV: "sriov", devicekind.Netdev: "nic",
 	}
 }
 
@@ -171,7 +172,7 @@ func (r Request) networkSpec() (spec networkSpec, err error) {
 		spec.Subnets = append(spec.Subnets, v2alpha1.NetworkSubnet{CIDR: cidr.Masked().String()})
 	}
 	err = r.Settings.applyTo(&spec)
-	spec.AllowChosenMAC = ptr.Deref(r.AllowMAC, allowsMACByDefault(r.Manager == blueprint.Macvlan, &spec))
+	spec.AllowChosenMAC = ptr.Deref(r.AllowMAC, allowsMACByDefault(r.Manager == devicekind.Macvlan, &spec))
 	return spec, err
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
-	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 )
 
 // checkResets warns of the pods that a change of a PF can interrupt, or that it waits for. Many drivers reset a PF when
@@ -22,7 +22,7 @@ func (c *Cluster) checkResets(ctx context.Context, p *plan) (warnings []string) 
 	for _, t := range p.targets {
 		parts, _ := t.addition.missing(t.seen) // The dry run reports the error.
 		raisesMTU, createsVFs := slices.Contains(parts, partMTU), slices.Contains(parts, partVFCount)
-		if p.Manager != blueprint.SRIOV || !raisesMTU && !createsVFs {
+		if p.Manager != devicekind.SRIOV || !raisesMTU && !createsVFs {
 			continue
 		}
 		ofVFs, ofSubinterfaces, err := c.podsOnPF(ctx, p.Driver, p.NIC, t.nodes)
@@ -56,9 +56,9 @@ func (c *Cluster) podsOnPF(ctx context.Context, driver, pf string, nodes []strin
 			key := inventory.Key{Driver: driver, Pool: s.Spec.Pool.Name, Device: d.Name}
 			switch manager := supply.Attribute(&d, "deviceManager"); {
 			case supply.NICOf(&d) != pf || !slices.Contains(nodes, key.Node()):
-			case manager == blueprint.SRIOV:
+			case manager == devicekind.SRIOV:
 				lists[key] = &ofVFs
-			case manager == blueprint.Macvlan || manager == blueprint.IPvlan:
+			case devicekind.Of(manager).IsSubinterface:
 				lists[key] = &ofSubinterfaces
 			}
 		}

@@ -24,7 +24,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
-	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/ownership"
 	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 	"github.com/cilium/networkdriver/internal/objects/problem"
@@ -254,7 +254,7 @@ func (a addition) judge(n *nodeConfig) result {
 		return result{ready, fmt.Sprintf("%s is in the pool %s, but %s", a.NIC, a.pool, managed.Detail)}
 	case a.NIC == v2alpha1.DefaultParent && a.pool == a.port().poolName() && len(pool.PFs) == 1:
 		return result{ready, fmt.Sprintf("%s has the default route, and is in the pool %s", pool.PFs[0], a.pool)}
-	case a.Manager == blueprint.SRIOV && pf.VFs > 0:
+	case a.Manager == devicekind.SRIOV && pf.VFs > 0:
 		return result{ready, fmt.Sprintf("%s has %d VFs, which all its networks share", a.NIC, pf.VFs)}
 	}
 	return result{ready, fmt.Sprintf("%s is in the pool %s", a.port().label(), a.pool)}
@@ -275,12 +275,12 @@ func (a addition) withVLAN(r result, n *nodeConfig, vlan int32) result {
 func (a addition) whyNoDevices(n *nodeConfig) string {
 	pool := serving.PoolStatus(n, a.pool)
 	switch a.Manager {
-	case blueprint.SRIOV:
+	case devicekind.SRIOV:
 		pf, entry := pfStatus(n, a.NIC), findPF(&n.Spec, a.NIC)
 		if pf.State == v2alpha1.PFConfigured && pf.VFs == 0 && entry != nil && entry.VfCount == 0 {
 			return a.NIC + " has no VFs; create some with --vfs"
 		}
-	case blueprint.Netdev:
+	case devicekind.Netdev:
 		// This manager finds all NICs, whatever its configuration is.
 		hasScanned := slices.ContainsFunc(n.Status.Managers, func(m v2alpha1.DeviceManagerStatus) bool {
 			return m.Manager == a.Manager
@@ -311,7 +311,7 @@ func pfStatus(n *nodeConfig, name string) v2alpha1.PFStatus {
 // needsDevices reports whether only a published device can show that the network works, and a NodeConfig cannot.
 func (p *plan) needsDevices() bool {
 	return p.readsParents || p.selectsNIC || p.RDMA ||
-		p.MTU != 0 && p.port().IsParent() || p.VLAN != 0 && p.Manager == blueprint.Bridge
+		p.MTU != 0 && p.port().IsParent() || p.VLAN != 0 && p.Manager == devicekind.Bridge
 }
 
 // judgeDevices returns the result of the NIC's best device, for each node that publishes one.

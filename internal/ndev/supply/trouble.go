@@ -15,7 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
-	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/objects/serving"
@@ -105,7 +105,7 @@ func (s Selector) Resize(config *v2alpha1.CiliumNetworkDriverNodeConfig, cordone
 			continue
 		}
 		for _, pool := range config.Spec.Pools {
-			port := poolfilter.Port{Manager: blueprint.SRIOV, NIC: pf.Name}
+			port := poolfilter.Port{Manager: devicekind.SRIOV, NIC: pf.Name}
 			if pf.State == v2alpha1.PFWaiting && serving.Draws(pool)(port) && s.MayUse(pool) {
 				// A fix that the message has already belongs to another wait of the PF, such as its MTU's.
 				return advice.Split(problem.Sprintf("%s", pf.Message).
@@ -172,22 +172,23 @@ func ExplainTaint(key, nic string) advice.Advice {
 func Misfit(
 	d *resourceapi.Device, vlan int32, spec *v2alpha1.CiliumNetworkDriverNetworkSpec,
 ) (_ advice.Advice, found bool) {
-	hasParent := slices.Contains([]string{"macvlan", "ipvlan", "bridge"}, Attribute(d, "deviceManager"))
+	kind := devicekind.Of(Attribute(d, "deviceManager"))
+	isSoftware := kind.IsBuiltIn() && !kind.IsHardware
 	class := ptr.Deref(spec.DeviceClass, v2alpha1.NetworkDeviceClass{})
 	isTuned := spec.Interface != nil && spec.Interface.NetworkTuning != (v2alpha1.NetworkTuning{})
 	switch nic, limit := NICOf(d), ptr.Deref(d.Attributes["mtu"].IntValue, 0); {
-	case hasParent && limit != 0 && limit < int64(spec.MTU):
+	case kind.ParentLimitsMTU && limit != 0 && limit < int64(spec.MTU):
 		return advice.Advice{
 			Cause: fmt.Sprintf("%s has the MTU %d", nic, limit), Fix: "raise it on the node, or lower the network's MTU",
 		}, true
-	case isTuned && (hasParent || class.Driver != ""):
+	case isTuned && (isSoftware || class.Driver != ""):
 		return advice.Advice{
 			Cause: "the agent can tune only a VF or a physical NIC that keeps its kernel driver",
 			Fix:   "remove rings, channels, coalescing and busy polling from the network's spec.interface",
 		}, true
-	case class.Clock != "" && hasParent, class.Clock == v2alpha1.ClockSteer && Attribute(d, "pfName") != "":
+	case class.Clock != "" && isSoftware, class.Clock == v2alpha1.ClockSteer && Attribute(d, "pfName") != "":
 		return advice.Advice{
-			Cause: "other devices share the clock of " + nic,
+			Cause: "a device on " + nic + " has no clock of its own",
 			Fix:   "name a pool of physical NICs, or remove the network's spec.deviceClass.clock",
 		}, true
 	case vlan != 0 && !ptr.Deref(d.Attributes["vlanFiltering"].BoolValue, true):

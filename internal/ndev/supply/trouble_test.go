@@ -6,6 +6,7 @@ package supply
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	resourceapi "k8s.io/api/resource/v1"
 	"sigs.k8s.io/yaml"
@@ -38,13 +39,21 @@ func TestMisfitOfTuningAndClock(t *testing.T) {
 		{"netdev", "", "{interface: {rings: {rx: 8}}, deviceClass: {driver: vfio-pci}}", "spec.interface"},
 		{"macvlan", "", "{deviceClass: {clock: Read}}", "spec.deviceClass.clock"},
 		{"sr-iov", "pf0", "{deviceClass: {clock: Steer}}", "spec.deviceClass.clock"},
+		{"ipoib", "", "{interface: {rings: {rx: 8}}}", "spec.interface"},
+		{"ipoib", "", "{deviceClass: {clock: Read}}", "spec.deviceClass.clock"},
+		{"dummy", "", "{interface: {rings: {rx: 8}}}", "spec.interface"},
+		{"dummy", "", "{deviceClass: {clock: Read}}", "spec.deviceClass.clock"},
+		{"tap", "", "{interface: {rings: {rx: 8}}, deviceClass: {clock: Read}}", ""}, // an application's own kind
+		{"macvlan", "", "{mtu: 9000}", "MTU"},
+		{"ipoib", "", "{mtu: 9000}", ""},
 	} {
 		var spec v2alpha1.CiliumNetworkDriverNetworkSpec
 		require.NoError(t, yaml.UnmarshalStrict([]byte(c.spec), &spec))
 		misfit, found := Misfit(&resourceapi.Device{Attributes: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{
 			"deviceManager": {StringValue: &c.manager}, "pfName": {StringValue: &c.pf},
+			"mtu": {IntValue: new(int64(1500))},
 		}}, 0, &spec)
-		require.Equal(t, c.fix != "", found, c)
-		require.Contains(t, misfit.Fix, c.fix)
+		assert.Equal(t, c.fix != "", found, c)
+		assert.Contains(t, misfit.Fix, c.fix)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 )
 
 // SkipLimitCheckLabel keeps the chart's policies from checking every new pod against a class. One policy covers all
@@ -83,7 +84,7 @@ func (a Access) Class() *resourceapi.DeviceClass {
 	return class
 }
 
-func isVF() string { return Equals("deviceManager", SRIOV) }
+func isVF() string { return Equals("deviceManager", devicekind.SRIOV) }
 
 // supportsVFIO is the condition for VFs, and for the physical NICs of a pool with allowVFIO.
 func (a Access) supportsVFIO() string {

@@ -19,16 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-)
-
-// Names of device managers in a pool's filter.
-const (
-	SRIOV   = "sr-iov"
-	Netdev  = "netdev"
-	Macvlan = "macvlan"
-	Bridge  = "bridge"
-	IPoIB   = "ipoib"
-	IPvlan  = "ipvlan"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 )
 
 // LinksPerParent is kubelet's default limit of pods, so that every pod of a node can have a subinterface.
@@ -37,17 +28,17 @@ const LinksPerParent = 110
 // Enable adds an enabled device manager to the configuration, unless the configuration has that manager.
 func Enable(m *v2alpha1.CiliumNetworkDriverDeviceManagerConfig, manager string) {
 	switch manager {
-	case SRIOV:
+	case devicekind.SRIOV:
 		m.SRIOV = cmp.Or(m.SRIOV, &v2alpha1.SRIOVDeviceManagerConfig{Enabled: true})
-	case Netdev:
+	case devicekind.Netdev:
 		m.Netdev = cmp.Or(m.Netdev, &v2alpha1.NetdevDeviceManagerConfig{Enabled: true})
-	case Macvlan:
+	case devicekind.Macvlan:
 		m.Macvlan = cmp.Or(m.Macvlan, &v2alpha1.MacvlanDeviceManagerConfig{Enabled: true})
-	case Bridge:
+	case devicekind.Bridge:
 		m.Bridge = cmp.Or(m.Bridge, &v2alpha1.BridgeDeviceManagerConfig{Enabled: true})
-	case IPoIB:
+	case devicekind.IPoIB:
 		m.IPoIB = cmp.Or(m.IPoIB, &v2alpha1.IPoIBDeviceManagerConfig{Enabled: true})
-	case IPvlan:
+	case devicekind.IPvlan:
 		m.IPvlan = cmp.Or(m.IPvlan, &v2alpha1.IPvlanDeviceManagerConfig{Enabled: true})
 	}
 }
@@ -62,16 +53,16 @@ type Parent struct {
 func AddParent(m *v2alpha1.CiliumNetworkDriverDeviceManagerConfig, manager string, p Parent) {
 	Enable(m, manager)
 	switch manager {
-	case Macvlan:
+	case devicekind.Macvlan:
 		m.Macvlan.Parents = append(m.Macvlan.Parents,
 			v2alpha1.MacvlanParent{IfName: p.IfName, Mode: p.Mode, Links: LinksPerParent, RDMA: p.RDMA})
-	case Bridge:
+	case devicekind.Bridge:
 		m.Bridge.Parents = append(m.Bridge.Parents,
 			v2alpha1.BridgeParent{IfName: p.IfName, Create: p.Create, Links: LinksPerParent})
-	case IPoIB:
+	case devicekind.IPoIB:
 		m.IPoIB.Parents = append(m.IPoIB.Parents,
 			v2alpha1.IPoIBParent{IfName: p.IfName, Mode: p.Mode, Links: LinksPerParent, RDMA: p.RDMA})
-	case IPvlan:
+	case devicekind.IPvlan:
 		m.IPvlan.Parents = append(m.IPvlan.Parents,
 			v2alpha1.IPvlanParent{IfName: p.IfName, Mode: p.Mode, Links: LinksPerParent, RDMA: p.RDMA})
 	}

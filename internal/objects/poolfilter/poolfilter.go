@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/devicematch"
 )
 
@@ -23,9 +23,7 @@ type Port struct {
 }
 
 // IsParent reports whether pods get subinterfaces or bridge ports of the NIC.
-func (p Port) IsParent() bool {
-	return slices.Contains([]string{blueprint.Macvlan, blueprint.IPvlan, blueprint.IPoIB, blueprint.Bridge}, p.Manager)
-}
+func (p Port) IsParent() bool { return devicekind.Of(p.Manager).HasParent }
 
 // RefusesNetRaw reports whether a pool gives the port's devices only to pods that drop NET_RAW.
 func (p Port) RefusesNetRaw(pool *v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
@@ -36,7 +34,7 @@ func (p Port) RefusesNetRaw(pool *v2alpha1.CiliumNetworkDriverDevicePoolConfig) 
 // Names returns the list in which a filter names the ports of this device manager.
 func (p Port) Names(f *filter) *[]string {
 	switch {
-	case p.Manager == blueprint.SRIOV:
+	case p.Manager == devicekind.SRIOV:
 		return &f.PfNames
 	case p.IsParent():
 		return &f.ParentIfNames
@@ -47,7 +45,7 @@ func (p Port) Names(f *filter) *[]string {
 // Attribute returns an attribute that only the port's devices have among those of its device manager.
 func (p Port) Attribute() (name, value string) {
 	switch {
-	case p.Manager == blueprint.SRIOV:
+	case p.Manager == devicekind.SRIOV:
 		return "pfName", p.NIC
 	case p.NIC == v2alpha1.DefaultParent:
 		return "ifName", p.ParentDevice()
@@ -100,8 +98,8 @@ func (p Port) In(f *filter) Coverage {
 	byHardware := len(f.PciAddrs)+len(f.VendorIDs)+len(f.DeviceIDs)+len(f.Drivers) > 0
 	names := withoutVFs(*p.Names(f))
 	switch {
-	case p.Manager != blueprint.SRIOV && (byPF || len(f.PfNames) > 0),
-		p.Manager == blueprint.Netdev && len(f.ParentIfNames) > 0,
+	case p.Manager != devicekind.SRIOV && (byPF || len(f.PfNames) > 0),
+		p.Manager == devicekind.Netdev && len(f.ParentIfNames) > 0,
 		p.IsParent() && (byHardware || len(f.IfNames) > 0):
 		return Excludes
 	case len(names) == 0 && (byPF || byHardware || len(f.IfNames) > 0):

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 )
 
@@ -61,7 +61,7 @@ func publishesVFs(config *nodeConfig, pool poolConfig) bool {
 }
 
 func mayHaveVFs(pool poolConfig) bool {
-	return poolfilter.Port{Manager: blueprint.SRIOV}.In(pool.Filter) != poolfilter.Excludes
+	return poolfilter.Port{Manager: devicekind.SRIOV}.In(pool.Filter) != poolfilter.Excludes
 }
 
 // Network calls [Network] for the node's pools, and takes into account what happens to the network's VLAN and

@@ -17,7 +17,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 )
@@ -175,7 +175,7 @@ func PoolStatus(config *nodeConfig, name string) v2alpha1.DevicePoolStatus {
 func NICs(config *nodeConfig, matters func(poolfilter.Port) bool) (v Verdict) {
 	for _, pf := range config.Status.PFs {
 		switch {
-		case pf.State == v2alpha1.PFConfigured || !matters(poolfilter.Port{Manager: blueprint.SRIOV, NIC: pf.Name}):
+		case pf.State == v2alpha1.PFConfigured || !matters(poolfilter.Port{Manager: devicekind.SRIOV, NIC: pf.Name}):
 		case isUnfinished(pf):
 			return Verdict{State: Waiting, Cause: Unmet, Detail: pf.Message}
 		default:

@@ -11,7 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 )
@@ -46,22 +46,22 @@ func portsOf(config *nodeConfig) (ports []poolfilter.Port) {
 	m := ptr.Deref(config.Spec.DeviceManagerConfigs, v2alpha1.CiliumNetworkDriverDeviceManagerConfig{})
 	if m.Macvlan != nil && m.Macvlan.Enabled {
 		for _, p := range m.Macvlan.AllParents() {
-			add(blueprint.Macvlan, p.IfName)
+			add(devicekind.Macvlan, p.IfName)
 		}
 	}
 	if m.IPvlan != nil && m.IPvlan.Enabled {
 		for _, p := range m.IPvlan.Parents {
-			add(blueprint.IPvlan, p.IfName)
+			add(devicekind.IPvlan, p.IfName)
 		}
 	}
 	if m.Bridge != nil && m.Bridge.Enabled {
 		for _, p := range m.Bridge.Parents {
-			add(blueprint.Bridge, p.IfName)
+			add(devicekind.Bridge, p.IfName)
 		}
 	}
 	for _, pf := range config.Status.PFs {
 		if pf.VFs > 0 {
-			add(blueprint.SRIOV, pf.Name)
+			add(devicekind.SRIOV, pf.Name)
 		}
 	}
 	return ports

@@ -12,6 +12,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -76,7 +77,7 @@ func (p *parent) newShare(name, owner string) device.Device {
 	return l
 }
 
-func (l *link) hasOwnMAC() bool { return l.manager == types.DeviceManagerTypeMacvlan || l.isPort() }
+func (l *link) hasOwnMAC() bool { return devicekind.Of(l.manager).HasOwnMAC }
 
 // macOf derives a MAC address from the owner. The address is locally administered, so it cannot collide with that of a
 // card.
