@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/devicematch"
+	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 )
 
 // Match reports whether a pool filter selects the device. Every field that the filter sets must match, so an empty
@@ -19,22 +19,36 @@ func (i Info) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool {
 	if f == nil || i.ShareOf != "" || i.PolicyRouted && !f.PolicyRouted {
 		return false
 	}
-	isPFName := func(name string) bool { return isNameOf(name, i.VF.PFName, i.VF.PFAltNames) }
-	isPFAddr := func(addr string) bool { return devicematch.HasPCIAddress([]string{addr}, i.VF.PF.Address) }
-	isName := func(name string) bool { return isNameOf(name, i.KernelIfName, i.AltNames) }
+	applied := *f
+	if i.IgnoresPFNames {
+		applied.PfNames = nil
+	}
+	if i.IgnoresParentIfNames {
+		applied.ParentIfNames = nil
+	}
+	return (len(f.DeviceManagers) == 0 || slices.Contains(f.DeviceManagers, i.Manager.String())) &&
+		Properties(i).Matches(&applied)
+}
+
+// Properties returns what filters know of a device.
+func Properties(i Info) poolfilter.Device {
+	d := poolfilter.Device{
+		Address: i.PCI.Address, Vendor: i.PCI.Vendor, DeviceID: i.PCI.DeviceID, Driver: i.PCI.Driver,
+		PFNames:   append([]string{i.VF.PFName}, i.VF.PFAltNames...),
+		PFAddress: i.VF.PF.Address, PFDeviceID: i.VF.PF.DeviceID, VFIndex: i.VF.Index,
+	}
+	names := append([]string{i.KernelIfName}, i.AltNames...)
 	if i.isDefaultParent {
-		isName = func(name string) bool { return name == v2alpha1.DefaultParent }
+		names = []string{v2alpha1.DefaultParent}
 	}
 	// Only parentIfNames selects a shared NIC by name. A pool that lists ifNames or pfNames expects exclusive devices,
 	// which isolate tenants better than subinterfaces do.
-	return (len(f.DeviceManagers) == 0 || slices.Contains(f.DeviceManagers, i.Manager.String())) &&
-		(len(f.IfNames) == 0 || !i.IsShared() && slices.ContainsFunc(f.IfNames, isName)) &&
-		(len(f.PfNames) == 0 || i.IgnoresPFNames || devicematch.HasVF(f.PfNames, i.VF.Index, isPFName)) &&
-		(len(f.PfPciAddrs) == 0 || devicematch.HasVF(f.PfPciAddrs, i.VF.Index, isPFAddr)) &&
-		(len(f.PfDeviceIDs) == 0 || devicematch.HasPCIID(f.PfDeviceIDs, i.VF.PF.DeviceID)) &&
-		(len(f.ParentIfNames) == 0 || i.IgnoresParentIfNames ||
-			i.IsShared() && slices.ContainsFunc(f.ParentIfNames, isName)) &&
-		i.PCI.matches(f.PciAddrs, f.VendorIDs, f.DeviceIDs, f.Drivers)
+	if i.IsShared() {
+		d.ParentNames = names
+	} else {
+		d.IfNames = names
+	}
+	return d
 }
 
 // IsSelected reports whether a pool selects the device. A program on the node may own a physical NIC that is on
@@ -65,20 +79,9 @@ func WantedBy(i Info, pools func() []v2alpha1.CiliumNetworkDriverDevicePoolConfi
 	return PoolOf(i, pools()).PoolName
 }
 
-// isNameOf compares a name with those of an interface, as ip link does.
-func isNameOf(name, ifName string, altNames []string) bool {
-	return name != "" && name == ifName || slices.Contains(altNames, name)
-}
-
 // SelectedBy reports whether the selector matches this function, which must be a PF.
 func (p PCI) SelectedBy(s v2alpha1.SRIOVPFSelector) bool {
-	return p.matches(s.PciAddrs, s.VendorIDs, s.DeviceIDs, s.Drivers)
-}
-
-// matches reports whether each list is empty or has the function's value.
-func (p PCI) matches(addresses, vendors, deviceIDs, drivers []string) bool {
-	return (len(addresses) == 0 || devicematch.HasPCIAddress(addresses, p.Address)) &&
-		(len(vendors) == 0 || devicematch.HasPCIID(vendors, p.Vendor)) &&
-		(len(deviceIDs) == 0 || devicematch.HasPCIID(deviceIDs, p.DeviceID)) &&
-		(len(drivers) == 0 || devicematch.HasDriver(drivers, p.Driver))
+	return Properties(Info{PCI: p}).Matches(&v2alpha1.CiliumNetworkDriverDeviceFilter{
+		PciAddrs: s.PciAddrs, VendorIDs: s.VendorIDs, DeviceIDs: s.DeviceIDs, Drivers: s.Drivers,
+	})
 }

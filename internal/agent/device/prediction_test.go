@@ -4,6 +4,8 @@
 package device_test
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -11,6 +13,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/netdev"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -21,12 +24,12 @@ type filter = v2alpha1.CiliumNetworkDriverDeviceFilter
 func devicesOn(nic string) (all []device.Info) {
 	alt := []string{"alt-" + nic}
 	hardware := device.PCI{Address: "0000:03:00.0", Vendor: "0x8086", DeviceID: "0x10c9", Driver: "igb"}
-	for _, manager := range []types.DeviceManagerType{
-		types.DeviceManagerTypeMacvlan, types.DeviceManagerTypeIPvlan, types.DeviceManagerTypeIPoIB,
-		types.DeviceManagerTypeBridge, types.DeviceManagerTypeSRIOV, netdev.Type,
-	} {
+	for _, kind := range devicekind.All {
 		i := device.Info{KernelIfName: nic, AltNames: alt}
-		switch i.Manager = manager; manager {
+		i.Manager = types.DeviceManagerType(kind.Name)
+		switch i.Manager {
+		case types.DeviceManagerTypeDummy: // It is on no NIC.
+			continue
 		case types.DeviceManagerTypeSRIOV:
 			i.KernelIfName, i.AltNames, i.PCI, i.IgnoresParentIfNames = nic+"v0", nil, hardware, true
 			i.VF = device.VF{PFName: nic, PFAltNames: alt, PF: hardware}
@@ -40,11 +43,24 @@ func devicesOn(nic string) (all []device.Info) {
 	return all
 }
 
-// allFilters returns each combination of some values of each field.
-func allFilters() []filter {
+func isName(field poolfilter.Field) bool { return strings.HasSuffix(field.Name, "Names") }
+
+// valueOf returns a value that some device on eth0 has.
+func valueOf(t *testing.T, field poolfilter.Field) string {
+	for _, d := range devicesOn("eth0") {
+		if value := field.Value(device.Properties(d)); value != "" {
+			return value
+		}
+	}
+	require.FailNow(t, "no device has a value for "+field.Name, "set it in device.Properties and in devicesOn")
+	return ""
+}
+
+// allFilters returns each combination of some device managers and names, alone and with each other field.
+func allFilters(t *testing.T) []filter {
 	filters := []filter{{}}
-	vary := func(field func(*filter) *[]string, values ...[]string) {
-		for _, f := range filters {
+	vary := func(bases []filter, field func(*filter) *[]string, values ...[]string) {
+		for _, f := range bases {
 			for _, value := range values {
 				*field(&f) = value
 				filters = append(filters, f)
@@ -52,27 +68,48 @@ func allFilters() []filter {
 		}
 	}
 	names := [][]string{{"eth0"}, {"eth1"}, {"eth0", "eth1"}, {"alt-eth0"}}
-	vary(func(f *filter) *[]string { return &f.DeviceManagers }, []string{"sr-iov"}, []string{"netdev"},
+	vary(filters, func(f *filter) *[]string { return &f.DeviceManagers }, []string{"sr-iov"}, []string{"netdev"},
 		[]string{"macvlan"}, []string{"bridge", "ipvlan", "ipoib", "sr-iov"})
-	vary(func(f *filter) *[]string { return &f.PfNames }, append(names, []string{"eth0#0-3"})...)
-	vary(func(f *filter) *[]string { return &f.ParentIfNames }, names...)
-	vary(func(f *filter) *[]string { return &f.IfNames }, names...)
-	vary(func(f *filter) *[]string { return &f.Drivers }, []string{"igb"}, []string{"ice"})
-	vary(func(f *filter) *[]string { return &f.PfDeviceIDs }, []string{"10c9"}, []string{"1593"})
+	vary(filters, func(f *filter) *[]string { return &f.PfNames }, append(names, []string{"eth0#0-3"})...)
+	vary(filters, func(f *filter) *[]string { return &f.ParentIfNames }, names...)
+	vary(filters, func(f *filter) *[]string { return &f.IfNames }, names...)
+	byName := filters
+	for _, field := range poolfilter.Fields {
+		if !isName(field) {
+			vary(byName, field.List, []string{valueOf(t, field)}, []string{"other"})
+		}
+	}
 	return filters
+}
+
+// TestEveryFieldSelects also checks that a field's value is one that the field accepts.
+func TestEveryFieldSelects(t *testing.T) {
+	for _, field := range poolfilter.Fields {
+		selects := func(value string) bool {
+			return slices.ContainsFunc(devicesOn("eth0"), func(d device.Info) bool {
+				return (!d.IgnoresParentIfNames || field.Name != "parentIfNames") && d.Match(field.Only(value))
+			})
+		}
+		require.True(t, selects(valueOf(t, field)), field.Name)
+		require.False(t, selects("other"), field.Name)
+	}
 }
 
 // TestPrediction compares package poolfilter with the agent's rule.
 func TestPrediction(t *testing.T) {
 	own, others, seen := devicesOn("eth0"), devicesOn("eth1"), map[poolfilter.Coverage]map[bool]bool{}
-	for _, f := range allFilters() {
+	for _, f := range allFilters(t) {
 		for k, d := range own {
 			port := poolfilter.Port{Manager: d.Manager.String(), NIC: "eth0"}
 			coverage, matches := port.In(&f), d.Match(&f)
 			// A filter that names a NIC can still narrow its devices.
 			byName := f
 			if len(*port.Names(&f)) > 0 {
-				byName.Drivers, byName.PfDeviceIDs = nil, nil
+				for _, field := range poolfilter.Fields {
+					if !isName(field) {
+						*field.List(&byName) = nil
+					}
+				}
 				if port.Manager == "sr-iov" {
 					byName.IfNames = nil
 				}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/objects/devicematch"
+	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 )
 
 type filter = v2alpha1.CiliumNetworkDriverDeviceFilter
@@ -23,26 +24,15 @@ const (
 
 // overlapOf returns how many of the devices of inner the filter outer selects too.
 func overlapOf(outer, inner filter) overlap {
-	sameText := func(a, b string) bool { return a == b }
-	sameID := func(a, b string) bool { return devicematch.HasPCIID([]string{a}, b) }
-	sameAddress := func(a, b string) bool { return devicematch.HasPCIAddress([]string{a}, b) }
-	sameDriver := func(a, b string) bool { return devicematch.HasDriver([]string{a}, b) }
-	return min(
-		listOverlap(outer.DeviceManagers, inner.DeviceManagers, sameText),
-		listOverlap(outer.IfNames, inner.IfNames, sameText),
-		listOverlap(outer.ParentIfNames, inner.ParentIfNames, sameText),
-		listOverlap(outer.PfNames, inner.PfNames, sameText),
-		listOverlap(outer.PfPciAddrs, inner.PfPciAddrs, sameAddress),
-		listOverlap(outer.PciAddrs, inner.PciAddrs, sameAddress),
-		listOverlap(outer.VendorIDs, inner.VendorIDs, sameID),
-		listOverlap(outer.DeviceIDs, inner.DeviceIDs, sameID),
-		listOverlap(outer.PfDeviceIDs, inner.PfDeviceIDs, sameID),
-		listOverlap(outer.Drivers, inner.Drivers, sameDriver),
-	)
+	least := listOverlap(outer.DeviceManagers, inner.DeviceManagers, slices.Contains)
+	for _, field := range poolfilter.Fields {
+		least = min(least, listOverlap(*field.List(&outer), *field.List(&inner), field.Has))
+	}
+	return least
 }
 
 // listOverlap compares one field of two filters. An empty list selects everything, and a value may have VF ranges.
-func listOverlap(outer, inner []string, same func(a, b string) bool) overlap {
+func listOverlap(outer, inner []string, contains func([]string, string) bool) overlap {
 	switch {
 	case len(outer) == 0:
 		return overlapsAll
@@ -54,7 +44,7 @@ func listOverlap(outer, inner []string, same func(a, b string) bool) overlap {
 		name, wanted := splitVFs(value)
 		var has devicematch.VFs
 		for _, other := range outer {
-			if otherName, vfs := splitVFs(other); same(name, otherName) {
+			if otherName, vfs := splitVFs(other); contains([]string{name}, otherName) {
 				has = append(has, vfs...)
 			}
 		}

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package poolfilter predicts from a pool's filter alone which devices the pool has. The agent's rule is
-// device.Info.Match, and a test there compares the two.
+// Package poolfilter describes the fields of a pool's filter, and predicts from a filter alone which devices the pool
+// has. A test in package device compares the prediction with the agent's decision.
 package poolfilter
 
 import (
@@ -94,15 +94,20 @@ func (p Port) In(f *filter) Coverage {
 	if f == nil || len(f.DeviceManagers) > 0 && !slices.Contains(f.DeviceManagers, p.Manager) {
 		return Excludes
 	}
-	byPF := len(f.PfPciAddrs)+len(f.PfDeviceIDs) > 0
-	byHardware := len(f.PciAddrs)+len(f.VendorIDs)+len(f.DeviceIDs)+len(f.Drivers) > 0
-	names := withoutVFs(*p.Names(f))
-	switch {
-	case p.Manager != devicekind.SRIOV && (byPF || len(f.PfNames) > 0),
-		p.Manager == devicekind.Netdev && len(f.ParentIfNames) > 0,
-		p.IsParent() && (byHardware || len(f.IfNames) > 0):
-		return Excludes
-	case len(names) == 0 && (byPF || byHardware || len(f.IfNames) > 0):
+	narrows := false
+	for _, field := range Fields {
+		switch {
+		case len(*field.List(f)) == 0:
+		case field.scope == ofVFs && p.Manager != devicekind.SRIOV,
+			field.scope == ofParents && p.Manager == devicekind.Netdev, // VFs ignore such a field.
+			field.scope == ofExclusive && p.IsParent():
+			return Excludes
+		case field.scope != ofParents:
+			narrows = true
+		}
+	}
+	switch names := withoutVFs(*p.Names(f)); {
+	case len(names) == 0 && narrows:
 		return MayInclude
 	case len(names) == 0:
 		return Includes

@@ -15,6 +15,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/objects/devicematch"
+	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -153,16 +154,16 @@ func mentions(f *filter, s types.Skipped) bool {
 // unusedValues names the filter's names and addresses that select none of the pool's devices. IDs and drivers are left
 // out, because one filter often lists the IDs and drivers of several kinds of nodes.
 func unusedValues(f *filter, members []device.Info) (notes []string) {
-	for _, field := range filterFields() {
-		if !field.identifies {
+	for _, field := range poolfilter.Fields {
+		if !field.Identifies {
 			continue
 		}
-		unused := slices.DeleteFunc(slices.Clone(*field.list(f)), func(value string) bool {
-			only := field.only(value)
+		unused := slices.DeleteFunc(slices.Clone(*field.List(f)), func(value string) bool {
+			only := field.Only(value)
 			return slices.ContainsFunc(members, func(i device.Info) bool { return i.Match(only) })
 		})
 		if len(unused) > 0 {
-			notes = append(notes, fmt.Sprintf("%s: no device of the pool matches %s", field.name, abbreviate(unused)))
+			notes = append(notes, fmt.Sprintf("%s: no device of the pool matches %s", field.Name, abbreviate(unused)))
 		}
 	}
 	return notes

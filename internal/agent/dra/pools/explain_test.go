@@ -5,7 +5,6 @@ package pools
 
 import (
 	"fmt"
-	"reflect"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -112,16 +111,4 @@ func TestExplainSettings(t *testing.T) {
 	}, Explain(configs, node))
 	node.Taints = false
 	require.Contains(t, Explain(configs, node)["a"], "faultEffect: NoExecute evicts no pod")
-}
-
-// A new list of the filter needs an entry in filterFields, or a pool that it empties gets no explanation.
-func TestEveryFilterListIsExplained(t *testing.T) {
-	f := filter{DeviceManagers: []string{"x"}, PolicyRouted: true}
-	for _, field := range filterFields() {
-		*field.list(&f) = []string{"x"}
-	}
-	value := reflect.ValueOf(f)
-	for i := range value.NumField() {
-		require.False(t, value.Field(i).IsZero(), value.Type().Field(i).Name)
-	}
 }

@@ -12,62 +12,11 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/objects/devicematch"
+	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
 type filter = v2alpha1.CiliumNetworkDriverDeviceFilter
-
-// filterField describes one list of a filter. [device.Info.Match] alone decides what matches.
-type filterField struct {
-	name string
-	list func(*filter) *[]string
-	// value returns what the list would have to contain to match the device.
-	value func(device.Info) string
-	// identifies is true if a value identifies a particular device rather than a type of hardware.
-	identifies bool
-}
-
-func filterFields() []filterField {
-	nameIf := func(shared bool) func(device.Info) string {
-		return func(i device.Info) string {
-			if i.IsShared() != shared {
-				return ""
-			}
-			return i.KernelIfName
-		}
-	}
-	withIndex := func(pf string, i device.Info) string {
-		if pf == "" {
-			return ""
-		}
-		return fmt.Sprintf("%s#%d", pf, i.VF.Index)
-	}
-	return []filterField{
-		{"ifNames", func(f *filter) *[]string { return &f.IfNames }, nameIf(false), true},
-		{"pfNames", func(f *filter) *[]string { return &f.PfNames },
-			func(i device.Info) string { return withIndex(i.VF.PFName, i) }, true},
-		{"pfPciAddrs", func(f *filter) *[]string { return &f.PfPciAddrs },
-			func(i device.Info) string { return withIndex(i.VF.PF.Address, i) }, true},
-		{"pfDeviceIDs", func(f *filter) *[]string { return &f.PfDeviceIDs },
-			func(i device.Info) string { return i.VF.PF.DeviceID }, false},
-		{"parentIfNames", func(f *filter) *[]string { return &f.ParentIfNames }, nameIf(true), true},
-		{"pciAddrs", func(f *filter) *[]string { return &f.PciAddrs },
-			func(i device.Info) string { return i.PCI.Address }, true},
-		{"vendorIDs", func(f *filter) *[]string { return &f.VendorIDs },
-			func(i device.Info) string { return i.PCI.Vendor }, false},
-		{"deviceIDs", func(f *filter) *[]string { return &f.DeviceIDs },
-			func(i device.Info) string { return i.PCI.DeviceID }, false},
-		{"drivers", func(f *filter) *[]string { return &f.Drivers },
-			func(i device.Info) string { return i.PCI.Driver }, false},
-	}
-}
-
-// only returns a filter that tests nothing but this field.
-func (field filterField) only(values ...string) *filter {
-	f := &filter{PolicyRouted: true}
-	*field.list(f) = values
-	return f
-}
 
 // miss describes how a device differs from a filter.
 type miss struct {
@@ -105,17 +54,17 @@ func missOf(f *filter, i device.Info) miss {
 	m := miss{device: i.Name}
 	// The most common mistake is to describe the PF instead of its VFs.
 	pf := device.Info{KernelIfName: i.VF.PFName, AltNames: i.VF.PFAltNames, PCI: i.VF.PF}
-	for _, field := range filterFields() {
-		values := *field.list(f)
-		only := field.only(values...)
+	for _, field := range poolfilter.Fields {
+		values := *field.List(f)
+		only := field.Only(values...)
 		if len(values) == 0 || i.Match(only) {
 			continue
 		}
-		value := field.value(i)
-		cause := fmt.Sprintf("%s has %s and the device has %s", field.name, abbreviate(values), cmp.Or(value, "none"))
+		value := field.Value(device.Properties(i))
+		cause := fmt.Sprintf("%s has %s and the device has %s", field.Name, abbreviate(values), cmp.Or(value, "none"))
 		if pf.Match(only) {
 			cause += fmt.Sprintf(" (%s belongs to its PF, so select a PF with pfNames, pfPciAddrs or pfDeviceIDs)",
-				field.value(pf))
+				field.Value(device.Properties(pf)))
 		} else {
 			m.unrelated++
 		}
