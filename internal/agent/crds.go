@@ -57,7 +57,8 @@ func (a *Agent) followCRDs(ctx context.Context, watch *statedb.WatchSet) {
 	a.outdated = a.warnOnce(a.outdated, nodestatus.ReasonOutdatedCRD, crdschema.Outdated(state))
 	earlier := a.foreign
 	if a.foreign = a.warnOnce(earlier, nodestatus.ReasonForeignCRD, state.Problem); a.foreign != nil && a.foreign != earlier {
-		if a.startFromLast("the CRDs are not usable"); a.session == nil {
+		a.startFromLast("the CRDs are not usable")
+		if a.session == nil {
 			a.serveExisting(ctx, v2alpha1.DefaultDriverName)
 		}
 	}

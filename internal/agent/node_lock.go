@@ -40,7 +40,8 @@ func newNodeLock(j *journal.Journal) *nodeLock {
 func (a *Agent) holdLock(ctx context.Context, health cell.Health) error {
 	l := a.lock
 	unlock, err := l.journal.Lock(ctx, func(problem string) {
-		if l.problem.Set(problem); problem != "" {
+		l.problem.Set(problem)
+		if problem != "" {
 			a.reportIdle(health, problem)
 		}
 	})

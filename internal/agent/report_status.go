@@ -48,7 +48,8 @@ func (a *Agent) report(watch *statedb.WatchSet, health cell.Health) {
 	}
 	// A tenant's volume can be the mount, so this does not make the node Degraded.
 	foreignMounts, mountsChanged := a.foreignMounts.Get()
-	if watch.Add(mountsChanged); foreignMounts != "" {
+	watch.Add(mountsChanged)
+	if foreignMounts != "" {
 		v.Notices = append(v.Notices, nodestatus.Problem{Reason: nodestatus.ReasonForeignMount, Message: foreignMounts})
 	}
 	switch {
@@ -103,7 +104,8 @@ func (a *Agent) view(watch *statedb.WatchSet) nodestatus.View {
 	var pending []types.DeviceManagerType
 	for _, manager := range a.session.managers {
 		isPending, changed := manager.isPending()
-		if watch.Add(changed); isPending {
+		watch.Add(changed)
+		if isPending {
 			pending = append(pending, manager.Type)
 		}
 	}

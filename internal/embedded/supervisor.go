@@ -97,7 +97,8 @@ func (s *supervisor) run(ctx context.Context, module cell.Health) error {
 			s.fail(fmt.Errorf("the network driver cannot start: %w", err))
 		}
 	}
-	if s.watch(ctx, module); s.failed.Err() == nil {
+	s.watch(ctx, module)
+	if s.failed.Err() == nil {
 		stopping, cancel := context.WithTimeout(context.Background(), stopPatience)
 		defer cancel()
 		s.hooks.stop(stopping)

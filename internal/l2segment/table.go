@@ -57,7 +57,8 @@ func (t *Table) Set(node string, pfs map[string][]string) (changed bool) {
 		return false
 	}
 	for p, key := range before {
-		if delete(t.sharing[key], p); len(t.sharing[key]) == 0 {
+		delete(t.sharing[key], p)
+		if len(t.sharing[key]) == 0 {
 			delete(t.sharing, key)
 		}
 		changed = t.relink(key, p) || changed

@@ -54,7 +54,8 @@ func (c *call) release(ctx context.Context, host *nic.Place, r *record) error {
 		problem = errors.Join(problem, fmt.Errorf("another link is called %s", r.State.Name))
 	}
 	if problem != nil {
-		if r.Refusals++; r.Refusals < maxRefusals {
+		r.Refusals++
+		if r.Refusals < maxRefusals {
 			return errors.Join(errorf(types.ErrTryAgainLater,
 				"NIC %s is on the host as %s, but is not fully restored: %w", r.NIC, name, problem),
 				c.store.save(r))

@@ -200,7 +200,8 @@ func (b *bench) ready(ctx context.Context, names ...string) error {
 			if !slices.Contains(names, p.Name) || p.Status.Phase == corev1.PodRunning && ready {
 				continue
 			}
-			if waiting++; waiting == 1 {
+			waiting++
+			if waiting == 1 {
 				first = p
 			}
 		}

@@ -154,7 +154,8 @@ func (f *failedVFs) record(vf string, failed bool) {
 	if f.counts == nil {
 		f.counts = map[string]int{}
 	}
-	if f.counts[vf]++; !failed {
+	f.counts[vf]++
+	if !failed {
 		delete(f.counts, vf)
 	}
 }

@@ -37,7 +37,8 @@ func (d *declines) allow(network string, host net.HardwareAddr) bool {
 	var total, forHost int
 	for _, old := range d.recent {
 		if old.network == network {
-			if total++; old.mac == host.String() {
+			total++
+			if old.mac == host.String() {
 				forHost++
 			}
 		}

@@ -155,7 +155,8 @@ func (a *allocation) allocateInSubnet(ctx context.Context, subnet types.Subnet) 
 		if ok, err := try(blockOf(addr)); ok || err != nil {
 			return err
 		}
-		if draw++; draw == maxDraws {
+		draw++
+		if draw == maxDraws {
 			break
 		}
 	}

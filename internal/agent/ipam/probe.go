@@ -55,7 +55,8 @@ func (a *allocation) probe(ctx context.Context, subnet types.Subnet, seed string
 				a.crowded.add(a.row.Config.Network, subnet.Prefix)
 			}
 		}
-		if left--; left == 0 {
+		left--
+		if left == 0 {
 			break
 		}
 	}

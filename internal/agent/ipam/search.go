@@ -57,7 +57,8 @@ func (a *allocation) trySpares(ctx context.Context, subnet types.Subnet) (bool, 
 			a.gotSpare = ok
 			return ok, err
 		}
-		if stale++; stale == maxStaleSpares {
+		stale++
+		if stale == maxStaleSpares {
 			a.spares.discard(key)
 			break
 		}
@@ -92,7 +93,8 @@ func (k *Keeper) searchSpares(ctx context.Context, key networkSubnet, subnet typ
 	defer cancel()
 	left := maxProbes
 	for addr := range draws(subnet.Addresses, seed) {
-		if left--; left < 0 || !k.spares.isShort(key) {
+		left--
+		if left < 0 || !k.spares.isShort(key) {
 			break
 		}
 		if k.spares.beginList(key) {
@@ -107,7 +109,8 @@ func (k *Keeper) searchSpares(ctx context.Context, key networkSubnet, subnet typ
 		if err != nil && !apierrors.IsNotFound(err) {
 			return err
 		}
-		if k.spares.noteRead(key, err != nil); err != nil {
+		k.spares.noteRead(key, err != nil)
+		if err != nil {
 			k.spares.add(key, addr)
 		}
 	}

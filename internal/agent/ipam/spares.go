@@ -92,7 +92,10 @@ func (s *spares) noteRead(key networkSubnet, isFree bool) {
 	s.with(key, func(k *stock) {
 		if !isFree {
 			k.misses, k.hits = k.misses+1, 0
-		} else if k.hits++; k.hits >= crowdedAfter {
+			return
+		}
+		k.hits++
+		if k.hits >= crowdedAfter {
 			k.misses, k.wanted = 0, 0
 		}
 	})

@@ -85,7 +85,8 @@ func (u *update) planGateways(pod *nic.Place, lister *routeLister, given []*netl
 		if l.Attrs().Group != gatewayGroup || !slices.ContainsFunc(given, isOwn) {
 			continue
 		}
-		if examined++; examined > maxLinks || len(rules) >= maxGatewayRules {
+		examined++
+		if examined > maxLinks || len(rules) >= maxGatewayRules {
 			break
 		}
 		own := slices.DeleteFunc(slices.Clone(given), func(r *netlink.Rule) bool { return !isOwn(r) })

@@ -124,7 +124,8 @@ func (h Host) Restore(ctx context.Context, link netlink.Link, c *Config, setting
 	err := h.Place.RestoreSettings(link, settings)
 	warn("qdiscs", c.addQdiscs(conn, index))
 	if len(c.Nexthops) > 0 {
-		if awaitCarrier(ctx, conn, index, nexthopCarrierTimeout); ctx.Err() != nil {
+		awaitCarrier(ctx, conn, index, nexthopCarrierTimeout)
+		if ctx.Err() != nil {
 			return errors.Join(err, fmt.Errorf("wait for the carrier, which nexthop objects need: %w", ctx.Err()))
 		}
 	}

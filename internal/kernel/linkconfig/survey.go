@@ -119,7 +119,8 @@ func (f Findings) surveyNexthops(all nexthops, sysctlRoot string) {
 	// Without this mode, routes do not show their links, so even the node's default route would go unnoticed.
 	compatible, _ := readValue(filepath.Join(sysctlRoot, "ipv4/nexthop_compat_mode"))
 	for _, id := range slices.Sorted(maps.Keys(all)) {
-		switch f.Entries[all.linkOf(id)]++; {
+		f.Entries[all.linkOf(id)]++
+		switch {
 		case compatible == "0":
 			f.lose(all.linkOf(id), "has the nexthop object %d while the sysctl nexthop_compat_mode is 0", id)
 		case all[id].has(unix.NHA_ENCAP):

@@ -213,7 +213,8 @@ func (c *converter) addOwnPool(a *attachment) {
 	if len(c.ownPools) == maxPools {
 		p.source.failf("it needs its own pool on every node, and a node has at most %d", maxPools)
 	}
-	if c.addPools(p); !p.source.failed() {
+	c.addPools(p)
+	if !p.source.failed() {
 		c.ownPools = append(c.ownPools, p)
 	}
 }

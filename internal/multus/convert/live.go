@@ -61,7 +61,8 @@ func newDefinition(
 	a := d.attachment
 	a.sharesSubnets = sharesSubnets
 	pools := d.chooseClass(classes)
-	if c.completeAttachments(); a.source.failed() {
+	c.completeAttachments()
+	if a.source.failed() {
 		return nil, errors.New(a.source.failure)
 	}
 	if a.needsNetwork() {

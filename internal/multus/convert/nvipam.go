@@ -35,7 +35,8 @@ func (c *converter) unusedNVPools() (attachments []*attachment) {
 		}
 		a := &attachment{source: pool.source, name: types.NamespacedName{Name: name.name}, addressing: pool.addressing}
 		a.ipam, a.spec.NamespaceSelector = ipamNVIDIA, &v2alpha1.LabelSelector{}
-		if a.completeAddressing(); len(c.attachments) > 0 || c.NamespaceIsolation || len(a.cni.Routes) > 0 {
+		a.completeAddressing()
+		if len(c.attachments) > 0 || c.NamespaceIsolation || len(a.cni.Routes) > 0 {
 			// A network for all pools could conflict with the others.
 			a.source.failf("no network of the input names this pool; include the one that does, or leave the pool out")
 		}
@@ -70,7 +71,8 @@ func readNVSubnet(spec *fields, key string) (*nvPool, *subnet) {
 		}
 		s.excluded.AddRange(r)
 	}
-	if pool.readRoutes(spec); spec.flag("defaultGateway") {
+	pool.readRoutes(spec)
+	if spec.flag("defaultGateway") {
 		pool.addDefaultRoute(s.cidr.Addr(), netip.Addr{}, spec)
 	}
 	return pool, s

@@ -110,7 +110,8 @@ func (p *pool) addTo(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, name stri
 	config := v2alpha1.CiliumNetworkDriverDevicePoolConfig{PoolName: name, Filter: &p.filter, AllowVFIO: p.allowsVFIO}
 	m, parents := spec.DeviceManagerConfigs, p.filter.ParentIfNames
 	for _, manager := range p.filter.DeviceManagers {
-		switch blueprint.Enable(m, manager); {
+		blueprint.Enable(m, manager)
+		switch {
 		case manager == devicekind.SRIOV:
 			p.addPFs(m.SRIOV)
 		case devicekind.Of(manager).HasParent:

@@ -41,7 +41,8 @@ func (c *converter) summarize(result *Result, checker PodChecker) {
 	}
 	var unchanged, changed, doubtful, stopped verdict
 	for _, w := range c.workloads {
-		if c.judge(w); w.failure == "" && checker != nil {
+		c.judge(w)
+		if w.failure == "" && checker != nil {
 			warnings, err := checker.Check(w.pod)
 			if err != nil {
 				w.failf("%v", err)

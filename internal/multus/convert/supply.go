@@ -68,7 +68,8 @@ func (c *converter) assess(s supply, pools []namedPool, sriov *v2alpha1.SRIOVDev
 		if len(c.nodes) > 0 && !slices.ContainsFunc(c.nodes, hasLabelsOfPool) {
 			found = worse(found, shortage{mayBeEmpty, "no Node of the input has the labels " + labels.Set(p.nodes).String()})
 		}
-		if s.add(c.resources[p.resourceKey], found); found.risk != noRisk {
+		s.add(c.resources[p.resourceKey], found)
+		if found.risk != noRisk {
 			p.source.remarkf("%s", found.cause)
 		}
 	}

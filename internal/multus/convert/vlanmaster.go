@@ -24,7 +24,8 @@ import (
 func (c *converter) chooseVLANForms() {
 	unused := sets.New(c.KeepMasters...)
 	for _, a := range c.attachments {
-		switch unused.Delete(cmp.Or(a.vlanMaster, a.parent())); {
+		unused.Delete(cmp.Or(a.vlanMaster, a.parent()))
+		switch {
 		case a.vlanMaster == "":
 		case slices.Contains(c.KeepMasters, a.vlanMaster):
 			a.keepVLANInterface("of --keep-master")

@@ -145,7 +145,8 @@ func portsOf(
 			for _, name := range slices.Sorted(maps.Keys(byInterface)) {
 				p := &port{segment: segment}
 				p.Node, p.Interface = node.Name, name
-				if p.findCandidates(byInterface[name]); !hasSubnetFor(segment, node.Labels) {
+				p.findCandidates(byInterface[name])
+				if !hasSubnetFor(segment, node.Labels) {
 					p.skip("no subnet selects the node")
 				}
 				ports = append(ports, p)

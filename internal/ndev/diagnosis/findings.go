@@ -47,7 +47,8 @@ const (
 // find follows the pod's path, and reports each step that fails for a reason of its own. It leaves out what is a mere
 // consequence of an earlier failure, so the first finding is the cause for which the pod waits.
 func (t *diagnoser) find() {
-	if t.checkTermination(); len(t.Missing) == 0 {
+	t.checkTermination()
+	if len(t.Missing) == 0 {
 		t.checkRequest()
 		t.checkClasses()
 		t.checkSearch()
@@ -69,7 +70,8 @@ func (t *diagnoser) checkStart() {
 		return
 	}
 	for _, step := range []func(){t.checkPrepare, t.checkAttach, t.checkSandbox, t.checkContainers} {
-		if step(); len(t.Missing) > 0 {
+		step()
+		if len(t.Missing) > 0 {
 			return
 		}
 	}

@@ -118,7 +118,8 @@ func (t *diagnoser) checkAttach() {
 func (t *diagnoser) checkFailed(state *ClaimState, d *inventory.Device) {
 	// The agent gives up all devices of a pod if one fails.
 	if p := problem.Parse(d.Use.Message); d.State == "Failed" && p.Reason != problem.OtherDeviceFailed {
-		if t.checkLink(d); len(t.Missing) == 0 {
+		t.checkLink(d)
+		if len(t.Missing) == 0 {
 			t.advise(seeNotUp, "the agent on "+d.Node+" cannot attach the device", t.explain(state, p))
 		}
 	}
@@ -135,13 +136,15 @@ func (t *diagnoser) checkLink(d *inventory.Device) {
 }
 
 func (t *diagnoser) checkWaiting(state *ClaimState, d *inventory.Device) {
-	if t.checkLink(d); len(t.Missing) > 0 {
+	t.checkLink(d)
+	if len(t.Missing) > 0 {
 		return
 	}
 	// During an attach, earlier failures are over, and the closed gate is a mere consequence.
 	p := problem.Parse(d.Use.Message)
 	if p.Reason != problem.Attaching {
-		if t.checkFailedStart(state, d); len(t.Missing) > 0 {
+		t.checkFailedStart(state, d)
+		if len(t.Missing) > 0 {
 			return
 		}
 	}

@@ -66,7 +66,8 @@ func (s *survey) readNodes(ctx context.Context) {
 		return
 	}
 	for _, e := range s.networks {
-		if e.judgeNodes(); len(e.Nodes) == 0 && e.spec.DeviceClass != nil && !e.blocked {
+		e.judgeNodes()
+		if len(e.Nodes) == 0 && e.spec.DeviceClass != nil && !e.blocked {
 			e.Trouble = cmp.Or(supply.UnmetField(e.object, configs...), e.Trouble)
 		}
 	}

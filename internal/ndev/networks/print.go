@@ -117,7 +117,8 @@ func (d *Description) Print(w io.Writer, wide bool) error {
 	pods, nodes := d.counts()
 	p.row()
 	p.row("Ready nodes: " + nodes)
-	if p.nodes(d.Nodes); d.NodeCount != nil && d.NodeCount.All == 0 {
+	p.nodes(d.Nodes)
+	if d.NodeCount != nil && d.NodeCount.All == 0 {
 		p.row(`  No node has a pool for the network. Compare its pools and its class with "kubectl get ndnc -o wide".`)
 	}
 	p.row()

@@ -138,7 +138,8 @@ func (s *survey) run(ctx context.Context) error {
 		return fmt.Errorf("there is no network %q; the networks are: %s%s", s.only,
 			cmp.Or(advice.Similar(s.only, others), "none"), s.podsOfDeleted(ctx))
 	}
-	if s.readPods(ctx); len(s.networks) == 0 {
+	s.readPods(ctx)
+	if len(s.networks) == 0 {
 		return s.hidden
 	}
 	return nil

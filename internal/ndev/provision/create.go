@@ -98,7 +98,8 @@ func stripForGit(object *unstructured.Unstructured) {
 	maps.DeleteFunc(annotations, func(key, _ string) bool {
 		return key == corev1.LastAppliedConfigAnnotation || strings.HasPrefix(key, path.Dir(createdAnnotation)+"/")
 	})
-	if object.SetAnnotations(annotations); len(annotations) == 0 {
+	object.SetAnnotations(annotations)
+	if len(annotations) == 0 {
 		object.SetAnnotations(nil)
 	}
 }

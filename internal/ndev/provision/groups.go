@@ -89,7 +89,8 @@ func (c *config) encodeGroups(object *unstructured.Unstructured) error {
 		}
 	}
 	writeAnnotation(object, groupUsesAnnotation, uses)
-	if unstructured.RemoveNestedField(object.Object, "spec", "nodeGroups"); len(list) == 0 {
+	unstructured.RemoveNestedField(object.Object, "spec", "nodeGroups")
+	if len(list) == 0 {
 		return nil
 	}
 	return unstructured.SetNestedSlice(object.Object, list, "spec", "nodeGroups")

@@ -99,7 +99,8 @@ func (l *layer) removePool(name, network string, whole bool) {
 	if pool == nil {
 		return
 	}
-	if delete(pool.Attributes, attributeOf(network)); len(pool.Attributes) == 0 {
+	delete(pool.Attributes, attributeOf(network))
+	if len(pool.Attributes) == 0 {
 		pool.Attributes = nil
 	}
 	// The entry of a patch may have had only the attribute.

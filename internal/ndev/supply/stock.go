@@ -135,7 +135,8 @@ func (c *Counter) Add(ctx context.Context, slice *resourceapi.ResourceSlice, tak
 		case tainted:
 			s.Tainted, s.Taint = s.Tainted+1, cmp.Or(s.Taint, taint)
 		default:
-			if s.Free++; s.Free > 1 && !isPF && Attribute(d, "pfName") != "" {
+			s.Free++
+			if s.Free > 1 && !isPF && Attribute(d, "pfName") != "" {
 				s.PoolsOfVFs = withName(s.PoolsOfVFs, pool)
 			}
 		}

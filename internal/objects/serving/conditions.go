@@ -54,7 +54,8 @@ type nodeVerdict struct {
 
 // Add counts a node.
 func (t *Tally) Add(node string, v Verdict) {
-	if t.counts[v.State]++; t.counts[v.State] == 1 || node < t.first[v.State].node {
+	t.counts[v.State]++
+	if t.counts[v.State] == 1 || node < t.first[v.State].node {
 		t.first[v.State] = nodeVerdict{node, v}
 	}
 	if v.Warning != "" && (t.warned.node == "" || node < t.warned.node) {

@@ -55,7 +55,8 @@ func (n *Node) set(vf int, kind Setting, uses map[Setting]bool, change func(*Ent
 		}
 		f.macWasSet = f.macWasSet || kind == MAC
 		before := f.entry
-		if change(&f.entry); f.entry != before && slices.Contains(n.Card.Restarts, kind) {
+		change(&f.entry)
+		if f.entry != before && slices.Contains(n.Card.Restarts, kind) {
 			f.busyUntil = time.Now().Add(n.Card.RestartTime)
 		}
 		return nil

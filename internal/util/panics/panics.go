@@ -95,7 +95,8 @@ func fromKubernetes(ctx context.Context, value any, host []func(context.Context,
 		return
 	}
 	p := Panic{Value: value, Stack: string(debug.Stack()), Survived: callers[0] != repanics}
-	if (*handler.Load())(p); !p.Survived {
+	(*handler.Load())(p)
+	if !p.Survived {
 		select {}
 	}
 }

@@ -152,7 +152,8 @@ func (s *store) put(name cache.ObjectName, entries []entry) {
 	if slices.Equal(s.byObject[name], entries) {
 		return
 	}
-	if delete(s.byObject, name); len(entries) > 0 {
+	delete(s.byObject, name)
+	if len(entries) > 0 {
 		s.byObject[name] = entries
 	}
 	s.changed.Notify()

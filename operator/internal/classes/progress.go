@@ -110,10 +110,12 @@ func (p *progress) setTemplate(namespace string, isAdmitted bool, err error) (ch
 	defer p.mu.Unlock()
 	before, wasPending := p.obstacles[namespace], p.pending.Has(namespace)
 	hadNone := len(p.admitted) == 0
-	if p.admitted.Delete(namespace); isAdmitted {
+	p.admitted.Delete(namespace)
+	if isAdmitted {
 		p.admitted.Insert(namespace)
 	}
-	if delete(p.obstacles, namespace); err != nil {
+	delete(p.obstacles, namespace)
+	if err != nil {
 		p.obstacles[namespace] = truncate.UTF8(err.Error(), v2alpha1.MaxReasonLength/2)
 	}
 	if len(p.pending.Delete(namespace)) > 0 {

@@ -115,7 +115,8 @@ func (x *Index) setNode(name string, o client.Object) (changed []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	before, now := x.nodes[name], serving.Node{}
-	if delete(x.nodes, name); o != nil {
+	delete(x.nodes, name)
+	if o != nil {
 		now = o.(*nodeconfigs.NodeConfig).Verdicts
 		x.nodes[name] = now
 	}
@@ -134,7 +135,8 @@ func (x *Index) setConfig(name string, o client.Object) (changed []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	before, now := cmp.Or(x.configs[name], &clusterConfig{}), &clusterConfig{}
-	if delete(x.configs, name); o != nil && o.GetDeletionTimestamp() == nil {
+	delete(x.configs, name)
+	if o != nil && o.GetDeletionTimestamp() == nil {
 		now = summarize(o)
 		x.configs[name] = now
 	}

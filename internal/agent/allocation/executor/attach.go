@@ -159,7 +159,8 @@ func (e *Executor) moveIn(ctx context.Context, m *move, s Sandbox) {
 				fmt.Errorf("take the link out of the pod's former sandbox %s: %w", former.SandboxID, err))
 			return
 		}
-		if e.verifyBeforeMove(ctx, []*move{m}); m.err != nil {
+		e.verifyBeforeMove(ctx, []*move{m})
+		if m.err != nil {
 			return
 		}
 	}
@@ -182,7 +183,8 @@ func (e *Executor) moveIn(ctx context.Context, m *move, s Sandbox) {
 		}
 	}
 	if errors.Is(err, podnet.ErrLinkGone) || errors.Is(err, podnet.ErrLinkReplaced) {
-		if e.verifyBeforeMove(ctx, []*move{m}); m.err != nil {
+		e.verifyBeforeMove(ctx, []*move{m})
+		if m.err != nil {
 			return
 		}
 		attachment, err = e.attachLink(ctx, m, s, config)

@@ -86,7 +86,8 @@ func (e *Executor) awaitServer(ctx context.Context, m *move) error {
 // device did not return. The kernel then returns it when it deletes the namespace.
 func (e *Executor) outsidePod(ctx context.Context, m *move, use func()) error {
 	return e.deps.Interfaces.InTemporaryNetNS(func(netns string) (err error) {
-		if e.verifyBeforeMove(ctx, []*move{m}); m.err == nil {
+		e.verifyBeforeMove(ctx, []*move{m})
+		if m.err == nil {
 			e.moveIn(ctx, m, Sandbox{NetNS: netns})
 		}
 		if err, m.err = m.err, nil; err != nil {

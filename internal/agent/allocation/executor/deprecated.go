@@ -30,7 +30,8 @@ func (e *Executor) FollowInterfaces(ctx context.Context, wanted func(*tables.DRA
 			if i.Link() == nil || i.Config().Joined == nil || !wanted(i.Row()) {
 				continue
 			}
-			if delete(ended, i.Revision()); followed[i.Revision()] == nil {
+			delete(ended, i.Revision())
+			if followed[i.Revision()] == nil {
 				ctx, cancel := context.WithCancel(ctx)
 				followed[i.Revision()] = cancel
 				running.Go(panics.Guard(func() { work(ctx, i.Row()) }))

@@ -34,7 +34,8 @@ func (f *Files) OpenEarly(g Gate) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.findHook(); f.hookErr != nil {
+	f.findHook()
+	if f.hookErr != nil {
 		return f.hookErr
 	}
 	if err := f.files.Remove(string(g.Claim), f.hookFile(g.Claim, nil), f.specFile(g.Claim, nil)); err != nil {

@@ -18,7 +18,8 @@ import (
 
 // uplinkFaults returns why no uplink passes the port's frames. [bridgeFault] reports those that are down.
 func (o observedPort) uplinkFaults() (faults []types.Fault, _ error) {
-	if o.rememberUplink(o.uplinks); len(o.uplinks) == 0 {
+	o.rememberUplink(o.uplinks)
+	if len(o.uplinks) == 0 {
 		return o.lostUplinkFaults()
 	}
 	for _, uplink := range o.uplinks {

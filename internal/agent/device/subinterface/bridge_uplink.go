@@ -61,7 +61,8 @@ func (u *lastUplinks) set(bridge, name string) error {
 	if known, isKnown := u.known[bridge]; isKnown && known == name {
 		return nil
 	}
-	switch u.keep(bridge, name); {
+	u.keep(bridge, name)
+	switch {
 	case u.dir == "":
 		return nil
 	case name == "":

@@ -60,7 +60,8 @@ func (m *Manager) watch(ctx context.Context, notify func()) error {
 	links := &m.kernel.state.links
 	defer links.outdate(false)
 	return rtlink.Subscribe(ctx, m.kernel.netns, func() { links.outdate(true); notify() }, func(l netlink.Link) {
-		if links.outdate(true); isParent(l, m.resolvedParents()) || m.kernel.isForBridges() && isUplink(l) {
+		links.outdate(true)
+		if isParent(l, m.resolvedParents()) || m.kernel.isForBridges() && isUplink(l) {
 			notify()
 		}
 	})

@@ -102,7 +102,8 @@ func (g *guard) setPassed(name string, revision int) {
 func (g *guard) forget(name string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if delete(g.passed, name); len(g.passed) == 0 {
+	delete(g.passed, name)
+	if len(g.passed) == 0 {
 		g.stopListening()
 	}
 }

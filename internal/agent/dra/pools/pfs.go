@@ -181,7 +181,8 @@ func (u Use) PFHealth(pool, name string, vfs ...string) *tables.DeviceHealth {
 			continue
 		}
 		if vfs = append(slices.Clip(vfs), row.DeviceName); !row.Releasing {
-			if users++; u.hasWorkingPeer(row) {
+			users++
+			if u.hasWorkingPeer(row) {
 				bonded++
 			}
 		}

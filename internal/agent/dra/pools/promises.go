@@ -82,7 +82,8 @@ func (p *Promises) end(matches func(Promise) bool) {
 	defer p.mu.Unlock()
 	before, _ := p.current.Get()
 	after := maps.Clone(before)
-	if maps.DeleteFunc(after, func(_ string, promise Promise) bool { return matches(promise) }); len(after) < len(before) {
+	maps.DeleteFunc(after, func(_ string, promise Promise) bool { return matches(promise) })
+	if len(after) < len(before) {
 		p.current.Set(after)
 	}
 }

@@ -120,7 +120,8 @@ func (p *placer) reset() {
 	}
 	requested := make(sets.Set[*template], len(p.requests))
 	for _, r := range p.requests {
-		if requested.Insert(r.previous); r.holds {
+		requested.Insert(r.previous)
+		if r.holds {
 			p.slotOf[r.current].holders = append(p.slotOf[r.current].holders, r)
 		}
 	}

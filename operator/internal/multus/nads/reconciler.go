@@ -223,7 +223,8 @@ func (r *reconciler) replaceTemplate(ctx context.Context, present, wanted *templ
 	}
 	wanted = wanted.DeepCopy()
 	err := r.writer.Create(ctx, wanted)
-	if r.recentTemplates.add(wanted, err); err != nil {
+	r.recentTemplates.add(wanted, err)
+	if err != nil {
 		return fmt.Errorf("create its ResourceClaimTemplate: %w", err)
 	}
 	return nil

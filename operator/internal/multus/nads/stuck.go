@@ -67,7 +67,8 @@ func (p *placer) firstToGiveWay(stuck sets.Set[string]) (first *request) {
 		if !stuck.Has(r.key.Namespace) || r.refusal != nil || r.slot == nil || r.slot.wanted == r.slot.present {
 			continue
 		}
-		if written.Insert(r.slot); first == nil && r.needsCurrent() && isLive(r.previous) {
+		written.Insert(r.slot)
+		if first == nil && r.needsCurrent() && isLive(r.previous) {
 			first = r
 		}
 	}

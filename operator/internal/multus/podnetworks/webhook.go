@@ -114,7 +114,8 @@ func (m mutator) mutate(ctx context.Context, pod *corev1.Pod, namespace string) 
 	if err := errors.Join(assignResourceDevices(pod, p.Replaced), p.RemoveReplaced(pod)); err != nil {
 		return plan.Plan{}, err
 	}
-	if removeRepeatedNetInfo(pod); !m.omitsNetInfo {
+	removeRepeatedNetInfo(pod)
+	if !m.omitsNetInfo {
 		addNetInfo(pod, p)
 	}
 	admit(pod, p.Claims, pod.Spec.NodeName != "" && m.canBypassScheduler(ctx, pod, p.Claims))
@@ -125,7 +126,8 @@ func (m mutator) mutate(ctx context.Context, pod *corev1.Pod, namespace string) 
 func admit(pod *corev1.Pod, claims []plan.Claim, bypassesScheduler bool) {
 	setClaims(pod, claims)
 	addReadinessGate(pod)
-	switch delete(pod.Annotations, multus.AllocatedAnnotation); {
+	delete(pod.Annotations, multus.AllocatedAnnotation)
+	switch {
 	case bypassesScheduler:
 		pod.Annotations[multus.AllocatedAnnotation] = "false"
 	case pod.Spec.NodeName != "":

@@ -66,7 +66,8 @@ func (l *tracker) setVerdict(row *NodeConfig, verdict serving.Verdict) {
 // put replaces old with row and updates the counters. Either may be nil.
 func (l *tracker) put(txn statedb.WriteTxn, old, row *NodeConfig) {
 	if old != nil {
-		if delete(l.verdicts[old.ClusterConfig], old.Node); len(l.verdicts[old.ClusterConfig]) == 0 {
+		delete(l.verdicts[old.ClusterConfig], old.Node)
+		if len(l.verdicts[old.ClusterConfig]) == 0 {
 			delete(l.verdicts, old.ClusterConfig)
 		}
 	}

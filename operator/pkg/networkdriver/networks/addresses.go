@@ -226,7 +226,8 @@ func (l *addressIndex) put(name string, a *address) {
 		drop(l.byNode, before.node, name)
 		drop(l.byNode, before.secondNode(), name)
 		if claims := l.claims[before.network]; before.inUse() {
-			if claims[before.claimUID]--; claims[before.claimUID] == 0 {
+			claims[before.claimUID]--
+			if claims[before.claimUID] == 0 {
 				drop(l.claims, before.network, before.claimUID)
 			}
 		}
@@ -261,7 +262,8 @@ func into[V any](index map[string]map[string]V, key string) map[string]V {
 }
 
 func drop[V any](index map[string]map[string]V, key, name string) {
-	if delete(index[key], name); len(index[key]) == 0 {
+	delete(index[key], name)
+	if len(index[key]) == 0 {
 		delete(index, key)
 	}
 }

@@ -22,7 +22,8 @@ func probeReadiness(s *hostnode.Sandbox, c hostnode.Container, p *hostnode.Proce
 	failures := int32(0)
 	for period := time.Second; pause.For(p.Alive, period); {
 		ctx, cancel := context.WithTimeout(p.Alive, time.Duration(c.ReadinessProbe.TimeoutSeconds)*time.Second)
-		if failures++; probe(ctx, s, c, p, env) {
+		failures++
+		if probe(ctx, s, c, p, env) {
 			failures, period = 0, 4*time.Second
 			p.Ready.Store(true)
 		} else if failures >= c.ReadinessProbe.FailureThreshold {
