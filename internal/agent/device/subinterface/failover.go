@@ -78,8 +78,9 @@ func (k kernel) chooseDefault(nics map[string]nicInfo) (_ defaultChoice, refusal
 	return c, refusal, nil
 }
 
-// nextFormer returns the former NIC after the intended one has changed to routed. Only a NIC that has lost its default
-// route is left by a failover.
+// nextFormer returns the NIC to remember when pods are about to follow the default route from c.intended to routed.
+// If the route later returns to the remembered NIC, pods follow at once instead of waiting for failoverLimit. A NIC
+// that still has a default route is not remembered: it has not failed, but a better route has replaced it.
 func (k kernel) nextFormer(c defaultChoice, routed string, nics map[string]nicInfo) (string, error) {
 	left, exists := nics[c.intended]
 	switch {
