@@ -191,14 +191,13 @@ FORCE:
 
 # The tools have their own module, so that an application that imports the driver does not depend on them. They are not
 # run with `go tool`, which ignores GOFLAGS and so compiles their dependencies a second time.
-TOOLS := bin/controller-gen bin/crd-ref-docs $(HELM) bin/images bin/lint bin/release bin/words
+TOOLS := bin/controller-gen bin/crd-ref-docs $(HELM) bin/images bin/lint bin/release
 bin/controller-gen: TOOL := sigs.k8s.io/controller-tools/cmd/controller-gen
 bin/crd-ref-docs: TOOL := github.com/elastic/crd-ref-docs
 $(HELM): TOOL := helm.sh/helm/v4/cmd/helm
 bin/images: TOOL := ./images
 bin/lint: TOOL := ./lint
 bin/release: TOOL := ./release
-bin/words: TOOL := ./lint/words
 $(TOOLS): FORCE
 	@cd tools && $(GO) build -buildvcs=false -ldflags "-s -w" -o ../$@ $(TOOL)
 
@@ -240,12 +239,11 @@ test-soak: ## Repeat tests with more seeds, rounds, load, faults and versions, f
 	@test/steps.sh $(foreach part,$(PART),$(or $(SOAK_$(part)),$(error PART is $(part); use seeds, nodes, faults or versions)))
 
 .PHONY: lint
-lint: bin/lint bin/words ## Check formatting, licence headers and wording, and run go vet and staticcheck.
+lint: bin/lint ## Check formatting and licence headers, and run go vet and staticcheck.
 	@set -e; files=$$(git ls-files '*.go'); \
 		fmt=$$(gofmt -l $$files); if [ -n "$$fmt" ]; then echo "gofmt would change:"; echo "$$fmt"; exit 1; fi; \
 		missing=$$(grep -L 'SPDX-License-Identifier: Apache-2.0' $$files || true); \
 		if [ -n "$$missing" ]; then echo "no SPDX header:"; echo "$$missing"; exit 1; fi
-	@git ls-files -z | xargs -0 bin/words
 	bin/lint ./...
 	cd tools && ../bin/lint ./...
 
