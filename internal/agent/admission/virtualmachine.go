@@ -12,6 +12,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/kubevirt"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -45,7 +46,7 @@ func (c *Checker) admitVirtualMachine(ctx context.Context, pod resourceapi.Resou
 			c.Events.WarnClaim(row.ClaimRef(), pod, reason, fmt.Sprintf("request %q: %s", w.request, message))
 		}
 	}
-	if w.manager == types.DeviceManagerTypeMacvlan || w.manager == types.DeviceManagerTypeIPvlan {
+	if devicekind.Of(w.manager).IsSubinterface {
 		warn(ReasonNotBridgeable, kubevirt.NotBridgeable(w.manager.String()))
 	}
 	if !follows {

@@ -96,7 +96,7 @@ type Traits struct {
 	Noun string
 	// Parameters are the claim parameters that the kind supports. [Info.Validate] refuses all others.
 	Parameters []string
-	// Rebindable is true if the interface belongs to hardware and outlives its pod. See [Device.Rebind].
+	// Rebindable is true if the interface outlives its pod, and a driver rebind recreates it. See [Device.Rebind].
 	Rebindable bool
 	// IgnoresPFNames and IgnoresParentIfNames make pool filters skip those fields. Otherwise, a filter that sets a
 	// field never selects a device that lacks the property.

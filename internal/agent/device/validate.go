@@ -11,6 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -30,7 +31,16 @@ func (t Traits) Supports(parameter string) bool {
 	if parameter == "rdmaEnv" { // it needs nothing more from the kind
 		parameter = "rdma"
 	}
-	return slices.Contains(t.Parameters, parameter) || parameter == "clock" && t.Rebindable
+	return slices.Contains(t.Parameters, parameter) || parameter == "clock" && IsHardware(t)
+}
+
+// IsHardware reports whether the kind's devices have their own driver, queues and clock. An application's own kind
+// has no such trait, so it counts as hardware if its driver can be rebound.
+func IsHardware(t Traits) bool {
+	if kind := devicekind.Of(t.Manager); kind.IsBuiltIn() {
+		return kind.IsHardware
+	}
+	return t.Rebindable
 }
 
 // Validate refuses a configuration that the device cannot apply. It changes nothing. The error starts with the name
@@ -92,7 +102,7 @@ func (i Info) validateNetwork(cfg types.DeviceConfig) error {
 			Fix("request an IPoIB child, or remove the key and let the subnet manager assign the partition")
 	case tag.VLAN < 0 || tag.VLAN > types.MaxVLAN:
 		return fmt.Errorf("vlan: %d is not in 0..%d", tag.VLAN, types.MaxVLAN)
-	case cfg.IsTuned() && !i.Rebindable:
+	case cfg.IsTuned() && !IsHardware(i.Traits):
 		return problem.Errorf("network: %s sets rings, channels, coalescing or busy polling, but %s has no hardware "+
 			"queues of its own", cfg.Network, i.Noun).
 			Fix("request a VF or a physical NIC, or use another network")

@@ -153,7 +153,7 @@ func (t *Tester) hold(owner tables.ClaimRef, name string) (admission.Held, error
 	if err != nil {
 		return held, err
 	}
-	if info := device.InfoOf(held.Dev); !info.Rebindable {
+	if info := device.InfoOf(held.Dev); !device.IsHardware(info.Traits) {
 		err = problem.Errorf("device %s is %s", name, info.Noun).Fix("choose a VF or a physical NIC")
 	} else if health, _, found := t.Faults.Get(t.DB.ReadTxn(), tables.HealthByDevice(name)); found {
 		err = fmt.Errorf("device %s is unhealthy, so every feature would fail: %s", name, health.Message())
