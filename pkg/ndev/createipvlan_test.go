@@ -36,7 +36,7 @@ func (s *site) publishParent(t *testing.T, manager, name, nic string, nodes ...s
 			"kernelIfName": {StringValue: &nic}, "nodeNIC": {BoolValue: new(manager == "ipvlan" && nic == "eth0")},
 		}
 		slice := &resourceapi.ResourceSlice{
-			ObjectMeta: metav1.ObjectMeta{Name: node + "-" + device},
+			ObjectMeta: metav1.ObjectMeta{GenerateName: node + "-"},
 			Spec: resourceapi.ResourceSliceSpec{
 				Driver: v2alpha1.DefaultDriverName, NodeName: &node,
 				Pool:    resourceapi.ResourcePool{Name: node + "/" + device, ResourceSliceCount: 1},
@@ -86,6 +86,8 @@ func (s *site) testIPvlan(t *testing.T) {
 		first, second := s.publishParent(t, "macvlan", names[0], "eth0"), s.publishParent(t, "ipvlan", names[1], "eth0")
 		s.refuses(t, "create b --ipvlan "+names[1], "has macvlan for the network lan; delete that network first")
 		s.must(t, "delete lan")
+		s.must(t, "create b --ipvlan "+names[1]) // The agents have not yet unpublished the macvlan parent.
+		s.must(t, "delete b")
 		first()
 		second()
 	}

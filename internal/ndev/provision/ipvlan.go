@@ -7,6 +7,7 @@ package provision
 // NET_RAW can pose as the node. Only the agents know which NIC that is.
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -140,11 +141,24 @@ func (p *plan) checkOneKind(parents []publishedParent) error {
 	}
 	for _, d := range parents {
 		isSame := d.isDefault() && d.nic == p.NIC || p.NIC == v2alpha1.DefaultParent && d.nic == own[d.node]
-		if d.manager == other.Manager && isSame {
+		if d.manager == other.Manager && isSame && p.configures(d) {
 			return p.errOtherKind(fmt.Sprintf("%s, the NIC of the default route on %s,", d.nic, d.node), []string{d.pool})
 		}
 	}
 	return nil
+}
+
+// configures reports whether a config still has a parent. Its ResourceSlice outlasts the deletion of its network.
+func (p *plan) configures(d publishedParent) bool {
+	lists := func(spec *configSpec) bool {
+		return slices.ContainsFunc(cmp.Or(sectionOf(spec, d.manager), &section{}).nics, func(nic string) bool {
+			return poolfilter.Port{Manager: d.manager, NIC: nic}.ParentDevice() == d.device
+		})
+	}
+	return slices.ContainsFunc(p.targets, func(t *target) bool {
+		return slices.Contains(t.nodes, d.node) &&
+			(lists(&t.spec) || slices.ContainsFunc(t.groups, func(g *group) bool { return lists(&g.spec) }))
+	})
 }
 
 func (p *plan) errOtherKind(nic string, pools []string) error {
