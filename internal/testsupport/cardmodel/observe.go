@@ -62,7 +62,7 @@ func (n *Node) State(vf int) map[string]string {
 	}
 	if f.rdma != nil {
 		device := *f.rdma
-		device.verbs = 0 // The kernel chooses it at each bind.
+		device.verbs = 0                // The kernel chooses it at each bind.
 		if device.guid == clearedGUID { // both mean no GUID, and no MAC address leads back to zero
 			device.guid = zeroGUID
 		}
