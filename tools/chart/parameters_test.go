@@ -159,6 +159,7 @@ spec: {%s}`, config(driver, parameters)), metav1.CreateOptions{DryRun: dryRun})
 	}
 	require.NoError(t, class(driver, `{"clock": "Steer"}`))
 	require.ErrorContains(t, template(driver, `{"clock": "Read"}`), "clock: only a device class may set it")
+	t.Run("Verdicts", c.testVerdicts)
 	c.testSeveralDevices(t)
 	c.testNumberForms(t)
 	c.testLargestParameters(t)
