@@ -10,7 +10,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/cilium/statedb"
@@ -205,11 +204,8 @@ func (c *Checker) check(claim tables.ClaimRef, pod resourceapi.ResourceClaimCons
 		if w.device == nil {
 			continue
 		}
-		err := c.Node.Validate(w.device, w.config)
-		if err != nil && w.choice.MAC != "" && strings.HasPrefix(err.Error(), "mac:") {
-			return w.annotationError(err)
-		} else if err != nil {
-			return permanentError{fmt.Errorf("request %q: device %s: parameters: %w", w.request, w.name, err)}
+		if err := c.validate(w); err != nil {
+			return err
 		}
 		if c.Unhooked && w.config.Driver == types.DriverVFIO {
 			return permanentError{fmt.Errorf("request %q: device %s: parameters: driver: %s needs the gate hook, which is off on this node "+
@@ -223,6 +219,25 @@ func (c *Checker) check(claim tables.ClaimRef, pod resourceapi.ResourceClaimCons
 		}
 	}
 	return nil
+}
+
+// validate refuses a configuration that the device does not support. The pod's annotation is at fault if the device
+// accepts the configuration without the MAC address that the annotation chooses.
+func (c *Checker) validate(w *wanted) error {
+	err := c.Node.Validate(w.device, w.config)
+	if err == nil {
+		return nil
+	}
+	if w.choice.MAC != "" {
+		rest := w.config
+		rest.MAC = ""
+		other := c.Node.Validate(w.device, rest)
+		if other == nil {
+			return w.annotationError(err)
+		}
+		err = other
+	}
+	return permanentError{fmt.Errorf("request %q: device %s: parameters: %w", w.request, w.name, err)}
 }
 
 // checkNames refuses an interface name that the pod would have twice.

@@ -5,6 +5,7 @@ package allocation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -209,5 +210,37 @@ func TestRestoreAnnotatedValues(t *testing.T) {
 		r.Networks.ByName["lan"] = &types.Network{AllowsChosenMAC: optIn}
 		require.NoError(t, r.restorer.Restore(t.Context(), []*corev1.Pod{podWith("p", "c")}))
 		require.Equal(t, optIn, len(r.Rows()) == 1, r.log.String())
+	}
+}
+
+// refusingNode has devices that refuse what refuse returns an error for.
+type refusingNode struct {
+	admission.Node
+	refuse func(types.DeviceConfig) error
+}
+
+func (n refusingNode) Validate(_ types.Device, config types.DeviceConfig) error {
+	return n.refuse(config)
+}
+
+func TestRefusedMACIsReportedWhereItIsWritten(t *testing.T) {
+	for _, refusesAll := range []bool{false, true} {
+		f := newFixture(t, "a")
+		f.annotate("", chosenMAC)
+		f.Admission.Node = refusingNode{f.Admission.Node, func(config types.DeviceConfig) error {
+			if config.MAC != "" {
+				return errors.New("this card has a fixed address")
+			} else if refusesAll {
+				return errors.New("this card joins no network")
+			}
+			return nil
+		}}
+		_, err := f.Prepare(t.Context(), lanClaim("c", "a"))
+		assert.Equal(t, refusesAll, admission.IsPermanent(err))
+		if refusesAll {
+			assert.ErrorContains(t, err, "parameters: this card joins no network")
+		} else {
+			assert.ErrorContains(t, err, "annotation lan.networkdriver.cilium.io/mac: this card has a fixed address")
+		}
 	}
 }
