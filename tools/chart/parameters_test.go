@@ -5,6 +5,7 @@ package chart
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -119,7 +120,7 @@ spec: {%s}`, config(driver, parameters)), metav1.CreateOptions{DryRun: dryRun})
 		require.Error(t, wrong, parameters)
 		for kind, create := range kinds {
 			err := create(driver, parameters)
-			require.ErrorContains(t, err, wrong.Error(), "%s %s", kind, parameters)
+			require.ErrorContains(t, err, withoutCorrection(wrong), "%s %s", kind, parameters)
 			require.NoError(t, create("other.example.com", parameters), "not ours: %s %s", kind, parameters)
 		}
 	}
@@ -164,6 +165,11 @@ spec: {%s}`, config(driver, parameters)), metav1.CreateOptions{DryRun: dryRun})
 	c.testNumberForms(t)
 	c.testLargestParameters(t)
 	c.testOldParameters(t)
+}
+
+// withoutCorrection returns the agent's message without a corrected address. The policy shows a fixed example instead.
+func withoutCorrection(err error) string {
+	return regexp.MustCompile(`; write \S*[.:].*$`).ReplaceAllString(err.Error(), "")
 }
 
 // testSeveralDevices requests static IPs for requests with several devices, which cannot share them.

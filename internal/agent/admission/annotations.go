@@ -129,7 +129,8 @@ func checkChosenAddress(name string, network *types.Network, a podaddress.Addres
 func CheckChosen(pools Pools, pool string, byClaim, config types.DeviceConfig, network *types.Network) error {
 	if a := config.Annotated; a != nil {
 		byClaim.MAC = cmp.Or(a.MAC, byClaim.MAC)
-		if err := mayAsk(pools, pool, types.DeviceConfig{Network: config.Network, Addresses: a.Addresses}); err != nil {
+		chosen := types.DeviceConfig{Network: config.Network, Addresses: a.Addresses}
+		if err := mayAsk(pools, pool, chosen, true); err != nil {
 			return err
 		}
 	}

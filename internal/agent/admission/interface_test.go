@@ -96,11 +96,11 @@ func TestInterfaceParametersNeedClaimsAny(t *testing.T) {
 		`{"interfaceSysctlIPv4":{"proxy_arp":"1"}}`, `{"interfaceSysctlIPv6":{"accept_ra":"1"}}`,
 		`{"network":"lan","routes":[{"to":"::/0","preferred":true}]}`,
 	} {
-		err := mayAsk(networkOnlyPools{}, "pool", wantVF(t, 0, "pf0", parameters).config)
+		err := mayAsk(networkOnlyPools{}, "pool", wantVF(t, 0, "pf0", parameters).config, false)
 		require.ErrorContains(t, err, "NetworkOnly", parameters)
 	}
 	static := wantVF(t, 0, "pf0", `{"network":"lan","ipv4Addr":"192.0.2.1"}`)
-	require.NoError(t, mayAsk(networkOnlyPools{}, "pool", static.config))
+	require.NoError(t, mayAsk(networkOnlyPools{}, "pool", static.config, false))
 }
 
 func TestPreferredRoutesOfClaim(t *testing.T) {

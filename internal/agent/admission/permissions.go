@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/objects/claimparams"
 	"github.com/cilium/networkdriver/internal/objects/classchange"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	apiclient "github.com/cilium/networkdriver/pkg/client"
@@ -62,37 +63,33 @@ func (r classReader) GetClass(ctx context.Context, name string) (*resourceapi.De
 }
 
 // mayAsk returns an error if the pool does not allow the parameters that the claim itself sets. Parameters from the
-// DeviceClass are always allowed.
-func mayAsk(pools Pools, pool string, byClaim types.DeviceConfig) error {
+// DeviceClass are always allowed. onNetwork is true if the claim or its class names a network.
+func mayAsk(pools Pools, pool string, byClaim types.DeviceConfig, onNetwork bool) error {
 	if byClaim.IsZero() {
 		return nil
 	}
-	inline := byClaim.InlineParameter()
-	rule, configured := pools.ClaimParameters(pool)
-	switch {
-	case byClaim.Clock != "":
-		return problem.Errorf("clock: only a device class may set it").Fix("request a class that has it")
+	reserved := claimparams.Reserved(byClaim.WithAllAddresses(), onNetwork)
+	if i := slices.IndexFunc(reserved, func(p claimparams.Parameter) bool { return p.ClassOnly }); i >= 0 {
+		return problem.Errorf("%s: only a device class may set it", reserved[i].Name).Fix("request a class that has it")
+	}
+	switch rule, configured := pools.ClaimParameters(pool); {
 	case !configured:
 		return fmt.Errorf("pool %s is not configured on this node any more, so claims may not set parameters for its devices", pool)
-	case rule == v2alpha1.ClaimsAny:
+	case rule == v2alpha1.ClaimsAny, rule == v2alpha1.ClaimsNetworkOnly && len(reserved) == 0:
 		return nil
-	case rule == v2alpha1.ClaimsNetworkOnly && (byClaim.Driver != "" || byClaim.Vhost || byClaim.RDMA):
+	case rule != v2alpha1.ClaimsNetworkOnly:
+		return fmt.Errorf("claims may not have parameters for devices of pool %s (its claims field is %s): only their device class may set them",
+			pool, rule)
+	case slices.ContainsFunc(reserved, func(p claimparams.Parameter) bool { return p.Userspace }):
 		return problem.Errorf(
 			"driver: claims may not request userspace access to devices of pool %s (its claims field is %s)",
 			pool, rule).
 			Fix("leave driver, rdma and vhost to the device class; a claim may set only network, addresses and " +
 				"podIfName")
-	case rule == v2alpha1.ClaimsNetworkOnly && inline == "":
-		return nil
-	case rule == v2alpha1.ClaimsNetworkOnly:
-		what := map[string]string{"vlan": "VLAN", "addresses": "addresses", "routes": "routes", "keepAddresses": "addresses"}[inline]
-		what = cmp.Or(what, "interface settings")
-		return problem.Errorf("%s: claims may not choose the %s of devices of pool %s (its claims field is %s)",
-			inline, what, pool, rule).
-			Fix("name a network; a claim may set only network, addresses and podIfName")
 	default:
-		return fmt.Errorf("claims may not have parameters for devices of pool %s (its claims field is %s): only their device class may set them",
-			pool, rule)
+		return problem.Errorf("%s: claims may not choose the %s of devices of pool %s (its claims field is %s)",
+			reserved[0].Name, cmp.Or(reserved[0].Chooses, "interface settings"), pool, rule).
+			Fix("name a network; a claim may set only network, addresses and podIfName")
 	}
 }
 
@@ -175,10 +172,7 @@ func newPermission(pools Pools, classes Classes, driver string) *permission {
 // check returns an error if the pool does not allow the parameters. If the pool restricts claims, the class parameters
 // in the allocation must match the DeviceClass, as far as package classchange requires.
 func (p *permission) check(ctx context.Context, pool string, asked Asked) error {
-	if rule, _ := p.pools.ClaimParameters(pool); rule == v2alpha1.ClaimsNetworkOnly && asked.Network != "" {
-		asked.ByClaim.MAC = "" // The network decides; see CheckChosen.
-	}
-	if err := mayAsk(p.pools, pool, asked.ByClaim); err != nil {
+	if err := mayAsk(p.pools, pool, asked.ByClaim, asked.Network != ""); err != nil {
 		return problem.InvalidClaim.Wrap(fmt.Errorf("parameters: %w", err))
 	}
 	rule, _ := p.pools.ClaimParameters(pool)

@@ -4,7 +4,6 @@
 package allocation
 
 import (
-	"encoding/json"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -13,9 +12,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/agent/admission"
 	"github.com/cilium/networkdriver/internal/agent/claimtest"
-	"github.com/cilium/networkdriver/internal/objects/classchange"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -85,24 +82,6 @@ func TestEmptyValueHidesNoForgedParameter(t *testing.T) {
 		_, err := f.Prepare(t.Context(),
 			newClaim("c", with("net", "a"), fromClass(forged), fromClass(`{"ipv4Addr":""}`), fromClass(class)))
 		assert.ErrorContains(t, err, "the class was changed since", forged)
-	}
-}
-
-// The plugin cannot use admission's own rule, which builds only on Linux.
-func TestClaimsMaySetWhatAClassMayChange(t *testing.T) {
-	f := newFixture(t)
-	f.Networks.Rules["pool"] = v2alpha1.ClaimsNetworkOnly
-	for _, name := range types.ParameterNames() {
-		for _, value := range []any{
-			"data", true, 1500, "192.0.2.1", "192.0.2.1/24", "2001:db8::1/64", []string{"192.0.2.1"}, []string{"192.0.2.1/24"},
-		} {
-			raw, err := json.Marshal(map[string]any{name: value})
-			require.NoError(t, err)
-			if config, err := types.ParseDeviceConfig(raw); err == nil {
-				err = admission.CheckPermission(t.Context(), f.Networks, f.Networks, testDriver, "pool", admission.Asked{ByClaim: config})
-				assert.Equal(t, err == nil, classchange.IsFree(name, value), "%s", raw)
-			}
-		}
 	}
 }
 

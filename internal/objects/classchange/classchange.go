@@ -13,11 +13,11 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/claimparams"
 )
 
 type parameters = map[string]any
@@ -36,8 +36,7 @@ func Refused(rule, driver string, allocated [][]byte, class *resourceapi.DeviceC
 	gone := slices.IndexFunc(allocated, func(had []byte) bool {
 		return !slices.ContainsFunc(present, func(now []byte) bool { return reflect.DeepEqual(merge(had), merge(now)) })
 	})
-	clock := merge(allocated...)["clock"] // No pool lets a claim set it.
-	if gone < 0 || rule == v2alpha1.ClaimsAny && (clock == nil || reflect.DeepEqual(clock, merge(present...)["clock"])) {
+	if gone < 0 || rule == v2alpha1.ClaimsAny && keepsClassOnly(merge(allocated...), merge(present...)) {
 		return nil
 	}
 	if rule == v2alpha1.ClaimsNetworkOnly &&
@@ -58,32 +57,30 @@ func merge(layers ...[]byte) parameters {
 	return merged
 }
 
-// claimCouldSet reports whether a claim in a NetworkOnly pool could get the allocated parameters from the class's.
-func claimCouldSet(allocated [][]byte, class parameters) bool {
-	for _, layer := range allocated { // Each one counts, because the agent lets no empty value override an earlier one.
-		for name, value := range merge(layer) {
-			if !reflect.DeepEqual(value, class[name]) && !IsFree(name, value) {
-				return false
-			}
-		}
-	}
-	wanted := merge(allocated...)
-	for name, value := range class { // Without its class's network or VLAN, a device would reach every VLAN.
-		if wanted[name] == nil && (name == "network" || !IsFree(name, value)) {
+// keepsClassOnly reports whether the class still has the allocated parameters that no pool lets a claim set.
+func keepsClassOnly(allocated, class parameters) bool {
+	for p := range claimparams.All() {
+		if had := allocated[p.Name]; p.ClassOnly && had != nil && !reflect.DeepEqual(had, class[p.Name]) {
 			return false
 		}
 	}
 	return true
 }
 
-// IsFree reports whether each claim in a NetworkOnly pool may set the parameter to a value from decoded JSON.
-func IsFree(name string, value any) bool {
-	switch name {
-	case "network", "podIfName", "rdmaEnv":
-		return true
-	case "addresses", "ipv4Addr", "ipv6Addr": // An address with a prefix length is not one of a network.
-		text, err := json.Marshal(value)
-		return err == nil && !strings.Contains(string(text), "/")
+// claimCouldSet reports whether a claim in a NetworkOnly pool could get the allocated parameters from the class's.
+func claimCouldSet(allocated [][]byte, class parameters) bool {
+	for _, layer := range allocated { // Each one counts, because the agent lets no empty value override an earlier one.
+		for name, value := range merge(layer) {
+			if !reflect.DeepEqual(value, class[name]) && !claimparams.Survives(name, value) {
+				return false
+			}
+		}
 	}
-	return false
+	wanted := merge(allocated...)
+	for name, value := range class { // Without its class's network or VLAN, a device would reach every VLAN.
+		if wanted[name] == nil && (name == "network" || !claimparams.Survives(name, value)) {
+			return false
+		}
+	}
+	return true
 }

@@ -2,7 +2,7 @@
 // Copyright Authors of Cilium
 
 // Package ifsysctl lists the per-interface sysctls that claims and networks may set. Each affects only its interface,
-// in the pod's network namespace. The CRD of networks and the chart's admission policy repeat the lists in CEL.
+// in the pod's network namespace. The CRD of networks repeats the lists in CEL.
 package ifsysctl
 
 import (

@@ -11,11 +11,12 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/cilium/networkdriver/internal/objects/claimparams"
 	"github.com/cilium/networkdriver/internal/objects/ipspec"
 )
 
 // MaxAddresses and MaxRoutes limit the addresses and routes parameters to what fits in a claim's status.
-const MaxAddresses, MaxRoutes = 16, 64
+const MaxAddresses, MaxRoutes = claimparams.MaxAddresses, claimparams.MaxRoutes
 
 // Address is an IP address that a claim requests.
 type Address struct {
@@ -84,30 +85,10 @@ func (c DeviceConfig) addressing() *Network {
 // InlineParameter returns the name of a parameter that sets something that a network would otherwise define, or "" if
 // there is none.
 func (c DeviceConfig) InlineParameter() string {
-	c = c.WithAllAddresses()
-	switch {
-	case c.Vlan != nil:
-		return "vlan"
-	case len(c.Addresses) > 0 && c.Addresses[0].IsInline():
-		return "addresses"
-	case len(c.Routes) > 0:
-		return "routes"
-	case c.KeepAddresses:
-		return "keepAddresses"
-	case c.CNISettings().overridesNetwork():
-		return "cni"
-	case c.MAC != "":
-		return "mac"
-	case c.PodMTU != 0:
-		return "mtu"
-	case len(c.InterfaceSysctlIPv4) > 0:
-		return "interfaceSysctlIPv4"
-	case len(c.InterfaceSysctlIPv6) > 0:
-		return "interfaceSysctlIPv6"
-	case c.BridgePort != nil:
-		return "bridgePort"
-	case c.Bond != nil:
-		return "bond"
+	for _, p := range claimparams.Reserved(c.WithAllAddresses(), false) {
+		if !p.Userspace && !p.ClassOnly {
+			return p.Name
+		}
 	}
 	return ""
 }
@@ -123,21 +104,19 @@ func (c DeviceConfig) WithAllAddresses() DeviceConfig {
 	return c
 }
 
-// addressOf returns a parser for one address of the family. An empty string means no address, as in upstream Cilium.
-func addressOf(family Family) func(json.RawMessage) (Address, error) {
-	return func(raw json.RawMessage) (a Address, err error) {
-		text, err := parseString(raw)
-		if err != nil || text == "" {
-			return a, err
-		}
-		if err := a.UnmarshalText([]byte(text)); err != nil {
-			return a, err
-		}
-		if FamilyOf(a.Addr) != family {
-			return a, fmt.Errorf("%.64q is not an %s address", text, family)
-		}
-		return a, nil
+// parseAddressOf decodes one address of the family. An empty string means no address, as in upstream Cilium.
+func parseAddressOf(family Family, raw json.RawMessage) (a Address, err error) {
+	text, err := parseString(raw)
+	if err != nil || text == "" {
+		return a, err
 	}
+	if err := a.UnmarshalText([]byte(text)); err != nil {
+		return a, err
+	}
+	if FamilyOf(a.Addr) != family {
+		return a, fmt.Errorf("%.64q is not an %s address", text, family)
+	}
+	return a, nil
 }
 
 // parseAddress decodes an item of the addresses parameter. The caller puts the item's path in front of the error.

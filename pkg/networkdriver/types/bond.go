@@ -4,7 +4,6 @@
 package types
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -92,9 +91,6 @@ func (c DeviceConfig) checkBond() error {
 var errBondMode = errors.New("mode must be ActiveBackup, BalanceXOR or 802.3ad")
 
 func parseBond(raw json.RawMessage) (*Bond, error) {
-	if !bytes.HasPrefix(raw, []byte("{")) {
-		return nil, errors.New("must be an object such as {mode: ActiveBackup}")
-	}
 	fields, err := parseObject(raw, "allowSamePF", "fixedMAC", "mode")
 	if err != nil {
 		return nil, err

@@ -4,7 +4,6 @@
 package types
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -62,9 +61,6 @@ func (r *VLANRange) UnmarshalJSON(raw []byte) error {
 }
 
 func parseBridgePort(raw json.RawMessage) (*BridgePort, error) {
-	if !bytes.HasPrefix(raw, []byte("{")) {
-		return nil, errors.New("must be an object such as {isolated: true}")
-	}
 	fields, err := parseObject(raw, "hairpin", "isolated", "spoofCheck", "taggedOnly", "trunk")
 	if err != nil {
 		return nil, err

@@ -4,7 +4,6 @@
 package types
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -94,19 +93,11 @@ func (c CNIConfig) withRoutes(n *Network) *Network {
 	return &all
 }
 
-// overridesNetwork reports whether c sets something that a pool for networks reserves for the administrator.
-func (c CNIConfig) overridesNetwork() bool {
-	return len(c.Gateways)+len(c.sourceGateways())+len(c.Routes) > 0 || c.TxQueueLength != nil
-}
-
 func (c CNIConfig) sourceGateways() []netip.Addr {
 	return ptr.Deref(c.SourceRouting, SourceRouting{}).Gateways
 }
 
 func parseCNI(raw json.RawMessage) (*CNIConfig, error) {
-	if !bytes.HasPrefix(raw, []byte("{")) {
-		return nil, errors.New("must be an object such as {plugin: macvlan}")
-	}
 	_, err := parseObject(raw,
 		"before", "gateways", "plugin", "replaceDefaultRoutes", "routes", "sourceRouting", "txQueueLength")
 	if err != nil {

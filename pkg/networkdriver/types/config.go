@@ -8,10 +8,11 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/claimparams"
 )
 
 // MaxVLAN is the highest VLAN id (IEEE 802.1Q; 4095 is reserved).
-const MaxVLAN = 4094
+const MaxVLAN = claimparams.MaxVLAN
 
 // DriverVFIO is the kernel driver that lets a userspace driver use a device. It is the only driver that a claim can
 // request.

@@ -17,8 +17,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// The lowest MTUs with which the kernel runs IPv4 and IPv6 on an interface.
-const minMTU, minMTUWithIPv6 = 68, 1280
+// minMTUWithIPv6 is the lowest MTU with which the kernel runs IPv6 on an interface.
+const minMTUWithIPv6 = 1280
 
 // LinkSettings are a network's settings for the interface in the pod, other than [InterfaceSettings].
 type LinkSettings struct {
@@ -61,15 +61,12 @@ func (c DeviceConfig) hasSysctls() bool {
 	return len(c.InterfaceSysctlIPv4)+len(c.InterfaceSysctlIPv6) > 0
 }
 
-// checkLink checks the stored values of mac, mtu and the sysctls. The names of sysctls become parts of paths.
+// checkLink checks the stored values of mac and the sysctls. The names of sysctls become parts of paths.
 func (c DeviceConfig) checkLink() error {
 	if c.MAC != "" {
 		if _, err := CanonicalMAC(c.MAC); err != nil {
 			return fmt.Errorf("mac: %w", err)
 		}
-	}
-	if c.PodMTU != 0 && (c.PodMTU < minMTU || c.PodMTU > maxMTU) {
-		return fmt.Errorf("mtu: %d is not in %d..%d", c.PodMTU, minMTU, maxMTU)
 	}
 	link := c.LinkSettings()
 	if err := errors.Join(ifsysctl.IPv4().Check(c.InterfaceSysctlIPv4), ifsysctl.IPv4().Check(link.SysctlIPv4),
@@ -146,37 +143,15 @@ func parseMAC(raw json.RawMessage) (string, error) {
 	return CanonicalMAC(text)
 }
 
-func parseMTU(raw json.RawMessage) (mtu int, err error) {
-	if err := json.Unmarshal(raw, &mtu); err != nil || mtu < minMTU || mtu > maxMTU {
-		return 0, fmt.Errorf("must be a whole number from %d to %d%s", minMTU, maxMTU, unquoteHint(raw))
+// parseSysctls decodes sysctls and their values. A value is a string, as in upstream Cilium, or a number.
+func parseSysctls(raw json.RawMessage, allowed ifsysctl.Names) (map[string]string, error) {
+	var values map[string]json.RawMessage
+	if err := json.Unmarshal(raw, &values); err != nil || len(values) == 0 {
+		return nil, err
 	}
-	return mtu, nil
-}
-
-// newSysctlParameter describes a parameter that maps sysctls to values. A value is a string, as in upstream Cilium, or
-// a number.
-func newSysctlParameter(name string, field func(*DeviceConfig) *map[string]string, allowed ifsysctl.Names) parameter {
-	return parameter{
-		name:  name,
-		isSet: func(c DeviceConfig) bool { return len(*field(&c)) > 0 },
-		copy:  func(to *DeviceConfig, from DeviceConfig) { *field(to) = *field(&from) },
-		parse: func(c *DeviceConfig, raw json.RawMessage) error {
-			var values map[string]json.RawMessage
-			if err := json.Unmarshal(raw, &values); err != nil {
-				return fmt.Errorf("%s: must be an object of sysctl names and values", name)
-			}
-			sysctls := make(map[string]string, len(values))
-			for sysctl, value := range values {
-				sysctls[sysctl] = strings.Trim(string(value), `"`)
-			}
-			if err := allowed.Check(sysctls); err != nil {
-				return fmt.Errorf("%s: %w", name, err)
-			}
-			if len(sysctls) > 0 {
-				*field(c) = sysctls
-			}
-			return nil
-		},
-		withCNI: useTuning,
+	sysctls := make(map[string]string, len(values))
+	for sysctl, value := range values {
+		sysctls[sysctl] = strings.Trim(string(value), `"`)
 	}
+	return sysctls, allowed.Check(sysctls)
 }

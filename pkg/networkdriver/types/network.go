@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/claimparams"
 	"github.com/cilium/networkdriver/pkg/policyroute"
 )
 
@@ -20,7 +21,7 @@ import (
 const maxVLANPriority = 7
 
 // maxMTU is the highest MTU that the API accepts.
-const maxMTU = 65535
+const maxMTU = claimparams.MaxMTU
 
 // Network holds the settings that a network gives one device.
 type Network struct {

@@ -5,124 +5,58 @@ package types
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
+	"reflect"
 	"slices"
 	"strings"
+	"sync"
 
-	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/ifsysctl"
+	"github.com/cilium/networkdriver/internal/objects/claimparams"
 	"github.com/cilium/networkdriver/internal/util/strictjson"
 )
 
-// parameter holds everything about one claim parameter that does not depend on other parameters. The rules for
-// combinations are in validate.go.
+// parameter connects a claim parameter to its field of [DeviceConfig]. The rules for combinations are in validate.go.
 type parameter struct {
-	// name is the JSON name, and the name by which a kind of device lists the parameter as supported.
-	name string
-	// isSet reports whether a configuration sets the parameter.
-	isSet func(DeviceConfig) bool
-	// copy copies the parameter from one configuration to another.
-	copy func(to *DeviceConfig, from DeviceConfig)
-	// parse decodes and checks a value. The error starts with the parameter's name.
-	parse func(*DeviceConfig, json.RawMessage) error
-	// withCNI tells the user of an AllocateOnly pool how to get the same effect.
-	withCNI string
+	claimparams.Parameter
+	index []int
 }
 
-const (
-	useAttachMode = "use a pool in mode Attach"
-	useIPAM       = "configure addresses under ipam in the NetworkAttachmentDefinition"
-	useTuning     = "chain the CNI plugin tuning in the NetworkAttachmentDefinition"
-)
-
-// parameters are all claim parameters, in the order in which they are checked.
-var parameters = []parameter{
-	newParameter("vlan", func(c *DeviceConfig) **int { return &c.Vlan }, parseVLAN,
-		"set the VLAN in the NetworkAttachmentDefinition, as sriov-cni's vlan"),
-	newParameter("network", func(c *DeviceConfig) *string { return &c.Network }, checkedString(ValidateNetworkName),
-		"name a NetworkAttachmentDefinition in the pod's annotation k8s.v1.cni.cncf.io/networks"),
-	newParameter("podIfName", func(c *DeviceConfig) *string { return &c.PodIfName }, checkedString(ValidatePodIfName),
-		"name the interface in the pod's annotation k8s.v1.cni.cncf.io/networks, as NETWORK@NAME"),
-	newListParameter("addresses", func(c *DeviceConfig) *[]Address { return &c.Addresses }, MaxAddresses, parseAddress,
-		useIPAM),
-	newListParameter("routes", func(c *DeviceConfig) *[]Route { return &c.Routes }, MaxRoutes, parseRoute,
-		"configure routes under ipam in the NetworkAttachmentDefinition"),
-	newParameter("keepAddresses", func(c *DeviceConfig) *bool { return &c.KeepAddresses }, parseValue[bool],
-		"use a CNI plugin that keeps the addresses, such as amd-host-device"),
-	newParameter("driver", func(c *DeviceConfig) *string { return &c.Driver }, checkedString(validateDriver), useAttachMode),
-	newParameter("vhost", func(c *DeviceConfig) *bool { return &c.Vhost }, parseValue[bool], useAttachMode),
-	newParameter("rdma", func(c *DeviceConfig) *bool { return &c.RDMA }, parseValue[bool], useAttachMode),
-	newParameter("rdmaEnv", func(c *DeviceConfig) *bool { return &c.RDMAEnv }, parseValue[bool], useAttachMode),
-	newParameter("clock", func(c *DeviceConfig) *v2alpha1.ClockAccess { return &c.Clock }, parseClock, useAttachMode),
-	newParameter("ipv4Addr", func(c *DeviceConfig) *Address { return &c.IPv4Addr }, addressOf(IPv4), useIPAM),
-	newParameter("ipv6Addr", func(c *DeviceConfig) *Address { return &c.IPv6Addr }, addressOf(IPv6), useIPAM),
-	newParameter("mac", func(c *DeviceConfig) *string { return &c.MAC }, parseMAC,
-		"set mac in the pod's annotation k8s.v1.cni.cncf.io/networks"),
-	newParameter("cni", func(c *DeviceConfig) **CNIConfig { return &c.CNI }, parseCNI, useAttachMode),
-	newParameter("mtu", func(c *DeviceConfig) *int { return &c.PodMTU }, parseMTU, useTuning),
-	newSysctlParameter("interfaceSysctlIPv4", func(c *DeviceConfig) *map[string]string { return &c.InterfaceSysctlIPv4 },
-		ifsysctl.IPv4()),
-	newSysctlParameter("interfaceSysctlIPv6", func(c *DeviceConfig) *map[string]string { return &c.InterfaceSysctlIPv6 },
-		ifsysctl.IPv6()),
-	newParameter("bridgePort", func(c *DeviceConfig) **BridgePort { return &c.BridgePort }, parseBridgePort,
-		"use the CNI plugin bridge"),
-	newParameter("bond", func(c *DeviceConfig) **Bond { return &c.Bond }, parseBond, "use the CNI plugin bond"),
-}
-
-// newParameter describes a parameter that is unset while its field has the zero value.
-func newParameter[T comparable](
-	name string, field func(*DeviceConfig) *T, parse func(json.RawMessage) (T, error), withCNI string,
-) parameter {
-	var unset T
-	return parameter{
-		name:  name,
-		isSet: func(c DeviceConfig) bool { return *field(&c) != unset },
-		copy:  func(to *DeviceConfig, from DeviceConfig) { *field(to) = *field(&from) },
-		parse: func(c *DeviceConfig, raw json.RawMessage) (err error) {
-			if *field(c), err = parse(raw); err != nil {
-				return fmt.Errorf("%s: %w", name, err)
-			}
-			return nil
-		},
-		withCNI: withCNI,
+// parameters returns all claim parameters, in the order in which they are checked.
+var parameters = sync.OnceValue(func() (all []parameter) {
+	indexes := map[string][]int{}
+	for field := range reflect.TypeFor[DeviceConfig]().Fields() {
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		indexes[name] = field.Index
 	}
+	for p := range claimparams.All() {
+		if indexes[p.Name] == nil {
+			panic("DeviceConfig has no field for the claim parameter " + p.Name)
+		}
+		all = append(all, parameter{p, indexes[p.Name]})
+	}
+	return all
+})
+
+func (p parameter) in(c *DeviceConfig) reflect.Value {
+	return reflect.ValueOf(c).Elem().FieldByIndex(p.index)
 }
 
-// newListParameter describes a parameter that is a list of 1 to limit items. The text of an error from parseItem is
-// appended to the item's path, so it starts with ": " or with ".field: ".
-func newListParameter[T any](
-	name string, field func(*DeviceConfig) *[]T, limit int, parseItem func(json.RawMessage, *T) error, withCNI string,
-) parameter {
-	return parameter{
-		name:  name,
-		isSet: func(c DeviceConfig) bool { return len(*field(&c)) > 0 },
-		copy:  func(to *DeviceConfig, from DeviceConfig) { *field(to) = *field(&from) },
-		parse: func(c *DeviceConfig, raw json.RawMessage) error {
-			var items []json.RawMessage
-			if err := json.Unmarshal(raw, &items); err != nil || len(items) == 0 || len(items) > limit {
-				return fmt.Errorf("%s: must be a list of 1 to %d %[1]s", name, limit)
-			}
-			parsed := make([]T, len(items))
-			for i, item := range items {
-				if err := parseItem(item, &parsed[i]); err != nil {
-					return fmt.Errorf("%s[%d]%w", name, i, err)
-				}
-			}
-			*field(c) = parsed
-			return nil
-		},
-		withCNI: withCNI,
+func (p parameter) isSet(c *DeviceConfig) bool {
+	field := p.in(c)
+	if kind := field.Kind(); kind == reflect.Slice || kind == reflect.Map {
+		return field.Len() > 0
 	}
+	return !field.IsZero()
 }
 
 // ParameterNames returns the names of all claim parameters in alphabetical order.
 func ParameterNames() []string {
-	names := make([]string, len(parameters))
-	for i, p := range parameters {
-		names[i] = p.name
+	var names []string
+	for _, p := range parameters() {
+		names = append(names, p.Name)
 	}
 	slices.Sort(names)
 	return names
@@ -131,9 +65,9 @@ func ParameterNames() []string {
 // Parameters returns the names of the claim parameters that the configuration sets.
 func (c DeviceConfig) Parameters() []string {
 	var names []string
-	for _, p := range parameters {
-		if p.isSet(c) {
-			names = append(names, p.name)
+	for _, p := range parameters() {
+		if p.isSet(&c) {
+			names = append(names, p.Name)
 		}
 	}
 	return names
@@ -141,21 +75,33 @@ func (c DeviceConfig) Parameters() []string {
 
 // Override returns the configuration with the values of the argument other, for every parameter that other sets.
 func (c DeviceConfig) Override(other DeviceConfig) DeviceConfig {
-	for _, p := range parameters {
-		if p.isSet(other) {
-			p.copy(&c, other)
+	for _, p := range parameters() {
+		if p.isSet(&other) {
+			p.in(&c).Set(p.in(&other))
 		}
 	}
 	return c
 }
 
+// checkLimits refuses a stored number that is outside its parameter's limits.
+func (c DeviceConfig) checkLimits() error {
+	for _, p := range parameters() {
+		if p.Type == claimparams.Integer && p.isSet(&c) {
+			if err := p.checkNumber(int(reflect.Indirect(p.in(&c)).Int())); err != nil {
+				return fmt.Errorf("%s: %w", p.Name, err)
+			}
+		}
+	}
+	return nil
+}
+
 // CheckAllocateOnly refuses every parameter, because the driver does not configure a device that a CNI plugin
 // attaches. The error starts with the parameter's name and says how to get the same effect.
 func (c DeviceConfig) CheckAllocateOnly() error {
-	for _, p := range parameters {
-		if p.isSet(c) {
+	for _, p := range parameters() {
+		if p.isSet(&c) {
 			return fmt.Errorf("%s: the device's pool has the mode AllocateOnly, so a CNI plugin configures the device; instead, %s",
-				p.name, p.withCNI)
+				p.Name, cmp.Or(p.WithCNI, "use a pool in mode Attach"))
 		}
 	}
 	return nil
@@ -170,8 +116,8 @@ func ParseDeviceConfig(raw []byte) (DeviceConfig, error) {
 		return DeviceConfig{}, err
 	}
 	var cfg DeviceConfig
-	for _, p := range parameters {
-		if value, ok := fields[p.name]; ok {
+	for _, p := range parameters() {
+		if value, ok := fields[p.Name]; ok {
 			if err := p.parse(&cfg, value); err != nil {
 				return DeviceConfig{}, err
 			}
@@ -222,41 +168,4 @@ func parseObject(raw []byte, allowed ...string) (map[string]json.RawMessage, err
 		fields[name] = value
 	}
 	return fields, nil
-}
-
-func parseValue[T any](raw json.RawMessage) (value T, err error) {
-	err = json.Unmarshal(raw, &value)
-	if typeErr, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		err = fmt.Errorf("a JSON %s is not a %s%s", typeErr.Value, typeErr.Type, unquoteHint(raw))
-	}
-	return value, err
-}
-
-// checkedString returns a parser for strings that pass the check.
-func checkedString(check func(string) error) func(json.RawMessage) (string, error) {
-	return func(raw json.RawMessage) (string, error) {
-		text, err := parseValue[string](raw)
-		if err != nil {
-			return "", err
-		}
-		return text, check(text)
-	}
-}
-
-func parseVLAN(raw json.RawMessage) (*int, error) {
-	var vlan int
-	if err := json.Unmarshal(raw, &vlan); err != nil {
-		return nil, fmt.Errorf("%.64s is not a whole number from 0 to %d%s", raw, MaxVLAN, unquoteHint(raw))
-	}
-	return &vlan, validateVLAN(vlan)
-}
-
-var quotedScalar = regexp.MustCompile(`^"(0|[1-9][0-9]{0,9}|true|false)"$`)
-
-// unquoteHint returns the end of an error message if a number or a boolean was written as a string, and otherwise "".
-func unquoteHint(raw json.RawMessage) string {
-	if match := quotedScalar.FindSubmatch(raw); match != nil {
-		return "; remove the quotes and write " + string(match[1])
-	}
-	return ""
 }

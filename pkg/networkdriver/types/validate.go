@@ -21,10 +21,8 @@ func (c DeviceConfig) Check() error {
 	if c.AllocateOnly {
 		return c.CheckAllocateOnly()
 	}
-	if c.Vlan != nil {
-		if err := validateVLAN(*c.Vlan); err != nil {
-			return fmt.Errorf("vlan: %w", err)
-		}
+	if err := c.checkLimits(); err != nil {
+		return err
 	}
 	if c.Driver != "" {
 		if err := validateDriver(c.Driver); err != nil {
@@ -101,13 +99,6 @@ func (c DeviceConfig) checkConflicts() error {
 		return err
 	}
 	return c.checkIPv6()
-}
-
-func validateVLAN(vlan int) error {
-	if vlan < 0 || vlan > MaxVLAN {
-		return fmt.Errorf("%d is not in 0..%d", vlan, MaxVLAN)
-	}
-	return nil
 }
 
 func validateDriver(name string) error {
