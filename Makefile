@@ -37,7 +37,7 @@ CILIUMNODE := install/kubernetes/ciliumnode-crd.yaml
 # CRD_LABEL keeps Cilium's operator from replacing the CRDs; see internal/crdschema.
 CRD_LABEL := io.cilium.k8s.crd.schema.version: 999.0.0
 # GENERATED are the paths that make generate writes to.
-GENERATED := api $(CHART)/files Documentation/reference/api.md
+GENERATED := api $(CHART)/files Documentation/reference/api.md Documentation/reference/reference.md
 # The image tag defaults to the chart's appVersion.
 IMAGE_TAG ?= $(shell sed -n 's/^appVersion: //p' $(CHART)/Chart.yaml)
 IMAGE_ARCHS ?= amd64 arm64
@@ -258,13 +258,15 @@ check-vulnerabilities:
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./cmd/...
 
 .PHONY: generate
-generate: bin/controller-gen bin/crd-ref-docs ## Generate deepcopy functions, CRDs, the API page and the chart's copies of the CRDs.
+generate: bin/controller-gen bin/crd-ref-docs ## Generate deepcopy functions, CRDs, the API page, the chart's copies of the CRDs, and the lists of claim parameters.
 	bin/controller-gen object:headerFile=api/boilerplate.go.txt paths=./api/v2alpha1
 	bin/controller-gen crd paths=./api/v2alpha1 output:crd:dir=./api/crds
 	sed -i 's/^  name: .*/  labels:\n    $(CRD_LABEL)\n&/' api/crds/*.yaml
 	cp api/crds/*.yaml $(CHART)/files/crds/
 	bin/crd-ref-docs --config api/docs/config.yaml --templates-dir api/docs/templates --renderer markdown \
 		--source-path api/v2alpha1 --output-path Documentation/reference/api.md --log-level ERROR
+	cd tools && $(GO) run -buildvcs=false ./claimparams ../$(CHART)/files/claim-parameters.json \
+		../Documentation/reference/reference.md
 	$(if $(wildcard $(CILIUMNODE)),cp $(CILIUMNODE) $(CHART)/files/)
 
 # Fail if make generate changes a file. The check compares with a copy and not with git, so it also works with
