@@ -127,7 +127,14 @@ func (e *T) reachCiliumsLimit() {
 	e.waitDevices(e.node.Name(), "nics", 1)
 
 	// The node's own interface for VLAN 20 and four that match the pattern fill Cilium's list.
-	e.waitForOutput("kubectl get ndnc -o jsonpath='{..problems..vlans}'", `{"from":1,"to":2}`, `{"from":21,"to":29}`)
+	const vlans, twenty = "kubectl get ndnc -o jsonpath='{..problems..vlans}'", `{"from":20,"to":20}`
+	e.waitForOutput(vlans, `{"from":1,"to":2}`, `{"from":21,"to":29}`, twenty)
+	// The new agent guesses about VLAN 20 until it has seen Cilium start after that interface.
+	e.mustShell(restartCilium + ciliumRolledOut)
+	e.eventually("the end of the guess about VLAN 20", func() string {
+		reported := e.mustShell(vlans)
+		return problemIf(strings.Contains(reported, twenty) || !strings.Contains(reported, `{"from":21,"to":29}`), reported)
+	})
 	require.Regexp(e, `ready: \S+ is in the pool \S+\n`, e.createVLAN(20, ""), "the interface is older than the restart")
 	for _, vlan := range []int{31, 32, 33} { // Cilium 1.18 would not take their interfaces.
 		require.Regexp(e, `ready: \S+ is in the pool .*may drop.*this is a guess`, e.createVLAN(vlan, ""))
