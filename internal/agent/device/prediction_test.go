@@ -5,7 +5,6 @@ package device_test
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -43,7 +42,9 @@ func devicesOn(nic string) (all []device.Info) {
 	return all
 }
 
-func isName(field poolfilter.Field) bool { return strings.HasSuffix(field.Name, "Names") }
+func isName(field poolfilter.Field) bool {
+	return slices.Contains([]string{"ifNames", "pfNames", "parentIfNames"}, field.Name)
+}
 
 // valueOf returns a value that some device on eth0 has.
 func valueOf(t *testing.T, field poolfilter.Field) string {
