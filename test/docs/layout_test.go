@@ -4,6 +4,7 @@
 package docs
 
 import (
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -34,6 +35,18 @@ func TestLayout(t *testing.T) {
 			_, section, _ := strings.Cut(manual[index], "\n## "+headings[dir]+"\n")
 			section, _, _ = strings.Cut(section, "\n## ")
 			assert.Contains(t, section, "]("+name, "the index must list a page in the section of its directory")
+		}
+	}
+}
+
+func TestEveryInternalDirectoryIsDescribed(t *testing.T) {
+	page := readFile(t, "Documentation/contributing/development.md")
+	for dir, prefix := range map[string]string{"internal": "internal/", "internal/objects": ""} {
+		entries, err := os.ReadDir(path.Join(root, dir))
+		require.NoError(t, err)
+		for _, entry := range entries {
+			name := "`" + prefix + entry.Name() + "`"
+			assert.True(t, strings.Contains(page, name), "add %s to the layout in development.md", name)
 		}
 	}
 }
