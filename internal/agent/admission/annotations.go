@@ -169,7 +169,8 @@ func (c *Checker) checkOneDevice(txn statedb.ReadTxn, claim tables.ClaimRef, pod
 		if !w.isAnnotated() {
 			continue
 		}
-		if interfaces[w.config.Network]++; interfaces[w.config.Network] > 1 {
+		interfaces[w.config.Network]++
+		if interfaces[w.config.Network] > 1 {
 			return w.errSeveralDevices()
 		}
 	}
