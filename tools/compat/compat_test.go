@@ -90,6 +90,10 @@ func TestNames(t *testing.T) {
 	}
 	names, err := findNames(t.Context(), repository)
 	require.NoError(t, err)
+	// Only the operator reports these. Baselines list them for the agent too, whose program contained their package.
+	for _, reason := range []string{"ClassBlocked", "NoNamespaces", "TemplateBlocked"} {
+		names = append(names, "reason "+reason+" in cilium-agent")
+	}
 	for version, released := range baselines(t, namesFile) {
 		for name := range strings.SplitSeq(strings.TrimSpace(released), "\n") {
 			if !slices.Contains(names, name) {

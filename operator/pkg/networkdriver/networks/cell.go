@@ -117,7 +117,7 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	if err != nil {
 		return err
 	}
-	loadBalancers, err := balancers.Add(mgr, o.Logger)
+	loadBalancers, err := balancers.Add(mgr, o.Logger, &o.Controllers.CRDs)
 	if err != nil {
 		return err
 	}
