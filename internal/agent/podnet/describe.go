@@ -45,8 +45,10 @@ func WithGivenAddresses(found *types.Attachment, p types.Prepared) *types.Attach
 	isForeign := p.Config.AllocateOnly ||
 		p.Config.KeepAddresses && len(kept) == 0 && device.InfoOf(p.Device).HostConfig == nil
 	switch {
-	case p.Attachment != nil && (isForeign || p.Config.UsesDHCP() && p.Config.Lease() == nil):
+	case p.Attachment != nil && isForeign:
 		a.IPs = p.Attachment.IPs
+	case p.Attachment != nil && lacksLease(p.Config): // The kernel removes the address when its lease ends.
+		a.IPs = without(p.Attachment.IPs, func(ip string) bool { return !slices.Contains(found.IPs, ip) })
 	case isForeign:
 		a.IPs = without(a.IPs, func(ip string) bool { return slices.Contains(a.Learned, ip) })
 	default:
@@ -58,6 +60,8 @@ func WithGivenAddresses(found *types.Attachment, p types.Prepared) *types.Attach
 	a.Learned = a.Learned[:min(len(a.Learned), maxLearned)]
 	return &a
 }
+
+func lacksLease(config types.DeviceConfig) bool { return config.UsesDHCP() && config.Lease() == nil }
 
 // givenAddresses returns the allocated, inline, leased and kept addresses, as [addresses] lists them. n may be nil.
 func givenAddresses(n *types.Network, kept []nic.Address) (given []string) {
@@ -101,5 +105,9 @@ func (m *Mover) isOutdated(pod *nic.Place, p types.Prepared) (bool, error) {
 		return false, err
 	}
 	found, err := m.describeAttachment(pod, link)
-	return err == nil && LooksDifferent(WithGivenAddresses(found, p), p.Attachment), err
+	if err != nil {
+		return false, err
+	}
+	now := WithGivenAddresses(found, p)
+	return LooksDifferent(now, p.Attachment) || lacksLease(p.Config) && len(now.IPs) < len(p.Attachment.IPs), nil
 }

@@ -170,3 +170,21 @@ func TestKeptAndLeasedAddressesAreEndpoints(t *testing.T) {
 		require.Equal(t, []string{want}, p.row("sub").NetworkData().IPs, "after the loss of the journal")
 	}
 }
+
+func TestAddressOfALostLeaseEnds(t *testing.T) {
+	const former, next = "203.0.113.7/24", "203.0.113.8/24"
+	p := newRunningPod(t)
+	p.ip("address add " + former + " dev net1 valid_lft 600 preferred_lft 600")
+	config := types.DeviceConfig{PodIfName: "net1", Network: "lan", Joined: &types.Network{DHCP: &v2alpha1.NetworkDHCP{}}}
+	p.insert(p.row("sub").With(func(r *tables.DRAAllocation) {
+		r.Config, r.Attachment = config, new(*r.Attachment)
+		r.Attachment.IPs = []string{former}
+	}))
+	p.startAgent()
+	require.Equal(t, []string{former}, p.scan().IPs)
+
+	leased := config.WithLease(&types.Lease{Address: netip.MustParsePrefix(next)})
+	require.Equal(t, []string{next}, withLeasedAddress(p.row("sub").Attachment, nil, leased).IPs, "a server answers")
+	p.ip("address delete " + former + " dev net1")
+	require.Empty(t, p.scan().IPs, "no server answers")
+}

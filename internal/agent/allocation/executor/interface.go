@@ -59,7 +59,7 @@ func (e *Executor) apply(ctx context.Context, i podinterface.Interface, former t
 			err = addressStepError{err}
 		}
 	}
-	described := withLeasedAddress(link, former.Lease(), lease)
+	described := withLeasedAddress(link, former.Lease(), config)
 	if err == nil && !slices.ContainsFunc(i.Present(), isComplete) {
 		// The link is in the pod, so this adds only what it lacks. Index 0 matches no link on the host.
 		described, err = e.deps.Links.Attach(ctx, link.NetNS, member.PreparedDevice, 0, config)
@@ -110,13 +110,18 @@ func (e *Executor) removeFormerAddresses(a *types.Attachment, former, config typ
 }
 
 // withLeasedAddress returns a copy of the attachment that lists the new lease's address instead of the former lease's
-// address.
-func withLeasedAddress(a *types.Attachment, former, lease *types.Lease) *types.Attachment {
+// address. Only the attachment has that one after the loss of the journal.
+func withLeasedAddress(a *types.Attachment, former *types.Lease, config types.DeviceConfig) *types.Attachment {
+	lease := config.Lease()
 	if a = new(*a); former == lease {
 		return a
 	}
 	a.IPs = slices.DeleteFunc(slices.Clone(a.IPs), func(ip string) bool {
-		return former != nil && ip == former.Address.String() || lease != nil && ip == lease.Address.String()
+		prefix, _ := netip.ParsePrefix(ip)
+		if former == nil && prefix.Addr().Is4() && !slices.Contains(config.InPod().Addresses, prefix) {
+			return true
+		}
+		return former != nil && prefix == former.Address || lease != nil && prefix == lease.Address
 	})
 	if lease != nil {
 		a.IPs = slices.Insert(a.IPs, 0, lease.Address.String())
