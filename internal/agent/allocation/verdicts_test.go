@@ -6,6 +6,7 @@ package allocation
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 
@@ -20,6 +21,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device/sriov"
 	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
 	"github.com/cilium/networkdriver/internal/objects/classchange"
+	"github.com/cilium/networkdriver/internal/objects/devicekind"
 	"github.com/cilium/networkdriver/internal/testsupport/verdicts"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -52,6 +54,25 @@ func TestVerdicts(t *testing.T) {
 		}
 		return fmt.Sprintf("%s %s %-19s", row, pairVerdicts(t, sample), config.InlineParameter())
 	})
+}
+
+func TestVerdictsCoverEachParameter(t *testing.T) {
+	var names []string
+	for _, field := range verdicts.Typical() {
+		names = append(names, strings.Split(field, `"`)[1])
+	}
+	require.ElementsMatch(t, types.ParameterNames(), names, "add a typical value to package verdicts")
+}
+
+// The plugin and the converter predict from the table what the agent accepts.
+func TestTableOfKindsAgreesWithTheParameters(t *testing.T) {
+	all := traitsOfKinds(t)
+	for _, kind := range devicekind.All {
+		i := slices.IndexFunc(all, func(traits device.Traits) bool { return traits.Manager.String() == kind.Name })
+		require.GreaterOrEqual(t, i, 0, "add %s to traitsOfKinds", kind.Name)
+		require.Equal(t, all[i].Supports("mac"), kind.HasOwnMAC, kind.Name)
+		require.Equal(t, all[i].Supports("vlan"), kind.HasVLANs, kind.Name)
+	}
 }
 
 func traitsOfKinds(t *testing.T) []device.Traits {

@@ -70,7 +70,7 @@ func (c DeviceConfig) addressing() *Network {
 	case c.Joined != nil && c.BringsAddresses():
 		*n = *c.Joined
 		n.Addresses, n.Routes = nil, nil
-	case c.Joined != nil || len(c.Addresses) == 0 && len(c.Routes) == 0 && !c.KeepAddresses && !c.hasSysctls():
+	case c.Joined != nil || len(c.Addresses) == 0 && len(c.Routes) == 0 && !c.KeepAddresses && !c.setsInterface():
 		return c.Joined.includingLease()
 	}
 	for _, a := range c.Addresses {

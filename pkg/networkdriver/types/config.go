@@ -134,3 +134,7 @@ func (c DeviceConfig) Asked() DeviceConfig {
 
 // IsZero reports whether the configuration is empty.
 func (c DeviceConfig) IsZero() bool { return reflect.DeepEqual(c, DeviceConfig{}) }
+
+// setsInterface reports whether a parameter is a setting of the pod's interface. The agent then configures the
+// interface even if it gets no address, and refuses a device that has none.
+func (c DeviceConfig) setsInterface() bool { return c.hasSysctls() }

@@ -112,7 +112,7 @@ func (c DeviceConfig) checkIPv6() error {
 // and the MAC address, and the pod's program applies addresses, routes and the MTU.
 func (c DeviceConfig) CheckUserspace() error {
 	switch n := c.Joined; {
-	case c.hasSysctls() || c.Bond != nil:
+	case c.setsInterface() || c.Bond != nil:
 		return errors.New("driver: the device has no interface that could have sysctls or join a bond; remove them")
 	case n != nil && (n.Interface != (InterfaceSettings{}) || n.Link != nil || n.DHCP != nil):
 		return fmt.Errorf("network: %s has interface settings or DHCP, but the device has no interface; "+
