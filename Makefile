@@ -59,6 +59,8 @@ RELEASE_PROGRAMS := _out/release-programs
 RELEASE_CACHE ?= $(shell $(GO) env GOCACHE)
 LAST_RELEASE := _out/last-release
 FAULTS := _out/faults
+DOCS := _out/docs
+DOCS_BASE ?= /
 # CILIUM_BUILD gets a copy of Cilium's source, the programs and the chart. CILIUM_TAGS are added to Cilium's build tags.
 CILIUM_BUILD := _out/cilium
 CILIUM_TAGS := grpcnotrace
@@ -282,6 +284,14 @@ check-generate:
 .PHONY: golden
 golden: ## Update the chart's golden files and the page of Helm values after an intended change.
 	cd tools && $(GOTEST) ./chart -update
+
+# The build runs in a copy, because VitePress finds its packages only above the pages.
+.PHONY: docs
+docs: ## Build the manual into a site in _out/docs. Needs npm. Links out of it go to PROJECT_URL; DOCS_BASE is its path on a server.
+	@rm -rf $(DOCS) $(DOCS)-source && mkdir -p _out && cp -R tools/site $(DOCS)-source && cp -R Documentation $(DOCS)-source/
+	cd $(DOCS)-source && npm ci --no-audit --no-fund && REPOSITORY="$(CURDIR)" PROJECT_URL="$(PROJECT_URL)" \
+		DOCS_BASE="$(DOCS_BASE)" npx vitepress build --outDir "$(abspath $(DOCS))"
+	@echo 'To read it, run: cd $(DOCS)-source && npx vitepress preview --outDir ../docs'
 
 ##@ Tests without the lab's nodes
 

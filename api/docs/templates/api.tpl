@@ -18,9 +18,9 @@ driver writes, the limits are in `api/crds`.
 
 `apiVersion: {{ .version }}`, {{ lower $resource.Scope }}-scoped, short name `{{ join "`, `" $resource.ShortName }}`.
 
-{{ .type.Doc }}
+{{ .type.Doc | replace "<" "&lt;" }}
 {{ range index .type.Markers "kubebuilder:validation:XValidation" }}
-Validation: {{ .Message }}.
+Validation: {{ .Message | replace "<" "&lt;" }}.
 {{ end }}{{ range .type.Members }}{{ if has .Name (list "spec" "status") }}
 {{- $byUser := and (eq .Name "spec") (not (regexMatch "(Address|GUIDBlock|PeerSet)$" $kind)) }}
 ### {{ $kind }} {{ .Name }}
