@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"os"
 	"path/filepath"
 
@@ -22,6 +23,8 @@ type programs struct {
 	packages     []string
 	// choose returns which files of the unpacked packages are in the image, and the links between them.
 	choose func(root string) (files []string, links map[string]string, err error)
+	// texts has the content of further files, by their paths.
+	texts map[string]string
 }
 
 // importPrograms imports the image on all nodes that lack it. The first call builds it.
@@ -77,6 +80,17 @@ func (l *Lab) writePrograms(ctx context.Context, p programs, file string) error 
 	i.Links["bin/sh"], i.Links[loader] = "busybox", target
 	for _, f := range files {
 		i.Files[f] = filepath.Join(root, f)
+	}
+	dir, err := os.MkdirTemp("", p.short)
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	for name, text := range p.texts {
+		i.Files[name] = filepath.Join(dir, url.PathEscape(name))
+		if err := os.WriteFile(i.Files[name], []byte(text), 0o644); err != nil {
+			return err
+		}
 	}
 	for _, applet := range busyboxApplets {
 		i.Links["bin/"+applet] = "busybox"
