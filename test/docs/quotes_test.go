@@ -36,7 +36,7 @@ var foreignNames = strings.Fields(`
 	encryption.enabled daemon.runPath cni.confPath --detect-gops-pid
 	bnxt_re fail_over_mac lacp_rate xmit_hash_policy plugin_request_timeout ib_umad mlx5_ib spc_t
 	nri_plugin_request_timeout nri_validator_reject_oci_hook_adjustment
-	port_rcv_data port_xmit_data port_xmit_wait rcvd_bytes send_err sent_bytes
+	ib_write_bw port_rcv_data port_xmit_data port_xmit_wait rcvd_bytes send_err sent_bytes
 `)
 
 var generatedPages = []string{"Documentation/reference/api.md", "Documentation/reference/helm-values.md"}

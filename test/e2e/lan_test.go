@@ -6,7 +6,6 @@ package e2e
 import (
 	"fmt"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -29,11 +28,9 @@ func (e *T) waitNoNetworks() {
 func (e *T) readmeBlock(text string) string { return e.pageBlock("README.md", text) }
 
 func (e *T) pageBlock(page, text string) string {
-	blocks, err := docs.Blocks(repository)
-	require.NoError(e, err)
-	i := slices.IndexFunc(blocks, func(b docs.Block) bool { return b.File == page && strings.Contains(b.Text, text) })
-	require.GreaterOrEqual(e, i, 0, "%s has no block with %q", page, text)
-	return blocks[i].Text
+	blocks := e.blocksOf(page, func(b docs.Block) bool { return strings.Contains(b.Text, text) })
+	require.NotEmpty(e, blocks, "%s has no block with %q", page, text)
+	return blocks[0].Text
 }
 
 // leaseOf returns a pod's address from the range of the LAN's DHCP server.
@@ -158,15 +155,31 @@ func (e fixedSite) pingFromLAN(address string) {
 	e.waitForText(ping.Log, "bytes from "+address)
 }
 
-// deployment adapts the example of the manual.
+// deployment returns a Deployment that keeps its address as that of the LAN guide does.
 func (e fixedSite) deployment(name, strategy string) string {
 	network, annotation := "fixed", "address: "+staticAddress
 	if name == "reserved" {
 		network, annotation = "lan", "mac: "+strconv.Quote(reservedMAC)
 	}
-	return strings.NewReplacer("media", name, "Recreate", strategy, "io/fixed", "io/"+network, "fixed.", network+".",
-		"address: 192.168.1.53", annotation).Replace(e.pageBlock("Documentation/networks/lan.md", "kind: Deployment")) +
-		"      hostname: " + name + "\n"
+	return fmt.Sprintf(`apiVersion: apps/v1
+kind: Deployment
+metadata: {name: %[1]s}
+spec:
+  strategy: {type: %[2]s}
+  selector: {matchLabels: {app: %[1]s}}
+  template:
+    metadata:
+      labels: {app: %[1]s}
+      annotations: {%[3]s.networkdriver.cilium.io/%[4]s}
+    spec:
+      hostname: %[1]s
+      terminationGracePeriodSeconds: 1
+      containers:
+      - name: %[1]s
+        image: docker.io/library/busybox:1.37
+        command: [sleep, "1000000"]
+        resources: {limits: {networkdriver.cilium.io/%[3]s: 1}}
+`, name, strategy, network, annotation)
 }
 
 // onlyPod waits until the Deployment has one pod on the node.

@@ -17,7 +17,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/internal/objects/multus"
-	"github.com/cilium/networkdriver/test/docs"
 	"github.com/cilium/networkdriver/test/lab"
 )
 
@@ -51,12 +50,8 @@ kubectl create -l converted-with-pod -f ` + multusFiles + `pods.yaml`)
 }
 
 func (e *T) followMigrationGuide() {
-	blocks, err := docs.Blocks(repository)
-	require.NoError(e, err)
-	for _, b := range blocks {
-		if b.File == "Documentation/multus/multus.md" && b.Lang == docs.Shell {
-			e.Logf("%s:\n%s", b, e.mustShell(b.Text))
-		}
+	for _, step := range []string{"> converted.yaml", "kubectl apply -f converted.yaml"} {
+		e.Log(e.mustShell(e.pageBlock(multusGuide, step)))
 	}
 	for _, n := range e.nodes {
 		e.waitDevices(n.Name(), "igb-vfs", 2)

@@ -28,6 +28,7 @@ var settingPages = []string{
 
 // wantedOutput has what a block must print, by a part of its text, where the exit status does not show the result.
 var wantedOutput = map[string]string{
+	"kubectl exec guest":            `10\.88\.0\.53\n10\.30\.0\.53`,
 	"ip address show lan":           `inet 10\.88\.0\.1\d\d/24`,
 	"ip address show net1":          `inet 10\.88\.0\.1\d\d/24`,
 	"ip address show bond0":         `inet 10\.77\.9\.\d+/24`,
@@ -69,7 +70,11 @@ func TestPages(t *testing.T) {
 		require.NoError(e, err)
 		e.stopAtEnd(server)
 	}
+	e.supplyMDNSImage()
 	for _, blocks := range walk {
+		if page := blocks[0].File; page == dpdkGuide || page == rdmaGuide {
+			continue // They need NICs that the quick start has not taken, and have their own tests.
+		}
 		e.runSteps([]step{{path.Base(blocks[0].File), func(e *T) { e.runPage(blocks) }}})
 	}
 }
@@ -87,13 +92,8 @@ func (e *T) runPage(blocks []docs.Block) {
 		defer e.mustShell("kubectl patch ndcc all-nodes --type=json -p '" + undo + "'")
 	}
 	for _, b := range blocks {
-		began := time.Now()
-		out, err := e.runBlock(b)
-		e.Logf("%s: %.1f s\n%s", b, time.Since(began).Seconds(), out)
-		if !assert.NoError(e, err, "%s\n%s", b, b.Text) {
-			out, _ := e.Shell(e.ctx, repository, `kubectl get pods -A -o wide
-for pod in $(kubectl get pods -o jsonpath='{.items[*].metadata.name}'); do kubectl ndev pod $pod -o wide; done`, nil)
-			e.Log(out)
+		out, ok := e.checkBlock(b)
+		if !ok {
 			continue
 		}
 		for text, want := range wantedOutput {
@@ -102,6 +102,21 @@ for pod in $(kubectl get pods -o jsonpath='{.items[*].metadata.name}'); do kubec
 			}
 		}
 	}
+}
+
+// checkBlock runs a block and logs its output. If the block fails, so does the test, with the state of the pods.
+func (e *T) checkBlock(b docs.Block) (out string, ok bool) {
+	began := time.Now()
+	out, err := e.runBlock(b)
+	e.Logf("%s: %.1f s\n%s", b, time.Since(began).Seconds(), out)
+	if !assert.NoError(e, err, "%s\n%s", b, b.Text) {
+		pods, _ := e.Shell(e.ctx, repository, `kubectl get pods -A -o wide
+for pod in $(kubectl get pods -o jsonpath='{.items[*].metadata.name}'); do
+  kubectl ndev pod $pod -o wide || true; kubectl logs --tail=40 $pod || true
+done`, nil)
+		e.Log(pods)
+	}
+	return out, err == nil
 }
 
 func (e *T) runBlock(b docs.Block) (out string, err error) {

@@ -75,15 +75,20 @@ func (e *T) startRails(addresses railAddresses) {
 			own := addresses[n.Name()][rail]
 			ports[i] = lab.RailPort{Node: n, Gateways: []netip.Prefix{own[0].Masked(), own[1].Masked()}}
 		}
-		routers, err := e.StartRail(pf, ports)
-		require.NoError(e, err)
-		e.atEnd(func() {
-			if e.Failed() {
-				e.Log(routers.Log())
-			}
-			assert.NoError(e, routers.Stop())
-		})
+		e.startRail(pf, ports)
 	}
+}
+
+// startRail cables a PF of both nodes to routers until the test finishes.
+func (e *T) startRail(pf string, ports [2]lab.RailPort) {
+	routers, err := e.StartRail(pf, ports)
+	require.NoError(e, err)
+	e.atEnd(func() {
+		if e.Failed() {
+			e.Log(routers.Log())
+		}
+		assert.NoError(e, routers.Stop())
+	})
 }
 
 func (e *T) requireRailTraffic(addresses railAddresses) {

@@ -50,6 +50,7 @@ func clusters() []cluster {
 			{name: "configs", tests: []string{
 				"TestClusterConfig", "TestPinning", "TestAgentGone", "TestOutdatedCRDs", "TestSecondDay",
 			}},
+			{name: "leaving-multus", tests: []string{"TestMultusGuide"}},
 			{name: "trial", tests: []string{"TestTrial"}},
 			{name: "gitops", tests: []string{"TestNetworkFromGit", "TestLANFromGit"}},
 			{name: "operations", tests: []string{"TestBackup", "TestAlerts"}},
@@ -91,6 +92,7 @@ func clusters() []cluster {
 			}},
 			{name: "interfaces", inChart: []string{"TestDHCP", "TestInterfaces", "TestPodInterface", "TestRails"}},
 			{name: "node-nic", inChart: []string{"TestIPvlanOnNodeNIC"}},
+			{name: "guides", inChart: []string{"TestLANGuide", "TestDPDKGuide"}},
 			{name: "changes", inChart: []string{"TestRollingResize", "TestLimitsOfVFs"}},
 			{name: "ndev", inChart: []string{"TestConnectivity", "TestDiagnosis"}},
 			{name: "policy", inChart: []string{"TestPolicy", "TestPolicyForGuest"}},
@@ -101,8 +103,9 @@ func clusters() []cluster {
 		{"servers", []string{lab.ServersEnv + "=1", lab.PFsEnv + "=2"}, 1, []area{
 			{name: "managers", inChart: []string{"TestServers"}},
 		}},
-		{"rdma", []string{lab.KernelEnv + "=" + lab.KernelRDMA}, 2, []area{{
-			name: "roce", tests: []string{"TestRDMATraffic", "TestRDMANamesakes", "TestRailQdiscs"}, inChart: []string{"TestRDMAInChart"},
+		{"rdma", []string{lab.KernelEnv + "=" + lab.KernelRDMA, lab.PFsEnv + "=2"}, 2, []area{{
+			name: "roce", tests: []string{"TestRDMATraffic", "TestRDMANamesakes", "TestRailQdiscs"},
+			inChart: []string{"TestRDMAInChart", "TestRDMAGuide"},
 		}}},
 		// The first build of Cilium is too long for "make test" and CI.
 		{"inside-cilium", []string{"NETWORKDRIVER_E2E_NODES=0", lab.CiliumTagsEnv + "=crashpoints"}, 1, []area{
