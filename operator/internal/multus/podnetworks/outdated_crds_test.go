@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	apiextensionsclient "k8s.io/apiextensions-apiserver/pkg/client/clientset/clientset/typed/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 
@@ -53,8 +54,11 @@ func (c cluster) testOutdatedCRDs(t *testing.T) {
 
 	t.Log("The controllers' writes fail if the API server would drop a newer field.")
 	write := func(writer client.Client) error {
-		config := &v2alpha1.CiliumNetworkDriverNodeConfig{ObjectMeta: metav1.ObjectMeta{Name: "outdated"}}
-		config.Spec.Pools = []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{PoolName: "p", AllowSharedRDMA: true}}
+		config := &unstructured.Unstructured{Object: map[string]any{
+			"spec": map[string]any{"pools": []any{map[string]any{"name": "p", "allowSharedRDMA": true}}},
+		}}
+		config.SetGroupVersionKind(v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.NodeConfigKind))
+		config.SetName("outdated")
 		return writer.Create(ctx, config, client.DryRunAll, client.FieldValidation(metav1.FieldValidationStrict))
 	}
 	apitest.Eventually(t, func(collect *assert.CollectT) {
