@@ -729,7 +729,7 @@ spec:
                         parentIfNames:
                           description: |-
                             parentIfNames matches the parent of a subinterface, or a bridge. VFs ignore this field. Dummy links and physical
-                            NICs never match. A macvlan parent with the name default matches only that name.
+                            NICs never match. A parent with the name default matches only that name.
                           items:
                             maxLength: 127
                             type: string

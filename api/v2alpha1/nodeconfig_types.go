@@ -409,7 +409,7 @@ type CiliumNetworkDriverDeviceFilter struct {
 	PfDeviceIDs []string `json:"pfDeviceIDs,omitempty"`
 
 	// parentIfNames matches the parent of a subinterface, or a bridge. VFs ignore this field. Dummy links and physical
-	// NICs never match. A macvlan parent with the name default matches only that name.
+	// NICs never match. A parent with the name default matches only that name.
 	//
 	// +optional
 	// +listType=set
