@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -18,7 +19,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/sets"
 	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
 	"k8s.io/utils/ptr"
 
@@ -116,15 +119,30 @@ func documented(tb testing.TB) (files []*objects) {
 		texts[filepath.Base(file)] = string(text)
 	}
 	for _, file := range slices.Sorted(maps.Keys(texts)) {
-		o := &objects{file: file}
-		for text := range strings.SplitSeq(texts[file], "\n---\n") {
-			var content map[string]any
-			require.NoError(tb, utilyaml.Unmarshal([]byte(text), &content), file)
-			o.add(tb, content)
-		}
-		files = append(files, o)
+		files = append(files, objectsOf(tb, file, texts[file])...)
 	}
 	return files
+}
+
+// objectsOf returns the objects of a file. An object that replaces an earlier one starts another set, because a cluster
+// never has both.
+func objectsOf(tb testing.TB, file, text string) []*objects {
+	all, seen := []*objects{{file: file}}, sets.New[string]()
+	for document := range strings.SplitSeq(text, "\n---\n") {
+		var object unstructured.Unstructured
+		require.NoError(tb, utilyaml.Unmarshal([]byte(document), &object.Object), file)
+		if object.Object == nil {
+			continue
+		}
+		key := path.Join(object.GetKind(), object.GetNamespace(), object.GetName())
+		if seen.Has(key) {
+			all = append(all, &objects{file: fmt.Sprintf("%s-%d", file, len(all)+1)})
+			seen.Clear()
+		}
+		seen.Insert(key)
+		all[len(all)-1].add(tb, object.Object)
+	}
+	return all
 }
 
 // recipes returns each template, and each pod with limits or several claims. A file can use the classes, pools and
