@@ -291,7 +291,7 @@ docs: ## Build the manual into a site in _out/docs. Needs npm. Links out of it g
 	@rm -rf $(DOCS) $(DOCS)-source && mkdir -p _out && cp -R tools/site $(DOCS)-source && cp -R Documentation $(DOCS)-source/
 	cd $(DOCS)-source && npm ci --no-audit --no-fund && REPOSITORY="$(CURDIR)" PROJECT_URL="$(PROJECT_URL)" \
 		DOCS_BASE="$(DOCS_BASE)" npx vitepress build --outDir "$(abspath $(DOCS))"
-	@echo 'To read it, run: cd $(DOCS)-source && npx vitepress preview --outDir ../docs'
+	@echo 'To read it, run: cd $(DOCS)-source && DOCS_BASE=$(DOCS_BASE) npx vitepress preview --outDir ../docs'
 
 ##@ Tests without the lab's nodes
 

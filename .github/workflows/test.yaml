@@ -51,3 +51,9 @@ jobs:
     - uses: actions/checkout@v4
     - uses: ./.github/actions/setup
     - run: make lint-workflows
+  docs:
+    timeout-minutes: 10
+    runs-on: ubuntu-latest
+    steps:
+    - uses: actions/checkout@v4
+    - run: make docs

@@ -10,12 +10,11 @@ import { checkAnchors, rewriteLinks } from './links.js'
 import { sidebarOf } from './sidebar.js'
 
 const manual = 'Documentation'
-const base = process.env.DOCS_BASE || '/'
 
 export default defineConfig({
   title: 'Cilium Network Driver',
   description: 'Network devices for Kubernetes pods, through Dynamic Resource Allocation',
-  base,
+  base: process.env.DOCS_BASE,
   srcDir: manual,
   rewrites: { 'README.md': 'index.md' },
   ignoreDeadLinks: 'localhostLinks',
@@ -33,5 +32,5 @@ export default defineConfig({
     sidebar: sidebarOf((page) => readFileSync(`${manual}/${page}`, 'utf8')),
     search: { provider: 'local' },
   },
-  buildEnd: ({ outDir }) => checkAnchors(outDir, base),
+  buildEnd: ({ outDir, site }) => checkAnchors(outDir, site.base),
 })
