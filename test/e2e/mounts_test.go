@@ -45,18 +45,17 @@ func TestForeignMounts(t *testing.T) {
 	n := e.node
 	const (
 		agents  = "kubectl -n kube-system "
-		rollout = " && " + agents + "rollout status daemonset/cilium-network-driver --timeout=5m"
 		upgrade = "helm upgrade network-driver ./install/helm/cilium-network-driver -n kube-system " +
 			"--reset-then-reuse-values --force-conflicts --set admissionPolicies.agents="
 	)
-	e.atEnd(func() { e.mustShell(upgrade + "true" + rollout) })
+	e.atEnd(func() { e.mustShell(upgrade + "true" + agentRolledOut) })
 
 	volume := e.stageVolume(n, "narrow")
-	e.mustShell(agents + "delete pod " + e.agentPods()[n.Name()].Name + rollout)
+	e.mustShell(agents + "delete pod " + e.agentPods()[n.Name()].Name + agentRolledOut)
 	require.Empty(e, e.unstage(volume))
 
 	volume = e.stageVolume(n, "wide")
-	e.mustShell(upgrade + "false" + rollout)
+	e.mustShell(upgrade + "false" + agentRolledOut)
 	require.Empty(e, e.unstage(volume))
 	const events = "kubectl get events --field-selector reason=ForeignMount"
 	require.NotContains(e, e.mustShell(events), "globalmount")
@@ -64,7 +63,7 @@ func TestForeignMounts(t *testing.T) {
 	e.Log("The control: without propagation, as inside Cilium, the agent holds the volume and reports that.")
 	volume = e.stageVolume(n, "held")
 	e.mustShell(agents + `patch daemonset cilium-network-driver -p '{"spec": {"template": {"spec": {"containers": [{
-"name": "cilium-agent", "volumeMounts": [{"mountPath": "/var/lib/kubelet/plugins", "mountPropagation": null}]}]}}}}'` + rollout)
+"name": "cilium-agent", "volumeMounts": [{"mountPath": "/var/lib/kubelet/plugins", "mountPropagation": null}]}]}}}}'` + agentRolledOut)
 	users := e.unstage(volume)
 	require.Contains(e, users, "mountinfo")
 	require.Contains(e, users, "busy")

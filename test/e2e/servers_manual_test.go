@@ -72,7 +72,7 @@ END`)
 	e.waitForOutput("kubectl ndev create spare --nic ens2f0 2>&1", "ready on 2 of 2 nodes")
 }
 
-var inlineCommand = regexp.MustCompile("`((?:ip link|ethtool|bridge|lsns|ls|cat|uname|options) [^`]+)`")
+var inlineCommand = regexp.MustCompile("`((?:ip link|ethtool|bridge|lsns|ls|cat|uname) [^`]+)`")
 
 // runInlineCommands runs the commands that the text and the tables give for a node.
 func (e servers) runInlineCommands() {
@@ -82,9 +82,6 @@ func (e servers) runInlineCommands() {
 	var script string
 	for _, page := range slices.Sorted(maps.Keys(pages)) {
 		for _, match := range inlineCommand.FindAllStringSubmatch(pages[page], -1) {
-			if strings.HasPrefix(match[1], "options") {
-				match[1] = "echo " + match[1] + " >> /etc/modprobe.d/manual.conf"
-			}
 			script += values.Replace(match[1]) + "\n"
 		}
 	}
