@@ -28,9 +28,7 @@ func (e *T) waitNoNetworks() {
 func (e *T) readmeBlock(text string) string { return e.pageBlock("README.md", text) }
 
 func (e *T) pageBlock(page, text string) string {
-	blocks := e.blocksOf(page, func(b docs.Block) bool { return strings.Contains(b.Text, text) })
-	require.NotEmpty(e, blocks, "%s has no block with %q", page, text)
-	return blocks[0].Text
+	return e.blockWith(e.blocksOf(page, func(docs.Block) bool { return true }), text).Text
 }
 
 // leaseOf returns a pod's address from the range of the LAN's DHCP server.
