@@ -148,7 +148,7 @@ func TestDPDKGuide(t *testing.T) {
 				e.removeVFs(n)
 				e.onNode(n, "echo 6 > /sys/class/net/"+lab.Uplink+"/device/sriov_numvfs")
 			}
-			divided := slices.Insert(e.changed(blocks, " --vfs 4", ""), 0, e.optionalObjects(multusGuide, "freed-vfs"))
+			divided := slices.Insert(e.changed(blocks, " --vfs 4", ""), 0, e.optionalObjects(dpdkGuide, "freed-vfs"))
 			e.followGuide(divided, afterBlocks{
 				"freed-vfs": func(string) {
 					for _, n := range e.nodes {
@@ -297,7 +297,7 @@ kubectl get configmap/sriovdp-config -o jsonpath='{.data}'; kubectl get deployme
 		return b.Lang == docs.Shell && !strings.Contains(b.Text, "helm upgrade")
 	})
 	e.followGuide(e.changed(blocks, " saved.json", " "+dir+"saved.json", " converted.yaml", " "+dir+"converted.yaml",
-		" lan.yaml", " "+dir+"lan.yaml"), afterBlocks{
+		" final.yaml", " "+dir+"final.yaml", " lan.yaml", " "+dir+"lan.yaml"), afterBlocks{
 		"kubectl patch": func(out string) { require.Regexp(e, `default/web-\S+ .* net1 +10\.88\.0\.1\d\d/24 .* Attached`, out) },
 		// This is what uninstalling and installing Multus and the device plugin does to their objects.
 		"rollout undo": func(string) {

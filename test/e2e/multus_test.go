@@ -31,7 +31,7 @@ const (
 func TestMultus(t *testing.T) {
 	e := startOnRelease(t, "multusAnnotations.enabled=false")
 	e.atEnd(func() {
-		e.mustShell(`rm -f converted.yaml
+		e.mustShell(`rm -f converted.yaml final.yaml
 kubectl delete --ignore-not-found -f ` + multusFiles + `statefulset.yaml -f ` + multusCRDs)
 		e.onNode(e.nodes[1], "ip address delete "+officeRouter+"/24 dev "+sharedParent+" || true")
 	})
