@@ -66,6 +66,8 @@ func TestPhysicalNIC(t *testing.T) {
 	state := func() string {
 		return e.onNode(one, "sysctl"+sysctls+"; ip -4 -br address show"+rail+"; ip -4 route show table all"+rail+" | sort; ethtool -k "+lab.Uplink+" 2>/dev/null | sort")
 	}
+	// The removal of the VFs has reset the link, and the state shows its carrier.
+	e.waitForText(func() string { return e.onNode(one, "ip link show"+rail) }, "state UP")
 	before := state()
 	require.Contains(e, before, "accept_ra = 0")
 	require.Contains(e, before, "10.1.2.5/31")
