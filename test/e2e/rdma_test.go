@@ -26,7 +26,7 @@ import (
 func TestRDMA(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
-	require.NoError(e, e.ImportRDMA(e.ctx))
+	require.NoError(e, e.ImportRDMA(e.ctx, e.nodes...))
 	// Until it is killed below, the agent sees only the parts of sysfs that the chart mounts.
 	e.onNode(n, "mkdir -p /tmp/sys/bus /tmp/sys/class; for part in devices bus/pci class/net; do ln -sfn /sys/$part /tmp/sys/$part; done")
 	require.NoError(e, e.RestartAgent(e.ctx, n, "--sysfs-path=/tmp/sys"))
@@ -180,7 +180,7 @@ func withTrafficClass(command string) string {
 
 // publishSoftRoCE publishes one VF with an RDMA device on each node, and creates a class and a network for them.
 func (e *T) publishSoftRoCE(mode string, nodes ...*lab.Node) {
-	require.NoError(e, e.ImportRDMA(e.ctx))
+	require.NoError(e, e.ImportRDMA(e.ctx, e.nodes...))
 	for _, n := range nodes {
 		e.configure(n.Name(), sriovPools(vfPool("roce", 0)))
 		e.waitDevices(n.Name(), "roce", 1)

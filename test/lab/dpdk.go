@@ -25,9 +25,10 @@ var dpdkPackages = []string{"dpdk-dev", "librte-net-e1000-23", "librte-net-virti
 // dpdkDriver matches a driver file that DPDK loads, which is named by its ABI version, and captures its library name.
 var dpdkDriver = regexp.MustCompile(`^(librte_(?:net_e1000|net_virtio|mempool_ring|bus_pci|bus_vdev)\.so\.\d+)\.\d+$`)
 
-// ImportDPDK imports [DPDKImage] on all nodes. The first call builds it from Debian packages.
-func (l *Lab) ImportDPDK(ctx context.Context) error {
-	return l.importPrograms(ctx, programs{image: DPDKImage, short: "dpdk", packages: dpdkPackages, choose: dpdkFiles})
+// ImportDPDK imports [DPDKImage] on the nodes, or on all. The first call builds it from Debian packages.
+func (l *Lab) ImportDPDK(ctx context.Context, nodes ...*Node) error {
+	return l.importPrograms(ctx, nodes,
+		programs{image: DPDKImage, short: "dpdk", packages: dpdkPackages, choose: dpdkFiles})
 }
 
 // dpdkFiles returns the program, its drivers, the libraries of both, and the links by which it finds the drivers. Some

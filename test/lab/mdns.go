@@ -12,9 +12,9 @@ import (
 // MDNSImage is a container image with avahi-daemon, drill and a shell. Nodes have it after [Lab.ImportMDNS].
 const MDNSImage = "networkdriver.test/mdns:1"
 
-// ImportMDNS imports [MDNSImage] on all nodes. The first call builds it from Debian packages.
-func (l *Lab) ImportMDNS(ctx context.Context) error {
-	return l.importPrograms(ctx, programs{
+// ImportMDNS imports [MDNSImage] on the nodes, or on all. The first call builds it from Debian packages.
+func (l *Lab) ImportMDNS(ctx context.Context, nodes ...*Node) error {
+	return l.importPrograms(ctx, nodes, programs{
 		image: MDNSImage, short: "mdns", packages: []string{"avahi-daemon", "ldnsutils"}, choose: mdnsFiles,
 		// The package's installation script would add this user.
 		texts: map[string]string{"etc/passwd": "avahi:x:100:100::/:/bin/false\n", "etc/group": "avahi:x:100:\n"},

@@ -27,8 +27,9 @@ type programs struct {
 	texts map[string]string
 }
 
-// importPrograms imports the image on all nodes that lack it. The first call builds it.
-func (l *Lab) importPrograms(ctx context.Context, p programs) error {
+// importPrograms imports the image on the nodes that lack it, by default on all. A test that shares the lab must
+// name its own, because another test may be rebooting the others. The first call builds the image.
+func (l *Lab) importPrograms(ctx context.Context, nodes []*Node, p programs) error {
 	l.importing.Lock()
 	defer l.importing.Unlock()
 	file := filepath.Join(l.ShareDir(), p.short+".tar")
@@ -41,8 +42,11 @@ func (l *Lab) importPrograms(ctx context.Context, p programs) error {
 	const images = "ctr --namespace k8s.io images"
 	script := fmt.Sprintf("%s list --quiet | grep -qxF %s || %[1]s import --local %[3]s",
 		images, p.image, filepath.Join(ShareDir, filepath.Base(file)))
+	if len(nodes) == 0 {
+		nodes = l.Nodes()
+	}
 	var group errgroup.Group
-	for _, n := range l.Nodes() {
+	for _, n := range nodes {
 		group.Go(func() error {
 			_, err := n.Run(ctx, script)
 			return err

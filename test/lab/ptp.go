@@ -12,10 +12,10 @@ import (
 // PTPImage is a container image with ptp4l, phc_ctl, ethtool, perl and a shell. Nodes have it after [Lab.ImportPTP].
 const PTPImage = "networkdriver.test/ptp:1"
 
-// ImportPTP imports [PTPImage] on all nodes. The first call builds it from Debian packages.
-func (l *Lab) ImportPTP(ctx context.Context) error {
+// ImportPTP imports [PTPImage] on the nodes, or on all. The first call builds it from Debian packages.
+func (l *Lab) ImportPTP(ctx context.Context, nodes ...*Node) error {
 	packages := []string{"linuxptp", "ethtool", "perl-base"}
-	return l.importPrograms(ctx, programs{image: PTPImage, short: "ptp", packages: packages, choose: ptpFiles})
+	return l.importPrograms(ctx, nodes, programs{image: PTPImage, short: "ptp", packages: packages, choose: ptpFiles})
 }
 
 func ptpFiles(root string) (files []string, links map[string]string, err error) {

@@ -17,9 +17,10 @@ const RDMAImage = "networkdriver.test/rdma:1"
 
 var rdmaPackages = []string{"ibverbs-utils", "ibverbs-providers", "perftest", "rdmacm-utils", "jq"}
 
-// ImportRDMA imports [RDMAImage] on all nodes. The first call builds it from Debian packages.
-func (l *Lab) ImportRDMA(ctx context.Context) error {
-	return l.importPrograms(ctx, programs{image: RDMAImage, short: "rdma", packages: rdmaPackages, choose: rdmaFiles})
+// ImportRDMA imports [RDMAImage] on the nodes, or on all. The first call builds it from Debian packages.
+func (l *Lab) ImportRDMA(ctx context.Context, nodes ...*Node) error {
+	return l.importPrograms(ctx, nodes,
+		programs{image: RDMAImage, short: "rdma", packages: rdmaPackages, choose: rdmaFiles})
 }
 
 // rdmaFiles returns the programs, Soft-RoCE's driver with the file that names
