@@ -76,7 +76,8 @@ var inlineCommand = regexp.MustCompile("`((?:ip link|ethtool|bridge|lsns|ls|cat|
 
 // runInlineCommands runs the commands that the text and the tables give for a node.
 func (e servers) runInlineCommands() {
-	values := strings.NewReplacer("PF", lab.Uplink, " N ", " 0 ", "ADDRESS", "02:00:00:00:00:07")
+	values := strings.NewReplacer("PF", lab.Uplink, " N ", " 0 ", "ADDRESS", "02:00:00:00:00:07",
+		"NEW", lab.Uplink, "OLD", "former0")
 	pages, err := docs.Manual(repository)
 	require.NoError(e, err)
 	var script string
