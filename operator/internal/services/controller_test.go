@@ -16,9 +16,12 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/kubernetes/fake"
 	discoveryclient "k8s.io/client-go/kubernetes/typed/discovery/v1"
+	clienttesting "k8s.io/client-go/testing"
 )
 
 // slowClient takes one second to create an EndpointSlice.
@@ -48,10 +51,27 @@ func (s slowSlices) Create(
 	return s.EndpointSliceInterface.Create(ctx, slice, o)
 }
 
+// newClient returns a client whose watches of EndpointSlices apply their label selector, as an API server does. The
+// fake client's own do not, so the controller would take other managers' slices for its own.
+func newClient() *fake.Clientset {
+	client := fake.NewSimpleClientset()
+	client.PrependWatchReactor("endpointslices", func(a clienttesting.Action) (bool, watch.Interface, error) {
+		action := a.(clienttesting.WatchActionImpl)
+		all, err := client.Tracker().Watch(action.Resource, action.Namespace, action.ListOptions)
+		if err != nil {
+			return true, nil, err
+		}
+		return true, watch.Filter(all, func(e watch.Event) (watch.Event, bool) {
+			return e, action.WatchRestrictions.Labels.Matches(labels.Set(e.Object.(*discoveryv1.EndpointSlice).Labels))
+		}), nil
+	})
+	return client
+}
+
 // inVirtualTime runs a test beside a controller.
 func inVirtualTime(t *testing.T, test func(*testing.T, *fake.Clientset)) {
 	synctest.Test(t, func(t *testing.T) {
-		client, done := fake.NewSimpleClientset(), make(chan error)
+		client, done := newClient(), make(chan error)
 		go func() { done <- runController(t.Context(), slog.New(slog.DiscardHandler), slowClient{client}) }()
 		t.Cleanup(func() { assert.NoError(t, <-done) })
 		synctest.Wait()
@@ -102,5 +122,7 @@ func TestSlicesOfARemovedSelectorAreReported(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, events.Items, 1)
 		require.Regexp(t, "edited-abcde.*recreate the Service", events.Items[0].Message)
+		_, err = client.DiscoveryV1().EndpointSlices("default").Get(t.Context(), "edited-abcde", metav1.GetOptions{})
+		require.NoError(t, err, "another manager's slice must stay")
 	})
 }
