@@ -37,7 +37,7 @@ func (e *T) blocksOf(page string, keep func(docs.Block) bool) []docs.Block {
 // blockWith returns the first of the blocks that has the text.
 func (e *T) blockWith(blocks []docs.Block, text string) docs.Block {
 	i := slices.IndexFunc(blocks, func(b docs.Block) bool { return strings.Contains(b.Text, text) })
-	require.NotEqual(e, -1, i, "no block has %q", text)
+	require.NotEqual(e, -1, i, "none of the blocks %v has %q", blocks, text)
 	return blocks[i]
 }
 

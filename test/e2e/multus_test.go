@@ -53,6 +53,7 @@ func (e *T) followMigrationGuide() {
 	for _, step := range []string{"> converted.yaml", "kubectl apply -f converted.yaml"} {
 		e.Log(e.mustShell(e.pageBlock(multusGuide, step)))
 	}
+	e.Log(e.mustShell("kubectl apply -f final.yaml"))
 	for _, n := range e.nodes {
 		e.waitDevices(n.Name(), "igb-vfs", 2)
 	}

@@ -50,9 +50,10 @@ func hostMounts(t *testing.T, rendered *Rendered) map[string]bool {
 			for _, m := range c.VolumeMounts {
 				i := slices.IndexFunc(pod.Volumes, func(v corev1.Volume) bool { return v.Name == m.Name })
 				if host := pod.Volumes[i].HostPath; host != nil {
-					others, shared := follows[host.Path]
-					follows[host.Path] = (others || !shared) &&
-						m.MountPropagation != nil && *m.MountPropagation != corev1.MountPropagationNone
+					// One container without propagation is enough to hold a mount.
+					if allFollow, seen := follows[host.Path]; !seen || allFollow {
+						follows[host.Path] = m.MountPropagation != nil && *m.MountPropagation != corev1.MountPropagationNone
+					}
 				}
 			}
 		}
