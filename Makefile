@@ -290,8 +290,8 @@ golden: ## Update the chart's golden files and the page of Helm values after an 
 docs: ## Build the manual into a site in _out/docs. Needs npm. Links out of it go to PROJECT_URL; DOCS_BASE is its path on a server.
 	@rm -rf $(DOCS) $(DOCS)-source && mkdir -p _out && cp -R tools/site $(DOCS)-source && cp -R Documentation $(DOCS)-source/
 	cd $(DOCS)-source && npm ci --no-audit --no-fund && REPOSITORY="$(CURDIR)" PROJECT_URL="$(PROJECT_URL)" \
-		DOCS_BASE="$(DOCS_BASE)" npx vitepress build --outDir "$(abspath $(DOCS))"
-	@echo 'To read it, run: cd $(DOCS)-source && DOCS_BASE=$(DOCS_BASE) npx vitepress preview --outDir ../docs'
+		DOCS_BASE="$(DOCS_BASE)" npx vitepress build
+	@echo 'To read it, run: cd $(DOCS)-source && DOCS_BASE=$(DOCS_BASE) npx vitepress preview'
 
 ##@ Tests without the lab's nodes
 

@@ -16,6 +16,8 @@ export default defineConfig({
   description: 'Network devices for Kubernetes pods, through Dynamic Resource Allocation',
   base: process.env.DOCS_BASE,
   srcDir: manual,
+  // This is _out/docs. The preview ignores the flag --outDir.
+  outDir: '../docs',
   rewrites: { 'README.md': 'index.md' },
   ignoreDeadLinks: 'localhostLinks',
   markdown: {
