@@ -299,7 +299,7 @@ docs: ## Build the manual into a site in _out/docs. Needs npm. Links out of it g
 .PHONY: test-compat
 test-compat: ## Check that the API, commands, manifests, Helm values, metrics, CRDs and stored formats of the releases still work.
 	$(GOTEST) ./test/compat/...
-	$(GOTEST) -run '^TestCompat' ./pkg/hostdevice ./internal/kernel/linkconfig ./internal/ndev/provision ./pkg/ndev
+	$(GOTEST) -run '^TestCompat' ./pkg/hostdevice ./internal/agent/rdmafiles ./internal/kernel/linkconfig ./internal/ndev/provision ./pkg/ndev
 	cd tools && $(GOTEST) -count=1 $(COMPAT_TOOLS)
 	@$(MAKE) --no-print-directory test-released-simulation
 

@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 spec:
   maxUnavailable: 1
@@ -29,9 +29,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 ---
 apiVersion: v1
@@ -43,9 +43,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 ---
 # The agent's flags, one key per flag.
@@ -58,9 +58,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "false"
@@ -89,9 +89,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 data:
   debug: "false"
@@ -117,9 +117,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -196,9 +196,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [cilium.io]
@@ -265,9 +265,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -297,9 +297,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -341,9 +341,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -362,9 +362,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -383,9 +383,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -406,9 +406,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [events.k8s.io]
@@ -425,9 +425,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [coordination.k8s.io]
@@ -454,9 +454,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -476,9 +476,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -498,9 +498,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -551,7 +551,7 @@ spec:
           type: spc_t
       initContainers:
       - name: install-gate-hook
-        image: "localhost/cilium/network-driver-agent:0.10.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.11.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/install-cni]
         terminationMessagePolicy: FallbackToLogsOnError
@@ -570,7 +570,7 @@ spec:
           mountPath: /host/gate-hook
       containers:
       - name: cilium-agent
-        image: "localhost/cilium/network-driver-agent:0.10.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.11.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-agent]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -789,9 +789,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 spec:
   replicas: 2
@@ -846,7 +846,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: cilium-operator
-        image: "localhost/cilium/network-driver-operator:0.10.0-dev"
+        image: "localhost/cilium/network-driver-operator:0.11.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-operator]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -934,9 +934,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -975,9 +975,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1013,9 +1013,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1063,9 +1063,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1118,9 +1118,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -1188,9 +1188,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1221,9 +1221,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -1285,9 +1285,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1626,9 +1626,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1669,9 +1669,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1702,9 +1702,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1742,9 +1742,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -1791,9 +1791,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -1841,9 +1841,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1869,9 +1869,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceslices
@@ -1885,9 +1885,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-nodes
@@ -1901,9 +1901,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-addresses
@@ -1917,9 +1917,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceclaims
@@ -1933,9 +1933,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-classes
@@ -1949,9 +1949,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-configs
   validationActions: [Deny]
@@ -1964,9 +1964,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-operator
@@ -1980,9 +1980,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-parameters
   validationActions: [Deny]
@@ -1995,9 +1995,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-pools
   validationActions: [Warn]
@@ -2010,9 +2010,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-fixed-addresses
   validationActions: [Warn]
@@ -2025,9 +2025,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-node-name
   validationActions: [Deny]
@@ -2040,9 +2040,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-node-name-classes
   paramRef:
@@ -2059,9 +2059,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-node-name-converted
   paramRef:
@@ -2078,9 +2078,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-node-name-skipped
   validationActions: [Warn]

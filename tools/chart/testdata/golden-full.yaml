@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 spec:
   maxUnavailable: 1
@@ -29,9 +29,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
   annotations:
     example.com/owner: net
@@ -45,9 +45,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
   annotations:
     example.com/owner: net
@@ -62,9 +62,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 type: Opaque
 ---
@@ -78,9 +78,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "true"
@@ -109,9 +109,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     grafana_dashboard: "1"
   annotations:
     grafana_folder: Network
@@ -1026,9 +1026,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 data:
   debug: "true"
@@ -1059,9 +1059,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -1141,9 +1141,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -1161,9 +1161,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -1191,9 +1191,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [resource.k8s.io]
@@ -1208,9 +1208,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1258,9 +1258,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [cilium.io]
@@ -1327,9 +1327,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1359,9 +1359,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -1406,9 +1406,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1427,9 +1427,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1448,9 +1448,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1470,9 +1470,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1491,9 +1491,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1512,9 +1512,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1533,9 +1533,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1554,9 +1554,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1576,9 +1576,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1600,9 +1600,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [events.k8s.io]
@@ -1619,9 +1619,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [coordination.k8s.io]
@@ -1648,9 +1648,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1670,9 +1670,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1692,9 +1692,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1714,9 +1714,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 spec:
   clusterIP: None
@@ -1739,9 +1739,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 spec:
   clusterIP: None
@@ -1764,9 +1764,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 spec:
   selector:
@@ -1787,9 +1787,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -2123,9 +2123,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 spec:
   replicas: 3
@@ -2270,9 +2270,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 webhooks:
 - name: multus-annotations.networkdriver.cilium.io
@@ -2337,9 +2337,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
     release: prometheus
 spec:
@@ -2365,9 +2365,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
     release: prometheus
 spec:
@@ -2393,9 +2393,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     release: prometheus
 spec:
   groups:
@@ -2590,9 +2590,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
     release: prometheus
 spec:
@@ -2618,9 +2618,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
     release: prometheus
 spec:
@@ -2647,9 +2647,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2688,9 +2688,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2726,9 +2726,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2776,9 +2776,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2831,9 +2831,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -2901,9 +2901,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -2934,9 +2934,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -3002,9 +3002,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -3343,9 +3343,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3386,9 +3386,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3419,9 +3419,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3459,9 +3459,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -3508,9 +3508,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -3558,9 +3558,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3586,9 +3586,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceslices
@@ -3602,9 +3602,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-nodes
@@ -3618,9 +3618,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-addresses
@@ -3634,9 +3634,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceclaims
@@ -3650,9 +3650,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-classes
@@ -3666,9 +3666,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-configs
   validationActions: [Deny]
@@ -3681,9 +3681,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-operator
@@ -3697,9 +3697,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-parameters
   validationActions: [Deny]
@@ -3712,9 +3712,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-pools
   validationActions: [Warn]
@@ -3727,9 +3727,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-fixed-addresses
   validationActions: [Warn]
@@ -3742,9 +3742,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-node-name
   validationActions: [Deny]
@@ -3757,9 +3757,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-node-name-classes
   paramRef:
@@ -3776,9 +3776,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-node-name-converted
   paramRef:
@@ -3795,9 +3795,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-node-name-skipped
   validationActions: [Warn]

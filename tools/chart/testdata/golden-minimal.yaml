@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "false"
@@ -38,9 +38,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -118,9 +118,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -162,9 +162,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -184,9 +184,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -230,7 +230,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: cilium-agent
-        image: "localhost/cilium/network-driver-agent:0.10.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.11.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-agent]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -435,9 +435,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -468,9 +468,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -511,9 +511,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -544,9 +544,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -584,9 +584,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -633,9 +633,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -683,9 +683,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -711,9 +711,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-configs
   validationActions: [Deny]
@@ -726,9 +726,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-pools
   validationActions: [Warn]
@@ -741,9 +741,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-fixed-addresses
   validationActions: [Warn]
@@ -756,9 +756,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-node-name
   validationActions: [Deny]
@@ -771,9 +771,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-node-name-classes
   paramRef:
@@ -790,9 +790,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-node-name-converted
   paramRef:
@@ -809,9 +809,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.10.0-dev"
+    app.kubernetes.io/version: "0.11.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.10.0-dev
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
 spec:
   policyName: cilium-network-driver-node-name-skipped
   validationActions: [Warn]
