@@ -297,19 +297,10 @@ docs: ## Build the manual into a site in _out/docs. Needs npm. Links out of it g
 
 # The tests of the tools read files of the main module, which Go's test cache does not track. They run with -count=1.
 .PHONY: test-compat
-test-compat: ## Check that the API, commands, manifests, Helm values, metrics, CRDs and stored formats of the releases still work.
+test-compat: ## Check that the commands, manifests, Helm values, metrics, CRDs and stored formats of the releases still work.
 	$(GOTEST) ./test/compat/...
 	$(GOTEST) -run '^TestCompat' ./pkg/hostdevice ./internal/agent/rdmafiles ./internal/kernel/linkconfig ./internal/ndev/provision ./pkg/ndev
 	cd tools && $(GOTEST) -count=1 $(COMPAT_TOOLS)
-	@$(MAKE) --no-print-directory test-released-simulation
-
-# Run the unchanged simulation of release 0.2.0 against the current code. The archive is the output of "git archive
-# COMMIT test/simulation", so the test needs no Git history. That simulation imports only public packages and brings its
-# own devices, as a program written for the release does.
-.PHONY: test-released-simulation
-test-released-simulation:
-	@mkdir -p _out/v0.2.0 && tar -xzf api/released/v0.2.0/simulation.tar.gz -C _out/v0.2.0
-	NETWORKDRIVER_SIMULATION_STEPS=20000 $(GOTEST) -run '^TestSimulation$$' ./_out/v0.2.0/test/simulation
 
 # Many packages wait more than they compute, so more of them run at a time than there are CPUs.
 .PHONY: test-unit

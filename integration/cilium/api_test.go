@@ -27,6 +27,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/integration/cilium/internal/testhost"
+	"github.com/cilium/networkdriver/integration/cilium/operator"
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/test/lab"
 )
@@ -147,7 +148,7 @@ func TestAPIDriverFirst(t *testing.T) {
 	// The operator cell works in Cilium's Hive.
 	c.must(`kubectl create -f - <<<'{"apiVersion": "cilium.io/v2", "kind": "CiliumNode", "metadata": {"name": "n"},
 		"spec": {"ipam": {"podCIDRs": ["10.0.0.0/24"]}}}'`)
-	health := startHost(t, testhost.Operator, cell.Group(cell.Config(commandFlags{}), OperatorCell[k8sclient.Clientset]()),
+	health := startHost(t, testhost.Operator, cell.Group(cell.Config(commandFlags{}), operator.Cell[k8sclient.Clientset]()),
 		"--enable-network-driver", "--network-driver-socket-path=", "--k8s-namespace=default",
 		"--k8s-kubeconfig-path="+c.Kubeconfig())
 	const nodeConfig = `kubectl get ndnc n -o jsonpath="{.metadata.generation} {.spec.pools[0].claims}"`

@@ -29,8 +29,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/client-go/kubernetes"
 
+	"github.com/cilium/networkdriver/integration/cilium/agent"
 	"github.com/cilium/networkdriver/integration/cilium/internal/hosted"
 	"github.com/cilium/networkdriver/integration/cilium/internal/testhost"
+	"github.com/cilium/networkdriver/integration/cilium/operator"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/pkg/networkdriver"
 )
@@ -88,8 +90,8 @@ func TestCells(t *testing.T) {
 		standalone cell.Cell
 		hosted     func() cell.Cell
 	}{
-		"agent":    {testhost.Agent, networkdriver.Cell, AgentCell[k8sclient.Clientset]},
-		"operator": {testhost.Operator, config.Cell, OperatorCell[k8sclient.Clientset]},
+		"agent":    {testhost.Agent, networkdriver.Cell, agent.Cell[k8sclient.Clientset]},
+		"operator": {testhost.Operator, config.Cell, operator.Cell[k8sclient.Clientset]},
 	} {
 		t.Run(name, func(t *testing.T) {
 			flags := cell.Config(commandFlags{})

@@ -18,9 +18,6 @@ import (
 	"github.com/cilium/networkdriver/internal/ndev/reader"
 )
 
-// ViewerRole is the chart's ClusterRole that grants the permissions that this package needs.
-const ViewerRole = reader.ViewerRole
-
 // Cluster reads from the API server.
 type Cluster struct{ read *reader.Reader }
 
@@ -34,12 +31,12 @@ func Connect(config *rest.Config, userAgent string) (*Cluster, error) {
 }
 
 // Devices joins slices, claims and node configs.
-func (c *Cluster) Devices(ctx context.Context, o Options) (*DeviceList, error) {
+func (c *Cluster) Devices(ctx context.Context, o inventory.Options) (*inventory.DeviceList, error) {
 	return inventory.List(ctx, c.read, o)
 }
 
 // Diagnose collects the state of a pod's devices and looks for problems. Data that the caller is not permitted to read
 // is omitted and listed in the field Unread.
-func (c *Cluster) Diagnose(ctx context.Context, namespace, name, driver string) (*Diagnosis, error) {
+func (c *Cluster) Diagnose(ctx context.Context, namespace, name, driver string) (*diagnosis.Diagnosis, error) {
 	return diagnosis.Diagnose(ctx, c.read, namespace, name, driver)
 }

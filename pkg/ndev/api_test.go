@@ -27,8 +27,10 @@ import (
 	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/install/kubernetes"
+	"github.com/cilium/networkdriver/internal/ndev/diagnosis"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
+	"github.com/cilium/networkdriver/internal/ndev/reader"
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
 	"github.com/cilium/networkdriver/test/lab"
 )
 
@@ -112,20 +114,20 @@ func TestAPI(t *testing.T) {
 	create(addressOf("storage", "192.0.2.8", "node2", "app", "another"))
 
 	_, _, err = run()
-	require.ErrorContains(t, err, "you need the ClusterRole "+clusterdevices.ViewerRole)
+	require.ErrorContains(t, err, "you need the ClusterRole "+reader.ViewerRole)
 
 	role := &rbacv1.ClusterRole{}
 	require.NoError(t, yaml.UnmarshalStrict(kubernetes.ViewerRBAC, role))
-	require.Equal(t, clusterdevices.ViewerRole, role.Name)
+	require.Equal(t, reader.ViewerRole, role.Name)
 	create(role)
 	create(&rbacv1.ClusterRoleBinding{
 		ObjectMeta: metav1.ObjectMeta{Name: "viewer"}, Subjects: []rbacv1.Subject{{Kind: rbacv1.UserKind, Name: "viewer"}},
-		RoleRef: rbacv1.RoleRef{Kind: "ClusterRole", Name: clusterdevices.ViewerRole},
+		RoleRef: rbacv1.RoleRef{Kind: "ClusterRole", Name: reader.ViewerRole},
 	})
-	var list clusterdevices.DeviceList
+	var list inventory.DeviceList
 	require.Eventually(t, func() bool { // The API server applies the binding after a short delay.
 		out, errOut, err := run("-o", "json")
-		list = clusterdevices.DeviceList{}
+		list = inventory.DeviceList{}
 		return err == nil && errOut == "" && json.Unmarshal([]byte(out), &list) == nil
 	}, 30*time.Second, 100*time.Millisecond, "the viewer may read all that the list needs")
 	require.Len(t, list.Items, nodes*perNode)
@@ -145,16 +147,16 @@ func TestAPI(t *testing.T) {
 	require.Equal(t, "node1 pool dev-1 Attached default/app storage 192.0.2.7/24,2001:db8::7/64 agent=False(WaitingForNRI)",
 		strings.Join(strings.Fields(out), " "))
 
-	var diagnosis clusterdevices.Diagnosis
+	var found diagnosis.Diagnosis
 	out, _, err = run("pod", "default/app", "-o", "json")
 	require.NoError(t, err)
-	require.NoError(t, json.Unmarshal([]byte(out), &diagnosis))
-	require.Empty(t, diagnosis.Unread)
-	require.Len(t, diagnosis.Events, 1)
-	require.Equal(t, []clusterdevices.HeldAddress{{Address: "192.0.2.7", State: "InUse", Node: node1,
-		PodUID: string(pod.UID)}}, diagnosis.Networks[0].Addresses)
-	require.Len(t, diagnosis.Missing, 1, "%+v", diagnosis.Missing)
-	require.Equal(t, "node node1: the agent is not ready (WaitingForNRI): NRI is away", diagnosis.Missing[0].What)
+	require.NoError(t, json.Unmarshal([]byte(out), &found))
+	require.Empty(t, found.Unread)
+	require.Len(t, found.Events, 1)
+	require.Equal(t, []diagnosis.HeldAddress{{Address: "192.0.2.7", State: "InUse", Node: node1,
+		PodUID: string(pod.UID)}}, found.Networks[0].Addresses)
+	require.Len(t, found.Missing, 1, "%+v", found.Missing)
+	require.Equal(t, "node node1: the agent is not ready (WaitingForNRI): NRI is away", found.Missing[0].What)
 
 	out, errOut, err = run("describe", "storage")
 	require.NoError(t, err)

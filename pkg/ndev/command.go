@@ -32,7 +32,7 @@ func Command(streams genericiooptions.IOStreams) *cobra.Command {
 
 func command(streams genericiooptions.IOStreams, print *printing) *cobra.Command {
 	config := genericclioptions.NewConfigFlags(true)
-	var options clusterdevices.Options
+	var options inventory.Options
 	root := &cobra.Command{
 		Use:   "kubectl-ndev",
 		Short: "Create networks for pods, show their addresses and devices, and explain why a pod waits",
@@ -117,7 +117,7 @@ func safe(err error) error {
 }
 
 func podCommand(config *genericclioptions.ConfigFlags, print *printing, streams genericiooptions.IOStreams,
-	options *clusterdevices.Options) *cobra.Command {
+	options *inventory.Options) *cobra.Command {
 	return &cobra.Command{
 		Use:        "pod [NAMESPACE/]NAME",
 		Aliases:    []string{"pods", "po"},

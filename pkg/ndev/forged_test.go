@@ -17,7 +17,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
+	"github.com/cilium/networkdriver/internal/ndev/diagnosis"
 )
 
 // forgeries imitate the agent, its previous release, the runtime and the scheduler.
@@ -80,7 +80,7 @@ func forgeInJSON(path, text string, set func(any), check func(path string)) bool
 func requireOnlyQuoted(t *testing.T, api *fakeAPI, pod, field string) (shown bool) {
 	out, _, err := api.run("pod", "default/"+pod, "-o", "json")
 	require.NoError(t, err, field)
-	var diagnosis struct{ Missing []clusterdevices.Finding }
+	var diagnosis struct{ Missing []diagnosis.Finding }
 	require.NoError(t, json.Unmarshal([]byte(out), &diagnosis))
 	for _, f := range diagnosis.Missing {
 		assert.NotContains(t, f.Do, "forged", field)

@@ -19,7 +19,9 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"sigs.k8s.io/yaml"
 
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
+	"github.com/cilium/networkdriver/internal/ndev/reader"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
@@ -103,7 +105,7 @@ func TestSelectors(t *testing.T) {
 			out, errOut, err := api.run(append(strings.Fields(tt.args), "-o", "json")...)
 			require.NoError(t, err)
 			require.Empty(t, errOut)
-			var list clusterdevices.DeviceList
+			var list inventory.DeviceList
 			require.NoError(t, json.Unmarshal([]byte(out), &list))
 			var got []string
 			for _, d := range list.Items {
@@ -148,7 +150,7 @@ func TestPermissions(t *testing.T) {
 			out, errOut, err := api.run(strings.Fields(tt.args)...)
 			if tt.fails != "" {
 				require.ErrorContains(t, err, tt.fails)
-				require.ErrorContains(t, err, "need the ClusterRole "+clusterdevices.ViewerRole)
+				require.ErrorContains(t, err, "need the ClusterRole "+reader.ViewerRole)
 				return
 			}
 			require.NoError(t, err)
@@ -203,7 +205,7 @@ func TestSafe(t *testing.T) {
 		"\xff'\"\x00":          `\xff'"\x00`,
 		"\ufffd":               "\ufffd",
 	} {
-		require.Equal(t, want, clusterdevices.Safe(text))
+		require.Equal(t, want, advice.Safe(text))
 	}
 	// JSON output escapes the same characters without changing the document's meaning.
 	texts := []string{"\x1b[31m", "\u009b31m", "a\u202eb", "\U000e0001", "Zürich 網"}

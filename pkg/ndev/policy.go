@@ -19,8 +19,8 @@ import (
 	"k8s.io/client-go/dynamic"
 
 	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/netpolicy/reach"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
 func policyCommand(config *genericclioptions.ConfigFlags, print *printing) *cobra.Command {
@@ -69,7 +69,7 @@ func (p *printing) policyPaths(w io.Writer, paths []reach.Path) error {
 		APIVersion string       `json:"apiVersion"`
 		Kind       string       `json:"kind"`
 		Paths      []reach.Path `json:"paths"`
-	}{clusterdevices.APIVersion, "PolicyVerdict", paths})
+	}{inventory.APIVersion, "PolicyVerdict", paths})
 	if err != nil {
 		return err
 	}

@@ -23,8 +23,8 @@ import (
 	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/diagnosis"
 	"github.com/cilium/networkdriver/internal/ndev/inventory"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
 // printing holds the output flags.
@@ -113,12 +113,12 @@ const (
 type column struct {
 	name string
 	in   layout
-	cell func(*clusterdevices.Device) string
+	cell func(*inventory.Device) string
 }
 
 // ofUse returns a cell function that yields "" for an unused device.
-func ofUse(text func(*clusterdevices.Use) string) func(*clusterdevices.Device) string {
-	return func(d *clusterdevices.Device) string {
+func ofUse(text func(*inventory.Use) string) func(*inventory.Device) string {
+	return func(d *inventory.Device) string {
 		if d.Use == nil {
 			return ""
 		}
@@ -127,15 +127,15 @@ func ofUse(text func(*clusterdevices.Use) string) func(*clusterdevices.Device) s
 }
 
 // knownHealth does not call a device "ok" whose pod may be stuck.
-func knownHealth(d *clusterdevices.Device) string {
-	if d.State == clusterdevices.StateAllocated && len(d.Problems) == 0 {
+func knownHealth(d *inventory.Device) string {
+	if d.State == inventory.StateAllocated && len(d.Problems) == 0 {
 		return ""
 	}
 	return d.Health()
 }
 
 // withoutShareID returns the name of a subinterface's parent, or that of any other device.
-func withoutShareID(d *clusterdevices.Device) string {
+func withoutShareID(d *inventory.Device) string {
 	if d.Use == nil {
 		return d.Device
 	}
@@ -145,27 +145,27 @@ func withoutShareID(d *clusterdevices.Device) string {
 var shareID = regexp.MustCompile(`-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
 var columns = []column{
-	{"NODE", both, func(d *clusterdevices.Device) string { return d.Node }},
-	{"POOL", both, func(d *clusterdevices.Device) string { return d.Pool }},
+	{"NODE", both, func(d *inventory.Device) string { return d.Node }},
+	{"POOL", both, func(d *inventory.Device) string { return d.Pool }},
 	{"DEVICE", narrow, withoutShareID},
-	{"DEVICE", wide, func(d *clusterdevices.Device) string { return d.Device }},
-	{"MANAGER", wide, func(d *clusterdevices.Device) string { return d.Manager }},
-	{"PF", wide, func(d *clusterdevices.Device) string { return d.PF }},
-	{"HOST-INTERFACE", wide, func(d *clusterdevices.Device) string { return d.HostInterface }},
-	{"STATE", both, func(d *clusterdevices.Device) string { return d.State }},
-	{"CLAIM", wide, ofUse(func(u *clusterdevices.Use) string { return u.Namespace + "/" + u.Claim })},
-	{"REQUEST", wide, ofUse(func(u *clusterdevices.Use) string { return u.Request })},
-	{"POD", both, ofUse((*clusterdevices.Use).PodName)},
-	{"INTERFACE", wide, ofUse(func(u *clusterdevices.Use) string { return u.Interface })},
-	{"NETWORK", both, ofUse(func(u *clusterdevices.Use) string { return u.Network })},
-	{"VLAN", wide, ofUse(func(u *clusterdevices.Use) string {
+	{"DEVICE", wide, func(d *inventory.Device) string { return d.Device }},
+	{"MANAGER", wide, func(d *inventory.Device) string { return d.Manager }},
+	{"PF", wide, func(d *inventory.Device) string { return d.PF }},
+	{"HOST-INTERFACE", wide, func(d *inventory.Device) string { return d.HostInterface }},
+	{"STATE", both, func(d *inventory.Device) string { return d.State }},
+	{"CLAIM", wide, ofUse(func(u *inventory.Use) string { return u.Namespace + "/" + u.Claim })},
+	{"REQUEST", wide, ofUse(func(u *inventory.Use) string { return u.Request })},
+	{"POD", both, ofUse((*inventory.Use).PodName)},
+	{"INTERFACE", wide, ofUse(func(u *inventory.Use) string { return u.Interface })},
+	{"NETWORK", both, ofUse(func(u *inventory.Use) string { return u.Network })},
+	{"VLAN", wide, ofUse(func(u *inventory.Use) string {
 		if u.VLAN == 0 {
 			return ""
 		}
 		return strconv.Itoa(u.VLAN)
 	})},
-	{"MAC", wide, ofUse(func(u *clusterdevices.Use) string { return u.MAC })},
-	{"ADDRESSES", both, ofUse(func(u *clusterdevices.Use) string {
+	{"MAC", wide, ofUse(func(u *inventory.Use) string { return u.MAC })},
+	{"ADDRESSES", both, ofUse(func(u *inventory.Use) string {
 		return strings.Join(inventory.AllAddresses(u.Addresses, u.Learned), ",")
 	})},
 	{"HEALTH", both, knownHealth},
@@ -178,8 +178,8 @@ func warnUnread(w io.Writer, unread []string) {
 }
 
 // devices prints the devices that a filter has selected.
-func (p *printing) devices(streams genericiooptions.IOStreams, list *clusterdevices.DeviceList,
-	filter clusterdevices.Options,
+func (p *printing) devices(streams genericiooptions.IOStreams, list *inventory.DeviceList,
+	filter inventory.Options,
 ) error {
 	warnUnread(streams.ErrOut, list.Unread)
 	switch printed, err := p.object(streams.Out, list); {
@@ -189,7 +189,7 @@ func (p *printing) devices(streams genericiooptions.IOStreams, list *clusterdevi
 		return p.table(streams.Out, list.Items)
 	case filter.Unhealthy:
 		fmt.Fprintln(streams.ErrOut, "No unhealthy devices found.")
-	case filter != clusterdevices.Options{}:
+	case filter != inventory.Options{}:
 		fmt.Fprintln(streams.ErrOut, "No devices match the flags.")
 	default:
 		fmt.Fprintln(streams.ErrOut, `No devices found. Create a network with "kubectl ndev create", `+
@@ -199,7 +199,7 @@ func (p *printing) devices(streams genericiooptions.IOStreams, list *clusterdevi
 }
 
 // diagnosis prints a pod's diagnosis.
-func (p *printing) diagnosis(streams genericiooptions.IOStreams, s *clusterdevices.Diagnosis) error {
+func (p *printing) diagnosis(streams genericiooptions.IOStreams, s *diagnosis.Diagnosis) error {
 	if printed, err := p.object(streams.Out, s); printed {
 		return err
 	}
@@ -208,7 +208,7 @@ func (p *printing) diagnosis(streams genericiooptions.IOStreams, s *clusterdevic
 
 // table prints devices in columns. It makes two passes instead of storing the cells, because there may be very many
 // devices.
-func (p *printing) table(w io.Writer, devices []clusterdevices.Device) error {
+func (p *printing) table(w io.Writer, devices []inventory.Device) error {
 	var shown []column
 	for _, c := range columns {
 		if c.in == both || (c.in == wide) == (p.output == "wide") {
@@ -248,7 +248,7 @@ func (p *printing) table(w io.Writer, devices []clusterdevices.Device) error {
 	return out.Flush()
 }
 
-func cell(c column, d *clusterdevices.Device) string {
+func cell(c column, d *inventory.Device) string {
 	if text := c.cell(d); text != "" {
 		return advice.Safe(text)
 	}

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-//lint:file-ignore SA1019 These tests use the released API on purpose, because it does not change.
-
 package compat
 
 import (
@@ -17,10 +15,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/client-go/kubernetes/fake"
 
+	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
+	"github.com/cilium/networkdriver/internal/agent/containerfiles/gatehook"
+	"github.com/cilium/networkdriver/internal/agent/containerfiles/metadata"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
-	"github.com/cilium/networkdriver/pkg/networkdriver/cdi"
-	"github.com/cilium/networkdriver/pkg/networkdriver/gatehook"
-	"github.com/cilium/networkdriver/pkg/networkdriver/metadata"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -30,7 +28,7 @@ const ownNetNS = "/proc/self/ns/net"
 func newCDIFiles(t *testing.T, root string) *cdi.Files {
 	return cdi.NewFiles(cdi.Params{
 		Logger: logger, Driver: driverName, Folder: root + "/cdi", Places: root + "/gate", Hook: write(t, nil, root, "hook"),
-	})
+	}, nil)
 }
 
 // openGate writes the CDI spec and the gate file of a claim below a new directory, and returns that directory.
@@ -110,9 +108,9 @@ func TestMetadataFile(t *testing.T) {
 		files := metadata.New(metadata.Params{
 			Logger: logger, Driver: driverName, Node: nodeName, PluginDir: root, CDIFolder: filepath.Join(root, "cdi"),
 			Client: fake.NewClientset(), DB: db, Devices: devices,
-		})
+		}, nil, nil)
 		for _, ifName := range []string{"other0", "net1"} {
-			require.NoError(t, files.Describe([]*tables.DRAAllocation{{
+			require.NoError(t, files.Update([]*tables.DRAAllocation{{
 				DeviceName: "0000-03-00-1", Manager: types.DeviceManagerTypeSRIOV, Pool: "fast", Request: "lan",
 				ClaimNamespace: "team-a", ClaimName: "app-net", ClaimUID: claimUID,
 				Config:     types.DeviceConfig{Network: "storage", Joined: &types.Network{VLAN: 100, MTU: 9000}},

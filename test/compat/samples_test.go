@@ -2,8 +2,8 @@
 // Copyright Authors of Cilium
 
 // Package compat checks that the current code reads what a release stored, and that it writes the same bytes, so that
-// both an upgrade and a rollback are safe. The samples are in api/released/VERSION/stored. tools/compat checks the Go
-// API and the names that users depend on.
+// both an upgrade and a rollback are safe. The samples are in api/released/VERSION/stored. tools/compat checks the
+// names that users depend on.
 package compat
 
 import (

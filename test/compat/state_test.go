@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-//lint:file-ignore SA1019 These tests use the released API on purpose, because it does not change.
-
 package compat
 
 import (
@@ -15,12 +13,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/agent/device/dummy"
+	"github.com/cilium/networkdriver/internal/agent/device/netdev"
+	"github.com/cilium/networkdriver/internal/agent/device/sriov"
 	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
-	"github.com/cilium/networkdriver/pkg/networkdriver/childlink"
-	"github.com/cilium/networkdriver/pkg/networkdriver/dummy"
-	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
-	"github.com/cilium/networkdriver/pkg/networkdriver/netdev"
-	"github.com/cilium/networkdriver/pkg/networkdriver/sriov"
+	"github.com/cilium/networkdriver/internal/agent/journal"
+	"github.com/cilium/networkdriver/internal/agent/netmanager"
+	"github.com/cilium/networkdriver/internal/kernel/vfio"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nicowner"
 )
@@ -42,15 +41,17 @@ func openJournal(t *testing.T, samples ...sample) *journal.Journal {
 }
 
 // restoreDevice decodes a device with its manager. The sysfs is empty, so all that is known comes from the data.
-func restoreDevice(t *testing.T, manager types.DeviceManagerType, data []byte) types.Device {
-	for _, kind := range []types.Kind{
-		sriov.Kind(), netdev.Kind(), dummy.Kind(), childlink.Macvlan(), childlink.IPvlan(),
-		device.ToKind(subinterface.Bridge(nil, nil)), device.ToKind(subinterface.IPoIB(nil)),
+func restoreDevice(t *testing.T, manager types.DeviceManagerType, data []byte, from device.Store) device.Device {
+	managers, bindings := netmanager.New(""), &vfio.Node{}
+	for _, kind := range []device.Kind{
+		sriov.Kind(managers, bindings), netdev.Kind(managers, bindings), dummy.Kind(),
+		subinterface.Macvlan(managers, nil), subinterface.IPvlan(managers, nil), subinterface.Bridge(managers, nil),
+		subinterface.IPoIB(managers),
 	} {
 		if kind.Type == manager {
-			device, err := kind.Start(types.Node{Logger: logger, SysfsPath: t.TempDir()})(nil).RestoreDevice(data)
+			restored, err := kind.Start(types.Node{Logger: logger, SysfsPath: t.TempDir()})(nil).Decode(data, from)
 			require.NoError(t, err, unreadable)
-			return device
+			return restored
 		}
 	}
 	t.Fatalf("No device manager is called %q. %s", manager, unreadable)
@@ -63,35 +64,30 @@ func TestJournalEntry(t *testing.T) {
 		require.Len(t, entries, 1, unreadable)
 		entry := entries[0]
 		require.Empty(t, entry.Quarantine, unreadable)
-		device := restoreDevice(t, entry.Manager, entry.Device)
-		if checkpointer, ok := device.(types.Noted); ok {
-			var err error
-			device, err = checkpointer.RestoreNote(entry.Device)
-			require.NoError(t, err, unreadable)
-		}
+		restored := restoreDevice(t, entry.Manager, entry.Device, device.Journal)
 		j := openJournal(t)
-		require.NoError(t, j.Note(entry.Row(device), entry.Settled))
+		require.NoError(t, j.Save(entry.Row(device.Row(restored)), entry.Settled))
 		s.requireSame(t, read(t, j.Dir, s.name()))
 	})
 }
 
 func TestJournalClaimFile(t *testing.T) {
 	eachSample(t, "journal/*.claim", func(t *testing.T, s sample) {
-		claims := openJournal(t, s).OwedClaims()
+		claims := openJournal(t, s).ClaimsToReprepare()
 		require.Len(t, claims, 1, unreadable)
 		j := openJournal(t)
-		require.NoError(t, j.OweClaim(claims[0]))
+		require.NoError(t, j.MarkNeedsReprepare(claims[0]))
 		s.requireSame(t, read(t, j.Dir, s.name()))
 	})
 }
 
 func TestJournalNamesFile(t *testing.T) {
 	eachSample(t, "journal/*.names", func(t *testing.T, s sample) {
-		renames, err := openJournal(t, s).Debts()
+		renames, err := openJournal(t, s).PendingRenames()
 		require.NoError(t, err, unreadable)
 		require.Len(t, renames, 1, unreadable)
 		j := openJournal(t)
-		require.NoError(t, j.SaveDebt(renames[0]))
+		require.NoError(t, j.SavePendingRename(renames[0]))
 		s.requireSame(t, read(t, j.Dir, s.name()))
 	})
 }
@@ -130,7 +126,7 @@ func TestClaimStatusRecord(t *testing.T) {
 	eachSample(t, "claim-status/*.json", func(t *testing.T, s sample) {
 		record, err := types.DecodeRecord(s.data)
 		require.NoError(t, err, unreadable)
-		record.Device, err = restoreDevice(t, record.Manager, record.Device).MarshalJSON()
+		record.Device, err = restoreDevice(t, record.Manager, record.Device, device.ClaimStatus).Encode(device.ClaimStatus)
 		require.NoError(t, err)
 		written, err := json.Marshal(record)
 		require.NoError(t, err)

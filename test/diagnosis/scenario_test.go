@@ -26,7 +26,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
+	"github.com/cilium/networkdriver/internal/ndev/diagnosis"
 	"github.com/cilium/networkdriver/test/hostnode"
 )
 
@@ -236,15 +236,15 @@ func (s *scenario) diagnose(t require.TestingT, plugin string, flags ...string) 
 	return out
 }
 
-func (s *scenario) findings(t require.TestingT, plugin string) []clusterdevices.Finding {
-	var d clusterdevices.Diagnosis
+func (s *scenario) findings(t require.TestingT, plugin string) []diagnosis.Finding {
+	var d diagnosis.Diagnosis
 	require.NoError(t, json.Unmarshal([]byte(s.diagnose(t, plugin, "-o=json")), &d))
 	require.Empty(t, d.Unread)
 	return d.Missing
 }
 
 // check compares the findings with the row, and returns the value of $FIX.
-func (s *scenario) check(c require.TestingT, findings []clusterdevices.Finding) string {
+func (s *scenario) check(c require.TestingT, findings []diagnosis.Finding) string {
 	if s.Cause == "" {
 		require.Empty(c, findings)
 		return ""

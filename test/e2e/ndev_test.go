@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/test/lab"
 )
 
@@ -25,8 +25,8 @@ func (e *T) testNdev() {
 	e.pod("blue1", "node1", "blue")
 	e.waitRunning("blue1")
 
-	byDevice := map[string]clusterdevices.Device{}
-	var list clusterdevices.DeviceList
+	byDevice := map[string]inventory.Device{}
+	var list inventory.DeviceList
 	// The agent writes the claim status shortly after it attaches the device.
 	e.eventually("kubectl ndev", func() string {
 		require.NoError(e, json.Unmarshal([]byte(e.mustShell("kubectl ndev -o json")), &list))

@@ -76,7 +76,6 @@ func (n *otherNode) start() {
 			defer n.mu.Unlock()
 			return sortedRows(n.journal)
 		},
-		Waits: func(*tables.DRAAllocation, string) {},
 	}, nil)
 	if !s.mutant.keepAll {
 		go func() { _ = keeper.Run(withActor(p.ctx, "addresses")) }()

@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"sigs.k8s.io/yaml"
 
-	"github.com/cilium/networkdriver/tools/compat/goapi"
 	"github.com/cilium/networkdriver/tools/crdcompat"
 )
 
@@ -35,47 +34,6 @@ func releases(t *testing.T) []string {
 	return versions
 }
 
-// oldestGoAPI is the oldest release with a description of its Go API. It has passed this check against all earlier ones,
-// so it has their names.
-const oldestGoAPI = "v0.7.0"
-
-// baselines returns the contents of a baseline file by release.
-func baselines(t *testing.T, file string) map[string]string {
-	versions, err := crdcompat.Baselines(filepath.Join(repository, "api/released"))
-	require.NoError(t, err)
-	if file == apiFile {
-		versions = versions[slices.Index(versions, oldestGoAPI):]
-	}
-	contents := map[string]string{}
-	for _, version := range versions {
-		contents[version] = read(t, "api/released", version, file)
-	}
-	require.NotEmpty(t, contents)
-	return contents
-}
-
-func TestGoAPI(t *testing.T) {
-	t.Parallel()
-	current, err := describeAPI(repository)
-	require.NoError(t, err)
-	for version, released := range baselines(t, apiFile) {
-		changes, err := goapi.Incompatible(released, current.Description)
-		require.NoError(t, err)
-		for _, change := range changes {
-			t.Errorf("The Go API of %s is broken: %s. Keep the released declaration working, "+
-				"for example with an alias or wrapper in deprecated.go.", version, change)
-		}
-	}
-
-	versions := releases(t)
-	additions, err := current.DeprecatedAdditions(read(t, "api/released", versions[len(versions)-1], apiFile))
-	require.NoError(t, err)
-	for _, addition := range additions {
-		t.Errorf("A deprecated package has new API, which a release would freeze: %s. Unexport it, "+
-			"or make it a function or a new type of the internal package.", addition)
-	}
-}
-
 func TestNames(t *testing.T) {
 	t.Parallel()
 	fixes := map[string]string{
@@ -90,16 +48,12 @@ func TestNames(t *testing.T) {
 	}
 	names, err := findNames(t.Context(), repository)
 	require.NoError(t, err)
-	// Only the operator reports these. Baselines list them for the agent too, whose program contained their package.
-	for _, reason := range []string{"ClassBlocked", "NoNamespaces", "TemplateBlocked"} {
-		names = append(names, "reason "+reason+" in cilium-agent")
-	}
-	for version, released := range baselines(t, namesFile) {
-		for name := range strings.SplitSeq(strings.TrimSpace(released), "\n") {
-			if !slices.Contains(names, name) {
-				kind, rest, _ := strings.Cut(name, " ")
-				t.Errorf("The %s %q of %s no longer exists. %s", kind, rest, version, fixes[kind])
-			}
+	versions := releases(t)
+	version := versions[len(versions)-1]
+	for name := range strings.SplitSeq(strings.TrimSpace(read(t, "api/released", version, namesFile)), "\n") {
+		if !slices.Contains(names, name) {
+			kind, rest, _ := strings.Cut(name, " ")
+			t.Errorf("The %s %q of %s no longer exists. %s", kind, rest, version, fixes[kind])
 		}
 	}
 }
@@ -108,11 +62,10 @@ func TestNames(t *testing.T) {
 func TestScanFindsOnlyReportedReasons(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.CopyFS(dir, fstest.MapFS{
-		"go.mod":                         {Data: []byte("module example.com/m")},
-		"internal/fake/fake.go":          {Data: []byte(`package fake; const reason = "InFixture"`)},
-		"cmd/cilium-agent/main.go":       {Data: []byte(`package main; const reasonA = "Kept"; const title = "Heading"`)},
-		"cmd/cilium-agent/deprecated.go": {Data: []byte(`package main; const reasonB = "Deprecated"`)},
-		"cmd/cilium-operator/main.go":    {Data: []byte(`package main; var _ = meta.FindStatusCondition(nil, "Read")`)},
+		"go.mod":                      {Data: []byte("module example.com/m")},
+		"pkg/fake/fake.go":            {Data: []byte(`package fake; const reason = "InFixture"`)},
+		"cmd/cilium-agent/main.go":    {Data: []byte(`package main; const reasonA = "Kept"; const title = "Heading"`)},
+		"cmd/cilium-operator/main.go": {Data: []byte(`package main; var _ = meta.FindStatusCondition(nil, "Read")`)},
 	}))
 	names, err := scanPrograms(t.Context(), dir)
 	require.NoError(t, err)

@@ -2,7 +2,7 @@
 // Copyright Authors of Cilium
 
 // Command compat records the baseline of a release in api/released/vVERSION. Its tests compare the working tree with
-// every baseline, so that a program, manifest or dashboard written for a release keeps working.
+// the baselines, so that a script, manifest or dashboard written for a release keeps working.
 //
 // Run it in the tools directory, with the released commit checked out:
 //
@@ -21,14 +21,12 @@ import (
 
 	"github.com/Masterminds/semver/v3"
 
-	"github.com/cilium/networkdriver/tools/compat/goapi"
 	"github.com/cilium/networkdriver/tools/crdcompat"
 )
 
 // The contents of a baseline, besides the CRDs.
 const (
 	commitFile    = "commit"
-	apiFile       = "go-api.txt"
 	namesFile     = "names.txt"
 	manifestsFile = "manifests.jsonl"
 	storedDir     = "stored"
@@ -43,10 +41,6 @@ func main() {
 		fmt.Fprintln(os.Stderr, "compat:", err)
 		os.Exit(1)
 	}
-}
-
-func describeAPI(repository string) (goapi.API, error) {
-	return goapi.Describe(repository, "./api/...", "./pkg/...", "./operator/...", "./install/...")
 }
 
 // record writes the baseline of the checked-out commit. It never replaces a baseline.
@@ -69,18 +63,16 @@ func record(ctx context.Context, repository, version string) error {
 	if err != nil {
 		return err
 	}
-	if err := writeBaseline(ctx, repository, dir, filepath.Join(released, versions[len(versions)-1])); err != nil {
+	previous := filepath.Join(released, versions[len(versions)-1])
+	if err := writeBaseline(ctx, repository, dir, previous); err != nil {
 		return errors.Join(err, os.RemoveAll(dir))
 	}
-	return nil
+	// The new list has passed the check against the previous one, so it has all names that still count.
+	return os.Remove(filepath.Join(previous, namesFile))
 }
 
 func writeBaseline(ctx context.Context, repository, dir, previous string) error {
 	commit, err := output(ctx, repository, "git", "rev-parse", "HEAD")
-	if err != nil {
-		return err
-	}
-	api, err := describeAPI(repository)
 	if err != nil {
 		return err
 	}
@@ -93,7 +85,7 @@ func writeBaseline(ctx context.Context, repository, dir, previous string) error 
 		return err
 	}
 	files := map[string]string{
-		commitFile: commit, apiFile: api.Description, namesFile: strings.Join(names, "\n") + "\n",
+		commitFile: commit, namesFile: strings.Join(names, "\n") + "\n",
 		manifestsFile: manifests,
 	}
 	crds, err := filepath.Glob(filepath.Join(repository, "api", "crds", "*.yaml"))

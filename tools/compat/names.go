@@ -200,8 +200,8 @@ func scanPrograms(ctx context.Context, repository string) ([]string, error) {
 			return nil, err
 		}
 		for path := range strings.SplitSeq(strings.TrimSpace(files), "\n") {
-			// A name in a deprecated.go no longer reaches users, and package diagnosis only reads reasons.
-			if filepath.Base(path) == "deprecated.go" || filepath.Base(filepath.Dir(path)) == "diagnosis" {
+			// Package diagnosis only reads reasons.
+			if filepath.Base(filepath.Dir(path)) == "diagnosis" {
 				continue
 			}
 			file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)

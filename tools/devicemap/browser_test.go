@@ -25,10 +25,10 @@ import (
 	"github.com/chromedp/chromedp/kb"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/internal/ndev/diagnosis"
 	"github.com/cilium/networkdriver/internal/testsupport/fakecluster"
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/devicemap"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
 // waitTimeout is generous, because the browser may run on a busy machine.
@@ -68,13 +68,13 @@ type page struct {
 // fakeDiagnoser returns the diagnosis of a pending pod.
 type fakeDiagnoser struct{}
 
-func (fakeDiagnoser) Diagnose(_ context.Context, namespace, pod, _ string) (*clusterdevices.Diagnosis, error) {
+func (fakeDiagnoser) Diagnose(_ context.Context, namespace, pod, _ string) (*diagnosis.Diagnosis, error) {
 	if pod == "ghost" {
 		return nil, errors.New(`get pod: pods "ghost" not found`)
 	}
-	return &clusterdevices.Diagnosis{
-		Pod:     clusterdevices.PodState{Namespace: namespace, Name: pod, Phase: "Pending"},
-		Missing: []clusterdevices.Finding{{What: "claim net: there is no ResourceClaim", Do: "create it <b>now</b>"}},
+	return &diagnosis.Diagnosis{
+		Pod:     diagnosis.PodState{Namespace: namespace, Name: pod, Phase: "Pending"},
+		Missing: []diagnosis.Finding{{What: "claim net: there is no ResourceClaim", Do: "create it <b>now</b>"}},
 	}, nil
 }
 

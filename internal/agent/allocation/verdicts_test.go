@@ -4,7 +4,6 @@
 package allocation
 
 import (
-	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -32,7 +31,6 @@ const verdictsLegend = `# Y is accepted. A sample that is not listed is refused 
 #      network that has allowChosenMAC. The class sets it alone, with a network, and has lost it since.
 # 5-7. classchange.Refused with the same three. The class is deleted, has lost the parameter, and has gained it.
 # 8. With each typical value. A claim may set both in a NetworkOnly pool (Y), or only in another pool (a).
-# 9. DeviceConfig.InlineParameter.
 `
 
 func TestVerdicts(t *testing.T) {
@@ -52,7 +50,7 @@ func TestVerdicts(t *testing.T) {
 		for _, rule := range rules {
 			row += " " + classChangeVerdicts(t, rule, sample)
 		}
-		return fmt.Sprintf("%s %s %-19s", row, pairVerdicts(t, sample), config.InlineParameter())
+		return row + " " + pairVerdicts(t, sample)
 	})
 }
 

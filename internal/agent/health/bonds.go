@@ -25,7 +25,6 @@ func (m *Monitor) reportFailedMembers(seen *observation) {
 	if m.FailedMembers != nil {
 		m.FailedMembers(failed)
 	}
-	m.callBonds(failed)
 }
 
 // bondPeers returns, for each member of a bond, the names of the other members.

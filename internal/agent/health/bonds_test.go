@@ -20,20 +20,10 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// fakeBond is a bond whose members keep their carriers.
-type fakeBond struct{ active atomic.Int64 }
-
-func (b *fakeBond) FailOver(failed *types.Attachment, spares []*types.Attachment) (bool, error) {
-	return b.active.CompareAndSwap(int64(failed.IfIndex), int64(spares[0].IfIndex)), nil
-}
-
 // A bond's traffic moves to a member that works. A failed member evicts its pod only while no other member works.
 func TestBondMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b")
-		bond := &fakeBond{}
-		bond.active.Store(1)
-		w.room.Bonds = bond
 		var failed atomic.Value
 		w.room.FailedMembers = func(devices sets.Set[string]) { failed.Store(devices) }
 		txn := w.db.WriteTxn(w.allocations)
@@ -60,12 +50,11 @@ func TestBondMembers(t *testing.T) {
 		noCarrier := types.Fault{Cause: types.CauseNoCarrier, Of: types.OfPF, Message: "no carrier"}
 
 		require.Equal(t, resourceapi.DeviceTaintEffectNoSchedule, effectAfter("a", noCarrier))
-		require.EqualValues(t, 2, bond.active.Load())
 		require.Equal(t, sets.New("a"), failed.Load())
 		w.with(func() { require.Contains(t, w.told[0], "no carrier; its bond continues with another member") })
 		require.Equal(t, resourceapi.DeviceTaintEffectNoSchedule, effectAfter("b", types.Fault{Cause: types.CauseSlowLink}))
 		require.Equal(t, resourceapi.DeviceTaintEffectNoExecute, effectAfter("b", noCarrier))
-		require.EqualValues(t, 2, bond.active.Load(), "no member is better")
+		require.Equal(t, sets.New("a", "b"), failed.Load())
 		require.Equal(t, resourceapi.DeviceTaintEffectNoSchedule, effectAfter("b"), "before the recovery delay has passed")
 	})
 }

@@ -56,10 +56,6 @@ type Params struct {
 	Pods Pods
 	// FailedMembers gets the bond members that cannot pass traffic, after each observation. It may be nil.
 	FailedMembers func(devices sets.Set[string])
-	// Bonds changes the active members of bonds in pods. It may be nil.
-	//
-	// Deprecated: Use FailedMembers.
-	Bonds Bonds
 	// Quarantine returns the reason for each quarantined device, by name, and a channel that is closed when the result
 	// may have changed.
 	Quarantine func() (map[string]string, <-chan struct{})

@@ -10,7 +10,6 @@ import (
 	"maps"
 	"math/big"
 	"net/netip"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -114,25 +113,13 @@ func TestAllocateWholeRange(t *testing.T) {
 				start := time.Now()
 				_, err := nodes[1].Allocate(t.Context(), rowFor("first", s), nodes[1].save)
 				require.ErrorIs(t, err, ErrUnavailable)
-				require.Empty(t, nodes[1].events)
-				_, err = nodes[1].Take(AtOnce(t.Context()), rowFor("hasty", s), nodes[1].save)
 				require.ErrorIs(t, err, errFull)
-				require.Zero(t, time.Since(start))
-				_, err = nodes[0].Take(t.Context(), rowFor("late", s), nodes[0].save)
 				require.EqualError(t, err, "network storage: no address is left in 10.0.0.0/16")
-				require.InDelta(t, takeTimeout.Seconds(), time.Since(start).Seconds(), 5)
-				require.Equal(t, []string{"default/pod-late: " + err.Error()}, nodes[0].events, "the event is sent once")
-				time.AfterFunc(10*time.Second, func() { nodes[0].Release(context.Background(), some) })
-				nodes[1].events = nil
-				var events []string
-				time.AfterFunc(time.Millisecond, func() {
-					nodes[1].mu.Lock()
-					defer nodes[1].mu.Unlock()
-					events = slices.Clone(nodes[1].events)
-				})
-				got, err := nodes[1].Take(t.Context(), rowFor("later", s), nodes[1].save)
+				require.Zero(t, time.Since(start))
+				nodes[0].Release(t.Context(), some)
+				time.Sleep(10 * time.Second) // the other node forgets that the subnet is full
+				got, err := nodes[1].Allocate(t.Context(), rowFor("later", s), nodes[1].save)
 				require.NoError(t, err)
-				require.Equal(t, []string{"default/pod-later: network storage: no address is left in 10.0.0.0/16"}, events, "the event is sent when the wait begins")
 				require.Equal(t, some.Config.Joined.Addresses, got.Config.Joined.Addresses)
 			})
 		})
@@ -187,9 +174,8 @@ func TestOverlapCheckListsOnce(t *testing.T) {
 			last, err = n.Allocate(t.Context(), row(fmt.Sprint(i), "gone", false), n.save)
 			require.NoError(t, err)
 		}
-		var taken *tables.DRAAllocation
-		var err error
-		go func() { taken, err = n.Take(t.Context(), row("a", "storage", true), n.save) }()
+		_, err := n.Allocate(t.Context(), row("a", "storage", true), n.save)
+		require.ErrorIs(t, err, ErrUnavailable)
 		reads := func() (reads int) {
 			synctest.Wait()
 			objects.mu.Lock()
@@ -201,9 +187,9 @@ func TestOverlapCheckListsOnce(t *testing.T) {
 			}
 			return reads
 		}
-		require.Equal(t, 1, reads(), "it waits for an address")
+		require.Equal(t, 1, reads())
 		n.Release(t.Context(), last)
-		time.Sleep(maxTakeDelay)
+		taken, err := n.Allocate(t.Context(), row("a", "storage", true), n.save)
 		require.Equal(t, 2, reads())
 		require.NoError(t, err)
 		require.Equal(t, last.Config.Joined.Addresses, taken.Config.Joined.Addresses)

@@ -195,8 +195,6 @@ type node struct {
 	*Keeper
 	mu      sync.Mutex // guards the fields below
 	journal map[string]*tables.DRAAllocation
-	// events are the messages sent to pods.
-	events []string
 }
 
 func newNode(objects Objects, name string) *node {
@@ -207,11 +205,6 @@ func newNode(objects Objects, name string) *node {
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			return slices.Collect(maps.Values(n.journal))
-		},
-		Waits: func(row *tables.DRAAllocation, message string) {
-			n.mu.Lock()
-			defer n.mu.Unlock()
-			n.events = append(n.events, row.Pod()+": "+message)
 		},
 	}, nil)
 	return n

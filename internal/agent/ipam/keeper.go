@@ -67,9 +67,8 @@ type Keeper struct {
 	log     *slog.Logger
 	objects Objects
 	node    string
-	// held and waits are [Params.Held] and [Params.Waits].
-	held  func() []*tables.DRAAllocation
-	waits func(row *tables.DRAAllocation, message string)
+	// held is [Params.Held].
+	held func() []*tables.DRAAllocation
 	// nodeAddresses is [Params.NodeAddresses].
 	nodeAddresses func() ([]netip.Addr, error)
 	// cluster explains why a static IP is still taken.
@@ -113,8 +112,6 @@ type Params struct {
 	// Held returns the node's devices that are in use, according to the journal and the allocation table. A device
 	// whose journal entry is unreadable has no claim UID. A device that is being set up or released has Releasing set.
 	Held func() []*tables.DRAAllocation
-	// Waits is called when the deprecated [Keeper.Take] begins to wait for an address. It may be nil.
-	Waits func(row *tables.DRAAllocation, message string)
 	// NodeAddresses returns the addresses of the node's interfaces, which are never allocated dynamically. It may be
 	// nil.
 	NodeAddresses func() ([]netip.Addr, error)
@@ -125,7 +122,7 @@ type Params struct {
 // NewKeeper returns the Keeper of one node. Without a cluster, its errors do not say why a static IP is still taken.
 func NewKeeper(p Params, cluster Cluster) *Keeper {
 	return &Keeper{
-		Metrics: p.Metrics, log: p.Logger, objects: p.Objects, node: p.Node, held: p.Held, waits: p.Waits,
+		Metrics: p.Metrics, log: p.Logger, objects: p.Objects, node: p.Node, held: p.Held,
 		retained: map[claimDevice]bool{}, pendingRelease: map[claimDevice]bool{}, nodeAddresses: p.NodeAddresses,
 		restored: map[string]*v2alpha1.CiliumNetworkDriverAddress{}, cluster: cluster,
 	}

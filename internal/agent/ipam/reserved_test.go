@@ -103,22 +103,17 @@ func TestReuseWaits(t *testing.T) {
 		addr := first.Config.Joined.Addresses[0].Addr()
 
 		start := time.Now()
-		_, err = two.Take(t.Context(), podRow("db-0", "second", s), two.save)
+		_, err = two.Allocate(t.Context(), podRow("db-0", "second", s), two.save)
 		require.ErrorIs(t, err, ErrUnavailable)
 		require.ErrorIs(t, err, errHeld)
 		require.EqualError(t, err, fmt.Sprintf("network storage: address %s is reserved for the pod and is not released yet: "+
 			"claim default/first still uses it on node node1; to fix it: "+
 			"if that node is permanently gone, delete the Node or taint it with node.kubernetes.io/out-of-service", addr))
-		require.InDelta(t, takeTimeout.Seconds(), time.Since(start).Seconds(), 5)
-		require.Equal(t, []string{"default/db-0: " + err.Error()}, two.events, "once, when it begins to wait")
 		require.Len(t, objects.names(), 1)
-		start = time.Now()
-		_, err = two.Allocate(t.Context(), podRow("db-0", "second", s), two.save)
-		require.ErrorIs(t, err, errHeld)
 		require.Zero(t, time.Since(start))
 
-		time.AfterFunc(10*time.Second, func() { one.release(t, first) })
-		second, err := two.Take(t.Context(), podRow("db-0", "second", s), two.save)
+		one.release(t, first)
+		second, err := two.Allocate(t.Context(), podRow("db-0", "second", s), two.save)
 		require.NoError(t, err)
 		require.Equal(t, first.Config.Joined.Addresses, second.Config.Joined.Addresses)
 

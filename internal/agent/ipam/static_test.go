@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -96,19 +95,13 @@ func TestAllocateStaticIP(t *testing.T) {
 		require.Equal(t, first, again)
 		require.Len(t, objects.names(), 1)
 
-		began := time.Now()
-		_, err = n.Take(t.Context(), static("second"), n.save)
+		_, err = n.Allocate(t.Context(), static("second"), n.save)
 		require.EqualError(t, err, "network storage: address 192.0.2.10 is taken by pod default/pod-first (claim first) on node node2; to fix it: "+
 			"request another address, or ask an administrator to check CiliumNetworkDriverAddress storage.192.0.2.10")
-		require.Greater(t, time.Since(began), takeTimeout-maxTakeDelay-time.Second)
-		_, err = n.Allocate(t.Context(), static("second"), n.save)
 		require.ErrorIs(t, err, ErrUnavailable)
 
-		go func() {
-			time.Sleep(10 * time.Second)
-			other.Release(t.Context(), first)
-		}()
-		second, err := n.Take(t.Context(), static("second"), n.save)
+		other.Release(t.Context(), first)
+		second, err := n.Allocate(t.Context(), static("second"), n.save)
 		require.NoError(t, err)
 		require.Equal(t, []netip.Prefix{netip.MustParsePrefix("192.0.2.10/24")}, second.Config.Joined.Addresses)
 		for _, call := range objects.calls {

@@ -67,10 +67,6 @@ type StatusWriter struct {
 	listeners []ConditionListener
 	// foreignCRD may be nil.
 	foreignCRD func(error)
-	// Told is an optional additional listener.
-	//
-	// Deprecated: Pass listeners to [NewStatusWriter].
-	Told func(config *v2alpha1.CiliumNetworkDriverNodeConfig, condition metav1.Condition)
 
 	mu      sync.Mutex // guards the fields below
 	pending *update
@@ -312,9 +308,6 @@ func (w *StatusWriter) notify(config *v2alpha1.CiliumNetworkDriverNodeConfig, ch
 	for _, condition := range changed {
 		for _, listener := range w.listeners {
 			listener(config, condition)
-		}
-		if w.Told != nil {
-			w.Told(config, condition)
 		}
 	}
 }

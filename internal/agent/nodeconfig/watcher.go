@@ -22,11 +22,6 @@ type Event struct {
 
 // Watcher follows the node config of one node.
 type Watcher struct {
-	// Seen is an optional additional observer.
-	//
-	// Deprecated: Pass observers to [NewWatcher].
-	Seen func(*v2alpha1.CiliumNetworkDriverNodeConfig)
-
 	observers []func(*v2alpha1.CiliumNetworkDriverNodeConfig)
 	follower  client.Follower[*v2alpha1.CiliumNetworkDriverNodeConfig]
 	events    chan Event
@@ -81,9 +76,6 @@ func (w *Watcher) Run(ctx context.Context, health cell.Health) error {
 func (w *Watcher) deliver(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
 	for _, observe := range w.observers {
 		observe(config)
-	}
-	if w.Seen != nil {
-		w.Seen(config)
 	}
 	same := w.synced && isSame(w.last, config)
 	if w.synced, w.last = true, config; same {

@@ -151,9 +151,16 @@ func (p *fakePods) Attaching(pod kubetypes.UID) bool {
 
 func (p *fakePods) Alive(executor.Sandbox) bool { return true }
 
-func (p *fakePods) HoldContainer(s executor.Sandbox, environment []string) ([]*specs.Hook, error) {
-	return podsAdapter{p}.HoldContainer(s, environment)
+func (p *fakePods) HoldContainer(s executor.Sandbox, _ []string) ([]*specs.Hook, error) {
+	if !p.InPlace(s.PodUID, s.ID) {
+		return nil, executor.ErrStillAttaching
+	}
+	return nil, nil
 }
+
+type noEvents struct{}
+
+func (noEvents) Warn(executor.Sandbox, string, string) {}
 
 func (p *fakePods) SynchronizeFor(ctx context.Context, sandboxes []executor.Sandbox, _ func()) {
 	p.Synchronize(ctx, sandboxes)

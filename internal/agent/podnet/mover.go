@@ -67,10 +67,6 @@ type Config struct {
 	RDMA Follower
 	// Renames persists pending renames. It may be nil.
 	Renames RenameStore
-	// Debts is used when Renames is nil.
-	//
-	// Deprecated: Use Renames.
-	Debts Debts
 }
 
 // Mover moves links. Different devices can be moved concurrently, but the caller must serialize the calls for one
@@ -107,7 +103,6 @@ func New(log *slog.Logger, cfg Config) *Mover {
 	if cfg.RDMA == nil {
 		cfg.RDMA = rdma.NewFollower()
 	}
-	cfg.applyDeprecatedFields()
 	return &Mover{log: log, cfg: cfg, renames: map[nic.Identity]renameState{}}
 }
 

@@ -7,9 +7,6 @@
 package diagnosis
 
 import (
-	"io"
-	"time"
-
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -46,11 +43,6 @@ func (s *Diagnosis) DeepCopyObject() runtime.Object {
 	c := *s
 	return &c
 }
-
-// Tell is the former name of [Diagnosis.Print].
-//
-// Deprecated: Use [Diagnosis.Print].
-func (s *Diagnosis) Tell(w io.Writer, wide bool, now time.Time) error { return s.Print(w, wide, now) }
 
 // PodState summarizes the pod.
 type PodState struct {

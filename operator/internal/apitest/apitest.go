@@ -32,6 +32,7 @@ import (
 	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/operator/internal/runner"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/test/lab"
 )
@@ -117,6 +118,14 @@ func (c *Cluster) RequireEvent(t *testing.T, object client.Object, reason, text 
 func Eventually(t *testing.T, check func(*assert.CollectT)) {
 	t.Helper()
 	require.EventuallyWithT(t, check, time.Minute, 100*time.Millisecond)
+}
+
+// RunControllers runs the controllers that register adds to a manager, until stop is called or the test ends.
+func RunControllers(t *testing.T, c config.Config, restConfig *rest.Config, register func(*runner.Manager)) (stop func()) {
+	t.Helper()
+	return RunJobs(t, func(jobs job.Group) {
+		register(runner.NewManager(c.ManagerSettings(), slog.New(slog.DiscardHandler), jobs, restConfig))
+	})
 }
 
 // RunJobs runs the jobs that register adds, until stop is called or the test ends.

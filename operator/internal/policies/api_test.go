@@ -9,7 +9,6 @@ import (
 	"os"
 	"testing"
 
-	"github.com/cilium/hive/job"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
@@ -27,6 +26,7 @@ import (
 	"github.com/cilium/networkdriver/internal/netpolicy/policytest"
 	"github.com/cilium/networkdriver/internal/objects/claimdevices/claimtest"
 	"github.com/cilium/networkdriver/operator/internal/apitest"
+	"github.com/cilium/networkdriver/operator/internal/runner"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -96,10 +96,10 @@ func TestAPIPolicies(t *testing.T) {
 		})
 	}
 	startOperator := func() (stop func()) {
-		return apitest.RunJobs(t, func(jobs job.Group) {
+		return apitest.RunControllers(t, apitest.OperatorConfig(), c.RESTConfig, func(m *runner.Manager) {
 			register(params{
 				Config: Config{NetworkDriverPolicies: true}, Operator: apitest.OperatorConfig(),
-				Logger: log, Jobs: jobs, RESTConfig: c.RESTConfig,
+				Logger: log, Controllers: m, RESTConfig: c.RESTConfig,
 			})
 		})
 	}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/cilium/hive/cell"
-	"github.com/cilium/hive/job"
 	"github.com/spf13/pflag"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -32,7 +31,6 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/internal/objects/multus"
-	"github.com/cilium/networkdriver/operator/internal/election"
 	"github.com/cilium/networkdriver/operator/internal/runner"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 )
@@ -66,14 +64,13 @@ type params struct {
 	Config      Config
 	Operator    config.Config
 	Logger      *slog.Logger
-	Jobs        job.Group
 	RESTConfig  *rest.Config
-	Controllers *runner.Manager `optional:"true"`
+	Controllers *runner.Manager
 }
 
 func register(p params) {
 	if p.Operator.Enabled() && p.Config.NetworkDriverPolicies {
-		election.Manager(p.Controllers, p.Operator, p.Logger, p.Jobs, p.RESTConfig).Add(runner.Component{
+		p.Controllers.Add(runner.Component{
 			Name: "policies", Needs: runner.Served(p.RESTConfig, netpolicy.Resource), Setup: p.setup,
 			Cache: map[client.Object]cache.ByObject{&corev1.Pod{}: {Transform: stripPod}},
 		})

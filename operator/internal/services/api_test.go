@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cilium/hive/job"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
@@ -26,6 +25,7 @@ import (
 	manifests "github.com/cilium/networkdriver/install/kubernetes"
 	"github.com/cilium/networkdriver/internal/objects/claimdevices/claimtest"
 	"github.com/cilium/networkdriver/operator/internal/apitest"
+	"github.com/cilium/networkdriver/operator/internal/runner"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -51,8 +51,8 @@ func TestAPIServices(t *testing.T) {
 	var podWatches atomic.Int32
 	p.RESTConfig.Wrap(func(next http.RoundTripper) http.RoundTripper { return podWatchCounter{next, &podWatches} })
 	start := func() (stop func()) {
-		return apitest.RunJobs(t, func(jobs job.Group) {
-			p.Jobs, p.Config = jobs, Config{NetworkDriverServices: true}
+		return apitest.RunControllers(t, p.Operator, p.RESTConfig, func(m *runner.Manager) {
+			p.Controllers, p.Config = m, Config{NetworkDriverServices: true}
 			register(p)
 		})
 	}

@@ -13,7 +13,6 @@ import (
 	"log/slog"
 
 	"github.com/cilium/hive/cell"
-	"github.com/cilium/hive/job"
 	"github.com/spf13/pflag"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes"
@@ -21,7 +20,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 
 	"github.com/cilium/networkdriver/internal/util/panics"
-	"github.com/cilium/networkdriver/operator/internal/election"
 	"github.com/cilium/networkdriver/operator/internal/runner"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 )
@@ -54,15 +52,13 @@ type params struct {
 	Config      Config
 	Operator    config.Config
 	Logger      *slog.Logger
-	Jobs        job.Group
 	RESTConfig  *rest.Config
-	Controllers *runner.Manager `optional:"true"`
+	Controllers *runner.Manager
 }
 
 func register(p params) {
 	if p.Operator.Enabled() && p.Config.NetworkDriverServices {
-		election.Manager(p.Controllers, p.Operator, p.Logger, p.Jobs, p.RESTConfig).
-			Add(runner.Component{Name: "services", Lease: leaseName, Setup: p.setup})
+		p.Controllers.Add(runner.Component{Name: "services", Lease: leaseName, Setup: p.setup})
 	}
 }
 

@@ -82,17 +82,6 @@ func (c DeviceConfig) addressing() *Network {
 	return n
 }
 
-// InlineParameter returns the name of a parameter that sets something that a network would otherwise define, or "" if
-// there is none.
-func (c DeviceConfig) InlineParameter() string {
-	for _, p := range claimparams.Reserved(c.WithAllAddresses(), false) {
-		if !p.Userspace && !p.ClassOnly {
-			return p.Name
-		}
-	}
-	return ""
-}
-
 // WithAllAddresses returns the configuration with ipv4Addr and ipv6Addr added to Addresses, which is the only field
 // that the agent reads. Call it after the configurations of a request have been merged.
 func (c DeviceConfig) WithAllAddresses() DeviceConfig {

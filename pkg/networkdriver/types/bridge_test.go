@@ -8,12 +8,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/internal/objects/claimparams"
 )
 
 func TestBridgePort(t *testing.T) {
 	cfg, err := ParseDeviceConfig([]byte(`{"bridgePort": {"trunk": [10, "11", "20-4094"], "isolated": true}}`))
 	require.NoError(t, err)
-	require.Equal(t, "bridgePort", cfg.InlineParameter(), "a pool for networks must refuse a claim's trunk")
+	require.Equal(t, "bridgePort", claimparams.Reserved(cfg, false)[0].Name, "a pool for networks must refuse a claim's trunk")
 	stored, err := json.Marshal(cfg)
 	require.NoError(t, err)
 	require.JSONEq(t, `{"bridgePort": {"trunk": [10, 11, "20-4094"], "isolated": true}}`, string(stored))

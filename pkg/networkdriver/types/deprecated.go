@@ -189,33 +189,3 @@ func NewKind[C any](
 		},
 	}
 }
-
-// AstrayError is the former name of [WrongVLANError].
-//
-// Deprecated: Use [WrongVLANError].
-type AstrayError = WrongVLANError
-
-// ByHand reports whether the address belongs to no network.
-//
-// Deprecated: Use [Address.IsInline].
-func (a Address) ByHand() bool { return a.IsInline() }
-
-// ByHand returns the name of a parameter that replaces a setting of a network.
-//
-// Deprecated: Use [DeviceConfig.InlineParameter].
-func (c DeviceConfig) ByHand() string { return c.InlineParameter() }
-
-// LinkID identifies a network interface. The fields PCIAddr and IfIndex of release 0.1.0 are now Device and Index.
-//
-// Deprecated: Use [nic.Identity].
-type LinkID = nic.Identity
-
-// LinkState is the state of a network interface that the driver restores on the host.
-//
-// Deprecated: Use [nic.State].
-type LinkState = nic.State
-
-// MaxIfNameLen is the maximum length of an interface name in bytes.
-//
-// Deprecated: Use [nic.MaxNameLen].
-const MaxIfNameLen = nic.MaxNameLen

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/internal/objects/claimparams"
 	"github.com/cilium/networkdriver/pkg/policyroute"
 )
 
@@ -27,7 +28,7 @@ func TestKeepAddresses(t *testing.T) {
 	}
 	cfg, err := ParseDeviceConfig([]byte(`{"keepAddresses":true,"network":"rails"}`))
 	require.NoError(t, err)
-	require.Equal(t, "keepAddresses", cfg.InlineParameter(), "a pool that has claims name networks refuses it")
+	require.Equal(t, "keepAddresses", claimparams.Reserved(cfg, false)[0].Name, "a pool that has claims name networks refuses it")
 	require.NoError(t, cfg.CheckKept())
 
 	derives, gives := &Network{Derive: &policyroute.Config{}}, &Network{Offer: &Offer{}}

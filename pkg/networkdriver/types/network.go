@@ -239,23 +239,6 @@ func (c DeviceConfig) MTU() int {
 	return c.Joined.MTU
 }
 
-// CheckLinkless refuses the network settings that need a network interface. The VLAN and the VF settings need no
-// interface, because the PF applies them.
-//
-// Deprecated: Use [DeviceConfig.CheckUserspace]. The pod's program can apply addresses, routes and the MTU.
-func (c DeviceConfig) CheckLinkless() error {
-	n := c.Joined
-	switch {
-	case n == nil:
-		return nil
-	case n.Offer != nil || len(n.Addresses) > 0:
-		return fmt.Errorf("network: %s has subnets, but the device has no interface for an address; use a network with neither subnets nor routes", c.Network)
-	case n.MTU != 0 || n.Interface != (InterfaceSettings{}):
-		return fmt.Errorf("network: %s sets an mtu or interface settings, but the device has no interface", c.Network)
-	}
-	return nil
-}
-
 // checkNetwork checks that Network and Joined are either both set or both unset, and that their values are valid.
 func (c DeviceConfig) checkNetwork() error {
 	switch {

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -68,29 +69,27 @@ func newLeaseFixture(t *testing.T) *fixture {
 func TestLifeOfLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
-		followed := make(chan *tables.DRAAllocation)
-		go f.FollowInterfaces(t.Context(), func(*tables.DRAAllocation) bool { return true },
-			func(_ context.Context, row *tables.DRAAllocation) { followed <- row })
+		current := func() podinterface.Interface { return podinterface.Of([]*tables.DRAAllocation{f.row("a")})[0] }
 		require.NoError(t, f.Attach(t.Context(), pod))
 		require.Contains(t, f.node.takeCalls(), "apply 192.0.2.50/24 to net1")
-		first := <-followed
+		first := current()
 
-		require.NoError(t, f.SetLease(t.Context(), first, nil))
+		require.NoError(t, f.setLease(t.Context(), first, nil))
 		require.Contains(t, f.node.takeCalls(), "remove 192.0.2.50/24")
 		require.True(t, f.row("a").LostLease())
-		require.ErrorIs(t, f.SetLease(t.Context(), first, leaseOf("192.0.2.50/24")), errInterfaceChanged)
+		require.ErrorIs(t, f.setLease(t.Context(), first, leaseOf("192.0.2.50/24")), errInterfaceChanged)
 
-		require.NoError(t, f.SetLease(t.Context(), <-followed, leaseOf("192.0.2.51/24")))
+		require.NoError(t, f.setLease(t.Context(), current(), leaseOf("192.0.2.51/24")))
 		require.False(t, f.row("a").LostLease())
 		require.Equal(t, []string{"192.0.2.51/24"}, f.row("a").Attachment.IPs)
 		f.node.takeCalls()
-		last := <-followed
+		last := current()
 
 		require.NoError(t, f.Detach(t.Context(), pod))
 		require.Equal(t, []string{"remove 192.0.2.51/24", "release 192.0.2.51/24", "detach a"}, f.node.takeCalls())
 		require.Nil(t, f.row("a").Config.Lease())
 		require.False(t, f.row("a").LostLease())
-		require.ErrorIs(t, f.SetLease(t.Context(), last, leaseOf("192.0.2.51/24")), errInterfaceChanged)
+		require.ErrorIs(t, f.setLease(t.Context(), last, leaseOf("192.0.2.51/24")), errInterfaceChanged)
 	})
 }
 
@@ -128,7 +127,7 @@ func TestProbeResultEndsWithAttachment(t *testing.T) {
 	f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
 	require.NoError(t, f.Attach(t.Context(), pod))
 	result := tables.ProbeResult{Conflicts: "another host has it"}
-	require.NoError(t, f.SetProbeResult(t.Context(), f.row("a"), result))
+	require.NoError(t, f.setProbeResult(t.Context(), podinterface.Of([]*tables.DRAAllocation{f.row("a")})[0], result))
 	require.Equal(t, result, f.row("a").Probe)
 	require.NoError(t, f.Detach(t.Context(), pod))
 	require.Zero(t, f.row("a").Probe)

@@ -49,7 +49,6 @@ import (
 	"github.com/cilium/networkdriver/internal/objects/multus"
 	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/internal/util/relist"
-	"github.com/cilium/networkdriver/operator/internal/election"
 	"github.com/cilium/networkdriver/operator/internal/fairqueue"
 	"github.com/cilium/networkdriver/operator/internal/multus/nads"
 	"github.com/cilium/networkdriver/operator/internal/multus/parents"
@@ -115,7 +114,7 @@ type params struct {
 	Jobs        job.Group
 	RESTConfig  *rest.Config
 	Health      *health.Checks
-	Controllers *runner.Manager `optional:"true"`
+	Controllers *runner.Manager
 	Policies    policies.Config `optional:"true"`
 }
 
@@ -158,7 +157,6 @@ func newOperator(p params) (*operator, error) {
 			Logger: p.Logger, Client: clientset, Namespace: p.Operator.K8sNamespace, Name: objectName,
 		},
 	}
-	o.Controllers = election.Manager(p.Controllers, p.Operator, p.Logger, p.Jobs, p.RESTConfig)
 	o.Controllers.Add(runner.Component{Name: "multus", Lease: objectName, Setup: o.setup})
 	if text := p.Config.NetworkDriverNADNamespaces; text != "" {
 		settings := nads.Settings{

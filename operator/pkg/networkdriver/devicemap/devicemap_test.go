@@ -23,8 +23,8 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/diagnosis"
 	"github.com/cilium/networkdriver/internal/testsupport/fakecluster"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
 func sourcesOf(c *fakecluster.Cluster) Sources {
@@ -34,13 +34,13 @@ func sourcesOf(c *fakecluster.Cluster) Sources {
 // fakeDiagnoser returns a fixed diagnosis.
 type fakeDiagnoser struct{}
 
-func (fakeDiagnoser) Diagnose(_ context.Context, namespace, pod, _ string) (*clusterdevices.Diagnosis, error) {
+func (fakeDiagnoser) Diagnose(_ context.Context, namespace, pod, _ string) (*diagnosis.Diagnosis, error) {
 	if pod == "ghost" {
 		return nil, errors.New("get pod: not found \u202e")
 	}
-	return &clusterdevices.Diagnosis{
-		Pod:     clusterdevices.PodState{Namespace: namespace, Name: pod, Phase: "Pending"},
-		Missing: []clusterdevices.Finding{{What: "claim net: there is no ResourceClaim", Do: "create it"}},
+	return &diagnosis.Diagnosis{
+		Pod:     diagnosis.PodState{Namespace: namespace, Name: pod, Phase: "Pending"},
+		Missing: []diagnosis.Finding{{What: "claim net: there is no ResourceClaim", Do: "create it"}},
 	}, nil
 }
 

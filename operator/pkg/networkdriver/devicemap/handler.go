@@ -17,7 +17,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/diagnosis"
 )
 
 //go:embed page
@@ -41,7 +42,7 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src
 
 // Diagnoser diagnoses a pod's devices.
 type Diagnoser interface {
-	Diagnose(ctx context.Context, namespace, pod, driver string) (*clusterdevices.Diagnosis, error)
+	Diagnose(ctx context.Context, namespace, pod, driver string) (*diagnosis.Diagnosis, error)
 }
 
 // Map serves the page and its data.
@@ -179,9 +180,9 @@ func (s *stream) send(data []byte) error {
 
 // Pod is the diagnosis of a pod: the findings, and the full output of kubectl ndev pod.
 type Pod struct {
-	Missing []clusterdevices.Finding `json:"missing"`
-	Unread  []string                 `json:"unread"`
-	Text    string                   `json:"text"`
+	Missing []diagnosis.Finding `json:"missing"`
+	Unread  []string            `json:"unread"`
+	Text    string              `json:"text"`
 }
 
 func (m *Map) pod(w http.ResponseWriter, r *http.Request) {
@@ -196,7 +197,7 @@ func (m *Map) pod(w http.ResponseWriter, r *http.Request) {
 	}
 	diagnosis, err := m.diagnoser.Diagnose(ctx, r.PathValue("namespace"), r.PathValue("name"), "")
 	if err != nil {
-		http.Error(w, clusterdevices.Safe(err.Error()), http.StatusBadGateway)
+		http.Error(w, advice.Safe(err.Error()), http.StatusBadGateway)
 		return
 	}
 	var text bytes.Buffer

@@ -9,8 +9,8 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/util/watchable"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
 // model holds the state that the map shows. It stores only the summaries that [clusterdevices] extracts, not whole
@@ -23,7 +23,7 @@ type model struct {
 	changed watchable.Signal
 	nodes   map[string]*node
 	// held maps a claim's namespace and name to its devices.
-	held map[string][]clusterdevices.Key
+	held map[string][]inventory.Key
 	// drivers is the set of driver names that agents use. Claims can also hold devices of other drivers.
 	drivers  map[string]bool
 	networks map[string]Network
@@ -40,15 +40,15 @@ type model struct {
 type node struct {
 	version uint64
 	group   string
-	agent   *clusterdevices.Agent
+	agent   *inventory.Agent
 	// offers maps a ResourceSlice's name to its devices.
-	offers map[string][]clusterdevices.PublishedDevice
-	uses   map[clusterdevices.Key]*clusterdevices.Use
+	offers map[string][]inventory.PublishedDevice
+	uses   map[inventory.Key]*inventory.Use
 }
 
 func newModel() *model {
 	return &model{
-		nodes: map[string]*node{}, held: map[string][]clusterdevices.Key{},
+		nodes: map[string]*node{}, held: map[string][]inventory.Key{},
 		drivers: map[string]bool{}, networks: map[string]Network{}, unread: map[string]string{}, unsynced: map[string]bool{},
 		slices: map[string]string{}, version: 1, general: 1,
 	}
@@ -70,8 +70,8 @@ func (m *model) change(put func()) {
 func (m *model) touch(name string) *node {
 	n := m.nodes[name]
 	if n == nil {
-		n = &node{offers: map[string][]clusterdevices.PublishedDevice{},
-			uses: map[clusterdevices.Key]*clusterdevices.Use{}}
+		n = &node{offers: map[string][]inventory.PublishedDevice{},
+			uses: map[inventory.Key]*inventory.Use{}}
 		m.nodes[name] = n
 	}
 	m.version++
@@ -87,14 +87,14 @@ func (m *model) touchGeneral() {
 // slice is the summary of a ResourceSlice.
 type slice struct {
 	node   string
-	offers []clusterdevices.PublishedDevice
+	offers []inventory.PublishedDevice
 }
 
 func sliceOf(s *resourceapi.ResourceSlice) slice {
 	if s.Spec.NodeName == nil {
 		return slice{}
 	}
-	return slice{*s.Spec.NodeName, clusterdevices.PublishedDevices(s)}
+	return slice{*s.Spec.NodeName, inventory.PublishedDevices(s)}
 }
 
 // putSlice stores a slice. In all put methods, nil means that the object was deleted.
@@ -108,9 +108,9 @@ func (m *model) putSlice(name string, s *slice) {
 	m.slices[name] = s.node
 }
 
-type uses map[clusterdevices.Key]*clusterdevices.Use
+type uses map[inventory.Key]*inventory.Use
 
-func usesOf(claim *resourceapi.ResourceClaim) uses { return clusterdevices.UsesOf(claim) }
+func usesOf(claim *resourceapi.ResourceClaim) uses { return inventory.UsesOf(claim) }
 
 func (m *model) putClaim(name string, now *uses) {
 	for _, k := range m.held[name] {
@@ -132,11 +132,11 @@ func (m *model) putClaim(name string, now *uses) {
 	}
 }
 
-func agentOf(config *v2alpha1.CiliumNetworkDriverNodeConfig) clusterdevices.Agent {
-	return *clusterdevices.AgentOf(config)
+func agentOf(config *v2alpha1.CiliumNetworkDriverNodeConfig) inventory.Agent {
+	return *inventory.AgentOf(config)
 }
 
-func (m *model) putAgent(name string, agent *clusterdevices.Agent) { m.touch(name).agent = agent }
+func (m *model) putAgent(name string, agent *inventory.Agent) { m.touch(name).agent = agent }
 
 // putGroup stores the value of a Node's group label. The map ignores all other changes to a Node.
 func (m *model) putGroup(name string, group *string) {

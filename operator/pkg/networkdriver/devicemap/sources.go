@@ -22,9 +22,9 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/util/relist"
 	"github.com/cilium/networkdriver/pkg/client"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
 // Sources list and watch the objects that the map shows.
@@ -86,7 +86,7 @@ func (s Sources) start(groupLabel string) func(context.Context, *model, func(*ca
 		}
 		follow(v2alpha1.DefaultDriverName)
 		run(newReflector(m, "ResourceClaims", s.Claims, usesOf, m.putClaim))
-		run(newReflector(m, "NodeConfigs", s.NodeConfigs, agentOf, func(name string, agent *clusterdevices.Agent) {
+		run(newReflector(m, "NodeConfigs", s.NodeConfigs, agentOf, func(name string, agent *inventory.Agent) {
 			m.putAgent(name, agent)
 			if agent != nil && !m.drivers[agent.Driver] {
 				follow(agent.Driver)

@@ -12,7 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 )
 
 // nodesAtOnce limits the number of nodes in one update, and thus the memory used per viewer.
@@ -46,13 +46,13 @@ type Node struct {
 	// Group is the value of the node's group label.
 	Group string `json:"group,omitempty"`
 	// Agent is the problem with the node's agent, if any.
-	Agent   *clusterdevices.Problem `json:"agent,omitempty"`
-	Devices []Device                `json:"devices,omitempty"`
+	Agent   *inventory.Problem `json:"agent,omitempty"`
+	Devices []Device           `json:"devices,omitempty"`
 }
 
 // Device is a device with a short summary of its health.
 type Device struct {
-	clusterdevices.Device
+	inventory.Device
 	Health string `json:"health"`
 }
 
@@ -111,7 +111,7 @@ func (m *model) since(c *cursor) (Update, <-chan struct{}) {
 func (m *model) join(name string) Node {
 	n := m.nodes[name]
 	joined := Node{Name: name, Group: n.group}
-	add := func(d clusterdevices.Device) {
+	add := func(d inventory.Device) {
 		if joined.Agent != nil {
 			d.Problems = append(slices.Clip(d.Problems), *joined.Agent)
 		}
@@ -120,7 +120,7 @@ func (m *model) join(name string) Node {
 	if n.agent != nil {
 		joined.Agent = n.agent.Problem
 	}
-	shares, offered := clusterdevices.SharesOf(n.uses), map[clusterdevices.Key]bool{}
+	shares, offered := inventory.SharesOf(n.uses), map[inventory.Key]bool{}
 	for _, offers := range n.offers {
 		for _, offer := range offers {
 			offered[offer.Key()] = true
@@ -129,7 +129,7 @@ func (m *model) join(name string) Node {
 	}
 	for k, use := range n.uses {
 		if !offered[k.Whole()] && m.drivers[k.Driver] {
-			add(clusterdevices.Unpublished(k, use))
+			add(inventory.Unpublished(k, use))
 		}
 	}
 	if n.agent != nil {

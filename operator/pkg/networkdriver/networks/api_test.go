@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cilium/hive/job"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
@@ -26,6 +25,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/operator/internal/apitest"
+	"github.com/cilium/networkdriver/operator/internal/runner"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/test/lab"
 )
@@ -52,8 +52,8 @@ func TestAPINetworks(t *testing.T) {
 	p.Logger, p.RESTConfig = slog.New(slog.DiscardHandler), restConfig
 	p.Config = config.Config{K8sNamespace: "kube-system", LeaderElectionLeaseDuration: 3 * time.Second, LeaderElectionRenewDeadline: 2 * time.Second, LeaderElectionRetryPeriod: 500 * time.Millisecond,
 		NetworkDriverAddressGracePeriod: 2 * time.Second, NetworkDriverAgentSelector: "app=agent"}
-	apitest.RunJobs(t, func(jobs job.Group) {
-		p.Jobs = jobs
+	apitest.RunControllers(t, p.Config, restConfig, func(controllers *runner.Manager) {
+		p.Controllers = controllers
 		addComponent(p, m)
 	})
 	t.Run("AgentGone", func(t *testing.T) { testAgentGone(t, c, m) })

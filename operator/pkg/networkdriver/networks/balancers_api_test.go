@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"testing"
 
-	"github.com/cilium/hive/job"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -23,6 +22,7 @@ import (
 	manifests "github.com/cilium/networkdriver/install/kubernetes"
 	"github.com/cilium/networkdriver/internal/objects/claimdevices/claimtest"
 	"github.com/cilium/networkdriver/operator/internal/apitest"
+	"github.com/cilium/networkdriver/operator/internal/runner"
 )
 
 // TestAPILoadBalancers runs the operator with the chart's RBAC permissions, at first without those for Services.
@@ -65,9 +65,11 @@ func TestAPILoadBalancers(t *testing.T) {
 
 	m, err := newMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
-	apitest.RunJobs(t, func(jobs job.Group) {
+	restConfig := c.AsOperator(t)
+	apitest.RunControllers(t, apitest.OperatorConfig(), restConfig, func(controllers *runner.Manager) {
 		addComponent(Params{
-			Config: apitest.OperatorConfig(), Logger: slog.New(slog.DiscardHandler), Jobs: jobs, RESTConfig: c.AsOperator(t),
+			Config: apitest.OperatorConfig(), Logger: slog.New(slog.DiscardHandler), RESTConfig: restConfig,
+			Controllers: controllers,
 		}, m)
 	})
 	// await waits for a ready network whose skipped addresses, free addresses and condition match the pattern.

@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/cilium/hive/cell"
-	"github.com/cilium/hive/job"
 	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -34,7 +33,6 @@ import (
 	"github.com/cilium/networkdriver/internal/util/panics"
 	"github.com/cilium/networkdriver/operator/internal/balancers"
 	"github.com/cilium/networkdriver/operator/internal/classes"
-	"github.com/cilium/networkdriver/operator/internal/election"
 	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
 	"github.com/cilium/networkdriver/operator/internal/poolindex"
 	"github.com/cilium/networkdriver/operator/internal/prefixes"
@@ -59,11 +57,10 @@ type Params struct {
 
 	Config     config.Config
 	Logger     *slog.Logger
-	Jobs       job.Group
 	RESTConfig *rest.Config
 	Metrics    prometheus.Registerer
-	// Controllers comes from [config.Cell]. Without it, this cell runs its own controller manager.
-	Controllers *runner.Manager `optional:"true"`
+	// Controllers comes from [config.Cell].
+	Controllers *runner.Manager
 }
 
 func register(p Params) error {
@@ -86,7 +83,6 @@ type operator struct {
 
 func addComponent(p Params, m *metrics) {
 	o := &operator{Params: p, metrics: m}
-	o.Controllers = election.Manager(p.Controllers, p.Config, p.Logger, p.Jobs, p.RESTConfig)
 	o.Controllers.Add(runner.Component{
 		Name: "networks", Lease: leaseName, Setup: o.setup,
 		Cache: map[client.Object]cache.ByObject{&corev1.Node{}: {Transform: stripNode}},
