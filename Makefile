@@ -34,7 +34,7 @@ STEPS ?= 1000000
 SEEDS ?= $(if $(SEED),1,200)
 CHART := install/helm/cilium-network-driver
 CILIUMNODE := install/kubernetes/ciliumnode-crd.yaml
-# CRD_LABEL keeps Cilium's operator from replacing the CRDs; see internal/crdschema.
+# CRD_LABEL keeps Cilium's operator from replacing the CRDs; see pkg/k8s/crdschema.
 CRD_LABEL := io.cilium.k8s.crd.schema.version: 999.0.0
 # GENERATED are the paths that make generate writes to.
 GENERATED := api $(CHART)/files Documentation/reference/api.md Documentation/reference/reference.md
@@ -69,15 +69,15 @@ IN_KIND = KUBECONFIG="$(abspath $(KIND_DIR))/kubeconfig"
 # The images of a trial are built without SMALL, which would compile every library a second time.
 TRIAL_IMAGES := SMALL= OMIT=%/kubectl-ndev
 # UNIT are the packages with unit tests.
-UNIT := ./api/... ./cmd/... ./internal/... ./operator/... ./pkg/... \
+UNIT := ./api/... ./cmd/... ./operator/... ./pkg/... \
 	./test/benchlab ./test/cputime ./test/demo ./test/diagnosis ./test/faults ./test/lab/... ./test/nodestate ./test/oracle ./test/paths \
 	./test/scheduler ./test/suite
 # COMPAT_TOOLS are the compatibility checks in the module of the tools.
 COMPAT_TOOLS := ./compat/... ./crdcompat
 # API are the packages of the main module with tests against a real API server. Such tests are named TestAPI...
-API = $(sort $(dir $(shell grep -rl --include='*_test.go' '^func TestAPI' ./api ./cmd ./internal ./operator ./pkg ./test)))
+API = $(sort $(dir $(shell grep -rl --include='*_test.go' '^func TestAPI' ./api ./cmd ./operator ./pkg ./test)))
 # FUZZ are the fuzz targets, as package/target.
-FUZZ = $(shell grep -r --include='*_test.go' '^func Fuzz' internal pkg | sed -E 's,[^/]*:func (\w+).*,\1,')
+FUZZ = $(shell grep -r --include='*_test.go' '^func Fuzz' pkg | sed -E 's,[^/]*:func (\w+).*,\1,')
 # As root, a test that would be skipped for lack of privileges or of a browser fails instead.
 IF_ROOT = $(shell [ $$(id -u) = 0 ] && echo privileged,browser)
 
@@ -299,7 +299,7 @@ docs: ## Build the manual into a site in _out/docs. Needs npm. Links out of it g
 .PHONY: test-compat
 test-compat: ## Check that the commands, manifests, Helm values, metrics, CRDs and stored formats of the releases still work.
 	$(GOTEST) ./test/compat/...
-	$(GOTEST) -run '^TestCompat' ./pkg/hostdevice ./internal/agent/rdmafiles ./internal/kernel/linkconfig ./internal/ndev/provision ./pkg/ndev
+	$(GOTEST) -run '^TestCompat' ./pkg/hostdevice ./pkg/networkdriver/rdmafiles ./pkg/nic/linkconfig ./pkg/ndev/provision ./pkg/ndev
 	cd tools && $(GOTEST) -count=1 $(COMPAT_TOOLS)
 
 # Many packages wait more than they compute, so more of them run at a time than there are CPUs.
@@ -394,7 +394,7 @@ test-diagnosis-released: last-release ## Run the catalogue of diagnoses with the
 test-model: $(LAB) ## Run the operator's model test against a real kube-apiserver: SEEDS (200) seeds, or those from SEED.
 	$(LAB) build --control-plane
 	NETWORKDRIVER_MODEL_SEEDS=$(SEEDS) NETWORKDRIVER_MODEL_SEED=$(SEED) NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) \
-		$(GOTEST) -count=1 -timeout 60m -run '^TestAPIModel$$' ./operator/internal/multus/podnetworks
+		$(GOTEST) -count=1 -timeout 60m -run '^TestAPIModel$$' ./operator/pkg/networkdriver/multus/podnetworks
 
 # Run go vet and staticcheck on the module integration/cilium. Cilium needs other versions of some libraries, so these
 # two targets compile the Kubernetes packages a second time.
@@ -496,14 +496,14 @@ test-lab: $(LAB)
 
 .PHONY: bench
 bench: ## Run the benchmarks. Compare figures only within one run.
-	$(GOTEST) -run '^$$' -bench . -benchmem ./internal/... ./operator/... ./pkg/...
+	$(GOTEST) -run '^$$' -bench . -benchmem ./operator/... ./pkg/...
 
 .PHONY: bench-api
 bench-api: $(LAB) ## On a real API server: the operator over 5,000 nodes and 50 cluster configs, networks of 10,000 and 100,000 addresses, rails, 1,000 NADs, and many classes. Takes minutes.
 	$(LAB) build --control-plane
 	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkAPI$$' -benchtime 1x -timeout 30m ./operator/pkg/networkdriver/config
 	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^Benchmark(Addresses|Rails)$$' -benchtime 1x -timeout 30m ./test/fleet
-	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkAPINADBesideMany$$' -benchtime 1x -timeout 30m ./operator/internal/multus/podnetworks
+	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkAPINADBesideMany$$' -benchtime 1x -timeout 30m ./operator/pkg/networkdriver/multus/podnetworks
 	cd tools && NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$(../$(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkAPI' -benchtime 1x -timeout 30m ./chart
 
 .PHONY: bench-fleet

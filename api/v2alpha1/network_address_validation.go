@@ -11,7 +11,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/cilium/networkdriver/internal/objects/ipspec"
+	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
 )
 
 // The messages in this file match those of the CEL rules in the CRD schema of networks.

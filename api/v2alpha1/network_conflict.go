@@ -12,8 +12,8 @@ import (
 
 	"go4.org/netipx"
 
-	"github.com/cilium/networkdriver/internal/objects/ipspec"
-	"github.com/cilium/networkdriver/internal/objects/multus"
+	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 )
 
 // SharedSegment describes why two disjoint lists of pools are on the same L2 segment, for example because both have VFs

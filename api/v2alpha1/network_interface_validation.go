@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
-	"github.com/cilium/networkdriver/internal/objects/ifsysctl"
+	"github.com/cilium/networkdriver/api/v2alpha1/ifsysctl"
 )
 
 // Limits from the CRD schema of a network's interface.

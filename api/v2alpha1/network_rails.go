@@ -13,7 +13,7 @@ import (
 	"go4.org/netipx"
 	"k8s.io/utils/ptr"
 
-	"github.com/cilium/networkdriver/internal/objects/ipspec"
+	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
 )
 
 // MaxPerNodeRoutes limits the result of [CiliumNetworkDriverNetworkSpec.PerNodeRoutes] on each rail.

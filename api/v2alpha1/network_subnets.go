@@ -11,7 +11,7 @@ import (
 
 	"go4.org/netipx"
 
-	"github.com/cilium/networkdriver/internal/objects/ipspec"
+	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
 )
 
 // Addresses returns the addresses of the i-th subnet of a valid network that are allocated dynamically.

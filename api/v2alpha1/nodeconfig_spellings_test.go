@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/cilium/networkdriver/internal/objects/devicematch"
+	"github.com/cilium/networkdriver/api/v2alpha1/devicematch"
 )
 
 // FuzzSpellings checks that the schema accepts exactly the values that can match a device.

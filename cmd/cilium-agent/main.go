@@ -15,9 +15,9 @@ import (
 	"github.com/cilium/statedb"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/health"
+	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/metrics"
 	"github.com/cilium/networkdriver/pkg/networkdriver"
 	"github.com/cilium/networkdriver/pkg/program"

@@ -13,9 +13,9 @@ import (
 	"github.com/cilium/hive/cell"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/conformance"
-	"github.com/cilium/networkdriver/internal/nodecheck"
 	"github.com/cilium/networkdriver/pkg/debugapi"
+	"github.com/cilium/networkdriver/pkg/networkdriver/conformance"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 )
 
 // checker is an agent with prepared answers.

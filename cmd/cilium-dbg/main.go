@@ -22,10 +22,10 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/internal/embedded/hostapi"
-	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/bugreport"
+	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/debugapi"
+	"github.com/cilium/networkdriver/pkg/k8s/client/hostapi"
 	"github.com/cilium/networkdriver/pkg/version"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/internal/ndev/connectivity/probe"
+	"github.com/cilium/networkdriver/pkg/ndev/connectivity/probe"
 )
 
 // probeCommand runs in the pods of "kubectl ndev connectivity".

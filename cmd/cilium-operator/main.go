@@ -13,13 +13,13 @@ import (
 	"github.com/cilium/hive/shell"
 	"github.com/cilium/statedb"
 
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/devicemap"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"
-	"github.com/cilium/networkdriver/operator/pkg/networkdriver/workloads"
-	"github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/health"
+	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/metrics"
 	"github.com/cilium/networkdriver/pkg/program"
 )
@@ -29,7 +29,7 @@ func main() {
 		infrastructure,
 		config.Cell,
 		networks.Cell,
-		workloads.Cell,
+		networkdriver.Cell,
 		devicemap.Cell,
 	)
 	if err := cmd.Execute(); err != nil {

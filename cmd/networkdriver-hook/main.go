@@ -10,8 +10,8 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/cilium/networkdriver/internal/agent/containerfiles/gatehook"
-	"github.com/cilium/networkdriver/internal/objects/gaterefusal"
+	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/gatehook"
+	"github.com/cilium/networkdriver/pkg/problem/gaterefusal"
 )
 
 func main() {

@@ -14,9 +14,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/agent/containerfiles/gatehook"
-	"github.com/cilium/networkdriver/internal/testsupport/testenv"
-	"github.com/cilium/networkdriver/pkg/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/gatehook"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
 const asHook = "NETWORKDRIVER_TEST_AS_HOOK"

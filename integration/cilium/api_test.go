@@ -28,7 +28,7 @@ import (
 	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/integration/cilium/internal/testhost"
 	"github.com/cilium/networkdriver/integration/cilium/operator"
-	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 	"github.com/cilium/networkdriver/test/lab"
 )
 

@@ -27,10 +27,10 @@ import (
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/nodecheck"
-	"github.com/cilium/networkdriver/internal/util/statedir"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/health"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
+	"github.com/cilium/networkdriver/pkg/statedir"
 	"github.com/cilium/networkdriver/pkg/version"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/testsupport/cardmodel"
+	"github.com/cilium/networkdriver/pkg/testutils/cardmodel"
 )
 
 func TestSysfsTree(t *testing.T) {

@@ -13,9 +13,9 @@ import (
 
 	"k8s.io/client-go/rest"
 
-	"github.com/cilium/networkdriver/internal/ndev/diagnosis"
-	"github.com/cilium/networkdriver/internal/ndev/inventory"
-	"github.com/cilium/networkdriver/internal/ndev/reader"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/diagnosis"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
 )
 
 // Cluster reads from the API server.

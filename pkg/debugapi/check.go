@@ -11,8 +11,8 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/cilium/networkdriver/internal/nodecheck"
-	"github.com/cilium/networkdriver/internal/util/strictjson"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
+	"github.com/cilium/networkdriver/pkg/strictjson"
 )
 
 const checkPath = "/networkdriver/check"

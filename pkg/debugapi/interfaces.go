@@ -10,7 +10,7 @@ import (
 
 	"github.com/cilium/statedb"
 
-	"github.com/cilium/networkdriver/internal/agent/podinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 

@@ -31,11 +31,11 @@ import (
 	"github.com/cilium/statedb"
 	"github.com/spf13/pflag"
 
-	"github.com/cilium/networkdriver/internal/nodecheck"
-	"github.com/cilium/networkdriver/internal/util/lastlog"
-	"github.com/cilium/networkdriver/internal/util/localsocket"
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/httpserver"
+	"github.com/cilium/networkdriver/pkg/httpserver/localsocket"
+	"github.com/cilium/networkdriver/pkg/logging/lastlog"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 	"github.com/cilium/networkdriver/pkg/version"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/internal/util/strictjson"
+	"github.com/cilium/networkdriver/pkg/strictjson"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"github.com/containernetworking/cni/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/nic"
-	"github.com/cilium/networkdriver/pkg/nicowner"
+	"github.com/cilium/networkdriver/pkg/nic/nicowner"
 )
 
 // own makes the plugin the owner of an attachment's NIC. Call it before the record is saved. The caller holds the NIC's

@@ -13,9 +13,9 @@ import (
 	"github.com/containernetworking/cni/pkg/types"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/pkg/nic"
-	"github.com/cilium/networkdriver/pkg/nicowner"
+	"github.com/cilium/networkdriver/pkg/nic/nicowner"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
 // claim makes a program the owner of a NIC.

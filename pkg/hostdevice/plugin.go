@@ -26,7 +26,7 @@ import (
 	"gopkg.in/natefinch/lumberjack.v2"
 
 	"github.com/cilium/networkdriver/pkg/nic"
-	"github.com/cilium/networkdriver/pkg/nicowner"
+	"github.com/cilium/networkdriver/pkg/nic/nicowner"
 )
 
 // hostNetNS is the namespace that NICs come from and return to. The runtime starts the plugin in it.

@@ -13,10 +13,10 @@ import (
 	"github.com/containernetworking/cni/pkg/types"
 	"github.com/vishvananda/netlink"
 
-	"github.com/cilium/networkdriver/internal/agent/device/rescan"
-	"github.com/cilium/networkdriver/internal/kernel/driverbind"
-	"github.com/cilium/networkdriver/internal/kernel/hostnet"
+	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/rescan"
 	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/nic/driverbind"
 	"github.com/cilium/networkdriver/pkg/nic/sysfs"
 )
 

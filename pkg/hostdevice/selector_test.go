@@ -14,9 +14,9 @@ import (
 	"github.com/containernetworking/cni/pkg/skel"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/pkg/nic"
-	"github.com/cilium/networkdriver/pkg/nicowner"
+	"github.com/cilium/networkdriver/pkg/nic/nicowner"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
 // fakeSysfs is a sysfs tree whose devices refer to links in the test's namespace.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cilium/networkdriver/internal/util/statedir"
+	"github.com/cilium/networkdriver/pkg/statedir"
 )
 
 // store keeps the record of each attachment in a separate file, so that a damaged record does not affect the others.

@@ -25,8 +25,8 @@ import (
 	current "github.com/containernetworking/cni/pkg/types/100"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/testsupport/testenv"
-	"github.com/cilium/networkdriver/pkg/nicowner"
+	"github.com/cilium/networkdriver/pkg/nic/nicowner"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
 // waitTimeout is the time limit for something that takes at most a second on an idle machine.

@@ -27,10 +27,10 @@ import (
 	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/install/kubernetes"
-	"github.com/cilium/networkdriver/internal/ndev/diagnosis"
-	"github.com/cilium/networkdriver/internal/ndev/inventory"
-	"github.com/cilium/networkdriver/internal/ndev/reader"
-	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/diagnosis"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 	"github.com/cilium/networkdriver/test/lab"
 )
 

@@ -29,8 +29,8 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/blueprint"
-	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
 // sliceOf returns a ResourceSlice of VFs with all attributes that the driver publishes.

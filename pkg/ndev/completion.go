@@ -17,7 +17,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/ndev/reader"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
 )
 
 // completionTimeout keeps an unreachable cluster from blocking the shell.

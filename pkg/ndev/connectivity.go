@@ -13,7 +13,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
-	"github.com/cilium/networkdriver/internal/ndev/connectivity"
+	"github.com/cilium/networkdriver/pkg/ndev/connectivity"
 )
 
 func connectivityCommand(config *genericclioptions.ConfigFlags, print *printing, streams genericiooptions.IOStreams,

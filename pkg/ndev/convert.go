@@ -15,9 +15,9 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/multus/convert"
-	"github.com/cilium/networkdriver/internal/multus/manifest"
-	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/pkg/multus/convert"
+	"github.com/cilium/networkdriver/pkg/multus/manifest"
+	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
 // conversion holds the flags of the command convert.

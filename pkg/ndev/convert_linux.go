@@ -6,8 +6,8 @@ package ndev
 import (
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/cilium/networkdriver/internal/multus/convert"
-	"github.com/cilium/networkdriver/internal/multus/dryrun"
+	"github.com/cilium/networkdriver/pkg/multus/convert"
+	"github.com/cilium/networkdriver/pkg/ndev/dryrun"
 )
 
 func newPodChecker(objects []runtime.Object) convert.PodChecker { return dryrun.New(objects) }

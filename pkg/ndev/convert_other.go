@@ -8,7 +8,7 @@ package ndev
 import (
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/cilium/networkdriver/internal/multus/convert"
+	"github.com/cilium/networkdriver/pkg/multus/convert"
 )
 
 // newPodChecker returns nil, because the agent's checks build only on Linux.

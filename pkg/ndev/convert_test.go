@@ -17,14 +17,14 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/cilium/networkdriver/api/crds"
-	"github.com/cilium/networkdriver/internal/crdschema/crdtest"
-	"github.com/cilium/networkdriver/internal/multus/manifest"
-	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/pkg/k8s/crdschema/crdtest"
+	"github.com/cilium/networkdriver/pkg/multus/manifest"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 	"github.com/cilium/networkdriver/test/lab"
 )
 
 const (
-	convertSample = "../../internal/multus/convert/testdata/cluster.yaml"
+	convertSample = "../multus/convert/testdata/cluster.yaml"
 	// manifestsEnv names a directory with further files and directories for [TestAPIConvert].
 	manifestsEnv = "NETWORKDRIVER_MANIFESTS"
 )

@@ -17,7 +17,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/ndev/provision"
+	"github.com/cilium/networkdriver/pkg/ndev/provision"
 )
 
 // creation holds the flags of the command create.

@@ -13,7 +13,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
 )
 
 // The operator builds the same class and template from a network's field as the command does from its flags.

@@ -22,7 +22,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/util/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 )
 
 func TestDeleteRefusesContradictingFlags(t *testing.T) {

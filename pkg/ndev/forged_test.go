@@ -17,7 +17,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/ndev/diagnosis"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/diagnosis"
 )
 
 // forgeries imitate the agent, its previous release, the runtime and the scheduler.

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 
-	"github.com/cilium/networkdriver/internal/ndev/advice"
-	"github.com/cilium/networkdriver/internal/ndev/networks"
-	"github.com/cilium/networkdriver/internal/ndev/reader"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
+	"github.com/cilium/networkdriver/pkg/ndev/networks"
+	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
 func listCommand(config *genericclioptions.ConfigFlags, print *printing) *cobra.Command {

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/client-go/rest"
 
-	"github.com/cilium/networkdriver/internal/ndev/provision"
-	"github.com/cilium/networkdriver/internal/objects/devicekind"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
+	"github.com/cilium/networkdriver/pkg/ndev/provision"
 )
 
 // withoutUnmanaged makes the API server answer as if its CRDs lacked a pool's field unmanaged. It shows the server that

@@ -24,8 +24,8 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/agent/ipam"
-	"github.com/cilium/networkdriver/internal/ndev/outdated"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/outdated"
+	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -196,7 +196,7 @@ func TestEveryFieldOfANetworkHasAnEdit(t *testing.T) {
 		edited = append(edited, e.field)
 	}
 	require.ElementsMatch(t, fields, slices.Compact(slices.Sorted(slices.Values(edited))),
-		"add an entry to edits, and compare the field in internal/ndev/outdated if a running pod keeps its old value")
+		"add an entry to edits, and compare the field in pkg/clusterdevices/outdated if a running pod keeps its old value")
 }
 
 // editedNetwork is the network data as JSON. It also serves the agent's resolver.

@@ -18,9 +18,9 @@ import (
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/client-go/dynamic"
 
-	"github.com/cilium/networkdriver/internal/ndev/advice"
-	"github.com/cilium/networkdriver/internal/ndev/inventory"
-	"github.com/cilium/networkdriver/internal/netpolicy/reach"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
+	"github.com/cilium/networkdriver/pkg/ndev/reach"
+	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
 func policyCommand(config *genericclioptions.ConfigFlags, print *printing) *cobra.Command {

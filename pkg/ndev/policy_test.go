@@ -17,8 +17,8 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/netpolicy/policytest"
-	"github.com/cilium/networkdriver/internal/objects/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/pkg/k8s/netpolicy/policytest"
 )
 
 func policyCluster(t *testing.T) *fakeAPI {

@@ -14,7 +14,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
-	"github.com/cilium/networkdriver/internal/ndev/provision"
+	"github.com/cilium/networkdriver/pkg/ndev/provision"
 )
 
 func setCommand(config *genericclioptions.ConfigFlags, streams genericiooptions.IOStreams) *cobra.Command {

@@ -8,6 +8,19 @@
 // into ResourceSlices. kubelet's calls prepare the devices of claims, and the runtime's events move their links into
 // the pod's network namespace. After a restart, prepared devices are restored from the node's journal and the claims'
 // status. README.md has the order in which to read the code.
+//
+//	nodeconfig      reads the node's configuration       nodestatus   reports status, events and metrics
+//	device          finds and configures devices         health       watches their links
+//	dra             publishes devices, serves kubelet    nri          serves the container runtime
+//	admission       checks what a claim asks for         allocation   owns the life cycle of a claim
+//	ipam            allocates IP addresses               podnet       moves and configures links in pods
+//	journal         checkpoints devices on the node      claimstatus  writes the status of claims
+//	containerfiles  writes CDI specs and metadata files
+//	policy          enforces network policy in pods
+//	dhcp            obtains and renews DHCP leases       dad          detects duplicate addresses
+//
+// An [Agent] follows the NodeConfig. Once it knows the driver's name, it builds a session, which holds every component
+// that depends on that name. jobs.go lists the session's jobs and what each one waits for.
 package networkdriver
 
 import (
@@ -16,17 +29,16 @@ import (
 	"github.com/cilium/hive/cell"
 	"github.com/cilium/statedb"
 
-	"github.com/cilium/networkdriver/internal/agent"
-	"github.com/cilium/networkdriver/internal/agent/ciliumvlan"
-	"github.com/cilium/networkdriver/internal/agent/device/dummy"
-	"github.com/cilium/networkdriver/internal/agent/device/inventory"
-	"github.com/cilium/networkdriver/internal/agent/device/netdev"
-	"github.com/cilium/networkdriver/internal/agent/device/sriov"
-	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
-	"github.com/cilium/networkdriver/internal/agent/journal"
-	"github.com/cilium/networkdriver/internal/agent/netmanager"
-	"github.com/cilium/networkdriver/internal/kernel/vfio"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
+	"github.com/cilium/networkdriver/pkg/networkdriver/dummy"
+	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
+	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
+	"github.com/cilium/networkdriver/pkg/networkdriver/netdev"
+	"github.com/cilium/networkdriver/pkg/networkdriver/sriov"
+	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface/ciliumvlan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/nic/vfio"
 )
 
 // Cell is the network driver. [Params] lists what it needs from the application, and [NewDeviceKind] adds a device
@@ -69,10 +81,10 @@ var CellWithoutFlags = cell.Module(
 	),
 
 	// The DRA plugin publishes the inventory in ResourceSlices, and serves kubelet's Prepare and Unprepare.
-	cell.ProvidePrivate(agent.NewDRAPlugin),
+	cell.ProvidePrivate(NewDRAPlugin),
 
 	// The NRI plugin moves prepared devices into a pod when the container runtime starts its sandbox, and back.
-	cell.ProvidePrivate(agent.NewNRIPlugin),
+	cell.ProvidePrivate(NewNRIPlugin),
 
 	// The agent waits for the NodeConfig and restores the prepared devices. It then starts the managers, the NRI plugin
 	// and the DRA plugin, in that order.

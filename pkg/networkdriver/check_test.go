@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/agent/nodestatus"
-	"github.com/cilium/networkdriver/internal/nodecheck"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 )
 
 // The checks work before and after the node has a config.

@@ -6,12 +6,8 @@ package networkdriver
 import (
 	"github.com/spf13/pflag"
 
-	"github.com/cilium/networkdriver/internal/agent"
-	"github.com/cilium/networkdriver/internal/agent/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
 )
-
-// Config holds the driver's flags. It has one field for each flag of [Config.Flags].
-type Config agent.Config
 
 // Flags implements [cell.Flagger].
 func (c Config) Flags(flags *pflag.FlagSet) {
@@ -45,7 +41,7 @@ var defaultConfig = Config{
 	JournalDir:     "/run/cilium/networkdriver",
 
 	RefusedRuntimeHandlers:       "runsc*,gvisor*,kata*",
-	RenewInterfaces:              agent.RebindAuto,
+	RenewInterfaces:              RebindAuto,
 	AutoCreateCiliumNodeResource: true,
 }
 

@@ -43,14 +43,14 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/agent/journal"
-	"github.com/cilium/networkdriver/internal/agent/nodestatus"
-	"github.com/cilium/networkdriver/internal/nodecheck"
-	"github.com/cilium/networkdriver/internal/testsupport/fakecluster"
-	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/health"
+	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/testutils/fakecluster"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
 const testNode = "node-1"

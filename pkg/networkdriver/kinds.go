@@ -11,9 +11,9 @@ import (
 	"github.com/cilium/hive/cell"
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/cilium/networkdriver/internal/agent/device"
-	"github.com/cilium/networkdriver/internal/objects/problem"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // DeviceKind is a member of the Hive value group from which the driver takes its device managers.

@@ -14,9 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/agent"
-	"github.com/cilium/networkdriver/internal/agent/device"
-	"github.com/cilium/networkdriver/internal/agent/nodestatus"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -47,7 +46,7 @@ func TestManagersStartInOrder(t *testing.T) {
 	a := newAgent(t, t.TempDir(), &nodeConfigs{}, newClientset(), provideKind("b", nil), provideKind("a", nil))
 	require.NoError(t, a.hive.Populate(slog.New(slog.DiscardHandler)))
 	var names []string
-	for _, kind := range a.slot.Agent.(*agent.Agent).Kinds {
+	for _, kind := range a.slot.Agent.(*Agent).Kinds {
 		names = append(names, kind.Type.String())
 	}
 	require.Equal(t, []string{"sr-iov", "dummy", "macvlan", "ipvlan", "netdev", "bridge", "ipoib", "a", "b"}, names)

@@ -15,15 +15,14 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
-	"github.com/cilium/networkdriver/internal/agent"
-	"github.com/cilium/networkdriver/internal/agent/ciliumvlan"
-	"github.com/cilium/networkdriver/internal/agent/device/inventory"
-	"github.com/cilium/networkdriver/internal/agent/journal"
-	"github.com/cilium/networkdriver/internal/agent/netmanager"
-	"github.com/cilium/networkdriver/internal/agent/nodeconfig/ciliumnode"
-	"github.com/cilium/networkdriver/internal/nodecheck"
-	"github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/health"
+	"github.com/cilium/networkdriver/pkg/k8s/client"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
+	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
+	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodeconfig/ciliumnode"
+	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface/ciliumvlan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -62,8 +61,8 @@ type parts struct {
 	NetManagers *netmanager.Host
 	Cilium      *ciliumvlan.Node
 	Allocations statedb.RWTable[*tables.DRAAllocation]
-	DRA         agent.DRAPlugin
-	NRI         agent.NRIPlugin
+	DRA         DRAPlugin
+	NRI         NRIPlugin
 }
 
 func register(p Params, own parts) error {
@@ -78,7 +77,7 @@ func register(p Params, own parts) error {
 
 // addAgent builds the agent and adds its jobs and probes to the application.
 func addAgent(p Params, own parts) error {
-	config, err := agent.Config(p.Config).Complete()
+	config, err := p.Config.Complete()
 	if err != nil {
 		return err
 	}
@@ -89,7 +88,7 @@ func addAgent(p Params, own parts) error {
 	if p.Prompt.Interface == nil {
 		p.Prompt.Interface = p.Clientset
 	}
-	a, err := agent.New(agent.Params{
+	a, err := New(agentParams{
 		Config: config, Logger: p.Logger, DB: p.DB, Clientset: p.Clientset, PriorityClient: p.Prompt,
 		RESTConfig: p.RESTConfig, Metrics: p.Metrics, Shutdowner: p.Shutdowner,
 		Devices: p.Devices, Allocations: own.Allocations, Reports: p.Reports, Journal: p.Journal, Faults: p.Faults,

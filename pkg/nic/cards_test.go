@@ -13,7 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/rtlink"
+	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 )
 
 func ipoibLink(t *testing.T, parent, address string) netlink.Link {

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/internal/objects/problem"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // The structures in this file are those of linux/ethtool.h. They consist of 32-bit numbers in native byte order, and

@@ -16,9 +16,9 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/internal/testsupport/testenv"
-	"github.com/cilium/networkdriver/pkg/netnamespace"
-	"github.com/cilium/networkdriver/pkg/rtlink"
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
 func open(t *testing.T, path string) *Place {

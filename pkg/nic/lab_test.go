@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
 // Linux's igb driver supports all kinds of settings. On the emulated card, it has no flow rules and only one queue.

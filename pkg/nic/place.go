@@ -14,9 +14,9 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/cilium/networkdriver/pkg/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/nic/sysfs"
-	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
 // Place is an open network namespace with an rtnetlink socket in it.

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
-	"github.com/cilium/networkdriver/internal/testsupport/testenv"
-	"github.com/cilium/networkdriver/pkg/rtlink"
+	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
 func TestHostNeverSeesThePodsName(t *testing.T) {

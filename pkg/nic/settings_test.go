@@ -16,7 +16,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
 // card answers ethtool requests like a driver that supports every setting, and applies the checks that the kernel makes

@@ -13,9 +13,9 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/internal/objects/problem"
-	"github.com/cilium/networkdriver/pkg/netnamespace"
-	"github.com/cilium/networkdriver/pkg/rtlink"
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // stackedKinds are the kinds of links that send and receive frames through a lower link. A veth peer is not one of

@@ -10,7 +10,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/cilium/networkdriver/pkg/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 )
 
 // Upper is a link that sends and receives frames through another link, and is deleted with it.

@@ -25,7 +25,7 @@ import (
 	"github.com/spf13/viper"
 	"k8s.io/klog/v2"
 
-	"github.com/cilium/networkdriver/internal/util/lastlog"
+	"github.com/cilium/networkdriver/pkg/logging/lastlog"
 	"github.com/cilium/networkdriver/pkg/version"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/util/lastlog"
+	"github.com/cilium/networkdriver/pkg/logging/lastlog"
 )
 
 type config struct {

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/cilium/networkdriver/internal/objects/kubevirt"
-	"github.com/cilium/networkdriver/internal/objects/podaddress"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/podaddress"
 )
 
 func decodeAnnotations(t *testing.T, s sample) (annotations map[string]string) {

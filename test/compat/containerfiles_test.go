@@ -15,10 +15,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/client-go/kubernetes/fake"
 
-	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
-	"github.com/cilium/networkdriver/internal/agent/containerfiles/gatehook"
-	"github.com/cilium/networkdriver/internal/agent/containerfiles/metadata"
-	"github.com/cilium/networkdriver/pkg/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
+	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/gatehook"
+	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/metadata"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )

@@ -12,16 +12,16 @@ import (
 	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/agent/device"
-	"github.com/cilium/networkdriver/internal/agent/device/dummy"
-	"github.com/cilium/networkdriver/internal/agent/device/netdev"
-	"github.com/cilium/networkdriver/internal/agent/device/sriov"
-	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
-	"github.com/cilium/networkdriver/internal/agent/journal"
-	"github.com/cilium/networkdriver/internal/agent/netmanager"
-	"github.com/cilium/networkdriver/internal/kernel/vfio"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
+	"github.com/cilium/networkdriver/pkg/networkdriver/dummy"
+	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
+	"github.com/cilium/networkdriver/pkg/networkdriver/netdev"
+	"github.com/cilium/networkdriver/pkg/networkdriver/sriov"
+	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/nicowner"
+	"github.com/cilium/networkdriver/pkg/nic/nicowner"
+	"github.com/cilium/networkdriver/pkg/nic/vfio"
 )
 
 // openJournal opens a new journal that contains the samples.

@@ -24,7 +24,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/crds"
 	manifests "github.com/cilium/networkdriver/install/kubernetes"
-	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 	"github.com/cilium/networkdriver/test/hostnode"
 	"github.com/cilium/networkdriver/test/lab"
 )

@@ -26,7 +26,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/ndev/diagnosis"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/diagnosis"
 	"github.com/cilium/networkdriver/test/hostnode"
 )
 

@@ -39,14 +39,12 @@ func TestLayout(t *testing.T) {
 	}
 }
 
-func TestEveryInternalDirectoryIsDescribed(t *testing.T) {
+func TestEveryDirectoryOfPkgIsDescribed(t *testing.T) {
 	page := readFile(t, "Documentation/contributing/development.md")
-	for dir, prefix := range map[string]string{"internal": "internal/", "internal/objects": ""} {
-		entries, err := os.ReadDir(path.Join(root, dir))
-		require.NoError(t, err)
-		for _, entry := range entries {
-			name := "`" + prefix + entry.Name() + "`"
-			assert.True(t, strings.Contains(page, name), "add %s to the layout in development.md", name)
-		}
+	entries, err := os.ReadDir(path.Join(root, "pkg"))
+	require.NoError(t, err)
+	for _, entry := range entries {
+		name := "`pkg/" + entry.Name() + "`"
+		assert.True(t, strings.Contains(page, name), "add %s to the layout in development.md", name)
 	}
 }

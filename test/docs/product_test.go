@@ -19,7 +19,7 @@ import (
 )
 
 // productDirs are the directories that hold the Go code of the released programs.
-var productDirs = []string{"api", "cmd", "internal", "operator", "pkg"}
+var productDirs = []string{"api", "cmd", "operator", "pkg"}
 
 // product is what the Go code of the programs defines. The values of the maps are the defining files.
 type product struct {
@@ -41,7 +41,7 @@ func readProduct(t *testing.T) *product {
 		if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return
 		}
-		if strings.HasPrefix(path, "internal/testsupport/") {
+		if strings.HasPrefix(path, "pkg/testutils/") {
 			return
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(root, path), nil, parser.SkipObjectResolution)

@@ -18,7 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/ndev/inventory"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
 )
 
 // audited is what each source says about a pod with one device. The lists have addresses without prefix lengths.

@@ -19,7 +19,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/pkg/problem/advice"
 	"github.com/cilium/networkdriver/test/lab"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/cilium/networkdriver/internal/util/crashpoint"
+	"github.com/cilium/networkdriver/pkg/crashpoint"
 )
 
 const (

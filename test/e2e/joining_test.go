@@ -14,7 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"github.com/cilium/networkdriver/internal/objects/podaddress"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/podaddress"
 	"github.com/cilium/networkdriver/test/lab"
 )
 

@@ -21,8 +21,8 @@ import (
 	"github.com/cilium/networkdriver/test/oracle"
 )
 
-// deviceManagers is the directory of the device managers.
-const deviceManagers = "internal/agent/device/"
+// deviceManagers is the directory that has the device managers.
+const deviceManagers = "pkg/networkdriver/"
 
 var failureLine = regexp.MustCompile(`(?m)^.*(--- FAIL|Error Trace:|Error: |Messages: |waited too long|panic: ).*$`)
 
@@ -70,8 +70,8 @@ func packagesOnNode(t *testing.T, choose func(t *testing.T, pkg string) []string
 	})
 	e.checkRestoredAtEnd()
 	for _, pkg := range []string{
-		"pkg/netnamespace", "pkg/nic", "internal/kernel/hostnet", "internal/agent/podnet", "internal/agent/dad",
-		"internal/agent/health",
+		"pkg/kernel/netnamespace", "pkg/nic", "pkg/kernel/hostnet", "pkg/networkdriver/podnet", "pkg/networkdriver/ipam/dad",
+		"pkg/networkdriver/health",
 		deviceManagers + "subinterface", deviceManagers + "dummy", deviceManagers + "netdev", deviceManagers + "sriov",
 	} {
 		t.Run(path.Base(pkg), func(t *testing.T) {
@@ -96,7 +96,7 @@ func BenchmarkOnNode(b *testing.B) {
 	const withPF = "-test.bench=BenchmarkLab -test.benchtime=30x"
 	for pkg, flags := range map[string]string{
 		deviceManagers + "subinterface": withPF, deviceManagers + "netdev": withPF, deviceManagers + "sriov": withPF,
-		"internal/kernel/firewall": "-test.bench=Throughput -test.benchtime=600x",
+		"pkg/networkdriver/firewall": "-test.bench=Throughput -test.benchtime=600x",
 	} {
 		b.Run(path.Base(pkg), func(b *testing.B) {
 			n := cluster.Nodes()[0]
@@ -172,7 +172,7 @@ func seedsOnNode(t *testing.T, comparisons, paths, policies int) {
 			e.onNode(e.node, "modprobe bonding max_bonds=0 && modprobe br_netfilter")
 			defer e.onNode(e.node, "modprobe -r br_netfilter")
 			const tests = "TestLabStacks|TestOtherPaths|TestBridgedGuest|TestGuestFrames|TestOnePortAtBothEnds|TestRandomPolicies"
-			output := run(e, "internal/kernel/firewall", fmt.Sprintf("-test.run='%s' -seeds=%d", tests, policies),
+			output := run(e, "pkg/networkdriver/firewall", fmt.Sprintf("-test.run='%s' -seeds=%d", tests, policies),
 				"--- PASS: TestLabStacks")
 			require.NotRegexp(e, "--- SKIP|the kernel has no|the kernel cannot", output)
 		}},

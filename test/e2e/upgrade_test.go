@@ -22,7 +22,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/crdschema/crdtest"
+	"github.com/cilium/networkdriver/pkg/k8s/crdschema/crdtest"
 	"github.com/cilium/networkdriver/test/deploy"
 	"github.com/cilium/networkdriver/test/lab"
 	"github.com/cilium/networkdriver/test/nodestate"

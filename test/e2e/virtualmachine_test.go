@@ -18,9 +18,9 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/kubevirt"
-	"github.com/cilium/networkdriver/internal/objects/kubevirt/kubevirttest"
-	"github.com/cilium/networkdriver/internal/objects/multus"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt/kubevirttest"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/test/lab"
 )
 

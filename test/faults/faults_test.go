@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/internal/util/crashpoint"
+	"github.com/cilium/networkdriver/pkg/crashpoint"
 	"github.com/cilium/networkdriver/test/lab"
 )
 

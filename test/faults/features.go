@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cilium/networkdriver/internal/util/crashpoint"
+	"github.com/cilium/networkdriver/pkg/crashpoint"
 	"github.com/cilium/networkdriver/test/deploy"
 	"github.com/cilium/networkdriver/test/lab"
 )

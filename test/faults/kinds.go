@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cilium/networkdriver/internal/util/crashpoint"
+	"github.com/cilium/networkdriver/pkg/crashpoint"
 	"github.com/cilium/networkdriver/test/deploy"
 	"github.com/cilium/networkdriver/test/lab"
 )

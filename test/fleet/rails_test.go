@@ -15,9 +15,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/agent/claimtest"
-	"github.com/cilium/networkdriver/internal/agent/dra/pools"
-	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 )
 
 // rails is how many rails each node has. measuredNodes is how many nodes prepare a claim.

@@ -17,7 +17,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/cilium/networkdriver/internal/util/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 )
 
 const tick, retryDelay, heartbeat = 300 * time.Millisecond, 2 * time.Second, 15 * time.Second

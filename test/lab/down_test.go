@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
 // TestDown runs again in its own mount and network namespaces, because each case needs a /run that is still empty.

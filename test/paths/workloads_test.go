@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
 const istio, tailscale, gluetun, wgQuick = "Istio ambient", "Tailscale", "gluetun", "wg-quick"

@@ -26,12 +26,12 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/multus/convert"
-	"github.com/cilium/networkdriver/internal/multus/dryrun"
-	"github.com/cilium/networkdriver/internal/multus/manifest"
-	"github.com/cilium/networkdriver/internal/multus/plan"
-	"github.com/cilium/networkdriver/internal/objects/blueprint"
-	"github.com/cilium/networkdriver/internal/objects/scheduling"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/scheduling"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
+	"github.com/cilium/networkdriver/pkg/multus/convert"
+	"github.com/cilium/networkdriver/pkg/multus/manifest"
+	"github.com/cilium/networkdriver/pkg/multus/plan"
+	"github.com/cilium/networkdriver/pkg/ndev/dryrun"
 	"github.com/cilium/networkdriver/test/docs"
 )
 

@@ -22,21 +22,21 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
 
-	"github.com/cilium/networkdriver/internal/agent"
-	"github.com/cilium/networkdriver/internal/agent/admission"
-	"github.com/cilium/networkdriver/internal/agent/allocation"
-	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
-	"github.com/cilium/networkdriver/internal/agent/claimstatus"
-	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
-	"github.com/cilium/networkdriver/internal/agent/containerfiles/metadata"
-	agentdevice "github.com/cilium/networkdriver/internal/agent/device"
-	"github.com/cilium/networkdriver/internal/agent/device/inventory"
-	"github.com/cilium/networkdriver/internal/agent/dra/pools"
-	"github.com/cilium/networkdriver/internal/agent/ipam"
-	"github.com/cilium/networkdriver/internal/agent/journal"
-	"github.com/cilium/networkdriver/internal/l2segment"
-	"github.com/cilium/networkdriver/internal/util/keylock"
-	"github.com/cilium/networkdriver/internal/util/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
+	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
+	"github.com/cilium/networkdriver/pkg/networkdriver"
+	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
+	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimstatus"
+	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
+	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/metadata"
+	agentdevice "github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
+	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
+	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -52,7 +52,7 @@ const (
 // agentRun is one run of the agent: its real components and their simulated dependencies.
 type agentRun struct {
 	*process
-	*agent.Lifecycle
+	*networkdriver.Lifecycle
 	sim *sim
 
 	db                           *statedb.DB
@@ -118,9 +118,9 @@ func (s *sim) startAgent() {
 		DriverName: driverName, NodeName: nodeName, BootID: s.bootID, JournalID: a.journal.ID,
 	})
 	node := &simNode{a}
-	a.Lifecycle = agent.NewLifecycle(agent.LifecycleParams{
+	a.Lifecycle = networkdriver.NewLifecycle(networkdriver.LifecycleParams{
 		Logger: log, DB: a.db, Devices: a.devices, Allocations: a.allocations, DriverName: driverName, BootID: s.bootID,
-		Config: agent.Config{NodeName: nodeName, GateHookPath: "simulated"},
+		Config: networkdriver.Config{NodeName: nodeName, GateHookPath: "simulated"},
 		Node:   node.dependencies(), Claims: a.client, Networks: a.resolver, Pools: node, DHCP: dhcpClient{node},
 		Managers: []agentdevice.Manager{agentdevice.FromManager(manager{s.kernel}), agentdevice.FromManager(virtualManager{})},
 		Observer: claimstatus.Corrector{Writer: a.writer}, Status: a.writer,

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cilium/networkdriver/internal/testsupport/cardmodel"
+	"github.com/cilium/networkdriver/pkg/testutils/cardmodel"
 )
 
 // card returns the model whose delays the seed's VFs have. Only cards with VLANs are eligible, because every simulated

@@ -12,8 +12,8 @@ import (
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/internal/agent/nri"
-	"github.com/cilium/networkdriver/internal/util/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
 )
 
 // interfaceMutant disables one safeguard of bonds, leases or slow attaches.

@@ -22,8 +22,8 @@ import (
 	"k8s.io/utils/ptr"
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
-	"github.com/cilium/networkdriver/internal/agent/containerfiles/metadata"
-	"github.com/cilium/networkdriver/internal/agent/dra/pools"
+	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/metadata"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 )
 
 // pluginDir survives a reboot.

@@ -20,8 +20,8 @@ import (
 	"k8s.io/dynamic-resource-allocation/api/metadata/v1beta1"
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
-	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
-	"github.com/cilium/networkdriver/internal/util/keylock"
+	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
+	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 )
 
 // requestTimeout is how long the runtime waits for a plugin.

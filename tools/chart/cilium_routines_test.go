@@ -22,7 +22,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/yaml"
 
-	"github.com/cilium/networkdriver/internal/ndev/reader"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
 )
 
 // The tests of this file do to the chart of "make push-cilium" what users do to Cilium's own.

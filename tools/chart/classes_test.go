@@ -23,9 +23,9 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/ndev/provision"
-	"github.com/cilium/networkdriver/internal/objects/blueprint"
-	"github.com/cilium/networkdriver/internal/objects/devicekind"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
+	"github.com/cilium/networkdriver/pkg/ndev/provision"
 )
 
 // testClasses follows the manual's DPDK network through edits and obstacles.

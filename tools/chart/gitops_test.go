@@ -27,11 +27,11 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/agent/device/inventory"
-	"github.com/cilium/networkdriver/internal/agent/nodestatus"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"
 	"github.com/cilium/networkdriver/pkg/health"
+	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	drivertypes "github.com/cilium/networkdriver/pkg/networkdriver/types"
 )

@@ -119,7 +119,7 @@ func TestHostPathsInsideCilium(t *testing.T) {
 // No values decide the volumes of these, so they have no host path at all.
 func TestNoOtherHostPaths(t *testing.T) {
 	hostPath := regexp.MustCompile(`hostPath:|HostPathVolumeSource`)
-	for _, pattern := range []string{"install/kubernetes/*", "examples/*", "pkg/ndev/*.go", "internal/ndev/*/*.go"} {
+	for _, pattern := range []string{"install/kubernetes/*", "examples/*", "pkg/ndev/*.go", "pkg/ndev/*/*.go"} {
 		files, err := filepath.Glob("../../" + pattern)
 		require.NoError(t, err)
 		require.NotEmpty(t, files, pattern)

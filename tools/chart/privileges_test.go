@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
-	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
 // TestCapabilities runs the agent's link and namespace operations with the chart's capabilities, and again without each
@@ -29,7 +29,7 @@ func TestCapabilities(t *testing.T) {
 	)
 	programs := map[string]string{}
 	for test, pkg := range map[string]string{
-		move: "internal/agent/podnet", tell: "internal/agent/podnet", hear: "internal/agent/podnet", find: "pkg/netnamespace",
+		move: "pkg/networkdriver/podnet", tell: "pkg/networkdriver/podnet", hear: "pkg/networkdriver/podnet", find: "pkg/kernel/netnamespace",
 	} {
 		programs[test] = filepath.Join(t.TempDir(), test)
 		build := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", programs[test], "./"+pkg)

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/testsupport/verdicts"
+	"github.com/cilium/networkdriver/pkg/testutils/verdicts"
 )
 
 const verdictsLegend = `# Y is accepted. A sample that is not listed is refused in a DeviceClass. The groups of columns are:

@@ -18,7 +18,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
 )
 
 func (c *cluster) testWorkloadPolicies(t *testing.T) {

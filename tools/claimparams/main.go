@@ -12,7 +12,7 @@ import (
 	"os"
 	"regexp"
 
-	"github.com/cilium/networkdriver/internal/objects/claimparams"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimparams"
 )
 
 func main() {

@@ -20,8 +20,8 @@ import (
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/devicemap"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"
-	"github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/health"
+	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver"
 )
 

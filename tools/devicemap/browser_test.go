@@ -25,10 +25,10 @@ import (
 	"github.com/chromedp/chromedp/kb"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/ndev/diagnosis"
-	"github.com/cilium/networkdriver/internal/testsupport/fakecluster"
-	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/devicemap"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/diagnosis"
+	"github.com/cilium/networkdriver/pkg/testutils/fakecluster"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
 // waitTimeout is generous, because the browser may run on a busy machine.

@@ -16,7 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/metadata"
 
-	"github.com/cilium/networkdriver/internal/crdschema"
+	"github.com/cilium/networkdriver/pkg/k8s/crdschema"
 )
 
 // These are the first versions of Cilium that leave the MTU of a pod's other veths alone.

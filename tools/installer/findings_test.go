@@ -14,7 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"github.com/cilium/networkdriver/internal/nodecheck"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 )
 
 // addAgent creates the pod of an agent.

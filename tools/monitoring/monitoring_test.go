@@ -35,8 +35,8 @@ import (
 
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"
-	"github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/health"
+	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver"
 	"github.com/cilium/networkdriver/test/docs"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/cilium/networkdriver/integration/cilium/internal/hosted"
-	"github.com/cilium/networkdriver/internal/embedded/agentdriver"
+	"github.com/cilium/networkdriver/pkg/embedded/agentdriver"
 )
 
 // Clientset is what the cell needs of the type Clientset in Cilium's package pkg/k8s/client.

@@ -9,10 +9,10 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/cilium/networkdriver/integration/cilium/internal/hosted"
-	"github.com/cilium/networkdriver/internal/embedded"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"
-	"github.com/cilium/networkdriver/operator/pkg/networkdriver/workloads"
+	"github.com/cilium/networkdriver/pkg/embedded"
 )
 
 // Clientset is what the cell needs of the type Clientset in Cilium's package pkg/k8s/client.
@@ -25,7 +25,7 @@ func Cell[C Clientset]() cell.Cell {
 	defaults.NetworkDriverAgentSelector = "k8s-app=cilium"
 	return cell.Module("network-driver-operator", "Adapts the network driver to the Cilium operator",
 		hosted.Cell[C](embedded.Driver{
-			Cells: []cell.Cell{cell.Config(defaults), config.CellWithoutFlags, networks.Cell, workloads.Cell},
+			Cells: []cell.Cell{cell.Config(defaults), config.CellWithoutFlags, networks.Cell, networkdriver.Cell},
 			HostFlags: []string{
 				option.K8sNamespaceName,
 				"leader-election-lease-duration", "leader-election-renew-deadline", "leader-election-retry-period",

@@ -9,7 +9,7 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
-	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 )
 
 // NetworkData describes the device's interface in its pod, or returns nil. For a device without an interface, it

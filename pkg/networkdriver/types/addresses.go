@@ -11,8 +11,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/cilium/networkdriver/internal/objects/claimparams"
-	"github.com/cilium/networkdriver/internal/objects/ipspec"
+	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimparams"
 )
 
 // MaxAddresses and MaxRoutes limit the addresses and routes parameters to what fits in a claim's status.

@@ -10,7 +10,7 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
-	"github.com/cilium/networkdriver/internal/util/truncate"
+	"github.com/cilium/networkdriver/pkg/problem/truncate"
 )
 
 // Attachment describes a device's interface while it is in a pod.

@@ -14,8 +14,8 @@ import (
 
 	"k8s.io/utils/ptr"
 
-	"github.com/cilium/networkdriver/internal/objects/ipspec"
-	"github.com/cilium/networkdriver/internal/util/strictjson"
+	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
+	"github.com/cilium/networkdriver/pkg/strictjson"
 )
 
 // Limits of the parameter cni. The driver's own routing tables have higher numbers than maxCNITable.

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/claimparams"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimparams"
 )
 
 // MaxVLAN is the highest VLAN id (IEEE 802.1Q; 4095 is reserved).

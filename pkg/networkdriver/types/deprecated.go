@@ -8,7 +8,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/nic"
-	"github.com/cilium/networkdriver/pkg/rdma"
+	"github.com/cilium/networkdriver/pkg/nic/rdma"
 )
 
 // Checker is a device manager whose prepared devices can drift, such as a VF whose VLAN someone changes on the PF.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/objects/claimparams"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimparams"
 	"github.com/cilium/networkdriver/pkg/policyroute"
 )
 

@@ -12,9 +12,9 @@ import (
 	"strings"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/ifsysctl"
-	"github.com/cilium/networkdriver/internal/objects/ipspec"
-	"github.com/cilium/networkdriver/pkg/rtlink"
+	"github.com/cilium/networkdriver/api/v2alpha1/ifsysctl"
+	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
+	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 )
 
 // minMTUWithIPv6 is the lowest MTU with which the kernel runs IPv6 on an interface.

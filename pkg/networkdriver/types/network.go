@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/claimparams"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimparams"
 	"github.com/cilium/networkdriver/pkg/policyroute"
 )
 

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/cilium/networkdriver/internal/objects/ipspec"
+	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
 )
 
 // Numbered tells apart the devices of a claim that would otherwise be the same interface, as after a limit of 2. The

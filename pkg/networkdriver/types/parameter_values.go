@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"regexp"
 
-	"github.com/cilium/networkdriver/internal/objects/claimparams"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimparams"
 )
 
 // parse decodes and checks a value. The error starts with the parameter's name.

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/cilium/networkdriver/internal/objects/claimparams"
-	"github.com/cilium/networkdriver/internal/util/strictjson"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimparams"
+	"github.com/cilium/networkdriver/pkg/strictjson"
 )
 
 // parameter connects a claim parameter to its field of [DeviceConfig]. The rules for combinations are in validate.go.

@@ -11,7 +11,7 @@ import (
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/internal/util/strictjson"
+	"github.com/cilium/networkdriver/pkg/strictjson"
 )
 
 // The versions of the record format. A reader refuses versions that it does not know.

@@ -6,7 +6,7 @@ package types
 import (
 	"encoding/json"
 
-	"github.com/cilium/networkdriver/internal/util/strictjson"
+	"github.com/cilium/networkdriver/pkg/strictjson"
 )
 
 // configVersion7 lists the JSON fields of a configuration in release 0.3.0. It must never change.

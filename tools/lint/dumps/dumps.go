@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package dumps is an analyzer that allows only pkg/rtlink to dump or subscribe to kernel objects such as links,
+// Package dumps is an analyzer that allows only pkg/kernel/rtlink to dump or subscribe to kernel objects such as links,
 // addresses and routes. A concurrent change can interrupt a netlink dump, which must then be retried. Keeping all dumps
 // in one package ensures that every dump is retried.
 package dumps
@@ -18,18 +18,18 @@ import (
 // Analyzer reports dumps in product packages. Tests may dump, because they inspect the kernel independently.
 var Analyzer = &analysis.Analyzer{
 	Name: "dumps",
-	Doc:  "report dumps of the kernel's tables outside pkg/rtlink",
+	Doc:  "report dumps of the kernel's tables outside pkg/kernel/rtlink",
 	Run:  run,
 }
 
 const (
 	module  = "github.com/cilium/networkdriver/"
-	allowed = module + "pkg/rtlink"
+	allowed = module + "pkg/kernel/rtlink"
 	library = "github.com/vishvananda/netlink"
 )
 
 // product matches the import paths of the packages that make up the driver's binaries.
-var product = regexp.MustCompile(`^` + regexp.QuoteMeta(module) + `(pkg|cmd|operator|internal)/`)
+var product = regexp.MustCompile(`^` + regexp.QuoteMeta(module) + `(pkg|cmd|operator)/`)
 
 // listing matches the library's functions and methods that ask for more than one object, or subscribe. LinkByName and
 // LinkByAlias dump only on kernels that are too old for the driver.
@@ -46,7 +46,7 @@ func run(pass *analysis.Pass) (any, error) {
 		ast.Inspect(file, func(node ast.Node) bool {
 			if name, ok := node.(*ast.Ident); ok && dumping(pass.TypesInfo.Uses[name]) {
 				pass.Reportf(name.Pos(),
-					"%s: nothing but pkg/rtlink may dump kernel tables, because it retries interrupted dumps", name.Name)
+					"%s: nothing but pkg/kernel/rtlink may dump kernel tables, because it retries interrupted dumps", name.Name)
 			}
 			return true
 		})

@@ -24,7 +24,7 @@ var Analyzer = &analysis.Analyzer{
 }
 
 // lookup matches the methods whose first result may be nil.
-var lookup = regexp.MustCompile(`/pkg/(rtlink\.Conn\)\.(ByIndex|ByName|Counters|InNamespace)|nic\.Place\)\.Find)$`)
+var lookup = regexp.MustCompile(`/pkg/(kernel/rtlink\.Conn\)\.(ByIndex|ByName|Counters|InNamespace)|nic\.Place\)\.Find)$`)
 
 func run(pass *analysis.Pass) (any, error) {
 	variable := func(e ast.Expr) types.Object {

@@ -14,8 +14,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
-	"github.com/cilium/networkdriver/internal/embedded"
-	"github.com/cilium/networkdriver/internal/embedded/hostapi"
+	"github.com/cilium/networkdriver/pkg/embedded"
+	"github.com/cilium/networkdriver/pkg/k8s/client/hostapi"
 )
 
 // Clientset is what the cells need of the type Clientset in Cilium's package pkg/k8s/client. They take that type as a

@@ -27,7 +27,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
 )
 
 const (

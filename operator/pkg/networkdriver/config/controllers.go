@@ -16,8 +16,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 	"sigs.k8s.io/controller-runtime/pkg/source"
 
-	"github.com/cilium/networkdriver/internal/util/crashpoint"
-	"github.com/cilium/networkdriver/internal/util/panics"
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/crashpoint"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/crdschema"
-	"github.com/cilium/networkdriver/operator/internal/runner"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
+	"github.com/cilium/networkdriver/pkg/k8s/crdschema"
 )
 
 // needs returns an error unless the API server serves all resources that the operator needs.

@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
 )
 
 type (

@@ -14,7 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 
-	"github.com/cilium/networkdriver/operator/internal/runner"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
 )
 
 // operator holds the state that outlives a term. A term ends when the lease is lost or the program exits.

@@ -7,7 +7,7 @@ import (
 	"github.com/cilium/statedb"
 	"github.com/google/btree"
 
-	"github.com/cilium/networkdriver/internal/objects/serving"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 )
 
 // updateNodeRow updates a node's table row. It writes a pending row even if it is equal, so that the controller plans

@@ -25,7 +25,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/util/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 )
 
 // TestAPIScripts runs the scripts against one API server, and deletes all objects between scripts.

@@ -14,8 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/serving"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config/assignment"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 )
 
 // Reasons of a cluster config's conditions, besides configurationConflict.

@@ -22,8 +22,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/serving"
-	k8sclient "github.com/cilium/networkdriver/pkg/client"
+	k8sclient "github.com/cilium/networkdriver/pkg/k8s/client"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 )
 
 // progressInterval is the interval between status updates while a cluster config's node configs are being written.

@@ -19,10 +19,10 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/util/crashpoint"
-	"github.com/cilium/networkdriver/internal/util/panics"
-	"github.com/cilium/networkdriver/internal/util/pause"
-	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/crashpoint"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/time/rate"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/cilium/networkdriver/internal/util/backoff"
-	"github.com/cilium/networkdriver/internal/util/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
+	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 )
 
 // throttle rate-limits all writes. While the API server is unavailable, it also blocks the writes with exponential

@@ -14,10 +14,10 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/resourceversion"
 
-	"github.com/cilium/networkdriver/internal/objects/nodegroup"
-	"github.com/cilium/networkdriver/internal/objects/serving"
-	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config/assignment"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/nodegroup"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 )
 
 // tracker holds the desired and the actual node configs, and derives from them what must be written. It consumes watch

@@ -19,7 +19,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	k8sclient "github.com/cilium/networkdriver/pkg/client"
+	k8sclient "github.com/cilium/networkdriver/pkg/k8s/client"
 )
 
 // fieldManager is the field manager of the operator's writes.

@@ -23,8 +23,8 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/ndev/diagnosis"
-	"github.com/cilium/networkdriver/internal/testsupport/fakecluster"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/diagnosis"
+	"github.com/cilium/networkdriver/pkg/testutils/fakecluster"
 )
 
 func sourcesOf(c *fakecluster.Cluster) Sources {

@@ -17,8 +17,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cilium/networkdriver/internal/ndev/advice"
-	"github.com/cilium/networkdriver/internal/ndev/diagnosis"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/diagnosis"
+	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
 //go:embed page

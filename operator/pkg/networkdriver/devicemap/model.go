@@ -9,8 +9,8 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/ndev/inventory"
-	"github.com/cilium/networkdriver/internal/util/watchable"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
+	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
 )
 
 // model holds the state that the map shows. It stores only the summaries that [clusterdevices] extracts, not whole

@@ -12,7 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/ndev/inventory"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
 )
 
 // nodesAtOnce limits the number of nodes in one update, and thus the memory used per viewer.

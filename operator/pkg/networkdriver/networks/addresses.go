@@ -23,8 +23,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/util/panics"
-	"github.com/cilium/networkdriver/pkg/client"
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/k8s/client"
 )
 
 // countDelay is how long address changes are collected before they are reconciled.

@@ -23,10 +23,10 @@ import (
 
 	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/testsupport/testenv"
-	"github.com/cilium/networkdriver/operator/internal/apitest"
-	"github.com/cilium/networkdriver/operator/internal/runner"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/apitest"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 	"github.com/cilium/networkdriver/test/lab"
 )
 

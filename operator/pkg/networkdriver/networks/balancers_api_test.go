@@ -20,9 +20,9 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	manifests "github.com/cilium/networkdriver/install/kubernetes"
-	"github.com/cilium/networkdriver/internal/objects/claimdevices/claimtest"
-	"github.com/cilium/networkdriver/operator/internal/apitest"
-	"github.com/cilium/networkdriver/operator/internal/runner"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/apitest"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/claimtest"
 )
 
 // TestAPILoadBalancers runs the operator with the chart's RBAC permissions, at first without those for Services.

@@ -20,8 +20,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
-	"github.com/cilium/networkdriver/internal/objects/addresscheck"
-	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/addresscheck"
 )
 
 const (

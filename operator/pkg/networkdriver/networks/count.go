@@ -16,7 +16,7 @@ import (
 	"go4.org/netipx"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/ipspec"
+	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
 )
 
 // subnetCount counts the addresses of a subnet.

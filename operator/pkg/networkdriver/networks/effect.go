@@ -13,7 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/ipspec"
+	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
 	"github.com/cilium/networkdriver/pkg/policyroute"
 )
 

@@ -13,7 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/serving"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 )
 
 // metrics holds the metrics of networks and of their nodes.

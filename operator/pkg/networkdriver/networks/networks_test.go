@@ -23,8 +23,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/l2segment"
-	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
 )
 
 func network(name string, age int, vlan int32, pools []string, cidrs ...string) v2alpha1.CiliumNetworkDriverNetwork {

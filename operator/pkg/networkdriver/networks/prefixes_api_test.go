@@ -15,7 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/operator/internal/apitest"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/apitest"
 )
 
 // testPrefixes takes a subnet with two prefixes through exhaustion, an overlap and the deletion of a node.

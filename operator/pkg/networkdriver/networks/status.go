@@ -26,13 +26,13 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/l2segment"
-	"github.com/cilium/networkdriver/internal/objects/serving"
-	"github.com/cilium/networkdriver/operator/internal/balancers"
-	"github.com/cilium/networkdriver/operator/internal/classes"
-	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
-	"github.com/cilium/networkdriver/operator/internal/poolindex"
-	"github.com/cilium/networkdriver/operator/internal/prefixes"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/balancers"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/classes"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/poolindex"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/prefixes"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
 )
 
 // conflictDelay is the interval at which a conflicting network is reevaluated.

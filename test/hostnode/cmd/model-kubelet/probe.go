@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/cilium/networkdriver/internal/util/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/test/hostnode"
 )
 

@@ -25,7 +25,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"github.com/cilium/networkdriver/internal/util/atomicfile"
+	"github.com/cilium/networkdriver/pkg/statedir/atomicfile"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/internal/util/osthread"
+	"github.com/cilium/networkdriver/pkg/kernel/osthread"
 )
 
 // dir is where iproute2 keeps named namespaces, so `ip netns` also lists those of the lab.

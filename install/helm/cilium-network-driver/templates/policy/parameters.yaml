@@ -9,7 +9,7 @@
 {{- end }}
 
 {{- if and (include "network-driver.enabled" .) .Values.admissionPolicies.parameters }}
-{{- /* "make generate" writes this file from internal/objects/claimparams. */}}
+{{- /* "make generate" writes this file from pkg/k8s/claims/claimparams. */}}
 {{- $table := .Files.Get "files/claim-parameters.json" | fromJson }}
 {{- $names := keys $table.types | sortAlpha }}
 

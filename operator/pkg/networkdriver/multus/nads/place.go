@@ -1,0 +1,387 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package nads
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"net/netip"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/ownership"
+	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
+	"github.com/cilium/networkdriver/pkg/multus/convert"
+)
+
+// errOverlap does not name the other network, whose name can contain another tenant's.
+var errOverlap = errors.New("its addresses overlap with those of another network on the same L2 segment; " +
+	"use a separate range, or give all NetworkAttachmentDefinitions with this range the same settings and ask an " +
+	"administrator whether that network selects this namespace")
+
+// errOtherForm applies whatever the ranges are. Agents take the two forms for two L2 segments, and a tenant can change a
+// range while pods still have its addresses.
+var errOtherForm = errors.New("another network has its VLAN in the other form, such as the parent eth1.10 beside VLAN " +
+	"10 of eth1, so overlapping addresses would go unnoticed; use the type and mode of the other " +
+	"NetworkAttachmentDefinitions in that VLAN, or ask an administrator to convert this one")
+
+var errNameOfNetwork = errors.New("a network that enforces policies has its name, so it would change what those " +
+	"policies mean; use another name")
+
+// placer puts NADs on networks.
+type placer struct {
+	Settings
+	*cluster
+	// byName has the networks that can stay. ownOf maps the name of a NAD to the operator's network that lists it.
+	byName, ownOf map[string]*network
+	requests      []*request
+
+	turns
+	// hasWaited has the namespaces in which an edit has had to wait for its turn.
+	hasWaited sets.Set[string]
+
+	// slots are sorted by age, and slotOf finds that of a present network.
+	slots  []*slot
+	slotOf map[*network]*slot
+	// bySubnet has the slots by each first subnet that they have had.
+	bySubnet map[netip.Prefix][]*slot
+}
+
+// slot is a network during the placement.
+type slot struct {
+	// present is nil if the network is new.
+	present, wanted *network
+	// facts are those of wanted.
+	*facts
+	// isFixed is true if something depends on the settings in wanted.
+	isFixed bool
+	// holders may go on using the network with their previous versions.
+	holders []*request
+}
+
+// place gives each request a form and a slot, or a refusal. A NAD that a present network fits comes first, so no NAD
+// loses its network to another.
+func (p *placer) place() {
+	p.reset()
+	var changed, added, outdated []*request
+	for _, r := range p.requests {
+		r.form, r.slot, r.refusal, r.keepsTemplate = nil, nil, r.invalid, false
+		switch {
+		case r.refusal != nil:
+		case r.current != nil && p.join(r, p.slotOf[r.current]), !r.hasChanged && r.forms[0].Network == nil && p.provide(r) == nil:
+			if r.hasChanged {
+				outdated = append(outdated, r)
+			}
+		case r.current != nil:
+			changed = append(changed, r)
+		default:
+			added = append(added, r)
+		}
+	}
+	pending := slices.Concat(changed, added, outdated)
+	share := newShare(p.turns, pending, func(r *request) string { return r.key.Namespace })
+	for _, r := range pending {
+		if r.form == nil && !share.isLimited(r.key.Namespace) {
+			p.joinAny(r)
+		}
+	}
+	for _, r := range pending {
+		switch waits := share.isUsedUp(r.key.Namespace); {
+		case waits && r.form != nil:
+			r.keepsTemplate = true
+		case waits:
+			r.refusal = errWaiting
+		case r.form == nil && !p.joinAny(r):
+			r.refusal = p.provide(r)
+		}
+		if r.refusal == nil {
+			share.use(r.key.Namespace)
+		}
+	}
+}
+
+func (p *placer) reset() {
+	p.slots, p.slotOf = nil, make(map[*network]*slot, len(p.networks))
+	p.bySubnet = make(map[netip.Prefix][]*slot, len(p.networks))
+	for _, n := range p.networks {
+		if p.byName[n.Name] != nil {
+			s := &slot{present: n, wanted: n, facts: p.memos.factsOf(n)}
+			p.slots, p.slotOf[n] = append(p.slots, s), s
+			p.index(s)
+		}
+	}
+	requested := make(sets.Set[*template], len(p.requests))
+	for _, r := range p.requests {
+		requested.Insert(r.previous)
+		if r.holds {
+			p.slotOf[r.current].holders = append(p.slotOf[r.current].holders, r)
+		}
+	}
+	// A converted template needs its network also after its NAD has been deleted.
+	for key, t := range p.templates {
+		if isLive(t) || requested.Has(t) {
+			continue
+		}
+		if n := p.byName[p.memos.networkOf(t)]; n != nil && !isOwn(n) && lists(n, key) {
+			p.slotOf[n].isFixed = true
+		}
+	}
+}
+
+func (p *placer) index(s *slot) {
+	key := firstOf(s.subnets)
+	p.bySubnet[key] = append(p.bySubnet[key], s)
+}
+
+func firstOf(subnets []netip.Prefix) netip.Prefix {
+	if len(subnets) == 0 {
+		return netip.Prefix{}
+	}
+	return subnets[0]
+}
+
+// joinAny puts a NAD on a network that fits it, preferably its current one.
+func (p *placer) joinAny(r *request) bool {
+	return r.current != nil && p.join(r, p.slotOf[r.current]) ||
+		slices.ContainsFunc(p.bySubnet[firstOf(r.subnets)], func(s *slot) bool { return p.join(r, s) })
+}
+
+func (p *placer) join(r *request, s *slot) bool {
+	if !slices.Equal(s.subnets, r.subnets) || r.forms[0].Network == nil || !r.mayEnter(s) {
+		return false
+	}
+	// Without subnets, sharing a network would have no benefit, and would extend one NAD's policies to the other.
+	if len(s.subnets) == 0 && (!slices.Contains(s.listed, r.name) || isOwn(s.wanted) && s.isFixed) {
+		return false
+	}
+	fit := func() *convert.Definition { return p.formFor(r, s.wanted) }
+	if s.wanted != s.present {
+		return r.take(s, fit())
+	}
+	return r.take(s, p.memos.fits.get(fitting{pairing{r.forms[0], versionOf(s.present)}, r.promises}, fit))
+}
+
+// mayEnter keeps a NAD from bringing the policies of its namesake to the running pods of another network.
+func (r *request) mayEnter(s *slot) bool {
+	return r.namesake == nil || !isOwn(s.wanted) || s.present != nil && (s.present == r.current || s.present == r.namesake)
+}
+
+func (r *request) take(s *slot, form *convert.Definition) bool {
+	if form != nil {
+		r.form, r.slot, s.isFixed = form, s, true
+	}
+	return form != nil
+}
+
+// formFor returns the form in which a network fits a NAD, or nil. The administrator's network must select the NAD's
+// namespace already, and may have more pools, a stricter policy, and the settings of [ownership.KeepBesideNAD]. If it
+// was converted from the NAD, it may also have other settings that the NAD does not express.
+func (p *placer) formFor(r *request, n *network) *convert.Definition {
+	if r.invalid != nil || r.forms[0].Network == nil || len(n.Spec.Subnets) == 0 && !lists(n, r.key) {
+		return nil
+	}
+	if d := r.forms[0]; isOwn(n) {
+		e := p.ownEnforcement(&n.Spec)
+		if r.checkPromises(e, n.Spec.AddressOwner) == nil && e == p.ownEnforcement(d.Network) &&
+			slices.Equal(n.Spec.Pools, d.Network.Pools) && sameSettings(n.Spec, *d.Network) {
+			return d
+		}
+		return nil
+	}
+	for _, d := range r.forms {
+		hasPools := len(n.Spec.Pools) == 0 || sets.New(n.Spec.Pools...).HasAll(d.Network.Pools...)
+		wanted, e := ownership.KeepBesideNAD(*d.Network, n.Spec), enforcementOf(&n.Spec)
+		if lists(n, r.key) {
+			wanted = d.Over(n.Spec)
+		}
+		if hasPools && e >= enforcementOf(d.Network) && r.checkPromises(e, n.Spec.AddressOwner) == nil &&
+			sameSettings(n.Spec, wanted) && netpolicy.Selects(n, r.namespaceLabels) {
+			return d
+		}
+	}
+	return nil
+}
+
+// provide changes or adds a network for a NAD that none fits. It prefers a change, because a new network would conflict
+// with the addresses that pods still hold.
+func (p *placer) provide(r *request) error {
+	if r.forms[0].Network == nil {
+		err := r.checkPromises(unenforced, "")
+		if err == nil {
+			r.form = r.forms[0]
+		}
+		return err
+	}
+	if r.current != nil && r.mayChange(r.current) && movesChosenMAC(r.current, r.forms[0]) {
+		return fmt.Errorf("its network lets pods choose MAC addresses, so it cannot move to another VLAN or parent; ask "+
+			"an administrator to run \"kubectl ndev set %s --allow-mac=false\"", r.current.Name)
+	}
+	if p.hasOtherForm(r) {
+		return errOtherForm
+	}
+	for _, d := range r.forms {
+		switch obstacles := p.obstacles(d); {
+		case len(obstacles) == 0 && r.current != nil && p.change(p.slotOf[r.current], r, d),
+			len(obstacles) == 1 && p.change(obstacles[0], r, d):
+			return nil
+		}
+	}
+	d := r.forms[0]
+	if err := r.checkPromises(p.ownEnforcement(d.Network), d.Network.AddressOwner); err != nil {
+		return err
+	}
+	if r.namesake != nil && (r.current == nil || len(p.obstacles(d)) > 0) && !lists(r.namesake, r.key) {
+		return errNameOfNetwork
+	}
+	// In a conflict the older network wins, so a tenant could otherwise disable a newer network by editing a NAD.
+	if len(p.obstacles(d)) > 0 {
+		return errOverlap
+	}
+	s := &slot{wanted: liveNetwork(p.freeName(r), d)}
+	p.slots, s.facts = append(p.slots, s), &facts{subnets: subnetsOf(d.Network)}
+	p.index(s)
+	r.take(s, d)
+	return nil
+}
+
+// checkPromises refuses a network that would weaken the enforcement that someone has asked for, or whose addresses would
+// no longer follow virtual machines.
+func (r *request) checkPromises(e enforcement, addressOwner string) error {
+	if r.forMachines && addressOwner != v2alpha1.AddressOwnerVirtualMachine && !r.forms[0].NamesAddressOwner() {
+		return fmt.Errorf("the addresses of its network follow virtual machines; add the annotation %s with the value "+
+			"%s or %s", multus.AddressOwnerAnnotation, v2alpha1.AddressOwnerVirtualMachine, v2alpha1.AddressOwnerPod)
+	}
+	if e >= r.least {
+		return nil
+	}
+	return fmt.Errorf("its network enforces policies; add the annotation %s=%s, or ask an administrator to change the "+
+		"network's spec.policy", multus.PolicyAnnotation, r.least.mode())
+}
+
+// neighbors yields the slots that have a part of a form's subnets.
+func (p *placer) neighbors(d *convert.Definition) iter.Seq[*slot] {
+	subnets := subnetsOf(d.Network)
+	isShared := func(subnet netip.Prefix) bool { return slices.ContainsFunc(subnets, subnet.Overlaps) }
+	return func(yield func(*slot) bool) {
+		for _, s := range p.slots {
+			if slices.ContainsFunc(s.subnets, isShared) && !yield(s) {
+				return
+			}
+		}
+	}
+}
+
+// obstacles returns the networks that overlap a form's addresses and will not be deleted. It stops once no change of a
+// single network could help.
+func (p *placer) obstacles(d *convert.Definition) (obstacles []*slot) {
+	// Most refusals repeat those of the last pass, and a search of all slots for each of them would be quadratic.
+	last := p.memos.obstacle.get(d, func() *string { return new("") })
+	if s := p.slotOf[p.byName[*last]]; s != nil && s.isFixed && p.overlaps(d, s) {
+		return []*slot{s}
+	}
+	for s := range p.neighbors(d) {
+		if p.overlaps(d, s) && p.stays(s) {
+			if obstacles, *last = append(obstacles, s), s.wanted.Name; s.isFixed || len(obstacles) > 1 {
+				break
+			}
+		}
+	}
+	return obstacles
+}
+
+func (p *placer) stays(s *slot) bool {
+	return s.isFixed || len(s.holders) > 0 || !isOwn(s.wanted) || p.hasAddresses(s.present)
+}
+
+func (p *placer) overlaps(d *convert.Definition, s *slot) bool {
+	compare := func() bool { return p.overlap(liveNetwork("", d), s.wanted) }
+	if s.wanted != s.present || !slices.Equal(d.Network.Pools, s.wanted.Spec.Pools) { // The nodes' segments can change.
+		return compare()
+	}
+	return p.memos.overlaps.get(pairing{d, versionOf(s.present)}, compare)
+}
+
+// change gives a network the settings of a form, if all its users ask for them.
+func (p *placer) change(s *slot, r *request, d *convert.Definition) bool {
+	if s.isFixed || !r.mayEnter(s) || !isOwn(s.present) && (!r.mayChange(s.present) || movesChosenMAC(s.present, d)) {
+		return false
+	}
+	n := s.present.DeepCopy()
+	n.Spec = d.Over(n.Spec)
+	metav1.SetMetaDataLabel(&n.ObjectMeta, multus.LiveLabel, "true")
+	if isOwn(s.present) {
+		n.Spec = *d.Network
+		n.Spec.Policy = newPolicy(p.ownEnforcement(d.Network), attachmentsOf(s.present))
+	} else if e := enforcementOf(d.Network); e > enforcementOf(&n.Spec) {
+		// In the administrator's list, a NAD would take the policies of another network that has its name.
+		added := slices.DeleteFunc(listed(n), func(nad string) bool {
+			_, name, _ := strings.Cut(nad, "/")
+			return name != n.Name && p.byName[name] != nil
+		})
+		n.Spec.Policy = newPolicy(e, slices.Concat(attachmentsOf(s.present), added))
+	}
+	for other := range p.neighbors(d) { // The settings that the network keeps can overlap too.
+		if !isOwn(n) && p.overlap(n, other.wanted) && p.stays(other) {
+			return false
+		}
+	}
+	if slices.ContainsFunc(s.holders, func(holder *request) bool { return p.formFor(holder, n) == nil }) ||
+		!r.take(s, p.formFor(r, n)) {
+		return false
+	}
+	s.wanted, s.facts = n, &facts{listed: s.listed, subnets: subnetsOf(&n.Spec)}
+	p.index(s)
+	return true
+}
+
+// hasOtherForm reports whether a network that will stay has the NAD's VLAN in the other form.
+func (p *placer) hasOtherForm(r *request) bool {
+	return slices.ContainsFunc(p.slots, func(s *slot) bool {
+		if !p.parents.InBothForms(r.forms[0].Network, &s.wanted.Spec) {
+			return false
+		}
+		if s.present != nil && s.present == r.current && len(s.listed) == 1 { // The NAD can take its own network along.
+			return p.hasAddresses(s.present)
+		}
+		return p.stays(s)
+	})
+}
+
+// movesChosenMAC reports whether a form would take the administrator's permission to another L2 segment.
+func movesChosenMAC(n *network, d *convert.Definition) bool {
+	from, to := &n.Spec, d.Network
+	return from.AllowChosenMAC && (from.Vlan != to.Vlan || from.VlanProtocol != to.VlanProtocol ||
+		len(from.Pools) > 0 && !sets.New(from.Pools...).HasAll(to.Pools...))
+}
+
+// mayChange reports whether the administrator has converted a network from the NAD, and the NAD has changed since. A
+// NAD without a template may be waiting for the administrator's, unless the operator has changed the network before.
+func (r *request) mayChange(n *network) bool {
+	return lists(n, r.key) && r.hasChanged && (r.current == n || isLive(n)) &&
+		!multus.IsLiveNetworkName(n.Name) // The label would make such a network the operator's.
+}
+
+// freeName returns a name that reveals nothing about the NAD. A network that was deleted gets its former name, and so
+// the addresses of its running pods stay valid.
+func (p *placer) freeName(r *request) string {
+	isTaken := func(name string) bool {
+		return p.stored[client.ObjectKey{Name: name}] != nil ||
+			slices.ContainsFunc(p.slots, func(s *slot) bool { return s.wanted.Name == name })
+	}
+	if former := networkOf(p.templates[r.key]); multus.IsLiveNetworkName(former) && !isTaken(former) {
+		return former
+	}
+	for name := r.key.String(); ; {
+		if name = multus.LiveNetworkPrefix + digest(name); !isTaken(name) {
+			return name
+		}
+	}
+}

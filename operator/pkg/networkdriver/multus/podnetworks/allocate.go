@@ -1,0 +1,184 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnetworks
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/resourceversion"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/tools/events"
+	"sigs.k8s.io/controller-runtime/pkg/builder"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
+	"sigs.k8s.io/controller-runtime/pkg/log"
+	"sigs.k8s.io/controller-runtime/pkg/manager"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/multus/parents"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
+	"github.com/cilium/networkdriver/pkg/problem/truncate"
+)
+
+const (
+	// nodeField indexes allocated claims by node.
+	nodeField = "allocatedNode"
+
+	// cachePoll and cacheTimeout apply to the wait for an allocation to reach the cache.
+	cachePoll, cacheTimeout = 5 * time.Millisecond, 30 * time.Second
+
+	reasonAllocationFailed = "FailedNetworkAllocation"
+)
+
+// allocationReconciler does the scheduler's work for the generated claims of a pod that has kept its spec.nodeName.
+type allocationReconciler struct {
+	// client reads all claims, which have passed [stripForeignClaim].
+	client  client.Client
+	api     client.Reader
+	parents parents.Allocator
+	events  events.EventRecorder
+}
+
+func addAllocationReconciler(ctx context.Context, mgr manager.Manager, objects client.Reader) error {
+	err := mgr.GetFieldIndexer().IndexField(ctx, &resourceapi.ResourceClaim{}, nodeField, allocatedNodes)
+	if err != nil {
+		return fmt.Errorf("index claims by node: %w", err)
+	}
+	options := controllerOptions()
+	options.MaxConcurrentReconciles = 1 // Two workers could allocate the same link.
+	return builder.ControllerManagedBy(mgr).Named("multus-allocation").WithOptions(options).
+		For(&corev1.Pod{}).
+		Owns(&resourceapi.ResourceClaim{}).
+		Complete(&allocationReconciler{
+			mgr.GetClient(), mgr.GetAPIReader(), parents.NewAllocator(objects), mgr.GetEventRecorder("cilium-operator"),
+		})
+}
+
+// stripForeignClaim is a cache transform. Of a claim that the webhook has not generated, it keeps only the shares.
+func stripForeignClaim(object any) (any, error) {
+	claim, ok := object.(*resourceapi.ResourceClaim)
+	if !ok {
+		return object, nil
+	}
+	if claim.Labels[multus.GeneratedLabel] != "true" {
+		return parents.StripClaim(claim), nil
+	}
+	claim.ManagedFields = nil
+	return claim, nil
+}
+
+func allocatedNodes(claim client.Object) (nodes []string) {
+	if allocation := claim.(*resourceapi.ResourceClaim).Status.Allocation; allocation != nil {
+		for _, result := range allocation.Devices.Results {
+			nodes = append(nodes, path.Dir(result.Pool)) // Pools are named <node>/<pool>.
+		}
+	}
+	return nodes
+}
+
+// Reconcile implements [reconcile.Reconciler]. The request names a pod.
+func (r *allocationReconciler) Reconcile(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
+	pod := &corev1.Pod{}
+	err := r.client.Get(ctx, request.NamespacedName, pod)
+	if err != nil || pod.Annotations[multus.AllocatedAnnotation] != "false" || pod.Spec.NodeName == "" ||
+		!isPending(pod) {
+		return reconcile.Result{}, client.IgnoreNotFound(err)
+	}
+	claims, complete, err := generatedClaims(ctx, r.client, pod)
+	if !complete {
+		return reconcile.Result{}, err
+	}
+	if err := r.allocate(ctx, pod, claims); err != nil {
+		if !apierrors.IsConflict(err) {
+			r.events.Eventf(pod, nil, corev1.EventTypeWarning, reasonAllocationFailed, "Allocate", "%s",
+				truncate.UTF8(fmt.Sprintf("Cannot allocate devices on %s: %v", pod.Spec.NodeName, err), maxEventLen))
+		}
+		return reconcile.Result{}, err
+	}
+	changed := pod.DeepCopy()
+	metav1.SetMetaDataAnnotation(&changed.ObjectMeta, multus.AllocatedAnnotation, "true")
+	return reconcile.Result{}, patchStatus(ctx, r.client, pod, changed)
+}
+
+func isPending(pod *corev1.Pod) bool {
+	return pod.Status.Phase == corev1.PodPending && pod.DeletionTimestamp == nil
+}
+
+// allocate allocates and reserves the claims that need it. Kubernetes undoes both when the pod terminates.
+func (r *allocationReconciler) allocate(ctx context.Context, pod *corev1.Pod, all []ownClaim) error {
+	var claims []*resourceapi.ResourceClaim
+	for _, c := range all {
+		if c.Status.Allocation == nil {
+			claims = append(claims, c.ResourceClaim)
+		}
+	}
+	others := &resourceapi.ResourceClaimList{}
+	err := r.client.List(ctx, others, client.MatchingFields{nodeField: pod.Spec.NodeName}, client.UnsafeDisableDeepCopy)
+	if err != nil || len(claims) == 0 {
+		return err
+	}
+	rules, err := r.taintRules(ctx)
+	if err != nil {
+		return err
+	}
+	results, err := r.parents.Allocate(ctx, pod.Spec.NodeName, claims, others.Items, rules)
+	if err != nil {
+		return err
+	}
+	for i, claim := range claims {
+		if unprotected := lockedPatch(claim); controllerutil.AddFinalizer(claim, resourceapi.Finalizer) {
+			if err := r.client.Patch(ctx, claim, unprotected); err != nil {
+				return err
+			}
+		}
+		unallocated := lockedPatch(claim)
+		claim.Status.Allocation = &results[i]
+		claim.Status.ReservedFor = []resourceapi.ResourceClaimConsumerReference{
+			{Resource: "pods", Name: pod.Name, UID: pod.UID},
+		}
+		if err := r.client.Status().Patch(ctx, claim, unallocated); err != nil {
+			return err
+		}
+		if err := r.awaitCache(ctx, claim); err != nil {
+			return fmt.Errorf("wait for the allocation of claim %s to be observed: %w", claim.Name, err)
+		}
+	}
+	return nil
+}
+
+// taintRules returns no rules if Kubernetes does not serve them, or if the operator has the RBAC rules of release 0.4.
+func (r *allocationReconciler) taintRules(ctx context.Context) ([]resourceapi.DeviceTaintRule, error) {
+	rules := &resourceapi.DeviceTaintRuleList{}
+	switch err := r.api.List(ctx, rules); {
+	case apierrors.IsForbidden(err):
+		log.FromContext(ctx).Error(err, "Ignoring DeviceTaintRules; allow the operator to list them")
+	case client.IgnoreNotFound(err) != nil && !meta.IsNoMatchError(err):
+		return nil, fmt.Errorf("list DeviceTaintRules: %w", err)
+	}
+	return rules.Items, nil
+}
+
+// awaitCache waits until the cache has an allocation, so that the next pod's allocation counts it.
+func (r *allocationReconciler) awaitCache(ctx context.Context, claim *resourceapi.ResourceClaim) error {
+	return wait.PollUntilContextTimeout(ctx, cachePoll, cacheTimeout, true, func(ctx context.Context) (bool, error) {
+		cached := &resourceapi.ResourceClaim{}
+		if err := r.client.Get(ctx, client.ObjectKeyFromObject(claim), cached); err != nil {
+			return true, client.IgnoreNotFound(err)
+		}
+		order, err := resourceversion.CompareResourceVersion(cached.ResourceVersion, claim.ResourceVersion)
+		return order >= 0, err
+	})
+}
+
+func lockedPatch(claim *resourceapi.ResourceClaim) client.Patch {
+	return client.MergeFromWithOptions(claim.DeepCopy(), client.MergeFromWithOptimisticLock{})
+}

@@ -1,0 +1,167 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package nodeconfigs has the Go type in which the operator's controllers share node configs. Unlike the type in
+// package v2alpha1, it covers spec fields that the operator does not know, and it is small enough to cache for each node.
+package nodeconfigs
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/addresscheck"
+)
+
+// NodeConfig is a CiliumNetworkDriverNodeConfig.
+type NodeConfig struct {
+	metav1.TypeMeta   `json:",inline"`
+	metav1.ObjectMeta `json:"metadata,omitempty"`
+	// Spec is empty after Trim.
+	Spec   json.RawMessage `json:"spec,omitempty"`
+	Status Status          `json:"status,omitzero"`
+
+	// Digest is the digest of the spec. Trim sets it.
+	Digest Digest `json:"-"`
+	// WrittenDigest is the digest of the spec that the operator sent when the API server returned this object. It
+	// differs from Digest if the server added or dropped fields.
+	WrittenDigest Digest `json:"-"`
+	// Verdicts is what the node serves. Trim sets it, and copies share its map.
+	Verdicts serving.Node `json:"-"`
+}
+
+// List is a list of node configs.
+type List struct {
+	metav1.TypeMeta `json:",inline"`
+	metav1.ListMeta `json:"metadata"`
+	Items           []NodeConfig `json:"items"`
+}
+
+// Status is a node config's status. After Trim it has only the conditions, the fields about addresses, and the names
+// and PFs of the pools.
+type Status = v2alpha1.CiliumNetworkDriverNodeConfigStatus
+
+// Pool is the status of a pool.
+type Pool = v2alpha1.DevicePoolStatus
+
+// AddToScheme registers this package's type for node configs.
+func AddToScheme(scheme *runtime.Scheme) error {
+	scheme.AddKnownTypeWithName(v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.NodeConfigKind), &NodeConfig{})
+	scheme.AddKnownTypeWithName(v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.NodeConfigKind+"List"), &List{})
+	return nil
+}
+
+// DeepCopyObject implements [runtime.Object].
+func (n *NodeConfig) DeepCopyObject() runtime.Object {
+	out := &NodeConfig{TypeMeta: n.TypeMeta, Spec: slices.Clone(n.Spec), Digest: n.Digest,
+		WrittenDigest: n.WrittenDigest, Verdicts: n.Verdicts}
+	n.ObjectMeta.DeepCopyInto(&out.ObjectMeta)
+	n.Status.DeepCopyInto(&out.Status)
+	return out
+}
+
+// DeepCopyObject implements [runtime.Object].
+func (l *List) DeepCopyObject() runtime.Object {
+	out := &List{TypeMeta: l.TypeMeta, ListMeta: *l.ListMeta.DeepCopy()}
+	for i := range l.Items {
+		out.Items = append(out.Items, *l.Items[i].DeepCopyObject().(*NodeConfig))
+	}
+	return out
+}
+
+// Digest is a hash of a spec's content.
+type Digest [16]byte
+
+func (d Digest) String() string { return hex.EncodeToString(d[:]) }
+
+// DigestOf returns the digest of a spec. The order of the fields does not matter.
+func DigestOf(spec json.RawMessage) (Digest, error) {
+	var value any
+	if len(spec) > 0 {
+		decoder := json.NewDecoder(bytes.NewReader(spec))
+		decoder.UseNumber()
+		if err := decoder.Decode(&value); err != nil {
+			return Digest{}, err
+		}
+	}
+	canonical, err := json.Marshal(value)
+	if err != nil {
+		return Digest{}, err
+	}
+	sum := sha256.Sum256(canonical)
+	return Digest(sum[:len(Digest{})]), nil
+}
+
+// Trim drops the fields that the operator does not compare, and replaces the spec with its digest and verdicts. It is
+// idempotent, because an informer may transform an object twice.
+func (n *NodeConfig) Trim() error {
+	if n.Digest != (Digest{}) {
+		return nil
+	}
+	var err error
+	if n.Digest, err = DigestOf(n.Spec); err != nil {
+		return fmt.Errorf("spec of %s %s: %w", v2alpha1.NodeConfigKind, n.Name, err)
+	}
+	typed := &v2alpha1.CiliumNetworkDriverNodeConfig{ObjectMeta: n.ObjectMeta, Status: n.Status}
+	_ = json.Unmarshal(n.Spec, &typed.Spec) // The CRD has checked the types, and the agent reports an invalid spec.
+	n.Verdicts, n.Spec = serving.Of(typed), nil
+	n.Status = Status{
+		Conditions: n.Status.Conditions, AddressDigest: n.Status.AddressDigest,
+		DuplicateAddresses: n.Status.DuplicateAddresses,
+	}
+	for _, pool := range typed.Status.Pools {
+		n.Status.Pools = append(n.Status.Pools, Pool{Name: pool.Name, PFs: pool.PFs})
+	}
+	n.ObjectMeta = metav1.ObjectMeta{
+		Name: n.Name, UID: n.UID, ResourceVersion: n.ResourceVersion, Generation: n.Generation,
+		CreationTimestamp: n.CreationTimestamp, DeletionTimestamp: n.DeletionTimestamp,
+		Labels:      only(n.Labels, v2alpha1.LabelManagedBy),
+		Annotations: only(n.Annotations, v2alpha1.AnnotationClusterConfig, addresscheck.DuplicatesAnnotation),
+	}
+	return nil
+}
+
+// only returns a copy of m that contains at most the given keys. The result is nil only if m is nil.
+func only(m map[string]string, keys ...string) map[string]string {
+	if m == nil {
+		return nil
+	}
+	kept := map[string]string{}
+	for _, key := range keys {
+		if value, ok := m[key]; ok {
+			kept[key] = value
+		}
+	}
+	return kept
+}
+
+// Generated reports whether the operator created or took over the node config.
+func (n *NodeConfig) Generated() bool {
+	return n.Labels[v2alpha1.LabelManagedBy] == v2alpha1.ManagedByOperator
+}
+
+// ClusterConfig returns the name of the cluster config from which the node config was created.
+func (n *NodeConfig) ClusterConfig() string { return n.Annotations[v2alpha1.AnnotationClusterConfig] }
+
+// Is reports whether the node config matches the given cluster config and spec.
+func (n *NodeConfig) Is(clusterConfig string, spec Digest) bool {
+	return n.Generated() && n.ClusterConfig() == clusterConfig && (n.Digest == spec || n.WrittenDigest == spec)
+}
+
+// Transform trims a node config before it enters the cache.
+func Transform(object any) (any, error) {
+	if n, ok := object.(*NodeConfig); ok {
+		if err := n.Trim(); err != nil {
+			return nil, err
+		}
+	}
+	return object, nil
+}

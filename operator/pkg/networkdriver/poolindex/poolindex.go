@@ -1,0 +1,249 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package poolindex follows which configs have which pools, and what each node makes of them.
+package poolindex
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/util/workqueue"
+	"sigs.k8s.io/controller-runtime/pkg/builder"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/event"
+	"sigs.k8s.io/controller-runtime/pkg/handler"
+	"sigs.k8s.io/controller-runtime/pkg/manager"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+// delayPerNetwork spreads the reconciliations of many networks that share a pool, which limits their status writes.
+const delayPerNetwork = 100 * time.Millisecond
+
+type (
+	queue       = workqueue.TypedRateLimitingInterface[reconcile.Request]
+	networkSpec = v2alpha1.CiliumNetworkDriverNetworkSpec
+)
+
+// Index belongs to one controller of networks. It is complete when that controller starts.
+type Index struct {
+	mu      sync.RWMutex // guards the maps
+	nodes   map[string]serving.Node
+	configs map[string]*clusterConfig
+}
+
+// clusterConfig is what a ClusterConfig means for networks.
+type clusterConfig struct {
+	driver string
+	// pools has the pools of the spec and of the node groups. The value is true if a NodeConfig has the pool by now.
+	pools map[string]bool
+	// isReady is true if the operator has written the NodeConfigs of the present spec.
+	isReady bool
+}
+
+// Watch makes the controller reconcile each network whose pools change, and returns its index.
+func Watch(mgr manager.Manager, b *builder.Builder) (*Index, error) {
+	// The scheme has the Go type in which other components already cache ClusterConfigs.
+	kind, err := mgr.GetScheme().New(v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.ClusterConfigKind))
+	if err != nil {
+		return nil, err
+	}
+	x := &Index{nodes: map[string]serving.Node{}, configs: map[string]*clusterConfig{}}
+	b.Watches(&nodeconfigs.NodeConfig{}, x.handler(mgr, x.setNode))
+	b.Watches(kind.(client.Object), x.handler(mgr, x.setConfig))
+	return x, nil
+}
+
+// handler calls set with each object, or with nil after its deletion. set returns the pools that have changed.
+func (x *Index) handler(mgr manager.Manager, set func(name string, o client.Object) []string) handler.EventHandler {
+	enqueue := func(ctx context.Context, pools []string, q queue) {
+		if len(pools) == 0 {
+			return
+		}
+		networks := &v2alpha1.CiliumNetworkDriverNetworkList{}
+		if err := mgr.GetClient().List(ctx, networks, client.UnsafeDisableDeepCopy); err != nil {
+			mgr.GetLogger().Error(err, "Cannot list networks")
+		}
+		affected := slices.DeleteFunc(networks.Items, func(n v2alpha1.CiliumNetworkDriverNetwork) bool {
+			return !slices.ContainsFunc(pools, allowedBy(&n.Spec))
+		})
+		x.mu.RLock()
+		delay := serving.BatchDelay(len(x.nodes)) + time.Duration(len(affected))*delayPerNetwork
+		x.mu.RUnlock()
+		for i := range affected {
+			request := reconcile.Request{NamespacedName: client.ObjectKeyFromObject(&affected[i])}
+			if meta.IsStatusConditionTrue(affected[i].Status.Conditions, v2alpha1.ConditionStalled) {
+				q.Add(request) // Flux would fail the very commit that repairs the network's config.
+			} else {
+				q.AddAfter(request, delay)
+			}
+		}
+	}
+	return handler.Funcs{
+		CreateFunc: func(ctx context.Context, e event.CreateEvent, q queue) {
+			if pools := set(e.Object.GetName(), e.Object); !e.IsInInitialList { // Every network is reconciled at the start.
+				enqueue(ctx, pools, q)
+			}
+		},
+		UpdateFunc: func(ctx context.Context, e event.UpdateEvent, q queue) {
+			enqueue(ctx, set(e.ObjectNew.GetName(), e.ObjectNew), q)
+		},
+		DeleteFunc: func(ctx context.Context, e event.DeleteEvent, q queue) { enqueue(ctx, set(e.Object.GetName(), nil), q) },
+	}
+}
+
+func allowedBy(spec *networkSpec) func(pool string) bool {
+	allowed := spec.AllowedPools()
+	return func(pool string) bool { return len(allowed) == 0 || slices.Contains(allowed, pool) }
+}
+
+func (x *Index) setNode(name string, o client.Object) (changed []string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	before, now := x.nodes[name], serving.Node{}
+	delete(x.nodes, name)
+	if o != nil {
+		now = o.(*nodeconfigs.NodeConfig).Verdicts
+		x.nodes[name] = now
+	}
+	for _, pool := range slices.AppendSeq(slices.Collect(maps.Keys(before.Pools)), maps.Keys(now.Pools)) {
+		was, had := before.Pools[pool]
+		if is, has := now.Pools[pool]; had != has || was != is || before.Driver != now.Driver ||
+			!reflect.DeepEqual(before.VLANs[pool], now.VLANs[pool]) ||
+			slices.Contains(before.VFPools, pool) != slices.Contains(now.VFPools, pool) {
+			changed = append(changed, pool)
+		}
+	}
+	return changed
+}
+
+func (x *Index) setConfig(name string, o client.Object) (changed []string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	before, now := cmp.Or(x.configs[name], &clusterConfig{}), &clusterConfig{}
+	delete(x.configs, name)
+	if o != nil && o.GetDeletionTimestamp() == nil {
+		now = summarize(o)
+		x.configs[name] = now
+	}
+	if reflect.DeepEqual(before, now) {
+		return nil
+	}
+	return slices.AppendSeq(slices.Collect(maps.Keys(before.pools)), maps.Keys(now.pools))
+}
+
+// summarize skips what it cannot decode, because the ClusterConfig's own status reports that.
+func summarize(o client.Object) *clusterConfig {
+	var config v2alpha1.CiliumNetworkDriverClusterConfig
+	encoded, _ := json.Marshal(o)
+	_ = json.Unmarshal(encoded, &config)
+	c := &clusterConfig{
+		driver: cmp.Or(config.Spec.Spec.DriverName, v2alpha1.DefaultDriverName), pools: map[string]bool{},
+		isReady: config.Status.ObservedGeneration == config.Generation &&
+			meta.IsStatusConditionPresentAndEqual(config.Status.Conditions, v2alpha1.ConditionReady, metav1.ConditionTrue),
+	}
+	for _, group := range config.Spec.NodeGroups {
+		var added v2alpha1.CiliumNetworkDriverNodeConfigSpec
+		_ = json.Unmarshal(group.Patch.Raw, &added)
+		for _, pool := range added.Pools {
+			c.pools[pool.PoolName] = false
+		}
+	}
+	for _, pool := range config.Spec.Spec.Pools {
+		c.pools[pool.PoolName] = config.Status.ConfiguredNodes > 0
+	}
+	return c
+}
+
+// Tally judges a network on all nodes. ClusterConfigs only tell a misspelled pool from one that has no nodes yet.
+func (x *Index) Tally(spec *networkSpec) *serving.Tally {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	tally, isAllowed := &serving.Tally{}, allowedBy(spec)
+	for name, node := range x.nodes {
+		if pool, verdict := node.Network(spec); pool != "" {
+			tally.Add(name, verdict)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(x.configs)) {
+		c := x.configs[name]
+		for pool, isOnNodes := range c.pools {
+			if isAllowed(pool) && (!c.isReady || isOnNodes && tally.Nodes() == 0) {
+				tally.Pending = cmp.Or(tally.Pending, "ClusterConfig "+name+" has its pool, but is not in effect")
+			}
+		}
+	}
+	allowed := spec.AllowedPools()
+	missing := slices.DeleteFunc(slices.Clone(allowed), func(pool string) bool {
+		return x.driverOf(func(name string) bool { return name == pool }) != ""
+	})
+	switch {
+	case len(missing) > 0:
+		tally.NoPool = problem.Sprintf("no config has the pool %s", strings.Join(missing, ", ")).
+			Fix("correct the name, or add the pool to a ClusterConfig")
+		tally.NeedsPool = len(missing) == len(allowed) || len(spec.Rails) > 0
+	case x.driverOf(isAllowed) == "":
+		tally.NoPool, tally.NeedsPool = problem.Sprintf("no config has a pool").Fix("add one to a ClusterConfig"), true
+	}
+	return tally
+}
+
+// VFPools returns the pools of a network's rails that publish each VF on some node.
+func (x *Index) VFPools(spec *networkSpec) (pools []string) {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	for _, rail := range spec.Rails {
+		for _, node := range x.nodes {
+			if slices.Contains(node.VFPools, rail.Pool) {
+				pools = append(pools, rail.Pool)
+				break
+			}
+		}
+	}
+	return pools
+}
+
+// Driver returns the name of the driver that publishes a network's pools.
+func (x *Index) Driver(spec *networkSpec) string {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return cmp.Or(x.driverOf(allowedBy(spec)), v2alpha1.DefaultDriverName)
+}
+
+// driverOf returns the alphabetically first driver that has a matching pool, or "". It prefers ClusterConfigs, which
+// are few.
+func (x *Index) driverOf(matches func(pool string) bool) (first string) {
+	consider := func(driver, pool string) {
+		if (first == "" || driver < first) && matches(pool) {
+			first = driver
+		}
+	}
+	for _, c := range x.configs {
+		for pool := range c.pools {
+			consider(c.driver, pool)
+		}
+	}
+	if first != "" {
+		return first
+	}
+	for _, n := range x.nodes {
+		for pool := range n.Pools {
+			consider(n.Driver, pool)
+		}
+	}
+	return first
+}

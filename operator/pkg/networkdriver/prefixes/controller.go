@@ -1,0 +1,217 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package prefixes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/event"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
+)
+
+const (
+	// batchDelay is how long changes are collected before a network is planned again.
+	batchDelay = 500 * time.Millisecond
+	// retryDelay is the interval at which a network is planned while it waits for a pod to release an address.
+	retryDelay = 15 * time.Second
+	// maxWrites limits one pass, so that a large new network does not hold up the others.
+	maxWrites = 250
+)
+
+// Params are the dependencies of a [Controller].
+type Params struct {
+	Logger *slog.Logger
+	// Used returns the addresses that the pods of each node have in a network, or false until they are known.
+	Used func(network string) (map[string][]netip.Addr, bool)
+	// GracePeriod is how long a generated set outlives its node or its network.
+	GracePeriod time.Duration
+}
+
+// Controller maintains the prefix sets. It reconciles one network at a time.
+type Controller struct {
+	Params
+	client client.Client
+	// startWatches is nil once the sets and nodes are watched. That begins with the first perNode subnet.
+	startWatches func() error
+	// unneededSince holds, by network and node, when a generated set was first seen without its node or its network.
+	unneededSince map[string]map[string]time.Time
+	reported      chan event.GenericEvent
+
+	mu      sync.Mutex // guards reports
+	reports map[string]Report
+}
+
+// Report returns the last report on a network, and whether it describes the network's current generation.
+func (c *Controller) Report(network *v2alpha1.CiliumNetworkDriverNetwork) (Report, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	report, ok := c.reports[network.Name]
+	return report, ok && report.Condition.ObservedGeneration == network.Generation
+}
+
+// Reconcile implements [reconcile.Reconciler]. The request names a network.
+func (c *Controller) Reconcile(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
+	network := &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: request.Name}}
+	if err := c.client.Get(ctx, request.NamespacedName, network); client.IgnoreNotFound(err) != nil {
+		return reconcile.Result{}, err
+	}
+	isPerNode := network.Spec.HasPerNodeSubnets()
+	if c.startWatches != nil {
+		if !isPerNode {
+			return reconcile.Result{}, nil
+		}
+		if err := c.startWatches(); err != nil {
+			return reconcile.Result{}, err
+		}
+		c.startWatches = nil
+	}
+	used, known := c.Used(network.Name)
+	if !known {
+		return reconcile.Result{RequeueAfter: batchDelay}, nil
+	}
+	s := state{network: network, used: used}
+	if err := c.load(ctx, &s); err != nil {
+		return reconcile.Result{}, err
+	}
+	waits, deleteErr := c.deleteUnneeded(ctx, s)
+	var writeErr error
+	if isPerNode && network.Validate() == nil { // the network's condition Ready reports an invalid network
+		writes, report := plan(s)
+		writeErr = c.apply(ctx, writes[:min(len(writes), maxWrites)]) // each write causes another pass
+		if report.Condition.Status == metav1.ConditionTrue && (writeErr != nil || len(writes) > maxWrites) {
+			report.Condition = condition(report.Condition.Type, network.Generation, []fault{pending})
+		}
+		c.publish(ctx, network, report)
+		waits = waits || report.Condition.Status != metav1.ConditionTrue
+	} else {
+		c.mu.Lock()
+		delete(c.reports, network.Name)
+		c.mu.Unlock()
+	}
+	if err := errors.Join(deleteErr, writeErr); err != nil || !waits {
+		return reconcile.Result{}, err
+	}
+	return reconcile.Result{RequeueAfter: min(retryDelay, c.GracePeriod+batchDelay)}, nil
+}
+
+func (c *Controller) publish(ctx context.Context, network *v2alpha1.CiliumNetworkDriverNetwork, report Report) {
+	c.mu.Lock()
+	c.reports[network.Name] = report
+	c.mu.Unlock()
+	select {
+	case c.reported <- event.GenericEvent{Object: network}:
+	case <-ctx.Done():
+	}
+}
+
+// load reads the network's sets and the nodes from the cache.
+func (c *Controller) load(ctx context.Context, s *state) error {
+	sets, configs := &v2alpha1.CiliumNetworkDriverPrefixSetList{}, &nodeconfigs.List{}
+	nodes := &metav1.PartialObjectMetadataList{}
+	nodes.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("NodeList"))
+	for _, list := range []client.ObjectList{sets, configs, nodes} {
+		if err := c.client.List(ctx, list, client.UnsafeDisableDeepCopy); err != nil {
+			return err
+		}
+	}
+	s.sets, s.nodes = map[string]*prefixSet{}, map[string]node{}
+	for i := range sets.Items {
+		if set := &sets.Items[i]; set.Spec.Network == s.network.Name {
+			s.sets[set.Spec.Node] = set
+		}
+	}
+	pools := map[string][]string{}
+	for i := range configs.Items {
+		pools[configs.Items[i].Name] = poolsOf(&configs.Items[i])
+	}
+	for _, n := range nodes.Items {
+		s.nodes[n.Name] = node{labels: n.Labels, pools: pools[n.Name]}
+	}
+	return nil
+}
+
+func poolsOf(config *nodeconfigs.NodeConfig) (pools []string) {
+	for _, pool := range config.Status.Pools {
+		pools = append(pools, pool.Name)
+	}
+	return pools
+}
+
+// deleteUnneeded deletes the generated sets whose node or network has been gone for the grace period, unless a pod still
+// has an address. It reports whether such sets remain.
+func (c *Controller) deleteUnneeded(ctx context.Context, s state) (remain bool, _ error) {
+	since, isPerNode := map[string]time.Time{}, s.network.Spec.HasPerNodeSubnets()
+	var errs []error
+	for name, set := range s.sets {
+		if _, exists := s.nodes[name]; exists && isPerNode || !isGenerated(set) {
+			continue
+		}
+		if since[name] = c.unneededSince[s.network.Name][name]; since[name].IsZero() {
+			since[name] = time.Now()
+		}
+		if time.Since(since[name]) < c.GracePeriod || len(s.used[name]) > 0 || len(errs) == maxWrites {
+			continue
+		}
+		err := c.client.Delete(ctx, set.DeepCopy(), client.Preconditions{ResourceVersion: &set.ResourceVersion})
+		if errs = append(errs, client.IgnoreNotFound(err)); err == nil {
+			c.Logger.Info("Released the prefixes of a deleted node or network", "network", s.network.Name, "node", name,
+				"prefixes", set.Status.Assigned)
+		}
+	}
+	if c.unneededSince[s.network.Name] = since; len(since) == 0 {
+		delete(c.unneededSince, s.network.Name)
+	}
+	return len(since) > 0, errors.Join(errs...)
+}
+
+// apply makes the writes, each on the condition that its set has not changed. It then waits until the cache has them,
+// because the next plan could otherwise request a prefix for a second node, and neither node would get it.
+func (c *Controller) apply(ctx context.Context, writes []write) error {
+	var errs []error
+	var last client.ObjectKey
+	var replaced string
+	for _, w := range writes {
+		var err error
+		version := w.set.ResourceVersion
+		switch {
+		case version == "":
+			err = c.client.Create(ctx, w.set)
+		case w.isStatus:
+			err = c.client.Status().Update(ctx, w.set)
+		default:
+			err = c.client.Update(ctx, w.set)
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("write %s %s: %w", v2alpha1.PrefixSetKind, w.set.Name, err))
+			if !apierrors.IsConflict(err) && !apierrors.IsAlreadyExists(err) && !apierrors.IsInvalid(err) {
+				break // the other writes would fail too
+			}
+		} else if w.set.ResourceVersion != version {
+			last, replaced = client.ObjectKeyFromObject(w.set), version
+		}
+	}
+	if last.Name != "" {
+		errs = append(errs, wait.PollUntilContextTimeout(ctx, 10*time.Millisecond, retryDelay, true,
+			func(ctx context.Context) (bool, error) {
+				cached := &prefixSet{}
+				err := c.client.Get(ctx, last, cached)
+				return cached.ResourceVersion != replaced, client.IgnoreNotFound(err)
+			}))
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,185 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/cilium/hive/cell"
+	"github.com/cilium/hive/job"
+	"github.com/go-logr/logr"
+	"golang.org/x/sync/errgroup"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/client-go/rest"
+	"sigs.k8s.io/controller-runtime/pkg/cache"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/config"
+	ctrllog "sigs.k8s.io/controller-runtime/pkg/log"
+	"sigs.k8s.io/controller-runtime/pkg/manager"
+	"sigs.k8s.io/controller-runtime/pkg/metrics/server"
+
+	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/k8s/crdschema"
+	"github.com/cilium/networkdriver/pkg/logging/logonce"
+)
+
+// Component is a set of controllers. Only Name and Setup are required.
+type Component struct {
+	Name string
+	// Lease is the lease under which a released operator runs this component by itself. The default is [MainLease].
+	Lease string
+	// Needs returns an error while the component cannot run. The other components run without it in the meantime.
+	Needs func(context.Context) error
+	// AddToScheme registers the component's own Go types. They take precedence over those of package v2alpha1.
+	AddToScheme func(*runtime.Scheme) error
+	// Cache configures kinds in the shared cache. At most one component may configure a kind.
+	Cache map[client.Object]cache.ByObject
+	// Setup adds the controllers at the start of each term.
+	Setup func(context.Context, manager.Manager) error
+	// Stopped is called after each term, with the reason for its end.
+	Stopped func(error)
+}
+
+// Settings are the operator's flags that apply to the manager.
+type Settings struct {
+	Namespace                                 string
+	LeaseDuration, RenewDeadline, RetryPeriod time.Duration
+	QPS                                       float64
+	Burst                                     int
+}
+
+// Manager runs components while the driver's CRDs are usable.
+type Manager struct {
+	// CRDs is for work that depends on the CRDs but runs outside the manager.
+	CRDs crdschema.Guard
+
+	log        *slog.Logger
+	jobs       job.Group
+	restConfig *rest.Config
+	settings   Settings
+	components []Component
+}
+
+// NewManager returns a manager that does nothing until it has a component.
+func NewManager(s Settings, log *slog.Logger, jobs job.Group, restConfig *rest.Config) *Manager {
+	return &Manager{log: log, jobs: jobs, restConfig: restConfig, settings: s}
+}
+
+// Add adds a component. Call it before the Hive starts.
+func (m *Manager) Add(c Component) {
+	if m.components = append(m.components, c); len(m.components) > 1 {
+		return
+	}
+	m.jobs.Add(
+		job.OneShot("crd-schemas", panics.Guard(func(ctx context.Context, health cell.Health) error {
+			return m.CRDs.Run(ctx, health, m.log, m.restConfig)
+		})),
+		job.OneShot("controllers", panics.Guard(m.run)),
+	)
+}
+
+func (m *Manager) run(ctx context.Context, health cell.Health) error {
+	// controller-runtime uses its global logger for work outside a manager.
+	ctrllog.SetLogger(logr.FromSlogHandler(m.log.Handler()))
+	return m.CRDs.WhileUsable(ctx, func(ctx context.Context) error {
+		Restart(ctx, m.log, health, m.term)
+		return nil
+	})
+}
+
+// term runs the components until the lease or the connection is lost, one of them fails, or a waiting one can join.
+func (m *Manager) term(ctx context.Context, health cell.Health) error {
+	health.OK("Running")
+	group, ctx := errgroup.WithContext(ctx)
+	var running []Component
+	for _, c := range m.components {
+		if c.Needs != nil {
+			if err := c.Needs(ctx); err != nil {
+				health.Degraded("Waiting for the Kubernetes API", err)
+				group.Go(panics.Guard(func() error { return m.await(ctx, c, err) }))
+				continue
+			}
+		}
+		running = append(running, c)
+	}
+	if len(running) > 0 {
+		group.Go(panics.Guard(func() error { return failOnReconnect(ctx, m.restConfig) }))
+		group.Go(panics.Guard(func() error { return m.start(ctx, running) }))
+	}
+	err := group.Wait()
+	for _, c := range running {
+		if c.Stopped != nil {
+			c.Stopped(context.Cause(ctx))
+		}
+	}
+	return err
+}
+
+// await polls until the component can run, and then returns an error to end the term.
+func (m *Manager) await(ctx context.Context, c Component, missing error) error {
+	var logged logonce.Problems[string]
+	for delays := backoff.New(minRestartDelay, maxRestartDelay); missing != nil; missing = c.Needs(ctx) {
+		level := logged.Level(missing.Error(), slog.LevelWarn)
+		m.log.Log(ctx, level, "Waiting for the Kubernetes API", "component", c.Name, "error", missing)
+		if err := delays.Wait(ctx); err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("the Kubernetes API now serves the resources of component %s", c.Name)
+}
+
+func (m *Manager) start(ctx context.Context, components []Component) error {
+	mgr, err := m.newManager(components)
+	if err != nil {
+		return fmt.Errorf("create the controller manager: %w", err)
+	}
+	for _, c := range components {
+		if err := c.Setup(ctx, mgr); err != nil {
+			return fmt.Errorf("set up component %s: %w", c.Name, err)
+		}
+	}
+	return mgr.Start(ctx)
+}
+
+// newManager returns the manager for one term. It releases its leases when it shuts down, so that another replica takes
+// over at once.
+func (m *Manager) newManager(components []Component) (manager.Manager, error) {
+	scheme, err := newScheme(components)
+	if err != nil {
+		return nil, err
+	}
+	objects, cacheErr := cacheOptions(scheme, components)
+	lock, err := newLeases(m.restConfig, m.settings, components)
+	if err := errors.Join(cacheErr, err); err != nil {
+		return nil, err
+	}
+	restConfig := m.CRDs.LimitWrites(m.restConfig)
+	restConfig.QPS, restConfig.Burst, restConfig.RateLimiter = float32(m.settings.QPS), m.settings.Burst, nil
+	mgr, err := manager.New(restConfig, manager.Options{
+		Scheme:                              scheme,
+		Logger:                              logr.FromSlogHandler(m.log.Handler()),
+		Cache:                               objects,
+		Metrics:                             server.Options{BindAddress: "0"},
+		LeaderElection:                      true,
+		LeaderElectionID:                    MainLease,
+		LeaderElectionResourceLockInterface: lock,
+		LeaderElectionReleaseOnCancel:       true,
+		LeaseDuration:                       &m.settings.LeaseDuration,
+		RenewDeadline:                       &m.settings.RenewDeadline,
+		RetryPeriod:                         &m.settings.RetryPeriod,
+		// controller-runtime wants controller names to be unique in a process, for metrics that the operator does not
+		// serve. Every term reuses the same names.
+		Controller: config.Controller{SkipNameValidation: new(true)},
+	})
+	if err != nil {
+		return nil, err
+	}
+	lock.events = mgr.GetEventRecorder("cilium-operator")
+	return mgr, nil
+}

@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package webhookcert provides the serving certificate of an admission webhook.
+//
+// The chart creates an empty Secret and a webhook configuration without a CA bundle, so its output is the same on every
+// run, as GitOps tools need. Each operator replica fills in what is missing: a self-signed certificate in the Secret,
+// and that certificate in the CA bundle. Optimistic locking makes the replicas agree on one certificate.
+package webhookcert
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/util/cert"
+	"k8s.io/client-go/util/retry"
+
+	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+)
+
+const (
+	lifetime = 365 * 24 * time.Hour
+	// renewBefore is the remaining lifetime at which a certificate is replaced.
+	renewBefore = lifetime / 3
+	// syncInterval bounds how long the webhook fails after something has replaced the Secret or the configuration.
+	syncInterval = 5 * time.Second
+	// previousKey holds the replaced certificate, which other replicas serve until their next sync.
+	previousKey = "previous.crt"
+)
+
+// Keeper keeps a certificate valid and trusted.
+type Keeper struct {
+	Logger *slog.Logger
+	Client kubernetes.Interface
+	// Name is the name of the webhook's Service, Secret and MutatingWebhookConfiguration.
+	Namespace, Name string
+
+	current atomic.Pointer[tls.Certificate]
+}
+
+// GetCertificate is for [tls.Config].
+func (k *Keeper) GetCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+	if current := k.current.Load(); current != nil {
+		return current, nil
+	}
+	return nil, fmt.Errorf("the certificate in Secret %s/%s is not loaded yet; see the operator's log", k.Namespace, k.Name)
+}
+
+// Run syncs the certificate until ctx is canceled.
+func (k *Keeper) Run(ctx context.Context) {
+	for logged := ""; ; {
+		switch err := retry.RetryOnConflict(retry.DefaultRetry, func() error { return k.sync(ctx, time.Now()) }); {
+		case err == nil:
+			logged = ""
+		case ctx.Err() == nil && err.Error() != logged:
+			logged = err.Error()
+			k.Logger.Warn("Cannot sync the webhook's certificate; retrying. The chart creates its objects", "error", err)
+		}
+		if !pause.For(ctx, syncInterval) {
+			return
+		}
+	}
+}
+
+// sync serves a certificate only after the webhook configuration trusts it.
+func (k *Keeper) sync(ctx context.Context, now time.Time) error {
+	secrets := k.Client.CoreV1().Secrets(k.Namespace)
+	secret, err := secrets.Get(ctx, k.Name, metav1.GetOptions{})
+	if err != nil {
+		return fmt.Errorf("get Secret %s/%s: %w", k.Namespace, k.Name, err)
+	}
+	pair, err := k.load(secret, now)
+	if err != nil {
+		k.Logger.Info("Issuing a certificate for the webhook", "reason", err)
+		if pair, err = k.issue(secret); err != nil {
+			return fmt.Errorf("issue a certificate: %w", err)
+		}
+		if _, err = secrets.Update(ctx, secret, metav1.UpdateOptions{}); err != nil {
+			return fmt.Errorf("update Secret %s/%s: %w", k.Namespace, k.Name, err)
+		}
+	}
+	if err := k.trust(ctx, slices.Concat(secret.Data[corev1.TLSCertKey], secret.Data[previousKey])); err != nil {
+		return fmt.Errorf("set the CA bundle of MutatingWebhookConfiguration %s: %w", k.Name, err)
+	}
+	k.current.Store(&pair)
+	return nil
+}
+
+func (k *Keeper) host() string { return k.Name + "." + k.Namespace + ".svc" }
+
+// load returns the Secret's certificate, or the reason to replace it.
+func (k *Keeper) load(secret *corev1.Secret, now time.Time) (tls.Certificate, error) {
+	pair, err := tls.X509KeyPair(secret.Data[corev1.TLSCertKey], secret.Data[corev1.TLSPrivateKeyKey])
+	switch {
+	case err != nil:
+		return pair, err
+	case pair.Leaf.NotAfter.Sub(now) < renewBefore:
+		return pair, errors.New("the certificate expires soon")
+	case pair.Leaf.NotBefore.After(now):
+		return pair, errors.New("the certificate is not valid yet")
+	}
+	return pair, pair.Leaf.VerifyHostname(k.host())
+}
+
+// issue puts a new certificate into the Secret object.
+func (k *Keeper) issue(secret *corev1.Secret) (tls.Certificate, error) {
+	chain, key, err := cert.GenerateSelfSignedCertKeyWithOptions(cert.SelfSignedCertKeyOptions{Host: k.host(), MaxAge: lifetime})
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	previous := secret.Data[corev1.TLSCertKey]
+	secret.Data = map[string][]byte{corev1.TLSCertKey: chain, corev1.TLSPrivateKeyKey: key}
+	if _, err := cert.ParseCertsPEM(previous); err == nil {
+		secret.Data[previousKey] = previous
+	}
+	return tls.X509KeyPair(chain, key)
+}
+
+func (k *Keeper) trust(ctx context.Context, bundle []byte) error {
+	configurations := k.Client.AdmissionregistrationV1().MutatingWebhookConfigurations()
+	configuration, err := configurations.Get(ctx, k.Name, metav1.GetOptions{})
+	if err != nil {
+		return err
+	}
+	changed := false
+	for i := range configuration.Webhooks {
+		config := &configuration.Webhooks[i].ClientConfig
+		changed = changed || !bytes.Equal(config.CABundle, bundle)
+		config.CABundle = bundle
+	}
+	if changed {
+		_, err = configurations.Update(ctx, configuration, metav1.UpdateOptions{})
+	}
+	return err
+}

@@ -1,0 +1,138 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package diagnosis
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strconv"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
+	"github.com/cilium/networkdriver/pkg/problem/advice"
+)
+
+// absence explains why a node publishes no matching device.
+func (t *diagnoser) absence(d *demand, node *corev1.Node) (advice.Advice, distance) {
+	config := t.configs[node.Name]
+	mismatch := advice.Advice{Cause: "no device matches " + d.Selector.String(), Fix: t.correctSelector(d)}
+	if len(d.Selectors) > 0 { // The claim's author has written a part of it.
+		mismatch.Cause = "no device matches " + strconv.Quote(d.Selector.String())
+	}
+	if !t.configsRead || d.Selector.IsForOtherDriver() {
+		mismatch.Fix += ", or check the driver that it names"
+		return mismatch, noSuchPool
+	}
+	agent, _ := supply.AgentTrouble(config)
+	if config == nil {
+		return cmp.Or(t.unappliedConfig(d, node), t.otherGroup(d, node), agent), noConfig
+	}
+	if !slices.ContainsFunc(config.Spec.Pools, d.Selector.MayUse) {
+		var pools []string
+		for _, pool := range config.Spec.Pools {
+			pools = append(pools, pool.PoolName)
+		}
+		mismatch.Cause += "; the node's pools are: " + cmp.Or(advice.Some(pools), "none")
+		mismatch.Fix += ", or add the pool: " + supply.EditConfig(config)
+		return cmp.Or(t.unappliedConfig(d, node), t.otherGroup(d, node), t.unmetField(d, config), mismatch), noSuchPool
+	}
+	reported := cmp.Or(agent, emptyPool(d.Selector, config), d.Selector.NamedNICTrouble(config))
+	if reported.Cause != "" {
+		return reported, poolEmpty
+	}
+	if !t.publishing[config.Name] {
+		return supply.NoSlices(), poolEmpty
+	}
+	mismatch.Fix += `; "kubectl get resourceslices -o yaml" shows the devices' attributes`
+	return cmp.Or(t.otherGroup(d, node), t.unmetField(d, config), mismatch), noSuchPool
+}
+
+// emptyPool explains an empty pool that the selector names. Any other pool counts only if none has devices.
+func emptyPool(selector supply.Selector, config *v2alpha1.CiliumNetworkDriverNodeConfig) (first advice.Advice) {
+	allEmpty := true
+	for _, pool := range config.Spec.Pools {
+		verdict := serving.Devices(config, pool)
+		switch a, empty := supply.Advise(config, verdict), serving.PoolStatus(config, pool.PoolName).Devices == 0; {
+		case !selector.MayUse(pool):
+		case empty && selector.AsksFor(pool):
+			return a
+		default:
+			first, allEmpty = cmp.Or(first, a), allEmpty && empty
+		}
+	}
+	if !allEmpty {
+		return advice.Advice{}
+	}
+	return first
+}
+
+// groupFor returns the node group of a ClusterConfig that adds a pool which the selector names, or nil.
+func groupFor(selector supply.Selector, c *v2alpha1.CiliumNetworkDriverClusterConfig) *v2alpha1.NodeGroup {
+	for i, group := range c.Spec.NodeGroups {
+		var added v2alpha1.CiliumNetworkDriverNodeConfigSpec
+		_ = json.Unmarshal(group.Patch.Raw, &added) // The operator reports an invalid patch.
+		for _, pool := range added.Pools {
+			if selector.AsksFor(pool) {
+				return &c.Spec.NodeGroups[i]
+			}
+		}
+	}
+	return nil
+}
+
+// otherGroup finds a node group that has the demand's pool, but not the node.
+func (t *diagnoser) otherGroup(d *demand, node *corev1.Node) advice.Advice {
+	for _, c := range t.clusterConfigs {
+		if group := groupFor(d.Selector, c); group != nil && excludes(&group.NodeSelector, node) {
+			return advice.Advice{
+				Cause: "ClusterConfig " + c.Name + " has these devices only for the nodes with the labels " +
+					metav1.FormatLabelSelector(&group.NodeSelector),
+				Fix: "give those labels to a node that has the NIC",
+			}
+		}
+	}
+	return advice.Advice{}
+}
+
+// excludes reports whether a node lacks the labels of a selector. The operator reports an invalid selector.
+func excludes(selector *metav1.LabelSelector, node *corev1.Node) bool {
+	parsed, err := metav1.LabelSelectorAsSelector(selector)
+	return selector != nil && err == nil && !parsed.Matches(labels.Set(node.Labels))
+}
+
+// unappliedConfig returns why a ClusterConfig with a pool for the demand has no effect on a node that lacks the pool, if
+// there is such a config.
+func (t *diagnoser) unappliedConfig(d *demand, node *corev1.Node) advice.Advice {
+	for _, c := range t.clusterConfigs {
+		forAll, group := slices.ContainsFunc(c.Spec.Spec.Pools, d.Selector.MayUse), groupFor(d.Selector, c)
+		switch ready := meta.FindStatusCondition(c.Status.Conditions, v2alpha1.ConditionReady); {
+		case !forAll && group == nil:
+		case ready == nil || c.Status.ObservedGeneration != c.Generation:
+			return advice.Advice{Cause: "the operator has not applied ClusterConfig " + c.Name, Fix: checkOperator}
+		case ready.Status != metav1.ConditionTrue:
+			return advice.Split("ClusterConfig "+c.Name+" is not in effect: "+ready.Message,
+				"correct it: "+supply.EditClusterConfig(c))
+		case !excludes(c.Spec.NodeSelector.AsLabelSelector(), node) && (forAll || !excludes(&group.NodeSelector, node)):
+			// The operator sees a node only through its CiliumNode, and leaves its last status behind when it stops.
+			return advice.Advice{
+				Cause: "ClusterConfig " + c.Name + " selects the node, but the operator has not applied it there",
+				Fix: `if "kubectl get ciliumnodes --show-labels" lacks the node or its labels, start its agent, which ` +
+					"without Cilium needs the Helm value ciliumNodes.create=true; otherwise " + checkOperator,
+			}
+		case ready.Reason == "NoMatchingNodes":
+			return advice.Advice{
+				Cause: "ClusterConfig " + c.Name + " selects no node",
+				Fix:   "label the node, or correct the nodeSelector: " + supply.EditClusterConfig(c),
+			}
+		}
+	}
+	return advice.Advice{}
+}

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/cilium/networkdriver/pkg/problem/advice"
+)
+
+// Finding describes a problem and its fix.
+type Finding struct {
+	// What describes the problem.
+	What string `json:"what"`
+	// Do describes the fix.
+	Do string `json:"do"`
+	// See is the documentation page and section with more details.
+	See string `json:"see,omitempty"`
+}
+
+// Sections of the documentation that findings point to.
+const (
+	seePending      = "troubleshoot.md#pod-stays-pending"
+	seeScheduler    = "scheduling.md#pods-with-several-networks"
+	seeAutoscaler   = "scheduling.md#coming-from-a-device-plugin"
+	seeCreating     = "troubleshoot.md#pod-stays-in-containercreating"
+	seeNoInterface  = "troubleshoot.md#pod-runs-but-has-no-interface"
+	seeNotUp        = "troubleshoot.md#an-interface-is-not-up"
+	seeNoDevices    = "troubleshoot.md#no-devices-in-the-slices"
+	seeAgent        = "troubleshoot.md#agent-is-not-ready"
+	seeRemoval      = "inside-cilium.md#ciliums-own-commands"
+	seeGate         = "troubleshoot.md#the-container-gate"
+	seeHealth       = "troubleshoot.md#a-device-is-unhealthy"
+	seeTerminating  = "troubleshoot.md#pod-stays-in-terminating"
+	seePolicy       = "network-policy.md#check-the-result"
+	seeDuplicate    = "dhcp.md#duplicate-addresses"
+	seeMultus       = "multus-annotations.md#rules"
+	seeCapabilities = "sharing/multi-tenancy.md#limit-pod-capabilities"
+	seePod          = "use.md#3-a-pod"
+	seeShared       = "use.md#one-pod-per-claim"
+	seeGroup        = "use.md#pod-groups"
+	seeNever        = "use.md#never-run-without-the-device"
+)
+
+// find follows the pod's path, and reports each step that fails for a reason of its own. It leaves out what is a mere
+// consequence of an earlier failure, so the first finding is the cause for which the pod waits.
+func (t *diagnoser) find() {
+	t.checkTermination()
+	if len(t.Missing) == 0 {
+		t.checkRequest()
+		t.checkClasses()
+		t.checkSearch()
+		t.checkNodes()
+		t.checkAllocation()
+		t.checkStart()
+		t.checkTraffic()
+		t.checkOutdated()
+		t.checkRisks()
+		t.checkEphemeralContainers()
+	}
+	t.checkStrayAddresses()
+}
+
+// checkStart reports the first failing step on the pod's node, because each of these steps needs the previous one.
+func (t *diagnoser) checkStart() {
+	if len(t.Missing) > 0 {
+		t.checkNetworks() // No agent has looked at them yet.
+		return
+	}
+	for _, step := range []func(){t.checkPrepare, t.checkAttach, t.checkSandbox, t.checkContainers} {
+		step()
+		if len(t.Missing) > 0 {
+			return
+		}
+	}
+}
+
+// missing adds a finding, unless another device or request has had the same one.
+func (t *diagnoser) missing(see, do, what string, args ...any) {
+	if f := (Finding{What: fmt.Sprintf(what, args...), Do: do, See: see}); !slices.Contains(t.Missing, f) {
+		t.Missing = append(t.Missing, f)
+	}
+}
+
+// advise adds a finding about a subject such as a node or a device.
+func (t *diagnoser) advise(see, subject string, a advice.Advice) {
+	t.missing(see, a.Fix, "%s: %s", subject, a.Cause)
+}

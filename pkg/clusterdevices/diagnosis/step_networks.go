@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package diagnosis
+
+import (
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+	"github.com/cilium/networkdriver/pkg/problem/advice"
+)
+
+// checkNetworks reports the networks that an agent would refuse.
+func (t *diagnoser) checkNetworks() {
+	if !t.networksRead {
+		return
+	}
+	for _, state := range t.Networks {
+		n := t.networks[state.Name]
+		switch {
+		case n == nil:
+			t.missing(seeCreating, "create the network, or correct its name and recreate the pod",
+				"network %s: there is no %s of this name", advice.Name(state.Name), v2alpha1.NetworkKind)
+		case t.namespace != nil && !netpolicy.Selects(n, t.namespace.Labels):
+			t.missing(seeCreating, t.admitNamespace(n.Name), "network %s: claims of namespace %s may not join it%s",
+				n.Name, t.pod.Namespace, t.selectorOf(n.Name))
+		case meta.IsStatusConditionFalse(n.Status.Conditions, v2alpha1.ConditionReady):
+			t.missing(seeCreating, "correct the network"+t.editNetwork(n.Name), "network %s: claims cannot join it: %q",
+				n.Name, meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionReady).Message)
+		}
+	}
+}
+
+// selectorOf adds what the agent keeps from tenants, for a caller who may read the network.
+func (t *diagnoser) selectorOf(network string) string {
+	n := t.networks[network]
+	if n == nil {
+		return ""
+	}
+	return " (it requires " + metav1.FormatLabelSelector(n.Spec.NamespaceSelector.AsLabelSelector()) + ")"
+}
+
+// conflictOf adds what the agent keeps from tenants, for a caller who may read the network.
+func (t *diagnoser) conflictOf(network string) string {
+	n := t.networks[network]
+	if n == nil || !meta.IsStatusConditionTrue(n.Status.Conditions, v2alpha1.ConditionNetworkConflicting) {
+		return ""
+	}
+	return " (" + meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionNetworkConflicting).Message + ")"
+}

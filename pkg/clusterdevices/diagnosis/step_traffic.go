@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package diagnosis
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
+	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
+	"github.com/cilium/networkdriver/pkg/problem"
+	"github.com/cilium/networkdriver/pkg/problem/advice"
+)
+
+const conditionHealthy = "Healthy"
+
+func deviceSubject(d *inventory.Device) string {
+	if d.Use.Interface != "" {
+		return "interface " + advice.Name(d.Use.Interface) + " on " + d.Node
+	}
+	return "the device of pool " + d.Pool + " on " + d.Node
+}
+
+// checkTraffic reports what the agent knows against a device that is in the pod.
+func (t *diagnoser) checkTraffic() {
+	hasCause := len(t.Missing) > 0
+	for _, d := range t.devices {
+		for _, p := range d.Problems {
+			// The conditions of a device outside the pod repeat why it is not there.
+			if p.Kind == "condition" && (isReady(d) || !hasCause) {
+				t.reportCondition(d, p)
+			}
+		}
+	}
+}
+
+func (t *diagnoser) reportCondition(d *inventory.Device, p inventory.Problem) {
+	see, fix := seeHealth, readAgentLog
+	switch p.Name {
+	case netpolicy.ConditionPolicyEnforced:
+		see, fix = seePolicy, "read the policies' events: kubectl describe multi-networkpolicies -n "+t.pod.Namespace
+	case "UniqueAddresses":
+		see = seeDuplicate
+	case conditionHealthy:
+		fix = "recreate the pod to get another device"
+		if i := slices.IndexFunc(d.Problems, func(p inventory.Problem) bool { return p.Kind == "taint" }); i >= 0 {
+			fix = supply.ExplainTaint(d.Problems[i].Name, cmp.Or(d.PF, d.HostInterface)).Fix
+		} else if problem.Parse(p.Message).Fix != "" { // Another port of a bridge would have the same problem.
+			fix = removeCause
+		}
+	}
+	t.advise(see, deviceSubject(d)+" reports "+p.Value, advice.Quote(p.Message, fix, t.commandsForNIC(d)...))
+}
+
+// checkRisks reports what does not stop the pod, but is unlikely to be what its author wants.
+func (t *diagnoser) checkRisks() {
+	hasCause := len(t.Missing) > 0
+	t.checkMultusAnnotation()
+	t.checkEditedAddresses()
+	gate := corev1.PodReadinessGate{ConditionType: multus.NetworkStatusGate}
+	if t.pod.Status.Phase == corev1.PodRunning && slices.Contains(t.pod.Spec.ReadinessGates, gate) &&
+		t.podCondition(gate.ConditionType).Status != corev1.ConditionTrue {
+		t.missing(seeMultus, checkOperator, "the pod is not Ready until the operator has written its network-status")
+	}
+	// These last as the pod does.
+	for _, reason := range []string{
+		"NotBridgeable", "AddressNotKept", "RouteNotOffered", "NoHostAddress", "NUMAMisaligned",
+	} {
+		if e := t.latest(reason); e.Message != "" {
+			p := problem.Parse(e.Message)
+			t.advise("", "an event reports "+reason,
+				advice.QuoteParts(p.Cause, p.Fix, "correct the claim, and recreate the pod"))
+		}
+	}
+	for state, d := range t.devices {
+		if len(state.Containers) == 0 {
+			t.missing(seeNever, "list it under resources.claims of the containers that need the device",
+				"claim %s: no container lists it, so containers can start without the device", state.PodClaim)
+		}
+		t.checkForeignParameters(state)
+		if t.checkAgent() || hasCause && !isReady(d) { // The rest may be why the device is not in the pod.
+			continue
+		}
+		if slices.ContainsFunc(d.Problems, func(p inventory.Problem) bool { return p.Kind == "slice" }) {
+			t.missing(seeNoDevices, "check the agent, and the pool in: kubectl describe ndnc "+d.Node,
+				"%s: the node no longer publishes its device", deviceSubject(d))
+		}
+		if t.Node != nil && meta.IsStatusConditionFalse(t.Node.Conditions, v2alpha1.ConditionContainerGate) {
+			message := meta.FindStatusCondition(t.Node.Conditions, v2alpha1.ConditionContainerGate).Message
+			t.advise(seeGate, "node "+d.Node, advice.Split(message, "restart the agent's pod, which installs the hook"))
+		}
+	}
+}
+
+// checkForeignParameters looks for parameters for a driver that has no device in the claim.
+func (t *diagnoser) checkForeignParameters(state *ClaimState) {
+	if slices.ContainsFunc(state.Requests, func(r Request) bool { return strings.Contains(r.Name, "/") }) {
+		return // They may be for an alternative that the scheduler did not choose.
+	}
+	for _, p := range state.Parameters {
+		isReported := slices.ContainsFunc(t.Missing, func(f Finding) bool { return strings.Contains(f.What, p.Driver) })
+		if p.Source == sourceClaim && !isReported &&
+			!slices.ContainsFunc(state.Devices, func(d inventory.Device) bool { return d.Driver == p.Driver }) {
+			t.missing("", "correct the driver's name in "+t.source(state)+", and recreate the pod",
+				"%s: its parameters for the driver %q are ignored, because it has no device of that driver",
+				t.subject(state), p.Driver)
+		}
+	}
+}

@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package inventory
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
+	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+)
+
+// reasonBondDegraded marks a failed member whose bond still works.
+const reasonBondDegraded = "BondDegraded"
+
+// readUses returns how claims use the given drivers' devices, in one namespace or, if namespace is empty, in all.
+func readUses(ctx context.Context, read *reader.Reader, namespace string, drivers []string) (map[Key]*Use, error) {
+	uses := map[Key]*Use{}
+	err := read.Claims(ctx, namespace, func(claim *resourceapi.ResourceClaim) {
+		for k, use := range UsesOf(claim) {
+			if slices.Contains(drivers, k.Driver) {
+				uses[k] = use
+			}
+		}
+	})
+	return uses, err
+}
+
+// UsesOf returns the devices that a claim holds. It skips results with admin access, which only monitor a device.
+func UsesOf(claim *resourceapi.ResourceClaim) map[Key]*Use {
+	if claim.Status.Allocation == nil {
+		return nil
+	}
+	uses := make(map[Key]*Use, len(claim.Status.Allocation.Devices.Results))
+	for _, r := range claim.Status.Allocation.Devices.Results {
+		if r.AdminAccess != nil && *r.AdminAccess {
+			continue
+		}
+		share := string(ptr.Deref(r.ShareID, ""))
+		use := &Use{Namespace: intern(claim.Namespace), Claim: claim.Name, Request: intern(r.Request),
+			state: StateAllocated}
+		var holder string
+		for i := range claim.Status.Devices {
+			if s := &claim.Status.Devices[i]; s.Driver == r.Driver && s.Pool == r.Pool && s.Device == r.Device && ptr.Deref(s.ShareID, "") == share {
+				holder = use.read(s)
+			}
+		}
+		for _, consumer := range claim.Status.ReservedFor {
+			switch {
+			case consumer.Resource != "pods":
+			case use.Pod == "" && (holder == "" || holder == string(consumer.UID)):
+				use.Pod = consumer.Name
+			default:
+				use.Waiting = append(use.Waiting, consumer.Name)
+			}
+		}
+		uses[Key{intern(r.Driver), intern(r.Pool), r.Device, share}] = use
+	}
+	return uses
+}
+
+// read copies the device's entry in the claim status into u. It returns the UID of the pod that the device was prepared
+// for, if known.
+func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
+	if n := s.NetworkData; n != nil {
+		u.Interface, u.MAC, u.Addresses = n.InterfaceName, n.HardwareAddress, n.IPs
+	}
+	for _, c := range s.Conditions {
+		if c.Type == conditionReady {
+			u.state, u.Message = intern(c.Reason), intern(c.Message)
+			u.ready, u.since = c.Status == metav1.ConditionTrue, c.LastTransitionTime
+		}
+		if c.Type == claimdevices.ConditionLearnedAddresses {
+			u.Learned = prefixesIn(c.Message)
+		}
+		if c.Status == metav1.ConditionTrue && c.Reason != reasonBondDegraded || c.Type == conditionReady && slices.Contains(transientReasons, c.Reason) {
+			continue
+		}
+		if c.Reason == netpolicy.ReasonBypassable {
+			continue // The network has chosen to admit such pods, and the device works.
+		}
+		u.problems = append(u.problems, Problem{
+			Kind: "condition", Name: c.Type, Value: c.Reason, Effect: string(c.Status), Message: c.Message, Since: c.LastTransitionTime,
+		})
+	}
+	if u.state == claimdevices.ReasonNotPrepared {
+		u.state = StateAllocated
+	}
+	r := claimdevices.ReadRecord(s)
+	c := &r.Config
+	u.Network, u.Settings, u.vf, u.VLAN = intern(c.Network), settingsOf(c), c.PFShare.VF, int(c.VLAN)
+	if c.Joined != nil {
+		u.VLAN = int(c.Joined.VLAN)
+	}
+	return string(r.PodUID)
+}
+
+// prefixesIn returns the words of a message that are prefixes. Whoever may write a claim's status chooses the message.
+func prefixesIn(message string) (prefixes []string) {
+	for word := range strings.FieldsSeq(message) {
+		if prefix, err := netip.ParsePrefix(word); err == nil {
+			prefixes = append(prefixes, prefix.String())
+		}
+	}
+	return prefixes
+}
+
+// AllAddresses returns a device's addresses for display, followed by the learned ones with a mark.
+func AllAddresses(given, learned []string) []string {
+	all := slices.Clone(given)
+	for _, a := range learned {
+		all = append(all, a+"(SLAAC)")
+	}
+	return all
+}
+
+// settingsOf returns the value for [Use.Settings].
+func settingsOf(c *claimdevices.Config) (settings []string) {
+	for _, s := range []struct{ name, value, unset string }{
+		{"mac", string(c.MAC), ""}, {"mtu", strconv.Itoa(int(c.MTU)), "0"}, {"bond", string(c.Bond), ""},
+		{"routes", string(c.Routes), ""}, {"rdma", strconv.FormatBool(c.RDMA), "false"},
+		{"interfaceSysctlIPv4", string(c.InterfaceSysctlIPv4), ""}, {"interfaceSysctlIPv6", string(c.InterfaceSysctlIPv6), ""},
+	} {
+		if s.value != s.unset {
+			settings = append(settings, s.name+"="+s.value)
+		}
+	}
+	return settings
+}
+
+// Readiness returns the status of a device's condition Ready, and the time of its last change.
+func Readiness(u *Use) (ready bool, since *metav1.Time) { return u.ready, &u.since }
+
+// IsPrepared reports whether the device's node has prepared it.
+func IsPrepared(u *Use) bool { return u.state != StateAllocated }

@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package outdated finds the settings in which a pod differs from its network. A prepared device keeps the settings
+// that it was prepared with, and its record in the claim's status has them.
+package outdated
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
+	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+)
+
+type networkSpec = v2alpha1.CiliumNetworkDriverNetworkSpec
+
+// Device is a device in the allocation of a claim.
+type Device struct {
+	Claim *resourceapi.ResourceClaim
+	// Driver, Pool, Name and Share are as in the allocation. Share is empty for a device that is not shared.
+	Driver, Pool, Name, Share string
+	// IsVirtualMachine is true if the device's pod is known to run a virtual machine.
+	IsVirtualMachine bool
+}
+
+// Differences returns a sentence for each setting in which a prepared device differs from its network.
+func Differences(d Device, network *v2alpha1.CiliumNetworkDriverNetwork, known Cluster) (found []string) {
+	r, request := d.read()
+	if r.Joined == nil || r.BondMember > 0 {
+		return nil
+	}
+	if !admits(network, d.Claim.Namespace, known) {
+		found = append(found, "the network's namespaceSelector no longer admits its namespace, so "+NoReboot)
+	}
+	node, pool, _ := strings.Cut(d.Pool, "/")
+	spec, ifName := &network.Spec, ""
+	if allowed := spec.AllowedPools(); len(allowed) > 0 && !slices.Contains(allowed, pool) {
+		return append(found, fmt.Sprintf("its device is of the pool %s, which the network's pools or rails no longer list, so %s",
+			pool, NoReboot))
+	}
+	for _, rail := range spec.Rails {
+		if rail.Pool == pool {
+			spec, ifName = network.Spec.OnRail(rail), rail.IfName()
+		}
+	}
+	if r.Joined.VLAN != spec.Vlan {
+		found = append(found, fmt.Sprintf("it is %s, but the network is now %s", inVLAN(r.Joined.VLAN), inVLAN(spec.Vlan)))
+	}
+	had, now := r.settings(), settingsOf(spec)
+	d.ignoreWhatIsNotApplied(r, had, now)
+	if r.PodIfName == "" && r.Driver == "" && r.Bond == nil && !isNamedAfter(r.Joined.RailIfName, ifName) {
+		had.RailIfName, now.RailIfName = r.Joined.RailIfName, ifName
+	}
+	had.DeviceClass, now.DeviceClass = d.classSettings(request, network)
+	addresses := addressing{r, &network.Spec, spec, func() labels.Set { return known.OfNode(node) }}
+	return slices.Concat(found, compare(had, now), addresses.differences(), ClassRefusal(d, known),
+		d.refusals(r, request, spec, known), addresses.refusals(func() string { return d.rule(known) }))
+}
+
+// isNamedAfter reports whether an interface has the rail's name, which a claim's further devices get with a number.
+func isNamedAfter(ifName, rail string) bool {
+	return ifName == rail || strings.TrimRight(ifName, "0123456789") == rail+"-"
+}
+
+func admits(network *v2alpha1.CiliumNetworkDriverNetwork, namespace string, known Cluster) bool {
+	if s := network.Spec.NamespaceSelector; s != nil && len(s.MatchLabels)+len(s.MatchExpressions) == 0 {
+		return true
+	}
+	set := known.OfNamespace(namespace)
+	return set == nil || netpolicy.Selects(network, set)
+}
+
+func inVLAN(id int32) string {
+	if id == 0 {
+		return "untagged"
+	}
+	return fmt.Sprint("in VLAN ", id)
+}
+
+// read returns the device's record and its request. The record is zero if the device is not prepared.
+func (d Device) read() (prepared record, request string) {
+	for _, s := range d.Claim.Status.Devices {
+		if s.Driver == d.Driver && s.Pool == d.Pool && s.Device == d.Name && ptr.Deref(s.ShareID, "") == d.Share &&
+			!slices.ContainsFunc(s.Conditions, isNotPrepared) {
+			prepared = record(claimdevices.ReadRecord(&s).Config)
+		}
+	}
+	for _, r := range d.Claim.Status.Allocation.Devices.Results {
+		if r.Driver == d.Driver && r.Pool == d.Pool && r.Device == d.Name && string(ptr.Deref(r.ShareID, "")) == d.Share {
+			request = r.Request
+		}
+	}
+	return prepared, request
+}
+
+func isNotPrepared(c metav1.Condition) bool { return c.Reason == claimdevices.ReasonNotPrepared }
+
+// compare returns a sentence for each field that differs.
+func compare(had, now *settings) (found []string) {
+	before, after := flatten(had), flatten(now)
+	all := maps.Clone(before)
+	maps.Copy(all, after)
+	for _, field := range slices.Sorted(maps.Keys(all)) {
+		if before[field] != after[field] {
+			found = append(found, fmt.Sprintf("its %s is %s, but the network's is now %s",
+				field, cmp.Or(before[field], "unset"), cmp.Or(after[field], "unset")))
+		}
+	}
+	return found
+}
+
+// flatten returns the values of the settings by their paths.
+func flatten(s *settings) map[string]string {
+	var tree any
+	text, _ := json.Marshal(s) // The settings have only plain values.
+	_ = json.Unmarshal(text, &tree)
+	values := map[string]string{}
+	var walk func(path string, value any)
+	walk = func(path string, value any) {
+		fields, isObject := value.(map[string]any)
+		for name, child := range fields {
+			walk(strings.TrimPrefix(path+"."+name, "."), child)
+		}
+		if !isObject {
+			text, _ := json.Marshal(value)
+			values[path] = strings.ReplaceAll(string(text), `"`, "")
+		}
+	}
+	walk("", tree)
+	return values
+}

@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package outdated
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/dynamic-resource-allocation/resourceclaim"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/classchange"
+)
+
+// The agent prepares each claim again after a reboot. This file predicts the edits for which it then refuses one.
+
+// NoReboot ends or begins the sentence about such an edit.
+const NoReboot = "it will not survive a reboot of its node"
+
+func because(format string, args ...any) string {
+	return NoReboot + ", because " + fmt.Sprintf(format, args...)
+}
+
+// ClassRefusal returns a sentence if the device's class has changed in a way that its pool does not tolerate.
+func ClassRefusal(d Device, known Cluster) []string {
+	_, request := d.read()
+	name, allocated := d.className(request), d.parameters(resourceapi.AllocationConfigSourceClass, request)
+	if len(allocated) == 0 {
+		return nil
+	}
+	class, wasRead := known.Class(name)
+	if !wasRead || classchange.Refused(v2alpha1.ClaimsNone, d.Driver, allocated, class) == nil {
+		return nil // This spares a request for the node's pools.
+	}
+	switch rule := d.rule(known); {
+	case rule == "" || classchange.Refused(rule, d.Driver, allocated, class) == nil:
+		return nil
+	case class == nil:
+		return []string{because("its device class %s has been deleted", name)}
+	}
+	return []string{because("its device class %s has changed a parameter that claims may not set", name)}
+}
+
+// rule returns the claims field of the device's pool, or "" if it is unknown.
+func (d Device) rule(known Cluster) string {
+	node, pool, _ := strings.Cut(d.Pool, "/")
+	return known.PoolRules(node)[pool]
+}
+
+func (d Device) className(request string) string {
+	for _, r := range d.Claim.Spec.Devices.Requests {
+		if r.Name == request && r.Exactly != nil {
+			return r.Exactly.DeviceClassName
+		}
+		for _, sub := range r.FirstAvailable {
+			if r.Name+"/"+sub.Name == request {
+				return sub.DeviceClassName
+			}
+		}
+	}
+	return ""
+}
+
+// parameters returns what the allocation has for the request from one source.
+func (d Device) parameters(source resourceapi.AllocationConfigSource, request string) (found [][]byte) {
+	for _, c := range d.Claim.Status.Allocation.Devices.Config {
+		if c.Source == source && c.Opaque != nil && c.Opaque.Driver == d.Driver && (len(c.Requests) == 0 ||
+			slices.Contains(c.Requests, request) ||
+			slices.Contains(c.Requests, resourceclaim.BaseRequestRef(request))) {
+			found = append(found, c.Opaque.Parameters.Raw)
+		}
+	}
+	return found
+}
+
+// refusals returns a sentence for each of the pod's own choices that the network no longer allows.
+func (d Device) refusals(r record, request string, spec *networkSpec, known Cluster) (found []string) {
+	var byClaim struct{ MAC string }
+	decodeAll(d.parameters(resourceapi.AllocationConfigSourceClaim, request), &byClaim)
+	if byClaim.MAC+r.Annotated.MAC != "" && !spec.AllowChosenMAC && d.rule(known) == v2alpha1.ClaimsNetworkOnly {
+		found = append(found, because("the network's allowChosenMAC no longer lets it choose its MAC address"))
+	}
+	isStrict := func(p *v2alpha1.PolicyEnforcement) bool { return p != nil && p.Mode == v2alpha1.PolicyStrict }
+	switch {
+	case !isStrict(spec.Policy) || isStrict(r.Joined.Policy):
+	case r.Driver != "" || r.RDMA:
+		found = append(found, because("a Strict policy refuses VFIO and RDMA"))
+	default:
+		found = append(found, NoReboot+
+			" if a container is privileged or has NET_RAW or NET_ADMIN, which a Strict policy refuses")
+	}
+	if r.Driver != "" && spec.DHCP != nil {
+		found = append(found, because("a VF with %s cannot get a lease", r.Driver))
+	}
+	isShared := d.Share != "" && r.PFShare.VF == ""
+	var none v2alpha1.NetworkTuning
+	gainsTuning := spec.Interface != nil && spec.Interface.NetworkTuning != none && r.Joined.Link.Tuning == none
+	if gainsTuning && (isShared || r.Driver != "") {
+		found = append(found, because("its device cannot be tuned"))
+	}
+	return found
+}
+
+// refusals returns a sentence for each reason why the device would get no address. rule is [Device.rule].
+func (a addressing) refusals(rule func() string) (found []string) {
+	if len(a.own.Subnets) > 0 &&
+		!slices.ContainsFunc(a.own.Subnets, func(s v2alpha1.NetworkSubnet) bool { return a.selectsNode(&s, true) }) {
+		return []string{because("no subnet selects that node")}
+	}
+	for _, text := range a.Addresses {
+		addr, err := netip.ParseAddr(text)
+		_, notInline := netip.ParsePrefix(text)
+		if err == nil && !a.canAssign(addr, rule) || notInline == nil && (len(a.own.Subnets) > 0 || a.own.DHCP != nil) {
+			found = append(found, because("the network can no longer give it its fixed address %s", text))
+		}
+	}
+	return found
+}
+
+func (a addressing) canAssign(addr netip.Addr, rule func() string) bool {
+	local := v2alpha1.CiliumNetworkDriverNetwork{Spec: *a.own}
+	local.Spec.Subnets = slices.DeleteFunc(slices.Clone(a.own.Subnets),
+		func(s v2alpha1.NetworkSubnet) bool { return !a.selectsNode(&s, true) })
+	return local.Spec.ManagedAddresses().Contains(addr) ||
+		local.SpareAddresses(nil, nil).Contains(addr) && slices.Contains([]string{"", v2alpha1.ClaimsAny}, rule())
+}

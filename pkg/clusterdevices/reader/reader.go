@@ -1,0 +1,205 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package reader lists the objects that kubectl ndev displays. It passes them to a function page by page, so that a
+// large cluster needs little memory. An object that the function retains keeps its page in memory.
+package reader
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/runtime"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/pager"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/client"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/ownership"
+	"github.com/cilium/networkdriver/pkg/problem/advice"
+	"github.com/cilium/networkdriver/pkg/version"
+)
+
+// pageSize is the number of objects per list request. A ResourceSlice with 64 devices is about 50 kB.
+const pageSize = 100
+
+// ViewerRole is the chart's ClusterRole for the users of kubectl ndev.
+const ViewerRole = "cilium-network-driver-viewer"
+
+// Reader reads from the API server. In its methods, an empty name, namespace, node or driver means all.
+type Reader struct {
+	Kube       kubernetes.Interface
+	custom     rest.Interface
+	parameters runtime.ParameterCodec
+}
+
+// Connect returns a reader that identifies itself as userAgent. It does not modify config.
+func Connect(config *rest.Config, userAgent string) (*Reader, error) {
+	config = rest.CopyConfig(config)
+	config.UserAgent = userAgent + "/" + version.Version
+	// Disable client-side rate limiting: pages are requested sequentially, and the API server throttles if needed.
+	config.QPS = -1
+	custom, parameters, err := client.NewCustom(config)
+	if err != nil {
+		return nil, err
+	}
+	config.ContentType = runtime.ContentTypeProtobuf
+	config.AcceptContentTypes = runtime.ContentTypeProtobuf + "," + runtime.ContentTypeJSON
+	kube, err := kubernetes.NewForConfig(config)
+	if err != nil {
+		return nil, err
+	}
+	return &Reader{Kube: kube, custom: custom, parameters: parameters}, nil
+}
+
+// each visits the objects that have the fields which are not empty in where. It has at most two pages in memory.
+func each[L runtime.Object, T any](ctx context.Context, what string, where fields.Set,
+	list func(context.Context, metav1.ListOptions) (L, error), visit func(*T),
+) error {
+	for field, value := range where {
+		if value == "" {
+			delete(where, field)
+		}
+	}
+	pages := pager.New(func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) { return list(ctx, o) })
+	pages.PageSize, pages.PageBufferSize = pageSize, 1
+	options := metav1.ListOptions{FieldSelector: where.AsSelector().String()}
+	err := pages.EachListItem(ctx, options, func(object runtime.Object) error {
+		item, ok := any(object).(*T)
+		if !ok {
+			return fmt.Errorf("unexpected object type %T", object)
+		}
+		advice.Confine(item)
+		visit(item)
+		return nil
+	})
+	return Explain("list "+what, err)
+}
+
+func (r *Reader) customList(resource string, empty runtime.Object) pager.ListPageFunc {
+	return func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
+		list := empty.DeepCopyObject()
+		return list, r.custom.Get().Resource(resource).VersionedParams(&options, r.parameters).Do(ctx).Into(list)
+	}
+}
+
+func named(name string) fields.Set { return fields.Set{metav1.ObjectNameField: name} }
+
+// NodeConfigs visits the config of a node. A generated config has the [ownership.Tool] of its ClusterConfig.
+func (r *Reader) NodeConfigs(ctx context.Context, node string, visit func(*v2alpha1.CiliumNetworkDriverNodeConfig),
+) error {
+	list := r.customList(v2alpha1.NodeConfigResource, &v2alpha1.CiliumNetworkDriverNodeConfigList{})
+	sources := sync.OnceValue(func() map[string]metav1.Object {
+		all := map[string]metav1.Object{}
+		// Only the wording of advice depends on them, and a tenant may be unable to read them.
+		_ = r.ClusterConfigs(ctx, func(c *v2alpha1.CiliumNetworkDriverClusterConfig) { all[c.Name] = c })
+		return all
+	})
+	return each(ctx, "NodeConfigs", named(node), list, func(c *v2alpha1.CiliumNetworkDriverNodeConfig) {
+		if name := c.Annotations[v2alpha1.AnnotationClusterConfig]; name != "" && sources()[name] != nil {
+			ownership.NoteSource(&c.ObjectMeta, sources()[name])
+		}
+		visit(c)
+	})
+}
+
+// ClusterConfigs visits the ClusterConfigs.
+func (r *Reader) ClusterConfigs(ctx context.Context, visit func(*v2alpha1.CiliumNetworkDriverClusterConfig)) error {
+	list := r.customList(v2alpha1.ClusterConfigResource, &v2alpha1.CiliumNetworkDriverClusterConfigList{})
+	return each(ctx, "ClusterConfigs", nil, list, visit)
+}
+
+// Networks visits the networks.
+func (r *Reader) Networks(ctx context.Context, visit func(*v2alpha1.CiliumNetworkDriverNetwork)) error {
+	list := r.customList(v2alpha1.NetworkResource, &v2alpha1.CiliumNetworkDriverNetworkList{})
+	return each(ctx, "Networks", nil, list, visit)
+}
+
+// Addresses visits the addresses of a node.
+func (r *Reader) Addresses(ctx context.Context, node string, visit func(*v2alpha1.CiliumNetworkDriverAddress)) error {
+	list := r.customList(v2alpha1.AddressResource, &v2alpha1.CiliumNetworkDriverAddressList{})
+	return each(ctx, "Addresses", fields.Set{"spec.node": node}, list, visit)
+}
+
+// Slices visits a driver's ResourceSlices on a node.
+func (r *Reader) Slices(ctx context.Context, driver, node string, visit func(*resourceapi.ResourceSlice)) error {
+	where := fields.Set{resourceapi.ResourceSliceSelectorDriver: driver, resourceapi.ResourceSliceSelectorNodeName: node}
+	return each(ctx, "ResourceSlices", where, r.Kube.ResourceV1().ResourceSlices().List, visit)
+}
+
+// Namespaces visits the namespaces.
+func (r *Reader) Namespaces(ctx context.Context, visit func(*corev1.Namespace)) error {
+	return each(ctx, "Namespaces", nil, r.Kube.CoreV1().Namespaces().List, visit)
+}
+
+// Claims visits the claims of a namespace.
+func (r *Reader) Claims(ctx context.Context, namespace string, visit func(*resourceapi.ResourceClaim)) error {
+	return each(ctx, "ResourceClaims", nil, r.Kube.ResourceV1().ResourceClaims(namespace).List, visit)
+}
+
+// Templates visits the claim templates of a namespace.
+func (r *Reader) Templates(ctx context.Context, namespace string, visit func(*resourceapi.ResourceClaimTemplate),
+) error {
+	return each(ctx, "ResourceClaimTemplates", nil, r.Kube.ResourceV1().ResourceClaimTemplates(namespace).List, visit)
+}
+
+// Classes returns the DeviceClasses, sorted by name.
+func (r *Reader) Classes(ctx context.Context) (classes []*resourceapi.DeviceClass, err error) {
+	err = each(ctx, "DeviceClasses", nil, r.Kube.ResourceV1().DeviceClasses().List,
+		func(class *resourceapi.DeviceClass) { classes = append(classes, class) })
+	return classes, err
+}
+
+// TaintRules returns the DeviceTaintRules, or none if Kubernetes does not serve them.
+func (r *Reader) TaintRules(ctx context.Context) (rules []resourceapi.DeviceTaintRule, err error) {
+	err = each(ctx, "DeviceTaintRules", nil, r.Kube.ResourceV1().DeviceTaintRules().List,
+		func(rule *resourceapi.DeviceTaintRule) { rules = append(rules, *rule) })
+	if isAbsent(err) {
+		return nil, nil
+	}
+	return rules, err
+}
+
+// Nodes visits the Node with that name.
+func (r *Reader) Nodes(ctx context.Context, name string, visit func(*corev1.Node)) error {
+	return each(ctx, "Nodes", named(name), r.Kube.CoreV1().Nodes().List, visit)
+}
+
+// Pods visits the pods of a namespace. [ViewerRole] does not permit that.
+func (r *Reader) Pods(ctx context.Context, namespace string, visit func(*corev1.Pod)) error {
+	return each(ctx, "Pods", nil, r.Kube.CoreV1().Pods(namespace).List, visit)
+}
+
+// Events visits the events of an object. It selects them by UID, because an earlier object may have had the same name.
+func (r *Reader) Events(ctx context.Context, namespace string, uid kubetypes.UID, visit func(*corev1.Event)) error {
+	where := fields.Set{"involvedObject.uid": string(uid)}
+	return each(ctx, "Events", where, r.Kube.CoreV1().Events(namespace).List, visit)
+}
+
+// Explain wraps an API error with the operation that failed and, if known, the fix.
+func Explain(attempt string, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case apierrors.IsForbidden(err), apierrors.IsUnauthorized(err):
+		return fmt.Errorf("%s: %w; you need the ClusterRole %s", attempt, err, ViewerRole)
+	case apierrors.IsResourceExpired(err):
+		return fmt.Errorf("%s: the list expired before all pages were read; try again: %w", attempt, err)
+	case isAbsent(err):
+		return fmt.Errorf("%s: the cluster does not have this resource; check that the network driver is installed: %w",
+			attempt, err)
+	}
+	return fmt.Errorf("%s: %w", attempt, err)
+}
+
+// isAbsent reports whether a list failed because the API server does not serve the resource.
+func isAbsent(err error) bool { return apierrors.IsNotFound(err) || meta.IsNoMatchError(err) }

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package supply
+
+import (
+	"context"
+	"slices"
+
+	"github.com/google/cel-go/common/types"
+	"github.com/google/cel-go/common/types/ref"
+	"github.com/google/cel-go/common/types/traits"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/dynamic-resource-allocation/cel"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
+)
+
+// This file evaluates selectors for devices that no node publishes, such as those of an empty pool.
+
+// sketch has the attributes of a device that follow from a config.
+type sketch map[string]string
+
+func sketchOf(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig) sketch {
+	s := sketch{}
+	for name, value := range pool.Attributes {
+		s[name] = string(value)
+	}
+	s["pool"] = pool.PoolName
+	return s
+}
+
+// partial is a CEL map whose other keys are unknown. Unlike an absent key, an unknown one is an error even for has()
+// and orValue().
+type partial struct{ traits.Mapper }
+
+func (p partial) Find(key ref.Val) (ref.Val, bool) {
+	if value, found := p.Mapper.Find(key); found {
+		return value, true
+	}
+	return types.NewErr("only the node knows %v", key), true
+}
+
+func (p partial) Contains(key ref.Val) ref.Val {
+	if value, _ := p.Find(key); types.IsError(value) {
+		return value
+	}
+	return types.True
+}
+
+// mayMatch reports whether the selector can match a device of this driver. An error means that it can: the result
+// depends on what the sketch lacks, or the expression is too new for this program.
+func (s Selector) mayMatch(device sketch) bool {
+	return slices.ContainsFunc(s.drivers, func(driver string) bool {
+		attributes := partial{types.NewStringStringMap(types.DefaultTypeAdapter, device)}
+		domains := partial{types.NewStringInterfaceMap(types.DefaultTypeAdapter, map[string]any{driver: attributes})}
+		variables := map[string]any{"device": map[string]any{"driver": driver, "attributes": domains}}
+		return !slices.ContainsFunc(s.expressions, func(e cel.CompilationResult) bool {
+			if e.Error != nil {
+				return false
+			}
+			result, _, _ := e.Program.Eval(variables)
+			return result == types.False
+		})
+	})
+}
+
+// IsForOtherDriver reports whether the selector can match no device of this driver.
+func (s Selector) IsForOtherDriver() bool { return !s.mayMatch(sketch{}) }
+
+// MayUse reports whether the selector can match a device of the pool.
+func (s Selector) MayUse(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
+	device := sketchOf(pool)
+	if pool.Filter == nil || len(pool.Filter.DeviceManagers) == 0 {
+		return s.mayMatch(device)
+	}
+	// The NIC stays unknown, because the filter can have an alternative name of it.
+	return slices.ContainsFunc(pool.Filter.DeviceManagers, func(manager string) bool {
+		device["deviceManager"] = manager
+		return s.mayMatch(device)
+	})
+}
+
+// unused is the name of no pool and no interface.
+const unused = "/"
+
+// AsksFor reports whether the selector may use the pool only because of its name.
+func (s Selector) AsksFor(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
+	renamed := pool
+	renamed.PoolName = unused
+	return s.MayUse(pool) && !s.MayUse(renamed)
+}
+
+// asksForNIC is [Selector.AsksFor] for a port.
+func (s Selector) asksForNIC(port poolfilter.Port) bool {
+	name, value := port.Attribute()
+	return port.NIC != "" && s.mayMatch(sketch{"deviceManager": port.Manager, name: value}) &&
+		!s.mayMatch(sketch{"deviceManager": port.Manager, name: unused})
+}
+
+// Needs reports whether the selector depends on a pool, which has published these slices.
+func (s Selector) Needs(ctx context.Context, pool v2alpha1.CiliumNetworkDriverDevicePoolConfig,
+	published []*resourceapi.ResourceSlice,
+) bool {
+	isTooNew := func(e cel.CompilationResult) bool { return e.Error != nil }
+	if len(published) == 0 || slices.ContainsFunc(s.expressions, isTooNew) {
+		return s.MayUse(pool)
+	}
+	return s.AsksFor(pool) || slices.ContainsFunc(published, func(slice *resourceapi.ResourceSlice) bool {
+		return slices.ContainsFunc(slice.Spec.Devices, func(d resourceapi.Device) bool {
+			matches, _ := s.Matches(ctx, slice, &d)
+			return matches
+		})
+	})
+}

@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package claimdevices reads what the agents report about devices in the status of ResourceClaims.
+//
+// It must not import the agent's packages, which build only on Linux.
+package claimdevices
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+)
+
+// ReasonNotPrepared is the reason of the condition Ready for a device that its pod had, and that is not prepared now.
+const ReasonNotPrepared = "NotPrepared"
+
+// ConditionLearnedAddresses is present, and true, while an interface has addresses from SLAAC. Its message lists them,
+// separated by spaces. They are not in networkData.ips, because a pod or a router can choose them.
+const ConditionLearnedAddresses = "LearnedAddresses"
+
+// Reasons of the condition Healthy for what has changed inside the pod.
+const (
+	ReasonInterfaceDown = "InterfaceDown"
+	ReasonAddressLost   = "AddressLost"
+	ReasonRouteLost     = "RouteLost"
+)
+
+// Device is a prepared device.
+type Device struct {
+	// Pod is the pod that the device is prepared for.
+	Pod kubetypes.UID
+	// Request is the claim's request that the device satisfies.
+	Request string
+	// Network is the network that the device has joined, if any.
+	Network string
+	// Interface is the name of the interface in the pod. A device with a userspace driver has none.
+	Interface  string
+	MAC        string
+	PCIAddress string
+	// Bond names the device's bond, if any. BondMember is the device's number in that bond.
+	Bond       string
+	BondMember int
+	// Addresses are the device's unicast addresses, except link-local ones.
+	Addresses []netip.Addr
+	// Userspace is true if the device has a userspace driver.
+	Userspace bool
+	// Attached is true while the pod has the device.
+	Attached bool
+	// Healthy is false while a health condition stops the device from passing traffic. The members of a bond count as
+	// healthy while at least one member is healthy.
+	Healthy bool
+	// Policy is how the network enforced policy when the device was prepared, or nil.
+	Policy *v2alpha1.PolicyEnforcement
+	// PolicyProblem is the condition PolicyEnforced if that is false, and otherwise zero.
+	PolicyProblem metav1.Condition
+}
+
+// Of returns the claim's devices that have an agent's record and are still allocated.
+func Of(claim *resourceapi.ResourceClaim) []Device {
+	var devices []Device
+	for _, status := range claim.Status.Devices {
+		if request, record := requestOf(claim, status), ReadRecord(&status); request != "" && record.PodUID != "" {
+			devices = append(devices, newDevice(request, record, status))
+		}
+	}
+	for i, d := range devices {
+		devices[i].Healthy = d.Healthy || d.Bond != "" && slices.ContainsFunc(devices, func(member Device) bool {
+			return member.Bond == d.Bond && member.Attached && member.Healthy
+		})
+	}
+	return devices
+}
+
+func newDevice(request string, record Record, status resourceapi.AllocatedDeviceStatus) Device {
+	joined := ptr.Deref(record.Config.Joined, Network{})
+	config, link := record.Config, ptr.Deref(status.NetworkData, resourceapi.NetworkDeviceData{})
+	d := Device{
+		Pod: record.PodUID, Request: request, Network: config.Network, PCIAddress: record.Device.PCIAddr,
+		Interface: link.InterfaceName, MAC: link.HardwareAddress, BondMember: config.BondMember,
+		Userspace: config.Driver != "",
+		Addresses: addresses(joined.Addresses, link.IPs),
+		Policy:    joined.Policy,
+		Attached:  meta.IsStatusConditionTrue(status.Conditions, "Ready"),
+		Healthy:   passesTraffic(meta.FindStatusCondition(status.Conditions, "Healthy")),
+	}
+	if meta.IsStatusConditionFalse(status.Conditions, netpolicy.ConditionPolicyEnforced) {
+		d.PolicyProblem = *meta.FindStatusCondition(status.Conditions, netpolicy.ConditionPolicyEnforced)
+	}
+	if config.Bond != nil {
+		d.Bond = cmp.Or(config.PodIfName, "bond0")
+		d.Interface = fmt.Sprintf("%s_%d", d.Bond, d.BondMember)
+	}
+	return d
+}
+
+func requestOf(claim *resourceapi.ResourceClaim, status resourceapi.AllocatedDeviceStatus) string {
+	if claim.Status.Allocation == nil {
+		return ""
+	}
+	for _, result := range claim.Status.Allocation.Devices.Results {
+		if result.Driver == status.Driver && result.Pool == status.Pool && result.Device == status.Device &&
+			string(ptr.Deref(result.ShareID, "")) == ptr.Deref(status.ShareID, "") {
+			return result.Request
+		}
+	}
+	return ""
+}
+
+// addresses returns the allocated addresses. It uses the interface's own addresses only for a family that has no
+// allocated address, because a pod with NET_ADMIN can add any address to its interface.
+func addresses(allocated []netip.Prefix, onInterface []string) []netip.Addr {
+	var found []netip.Addr
+	for _, prefix := range allocated {
+		found = append(found, prefix.Addr())
+	}
+	for _, text := range onInterface {
+		prefix, err := netip.ParsePrefix(text)
+		sameFamily := func(p netip.Prefix) bool { return p.Addr().Is4() == prefix.Addr().Is4() }
+		if err == nil && prefix.Addr().IsGlobalUnicast() && !slices.ContainsFunc(allocated, sameFamily) {
+			found = append(found, prefix.Addr())
+		}
+	}
+	return found
+}
+
+// passesTraffic interprets the condition Healthy, whose reason is the most severe health condition. A pod that has
+// removed an address or a route may still serve, in its other IP family or from a userspace stack. A guess
+// must not empty a Service.
+func passesTraffic(healthy *metav1.Condition) bool {
+	return healthy == nil || healthy.Status != metav1.ConditionFalse ||
+		slices.Contains([]string{"SlowLink", "MTUChanged", "VLANMaybeFiltered", ReasonAddressLost, ReasonRouteLost},
+			healthy.Reason)
+}

@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package serving
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
+)
+
+// Node has all verdicts of a NodeConfig. It is small enough to keep for each node, and is not changed.
+type Node struct {
+	Config Verdict
+	Pools  map[string]Verdict
+	// VLANs has the pools on whose parents some VLANs have a problem.
+	VLANs map[string]*VLANProblems
+	// WithoutRDMA has the pools that refuse claims for RDMA.
+	WithoutRDMA map[string]Verdict
+	// VFPools are the pools that publish each of their VFs, but could publish PFs.
+	VFPools []string
+	// Driver is the name of the node's driver.
+	Driver string
+}
+
+// Of judges a NodeConfig.
+func Of(config *nodeConfig) Node {
+	n := Node{
+		Config: Config(config), Pools: make(map[string]Verdict, len(config.Spec.Pools)),
+		Driver: cmp.Or(config.Spec.DriverName, v2alpha1.DefaultDriverName),
+	}
+	for _, pool := range config.Spec.Pools {
+		n.Pools[pool.PoolName] = Pool(config, pool)
+		if problems := VLANsOf(config, Draws(pool)); problems != nil {
+			if n.VLANs == nil {
+				n.VLANs = map[string]*VLANProblems{}
+			}
+			n.VLANs[pool.PoolName] = problems
+		}
+		if v := RDMA(config, pool.PoolName); v.State != Serves {
+			if n.WithoutRDMA == nil {
+				n.WithoutRDMA = map[string]Verdict{}
+			}
+			n.WithoutRDMA[pool.PoolName] = v
+		}
+		if publishesVFs(config, pool) {
+			n.VFPools = append(n.VFPools, pool.PoolName)
+		}
+	}
+	return n
+}
+
+func publishesVFs(config *nodeConfig, pool poolConfig) bool {
+	status, managers := PoolStatus(config, pool.PoolName), config.Spec.DeviceManagerConfigs
+	return pool.Publish != v2alpha1.PublishPFs && pool.Mode != v2alpha1.ModeAllocateOnly &&
+		managers != nil && managers.SRIOV != nil && mayHaveVFs(pool) && int(status.Devices) > max(1, len(status.PFs))
+}
+
+func mayHaveVFs(pool poolConfig) bool {
+	return poolfilter.Port{Manager: devicekind.SRIOV}.In(pool.Filter) != poolfilter.Excludes
+}
+
+// Network calls [Network] for the node's pools, and takes into account what happens to the network's VLAN and
+// RDMA on each.
+func (n Node) Network(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (pool string, v Verdict) {
+	needsRDMA := spec.DeviceClass != nil && spec.DeviceClass.RDMA
+	if n.VLANs == nil && !needsRDMA {
+		return Network(spec, n.Pools)
+	}
+	pools := maps.Clone(n.Pools)
+	if needsRDMA {
+		for name, refusal := range n.WithoutRDMA {
+			pools[name] = cmp.Or(pools[name], refusal)
+		}
+	}
+	for name, problems := range n.VLANs {
+		vlan := spec.Vlan
+		for _, segment := range spec.Segments() {
+			if slices.Contains(segment.Pools, name) {
+				vlan = segment.Vlan
+			}
+		}
+		pools[name] = cmp.Or(pools[name], problems.Judge(vlan))
+	}
+	return Network(spec, pools)
+}
+
+// Network judges a network by the verdicts of a node's pools. One pool must serve, or with rails, all of them. It
+// returns the pool that decides, or "" if the node has none of the network's pools and so does not count.
+func Network(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, pools map[string]Verdict) (pool string, v Verdict) {
+	names, hasRails := spec.AllowedPools(), len(spec.Rails) > 0
+	if len(names) == 0 {
+		names = slices.Sorted(maps.Keys(pools))
+	}
+	missing := ""
+	for _, name := range names {
+		next, found := pools[name]
+		switch {
+		case !found:
+			missing = cmp.Or(missing, name)
+		case pool == "", hasRails && next.State > v.State, !hasRails && next.State < v.State:
+			pool, v = name, next
+		}
+	}
+	if hasRails && pool != "" && missing != "" && v.State != Gone {
+		return missing, Verdict{State: Failed, Cause: NoRail, Subject: "the node lacks the pool " + missing + " of a rail"}
+	}
+	return pool, v
+}

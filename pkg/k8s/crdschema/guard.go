@@ -1,0 +1,212 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package crdschema
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cilium/hive/cell"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/client-go/rest"
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/k8s/client"
+)
+
+// recoveryDelay gives all API servers time to load a repaired CRD, which they do only after they have stored it.
+const recoveryDelay = 2 * time.Second
+
+// State is the result of the check.
+type State struct {
+	// Known is false until the API server has answered. During a later outage, the last result stays.
+	Known bool
+	// Problem states what is wrong and how to repair it. It is empty if the CRDs are usable.
+	Problem string
+
+	outdated string
+	// absent is a pointer, because State is part of the released API and must stay comparable.
+	absent *[]absentField
+	// repairs counts how often the CRDs have gained fields. Objects that were read before a repair lack those fields.
+	repairs int
+}
+
+// Outdated names the usable CRDs that lack fields of this release, and how to repair them. It may be empty.
+func Outdated(s State) string { return s.outdated }
+
+func (s State) absentFields() []absentField { return ptr.Deref(s.absent, nil) }
+
+// isRepairOf reports whether the CRDs have fields that they lacked in an earlier state.
+func (s State) isRepairOf(earlier State) bool {
+	isPresent := func(f absentField) bool { return !slices.Contains(s.absentFields(), f) }
+	return earlier.Problem != "" || slices.ContainsFunc(earlier.absentFields(), isPresent)
+}
+
+// Guard follows the driver's CRDs with one watch, and keeps other components from using them while they are not
+// usable. The zero Guard is ready to use.
+type Guard struct {
+	state watchable.Value[State]
+}
+
+// State returns the current result, and a channel that is closed when the result changes.
+func (g *Guard) State() (State, <-chan struct{}) { return g.state.Get() }
+
+// Lacks reports whether the cluster's CRD lacks one of the newer fields.
+func (g *Guard) Lacks(kind, path string) bool {
+	state, _ := g.State()
+	return slices.ContainsFunc(state.absentFields(), func(f absentField) bool { return f.kind == kind && f.path == path })
+}
+
+// Run follows the CRDs until ctx is canceled.
+func (g *Guard) Run(ctx context.Context, health cell.Health, log *slog.Logger, config *rest.Config) error {
+	api, err := newListWatcher(config)
+	if err != nil {
+		return err
+	}
+	return g.follow(ctx, health, log, api)
+}
+
+func (g *Guard) follow(ctx context.Context, health cell.Health, log *slog.Logger, api client.ListWatcher) error {
+	types, err := kinds()
+	if err != nil {
+		return err
+	}
+	seen := &store{types: types, results: map[string]result{}}
+	list := func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
+		found, err := api.List(ctx, options)
+		// A restarting API server briefly refuses everything, so a refusal does not replace an earlier result.
+		if state, _ := g.State(); apierrors.IsForbidden(err) && !state.Known {
+			seen.state.Set(State{Known: true, Problem: "cannot check the CRDs; apply this release's RBAC rules: " + err.Error()})
+		}
+		return found, err
+	}
+	var publishing sync.WaitGroup
+	defer publishing.Wait()
+	publishing.Go(panics.Guard(func() { g.publish(ctx, log, &seen.state) }))
+	return client.Reflector{
+		Logger: log, What: "the driver's CRDs", Resource: Resource.GroupResource(), Selector: fields.Everything(),
+		ListWatcher: client.ListWatcher{List: list, Watch: api.Watch}, Store: seen,
+	}.Run(ctx, health)
+}
+
+// publish passes on a problem at once, and a repair after the recovery delay.
+func (g *Guard) publish(ctx context.Context, log *slog.Logger, seen *watchable.Value[State]) {
+	for ctx.Err() == nil {
+		next, changed := seen.Get()
+		current, _ := g.State()
+		next.repairs = current.repairs
+		var recovered <-chan time.Time
+		switch {
+		case next.Known == current.Known && next.Problem == current.Problem &&
+			slices.Equal(next.absentFields(), current.absentFields()):
+		case next.Problem == "" && next.isRepairOf(current):
+			recovered = time.After(recoveryDelay)
+		default:
+			g.set(log, next)
+		}
+		select {
+		case <-recovered:
+			log.Info("The driver's CRDs were repaired")
+			next.repairs++
+			g.set(log, next)
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (g *Guard) set(log *slog.Logger, state State) {
+	switch {
+	case state.Problem != "":
+		log.Error("The driver's CRDs are not usable; running pods keep their devices", "reason", state.Problem)
+	case state.outdated != "":
+		log.Warn("The driver's CRDs are outdated; the driver keeps serving", "reason", state.outdated)
+	}
+	g.state.Set(state)
+}
+
+// await waits for a state that accept approves.
+func (g *Guard) await(ctx context.Context, accept func(State) bool) (State, error) {
+	for {
+		state, changed := g.State()
+		if accept(state) {
+			return state, nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return state, fmt.Errorf("wait for the driver's CRDs: %w", ctx.Err())
+		}
+	}
+}
+
+// Check waits for the first result, and returns an error unless the CRDs are usable. It makes no request.
+func (g *Guard) Check(ctx context.Context) error {
+	state, err := g.await(ctx, func(s State) bool { return s.Known })
+	if state.Problem != "" {
+		return errors.New(state.Problem)
+	}
+	return err
+}
+
+// WhileUsable calls run each time the CRDs become usable or gain fields. It cancels run's context before that, and when
+// the CRDs are no longer usable. Each call must read its objects again. WhileUsable returns when ctx is canceled, or
+// with the result of a call that returns by itself.
+func (g *Guard) WhileUsable(ctx context.Context, run func(context.Context) error) error {
+	for ctx.Err() == nil {
+		start, err := g.await(ctx, func(s State) bool { return s.Known && s.Problem == "" })
+		if err != nil {
+			break
+		}
+		usable, cancel := context.WithCancel(ctx)
+		go panics.Guard(func() {
+			defer cancel()
+			_, _ = g.await(usable, func(s State) bool { return s.Problem != "" || s.repairs != start.repairs })
+		})()
+		err = run(usable)
+		interrupted := usable.Err() != nil
+		cancel()
+		if !interrupted {
+			return err
+		}
+	}
+	return nil
+}
+
+// Protect is [Guard.LimitWrites], but all requests also fail unless the CRDs are usable.
+func (g *Guard) Protect(config *rest.Config) *rest.Config {
+	config = g.LimitWrites(config)
+	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return protected{g, next} })
+	return config
+}
+
+type protected struct {
+	guard *Guard
+	next  http.RoundTripper
+}
+
+// RoundTrip implements [http.RoundTripper].
+func (p protected) RoundTrip(request *http.Request) (*http.Response, error) {
+	if err := p.guard.Check(request.Context()); err != nil {
+		if request.Body != nil {
+			request.Body.Close()
+		}
+		return nil, err
+	}
+	return p.next.RoundTrip(request)
+}
+
+// WrappedRoundTripper lets client-go close the connections of the next transport.
+func (p protected) WrappedRoundTripper() http.RoundTripper { return p.next }

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package tempns creates temporary network namespaces.
+package tempns
+
+import (
+	"fmt"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel/osthread"
+)
+
+// With calls use with the path of a new network namespace. The kernel deletes the namespace afterwards, or when the
+// program exits. It then returns the links of hardware to the host, and deletes the others.
+func With(use func(netns string) error) error {
+	var ns *netnamespace.Namespace
+	err := osthread.Run(func() (err error) {
+		if err = unix.Unshare(unix.CLONE_NEWNET); err == nil {
+			ns, err = netnamespace.Open("/proc/thread-self/ns/net")
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("create a temporary network namespace: %w", err)
+	}
+	defer ns.Close()
+	return use(fmt.Sprint("/proc/self/fd/", ns.FD))
+}

@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package convert
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/api/v2alpha1/ifsysctl"
+	"github.com/cilium/networkdriver/pkg/problem/advice"
+)
+
+// readChainedPlugin reads a CNI plugin that changes the interface of the main plugin.
+func (a *attachment) readChainedPlugin(f *fields) {
+	plugin := f.text("type")
+	switch f.plugin = strings.TrimPrefix(plugin, "cnv-"); {
+	case f.plugin == "tuning":
+		a.readTuning(f)
+	case plugin == "sbr":
+		a.readSourceRouting(f)
+	case plugin == "vrf":
+		a.link().VRF = &v2alpha1.NetworkVRF{Name: f.text("vrfname"), Table: f.number("table")}
+	case plugin == "rdma" && a.movesHardware():
+		a.parameters.RDMA = true
+	case plugin == "route-override":
+		a.readRouteOverride(f)
+	default:
+		dropPlugin(f, plugin)
+		return
+	}
+	readCapabilities(f.child("capabilities"))
+}
+
+// dropPlugin reports a chained plugin that the driver lacks, with the settings that it had.
+func dropPlugin(f *fields, plugin string) {
+	what := fmt.Sprintf("the driver has no equivalent of the plugin %.64q", plugin)
+	if settings := f.unreadKeys(); len(settings) > 0 {
+		for i := range settings {
+			settings[i] = advice.Word(settings[i])
+		}
+		what += " and its settings " + strings.Join(settings, ", ")
+	}
+	f.ignore(f.keys()...)
+	// These plugins change neither addresses nor routes.
+	if slices.Contains([]string{"bandwidth", "firewall", "portmap", "rdma"}, plugin) {
+		f.dropped("", "%s", what)
+	} else {
+		f.lost("", "%s; if the pods do not depend on it, remove it", what)
+	}
+}
+
+// readCapabilities reads what a pod's annotation may set. Multus passes ips and mac even without a capability.
+func readCapabilities(f *fields) { f.ignore("ips", "mac", "deviceID", "CNIDeviceInfoFile") }
+
+// link returns the spec's interface settings, and creates them if necessary, so that the caller can change them.
+func (a *attachment) link() *v2alpha1.NetworkInterface {
+	a.spec.Interface = cmp.Or(a.spec.Interface, &v2alpha1.NetworkInterface{})
+	return a.spec.Interface
+}
+
+func (a *attachment) readTuning(f *fields) {
+	a.spec.MTU = cmp.Or(f.number("mtu"), a.spec.MTU)
+	a.readMAC(f)
+	a.ignoresMAC = a.hasFixedMAC()
+	if f.number("txQLen") > maxTxQueueLength {
+		f.fail("txQLen", "is more than %d", maxTxQueueLength)
+	}
+	a.cni.TxQueueLength = cmp.Or(f.optionalNumber("txQLen"), a.cni.TxQueueLength)
+	f.ignore("dataDir")
+	isTrusted := a.plugin != pluginSRIOV || a.spec.VF != nil && ptr.Deref(a.spec.VF.Trust, false)
+	if f.flag("promisc") && !isTrusted {
+		f.dropped("promisc", "a PF ignores it for an untrusted VF; set trust")
+	} else if f.flag("promisc") {
+		a.link().Promiscuous = true
+	}
+	if f.flag("allmulti") {
+		a.link().AllMulticast = true
+	}
+	sysctls := f.child("sysctl")
+	for _, key := range sysctls.keys() {
+		a.readSysctl(sysctls, key)
+	}
+}
+
+// interfaceSysctl matches a sysctl of an interface or of "all".
+var interfaceSysctl = regexp.MustCompile(`^net[./](ipv[46])[./]conf[./]([\w-]+)[./](\w+)$`)
+
+func (a *attachment) readSysctl(f *fields, key string) {
+	value, match := f.rawText(key), interfaceSysctl.FindStringSubmatch(key)
+	if match == nil || slices.Contains([]string{"default", "lo", "eth0"}, match[2]) {
+		f.dropped(key, "the driver sets only sysctls in the conf directory of IFNAME; "+
+			"set others in the pod's securityContext.sysctls, or in an init container if they name the interface")
+		return
+	}
+	isIPv4, ifName, name := match[1] == "ipv4", match[2], match[3]
+	allowed := ifsysctl.IPv6()
+	if isIPv4 {
+		allowed = ifsysctl.IPv4()
+	}
+	if err := allowed.Check(map[string]string{name: value}); err != nil {
+		f.dropped(key, "%v", err)
+		return
+	}
+	if ifName == "all" {
+		f.changed(key, "it applies to this network's interface, and to no other")
+	} else if ifName != "IFNAME" {
+		a.source.remarkf("%s: %s is taken as this network's interface", f.path, ifName)
+	}
+	sysctls := &a.link().SysctlIPv6
+	if isIPv4 {
+		sysctls = &a.link().SysctlIPv4
+	}
+	*sysctls = cmp.Or(*sysctls, &v2alpha1.Sysctls{})
+	(**sysctls)[name] = v2alpha1.SysctlValue(value)
+}

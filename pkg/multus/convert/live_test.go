@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package convert
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	resourceapi "k8s.io/api/resource/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
+	"github.com/cilium/networkdriver/pkg/multus/manifest"
+)
+
+func TestDefinitionUsesPublishedClasses(t *testing.T) {
+	var classes []resourceapi.DeviceClass
+	require.NoError(t, yaml.Unmarshal([]byte(strings.ReplaceAll(`
+- metadata: {name: tagged, annotations: {NAD-device: macvlan eth1.10 bridge, NAD-pools: ten}}
+- metadata: {name: no-pools, annotations: {NAD-device: macvlan eth2 bridge}}
+- metadata: {name: dpdk, annotations: {NAD-device: example.com/vf, NAD-pools: "b, a", NAD-mtu: "9000"}}
+  spec:
+    selectors: [{cel: {expression: device.driver == "nics.example.com"}}]
+    config: [{opaque: {driver: nics.example.com, parameters: {driver: vfio-pci}}}]
+`, "NAD", "networkdriver.cilium.io/nad")), &classes))
+	define := func(resource, config string) (*Definition, error) {
+		return NewDefinition(manifest.Object{Content: map[string]any{
+			"metadata": map[string]any{
+				"namespace": "red", "name": "n", "annotations": map[string]any{multus.ResourceNameAnnotation: resource},
+			},
+			"spec": map[string]any{"config": config},
+		}}, classes, Options{})
+	}
+
+	d, err := define("", `{"type": "macvlan", "master": "eth1.10", "ipam": {"type": "dhcp"}}`)
+	require.NoError(t, err)
+	require.Zero(t, d.Network.Vlan, "the published parent adds the tag")
+	require.Equal(t, "tagged", d.Template("n").Spec.Spec.Devices.Requests[0].Exactly.DeviceClassName)
+
+	d, err = define("example.com/vf", `{"type": "sriov", "trust": "on"}`)
+	require.NoError(t, err)
+	require.Empty(t, d.Notes)
+	require.Equal(t, []string{"a", "b"}, d.Network.Pools)
+	require.EqualValues(t, 9000, d.Network.MTU)
+	require.Equal(t, "nics.example.com", d.Template("n").Spec.Spec.Devices.Config[0].Opaque.Driver)
+
+	for config, message := range map[string]string{
+		`{"type": "macvlan", "master": "eth1.20"}`:    "no DeviceClass is published",
+		`{"type": "macvlan", "master": "eth2"}`:       "no DeviceClass is published",
+		`{"type": "sriov", "ipam": {"type": "dhcp"}}`: "vfio-pci",
+		strings.Repeat(" ", maxLiveConfig+1):          "must have at most",
+		"":                                            "spec.config",
+	} {
+		_, err := define("example.com/vf", config)
+		require.ErrorContains(t, err, message)
+	}
+}

@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package convert
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"go4.org/netipx"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
+)
+
+// network groups the attachments that share a network.
+type network struct {
+	name        string
+	attachments []*attachment
+}
+
+// networks returns the networks, and enters their names into the attachments. Attachments with equal subnets and
+// settings share a network, because separate networks would conflict or give out each address twice.
+func (c *converter) networks(attachments []*attachment) []runtime.Object {
+	var all []*network
+	taken, bySpec := names{}, map[string]*network{}
+	for _, a := range attachments {
+		if !a.needsNetwork() {
+			continue
+		}
+		spec, _ := json.Marshal(a.spec) // Marshaling cannot fail for these field types.
+		n := bySpec[string(spec)]
+		if n == nil || len(a.spec.Subnets) == 0 {
+			text := a.name.String()
+			if a.name.Namespace == metav1.NamespaceDefault {
+				text = a.name.Name
+			}
+			n = &network{name: taken.take(text, a.name.String())}
+			all, bySpec[string(spec)] = append(all, n), n
+		} else {
+			a.source.remarkf("changed: it shares the network %s, which has the same subnets and settings", n.name)
+		}
+		n.attachments, a.parameters.Network = append(n.attachments, a), n.name
+	}
+	noteOverlaps(all)
+	noteRouters(all)
+	var objects []runtime.Object
+	for _, n := range all {
+		objects = append(append(objects, n.prefixSets()...), c.networkObject(n))
+	}
+	return objects
+}
+
+func (c *converter) networkObject(n *network) *v2alpha1.CiliumNetworkDriverNetwork {
+	object := blueprint.Network(n.name, n.attachments[0].spec)
+	object.Annotations = n.annotations()
+	object.Spec.Policy, object.Spec.AddressOwner = c.enforcement(n), n.addressOwner()
+	var pools []string
+	var namespaces []v2alpha1.LabelValue
+	anyPool := false
+	for _, a := range n.attachments {
+		namespaces = append(namespaces, v2alpha1.LabelValue(a.name.Namespace))
+		// A pod chooses the members of a bond, and a resource outside the input can have any number of pools.
+		if anyPool = anyPool || a.resource == nil || a.resource.poolCount == 0; !anyPool {
+			pools = append(pools, a.resource.poolNames()...)
+		}
+	}
+	slices.Sort(pools)
+	if pools = slices.Compact(pools); !anyPool && len(pools) <= maxPools {
+		object.Spec.Pools = pools
+	}
+	if !slices.ContainsFunc(n.attachments, c.isGlobal) {
+		object.Spec.NamespaceSelector = blueprint.Namespaces(slices.Compact(namespaces))
+	}
+	return object
+}
+
+// noteOverlaps reports the networks that can allocate the same address in the same VLAN.
+func noteOverlaps(networks []*network) {
+	type span struct {
+		netipx.IPRange
+		vlan    int32
+		network *network
+	}
+	var spans []span
+	for _, n := range networks {
+		spec := &n.attachments[0].spec
+		for i := range spec.Subnets {
+			addresses, _ := spec.Addresses(i) // The spec is valid.
+			for _, r := range addresses.Ranges() {
+				spans = append(spans, span{r, spec.Vlan, n})
+			}
+		}
+	}
+	slices.SortStableFunc(spans, func(a, b span) int {
+		return cmp.Or(cmp.Compare(a.vlan, b.vlan), a.From().Compare(b.From()))
+	})
+	var furthest span
+	for _, s := range spans {
+		if s.vlan == furthest.vlan && s.Overlaps(furthest.IPRange) {
+			s.network.attachments[0].source.notef("changed: its addresses overlap with those of network %s in "+
+				"the same VLAN; on one L2 segment they conflict, so give them equal settings or separate ranges",
+				furthest.network.name)
+		}
+		if s.vlan != furthest.vlan || furthest.To().Less(s.To()) {
+			furthest = s
+		}
+	}
+}
+
+// noteRouters reports a network that can give any of its pods the address of another network's gateway. A subnet with
+// only that address is meant for the gateway's pod.
+func noteRouters(networks []*network) {
+	type segment struct {
+		resource *resource
+		vlan     int32
+	}
+	gateways := map[segment]map[netip.Addr]*network{}
+	gatewaysOf := func(a *attachment) map[netip.Addr]*network {
+		on := segment{a.resource, a.spec.Vlan}
+		if gateways[on] == nil {
+			gateways[on] = map[netip.Addr]*network{}
+		}
+		return gateways[on]
+	}
+	for _, n := range networks {
+		for _, s := range n.attachments[0].subnets {
+			gatewaysOf(n.attachments[0])[s.gateway] = n
+		}
+	}
+	for _, n := range networks {
+		a := n.attachments[0]
+		sorted := slices.SortedFunc(maps.Keys(gatewaysOf(a)), netip.Addr.Compare)
+		for i := range a.spec.Subnets {
+			addresses, _ := a.spec.Addresses(i) // The spec is valid.
+			for _, gateway := range sorted {
+				if addresses.Contains(gateway) && v2alpha1.CountAddresses(addresses) > 1 {
+					a.source.notef("changed: it conflicts with network %s, whose gateway %s is in its range; exclude "+
+						"that address, or make it the whole range if a pod is the gateway", gatewaysOf(a)[gateway].name, gateway)
+				}
+			}
+		}
+	}
+}

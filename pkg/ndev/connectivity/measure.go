@@ -1,0 +1,212 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package connectivity
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/cilium/networkdriver/pkg/ndev/connectivity/probe"
+)
+
+const (
+	// fanOut is the number of ports that each port probes in one step.
+	fanOut = 2
+	// replyWait covers the three attempts of address resolution.
+	replyWait = 5 * time.Second
+)
+
+// prober runs a request in a port's pod.
+type prober interface {
+	probe(ctx context.Context, from *port, request probe.Request) (probe.Response, error)
+}
+
+// check is a probe of a gateway or of another port.
+type check struct {
+	// to is nil for a gateway.
+	from, to *port
+	probe.Target
+	probe.Result
+	done bool
+}
+
+func (c *check) passesFullMTU() bool { return c.Largest >= c.MTU }
+
+// reaches accepts a gateway that answers only ARP or neighbor discovery, as many virtual routers do.
+func (c *check) reaches() bool { return c.Largest > 0 || c.to == nil && c.Resolved }
+
+// group holds the ports of one segment that have routes to each other in one IP family.
+type group struct {
+	ipv6   bool
+	ports  []*port
+	checks []*check
+}
+
+// measure probes in two rounds, with a constant number of probes per port. The first round covers the gateways and a
+// ring of the ports. Failed ports cut that ring, so in the second round, the pieces probe the best piece.
+func measure(ctx context.Context, prober prober, ports []*port, progress io.Writer) ([]*group, error) {
+	if err := send(ctx, prober, usable(ports), nil); err != nil {
+		return nil, err
+	}
+	groups := append(groupsOf(usable(ports), false), groupsOf(usable(ports), true)...)
+	for _, plan := range []func(*group){(*group).planRing, (*group).planRetries} {
+		pending, count := map[*port][]*check{}, 0
+		for _, g := range groups {
+			plan(g)
+			for _, c := range filter(g.checks, func(c *check) bool { return !c.done }) {
+				pending[c.from] = append(pending[c.from], c)
+				count++
+			}
+		}
+		if count == 0 {
+			break
+		}
+		fmt.Fprintf(progress, "Probing %d paths\n", count)
+		senders := filter(ports, func(p *port) bool { return pending[p] != nil })
+		if err := send(ctx, prober, senders, pending); err != nil {
+			return nil, err
+		}
+		for _, g := range groups {
+			g.keep(usable(g.ports))
+		}
+	}
+	return groups, nil
+}
+
+// send reads the link of each port and runs the port's checks.
+func send(ctx context.Context, prober prober, ports []*port, checks map[*port][]*check) error {
+	return forEach(ctx, ports, func(p *port) error {
+		request := probe.Request{Interface: p.podIfName, Wait: replyWait}
+		for _, c := range checks[p] {
+			request.Targets = append(request.Targets, c.Target)
+		}
+		response, err := prober.probe(ctx, p, request)
+		if err != nil {
+			p.err = fmt.Errorf("cannot run the probe in its pod: %w", err)
+			return nil
+		}
+		p.link = response.Link
+		for i, c := range checks[p] {
+			c.Result, c.done = response.Results[i], true
+		}
+		return nil
+	})
+}
+
+func groupsOf(ports []*port, ipv6 bool) (groups []*group) {
+	for _, p := range ports {
+		address := p.link.Address(ipv6)
+		if !address.IsValid() {
+			continue
+		}
+		i := slices.IndexFunc(groups, func(g *group) bool {
+			first := g.ports[0]
+			return first.segment == p.segment && first.link.HasRouteTo(address) && p.link.HasRouteTo(first.link.Address(ipv6))
+		})
+		if i < 0 {
+			i, groups = len(groups), append(groups, &group{ipv6: ipv6})
+		}
+		groups[i].ports = append(groups[i].ports, p)
+	}
+	return groups
+}
+
+// keep removes all other ports and their checks.
+func (g *group) keep(ports []*port) {
+	kept := map[*port]bool{}
+	for _, p := range ports {
+		kept[p] = true
+	}
+	g.ports, g.checks = ports, filter(g.checks, func(c *check) bool { return kept[c.from] && (c.to == nil || kept[c.to]) })
+}
+
+func (g *group) planRing() {
+	for i, p := range g.ports {
+		for _, gateway := range p.gateways(g.ipv6) {
+			g.checks = append(g.checks, &check{from: p, Target: probe.Target{Address: gateway, MTU: p.link.MTU}})
+		}
+		g.planPeers(p, g.ports, i+1)
+	}
+}
+
+func (g *group) planRetries() {
+	for _, islands := range [][]*island{g.islands((*check).reaches), g.islands((*check).passesFullMTU)} {
+		for i := 1; i < len(islands); i++ {
+			for j, p := range islands[i].ports {
+				g.planPeers(p, islands[0].ports, i+j)
+			}
+		}
+	}
+}
+
+// planPeers lets a port probe the next candidates on other nodes, from an index on. Traffic within a node may never
+// reach the switch.
+func (g *group) planPeers(from *port, candidates []*port, start int) {
+	for i, planned := 0, 0; i < len(candidates) && planned < fanOut; i++ {
+		to := candidates[(start+i)%len(candidates)]
+		if address := to.link.Address(g.ipv6); to.Node != from.Node && from.link.HasRouteTo(address) {
+			target := probe.Target{Address: address, MTU: min(from.link.MTU, to.link.MTU)}
+			g.checks = append(g.checks, &check{from: from, to: to, Target: target})
+			planned++
+		}
+	}
+}
+
+// gateways returns the next hops of the pod's routes, and the gateway of its subnet, which no route may use.
+func (p *port) gateways(ipv6 bool) []netip.Addr {
+	gateways := filter(p.link.NextHops, func(a netip.Addr) bool { return a.Is6() == ipv6 })
+	for _, s := range p.segment.Subnets {
+		subnet, _ := netip.ParsePrefix(s.CIDR) // an invalid prefix contains nothing
+		gateway, err := netip.ParseAddr(s.Gateway)
+		if err == nil && subnet.Contains(p.link.Address(ipv6)) && p.link.HasRouteTo(gateway) &&
+			!slices.Contains(gateways, gateway) {
+			gateways = append(gateways, gateway)
+		}
+	}
+	return gateways
+}
+
+// island holds ports that passed checks connect.
+type island struct {
+	ports []*port
+	// gateway is 1 if a port has passed the check of a gateway, and otherwise 0.
+	gateway int
+}
+
+// compareIslands puts the island first that is more likely to be wired correctly.
+func compareIslands(a, b *island) int { return cmp.Or(b.gateway-a.gateway, len(b.ports)-len(a.ports)) }
+
+// islands returns the connected components of the group, the best one first.
+func (g *group) islands(passed func(*check) bool) (islands []*island) {
+	neighbors := map[*port][]*port{}
+	for _, c := range filter(g.checks, passed) {
+		neighbors[c.from], neighbors[c.to] = append(neighbors[c.from], c.to), append(neighbors[c.to], c.from)
+	}
+	of := map[*port]*island{}
+	var visit func(*port, *island)
+	visit = func(p *port, i *island) {
+		if p == nil {
+			i.gateway = 1
+		} else if of[p] == nil {
+			of[p] = i
+			for _, next := range neighbors[p] {
+				visit(next, i)
+			}
+		}
+	}
+	for _, p := range g.ports {
+		if of[p] == nil {
+			islands = append(islands, &island{})
+			visit(p, islands[len(islands)-1])
+		}
+		of[p].ports = append(of[p].ports, p)
+	}
+	slices.SortStableFunc(islands, compareIslands)
+	return islands
+}

@@ -1,0 +1,259 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package connectivity
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/rand"
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/problem/advice"
+)
+
+const (
+	pollInterval = 2 * time.Second
+	// stuckAfter is how long the test waits for further progress once all remaining pods have a warning.
+	stuckAfter     = 45 * time.Second
+	requestTimeout = 30 * time.Second
+	cleanUpTimeout = 5 * time.Minute
+)
+
+// pods manages the probe pods and claims of one test.
+type pods struct {
+	*cluster
+	// run is the value of runLabel, and the prefix of the names.
+	run   string
+	image probeImage
+	// retainsAddresses is true if the network keeps the addresses of deleted pods.
+	retainsAddresses bool
+}
+
+func (c *cluster) newPods(ctx context.Context, network *v2alpha1.CiliumNetworkDriverNetworkSpec) (*pods, error) {
+	image, err := findImage(ctx, c.kube, c.Image)
+	if err != nil {
+		return nil, err
+	}
+	return &pods{
+		cluster: c, run: "ndev-probe-" + rand.String(6), image: image,
+		retainsAddresses: network.AddressReuse != nil && network.AddressReuse.Mode == v2alpha1.AddressReusePodName,
+	}, nil
+}
+
+func (s *pods) own() metav1.ListOptions {
+	return metav1.ListOptions{LabelSelector: runLabel + "=" + s.run}
+}
+
+// test starts the pods, probes from them, and deletes them again.
+func (s *pods) test(ctx context.Context, ports []*port, prober prober) (_ *Report, err error) {
+	wanted := usable(ports)
+	for i, p := range wanted {
+		p.pod = fmt.Sprint(s.run, "-", i)
+	}
+	defer func() {
+		if failure := s.cleanUp(context.WithoutCancel(ctx), wanted); failure != nil {
+			err = errors.Join(err, fmt.Errorf("clean up: %w; run kubectl -n %s delete pods,resourceclaims -l %s",
+				failure, s.Namespace, s.own().LabelSelector))
+		}
+	}()
+	fmt.Fprintf(s.Progress, "Starting %d probe pods in namespace %s\n", len(wanted), s.Namespace)
+	startBy := time.Now().Add(s.Timeout * 2 / 3) // leaves time to probe from the pods that did start
+	if err := forEach(ctx, wanted, func(p *port) error { return s.create(ctx, p) }); err != nil {
+		return nil, err
+	}
+	if err := s.awaitStart(ctx, wanted, startBy); err != nil {
+		return nil, cmp.Or(context.Cause(ctx), err)
+	}
+	groups, err := measure(ctx, prober, ports, s.Progress)
+	if err != nil {
+		return nil, err
+	}
+	return diagnose(s.Network, ports, groups), nil
+}
+
+// create is not interrupted, because a canceled request could still create its object after the clean-up.
+func (s *pods) create(ctx context.Context, p *port) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
+	defer cancel()
+	_, err := s.kube.ResourceV1().ResourceClaims(s.Namespace).Create(ctx, s.claimOf(p), metav1.CreateOptions{})
+	if err == nil {
+		_, err = s.kube.CoreV1().Pods(s.Namespace).Create(ctx, s.podOf(p), metav1.CreateOptions{})
+	}
+	if err != nil {
+		return fmt.Errorf("create the probe pod and its claim for %s: %w", p, err)
+	}
+	return nil
+}
+
+// awaitStart waits for the pods, and takes the ports of those that do not start out of the test.
+func (s *pods) awaitStart(ctx context.Context, ports []*port, deadline time.Time) error {
+	waiting, progressed := ports, time.Now()
+	for len(waiting) > 0 && pause.For(ctx, pollInterval) {
+		interfaces, err := s.runningInterfaces(ctx)
+		if err != nil {
+			return err
+		}
+		for _, p := range waiting {
+			p.podIfName = interfaces[p.pod]
+		}
+		if left := filter(waiting, func(p *port) bool { return p.podIfName == "" }); len(left) < len(waiting) {
+			waiting, progressed = left, time.Now()
+			fmt.Fprintf(s.Progress, "%d of %d probe pods are running\n", len(ports)-len(waiting), len(ports))
+		}
+		late := time.Now().After(deadline)
+		if !late && time.Since(progressed) < stuckAfter {
+			continue
+		}
+		warnings, err := s.warnings(ctx)
+		if err != nil {
+			return err
+		}
+		if late || !slices.ContainsFunc(waiting, func(p *port) bool { return warnings[p.pod] == nil }) {
+			for _, p := range waiting {
+				p.giveUp(warnings[p.pod])
+			}
+			break
+		}
+	}
+	return ctx.Err()
+}
+
+// runningInterfaces returns the device's interface name for each running pod.
+func (s *pods) runningInterfaces(ctx context.Context) (map[string]string, error) {
+	pods, err := s.kube.CoreV1().Pods(s.Namespace).List(ctx, s.own())
+	if err != nil {
+		return nil, fmt.Errorf("list the probe pods: %w", err)
+	}
+	claims, err := s.kube.ResourceV1().ResourceClaims(s.Namespace).List(ctx, s.own())
+	if err != nil {
+		return nil, fmt.Errorf("list the claims of the probe pods: %w", err)
+	}
+	running, interfaces := map[string]bool{}, map[string]string{}
+	for _, pod := range pods.Items {
+		running[pod.Name] = pod.Status.Phase == corev1.PodRunning
+	}
+	for _, claim := range claims.Items {
+		for _, d := range claim.Status.Devices {
+			if running[claim.Name] && d.NetworkData != nil {
+				interfaces[claim.Name] = d.NetworkData.InterfaceName
+			}
+		}
+	}
+	return interfaces, nil
+}
+
+// Reasons of events that show a lack of resources, and not a failure.
+const (
+	failedScheduling = "FailedScheduling"
+	waitsForAddress  = "WaitsForAddress"
+)
+
+// warnings returns for each pod the event that best explains why the pod waits.
+func (s *pods) warnings(ctx context.Context) (map[string]*corev1.Event, error) {
+	events, err := s.kube.CoreV1().Events(s.Namespace).List(ctx,
+		metav1.ListOptions{FieldSelector: "involvedObject.kind=Pod"})
+	if err != nil {
+		return nil, fmt.Errorf("list the events of the probe pods: %w", err)
+	}
+	last := map[string]*corev1.Event{}
+	for _, e := range events.Items { // an object's events are named, and so listed, in the order of their creation
+		switch pod := e.InvolvedObject.Name; {
+		case last[pod] != nil && last[pod].Reason == waitsForAddress: // kubelet's later warning has the same cause
+		case e.Reason == "Scheduled" && last[pod] != nil && last[pod].Reason == failedScheduling:
+			delete(last, pod)
+		case e.Type == corev1.EventTypeWarning || e.Reason == waitsForAddress:
+			last[pod] = &e
+		}
+	}
+	return last, nil
+}
+
+// giveUp records why the port's pod did not start. The event may be nil.
+func (p *port) giveUp(e *corev1.Event) {
+	switch {
+	case e == nil:
+		p.err = errors.New("the probe pod did not start in time; check the node, or raise --timeout")
+	case e.Reason == failedScheduling, e.Reason == waitsForAddress && p.segment.DHCP == nil:
+		p.skip(advice.Name(e.Message))
+	default:
+		p.err = fmt.Errorf("the probe pod did not start: %s", advice.Name(e.Message))
+	}
+}
+
+// cleanUp deletes the pods and claims, and waits until they are gone.
+func (s *pods) cleanUp(ctx context.Context, ports []*port) error {
+	fmt.Fprintln(s.Progress, "Deleting the probe pods")
+	ctx, cancel := context.WithTimeout(ctx, cleanUpTimeout)
+	defer cancel()
+	pods, claims := s.kube.CoreV1().Pods(s.Namespace), s.kube.ResourceV1().ResourceClaims(s.Namespace)
+	failures := make(chan error, len(ports))
+	err := forEach(ctx, ports, func(p *port) error {
+		if err := cmp.Or(
+			ignoreNotFound(pods.Delete(ctx, p.pod, metav1.DeleteOptions{})),
+			ignoreNotFound(claims.Delete(ctx, p.pod, metav1.DeleteOptions{})),
+		); err != nil {
+			failures <- err
+		}
+		return nil // one failure must not leave the other pods running
+	})
+	close(failures)
+	if err := cmp.Or(<-failures, err); err != nil {
+		return err
+	}
+	return wait.PollUntilContextCancel(ctx, pollInterval, true, func(ctx context.Context) (bool, error) {
+		if left, err := claims.List(ctx, s.own()); err != nil || len(left.Items) > 0 {
+			return false, err
+		}
+		// A claim loses its finalizer when its pod has ended, which is before kubelet removes that pod.
+		if left, err := pods.List(ctx, s.own()); err != nil || len(left.Items) > 0 {
+			return false, err
+		}
+		return s.deleteRetainedAddresses(ctx)
+	})
+}
+
+// deleteRetainedAddresses frees the addresses that addressReuse keeps for the probe pods. It returns false while a
+// node has not released one of them.
+func (s *pods) deleteRetainedAddresses(ctx context.Context) (done bool, _ error) {
+	if !s.retainsAddresses {
+		return true, nil
+	}
+	var addresses v2alpha1.CiliumNetworkDriverAddressList
+	if err := s.custom.Get().Resource(v2alpha1.AddressResource).Do(ctx).Into(&addresses); err != nil {
+		return false, fmt.Errorf("list the retained addresses: %w", err)
+	}
+	done = true
+	for _, a := range addresses.Items {
+		switch {
+		case a.Spec.Namespace != s.Namespace || !strings.HasPrefix(a.Spec.Pod.Name, s.run+"-"):
+		case a.Spec.State != v2alpha1.AddressReleased:
+			done = false
+		default:
+			err := s.custom.Delete().Resource(v2alpha1.AddressResource).Name(a.Name).
+				Body(metav1.NewRVDeletionPrecondition(a.ResourceVersion)).Do(ctx).Error()
+			if ignoreNotFound(err) != nil {
+				return false, fmt.Errorf("delete the retained address %s: %w", a.Name, err)
+			}
+		}
+	}
+	return done, nil
+}
+
+func ignoreNotFound(err error) error {
+	if apierrors.IsNotFound(err) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,192 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package connectivity
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
+	"github.com/cilium/networkdriver/pkg/problem/advice"
+)
+
+// readNetwork returns the network's spec, or an error if no probe pod could use the network.
+func (c *cluster) readNetwork(ctx context.Context) (*v2alpha1.CiliumNetworkDriverNetworkSpec, error) {
+	var network v2alpha1.CiliumNetworkDriverNetwork
+	if err := c.custom.Get().Resource(v2alpha1.NetworkResource).Name(c.Network).Do(ctx).Into(&network); err != nil {
+		return nil, fmt.Errorf("get network %s (kubectl get ndnet lists the networks): %w", c.Network, err)
+	}
+	namespace, err := c.kube.CoreV1().Namespaces().Get(ctx, c.Namespace, metav1.GetOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("get the namespace for the probe pods: %w", err)
+	}
+	if err := checkNetwork(&network, namespace); err != nil {
+		return nil, fmt.Errorf("network %s: %w", c.Network, err)
+	}
+	return &network.Spec, nil
+}
+
+func checkNetwork(network *v2alpha1.CiliumNetworkDriverNetwork, namespace *corev1.Namespace) error {
+	spec, ready := &network.Spec, meta.FindStatusCondition(network.Status.Conditions, v2alpha1.ConditionReady)
+	switch selector, err := metav1.LabelSelectorAsSelector(spec.NamespaceSelector.AsLabelSelector()); {
+	case err != nil:
+		return fmt.Errorf("namespaceSelector: %w", err)
+	case !selector.Matches(labels.Set(namespace.Labels)):
+		return fmt.Errorf("namespace %s may not join it; pass --namespace with one that has %s", namespace.Name, selector)
+	case ready != nil && ready.Status == metav1.ConditionFalse:
+		return fmt.Errorf("it is not ready: %s", advice.Safe(ready.Message))
+	case len(spec.Subnets) == 0 && spec.DHCP == nil && !keepsAddresses(spec):
+		return errors.New("it gives pods no address to probe from; test a network with a subnet in the same VLAN")
+	}
+	return nil
+}
+
+// keepsAddresses reports whether the network's pods use the addresses that their NICs had on the host.
+func keepsAddresses(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) bool {
+	return len(spec.Subnets) == 0 && spec.DHCP == nil && spec.PolicyRouting != nil && spec.PolicyRouting.Derive != nil
+}
+
+// findPorts returns the ports of the selected nodes.
+func (c *cluster) findPorts(ctx context.Context, network *v2alpha1.CiliumNetworkDriverNetworkSpec) ([]*port, error) {
+	segments := filter(network.Segments(), func(s *v2alpha1.CiliumNetworkDriverNetworkSpec) bool {
+		return c.Pool == "" || allowsPool(s, c.Pool)
+	})
+	if len(segments) == 0 {
+		return nil, fmt.Errorf("--pool: network %s has no pool %q", c.Network, c.Pool)
+	}
+	nodes, err := c.kube.CoreV1().Nodes().List(ctx, metav1.ListOptions{LabelSelector: c.NodeSelector})
+	if err != nil {
+		return nil, fmt.Errorf("list the nodes: %w", err)
+	}
+	if len(nodes.Items) == 0 {
+		return nil, fmt.Errorf("--selector: no node matches %q", c.NodeSelector)
+	}
+	read, err := reader.Connect(c.config, "kubectl-ndev")
+	if err != nil {
+		return nil, err
+	}
+	devices, err := inventory.List(ctx, read, inventory.Options{Pool: c.Pool, Driver: c.Driver})
+	if err != nil {
+		return nil, err
+	}
+	ports := portsOf(segments, nodes.Items, devices.Items)
+	c.judgeVLANs(ctx, read, usable(ports))
+	return ports, c.chooseClasses(ctx, usable(ports))
+}
+
+// judgeVLANs finds the ports whose VLAN Cilium drops. Those get no pod, unless the agent only guesses.
+func (c *cluster) judgeVLANs(ctx context.Context, read *reader.Reader, ports []*port) {
+	byNode, warned := map[string][]*port{}, map[string][]*port{}
+	for _, p := range ports {
+		byNode[p.Node] = append(byNode[p.Node], p)
+	}
+	// A user who may not read the NodeConfigs still gets the probes' results.
+	_ = read.NodeConfigs(ctx, "", func(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
+		for _, p := range byNode[config.Name] {
+			if p.cilium = serving.VLANsOf(config, p.isOn).Judge(p.segment.Vlan); p.cilium.Warning != "" {
+				warned[p.cilium.Warning] = append(warned[p.cilium.Warning], p)
+			}
+		}
+	})
+	for _, warning := range slices.Sorted(maps.Keys(warned)) {
+		fmt.Fprintln(c.Progress, advice.Safe("Warning: "+namesOf(warned[warning])+": "+warning))
+	}
+}
+
+// isOn reports whether the port's devices are those of a parent. A device is the parent or one of its numbered shares.
+func (p *port) isOn(parent poolfilter.Port) bool {
+	return slices.ContainsFunc(p.candidates, func(d inventory.Device) bool {
+		number, found := strings.CutPrefix(d.Device, parent.ParentDevice())
+		_, err := strconv.ParseUint(strings.TrimPrefix(number, "-"), 10, 32)
+		return found && (number == "" || number[0] == '-' && err == nil)
+	})
+}
+
+func allowsPool(segment *v2alpha1.CiliumNetworkDriverNetworkSpec, pool string) bool {
+	return len(segment.Pools) == 0 || slices.Contains(segment.Pools, pool)
+}
+
+// portsOf returns at least one port for each node and segment.
+func portsOf(
+	segments []*v2alpha1.CiliumNetworkDriverNetworkSpec, nodes []corev1.Node, devices []inventory.Device,
+) (ports []*port) {
+	byNode := map[string][]inventory.Device{}
+	for _, d := range devices {
+		byNode[d.Node] = append(byNode[d.Node], d)
+	}
+	for _, node := range nodes {
+		for _, segment := range segments {
+			byInterface := map[string][]inventory.Device{}
+			for _, d := range byNode[node.Name] {
+				if name := cmp.Or(d.PF, d.HostInterface); name != "" && canJoin(d, segment) {
+					byInterface[name] = append(byInterface[name], d)
+				}
+			}
+			if len(byInterface) == 0 {
+				byInterface[""] = nil
+			}
+			for _, name := range slices.Sorted(maps.Keys(byInterface)) {
+				p := &port{segment: segment}
+				p.Node, p.Interface = node.Name, name
+				p.findCandidates(byInterface[name])
+				if !hasSubnetFor(segment, node.Labels) {
+					p.skip("no subnet selects the node")
+				}
+				ports = append(ports, p)
+			}
+		}
+	}
+	return ports
+}
+
+// canJoin excludes dummy interfaces, which have no cable, and devices that cannot enforce the segment's VLAN.
+func canJoin(d inventory.Device, segment *v2alpha1.CiliumNetworkDriverNetworkSpec) bool {
+	kind := devicekind.Of(d.Manager)
+	return d.Pool != "" && allowsPool(segment, d.Pool) && kind.Name != devicekind.Dummy &&
+		(segment.Vlan == 0 || kind.HasVLANs || !kind.IsBuiltIn())
+}
+
+func hasSubnetFor(segment *v2alpha1.CiliumNetworkDriverNetworkSpec, node labels.Set) bool {
+	selects := func(s v2alpha1.NetworkSubnet) bool { return s.Selects(node) }
+	return len(segment.Subnets) == 0 || slices.ContainsFunc(segment.Subnets, selects)
+}
+
+// findCandidates keeps the free and healthy devices, or records why there is none.
+func (p *port) findCandidates(devices []inventory.Device) {
+	free := filter(devices, func(d inventory.Device) bool { return d.State == inventory.StateFree })
+	healthy := filter(free, func(d inventory.Device) bool {
+		return !slices.ContainsFunc(d.Problems, func(p inventory.Problem) bool { return p.Effect != "None" })
+	})
+	switch {
+	case len(healthy) > 0:
+		p.candidates, p.Pool = healthy, healthy[0].Pool
+	case len(free) > 0:
+		p.Pool = free[0].Pool
+		p.err = fmt.Errorf("no free device is healthy (%s); see kubectl ndev --node %s", free[0].Health(), p.Node)
+	case len(devices) > 0:
+		p.Pool = devices[0].Pool
+		p.skip("no free device")
+	default:
+		if len(p.segment.Pools) == 1 {
+			p.Pool = p.segment.Pools[0]
+		}
+		p.skip("no device for this network")
+	}
+}

@@ -1,0 +1,253 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package networks
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/scheduling"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
+	"github.com/cilium/networkdriver/pkg/problem/advice"
+)
+
+// nodeState is a node that has a pool of a network.
+type nodeState struct {
+	config *v2alpha1.CiliumNetworkDriverNodeConfig
+	pools  []poolState
+	// trouble is set if no subnet selects the node, or the CRDs are not usable.
+	trouble advice.Advice
+}
+
+// poolState adds to the verdict on a pool what its devices show.
+type poolState struct {
+	config  v2alpha1.CiliumNetworkDriverDevicePoolConfig
+	verdict serving.Verdict
+	vlan    int32
+	// nics come from the pool's filter, which may name none.
+	nics []string
+	// published is true if the pool has devices, and selected if the network may use one of them.
+	published, selected bool
+	// workingNIC is the interface of a device with which a pod can start. Without one, trouble may have the cause.
+	workingNIC string
+	trouble    advice.Advice
+}
+
+// readNodes finds each network's nodes, and whether pods can start there.
+func (s *survey) readNodes(ctx context.Context) {
+	var configs []*v2alpha1.CiliumNetworkDriverNodeConfig
+	s.drivers = []string{cmp.Or(s.Driver, v2alpha1.DefaultDriverName)}
+	complete := s.wasRead("the nodes", s.read.NodeConfigs(ctx, "", func(c *v2alpha1.CiliumNetworkDriverNodeConfig) {
+		c.ManagedFields, configs = nil, append(configs, c)
+		insert(&s.drivers, cmp.Or(s.Driver, c.Status.DriverName))
+	}))
+	s.readClasses(ctx)
+	for _, e := range s.networks {
+		e.addNodes(configs)
+	}
+	s.readLabels(ctx)
+	for _, e := range s.networks {
+		for _, n := range e.nodes {
+			n.trouble = cmp.Or(s.outage, n.trouble)
+		}
+	}
+	if !complete || !s.readDevices(ctx) {
+		return
+	}
+	for _, e := range s.networks {
+		e.judgeNodes()
+		if len(e.Nodes) == 0 && e.spec.DeviceClass != nil && !e.blocked {
+			e.Trouble = cmp.Or(supply.UnmetField(e.object, configs...), e.Trouble)
+		}
+	}
+}
+
+func (s *survey) readClasses(ctx context.Context) {
+	var err error
+	s.classes, err = s.read.Classes(ctx)
+	s.wasRead("the device classes", err)
+	for _, class := range s.classes {
+		if e := s.networks[supply.NetworkOfClass(class, s.drivers)]; e != nil {
+			e.selectors = append(e.selectors, supply.NewSelector(s.drivers, class))
+		}
+	}
+}
+
+// anyClass reports whether one of the network's classes passes the test. A network without a class allows any device.
+func (e *entry) anyClass(test func(supply.Selector) bool) bool {
+	return len(e.selectors) == 0 || slices.ContainsFunc(e.selectors, test)
+}
+
+func (e *entry) addNodes(configs []*v2alpha1.CiliumNetworkDriverNodeConfig) {
+	segments := e.spec.Segments()
+	for _, config := range configs {
+		var pools []poolState
+		for _, pool := range config.Spec.Pools {
+			i := slices.IndexFunc(segments, func(s *v2alpha1.CiliumNetworkDriverNetworkSpec) bool {
+				return len(s.Pools) == 0 || slices.Contains(s.Pools, pool.PoolName)
+			})
+			isEmpty := serving.PoolStatus(config, pool.PoolName).Devices == 0 // Otherwise, its devices decide.
+			if i < 0 || pool.Filter == nil || isEmpty && !e.anyClass(func(s supply.Selector) bool { return s.MayUse(pool) }) {
+				continue
+			}
+			p := poolState{
+				config: pool, verdict: serving.Pool(config, pool), vlan: segments[i].Vlan, nics: poolfilter.NICs(pool.Filter),
+			}
+			if !e.anyClass(func(s supply.Selector) bool { return !s.AsksForRDMA }) {
+				p.verdict = cmp.Or(p.verdict, serving.RDMA(config, pool.PoolName))
+			}
+			for _, selector := range e.selectors {
+				p.trouble = cmp.Or(p.trouble, selector.NamedNICTrouble(config))
+			}
+			pools = append(pools, p)
+		}
+		if len(pools) > 0 {
+			e.nodes[config.Name] = &nodeState{config: config, pools: pools}
+			e.driver = cmp.Or(e.driver, config.Status.DriverName)
+		}
+	}
+}
+
+// readLabels finds the nodes that no subnet of a network selects. Most clusters have no such network.
+func (s *survey) readLabels(ctx context.Context) {
+	selective := slices.DeleteFunc(slices.Collect(maps.Values(s.networks)), func(e *entry) bool { return e.hasSubnetFor(nil) })
+	if len(selective) == 0 {
+		return
+	}
+	s.wasRead("the labels of the nodes", s.read.Nodes(ctx, "", func(node *corev1.Node) {
+		for _, e := range selective {
+			if n := e.nodes[node.Name]; n != nil && !e.hasSubnetFor(node.Labels) {
+				n.trouble = advice.Advice{Cause: "no subnet selects the node", Fix: "label the node, or add a subnet"}
+			}
+		}
+	}))
+}
+
+func (e *entry) hasSubnetFor(labels map[string]string) bool {
+	return len(e.spec.Subnets) == 0 ||
+		slices.ContainsFunc(e.spec.Subnets, func(subnet v2alpha1.NetworkSubnet) bool { return subnet.Selects(labels) })
+}
+
+func (s *survey) readDevices(ctx context.Context) (complete bool) {
+	rules, err := s.read.TaintRules(ctx)
+	s.wasRead("the rules that taint devices", err)
+	for _, driver := range s.drivers {
+		err := s.read.Slices(ctx, driver, "", func(slice *resourceapi.ResourceSlice) {
+			scheduling.ApplyTaints(&slice.Spec, rules)
+			node := ptr.Deref(slice.Spec.NodeName, "")
+			pool := strings.TrimPrefix(slice.Spec.Pool.Name, node+"/")
+			for _, e := range s.networks {
+				pools := ptr.Deref(e.nodes[node], nodeState{}).pools
+				if i := slices.IndexFunc(pools, func(p poolState) bool { return p.config.PoolName == pool }); i >= 0 {
+					e.addDevices(ctx, &pools[i], slice)
+				}
+			}
+		})
+		if !s.wasRead("the nodes' devices", err) {
+			return false
+		}
+	}
+	return true
+}
+
+func (e *entry) addDevices(ctx context.Context, p *poolState, slice *resourceapi.ResourceSlice) {
+	for i := range slice.Spec.Devices {
+		d := &slice.Spec.Devices[i]
+		nic := supply.NICOf(d)
+		if p.published = true; nic == p.workingNIC {
+			continue // One VF stands for its PF, which saves most evaluations of the selectors.
+		}
+		if !e.anyClass(func(s supply.Selector) bool { matches, _ := s.Matches(ctx, slice, d); return matches }) {
+			continue
+		}
+		p.selected = true
+		port := poolfilter.Port{Manager: supply.Attribute(d, "deviceManager")}
+		insert(&e.Managers, port.Manager)
+		e.refusesNetRaw = e.refusesNetRaw || port.RefusesNetRaw(&p.config)
+		if len(p.nics) == 1 { // Such a name, as "default" does, can stand for another NIC on each node.
+			insert(&e.NICs, p.nics[0])
+		} else {
+			insert(&e.NICs, nic)
+		}
+		misfit, _ := supply.Misfit(d, p.vlan, &e.spec)
+		taint, _ := supply.TaintTrouble(d, nil)
+		if p.trouble = cmp.Or(misfit, taint); p.trouble.Cause == "" {
+			p.workingNIC = nic
+		}
+	}
+}
+
+// judgeNodes counts the nodes on which pods can start, or could if a device were free.
+func (e *entry) judgeNodes() {
+	e.NodeCount = &NodeCount{}
+	for _, name := range slices.Sorted(maps.Keys(e.nodes)) {
+		n, node := e.nodes[name], Node{Name: name}
+		n.pools = slices.DeleteFunc(n.pools, func(p poolState) bool { return p.published && !p.selected && p.trouble.Cause == "" })
+		if len(n.pools) == 0 {
+			continue // The node has these pools for other networks.
+		}
+		verdicts, troubles := map[string]serving.Verdict{}, map[string]advice.Advice{}
+		var full []bool
+		for _, p := range n.pools {
+			verdicts[p.config.PoolName], troubles[p.config.PoolName] = p.judge(n.config)
+			if node.NIC = cmp.Or(node.NIC, p.workingNIC); p.workingNIC != "" {
+				full = append(full, supply.IsFull(serving.PoolStatus(n.config, p.config.PoolName)))
+			}
+			nics := serving.NICs(n.config, serving.Draws(p.config))
+			if nics.State != serving.Serves && p.workingNIC != "" {
+				node.Pending = cmp.Or(node.Pending, nics.Detail)
+			}
+			if !p.published {
+				insert(&e.Managers, p.config.Filter.DeviceManagers...)
+				insert(&e.NICs, p.nics...)
+			}
+		}
+		pool, verdict := serving.Network(e.withUsableRails(n), verdicts)
+		node.Trouble = cmp.Or(n.trouble, troubles[pool], supply.Advise(n.config, verdict))
+		if node.Warning = verdict.Warning; node.Trouble.Cause == "" {
+			node.IsFull = !slices.Contains(full, false) || len(e.spec.Rails) > 0 && slices.Contains(full, true)
+			if !e.blocked {
+				e.NodeCount.Ready++
+			}
+		}
+		e.Nodes = append(e.Nodes, node)
+	}
+	e.NodeCount.All = len(e.Nodes)
+}
+
+// judge fails a pool whose NodeConfig looks right, but whose devices are missing or do not suit the network.
+func (p poolState) judge(config *v2alpha1.CiliumNetworkDriverNodeConfig) (serving.Verdict, advice.Advice) {
+	hasDevices := p.verdict.State == serving.Serves || p.verdict.Cause == serving.Unhealthy
+	if !hasDevices || p.workingNIC != "" {
+		verdict := cmp.Or(p.verdict, serving.VLANsOf(config, serving.Draws(p.config)).Judge(p.vlan))
+		return verdict, supply.Advise(config, verdict)
+	}
+	return serving.Verdict{State: serving.Failed}, cmp.Or(p.trouble, supply.NoSlices())
+}
+
+// withUsableRails returns the network without the rails that its classes exclude on a node.
+func (e *entry) withUsableRails(n *nodeState) *v2alpha1.CiliumNetworkDriverNetworkSpec {
+	spec := e.spec
+	spec.Rails = slices.DeleteFunc(slices.Clone(spec.Rails), func(rail v2alpha1.NetworkRail) bool {
+		isOfRail := func(p v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
+			return p.PoolName == rail.Pool && p.Filter != nil
+		}
+		if slices.ContainsFunc(n.config.Spec.Pools, isOfRail) {
+			return !slices.ContainsFunc(n.pools, func(p poolState) bool { return isOfRail(p.config) })
+		}
+		missing := v2alpha1.CiliumNetworkDriverDevicePoolConfig{PoolName: rail.Pool}
+		return !e.anyClass(func(s supply.Selector) bool { return s.MayUse(missing) })
+	})
+	return &spec
+}

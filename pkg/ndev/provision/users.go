@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package provision
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
+	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
+)
+
+// usersOf names the pods that are on a network or can still join it. Any tenant can write a claim that names the
+// network, so that alone does not count. network is nil if its object is gone.
+func (c *Cluster) usersOf(ctx context.Context, name string, network *v2alpha1.CiliumNetworkDriverNetwork,
+) (users []string, err error) {
+	waiting := map[string][]string{}
+	err = eachAs(ctx, c, claimKind, "", func(claim *resourceapi.ResourceClaim) {
+		if isPreparedFor(claim, name) {
+			users = append(users, podsOf(claim)...)
+		} else if network != nil && joins(claim, name) {
+			waiting[claim.Namespace] = append(waiting[claim.Namespace], podsOf(claim)...)
+		}
+	})
+	for namespace, pods := range waiting {
+		if c.mayJoin(ctx, namespace, network) {
+			users = append(users, pods...)
+		}
+	}
+	return sorted(users), err
+}
+
+func podsOf(claim *resourceapi.ResourceClaim) (pods []string) {
+	for _, consumer := range claim.Status.ReservedFor {
+		pods = append(pods, fmt.Sprintf("pod %s/%s", claim.Namespace, consumer.Name))
+	}
+	if owner := metav1.GetControllerOf(claim); owner != nil && owner.Kind == "Pod" {
+		pods = append(pods, fmt.Sprintf("pod %s/%s", claim.Namespace, owner.Name))
+	}
+	return pods
+}
+
+func isPreparedFor(claim *resourceapi.ResourceClaim, network string) bool {
+	for _, use := range inventory.UsesOf(claim) {
+		if use.Network == network {
+			return true
+		}
+	}
+	return false
+}
+
+// mayJoin is also true if the caller cannot read the labels that would decide.
+func (c *Cluster) mayJoin(ctx context.Context, namespace string, network *v2alpha1.CiliumNetworkDriverNetwork) bool {
+	if names, all := namespacesOf(&network.Spec); all || names != nil && !slices.Contains(names, namespace) {
+		return all
+	}
+	object, err := c.get(ctx, corev1.SchemeGroupVersion.WithKind("Namespace"), "", namespace)
+	return err != nil || object != nil && netpolicy.Selects(network, object.GetLabels())
+}
+
+// joins reports whether a claim requests the network's class, or has parameters that name the network.
+func joins(claim *resourceapi.ResourceClaim, network string) bool {
+	for _, request := range claim.Spec.Devices.Requests {
+		if request.Exactly != nil && request.Exactly.DeviceClassName == blueprint.ClassName(network) {
+			return true
+		}
+	}
+	var all []resourceapi.DeviceConfiguration
+	for _, config := range claim.Spec.Devices.Config {
+		all = append(all, config.DeviceConfiguration)
+	}
+	if allocation := claim.Status.Allocation; allocation != nil {
+		for _, config := range allocation.Devices.Config { // These include the parameters of classes.
+			all = append(all, config.DeviceConfiguration)
+		}
+	}
+	return slices.ContainsFunc(all, func(config resourceapi.DeviceConfiguration) bool {
+		var p struct{ Network string }
+		return config.Opaque != nil && json.Unmarshal(config.Opaque.Parameters.Raw, &p) == nil && p.Network == network
+	})
+}

@@ -1,0 +1,243 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package reach explains whether network policy lets one pod connect to another. It reads the API server with the
+// caller's permissions, and sends no packet.
+package reach
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
+	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+)
+
+// Verdict is the answer for one end or for both.
+type Verdict string
+
+const (
+	// Allowed means that no policy stops the connection.
+	Allowed Verdict = "allowed"
+	// Denied means that the rules drop the connection.
+	Denied Verdict = "denied"
+	// Unknown means that the answer depends on something that the caller cannot see.
+	Unknown Verdict = "unknown"
+)
+
+// Path is the answer for one pair of addresses.
+type Path struct {
+	Network string `json:"network"`
+	// ToNetwork is set if the destination is on another network than the source.
+	ToNetwork string `json:"toNetwork,omitempty"`
+	From      string `json:"from"`
+	To        string `json:"to"`
+	// FromPod and ToPod are namespace/name, or empty for a host outside the cluster.
+	FromPod string  `json:"fromPod,omitempty"`
+	ToPod   string  `json:"toPod,omitempty"`
+	Verdict Verdict `json:"verdict"`
+	Egress  Side    `json:"egress"`
+	Ingress Side    `json:"ingress"`
+}
+
+// Side is the decision of one end.
+type Side struct {
+	Verdict Verdict `json:"verdict"`
+	Reason  string  `json:"reason"`
+	// Policies allow the connection, or otherwise isolate the pod.
+	Policies []string `json:"policies,omitempty"`
+	// Note is the message of the condition PolicyEnforced, if that is false.
+	Note string `json:"note,omitempty"`
+}
+
+// Explain answers for each network and IP family that both ends have. If they share no network, it answers for all
+// pairs of their addresses. An end is [NAMESPACE/]POD or an address. The port is NUMBER[/PROTOCOL] or NAME[/PROTOCOL].
+func (c Cluster) Explain(ctx context.Context, from, to, port string) ([]Path, error) {
+	sources, sourceErr := c.read(ctx, from, to)
+	targets, targetErr := c.read(ctx, to, from)
+	if err := errors.Join(sourceErr, targetErr); err != nil {
+		return nil, err
+	}
+	meaning, err := c.readNames(ctx, slices.Concat(sources, targets))
+	if err != nil {
+		return nil, err
+	}
+	var within, across [][2]endpoint
+	for _, a := range endpoints(sources, targets) {
+		for _, b := range endpoints(targets, sources) {
+			switch {
+			case a.addr.Is4() != b.addr.Is4():
+			case a.Network == b.Network:
+				within = append(within, [2]endpoint{a, b})
+			default:
+				across = append(across, [2]endpoint{a, b})
+			}
+		}
+	}
+	if len(within) == 0 {
+		within = across
+	}
+	if len(within) == 0 {
+		return nil, fmt.Errorf("%s and %s have no addresses of one IP family on the driver's interfaces", from, to)
+	}
+	var paths []Path
+	for _, pair := range within {
+		service, err := pair[1].parsePort(port)
+		if err != nil {
+			return nil, err
+		}
+		paths = append(paths, meaning.path(pair[0], pair[1], service))
+	}
+	return paths, nil
+}
+
+func (n names) path(a, b endpoint, to service) Path {
+	p := Path{
+		Network: a.Network, From: a.addr.String(), To: b.addr.String(), Verdict: Allowed,
+		FromPod: path.Join(a.namespace, a.name), ToPod: path.Join(b.namespace, b.name),
+		Egress: n.decide(netpolicy.Egress, a, b, to), Ingress: n.decide(netpolicy.Ingress, b, a, to),
+	}
+	if b.Network != a.Network {
+		p.ToNetwork = b.Network
+	}
+	for _, v := range []Verdict{Unknown, Denied} {
+		if p.Egress.Verdict == v || p.Ingress.Verdict == v {
+			p.Verdict = v
+		}
+	}
+	return p
+}
+
+type service struct {
+	protocol corev1.Protocol
+	port     uint16
+}
+
+func (e *end) parsePort(text string) (service, error) {
+	name, written, _ := strings.Cut(text, "/")
+	protocol, err := netpolicy.ParseProtocol(written)
+	if err != nil {
+		return service{}, fmt.Errorf("port: %w; write 80 or 53/UDP", err)
+	}
+	number, err := strconv.ParseUint(name, 10, 16)
+	if err != nil {
+		number = uint64(e.pod.Ports[netpolicy.PortKey(protocol, name)])
+	}
+	if number == 0 {
+		return service{}, fmt.Errorf("port: %q is neither in 1..65535 nor a %s port of the destination", name, protocol)
+	}
+	return service{protocol, uint16(number)}, nil
+}
+
+// endpoint is one address of an end.
+type endpoint struct {
+	*end
+	claimdevices.Device
+	addr netip.Addr
+}
+
+// endpoints returns the addresses of the ends. An outside host counts as present on each network of the other ends.
+func endpoints(ends, others []*end) (all []endpoint) {
+	for _, e := range ends {
+		for _, d := range e.devices {
+			for _, addr := range d.Addresses {
+				all = append(all, endpoint{e, d, addr})
+			}
+		}
+		for _, other := range others {
+			for _, d := range other.devices {
+				if e.outside.IsValid() && !slices.ContainsFunc(all, func(o endpoint) bool { return o.Network == d.Network }) {
+					all = append(all, endpoint{e, claimdevices.Device{Network: d.Network}, e.outside})
+				}
+			}
+		}
+	}
+	return all
+}
+
+func (n names) decide(d netpolicy.Direction, self, peer endpoint, to service) Side {
+	switch {
+	case self.claimsHidden:
+		return Side{Verdict: Unknown, Reason: "you may not read all pods and claims, and the address may belong to a pod"}
+	case self.outside.IsValid():
+		return Side{Verdict: Allowed, Reason: "no pod has the address, so it is taken for a host outside the cluster"}
+	case self.Pod == peer.Pod:
+		return Side{Verdict: Allowed, Reason: "a pod can always reach itself"}
+	case self.Policy == nil:
+		return Side{Verdict: Allowed, Reason: "the network enforced no policy when the pod joined it", Note: self.PolicyProblem.Message}
+	case self.Attached && self.Interface == "":
+		return Side{Verdict: Allowed, Reason: "the device has no kernel interface, so nothing is filtered"}
+	case self.PolicyProblem.Reason == netpolicy.ReasonAddressHeld, self.PolicyProblem.Reason == netpolicy.ReasonBridgeBlocked:
+		return Side{Verdict: Denied, Reason: "the agent blocks the interface", Note: self.PolicyProblem.Message}
+	case self.policiesHidden:
+		return Side{Verdict: Unknown, Reason: "you may not list the MultiNetworkPolicies of namespace " + self.namespace}
+	}
+	side := n.byPolicies(d, self, peer, to)
+	if n.hidden && len(side.Policies) > 0 {
+		side.Reason += ", as far as the pods' claims show which network a policy names"
+	}
+	side.Note = self.PolicyProblem.Message
+	// The agent's rules then differ from what the policies ask for.
+	if reason := self.PolicyProblem.Reason; reason == netpolicy.ReasonRulesOutdated ||
+		reason == netpolicy.ReasonBridgeNotFiltered && side.Verdict == Denied ||
+		reason == netpolicy.ReasonPolicyRefused && side.Verdict == Allowed && len(side.Policies) > 0 {
+		side.Verdict = Unknown
+	}
+	return side
+}
+
+// byPolicies runs the code of the operator and the agent on each policy alone.
+func (n names) byPolicies(d netpolicy.Direction, self, peer endpoint, to service) Side {
+	// Selectors match only on the networks that admit the policy's namespace.
+	mayBeClosed := (n.hidden || self.labelsHidden) && peer.Network != self.Network && peer.namespace != self.namespace
+	members := map[string]netpolicy.Network{}
+	if !peer.outside.IsValid() {
+		pods := map[netip.Addr]netpolicy.Pod{peer.addr: peer.pod}
+		members[peer.Network] = netpolicy.Network{
+			Namespaces: []netpolicy.Namespace{{Name: peer.namespace, Labels: peer.labels, Pods: pods}},
+			Admits: func(string) bool {
+				return mayBeClosed || peer.namespace == self.namespace || netpolicy.Selects(n.networks[peer.Network], self.labels)
+			},
+		}
+	}
+	deciding := map[Verdict][]string{}
+	for _, scope := range netpolicy.NewScope(self.policies, self.Network, n.attachments).Each() {
+		peers, _ := scope.Peers(members) // a refused scope has rules that allow nothing
+		rules, _ := scope.Rules(self.pod, peers)
+		policy, verdict := scope.Policies[0], Denied
+		switch {
+		case !rules[d].Isolated:
+			continue
+		case peer.labelsHidden && policy.ReadsNamespaceLabels(d),
+			mayBeClosed && len(peers) > 0 && rules[d].Allows(peer.addr, to.protocol, to.port):
+			verdict = Unknown
+		case rules[d].Allows(peer.addr, to.protocol, to.port):
+			verdict = Allowed
+		case peer.claimsHidden && policy.SelectsPeers(d):
+			verdict = Unknown
+		}
+		deciding[verdict] = append(deciding[verdict], policy.Namespace+"/"+policy.Name)
+	}
+	hidden := "you may not read the labels of namespace " + peer.namespace
+	if peer.claimsHidden || mayBeClosed && !peer.labelsHidden {
+		hidden = "a selector may match the other end"
+	}
+	for _, side := range []Side{
+		{Verdict: Allowed, Reason: "a rule matches"},
+		{Verdict: Unknown, Reason: hidden},
+		{Verdict: Denied, Reason: "the pod is isolated and no rule matches"},
+	} {
+		if side.Policies = deciding[side.Verdict]; len(side.Policies) > 0 {
+			return side
+		}
+	}
+	return Side{Verdict: Allowed, Reason: "no policy isolates the pod"}
+}

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package consumers
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"k8s.io/client-go/kubernetes/fake"
+
+	"github.com/cilium/networkdriver/pkg/k8s/pods/podaddress"
+	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+func TestAnnotationsAheadOfWatchAndEdited(t *testing.T) {
+	const mac = "02:00:5e:10:00:07"
+	g, pod, warned := newGuard(t, inventorytest.VF(0)), podWith("holder", "shared"), events{}
+	pod.Annotations = map[string]string{podaddress.MACKey("lan"): mac}
+	api := fake.NewClientset(pod)
+	g.Prompt, g.Events = api.CoreV1(), warned
+	annotations := WatchAnnotations(g)
+	require.NoError(t, g.pods.Replace(nil, ""))
+	row, _, _ := g.Allocations.Get(g.DB.ReadTxn(), tables.AllocationsByPod(pod.UID))
+	for range 2 {
+		choices, err := annotations.Read(t.Context(), &tables.DRAAllocation{PodUID: pod.UID})
+		require.NoError(t, err)
+		require.Equal(t, mac, choices["lan"].MAC)
+	}
+	require.Len(t, api.Actions(), 1)
+	_, err := annotations.Read(t.Context(), &tables.DRAAllocation{PodUID: "unknown"})
+	require.ErrorContains(t, err, "is gone")
+
+	row.Config = types.DeviceConfig{Network: "lan", MAC: mac, Annotated: &types.Annotated{MAC: mac}}
+	for value, isEdit := range map[string]bool{"02005E100007": false, "02:00:5e:10:00:08": true, "": true, "x": true} {
+		clear(warned)
+		pod.Annotations[podaddress.MACKey("lan")] = value
+		require.NoError(t, g.pods.Update(pod))
+		require.Equal(t, isEdit, warned[pod.UID] == ReasonAnnotationNotApplied, value)
+	}
+}

@@ -1,0 +1,177 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package consumers
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+// capability ranks the Linux capabilities that let a container do more with a device than use it. A greater value is
+// more dangerous.
+type capability int
+
+const (
+	none capability = iota
+	// netRaw can send frames with any VLAN tag and source address.
+	netRaw
+	// netAdmin can create links on top of the device, which can outlive the pod.
+	netAdmin
+)
+
+// String returns the capability's name in a pool's podCapabilities.
+func (c capability) String() string {
+	return [...]string{v2alpha1.CapabilitiesNone, v2alpha1.CapabilitiesNetRaw, v2alpha1.CapabilitiesNetAdmin}[c]
+}
+
+// container is a container of a pod.
+type container struct {
+	name string
+	has  capability
+	// ephemeral is true for an ephemeral container, and idle for an ephemeral container that is not running.
+	ephemeral, idle bool
+	privileged      bool
+}
+
+func newContainer(pod *corev1.Pod, name string, s *corev1.SecurityContext) container {
+	return container{name: name, has: capabilityOf(pod, s), privileged: s != nil && ptr.Deref(s.Privileged, false)}
+}
+
+func containersOf(pod *corev1.Pod) (all []container) {
+	for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
+		all = append(all, newContainer(pod, c.Name, c.SecurityContext))
+	}
+	for _, c := range pod.Spec.EphemeralContainers {
+		runs := slices.ContainsFunc(pod.Status.EphemeralContainerStatuses, func(s corev1.ContainerStatus) bool {
+			return s.Name == c.Name && s.State.Running != nil
+		})
+		added := newContainer(pod, c.Name, c.SecurityContext)
+		added.ephemeral, added.idle = true, !runs
+		all = append(all, added)
+	}
+	return all
+}
+
+// capabilityOf returns the highest capability that any runtime would give the container. A container that is privileged
+// in the node's user namespace is not a tenant, because it can reach every device anyway.
+func capabilityOf(pod *corev1.Pod, s *corev1.SecurityContext) capability {
+	if s == nil {
+		return netRaw
+	}
+	privileged, lists := ptr.Deref(s.Privileged, false), ptr.Deref(s.Capabilities, corev1.Capabilities{})
+	switch {
+	case privileged && ptr.Deref(pod.Spec.HostUsers, true):
+		return none
+	// Some runtimes accept names with the CAP_ prefix in add, while others ignore them in drop.
+	case privileged, names(lists.Add, "ALL", "CAP_ALL", "NET_ADMIN", "CAP_NET_ADMIN"):
+		return netAdmin
+	case names(lists.Drop, "ALL", "NET_RAW") && !names(lists.Add, "NET_RAW", "CAP_NET_RAW"):
+		return none
+	}
+	return netRaw
+}
+
+// names reports whether the list contains one of the spellings, ignoring case.
+func names(list []corev1.Capability, spellings ...string) bool {
+	return slices.ContainsFunc(list, func(c corev1.Capability) bool { return slices.Contains(spellings, strings.ToUpper(string(c))) })
+}
+
+// allowed returns the highest capability that the device's pod may have, and the reason for that limit, if any.
+func (g *Guard) allowed(row *tables.DRAAllocation) (most capability, why string) {
+	pool := g.Pool(row.Pool)
+	for most := range netAdmin + 1 {
+		if pool.PodCapabilities == most.String() {
+			return most, "its podCapabilities field is " + pool.PodCapabilities
+		}
+	}
+	parent, _ := device.SharingOf(row.PreparedDevice)
+	shared := parent != ""
+	switch {
+	case row.Manager == types.DeviceManagerTypeBridge && pool.Claims != v2alpha1.ClaimsAny:
+		return none, "on a bridge the pod could forge the addresses of other pods"
+	case row.Manager == types.DeviceManagerTypeBridge:
+		return netRaw, "on a bridge the pod could create a loop"
+	case shared && pool.Claims != v2alpha1.ClaimsAny:
+		return none, "on a macvlan or ipvlan parent nothing would confine the pod to its network"
+	case shared:
+		return netRaw, "on a macvlan or ipvlan parent the pod could read the frames of other pods, even after it terminates"
+	case row.Config.AllocateOnly:
+		return netRaw, "the pod could hide a link that outlives it and stays in the CNI plugin's VLAN"
+	}
+	return netAdmin, ""
+}
+
+// check returns an error if the container must not run in the device's pod.
+func (g *Guard) check(c container, row *tables.DRAAllocation) error {
+	most, why := g.allowed(row)
+	if c.has <= most {
+		return nil
+	}
+	name, remedy := "NET_ADMIN", "do without it"
+	if c.has == netRaw {
+		name, remedy = "NET_RAW", "name it in the container's securityContext.capabilities.drop"
+	}
+	return problem.CapabilityRefused.Wrap(
+		problem.Errorf("container %s has %s, which pods with devices of pool %s may not have (%s)", c.name, name, row.Pool, why).
+			Fix("%s, or set the pool's podCapabilities: %s", remedy, c.has))
+}
+
+// Permit returns an error if a container of the pod has a capability that the device's pool does not allow. It asks the
+// API server only if the pool sets a limit and the pod is not known yet. Ephemeral containers that are not running are
+// checked when they start.
+func (g *Guard) Permit(ctx context.Context, row *tables.DRAAllocation) error {
+	if most, _ := g.allowed(row); most == netAdmin {
+		return nil
+	}
+	kept, _ := g.pods.of(row.PodUID)
+	containers := kept.containers
+	if len(containers) == 0 {
+		pod, err := g.ask(ctx, row)
+		if err != nil {
+			return fmt.Errorf("read which capabilities pod %s has, which pool %s limits: %w", row.Pod(), row.Pool, err)
+		}
+		containers = containersOf(pod)
+	}
+	for _, c := range containers {
+		if c.idle {
+			continue
+		}
+		if err := g.check(c, row); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// permitLate checks a container that was added after Permit, or a container whose pod gets the device by reassignment.
+func (g *Guard) permitLate(pod spec, name string, row *tables.DRAAllocation) error {
+	if err := checkStrictPolicy(pod, name, row); err != nil {
+		return err
+	}
+	i := slices.IndexFunc(pod.containers, func(c container) bool { return c.name == name })
+	if i >= 0 {
+		switch c := pod.containers[i]; {
+		case c.ephemeral && c.has == netAdmin && device.IsOnNodeNIC(row.PreparedDevice): // The pool may have changed.
+			return problem.CapabilityRefused.Wrap(problem.Errorf(
+				"container %s has NET_ADMIN, with which it could take the node's addresses through ipvlan", name).
+				Fix("do without it"))
+		case c.ephemeral:
+			return g.check(c, row)
+		}
+	} else if most, _ := g.allowed(row); most < netAdmin || device.IsOnNodeNIC(row.PreparedDevice) {
+		return fmt.Errorf("the agent has not yet read the capabilities of container %s from the API server, and pool %s limits them", name, row.Pool)
+	}
+	return nil
+}

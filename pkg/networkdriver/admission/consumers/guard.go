@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package consumers reads the specs of the node's pods to learn their claims and capabilities. Kubelet does not call
+// Prepare for a claim's second pod. If that pod's containers do not list the claim, or if the runtime has CDI disabled,
+// only the spec shows that the pod uses the claim.
+//
+// [Guard] is therefore also the agent's cache of the node's pods. It provides the host names for DHCP, the labels for
+// network policy, the address annotations, the virtual machines, and the capabilities that decide about a driver
+// rebind.
+package consumers
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/cilium/statedb"
+	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+// Guard blocks containers whose pod lacks devices that its spec requests. It knows no pods until [Guard.Follow] has
+// listed the node's pods.
+type Guard struct {
+	// Driver and Node are the names of the driver and the node.
+	Driver, Node string
+	// Client watches the pods. Prompt is the priority client, which gets a single pod while kubelet waits.
+	Client, Prompt corev1client.PodsGetter
+	DB             *statedb.DB
+	Allocations    statedb.Table[*tables.DRAAllocation]
+	// Owed returns the claims that kubelet considers prepared although they may have no prepared devices.
+	Owed   func() []tables.ClaimRef
+	Events executor.Events
+	// Pool returns a pool's configuration, or the zero value if the pool is not configured.
+	Pool func(name string) v2alpha1.CiliumNetworkDriverDevicePoolConfig
+	// HostNetNS is the host network namespace. It may be nil.
+	HostNetNS os.FileInfo
+
+	pods store
+}
+
+// Admit returns an error if a container with this environment must not start in the sandbox. The pod must not be a
+// static pod. Even with an error, Admit returns the CDI devices that kubelet requested from the runtime. It makes no
+// API call, and a pod without claims costs one map lookup.
+func (g *Guard) Admit(s executor.Sandbox, container string, environment []string) (devices []string, err error) {
+	pod, known := g.pods.of(s.PodUID)
+	if !known {
+		return nil, cmp.Or(g.admitUnknown(s), g.permitDeleted(s, container))
+	}
+	for _, u := range pod.uses {
+		rows := g.rowsOf(s, u.claim)
+		if len(rows) == 0 && slices.ContainsFunc(g.Owed(), func(c tables.ClaimRef) bool { return c.Namespace == s.PodNamespace && c.Name == u.claim }) {
+			return devices, fmt.Errorf("a device of claim %s/%s is not in the sandbox yet", s.PodNamespace, u.claim)
+		}
+		for _, row := range rows {
+			if err := g.permitLate(pod, container, row); err != nil {
+				return devices, err
+			}
+			if !u.wants(row.Request) {
+				continue
+			}
+			if err := executor.CheckInterface(g.Events, podinterface.Containing(row, rows), s); err != nil {
+				return devices, err
+			}
+			if err := pod.launcher.checkStatus(row); err != nil {
+				return devices, err
+			}
+			if !u.lists(container, row.Request) {
+				continue
+			}
+			devices = append(devices, cdi.ID(g.Driver, row.ClaimUID, row.Request))
+			hasFiles := row.Config.Clock != "" || device.InfoOf(row.PreparedDevice).Exposes(row.Config)
+			if hasFiles && len(cdi.MarkersIn(environment)) == 0 {
+				return devices, fmt.Errorf("device %s needs CDI, which is disabled in the container runtime", row.DeviceName)
+			}
+		}
+	}
+	return devices, nil
+}
+
+// Review warns each running pod that lacks a device because another pod has it. It can only warn, because an NRI plugin
+// cannot make the runtime stop a container.
+func (g *Guard) Review(running []executor.Sandbox) {
+	for _, s := range running {
+		pod, _ := g.pods.of(s.PodUID)
+		for _, u := range pod.uses {
+			for _, row := range g.rowsOf(s, u.claim) {
+				if u.wants(row.Request) && row.PodUID != s.PodUID && row.Attachment != nil {
+					g.Events.Warn(s, executor.ReasonRunsWithoutDevice, problem.Failed.Mark(
+						"containers have started while the agent was down, and run without a device: "+executor.InUse(row).Error()))
+				}
+			}
+		}
+	}
+}
+
+// admitUnknown decides whether to admit a pod that kubelet knows but the agent does not know yet. That state lasts a
+// moment, or as long as the agent cannot reach the API server. Host-network pods are admitted, because they get no
+// devices and may be needed to restore connectivity. Pods that ran before, or that got devices from a previous run of
+// the agent, are also admitted. A pod that got its devices from this run has no such exception, because it may list a
+// second claim.
+func (g *Guard) admitUnknown(s executor.Sandbox) error {
+	if s.NetNS == "" || s.Ran {
+		return nil
+	}
+	near := slices.ContainsFunc(g.Owed(), func(c tables.ClaimRef) bool { return c.Namespace == s.PodNamespace })
+	listed := g.pods.listed()
+	for row := range g.Allocations.All(g.DB.ReadTxn()) {
+		if row.PodUID == s.PodUID && !listed {
+			return nil
+		}
+		near = near || row.ClaimNamespace == s.PodNamespace
+	}
+	if near && !g.isHost(s.NetNS) {
+		return errors.New("the agent has not yet read the pod from the API server, and the pod may use another pod's claim")
+	}
+	return nil
+}
+
+// isHost reports whether the path is the host network namespace. CRI-O gives host-network pods such a path.
+func (g *Guard) isHost(netns string) bool {
+	info, err := os.Stat(netns)
+	return err == nil && os.SameFile(info, g.HostNetNS)
+}
+
+// permitDeleted checks a pod that has devices but is no longer in the API server. kubelet may still be starting a
+// container of a force-deleted pod.
+func (g *Guard) permitDeleted(s executor.Sandbox, container string) error {
+	for row := range g.Allocations.List(g.DB.ReadTxn(), tables.AllocationsByPod(s.PodUID)) {
+		if err := g.permitLate(spec{}, container, row); err != nil && g.pods.listed() {
+			return err
+		}
+	}
+	return nil
+}
+
+// rowsOf returns the prepared devices of the named claim in the sandbox's namespace. If the pod has some of these
+// devices, the remaining devices belong to an earlier claim of that name and are left out.
+func (g *Guard) rowsOf(s executor.Sandbox, claim string) []*tables.DRAAllocation {
+	rows := statedb.Collect(g.Allocations.List(g.DB.ReadTxn(), tables.AllocationsByClaimName(s.PodNamespace+"/"+claim)))
+	own := slices.DeleteFunc(slices.Clone(rows), func(row *tables.DRAAllocation) bool { return row.PodUID != s.PodUID })
+	if len(own) > 0 {
+		return own
+	}
+	return rows
+}

@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package consumers
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+)
+
+func TestMayUse(t *testing.T) {
+	g := &Guard{}
+	g.pods.specs = map[kubetypes.UID]spec{"user": {uses: []use{{claim: "c"}}}, "other": {uses: []use{{claim: "d"}}}, "none": {}}
+	for pod, want := range map[kubetypes.UID]bool{"user": true, "other": false, "none": false, "unknown": true} {
+		require.Equal(t, want, g.MayUse(executor.Sandbox{PodUID: pod}, "c"), pod)
+	}
+}

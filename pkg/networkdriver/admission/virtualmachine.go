@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package admission
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	resourceapi "k8s.io/api/resource/v1"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
+	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+// ReasonNotBridgeable is the reason for a virtual machine's pod whose device cannot carry the guest's frames.
+const ReasonNotBridgeable = "NotBridgeable"
+
+// VirtualMachineOf returns the virtual machine that the pod of a device runs, if any.
+type VirtualMachineOf func(context.Context, *tables.DRAAllocation) (kubevirt.VM, error)
+
+// admitVirtualMachine gives a new row's addresses to its pod's virtual machine, if the network asks for that. It warns
+// of what will not work for the guest.
+func (c *Checker) admitVirtualMachine(ctx context.Context, pod resourceapi.ResourceClaimConsumerReference,
+	w *wanted, row *tables.DRAAllocation) error {
+	if c.VirtualMachineOf == nil || w.config.BondMember > 0 || w.config.AllocateOnly {
+		return nil
+	}
+	network := w.config.Joined
+	follows := network != nil && network.ForVirtualMachines
+	vm, err := c.VirtualMachineOf(ctx, row)
+	if err != nil && follows {
+		return fmt.Errorf("network %s: read whether the pod runs a virtual machine: %w", w.config.Network, err)
+	}
+	if !vm.Exists() {
+		return nil
+	}
+	warn := func(reason, message string) {
+		if c.Events != nil {
+			c.Events.WarnClaim(row.ClaimRef(), pod, reason, fmt.Sprintf("request %q: %s", w.request, message))
+		}
+	}
+	if devicekind.Of(w.manager).IsSubinterface {
+		warn(ReasonNotBridgeable, kubevirt.NotBridgeable(w.manager.String()))
+	}
+	if !follows {
+		if risk := migrationRisk(w.config); vm.Target && risk != "" {
+			warn(executor.ReasonAddressNotKept, risk)
+		}
+		return nil
+	}
+	if source := immovableAddresses(network); vm.Target && source != "" {
+		return permanentError{problem.Errorf("network %s: %s cannot follow virtual machine %s to another node",
+			w.config.Network, source, vm.Name).
+			Fix("restart it instead, or use a network without subnets and dhcp, in which the guest runs DHCP itself")}
+	}
+	// KubeVirt names an interface after the VM's network. The position of its claim changes when another is unplugged.
+	name := w.config.PodIfName
+	if w.config.Numbered != nil {
+		name = w.config.LinkName()
+	}
+	owned := *network
+	owned.Reservation, owned.VirtualMachine = nil, &types.VirtualMachine{
+		AddressVirtualMachine: v2alpha1.AddressVirtualMachine{
+			Name: vm.Name, UID: string(vm.UID), Interface: cmp.Or(name, guestPosition(w.position)),
+			Reserved: network.Reservation != nil,
+		},
+		Target: vm.Target,
+	}
+	row.Config.Joined = &owned
+	return nil
+}
+
+// immovableAddresses names the source of the network's addresses if they are tied to a node, and otherwise returns "".
+func immovableAddresses(n *types.Network) string {
+	switch {
+	case n.DHCP != nil:
+		return "the agent's DHCP lease"
+	case n.Offer != nil && n.Offer.PerNode:
+		return "an address of a perNode subnet"
+	}
+	return ""
+}
+
+// migrationRisk describes what a guest loses if it migrates to a pod that has its own addresses, or returns "".
+func migrationRisk(config types.DeviceConfig) string {
+	const fix = "use a network with addressOwner: " + v2alpha1.AddressOwnerVirtualMachine + ", and restart the virtual machine"
+	switch n := config.Joined; {
+	case n != nil && (n.Offer != nil || n.DHCP != nil):
+		return problem.Sprintf("the guest keeps its IP address in this migration, but that address is released with " +
+			"the source pod and may be given to another device").Fix(fix)
+	case config.MAC == "":
+		return problem.Sprintf("the guest keeps its MAC address in this migration, but this pod has another one, so " +
+			"a spoof check would drop the guest's frames").Fix("set the interface's macAddress, or " + fix)
+	}
+	return ""
+}

@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package allocation
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// interfaceState is a pod's interface and the progress of its steps. It is zero unless the interface is in its pod.
+type interfaceState struct {
+	podinterface.Interface
+	// runs has the latest run of each step for the interface's present revision.
+	runs [numSteps]run
+}
+
+// run is one run of a step on an interface.
+type run struct {
+	began time.Time
+	// cancel is set while the step is running.
+	cancel context.CancelFunc
+	// final is true if the step has nothing left to do. failed is true once it has logged a failure.
+	final, failed bool
+}
+
+func (s interfaceState) config() types.DeviceConfig {
+	if s.Members == nil {
+		return types.DeviceConfig{}
+	}
+	return s.Config()
+}
+
+// keysOf returns the keys that a change of the row affects. rows are all rows that may belong to the same bond.
+func keysOf(row *tables.DRAAllocation, rows []*tables.DRAAllocation) []Key {
+	keys := []Key{{Claim: row.ClaimUID}}
+	if row.Attachment != nil && (row.Config.Bond != nil || row.Config.Joined != nil) {
+		keys = append(keys, Key{Claim: row.ClaimUID, Interface: podinterface.Containing(row, rows).ID()})
+	}
+	return keys
+}
+
+// follow adopts the present state of the interface. A new revision cancels the running steps and starts over.
+func (t *tracked) follow(i podinterface.Interface) {
+	if i.Revision() != t.podInterface.Revision() {
+		for _, r := range t.podInterface.runs {
+			if r.cancel != nil {
+				r.cancel()
+			}
+		}
+		*t = tracked{}
+	}
+	if i.Revision() != (podinterface.Revision{}) {
+		if !slices.Equal(i.Members, t.podInterface.Members) {
+			t.podInterface.runs[StepFailOver].final = false // a member may have returned
+		}
+		t.podInterface.Interface = i
+	}
+}
+
+// SetFailedMembers reports the bond members that cannot pass traffic. No bond fails over before the first call.
+func (m *Manager) SetFailedMembers(devices sets.Set[string]) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.enabled[StepFailOver] && m.failedMembers.Equal(devices) {
+		return
+	}
+	m.enabled[StepFailOver], m.failedMembers = true, devices
+	for key, t := range m.tracked {
+		if t.podInterface.config().Bond != nil {
+			t.schedule[StepFailOver], t.podInterface.runs[StepFailOver].final = timer{}, false
+			m.tracked[key] = t
+			m.queue.Add(key)
+		}
+	}
+}
+
+// startInterfaceStep runs a step outside the workers, because it waits for the network or for a slow attach. The key
+// is queued again when the step ends.
+func (m *Manager) startInterfaceStep(ctx context.Context, step Step, key Key) {
+	ctx, cancel := context.WithCancel(ctx)
+	m.mu.Lock()
+	t, failed := m.tracked[key], m.failedMembers
+	// A switch port with spanning tree drops the first probes, although the interface has a carrier.
+	repeat := step == StepProbe && t.podInterface.runs[step].began.IsZero()
+	t.podInterface.runs[step].began, t.podInterface.runs[step].cancel = m.Now(), cancel
+	m.tracked[key] = t
+	m.mu.Unlock()
+
+	i, end := t.podInterface.Interface, m.running.Begin(fmt.Sprintf("step %s for %s", step, key))
+	go panics.Guard(func() {
+		defer end()
+		defer cancel()
+		final, err := m.runInterfaceStep(ctx, step, i, failed)
+		if err != nil && ctx.Err() == nil && !t.podInterface.runs[step].failed {
+			m.Logger.Warn("A step on a pod's interface has failed; will retry",
+				"step", step, "interface", i.Name(), "pod", i.Stored().Pod(), "error", err)
+		}
+		m.enqueue(key, func(t *tracked) {
+			if ctx.Err() != nil {
+				return // the interface has a new revision
+			}
+			outdated := step == StepFailOver && !m.failedMembers.Equal(failed)
+			r := &t.podInterface.runs[step]
+			r.cancel, r.final, r.failed = nil, final && err == nil && !outdated && !repeat, err != nil
+			if !outdated {
+				t.schedule = t.schedule.after(step, m.Now())
+			}
+		})
+	})()
+}
+
+// runInterfaceStep runs one step. final is true if the step need not run again after a success.
+func (m *Manager) runInterfaceStep(ctx context.Context, step Step, i podinterface.Interface, failed sets.Set[string],
+) (final bool, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, executor.MoveTimeout)
+	defer cancel()
+	switch step {
+	case StepFailOver: // The kernel may activate a failed member again, so the step repeats while there is one.
+		hasFailed := func(member *tables.DRAAllocation) bool { return failed.Has(member.DeviceName) }
+		return !slices.ContainsFunc(i.Present(), hasFailed), m.Executor.FailOver(ctx, i, failed)
+	case StepPolicy:
+		return false, m.Executor.UpdatePolicy(ctx, i)
+	case StepLease:
+		return false, m.Executor.MaintainLease(ctx, i)
+	default:
+		return m.Executor.ProbeAddresses(ctx, i)
+	}
+}

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package allocation
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	resourceapi "k8s.io/api/resource/v1"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/client-go/util/workqueue"
+
+	"github.com/cilium/networkdriver/pkg/concurrency/inflight"
+	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
+	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+)
+
+// ClaimGetter reads one claim from the API server.
+type ClaimGetter interface {
+	GetClaim(ctx context.Context, namespace, name string) (*resourceapi.ResourceClaim, error)
+}
+
+// StatusHints gives the claim status writer information with which it can avoid API requests.
+type StatusHints interface {
+	// Preparing is called with a claim whose devices are about to be set up.
+	Preparing(claim *resourceapi.ResourceClaim)
+	// Unpreparing is called before the devices of a claim are released at kubelet's request.
+	Unpreparing(claim kubetypes.UID)
+}
+
+// Params are the dependencies of a [Manager].
+type Params struct {
+	Logger    *slog.Logger
+	Executor  *executor.Executor
+	Admission *admission.Checker
+	// Restorer rechecks quarantined devices.
+	Restorer *Restorer
+	Claims   ClaimGetter
+	// Sandboxes and SandboxesOf list the node's sandboxes by namespace and by pod.
+	Sandboxes   admission.Sandboxes
+	SandboxesOf executor.SandboxesOf
+	// MayUse reports whether the sandbox's pod might list the claim with the given name. If MayUse is nil, every pod
+	// might.
+	MayUse func(s executor.Sandbox, claim string) bool
+	// Status may be nil.
+	Status StatusHints
+	Events executor.Events
+	// Metrics may be nil.
+	Metrics *Metrics
+	// Now is the clock for the schedule of steps. Nil means [time.Now].
+	Now func() time.Time
+	// BeforeWork, if not nil, runs whenever a worker takes a key from the queue, and returns the context for that work.
+	// The simulation uses it to run the workers in an order that its seed chooses.
+	BeforeWork func(context.Context, Key) context.Context
+}
+
+// Manager prepares and unprepares claims for kubelet, and runs their background steps. Work on different claims runs
+// concurrently, and work on one claim runs in sequence.
+type Manager struct {
+	Params
+	running inflight.Tracker
+
+	mu sync.Mutex // guards the fields below
+	// tracked has the interfaces in pods, and the other keys that have a step scheduled or an observation pending.
+	tracked map[Key]tracked
+	// unpreparedAt maps a claim UID to when kubelet was told that Unprepare succeeded.
+	unpreparedAt map[kubetypes.UID]time.Time
+	enabled      [numSteps]bool
+	// failedMembers names the bond members that cannot pass traffic. The set is replaced and never changed.
+	failedMembers sets.Set[string]
+	// queue is nil until [Manager.Run] starts.
+	queue workqueue.TypedDelayingInterface[Key]
+}
+
+// New returns a Manager. It runs no background step before [Manager.Run] and [Manager.Enable] are called.
+func New(p Params) *Manager {
+	if p.Now == nil {
+		p.Now = time.Now
+	}
+	return &Manager{Params: p, tracked: map[Key]tracked{}, unpreparedAt: map[kubetypes.UID]time.Time{}}
+}
+
+// Stuck describes a background step or scan that has been running for longer than limit. It returns "" if there is none.
+func (m *Manager) Stuck(limit time.Duration) string { return m.running.OlderThan(limit) }

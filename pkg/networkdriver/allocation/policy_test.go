@@ -1,0 +1,265 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package allocation
+
+import (
+	"errors"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/dynamic/fake"
+	clienttesting "k8s.io/client-go/testing"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+	"github.com/cilium/networkdriver/pkg/k8s/netpolicy/policytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/firewall"
+	"github.com/cilium/networkdriver/pkg/networkdriver/policy"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+var peerSets = v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.PeerSetResource)
+
+// policyFixture is a node with a real enforcer, in a cluster without an operator. It is its own fake firewall.
+type policyFixture struct {
+	*fixture
+	enforcer          *policy.Enforcer
+	api               *fake.FakeDynamicClient
+	apiDown           atomic.Bool
+	namespace, bypass string
+	generation        atomic.Uint32
+	tables            sync.Map
+	// pod is returned for all pods, with a label. bridged has the last table of the bridge family.
+	pod     netpolicy.Pod
+	bridged atomic.Pointer[firewall.Table]
+	// kernel guards the error of each layer, and whether all links are ports of a bridge.
+	kernel sync.Mutex
+	lacks  map[firewall.Layer]error
+	isPort bool
+}
+
+func policyTest(t *testing.T, test func(*testing.T, *policyFixture)) { auditedTest(t, false, test) }
+
+func auditedTest(t *testing.T, audits bool, test func(*testing.T, *policyFixture)) {
+	synctest.Test(t, func(t *testing.T) {
+		f, node := &policyFixture{namespace: newClaim("a").Namespace}, claimtest.NewNode(t)
+		if audits {
+			node.AuditPolicy = func(row *tables.DRAAllocation) tables.PolicyState { return f.enforcer.Audit(row) }
+		}
+		f.fixture, node.Host.IfIndex = fixtureOn(node), 7
+		f.AddDevice(&claimtest.Device{Name: "a", Kernel: "eth1"})
+		f.AddDevice(&claimtest.Device{Name: "b", Kernel: "eth2"})
+		f.api = fake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), map[schema.GroupVersionResource]string{
+			netpolicy.Resource: "MultiNetworkPolicyList", peerSets: v2alpha1.PeerSetKind + "List",
+		})
+		f.api.PrependReactor("get", "*", func(clienttesting.Action) (bool, runtime.Object, error) {
+			return f.apiDown.Load(), nil, errors.New("connection refused")
+		})
+		f.enforcer = &policy.Enforcer{Logger: f.Logger, API: f.api, Firewall: f, Changed: f.PolicyChanged, Audits: audits,
+			Pod: func(uid kubetypes.UID) (netpolicy.Pod, string, bool) {
+				pod := f.pod
+				pod.Labels = map[string]string{"pod": string(uid[len(uid)-1:])}
+				return pod, f.bypass, true
+			}}
+		t.Cleanup(func() { synctest.Wait(); f.enforcer.Close() })
+		f.Dependencies.Policies, f.Admission.Permit = f.enforcer, f.enforcer.Permit
+		f.Networks.ByName["blue"] = &types.Network{
+			Policy: &v2alpha1.PolicyEnforcement{}, Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.1/24")},
+		}
+		f.generation.Store(1)
+		f.run(StepPolicy, StepAudit)
+		test(t, f)
+	})
+}
+
+func (f *policyFixture) Generation(string) (firewall.Generation, error) {
+	return firewall.Generation(f.generation.Load()), nil
+}
+
+func (f *policyFixture) Install(_ string, table firewall.Table) (firewall.Generation, error) {
+	if table.Layer != firewall.IP {
+		f.kernel.Lock()
+		defer f.kernel.Unlock()
+		if err := f.lacks[table.Layer]; err != nil {
+			return 0, err
+		}
+		f.bridged.Store(&table)
+		return firewall.Generation(f.generation.Add(1)), nil
+	}
+	if err := f.Host.Enter(f.T.Context(), "filter "+table.Interface); err != nil {
+		return 0, err
+	}
+	f.tables.Store(table.Interface, table)
+	return firewall.Generation(f.generation.Add(1)), nil
+}
+
+func (f *policyFixture) Master(string, int) (firewall.Master, error) {
+	f.kernel.Lock()
+	defer f.kernel.Unlock()
+	return firewall.Master{IsBridge: f.isPort}, nil
+}
+
+func (f *policyFixture) setKernel(lacks map[firewall.Layer]error, isPort bool) {
+	f.kernel.Lock()
+	defer f.kernel.Unlock()
+	f.lacks, f.isPort = lacks, isPort
+}
+
+// scanned returns the state of device a after a scan.
+func (f *policyFixture) scanned() tables.PolicyState {
+	f.enforcer.Scan(f.Rows())
+	time.Sleep(policies[StepPolicy].limit)
+	synctest.Wait()
+	return f.Row("a").Policy
+}
+
+func (f *policyFixture) accepts(ifName string, port uint16) bool {
+	synctest.Wait()
+	table, _ := f.tables.Load(ifName)
+	return table.(firewall.Table).Rules[netpolicy.Ingress].Allows(netip.MustParseAddr("192.0.2.9"), "TCP", port)
+}
+
+func (f *policyFixture) addPolicy(name, spec string) { f.addPolicyFor("blue", name, spec) }
+
+func (f *policyFixture) addPolicyFor(networks, name, spec string) {
+	object := policytest.Object(f.T, f.namespace, name, networks, spec)
+	require.NoError(f.T, f.api.Tracker().Create(netpolicy.Resource, object, f.namespace))
+}
+
+// prepare prepares a device for the pod whose name ends with the device's.
+func (f *policyFixture) prepare(device string) error {
+	_, err := f.Prepare(f.T.Context(), newClaim(device, with("net", device), fromClaim(`{"network": "blue"}`)))
+	synctest.Wait()
+	f.Host.TakeCalls()
+	return err
+}
+
+func (f *policyFixture) start(device string) error {
+	defer synctest.Wait()
+	return f.Executor.Attach(f.T.Context(), f.Host.StartSandbox("pod-"+device, device))
+}
+
+func TestRulesPrecedeTheLink(t *testing.T) {
+	policyTest(t, func(t *testing.T, f *policyFixture) {
+		f.addPolicy("p", "podSelector: {matchLabels: {pod: a}}, ingress: [{from: [{podSelector: {}}]}, {ports: [{port: 80}]}]")
+		require.NoError(t, errors.Join(f.prepare("a"), f.prepare("b")))
+		f.api.ClearActions()
+		f.Host.Fail["filter eth1"] = errors.New("no nftables")
+		require.ErrorContains(t, f.start("a"), "no nftables")
+		require.Equal(t, []string{"filter eth1"}, f.Host.TakeCalls())
+		require.False(t, f.Executor.InPlace(f.Row("a").PodUID, "a"))
+
+		clear(f.Host.Fail)
+		require.NoError(t, errors.Join(f.start("a"), f.start("b")))
+		require.Regexp(t, `^\[filter eth1 attach a \S+ filter eth2 attach b \S+$`, f.Host.TakeCalls())
+		require.Empty(t, f.api.Actions(), "an attach makes no request")
+		require.True(t, f.accepts("eth1", 80))
+		require.False(t, f.accepts("eth1", 81), "an unresolved selector allows nothing")
+		require.True(t, f.accepts("eth2", 81), "no policy selects the pod")
+		require.Equal(t, "ingress is isolated, egress is open", f.Row("a").Policy.Message)
+	})
+}
+
+func TestRulesFollowAndAreRepaired(t *testing.T) {
+	policyTest(t, func(t *testing.T, f *policyFixture) {
+		_, err := f.Prepare(t.Context(), newClaim("a", with("one", "a"), with("two", "b"), fromClaim(`{"network": "blue"}`)))
+		require.NoError(t, errors.Join(err, f.start("a")))
+		f.addPolicy("closed", "")
+		require.False(t, f.accepts("eth1", 80))
+		f.Host.TakeCalls()
+		scan := func() []string { f.enforcer.Scan(f.Rows()); synctest.Wait(); return f.Host.TakeCalls() }
+		require.Empty(t, scan())
+		f.generation.Add(1)
+		require.ElementsMatch(t, []string{"filter eth1", "filter eth2"}, scan())
+		require.Empty(t, scan())
+
+		// A restarted agent knows nothing, and cannot check the addresses.
+		f.apiDown.Store(true)
+		f.enforcer.Close()
+		f.PolicyChanged(f.namespace)
+		f.addPolicy("web", "ingress: [{ports: [{port: 80}]}]")
+		time.Sleep(time.Minute)
+		require.Empty(t, scan(), "the former rules stay")
+		require.Equal(t, netpolicy.ReasonRulesOutdated, f.Row("a").Policy.Reason)
+		f.apiDown.Store(false)
+		time.Sleep(time.Minute)
+		require.Len(t, scan(), 2, "each interface goes directly to its new rules")
+		require.True(t, f.accepts("eth1", 80))
+		require.Equal(t, netpolicy.ReasonEnforced, f.Row("a").Policy.Reason)
+	})
+}
+
+func TestAddressOfFormerPeerIsHeld(t *testing.T) {
+	policyTest(t, func(t *testing.T, f *policyFixture) {
+		owners := &unstructured.Unstructured{Object: map[string]any{"spec": map[string]any{
+			"peers": []any{map[string]any{"address": "192.0.2.1", "pod": "former"}},
+		}}}
+		owners.SetGroupVersionKind(v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.PeerSetKind))
+		owners.SetName(netpolicy.OwnerSetName("blue", "192.0.2.1"))
+		require.NoError(t, errors.Join(f.api.Tracker().Create(peerSets, owners, ""), f.prepare("a"), f.start("a")))
+		time.Sleep(time.Minute)
+		require.False(t, f.accepts("eth1", 80))
+		require.Equal(t, netpolicy.ReasonAddressHeld, f.Row("a").Policy.Reason)
+		require.NoError(t, f.api.Resource(peerSets).Delete(t.Context(), owners.GetName(), metav1.DeleteOptions{}))
+		time.Sleep(policies[StepPolicy].limit)
+		require.True(t, f.accepts("eth1", 80))
+	})
+}
+
+func TestPrepareDoesNotTrustLaggingWatch(t *testing.T) {
+	policyTest(t, func(t *testing.T, f *policyFixture) {
+		silent := watch.NewFake()
+		f.api.PrependWatchReactor(netpolicy.Resource.Resource, clienttesting.DefaultWatchReactor(silent, nil))
+		require.NoError(t, f.prepare("a"))
+		f.addPolicy("closed", "")
+		require.ErrorContains(t, f.prepare("b"), "has not read")
+
+		time.Sleep(time.Minute)
+		f.enforcer.Scan(nil)
+		require.True(t, silent.IsStopped(), "a namespace without pods is not watched")
+	})
+}
+
+func TestBypasses(t *testing.T) {
+	policyTest(t, func(t *testing.T, f *policyFixture) {
+		f.bypass = "container app has NET_RAW"
+		f.AddDevice(&claimtest.Device{Name: "c", NoLink: true})
+		for device, want := range map[string]string{"a": f.bypass, "c": "VFIO"} {
+			f.Networks.ByName["blue"] = &types.Network{Policy: &v2alpha1.PolicyEnforcement{Mode: v2alpha1.PolicyStrict}}
+			require.ErrorContains(t, f.prepare(device), want)
+			f.Networks.ByName["blue"].Policy.Mode = ""
+			require.NoError(t, errors.Join(f.prepare(device), f.start(device)))
+			require.Equal(t, netpolicy.ReasonBypassable, f.Row(device).Policy.Reason)
+			require.Contains(t, f.Row(device).Policy.Message, want)
+		}
+		rdma := *f.Row("a")
+		rdma.Config.RDMA = true
+		rdma.Config.Joined = &types.Network{Policy: &v2alpha1.PolicyEnforcement{Mode: v2alpha1.PolicyStrict}}
+		require.ErrorContains(t, f.enforcer.Permit(t.Context(), &rdma), "remove the parameter rdma")
+	})
+}
+
+func TestNetworkWithoutPolicyCostsNothing(t *testing.T) {
+	policyTest(t, func(t *testing.T, f *policyFixture) {
+		f.Networks.ByName["blue"].Policy = nil
+		require.NoError(t, errors.Join(f.prepare("a"), f.start("a")))
+		f.enforcer.Scan(f.Rows())
+		time.Sleep(time.Hour)
+		require.Empty(t, f.api.Actions())
+		require.NotContains(t, f.Host.TakeCalls(), "filter eth1")
+	})
+}

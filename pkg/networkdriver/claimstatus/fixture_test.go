@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package claimstatus
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+	resourceapply "k8s.io/client-go/applyconfigurations/resource/v1"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
+)
+
+const waitFor, tick = 10 * time.Second, time.Millisecond
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+const testDriver, testNode, testBoot = claimtest.Driver, claimtest.NodeName, claimtest.BootID
+
+// These short names keep a claim on one line of a test table.
+var (
+	newClaim   = claimtest.NewClaim
+	forPod     = claimtest.ForPod
+	withClass  = claimtest.WithClass
+	withResult = claimtest.WithResult
+	fromClass  = claimtest.FromClass
+	fromClaim  = claimtest.FromClaim
+	with       = claimtest.With
+	podWith    = claimtest.PodWith
+)
+
+// fixture is a Manager on a fake node.
+type fixture struct {
+	*allocation.Manager
+	*claimtest.Node
+}
+
+func newFixture(t testing.TB, devices ...string) *fixture {
+	t.Helper()
+	node, log := claimtest.NewNode(t, devices...), slog.New(slog.DiscardHandler)
+	exec, checker := node.NewComponents(log)
+	return &fixture{Node: node, Manager: allocation.New(allocation.Params{
+		Logger: log, Executor: exec, Admission: checker,
+		Sandboxes: node.Host, SandboxesOf: node.Host.SandboxesOf, Events: node.Host,
+	})}
+}
+
+// statusClient adapts the fake API server to the status writer.
+type statusClient struct{ *claimtest.API }
+
+func (c statusClient) ApplyClaimStatus(ctx context.Context, config *resourceapply.ResourceClaimApplyConfiguration, owner Owner) error {
+	return c.Apply(ctx, config, owner.Driver, owner.Node)
+}

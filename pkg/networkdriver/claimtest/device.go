@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package claimtest
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	resourceapi "k8s.io/api/resource/v1"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/nic/rdma"
+)
+
+// Device is a device of a [Host].
+type Device struct {
+	Host   *Host  `json:"-"`
+	Name   string `json:"name"`
+	Kernel string `json:"kernel,omitempty"`
+	// Found is true once the device is set up.
+	Found  bool   `json:"found"`
+	NoLink bool   `json:"noLink,omitempty"`
+	Pad    string `json:"pad,omitempty"`
+	// Of and Owner are the parent and the owner of a subinterface. They are empty for other devices.
+	Of    string `json:"of,omitempty"`
+	Owner string `json:"owner,omitempty"`
+	// PFName is the PF of a VF.
+	PFName string `json:"pfName,omitempty"`
+	// Checkpoint is stored in the journal, but not in the claim status.
+	Checkpoint string      `json:"-"`
+	RDMA       rdma.Device `json:"-"`
+}
+
+func (d *Device) PF() (string, int) { return d.PFName, 0 }
+
+func (d *Device) RDMADevice() rdma.Device { return d.RDMA }
+
+func (d *Device) MarshalNote() ([]byte, error) {
+	type plain Device
+	return json.Marshal(struct {
+		*plain
+		Checkpoint string `json:"noted"`
+	}{(*plain)(d), d.Checkpoint})
+}
+
+func (d *Device) RestoreNote(data []byte) (types.Device, error) {
+	var note struct {
+		Checkpoint string `json:"noted"`
+	}
+	if err := json.Unmarshal(data, &note); err != nil {
+		return nil, err
+	}
+	journaled := *d
+	journaled.Checkpoint = note.Checkpoint
+	return &journaled, nil
+}
+
+var _ types.Device = (*Device)(nil)
+
+func (d *Device) MarshalJSON() ([]byte, error) {
+	type plain Device
+	return json.Marshal((*plain)(d))
+}
+func (d *Device) SharedName() string   { return cmp.Or(d.Of, d.Name) }
+func (d *Device) IfName() string       { return d.Name }
+func (d *Device) KernelIfName() string { return d.Kernel }
+func (d *Device) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute {
+	return nil
+}
+func (d *Device) Match(*v2alpha1.CiliumNetworkDriverDeviceFilter) bool { return true }
+func (d *Device) Link() nic.Identity {
+	if d.NoLink {
+		return nic.Identity{}
+	}
+	return nic.PCI(d.Name)
+}
+func (d *Device) HostState() nic.State            { return nic.State{Name: d.Kernel} }
+func (d *Device) Merge(types.Device) types.Device { return d }
+
+// Validate refuses a VLAN on a device whose name begins with "dummy".
+func (d *Device) Validate(cfg types.DeviceConfig) error {
+	if strings.HasPrefix(d.Name, "dummy") && cfg.Vlan != nil {
+		return errors.New("vlan: a dummy device has no VLAN filter")
+	}
+	return nil
+}
+
+func (d *Device) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
+	if err := d.Host.Enter(ctx, "setup "+d.Name); err != nil {
+		return nil, err
+	}
+	d.Host.Mu.Lock()
+	defer d.Host.Mu.Unlock()
+	d.Host.VLANs[d.Name] = cfg.VLAN()
+	prepared := *d
+	prepared.Found = true
+	return &prepared, nil
+}
+
+func (d *Device) Free(ctx context.Context, _ types.DeviceConfig) error {
+	if !d.Found {
+		return errors.New("freed without having been set up")
+	}
+	err := d.Host.Enter(ctx, "free "+d.Name)
+	d.Host.Mu.Lock()
+	defer d.Host.Mu.Unlock()
+	d.Host.FreeCancelled = d.Host.FreeCancelled || ctx.Err() != nil
+	if err == nil {
+		delete(d.Host.VLANs, d.Name)
+	}
+	return err
+}
+
+// DeviceManager decodes stored values of [Device].
+type DeviceManager struct{ Host *Host }
+
+func (m DeviceManager) Type() types.DeviceManagerType { return types.DeviceManagerTypeSRIOV }
+func (m DeviceManager) Run(ctx context.Context, _ func(types.Snapshot)) error {
+	<-ctx.Done()
+	return nil
+}
+func (m DeviceManager) RestoreDevice(data []byte) (types.Device, error) {
+	type plain Device
+	var d plain
+	if err := json.Unmarshal(data, &d); err != nil {
+		return nil, fmt.Errorf("decode device: %w", err)
+	}
+	if d.Name == "" || !d.Found {
+		return nil, errors.New("not a prepared device")
+	}
+	d.Host = m.Host
+	return (*Device)(&d), nil
+}

@@ -1,0 +1,180 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package claimtest has the fakes and builders for tests of a claim's life cycle. It imports neither allocation nor
+// claimstatus, so that the internal tests of both can use it.
+package claimtest
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+
+	"github.com/cilium/statedb"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
+	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// The identity of the node under test.
+const (
+	Driver   = "networkdriver.cilium.io"
+	NodeName = "node-1"
+	BootID   = "boot-1"
+)
+
+// Node is a node with real tables and fake dependencies.
+type Node struct {
+	T            testing.TB
+	DB           *statedb.DB
+	Devices      statedb.RWTable[*tables.DRADevice]
+	Allocations  statedb.RWTable[*tables.DRAAllocation]
+	Faults       statedb.RWTable[*tables.DeviceHealth]
+	Host         *Host
+	Status       *Status
+	Networks     *Networks
+	Dependencies *Dependencies
+	// AuditPolicy takes effect in [Node.NewComponents].
+	AuditPolicy func(*tables.DRAAllocation) tables.PolicyState
+}
+
+// Dependencies implements the executor's dependencies. A test can replace the status writer and IPAM at any time.
+type Dependencies struct {
+	*Host
+	executor.StatusWriter
+	executor.Addresses
+	executor.Policies
+}
+
+// NewNode returns a node whose inventory has the named devices.
+func NewNode(t testing.TB, names ...string) *Node {
+	t.Helper()
+	db := statedb.New()
+	devices, err := tables.NewDeviceTable(db)
+	require.NoError(t, err)
+	allocations, err := tables.NewAllocationTable(db)
+	require.NoError(t, err)
+	faults, err := tables.NewHealthTable(db)
+	require.NoError(t, err)
+	n := &Node{
+		T: t, DB: db, Devices: devices, Allocations: allocations, Faults: faults, Status: &Status{},
+		Host: &Host{VLANs: map[string]int{}, Fail: map[string]error{}, Block: map[string]chan struct{}{}},
+		Networks: &Networks{
+			Pools: map[string]string{}, Rules: map[string]string{},
+			ByName: map[string]*types.Network{}, Classes: map[string][]string{},
+		},
+	}
+	n.Dependencies = &Dependencies{n.Host, n.Status, noAddresses{n.Host}, nil}
+	for _, name := range names {
+		n.AddDevice(&Device{Name: name})
+	}
+	return n
+}
+
+// NewComponents returns a real executor and a real admission checker that work on the node.
+func (n *Node) NewComponents(log *slog.Logger) (*executor.Executor, *admission.Checker) {
+	n.T.Helper()
+	metrics, err := executor.NewMetrics(prometheus.NewRegistry())
+	require.NoError(n.T, err)
+	d := n.Dependencies
+	exec := executor.New(log, n.DB, n.Allocations, executor.Dependencies{
+		Links: d, Devices: d, Journal: d, Addresses: d, Status: d, Claims: d, Gate: d, Metadata: metadata{d},
+		Events: d, Clock: d, Policies: d, AuditPolicy: n.AuditPolicy,
+	}, metrics)
+	return exec, admission.New(admission.Params{
+		Logger: log, DB: n.DB, Devices: n.Devices, Allocations: n.Allocations, Faults: n.Faults, Node: exec,
+		Promises:   &pools.Promises{},
+		DriverName: Driver, NodeName: NodeName, BootID: BootID, Sandboxes: n.Host,
+		Networks: n.Networks, Pools: n.Networks, Classes: n.Networks, Events: n.Host,
+	})
+}
+
+// AddDevice adds a device to the inventory.
+func (n *Node) AddDevice(d *Device) {
+	n.T.Helper()
+	d.Host = n.Host
+	txn := n.DB.WriteTxn(n.Devices)
+	_, _, err := n.Devices.Insert(txn, &tables.DRADevice{Name: d.Name, Manager: types.DeviceManagerTypeSRIOV, Dev: d})
+	require.NoError(n.T, err)
+	txn.Commit()
+}
+
+// Rows returns all prepared devices.
+func (n *Node) Rows() []*tables.DRAAllocation {
+	return statedb.Collect(n.Allocations.All(n.DB.ReadTxn()))
+}
+
+// Row returns one prepared device, and fails the test if it does not exist.
+func (n *Node) Row(device string) *tables.DRAAllocation {
+	n.T.Helper()
+	row, _, found := n.Allocations.Get(n.DB.ReadTxn(), tables.AllocationsByDevice(device))
+	require.True(n.T, found, "no row for device %s", device)
+	return row
+}
+
+// Insert writes prepared devices directly to the allocation table.
+func (n *Node) Insert(rows ...*tables.DRAAllocation) {
+	n.T.Helper()
+	txn := n.DB.WriteTxn(n.Allocations)
+	for _, row := range rows {
+		_, _, err := n.Allocations.Insert(txn, row)
+		require.NoError(n.T, err)
+	}
+	txn.Commit()
+}
+
+// Delete removes a prepared device directly from the allocation table.
+func (n *Node) Delete(device string) {
+	n.T.Helper()
+	txn := n.DB.WriteTxn(n.Allocations)
+	_, _, err := n.Allocations.Delete(txn, n.Row(device))
+	require.NoError(n.T, err)
+	txn.Commit()
+}
+
+// MarkAttached records in the allocation table that the device is in a sandbox.
+func (n *Node) MarkAttached(device string) {
+	n.T.Helper()
+	n.Insert(n.Row(device).With(func(r *tables.DRAAllocation) {
+		r.Attachment = &types.Attachment{SandboxID: "sandbox", NetNS: "/run/netns/x", IfName: "net1", IfIndex: 7,
+			MAC: "02:00:00:00:00:01", IPs: []string{"192.0.2.4/24"}}
+	}))
+}
+
+// NewJournal opens a real journal in the directory.
+func NewJournal(t testing.TB, dir, driver string) *journal.Journal {
+	db := statedb.New()
+	table, err := journal.NewTable(db)
+	require.NoError(t, err)
+	j := journal.New(journal.Params{
+		Logger: slog.New(slog.DiscardHandler), DB: db, Table: table, Dir: dir, BootID: BootID, NodeName: NodeName, DriverName: driver,
+	})
+	require.NoError(t, j.Open())
+	return j
+}
+
+// noAddresses is an IPAM for networks without subnets.
+type noAddresses struct{ host *Host }
+
+func (noAddresses) Allocate(_ context.Context, row *tables.DRAAllocation, _ func(*tables.DRAAllocation) error) (*tables.DRAAllocation, error) {
+	return row, nil
+}
+func (noAddresses) Release(context.Context, *tables.DRAAllocation) {}
+func (a noAddresses) ReleaseRetained(claim kubetypes.UID) {
+	a.host.Mu.Lock()
+	defer a.host.Mu.Unlock()
+	a.host.ReleasedRetained = append(a.host.ReleasedRetained, claim)
+}
+
+// metadata exists because the metadata's Remove has the same name as the journal's, which [Host] implements.
+type metadata struct{ *Dependencies }
+
+func (m metadata) Remove(claim tables.ClaimRef)          { m.RemoveMetadata(claim) }
+func (m metadata) RemoveOthers(claims []tables.ClaimRef) { m.RemoveOtherMetadata(claims) }

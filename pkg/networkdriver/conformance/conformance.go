@@ -1,0 +1,255 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package conformance tests which features work on one network device. For each feature, it takes the device through
+// the life of a claim and checks two rules: a prepared device passes a frame, and release restores the device exactly.
+//
+// The same suite runs on real devices, through [Host], and on the models of package cardmodel.
+package conformance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// cleanupTimeout limits the release of a device, which runs even if the caller's context has ended.
+const cleanupTimeout = time.Minute
+
+// Manager is the part of a [device.Manager] that watches prepared devices.
+type Manager interface {
+	Check(ctx context.Context, devices []types.Prepared) []error
+	Examine(ctx context.Context, devices []types.Prepared, fresh bool) ([][]types.Fault, []error)
+}
+
+// Node is the machine that has the device.
+type Node interface {
+	// Attach moves a prepared device into a network namespace that stands for a pod.
+	Attach(ctx context.Context, d device.Device, cfg types.DeviceConfig) error
+	// Detach returns a device to the host and restores its interface. It is idempotent.
+	Detach(ctx context.Context, d device.Device) error
+	// Send sends a frame from an attached device to its attached peer, which may be nil. It returns [ErrCannotSend]
+	// if it has no way to try.
+	Send(ctx context.Context, from device.Device, cfg types.DeviceConfig, peer device.Device) error
+	// State returns everything about a device on the host that a claim must restore, by property.
+	State(ctx context.Context, d device.Info) (map[string]string, error)
+}
+
+// ErrCannotSend means that a [Node] cannot test traffic, for example without a peer or without an interface.
+var ErrCannotSend = errors.New("traffic cannot be tested")
+
+// Suite tests one device. The caller ensures that no claim gets the device or its peer in the meantime.
+type Suite struct {
+	Node    Node
+	Manager Manager
+	// Device is the unprepared device, as its manager published it.
+	Device device.Device
+	// Peer is another unprepared VF of the same PF, which receives the test frames. It may be nil.
+	Peer device.Device
+	// VLAN is the VLAN ID for the features that need one. The switch receives test frames both in this VLAN and
+	// untagged.
+	VLAN int
+	// Journal, if not nil, stores each device's snapshot before the device changes. The suite calls forget after it has
+	// released the device.
+	Journal func(snapshot device.Device, cfg types.DeviceConfig) (forget func() error, err error)
+	// NoRebind refuses the feature that rebinds the driver, because the administrator has forbidden that.
+	NoRebind bool
+	// BeginRebind, if not nil, stores the device in the form that is valid after a driver rebind, before the rebind
+	// begins.
+	BeginRebind func(ctx context.Context, next device.Device) error
+}
+
+// Outcome is the verdict on one feature.
+type Outcome string
+
+const (
+	// Works means that the feature passed every check.
+	Works Outcome = "works"
+	// Refused means that the driver or the card refused the feature and left the device unchanged.
+	Refused Outcome = "refused"
+	// Failed means that the feature was accepted and did not work, or that the device was not restored.
+	Failed Outcome = "FAILED"
+)
+
+// Result is the result for one feature.
+type Result struct {
+	Feature string  `json:"feature"`
+	Outcome Outcome `json:"outcome"`
+	// Reason explains any outcome but [Works].
+	Reason string `json:"reason,omitempty"`
+	// FramePassed is true if a frame reached the peer. A feature can count as working without a frame if traffic cannot
+	// be tested.
+	FramePassed bool `json:"framePassed"`
+	// Restored is false if the device or its peer may differ from its original state.
+	Restored bool `json:"restored"`
+	Timings
+}
+
+// Timings are the durations of the steps. A step that did not run has no duration.
+type Timings struct {
+	Prepare time.Duration `json:"prepare,omitempty"`
+	Attach  time.Duration `json:"attach,omitempty"`
+	Detach  time.Duration `json:"detach,omitempty"`
+	Release time.Duration `json:"release,omitempty"`
+}
+
+// Run tests the features in the order of [Features]. It stops early if the context ends or a device is not restored.
+func (s Suite) Run(ctx context.Context) []Result {
+	var results []Result
+	for _, f := range features(s.VLAN) {
+		if ctx.Err() != nil {
+			break
+		}
+		r := s.test(ctx, f)
+		if results = append(results, r); !r.Restored {
+			break
+		}
+	}
+	return results
+}
+
+func (s Suite) test(ctx context.Context, f feature) Result {
+	r := Result{Feature: f.name, Outcome: Works, Restored: true}
+	err := s.claim(ctx, s.Device, f, &r, &r.Timings, func(d device.Device) error {
+		send := func(peer device.Device) error {
+			err := s.Node.Send(ctx, d, f.config, peer)
+			if r.FramePassed = err == nil; errors.Is(err, ErrCannotSend) {
+				return nil
+			}
+			return err
+		}
+		var err error
+		if s.Peer == nil {
+			err = send(nil)
+		} else if err = s.claim(ctx, s.Peer, f.forPeer(), &r, &Timings{}, send); errors.As(err, &refusal{}) {
+			err = fmt.Errorf("the peer was refused: %v", err)
+		}
+		return errors.Join(err, s.checkHealth(ctx, d, f.config))
+	})
+	if err != nil {
+		if r.Outcome, r.Reason = Failed, err.Error(); r.Restored && errors.As(err, &refusal{}) && ctx.Err() == nil {
+			r.Outcome = Refused
+		}
+	}
+	return r
+}
+
+// refusal is an error from before a device was prepared.
+type refusal struct{ error }
+
+// claim prepares and attaches a device, calls use, and then releases the device and compares its state.
+func (s Suite) claim(
+	ctx context.Context, free device.Device, f feature, r *Result, t *Timings, use func(device.Device) error,
+) (err error) {
+	if err := free.Info().Validate(f.config); err != nil {
+		return refusal{err}
+	}
+	if f.rebind && s.NoRebind {
+		return refusal{errors.New("driver rebinds are disabled on this node")}
+	}
+	if info := free.Info(); f.rebind && (!info.Rebindable || info.Link().IsZero()) {
+		return refusal{fmt.Errorf("%s has no interface that a driver rebind would recreate", info.Name)}
+	}
+	before, err := s.Node.State(ctx, free.Info())
+	if err != nil {
+		return fmt.Errorf("read the state of %s: %w", free.Info().Name, err)
+	}
+	start := time.Now()
+	d, err := free.Snapshot(ctx, f.config)
+	if err != nil {
+		return refusal{err}
+	}
+	forget := func() error { return nil }
+	if s.Journal != nil {
+		if forget, err = s.Journal(d, f.config); err != nil {
+			return fmt.Errorf("write the journal: %w", err)
+		}
+	}
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+		defer cancel()
+		cleanupErr := s.release(ctx, d, f, t)
+		if cleanupErr == nil {
+			cleanupErr = errors.Join(forget(), s.compare(ctx, free.Info(), before))
+		}
+		r.Restored, err = r.Restored && cleanupErr == nil, errors.Join(err, cleanupErr)
+	}()
+	prepared, err := d.Prepare(ctx, f.config)
+	if t.Prepare = time.Since(start); err != nil {
+		return refusal{err}
+	}
+	d = prepared
+	if _, err := device.ExposureOf(d, f.config); err != nil {
+		return err
+	}
+	if err := timed(&t.Attach, func() error { return s.Node.Attach(ctx, d, f.config) }); err != nil {
+		return err
+	}
+	return use(d)
+}
+
+func (s Suite) release(ctx context.Context, d device.Device, f feature, t *Timings) error {
+	detach := func(d device.Device) error { return s.Node.Detach(ctx, d) }
+	if err := timed(&t.Detach, func() error { return detach(d) }); err != nil {
+		return err
+	}
+	return timed(&t.Release, func() error {
+		if f.rebind {
+			opts := device.RebindBeforeRelease(f.config)
+			opts.Checkpoint = func(next device.Device) error {
+				if d = next; s.BeginRebind == nil {
+					return nil
+				}
+				return s.BeginRebind(ctx, next)
+			}
+			err := d.Rebind(ctx, opts)
+			if err = errors.Join(err, detach(d)); err != nil {
+				return err
+			}
+		}
+		return d.Release(ctx, f.config, device.ReleaseOptions{RestoreLink: detach})
+	})
+}
+
+// checkHealth returns an error if the agent would repair or taint the prepared device.
+func (s Suite) checkHealth(ctx context.Context, d device.Device, cfg types.DeviceConfig) error {
+	prepared := []types.Prepared{{Device: device.Row(d), Config: cfg}}
+	faults, errs := s.Manager.Examine(ctx, prepared, true)
+	for _, fault := range faults[0] {
+		errs = append(errs, fmt.Errorf("the device is unhealthy (%s): %s", fault.Cause, fault.Message))
+	}
+	return errors.Join(append(errs, s.Manager.Check(ctx, prepared)...)...)
+}
+
+// compare returns an error that lists how the device's state differs from before.
+func (s Suite) compare(ctx context.Context, d device.Info, before map[string]string) error {
+	after, err := s.Node.State(ctx, d)
+	if err != nil {
+		return fmt.Errorf("read the state of %s: %w", d.Name, err)
+	}
+	all := maps.Clone(before)
+	maps.Copy(all, after)
+	var changes []string
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		if before[key] != after[key] {
+			changes = append(changes, fmt.Sprintf("%s was %q and is %q", key, before[key], after[key]))
+		}
+	}
+	if len(changes) > 0 {
+		return fmt.Errorf("%s is not restored: %s", d.Name, strings.Join(changes, "; "))
+	}
+	return nil
+}
+
+func timed(took *time.Duration, step func() error) error {
+	start := time.Now()
+	defer func() { *took = time.Since(start) }()
+	return step()
+}

@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package conformance
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/kernel/osthread"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+)
+
+const (
+	// etherType is 0x88b5, which IEEE 802 reserves for experiments, in the byte order in which a little-endian machine
+	// passes it to the kernel.
+	etherType = 0xb588
+	// A frame is sent every sendInterval for at most sendTimeout, because a link takes a while to get its carrier.
+	sendInterval = 100 * time.Millisecond
+	sendTimeout  = 15 * time.Second
+)
+
+// Send implements [Node] for Ethernet interfaces. The frame is addressed to the peer, so it normally stays in the card.
+func (h *Host) Send(ctx context.Context, from device.Device, _ types.DeviceConfig, peer device.Device) error {
+	if peer == nil || from.Info().Link().IsZero() || from.Info().LinkType == device.LinkInfiniBand {
+		return ErrCannotSend
+	}
+	pod, err := nic.Open(h.log, h.podPath(), "")
+	if err != nil {
+		return err
+	}
+	defer pod.Close()
+	var links [2]*netlink.LinkAttrs
+	for i, d := range []device.Device{from, peer} {
+		link, err := pod.Find(d.Info().Link(), nil)
+		if link == nil {
+			return errors.Join(fmt.Errorf("the interface of %s is not in the test's namespace", d.Info().Name), err)
+		}
+		links[i] = link.Attrs()
+	}
+	return osthread.Run(func() error {
+		if err := unix.Setns(pod.NS.FD, unix.CLONE_NEWNET); err != nil {
+			return fmt.Errorf("enter the test's network namespace: %w", err)
+		}
+		return exchange(ctx, links[0], links[1])
+	})
+}
+
+// exchange sends frames on one interface of the thread's namespace until a frame arrives on the other interface.
+func exchange(ctx context.Context, from, to *netlink.LinkAttrs) error {
+	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	if err != nil {
+		return fmt.Errorf("open a packet socket: %w", err)
+	}
+	defer func() { _ = unix.Close(fd) }()
+	if err := unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: etherType, Ifindex: to.Index}); err != nil {
+		return fmt.Errorf("listen on %s: %w", to.Name, err)
+	}
+	destination := &unix.SockaddrLinklayer{Protocol: etherType, Ifindex: from.Index, Halen: uint8(len(to.HardwareAddr))}
+	copy(destination.Addr[:], to.HardwareAddr)
+	payload, received := []byte(rand.Text()+rand.Text()), make([]byte, 128)
+
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	for {
+		sendErr := unix.Sendto(fd, payload, 0, destination)
+		if !pause.For(ctx, sendInterval) {
+			return errors.Join(fmt.Errorf("no frame from %s reached %s", from.Name, to.Name), sendErr)
+		}
+		if n, _, err := unix.Recvfrom(fd, received, 0); err == nil && bytes.HasPrefix(received[:n], payload) {
+			return nil
+		}
+	}
+}

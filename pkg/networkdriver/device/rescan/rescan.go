@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package rescan decides when a device manager scans the host again.
+package rescan
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+)
+
+const (
+	// PollInterval limits how long a change without a link event goes unnoticed, such as a VF being bound to vfio-pci
+	// or a name becoming free after a rename.
+	PollInterval = 10 * time.Second
+	// QuietPeriod is how long all interfaces must stay unchanged before their names count as final. udev renames an
+	// interface shortly after the kernel creates it.
+	QuietPeriod = 200 * time.Millisecond
+	// MaxSettle limits the wait for a quiet period on a node where interfaces never stop changing.
+	MaxSettle = 2 * time.Second
+	// ResubscribeDelay is the delay before a lost subscription to link events is renewed.
+	ResubscribeDelay = time.Second
+)
+
+// Run calls scan immediately, after each burst of link events, and every [PollInterval]. It returns nil when the
+// context ends, or the first error of scan.
+//
+// watch must call notify once it is subscribed and for every relevant event, and return when the context ends or events
+// were lost. Run then calls watch again.
+func Run(ctx context.Context, log *slog.Logger, watch func(ctx context.Context, notify func()) error, scan func() error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	changed := make(chan struct{}, 1)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	defer cancel()
+	watcher.Go(panics.Guard(func() { Follow(ctx, log, watch, changed) }))
+
+	poll := time.NewTicker(PollInterval)
+	defer poll.Stop()
+	if err := scan(); err != nil {
+		return err
+	}
+	var (
+		// quiet is nil while no change is waiting for a scan.
+		quiet  <-chan time.Time
+		scanBy time.Time
+	)
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+			if quiet == nil {
+				scanBy = time.Now().Add(MaxSettle)
+			}
+			quiet = time.After(min(QuietPeriod, time.Until(scanBy)))
+			continue
+		case <-quiet:
+			quiet = nil
+		case <-poll.C:
+			if quiet != nil {
+				continue
+			}
+		}
+		if err := scan(); err != nil {
+			return err
+		}
+	}
+}
+
+// Follow signals changed for every notification until the context ends. It never blocks, so a pending signal also
+// stands for later ones. watch has the same meaning as in [Run].
+func Follow(ctx context.Context, log *slog.Logger, watch func(context.Context, func()) error, changed chan<- struct{}) {
+	notify := func() {
+		select {
+		case changed <- struct{}{}:
+		default:
+		}
+	}
+	for {
+		err := watch(ctx, notify)
+		if ctx.Err() != nil {
+			return
+		}
+		log.Warn("Lost the subscription to link events, subscribing again", "error", err)
+		if !pause.For(ctx, ResubscribeDelay) {
+			return
+		}
+	}
+}
+
+// AwaitName waits for udev to finish naming an interface. It returns once the function look reports the known name, or
+// reports any other name twice in a row.
+func AwaitName(ctx context.Context, known string, look func() (string, error)) error {
+	name, err := look()
+	if err != nil || name == known {
+		return err
+	}
+	for deadline := time.Now().Add(MaxSettle); ; {
+		if !pause.For(ctx, QuietPeriod) {
+			return fmt.Errorf("wait for its interface %s to keep its name: %w", name, ctx.Err())
+		}
+		next, err := look()
+		if err != nil || next == name {
+			return err
+		}
+		if time.Now().After(deadline) {
+			return fmt.Errorf("its interface keeps being renamed (now %s)", next)
+		}
+		name = next
+	}
+}

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package executor
+
+import (
+	"slices"
+	"time"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// describeInterval is the least time between two changes of a row's MAC address or learned addresses. Each writes the
+// claim's status, and a pod or a router decides how often they happen.
+const describeInterval = time.Minute
+
+func (e *Executor) mayDescribe(row *tables.DRAAllocation) bool {
+	return e.deps.Clock.Now().Sub(row.Progress.DescribedAt) >= describeInterval
+}
+
+// recordLink records a link that was found in a sandbox.
+func (e *Executor) recordLink(m *move, s Sandbox, found *types.Attachment) {
+	earlier, isFollowed := preparedOf(m.now), attachedTo(m.row, s.ID)
+	if earlier.Attachment = m.row.Attachment; !isFollowed {
+		earlier.Attachment = beforeRestart(m.row, found)
+	}
+	a := s.holds(podnet.WithGivenAddresses(found, earlier))
+	if m.now.Attachment, m.now.FormerIPs = a, nil; !isFollowed {
+		return
+	}
+	switch a.Again = m.row.Attachment.Again; {
+	case !podnet.LooksDifferent(a, m.row.Attachment):
+	case e.mayDescribe(m.row):
+		m.now.Progress.DescribedAt = e.deps.Clock.Now()
+	default:
+		a.MAC, a.Learned = m.row.Attachment.MAC, m.row.Attachment.Learned
+	}
+}
+
+// beforeRestart returns the link's addresses that its claim had before the agent's restart. It returns nil if there are
+// none, as in a sandbox that was created meanwhile.
+func beforeRestart(row *tables.DRAAllocation, found *types.Attachment) *types.Attachment {
+	ips := slices.DeleteFunc(slices.Clone(found.IPs),
+		func(ip string) bool { return !slices.Contains(row.FormerIPs, ip) })
+	if len(ips) == 0 {
+		return nil
+	}
+	return &types.Attachment{IPs: ips}
+}

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/problem/stage"
+)
+
+// Detach cancels any attach to the sandbox, and returns the sandbox's devices to the host network namespace,
+// concurrently. It leaves the devices in a newer sandbox of the pod alone. A device that fails to return keeps its
+// attachment, and its row records the error.
+func (e *Executor) Detach(ctx context.Context, s Sandbox) error {
+	e.attempts.cancel(s)
+	rows, unlock, err := e.lockPod(ctx, s.PodUID)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if !e.Alive(s) {
+		s.NetNS = "" // only the namespaces that the rows record can be searched
+	}
+	var moves []*move
+	for _, row := range rows {
+		if e.isIn(ctx, row, s) {
+			moves = append(moves, begin(row))
+		} else if (row.Returned || row.Attachment == nil && row.Error != "") && !row.Releasing {
+			// A failed attach has returned it.
+			e.leaveVLAN(ctx, "", row)
+		}
+	}
+	e.closeGates(moves)
+	unreleased := e.releaseLeases(ctx, moves)
+	concurrently(moves, func(m *move) {
+		from := s.NetNS
+		if m.row.Attachment != nil {
+			from = m.row.Attachment.NetNS
+		}
+		e.leaveVLAN(ctx, from, m.now)
+		m.err = e.moveOut(ctx, m, from)
+	})
+	concurrently(unreleased, func(i podinterface.Interface) {
+		e.logUnreleased(i, e.releaseWithoutPod(ctx, i, moveOf(i.Present()[0], moves)))
+	})
+	var errs []error
+	for _, m := range moves {
+		switch {
+		case m.err != nil:
+			errs = append(errs, fmt.Errorf("detach %s: %w", describe(m.row), m.err))
+		case !m.row.Config.AllocateOnly: // a CNI plugin returns such a device
+			e.log.Info("Device is back from its pod", "device", m.row.DeviceName, "claim", m.row.Claim(), "pod", s.Pod(),
+				"sandbox", s.ID)
+		}
+	}
+	e.commit(moves)
+	if slices.ContainsFunc(rows, releasing) {
+		e.sandboxEnded.Notify()
+	}
+	return errors.Join(errs...)
+}
+
+// isIn reports whether the row's device is in the sandbox. It asks the kernel if the row may not know, as after a
+// restart of the agent.
+func (e *Executor) isIn(ctx context.Context, row *tables.DRAAllocation, s Sandbox) bool {
+	if row.Attachment != nil || row.Returned || hasNoLinkYet(row) || s.NetNS == "" || row.PreparedDevice.Link().IsZero() {
+		return attachedTo(row, s.ID)
+	}
+	seen, err := e.deps.Links.Locate(ctx, s.NetNS, row.PreparedDevice)
+	return err == nil && seen.Place == podnet.InPod
+}
+
+// hasNoLinkYet reports whether the device's link waits to be created in its pod. A search for that link would enter
+// every network namespace of the node.
+func hasNoLinkYet(row *tables.DRAAllocation) bool {
+	d := device.Deferred(row.PreparedDevice)
+	return d != nil && d.CanCreate() && row.Attachment == nil
+}
+
+// moveOut returns the device's link to the host and records the result in m. Call [Executor.closeGates] first.
+func (e *Executor) moveOut(ctx context.Context, m *move, netns string) error {
+	if err := e.returnLink(ctx, netns, m.now); err != nil {
+		return err
+	}
+	m.now.Probe, m.now.Progress = tables.ProbeResult{}, tables.Progress{}
+	m.now.Attachment, m.now.Returned = nil, !m.now.Config.AllocateOnly
+	return nil
+}
+
+// returnLink returns a row's link to the host network namespace and restores its state. It skips a virtual link that
+// was deleted with its namespace, and a link that a CNI plugin has to return.
+func (e *Executor) returnLink(ctx context.Context, netns string, row *tables.DRAAllocation) (err error) {
+	dev := row.PreparedDevice
+	if dev.Link().IsZero() && !row.Config.RDMA || row.Config.AllocateOnly {
+		return nil
+	}
+	start := e.deps.Clock.Now()
+	defer func() { e.metrics.observe("detach", e.deps.Clock.Now().Sub(start), err) }()
+	if err := e.deps.Links.Detach(ctx, netns, dev); err != nil && !errors.Is(err, podnet.ErrLinkGone) {
+		return stage.In("move", err)
+	}
+	config := row.Config
+	if i, found := podinterface.Find(row.DeviceName, e.rowsOf(row.ClaimUID, nil)); found && i.IsBond() {
+		config = i.Config()
+	}
+	if err := e.deps.Links.RemoveRules(netns, dev, config); err != nil {
+		// Such a rule selects an empty table, so a failure to remove it need not keep the device from its next pod.
+		e.log.Warn("Cannot remove a device's routing rules from the pod that it has left",
+			"device", row.DeviceName, "pod", row.Pod(), "error", err)
+	}
+	return nil
+}

@@ -1,0 +1,225 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
+	"github.com/cilium/networkdriver/pkg/networkdriver/netdev"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+// errHostNetwork refuses a pod on the host network: attaching devices to such a pod would rename and move the node's
+// own interfaces.
+var errHostNetwork = problem.Errorf("the pod runs on the host network, where a device cannot be attached").
+	Fix("remove hostNetwork or the claim from the pod")
+
+// RebindReason returns why the row's device needs a driver rebind after its pod, or "" if it needs none.
+type RebindReason func(context.Context, *tables.DRAAllocation) string
+
+// DriftChecker is the method of a [device.Manager] that compares prepared devices with the kernel.
+type DriftChecker interface {
+	Check(ctx context.Context, devices []types.Prepared) []error
+}
+
+// HostParams are the dependencies of a [Host].
+type HostParams struct {
+	*podnet.Mover
+	*podnet.Announcer
+	// Checkers are the device managers that can detect drift.
+	Checkers     map[types.DeviceManagerType]DriftChecker
+	RebindReason RebindReason
+	// LeaveVLAN restores the VLAN of a VF after silence has succeeded. MayStack reports without an API call whether the
+	// row's pod may have stacked links on its device. Both are nil, or neither.
+	LeaveVLAN func(ctx context.Context, dev types.Device, config types.DeviceConfig, silence func() error) error
+	MayStack  func(*tables.DRAAllocation) bool
+	// Owners records which program on the node owns each NIC.
+	Owners ownership.NICs
+	// HostNetNS is the result of [HostNetNS].
+	HostNetNS os.FileInfo
+}
+
+// Host implements [Links] and [Devices] on the real kernel.
+type Host struct {
+	HostParams
+	survey podnet.Survey
+}
+
+// NewHost returns a Host.
+func NewHost(p HostParams) *Host { return &Host{HostParams: p} }
+
+// HostNetNS identifies the calling thread's network namespace as the host's. Call it at startup, because a thread may
+// be in a pod's namespace later.
+func HostNetNS() (os.FileInfo, error) {
+	host, err := os.Stat("/proc/thread-self/ns/net")
+	if err != nil {
+		return nil, fmt.Errorf("look up the host's network namespace: %w", err)
+	}
+	return host, nil
+}
+
+// CheckNetNS implements [Links].
+func (h *Host) CheckNetNS(path string) error {
+	if path == "" {
+		return errHostNetwork
+	}
+	info, err := os.Stat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("network namespace %s of the pod is gone", path)
+	case err != nil:
+		return fmt.Errorf("network namespace of the pod: %w", err)
+	case os.SameFile(info, h.HostNetNS):
+		return errHostNetwork
+	}
+	return nil
+}
+
+// Validate implements [Devices].
+func (h *Host) Validate(dev types.Device, config types.DeviceConfig) error {
+	if config.AllocateOnly {
+		return checkTakeable(dev)
+	}
+	return dev.Validate(config)
+}
+
+// Snapshot calls the method of the same name on the device.
+func (h *Host) Snapshot(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
+	return device.RowResult(device.From(dev).Snapshot(ctx, config))
+}
+
+// PrepareDevice implements [Devices].
+func (h *Host) PrepareDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
+	if config.AllocateOnly {
+		return dev, h.setUpForPlugin(ctx, dev)
+	}
+	prepare := device.From(dev).Prepare
+	if d, ok := device.From(dev).(device.Deferrable); ok {
+		prepare = d.PrepareDeferred
+	}
+	prepared, err := device.RowResult(prepare(ctx, config))
+	if err == nil && goesDownAtSetup(prepared) {
+		h.SetDown(prepared)
+	}
+	return prepared, err
+}
+
+// goesDownAtSetup reports whether PrepareDevice takes the device's link down. The move into a pod would do so anyway,
+// but some drivers need most of a second to close a link, and the container runtime waits for the move.
+func goesDownAtSetup(dev types.Device) bool {
+	return dev.Link().Physical() && dev.HostState().Up
+}
+
+// Rebind recreates the interface of a device that needs it. For a device that has lost its driver, it only records that
+// [Host.ReleaseDevice] is going to bind one.
+func (h *Host) Rebind(ctx context.Context, row *tables.DRAAllocation,
+	beginRebind func(*tables.DRAAllocation, string) error) (*tables.DRAAllocation, error) {
+	dev := row.PreparedDevice
+	if next := netdev.ForNewInterface(device.From(dev)); next != nil {
+		row = row.With(func(r *tables.DRAAllocation) { r.PreparedDevice = device.Row(next) })
+		return row, beginRebind(row, "it has lost its driver")
+	}
+	if !device.InfoOf(dev).Rebindable || dev.Link().IsZero() {
+		return row, nil
+	}
+	var why string
+	if row.Spent == 0 {
+		if why = h.RebindReason(ctx, row); why == "" {
+			return row, nil
+		}
+	}
+	if row.Config.AllocateOnly {
+		if err := h.takeOver(ctx, dev); err != nil {
+			return nil, err
+		}
+	}
+	index, err := h.HostIndex(ctx, dev)
+	if err != nil {
+		return nil, fmt.Errorf("look for the link on the host: %w", err)
+	}
+	opts := device.RebindBeforeRelease(row.Config)
+	switch {
+	case row.Spent != 0:
+		opts.Resume = index != row.Spent
+	case index == 0:
+		return row, nil // The link no longer exists, and neither does anything that was stacked on it.
+	default:
+		opts.Checkpoint = func(rebound device.Device) error {
+			row = row.With(func(r *tables.DRAAllocation) { r.PreparedDevice, r.Spent = device.Row(rebound), index })
+			return beginRebind(row, why)
+		}
+	}
+	if err := device.From(dev).Rebind(ctx, opts); err != nil {
+		return nil, err
+	}
+	return row, h.Detach(ctx, "", row.PreparedDevice)
+}
+
+// ReleaseDevice implements [Devices]. If the device had another driver, its interface is restored first.
+func (h *Host) ReleaseDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
+	if config.AllocateOnly {
+		if err := h.takeOver(ctx, dev); err != nil {
+			return err
+		}
+	}
+	return device.From(dev).Release(ctx, config, device.ReleaseOptions{
+		RestoreLink: func(restored device.Device) error { return h.Detach(ctx, "", device.Row(restored)) },
+	})
+}
+
+// Check implements [Devices].
+func (h *Host) Check(ctx context.Context, rows []*tables.DRAAllocation) []error {
+	errs := h.askManagers(ctx, rows)
+	for i, row := range rows {
+		if errs[i] == nil && !row.Config.AllocateOnly {
+			errs[i] = podnet.RouteDrift(h.Mover, row.PreparedDevice, row.Attachment)
+		}
+	}
+	return errs
+}
+
+// examine is a cheaper [Host.Check] for all of the node's devices, which also finds most links in their pods.
+func (h *Host) examine(ctx context.Context, rows []*tables.DRAAllocation) []podnet.Finding {
+	devices := make([]podnet.Subject, len(rows))
+	for i, row := range rows { // Rows are immutable, so a changed row is a new pointer.
+		devices[i] = podnet.Subject{Prepared: preparedOf(row), Revision: row, IsConfigured: canLose(row)}
+	}
+	findings := h.survey.Examine(h.Mover, devices)
+	for i, err := range h.askManagers(ctx, rows) {
+		if err != nil {
+			findings[i].Drift = err
+		}
+	}
+	return findings
+}
+
+// askManagers asks each device manager once for the drift of its devices.
+func (h *Host) askManagers(ctx context.Context, rows []*tables.DRAAllocation) []error {
+	errs := make([]error, len(rows))
+	byManager := map[types.DeviceManagerType][]int{}
+	for i, row := range rows {
+		if h.Checkers[row.Manager] != nil && !row.Config.AllocateOnly {
+			byManager[row.Manager] = append(byManager[row.Manager], i)
+		}
+	}
+	for manager, places := range byManager {
+		checker, devices := h.Checkers[manager], make([]types.Prepared, len(places))
+		for i, place := range places {
+			devices[i] = preparedOf(rows[place])
+		}
+		for i, err := range checker.Check(ctx, devices) {
+			errs[places[i]] = err
+		}
+	}
+	return errs
+}

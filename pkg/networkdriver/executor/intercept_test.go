@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package executor
+
+import (
+	"net/netip"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+func TestDeviceLeavesPodWhileNodeNeedsItsAddress(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		f, pod := newFixture(t), newSandbox("pod", "s1")
+		vf := f.prepareVF("vf", "0000:03:00.1")
+		require.NoError(t, f.Attach(t.Context(), pod))
+		f.node.fail["check vf"] = device.InterceptError{Address: netip.MustParseAddr("192.0.2.5"), Why: "is the node's own"}
+		if restarts {
+			f.insert(f.row("vf").With(func(r *tables.DRAAllocation) { r.Attachment = nil }))
+			f.Synchronize(t.Context(), []Sandbox{pod})
+		}
+		for range 2 {
+			f.scanAndRepair(t.Context(), sandboxesOf(pod))
+			f.at(vf, "", "")
+			require.Contains(t, f.row("vf").Error, ": address 192.0.2.5 is the node's own, so the pod would intercept")
+			require.True(t, f.row("vf").PodFault, "the node is not Degraded")
+			require.Len(t, f.node.events, 1)
+			require.Contains(t, f.node.events[0], "DeviceExpelled")
+		}
+		require.ErrorContains(t, f.Attach(t.Context(), pod), "192.0.2.5")
+
+		delete(f.node.fail, "check vf")
+		f.scanAndRepair(t.Context(), sandboxesOf(pod))
+		f.at(vf, pod.NetNS, "s1")
+		require.Empty(t, f.row("vf").Error)
+	}
+}

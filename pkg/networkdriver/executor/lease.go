@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package executor
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// Leases talks to DHCP servers through a row's attachment.
+type Leases interface {
+	// Successor makes one attempt to get what replaces the row's lease: the renewed lease, no lease once the lease has
+	// ended, or a new lease after that.
+	Successor(ctx context.Context, row *tables.DRAAllocation) (*types.Lease, error)
+	// FindServer returns an error if no server offers a usable lease. It requests none.
+	FindServer(ctx context.Context, row *tables.DRAAllocation) error
+	// Release tells the server that the row's lease is no longer in use. It does not wait for an answer.
+	Release(ctx context.Context, row *tables.DRAAllocation) error
+	// AwaitCarrier waits a few seconds at most until a link that was just brought up can send.
+	AwaitCarrier(ctx context.Context, a *types.Attachment) error
+}
+
+// MaintainLease makes one attempt to renew or replace the interface's lease. It holds no lock while it waits.
+func (e *Executor) MaintainLease(ctx context.Context, i podinterface.Interface) error {
+	lease, err := e.deps.Leases.Successor(ctx, i.Row())
+	if err != nil {
+		return err
+	}
+	return e.setLease(ctx, i, lease)
+}
+
+func (e *Executor) setLease(ctx context.Context, seen podinterface.Interface, lease *types.Lease) error {
+	return e.changeInterface(ctx, seen, func(i podinterface.Interface) podinterface.Interface {
+		return i.WithConfig(i.Config().WithLease(lease))
+	})
+}
+
+// recordLease writes a changed lease to the node's files, and announces a new address. The pod keeps its address even
+// if the disk is full. The agent's next run would merely ask the server for the address earlier.
+func (e *Executor) recordLease(i podinterface.Interface, former *types.Lease) {
+	row, lease := i.Stored(), i.Config().Lease()
+	if lease == former {
+		return
+	}
+	log := e.log.With("device", row.DeviceName, "pod", row.Pod(), "network", row.Config.Network)
+	switch {
+	case lease == nil:
+		log.Warn("DHCP lease has ended; the pod loses its address", "address", former.Address, "expires", former.Expires)
+	case former == nil:
+		log.Info("Device has a DHCP lease again", "address", lease.Address, "server", lease.Server)
+		e.deps.Links.Announce(i.Link(), i.Config())
+	}
+	err := e.deps.Journal.Save(row, !row.Releasing)
+	if former == nil || lease == nil {
+		err = errors.Join(err, e.updateMetadata([]kubetypes.UID{row.ClaimUID}, nil))
+	}
+	if err != nil {
+		log.Warn("Cannot record a DHCP lease on the node", "error", err)
+	}
+}
+
+// releaseLeases releases the leases of the interfaces that the moves take out of their pod. It runs before any device
+// leaves, because a bond needs its members to send. It returns the interfaces whose network namespace is gone.
+func (e *Executor) releaseLeases(ctx context.Context, moves []*move) (unreachable []podinterface.Interface) {
+	stays := func(member *tables.DRAAllocation) bool { return moveOf(member, moves) == nil }
+	for _, i := range e.interfacesOf(moves) {
+		if i.Config().Lease() == nil || slices.ContainsFunc(i.Present(), stays) {
+			continue
+		}
+		if err := e.releaseLease(ctx, i); err != nil && mayRelease(i) && e.deps.Links.CheckNetNS(i.Link().NetNS) != nil {
+			unreachable = append(unreachable, podinterface.Interface{Members: snapshots(i.Members)})
+		} else {
+			e.logUnreleased(i, err)
+		}
+		e.keep(i.WithConfig(i.Config().WithLease(nil)), moves)
+	}
+	return unreachable
+}
+
+// snapshots copies rows that moves are about to change.
+func snapshots(rows []*tables.DRAAllocation) (copies []*tables.DRAAllocation) {
+	for _, row := range rows {
+		copies = append(copies, new(*row))
+	}
+	return copies
+}
+
+// releaseLease takes the leased address, if any, from the pod and then returns it to the server. The journal keeps the
+// lease, which does no harm, because every attach asks a server.
+func (e *Executor) releaseLease(ctx context.Context, i podinterface.Interface) error {
+	lease := i.Config().Lease()
+	if lease == nil || i.Link() == nil {
+		return nil
+	}
+	if err := e.deps.Interfaces.RemoveAddress(i.Link(), lease.Address); err != nil || !mayRelease(i) {
+		return err
+	}
+	return e.deps.Leases.Release(ctx, i.Row())
+}
+
+// mayRelease reports whether the lease is the pod's alone. The server knows a pod with a chosen MAC address by that
+// address, so a release would end the lease of a successor that already runs on another node.
+func mayRelease(i podinterface.Interface) bool { return i.Stored().Config.MAC == "" }
+
+// releaseWithoutPod releases the lease of an interface whose device has returned to the host. CRI-O deletes a pod's
+// network namespace before it reports the stop.
+func (e *Executor) releaseWithoutPod(ctx context.Context, i podinterface.Interface, m *move) error {
+	if m.err != nil || m.row.Releasing {
+		return errors.New("the pod's network namespace is gone")
+	}
+	var unsent error
+	err := e.outsidePod(ctx, m, func() {
+		if unsent = e.deps.Leases.AwaitCarrier(ctx, m.now.Attachment); unsent == nil {
+			unsent = e.deps.Leases.Release(ctx, i.Stored().With(func(r *tables.DRAAllocation) { r.Attachment = m.now.Attachment }))
+		}
+	})
+	return errors.Join(err, unsent)
+}
+
+func (e *Executor) logUnreleased(i podinterface.Interface, err error) {
+	if err != nil {
+		e.log.Info("Cannot release a DHCP lease; it will expire", "device", i.ID(), "pod", i.Stored().Pod(),
+			"address", i.Config().Lease().Address, "error", err)
+	}
+}

@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package executor
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+func (w *fakeNode) RemoveAddress(_ *types.Attachment, address netip.Prefix) error {
+	return w.enter("remove " + address.String())
+}
+
+func (w *fakeNode) ApplyLease(a *types.Attachment, config types.DeviceConfig) error {
+	return w.enter("apply " + config.Lease().Address.String() + " to " + a.IfName)
+}
+
+type fakeLeases struct{ *fakeNode }
+
+func (l fakeLeases) Release(_ context.Context, row *tables.DRAAllocation) error {
+	return l.enter("release " + row.Config.Lease().Address.String())
+}
+
+func (l fakeLeases) Successor(context.Context, *tables.DRAAllocation) (*types.Lease, error) {
+	return leaseOf("192.0.2.60/24"), nil
+}
+
+func (l fakeLeases) FindServer(_ context.Context, row *tables.DRAAllocation) error {
+	return l.enter("find a server in " + row.Attachment.NetNS)
+}
+
+func (l fakeLeases) AwaitCarrier(_ context.Context, a *types.Attachment) error {
+	return l.enter("carrier in " + a.NetNS)
+}
+
+func (w *fakeNode) InTemporaryNetNS(use func(string) error) error { return use("/temporary") }
+
+func leaseOf(address string) *types.Lease {
+	return &types.Lease{Address: netip.MustParsePrefix(address)}
+}
+
+// newLeaseFixture prepares device a in a network with DHCP, whose server leases 192.0.2.50.
+func newLeaseFixture(t *testing.T) *fixture {
+	f := newFixture(t)
+	f.deps.Leases = fakeLeases{f.node}
+	f.deps.Interfaces = f.node
+	f.deps.AddressSteps = []AddressStep{stepFunc(
+		func(_ context.Context, row *tables.DRAAllocation, save func(*types.Network) error) error {
+			return save(row.Config.WithLease(leaseOf("192.0.2.50/24")).Joined)
+		})}
+	f.prepare("pod", "a", 1)
+	f.insert(f.row("a").With(func(r *tables.DRAAllocation) {
+		r.Config.PodIfName, r.Config.Joined = "net1", &types.Network{DHCP: &v2alpha1.NetworkDHCP{}}
+	}))
+	return f
+}
+
+func TestLifeOfLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
+		current := func() podinterface.Interface { return podinterface.Of([]*tables.DRAAllocation{f.row("a")})[0] }
+		require.NoError(t, f.Attach(t.Context(), pod))
+		require.Contains(t, f.node.takeCalls(), "apply 192.0.2.50/24 to net1")
+		first := current()
+
+		require.NoError(t, f.setLease(t.Context(), first, nil))
+		require.Contains(t, f.node.takeCalls(), "remove 192.0.2.50/24")
+		require.True(t, f.row("a").LostLease())
+		require.ErrorIs(t, f.setLease(t.Context(), first, leaseOf("192.0.2.50/24")), errInterfaceChanged)
+
+		require.NoError(t, f.setLease(t.Context(), current(), leaseOf("192.0.2.51/24")))
+		require.False(t, f.row("a").LostLease())
+		require.Equal(t, []string{"192.0.2.51/24"}, f.row("a").Attachment.IPs)
+		f.node.takeCalls()
+		last := current()
+
+		require.NoError(t, f.Detach(t.Context(), pod))
+		require.Equal(t, []string{"remove 192.0.2.51/24", "release 192.0.2.51/24", "detach a"}, f.node.takeCalls())
+		require.Nil(t, f.row("a").Config.Lease())
+		require.False(t, f.row("a").LostLease())
+		require.ErrorIs(t, f.setLease(t.Context(), last, leaseOf("192.0.2.51/24")), errInterfaceChanged)
+	})
+}
+
+func TestLeaseIsReleasedOnlyAfterItsAddressIsGone(t *testing.T) {
+	f := newLeaseFixture(t)
+	require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "s1")))
+	f.node.fail["remove 192.0.2.50/24"] = errors.New("injected")
+	require.NoError(t, f.release(t.Context(), "pod"))
+	calls := f.node.takeCalls()
+	require.Contains(t, calls, "remove 192.0.2.50/24")
+	require.NotContains(t, calls, "release 192.0.2.50/24")
+}
+
+func TestFailedAttachReleasesLease(t *testing.T) {
+	f := newLeaseFixture(t)
+	f.node.fail["apply 192.0.2.50/24 to net1"] = errors.New("injected")
+	require.ErrorContains(t, f.Attach(t.Context(), newSandbox("pod", "s1")), "injected")
+	require.Contains(t, f.node.takeCalls(), "release 192.0.2.50/24")
+}
+
+// CRI-O deletes the network namespace, and with it a virtual link, before it reports the stop.
+func TestLeaseIsReleasedWithoutThePod(t *testing.T) {
+	f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
+	require.NoError(t, f.Attach(t.Context(), pod))
+	f.node.gone[pod.NetNS], f.node.fail["remove 192.0.2.50/24"] = true, errors.New("no such namespace")
+	f.node.end(f.row("a").PreparedDevice.Link())
+	require.NoError(t, f.Detach(t.Context(), pod))
+	calls := f.node.takeCalls()
+	require.Equal(t, []string{"attach a", "carrier in /temporary", "release 192.0.2.50/24", "detach a"}, calls[len(calls)-4:])
+	f.at(f.row("a").PreparedDevice, "", "")
+	require.Empty(t, f.node.gates)
+}
+
+func TestProbeResultEndsWithAttachment(t *testing.T) {
+	f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
+	require.NoError(t, f.Attach(t.Context(), pod))
+	result := tables.ProbeResult{Conflicts: "another host has it"}
+	require.NoError(t, f.setProbeResult(t.Context(), podinterface.Of([]*tables.DRAAllocation{f.row("a")})[0], result))
+	require.Equal(t, result, f.row("a").Probe)
+	require.NoError(t, f.Detach(t.Context(), pod))
+	require.Zero(t, f.row("a").Probe)
+}
+
+// The successor of such a pod may hold the same lease on another node.
+func TestLeaseOfChosenMACIsNeverReleased(t *testing.T) {
+	for _, isNamespaceGone := range []bool{false, true} {
+		f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
+		f.insert(f.row("a").With(func(r *tables.DRAAllocation) { r.Config.MAC = "02:00:5e:10:00:07" }))
+		require.NoError(t, f.Attach(t.Context(), pod))
+		if isNamespaceGone {
+			f.node.gone[pod.NetNS], f.node.fail["remove 192.0.2.50/24"] = true, errors.New("no such namespace")
+			f.node.end(f.row("a").PreparedDevice.Link())
+		}
+		require.NoError(t, f.Detach(t.Context(), pod))
+		calls := f.node.takeCalls()
+		require.Contains(t, calls, "remove 192.0.2.50/24")
+		require.NotContains(t, calls, "release 192.0.2.50/24")
+	}
+}

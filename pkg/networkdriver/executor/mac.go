@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package executor
+
+import (
+	"fmt"
+
+	"github.com/cilium/networkdriver/pkg/k8s/pods/macseed"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// configWithMAC returns the row's configuration. If the claim sets no mac, it adds a MAC address in two cases: all
+// members of a bond need the same one, or the network keeps addresses for the next pod of the same name or virtual
+// machine, on any node. That address is derived and not stored, so release 0.2.0 can still read the record of a pod
+// with reserved addresses.
+func configWithMAC(row *tables.DRAAllocation) types.DeviceConfig {
+	config := row.Config
+	var seed string
+	switch {
+	case config.MAC != "":
+		return config
+	case config.BondHasFixedMAC():
+		seed = fmt.Sprintf("%s/%s", row.ClaimUID, config.BondName())
+	case config.Bond == nil && config.VirtualMachine() != nil:
+		seed = macseed.OfGuest(config.Network, row.ClaimNamespace, config.VirtualMachine().AddressVirtualMachine)
+	case config.Bond != nil || config.Joined == nil || config.Joined.Reservation == nil:
+		return config
+	default:
+		r := config.Joined.Reservation
+		seed = fmt.Sprintf("%s/%s/%s/%s/%d", config.Network, row.Pod(), r.Claim, r.Request, r.Ordinal)
+	}
+	config.MAC, config.MACIsDerived = macseed.Address(seed), config.Bond == nil
+	if info := device.InfoOf(row.PreparedDevice); !info.Supports("mac") || info.Validate(config) != nil {
+		return row.Config
+	}
+	return config
+}

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package executor
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// describedDevice is a device that supports the parameters and can do nothing else.
+type describedDevice struct {
+	device.Device
+	parameters []string
+}
+
+func (d describedDevice) Info() device.Info {
+	return device.Info{Traits: device.Traits{Parameters: d.parameters}}
+}
+
+func TestMACOfAddressReuse(t *testing.T) {
+	row := &tables.DRAAllocation{
+		ClaimNamespace: "default", PodName: "db-0", PodUID: "first",
+		PreparedDevice: device.Row(describedDevice{parameters: []string{"mac", "network"}}),
+		Config: types.DeviceConfig{Network: "lan", Joined: &types.Network{
+			Reservation: &v2alpha1.AddressReservation{Claim: "net", Request: "nic"},
+		}},
+	}
+	macAfter := func(change func(*tables.DRAAllocation)) string { return configWithMAC(row.With(change)).MAC }
+	mac, err := types.CanonicalMAC(configWithMAC(row).MAC)
+	require.NoError(t, err)
+	require.Equal(t, mac, macAfter(func(r *tables.DRAAllocation) { r.PodUID, r.DeviceName = "second", "other" }))
+	require.NotEqual(t, mac, macAfter(func(r *tables.DRAAllocation) { r.PodName = "db-1" }))
+	require.NotEqual(t, mac, macAfter(func(r *tables.DRAAllocation) { r.ClaimNamespace = "other" }))
+	require.Equal(t, "02:00:00:00:00:01", macAfter(func(r *tables.DRAAllocation) { r.Config.MAC = "02:00:00:00:00:01" }))
+	require.Empty(t, macAfter(func(r *tables.DRAAllocation) { r.Config.Joined = &types.Network{} }))
+	require.Empty(t, macAfter(func(r *tables.DRAAllocation) {
+		r.PreparedDevice = device.Row(describedDevice{parameters: []string{"network"}})
+	}))
+	require.Equal(t, types.RecordVersionNetwork, types.RecordVersionOf(row.Config))
+}
+
+func TestMACOfVirtualMachine(t *testing.T) {
+	macOf := func(pod, namespace string, vm v2alpha1.AddressVirtualMachine) string {
+		return configWithMAC(&tables.DRAAllocation{
+			ClaimNamespace: namespace, PodName: pod, PreparedDevice: device.Row(describedDevice{parameters: []string{"mac", "network"}}),
+			Config: types.DeviceConfig{Network: "lan", Joined: &types.Network{
+				VirtualMachine: &types.VirtualMachine{AddressVirtualMachine: vm},
+			}},
+		}).MAC
+	}
+	type vm = v2alpha1.AddressVirtualMachine
+	mac := macOf("source", "default", vm{Name: "db", UID: "1", Interface: "pod0"})
+	require.Equal(t, "56:d1:72:ed:32:22", mac, "a guest that migrates after an upgrade must get the same address")
+	require.Equal(t, mac, macOf("restarted", "default", vm{Name: "db", UID: "2", Interface: "pod0"}))
+	require.NotEqual(t, mac, macOf("source", "other", vm{Name: "db", UID: "1", Interface: "pod0"}))
+	require.NotEqual(t, mac, macOf("source", "default", vm{Name: "web", UID: "1", Interface: "pod0"}))
+	require.NotEqual(t, mac, macOf("source", "default", vm{Name: "db", UID: "1", Interface: "pod1"}))
+}
+
+// lastWarning keeps the message of the last event.
+type lastWarning struct {
+	Events
+	message string
+}
+
+func (w *lastWarning) Warn(_ Sandbox, _, message string) { w.message = message }
+
+func TestTargetWithAnotherMACIsWarned(t *testing.T) {
+	vm := &types.VirtualMachine{Target: true}
+	vm.Name, vm.Interface = "db", "pod0"
+	row := &tables.DRAAllocation{
+		PreparedDevice: device.Row(describedDevice{parameters: []string{"mac", "network"}}),
+		Config:         types.DeviceConfig{Network: "lan", Joined: &types.Network{VirtualMachine: vm}},
+	}
+	for guest, want := range map[string]string{configWithMAC(row).MAC: "^$", "02:00:00:00:00:07": "07.*restart", "": "unknown"} {
+		f, events := newFixture(t), &lastWarning{}
+		f.deps.Events, f.deps.VM = events, func(kubetypes.UID) kubevirt.VM {
+			return kubevirt.VM{Guest: kubevirt.Guest{MACs: map[string]string{"pod0": guest}}}
+		}
+		f.warnIfNotInherited(row)
+		require.Regexp(t, want, events.message)
+	}
+}

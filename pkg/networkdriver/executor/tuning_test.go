@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package executor
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic/tuning"
+)
+
+func tunedNetwork() *types.Network {
+	return &types.Network{Link: &types.LinkSettings{Tuning: v2alpha1.NetworkTuning{GROFlushTimeout: new(int32(1))}}}
+}
+
+// A card can refuse one setting after it has taken another.
+func TestRefusedTuningReleasesDevice(t *testing.T) {
+	f, refusal := newFixture(t), errors.New("refused")
+	f.deps.Tune = func(*tables.DRAAllocation) ([]tuning.Deviation, error) { return nil, refusal }
+	row, _ := f.newRow("pod", "a", 1)
+	row.Config.Joined = tunedNetwork()
+	require.ErrorIs(t, f.lock().Prepare(t.Context(), Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}), refusal)
+	require.Equal(t, []string{"setup a", "free a"}, f.node.takeCalls())
+	require.Empty(t, f.rows())
+}
+
+func TestOnlyHardwareHasTuningAndClock(t *testing.T) {
+	hardware, share := device.Info{Traits: device.Traits{Rebindable: true}}, device.Info{ShareOf: "eth1"}
+	for want, config := range map[string]types.DeviceConfig{
+		"no hardware queues": {Joined: tunedNetwork()}, "clock: ": {Clock: v2alpha1.ClockRead},
+	} {
+		require.NoError(t, hardware.Validate(config))
+		require.ErrorContains(t, share.Validate(config), want)
+	}
+}
+
+func TestRoundedTuningIsReportedOnce(t *testing.T) {
+	f := newFixture(t)
+	f.deps.Tune = func(*tables.DRAAllocation) ([]tuning.Deviation, error) {
+		return []tuning.Deviation{{Field: "interface.coalescing.rxUsecs", InEffect: 1}}, nil
+	}
+	row, _ := f.newRow("pod", "a", 1)
+	row.Config.Joined = tunedNetwork()
+	claim := f.lock()
+	require.NoError(t, claim.Prepare(t.Context(), Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}))
+	require.NoError(t, claim.Prepare(t.Context(), Plan{Claim: ref, Keep: f.rows()}))
+	require.Equal(t, []string{"pod " + ReasonTuningAdjusted}, f.node.events)
+}

@@ -1,0 +1,269 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package firewall installs network policy in a pod's network namespace. Each interface has two nftables tables: one
+// for the pod's own IP stack, and one for the frames that a bridge in the pod forwards, for example to a virtual machine.
+package firewall
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/google/nftables"
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+)
+
+// socketBuffer holds the largest transaction and the kernel's echo of it. It is a limit, and reserves no memory.
+const socketBuffer = 128 << 20
+
+// Layer selects the traffic that a table sees.
+type Layer int
+
+const (
+	// IP is what the pod's IP stack sends, receives or routes.
+	IP Layer = iota
+	// Bridge is what passes the interface while it is a port of a bridge.
+	Bridge
+	// ClosedBridge replaces Bridge with a table that drops all frames, and therefore needs no connection tracking.
+	ClosedBridge
+)
+
+// Table is the wanted state of one interface in one layer. The interface need not exist yet.
+type Table struct {
+	Layer Layer
+	// Name identifies the tables of an interface that may have been renamed. The default is Interface.
+	Name string
+	// Interface is the name of the interface in the pod.
+	Interface string
+	// Index is the interface's index, which survives a rename. Only the layer IP can do without it.
+	Index int
+	// Members are the interfaces under a bond. A socket can bind to them, so they must not carry IP by themselves.
+	Members []string
+	// Addresses are the interface's addresses. Linux accepts packets for them on any interface unless InVRF is set.
+	Addresses []netip.Addr
+	InVRF     bool
+	// CheckSource drops packets that the pod sends from other addresses of the same families.
+	CheckSource bool
+	// Routers are link-local IPv6 addresses that CheckSource denies to a guest. It may use all others.
+	Routers []netip.Addr
+	Rules   netpolicy.Rules
+}
+
+// id returns the table's family and name.
+func (t Table) id() *nftables.Table {
+	id := &nftables.Table{Family: nftables.TableFamilyBridge, Name: "cilium-policy-" + cmp.Or(t.Name, t.Interface)}
+	if t.Layer == IP {
+		id.Family = nftables.TableFamilyINet
+	}
+	return id
+}
+
+// The errors of [Kernel.Install] for a kernel that cannot filter bridged frames.
+var (
+	ErrNoBridgeFamily    = errors.New("the node's kernel lacks the bridge family of nftables (module nft_meta_bridge)")
+	ErrNoBridgeConntrack = errors.New("the node's kernel lacks the module nf_conntrack_bridge")
+)
+
+// missingFeature returns what the kernel lacks if that explains the error, and otherwise nil.
+func missingFeature(layer Layer, err error) error {
+	switch unknown := errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP); {
+	case layer == IP && unknown:
+		return fmt.Errorf("%w; the node's kernel needs the modules nf_tables and nft_ct", err)
+	case unknown:
+		return ErrNoBridgeFamily
+	case layer == Bridge && errors.Is(err, unix.EPROTO):
+		return ErrNoBridgeConntrack
+	}
+	return nil
+}
+
+// Generation changes with every nftables transaction in a network namespace.
+type Generation uint32
+
+// Drops counts dropped packets by the direction of their connection.
+type Drops [netpolicy.Directions]uint64
+
+// Kernel reads and changes the tables in network namespaces.
+type Kernel struct{}
+
+// Install replaces the rules of an interface in one transaction. They are intact for as long as [Kernel.Generation]
+// equals the result.
+func (Kernel) Install(netns string, t Table) (Generation, error) {
+	c, err := dial(netns, t.id())
+	if err != nil {
+		return 0, err
+	}
+	defer c.close()
+	installed, err := c.update(t)
+	if err != nil && !errors.Is(err, unix.EPROTO) {
+		// Someone may have changed the table in a way that an update cannot undo. A new socket has no unread replies.
+		installed, err = recreate(netns, t)
+	}
+	if missing := missingFeature(t.Layer, err); missing != nil {
+		return 0, missing
+	}
+	if err != nil {
+		return 0, fmt.Errorf("install nftables table %s: %w", c.table.Name, err)
+	}
+	return installed, nil
+}
+
+// update keeps the table's hooks and counters. A packet that is passing the former rules during the transaction still
+// needs their sets, so the new ones get other names, and a later transaction deletes what is no longer used.
+func (c *conn) update(t Table) (Generation, error) {
+	before, err := c.generation()
+	if err != nil {
+		return 0, err
+	}
+	chains, sets, err := c.contents()
+	if err != nil {
+		return 0, err
+	}
+	b := c.prepare(t, before)
+	// Newer kernels fill a set of intervals only after the rules of its transaction have taken effect. Those rules
+	// would drop allowed packets meanwhile.
+	if b.sets > 0 {
+		if err := b.commit(); err != nil {
+			return 0, err
+		}
+		before++
+	}
+	if err := b.activate(); err != nil || len(chains)+len(sets) == 0 {
+		return before + 1, err
+	}
+	for _, chain := range chains {
+		c.FlushChain(chain)
+	}
+	for _, set := range sets {
+		c.DelSet(set)
+	}
+	for _, chain := range chains {
+		c.DelChain(chain)
+	}
+	return before + 2, c.Flush()
+}
+
+func recreate(netns string, t Table) (Generation, error) {
+	c, err := dial(netns, t.id())
+	if err != nil {
+		return 0, err
+	}
+	defer c.close()
+	before, err := c.generation()
+	if err != nil {
+		return 0, err
+	}
+	if _, err := c.ListTableOfFamily(c.table.Name, c.table.Family); err == nil {
+		c.DelTable(c.table)
+	}
+	return before + 1, c.prepare(t, before).activate()
+}
+
+// contents returns the table's named sets, and its chains except for the hooks.
+func (c *conn) contents() (chains []*nftables.Chain, sets []*nftables.Set, err error) {
+	all, err := c.ListChainsOfTableFamily(c.table.Family)
+	for _, chain := range all {
+		if _, hook := hooks[chain.Name]; chain.Table.Name == c.table.Name && !hook {
+			chains = append(chains, chain)
+		}
+	}
+	if len(chains) == 0 {
+		return nil, nil, err
+	}
+	found, err := c.GetSets(c.table)
+	for _, set := range found {
+		if !set.Anonymous {
+			sets = append(sets, set)
+		}
+	}
+	return chains, sets, err
+}
+
+// Generation returns the current generation of a network namespace.
+func (Kernel) Generation(netns string) (Generation, error) {
+	c, err := dial(netns, nil)
+	if err != nil {
+		return 0, err
+	}
+	defer c.close()
+	return c.generation()
+}
+
+// Drops returns the counters of the tables with a [Table.Name].
+func (Kernel) Drops(netns, name string) (drops Drops, err error) {
+	c, err := dial(netns, nil)
+	if err != nil {
+		return drops, err
+	}
+	defer c.close()
+	for _, layer := range []Layer{IP, Bridge} {
+		objects, err := c.GetObjects(Table{Layer: layer, Name: name}.id()) // a missing table has no objects
+		if err != nil {
+			return drops, err
+		}
+		for _, object := range objects {
+			for d := range netpolicy.Directions {
+				if counter, ok := object.(*nftables.CounterObj); ok && counter.Name == counterName(d) {
+					drops[d] += counter.Packets
+				}
+			}
+		}
+	}
+	return drops, nil
+}
+
+// conn is a connection for one table.
+type conn struct {
+	*nftables.Conn
+	socket *netlink.Conn
+	table  *nftables.Table
+}
+
+func dial(netns string, table *nftables.Table) (*conn, error) {
+	ns, err := netnamespace.Open(netns)
+	if err != nil {
+		return nil, err
+	}
+	defer ns.Close()
+	c := &conn{table: table}
+	keep := func(socket *netlink.Conn) error { c.socket = socket; return nil }
+	c.Conn, err = nftables.New(nftables.AsLasting(), nftables.WithNetNSFd(ns.FD), nftables.WithSockOptions(keep))
+	if err != nil {
+		return nil, fmt.Errorf("connect to nftables in %s: %w", netns, err)
+	}
+	if err := errors.Join(c.socket.SetReadBuffer(socketBuffer), c.socket.SetWriteBuffer(socketBuffer)); err != nil {
+		c.close()
+		return nil, fmt.Errorf("enlarge the buffers of the nftables socket: %w", err)
+	}
+	return c, nil
+}
+
+func (c *conn) close() { _ = c.CloseLasting() }
+
+// generation sends a request that the library lacks.
+func (c *conn) generation() (Generation, error) {
+	const headerLen = 4 // struct nfgenmsg
+	replies, err := c.socket.Execute(netlink.Message{
+		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request},
+		Data:   make([]byte, headerLen),
+	})
+	if err != nil {
+		return 0, fmt.Errorf("read the nftables generation, which needs the kernel module nf_tables: %w", err)
+	}
+	for _, reply := range replies {
+		attributes, _ := netlink.UnmarshalAttributes(reply.Data[headerLen:])
+		for _, a := range attributes {
+			if a.Type == unix.NFTA_GEN_ID {
+				return Generation(binary.BigEndian.Uint32(a.Data)), nil
+			}
+		}
+	}
+	return 0, errors.New("the kernel reported no nftables generation")
+}

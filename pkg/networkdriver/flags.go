@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package networkdriver
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"go4.org/netipx"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+// Config holds the driver's flags. It has one field for each flag of [Config.Flags].
+type Config struct {
+	EnableNetworkDriver       bool
+	EnableCiliumNetworkDriver bool
+	NodeName                  string
+	SysfsPath                 string
+	NetSysctlPath             string
+	KubeletRootDir            string
+	NRISocketPath             string
+	NRIPluginIndex            string
+	CDISpecDir                string
+	GateHookPath              string
+	JournalDir                string
+	AllowSharedRDMA           bool
+	RenewInterfaces           string
+	JournalBackupDir          string
+	RefusedRuntimeHandlers    string
+	CiliumVLANBypass          bool
+	ClusterCIDRs              string
+	ReportUnenforcedPolicies  bool
+	HostRunDir                string
+
+	AutoCreateCiliumNodeResource bool
+}
+
+// The values of --renew-interfaces.
+const RebindAuto, RebindAlways, RebindNever = "auto", "always", "never"
+
+// rebindReason applies --renew-interfaces. The parameter auto decides only if the flag is "auto".
+func (c Config) rebindReason(auto executor.RebindReason) executor.RebindReason {
+	return func(ctx context.Context, row *tables.DRAAllocation) string {
+		switch c.RenewInterfaces {
+		case RebindAlways:
+			return "--renew-interfaces is " + RebindAlways
+		case RebindNever:
+			return ""
+		}
+		return auto(ctx, row)
+	}
+}
+
+// clusterEntries parses --cluster-cidrs. The result is nil if the flag is empty or invalid.
+func (c Config) clusterEntries() (entries []netip.Prefix, _ error) {
+	if c.ClusterCIDRs == "" {
+		return nil, nil
+	}
+	for text := range strings.SplitSeq(c.ClusterCIDRs, ",") {
+		cidr, err := netip.ParsePrefix(strings.TrimSpace(text))
+		if err != nil || cidr.Bits() == 0 {
+			return nil, fmt.Errorf("--cluster-cidrs: %q is not a range of the cluster, such as 10.96.0.0/12", text)
+		}
+		entries = append(entries, cidr.Masked())
+	}
+	return entries, nil
+}
+
+// clusterCIDRs merges the entries of --cluster-cidrs. The result is nil if the flag is empty or invalid.
+func (c Config) clusterCIDRs() (*netipx.IPSet, error) {
+	entries, err := c.clusterEntries()
+	if entries == nil {
+		return nil, err
+	}
+	var set netipx.IPSetBuilder
+	for _, cidr := range entries {
+		set.AddPrefix(cidr)
+	}
+	return set.IPSet()
+}
+
+// isCiliums reports whether Cilium's cleanup deletes the directory.
+func isCiliums(dir string) bool {
+	return strings.HasPrefix(strings.TrimPrefix(filepath.Clean(dir), "/var"), "/run/cilium/")
+}
+
+// Complete fills in the defaults that depend on the host, and validates the flag values.
+func (c Config) Complete() (Config, error) {
+	if !slices.Contains([]string{RebindAuto, RebindAlways, RebindNever}, c.RenewInterfaces) {
+		return c, fmt.Errorf("--renew-interfaces: %q must be %s, %s or %s", c.RenewInterfaces, RebindAuto, RebindAlways, RebindNever)
+	}
+	if _, err := c.clusterCIDRs(); err != nil {
+		return c, err
+	}
+	if err := executor.Handlers(c.RefusedRuntimeHandlers).Validate(); err != nil {
+		return c, fmt.Errorf("--refused-runtime-handlers: %w", err)
+	}
+	if c.NodeName == "" {
+		c.NodeName = os.Getenv("K8S_NODE_NAME")
+	}
+	if c.NodeName == "" {
+		name, err := os.Hostname()
+		if err != nil {
+			return c, fmt.Errorf("neither --node-name nor $K8S_NODE_NAME is set, and the host has no name: %w", err)
+		}
+		c.NodeName = name
+	}
+	if c.JournalBackupDir == "" && isCiliums(c.JournalDir) {
+		c.JournalBackupDir = "/run/cilium-network-driver"
+	}
+	if c.JournalBackupDir != "" && filepath.Clean(c.JournalBackupDir) == filepath.Clean(c.JournalDir) {
+		return c, problem.Errorf("--journal-backup-dir: %s is also --journal-dir", c.JournalBackupDir).
+			Fix("name another directory")
+	}
+	if c.SysfsPath == "" {
+		c.SysfsPath = "/sys"
+		if _, err := os.Stat("/host/sys/bus/pci"); err == nil {
+			c.SysfsPath = "/host/sys"
+		}
+	}
+	if c.NetSysctlPath == "" {
+		c.NetSysctlPath = "/proc/sys/net"
+		if _, err := os.Stat("/host/proc/sys/net"); err == nil {
+			c.NetSysctlPath = "/host/proc/sys/net"
+		}
+	}
+	return c, nil
+}

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package dad
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/packet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+// Reporter probes the addresses of attached devices. It changes nothing in a pod. It also covers networks with the mode
+// Prevent, whose pods may get a new lease or outlive the agent.
+type Reporter struct {
+	Logger *slog.Logger
+	Probes Probes
+	Events Events
+}
+
+// Report probes once, and records an event for a conflict that the row does not have yet. final is true if another
+// probe would not help.
+func (r Reporter) Report(ctx context.Context, row *tables.DRAAllocation) (result tables.ProbeResult, final bool) {
+	result, final = r.probe(ctx, row)
+	if result.Conflicts != "" && result != row.Probe {
+		r.Logger.Warn("Another host has an address of a pod", "device", row.DeviceName, "pod", row.Pod(),
+			"conflicts", result.Conflicts)
+		r.Events.DuplicateAddress(row, fmt.Sprintf("device %s: %s", row.DeviceName, result.Conflicts))
+	}
+	return result, final
+}
+
+func (r Reporter) probe(ctx context.Context, row *tables.DRAAllocation) (result tables.ProbeResult, final bool) {
+	addresses := row.Config.InPod().Addresses
+	if len(addresses) == 0 {
+		return result, true // the lease has ended
+	}
+	conflicts, err := r.Probes.Probe(ctx, row.Attachment, addresses)
+	if err != nil {
+		return tables.ProbeResult{Skipped: err.Error()}, errors.Is(err, packet.ErrNoBroadcast)
+	}
+	if len(conflicts) == 0 {
+		return result, true
+	}
+	var texts []string
+	for _, c := range conflicts {
+		texts = append(texts, c.String()+" too")
+	}
+	result.Conflicts = problem.Sprintf("network %s: %s", row.Config.Network, strings.Join(texts, ", and ")).
+		Fix("exclude such addresses from the network, and recreate the pod")
+	return result, false
+}

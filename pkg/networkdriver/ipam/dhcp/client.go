@@ -1,0 +1,388 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package dhcp gets IPv4 addresses for pods' interfaces from DHCP servers (RFC 2131). [Step] obtains a lease during the
+// attach and renews it when the allocation manager asks. The executor releases it. [Client] sends the messages.
+//
+// The package uses only the message format of its library. The library's client broadcasts every frame, reads all of
+// the pod's IPv4 traffic, and stops retransmitting while unsuitable replies arrive.
+package dhcp
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/insomniacslk/dhcp/dhcpv4"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
+	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
+	"github.com/cilium/networkdriver/pkg/networkdriver/packet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+const (
+	// requestTimeout is how long the client waits for the acknowledgement of an offer before it starts again.
+	requestTimeout = 8 * time.Second
+	// restartDelay is the pause before the client starts again.
+	restartDelay = time.Second
+	// turnTime is how long a client may keep others with the same MAC address waiting. It covers a server's ping check.
+	turnTime = 5 * time.Second
+	// carrierTimeout bounds [Client.AwaitCarrier].
+	carrierTimeout = 5 * time.Second
+
+	fixServer = "correct the DHCP server's configuration"
+)
+
+var (
+	// ErrRefused means that a server has refused the requested address.
+	ErrRefused = errors.New("refused the address")
+
+	errNoAnswer = problem.Errorf("no DHCP server answered").
+			Fix("check that one serves this L2 segment and VLAN, and that it has a free address")
+)
+
+// Client implements [Servers] on the real kernel.
+type Client struct {
+	// Hostnames returns a pod's host name, or "" while the pod is unknown. If it is nil, the pod's name is used.
+	Hostnames func(pod kubetypes.UID) string
+	// Siblings returns the prepared subinterfaces of a row's parent. It may be nil.
+	Siblings func(*tables.DRAAllocation) []*tables.DRAAllocation
+
+	log *slog.Logger
+	// clusterCIDRs are kept out of the servers' routes. They are as the administrator has written them, and not merged.
+	clusterCIDRs []netip.Prefix
+	// turns has a lock for each network and MAC address. ipvlan subinterfaces share their parent's MAC address, by which
+	// dnsmasq chooses its offer, so it would offer all of them the same address at the same time.
+	turns   keylock.Locks[string]
+	granted grants
+
+	begin         func(*tables.DRAAllocation) (*transaction, error)
+	nodeAddresses func() ([]netip.Prefix, error)
+}
+
+// NewClient returns a Client.
+func NewClient(log *slog.Logger, clusterCIDRs []netip.Prefix) *Client {
+	return &Client{
+		log: log, clusterCIDRs: clusterCIDRs,
+		begin:         func(row *tables.DRAAllocation) (*transaction, error) { return begin(log, row) },
+		nodeAddresses: hostnet.OwnPrefixes(log),
+	}
+}
+
+// AwaitOffer implements [Servers].
+func (c *Client) AwaitOffer(ctx context.Context, row *tables.DRAAllocation) error {
+	a, err := c.beginAcquisition(row)
+	if err != nil {
+		return err
+	}
+	defer a.Close()
+	if _, err = a.discover(ctx); err != nil && ctx.Err() != nil {
+		return a.problem
+	}
+	return err
+}
+
+func (c *Client) beginAcquisition(row *tables.DRAAllocation) (*acquisition, error) {
+	own, err := c.nodeAddresses()
+	if err != nil {
+		return nil, fmt.Errorf("list the node's addresses: %w", err)
+	}
+	checkIPvlan, err := c.ipvlanCheck(row, own)
+	if err != nil {
+		return nil, err
+	}
+	t, err := c.begin(row)
+	if err != nil {
+		return nil, err
+	}
+	// A server gives a reserved address to a new pod only if it takes that pod for the former one. Without an
+	// identifier, the MAC address identifies the client (RFC 2131, 4.2).
+	t.byMAC = row.Config.MAC != ""
+	t.hostname = c.hostname(row)
+	return &acquisition{
+		transaction: t, config: row.Config, own: own, cluster: c.clusterCIDRs, checkIPvlan: checkIPvlan,
+		problem: errNoAnswer,
+	}, nil
+}
+
+// Acquire implements [Servers].
+func (c *Client) Acquire(ctx context.Context, row *tables.DRAAllocation) (*types.Lease, error) {
+	a, err := c.beginAcquisition(row)
+	if err != nil {
+		return nil, err
+	}
+	defer a.Close()
+	for delay := time.Duration(0); ; delay = restartDelay { // another client may just have taken the first offer
+		lease, err := c.tryInTurn(ctx, row, a)
+		switch {
+		case lease != nil:
+			lease.ByMAC, lease.Hostname, lease.Routes = a.byMAC, a.hostname, c.outsideCluster(row, lease.Routes)
+			if ranges := a.rangesTakenBy(lease); len(ranges) > 0 {
+				c.log.Warn("A DHCP subnet is inside clusterCIDRs, so the pod cannot reach pods, Services or nodes in that "+
+					"subnet through eth0; leave the subnet out of clusterCIDRs", "address", lease.Address,
+					"clusterCIDRs", ranges, "network", row.Config.Network, "pod", row.Pod())
+			}
+			return lease, nil
+		case err != nil && ctx.Err() == nil:
+			return nil, err
+		case !pause.For(ctx, delay):
+			return nil, a.problem
+		}
+	}
+}
+
+func (c *Client) tryInTurn(ctx context.Context, row *tables.DRAAllocation, a *acquisition) (*types.Lease, error) {
+	unlock, err := c.turns.Lock(ctx, a.config.Network+"/"+a.mac.String())
+	if err != nil {
+		return nil, err
+	}
+	unlock = sync.OnceFunc(unlock)
+	defer unlock()
+	defer time.AfterFunc(turnTime, panics.Guard(unlock)).Stop()
+	lease, err := a.try(ctx)
+	if lease != nil {
+		c.granted.add(row, lease)
+	}
+	return lease, err
+}
+
+// AwaitCarrier implements [Servers].
+func (c *Client) AwaitCarrier(ctx context.Context, a *types.Attachment) error {
+	pod, err := rtlink.DialPath(c.log, a.NetNS)
+	if err != nil {
+		return err
+	}
+	defer pod.Close()
+	_, err = packet.AwaitCarrier(ctx, pod, a, carrierTimeout)
+	return err
+}
+
+// acquisition is the state of one call of [Client.Acquire].
+type acquisition struct {
+	*transaction
+	config types.DeviceConfig
+	// own are the node's addresses, with their prefix lengths. cluster are the cluster's ranges.
+	own, cluster []netip.Prefix
+	checkIPvlan  func(*types.Lease) error
+	// problem is the best known reason why there is no lease.
+	problem error
+}
+
+// discover returns the first usable offer.
+func (a *acquisition) discover(ctx context.Context) (offer *types.Lease, err error) {
+	err = a.ask(ctx, request{kind: dhcpv4.MessageTypeDiscover}, func(r *reply) bool {
+		if r.MessageType() == dhcpv4.MessageTypeOffer {
+			offer = a.usable(r, time.Now())
+		}
+		return offer != nil
+	})
+	return offer, err
+}
+
+// try asks for offers and requests the first usable one. It returns no lease if the server does not confirm its offer.
+func (a *acquisition) try(ctx context.Context) (lease *types.Lease, err error) {
+	offer, err := a.discover(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// An earlier reply explains more than this attempt, which the deadline may cut short.
+	if errors.Is(a.problem, errNoAnswer) {
+		a.problem = problem.Errorf("DHCP server %s offered %s but did not confirm it", offer.Server, offer.Address).
+			Fix("check the server's log")
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	sent := time.Now()
+	err = a.ask(ctx, request{kind: dhcpv4.MessageTypeRequest, options: naming(offer)}, func(r *reply) bool {
+		switch {
+		case ipv4(r.ServerIdentifier()) != offer.Server:
+		case r.MessageType() == dhcpv4.MessageTypeNak:
+			a.problem = refusal(r, offer)
+			return true
+		case r.MessageType() == dhcpv4.MessageTypeAck:
+			lease = a.usable(r, sent)
+		}
+		return lease != nil
+	})
+	if ctx.Err() != nil {
+		return lease, nil
+	}
+	return lease, err
+}
+
+// usable returns the reply's lease. If the device cannot use it, usable records why and returns nil.
+func (a *acquisition) usable(r *reply, sent time.Time) *types.Lease {
+	lease, err := r.lease(sent)
+	if err == nil {
+		if refusal := a.checkIPvlan(lease); refusal != nil {
+			a.problem = refusal
+			return nil
+		}
+		err = a.checkOverlap(lease)
+	}
+	if err == nil {
+		lease.Routes, err = r.wantedRoutes(a.config, lease.Address, a.index)
+	}
+	if err != nil {
+		a.problem = problem.Errorf("%w", err).Fix(fixServer)
+		return nil
+	}
+	return lease
+}
+
+// checkOverlap refuses a lease that would take traffic from the node, or cluster traffic from the pod's eth0.
+func (a *acquisition) checkOverlap(lease *types.Lease) error {
+	// A pod with an address of the node could intercept the node's traffic.
+	if isOwn(a.own, lease.Address.Addr()) {
+		return fmt.Errorf("server %s offered %s, which is an address of the node", lease.Server, lease.Address)
+	}
+	// A wide entry such as 10.0.0.0/8 includes VLANs that are no part of the cluster, so a smaller subnet may be right.
+	ranges := a.rangesTakenBy(lease)
+	i := slices.IndexFunc(ranges, func(r netip.Prefix) bool { return covers(lease.Address, r) })
+	if i < 0 {
+		return nil
+	}
+	return problem.Errorf(
+		"server %s offered %s, whose subnet overlaps the cluster's range %s of the Helm value clusterCIDRs",
+		lease.Server, lease.Address, ranges[i]).
+		Fix("narrow that value if it is too wide")
+}
+
+// rangesTakenBy returns the cluster's ranges from which the lease's subnet would take traffic.
+func (a *acquisition) rangesTakenBy(lease *types.Lease) []netip.Prefix {
+	// The cluster's ranges include those of the nodes, whose own LAN is a normal place for a pod.
+	onNodeLAN := slices.ContainsFunc(a.own, func(own netip.Prefix) bool { return covers(own, lease.Address) })
+	if onNodeLAN || !subnetInMainTable(a.config) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(a.cluster), func(r netip.Prefix) bool { return !r.Overlaps(lease.Address) })
+}
+
+func isOwn(own []netip.Prefix, addr netip.Addr) bool {
+	return slices.ContainsFunc(own, func(p netip.Prefix) bool { return p.Addr() == addr })
+}
+
+func covers(outer, inner netip.Prefix) bool {
+	return outer.Bits() <= inner.Bits() && outer.Overlaps(inner)
+}
+
+// subnetInMainTable reports whether the route to the interface's subnet serves the pod's unbound sockets.
+func subnetInMainTable(config types.DeviceConfig) bool {
+	sbr := config.CNISettings().SourceRouting
+	return config.LinkSettings().VRF.Name == "" && (sbr == nil || sbr.Table != 0 || sbr.KeepSubnetRoutes)
+}
+
+// Renew implements [Servers]. The lease keeps its subnet and routes, so that a renewal never disturbs the pod.
+func (c *Client) Renew(ctx context.Context, row *tables.DRAAllocation) (*types.Lease, error) {
+	t, err := c.begin(row)
+	if err != nil {
+		return nil, err
+	}
+	defer t.Close()
+	t.hostname = c.hostname(row)
+	// The first failure is not final if the server may know the client in another way.
+	if deadline, ok := ctx.Deadline(); ok && identityUnknown(row) {
+		firstHalf, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+		lease, first := t.renew(firstHalf, row.Config.Lease())
+		if first == nil {
+			return lease, nil
+		}
+		t.byMAC = true
+		if lease, err = t.renew(ctx, row.Config.Lease()); errors.Is(err, ErrRefused) {
+			err = first // the lease has ended only if both identities are refused
+		}
+		return lease, err
+	}
+	return t.renew(ctx, row.Config.Lease())
+}
+
+// identityUnknown reports whether the row's lease may have been obtained with or without a client identifier. That is
+// so for a claim with a MAC address after a restart, because release 0.3.0 always sends the identifier.
+func identityUnknown(row *tables.DRAAllocation) bool {
+	return row.Config.MAC != "" && !row.Config.Lease().ByMAC
+}
+
+func (t *transaction) renew(ctx context.Context, held *types.Lease) (*types.Lease, error) {
+	sent := time.Now()
+	r := request{kind: dhcpv4.MessageTypeRequest, from: held.Address.Addr()}
+	if sent.Before(held.Rebind) {
+		r.to = held
+	}
+	var lease *types.Lease
+	problem := errNoAnswer
+	err := t.ask(ctx, r, func(answer *reply) bool {
+		switch {
+		case r.to != nil && ipv4(answer.ServerIdentifier()) != held.Server:
+		case answer.MessageType() == dhcpv4.MessageTypeNak:
+			problem = refusal(answer, held)
+			return true
+		case answer.MessageType() == dhcpv4.MessageTypeAck && ipv4(answer.YourIPAddr) == r.from:
+			lease, problem = answer.lease(sent)
+		}
+		return lease != nil
+	})
+	switch {
+	case lease != nil:
+		lease.Address, lease.Routes, lease.ByMAC, lease.Hostname = held.Address, held.Routes, t.byMAC, t.hostname
+		return lease, nil
+	case err != nil && ctx.Err() == nil:
+		return nil, err
+	}
+	return nil, problem
+}
+
+// Release implements [Servers].
+func (c *Client) Release(_ context.Context, row *tables.DRAAllocation) error {
+	lease := row.Config.Lease()
+	return c.tell(row, request{
+		kind: dhcpv4.MessageTypeRelease, from: lease.Address.Addr(), to: lease,
+		options: []dhcpv4.Option{dhcpv4.OptServerIdentifier(lease.Server.AsSlice())},
+	})
+}
+
+// Decline implements [Servers].
+func (c *Client) Decline(_ context.Context, row *tables.DRAAllocation) error {
+	return c.tell(row, request{kind: dhcpv4.MessageTypeDecline, options: naming(row.Config.Lease())})
+}
+
+// tell sends a message that ends a lease, which servers do not answer.
+func (c *Client) tell(row *tables.DRAAllocation, r request) error {
+	c.granted.remove(row)
+	t, err := c.begin(row)
+	if err != nil {
+		return err
+	}
+	defer t.Close()
+	if err := t.send(r); err != nil || !identityUnknown(row) {
+		return err
+	}
+	t.byMAC = true
+	return t.send(r)
+}
+
+// naming returns the options that identify a lease in a message from a client without an address.
+func naming(lease *types.Lease) []dhcpv4.Option {
+	return []dhcpv4.Option{
+		dhcpv4.OptServerIdentifier(lease.Server.AsSlice()),
+		dhcpv4.OptRequestedIPAddress(lease.Address.Addr().AsSlice()),
+	}
+}
+
+func refusal(nak *reply, lease *types.Lease) error {
+	return problem.Errorf("DHCP server %s %w %s with the message %.64q",
+		ipv4(nak.ServerIdentifier()), ErrRefused, lease.Address.Addr(), nak.Message()).
+		Fix("check the server's log")
+}

@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ipam
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+// Replacer gives a prepared device another address.
+type Replacer struct {
+	Keeper   *Keeper
+	Resolver *Resolver
+}
+
+// Replace allocates an address that is not among the foreign ones, calls save with the row's network in which that
+// address replaces addr, and then releases addr. After an error, the device still has addr. The caller must hold the
+// lock of the row's claim.
+func (r Replacer) Replace(ctx context.Context, row *tables.DRAAllocation, addr netip.Addr, foreign []netip.Addr,
+	save func(*types.Network) error) error {
+	offered, err := r.offer(ctx, row, addr, foreign)
+	if err != nil {
+		return err
+	}
+	// The journal must not list an address before the device owns it, because the agent's next run would configure that
+	// address. Until the journal lists the address, retain it, so that the reconciliation does not release it.
+	k := r.Keeper
+	k.Retain(row.ClaimUID, row.DeviceName)
+	defer k.endRetention(row)
+	allocated, err := k.Allocate(ctx, row.With(func(r *tables.DRAAllocation) { r.Config.Joined = offered }),
+		func(*tables.DRAAllocation) error { return nil })
+	if err != nil {
+		return err
+	}
+	if err = save(withFamilyOf(row.Config.Joined, allocated.Config.Joined)); err != nil {
+		addr = allocated.Config.Joined.Addresses[0].Addr()
+	}
+	k.discard(ctx, row, addr)
+	return err
+}
+
+// offer returns the row's network without addresses, and with the current offer for the IP family of addr.
+func (r Replacer) offer(ctx context.Context, row *tables.DRAAllocation, addr netip.Addr, foreign []netip.Addr,
+) (*types.Network, error) {
+	found, err := r.Resolver.Resolve(ctx,
+		[]Query{{Network: row.Config.Network, Namespace: row.ClaimNamespace, Pool: row.Pool}})
+	if err != nil {
+		return nil, err
+	}
+	network := *row.Config.Joined
+	network.Offer, network.Addresses, network.Routes = found[0].Offer, nil, nil
+	if network.Offer != nil {
+		// The claim's own routes were checked against the subnet that the device is in. Another prefix of the node
+		// may belong to another parent.
+		stays := len(row.Config.Routes) > 0 || network.Offer.PerNode
+		network.Offer.Subnets = slices.DeleteFunc(network.Offer.Subnets, func(s types.Subnet) bool {
+			return s.Prefix.Addr().Is4() != addr.Is4() || stays && !s.Prefix.Contains(addr)
+		})
+	}
+	if network.Offer == nil || len(network.Offer.Subnets) == 0 || found[0].VLAN != network.VLAN {
+		return nil, problem.Errorf("the network has changed since the claim was prepared").Fix("recreate the pod")
+	}
+	used := append(slices.Clone(foreign), addr)
+	for _, route := range row.Config.Joined.Routes {
+		used = append(used, route.Via)
+	}
+	return withoutAddresses(&network, used)
+}
+
+// withFamilyOf returns a copy of the network in which the only address of the network other replaces the address of the
+// same IP family. If the subnet differs, that family's routes are replaced too.
+func withFamilyOf(n, other *types.Network) *types.Network {
+	merged, address := *n, other.Addresses[0]
+	merged.Addresses = slices.Clone(n.Addresses)
+	i := slices.IndexFunc(n.Addresses, func(a netip.Prefix) bool { return a.Addr().Is4() == address.Addr().Is4() })
+	if merged.Addresses[i] = address; n.Addresses[i].Masked() != address.Masked() {
+		merged.Routes = append(slices.DeleteFunc(slices.Clone(n.Routes), func(r types.Route) bool {
+			return r.To.Addr().Is4() == address.Addr().Is4()
+		}), other.Routes...)
+	}
+	return &merged
+}
+
+func (k *Keeper) endRetention(row *tables.DRAAllocation) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	delete(k.retained, claimDevice{row.ClaimUID, row.DeviceName})
+}
+
+// discard releases an address that the row's device does not use. It does not reserve the address for the pod, because
+// a host that answers every probe could otherwise fill the network with reservations.
+func (k *Keeper) discard(ctx context.Context, row *tables.DRAAllocation, addr netip.Addr) {
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+	present, err := k.objects.Get(ctx, v2alpha1.AddressName(row.Config.Network, addr))
+	switch want := k.object(row, addr); {
+	case err != nil || !sameHolder(present, want):
+	case present.Spec.IsShared():
+		err = k.leave(ctx, present, want.Spec.FirstUser())
+	default:
+		err = k.objects.Delete(ctx, present)
+	}
+	if err != nil {
+		k.log.Warn("Cannot release a replaced address, retrying in the background", "network", row.Config.Network,
+			"address", addr, "claim", row.Claim(), "error", err)
+		k.reconcileSoon()
+	}
+}

@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ipam
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+const (
+	// searchDelay lets a pod's start end before the search for the next pod's address begins.
+	searchDelay = 250 * time.Millisecond
+	// maxStaleSpares is how many spares an allocation finds taken before it drops the others.
+	maxStaleSpares = 2
+)
+
+// mayUseSpares reports whether the order of the row's candidates is free. Two nodes must try the same addresses for an
+// owner, and a retry must meet the object that an earlier attempt may have created.
+func (k *Keeper) mayUseSpares(row *tables.DRAAllocation) bool {
+	if k.spares == nil || ownerLabel(row) != "" {
+		return false
+	}
+	k.mu.Lock()
+	hasFailed := k.pendingRelease[claimDevice{row.ClaimUID, row.DeviceName}]
+	k.mu.Unlock()
+	return !hasFailed && (k.held == nil || !slices.ContainsFunc(k.held(), func(held *tables.DRAAllocation) bool {
+		return held.ClaimUID == row.ClaimUID && held.DeviceName == row.DeviceName
+	}))
+}
+
+// trySpares allocates one of the subnet's spares, if the allocation may.
+func (a *allocation) trySpares(ctx context.Context, subnet types.Subnet) (bool, error) {
+	key := networkSubnet{a.row.Config.Network, subnet.Prefix}
+	for stale := 0; a.usesSpares; {
+		addr := a.spares.take(key)
+		if !addr.IsValid() {
+			break
+		}
+		if !subnet.Addresses.Contains(addr) || a.isBalancer(addr) { // The network or the node has changed.
+			continue
+		}
+		if ok, err := a.tryAddress(ctx, subnet, addr); ok || err != nil {
+			a.gotSpare = ok
+			return ok, err
+		}
+		stale++
+		if stale == maxStaleSpares {
+			a.spares.discard(key)
+			break
+		}
+	}
+	return false, nil
+}
+
+// keepSpares searches for spares after allocations, until the context ends. An idle node makes no request.
+func (k *Keeper) keepSpares(ctx context.Context) {
+	for {
+		used, due := k.spares.used.Changed(), k.spares.takeDue()
+		for _, key := range slices.SortedFunc(maps.Keys(due), func(a, b networkSubnet) int {
+			return strings.Compare(fmt.Sprint(a), fmt.Sprint(b))
+		}) {
+			if err := k.searchSpares(ctx, key, due[key], fmt.Sprint(k.node, time.Now().UnixNano())); err != nil {
+				k.log.Debug("Cannot search for free addresses; the next pod will", "network", key.network, "error", err)
+			}
+		}
+		select {
+		case <-used:
+		case <-ctx.Done():
+		}
+		if !pause.For(ctx, searchDelay) {
+			return
+		}
+	}
+}
+
+// searchSpares reads until the subnet has enough spares. It gives up after one list, or where an allocation would list.
+func (k *Keeper) searchSpares(ctx context.Context, key networkSubnet, subnet types.Subnet, seed string) error {
+	ctx, cancel := context.WithTimeout(ctx, backgroundTimeout)
+	defer cancel()
+	left := maxProbes
+	for addr := range draws(subnet.Addresses, seed) {
+		left--
+		if left < 0 || !k.spares.isShort(key) {
+			break
+		}
+		if k.spares.beginList(key) {
+			taken := map[netip.Addr]bool{}
+			if err := k.markTaken(ctx, key.network, blockOf(addr), taken); err != nil {
+				return err
+			}
+			k.spares.add(key, freeIn(subnet.Addresses, blockOf(addr), taken, seed)...)
+			break
+		}
+		_, err := cachedGet(k.objects)(ctx, v2alpha1.AddressName(key.network, addr))
+		if err != nil && !apierrors.IsNotFound(err) {
+			return err
+		}
+		k.spares.noteRead(key, err != nil)
+		if err != nil {
+			k.spares.add(key, addr)
+		}
+	}
+	return nil
+}
+
+// nameLister is an optional extension of [Objects], which is released and so cannot get another method.
+type nameLister interface {
+	// namesInBlock is InBlock from the API server's cache for the names alone, which costs far less CPU time.
+	namesInBlock(ctx context.Context, network, block string) (sets.Set[string], error)
+}
+
+func namesInBlock(ctx context.Context, objects Objects, network, block string) (sets.Set[string], error) {
+	if lister, ok := objects.(nameLister); ok {
+		return lister.namesInBlock(ctx, network, block)
+	}
+	list, err := objects.InBlock(ctx, network, block, false)
+	names := sets.New[string]()
+	for i := range list {
+		names.Insert(list[i].Name)
+	}
+	return names, err
+}
+
+// markTaken adds the block's addresses that have an object to the set taken.
+func (k *Keeper) markTaken(ctx context.Context, network string, block netip.Prefix, taken map[netip.Addr]bool) error {
+	names, err := namesInBlock(ctx, k.objects, network, v2alpha1.AddressBlock(block.Addr()))
+	if err != nil {
+		return fmt.Errorf("list the addresses in %s: %w", block, err)
+	}
+	for addr := block.Addr(); block.Contains(addr); addr = addr.Next() {
+		if names.Has(v2alpha1.AddressName(network, addr)) {
+			taken[addr] = true
+		}
+	}
+	return nil
+}

@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package networkdriver
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/cilium/statedb"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
+	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/dhcp"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/nic/rdma"
+)
+
+// LifecycleParams are the dependencies of a [Lifecycle].
+type LifecycleParams struct {
+	Logger             *slog.Logger
+	DB                 *statedb.DB
+	Devices            statedb.Table[*tables.DRADevice]
+	Allocations        statedb.RWTable[*tables.DRAAllocation]
+	Faults             statedb.Table[*tables.DeviceHealth]
+	Config             Config
+	DriverName, BootID string
+
+	// Node gives the executor access to the node's devices, links and files.
+	Node executor.Dependencies
+	// DHCP talks to the DHCP servers on the pods' networks.
+	DHCP dhcp.Servers
+	// The remaining fields are passed on to the fields of the same name in packages admission, allocation and nri.
+	Claims      allocation.ClaimGetter
+	Networks    admission.Networks
+	Pools       admission.Pools
+	Classes     admission.Classes
+	Permit      func(context.Context, *tables.DRAAllocation) error
+	Events      admission.Events
+	Managers    []device.Manager
+	Status      allocation.StatusHints
+	MayUse      func(s executor.Sandbox, claim string) bool
+	Observer    allocation.Observer
+	Journal     allocation.Journal
+	Addresses   allocation.RestoredAddresses
+	Restored    func([]*tables.DRAAllocation)
+	AdmitBySpec nri.AdmitBySpec
+	BeforeWork  func(context.Context, allocation.Key) context.Context
+
+	MergedVariables  nri.MergedVariables
+	ContainerCreated nri.Created
+	VirtualMachineOf admission.VirtualMachineOf
+	ChoicesOf        admission.ChoicesOf
+	AllowsSharedRDMA func(pool string) bool
+
+	ClaimMetrics *allocation.Metrics
+	MoveMetrics  *executor.Metrics
+}
+
+// Lifecycle is the set of components that take a claim from Prepare to release.
+type Lifecycle struct {
+	Manager  *allocation.Manager
+	Restorer *allocation.Restorer
+	Hooks    *nri.Hooks
+	// Promises are the VFs that belong to claims which the agent has not prepared yet.
+	Promises *pools.Promises
+}
+
+// NewLifecycle connects the components. The agent calls it with the real kernel and API server, and the simulation
+// with simulated ones.
+func NewLifecycle(p LifecycleParams) *Lifecycle {
+	p.Node.RefusedHandlers = executor.Handlers(p.Config.RefusedRuntimeHandlers)
+	leases := dhcp.Step{Servers: p.DHCP}
+	p.Node.Leases = leases
+	p.Node.AddressSteps = append([]executor.AddressStep{leases}, p.Node.AddressSteps...)
+	exec := executor.New(p.Logger, p.DB, p.Allocations, p.Node, p.MoveMetrics)
+	hooks := nri.New(exec, p.AdmitBySpec, p.MergedVariables, p.ContainerCreated, p.Node.Events, p.Logger)
+	hooks.PreparedPods = exec.PreparedPods
+	promises := &pools.Promises{}
+	restorer := allocation.NewRestorer(allocation.RestorerParams{
+		Promises: promises,
+		Logger:   p.Logger, Executor: exec, Claims: p.Claims, Managers: p.Managers, Observer: p.Observer,
+		Journal: p.Journal, DriverName: p.DriverName, NodeName: p.Config.NodeName, BootID: p.BootID,
+		Networks: p.Networks, Pools: p.Pools, Classes: p.Classes, Addresses: p.Addresses, Restored: p.Restored,
+	})
+	checker := admission.New(admission.Params{
+		Logger: p.Logger, DB: p.DB, Devices: p.Devices, Allocations: p.Allocations, Faults: p.Faults, Promises: promises, Node: exec,
+		DriverName: p.DriverName, NodeName: p.Config.NodeName, BootID: p.BootID, Sandboxes: hooks,
+		Networks: p.Networks, Pools: p.Pools, Classes: p.Classes, Permit: p.Permit, Events: p.Events,
+		Unhooked: p.Config.GateHookPath == "", RDMAMode: rdma.Mode, SharedRDMA: p.Config.AllowSharedRDMA,
+		KnowsClusterCIDRs: p.Config.ClusterCIDRs != "", VirtualMachineOf: p.VirtualMachineOf, ChoicesOf: p.ChoicesOf,
+		AllowsSharedRDMA: p.AllowsSharedRDMA,
+	})
+	manager := allocation.New(allocation.Params{
+		Logger: p.Logger, Executor: exec, Admission: checker, Restorer: restorer, Claims: p.Claims,
+		Sandboxes: hooks, SandboxesOf: hooks.KnownSandboxesOf, Events: p.Node.Events, Metrics: p.ClaimMetrics,
+		Status: p.Status, MayUse: p.MayUse, BeforeWork: p.BeforeWork,
+	})
+	manager.Enable(allocation.StepLease, allocation.StepProbe)
+	return &Lifecycle{Manager: manager, Restorer: restorer, Hooks: hooks, Promises: promises}
+}

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package networkdriver
+
+import (
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
+	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
+	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/health"
+	"github.com/cilium/networkdriver/pkg/networkdriver/health/counters"
+	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/policy"
+)
+
+// metrics holds the metrics of all components. They are registered before the session exists, so that a node without a
+// configuration exports them too.
+type metrics struct {
+	nri    *nri.Metrics
+	moves  *executor.Metrics
+	claims *allocation.Metrics
+	dra    *dra.Metrics
+	ipam   *ipam.Metrics
+	health *health.Metrics
+	node   *nodestatus.Metrics
+}
+
+// registerMetrics creates and registers all metrics. silent receives the PFs that report no VF counters.
+func registerMetrics(p agentParams, silent *watchable.Value[[]string]) (*metrics, error) {
+	nriMetrics, err := nri.NewMetrics(p.Metrics)
+	if err != nil {
+		return nil, err
+	}
+	moves, err := executor.NewMetrics(p.Metrics)
+	if err != nil {
+		return nil, err
+	}
+	m := &metrics{
+		nri: nriMetrics, moves: moves, claims: allocation.NewMetrics(), dra: dra.NewMetrics(), ipam: ipam.NewMetrics(),
+		health: health.NewMetrics(), node: nodestatus.NewMetrics(),
+	}
+	traffic := counters.New(counters.Params{
+		Logger: p.Logger, DB: p.DB, Allocations: p.Allocations, Silent: silent.Set, Now: time.Now,
+		RDMA: counters.ReadRDMA,
+		Open: func() (counters.Kernel, error) { return counters.OpenHost(p.Logger) },
+	})
+	drops := &policy.Drops{DB: p.DB, Allocations: p.Allocations}
+	for _, c := range slices.Concat(m.claims.Collectors(), m.dra.Collectors(), m.ipam.Collectors(),
+		m.health.Collectors(), m.node.Collectors(), []prometheus.Collector{traffic, drops}) {
+		if err := p.Metrics.Register(c); err != nil {
+			return nil, err
+		}
+	}
+	return m, nil
+}

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package netdev
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/nic/vfio"
+)
+
+// drivers tracks the driver changes of the node's NICs. Successive managers share one.
+type drivers struct {
+	*vfio.Node
+	originals vfio.Originals[Device]
+}
+
+func newDrivers(bindings *vfio.Node) *drivers { return &drivers{Node: cmp.Or(bindings, &vfio.Node{})} }
+
+func (m *Manager) binder() vfio.Binder {
+	return vfio.Binder{Node: m.drivers.Node, Bus: m.bus, Log: m.log, Noun: "NIC"}
+}
+
+// pciDriver returns the original driver of the PCI function. A virtio NIC's interface has another driver.
+func (d *Device) pciDriver() string {
+	if d.Vendor == virtioVendor {
+		return virtioDriver
+	}
+	return d.Driver
+}
+
+// needsItsDriver reports whether the agent or a privileged pod has unbound a prepared NIC's kernel driver.
+func (d *Device) needsItsDriver() bool {
+	return d.manager.drivers.originals.Of(d.Addr) != nil ||
+		d.Original.Own != nil && d.manager.binder().HasLost(d.Addr, d.pciDriver())
+}
+
+// ForNewInterface returns a NIC that has lost its driver in the form that stays valid when [Device.Release] binds that
+// driver. It returns nil if the device's current form stays valid.
+func ForNewInterface(dev device.Device) device.Device {
+	d, ok := device.As[*Device](dev)
+	if !ok || d.Original == nil || d.Original.PermMAC == "" || !d.needsItsDriver() {
+		return nil
+	}
+	if isInstalled, _ := d.isInstalled(); !isInstalled { // Release reports the error.
+		return nil
+	}
+	return d.beforeRebind()
+}
+
+// isInstalled reports whether the PCI address still has a card of the same model.
+func (d *Device) isInstalled() (bool, error) {
+	now, err := d.manager.sysfs.function(d.Addr)
+	if errors.Is(err, fs.ErrNotExist) { // The NIC is gone, unless sysfs is.
+		_, err = os.Stat(filepath.Dir(d.manager.sysfs.dir(d.Addr)))
+	}
+	return err == nil && now.vendor == d.Vendor && now.deviceID == d.DeviceID, err
+}
+
+// restoreWithDriver binds the original driver again, and gives the new interface the state of the old one.
+func (d *Device) restoreWithDriver(ctx context.Context, opts device.ReleaseOptions) error {
+	if isInstalled, err := d.isInstalled(); !isInstalled {
+		return err
+	}
+	d, m := d.beforeRebind(), d.manager
+	m.drivers.originals.Keep(d.Addr, d)
+	if err := m.binder().Restore(ctx, d.Addr, d.pciDriver(), nil); err != nil {
+		return fmt.Errorf("bind the driver %s back: %w", d.pciDriver(), err)
+	}
+	err := d.awaitInterface(ctx)
+	if err == nil && opts.RestoreLink != nil {
+		err = opts.RestoreLink(d)
+	}
+	if err != nil {
+		return err
+	}
+	return d.restore(ctx)
+}

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package netdev
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+)
+
+// selectedForVFs reports whether a selector of the SR-IOV manager creates VFs on the card. names are the names of the
+// card's interface. Such a card must stay on the host even while it has no VFs, as during a resize.
+func (m *Manager) selectedForVFs(c card, names []string) bool {
+	sriov := m.config.sriov
+	isNamed := func(iface v2alpha1.SRIOVDeviceConfig) bool { return slices.Contains(names, iface.IfName) }
+	if sriov == nil || !sriov.Enabled || slices.ContainsFunc(sriov.Ifaces, isNamed) {
+		return false
+	}
+	pci := device.PCI{Address: c.addr, Vendor: c.vendor, DeviceID: c.deviceID, Driver: c.driver}
+	first := slices.IndexFunc(sriov.PFSelectors, func(s v2alpha1.SRIOVPFSelector) bool {
+		isListed := func(name string) bool { return slices.Contains(s.IfNames, name) }
+		return pci.SelectedBy(s) && (len(s.IfNames) == 0 || slices.ContainsFunc(names, isListed))
+	})
+	return first >= 0 && sriov.PFSelectors[first].VfCount > 0 && m.sysfs.isPF(c.addr)
+}
+
+// isPF reports whether the PCI function can have VFs.
+func (s sysfs) isPF(addr string) bool {
+	_, err := os.Stat(filepath.Join(string(s), "bus/pci/devices", addr, "sriov_totalvfs"))
+	return err == nil
+}

@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package netdev
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/rescan"
+	"github.com/cilium/networkdriver/pkg/nic/driverbind"
+)
+
+// beforeRebind returns the device without its permanent MAC address. The NIC of a virtual machine may be a VF, which
+// gets a new permanent address each time its driver starts.
+func (d *Device) beforeRebind() *Device {
+	next, original := *d, *d.Original
+	original.PermMAC, next.Original = "", &original
+	return &next
+}
+
+// Rebind implements [device.Device]. For a virtio NIC, it rebinds the driver of the PCI function, because the agent
+// mounts only the PCI bus.
+func (d *Device) Rebind(ctx context.Context, opts device.RebindOptions) error {
+	if opts.Checkpoint != nil {
+		d = d.beforeRebind()
+		if err := opts.Checkpoint(d); err != nil {
+			return err
+		}
+	}
+	if err := d.rebind(ctx, opts.Resume); err != nil {
+		return fmt.Errorf("recreate the interface of NIC %s: %w", d.Addr, err)
+	}
+	return nil
+}
+
+func (d *Device) rebind(ctx context.Context, resume bool) error {
+	if !resume {
+		if err := d.checkCanRebind(); err != nil {
+			return err
+		}
+	}
+	var bound bool
+	err := d.manager.drivers.Changes.Do(ctx, d.Addr, func() (err error) {
+		bound, err = d.manager.bus.Rebind(d.Addr, d.pciDriver(), resume)
+		return err
+	})
+	if err != nil || !bound {
+		return err
+	}
+	return d.awaitInterface(ctx)
+}
+
+// checkCanRebind returns why the NIC's driver must not be rebound now. It ignores connections, because anyone on the L2
+// segment can cause a connection.
+func (d *Device) checkCanRebind() error {
+	host, link, err := d.onHost()
+	if err != nil {
+		return err
+	}
+	defer host.Close()
+	if link == nil {
+		return nil
+	}
+	c, err := d.manager.sysfs.card(d.Addr)
+	if err != nil {
+		return fmt.Errorf("read its PCI device: %w", err)
+	}
+	view, err := d.manager.quickView()
+	if err != nil {
+		return fmt.Errorf("read the node's own network: %w", err)
+	}
+	if reason := d.manager.refuse(c, link.Attrs(), view.Configured); reason != "" {
+		return errors.New(reason)
+	}
+	return nil
+}
+
+// awaitInterface waits until the driver has created the interface and udev has named it.
+func (d *Device) awaitInterface(ctx context.Context) error {
+	name := func() (string, error) {
+		host, link, err := d.onHost()
+		if err != nil {
+			return "", err
+		}
+		defer host.Close()
+		if link == nil {
+			return "", nil
+		}
+		return link.Attrs().Name, nil
+	}
+	err := driverbind.AwaitInterface(ctx, d.Driver, func() (bool, error) {
+		now, err := name()
+		return now != "", err
+	})
+	if err != nil {
+		return err
+	}
+	return rescan.AwaitName(ctx, d.Original.Link.Name, name)
+}

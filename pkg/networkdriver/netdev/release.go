@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package netdev
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// Release implements [device.Device]. It restores the configuration of a NIC that has returned to the host.
+func (d *Device) Release(ctx context.Context, cfg types.DeviceConfig, opts device.ReleaseOptions) error {
+	if d.Original == nil {
+		return nil
+	}
+	err := ctx.Err()
+	switch {
+	case err != nil || !d.hasLink():
+	case d.needsItsDriver():
+		err = d.restoreWithDriver(ctx, opts)
+	default:
+		err = d.restore(ctx)
+	}
+	if err == nil {
+		_, err = device.UniqueRDMADevice(d.manager.rdmaNames, d.Addr, "", d.rdma, cfg)
+	}
+	if err == nil {
+		err = d.Info().RestoreTrafficClass(cfg, d.Original.TrafficClass)
+	}
+	if err == nil {
+		err = d.manager.owners.GiveUp(d.ownerKey())
+	}
+	if err != nil {
+		return fmt.Errorf("free NIC %s: %w", d.Addr, err)
+	}
+	d.manager.drivers.originals.Forget(d.Addr)
+	return nil
+}
+
+func (d *Device) restore(ctx context.Context) error {
+	log := d.manager.log.With("device", d.name(), "interface", d.Original.Link.Name)
+	host, link, err := d.onHost()
+	if err != nil {
+		return err
+	}
+	defer host.Close()
+	if link == nil {
+		log.Warn("The NIC no longer exists, so there is nothing to restore")
+		return nil
+	}
+	own := d.Original.Own
+	if own == nil {
+		log.Warn("The original addresses, routes and settings of a NIC are unknown; if they are missing, reconfigure the NIC on the node")
+		return nil
+	}
+	return d.manager.linkConfigs(host).Restore(ctx, link, own.config(), own.Settings)
+}

@@ -1,0 +1,168 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package netdev
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
+	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
+)
+
+// sysfs is where the node's sysfs is mounted.
+type sysfs string
+
+// card is a PCI function that has a network interface in any namespace, or only an RDMA device.
+type card struct {
+	// addr is its PCI address.
+	addr string
+	// id identifies the interface. The interface of a virtio NIC belongs to the virtio device, not to the PCI function.
+	id               nic.Identity
+	vendor, deviceID string
+	driver           string
+	// vfs is the number of VFs that the card has.
+	vfs int
+	// linkType is derived from the PCI class. rdmaOnly is true for a card that has an RDMA device and no interface.
+	linkType device.LinkType
+	rdmaOnly bool
+}
+
+// virtioVendor is the PCI vendor ID of all virtio devices, and virtioDriver is the driver of their PCI functions.
+const virtioVendor, virtioDriver = "0x1af4", "virtio-pci"
+
+var (
+	errNoCard = errors.New("the PCI device has no network interface")
+	errVF     = errors.New("the PCI device is a VF")
+)
+
+// cards finds all cards, and the addresses of the network controllers that have no interface. VFs are excluded, because
+// package sriov manages them.
+func (s sysfs) cards() (found []card, linkless []string, _ error) {
+	entries, err := os.ReadDir(filepath.Join(string(s), "bus/pci/devices"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a machine without a PCI bus has no such directory
+		return nil, nil, fmt.Errorf("list PCI devices: %w", err)
+	}
+	for _, e := range entries {
+		if !nic.IsPCIAddr(e.Name()) {
+			continue
+		}
+		c, err := s.card(e.Name())
+		if errors.Is(err, errNoCard) && strings.HasPrefix(s.class(e.Name()), nicdriver.ClassNetwork) {
+			linkless = append(linkless, e.Name())
+		}
+		if errors.Is(err, errNoCard) || errors.Is(err, errVF) || errors.Is(err, fs.ErrNotExist) { // ErrNotExist means that the device was just removed
+			continue
+		}
+		if err != nil {
+			return nil, nil, fmt.Errorf("read PCI device %s: %w", e.Name(), err)
+		}
+		found = append(found, c)
+	}
+	return found, linkless, nil
+}
+
+func (s sysfs) dir(addr string) string { return nicsysfs.DeviceDir(string(s), "pci", addr) }
+
+func (s sysfs) class(addr string) string {
+	class, _ := readTrimmed(filepath.Join(string(s), "bus/pci/devices", addr, "class"))
+	return class
+}
+
+func (s sysfs) whyNoCard(addr string) string {
+	return cmp.Or(nicsysfs.Linkless(s.dir(addr)), "the device has no interface")
+}
+
+// card reads one card. A device has a net directory as long as it has an interface, even while the interface is in a
+// pod.
+func (s sysfs) card(addr string) (card, error) {
+	dir := s.dir(addr)
+	if _, err := os.Lstat(filepath.Join(dir, "physfn")); err == nil {
+		return card{}, errVF
+	}
+	c := card{addr: addr, id: nic.PCI(addr), linkType: device.LinkEthernet}
+	of := dir
+	if _, err := os.Stat(filepath.Join(dir, "net")); err != nil {
+		virtio, _ := filepath.Glob(filepath.Join(dir, "virtio*", "net"))
+		if len(virtio) == 1 {
+			of = filepath.Dir(virtio[0])
+			c.id = nic.Identity{Bus: "virtio", Device: filepath.Base(of)}
+		} else if _, err := os.Stat(filepath.Join(dir, "infiniband")); err == nil {
+			c.rdmaOnly, c.linkType = true, device.LinkOther
+		} else {
+			return card{}, errNoCard
+		}
+	}
+	return s.complete(c, of)
+}
+
+// function reads a PCI function that need not have an interface.
+func (s sysfs) function(addr string) (card, error) {
+	return s.complete(card{addr: addr, id: nic.PCI(addr), linkType: device.LinkEthernet}, s.dir(addr))
+}
+
+// complete adds what the card's PCI function shows, and the driver of the device in deviceDir.
+func (s sysfs) complete(c card, deviceDir string) (card, error) {
+	dir := s.dir(c.addr)
+	if strings.HasPrefix(s.class(c.addr), nicdriver.ClassInfiniBand) {
+		c.linkType = device.LinkInfiniBand
+	}
+	if driver, err := os.Readlink(filepath.Join(deviceDir, "driver")); err == nil {
+		c.driver = filepath.Base(driver)
+	}
+	var err error
+	if c.vendor, err = readTrimmed(filepath.Join(dir, "vendor")); err != nil {
+		return card{}, err
+	}
+	if c.deviceID, err = readTrimmed(filepath.Join(dir, "device")); err != nil {
+		return card{}, err
+	}
+	// Reading sriov_numvfs would block for as long as the kernel creates VFs (sriov_numvfs_show).
+	vfs, _ := filepath.Glob(filepath.Join(dir, "virtfn*"))
+	c.vfs = len(vfs)
+	return c, nil
+}
+
+// virtioID returns the current identity of a virtio NIC's interface, given the last known one. A virtio device gets a
+// new number each time its PCI function is bound.
+func (s sysfs) virtioID(addr string, last nic.Identity) nic.Identity {
+	if _, err := os.Lstat(filepath.Join(string(s), "bus/pci/devices", addr, last.Device)); err == nil {
+		return last
+	}
+	if c, err := s.card(addr); err == nil {
+		return c.id
+	}
+	return nic.PCI(addr)
+}
+
+// virtioUsesIOMMU reports whether a virtio NIC is known to have the feature VIRTIO_F_ACCESS_PLATFORM. Without it, the
+// hypervisor ignores the IOMMU for that NIC. sysfs shows the features only while the kernel's driver is bound.
+func (s sysfs) virtioUsesIOMMU(c card) bool {
+	const accessPlatform = 33
+	bits, _ := readTrimmed(filepath.Join(s.dir(c.addr), c.id.Device, "features"))
+	return len(bits) > accessPlatform && bits[accessPlatform] == '1'
+}
+
+// speed returns the link speed in Mbit/s, or 0 if it is unknown, for example without a carrier.
+func (s sysfs) speed(ifName string) int {
+	text, err := readTrimmed(filepath.Join(string(s), "class/net", ifName, "speed"))
+	if err != nil {
+		return 0
+	}
+	mbit, _ := strconv.Atoi(text)
+	return max(mbit, 0)
+}
+
+func readTrimmed(path string) (string, error) {
+	data, err := os.ReadFile(path)
+	return strings.TrimSpace(string(data)), err
+}

@@ -1,0 +1,224 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package netdev
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/nic/nicowner"
+	"github.com/cilium/networkdriver/pkg/nic/vfio"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+// boundNIC is a physical NIC that a claim has on vfio-pci. It has no interface.
+type boundNIC struct {
+	device.Defaults
+	// snapshot is the NIC as it was found. If the NIC was on vfio-pci already, its Original is empty.
+	snapshot *Device
+	vfioState
+}
+
+// vfioState is stored only in the journal.
+type vfioState struct {
+	// Minors is the last result of [vfio.Binder.Bind].
+	Minors []int `json:"minors,omitempty"`
+	// IfIndex is the index of the original interface. The interface of a rebound NIC has another one.
+	IfIndex int `json:"ifIndex,omitempty"`
+	// NoOverride is the argument for [vfio.Binder.Revoke].
+	NoOverride bool `json:"noOverride,omitempty"`
+}
+
+func newBoundNIC(snapshot *Device, state vfioState) *boundNIC {
+	snapshot = snapshot.beforeRebind()
+	snapshot.isBindable = true
+	if snapshot.Vendor == virtioVendor { // Another NIC can take the virtio device's number, which is the owner's key.
+		snapshot.id = nic.PCI(snapshot.Addr)
+	}
+	return &boundNIC{snapshot: snapshot, vfioState: state}
+}
+
+// snapshotForVFIO checks that the claim may have the NIC on vfio-pci, and changes nothing.
+func (d *Device) snapshotForVFIO(ctx context.Context, cfg types.DeviceConfig) (*boundNIC, error) {
+	m := d.manager
+	if !m.allowsVFIO(d) {
+		return nil, problem.Errorf("driver: its pool does not allow %s for physical NICs", cfg.Driver).
+			Fix("ask an administrator to set allowVFIO: true in the pool")
+	}
+	if d.isPrebound() {
+		return m.snapshotPrebound(d.Addr)
+	}
+	if err := d.checkCanUnbind(); err != nil {
+		return nil, err
+	}
+	if _, err := m.binder().CheckOverride(d.Addr, ""); err != nil {
+		return nil, err
+	}
+	found, err := d.snapshot(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
+	return newBoundNIC(found, vfioState{IfIndex: found.hostIndex()}), nil
+}
+
+// hostIndex returns the index of the NIC's interface on the host, or 0.
+func (d *Device) hostIndex() int {
+	host, link, err := d.onHost()
+	if err != nil {
+		return 0
+	}
+	defer host.Close()
+	if link == nil {
+		return 0
+	}
+	return link.Attrs().Index
+}
+
+func (m *Manager) snapshotPrebound(addr string) (*boundNIC, error) {
+	c, err := m.sysfs.function(addr)
+	if err == nil {
+		err = errors.Join(m.binder().CheckBound(addr), m.checkFunction(c))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("driver: %w", err)
+	}
+	override, err := m.bus.Override(addr)
+	if err != nil {
+		return nil, err
+	}
+	found := m.device(c)
+	found.Original = &Original{}
+	return newBoundNIC(found, vfioState{NoOverride: override == ""}), nil
+}
+
+// Info implements [device.Device].
+func (b *boundNIC) Info() device.Info {
+	published := b.snapshot.withAttributesOf(b.snapshot)
+	info := published.Info()
+	info.ReadLink, info.ReadRDMADevice, info.RDMAName = nil, nil, ""
+	info.CheckConfig = func(cfg types.DeviceConfig) error {
+		if cfg.Driver == "" {
+			return errors.New("driver: the NIC was prepared for " + types.DriverVFIO)
+		}
+		return published.checkConfig(cfg)
+	}
+	return info
+}
+
+// Snapshot implements [device.Device].
+func (b *boundNIC) Snapshot(context.Context, types.DeviceConfig) (device.Device, error) {
+	return b, nil
+}
+
+// WithPrepared implements [device.Device]. No scan returns this type.
+func (b *boundNIC) WithPrepared(device.Device) device.Device { return b }
+
+// Prepare implements [device.Device]. If the driver cannot be bound, Release cleans up.
+func (b *boundNIC) Prepare(ctx context.Context, cfg types.DeviceConfig) (device.Device, error) {
+	if err := b.Info().Validate(cfg); err != nil {
+		return nil, err
+	}
+	prepared, err := b.bind(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("set up NIC %s: %w", b.snapshot.Addr, err)
+	}
+	return prepared, nil
+}
+
+func (b *boundNIC) bind(ctx context.Context) (_ *boundNIC, err error) {
+	bound := newBoundNIC(b.snapshot, b.vfioState)
+	d, m := bound.snapshot, b.snapshot.manager
+	if isInstalled, err := d.isInstalled(); !isInstalled {
+		return nil, cmp.Or(err, errors.New("it was removed, or replaced with another card"))
+	}
+	if d.iommuGroup, err = m.binder().Group(d.Addr); err != nil { // A NIC that was plugged in again has a new group.
+		return nil, err
+	}
+	if _, err := m.owners.Take(d.ownerKey(), d.name()); err != nil {
+		return nil, err
+	}
+	m.drivers.originals.Keep(d.Addr, d)
+	if err := m.binder().CheckUsable(d.Addr); err != nil {
+		return nil, fmt.Errorf("driver: %w", err)
+	}
+	if drift := m.binder().CheckBound(d.Addr); drift != nil && d.Original.Own == nil {
+		return nil, problem.Errorf("driver: %w", drift).Fix("bind %s again", types.DriverVFIO)
+	} else if drift != nil {
+		if err := d.unbindForVFIO(ctx); err != nil {
+			return nil, err
+		}
+	}
+	bound.Minors, err = m.binder().Bind(ctx, d.Addr, d.Driver, b.Minors)
+	return bound, err
+}
+
+func (d *Device) unbindForVFIO(ctx context.Context) error {
+	driver, err := d.manager.bus.Driver(d.Addr)
+	if err == nil && driver != "" {
+		err = d.checkCanUnbind()
+	}
+	if err == nil {
+		err = d.manager.binder().CheckMinor(d.Addr)
+	}
+	if err == nil {
+		err = d.removeHops()
+	}
+	if err != nil {
+		return err
+	}
+	return d.manager.binder().UnbindFor(ctx, d.Addr, types.DriverVFIO)
+}
+
+// Exposure implements [device.Device].
+func (b *boundNIC) Exposure(cfg types.DeviceConfig) (types.Exposure, error) {
+	d := b.snapshot
+	e := types.Exposure{Address: d.Addr, Nodes: vfio.Files(*d.iommuGroup), IOMMUGroup: d.iommuGroup}
+	if cfg.Vhost {
+		e.Nodes = append(e.Nodes, vfio.VhostFiles()...)
+	}
+	return e, nil
+}
+
+// Release implements [device.Device].
+func (b *boundNIC) Release(ctx context.Context, cfg types.DeviceConfig, opts device.ReleaseOptions) error {
+	d, m := b.snapshot, b.snapshot.manager
+	m.drivers.DropMinors(d.Addr) // the claim's containers have exited
+	if _, isTaken := errors.AsType[*nicowner.TakenError](m.owners.CheckFree(d.ownerKey())); isTaken {
+		return nil // Prepare has failed for that reason, before any change.
+	}
+	m.drivers.originals.Keep(d.Addr, d)
+	var err error
+	switch {
+	case d.isPrebound():
+		err = m.binder().Revoke(ctx, d.Addr, b.NoOverride, m.view)
+	case b.hasOriginalInterface(ctx): // The node may have started to use it.
+		err = m.binder().Restore(ctx, d.Addr, d.pciDriver(), nil)
+	default:
+		return d.Release(ctx, cfg, opts)
+	}
+	if err == nil {
+		err = m.owners.GiveUp(d.ownerKey())
+	}
+	if err != nil {
+		return fmt.Errorf("free NIC %s: %w", d.Addr, err)
+	}
+	m.drivers.originals.Forget(d.Addr)
+	return nil
+}
+
+// hasOriginalInterface reports whether Prepare has changed nothing but driver_override.
+func (b *boundNIC) hasOriginalInterface(ctx context.Context) bool {
+	d := b.snapshot
+	unlock, err := d.manager.drivers.Changes.Lock(ctx, d.Addr) // The unbind of a cancelled Prepare may still run.
+	if err != nil {
+		return false
+	}
+	defer unlock()
+	return d.Original.Own != nil && !d.Original.Own.config().HasHops() && b.IfIndex != 0 && d.hostIndex() == b.IfIndex
+}

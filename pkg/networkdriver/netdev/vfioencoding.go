@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package netdev
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/nic/driverbind"
+)
+
+// boundRecord is the stored form of a [boundNIC]. It has no field "original", so release 0.7.0 refuses it and leaves
+// the NIC alone. That release would not bind the original driver again.
+type boundRecord struct {
+	Addr       string `json:"pciAddr"`
+	IOMMUGroup *int64 `json:"iommuGroup"`
+	// Snapshot is an encoded [Device].
+	Snapshot json.RawMessage `json:"beforeVFIO"`
+	vfioState
+}
+
+// Encode implements [device.Device].
+func (b *boundNIC) Encode(to device.Store) ([]byte, error) {
+	snapshot, err := b.snapshot.Encode(to)
+	if err != nil {
+		return nil, err
+	}
+	record := boundRecord{Addr: b.snapshot.Addr, IOMMUGroup: b.snapshot.iommuGroup, Snapshot: snapshot}
+	if to != device.ClaimStatus {
+		record.vfioState = b.vfioState
+	}
+	return json.Marshal(record)
+}
+
+func (m *Manager) decodeBound(record boundRecord, from device.Store) (device.Device, error) {
+	decode := func([]byte) (*Device, error) { return m.decodeSnapshot(record, from) }
+	decoded, err := device.Decode(record.Snapshot, from, decode, (*Device).withJournalData)
+	if err != nil {
+		return nil, fmt.Errorf("decode NIC: beforeVFIO: %w", err)
+	}
+	if from == device.ClaimStatus {
+		record.vfioState = vfioState{}
+	}
+	snapshot, _ := device.As[*Device](decoded)
+	b := newBoundNIC(snapshot, record.vfioState)
+	m.drivers.AddMinors(snapshot.Addr, b.Minors)
+	if from != device.ClaimStatus || m.drivers.originals.Of(snapshot.Addr) == nil {
+		m.drivers.originals.Keep(b.snapshot.Addr, b.snapshot)
+	}
+	return b, nil
+}
+
+// decodeSnapshot takes the original driver from the record, because sysfs does not show it. That is safe, because the
+// kernel binds only a driver that matches the NIC.
+func (m *Manager) decodeSnapshot(record boundRecord, from device.Store) (*Device, error) {
+	d := &Device{manager: m, id: nic.PCI(record.Addr), iommuGroup: record.IOMMUGroup}
+	if err := json.Unmarshal(record.Snapshot, d); err != nil {
+		return nil, err
+	}
+	if err := d.check(); err != nil {
+		return nil, err
+	}
+	if d.Addr != record.Addr || !driverbind.IsName(d.Driver) || d.iommuGroup == nil || d.Original.RDMAOnly {
+		return nil, errors.New("is not a NIC with a driver and an IOMMU group")
+	}
+	c, err := m.sysfs.function(d.Addr)
+	if from == device.ClaimStatus { // A forged record must not give a pod a NIC that the agent has not bound.
+		if err := errors.Join(err, m.checkBoundByAgent(d)); err != nil {
+			return nil, err
+		}
+		d.Vendor, d.DeviceID = c.vendor, c.deviceID
+	}
+	if err == nil {
+		seen := m.device(c)
+		d.PCIeRoot, d.NUMANode, d.linkType = seen.PCIeRoot, seen.NUMANode, seen.linkType
+		d.iommuGroup = cmp.Or(seen.iommuGroup, d.iommuGroup)
+	}
+	d.altNames = strings.Join(d.Original.Link.AltNames, " ")
+	return d, nil
+}
+
+func (m *Manager) checkBoundByAgent(d *Device) error {
+	if _, err := m.sysfs.card(d.Addr); errors.Is(err, errVF) {
+		return err
+	}
+	if err := errors.Join(m.binder().CheckBound(d.Addr), m.bus.CheckLoaded(d.pciDriver())); err != nil {
+		return err
+	}
+	if !m.owns(d.Addr) {
+		return errors.New("the agent has not prepared the NIC")
+	}
+	return m.binder().CheckUsable(d.Addr)
+}

@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package nodecheck finds what would keep the driver from working on a node. It also defines the requests and reports
+// of "cilium-dbg networkdriver check", which the agent and cilium-dbg share.
+package nodecheck
+
+import (
+	"context"
+	"slices"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/conformance"
+)
+
+// Agent runs the checks.
+type Agent interface {
+	// CheckNode changes nothing.
+	CheckNode() Report
+	// CheckDevice returns an error if it could not test the device.
+	CheckDevice(context.Context, DeviceRequest) (DeviceReport, error)
+}
+
+// Slot connects the local API to the agent, because the two are separate Hive cells. The driver's cell sets Agent
+// before the program starts. Agent stays nil in a program without the driver.
+type Slot struct{ Agent Agent }
+
+// Report describes a node. Its texts are for people.
+type Report struct {
+	Kernel   string    `json:"kernel"`
+	IOMMU    string    `json:"iommu"`
+	NRI      string    `json:"nri"`
+	CDI      string    `json:"cdi"`
+	RDMAMode string    `json:"rdmaMode"`
+	PFs      []PF      `json:"pfs"`
+	Findings []Finding `json:"findings"`
+}
+
+// PF is a PCI network function that is not a VF. An empty field is unknown or does not apply.
+type PF struct {
+	Address   string `json:"address"`
+	Interface string `json:"interface,omitempty"`
+	Driver    string `json:"driver,omitempty"`
+	Firmware  string `json:"firmware,omitempty"`
+	// Mode is legacy, switchdev or infiniband.
+	Mode string `json:"mode,omitempty"`
+	// Link is up, down or no-carrier.
+	Link string `json:"link,omitempty"`
+	VFs  int    `json:"vfs"`
+	// MaxVFs is 0 without SR-IOV.
+	MaxVFs int `json:"maxVFs"`
+}
+
+// Severity is the weight of a [Finding].
+type Severity string
+
+const (
+	// Error means that the node does not work as it is configured.
+	Error Severity = "Error"
+	// Warning means that some features or devices are unavailable.
+	Warning Severity = "Warning"
+)
+
+// Finding is one problem of a node.
+type Finding struct {
+	Severity Severity `json:"severity"`
+	// Subject is the component, the device or the reason of a NodeConfig condition.
+	Subject string `json:"subject"`
+	// Message states the cause and the fix.
+	Message string `json:"message"`
+}
+
+// Add adds a finding.
+func (r *Report) Add(severity Severity, subject, message string) {
+	r.Findings = append(r.Findings, Finding{severity, subject, message})
+}
+
+// Failed reports whether any finding is an [Error].
+func (r Report) Failed() bool {
+	return slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Severity == Error })
+}
+
+// DeviceRequest asks for the conformance suite on one device.
+type DeviceRequest struct {
+	// Device is the name in ResourceSlices.
+	Device string `json:"device"`
+	// VLAN is [conformance.Suite.VLAN].
+	VLAN int `json:"vlan"`
+}
+
+// DeviceReport is the result of the conformance suite.
+type DeviceReport struct {
+	Device string `json:"device"`
+	Driver string `json:"driver"`
+	// Peer is the VF that received the test frames. It is empty if there was none.
+	Peer    string               `json:"peer,omitempty"`
+	Results []conformance.Result `json:"results"`
+}
+
+// Restored reports whether the device and its peer are as they were before the check.
+func (r DeviceReport) Restored() bool {
+	return !slices.ContainsFunc(r.Results, func(result conformance.Result) bool { return !result.Restored })
+}
+
+// Failed reports whether a feature was accepted and did not work.
+func (r DeviceReport) Failed() bool {
+	failed := func(result conformance.Result) bool { return result.Outcome == conformance.Failed }
+	return slices.ContainsFunc(r.Results, failed)
+}

@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package nodestatus
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/cilium/hive/cell"
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/kubernetes/scheme"
+	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
+	"k8s.io/client-go/tools/record"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claiminfo"
+	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/health"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/problem/truncate"
+)
+
+const (
+	// eventRate limits the events for one cause and one object. Its unit is events per second.
+	eventRate = 1. / 60
+	// maxEventMessage is the API's limit.
+	maxEventMessage = 1024
+	// combined is the prefix that client-go adds to the message of an aggregated event.
+	combined = "(combined from similar events): "
+)
+
+// Events records the driver's Kubernetes events. It sends at most one a minute for each cause and object.
+type Events struct {
+	client      kubernetes.Interface
+	node        string
+	broadcaster record.EventBroadcaster
+	recorder    record.EventRecorder
+	startup     startup
+}
+
+var (
+	_ executor.Events  = (*Events)(nil)
+	_ admission.Events = (*Events)(nil)
+)
+
+// NewEvents returns the event recorder of the node. It sends nothing before [Events.Run].
+func NewEvents(client kubernetes.Interface, node string) *Events {
+	broadcaster := record.NewBroadcaster(record.WithCorrelatorOptions(record.CorrelatorOptions{BurstSize: 1, QPS: eventRate, SpamKeyFunc: causeOf}))
+	recorder := broadcaster.NewRecorder(scheme.Scheme, corev1.EventSource{Component: "cilium-network-driver", Host: node})
+	return &Events{client: client, node: node, broadcaster: broadcaster, recorder: recorder}
+}
+
+// causeOf returns the rate-limiting key of an event, which identifies its object and cause.
+func causeOf(event *corev1.Event) string {
+	message := event.Message
+	if strings.HasPrefix(message, combined) {
+		message = ""
+	}
+	object := event.InvolvedObject
+	return strings.Join([]string{object.Kind, object.Namespace, object.Name, string(object.UID), event.Reason, message}, "\x00")
+}
+
+// Run sends events until the context ends.
+func (e *Events) Run(ctx context.Context, _ cell.Health) error {
+	sending := e.broadcaster.StartRecordingToSink(&typedcorev1.EventSinkImpl{Interface: e.client.CoreV1().Events("")})
+	<-ctx.Done()
+	sending.Stop()
+	e.broadcaster.Shutdown()
+	return nil
+}
+
+// Warn implements [executor.Events].
+func (e *Events) Warn(s executor.Sandbox, reason, message string) {
+	e.warn(podReference(s.PodNamespace, s.PodName, s.PodUID), reason, message)
+}
+
+// WarnClaim implements [admission.Events].
+func (e *Events) WarnClaim(claim tables.ClaimRef, consumer resourceapi.ResourceClaimConsumerReference, reason, message string) {
+	e.warn(&corev1.ObjectReference{
+		APIVersion: resourceapi.SchemeGroupVersion.String(), Kind: "ResourceClaim", Namespace: claim.Namespace, Name: claim.Name, UID: claim.UID,
+	}, reason, message)
+	if claiminfo.IsPod(consumer) {
+		e.warn(podReference(claim.Namespace, consumer.Name, consumer.UID), reason, message)
+	}
+}
+
+// The reasons of events about the health of a pod's device.
+const (
+	ReasonDeviceUnhealthy = "DeviceUnhealthy"
+	ReasonDeviceHealthy   = "DeviceHealthy"
+)
+
+var _ health.Events = (*Events)(nil)
+
+// Unhealthy implements [health.Events].
+func (e *Events) Unhealthy(row *tables.DRAAllocation, message string) {
+	e.warn(podReference(row.ClaimNamespace, row.PodName, row.PodUID), ReasonDeviceUnhealthy, message)
+}
+
+// Healthy implements [health.Events].
+func (e *Events) Healthy(row *tables.DRAAllocation, message string) {
+	e.recorder.Event(podReference(row.ClaimNamespace, row.PodName, row.PodUID), corev1.EventTypeNormal, ReasonDeviceHealthy, truncate.UTF8(message, maxEventMessage))
+}
+
+// ConditionChanged records an event for a changed condition of the NodeConfig. The steps of a normal start are not
+// warnings.
+func (e *Events) ConditionChanged(config *v2alpha1.CiliumNetworkDriverNodeConfig, c metav1.Condition) {
+	good := metav1.ConditionTrue
+	if c.Type == v2alpha1.ConditionDegraded {
+		good = metav1.ConditionFalse
+	}
+	object := &corev1.ObjectReference{
+		APIVersion: v2alpha1.SchemeGroupVersion.String(), Kind: v2alpha1.NodeConfigKind, Name: config.Name, UID: config.UID, ResourceVersion: config.ResourceVersion,
+	}
+	message := fmt.Sprintf("%s is %s: %s", c.Type, c.Status, c.Message)
+	overdue := func() { e.warn(object, c.Reason, fmt.Sprintf("after %s, %s", startupPatience, message)) }
+	if e.startup.isStep(c, overdue) || c.Status == good || c.Reason == ReasonGateNotSeen {
+		e.recorder.Event(object, corev1.EventTypeNormal, c.Reason, truncate.UTF8(message, maxEventMessage))
+	} else {
+		e.warn(object, c.Reason, message)
+	}
+}
+
+// ReasonForeignCRD is the reason of the Node event about a NodeConfig CRD that is not this driver's.
+const ReasonForeignCRD = "ForeignCRD"
+
+// WarnNode records an event on the Node. Like kubelet, it uses the node's name as the UID.
+func (e *Events) WarnNode(reason, message string) {
+	e.warn(&corev1.ObjectReference{Kind: "Node", Name: e.node, UID: kubetypes.UID(e.node)}, reason, message)
+}
+
+func (e *Events) warn(object *corev1.ObjectReference, reason, message string) {
+	e.recorder.Event(object, corev1.EventTypeWarning, reason, truncate.UTF8(message, maxEventMessage))
+}
+
+func podReference(namespace, name string, uid kubetypes.UID) *corev1.ObjectReference {
+	return &corev1.ObjectReference{APIVersion: "v1", Kind: "Pod", Namespace: namespace, Name: name, UID: uid}
+}

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
+)
+
+// A link waits for its address probe without its routes, and can learn a default route meanwhile.
+func TestLearnedRouteIsNoConflict(t *testing.T) {
+	for name, c := range map[string]struct {
+		learner, via string
+		conflicts    bool
+	}{
+		"another router":    {learner: "net1", via: lan6.neighbor},
+		"the same router":   {learner: "net1", via: "fe80::99"},
+		"another interface": {learner: "net2", via: lan6.neighbor},
+		"eth0":              {learner: "eth0", via: lan6.neighbor, conflicts: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := setupLAN(t)
+			f.pod.ip("route delete ::/0")
+			accepting := func(name string, config types.DeviceConfig) types.DeviceConfig {
+				if config.PodIfName = name; name == c.learner {
+					config.Joined.Interface.AcceptRA = new(1)
+				}
+				return config
+			}
+			for _, name := range []string{"net2", "net1"} {
+				f.attach("macvlan", accepting(name, types.DeviceConfig{Network: "storage", Joined: &types.Network{}}))
+			}
+			router, link := f.neighbor, "lan"
+			if c.learner == "eth0" {
+				router, link = f.host, "lxc"
+			}
+			router.ip("address add fe80::99/64 dev " + link)
+			learned := "default via fe80::99 dev " + c.learner
+			require.Eventually(t, func() bool {
+				testenv.AdvertiseRouter(t, router.path, link, netip.MustParseAddr("fe80::99"))
+				return strings.Contains(f.pod.ip("route show table all"), learned)
+			}, time.Minute, 10*time.Millisecond)
+
+			_, err := f.Attach(f.ctx, f.pod.path, f.dev,
+				accepting("net1", withAddresses(false, route("::/0", c.via, 0))))
+			if c.conflicts {
+				require.ErrorIs(t, err, ErrPodConflict)
+				return
+			}
+			require.NoError(t, err)
+			routes := f.pod.ip("route show table all")
+			require.Regexp(t, "default via "+c.via+" dev net1 +metric 1024", routes, "the route does not expire")
+			require.Contains(t, f.pod.ip("route get 2001:db8:9::1"), "via "+c.via+" dev net1")
+		})
+	}
+}

@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"net"
+	"net/netip"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel/osthread"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// run calls the function on a thread in the namespace.
+func (ns *testNS) run(do func() error) {
+	ns.tb.Helper()
+	opened, err := netnamespace.Open(ns.path)
+	require.NoError(ns.tb, err)
+	defer opened.Close()
+	require.NoError(ns.tb, osthread.Run(func() error {
+		if err := unix.Setns(opened.FD, unix.CLONE_NEWNET); err != nil {
+			return err
+		}
+		return do()
+	}))
+}
+
+func (ns *testNS) setSysctl(file, value string) {
+	ns.tb.Helper()
+	ns.run(func() error { return os.WriteFile("/proc/sys/net/"+file, []byte(value), 0) })
+}
+
+func (ns *testNS) listenUDP(addr netip.Addr) (conn *net.UDPConn) {
+	ns.tb.Helper()
+	ns.run(func() (err error) {
+		conn, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr, 4000)))
+		return err
+	})
+	ns.tb.Cleanup(func() { _ = conn.Close() })
+	return conn
+}
+
+// A pod on two networks with forwarding routes both IP families between two other namespaces.
+func TestForwarding(t *testing.T) {
+	f := setup(t)
+	f.pod.setSysctl("ipv4/conf/all/forwarding", "0")
+	f.pod.addPrimary()
+	prefix := netip.MustParsePrefix
+	var ends [2][]*net.UDPConn
+	for i, n := range []string{"1", "2"} {
+		dev, forwarding := f.host.addLink("v"+n), true
+		config := types.DeviceConfig{PodIfName: "net" + n, Network: "n", Joined: &types.Network{
+			Addresses: []netip.Prefix{prefix("10.0." + n + ".1/24"), prefix("fd01:" + n + "::1/64")},
+			Interface: types.InterfaceSettings{Forwarding: &forwarding},
+		}}
+		config.InterfaceSysctlIPv6 = map[string]string{"accept_dad": "0"} // neighbor discovery needs a link-local address
+		_, err := f.Attach(f.ctx, f.pod.path, dev, config)
+		require.NoError(t, err)
+
+		end, peer := newNS(t), f.host.link(dev.peer)
+		require.NoError(t, f.host.LinkSetAlias(peer, dev.peer))
+		dev.id.Index, dev.id.Alias = peer.Attrs().Index, dev.peer
+		config.Joined = &types.Network{
+			Addresses: []netip.Prefix{prefix("10.0." + n + ".2/24"), prefix("fd01:" + n + "::2/64")},
+			Routes:    []types.Route{route("0.0.0.0/0", "10.0."+n+".1", 0), route("::/0", "fd01:"+n+"::1", 0)},
+		}
+		_, err = f.Attach(f.ctx, end.path, f.host.prepared(dev, dev.peer), config)
+		require.NoError(t, err)
+		for _, a := range config.Joined.Addresses {
+			ends[i] = append(ends[i], end.listenUDP(a.Addr()))
+		}
+	}
+	for family, from := range ends[0] {
+		to := ends[1][family]
+		require.Eventually(t, func() bool {
+			_, _ = from.WriteTo([]byte("x"), to.LocalAddr())
+			_ = to.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
+			_, _, err := to.ReadFrom(make([]byte, 1))
+			return err == nil
+		}, 10*time.Second, time.Millisecond, "to %s", to.LocalAddr())
+	}
+	require.Equal(t, "0", f.pod.sysctl("ipv6/conf/eth0/forwarding"), "eth0 stays a host")
+	require.Equal(t, "0", f.pod.sysctl("ipv6/conf/default/forwarding"))
+}
+
+// A value in conf/all, which a pod inherits from its node, overrides no sysctl of a claim, and still applies to the
+// pod's other interfaces.
+func TestSysctlsWinOverAll(t *testing.T) {
+	f := setup(t)
+	f.pod.addPrimary()
+	for name, all := range map[string]string{"rp_filter": "2", "send_redirects": "1", "accept_source_route": "0"} {
+		f.pod.setSysctl("ipv4/conf/all/"+name, all)
+	}
+	f.pod.setSysctl("ipv4/conf/eth0/rp_filter", "0")
+	f.pod.setSysctl("ipv4/conf/eth0/accept_source_route", "1")
+	config := types.DeviceConfig{PodIfName: "net1", InterfaceSysctlIPv4: map[string]string{
+		"rp_filter": "1", "send_redirects": "0", "accept_source_route": "1",
+	}}
+	_, err := f.Attach(f.ctx, f.pod.path, f.host.addLink("v0"), config)
+	require.NoError(t, err)
+	both := func(dir, name string) (string, string) {
+		return f.pod.sysctl("ipv4/conf/all/" + name), f.pod.sysctl("ipv4/conf/" + dir + "/" + name)
+	}
+	higher := func(a, b string) string { return max(a, b) }
+	lower := func(a, b string) string { return min(a, b) }
+	for dir, want := range map[string][]string{"net1": {"1", "0", "1"}, "eth0": {"2", "1", "0"}, "default": {"2", "1", "0"}} {
+		require.Equal(t, want, []string{
+			higher(both(dir, "rp_filter")), higher(both(dir, "send_redirects")), lower(both(dir, "accept_source_route")),
+		}, dir)
+	}
+}
+
+// A link that entered the pod without its addresses, as it does for address steps, must not mistake eth0's route for
+// its own.
+func TestRouteConflictAfterAddressSteps(t *testing.T) {
+	f := setup(t)
+	f.pod.addPrimary()
+	dev := f.host.addLink("v0")
+	_, err := f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{PodIfName: "net1"})
+	require.NoError(t, err)
+	_, err = f.Attach(f.ctx, f.pod.path, dev, withAddresses(false, route("0.0.0.0/0", "192.0.2.1", 0)))
+	require.ErrorIs(t, err, ErrPodConflict)
+}

@@ -1,0 +1,177 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel/nsevents"
+	"github.com/cilium/networkdriver/pkg/logging/logonce"
+)
+
+// eventsPerScan limits the CPU time that pods can take by changing their namespaces. Further events count as lost.
+const eventsPerScan = 16384
+
+var errFlood = errors.New("the pods change their network namespaces too often")
+
+// moment orders events and reads. The zero moment precedes all others.
+type moment uint64
+
+// podEvents remembers when the kernel last reported a change in each network namespace. It has no goroutine: whoever
+// needs the present moment reads the queued events first, and so knows of every earlier change. Without a socket, as
+// in the zero value, everything counts as changed.
+type podEvents struct {
+	mu sync.Mutex // guards all fields; no call under it waits
+	// mover is nil unless events are wanted.
+	mover    *Mover
+	socket   *nsevents.Socket
+	problems logonce.Problems[string]
+	// left is how many events may be read before the next scan.
+	left int
+	// clock is the latest moment. No event has been lost since complete.
+	clock, complete moment
+	// changed is by the host's ID of a namespace. addresses is for all namespaces together.
+	changed   map[int]moment
+	addresses moment
+	wentDown  map[linkInNamespace]moment
+}
+
+// linkInNamespace has the host's ID of a namespace, and the index of a link there.
+type linkInNamespace struct{ namespace, index int }
+
+// listen subscribes to events. With a nil mover, it ends the subscription.
+func (e *podEvents) listen(m *Mover) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.close()
+	e.mover = m
+	e.renew()
+}
+
+// beginScan is [podEvents.now], and also renews a lost subscription.
+func (e *podEvents) beginScan() moment {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.left = eventsPerScan
+	e.read()
+	e.renew()
+	return e.tick()
+}
+
+// now returns a moment that follows all changes so far.
+func (e *podEvents) now() moment {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.read()
+	return e.tick()
+}
+
+func (e *podEvents) tick() moment {
+	e.clock++
+	return e.clock
+}
+
+func (e *podEvents) renew() {
+	if e.mover == nil || e.socket != nil {
+		return
+	}
+	host, err := netnamespace.Open(e.mover.cfg.HostNetNS)
+	if err == nil {
+		defer host.Close()
+		err = inNamespace(host, func() (err error) {
+			e.socket, err = nsevents.Open()
+			return err
+		})
+	}
+	switch {
+	case errors.Is(err, unix.EPERM):
+		e.mover.log.Log(context.Background(), e.problems.Level(err.Error(), slog.LevelInfo),
+			"Each scan examines all pods, which costs CPU time, because the agent lacks the capability NET_BROADCAST",
+			"error", err)
+	case err != nil:
+		e.mover.log.Log(context.Background(), e.problems.Level(err.Error(), slog.LevelWarn),
+			"Cannot follow the changes in pods, so each scan examines all pods", "error", err)
+	default:
+		e.problems.Solved()
+		e.left, e.complete = eventsPerScan, e.tick()
+		if e.changed == nil {
+			e.changed, e.wentDown = map[int]moment{}, map[linkInNamespace]moment{}
+		}
+	}
+}
+
+// read records the queued events. After a loss, the socket stays closed until the next scan, so that the rest of a
+// flood costs nothing.
+func (e *podEvents) read() {
+	for at := e.tick(); e.socket != nil; e.left-- {
+		event, found, err := e.socket.Next()
+		if found && e.left == 0 {
+			err = errFlood
+		}
+		if err != nil {
+			e.mover.log.Debug("Events of pods are lost, so all pods are examined", "error", err)
+			e.close()
+		}
+		if !found {
+			return
+		}
+		if e.changed[event.Namespace] = at; event.IsAddress {
+			e.addresses = at
+		}
+		if event.WentDown != 0 {
+			e.wentDown[linkInNamespace{event.Namespace, event.WentDown}] = at
+		}
+	}
+}
+
+func (e *podEvents) close() {
+	if e.socket != nil {
+		e.socket.Close()
+		e.socket = nil
+	}
+}
+
+func (e *podEvents) isCompleteSince(m moment) bool { return e.socket != nil && m > e.complete }
+
+// changedSince reports whether a namespace may have changed.
+func (e *podEvents) changedSince(m moment, namespace int) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return !e.isCompleteSince(m) || e.changed[namespace] > m
+}
+
+// addressChangedSince reports whether an address may have changed in any namespace.
+func (e *podEvents) addressChangedSince(m moment) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return !e.isCompleteSince(m) || e.addresses > m
+}
+
+// wentDownSince reports whether an event shows that the link was set down, and whether that event could not be lost.
+func (e *podEvents) wentDownSince(m moment, link linkInNamespace) (down, certain bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.wentDown[link] > m, e.isCompleteSince(m)
+}
+
+// forgetChangesExcept frees the memory for other namespaces, whose IDs a pod can choose.
+func (e *podEvents) forgetChangesExcept(followed map[int]bool, before moment) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	maps.DeleteFunc(e.changed, func(namespace int, at moment) bool { return !followed[namespace] && at < before })
+}
+
+// forgetDownsExcept frees the memory for the links that pods have created themselves.
+func (e *podEvents) forgetDownsExcept(followed map[linkInNamespace]bool, before moment) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	maps.DeleteFunc(e.wentDown, func(link linkInNamespace, at moment) bool { return !followed[link] && at < before })
+}

@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
+)
+
+// Two pods are each other's LACP partner. Only the lab's kernel is known to have bonding.
+func TestLabLACP(t *testing.T) {
+	testenv.LabPF(t)
+	require.NoError(t, testenv.Command(t, "/proc/self/ns/net", "modprobe", "bonding", "max_bonds=0").Run())
+	f, partner := setup(t), newNS(t)
+	for number := range 2 {
+		near := f.host.addLink(numbered("nic", number))
+		require.NoError(t, f.host.LinkSetAlias(f.host.link(near.peer), near.peer))
+		id := nic.Identity{Kind: "veth", Index: f.host.link(near.peer).Attrs().Index, Alias: near.peer}
+		far := f.host.prepared(fakeDevice{name: near.peer, id: id}, near.peer)
+		config := types.DeviceConfig{Bond: &types.Bond{Mode: types.Bond8023AD, FixedMAC: true}, BondMember: number}
+		for pod, dev := range map[*testNS]fakeDevice{f.pod: near, partner: far} {
+			_, err := f.Attach(f.ctx, pod.path, dev, config)
+			require.NoError(t, err)
+		}
+	}
+	require.Eventually(t, func() bool {
+		members, _ := testenv.Command(t, f.pod.path, "ip", "-details", "link", "show", "master", "bond0").Output()
+		return strings.Count(string(members), "collecting,distributing") == 4 // for each member and its partner
+	}, time.Minute, time.Second)
+}

@@ -1,0 +1,209 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/nic/offload"
+)
+
+func withLink(link types.LinkSettings) types.DeviceConfig {
+	config := withAddresses(false)
+	config.Joined.Link = &link
+	return config
+}
+
+func TestMACAndMTU(t *testing.T) {
+	f := setup(t)
+	dev := f.host.addLink("nic0")
+	config := types.DeviceConfig{PodIfName: "net1", MAC: "02:00:5e:10:00:01", PodMTU: 1400}
+	att, err := f.Attach(f.ctx, f.pod.path, dev, config)
+	require.NoError(t, err)
+	require.Equal(t, config.MAC, att.MAC)
+	require.Equal(t, config.MAC, f.pod.link("net1").Attrs().HardwareAddr.String())
+	require.Equal(t, 1400, f.pod.link("net1").Attrs().MTU)
+	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
+	f.host.requireRestored(dev)
+}
+
+// What the kernel refuses because of a claim is the pod's problem, and leaves the parent unchanged.
+func TestRefusedMACAndMTU(t *testing.T) {
+	f := setup(t)
+	parent := f.host.addLink("parent0")
+	require.NoError(t, f.host.LinkSetUp(f.host.link("parent0")))
+	attrs := netlink.NewLinkAttrs()
+	attrs.Name, attrs.ParentIndex = "sub0", parent.id.Index
+	require.NoError(t, f.host.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs}))
+	require.NoError(t, f.host.LinkSetAlias(f.host.link("sub0"), "sub"))
+	id := nic.Identity{Kind: "macvlan", Index: f.host.link("sub0").Attrs().Index, Alias: "sub"}
+	dev := f.host.prepared(fakeDevice{name: "sub0", id: id}, "sub0")
+
+	for words, config := range map[string]types.DeviceConfig{
+		"is in use on the parent NIC":        {MAC: parent.host.MAC},
+		"mtu: the NIC's driver refuses 9000": {PodMTU: 9000},
+	} {
+		_, err := f.Attach(f.ctx, f.pod.path, dev, config)
+		require.ErrorContains(t, err, words)
+		require.ErrorIs(t, err, ErrPodConflict)
+		f.host.requireRestored(dev)
+		require.Equal(t, 1500, f.host.link("parent0").Attrs().MTU)
+	}
+
+	att, err := AttachWithUndo(f.ctx, f.Mover, f.pod.path, dev, 0, types.DeviceConfig{MAC: parent.host.MAC, MACIsDerived: true},
+		func() { t.Error("A VF would enter the pod outside its VLAN.") })
+	require.NoError(t, err, "no claim has asked for a derived address")
+	require.Equal(t, dev.host.MAC, att.MAC)
+}
+
+// staleVF behaves like igbvf after a reset of its PF: it refuses a MAC address until its link has been up and down.
+type staleVF struct {
+	up, wasReset bool
+	mac          net.HardwareAddr
+}
+
+func (v *staleVF) ChangeInPlace(_ int, change rtlink.Change) error {
+	if change.MAC != nil {
+		if !v.wasReset {
+			return unix.EADDRNOTAVAIL
+		}
+		v.mac = change.MAC
+	}
+	up := change.Flags&unix.IFF_UP != 0
+	v.up, v.wasReset = up, v.wasReset || v.up && !up
+	return nil
+}
+
+func TestMACAfterResetOfPF(t *testing.T) {
+	vf, change := &staleVF{}, rtlink.Change{MAC: net.HardwareAddr{2, 0, 0, 0, 0, 1}, Mask: unix.IFF_UP}
+	require.ErrorIs(t, retryAfterMove(vf, 1, change, unix.EINVAL), unix.EINVAL)
+	require.Equal(t, &staleVF{}, vf, "another error causes no reset")
+
+	require.NoError(t, retryAfterMove(vf, 1, change, vf.ChangeInPlace(1, change)))
+	require.Equal(t, &staleVF{wasReset: true, mac: change.MAC}, vf)
+}
+
+func TestClaimSysctls(t *testing.T) {
+	f := setup(t)
+	f.pod.addLink("eth0")
+	config := withLink(types.LinkSettings{SysctlIPv4: map[string]string{"arp_ignore": "2", "arp_notify": "1"}})
+	config.PodIfName = "net.1"
+	config.InterfaceSysctlIPv4 = map[string]string{"arp_ignore": "1"}
+	config.InterfaceSysctlIPv6 = map[string]string{"hop_limit": "17"}
+	_, err := f.Attach(f.ctx, f.pod.path, f.host.addLink("nic0"), config)
+	require.NoError(t, err)
+	require.Equal(t, "1", f.pod.sysctl("ipv4/conf/net.1/arp_ignore"), "the claim overrides the network")
+	require.Equal(t, "1", f.pod.sysctl("ipv4/conf/net.1/arp_notify"))
+	require.Equal(t, "17", f.pod.sysctl("ipv6/conf/net.1/hop_limit"))
+	require.Equal(t, "64", f.pod.sysctl("ipv6/conf/eth0/hop_limit"))
+	require.Equal(t, "64", f.host.sysctl("ipv6/conf/all/hop_limit"))
+
+	dev := f.host.addLink("nic1")
+	_, err = f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{InterfaceSysctlIPv6: map[string]string{"hop_limit": "999"}})
+	require.ErrorContains(t, err, "hop_limit")
+	require.ErrorIs(t, err, ErrPodConflict)
+	f.host.requireRestored(dev)
+}
+
+func TestLinkSettings(t *testing.T) {
+	f := setup(t)
+	dev := f.host.addLink("nic0")
+	_, err := f.Attach(f.ctx, f.pod.path, dev, withLink(types.LinkSettings{
+		AllMulticast: true, Promiscuous: true, Sizes: rtlink.Sizes{GSO: 131072, GRO: 32768},
+		Features: map[string]bool{"tx": false, "rx-gro": true},
+	}))
+	require.NoError(t, err)
+	now := nic.Read(f.pod.link("net1"))
+	require.True(t, now.AllMulti && now.Promisc)
+	require.EqualValues(t, 131072, now.Sizes.GSO)
+	require.EqualValues(t, 32768, now.Sizes.GRO)
+
+	// The kernel's oldest requests report an offload independently of the code that set it.
+	conn := f.pod.dial()
+	defer conn.Close()
+	for command, want := range map[byte]byte{unix.ETHTOOL_GTXCSUM: 0, unix.ETHTOOL_GGRO: 1} {
+		request := []byte{command, 0, 0, 0, 9, 0, 0, 0}
+		require.NoError(t, conn.Ethtool("net1", request))
+		require.Equal(t, want, request[4], "command %#x", command)
+	}
+	require.ErrorContains(t, offload.Set(conn, "net1", map[string]bool{"tx-tcp-segmentation": true}),
+		"depends on another feature")
+
+	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
+	f.host.requireRestored(dev)
+}
+
+func TestRefusedFeatures(t *testing.T) {
+	f := setup(t)
+	dev := f.host.addLink("nic0")
+	for feature, words := range map[string]string{"rx-grow": "the kernel has no feature", "lro": "lro cannot be set to true"} {
+		_, err := f.Attach(f.ctx, f.pod.path, dev, withLink(types.LinkSettings{Features: map[string]bool{feature: true}}))
+		require.ErrorContains(t, err, words)
+		require.ErrorIs(t, err, ErrPodConflict)
+		f.host.requireRestored(dev)
+	}
+}
+
+// skipWithoutKind skips the test if the attach failed only because the kernel lacks the kind of master. That failure
+// must name the module and undo the move.
+func (f *fixture) skipWithoutKind(t *testing.T, err error, dev fakeDevice) {
+	t.Helper()
+	if errors.Is(err, unix.EOPNOTSUPP) {
+		require.ErrorContains(t, err, "install the kernel module")
+		f.host.requireRestored(dev)
+		t.Skip(err)
+	}
+	require.NoError(t, err)
+}
+
+func TestBond(t *testing.T) {
+	f := setup(t)
+	devices := []fakeDevice{f.host.addLink("nic0"), f.host.addLink("nic1")}
+	configs := make([]types.DeviceConfig, len(devices))
+	var att *types.Attachment
+	for _, i := range []int{1, 0, 0} { // any order, and twice
+		configs[i] = withAddresses(false)
+		configs[i].Bond, configs[i].BondMember = &types.Bond{Mode: types.BondActiveBackup}, i
+		var err error
+		att, err = f.Attach(f.ctx, f.pod.path, devices[i], configs[i])
+		f.skipWithoutKind(t, err, devices[i])
+	}
+	bond := f.pod.link("net1").(*netlink.Bond)
+	require.Equal(t, netlink.BOND_FAIL_OVER_MAC_ACTIVE, bond.FailOverMac)
+	require.Equal(t, bond.Index, f.pod.link("net1_1").Attrs().MasterIndex)
+	require.Equal(t, "net1", att.IfName)
+	require.Equal(t, f.pod.link("net1_0").Attrs().Index, att.DeviceIndex())
+	require.Contains(t, att.IPs, "192.0.2.10/24")
+
+	for i, dev := range devices {
+		require.Contains(t, f.pod.names(), "net1", "the bond stays while it has a member")
+		require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
+		require.NoError(t, f.RemoveRules(f.pod.path, dev, configs[i]))
+		f.host.requireRestored(dev)
+	}
+	require.Empty(t, f.pod.names())
+}
+
+func TestVRF(t *testing.T) {
+	f := setup(t)
+	dev, config := f.host.addLink("nic0"), withLink(types.LinkSettings{VRF: types.VRF{Name: "red", Table: 7}})
+	config.Joined.Routes = []types.Route{{To: netip.MustParsePrefix("0.0.0.0/0"), Via: netip.MustParseAddr("192.0.2.1")}}
+	att, err := f.Attach(f.ctx, f.pod.path, dev, config)
+	f.skipWithoutKind(t, err, dev)
+	require.Contains(t, f.pod.routesOf(att.IfIndex, 7), "0.0.0.0/0 via 192.0.2.1")
+	require.Empty(t, f.pod.routesOf(att.IfIndex, unix.RT_TABLE_MAIN))
+	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
+	require.NoError(t, f.RemoveRules(f.pod.path, dev, config))
+	require.Empty(t, f.pod.names())
+}

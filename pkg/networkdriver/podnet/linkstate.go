@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"fmt"
+
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
+	"github.com/cilium/networkdriver/pkg/nic"
+)
+
+// linkState shows whether a link is down, and hints at whether it has been down. The kernel has no counter for that.
+type linkState struct {
+	link                   linkInNamespace
+	up, running, hasMaster bool
+	// stamp is when IPv6 last started or stopped on the link. It advances even if IPv6 is turned off there.
+	stamp         uint32
+	carrierLosses uint32
+}
+
+// seemsCycledSince stands in for lost events. It also takes some changes of IPv6's settings for a link that was set
+// down and up, and notices nothing on a node without IPv6.
+func (s linkState) seemsCycledSince(earlier linkState) bool {
+	// The first carrier advances the stamp too. A link that has to wait for one loses it when it is set down.
+	return s.stamp != earlier.stamp && (earlier.running || s.carrierLosses != earlier.carrierLosses)
+}
+
+// readLinkState does not enter the pod. It gives the pod's namespace an ID, so that the namespace sends events.
+func readLinkState(host *nic.Place, pod *netnamespace.Namespace, index int) (s linkState, _ error) {
+	namespace, err := host.NamespaceID(pod)
+	if err != nil {
+		return s, err
+	}
+	message, err := host.LinkMessage(namespace, index)
+	if err != nil {
+		return s, fmt.Errorf("read link %d of a pod: %w", index, err)
+	}
+	flags, attributes := nl.DeserializeIfInfomsg(message).Flags, message[unix.SizeofIfInfomsg:]
+	s.link, s.up, s.running = linkInNamespace{namespace, index}, flags&unix.IFF_UP != 0, flags&unix.IFF_RUNNING != 0
+	s.hasMaster = nested(attributes, unix.IFLA_MASTER) != nil
+	if count := nested(attributes, unix.IFLA_CARRIER_DOWN_COUNT); len(count) >= 4 {
+		s.carrierLosses = nl.NativeEndian().Uint32(count)
+	}
+	if info := nested(attributes, unix.IFLA_AF_SPEC, unix.AF_INET6, unix.IFLA_INET6_CACHEINFO); len(info) >= 8 {
+		s.stamp = nl.NativeEndian().Uint32(info[4:]) // tstamp of struct ifla_cacheinfo
+	}
+	return s, nil
+}
+
+// nested returns the value at a path of attribute types, or nil.
+func nested(attributes []byte, path ...uint16) []byte {
+	if len(path) == 0 {
+		return attributes
+	}
+	for kind, value := range rtlink.Walk(attributes) {
+		if kind == path[0] {
+			return nested(value, path[1:]...)
+		}
+	}
+	return nil
+}

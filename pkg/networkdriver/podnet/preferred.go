@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+// A preferred default route is in its own table, so the routes of the pod's CNI plugin stay unchanged, and they apply
+// again as soon as the interface is gone. Rules select the table for everything except:
+//
+//   - destinations for which the main table has a route other than its default route,
+//   - destinations in the cluster, and
+//   - packets from the addresses of eth0, which skip these rules; see replies.go.
+//
+// The number of the table cannot collide with a link's own table, because no link has index 0.
+const preferredTable = firstTable
+
+// ErrNoClusterCIDRs refuses a preferred route on a node that does not know the cluster's ranges.
+var ErrNoClusterCIDRs = problem.Errorf("a preferred route would cut the pod off from the cluster").
+	Fix("ask an administrator to list the node, pod and Service ranges in the Helm value clusterCIDRs " +
+		"(--cluster-cidrs)")
+
+// preferredFamilies returns the netlink address families of the device's routes in the preferred table.
+func preferredFamilies(config types.DeviceConfig) (families []int) {
+	if n := config.InPod(); n != nil && !config.CNISettings().ReplaceDefaultRoutes {
+		for _, r := range n.Routes {
+			if r.Preferred {
+				families = append(families, familyOf(r.To.Addr()))
+			}
+		}
+	}
+	slices.Sort(families)
+	return slices.Compact(families)
+}
+
+func familyOf(a netip.Addr) int {
+	if a.Is6() {
+		return netlink.FAMILY_V6
+	}
+	return netlink.FAMILY_V4
+}
+
+// clusterRules returns the rules that select a table for the cluster's ranges.
+func clusterRules(cluster *netipx.IPSet, family int, s stage, table int) (rules []*netlink.Rule) {
+	for _, cidr := range cmp.Or(cluster, &netipx.IPSet{}).Prefixes() {
+		if familyOf(cidr.Addr()) == family {
+			rule := newRule(family, s, table)
+			rule.Dst = netipx.PrefixIPNet(cidr)
+			rules = append(rules, rule)
+		}
+	}
+	return rules
+}
+
+// removePreferredRules removes the rules of a family, unless another interface still has a preferred route.
+func removePreferredRules(pod *nic.Place, family int) error {
+	routes, err := pod.Routes(family, &netlink.Route{Table: preferredTable}, netlink.RT_FILTER_TABLE)
+	if err != nil || len(routes) > 0 {
+		return err
+	}
+	rules, err := pod.Rules(family)
+	if err != nil {
+		return err
+	}
+	for _, rule := range slices.Backward(ownRules(rules)) {
+		if rule.stage != exceptionStage && rule.stage != preferredStage {
+			continue
+		}
+		if err := pod.DeleteRule(rule.Rule); err != nil {
+			return fmt.Errorf("remove the rules of a preferred route: %w", err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
+	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+)
+
+// configure adds the network's addresses, routes and rules to a link that is up in the pod. See [plan.apply] for
+// resuming.
+func (m *Mover) configure(pod *nic.Place, link netlink.LinkAttrs, config types.DeviceConfig, resuming bool) error {
+	// The routes of the pod's other links may change too.
+	unlock, err := m.podLocks.Lock(context.Background(), pod.NS.ID)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	cni, eth0 := config.CNISettings(), primary{}
+	if cni.TxQueueLength != nil {
+		if err := pod.Change(link.Index, rtlink.Change{TxQLen: new(uint32(*cni.TxQueueLength))}); err != nil {
+			return podConflict{fmt.Errorf("set cni.txQueueLength: %w", err)}
+		}
+	}
+	n := config.InPod()
+	if len(n.KeepOnEth0) > 0 || slices.ContainsFunc(n.Routes, func(r types.Route) bool { return r.To.Bits() == 0 }) {
+		lister := m.routesOf(pod.NS)
+		defer lister.close()
+		if eth0, err = readPrimary(pod, lister); err != nil {
+			return err
+		}
+	}
+	p, err := planFor(link, config, eth0, m.cfg.ClusterCIDRs)
+	if err != nil {
+		return err
+	}
+	if err := p.apply(pod, resuming || config.CNI != nil); err != nil {
+		return err
+	}
+	return restoreRouteOrder(pod, link.Index, cni.Before)
+}
+
+// planFor returns the plan for a link. cluster may be nil.
+func planFor(link netlink.LinkAttrs, config types.DeviceConfig, eth0 primary, cluster *netipx.IPSet) (*plan, error) {
+	n := config.InPod()
+	p := &plan{link: link, addresses: n.Addresses}
+	if config.CNI != nil {
+		p.routeLikeCNI(config, eth0, cluster)
+	} else {
+		p.routeNetwork(n, vrfTable(config.LinkSettings().VRF))
+	}
+	if config.Numbered != nil && config.Numbered.Index > 0 && config.CNISettings().SourceRouting == nil {
+		p.yieldSubnets(vrfTable(config.LinkSettings().VRF))
+	}
+	// A socket without a source address matches no rule, and would use eth0 for these destinations.
+	for _, r := range n.Routes {
+		switch {
+		case r.AlsoInMain && (config.CNI == nil || n.RailIfName != ""): // without rails, sbr decides on the main table
+			r.Metric = firstTable + link.Index // two devices can be on one rail
+			p.route(addIfMissing, p.kernelRoute(r, 0))
+		case n.PolicyRouting && config.CNISettings().SourceRouting == nil && ipspec.IsMulticastOrBroadcast(r.To):
+			p.route(addIfMissing, p.kernelRoute(r, 0))
+		}
+	}
+	p.shareMetric(eth0)
+	if config.LinkSettings().VRF.Name == "" { // a VRF takes nothing from eth0
+		p.keepOnEth0(n.KeepOnEth0, eth0)
+	}
+	for _, family := range preferredFamilies(config) {
+		if cluster == nil {
+			return nil, podConflict{ErrNoClusterCIDRs}
+		}
+		p.rules = slices.Concat(p.rules, clusterRules(cluster, family, exceptionStage, unix.RT_TABLE_MAIN),
+			[]*netlink.Rule{specificRule(family, exceptionStage), newRule(family, preferredStage, preferredTable)})
+	}
+	p.offerToGuest(config)
+	return p, nil
+}
+
+// routeNetwork plans the routes of a link without the parameter cni. table is that of the link's VRF, or 0.
+func (p *plan) routeNetwork(n *types.Network, table int) {
+	if n.PolicyRouting {
+		table = firstTable + p.link.Index
+		for _, a := range n.Addresses {
+			p.routeByPolicy(table, a.Addr(), a.Masked())
+		}
+	}
+	for _, r := range n.Routes {
+		action := addOrFail
+		if ipspec.IsDiscovery(r.To) {
+			action = addIfMissing
+		}
+		p.route(action, p.kernelRoute(r, table))
+	}
+}
+
+// yieldSubnets raises the metric of the routes to the link's subnets, so that the first of several numbered interfaces
+// has them, whichever arrives first. table is that of the link's VRF, or 0.
+func (p *plan) yieldSubnets(table int) {
+	for _, a := range p.addresses {
+		if a.IsSingleIP() {
+			continue
+		}
+		later, kernels := p.subnetRoute(table, a.Addr(), a.Masked()), p.subnetRoute(table, a.Addr(), a.Masked())
+		later.Priority, kernels.Protocol = firstTable+p.link.Index, unix.RTPROT_KERNEL
+		p.route(addIfMissing, later)
+		p.route(remove, kernels)
+	}
+}
+
+// routeByPolicy selects the table for the address, and adds the route to the address's subnet to that table.
+func (p *plan) routeByPolicy(table int, from netip.Addr, subnet netip.Prefix) {
+	p.route(addIfMissing, p.subnetRoute(table, from, subnet))
+	p.selectTable(table, from)
+}
+
+// selectTable selects a table for traffic from an address, and for sockets that are bound to the link.
+func (p *plan) selectTable(table int, from netip.Addr) {
+	bound := newRule(familyOf(from), boundStage, table)
+	bound.OifName = p.link.Name
+	p.rules = append(p.rules, ruleFrom(from, sourceStage, table), bound)
+}
+
+func (p *plan) subnetRoute(table int, from netip.Addr, subnet netip.Prefix) *netlink.Route {
+	route := p.kernelRoute(types.Route{To: subnet}, table)
+	if from.Is4() {
+		route.Src = from.AsSlice()
+	}
+	return route
+}
+
+// kernelRoute returns the request for a resolved route. table is the link's table, or 0 for the main table.
+func (p *plan) kernelRoute(r types.Route, table int) *netlink.Route {
+	route := &netlink.Route{
+		LinkIndex: p.link.Index, Dst: netipx.PrefixIPNet(r.To), Gw: r.Via.AsSlice(),
+		Table: cmp.Or(table, unix.RT_TABLE_MAIN), Priority: r.Metric, Family: familyOf(r.To.Addr()),
+	}
+	if r.OnLink {
+		route.Flags = unix.RTNH_F_ONLINK
+	}
+	if !r.Via.IsValid() {
+		route.Scope = netlink.SCOPE_LINK
+	}
+	switch {
+	case r.Preferred:
+		route.Table = preferredTable
+	case table == 0 && r.To.Addr().Is6() && ipspec.IsMulticast(r.To):
+		// The kernel has a route to ff00::/8 for each interface in the local table, which precedes the main table.
+		route.Table, route.Priority = unix.RT_TABLE_LOCAL, cmp.Or(r.Metric, ipspec.SubnetMetricIPv6-1)
+	}
+	return route
+}

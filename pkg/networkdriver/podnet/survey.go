@@ -1,0 +1,242 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+)
+
+// recheckInterval limits how long the routes to a node with a subinterface of its own stay wrong. They depend on a
+// sysctl, whose change causes no event. See [Mover.hasDirectPath].
+const recheckInterval = 5 * time.Minute
+
+// Subject is a device that a [Survey] examines.
+type Subject struct {
+	types.Prepared
+	// Revision differs whenever the rest does.
+	Revision any
+	// IsConfigured is true if the device has a completely configured interface in its pod.
+	IsConfigured bool
+}
+
+// Finding is what a [Survey] knows about one device.
+type Finding struct {
+	// InPod is true if the link is where its attachment says. Otherwise, only [Mover.Locate] can tell where it is.
+	InPod bool
+	// Drift is the result of [RouteDrift].
+	Drift error
+	// NeedsRestore is true if the device needs [Survey.Restore]: its link has been down and is up again, or lacks
+	// something else than its attachment says.
+	NeedsRestore bool
+	// IsOutdated is true if the link has another MAC address or other learned addresses than its attachment.
+	IsOutdated bool
+}
+
+// Survey examines the links in pods for the periodic scan. A link that has passed costs no request until the kernel
+// reports a change in its pod, or until the node changes in a way that the pod's routes follow. If events are lost or
+// unavailable, a survey examines every pod. The zero value is ready to use, and gets no events.
+type Survey struct {
+	events podEvents
+	losses histories
+	reads  podReads[verdict]
+
+	mu     sync.Mutex // serializes the scans, and guards the fields below
+	passed map[linkInPod]pass
+	// node was read at nodeRead, in the given period.
+	node       nodeState
+	nodeRead   moment
+	nodePeriod time.Time
+}
+
+type linkInPod struct {
+	netns string
+	index int
+}
+
+// pass holds the conditions under which a link was last found to be right.
+type pass struct {
+	at        moment
+	revision  any
+	namespace int
+	inPod     bool
+	// node is nil unless the pod's routes follow the node's addresses.
+	node *nodeState
+}
+
+// nodeState is what the routes of pods with subinterfaces depend on.
+type nodeState struct {
+	addresses string
+	// period is zero unless the node has a subinterface of its own.
+	period time.Time
+}
+
+// verdict is the result of reading one link's pod.
+type verdict struct {
+	drift        error
+	needsRestore bool
+	isOutdated   bool
+	// pass is nil unless the link was read completely and needs nothing.
+	pass *pass
+}
+
+// Listen subscribes to the kernel's events, until stop is called.
+func (s *Survey) Listen(m *Mover) (stop func()) {
+	s.events.listen(m)
+	return func() { s.events.listen(nil) }
+}
+
+// Examine returns a finding for each device. A device that it cannot read gets the zero Finding. The drift of
+// a pod that is slow to read comes with a later call.
+func (s *Survey) Examine(m *Mover, devices []Subject) []Finding {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now, findings, before := s.events.beginScan(), make([]Finding, len(devices)), s.passed
+	s.passed = make(map[linkInPod]pass, len(before))
+	var host *nic.Place
+	openHost := sync.OnceValue(func() (err error) {
+		host, err = m.openHost()
+		return err
+	})
+	if len(devices) > 0 && s.isNodeOutdated() {
+		if openHost() != nil || s.readNode(host, now) != nil {
+			s.node = nodeState{} // It differs from every state that was read, so its pods are examined.
+		}
+	}
+	reads, places := map[linkInPod]func() verdict{}, map[linkInPod]int{}
+	followed := map[int]bool{}
+	for i := range devices {
+		d := &devices[i]
+		if d.Attachment == nil || d.Attachment.Moved {
+			continue
+		}
+		link := linkInPod{d.Attachment.NetNS, d.Attachment.DeviceIndex()}
+		if last, found := before[link]; found && s.stillPasses(last, d) {
+			findings[i].InPod, s.passed[link], followed[last.namespace] = true, last, true
+			continue
+		}
+		if d.Device.Link().IsZero() || openHost() != nil {
+			continue
+		}
+		current := pass{at: now, revision: d.Revision, node: new(s.node)}
+		current.namespace, current.inPod = findInPod(host, d.Attachment, d.Device.Link())
+		findings[i].InPod, followed[current.namespace] = current.inPod, true
+		places[link], reads[link] = i, func() verdict { return s.read(m, *d, current) }
+	}
+	if host != nil {
+		host.Close()
+	}
+	for link, v := range s.reads.run(reads) {
+		found := &findings[places[link]]
+		found.Drift, found.NeedsRestore, found.IsOutdated = v.drift, v.needsRestore, v.isOutdated
+		if v.pass != nil && v.pass.inPod {
+			s.passed[link] = *v.pass
+		}
+	}
+	s.events.forgetChangesExcept(followed, now)
+	s.events.forgetDownsExcept(s.losses.keep(devices), now)
+	return findings
+}
+
+func (s *Survey) stillPasses(last pass, d *Subject) bool {
+	return last.revision == d.Revision && !s.events.changedSince(last.at, last.namespace) &&
+		(last.node == nil || *last.node == s.node)
+}
+
+// read enters a link's pod. The search for misplaced links deals with one that cannot be read.
+func (s *Survey) read(m *Mover, d Subject, current pass) (v verdict) {
+	err := m.inPod(d.Attachment.NetNS, func(host, pod *nic.Place) (err error) {
+		if current.inPod {
+			if v.isOutdated, err = m.isOutdated(pod, d.Prepared); err != nil {
+				return err
+			}
+		}
+		if d.Config.AllocateOnly {
+			current.node = nil
+			return nil
+		}
+		u, planErr := m.planPrimary(host, pod, d.Device.Link().Kind, d.Attachment.IfIndex)
+		if planErr == nil {
+			v.drift = m.driftOf(u, d.Device, d.Attachment)
+		}
+		if !u.followsNode {
+			current.node = nil
+		}
+		if d.IsConfigured {
+			found, h, err := s.compare(m, host, pod, d.Prepared)
+			if err != nil {
+				return err
+			}
+			v.needsRestore = h.wasDown && h.state.up || found.loss() != d.Attachment.Loss
+		}
+		return planErr
+	})
+	if err == nil && v.drift == nil && !v.needsRestore && !v.isOutdated {
+		v.pass = &current
+	}
+	return v
+}
+
+func (s *Survey) isNodeOutdated() bool {
+	return s.node == nodeState{} || s.events.addressChangedSince(s.nodeRead) ||
+		!s.nodePeriod.Equal(time.Now().Truncate(recheckInterval))
+}
+
+// readNode omits lifetimes, flags and link-local addresses, which the kernel changes by itself and on which the routes
+// through eth0 do not depend.
+func (s *Survey) readNode(host *nic.Place, now moment) error {
+	addrs, err := host.Addrs(0)
+	if err != nil {
+		return err
+	}
+	list := []byte("addresses:")
+	for _, a := range addrs {
+		if a.IP.IsGlobalUnicast() {
+			list = fmt.Appendln(list, a.LinkIndex, a.IPNet)
+		}
+	}
+	node, period := nodeState{string(list), s.node.period}, time.Now().Truncate(recheckInterval)
+	if node != s.node || !period.Equal(s.nodePeriod) {
+		links, err := host.List()
+		if err != nil {
+			return err
+		}
+		if node.period = (time.Time{}); slices.ContainsFunc(links, isOwnSubinterface) {
+			node.period = period
+		}
+	}
+	s.node, s.nodeRead, s.nodePeriod = node, now, period
+	return nil
+}
+
+func isOwnSubinterface(l netlink.Link) bool {
+	return isSubinterface(l.Type()) && l.Attrs().Flags&net.FlagUp != 0
+}
+
+// findInPod reports whether the attached link has the identity. It does not enter the pod. It returns the host's ID of
+// the pod's namespace, and assigns one if necessary, so that the namespace sends events from now on.
+func findInPod(host *nic.Place, a *types.Attachment, id nic.Identity) (namespace int, found bool) {
+	ns, err := netnamespace.Open(a.NetNS)
+	if err != nil {
+		return 0, false
+	}
+	defer ns.Close()
+	if ns.ID == host.NS.ID {
+		return 0, false
+	}
+	if namespace, err = host.NamespaceID(ns); err != nil {
+		return 0, false
+	}
+	link, _, _ := host.Counters(namespace, a.DeviceIndex())
+	return namespace, link != nil && id.Matches(link)
+}

@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/pkg/kernel/nsevents"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
+)
+
+// entersPod reports whether a scan makes a request in the pod.
+func (f *lanFixture) entersPod() bool {
+	log, before := &testenv.LogBuffer{}, f.Mover.log
+	f.Mover.log = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	defer func() { f.Mover.log = before }()
+	require.Equal(f.tb, Finding{InPod: true}, f.examine())
+	return strings.Contains(log.String(), f.pod.path)
+}
+
+// awaitQuiet waits until the kernel has finished the link-local addresses.
+func (f *lanFixture) awaitQuiet() {
+	require.Eventually(f.tb, func() bool {
+		return strings.Count(f.pod.ip("route show table all"), "local fe80:") == 2 && !f.entersPod()
+	}, time.Minute, time.Millisecond)
+}
+
+// flood overflows the queue of events from the namespace of the neighbor, which has no claim.
+func (f *lanFixture) flood() {
+	var script []string
+	for i := range 8000 {
+		script = append(script, fmt.Sprintf("route add 100.64.%d.%d dev lan", i/256, i%256))
+	}
+	f.neighbor.ip(script...)
+}
+
+func TestSurveyEntersOnlyChangedPods(t *testing.T) {
+	f := setupLAN(t)
+	socket, err := nsevents.Open()
+	require.NoError(t, err)
+	socket.Close()
+	f.attach("macvlan", withAddresses(false))
+	f.awaitQuiet()
+	for _, c := range []struct {
+		in      *testNS
+		command string
+		enters  bool
+	}{
+		{f.pod, "link set net1 txqueuelen 77", true},
+		{f.pod, "address add 100.64.0.1/32 dev lo", true},
+		{f.pod, "route add 203.0.113.0/24 dev eth0", true},
+		{f.pod, "route add 2001:db8:7::/64 dev eth0", true},
+		{f.pod, "rule add priority 5 from 100.64.0.1 lookup 5", true},
+		{f.host, "address add 198.51.100.1/24 dev lxc", true},
+		// The kernel adds a link-local address for every new pod, and changes the flags of addresses by itself.
+		{f.host, "address add fe80::77/64 dev lxc", false},
+		{f.host, "address change 2001:db8::2/64 dev nic preferred_lft 0", false},
+		{f.host, "route add 10.244.1.6 dev lxc", false},
+		{f.neighbor, "address add 192.0.2.99/24 dev lan", false},
+	} {
+		c.in.ip(c.command)
+		require.Equal(t, c.enters, f.entersPod(), c.command)
+		f.awaitQuiet()
+	}
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(recheckInterval)
+		require.False(t, f.entersPod(), "the node has no subinterface of its own")
+	})
+
+	f.flood()
+	require.True(t, f.entersPod(), "events were lost")
+	require.False(t, f.entersPod(), "the subscription was renewed")
+	f.survey.events.listen(nil)
+	require.True(t, f.entersPod())
+	require.True(t, f.entersPod())
+}
+
+func TestNodesAddressesMarkOnlyThePodsThatFollowThem(t *testing.T) {
+	f := setupLAN(t)
+	f.attachNIC(withAddresses(false))
+	f.awaitQuiet()
+	f.host.ip("address add 198.51.100.1/24 dev lxc")
+	require.False(t, f.entersPod())
+}
+
+func TestSteadyFloodEndsTheReading(t *testing.T) {
+	f := setupLAN(t)
+	events := &f.survey.events
+	before := events.beginScan()
+	events.left = 2
+	f.pod.ip("route add 203.0.113.1 dev eth0", "route add 203.0.113.2 dev eth0", "route add 203.0.113.3 dev eth0")
+	const otherPod = 1000
+	require.False(t, events.changedSince(before, otherPod))
+	events.now()
+	require.Nil(t, events.socket)
+	require.True(t, events.changedSince(before, otherPod))
+}
+
+func TestSurveyNoticesADeletedNamespace(t *testing.T) {
+	f := setupLAN(t)
+	f.attach("macvlan", withAddresses(false))
+	f.awaitQuiet()
+	f.pod.destroy()
+	require.Eventually(t, func() bool { return !f.examine().InPod }, time.Minute, 10*time.Millisecond)
+}
+
+func TestSurveyMissesALinkThatLeft(t *testing.T) {
+	for _, command := range []string{"link delete net1", "link set net1 alias other"} {
+		f := setupLAN(t)
+		f.attach("macvlan", withAddresses(false))
+		require.True(t, f.examine().InPod)
+		f.pod.ip(command)
+		require.False(t, f.examine().InPod, command)
+	}
+}

@@ -1,0 +1,264 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package networkdriver
+
+import (
+	"context"
+	"log/slog"
+	"path/filepath"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
+	"github.com/cilium/networkdriver/pkg/networkdriver/admission/consumers"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimstatus"
+	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
+	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/metadata"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
+	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
+	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/firewall"
+	"github.com/cilium/networkdriver/pkg/networkdriver/health"
+	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
+	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
+	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/dad"
+	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/dhcp"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/numa"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/policy"
+	"github.com/cilium/networkdriver/pkg/networkdriver/ptp"
+	"github.com/cilium/networkdriver/pkg/networkdriver/rdmafiles"
+	"github.com/cilium/networkdriver/pkg/networkdriver/sriov"
+	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic/nicowner"
+	"github.com/cilium/networkdriver/pkg/nic/rdma"
+	"github.com/cilium/networkdriver/pkg/nic/rdma/rdmaport"
+)
+
+// gatesDir is the subdirectory of the journal directory that holds the files that the gate hook reads.
+const gatesDir = "gates"
+
+// rdmaFilesDir is the subdirectory of the journal directory that records the RDMA device files of running pods.
+const rdmaFilesDir = "rdma"
+
+// session holds the components that depend on the driver's name. It lasts until the agent stops.
+type session struct {
+	*Lifecycle
+	nodeState
+	agent *Agent
+	log   *slog.Logger
+	// spec is the config that the session started with. It determines the registration with kubelet.
+	spec v2alpha1.CiliumNetworkDriverNodeConfigSpec
+
+	inventory *inventory.Inventory
+	mover     *podnet.Mover
+	announcer *podnet.Announcer
+	writer    *claimstatus.Writer
+	gate      *cdi.Files
+	metadata  *metadata.Files
+	keeper    *ipam.BackgroundKeeper
+	guard     *consumers.Guard
+	enforcer  *policy.Enforcer
+	health    *health.Monitor
+	nri       *nri.Plugin
+	kubelet   *dra.Driver
+	clocks    ptp.Clocks
+	numa      *numa.Checker
+	rdmaFiles *rdmafiles.Holders
+
+	// configs holds the configuration of the device managers.
+	configs  *managerConfigs
+	managers []*managerRunner
+
+	// fromLast is true if the session started from the saved node config, because the API server did not answer.
+	fromLast bool
+	// journalOnly is a status message that is set while the state comes from the journal alone.
+	journalOnly watchable.Value[string]
+	// compared is closed once the restored devices have been compared with the claims.
+	compared chan struct{}
+}
+
+// newSession builds a session without starting it. The session publishes no devices before [session.configure]. Each
+// step uses the components of the steps before it.
+func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *session {
+	s := &session{
+		agent: a, log: a.Logger.With("driver", spec.DriverName), spec: *spec,
+		nodeState: nodeState{
+			node: a.Config.NodeName, db: a.DB, devices: a.Devices, allocations: a.Allocations,
+			journal: a.newJournal(spec.DriverName), pools: &configuredPools{},
+		},
+		inventory: inventory.New(a.Logger, a.DB, a.Devices, a.Reports, a.Allocations),
+		configs:   &managerConfigs{}, fromLast: a.last != nil, compared: make(chan struct{}),
+	}
+	var managers []device.Manager
+	s.managers, managers = a.newManagers(s.log, s.nodeState, s.inventory, s.configs)
+	s.guard = &consumers.Guard{
+		Driver: spec.DriverName, Node: s.node, Client: a.Clientset.CoreV1(), Prompt: a.PriorityClient.CoreV1(),
+		DB: a.DB, Allocations: a.Allocations, Owed: s.journal.ClaimsToReprepare, Events: a.events, Pool: s.pools.named,
+		HostNetNS: a.hostNetNS,
+	}
+	s.clocks = ptp.New(s.log, a.Config.GateHookPath != "", a.Config.RenewInterfaces != RebindNever)
+	s.numa = &numa.Checker{Sysfs: a.Config.SysfsPath, DevicesOf: s.numaDevices, Events: a.events}
+	s.buildContainerFiles()
+	s.buildLifecycle(managers, s.buildAddresses())
+	s.buildPlugins(managers)
+	s.connect()
+	return s
+}
+
+// buildContainerFiles builds the writers of the CDI specs and of the device metadata.
+func (s *session) buildContainerFiles() {
+	a, driver := s.agent, s.spec.DriverName
+	s.gate = cdi.NewFiles(cdi.Params{
+		Logger: s.log, Folder: a.Config.CDISpecDir, Driver: driver,
+		Hook: a.Config.GateHookPath, Places: filepath.Join(a.Config.JournalDir, gatesDir),
+	}, s.hookBlocks)
+	s.rdmaFiles = &rdmafiles.Holders{
+		Logger: s.log, Dir: filepath.Join(a.Config.JournalDir, rdmaFilesDir), DB: a.DB, Allocations: a.Allocations,
+		Mode: rdma.Mode,
+	}
+	s.metadata = metadata.New(metadata.Params{
+		Logger: s.log, Driver: driver, Node: s.node,
+		PluginDir: dra.PluginDir(a.Config.KubeletRootDir, driver), CDIFolder: a.Config.CDISpecDir,
+		Client: a.Clientset, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations,
+		Owed: s.journal.ClaimsToReprepare, Attributes: s.pools.attributes, GateOpened: s.gate.WasOpened,
+		RDMADevices: rdmaport.In,
+	}, consumers.VMs{Guard: s.guard}.Of, s.clocks.Find)
+}
+
+// addressing holds the components for IP addresses that only the claim's life cycle uses.
+type addressing struct {
+	resolver  *ipam.Resolver
+	dhcp      dhcp.Servers
+	preventer *dad.Preventer
+	reporter  dad.Reporter
+}
+
+// buildAddresses builds IPAM, the DHCP client and the detection of duplicate addresses.
+func (s *session) buildAddresses() addressing {
+	a := s.agent
+	s.keeper = ipam.NewBackgroundKeeper(ipam.Params{
+		Logger: s.log, Objects: a.networks, Node: s.node, Held: s.held, Metrics: a.metrics.ipam,
+		NodeAddresses: hostnet.OwnAddresses(s.log),
+	}, a.Clientset.CoreV1())
+	resolver := ipam.NewResolver(a.networks, a.node.labels, s.sharedSegment)
+	resolver.Prefixes = &ipam.Prefixes{Sets: a.networks, Node: s.node, AddressesOf: hostnet.InterfaceAddresses(s.log)}
+	clusterCIDRs, _ := a.Config.clusterEntries() // Config.Complete has checked the flag
+	servers, prober := dhcp.NewClient(s.log, clusterCIDRs), dad.Prober{Logger: s.log}
+	servers.Hostnames, servers.Siblings = consumers.Hostnames(s.guard), s.siblings
+	return addressing{
+		resolver: resolver, dhcp: servers, reporter: dad.Reporter{Logger: s.log, Probes: prober, Events: a.events},
+		preventer: &dad.Preventer{
+			Probes: prober, Allocated: ipam.Replacer{Keeper: s.keeper.Keeper, Resolver: resolver},
+			Leased: dhcp.Step{Servers: servers}, Events: a.events,
+		},
+	}
+}
+
+// buildHost builds the executor's access to the kernel.
+func (s *session) buildHost(managers []device.Manager) *executor.Host {
+	a := s.agent
+	checkers := map[types.DeviceManagerType]executor.DriftChecker{}
+	for _, m := range managers {
+		checkers[m.Type()] = m
+	}
+	clusterCIDRs, _ := a.Config.clusterCIDRs() // Config.Complete has checked the flag
+	s.mover = podnet.New(a.Logger, podnet.Config{
+		Sysfs: a.Config.SysfsPath, NetSysctls: a.Config.NetSysctlPath, Renames: s.journal, ClusterCIDRs: clusterCIDRs,
+	})
+	s.announcer = podnet.NewAnnouncer(a.Logger)
+	return executor.NewHost(executor.HostParams{
+		Mover: s.mover, Announcer: s.announcer, Checkers: checkers, Owners: ownership.NICs{Dir: nicowner.Default},
+		HostNetNS: a.hostNetNS, RebindReason: a.Config.rebindReason(s.whyRebind),
+		LeaveVLAN: sriov.LeaveVLAN, MayStack: consumers.MayStack(s.guard),
+	})
+}
+
+// buildLifecycle builds the components that take a claim from Prepare to release.
+func (s *session) buildLifecycle(managers []device.Manager, addresses addressing) {
+	a, host, cache := s.agent, s.buildHost(managers), claimstatus.NewCache()
+	claims := cache.Client(a.PriorityClient.ResourceV1())
+	s.writer = claimstatus.NewWriter(claimstatus.WriterParams{
+		Logger: s.log, DB: a.DB, Allocations: a.Allocations, Faults: a.Faults,
+		Client: claims, Background: cache.Client(a.Clientset.ResourceV1()), Cache: cache,
+		DriverName: s.spec.DriverName, NodeName: s.node, BootID: a.bootID, JournalID: s.journal.ID,
+	})
+	s.enforcer = &policy.Enforcer{
+		Logger: s.log, API: a.policyAPI, Firewall: firewall.Kernel{}, Pod: s.guard.PolicyPod,
+		Audits: a.Config.ReportUnenforcedPolicies,
+	}
+	var audit func(*tables.DRAAllocation) tables.PolicyState
+	if s.enforcer.Audits {
+		audit = s.enforcer.Audit
+	}
+	vms := consumers.VMs{Guard: s.guard}
+	s.Lifecycle = NewLifecycle(LifecycleParams{
+		Logger: s.log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Faults: a.Faults, Config: a.Config,
+		DriverName: s.spec.DriverName, BootID: a.bootID,
+		Node: executor.Dependencies{
+			Links: host, Devices: host, Interfaces: host, Journal: s.journal, Status: s.writer, Claims: s.writer,
+			Addresses: s.keeper, AddressSteps: []executor.AddressStep{addresses.preventer}, Prober: addresses.reporter,
+			Gate: s.gate, EarlyGate: s.gate, Metadata: s.metadata, HookGivesUp: s.hookBlocks,
+			Policies: s.enforcer, AuditPolicy: audit, Restarts: s.guard.Restarts, VM: vms.Of,
+			Events: a.events, Clock: executor.SystemClock{}, Tune: s.tune, FindPTPClock: s.clocks.Find,
+			RDMAFiles: s.rdmaFiles,
+		},
+		DHCP: addresses.dhcp, Networks: addresses.resolver, Addresses: s.keeper, Pools: s.pools, Managers: managers,
+		Claims: claims, Observer: claimstatus.Corrector{Writer: s.writer}, Status: s.writer,
+		Journal: s.journal, Events: a.events,
+		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: a.crds.before(s.permit),
+		AdmitBySpec: s.guard.Admit, MayUse: s.guard.MayUse, VirtualMachineOf: vms.Read,
+		ChoicesOf:    consumers.WatchAnnotations(s.guard).Read,
+		Restored:     func(rows []*tables.DRAAllocation) { s.reclaimNICs(s.log, host.Owners, rows) },
+		ClaimMetrics: a.metrics.claims, MoveMetrics: a.metrics.moves, ContainerCreated: s.numa.Note,
+		AllowsSharedRDMA: func(pool string) bool { return s.pools.named(pool).AllowSharedRDMA },
+		MergedVariables:  func(devices []string) map[string]string { return cdi.MergedVariables(s.gate, devices) },
+	})
+}
+
+// buildPlugins builds the plugins for the container runtime and for kubelet, and the health monitor that reports to
+// kubelet.
+func (s *session) buildPlugins(managers []device.Manager) {
+	a := s.agent
+	s.health = health.New(health.Params{
+		Logger: s.log, DB: a.DB, Table: a.Faults, Devices: a.Devices, Allocations: a.Allocations, Reports: a.Reports,
+		Examiners: s.rdmaFiles.Examining(device.Examiners(managers)),
+		Pods:      health.Kernel{Logger: s.log}, Quarantine: s.quarantine,
+		Events: a.events, Metrics: a.metrics.health, ExamineShare: subinterface.CiliumVLANFilter(),
+		FailedMembers: s.Manager.SetFailedMembers,
+	})
+	s.nri = a.NRI.build(s)
+	s.kubelet = a.DRA.build(s)
+}
+
+// connect sets the released fields of the hooks, and connects the components that need each other.
+func (s *session) connect() {
+	// Containers get environment variables that describe their devices.
+	s.Hooks.Environment, s.Hooks.PCIAddresses = s.metadata.Environment, s.pciAddresses
+	// A change of a policy or of a pod's labels updates the rules of running pods.
+	s.enforcer.Changed = s.Manager.PolicyChanged
+	s.guard.OnPodChange(s.Manager.PolicyChanged)
+}
+
+// hookBlocks asks the runtime's plugin, which does not exist yet when the gate and the executor get this method.
+func (s *session) hookBlocks() bool { return nri.HookBlocks(s.nri) }
+
+// permit returns the reason why a device's pod may not have it.
+func (s *session) permit(ctx context.Context, row *tables.DRAAllocation) error {
+	if err := subinterface.Permit(row.PreparedDevice, row.Config, s.pools.named(row.Pool)); err != nil {
+		return err
+	}
+	if err := s.guard.Permit(ctx, row); err != nil {
+		return err
+	}
+	if err := s.clocks.Permit(row); err != nil {
+		return err
+	}
+	return s.enforcer.Permit(ctx, row)
+}

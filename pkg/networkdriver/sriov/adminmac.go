@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package sriov
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+
+	"golang.org/x/sys/unix"
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
+)
+
+// The administrative MAC address is the address in a VF's entry in the VF table. A VF's driver reads the address when
+// the driver is bound, so the agent changes the address while the VF has no driver. The exception is the spoof check,
+// for which the entry only has to match the address that the interface already has.
+
+// macToAssign returns the value for [Original.AssignedMAC] of a device whose interface has just been read. found is the
+// VF's entry.
+func (m *Manager) macToAssign(vf *virtFn, d *Device, cfg types.DeviceConfig, found VFSettings) string {
+	switch {
+	case cfg.RDMA && !vf.pf.infiniBand && m.sysfs.lacksNodeGUID(vf.addr):
+		// mlx5 derives the node GUID, without which rdma_cm finds no device, from the administrative MAC address.
+		return cmp.Or(cfg.MAC, d.Original.Link.MAC)
+	case cfg.MACIsDerived && cfg.Driver == "" && (vf.pf.mirrorsMAC() || found.MAC == "" && !checksSpoofing(cfg, found)):
+		// The interface can take the address when the interface enters the pod. Release 0.2.0 undoes that after a
+		// rollback, but it cannot release a VF whose PF has fixed its address.
+		return ""
+	}
+	return cfg.MAC
+}
+
+// checksSpoofing reports whether the spoof check is on while the claim has the VF.
+func checksSpoofing(cfg types.DeviceConfig, now VFSettings) bool {
+	return ptr.Deref(cmp.Or(cfg.Rights().SpoofCheck, now.Rights.SpoofCheck), false)
+}
+
+// adminMAC returns the administrative MAC address that the prepared VF needs, or "" if it needs none. now is the VF's
+// current entry.
+func (d *Device) adminMAC(cfg types.DeviceConfig, pf *physFn, now VFSettings) string {
+	switch was := d.Original; {
+	case pf.infiniBand:
+		return ""
+	case was.AssignedMAC != "":
+		return was.AssignedMAC
+	case was.Rebound: // a userspace driver gets the address that the interface had
+		return was.Link.MAC
+	case cfg.Driver != "":
+		return cmp.Or(was.VF.MAC, was.LentMAC)
+	case checksSpoofing(cfg, now) && !pf.mirrorsMAC():
+		// The spoof check compares frames with the entry, even if the entry is empty (esw_acl_ingress_lgcy_setup).
+		return was.Link.MAC
+	}
+	return ""
+}
+
+func (pf *physFn) mirrorsMAC() bool { return nicdriver.MirrorsVFAddress(pf.driver) }
+
+// setAdminMAC sets the administrative MAC address, or clears it if mac is empty.
+func (m *Manager) setAdminMAC(ctx context.Context, vf *virtFn, mac string) error {
+	return m.change(ctx, vf, macSetting, VFSettings{}, VFSettings{MAC: mac})
+}
+
+// pinAdminMAC sets the administrative MAC address of a VF that has no driver, so that an untrusted VF cannot change it.
+func (m *Manager) pinAdminMAC(ctx context.Context, vf *virtFn, mac string) error {
+	table, err := m.awaitEntry(ctx, vf)
+	if err != nil || table == nil {
+		return err
+	}
+	if table[vf.id].MAC == mac {
+		if !vf.pf.mirrorsMAC() {
+			return nil
+		}
+		// The entry may be only a copy, and ice ignores a request that does not change the address (ice_set_vf_mac).
+		if err := m.setAdminMAC(ctx, vf, ""); err != nil {
+			return err
+		}
+	}
+	return m.setAdminMAC(ctx, vf, mac)
+}
+
+// macBeforeRebind returns the administrative MAC address to restore before the original driver is bound again. changed
+// is false if the entry needs no change. A recreated VF keeps its new address.
+func (m *Manager) macBeforeRebind(ctx context.Context, vf *virtFn, d *Device) (mac string, changed bool, err error) {
+	if vf.pf.ifName == "" || d.wasRecreated() {
+		return "", false, nil
+	}
+	table, err := m.awaitEntry(ctx, vf)
+	if err != nil || table == nil {
+		return "", false, err
+	}
+	was := d.Original
+	if vf.pf.mirrorsMAC() && was.VF.MAC != "" && was.VF.MAC == was.Link.MAC {
+		// The entry was probably a copy of the interface's address. A fixed address would stop later pods from changing
+		// their MAC address, so clear the entry. The PF copies the address again when the interface is restored.
+		return "", true, nil
+	}
+	return was.VF.MAC, table[vf.id].MAC != was.VF.MAC, nil
+}
+
+// restoreAdminMAC restores the administrative MAC address of a VF whose interface is already restored. If the PF
+// mirrors the interface's address, an entry that is empty or is a copy of that address stays unchanged, because setting
+// an address would stop the VF from choosing its own.
+func (m *Manager) restoreAdminMAC(ctx context.Context, vf *virtFn, now string, was *Original) error {
+	if now == was.VF.MAC || vf.pf.mirrorsMAC() && (now == "" || now == was.Link.MAC) {
+		return nil
+	}
+	err := m.setAdminMAC(ctx, vf, was.VF.MAC)
+	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EINVAL) {
+		m.log.Warn("The PF's driver refuses to restore a VF's MAC address", "device", vf.name(), "pf", vf.pf.ifName,
+			"vf", vf.id, "mac", now, "restored", was.VF.MAC, "error", err)
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("restore its MAC address: %w", err)
+	}
+	return nil
+}
+
+// randomMAC returns a locally administered unicast address.
+func randomMAC() string {
+	mac := net.HardwareAddr{0x02, 0, 0, 0, 0, 0}
+	_, _ = rand.Read(mac[1:])
+	return mac.String()
+}

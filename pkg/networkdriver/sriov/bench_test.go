@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package sriov
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+)
+
+// BenchmarkClaim measures a VF's share of Prepare and Unprepare. It reads real files, but rtnetlink is a fake.
+func BenchmarkClaim(b *testing.B) {
+	node := newNode(b)
+	devices, _ := node.scan(node.manager(Params{}))
+	ctx, cfg := b.Context(), withVLAN(5)
+	node.kernel.scans = 0
+	for b.Loop() {
+		found, err := devices[vf0].Snapshot(ctx, cfg)
+		require.NoError(b, err)
+		prepared, err := found.Prepare(ctx, cfg)
+		require.NoError(b, err)
+		require.NoError(b, prepared.Release(ctx, cfg, device.ReleaseOptions{}))
+	}
+	b.ReportMetric(float64(node.kernel.scans)/float64(b.N), "host-scans/op")
+}

@@ -1,0 +1,238 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package sriov manages SR-IOV virtual functions. It creates VFs on configured physical functions, and
+// finds the VFs of all PFs in sysfs. It sets a VF's VLAN on the PF, where the pod cannot change it.
+//
+// A VF is identified by its PCI address. Interface names, the PF and the VF's index are looked up again for every
+// operation, because each of them can change while the agent runs.
+package sriov
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"sync"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/rescan"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/nic/rdma"
+	"github.com/cilium/networkdriver/pkg/nic/rdma/rdmaname"
+	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
+	"github.com/cilium/networkdriver/pkg/nic/vfio"
+)
+
+// Params holds the dependencies of a [Manager].
+type Params struct {
+	Logger *slog.Logger
+	// Config selects the PFs to configure. The manager also finds the VFs of other PFs; the pools decide which
+	// VFs are published.
+	Config *v2alpha1.SRIOVDeviceManagerConfig
+	// SysfsPath is where the host's sysfs is mounted. Creating VFs requires a writable mount.
+	SysfsPath string
+	// NodeIPs returns the Node's current addresses and a channel that is closed when they change. A VF with one of
+	// these addresses is not published. NodeIPs may be nil.
+	NodeIPs func() ([]netip.Addr, <-chan struct{})
+	// Prepared reports whether the named device is prepared for a claim. The interface of such a device may be in a
+	// pod, where a scan cannot see it. The prepared devices must be restored before Run is called.
+	Prepared func(name string) bool
+	// Shared reports whether claims have subinterfaces of the named device. It may be nil.
+	Shared func(name string) bool
+	// Selected reports whether any pool selects the device. A VF that carries a default route of a policy routing table
+	// is published only if a pool selects it. A nil function selects nothing.
+	Selected func(types.Device) bool
+	// PFs holds the locks of the node's PFs. Successive managers must share them, because a device keeps using the
+	// manager that found or decoded it. If PFs is nil, the manager creates its own.
+	PFs *PFLocks
+	// Owners records which program on the node owns each NIC. A VF that another program owns is not prepared.
+	Owners ownership.NICs
+	// Drivers tracks driver changes. Successive managers share it. It may be nil.
+	Drivers *Drivers
+	// Speeds records the highest link speed of each PF. Successive managers share it. It may be nil.
+	Speeds *nic.Speeds
+	// Work tracks the creation of VFs. Successive managers share it. It may be nil.
+	Work *PFWork
+	// ReserveGUIDs is [types.Node.ReserveGUIDs]. It may be nil if Config has no range of GUIDs.
+	ReserveGUIDs func(ctx context.Context, from v2alpha1.GUIDRange, pfAddr string, firstVF int) (uint64, error)
+
+	// cordoned and pods are [types.Node.Cordoned] and [types.Node.Pods]. They may be nil.
+	cordoned func() (bool, <-chan struct{})
+	pods     func(name string) []string
+	// managers, pools and sysctls are the node's network managers, [types.Node.Pools] and [types.Node.NetSysctls]. They
+	// may be zero.
+	managers *netmanager.Host
+	pools    func() []poolConfig
+	sysctls  string
+	// bindings is shared with the physical NICs. It may be nil.
+	bindings *vfio.Node
+}
+
+// Manager is the device manager of SR-IOV virtual functions.
+type Manager struct {
+	log          *slog.Logger
+	sysfs        sysfs
+	rdma         rdma.Sysfs
+	rdmaNames    rdmaname.Host
+	kernel       kernel
+	nodeIPs      func() ([]netip.Addr, <-chan struct{})
+	prepared     func(name string) bool
+	selected     func(types.Device) bool
+	provisioner  *provisioner
+	pfs          *PFLocks
+	drivers      *Drivers
+	bindings     *vfio.Node
+	owners       ownership.NICs
+	speeds       *nic.Speeds
+	tables       vfTables
+	stackedLinks stackedLinks
+	hider        *hider
+	sysctls      sysctls
+}
+
+var _ device.Manager = (*Manager)(nil)
+
+// New returns a manager that works on the network namespace it is called from.
+func New(p Params) *Manager {
+	return newManager(p, rtnetlink{log: p.Logger, sysfs: p.SysfsPath, socketCache: &socketCache{}, prepared: p.Prepared})
+}
+
+func newManager(p Params, k kernel) *Manager {
+	m := &Manager{
+		log:       p.Logger,
+		sysfs:     sysfs{root: p.SysfsPath, write: nicsysfs.SetAttribute},
+		rdma:      rdma.Sysfs(p.SysfsPath),
+		rdmaNames: rdmaname.Host{Sysfs: p.SysfsPath},
+		kernel:    k,
+		nodeIPs:   p.NodeIPs,
+		prepared:  p.Prepared,
+		selected:  p.Selected,
+		pfs:       p.PFs,
+		drivers:   p.Drivers,
+		bindings:  p.bindings,
+		owners:    p.Owners,
+		speeds:    p.Speeds,
+		sysctls:   sysctls(p.sysctls),
+	}
+	m.hider = &hider{Manager: m, managers: p.managers, pools: p.pools, replugged: map[string]string{}}
+	if m.nodeIPs == nil {
+		m.nodeIPs = func() ([]netip.Addr, <-chan struct{}) { return nil, nil }
+	}
+	if m.pfs == nil {
+		m.pfs = &PFLocks{}
+	}
+	if m.drivers == nil {
+		m.drivers = &Drivers{}
+	}
+	if m.speeds == nil {
+		m.speeds = &nic.Speeds{}
+	}
+	m.provisioner = &provisioner{Manager: m, write: nicsysfs.SetAttribute, work: p.Work, shared: p.Shared}
+	m.provisioner.reserveGUIDs, m.provisioner.cordoned, m.provisioner.pods = p.ReserveGUIDs, p.cordoned, p.pods
+	if p.cordoned == nil {
+		m.provisioner.cordoned = func() (bool, <-chan struct{}) { return false, nil }
+	}
+	if p.pods == nil {
+		m.provisioner.pods = func(string) []string { return nil }
+	}
+	if p.Work == nil {
+		m.provisioner.work = NewPFWork()
+	}
+	if p.Config != nil {
+		m.provisioner.config = *p.Config
+	}
+	return m
+}
+
+// Type implements [device.Manager].
+func (m *Manager) Type() types.DeviceManagerType { return types.DeviceManagerTypeSRIOV }
+
+// Run implements [device.Manager].
+func (m *Manager) Run(ctx context.Context, publish func(types.Snapshot)) error {
+	defer m.hider.managers.Report(m.Type().String())
+	return rescan.Loop[types.Snapshot]{
+		Logger: m.log, What: "SR-IOV VFs", Watch: m.watch, RetryFirstScan: true, Changed: m.logChanges,
+		Scan: func(last *types.Snapshot) (types.Snapshot, error) { return m.scanAndProvision(ctx, last) },
+		After: func() {
+			m.searchStackedLinks(ctx)
+			m.hider.replugPending(ctx)
+		},
+	}.Run(ctx, publish)
+}
+
+// watch reports link events, changes of the Node, and results of VF creation.
+func (m *Manager) watch(ctx context.Context, notify func()) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var others sync.WaitGroup
+	defer others.Wait()
+	defer cancel()
+	others.Go(panics.Guard(func() {
+		for {
+			_, changed := m.nodeIPs()
+			_, cordonChanged := m.provisioner.cordoned()
+			select {
+			case <-cordonChanged:
+				notify()
+			case <-changed:
+				notify()
+			case <-m.provisioner.work.changed:
+				notify()
+			case <-ctx.Done():
+				return
+			}
+		}
+	}))
+	defer m.stackedLinks.reset(false)
+	return m.kernel.WatchLinks(ctx,
+		func() { m.stackedLinks.reset(true); notify() },
+		func(index int) { m.stackedLinks.forget(index); notify() })
+}
+
+// scanAndProvision scans, and then starts the creation of missing VFs. A later scan finds the new VFs, because creating
+// them can take a long time. If the scan fails, the previous devices stay, but the provisioning problems are still
+// updated.
+func (m *Manager) scanAndProvision(ctx context.Context, last *types.Snapshot) (types.Snapshot, error) {
+	next, err := m.scan()
+	pfs, problems := m.provisioner.provision(ctx)
+	switch {
+	case err != nil && last == nil:
+		return types.Snapshot{}, fmt.Errorf("%w (provisioning problems: %v)", err, problems)
+	case err != nil:
+		m.log.Error("Cannot scan for SR-IOV VFs; keeping the previous inventory", "problems", problems, "error", err)
+		next = types.Snapshot{Devices: last.Devices, Skipped: last.Skipped}
+	}
+	next.PFs, next.Problems = pfs, problems
+	return next, nil
+}
+
+// logChanges warns about newly skipped devices and new problems, so that they are not logged at every scan.
+func (m *Manager) logChanges(last *types.Snapshot, next types.Snapshot) {
+	skipped, problems := map[types.Skipped]bool{}, map[types.Problem]bool{}
+	if last != nil {
+		for _, s := range last.Skipped {
+			skipped[s] = true
+		}
+		for _, p := range last.Problems {
+			problems[p] = true
+		}
+	}
+	for _, s := range next.Skipped {
+		if !skipped[s] {
+			m.log.Warn("SR-IOV VF is not published", "device", s.Device, "reason", s.Reason)
+		}
+	}
+	for _, p := range next.Problems {
+		if !problems[p] {
+			m.log.Warn("SR-IOV configuration cannot be met", "field", p.Field, "reason", p.Message)
+		}
+	}
+	if last == nil || len(last.Devices) != len(next.Devices) || len(last.Skipped) != len(next.Skipped) {
+		m.log.Info("Discovered SR-IOV VFs", "devices", len(next.Devices), "skipped", len(next.Skipped))
+	}
+}

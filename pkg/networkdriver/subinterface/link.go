@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package subinterface
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+// link is one claim's subinterface on a parent.
+type link struct {
+	device.Defaults
+	kernel  kernel
+	manager types.DeviceManagerType
+	name    string
+	of      string // the parent's device name
+	// owner is a hash that identifies the claim's request. It is part of the alias, so that another pod cannot make its
+	// own interface look like this one.
+	owner string
+	// placement is nil if the device was decoded from an untrusted source.
+	placement *placement
+	location
+	mtu  int    // of the parent
+	mac  string // empty for ipvlan, which uses the parent's MAC address
+	rdma sharedRDMA
+}
+
+// location is where Prepare has left a subinterface. It is zero before that.
+type location struct {
+	// index is the subinterface's index on the host, or [deferredIndex].
+	index int
+	// lower is the index of the interface on which a deferred subinterface is to be created. It is not stored.
+	lower int
+}
+
+// placement is the parent and the mode with which a subinterface is created.
+type placement struct {
+	Parent string `json:"parent"`
+	Mode   string `json:"mode"`
+}
+
+func traitsOf(manager types.DeviceManagerType) device.Traits {
+	switch manager {
+	case types.DeviceManagerTypeBridge:
+		return device.Traits{Manager: manager, Noun: "a bridge port", Parameters: portParameters}
+	case types.DeviceManagerTypeIPoIB:
+		return device.Traits{Manager: manager, Noun: "an IPoIB child", Parameters: ipoibParameters}
+	case types.DeviceManagerTypeIPvlan:
+		return device.Traits{Manager: manager, Noun: "an ipvlan subinterface", Parameters: ipvlanParameters}
+	}
+	return device.Traits{Manager: manager, Noun: "a macvlan subinterface", Parameters: macvlanParameters}
+}
+
+// An ipvlan subinterface always has the parent's MAC address.
+var (
+	ipvlanParameters  = device.InterfaceParameters("rdma", "vlan")
+	macvlanParameters = device.InterfaceParameters("mac", "rdma", "vlan")
+)
+
+// Info implements [device.Device].
+func (l *link) Info() device.Info {
+	return device.Info{
+		Traits: traitsOf(l.manager), Name: l.name, KernelIfName: hostName(l.name), ShareOf: l.of, RDMAName: l.rdma.Name,
+		CheckConfig: l.checkConfig, ReadLink: l.identity, ReadHostState: l.hostState, ReadRDMAPort: l.rdmaPort,
+		LinkType: l.kernel.linkType(),
+	}
+}
+
+func (l *link) identity() nic.Identity {
+	kind := l.manager.String()
+	if l.isPort() {
+		kind = "veth"
+	}
+	return nic.Identity{Kind: kind, Alias: aliasOf(l.name) + "/" + l.owner, Index: l.index}
+}
+
+// hostState has no MTU. The lower interface may have a smaller MTU than the parent had, and a subinterface that cannot
+// be restored would never be released.
+func (l *link) hostState() nic.State {
+	if l.index == 0 {
+		return nic.State{}
+	}
+	return nic.State{Name: hostName(l.name), MAC: l.mac}
+}
+
+func (l *link) checkConfig(cfg types.DeviceConfig) error {
+	switch {
+	case cfg.VLAN() != 0 && l.placement != nil && l.placement.Mode == "L3":
+		return problem.Errorf("vlan: the node routes for L3 subinterfaces of %s and is not in VLAN %d",
+			l.placement.Parent, cfg.VLAN()).
+			Fix("ask an administrator to use mode L2 for this parent")
+	case cfg.UsesDHCP() && l.kernel.isForIPoIB():
+		return problem.Errorf("network: %s uses DHCP, which the driver does not support on InfiniBand", cfg.Network).
+			Fix("use subnets")
+	case cfg.UsesDHCP() && l.placement != nil && l.placement.Mode == "L3":
+		return problem.Errorf("network: %s uses DHCP, but L3 subinterfaces of %s cannot broadcast",
+			cfg.Network, l.placement.Parent).
+			Fix("ask an administrator to use mode L2 for this parent")
+	case cfg.VLAN() != 0 && cfg.BridgePort != nil && cfg.BridgePort.TaggedOnly:
+		return problem.Errorf("bridgePort: taggedOnly would drop the untagged frames of VLAN %d", cfg.VLAN()).
+			Fix("remove one of them")
+	case cfg.VLAN() != 0 && l.followsDefaultRoute(): // Prepare compares the MTU with that of the trunk.
+	case l.mtu != 0 && cfg.MTU() > l.mtu && !l.kernel.isForIPoIB():
+		return problem.Errorf("mtu: %d is more than the MTU of the %s parent %s, which is %d",
+			cfg.MTU(), l.manager, l.parentName(), l.mtu).
+			Fix("lower it, or ask an administrator to raise the parent's")
+	}
+	return nil
+}
+
+// parentName returns the parent's name in the configuration, or its device name if that is unknown.
+func (l *link) parentName() string {
+	if l.placement == nil {
+		return l.of
+	}
+	return l.placement.Parent
+}
+
+// WithPrepared implements [device.Device]. A scan never returns a subinterface.
+func (l *link) WithPrepared(device.Device) device.Device { return l }
+
+// Prepare implements [device.Device]. It creates the subinterface, even if an earlier one was destroyed with a pod's
+// network namespace. It replaces a subinterface that an interrupted Prepare left behind.
+func (l *link) Prepare(ctx context.Context, cfg types.DeviceConfig) (device.Device, error) {
+	return l.prepare(ctx, cfg, func(ctx context.Context, h *nic.Place, p path) (location, error) {
+		return l.createOnHost(ctx, h, p, cfg)
+	})
+}
+
+// creator creates a subinterface on a path that has passed all checks, or decides to do so later.
+type creator func(ctx context.Context, h *nic.Place, p path) (location, error)
+
+func (l *link) prepare(ctx context.Context, cfg types.DeviceConfig, create creator) (device.Device, error) {
+	if err := l.Info().Validate(cfg); err != nil {
+		return nil, err
+	}
+	if l.placement == nil {
+		return nil, problem.Errorf("the parent NIC of the subinterface is no longer known").
+			Fix("delete the pod, so that its claim is prepared again")
+	}
+	at, err := l.kernel.add(ctx, l, cfg, create)
+	if err != nil {
+		return nil, fmt.Errorf("make %s link on %s: %w", l.manager, l.placement.Parent, err)
+	}
+	created := *l
+	created.location = at
+	return &created, nil
+}
+
+// Release implements [device.Device].
+func (l *link) Release(ctx context.Context, cfg types.DeviceConfig, _ device.ReleaseOptions) error {
+	if err := l.kernel.remove(ctx, l, cfg.VLAN()); err != nil {
+		return fmt.Errorf("remove %s link %s: %w", l.manager, l.name, err)
+	}
+	return nil
+}

@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package subinterface
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"net"
+
+	resourceapi "k8s.io/api/resource/v1"
+
+	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// parent is a NIC on which claims get subinterfaces.
+type parent struct {
+	device.Defaults
+	Parent
+	kernel  kernel
+	manager types.DeviceManagerType
+	// kernelName and altNames are the names of the interface. The configuration may use any of them.
+	kernelName string
+	altNames   []string
+	mtu        int
+	ports      []string
+	hardware   hardware
+
+	// vlanFiltering is set for a bridge that the driver does not manage, and is true if it separates VLANs.
+	vlanFiltering *bool
+	// isDefault is true if the configuration names the interface only as that of the default route.
+	isDefault bool
+	// These are the fields of the same names in [nicInfo].
+	isNodeNIC      string
+	isBelowNodeNIC bool
+}
+
+// Info implements [device.Device]. It has no link, because the parent itself never moves.
+func (p *parent) Info() device.Info {
+	info := device.Info{
+		Traits: traitsOf(p.manager), Name: p.name(), KernelIfName: p.kernelName, AltNames: p.altNames, MTU: p.mtu,
+		PCI: p.hardware.topology, RDMAName: p.hardware.rdma.Name, LinkType: p.kernel.linkType(),
+		// The ports of a bond or bridge may have VFs, which are on the same L2 segment as the subinterfaces.
+		Ports:  append([]string{p.kernelName}, p.ports...),
+		Shares: p.Links, NewShare: p.newShare,
+	}
+	if p.vlanFiltering != nil {
+		info.ExtraAttributes = map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{
+			"vlanFiltering": {BoolValue: new(*p.vlanFiltering)},
+		}
+	}
+	if p.isNodeNIC != "" || p.isBelowNodeNIC { // With NET_RAW, a pod can send in the node's VLAN.
+		info.ExtraAttributes = map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{"nodeNIC": {BoolValue: new(true)}}
+	}
+	if p.isDefault {
+		return device.AsDefaultParent(info)
+	}
+	return info
+}
+
+func (p *parent) name() string { return nameOf(p.manager, p.Parent.IfName) }
+
+func (p *parent) newShare(name, owner string) device.Device {
+	l := &link{
+		kernel: p.kernel, manager: p.manager, name: name, of: p.name(), owner: hash("alias of " + owner),
+		placement: &placement{p.Parent.IfName, p.Mode}, mtu: p.mtu, rdma: p.hardware.rdma,
+	}
+	if p.isDefault {
+		l.placement.Parent = p.kernelName
+	}
+	if l.hasOwnMAC() {
+		l.mac = macOf(owner)
+	}
+	return l
+}
+
+func (l *link) hasOwnMAC() bool { return devicekind.Of(l.manager).HasOwnMAC }
+
+// macOf derives a MAC address from the owner. The address is locally administered, so it cannot collide with that of a
+// card.
+func macOf(owner string) string {
+	sum := sha256.Sum256([]byte(owner))
+	sum[0] = sum[0]&^1 | 2
+	return net.HardwareAddr(sum[:6]).String()
+}
+
+// Snapshot implements [device.Device].
+func (p *parent) Snapshot(context.Context, types.DeviceConfig) (device.Device, error) { return p, nil }
+
+// Prepare implements [device.Device]. It always fails, because only shares are prepared.
+func (p *parent) Prepare(_ context.Context, cfg types.DeviceConfig) (device.Device, error) {
+	return nil, p.Info().Validate(cfg)
+}
+
+// Release implements [device.Device]. It always fails, like Prepare.
+func (p *parent) Release(_ context.Context, cfg types.DeviceConfig, _ device.ReleaseOptions) error {
+	return p.Info().Validate(cfg)
+}
+
+// WithPrepared implements [device.Device].
+func (p *parent) WithPrepared(device.Device) device.Device { return p }
+
+// Encode implements [device.Device]. The result is only displayed, never decoded.
+func (p *parent) Encode(device.Store) ([]byte, error) {
+	return json.Marshal(map[string]any{"name": p.name(), "parent": p.Parent.IfName, "mode": p.Mode, "links": p.Links})
+}
