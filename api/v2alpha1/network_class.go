@@ -7,7 +7,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
-// DriverVFIO is the kernel driver for DPDK.
+// DriverVFIO is the kernel driver that lets a userspace driver, such as DPDK, use a device. It is the only driver that a
+// claim can request.
 const DriverVFIO = "vfio-pci"
 
 // ClockAccess is what a pod may do with the PTP hardware clock of its device.

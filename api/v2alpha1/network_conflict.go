@@ -13,8 +13,11 @@ import (
 	"go4.org/netipx"
 
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
-	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 )
+
+// LiveNADLabel, with the value "true", marks the templates and networks that the operator has written for
+// NetworkAttachmentDefinitions.
+const LiveNADLabel = "networkdriver.cilium.io/live-nad"
 
 // SharedSegment describes why two disjoint lists of pools are on the same L2 segment, for example because both have VFs
 // of one physical function. It returns "" if no shared segment is known. Neither list is empty.
@@ -115,7 +118,7 @@ func (s *CiliumNetworkDriverNetworkSpec) overlap(
 // routerPods returns the address of each subnet that allocates exactly one, as it would for a router's pod. A network
 // whose settings come from a tenant's live NAD has none, because it could take the traffic of other tenants.
 func (n *CiliumNetworkDriverNetwork) routerPods() *netipx.IPSet {
-	if n.Labels[multus.LiveLabel] == "true" {
+	if n.Labels[LiveNADLabel] == "true" {
 		return nil
 	}
 	return n.Spec.collect(func(sets subnetSets) *netipx.IPSet {

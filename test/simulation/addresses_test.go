@@ -19,7 +19,6 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
-	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // theNetwork has fewer addresses than there are devices that can join it. Its IPv4 addresses span two subnets and two
@@ -57,7 +56,7 @@ func (s *sim) network() v2alpha1.CiliumNetworkDriverNetwork {
 func (s *sim) chooseUse(c *claim, program bool) {
 	switch {
 	case program:
-		c.driver = types.DriverVFIO
+		c.driver = v2alpha1.DriverVFIO
 	case s.chance(0.6):
 		c.network, c.vlan = theNetwork.Name, int(theNetwork.Spec.Vlan)
 	}

@@ -11,7 +11,7 @@ import (
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
 // faults holds the probabilities of injected failures, and the time since which they apply.
@@ -219,12 +219,12 @@ func (s *sim) goWrong() {
 			s.note("  something else in the IOMMU group of %s is in use", v)
 			v.crowded = true
 			s.after("nothing else in the IOMMU group of "+v.name+" is in use", span{time.Second, 40 * time.Second}, func() { v.crowded = false })
-		case v.present && v.driver == types.DriverVFIO:
+		case v.present && v.driver == v2alpha1.DriverVFIO:
 			s.note("  %s is unbound", v)
 			s.lose(v)
 			v.driver, v.upset = "", time.Now()
 			v.bindings++
-			if v.ofNode == types.DriverVFIO {
+			if v.ofNode == v2alpha1.DriverVFIO {
 				s.after("driver of "+v.name+" is bound", span{time.Second, 40 * time.Second}, func() {
 					if v.present && v.driver == "" {
 						v.driver, v.upset = v.ofNode, time.Now()

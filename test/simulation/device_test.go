@@ -57,7 +57,7 @@ func (d *device) Link() nic.Identity {
 	switch {
 	case d.Virtual:
 		return nic.Identity{Kind: "dummy", Alias: d.Name, Index: d.Made}
-	case d.Driver == types.DriverVFIO, d.Original != nil && d.Original.Rebound:
+	case d.Driver == v2alpha1.DriverVFIO, d.Original != nil && d.Original.Rebound:
 		return nic.Identity{}
 	}
 	return nic.PCI(d.Name)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -90,7 +91,7 @@ func (v *vf) bindOwn() {
 // node returns the VF that the device file refers to, or nil.
 func (k *kernel) node(path string) *vf {
 	for _, v := range k.vfs {
-		if v.present && v.driver == types.DriverVFIO && path == v.node() {
+		if v.present && v.driver == v2alpha1.DriverVFIO && path == v.node() {
 			return v
 		}
 	}
@@ -117,7 +118,7 @@ type opened struct {
 }
 
 func (o opened) still() bool {
-	return o.vf.present && o.vf.driver == types.DriverVFIO && o.vf.bindings == o.binding
+	return o.vf.present && o.vf.driver == v2alpha1.DriverVFIO && o.vf.bindings == o.binding
 }
 
 // open opens the device files for a container.
@@ -264,7 +265,7 @@ func (w *simNode) bindBack(ctx context.Context, d *device) (*device, error) {
 	}
 	err = w.change(ctx, d.Name, func(ctx context.Context) error {
 		err := w.ask(ctx, "clear driver_override of "+d.Name, nil, func() error {
-			if v.override != types.DriverVFIO {
+			if v.override != v2alpha1.DriverVFIO {
 				return nil
 			}
 			return v.choose("")

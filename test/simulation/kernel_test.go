@@ -12,6 +12,7 @@ import (
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -89,7 +90,7 @@ func newKernel(s *sim, vfs int) *kernel {
 		v := &vf{name: fmt.Sprintf("0000-03-10-%d", i), id: i, virtual: i == vfs, checked: map[string]time.Time{}}
 		v.ofNode = ownDriver
 		if i == userspaceVF {
-			v.ofNode = types.DriverVFIO
+			v.ofNode = v2alpha1.DriverVFIO
 		}
 		k.vfs = append(k.vfs, v)
 		if v.virtual {
@@ -421,7 +422,7 @@ func (k *kernel) snapshot(prepared, away, quarantined func(string) bool) types.S
 			continue
 		case away(v.name):
 			d.Driver = v.ofNode // it is published with its original driver
-		case v.driver == types.DriverVFIO:
+		case v.driver == v2alpha1.DriverVFIO:
 		case v.driver == "":
 			s.Skipped = append(s.Skipped, types.Skipped{Device: v.name, Reason: "no driver"})
 			continue

@@ -17,6 +17,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
@@ -207,9 +208,9 @@ func (c *Checker) check(claim tables.ClaimRef, pod resourceapi.ResourceClaimCons
 		if err := c.validate(w); err != nil {
 			return err
 		}
-		if c.Unhooked && w.config.Driver == types.DriverVFIO {
+		if c.Unhooked && w.config.Driver == v2alpha1.DriverVFIO {
 			return permanentError{fmt.Errorf("request %q: device %s: parameters: driver: %s needs the gate hook, which is off on this node "+
-				"(agent.gateHook.enabled, --gate-hook-path): a container could get another device's VFIO file", w.request, w.name, types.DriverVFIO)}
+				"(agent.gateHook.enabled, --gate-hook-path): a container could get another device's VFIO file", w.request, w.name, v2alpha1.DriverVFIO)}
 		}
 		if name := ifName(w.config, w.device); w.config.PodIfName == "" && name != "" {
 			if err := types.ValidatePodIfName(name); err != nil {

@@ -31,5 +31,5 @@ func TestDevicesWithoutInterfaceName(t *testing.T) {
 	vf := inventorytest.VF(0)
 	require.Equal(t, "net1", ifName(types.DeviceConfig{PodIfName: "net1"}, vf))
 	require.Empty(t, ifName(types.DeviceConfig{AllocateOnly: true}, vf), "the CNI plugin names the interface")
-	require.Empty(t, ifName(types.DeviceConfig{Driver: types.DriverVFIO}, vf), "a vfio device has no interface")
+	require.Empty(t, ifName(types.DeviceConfig{Driver: v2alpha1.DriverVFIO}, vf), "a vfio device has no interface")
 }

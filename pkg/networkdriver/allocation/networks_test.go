@@ -62,7 +62,7 @@ func TestPrepareForUserspaceDriver(t *testing.T) {
 	require.Empty(t, f.Row("a").PodClaim, "an agent that knows no drivers can read its journal entry")
 
 	record := changed(func(r *types.Record) {
-		r.Version, r.Config = types.RecordVersionDriver, types.DeviceConfig{Driver: types.DriverVFIO}
+		r.Version, r.Config = types.RecordVersionDriver, types.DeviceConfig{Driver: v2alpha1.DriverVFIO}
 	})
 	claim = newClaim("c", forPod("p"), with("net", "a"), fromClaim(`{"driver":"vfio-pci"}`), recorded("a", record))
 	claim.Annotations = map[string]string{resourceapi.PodResourceClaimAnnotation: "nets"}

@@ -40,7 +40,7 @@ func features(vlan int) []feature {
 		{name: "maxTxRate", config: withVF(types.VFRights{MaxTxRate: new(testRate)})},
 		{name: "minTxRate", config: withVF(types.VFRights{MinTxRate: new(testRate)})},
 		{name: "rdma", config: types.DeviceConfig{RDMA: true}},
-		{name: "vfio-pci", config: types.DeviceConfig{Driver: types.DriverVFIO}},
+		{name: "vfio-pci", config: types.DeviceConfig{Driver: v2alpha1.DriverVFIO}},
 	}
 }
 

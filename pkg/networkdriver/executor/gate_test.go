@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/gatehook"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -148,7 +149,7 @@ func TestGateOfUserspaceDevice(t *testing.T) {
 	f := newFixture(t)
 	f.prepare("pod", "a", 1)
 	row, dev := f.newRow("pod", "vfio", -1)
-	row.PreparedDevice, row.Config, row.PodClaim = driven{fakeDevice: dev}, types.DeviceConfig{Driver: types.DriverVFIO}, "nets"
+	row.PreparedDevice, row.Config, row.PodClaim = driven{fakeDevice: dev}, types.DeviceConfig{Driver: v2alpha1.DriverVFIO}, "nets"
 	f.insert(row)
 	plain, dev := f.newRow("pod", "bound", -1)
 	plain.PreparedDevice = driven{fakeDevice: dev}
@@ -177,7 +178,7 @@ func TestGateOfUserspaceDevice(t *testing.T) {
 func TestGateOfRecreatedDevice(t *testing.T) {
 	f := newFixture(t)
 	row, dev := f.newRow("pod", "vf", -1)
-	row.PreparedDevice, row.Config = driven{fakeDevice: dev}, types.DeviceConfig{Driver: types.DriverVFIO}
+	row.PreparedDevice, row.Config = driven{fakeDevice: dev}, types.DeviceConfig{Driver: v2alpha1.DriverVFIO}
 	f.insert(row)
 	f.node.fail["check vf"] = errors.New("it was recreated")
 	require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "s1")))
@@ -189,7 +190,7 @@ func TestGateOfRecreatedDevice(t *testing.T) {
 func TestGateWithoutDeviceFiles(t *testing.T) {
 	f := newFixture(t)
 	row, dev := f.newRow("pod", "vf", -1)
-	row.PreparedDevice, row.Config = driven{fakeDevice: dev, missing: errors.New("no device node for verbs")}, types.DeviceConfig{Driver: types.DriverVFIO}
+	row.PreparedDevice, row.Config = driven{fakeDevice: dev, missing: errors.New("no device node for verbs")}, types.DeviceConfig{Driver: v2alpha1.DriverVFIO}
 	f.insert(row)
 	require.ErrorContains(t, f.Attach(t.Context(), newSandbox("pod", "s1")), "no device node for verbs")
 	require.Empty(t, f.gate("pod"))

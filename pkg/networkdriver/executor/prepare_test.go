@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -53,7 +54,7 @@ func TestSetupWithDriverFails(t *testing.T) {
 	for _, freed := range []bool{true, false} {
 		f := newFixture(t)
 		row, _ := f.newRow("pod", "a", 1)
-		row.Config = types.DeviceConfig{Driver: types.DriverVFIO}
+		row.Config = types.DeviceConfig{Driver: v2alpha1.DriverVFIO}
 		f.node.fail["setup a"] = errTest
 		if !freed {
 			f.node.fail["free a"] = errors.New("in use")

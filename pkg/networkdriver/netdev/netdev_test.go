@@ -268,7 +268,7 @@ func TestValidate(t *testing.T) {
 		"vlan: a physical NIC does not support this parameter":                        {Vlan: &five},
 		"network: storage is VLAN 5, but a physical NIC cannot be confined to a VLAN": {Network: "storage", Joined: &types.Network{VLAN: 5}},
 		"network: storage has settings for VFs":                                       {Network: "storage", Joined: &types.Network{VF: types.VFRights{LinkState: "Enable"}}},
-		"mac: nothing can enforce":                                                    {Driver: types.DriverVFIO, MAC: "02:00:00:00:00:01"},
+		"mac: nothing can enforce":                                                    {Driver: v2alpha1.DriverVFIO, MAC: "02:00:00:00:00:01"},
 		"vhost: a physical NIC supports it only":                                      {Vhost: true},
 		"rdma: 0000-03-00-0 has no RDMA device":                                       {RDMA: true},
 		"podIfName: ":                                                                 {PodIfName: "lo"},

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -104,7 +105,7 @@ func (b *boundNIC) Info() device.Info {
 	info.ReadLink, info.ReadRDMADevice, info.RDMAName = nil, nil, ""
 	info.CheckConfig = func(cfg types.DeviceConfig) error {
 		if cfg.Driver == "" {
-			return errors.New("driver: the NIC was prepared for " + types.DriverVFIO)
+			return errors.New("driver: the NIC was prepared for " + v2alpha1.DriverVFIO)
 		}
 		return published.checkConfig(cfg)
 	}
@@ -148,7 +149,7 @@ func (b *boundNIC) bind(ctx context.Context) (_ *boundNIC, err error) {
 		return nil, fmt.Errorf("driver: %w", err)
 	}
 	if drift := m.binder().CheckBound(d.Addr); drift != nil && d.Original.Own == nil {
-		return nil, problem.Errorf("driver: %w", drift).Fix("bind %s again", types.DriverVFIO)
+		return nil, problem.Errorf("driver: %w", drift).Fix("bind %s again", v2alpha1.DriverVFIO)
 	} else if drift != nil {
 		if err := d.unbindForVFIO(ctx); err != nil {
 			return nil, err
@@ -172,7 +173,7 @@ func (d *Device) unbindForVFIO(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return d.manager.binder().UnbindFor(ctx, d.Addr, types.DriverVFIO)
+	return d.manager.binder().UnbindFor(ctx, d.Addr, v2alpha1.DriverVFIO)
 }
 
 // Exposure implements [device.Device].

@@ -26,7 +26,7 @@ import (
 
 const nicAddr, nicName, nicDir = "0000:03:00.0", "0000-03-00-0", "bus/pci/devices/0000:03:00.0/"
 
-func onVFIO() types.DeviceConfig { return types.DeviceConfig{Driver: types.DriverVFIO} }
+func onVFIO() types.DeviceConfig { return types.DeviceConfig{Driver: v2alpha1.DriverVFIO} }
 
 func poolWith(allowVFIO bool, drivers ...string) []v2alpha1.CiliumNetworkDriverDevicePoolConfig {
 	return []v2alpha1.CiliumNetworkDriverDevicePoolConfig{
@@ -54,7 +54,7 @@ func (h *host) addIOMMU() {
 func (h *host) prebind() {
 	h.remove(nicDir + "net")
 	h.remove(nicDir + "virtio1")
-	h.symlink(types.DriverVFIO, nicDir+"driver")
+	h.symlink(v2alpha1.DriverVFIO, nicDir+"driver")
 	h.links = nil
 }
 
@@ -178,13 +178,13 @@ func TestPreboundNIC(t *testing.T) {
 		during, _ := h.scan(m)
 		require.Equal(t, devices[nicName].Info().Attributes(), during[nicName].Info().Attributes())
 		require.NoError(t, prepared.Release(t.Context(), onVFIO(), device.ReleaseOptions{}))
-		requireBinding(t, m, types.DriverVFIO, "")
+		requireBinding(t, m, v2alpha1.DriverVFIO, "")
 		require.NoError(t, m.binder().CheckMinor("0000:04:10.0"))
 	}
 }
 
 func TestPreboundNICWithKernelDriver(t *testing.T) {
-	for address, driver := range map[string]string{"fe80::1": types.DriverVFIO, "10.1.2.5": "igb"} {
+	for address, driver := range map[string]string{"fe80::1": v2alpha1.DriverVFIO, "10.1.2.5": "igb"} {
 		h := newHost(t)
 		h.card(nicAddr, "", "pci", nicAddr)
 		h.addIOMMU()
@@ -259,7 +259,7 @@ func TestBindCutOff(t *testing.T) {
 		require.NoError(t, err)
 		prepared, err := found.Prepare(t.Context(), onVFIO())
 		if require.Equal(t, writes >= 3, err == nil, err); err == nil {
-			requireBinding(t, h.Manager, types.DriverVFIO, types.DriverVFIO)
+			requireBinding(t, h.Manager, v2alpha1.DriverVFIO, v2alpha1.DriverVFIO)
 			exposure, err := device.ExposureOf(prepared, onVFIO())
 			require.NoError(t, err)
 			require.Equal(t, []string{"/dev/vfio/vfio", "/dev/vfio/7"}, exposure.Nodes)
@@ -306,7 +306,7 @@ func TestClaimOutlastsAllowVFIO(t *testing.T) {
 	require.NoError(t, h.Check(t.Context(), []types.Prepared{{Device: device.Row(prepared), Config: onVFIO()}})[0])
 	prepared, err = prepared.Prepare(t.Context(), onVFIO())
 	require.NoError(t, err)
-	requireBinding(t, h.Manager, types.DriverVFIO, types.DriverVFIO)
+	requireBinding(t, h.Manager, v2alpha1.DriverVFIO, v2alpha1.DriverVFIO)
 	require.NoError(t, h.release(prepared))
 	h.requireAsFound()
 }
@@ -320,7 +320,7 @@ func UnboundNIC(t *testing.T) device.Device {
 	prepared.(*Device).Original.PermMAC = "02:00:00:00:00:01"
 	require.Nil(t, ForNewInterface(prepared))
 
-	require.NoError(t, h.binder().UnbindFor(t.Context(), nicAddr, types.DriverVFIO))
+	require.NoError(t, h.binder().UnbindFor(t.Context(), nicAddr, v2alpha1.DriverVFIO))
 	return prepared
 }
 
@@ -329,8 +329,8 @@ func TestReboundByPod(t *testing.T) {
 	h.allowWrites(6)
 	prepared, err := h.free.Prepare(t.Context(), types.DeviceConfig{})
 	require.NoError(t, err)
-	require.NoError(t, h.binder().UnbindFor(t.Context(), nicAddr, types.DriverVFIO))
-	require.NoError(t, h.bus.Bind(nicAddr, types.DriverVFIO))
+	require.NoError(t, h.binder().UnbindFor(t.Context(), nicAddr, v2alpha1.DriverVFIO))
+	require.NoError(t, h.bus.Bind(nicAddr, v2alpha1.DriverVFIO))
 	require.NoError(t, h.release(prepared))
 	h.requireAsFound()
 }

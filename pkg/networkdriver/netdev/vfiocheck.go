@@ -25,7 +25,7 @@ import (
 // This file decides which NICs a pod may get through vfio-pci.
 
 // isPrebound reports whether the node itself has bound the NIC to vfio-pci.
-func (d *Device) isPrebound() bool { return d.Driver == types.DriverVFIO }
+func (d *Device) isPrebound() bool { return d.Driver == v2alpha1.DriverVFIO }
 
 func (m *Manager) allowsVFIO(d *Device) bool { return device.PoolOf(d.Info(), m.pools()).AllowVFIO }
 
@@ -34,12 +34,12 @@ func (d *Device) checkConfig(cfg types.DeviceConfig) error {
 	switch {
 	case cfg.Vhost && cfg.Driver == "":
 		return problem.Errorf("vhost: a physical NIC supports it only with a userspace driver").
-			Fix("also set the parameter driver: %s", types.DriverVFIO)
+			Fix("also set the parameter driver: %s", v2alpha1.DriverVFIO)
 	case d.rdmaOnly:
 		return device.CheckRDMAOnly(d.name(), cfg)
 	case cfg.Driver == "" && d.isPrebound():
 		return problem.Errorf("driver: %s is bound to %s and has no interface", d.name(), d.Driver).
-			Fix("set the parameter driver: %s", types.DriverVFIO)
+			Fix("set the parameter driver: %s", v2alpha1.DriverVFIO)
 	case cfg.Driver == "":
 		return nil
 	case d.Original != nil:
@@ -58,13 +58,13 @@ func (m *Manager) checkFunction(c card) error {
 	}
 	// vfio-pci enables a function only while a process has it open.
 	users, _ := readTrimmed(filepath.Join(m.sysfs.dir(c.addr), "enable"))
-	if c.driver == types.DriverVFIO && cmp.Or(users, "0") != "0" {
+	if c.driver == v2alpha1.DriverVFIO && cmp.Or(users, "0") != "0" {
 		return errors.New("a program on the node has it open")
 	}
 	switch err := m.binder().CheckUsable(c.addr); {
 	case err != nil || c.vendor != virtioVendor || m.sysfs.virtioUsesIOMMU(c):
 		return err
-	case c.driver == types.DriverVFIO:
+	case c.driver == v2alpha1.DriverVFIO:
 		return problem.Errorf("a virtio NIC can bypass the IOMMU, and only its kernel driver shows whether it does").
 			Fix("leave the NIC on %s, and select it by pciAddrs instead of drivers", virtioDriver)
 	}

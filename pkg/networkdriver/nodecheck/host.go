@@ -15,7 +15,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/version"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/nic/driverbind"
 	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
@@ -127,9 +127,9 @@ func (h Host) checkSRIOV(r *Report) {
 		r.Add(Warning, "SR-IOV", "no card supports VFs: if you need them, enable SR-IOV in the firmware of the host and "+
 			"of the card")
 	} else if r.IOMMU != "on" {
-		r.Add(Warning, "IOMMU", "claims for "+types.DriverVFIO+" are refused without an IOMMU: enable VT-d or AMD-Vi "+
+		r.Add(Warning, "IOMMU", "claims for "+v2alpha1.DriverVFIO+" are refused without an IOMMU: enable VT-d or AMD-Vi "+
 			"in the firmware, and boot Intel hosts with intel_iommu=on")
-	} else if err := h.bus().CheckLoaded(types.DriverVFIO); err != nil {
+	} else if err := h.bus().CheckLoaded(v2alpha1.DriverVFIO); err != nil {
 		r.Add(Warning, "DPDK", err.Error())
 	}
 }

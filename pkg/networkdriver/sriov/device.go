@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -226,7 +227,7 @@ func (d *Device) checkConfig(cfg types.DeviceConfig) error {
 		return cfg.CheckUserspace()
 	case cfg.Vhost && !cfg.RDMA:
 		return problem.Errorf("vhost: is only for userspace drivers").
-			Fix("also set the parameter driver: %s, or rdma: true", types.DriverVFIO)
+			Fix("also set the parameter driver: %s, or rdma: true", v2alpha1.DriverVFIO)
 	case d.rdmaOnly:
 		return device.CheckRDMAOnly(d.name(), cfg)
 	case d.Original != nil && d.Original.Rebound:

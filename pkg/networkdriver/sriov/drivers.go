@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nic/driverbind"
@@ -32,7 +33,7 @@ func (m *Manager) checkCanBind(vf *virtFn, allowedOverride string) error {
 	if err := m.binder().CheckUsable(vf.addr); err != nil {
 		return fmt.Errorf("driver: %w", err)
 	}
-	if vf.driver == types.DriverVFIO {
+	if vf.driver == v2alpha1.DriverVFIO {
 		return nil
 	}
 	_, err := m.binder().CheckOverride(vf.addr, allowedOverride)

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -26,7 +27,7 @@ const vfAddr = "0000:03:10.0"
 
 // onVFIO returns a configuration with vfio-pci and a VLAN.
 func onVFIO(vlan int) types.DeviceConfig {
-	return types.DeviceConfig{Driver: types.DriverVFIO, Vlan: &vlan}
+	return types.DeviceConfig{Driver: v2alpha1.DriverVFIO, Vlan: &vlan}
 }
 
 // group puts a PCI device into an IOMMU group.
@@ -202,7 +203,7 @@ func TestDriverOfTrustedVF(t *testing.T) {
 		before := node.kernel.links[3].State
 		no := false
 		node.kernel.vfs[pf][0] = VFSettings{Rights: types.VFRights{Trust: &no}}
-		cfg := types.DeviceConfig{Driver: types.DriverVFIO, Network: "lan", Joined: &types.Network{VF: types.VFRights{Trust: &trust}}}
+		cfg := types.DeviceConfig{Driver: v2alpha1.DriverVFIO, Network: "lan", Joined: &types.Network{VF: types.VFRights{Trust: &trust}}}
 		dev, err := d.Prepare(t.Context(), cfg)
 		require.NoError(t, err)
 		s := node.kernel.vfs[pf][0]
@@ -230,7 +231,7 @@ func TestDriverOfItsOwn(t *testing.T) {
 	dev, err := d.Prepare(t.Context(), onVFIO(5))
 	require.NoError(t, err)
 	require.Equal(t, []string{"/dev/vfio/vfio", "/dev/vfio/11", "/dev/vhost-net", "/dev/net/tun"},
-		exposure(t, dev, types.DeviceConfig{Driver: types.DriverVFIO, Vhost: true}).Nodes)
+		exposure(t, dev, types.DeviceConfig{Driver: v2alpha1.DriverVFIO, Vhost: true}).Nodes)
 	// Something else binds another driver while the claim has the VF.
 	node.bind(vfAddr, "pci-stub")
 	require.ErrorContains(t, m.Check(t.Context(), []types.Prepared{{Device: device.Row(dev), Config: onVFIO(5)}})[0], "the driver pci-stub is bound to it instead of vfio-pci")
@@ -271,7 +272,7 @@ func TestDriverRefused(t *testing.T) {
 		}, onVFIO(5), "also has " + other + " (vfio-pci)"},
 		"override": {func(node *tree) { node.write(filepath.Join(bus, vfAddr, "driver_override"), "uio_pci_generic") }, onVFIO(5),
 			`driver: driver_override of the VF is "uio_pci_generic", which somebody else has set`},
-		"interface settings": {func(*tree) {}, types.DeviceConfig{Driver: types.DriverVFIO, Network: "lan",
+		"interface settings": {func(*tree) {}, types.DeviceConfig{Driver: v2alpha1.DriverVFIO, Network: "lan",
 			Joined: &types.Network{Link: &types.LinkSettings{AllMulticast: true}}}, "network: lan has interface settings"},
 		"vhost alone": {func(*tree) {}, types.DeviceConfig{Vhost: true}, "vhost: is only for userspace drivers"},
 	} {

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -129,7 +130,7 @@ func (m *Manager) decodeRecord(data []byte, from device.Store) (*Device, error) 
 		// the original driver of a rebound VF. That is safe, because only a driver that matches the VF can be bound
 		// again.
 		isReboundByPod := from != device.ClaimStatus &&
-			(d.Driver == types.DriverVFIO || d.Original.Link.Name != "" && nic.IsUserspaceDriver(seen.Driver))
+			(d.Driver == v2alpha1.DriverVFIO || d.Original.Link.Name != "" && nic.IsUserspaceDriver(seen.Driver))
 		if !d.Original.Rebound && !isReboundByPod {
 			d.Driver = cmp.Or(seen.Driver, d.Driver)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -23,7 +24,7 @@ func TestRebind(t *testing.T) {
 	unbind := func(node *tree) {
 		require.NoError(node.tb, node.writeSysfs(node.path(bus, vfAddr, "driver/unbind"), vfAddr))
 	}
-	choose := func(node *tree) { node.write(filepath.Join(bus, vfAddr, "driver_override"), types.DriverVFIO) }
+	choose := func(node *tree) { node.write(filepath.Join(bus, vfAddr, "driver_override"), v2alpha1.DriverVFIO) }
 	for name, c := range map[string]struct {
 		meanwhile          func(*tree)
 		resume, searchedAt bool
@@ -34,7 +35,7 @@ func TestRebind(t *testing.T) {
 		"done":                     {resume: true, driver: "igbvf"},
 		"driver unloaded":          {meanwhile: func(n *tree) { unbind(n); n.remove("bus/pci/drivers/igbvf") }, resume: true, refusal: "modprobe igbvf"},
 		"on its way to another":    {meanwhile: func(n *tree) { unbind(n); choose(n) }, resume: true},
-		"at another":               {meanwhile: func(n *tree) { unbind(n); n.bind(vfAddr, types.DriverVFIO) }, resume: true, driver: types.DriverVFIO},
+		"at another":               {meanwhile: func(n *tree) { unbind(n); n.bind(vfAddr, v2alpha1.DriverVFIO) }, resume: true, driver: v2alpha1.DriverVFIO},
 		"another chosen already":   {meanwhile: choose, driver: "igbvf", refusal: `its driver_override says "vfio-pci"`},
 		"PF down":                  {meanwhile: func(n *tree) { n.kernel.ports = map[int]PortState{n.indexOf(pfAddr): {}} }, driver: "igbvf", refusal: "is down"},
 		"the node's own":           {meanwhile: func(n *tree) { n.kernel.routes = []int{n.indexOf(vfAddr)} }, driver: "igbvf", refusal: "carries a default route"},

@@ -54,10 +54,10 @@ func BenchmarkLabBinding(b *testing.B) {
 		}
 	}
 	took := testenv.Medians(b,
-		func() func() { return prepare(types.DeviceConfig{Driver: types.DriverVFIO}) },
+		func() func() { return prepare(types.DeviceConfig{Driver: v2alpha1.DriverVFIO}) },
 		func() func() { return prepare(types.DeviceConfig{}) },
 		func() func() {
-			rebind(types.DriverVFIO, types.DriverVFIO)
+			rebind(v2alpha1.DriverVFIO, v2alpha1.DriverVFIO)
 			return func() { rebind("", d.Driver); rest() }
 		})
 	bound, plain, writes := took[0], took[1], took[2]

@@ -71,7 +71,7 @@ func TestValidate(t *testing.T) {
 	l := macvlanParent().newShare("macvlan-bond0-v7-0", "")
 	vlan, trust := 7, true
 	for want, cfg := range map[string]types.DeviceConfig{
-		"driver":        {Driver: types.DriverVFIO},
+		"driver":        {Driver: v2alpha1.DriverVFIO},
 		"keepAddresses": {KeepAddresses: true},
 		"rdma":          {RDMA: true},
 		"settings":      {Network: "n", Joined: &types.Network{VF: types.VFRights{Trust: &trust}}},

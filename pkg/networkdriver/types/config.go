@@ -14,10 +14,6 @@ import (
 // MaxVLAN is the highest VLAN id (IEEE 802.1Q; 4095 is reserved).
 const MaxVLAN = claimparams.MaxVLAN
 
-// DriverVFIO is the kernel driver that lets a userspace driver use a device. It is the only driver that a claim can
-// request.
-const DriverVFIO = "vfio-pci"
-
 // DeviceConfig is the configuration of one device. It holds the driver's opaque parameters from the claim and the
 // device class, and a copy of the named network from when the device was prepared.
 type DeviceConfig struct {
@@ -28,7 +24,7 @@ type DeviceConfig struct {
 	Vlan *int `json:"vlan,omitempty"`
 	// Network is the name of the network to join, if any. It excludes Vlan, because the network defines the VLAN.
 	Network string `json:"network,omitempty"`
-	// Driver is the kernel driver to bind while the claim has the device: [DriverVFIO], or empty to keep the current
+	// Driver is the kernel driver to bind while the claim has the device: [v2alpha1.DriverVFIO], or empty to keep the current
 	// driver.
 	Driver string `json:"driver,omitempty"`
 	// Vhost also gives a userspace driver the vhost-net and TUN/TAP device files, with which it can exchange packets

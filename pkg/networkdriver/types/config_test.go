@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
@@ -124,7 +125,7 @@ func TestOverride(t *testing.T) {
 	require.Equal(t, 10, base.VLAN())
 	require.Zero(t, DeviceConfig{}.VLAN())
 	require.Equal(t, DeviceConfig{PodIfName: "a", Vlan: &ten, Network: "n"}, base.Override(DeviceConfig{Network: "n"}))
-	driven := DeviceConfig{Driver: DriverVFIO, Vhost: true}
+	driven := DeviceConfig{Driver: v2alpha1.DriverVFIO, Vhost: true}
 	require.Equal(t, driven, driven.Override(DeviceConfig{}))
 	require.Equal(t, driven, DeviceConfig{}.Override(driven))
 	require.Equal(t, DeviceConfig{RDMA: true}, DeviceConfig{}.Override(DeviceConfig{RDMA: true}))

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
 func validRecord() Record {
@@ -49,7 +51,7 @@ func TestRecordWithNetwork(t *testing.T) {
 // bound.
 func TestRecordWithDriver(t *testing.T) {
 	r := validRecord()
-	r.Config = DeviceConfig{Driver: DriverVFIO, Vhost: true, Network: "storage", Joined: &Network{VLAN: 5}}
+	r.Config = DeviceConfig{Driver: v2alpha1.DriverVFIO, Vhost: true, Network: "storage", Joined: &Network{VLAN: 5}}
 	r.Version = RecordVersionOf(r.Config)
 	require.Equal(t, 4, r.Version)
 	raw, err := json.Marshal(r)

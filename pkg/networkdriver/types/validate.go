@@ -11,6 +11,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -102,8 +103,8 @@ func (c DeviceConfig) checkConflicts() error {
 }
 
 func validateDriver(name string) error {
-	if name != DriverVFIO {
-		return fmt.Errorf("%.64q is not %s, the only supported driver", name, DriverVFIO)
+	if name != v2alpha1.DriverVFIO {
+		return fmt.Errorf("%.64q is not %s, the only supported driver", name, v2alpha1.DriverVFIO)
 	}
 	return nil
 }

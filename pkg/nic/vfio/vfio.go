@@ -17,9 +17,9 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/crashpoint"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
-	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nic/driverbind"
 	"github.com/cilium/networkdriver/pkg/nic/sysfs"
@@ -54,7 +54,7 @@ func (b Binder) CheckUsable(addr string) error {
 	if err := b.checkIsolated(addr); err != nil {
 		return err
 	}
-	return b.Bus.CheckLoaded(types.DriverVFIO)
+	return b.Bus.CheckLoaded(v2alpha1.DriverVFIO)
 }
 
 // CheckOverride returns the function's driver_override, and an error if it names anything but the allowed driver.
@@ -72,9 +72,9 @@ func (b Binder) CheckBound(addr string) error {
 	case err != nil:
 		return err
 	case now == "":
-		return fmt.Errorf("no driver is bound to it, expected %s", types.DriverVFIO)
-	case now != types.DriverVFIO:
-		return fmt.Errorf("the driver %s is bound to it instead of %s", now, types.DriverVFIO)
+		return fmt.Errorf("no driver is bound to it, expected %s", v2alpha1.DriverVFIO)
+	case now != v2alpha1.DriverVFIO:
+		return fmt.Errorf("the driver %s is bound to it instead of %s", now, v2alpha1.DriverVFIO)
 	}
 	return nil
 }
@@ -83,7 +83,7 @@ func (b Binder) CheckBound(addr string) error {
 func (b Binder) UnbindFor(ctx context.Context, addr, next string) error {
 	return b.Changes.Do(ctx, addr, func() error {
 		override, err := b.CheckOverride(addr, next)
-		if err == nil && override == "" && next == types.DriverVFIO { // vfio-pci binds only a device that names it
+		if err == nil && override == "" && next == v2alpha1.DriverVFIO { // vfio-pci binds only a device that names it
 			err = b.Bus.SetOverride(addr, next)
 		}
 		if err != nil {
@@ -111,7 +111,7 @@ func (b Binder) Bind(ctx context.Context, addr, original string, minors []int) (
 		return nil, err
 	}
 	if b.CheckBound(addr) != nil {
-		if err := b.Changes.Do(ctx, addr, func() error { return b.Bus.Bind(addr, types.DriverVFIO) }); err != nil {
+		if err := b.Changes.Do(ctx, addr, func() error { return b.Bus.Bind(addr, v2alpha1.DriverVFIO) }); err != nil {
 			return nil, err
 		}
 		crashpoint.Here(crashpoint.DriverBound)
@@ -182,7 +182,7 @@ func (b Binder) Revoke(ctx context.Context, addr string, noOverride bool, readHo
 		if err := errors.Join(err, driverErr); err != nil {
 			return err
 		}
-		if driver != "" && driver != types.DriverVFIO {
+		if driver != "" && driver != v2alpha1.DriverVFIO {
 			switch use, err := b.useByNode(addr, driver, readHost); {
 			case err != nil:
 				return fmt.Errorf("check whether the node uses it with the driver %s: %w", driver, err)
@@ -192,19 +192,19 @@ func (b Binder) Revoke(ctx context.Context, addr string, noOverride bool, readHo
 				return nil
 			}
 		}
-		if driver != types.DriverVFIO {
-			override = types.DriverVFIO // Whoever took it off vfio-pci has probably changed the override too.
+		if driver != v2alpha1.DriverVFIO {
+			override = v2alpha1.DriverVFIO // Whoever took it off vfio-pci has probably changed the override too.
 		}
-		if noOverride && override == types.DriverVFIO {
+		if noOverride && override == v2alpha1.DriverVFIO {
 			override = "" // An agent that crashed during the steps below leaves it set.
 		}
-		if err := b.Bus.SetOverride(addr, types.DriverVFIO); err != nil {
+		if err := b.Bus.SetOverride(addr, v2alpha1.DriverVFIO); err != nil {
 			return err
 		}
 		crashpoint.Here(crashpoint.DriverCleared)
 		err = b.Bus.Unbind(addr)
 		crashpoint.Here(crashpoint.DriverReleased)
-		err = errors.Join(err, b.Bus.Bind(addr, types.DriverVFIO))
+		err = errors.Join(err, b.Bus.Bind(addr, v2alpha1.DriverVFIO))
 		crashpoint.Here(crashpoint.DriverBack)
 		return errors.Join(err, b.Bus.SetOverride(addr, override))
 	})

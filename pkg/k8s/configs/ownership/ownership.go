@@ -12,7 +12,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 )
 
 // NAD is the owner of the networks that the operator writes.
@@ -23,7 +22,7 @@ func Of(object metav1.Object) string {
 	switch tool, controller := Tool(object), metav1.GetControllerOf(object); {
 	case tool != "":
 		return tool
-	case object.GetLabels()[multus.LiveLabel] != "":
+	case object.GetLabels()[v2alpha1.LiveNADLabel] != "":
 		return NAD
 	case controller != nil:
 		return controller.Kind + " " + controller.Name

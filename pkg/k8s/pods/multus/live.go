@@ -25,8 +25,6 @@ const (
 	DigestAnnotation = "networkdriver.cilium.io/nad-digest"
 	// DefinitionsAnnotation lists the NADs that share a network, as NAMESPACE/NAME.
 	DefinitionsAnnotation = "networkdriver.cilium.io/nads"
-	// LiveLabel, with the value "true", marks the templates and networks that the operator has written.
-	LiveLabel = "networkdriver.cilium.io/live-nad"
 )
 
 // SplitList returns the comma-separated names in the value of an annotation.

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/sriov"
@@ -99,7 +100,7 @@ func attached(netns string) func(*tables.DRAAllocation) {
 	return func(row *tables.DRAAllocation) { row.Attachment = &types.Attachment{NetNS: netns, IfIndex: 7} }
 }
 
-func driven(row *tables.DRAAllocation) { row.Config.Driver = types.DriverVFIO }
+func driven(row *tables.DRAAllocation) { row.Config.Driver = v2alpha1.DriverVFIO }
 
 const bytesReceived = "cilium_networkdriver_device_receive_bytes_total"
 

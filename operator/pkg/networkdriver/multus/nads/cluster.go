@@ -256,7 +256,7 @@ func networkOf(t *template) string {
 // liveTemplate returns a template whose digest covers the whole result of the conversion.
 func liveTemplate(d *convert.Definition, network string) *template {
 	t := d.Template(network)
-	metav1.SetMetaDataLabel(&t.ObjectMeta, multus.LiveLabel, "true")
+	metav1.SetMetaDataLabel(&t.ObjectMeta, v2alpha1.LiveNADLabel, "true")
 	encoded, _ := json.Marshal([]any{t, d.Network}) // Marshaling cannot fail for API types.
 	metav1.SetMetaDataAnnotation(&t.ObjectMeta, multus.DigestAnnotation, digest(string(encoded)))
 	return t
@@ -271,4 +271,4 @@ func digestOf(t *template) string {
 
 func isAttachment(t *template) bool { return t.Labels[multus.AttachmentLabel] == "true" }
 
-func isLive(object client.Object) bool { return object.GetLabels()[multus.LiveLabel] == "true" }
+func isLive(object client.Object) bool { return object.GetLabels()[v2alpha1.LiveNADLabel] == "true" }

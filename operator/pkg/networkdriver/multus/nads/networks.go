@@ -54,7 +54,7 @@ func subnetsOf(spec *networkSpec) (subnets []netip.Prefix) {
 // liveNetwork returns a network with the settings of a form.
 func liveNetwork(name string, d *convert.Definition) *network {
 	n := &network{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: *d.Network}
-	metav1.SetMetaDataLabel(&n.ObjectMeta, multus.LiveLabel, "true")
+	metav1.SetMetaDataLabel(&n.ObjectMeta, v2alpha1.LiveNADLabel, "true")
 	return n
 }
 

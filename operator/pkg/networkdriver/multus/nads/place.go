@@ -316,7 +316,7 @@ func (p *placer) change(s *slot, r *request, d *convert.Definition) bool {
 	}
 	n := s.present.DeepCopy()
 	n.Spec = d.Over(n.Spec)
-	metav1.SetMetaDataLabel(&n.ObjectMeta, multus.LiveLabel, "true")
+	metav1.SetMetaDataLabel(&n.ObjectMeta, v2alpha1.LiveNADLabel, "true")
 	if isOwn(s.present) {
 		n.Spec = *d.Network
 		n.Spec.Policy = newPolicy(p.ownEnforcement(d.Network), attachmentsOf(s.present))

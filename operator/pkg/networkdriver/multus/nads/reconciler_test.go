@@ -187,7 +187,7 @@ func TestNetworksOfEarlierRelease(t *testing.T) {
 	f := newFixture(t, true)
 	const name = "nad-0123456789abcdef"
 	old := &network{ObjectMeta: metav1.ObjectMeta{
-		Name: name, UID: "old", Labels: map[string]string{multus.LiveLabel: "true"},
+		Name: name, UID: "old", Labels: map[string]string{v2alpha1.LiveNADLabel: "true"},
 		Annotations: map[string]string{multus.DefinitionsAnnotation: "blue/b,red/a"},
 	}, Spec: networkSpec{Pools: []string{"macvlan-eth1"}, Subnets: []v2alpha1.NetworkSubnet{{CIDR: "10.1.0.0/24"}}}}
 	f.create(old)

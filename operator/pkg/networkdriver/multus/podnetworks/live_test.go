@@ -90,7 +90,7 @@ func TestAPILiveNADs(t *testing.T) {
 	names := c.awaitNetworks(t, "red/old 10.1.0.0/24", "red/lan 10.2.0.0/24")
 	untouched := &resourceapi.ResourceClaimTemplate{}
 	require.NoError(t, c.Get(ctx, client.ObjectKeyFromObject(migrated), untouched))
-	require.NotContains(t, untouched.Labels, multus.LiveLabel)
+	require.NotContains(t, untouched.Labels, v2alpha1.LiveNADLabel)
 	foreign := newPod("foreign", "red/lan", 0)
 	foreign.Namespace = "blue"
 	require.ErrorContains(t, c.Create(ctx, foreign), "is not available to namespace blue")

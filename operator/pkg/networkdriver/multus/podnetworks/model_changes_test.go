@@ -282,7 +282,7 @@ func (m *model) recreate(object client.Object) {
 
 func (m *model) applyNetwork(n *network) {
 	m.t.Log("apply network", n.Name, describe(n))
-	applied := &appliedNetwork{network: n.DeepCopy(), hasEditedNAD: n.Labels[multus.LiveLabel] != ""}
+	applied := &appliedNetwork{network: n.DeepCopy(), hasEditedNAD: n.Labels[v2alpha1.LiveNADLabel] != ""}
 	applied.hasNamedOwner = applied.hasEditedNAD
 	m.recreate(applied.network)
 	m.networks[n.Name] = applied

@@ -25,7 +25,6 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/apitest"
 	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
-	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 )
 
 const (
@@ -330,7 +329,7 @@ func (m *model) forgetHistory() *snapshot {
 }
 
 func isLive(template *resourceapi.ResourceClaimTemplate) bool {
-	return template != nil && template.Labels[multus.LiveLabel] == "true"
+	return template != nil && template.Labels[v2alpha1.LiveNADLabel] == "true"
 }
 
 func sortedKeys[T any](objects map[client.ObjectKey]T) []client.ObjectKey {

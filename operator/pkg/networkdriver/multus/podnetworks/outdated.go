@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/multus/plan"
 )
@@ -71,7 +72,7 @@ func (r *outdatedReconciler) isOutdated(ctx context.Context, pod *corev1.Pod) bo
 	// cannot replace pods indefinitely.
 	if err != nil || !slices.ContainsFunc(selections, func(s multus.Selection) bool {
 		t := &resourceapi.ResourceClaimTemplate{}
-		return r.objects.Get(ctx, s.Network, t) == nil && t.Labels[multus.LiveLabel] == "true" &&
+		return r.objects.Get(ctx, s.Network, t) == nil && t.Labels[v2alpha1.LiveNADLabel] == "true" &&
 			t.CreationTimestamp.Add(templateGrace).After(pod.CreationTimestamp.Time)
 	}) {
 		return false
