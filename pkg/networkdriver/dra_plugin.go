@@ -37,7 +37,7 @@ func (p DRAPlugin) build(s *session) *dra.Driver {
 	a := s.agent
 	return dra.New(dra.Params{
 		Logger: s.log, DB: p.db, Devices: p.devices, Allocations: p.allocations, Faults: p.faults, Pools: p.pools,
-		Client: a.Clientset, Prompt: a.PriorityClient, Claims: s.Manager, Metadata: s.metadata,
+		Client: a.Clientset, PriorityClient: a.PriorityClient, Claims: s.Manager, Metadata: s.metadata,
 		Runtime: comparedRuntime{s.nri, s.compared}, Metrics: a.metrics.dra, Health: s.health,
 		Config: dra.Config{
 			DriverName: s.spec.DriverName, NodeName: s.node, KubeletRootDir: a.Config.KubeletRootDir,

@@ -62,7 +62,7 @@ func sessionJobs(kinds []device.Kind) []sessionJob {
 			return s.metadata.Run(ctx)
 		}, true},
 		{"claim-queue", (*session).runClaimQueue, false},
-		{"give-back", (*session).enableRelease, false},
+		{"release", (*session).enableRelease, false},
 		{"quarantine", (*session).watchQuarantine, false},
 		{"addresses", (*session).keepAddresses, true},
 		{"records", (*session).followRecords, false},
@@ -71,8 +71,8 @@ func sessionJobs(kinds []device.Kind) []sessionJob {
 	}, managerJobs(kinds), []sessionJob{
 		{"health", func(s *session, ctx context.Context, _ cell.Health) error { return s.health.Run(ctx) }, false},
 		{"nri", (*session).connectRuntime, false},
-		{"hand-over", enableWhenConnected(allocation.StepReassign, allocation.StepForget), false},
-		{"ensure", (*session).scanForDrift, false},
+		{"reassign", enableWhenConnected(allocation.StepReassign, allocation.StepForget), false},
+		{"repair-drift", (*session).scanForDrift, false},
 		{"device-check", (*session).serveChecks, false},
 		{"kubelet", (*session).serveKubelet, true},
 	})

@@ -11,13 +11,12 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/numa"
-	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/nic/tuning"
 )
 
 func (s *session) tune(row *tables.DRAAllocation) ([]tuning.Deviation, error) {
-	return podnet.Tune(s.mover, row.PreparedDevice, row.Config)
+	return s.mover.Tune(row.PreparedDevice, row.Config)
 }
 
 // whyRebind also has a device rebound after a pod that could change its clock. The agent may not open the clock, so

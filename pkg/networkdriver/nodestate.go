@@ -41,7 +41,7 @@ func (s nodeState) held() []*tables.DRAAllocation {
 	var rows []*tables.DRAAllocation
 	for _, e := range s.journal.Entries() {
 		row := e.Row(nil)
-		row.Releasing = !e.Settled
+		row.Releasing = !e.Committed
 		rows = append(rows, row)
 	}
 	for row := range s.allocations.All(s.db.ReadTxn()) {

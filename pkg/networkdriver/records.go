@@ -31,15 +31,15 @@ func (s *session) followRecords(ctx context.Context, _ cell.Health) error {
 		case <-reconnected:
 			reconnected = s.agent.node.reconnected.Changed()
 			s.log.Info("The connection to the API server is back; comparing its records with the node")
-			ipam.Recheck(keeper)
+			keeper.Recheck()
 			statuses.Recheck()
 		case <-annotated:
 			var annotations map[string]string
 			annotations, annotated = s.agent.annotations.Get()
-			ipam.FollowOperator(keeper, annotations)
+			keeper.FollowOperator(annotations)
 		case <-duplicated:
 			var duplicates ipam.Duplicates
-			duplicates, duplicated = ipam.DuplicatesOf(keeper)
+			duplicates, duplicated = keeper.Duplicates()
 			statuses.SetDuplicates(duplicates.Describe)
 		case <-ctx.Done():
 			return nil

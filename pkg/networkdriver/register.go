@@ -36,10 +36,10 @@ type Params struct {
 	DB         *statedb.DB
 	Clientset  kubernetes.Interface
 	RESTConfig *rest.Config
-	// Prompt is the priority client, for requests that kubelet or the runtime wait for. The default is Clientset.
-	Prompt  client.PriorityClient `optional:"true"`
-	Metrics prometheus.Registerer
-	Health  *health.Checks
+	// PriorityClient is for requests that kubelet or the runtime wait for. The default is Clientset.
+	PriorityClient client.PriorityClient `optional:"true"`
+	Metrics        prometheus.Registerer
+	Health         *health.Checks
 	// Shutdowner stops the application if only a restart can fix the driver. Every hive provides one.
 	Shutdowner hive.Shutdowner
 	// NodeCheck comes from the cell of package debugapi. Without it, cilium-dbg cannot check the node.
@@ -85,11 +85,11 @@ func addAgent(p Params, own parts) error {
 	if err != nil {
 		return err
 	}
-	if p.Prompt.Interface == nil {
-		p.Prompt.Interface = p.Clientset
+	if p.PriorityClient.Interface == nil {
+		p.PriorityClient.Interface = p.Clientset
 	}
 	a, err := New(agentParams{
-		Config: config, Logger: p.Logger, DB: p.DB, Clientset: p.Clientset, PriorityClient: p.Prompt,
+		Config: config, Logger: p.Logger, DB: p.DB, Clientset: p.Clientset, PriorityClient: p.PriorityClient,
 		RESTConfig: p.RESTConfig, Metrics: p.Metrics, Shutdowner: p.Shutdowner,
 		Devices: p.Devices, Allocations: own.Allocations, Reports: p.Reports, Journal: p.Journal, Faults: p.Faults,
 		Kinds: kinds, NetManagers: own.NetManagers, Cilium: own.Cilium, DRA: own.DRA, NRI: own.NRI,

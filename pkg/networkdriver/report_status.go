@@ -15,7 +15,6 @@ import (
 	"github.com/cilium/statedb"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
@@ -89,7 +88,7 @@ func (a *Agent) report(watch *statedb.WatchSet, health cell.Health) {
 	status := v.Status()
 	nodestatus.ExportState(a.metrics.node, false, status.Conditions)
 	if a.session != nil {
-		duplicates, changed := ipam.DuplicatesOf(a.session.keeper.Keeper)
+		duplicates, changed := a.session.keeper.Keeper.Duplicates()
 		watch.Add(changed)
 		digest, unowned := duplicates.Summarize(v.Allocations)
 		status.AddressDigest, status.DuplicateAddresses = digest.String(), unowned

@@ -99,8 +99,8 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 	var managers []device.Manager
 	s.managers, managers = a.newManagers(s.log, s.nodeState, s.inventory, s.configs)
 	s.guard = &consumers.Guard{
-		Driver: spec.DriverName, Node: s.node, Client: a.Clientset.CoreV1(), Prompt: a.PriorityClient.CoreV1(),
-		DB: a.DB, Allocations: a.Allocations, Owed: s.journal.ClaimsToReprepare, Events: a.events, Pool: s.pools.named,
+		Driver: spec.DriverName, Node: s.node, Client: a.Clientset.CoreV1(), PriorityClient: a.PriorityClient.CoreV1(),
+		DB: a.DB, Allocations: a.Allocations, ClaimsToReprepare: s.journal.ClaimsToReprepare, Events: a.events, Pool: s.pools.named,
 		HostNetNS: a.hostNetNS,
 	}
 	s.clocks = ptp.New(s.log, a.Config.GateHookPath != "", a.Config.RenewInterfaces != RebindNever)
@@ -116,8 +116,8 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 func (s *session) buildContainerFiles() {
 	a, driver := s.agent, s.spec.DriverName
 	s.gate = cdi.NewFiles(cdi.Params{
-		Logger: s.log, Folder: a.Config.CDISpecDir, Driver: driver,
-		Hook: a.Config.GateHookPath, Places: filepath.Join(a.Config.JournalDir, gatesDir),
+		Logger: s.log, Dir: a.Config.CDISpecDir, Driver: driver,
+		Hook: a.Config.GateHookPath, GateDir: filepath.Join(a.Config.JournalDir, gatesDir),
 	}, s.hookBlocks)
 	s.rdmaFiles = &rdmafiles.Holders{
 		Logger: s.log, Dir: filepath.Join(a.Config.JournalDir, rdmaFilesDir), DB: a.DB, Allocations: a.Allocations,
@@ -125,9 +125,9 @@ func (s *session) buildContainerFiles() {
 	}
 	s.metadata = metadata.New(metadata.Params{
 		Logger: s.log, Driver: driver, Node: s.node,
-		PluginDir: dra.PluginDir(a.Config.KubeletRootDir, driver), CDIFolder: a.Config.CDISpecDir,
+		PluginDir: dra.PluginDir(a.Config.KubeletRootDir, driver), CDIDir: a.Config.CDISpecDir,
 		Client: a.Clientset, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations,
-		Owed: s.journal.ClaimsToReprepare, Attributes: s.pools.attributes, GateOpened: s.gate.WasOpened,
+		ClaimsToReprepare: s.journal.ClaimsToReprepare, Attributes: s.pools.attributes, GateOpened: s.gate.WasOpened,
 		RDMADevices: rdmaport.In,
 	}, consumers.VMs{Guard: s.guard}.Of, s.clocks.Find)
 }
@@ -151,7 +151,7 @@ func (s *session) buildAddresses() addressing {
 	resolver.Prefixes = &ipam.Prefixes{Sets: a.networks, Node: s.node, AddressesOf: hostnet.InterfaceAddresses(s.log)}
 	clusterCIDRs, _ := a.Config.clusterEntries() // Config.Complete has checked the flag
 	servers, prober := dhcp.NewClient(s.log, clusterCIDRs), dad.Prober{Logger: s.log}
-	servers.Hostnames, servers.Siblings = consumers.Hostnames(s.guard), s.siblings
+	servers.Hostnames, servers.Siblings = s.guard.Hostnames(), s.siblings
 	return addressing{
 		resolver: resolver, dhcp: servers, reporter: dad.Reporter{Logger: s.log, Probes: prober, Events: a.events},
 		preventer: &dad.Preventer{
@@ -176,7 +176,7 @@ func (s *session) buildHost(managers []device.Manager) *executor.Host {
 	return executor.NewHost(executor.HostParams{
 		Mover: s.mover, Announcer: s.announcer, Checkers: checkers, Owners: ownership.NICs{Dir: nicowner.Default},
 		HostNetNS: a.hostNetNS, RebindReason: a.Config.rebindReason(s.whyRebind),
-		LeaveVLAN: sriov.LeaveVLAN, MayStack: consumers.MayStack(s.guard),
+		LeaveVLAN: sriov.LeaveVLAN, MayStack: s.guard.MayStack(),
 	})
 }
 
@@ -214,11 +214,11 @@ func (s *session) buildLifecycle(managers []device.Manager, addresses addressing
 		Journal: s.journal, Events: a.events,
 		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: a.crds.before(s.permit),
 		AdmitBySpec: s.guard.Admit, MayUse: s.guard.MayUse, VirtualMachineOf: vms.Read,
-		ChoicesOf:    consumers.WatchAnnotations(s.guard).Read,
+		ChoicesOf:    s.guard.WatchAnnotations().Read,
 		Restored:     func(rows []*tables.DRAAllocation) { s.reclaimNICs(s.log, host.Owners, rows) },
 		ClaimMetrics: a.metrics.claims, MoveMetrics: a.metrics.moves, ContainerCreated: s.numa.Note,
 		AllowsSharedRDMA: func(pool string) bool { return s.pools.named(pool).AllowSharedRDMA },
-		MergedVariables:  func(devices []string) map[string]string { return cdi.MergedVariables(s.gate, devices) },
+		MergedVariables:  func(devices []string) map[string]string { return s.gate.MergedVariables(devices) },
 	})
 }
 
@@ -247,7 +247,7 @@ func (s *session) connect() {
 }
 
 // hookBlocks asks the runtime's plugin, which does not exist yet when the gate and the executor get this method.
-func (s *session) hookBlocks() bool { return nri.HookBlocks(s.nri) }
+func (s *session) hookBlocks() bool { return s.nri.HookBlocks() }
 
 // permit returns the reason why a device's pod may not have it.
 func (s *session) permit(ctx context.Context, row *tables.DRAAllocation) error {

@@ -27,7 +27,7 @@ const ownNetNS = "/proc/self/ns/net"
 
 func newCDIFiles(t *testing.T, root string) *cdi.Files {
 	return cdi.NewFiles(cdi.Params{
-		Logger: logger, Driver: driverName, Folder: root + "/cdi", Places: root + "/gate", Hook: write(t, nil, root, "hook"),
+		Logger: logger, Driver: driverName, Dir: root + "/cdi", GateDir: root + "/gate", Hook: write(t, nil, root, "hook"),
 	}, nil)
 }
 
@@ -106,7 +106,7 @@ func TestMetadataFile(t *testing.T) {
 		devices, err := tables.NewDeviceTable(db)
 		require.NoError(t, err)
 		files := metadata.New(metadata.Params{
-			Logger: logger, Driver: driverName, Node: nodeName, PluginDir: root, CDIFolder: filepath.Join(root, "cdi"),
+			Logger: logger, Driver: driverName, Node: nodeName, PluginDir: root, CDIDir: filepath.Join(root, "cdi"),
 			Client: fake.NewClientset(), DB: db, Devices: devices,
 		}, nil, nil)
 		for _, ifName := range []string{"other0", "net1"} {

@@ -66,7 +66,7 @@ func TestJournalEntry(t *testing.T) {
 		require.Empty(t, entry.Quarantine, unreadable)
 		restored := restoreDevice(t, entry.Manager, entry.Device, device.Journal)
 		j := openJournal(t)
-		require.NoError(t, j.Save(entry.Row(device.Row(restored)), entry.Settled))
+		require.NoError(t, j.Save(entry.Row(device.Row(restored)), entry.Committed))
 		s.requireSame(t, read(t, j.Dir, s.name()))
 	})
 }

@@ -118,7 +118,7 @@ func (c *cluster) newAgent(name string, newKeeper newKeeper, requests *requests)
 	a.configs = nodeconfig.NewWatcher(log, configClient, name, a.statuses.Observe, a.stored.Store,
 		func(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
 			if config != nil {
-				ipam.FollowOperator(a.keeper, config.Annotations)
+				a.keeper.FollowOperator(config.Annotations)
 			}
 		})
 	guard := &consumers.Guard{Node: name, Client: background.CoreV1()}
@@ -142,7 +142,7 @@ func (c *cluster) newAgent(name string, newKeeper newKeeper, requests *requests)
 	a.keeper = inner
 	var reconnected watchable.Signal
 	ownNode.List = relist.Notifying(ownNode.List, func() {
-		ipam.Recheck(a.keeper)
+		a.keeper.Recheck()
 		claimstatus.Corrector{Writer: writer}.Recheck()
 		reconnected.Notify()
 	})
@@ -159,7 +159,7 @@ func (c *cluster) newAgent(name string, newKeeper newKeeper, requests *requests)
 	a.manager = manager
 	a.exec, a.driver = exec, dra.New(dra.Params{
 		Logger: log, DB: a.node.DB, Devices: a.node.Devices, Allocations: a.node.Allocations,
-		Client: background, Prompt: priority, Claims: manager, Metadata: noFiles{}, Runtime: connectedRuntime{},
+		Client: background, PriorityClient: priority, Claims: manager, Metadata: noFiles{}, Runtime: connectedRuntime{},
 		Config: dra.Config{
 			DriverName: claimtest.Driver, NodeName: name, KubeletRootDir: a.kubelet.root,
 			RetryInterval: time.Second, Timeout: patience, MaxAttempts: 1,

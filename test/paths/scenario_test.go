@@ -205,12 +205,12 @@ type attachment struct {
 }
 
 func (a attachment) requireNoDrift(t *testing.T) {
-	require.NoError(t, podnet.RouteDrift(a.mover, a.Device, a.Attachment))
+	require.NoError(t, a.mover.RouteDrift(a.Device, a.Attachment))
 }
 
 // repair does what the agent's periodic scan does.
 func (a attachment) repair(t *testing.T) {
-	if drift, found := errors.AsType[device.RepairableDrift](podnet.RouteDrift(a.mover, a.Device, a.Attachment)); found {
+	if drift, found := errors.AsType[device.RepairableDrift](a.mover.RouteDrift(a.Device, a.Attachment)); found {
 		require.NoError(t, drift.Repair(t.Context()))
 	}
 }

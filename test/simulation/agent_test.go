@@ -107,11 +107,11 @@ func (s *sim) startAgent() {
 		Logger: log, DB: a.db, Table: must(journal.NewTable(a.db)), Dir: s.journalDir(), BootID: s.bootID,
 		DriverName: driverName, NodeName: nodeName,
 	})
-	a.gate = cdi.NewFiles(cdi.Params{Logger: log, Folder: s.cdiDir(), Driver: driverName}, nil)
+	a.gate = cdi.NewFiles(cdi.Params{Logger: log, Dir: s.cdiDir(), Driver: driverName}, nil)
 	a.metadata = metadata.New(metadata.Params{
 		GateOpened: a.gate.WasOpened,
-		Logger:     log, Driver: driverName, Node: nodeName, PluginDir: s.pluginDir(), CDIFolder: s.cdiDir(), Client: &kubernetes.Clientset{},
-		DB: a.db, Devices: a.devices, Allocations: a.allocations, Owed: a.journal.ClaimsToReprepare, Attributes: func(string) pools.Attributes { return nil },
+		Logger:     log, Driver: driverName, Node: nodeName, PluginDir: s.pluginDir(), CDIDir: s.cdiDir(), Client: &kubernetes.Clientset{},
+		DB: a.db, Devices: a.devices, Allocations: a.allocations, ClaimsToReprepare: a.journal.ClaimsToReprepare, Attributes: func(string) pools.Attributes { return nil },
 	}, nil, nil)
 	a.writer = claimstatus.NewWriter(claimstatus.WriterParams{
 		Logger: log, DB: a.db, Allocations: a.allocations, Client: a.client,
@@ -152,7 +152,7 @@ func (a *agentRun) held() []*tables.DRAAllocation {
 	var rows []*tables.DRAAllocation
 	for _, e := range a.journal.Entries() {
 		row := e.Row(nil)
-		row.Releasing = !e.Settled
+		row.Releasing = !e.Committed
 		rows = append(rows, row)
 	}
 	return rows

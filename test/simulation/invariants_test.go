@@ -99,7 +99,7 @@ func (s *sim) checkCommitted() {
 	entries := a.journal.Entries()
 	for row := range a.allocations.All(a.db.ReadTxn()) {
 		if !row.Releasing && !slices.ContainsFunc(entries, func(e *journal.Entry) bool {
-			return e.Name == row.DeviceName && e.ClaimUID == row.ClaimUID && e.Settled
+			return e.Name == row.DeviceName && e.ClaimUID == row.ClaimUID && e.Committed
 		}) {
 			s.fail("device %s of claim %s is not Releasing and has no committed journal entry", row.DeviceName, row.Claim())
 		}

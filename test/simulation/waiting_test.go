@@ -29,8 +29,8 @@ func (w *simNode) restarts(pod kubetypes.UID) bool {
 // that would need real network namespaces.
 func (s *sim) hookedGate() *cdi.Files {
 	return cdi.NewFiles(cdi.Params{
-		Logger: slog.New(slog.DiscardHandler), Folder: s.cdiDir(), Driver: driverName, Hook: must(os.Executable()),
-		Places: s.cdiDir(),
+		Logger: slog.New(slog.DiscardHandler), Dir: s.cdiDir(), Driver: driverName, Hook: must(os.Executable()),
+		GateDir: s.cdiDir(),
 	}, nil)
 }
 

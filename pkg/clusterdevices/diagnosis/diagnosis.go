@@ -2,8 +2,6 @@
 // Copyright Authors of Cilium
 
 // Package diagnosis finds out why a pod lacks its devices, and what to do. It only reads from the API server.
-//
-// Package clusterdevices exports the types of a [Diagnosis], so their fields and methods belong to the released API.
 package diagnosis
 
 import (

@@ -2,8 +2,6 @@
 // Copyright Authors of Cilium
 
 // Package inventory lists the network devices of all nodes, with the pods that use them.
-//
-// Package clusterdevices exports its types, so their fields and methods belong to the released API.
 package inventory
 
 import (

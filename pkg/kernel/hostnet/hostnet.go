@@ -134,7 +134,7 @@ func Scan(src Source, nodeIPs []netip.Addr) (*View, error) {
 }
 
 // HasVitalDefault reports whether the link has a configured default route, or the node's only one.
-func HasVitalDefault(v *View, index int) bool {
+func (v *View) HasVitalDefault(index int) bool {
 	return slices.ContainsFunc(v.defaults, func(own DefaultRoute) bool {
 		replaces := func(r DefaultRoute) bool { return r.Index != index && (own.ipv6 || !r.ipv6) }
 		return own.Index == index && (!own.Learned || !slices.ContainsFunc(v.defaults, replaces))
@@ -142,7 +142,7 @@ func HasVitalDefault(v *View, index int) bool {
 }
 
 // AddressOf returns one of a link's addresses, or zero if it has none but an IPv6 link-local address.
-func AddressOf(v *View, index int) netip.Addr { return v.addresses[index] }
+func (v *View) AddressOf(index int) netip.Addr { return v.addresses[index] }
 
 // Add records a reason why the node needs a link. Only the first reason is kept, so add the most important one first.
 func (v *View) Add(index int, reason string) {
@@ -181,13 +181,13 @@ func (v *View) AltNames(index int) []string {
 }
 
 // IsOnlyLearned reports whether nothing but a learned default route makes a link part of the node's own network.
-func IsOnlyLearned(v *View, index int) bool { return v.learned[index] && v.Configured(index) == "" }
+func (v *View) IsOnlyLearned(index int) bool { return v.learned[index] && v.Configured(index) == "" }
 
 // HasDefaultWithout reports whether the node would still have a default route without those that these links have
 // only learned. One for IPv6 does not replace one for IPv4.
-func HasDefaultWithout(v *View, indexes ...int) bool {
+func (v *View) HasDefaultWithout(indexes ...int) bool {
 	needsIPv4 := slices.ContainsFunc(v.defaults, func(r DefaultRoute) bool { return !r.ipv6 })
 	return slices.ContainsFunc(v.defaults, func(r DefaultRoute) bool {
-		return r.ipv6 != needsIPv4 && !(IsOnlyLearned(v, r.Index) && slices.Contains(indexes, r.Index))
+		return r.ipv6 != needsIPv4 && !(v.IsOnlyLearned(r.Index) && slices.Contains(indexes, r.Index))
 	})
 }

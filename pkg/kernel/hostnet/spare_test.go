@@ -22,8 +22,8 @@ func TestIPv6RouteDoesNotReplaceIPv4(t *testing.T) {
 		testenv.IP(t, netns, commands...)
 		view, err := Scan(Kernel{conn}, nil)
 		require.NoError(t, err)
-		require.NotEqual(t, HasVitalDefault(view, 50), HasDefaultWithout(view, 50))
-		return HasDefaultWithout(view, 50)
+		require.NotEqual(t, view.HasVitalDefault(50), view.HasDefaultWithout(50))
+		return view.HasDefaultWithout(50)
 	}
 	require.False(t, isSpare("link add vf0 index 50 up type veth peer name own0", "link set own0 up",
 		"route add default dev vf0 proto dhcp", "route add ::/0 dev own0 proto ra"))
@@ -32,5 +32,5 @@ func TestIPv6RouteDoesNotReplaceIPv4(t *testing.T) {
 	testenv.IP(t, netns, "route replace default dev vf0 proto boot") // as the script of dhclient writes it
 	view, err := Scan(Kernel{conn}, nil)
 	require.NoError(t, err)
-	require.True(t, HasVitalDefault(view, 50))
+	require.True(t, view.HasVitalDefault(50))
 }

@@ -315,7 +315,7 @@ func needsSetup(row *tables.DRAAllocation) bool {
 // were prepared with.
 func splitChanged(devices []*wanted) (changed []*tables.DRAAllocation) {
 	for _, w := range devices {
-		if w.row != nil && w.row.Releasing && (w.row.Spent != 0 || !reflect.DeepEqual(w.row.Config, w.config)) {
+		if w.row != nil && w.row.Releasing && (w.row.IndexBeforeRebind != 0 || !reflect.DeepEqual(w.row.Config, w.config)) {
 			changed = append(changed, w.row)
 			w.row = nil
 		}

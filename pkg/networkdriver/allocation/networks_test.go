@@ -199,12 +199,12 @@ func TestPrepareDuringRebind(t *testing.T) {
 	claim := newClaim("c", with("net", "a"))
 	_, err := f.Prepare(t.Context(), claim)
 	require.NoError(t, err)
-	f.Insert(f.Row("a").With(func(r *tables.DRAAllocation) { r.Releasing, r.Spent = true, 7 }))
+	f.Insert(f.Row("a").With(func(r *tables.DRAAllocation) { r.Releasing, r.IndexBeforeRebind = true, 7 }))
 	f.Host.TakeCalls()
 	_, err = f.Prepare(t.Context(), claim)
 	require.NoError(t, err)
 	require.Equal(t, []string{"return a", "free a", "setup a"}, f.Host.TakeCalls())
-	require.Zero(t, f.Row("a").Spent)
+	require.Zero(t, f.Row("a").IndexBeforeRebind)
 }
 
 // Without a journal, Restore accepts the network in claim status data only if it matches the real network. Anyone who

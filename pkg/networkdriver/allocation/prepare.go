@@ -61,7 +61,7 @@ func (m *Manager) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim)
 
 // AwaitServers waits until the DHCP servers of a prepared claim answer. Call it after [Manager.Prepare].
 func (m *Manager) AwaitServers(ctx context.Context, claim *resourceapi.ResourceClaim) error {
-	if err := executor.AwaitServers(ctx, m.Executor, claim.UID, m.SandboxesOf); err != nil {
+	if err := m.Executor.AwaitServers(ctx, claim.UID, m.SandboxesOf); err != nil {
 		return problem.InClaim(claiminfo.Ref(claim).String(), err)
 	}
 	return nil

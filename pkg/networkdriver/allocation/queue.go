@@ -78,7 +78,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		return fmt.Errorf("follow table %s: %w", tables.AllocationTableName, err)
 	}
 	defer changes.Close()
-	defer executor.FollowPods(m.Executor)()
+	defer m.Executor.FollowPods()()
 	queue := workqueue.NewTypedDelayingQueue[Key]()
 	m.mu.Lock()
 	m.queue = queue
@@ -243,7 +243,7 @@ func (m *Manager) stateOf(key Key) (state claimState, ref tables.ClaimRef) {
 	}
 	// The marker is set before the last row is deleted, so reading in this order cannot miss both.
 	if state.rows = m.Executor.RowsOfClaim(key.Claim); len(state.rows) > 0 {
-		ref, state.auditOutdated = state.rows[0].ClaimRef(), executor.AuditOutdated(m.Executor, state.rows)
+		ref, state.auditOutdated = state.rows[0].ClaimRef(), m.Executor.AuditOutdated(state.rows)
 	}
 	for _, claim := range m.Executor.ClaimsToReprepare() {
 		if claim.UID == key.Claim {
@@ -289,7 +289,7 @@ func (m *Manager) runStep(ctx context.Context, step Step, key Key, ref tables.Cl
 		}
 	case StepAudit:
 		err := m.awaitMove(ctx, "audit of claim "+ref.String(), func(ctx context.Context) error {
-			return executor.AuditPolicy(ctx, m.Executor, key.Claim)
+			return m.Executor.AuditPolicy(ctx, key.Claim)
 		})
 		if err != nil {
 			m.Logger.Warn("Cannot report the policies that are not enforced; will retry", "claim", ref, "error", err)

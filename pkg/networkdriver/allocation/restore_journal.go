@@ -52,10 +52,10 @@ func (r *Restorer) journaled(isHeld func(*journal.Entry) bool) (map[string]*tabl
 			continue
 		}
 		holds := isHeld(e)
-		row.Releasing = !e.Settled || !holds
+		row.Releasing = !e.Committed || !holds
 		if row.Releasing {
 			r.Logger.Warn("Device is left over and will be released", "device", e.Name, "claim", e.Claim(), "pod", row.Pod(),
-				"setUp", e.Settled, "allocated", holds)
+				"setUp", e.Committed, "allocated", holds)
 		}
 		rows[e.Name] = row
 	}
@@ -82,7 +82,7 @@ func (r *Restorer) Recheck(ctx context.Context, device string) error {
 	if err != nil && !apierrors.IsNotFound(err) {
 		return err
 	}
-	row.Releasing = !e.Settled || err != nil || !r.isHeldByEntryPod(claim, e)
+	row.Releasing = !e.Committed || err != nil || !r.isHeldByEntryPod(claim, e)
 	row.Held = !row.Releasing // the device may have been in the pod
 
 	lock, err := r.Executor.Lock(ctx, e.ClaimUID)
@@ -113,7 +113,7 @@ func (r *Restorer) rowOf(e *journal.Entry) (row *tables.DRAAllocation, err error
 		return nil, fmt.Errorf("it names device manager %.64q, which this agent does not have", e.Manager)
 	}
 	store := device.UncommittedJournal
-	if e.Settled {
+	if e.Committed {
 		store = device.Journal
 	}
 	dev, err := manager.Decode(e.Device, store)

@@ -52,7 +52,7 @@ func (e *entries) beginRebind(ctx context.Context, next device.Device) error {
 	if err != nil {
 		return fmt.Errorf("look for the link on the host: %w", err)
 	}
-	row.PreparedDevice, row.Spent = device.Row(next), index
+	row.PreparedDevice, row.IndexBeforeRebind = device.Row(next), index
 	return e.write(&row)
 }
 

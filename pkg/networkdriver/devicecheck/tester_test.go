@@ -188,7 +188,7 @@ func TestEveryStepIsProtected(t *testing.T) {
 			row := r.afterCrash().Row(name)
 			require.True(t, row.Releasing, "the next agent releases the device")
 			if step == "rebind" {
-				require.Equal(t, hostIndex, row.Spent, "the next agent completes the rebind")
+				require.Equal(t, hostIndex, row.IndexBeforeRebind, "the next agent completes the rebind")
 			}
 			return nil
 		}

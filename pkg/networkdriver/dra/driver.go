@@ -53,14 +53,14 @@ type Config struct {
 type Params struct {
 	Logger *slog.Logger
 	Config Config
-	// Client publishes ResourceSlices. Prompt is the priority client, which reads claims while kubelet waits.
-	Client, Prompt kubernetes.Interface
-	Claims         Claims
-	Metadata       Metadata
-	Runtime        Runtime
-	DB             *statedb.DB
-	Devices        statedb.Table[*tables.DRADevice]
-	Allocations    statedb.Table[*tables.DRAAllocation]
+	// Client publishes ResourceSlices. PriorityClient is the priority client, which reads claims while kubelet waits.
+	Client, PriorityClient kubernetes.Interface
+	Claims                 Claims
+	Metadata               Metadata
+	Runtime                Runtime
+	DB                     *statedb.DB
+	Devices                statedb.Table[*tables.DRADevice]
+	Allocations            statedb.Table[*tables.DRAAllocation]
 	// Faults lists the unhealthy devices, and Health checks the devices. Both may be nil.
 	Faults statedb.Table[*tables.DeviceHealth]
 	Health Health
@@ -119,7 +119,7 @@ func New(p Params, sources Sources) *Driver {
 		nodeUID: sources.NodeUID, reconnected: sources.Reconnected,
 	}
 	return &Driver{
-		log: p.Logger, config: p.Config, priority: p.Prompt, claims: p.Claims,
+		log: p.Logger, config: p.Config, priority: p.PriorityClient, claims: p.Claims,
 		metadata: p.Metadata, runtime: p.Runtime, state: state, metrics: p.Metrics, reporter: newReporter(p), writer: writer,
 		publisher: &publisher{
 			log: p.Logger, db: p.DB, devices: p.Devices, allocations: p.Allocations, faults: p.Faults,

@@ -165,7 +165,7 @@ func newFixture(t testing.TB, claims Claims, change func(*Config)) *fixture {
 		change(&config)
 	}
 	f.Driver = New(Params{
-		Logger: log, Config: config, Client: f.client, Prompt: f.client, Claims: claims, Metadata: noMetadata{}, Runtime: fakeRuntime{},
+		Logger: log, Config: config, Client: f.client, PriorityClient: f.client, Claims: claims, Metadata: noMetadata{}, Runtime: fakeRuntime{},
 		DB: f.db, Devices: devices, Allocations: f.allocations, Faults: f.faults, Metrics: NewMetrics(),
 	}, Sources{})
 	return f

@@ -25,7 +25,7 @@ const returnTime = 5 * time.Second
 // Kubelet creates no sandbox until Prepare has succeeded, so a pod that waits here costs the runtime nothing. In a
 // sandbox, each retry of a container costs a snapshot, and before containerd 2.3.2 a container in the gate hook blocks
 // the node's statistics. The devices only ask for an offer, so no lease has to be stored or released.
-func AwaitServers(ctx context.Context, e *Executor, claim kubetypes.UID, sandboxesOf SandboxesOf) error {
+func (e *Executor) AwaitServers(ctx context.Context, claim kubetypes.UID, sandboxesOf SandboxesOf) error {
 	rows := e.rowsOf(claim, nil)
 	if !slices.ContainsFunc(rows, e.asksBeforeSandbox) {
 		return nil

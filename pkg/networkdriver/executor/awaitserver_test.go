@@ -18,7 +18,7 @@ import (
 const findServer = "find a server in /temporary"
 
 func (f *fixture) awaitServers(t *testing.T, sandboxes ...Sandbox) error {
-	return AwaitServers(t.Context(), f.Executor, "claim-of-pod", func(kubetypes.UID) ([]Sandbox, error) { return sandboxes, nil })
+	return f.Executor.AwaitServers(t.Context(), "claim-of-pod", func(kubetypes.UID) ([]Sandbox, error) { return sandboxes, nil })
 }
 
 func TestPodWaitsForServerWithoutSandbox(t *testing.T) {

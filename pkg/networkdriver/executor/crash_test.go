@@ -198,7 +198,7 @@ func (n *crashNode) start(t *testing.T, reserved ...kubetypes.UID) *Executor {
 		dev, err := restoreVF(e.Device)
 		require.NoError(t, err, "an entry can be undone")
 		row := e.Row(dev)
-		row.Releasing = !e.Settled || !slices.Contains(reserved, e.ClaimUID)
+		row.Releasing = !e.Committed || !slices.Contains(reserved, e.ClaimUID)
 		rows = append(rows, row)
 	}
 	require.NoError(t, exec.Restore(rows))

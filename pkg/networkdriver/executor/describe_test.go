@@ -60,7 +60,7 @@ func (p *runningPod) startAgent() {
 		Announcer: podnet.NewAnnouncer(log),
 	})
 	p.deps.Links, p.deps.Devices = host, host
-	p.tb.Cleanup(FollowPods(p.Executor))
+	p.tb.Cleanup(p.Executor.FollowPods())
 	for _, row := range p.rows() {
 		p.insert(row.With(func(r *tables.DRAAllocation) {
 			r.Attachment, r.Progress, r.FormerIPs = nil, tables.Progress{}, row.NetworkData().IPs

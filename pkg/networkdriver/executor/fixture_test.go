@@ -256,7 +256,7 @@ func (w *fakeNode) Rebind(_ context.Context, row *tables.DRAAllocation, beginReb
 	err := w.fail["renew "+row.DeviceName]
 	w.mu.Unlock()
 	if err != nil {
-		return nil, errors.Join(err, beginRebind(row.With(func(r *tables.DRAAllocation) { r.Spent = 7 }), "test"))
+		return nil, errors.Join(err, beginRebind(row.With(func(r *tables.DRAAllocation) { r.IndexBeforeRebind = 7 }), "test"))
 	}
 	return row, nil
 }

@@ -133,7 +133,7 @@ func (h *Host) Rebind(ctx context.Context, row *tables.DRAAllocation,
 		return row, nil
 	}
 	var why string
-	if row.Spent == 0 {
+	if row.IndexBeforeRebind == 0 {
 		if why = h.RebindReason(ctx, row); why == "" {
 			return row, nil
 		}
@@ -149,13 +149,13 @@ func (h *Host) Rebind(ctx context.Context, row *tables.DRAAllocation,
 	}
 	opts := device.RebindBeforeRelease(row.Config)
 	switch {
-	case row.Spent != 0:
-		opts.Resume = index != row.Spent
+	case row.IndexBeforeRebind != 0:
+		opts.Resume = index != row.IndexBeforeRebind
 	case index == 0:
 		return row, nil // The link no longer exists, and neither does anything that was stacked on it.
 	default:
 		opts.Checkpoint = func(rebound device.Device) error {
-			row = row.With(func(r *tables.DRAAllocation) { r.PreparedDevice, r.Spent = device.Row(rebound), index })
+			row = row.With(func(r *tables.DRAAllocation) { r.PreparedDevice, r.IndexBeforeRebind = device.Row(rebound), index })
 			return beginRebind(row, why)
 		}
 	}
@@ -182,7 +182,7 @@ func (h *Host) Check(ctx context.Context, rows []*tables.DRAAllocation) []error 
 	errs := h.askManagers(ctx, rows)
 	for i, row := range rows {
 		if errs[i] == nil && !row.Config.AllocateOnly {
-			errs[i] = podnet.RouteDrift(h.Mover, row.PreparedDevice, row.Attachment)
+			errs[i] = h.Mover.RouteDrift(row.PreparedDevice, row.Attachment)
 		}
 	}
 	return errs

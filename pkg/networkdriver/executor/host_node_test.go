@@ -74,7 +74,7 @@ func (s *rebindSpy) Rebind(_ context.Context, opts device.RebindOptions) error {
 func TestRebindIsToldOfTheRelease(t *testing.T) {
 	host := NewHost(HostParams{Mover: podnet.New(slog.New(slog.DiscardHandler), podnet.Config{HostNetNS: testenv.NetNS(t)})})
 	spy, config := &rebindSpy{}, types.DeviceConfig{Vlan: new(100)}
-	_, err := host.Rebind(t.Context(), &tables.DRAAllocation{PreparedDevice: device.Row(spy), Config: config, Spent: 7}, nil)
+	_, err := host.Rebind(t.Context(), &tables.DRAAllocation{PreparedDevice: device.Row(spy), Config: config, IndexBeforeRebind: 7}, nil)
 	require.ErrorIs(t, err, errors.ErrUnsupported)
 	require.Equal(t, &config, device.Releasing(spy.opts))
 }

@@ -8,7 +8,6 @@ import (
 	"errors"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -59,7 +58,7 @@ func (h *Host) leaveVLAN(ctx context.Context, netns string, row *tables.DRAAlloc
 		return nil
 	}
 	return h.LeaveVLAN(ctx, row.PreparedDevice, row.Config,
-		func() error { return podnet.SetDownIn(h.Mover, netns, row.PreparedDevice) })
+		func() error { return h.Mover.SetDownIn(netns, row.PreparedDevice) })
 }
 
 // isIdle reports whether the drift is that of a device which waits on the host for its next sandbox or its release.

@@ -24,7 +24,7 @@ func (h *Host) restoreLoss(device types.Prepared) types.Loss {
 
 // FollowPods subscribes to the kernel's events until stop is called, so that [Executor.ScanForDrift] enters only the
 // pods that have changed.
-func FollowPods(e *Executor) (stop func()) {
+func (e *Executor) FollowPods() (stop func()) {
 	if follower, ok := e.deps.Devices.(podFollower); ok {
 		return follower.listen()
 	}

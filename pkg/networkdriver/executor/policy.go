@@ -92,7 +92,7 @@ func (e *Executor) protectGuests(moves []*move, s Sandbox) error {
 }
 
 // FollowsPolicy reports whether a change of its namespace's policies can matter to the device.
-func FollowsPolicy(e *Executor, row *tables.DRAAllocation) bool {
+func (e *Executor) FollowsPolicy(row *tables.DRAAllocation) bool {
 	return row.Enforcement() != nil || e.deps.AuditPolicy != nil
 }
 
@@ -105,13 +105,13 @@ func (e *Executor) audit(row *tables.DRAAllocation) tables.PolicyState {
 	return e.deps.AuditPolicy(row)
 }
 
-// AuditOutdated reports whether [AuditPolicy] has work to do.
-func AuditOutdated(e *Executor, rows []*tables.DRAAllocation) bool {
+// AuditOutdated reports whether [Executor.AuditPolicy] has work to do.
+func (e *Executor) AuditOutdated(rows []*tables.DRAAllocation) bool {
 	return slices.ContainsFunc(rows, func(row *tables.DRAAllocation) bool { return e.audit(row) != row.Policy })
 }
 
 // AuditPolicy records which of a claim's devices are selected by a policy that their network does not enforce.
-func AuditPolicy(ctx context.Context, e *Executor, uid kubetypes.UID) error {
+func (e *Executor) AuditPolicy(ctx context.Context, uid kubetypes.UID) error {
 	claim, err := e.Lock(ctx, uid)
 	if err != nil {
 		return err

@@ -117,7 +117,7 @@ func (c *Claim) rollBack(ctx context.Context, claim tables.ClaimRef, done []*tab
 			c.exec.log.Error("Cannot release a device after its claim failed to prepare; retrying in the background",
 				"device", row.DeviceName, "claim", claim, "pod", row.Pod(), "error", err)
 			changes = append(changes, change{row, func(present *tables.DRAAllocation) *tables.DRAAllocation {
-				if present == nil || present.Spent == 0 {
+				if present == nil || present.IndexBeforeRebind == 0 {
 					present = row
 				}
 				return present.With(func(r *tables.DRAAllocation) {

@@ -291,7 +291,7 @@ func TestRebindFails(t *testing.T) {
 
 	require.ErrorContains(t, f.release(t.Context(), "pod"), "stuck")
 	require.NotContains(t, f.node.takeCalls(), "free a")
-	require.Equal(t, 7, f.row("a").Spent)
+	require.Equal(t, 7, f.row("a").IndexBeforeRebind)
 	require.True(t, f.row("a").Releasing)
 	clear(f.node.fail)
 	require.Zero(t, f.retryReleases(t.Context(), none))

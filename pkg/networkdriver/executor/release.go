@@ -156,7 +156,7 @@ func (e *Executor) beginRebind(row *tables.DRAAllocation, why string) error {
 	}
 	e.log.Info("Rebinding the driver of a device to recreate its interface", "device", row.DeviceName, "claim", row.Claim(), "pod", row.Pod(), "reason", why)
 	_, err := e.edit(row, func(r *tables.DRAAllocation) {
-		r.PreparedDevice, r.Spent, r.Releasing, r.Returned = row.PreparedDevice, row.Spent, true, false
+		r.PreparedDevice, r.IndexBeforeRebind, r.Releasing, r.Returned = row.PreparedDevice, row.IndexBeforeRebind, true, false
 	})
 	return err
 }

@@ -261,7 +261,7 @@ func (a *allocation) reallocate(ctx context.Context, subnet types.Subnet, addr n
 
 // tryAddress saves the address in the journal and then creates its object. It returns false if the address is taken.
 func (a *allocation) tryAddress(ctx context.Context, subnet types.Subnet, addr netip.Addr) (bool, error) {
-	if a.network.Offer.Unjudged {
+	if a.network.Offer.NeedsOverlapCheck {
 		if err := a.checkOverlap(ctx, addr); err != nil {
 			if subnet.Certain || !errors.Is(err, errUsed) {
 				return false, err

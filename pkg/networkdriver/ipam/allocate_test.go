@@ -132,7 +132,7 @@ func TestOverlapCheck(t *testing.T) {
 	n := newNode(objects, "node1")
 	row := func(claim, network string, vlan int, unchecked bool) *tables.DRAAllocation {
 		row := rowFor(claim, subnet(t, "192.0.2.6/31", ""))
-		row.Config.Network, row.Config.Joined.VLAN, row.Config.Joined.Offer.Unjudged = network, vlan, unchecked
+		row.Config.Network, row.Config.Joined.VLAN, row.Config.Joined.Offer.NeedsOverlapCheck = network, vlan, unchecked
 		return row
 	}
 	gone, err := n.Allocate(t.Context(), row("a", "gone", 7, false), n.save)
@@ -165,7 +165,7 @@ func TestOverlapCheckListsOnce(t *testing.T) {
 		n := newNode(objects, "node1")
 		row := func(claim, network string, unchecked bool) *tables.DRAAllocation {
 			row := rowFor(claim, subnet(t, "192.0.2.0/28", ""))
-			row.Config.Network, row.Config.Joined.Offer.Unjudged = network, unchecked
+			row.Config.Network, row.Config.Joined.Offer.NeedsOverlapCheck = network, unchecked
 			return row
 		}
 		var last *tables.DRAAllocation

@@ -31,8 +31,8 @@ type duplicate struct {
 	want, owner *v2alpha1.CiliumNetworkDriverAddress
 }
 
-// DuplicatesOf returns the keeper's duplicates, and a channel that is closed when they change.
-func DuplicatesOf(k *Keeper) (Duplicates, <-chan struct{}) { return k.duplicates.Get() }
+// Duplicates returns the keeper's duplicates, and a channel that is closed when they change.
+func (k *Keeper) Duplicates() (Duplicates, <-chan struct{}) { return k.duplicates.Get() }
 
 // ownerOf returns the named object if it belongs to another device than the row's, and otherwise nil.
 func (d Duplicates) ownerOf(name string, row *tables.DRAAllocation) *v2alpha1.CiliumNetworkDriverAddress {
@@ -80,10 +80,10 @@ func (d Duplicates) Summarize(rows []*tables.DRAAllocation) (digest addresscheck
 
 // Recheck makes the keeper read the objects of its devices' addresses by name, and repair them. All nodes do that at
 // once, and a list would scan all Addresses for each. The operator finds the objects that no device has.
-func Recheck(k *Keeper) { k.doubt.Notify() }
+func (k *Keeper) Recheck() { k.doubt.Notify() }
 
 // FollowOperator passes the annotations of the node's NodeConfig to the keeper. See package addresscheck.
-func FollowOperator(k *Keeper, annotations map[string]string) {
+func (k *Keeper) FollowOperator(annotations map[string]string) {
 	rows := k.held()
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -45,7 +45,7 @@ func TestOperatorWakesTheKeeper(t *testing.T) {
 		defer end()
 		ask := func(stored addresscheck.Digest) {
 			synctest.Wait()
-			FollowOperator(n.Keeper, map[string]string{addresscheck.RequestAnnotation: addresscheck.Request(stored, time.Now())})
+			n.Keeper.FollowOperator(map[string]string{addresscheck.RequestAnnotation: addresscheck.Request(stored, time.Now())})
 			time.Sleep(2 * time.Second)
 		}
 		right, _ := Duplicates{}.Summarize(n.held())
@@ -58,11 +58,11 @@ func TestOperatorWakesTheKeeper(t *testing.T) {
 		time.Sleep(30 * time.Minute)
 		require.Equal(t, 2, objects.listsOfNode1(), "a repair costs one list")
 
-		Recheck(n.Keeper)
+		n.Keeper.Recheck()
 		time.Sleep(time.Minute)
 		require.Equal(t, 2, objects.listsOfNode1(), "a mere reconnection costs none")
 		objects.lose()
-		Recheck(n.Keeper)
+		n.Keeper.Recheck()
 		synctest.Wait()
 		require.NoError(t, n.CheckOwnership(t.Context(), row))
 	})
@@ -104,20 +104,20 @@ func TestDuplicateIsReportedToBothTenants(t *testing.T) {
 		defer end()
 		synctest.Wait()
 
-		found, _ := DuplicatesOf(one.Keeper)
+		found, _ := one.Keeper.Duplicates()
 		require.Contains(t, found.Describe(first), "192.0.2.7 is also allocated to a pod in another namespace")
 		require.NotRegexp(t, "secret|node2", found.Describe(first))
 		digest, names := found.Summarize(one.held())
 		require.Zero(t, digest, "the operator has nothing to ask for")
 		require.Equal(t, []string{onlyObject}, names)
 
-		FollowOperator(two.Keeper, map[string]string{addresscheck.DuplicatesAnnotation: onlyObject})
-		found, _ = DuplicatesOf(two.Keeper)
+		two.Keeper.FollowOperator(map[string]string{addresscheck.DuplicatesAnnotation: onlyObject})
+		found, _ = two.Keeper.Duplicates()
 		require.Contains(t, found.Describe(second), "192.0.2.7 is also allocated to another pod")
 
 		two.release(t, second)
 		time.Sleep(2 * followUpInterval)
-		found, _ = DuplicatesOf(one.Keeper)
+		found, _ = one.Keeper.Duplicates()
 		require.Empty(t, found.Describe(first))
 		require.NoError(t, one.CheckOwnership(t.Context(), first))
 	})

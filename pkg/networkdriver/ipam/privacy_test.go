@@ -32,7 +32,7 @@ func TestErrorsDoNotNameOtherTenants(t *testing.T) {
 			require.NoError(t, err)
 
 			row := rowFor("mine", s)
-			row.Config.Joined.Offer.Unjudged = true
+			row.Config.Joined.Offer.NeedsOverlapCheck = true
 			_, err = n.Allocate(t.Context(), row, n.save)
 			require.ErrorContains(t, err, "address 192.0.2.7")
 			require.NotContains(t, err.Error(), "secret")
@@ -77,7 +77,7 @@ func TestLeftoverAddressOnlyNeedsTheOverlapCheck(t *testing.T) {
 	found, err := newResolver(conflictReader{reader, "AddressesInUse", ""}).
 		Resolve(t.Context(), []Query{{"open", "team-a", "fast", ""}})
 	require.NoError(t, err)
-	require.True(t, found[0].Offer.Unjudged)
+	require.True(t, found[0].Offer.NeedsOverlapCheck)
 }
 
 func TestResolveNamesNoOtherTenant(t *testing.T) {

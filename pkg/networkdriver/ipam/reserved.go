@@ -76,7 +76,7 @@ func (a *allocation) allocateReserved(ctx context.Context, reserved []v2alpha1.C
 // takeOver saves a released address in the journal and then marks it as in use. The update is conditional on the
 // resource version, so if two nodes try it, one succeeds and the other has to wait.
 func (a *allocation) takeOver(ctx context.Context, subnet types.Subnet, addr netip.Addr, released *v2alpha1.CiliumNetworkDriverAddress) error {
-	if a.network.Offer.Unjudged {
+	if a.network.Offer.NeedsOverlapCheck {
 		if err := a.checkOverlap(ctx, addr); err != nil {
 			return err
 		}

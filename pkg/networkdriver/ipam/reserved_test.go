@@ -410,7 +410,7 @@ func TestReuseChecksOverlap(t *testing.T) {
 	_, err = n.Allocate(t.Context(), other, n.save)
 	require.NoError(t, err)
 	second := podRow("db-0", "second", s)
-	second.Config.Joined.VLAN, second.Config.Joined.Offer.Unjudged = 20, true
+	second.Config.Joined.VLAN, second.Config.Joined.Offer.NeedsOverlapCheck = 20, true
 	_, err = n.Allocate(t.Context(), second, n.save)
 	require.ErrorIs(t, err, errUsed)
 }

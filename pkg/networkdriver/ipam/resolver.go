@@ -116,7 +116,7 @@ func (r *Resolver) answer(ctx context.Context, network *v2alpha1.CiliumNetworkDr
 		if found[i], err = r.deviceSettings(&network.Spec, q, prefixes); err != nil {
 			first = cmp.Or(first, err)
 		} else if offer := found[i].Offer; offer != nil {
-			offer.Unjudged, offer.Spare, offer.LoadBalancers = needsCheck, spare, balancers
+			offer.NeedsOverlapCheck, offer.Spare, offer.LoadBalancers = needsCheck, spare, balancers
 		}
 	}
 	return cmp.Or(prefixes.save(ctx), first)

@@ -220,7 +220,7 @@ func TestResolveConflictOnSharedPF(t *testing.T) {
 		table.Set("n1", map[string][]string{"fast": {"eth0"}, "slow": {map[bool]string{false: "eth1", true: "eth0"}[shared]}})
 		found, err := newResolverOf(reader, table).Resolve(t.Context(), []Query{{"one", "team-a", "fast", ""}})
 		require.NoError(t, err)
-		require.Equal(t, shared, found[0].Offer.Unjudged)
+		require.Equal(t, shared, found[0].Offer.NeedsOverlapCheck)
 		_, err = newResolverOf(reader, table).Resolve(t.Context(), []Query{{"two", "team-a", "slow", ""}})
 		if !shared {
 			require.NoError(t, err, "pools of their own")
@@ -245,9 +245,9 @@ func TestResolveChangedIntoConflict(t *testing.T) {
 	delete(reader.networks, "two")
 	found, err := newResolver(reader).Resolve(t.Context(), []Query{{"one", "team-a", "fast", ""}})
 	require.NoError(t, err, "a single network does not need the operator")
-	require.True(t, found[0].Offer.Unjudged, "devices may have addresses from a deleted network")
+	require.True(t, found[0].Offer.NeedsOverlapCheck, "devices may have addresses from a deleted network")
 	reader.generation = 0
 	found, err = newResolver(reader).Resolve(t.Context(), []Query{{"one", "team-a", "fast", ""}})
 	require.NoError(t, err)
-	require.False(t, found[0].Offer.Unjudged)
+	require.False(t, found[0].Offer.NeedsOverlapCheck)
 }

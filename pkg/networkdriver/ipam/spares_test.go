@@ -116,7 +116,7 @@ func TestSpareIsOnlyAFirstChoice(t *testing.T) {
 		},
 		"another network has it": func(n *spareNode, row *tables.DRAAllocation, spare netip.Addr) {
 			rival := rowFor("rival")
-			rival.Config.Network, row.Config.Joined.Offer.Unjudged = "overlapping", true
+			rival.Config.Network, row.Config.Joined.Offer.NeedsOverlapCheck = "overlapping", true
 			require.NoError(n.t, n.objects.Create(n.t.Context(), n.object(rival, spare)))
 		},
 		"the device has an owner": func(_ *spareNode, row *tables.DRAAllocation, _ netip.Addr) {

@@ -74,7 +74,7 @@ func WithStaticIPs(n *types.Network, asked []types.Address) (*types.Network, err
 		default:
 			// When the operator looks for addresses that pods still have from another network, it checks only the
 			// ranges.
-			chosen.OutsideRanges, offer.Unjudged = true, true
+			chosen.OutsideRanges, offer.NeedsOverlapCheck = true, true
 		}
 		var only netipx.IPSetBuilder
 		only.Add(a.Addr)

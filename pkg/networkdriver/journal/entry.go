@@ -50,11 +50,11 @@ type Entry struct {
 	Config         types.DeviceConfig `json:"config"`
 	// PodClaim is [tables.DRAAllocation.PodClaim].
 	PodClaim string `json:"podClaim,omitempty"`
-	// Settled means that the entry is committed: it is true from the end of the device's setup until its release
+	// Committed is true from the end of the device's setup until its release
 	// begins. Kubelet does not rely on an uncommitted device, so a restarted agent releases it.
-	Settled bool `json:"settled"`
-	// Spent is the device's interface index before a driver rebind began. See [tables.DRAAllocation.Spent].
-	Spent int `json:"spent,omitempty"`
+	Committed bool `json:"settled"`
+	// IndexBeforeRebind is the device's interface index before a driver rebind began. See [tables.DRAAllocation.IndexBeforeRebind].
+	IndexBeforeRebind int `json:"spent,omitempty"`
 
 	// Quarantine is the reason why the device can be neither used nor released, or empty. It is never written to the
 	// file.
@@ -102,32 +102,32 @@ func (e *Entry) Claim() tables.ClaimRef {
 // Row returns the allocation table row for the entry. device is the decoded [Entry.Device].
 func (e *Entry) Row(device types.Device) *tables.DRAAllocation {
 	return &tables.DRAAllocation{
-		DeviceName:     e.Name,
-		ShareID:        e.ShareID,
-		Manager:        e.Manager,
-		PreparedDevice: device,
-		Pool:           e.Pool,
-		PodUID:         e.PodUID,
-		ClaimUID:       e.ClaimUID,
-		Config:         e.Config,
-		ClaimNamespace: e.ClaimNamespace,
-		ClaimName:      e.ClaimName,
-		PodName:        e.PodName,
-		Request:        e.Request,
-		PodClaim:       e.PodClaim,
-		Spent:          e.Spent,
+		DeviceName:        e.Name,
+		ShareID:           e.ShareID,
+		Manager:           e.Manager,
+		PreparedDevice:    device,
+		Pool:              e.Pool,
+		PodUID:            e.PodUID,
+		ClaimUID:          e.ClaimUID,
+		Config:            e.Config,
+		ClaimNamespace:    e.ClaimNamespace,
+		ClaimName:         e.ClaimName,
+		PodName:           e.PodName,
+		Request:           e.Request,
+		PodClaim:          e.PodClaim,
+		IndexBeforeRebind: e.IndexBeforeRebind,
 	}
 }
 
 // TableHeader implements [statedb.TableWritable].
 func (e *Entry) TableHeader() []string {
-	return []string{"Name", "Manager", "Pool", "Claim", "Pod", "Settled", "Quarantine"}
+	return []string{"Name", "Manager", "Pool", "Claim", "Pod", "Committed", "Quarantine"}
 }
 
 // TableRow implements [statedb.TableWritable].
 func (e *Entry) TableRow() []string {
 	return []string{
-		e.Name, e.Manager.String(), e.Pool, e.Claim().String(), e.ClaimNamespace + "/" + e.PodName, fmt.Sprint(e.Settled), e.Quarantine,
+		e.Name, e.Manager.String(), e.Pool, e.Claim().String(), e.ClaimNamespace + "/" + e.PodName, fmt.Sprint(e.Committed), e.Quarantine,
 	}
 }
 

@@ -189,7 +189,7 @@ func (j *Journal) path(device string) string { return filepath.Join(j.Dir, devic
 // Entries returns all entries, quarantined ones included.
 func (j *Journal) Entries() []*Entry { return statedb.Collect(j.Table.All(j.DB.ReadTxn())) }
 
-// Save writes the entry for the row's device and returns once the file is durable. For committed, see [Entry.Settled].
+// Save writes the entry for the row's device and returns once the file is durable. For committed, see [Entry.Committed].
 func (j *Journal) Save(row *tables.DRAAllocation, committed bool) error {
 	encoded, err := device.From(row.PreparedDevice).Encode(device.Journal)
 	if err != nil {
@@ -200,7 +200,7 @@ func (j *Journal) Save(row *tables.DRAAllocation, committed bool) error {
 		Name: row.DeviceName, ShareID: row.ShareID, Manager: row.Manager, Device: encoded,
 		ClaimNamespace: row.ClaimNamespace, ClaimName: row.ClaimName, ClaimUID: row.ClaimUID,
 		PodName: row.PodName, PodUID: row.PodUID, Request: row.Request, Config: row.Config, PodClaim: row.PodClaim,
-		Spent: row.Spent, Settled: committed,
+		IndexBeforeRebind: row.IndexBeforeRebind, Committed: committed,
 	}
 	data, err := json.Marshal(e)
 	if err == nil && len(data) > maxSize {

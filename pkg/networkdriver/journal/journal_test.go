@@ -63,7 +63,7 @@ func TestJournal(t *testing.T) {
 	require.Equal(t, j.ID(), again.ID())
 	require.Equal(t, j.Entries(), again.Entries(), "the table mirrors the directory")
 	a := again.Entries()[0]
-	require.True(t, a.Settled)
+	require.True(t, a.Committed)
 	require.Equal(t, row("a"), a.Row(fakeDevice{}))
 	require.Equal(t, []string{"a", "sr-iov", "pool", "default/claim", "default/pod", "true", ""}, a.TableRow())
 	require.Len(t, a.TableHeader(), len(a.TableRow()))
@@ -162,7 +162,7 @@ func TestPendingRenames(t *testing.T) {
 	log := &testenv.LogBuffer{}
 	j := open(t, dir, "boot", slog.New(slog.NewTextHandler(log, nil)))
 	a := podnet.PendingRename{Device: "a", Link: nic.PCI("0000:03:00.1"), Name: "ens1f0v0", AltNames: []string{"enp3s0f0v0"}}
-	b := podnet.PendingRename{Device: "b", Link: nic.PCI("0000:03:00.2"), Name: "ens1f0v1", Settled: true}
+	b := podnet.PendingRename{Device: "b", Link: nic.PCI("0000:03:00.2"), Name: "ens1f0v1", Done: true}
 	require.NoError(t, j.SavePendingRename(a))
 	require.NoError(t, j.SavePendingRename(b))
 	renames, err := j.PendingRenames()

@@ -47,7 +47,7 @@ func (d *Device) awaitAddress(ctx context.Context) error {
 // blameManager continues the reason for skipping a NIC that only a manager's further default route keeps on the host.
 func (m *Manager) blameManager(c card, link *netlink.LinkAttrs, view *hostnet.View) string {
 	manager := m.managers.Of(link.Index)
-	if manager == "" || m.refuse(c, link, view.Configured) != "" || !hostnet.HasDefaultWithout(view, link.Index) {
+	if manager == "" || m.refuse(c, link, view.Configured) != "" || !view.HasDefaultWithout(link.Index) {
 		return ""
 	}
 	return problem.Sprintf(", which %s has added", manager).

@@ -74,7 +74,7 @@ func (m *Manager) checkFunction(c card) error {
 
 // checkInterface is [Manager.checkFunction] for a card with an interface on the host.
 func (m *Manager) checkInterface(c card, link *netlink.LinkAttrs, view *hostnet.View) error {
-	if address := hostnet.AddressOf(view, link.Index); address.IsValid() {
+	if address := view.AddressOf(link.Index); address.IsValid() {
 		return problem.Errorf("the node has the address %s on it", address).
 			Fix("if the node does not need %s, remove its addresses, and turn off DHCP and accept_ra for it", link.Name)
 	}

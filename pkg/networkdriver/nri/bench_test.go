@@ -154,14 +154,14 @@ func lend(b *testing.B, configs ...types.DeviceConfig) *lending {
 	})
 	deps := executor.Dependencies{
 		Links: kernel, Devices: kernel, Journal: emptyJournal{}, Events: silent{}, Clock: executor.SystemClock{},
-		Gate: cdi.NewFiles(cdi.Params{Logger: log, Folder: b.TempDir(), Driver: "networkdriver.cilium.io"}, nil),
+		Gate: cdi.NewFiles(cdi.Params{Logger: log, Dir: b.TempDir(), Driver: "networkdriver.cilium.io"}, nil),
 	}
 	l.plugin = b.TempDir()
 	devices, err := tables.NewDeviceTable(db)
 	require.NoError(b, err)
 	deps.Metadata = metadata.New(metadata.Params{
-		Logger: log, Driver: "networkdriver.cilium.io", Node: "node", PluginDir: l.plugin, CDIFolder: l.plugin, Client: fake.NewClientset(),
-		DB: db, Devices: devices, Allocations: table, Owed: func() []tables.ClaimRef { return nil },
+		Logger: log, Driver: "networkdriver.cilium.io", Node: "node", PluginDir: l.plugin, CDIDir: l.plugin, Client: fake.NewClientset(),
+		DB: db, Devices: devices, Allocations: table, ClaimsToReprepare: func() []tables.ClaimRef { return nil },
 	}, nil, nil)
 	metrics, err := executor.NewMetrics(prometheus.NewRegistry())
 	require.NoError(b, err)

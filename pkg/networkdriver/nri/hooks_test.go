@@ -249,7 +249,7 @@ func BenchmarkHookWithoutClaim(b *testing.B) {
 	metrics, err := executor.NewMetrics(prometheus.NewRegistry())
 	require.NoError(b, err)
 	log := slog.New(slog.DiscardHandler)
-	gate := cdi.NewFiles(cdi.Params{Logger: log, Folder: b.TempDir(), Driver: "driver"}, nil)
+	gate := cdi.NewFiles(cdi.Params{Logger: log, Dir: b.TempDir(), Driver: "driver"}, nil)
 	exec := executor.New(log, db, table, executor.Dependencies{Gate: gate, Metadata: noMetadata{}}, metrics)
 	var rows []*tables.DRAAllocation
 	for i := range 256 {

@@ -200,13 +200,13 @@ func TestPendingRenameSurvivesRestart(t *testing.T) {
 			require.NoError(t, f.host.LinkDel(f.host.link("v0")))
 			if freed == "before" {
 				require.NoError(t, f.Repair(f.ctx))
-				require.True(t, store[dev.IfName()].Settled, "the link is in a pod")
+				require.True(t, store[dev.IfName()].Done, "the link is in a pod")
 			}
 			f.renames = map[nic.Identity]renameState{}
 			f.LoadPendingRenames([]PendingRename{store[dev.IfName()]})
 			require.NoError(t, f.Detach(f.ctx, f.pod.path, second))
 			f.host.requireRestored(dev)
-			require.True(t, store[dev.IfName()].Settled)
+			require.True(t, store[dev.IfName()].Done)
 		})
 	}
 }

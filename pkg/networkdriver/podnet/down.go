@@ -18,14 +18,14 @@ import (
 // the driver to close it. [Mover.Detach] restores the link's state. A failure only makes the attach slower, so SetDown
 // logs it and returns no error.
 func (m *Mover) SetDown(dev types.Device) {
-	if err := SetDownIn(m, "", dev); err != nil && !errors.Is(err, ErrLinkGone) {
+	if err := m.SetDownIn("", dev); err != nil && !errors.Is(err, ErrLinkGone) {
 		m.log.Warn("Cannot take an interface down before its move into a pod", "device", dev.IfName(), "error", err)
 	}
 }
 
 // SetDownIn takes the device's link down, on the host or in the namespace at the path, which may be empty. It fails if the
 // link is in neither.
-func SetDownIn(m *Mover, netnsPath string, dev types.Device) error {
+func (m *Mover) SetDownIn(netnsPath string, dev types.Device) error {
 	host, err := m.openHost()
 	if err != nil {
 		return err

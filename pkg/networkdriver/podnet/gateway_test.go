@@ -138,7 +138,7 @@ func TestPlanIsLinearInWhatThePodCreates(t *testing.T) {
 					rulePriority, host, firstTable+index, sourceStage))
 		}
 		f.pod.ip(script...)
-		return testing.AllocsPerRun(1, func() { require.Error(t, RouteDrift(f.Mover, f.dev, f.attached)) })
+		return testing.AllocsPerRun(1, func() { require.Error(t, f.Mover.RouteDrift(f.dev, f.attached)) })
 	}
 	few, many := workWith(2*maxLinks), workWith(8*maxLinks)
 	require.Less(t, many, 5*few)

@@ -162,7 +162,7 @@ func (f *lanFixture) examine() Finding {
 func (f *lanFixture) repair() {
 	f.tb.Helper()
 	require.Error(f.tb, f.examine().Drift)
-	drift, found := errors.AsType[device.RepairableDrift](RouteDrift(f.Mover, f.dev, f.attached))
+	drift, found := errors.AsType[device.RepairableDrift](f.Mover.RouteDrift(f.dev, f.attached))
 	require.True(f.tb, found)
 	require.NoError(f.tb, drift.Repair(f.ctx))
 	require.NoError(f.tb, f.examine().Drift)
@@ -398,7 +398,7 @@ func TestBrokenEth0IsNoLastingDrift(t *testing.T) {
 		f := setupLAN(t)
 		f.pod.ip(command)
 		f.attach("macvlan", withAddresses(false))
-		require.NoError(t, RouteDrift(f.Mover, f.dev, f.attached), command)
+		require.NoError(t, f.Mover.RouteDrift(f.dev, f.attached), command)
 	}
 }
 

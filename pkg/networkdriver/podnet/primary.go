@@ -89,7 +89,7 @@ var ErrRoutesOutdated = errors.New(
 
 // RouteDrift returns a [device.RepairableDrift] if the device's pod needs other routes through eth0, for example
 // because an address has changed. It changes nothing, and returns nil for a pod that it cannot read.
-func RouteDrift(m *Mover, dev types.Device, a *types.Attachment) error {
+func (m *Mover) RouteDrift(dev types.Device, a *types.Attachment) error {
 	if a == nil || a.Moved || dev.Link().IsZero() {
 		return nil
 	}

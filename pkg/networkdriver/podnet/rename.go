@@ -23,11 +23,11 @@ type restoreTarget struct {
 }
 
 // renameState tracks a link that could not get all of its original names back. The state is kept after the rename is
-// settled, because the device may have been prepared for another claim in the meantime, and that claim recorded the
+// done, because the device may have been prepared for another claim in the meantime, and that claim recorded the
 // temporary name as the one to restore.
 type renameState struct {
 	restoreTarget
-	settled bool
+	done bool
 }
 
 // PendingRename holds the original names of a link that returned to the host while other links were using them.
@@ -38,9 +38,9 @@ type PendingRename struct {
 	// Name and AltNames are the names to restore.
 	Name     string   `json:"name"`
 	AltNames []string `json:"altNames,omitempty"`
-	// Settled is true when the link has its names again, or is in a pod again. In the second case, the device's
+	// Done is true when the link has its names again, or is in a pod again. In the second case, the device's
 	// recorded host state may contain the temporary name.
-	Settled bool `json:"settled"`
+	Done bool `json:"settled"`
 }
 
 // RenameStore persists pending renames across restarts of the agent.
@@ -54,7 +54,7 @@ func (m *Mover) LoadPendingRenames(renames []PendingRename) {
 	defer m.mu.Unlock()
 	for _, d := range renames {
 		to := restoreTarget{device: d.Device, id: d.Link, want: nic.State{Name: d.Name, AltNames: d.AltNames}}
-		m.renames[d.Link] = renameState{restoreTarget: to, settled: d.Settled}
+		m.renames[d.Link] = renameState{restoreTarget: to, done: d.Done}
 	}
 }
 
@@ -62,13 +62,13 @@ func (m *Mover) LoadPendingRenames(renames []PendingRename) {
 func (m *Mover) saveRename(d renameState) {
 	before, known := m.renames[d.id]
 	m.renames[d.id] = d
-	same := known && before.settled == d.settled && before.want.Name == d.want.Name &&
+	same := known && before.done == d.done && before.want.Name == d.want.Name &&
 		slices.Equal(before.want.AltNames, d.want.AltNames)
 	if same || m.cfg.Renames == nil {
 		return
 	}
 	err := m.cfg.Renames.SavePendingRename(PendingRename{Device: d.device, Link: d.id, Name: d.want.Name,
-		AltNames: d.want.AltNames, Settled: d.settled})
+		AltNames: d.want.AltNames, Done: d.done})
 	if err != nil {
 		m.log.Warn("Cannot save a pending rename; if the agent restarts, the interface keeps its temporary name",
 			"device", d.device, "interface", d.want.Name, "error", err)
@@ -79,7 +79,7 @@ func (m *Mover) saveRename(d renameState) {
 func (m *Mover) targetFor(device string, id nic.Identity, want nic.State) restoreTarget {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if rename, ok := m.renames[id]; ok && (!rename.settled || nic.IsTempName(want.Name)) {
+	if rename, ok := m.renames[id]; ok && (!rename.done || nic.IsTempName(want.Name)) {
 		want.Name, want.AltNames = rename.want.Name, rename.want.AltNames
 	}
 	return restoreTarget{device: device, id: id, want: want}
@@ -91,7 +91,7 @@ func (m *Mover) trackTakenNames(to restoreTarget, taken []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	rename, known := m.renames[to.id]
-	known = known && !rename.settled
+	known = known && !rename.done
 	switch {
 	case len(taken) > 0:
 		m.saveRename(renameState{restoreTarget: to})
@@ -100,20 +100,20 @@ func (m *Mover) trackTakenNames(to restoreTarget, taken []string) {
 				"device", to.device, "taken", taken)
 		}
 	case known:
-		rename.settled = true
+		rename.done = true
 		m.saveRename(rename)
 		m.log.Info("Restored the interface's original names on the host",
 			"device", to.device, "interface", to.want.Name)
 	}
 }
 
-// pendingTargets returns the targets of the renames that are not settled, sorted by device name.
+// pendingTargets returns the targets of the renames that are not done, sorted by device name.
 func (m *Mover) pendingTargets() []restoreTarget {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var targets []restoreTarget
 	for _, d := range m.renames {
-		if !d.settled {
+		if !d.done {
 			targets = append(targets, d.restoreTarget)
 		}
 	}
@@ -156,7 +156,7 @@ func (m *Mover) repair(host *nic.Place, to restoreTarget) error {
 		// The link no longer exists, or it is in a pod, in which case Detach restores its names.
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.saveRename(renameState{restoreTarget: to, settled: true})
+		m.saveRename(renameState{restoreTarget: to, done: true})
 		return nil
 	}
 	names := nic.Read(link)

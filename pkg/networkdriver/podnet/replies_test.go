@@ -67,7 +67,7 @@ func TestReplyRoutesFollowTheDevices(t *testing.T) {
 	f.attachNIC(second)
 	leaving, attached := f.dev, f.attached
 	f.attachNIC(withAddresses(false))
-	require.NoError(t, RouteDrift(f.Mover, leaving, attached))
+	require.NoError(t, f.Mover.RouteDrift(leaving, attached))
 	require.Equal(t, "eth0", f.pod.interfaceFor("198.18.0.1", lan4.podEth0))
 
 	f.detach(leaving, second)

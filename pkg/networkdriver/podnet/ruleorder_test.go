@@ -94,5 +94,5 @@ func TestRulesOfRelease060KeepTheirPaths(t *testing.T) {
 	require.NoError(t, f.RemoveAddress(f.attached, lease.Address))
 	require.NoError(t, f.ApplyLease(f.attached, second.WithLease(lease)))
 	requirePaths()
-	require.NoError(t, RouteDrift(f.Mover, f.dev, f.attached))
+	require.NoError(t, f.Mover.RouteDrift(f.dev, f.attached))
 }

@@ -15,7 +15,7 @@ import (
 // Tune applies the network's tuning to a device on the host, and returns the values that the card has not kept.
 // [Mover.Attach] does so too, for a link that was recreated or restored since, but a card can take seconds to change
 // its queues, and the runtime waits for the attach.
-func Tune(m *Mover, dev types.Device, config types.DeviceConfig) ([]tuning.Deviation, error) {
+func (m *Mover) Tune(dev types.Device, config types.DeviceConfig) ([]tuning.Deviation, error) {
 	host, err := m.openHost()
 	if err != nil {
 		return nil, err

@@ -9,7 +9,6 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/nic"
-	"github.com/cilium/networkdriver/pkg/nic/driverbind"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -53,7 +52,7 @@ func (m *Manager) rebind(ctx context.Context, d *Device, opts device.RebindOptio
 	m.drivers.originals.Keep(d.Addr, d)
 	var bound bool
 	err := m.binder().Changes.Do(ctx, d.Addr, func() (err error) {
-		bound, err = driverbind.RebindWith(m.sysfs.bus(), d.Addr, d.Driver, opts.Resume, func() {
+		bound, err = m.sysfs.bus().RebindWith(d.Addr, d.Driver, opts.Resume, func() {
 			// The rebind goes on after its caller has stopped waiting for a slow unbind.
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 			defer cancel()

@@ -100,7 +100,7 @@ func (m *Manager) isPrepared(vf *virtFn) bool { return m.prepared != nil && m.pr
 // isLearnedWhileHeld reports whether a claim's VF has learned a default route while it waits on the host for its next
 // sandbox or its release. That does not make the VF the node's own.
 func (m *Manager) isLearnedWhileHeld(vf *virtFn, view *hostnet.View) bool {
-	return vf.netdev != nil && hostnet.IsOnlyLearned(view, vf.netdev.index) && m.isPrepared(vf)
+	return vf.netdev != nil && view.IsOnlyLearned(vf.netdev.index) && m.isPrepared(vf)
 }
 
 // missingGUID returns why an InfiniBand VF cannot join its subnet, or "".

@@ -71,7 +71,7 @@ func (h *hider) review(s *types.Snapshot, seen []seenVF, listed []string, view *
 			indexes = append(indexes, vf.netdev.index)
 		}
 	}
-	hasOtherRoute := hostnet.HasDefaultWithout(view, indexes...)
+	hasOtherRoute := view.HasDefaultWithout(indexes...)
 	var problems []v2alpha1.Problem
 	h.pending = nil
 	for _, vf := range seen {
@@ -114,7 +114,7 @@ func (h *hider) isSpare(vf seenVF, view *hostnet.View, hasOtherRoute bool) bool 
 	nodeIPs, _ := h.nodeIPs()
 	own, err := h.kernel.Addressing(vf.netdev.index)
 	return len(nodeIPs) > 0 && err == nil && !slices.ContainsFunc(own.Addresses, isConfigured) &&
-		(view.Reason(vf.netdev.index) == "" || hostnet.IsOnlyLearned(view, vf.netdev.index) && hasOtherRoute)
+		(view.Reason(vf.netdev.index) == "" || view.IsOnlyLearned(vf.netdev.index) && hasOtherRoute)
 }
 
 // examine returns the problem of a free VF that a manager has, and unpublishes the VF if necessary.
@@ -124,7 +124,7 @@ func (h *hider) examine(s *types.Snapshot, vf seenVF, view *hostnet.View, pool p
 	if vf.netdev == nil || h.isPrepared(vf.virtFn) {
 		return p, false
 	}
-	manager, isTaken := h.managerOf(vf.netdev), hostnet.IsOnlyLearned(view, vf.netdev.index)
+	manager, isTaken := h.managerOf(vf.netdev), view.IsOnlyLearned(vf.netdev.index)
 	p = v2alpha1.Problem{
 		Impact: v2alpha1.ImpactNotice, Manager: h.Type().String(), Interface: vf.pf.ifName, Pools: []string{pool.PoolName},
 	}

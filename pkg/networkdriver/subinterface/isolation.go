@@ -133,7 +133,7 @@ func (k kernel) mayNeedLease(h *rtlink.Conn, l netlink.Link) bool {
 	view, err := hostnet.Scan(hostnet.Kernel{Conn: h}, nodeIPs)
 	addrs, _ := h.Addrs(index)
 	return len(nodeIPs) == 0 || err != nil || slices.ContainsFunc(addrs, k.isNodeAddress) ||
-		hostnet.HasVitalDefault(view, index)
+		view.HasVitalDefault(index)
 }
 
 func (k kernel) isNodeAddress(a netlink.Addr) bool {

@@ -61,7 +61,7 @@ func (p *pod) linkReaders(manager device.Manager) map[string]func(context.Contex
 			})
 		},
 		"drift":  func(ctx context.Context) error { return manager.Check(ctx, all)[0] },
-		"routes": func(context.Context) error { return podnet.RouteDrift(mover, p.Device, a) },
+		"routes": func(context.Context) error { return mover.RouteDrift(p.Device, a) },
 		"survey": func(context.Context) error {
 			return new(podnet.Survey).Examine(mover, []podnet.Subject{{Prepared: all[0], IsConfigured: true}})[0].Drift
 		},

@@ -78,9 +78,9 @@ type DRAAllocation struct {
 	// Releasing is true once the release of the device has begun, and stays true if the release fails. The agent
 	// no longer moves such a device into a pod. The field is not persisted.
 	Releasing bool `json:",omitempty"`
-	// Spent is the device's interface index before the driver rebind of its release, or 0 if no rebind is needed. A
+	// IndexBeforeRebind is the device's interface index before the driver rebind of its release, or 0 if no rebind is needed. A
 	// different index shows that the rebind has recreated the interface.
-	Spent int `json:",omitempty"`
+	IndexBeforeRebind int `json:"Spent,omitempty"`
 }
 
 // States lists the results of [DRAAllocation.State].

@@ -121,10 +121,10 @@ type Offer struct {
 	PerNode bool
 	// Reserve keeps the addresses for the next pod with the same name.
 	Reserve bool
-	// Unjudged means that the agent must check each address for overlap itself. It is true if the operator has not
+	// NeedsOverlapCheck means that the agent must check each address for overlap itself. It is true if the operator has not
 	// checked this version of the network yet, if another network on the same L2 segment has some of the same
 	// addresses, or if the claim requests a spare address.
-	Unjudged bool
+	NeedsOverlapCheck bool
 }
 
 // Subnet is a subnet and the addresses in it that are allocated dynamically.

@@ -145,13 +145,12 @@ func (b Bus) CheckLoaded(driver string) error {
 // does not unbind a second time. bound is false if the device no longer exists, or if somebody chose another driver for
 // the device while the device was unbound.
 func (b Bus) Rebind(addr, driver string, begun bool) (bound bool, err error) {
-	return RebindWith(b, addr, driver, begun, func() {})
+	return b.RebindWith(addr, driver, begun, func() {})
 }
 
 // RebindWith is [Bus.Rebind], and calls whileUnbound after it has unbound the driver itself. An earlier unbind may still
-// be running, because sysfs stops showing a driver before that driver has let go of the device. RebindWith is a function
-// because a method of Bus would join the released API.
-func RebindWith(b Bus, addr, driver string, begun bool, whileUnbound func()) (bound bool, err error) {
+// be running, because sysfs stops showing a driver before that driver has let go of the device.
+func (b Bus) RebindWith(addr, driver string, begun bool, whileUnbound func()) (bound bool, err error) {
 	if _, err := os.Stat(b.path(addr, "")); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}

@@ -229,7 +229,7 @@ func (b Binder) useByNode(addr, driver string, readHost func() (*hostnet.View, e
 	for _, file := range files {
 		text, readErr := sysfs.Attribute(file)
 		index, err := strconv.Atoi(text)
-		switch address := hostnet.AddressOf(view, index); {
+		switch address := view.AddressOf(index); {
 		case err != nil:
 			return "", cmp.Or(readErr, err)
 		case view.Reason(index) != "":

@@ -23,7 +23,7 @@ const ReasonAnnotationNotApplied = "AnnotationNotApplied"
 type Annotations struct{ guard *Guard }
 
 // WatchAnnotations makes the guard report the edits that come too late. Call it before [Guard.Follow].
-func WatchAnnotations(g *Guard) Annotations {
+func (g *Guard) WatchAnnotations() Annotations {
 	a := Annotations{g}
 	g.pods.review = a.reportEdits
 	return a

@@ -20,8 +20,8 @@ func TestAnnotationsAheadOfWatchAndEdited(t *testing.T) {
 	g, pod, warned := newGuard(t, inventorytest.VF(0)), podWith("holder", "shared"), events{}
 	pod.Annotations = map[string]string{podaddress.MACKey("lan"): mac}
 	api := fake.NewClientset(pod)
-	g.Prompt, g.Events = api.CoreV1(), warned
-	annotations := WatchAnnotations(g)
+	g.PriorityClient, g.Events = api.CoreV1(), warned
+	annotations := g.WatchAnnotations()
 	require.NoError(t, g.pods.Replace(nil, ""))
 	row, _, _ := g.Allocations.Get(g.DB.ReadTxn(), tables.AllocationsByPod(pod.UID))
 	for range 2 {

@@ -72,7 +72,7 @@ func TestPermit(t *testing.T) {
 				pod.Spec.InitContainers = []corev1.Container{{Name: "init", SecurityContext: context}}
 				pod.Spec.EphemeralContainers = ephemeral(contexts[netAdmin])
 				client := fake.NewClientset(pod)
-				g := &Guard{Prompt: client.CoreV1(), Pool: func(string) poolConfig { return c.pool }}
+				g := &Guard{PriorityClient: client.CoreV1(), Pool: func(string) poolConfig { return c.pool }}
 				if heard {
 					g.Assume([]*corev1.Pod{pod})
 				}
@@ -91,7 +91,7 @@ func TestPermit(t *testing.T) {
 		}
 	}
 
-	g := &Guard{Prompt: fake.NewClientset().CoreV1(), Pool: func(string) poolConfig { return poolConfig{} }}
+	g := &Guard{PriorityClient: fake.NewClientset().CoreV1(), Pool: func(string) poolConfig { return poolConfig{} }}
 	require.ErrorContains(t, g.Permit(t.Context(), &tables.DRAAllocation{PreparedDevice: share{vf}}), "is gone")
 }
 

@@ -34,13 +34,13 @@ import (
 type Guard struct {
 	// Driver and Node are the names of the driver and the node.
 	Driver, Node string
-	// Client watches the pods. Prompt is the priority client, which gets a single pod while kubelet waits.
-	Client, Prompt corev1client.PodsGetter
-	DB             *statedb.DB
-	Allocations    statedb.Table[*tables.DRAAllocation]
-	// Owed returns the claims that kubelet considers prepared although they may have no prepared devices.
-	Owed   func() []tables.ClaimRef
-	Events executor.Events
+	// Client watches the pods. PriorityClient is the priority client, which gets a single pod while kubelet waits.
+	Client, PriorityClient corev1client.PodsGetter
+	DB                     *statedb.DB
+	Allocations            statedb.Table[*tables.DRAAllocation]
+	// ClaimsToReprepare returns the claims that kubelet considers prepared although they may have no prepared devices.
+	ClaimsToReprepare func() []tables.ClaimRef
+	Events            executor.Events
 	// Pool returns a pool's configuration, or the zero value if the pool is not configured.
 	Pool func(name string) v2alpha1.CiliumNetworkDriverDevicePoolConfig
 	// HostNetNS is the host network namespace. It may be nil.
@@ -59,7 +59,7 @@ func (g *Guard) Admit(s executor.Sandbox, container string, environment []string
 	}
 	for _, u := range pod.uses {
 		rows := g.rowsOf(s, u.claim)
-		if len(rows) == 0 && slices.ContainsFunc(g.Owed(), func(c tables.ClaimRef) bool { return c.Namespace == s.PodNamespace && c.Name == u.claim }) {
+		if len(rows) == 0 && slices.ContainsFunc(g.ClaimsToReprepare(), func(c tables.ClaimRef) bool { return c.Namespace == s.PodNamespace && c.Name == u.claim }) {
 			return devices, fmt.Errorf("a device of claim %s/%s is not in the sandbox yet", s.PodNamespace, u.claim)
 		}
 		for _, row := range rows {
@@ -113,7 +113,7 @@ func (g *Guard) admitUnknown(s executor.Sandbox) error {
 	if s.NetNS == "" || s.Ran {
 		return nil
 	}
-	near := slices.ContainsFunc(g.Owed(), func(c tables.ClaimRef) bool { return c.Namespace == s.PodNamespace })
+	near := slices.ContainsFunc(g.ClaimsToReprepare(), func(c tables.ClaimRef) bool { return c.Namespace == s.PodNamespace })
 	listed := g.pods.listed()
 	for row := range g.Allocations.All(g.DB.ReadTxn()) {
 		if row.PodUID == s.PodUID && !listed {

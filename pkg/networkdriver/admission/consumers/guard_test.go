@@ -43,7 +43,7 @@ func newGuard(t *testing.T, device types.Device) *Guard {
 	})
 	require.NoError(t, err)
 	return &Guard{Driver: "example.com", DB: db, Allocations: table, Events: events{}, Pool: func(string) poolConfig { return poolConfig{} },
-		Owed: func() []tables.ClaimRef { return []tables.ClaimRef{{Namespace: "ns", Name: "pending"}} }}
+		ClaimsToReprepare: func() []tables.ClaimRef { return []tables.ClaimRef{{Namespace: "ns", Name: "pending"}} }}
 }
 
 func podWith(name, claim string, requests ...string) *corev1.Pod {

@@ -13,7 +13,7 @@ import (
 
 // Hostnames returns a function that looks up the host name of a pod with claims. The name is empty while the guard does
 // not know the pod.
-func Hostnames(g *Guard) func(pod kubetypes.UID) string {
+func (g *Guard) Hostnames() func(pod kubetypes.UID) string {
 	return func(pod kubetypes.UID) string {
 		kept, _ := g.pods.of(pod)
 		return kept.hostname

@@ -20,7 +20,7 @@ func TestHostnames(t *testing.T) {
 		spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "lan", ResourceClaimName: new("lan")}}
 		g := &Guard{}
 		g.Assume([]*corev1.Pod{{ObjectMeta: metav1.ObjectMeta{Name: "media-7d9f", UID: "pod"}, Spec: spec}})
-		require.Equal(t, want, Hostnames(g)("pod"))
-		require.Empty(t, Hostnames(g)("unknown"))
+		require.Equal(t, want, g.Hostnames()("pod"))
+		require.Empty(t, g.Hostnames()("unknown"))
 	}
 }

@@ -90,7 +90,7 @@ func (g *Guard) Administered(ctx context.Context, row *tables.DRAAllocation) str
 }
 
 // MayStack returns a test like [Guard.Administered] that does not ask the API server. It is true for an unknown pod.
-func MayStack(g *Guard) func(*tables.DRAAllocation) bool {
+func (g *Guard) MayStack() func(*tables.DRAAllocation) bool {
 	return func(row *tables.DRAAllocation) bool {
 		if container, ended := g.pods.administratorOf(row.PodUID); ended {
 			return container != ""
@@ -103,7 +103,7 @@ func MayStack(g *Guard) func(*tables.DRAAllocation) bool {
 // ask gets the device's pod from the API server.
 func (g *Guard) ask(ctx context.Context, row *tables.DRAAllocation) (*corev1.Pod, error) {
 	named := fields.Set{"spec.nodeName": g.Node, "metadata.name": row.PodName}
-	list, err := g.Prompt.Pods(row.ClaimNamespace).List(ctx, metav1.ListOptions{FieldSelector: named.String()})
+	list, err := g.PriorityClient.Pods(row.ClaimNamespace).List(ctx, metav1.ListOptions{FieldSelector: named.String()})
 	if err != nil {
 		return nil, fmt.Errorf("get the pod: %w", err)
 	}

@@ -42,7 +42,7 @@ func TestGuestWithVFWaitsForStatus(t *testing.T) {
 
 func TestVirtualMachineAheadOfWatch(t *testing.T) {
 	g, pod := newGuard(t, inventorytest.VF(0)), kubevirttest.Launcher(podWith("holder", "shared"), migrating)
-	g.Prompt = fake.NewClientset(pod).CoreV1()
+	g.PriorityClient = fake.NewClientset(pod).CoreV1()
 	require.NoError(t, g.pods.Replace(nil, ""))
 	read := func() {
 		vm, err := VMs{g}.Read(t.Context(), &tables.DRAAllocation{PodUID: pod.UID})

@@ -27,7 +27,7 @@ const (
 )
 
 func newFiles(_ testing.TB, dir string) *Files {
-	return NewFiles(Params{Logger: slog.New(slog.DiscardHandler), Folder: dir, Driver: driver}, nil)
+	return NewFiles(Params{Logger: slog.New(slog.DiscardHandler), Dir: dir, Driver: driver}, nil)
 }
 
 func gateOf(claim kubetypes.UID, sandbox string, requests ...string) Gate {
@@ -151,7 +151,7 @@ func TestVersion(t *testing.T) {
 // A driver name that starts with a digit still gives a valid CDI kind.
 func TestVendor(t *testing.T) {
 	dir := t.TempDir()
-	f := NewFiles(Params{Logger: slog.New(slog.DiscardHandler), Folder: dir, Driver: "10g.example.com"}, nil)
+	f := NewFiles(Params{Logger: slog.New(slog.DiscardHandler), Dir: dir, Driver: "10g.example.com"}, nil)
 	require.NoError(t, f.OpenGate(gateOf(claim, "s", "net")))
 	_, err := resolve(t, dir, ID("10g.example.com", claim, "net"))
 	require.NoError(t, err)
@@ -163,7 +163,7 @@ func TestUnchanged(t *testing.T) {
 	require.NoError(t, f.OpenGate(gateOf(claim, "s", "net")))
 	before, err := os.Stat(f.path(claim))
 	require.NoError(t, err)
-	require.NoError(t, newFiles(t, f.Folder).OpenGate(gateOf(claim, "s", "net")))
+	require.NoError(t, newFiles(t, f.Dir).OpenGate(gateOf(claim, "s", "net")))
 	after, err := os.Stat(f.path(claim))
 	require.NoError(t, err)
 	require.True(t, os.SameFile(before, after))
@@ -175,12 +175,12 @@ func TestCloseOtherGates(t *testing.T) {
 	f.CloseOtherGates(nil)
 	require.NoError(t, f.OpenGate(gateOf(claim, "s", "net")))
 	require.NoError(t, f.OpenGate(gateOf(other, "s", "net")))
-	foreign := filepath.Join(f.Folder, driver+"_metadata_"+string(other)+".json")
+	foreign := filepath.Join(f.Dir, driver+"_metadata_"+string(other)+".json")
 	require.NoError(t, os.WriteFile(foreign, nil, 0o644))
-	named := filepath.Join(f.Folder, driver+"-claim_metadata_"+string(other)+"_net.json")
+	named := filepath.Join(f.Dir, driver+"-claim_metadata_"+string(other)+"_net.json")
 	require.NoError(t, os.WriteFile(named, nil, 0o644), "of a driver whose name ends in -claim")
 
-	newFiles(t, f.Folder).CloseOtherGates([]kubetypes.UID{claim})
+	newFiles(t, f.Dir).CloseOtherGates([]kubetypes.UID{claim})
 	require.FileExists(t, f.path(claim))
 	require.NoFileExists(t, f.path(other))
 	require.FileExists(t, foreign)

@@ -27,15 +27,15 @@ import (
 // Params are the dependencies of [Files].
 type Params struct {
 	Logger *slog.Logger
-	// Folder is the directory in which the runtime reads CDI spec files. It is created if necessary.
-	Folder string
+	// Dir is the directory in which the runtime reads CDI spec files. It is created if necessary.
+	Dir string
 	// Driver is the driver's name.
 	Driver string
 	// Hook is the path of the gate hook program, which must be the same on the node and in the agent's container. If it
 	// is empty, no hook is used.
 	Hook string
-	// Places is the directory on the node for the files that the gate hook reads.
-	Places string
+	// GateDir is the directory on the node for the files that the gate hook reads.
+	GateDir string
 }
 
 // Files manages the CDI spec files of a driver's claims. There is one file for each claim whose gate is open.
@@ -178,7 +178,7 @@ func (f *Files) write(claim kubetypes.UID, o *openGate) error {
 // killed, or by a previous boot if the directory is persistent.
 func (f *Files) CloseOtherGates(claims []kubetypes.UID) {
 	prefix, suffix, _ := strings.Cut(filepath.Base(f.path("*")), "*")
-	for _, claim := range append(f.claimsIn(f.Folder, prefix, suffix), f.claimsIn(f.Places, "", gatehook.Suffix)...) {
+	for _, claim := range append(f.claimsIn(f.Dir, prefix, suffix), f.claimsIn(f.GateDir, "", gatehook.Suffix)...) {
 		if !slices.Contains(claims, claim) {
 			f.CloseGate(claim)
 		}

@@ -29,7 +29,7 @@ func newHooked(t *testing.T) (*Files, Gate) {
 	hook := filepath.Join(dir, "hook")
 	require.NoError(t, os.WriteFile(hook, nil, 0o755))
 	return NewFiles(Params{
-			Logger: slog.New(slog.DiscardHandler), Folder: filepath.Join(dir, "cdi"), Driver: driver, Hook: hook, Places: filepath.Join(dir, "gates"),
+			Logger: slog.New(slog.DiscardHandler), Dir: filepath.Join(dir, "cdi"), Driver: driver, Hook: hook, GateDir: filepath.Join(dir, "gates"),
 		}, nil), Gate{
 			Claim: claim, Requests: []string{"lan", "wan"}, Sandbox: "s1", NetNS: testenv.NetNS(t),
 			Hardware: []gatehook.Device{{Bus: "pci", Name: "0000:03:00.1"}}, ClaimName: "default/shared", Pod: "default/one",
@@ -39,7 +39,7 @@ func newHooked(t *testing.T) (*Files, Gate) {
 // hooksOf returns the hooks of a container that lists the given requests.
 func hooksOf(t *testing.T, f *Files, requests ...string) []oci.Hook {
 	t.Helper()
-	cache, err := cdi.NewCache(cdi.WithAutoRefresh(false), cdi.WithSpecDirs(f.Folder))
+	cache, err := cdi.NewCache(cdi.WithAutoRefresh(false), cdi.WithSpecDirs(f.Dir))
 	require.NoError(t, err)
 	require.Empty(t, cache.GetErrors())
 	var ids []string
@@ -118,16 +118,16 @@ func TestHookGetsIOMMUGroups(t *testing.T) {
 // A spec that names the hook is written only after the hook's file.
 func TestHookFileIsWrittenFirst(t *testing.T) {
 	f, g := newHooked(t)
-	require.NoError(t, os.WriteFile(f.Places, nil, 0o600), "a file blocks the directory")
-	require.ErrorContains(t, f.OpenGate(g), f.Places)
+	require.NoError(t, os.WriteFile(f.GateDir, nil, 0o600), "a file blocks the directory")
+	require.ErrorContains(t, f.OpenGate(g), f.GateDir)
 	require.NoFileExists(t, f.path(claim))
-	require.NoError(t, os.Remove(f.Places))
+	require.NoError(t, os.Remove(f.GateDir))
 	f.Repair()
 	require.FileExists(t, f.placePath(claim))
 	require.Len(t, hooksOf(t, f, "lan"), 1)
 
 	// Repair restores a deleted hook file.
-	require.NoError(t, os.RemoveAll(f.Places))
+	require.NoError(t, os.RemoveAll(f.GateDir))
 	f.Repair()
 	require.FileExists(t, f.placePath(claim))
 

@@ -14,7 +14,7 @@ import (
 // MergedVariables returns the address variables that several of a container's CDI devices set, each with all addresses.
 // The scheduler can serve one limit with several requests, as it does for an init container that reuses the devices of
 // two other containers. The runtime keeps only the value of the last CDI device.
-func MergedVariables(f *Files, cdiDevices []string) map[string]string {
+func (f *Files) MergedVariables(cdiDevices []string) map[string]string {
 	if len(cdiDevices) < 2 {
 		return nil
 	}

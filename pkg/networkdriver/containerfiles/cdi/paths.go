@@ -18,7 +18,7 @@ import (
 
 // path returns the claim's spec file. Its name follows CDI's convention for transient specs.
 func (f *Files) path(claim kubetypes.UID) string {
-	return filepath.Join(f.Folder, f.vendor+"-"+class+"_"+fileName(claim)+".json")
+	return filepath.Join(f.Dir, f.vendor+"-"+class+"_"+fileName(claim)+".json")
 }
 
 // fileName makes the claim's UID safe to use in a file name.
@@ -26,7 +26,7 @@ func fileName(claim kubetypes.UID) string { return strings.ReplaceAll(string(cla
 
 // placePath returns the file that the gate hook reads for the claim.
 func (f *Files) placePath(claim kubetypes.UID) string {
-	return filepath.Join(f.Places, fileName(claim)+gatehook.Suffix)
+	return filepath.Join(f.GateDir, fileName(claim)+gatehook.Suffix)
 }
 
 // specFile describes the claim's CDI spec file.
@@ -42,7 +42,7 @@ func (f *Files) specFile(claim kubetypes.UID, data []byte) containerfiles.File {
 // hookFile describes the file that the gate hook reads for the claim.
 func (f *Files) hookFile(claim kubetypes.UID, data []byte) containerfiles.File {
 	write := func(path string, data []byte) error {
-		if err := statedir.Make(f.Places); err != nil {
+		if err := statedir.Make(f.GateDir); err != nil {
 			return err
 		}
 		return statedir.Write(path, data)

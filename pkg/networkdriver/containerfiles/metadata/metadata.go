@@ -68,16 +68,16 @@ type Params struct {
 	// PluginDir is the driver's kubelet plugin directory. The path must be the same on the node and in the agent's
 	// container.
 	PluginDir string
-	// CDIFolder is the directory in which the runtime reads CDI spec files.
-	CDIFolder string
+	// CDIDir is the directory in which the runtime reads CDI spec files.
+	CDIDir string
 	// Client is required by kubeletplugin. Files sends no requests with it.
 	Client      kubernetes.Interface
 	DB          *statedb.DB
 	Devices     statedb.Table[*tables.DRADevice]
 	Allocations statedb.Table[*tables.DRAAllocation]
-	// Owed returns the claims that need to be prepared again: they have no devices, but kubelet may consider them
+	// ClaimsToReprepare returns the claims that need to be prepared again: they have no devices, but kubelet may consider them
 	// prepared. Their files must stay, because kubelet still mounts them into containers.
-	Owed func() []tables.ClaimRef
+	ClaimsToReprepare func() []tables.ClaimRef
 	// GateOpened reports whether the claim's gate lets the sandbox's containers start. It may be nil.
 	GateOpened func(claim kubetypes.UID, sandbox string) bool
 	// Attributes returns the attributes that the administrator configured for a pool's devices.
@@ -125,7 +125,7 @@ func (f *Files) Options() []kubeletplugin.Option {
 		return nil
 	}
 	return []kubeletplugin.Option{
-		kubeletplugin.EnableDeviceMetadata(true, versions), kubeletplugin.CDIDirectory(f.CDIFolder),
+		kubeletplugin.EnableDeviceMetadata(true, versions), kubeletplugin.CDIDirectory(f.CDIDir),
 		kubeletplugin.MetadataFileOps(f.Operations()),
 	}
 }
@@ -150,7 +150,7 @@ func (f *Files) Check(claim tables.ClaimRef, ids []string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, path := range slices.Sorted(maps.Keys(f.failed)) {
-		if path == f.CDIFolder || strings.HasPrefix(path, f.dirOf(claim)+"/") || strings.HasPrefix(path, f.specPrefix()+string(claim.UID)) {
+		if path == f.CDIDir || strings.HasPrefix(path, f.dirOf(claim)+"/") || strings.HasPrefix(path, f.specPrefix()+string(claim.UID)) {
 			return fmt.Errorf("write device metadata file: %w", f.failed[path])
 		}
 	}

@@ -64,8 +64,8 @@ func newFixture(t *testing.T) *fixture {
 	f := &fixture{t: t, devices: devices, allocations: allocations}
 	f.Files = New(Params{
 		Logger: slog.New(slog.DiscardHandler), Driver: testDriver, Node: testNode,
-		PluginDir: filepath.Join(dir, "plugin"), CDIFolder: filepath.Join(dir, "cdi"), Client: fake.NewClientset(),
-		DB: db, Devices: devices, Allocations: allocations, Owed: func() []tables.ClaimRef { return f.needsReprepare },
+		PluginDir: filepath.Join(dir, "plugin"), CDIDir: filepath.Join(dir, "cdi"), Client: fake.NewClientset(),
+		DB: db, Devices: devices, Allocations: allocations, ClaimsToReprepare: func() []tables.ClaimRef { return f.needsReprepare },
 		Attributes: func(string) pools.Attributes { return pools.Attributes{"example.com/rack": "r7"} },
 	}, nil, nil)
 	f.publish("vf1")
@@ -161,7 +161,7 @@ func TestFiles(t *testing.T) {
 	require.Equal(t, "wan/first", f.content("web-net", "wan").Requests[0].Name)
 
 	// The CDI device that kubelet got mounts the file at the path where programs look for it.
-	cache, err := cdi.NewCache(cdi.WithAutoRefresh(false), cdi.WithSpecDirs(f.CDIFolder))
+	cache, err := cdi.NewCache(cdi.WithAutoRefresh(false), cdi.WithSpecDirs(f.CDIDir))
 	require.NoError(t, err)
 	require.Empty(t, cache.GetErrors())
 	mount := cache.GetDevice(k.ids("uid-1")[0]).ContainerEdits.Mounts[0]
@@ -204,7 +204,7 @@ func TestFiles(t *testing.T) {
 // left lists all remaining files.
 func (f *fixture) left() []string {
 	var left []string
-	for _, pattern := range []string{filepath.Join(f.PluginDir, metadataDir, "*"), filepath.Join(f.CDIFolder, "*"), filepath.Join(f.CDIFolder, ".*.tmp")} {
+	for _, pattern := range []string{filepath.Join(f.PluginDir, metadataDir, "*"), filepath.Join(f.CDIDir, "*"), filepath.Join(f.CDIDir, ".*.tmp")} {
 		found, err := filepath.Glob(pattern)
 		require.NoError(f.t, err)
 		left = append(left, found...)
@@ -212,7 +212,7 @@ func (f *fixture) left() []string {
 	copied, err := os.ReadDir(filepath.Join(f.PluginDir, backupDir))
 	require.True(f.t, err == nil || errors.Is(err, fs.ErrNotExist))
 	for _, c := range copied {
-		require.Contains(f.t, left, filepath.Join(f.CDIFolder, c.Name()), "a backup outlived its spec file")
+		require.Contains(f.t, left, filepath.Join(f.CDIDir, c.Name()), "a backup outlived its spec file")
 	}
 	return left
 }
@@ -241,7 +241,7 @@ func TestFailedWrite(t *testing.T) {
 	k := newKubelet(t, f)
 	claim := k.claim("c", "uid-1")
 	row := f.row("c", "uid-1", "net", "vf1")
-	for _, in := range []string{filepath.Join(f.PluginDir, metadataDir), f.CDIFolder} {
+	for _, in := range []string{filepath.Join(f.PluginDir, metadataDir), f.CDIDir} {
 		require.NoError(t, os.RemoveAll(in))
 		require.NoError(t, os.MkdirAll(filepath.Dir(in), 0o755))
 		require.NoError(t, os.WriteFile(in, nil, 0o644), "a file blocks the directory")
@@ -270,9 +270,9 @@ func TestRemoveOthers(t *testing.T) {
 		f.free()
 	}
 	kept := f.row("cuid-1", "uid-1", "net", "vf1")
-	other := filepath.Join(f.CDIFolder, "other.example.com_metadata_uid-9_net.json")
-	gate := filepath.Join(f.CDIFolder, testDriver+"-claim_uid-9.json")
-	for _, path := range []string{other, gate, filepath.Join(f.CDIFolder, "."+testDriver+"_metadata_uid-9_net.json.123.tmp")} {
+	other := filepath.Join(f.CDIDir, "other.example.com_metadata_uid-9_net.json")
+	gate := filepath.Join(f.CDIDir, testDriver+"-claim_uid-9.json")
+	for _, path := range []string{other, gate, filepath.Join(f.CDIDir, "."+testDriver+"_metadata_uid-9_net.json.123.tmp")} {
 		require.NoError(t, os.WriteFile(path, nil, 0o644))
 	}
 	require.NoError(t, os.MkdirAll(filepath.Join(f.PluginDir, metadataDir, "default_c9", "net"), 0o755))
@@ -315,7 +315,7 @@ func TestRepair(t *testing.T) {
 	want, err := os.ReadFile(spec)
 	require.NoError(t, err)
 	broken := func(files *Files) {
-		for _, path := range []string{spec, f.CDIFolder} {
+		for _, path := range []string{spec, f.CDIDir} {
 			require.NoError(t, os.RemoveAll(path))
 			files.Repair()
 			require.FileExists(t, spec, "after %s was removed", path)
@@ -330,7 +330,7 @@ func TestRepair(t *testing.T) {
 	// The files change while the agent is down.
 	for _, whileDown := range []func(){
 		func() {},
-		func() { require.NoError(t, os.RemoveAll(f.CDIFolder)) },
+		func() { require.NoError(t, os.RemoveAll(f.CDIDir)) },
 		func() { require.NoError(t, os.WriteFile(spec, nil, 0o644)) },
 		func() {
 			require.NoError(t, os.RemoveAll(filepath.Join(f.PluginDir, backupDir)), "an older agent writes no backups")

@@ -44,10 +44,10 @@ func (f *Files) removeAll(dirs func(string) bool, specs func(kubetypes.UID) bool
 			errs = append(errs, f.removeDir(filepath.Join(f.PluginDir, metadataDir, name)))
 		}
 	}
-	for _, name := range append(list(f.CDIFolder), list(filepath.Join(f.PluginDir, backupDir))...) {
+	for _, name := range append(list(f.CDIDir), list(filepath.Join(f.PluginDir, backupDir))...) {
 		// A name with a leading dot is the temporary file of an interrupted write.
 		if uid, ours := f.claimOf(strings.TrimPrefix(name, ".")); ours && specs(uid) {
-			errs = append(errs, f.removeSpec(filepath.Join(f.CDIFolder, name)))
+			errs = append(errs, f.removeSpec(filepath.Join(f.CDIDir, name)))
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
@@ -65,7 +65,7 @@ func (f *Files) removeDir(path string) error {
 			return nil
 		}
 	}
-	if slices.ContainsFunc(f.Owed(), func(c tables.ClaimRef) bool { return f.dirOf(c) == path }) {
+	if slices.ContainsFunc(f.ClaimsToReprepare(), func(c tables.ClaimRef) bool { return f.dirOf(c) == path }) {
 		return nil
 	}
 	return os.RemoveAll(path)
@@ -77,7 +77,7 @@ func (f *Files) removeSpec(path string) error {
 		for range f.Allocations.List(f.DB.ReadTxn(), tables.AllocationsByClaim(uid)) {
 			return nil
 		}
-		if slices.ContainsFunc(f.Owed(), func(c tables.ClaimRef) bool { return c.UID == uid }) {
+		if slices.ContainsFunc(f.ClaimsToReprepare(), func(c tables.ClaimRef) bool { return c.UID == uid }) {
 			return nil
 		}
 	}
@@ -91,7 +91,7 @@ func (f *Files) removeSpec(path string) error {
 // restore. kubeletplugin then removes those too, so that they are not restored after their claim is gone.
 func (f *Files) glob(pattern string) ([]string, error) {
 	dir := filepath.Dir(pattern)
-	if dir != filepath.Clean(f.CDIFolder) {
+	if dir != filepath.Clean(f.CDIDir) {
 		return filepath.Glob(pattern)
 	}
 	names, _ := f.list(dir) // like filepath.Glob, ignore an unreadable directory

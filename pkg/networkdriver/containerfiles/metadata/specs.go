@@ -33,7 +33,7 @@ func (f *Files) backupOf(spec string) string {
 	return filepath.Join(f.PluginDir, backupDir, filepath.Base(spec))
 }
 
-func (f *Files) specPrefix() string { return filepath.Join(f.CDIFolder, f.Driver+specInfix) }
+func (f *Files) specPrefix() string { return filepath.Join(f.CDIDir, f.Driver+specInfix) }
 
 // claimOf returns the claim that a spec file belongs to. ours is false for any other file.
 func (f *Files) claimOf(name string) (claim kubetypes.UID, ours bool) {
@@ -66,7 +66,7 @@ func (f *Files) RestoreSpecs() {
 	specs, _ := filepath.Glob(f.specPrefix() + "*.json")
 	loaded := map[string]bool{}
 	for _, source := range append(backups, specs...) {
-		path := filepath.Join(f.CDIFolder, filepath.Base(source))
+		path := filepath.Join(f.CDIDir, filepath.Base(source))
 		if loaded[path] {
 			continue
 		}
