@@ -241,7 +241,7 @@ test-soak: ## Repeat tests with more seeds, rounds, load, faults and versions, f
 	@test/steps.sh $(foreach part,$(PART),$(or $(SOAK_$(part)),$(error PART is $(part); use seeds, nodes, faults or versions)))
 
 .PHONY: lint
-lint: bin/lint ## Check formatting and licence headers, and run go vet and staticcheck.
+lint: bin/lint ## Check formatting, licence headers and the import rules, and run go vet and staticcheck.
 	@set -e; files=$$(git ls-files '*.go'); \
 		fmt=$$(gofmt -l $$files); if [ -n "$$fmt" ]; then echo "gofmt would change:"; echo "$$fmt"; exit 1; fi; \
 		missing=$$(grep -L 'SPDX-License-Identifier: Apache-2.0' $$files || true); \

@@ -28,7 +28,7 @@ func main() {
 	cmd := lintcmd.NewCommand("lint")
 	cmd.ParseFlags(os.Args[1:])
 	cmd.AddBareAnalyzers(vet.Suite...)
-	cmd.AddBareAnalyzers(dumps.Analyzer, links.Analyzer)
+	cmd.AddBareAnalyzers(dumps.Analyzer, links.Analyzer, layerAnalyzer())
 	cmd.AddAnalyzers(simple.Analyzers...)
 	cmd.AddAnalyzers(staticcheck.Analyzers...)
 	cmd.AddAnalyzers(stylecheck.Analyzers...)

@@ -10,5 +10,5 @@ import (
 )
 
 func TestAnalyzer(t *testing.T) {
-	analysistest.Run(t, analysistest.TestData(), Analyzer, "driver/pkg/rtlink")
+	analysistest.Run(t, analysistest.TestData(), Analyzer, "driver/pkg/kernel/rtlink")
 }

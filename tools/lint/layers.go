@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package main
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/OpenPeeDeeP/depguard/v2"
+	"golang.org/x/tools/go/analysis"
+)
+
+const module = "github.com/cilium/networkdriver/"
+
+// base may be imported by every layer but the API.
+const base = `pkg/concurrency pkg/crashpoint pkg/health pkg/httpserver pkg/logging pkg/metrics pkg/policyroute
+	pkg/problem pkg/program pkg/statedir pkg/strictjson pkg/version `
+
+const (
+	agent    = "pkg/networkdriver"
+	forAgent = base + "api pkg/k8s pkg/kernel pkg/nic "
+	forTools = base + "api pkg/k8s pkg/clusterdevices pkg/multus "
+)
+
+// layers maps a directory to the directories that its packages may import, apart from itself. The longest directory
+// applies. Programs, tests and the directories without an entry may import anything.
+func layers() map[string]string {
+	all := map[string]string{
+		"api":                         "",
+		"operator":                    forTools + agent + "/types",
+		"pkg/clusterdevices":          base + "api pkg/k8s",
+		"pkg/debugapi":                base,
+		"pkg/hostdevice":              base + "pkg/kernel pkg/nic",
+		"pkg/k8s":                     base + "api",
+		"pkg/kernel":                  base,
+		"pkg/multus":                  base + "api pkg/k8s",
+		"pkg/multus/plan":             base + "api pkg/k8s " + agent + "/types",
+		"pkg/ndev":                    forTools,
+		"pkg/ndev/connectivity/probe": base + "pkg/kernel",
+		"pkg/ndev/dryrun":             forTools + agent,
+		"pkg/nic":                     base + "api pkg/kernel",
+		agent:                         forAgent + "pkg/debugapi",
+		agent + "/types":              forAgent,
+	}
+	for dir := range strings.FieldsSeq(base) {
+		all[dir] = strings.Replace(base, dir, "", 1)
+	}
+	return all
+}
+
+// rulesFor returns depguard's rules for a package of the module.
+func rulesFor(pkg string) depguard.LinterSettings {
+	const seeLayers = "see the layers in tools/lint/layers.go"
+	all, layer := layers(), pkg
+	for _, found := all[layer]; !found; _, found = all[layer] {
+		if layer = path.Dir(layer); layer == "." {
+			return nil
+		}
+	}
+	allowed := []string{module + layer}
+	for dir := range strings.FieldsSeq(all[layer]) {
+		allowed = append(allowed, module+dir)
+	}
+	rules := depguard.LinterSettings{layer: {Allow: allowed, Deny: map[string]string{module: seeLayers}}}
+	if strings.HasPrefix(pkg, agent+"/") {
+		denied := map[string]string{module + agent + "$": "the agent's parts must not depend on their assembly"}
+		for _, kind := range []string{"dummy", "netdev", "sriov", "subinterface"} {
+			if own := agent + "/" + kind; !strings.HasPrefix(pkg, own) {
+				denied[module+own] = "only the agent's cell names a kind of device; use a trait"
+			}
+		}
+		rules["agent"] = &depguard.List{Deny: denied}
+	}
+	if slices.Contains([]string{"pkg/k8s", "pkg/problem", "pkg/concurrency", "pkg/logging", "pkg/clusterdevices"}, layer) {
+		const why = "the kubectl plugin must also build for macOS"
+		rules["portable"] = &depguard.List{
+			Deny: map[string]string{"golang.org/x/sys/unix": why, "github.com/vishvananda/netlink": why},
+		}
+	}
+	for _, rule := range rules {
+		rule.ListMode, rule.Files = "lax", []string{"!$test"}
+	}
+	return rules
+}
+
+// layerAnalyzer runs depguard with the rules of each package. Depguard itself selects rules by absolute file names,
+// which depend on where the repository is.
+func layerAnalyzer() *analysis.Analyzer {
+	return &analysis.Analyzer{Name: "layers", Doc: "report imports that cross the layers", Run: func(pass *analysis.Pass) (any, error) {
+		pkg, isOurs := strings.CutPrefix(pass.Pkg.Path(), module)
+		rules := rulesFor(pkg)
+		if !isOurs || rules == nil || strings.HasSuffix(pkg, "test") {
+			return nil, nil
+		}
+		return depguard.NewUncompiledAnalyzer(&rules).Analyzer.Run(pass)
+	}}
+}
