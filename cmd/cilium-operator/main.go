@@ -16,7 +16,6 @@ import (
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/devicemap"
-	"github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
@@ -27,9 +26,7 @@ import (
 func main() {
 	cmd := program.Command("cilium-operator", "The network driver's operator, for the whole cluster",
 		infrastructure,
-		config.Cell,
-		networks.Cell,
-		networkdriver.Cell,
+		networkdriver.Cell(config.DefaultConfig()),
 		devicemap.Cell,
 	)
 	if err := cmd.Execute(); err != nil {

@@ -18,7 +18,6 @@ import (
 
 	operator "github.com/cilium/networkdriver/operator/pkg/networkdriver"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
-	"github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"
 	"github.com/cilium/networkdriver/pkg/networkdriver"
 )
 
@@ -28,7 +27,7 @@ func TestCiliumsChartKnowsEachFlag(t *testing.T) {
 	data, err := os.ReadFile("../../tools/cilium/chart/files/network-driver/flags.yaml")
 	require.NoError(t, errors.Join(err, yaml.Unmarshal(data, &listed)))
 	registered := map[string]bool{}
-	for _, program := range []*hive.Hive{hive.New(networkdriver.Cell), hive.New(config.Cell, networks.Cell, operator.Cell)} {
+	for _, program := range []*hive.Hive{hive.New(networkdriver.Cell), hive.New(operator.Cell(config.DefaultConfig()))} {
 		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 		program.RegisterFlags(flags)
 		flags.VisitAll(func(flag *pflag.Flag) { registered[flag.Name] = true })

@@ -11,7 +11,6 @@ import (
 	"github.com/cilium/networkdriver/integration/cilium/internal/hosted"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
-	"github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"
 	"github.com/cilium/networkdriver/pkg/embedded"
 )
 
@@ -25,7 +24,7 @@ func Cell[C Clientset]() cell.Cell {
 	defaults.NetworkDriverAgentSelector = "k8s-app=cilium"
 	return cell.Module("network-driver-operator", "Adapts the network driver to the Cilium operator",
 		hosted.Cell[C](embedded.Driver{
-			Cells: []cell.Cell{cell.Config(defaults), config.CellWithoutFlags, networks.Cell, networkdriver.Cell},
+			Cells: []cell.Cell{networkdriver.Cell(defaults)},
 			HostFlags: []string{
 				option.K8sNamespaceName,
 				"leader-election-lease-duration", "leader-election-renew-deadline", "leader-election-retry-period",
