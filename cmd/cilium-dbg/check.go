@@ -13,13 +13,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/conformance"
+	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-func checkCommand(program func() *debugapi.Client, output *format) *cobra.Command {
+func checkCommand(program func() debug.Client, output *format) *cobra.Command {
 	var request nodecheck.DeviceRequest
 	cmd := &cobra.Command{
 		Use: "check", Short: "Report what would keep the driver from working on this node, or test one device",
@@ -47,7 +47,7 @@ func checkCommand(program func() *debugapi.Client, output *format) *cobra.Comman
 	return cmd
 }
 
-func checkDevice(cmd *cobra.Command, agent *debugapi.Client, request nodecheck.DeviceRequest, output format) error {
+func checkDevice(cmd *cobra.Command, agent debug.Client, request nodecheck.DeviceRequest, output format) error {
 	fmt.Fprintln(cmd.ErrOrStderr(), "The test of a device can take a few minutes.")
 	report, err := agent.CheckDevice(cmd.Context(), request)
 	if err == nil {

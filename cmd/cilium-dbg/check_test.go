@@ -11,10 +11,12 @@ import (
 	"time"
 
 	"github.com/cilium/hive/cell"
+	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/conformance"
+	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 )
 
@@ -31,7 +33,7 @@ func (c *checker) CheckDevice(ctx context.Context, r nodecheck.DeviceRequest) (n
 }
 
 func withChecks(c *checker) cell.Cell {
-	return cell.Invoke(func(slot *nodecheck.Slot) { slot.Agent = c })
+	return cell.Invoke(func(routes *debugapi.AgentRoutes, db *statedb.DB) { routes.Handler = debug.NewHandler(db, c) })
 }
 
 // startChecker returns a function that runs the check command against the agent.
@@ -77,7 +79,7 @@ Warning: 0000:04:00.0: no driver: load it
 	require.EqualError(t, err, "the node does not work as it is configured")
 	require.Contains(t, out, `"severity": "Error"`)
 
-	_, err = startChecker(t)()
+	_, err = startChecker(t, cell.Invoke(func(routes *debugapi.AgentRoutes) { routes.Handler = nil }))()
 	require.ErrorContains(t, err, "this program does not run the network driver")
 }
 
@@ -131,7 +133,7 @@ func TestCheckEndsWithItsClient(t *testing.T) {
 			return nodecheck.DeviceReport{}, ctx.Err()
 		},
 	}))
-	_, err := debugapi.NewClient(socket).CheckDevice(ctx, nodecheck.DeviceRequest{})
+	_, err := debug.NewClient(socket).CheckDevice(ctx, nodecheck.DeviceRequest{})
 	require.ErrorIs(t, err, context.Canceled)
 	select {
 	case <-ended:

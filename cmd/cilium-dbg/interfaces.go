@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/cilium/networkdriver/pkg/debugapi"
+	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
 )
 
-func interfacesCommand(program func() *debugapi.Client, output *format) *cobra.Command {
+func interfacesCommand(program func() debug.Client, output *format) *cobra.Command {
 	return &cobra.Command{
 		Use: "interfaces", Short: "Print the pods' interfaces with their state and next step", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -27,7 +27,7 @@ func interfacesCommand(program func() *debugapi.Client, output *format) *cobra.C
 	}
 }
 
-func printInterfaces(w io.Writer, all []debugapi.Interface) error {
+func printInterfaces(w io.Writer, all []debug.Interface) error {
 	table := newTable(w)
 	fmt.Fprintln(table, "POD\tINTERFACE\tDEVICES\tADDRESSES\tRENEWAL\tSTATE\tNEXT STEP")
 	for _, i := range all {

@@ -26,6 +26,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/k8s/client/hostapi"
+	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
 	"github.com/cilium/networkdriver/pkg/version"
 )
 
@@ -53,13 +54,13 @@ func command(name string) *cobra.Command {
 	}
 	socket := root.PersistentFlags().String("socket-path", defaultSocket,
 		"Path of the unix socket of the agent or operator")
-	program := func() *debugapi.Client { return debugapi.NewClient(*socket) }
+	program := func() debug.Client { return debug.NewClient(*socket) }
 	root.AddCommand(statedbCommand(program), devicesCommand(program), statusCommand(program), bugreportCommand(program), shellCommand())
 	root.AddCommand(probeCommand())
 	return root
 }
 
-func statedbCommand(program func() *debugapi.Client) *cobra.Command {
+func statedbCommand(program func() debug.Client) *cobra.Command {
 	return &cobra.Command{
 		Use: "statedb [dump | TABLE]", Short: "Print all StateDB tables, or one, as JSON",
 		Args: cobra.MaximumNArgs(1),
@@ -78,7 +79,7 @@ func statedbCommand(program func() *debugapi.Client) *cobra.Command {
 	}
 }
 
-func devicesCommand(program func() *debugapi.Client) *cobra.Command {
+func devicesCommand(program func() debug.Client) *cobra.Command {
 	var output format
 	cmd := &cobra.Command{
 		Use: "networkdriver", Short: "Print the network devices and the pods that have them",
@@ -100,7 +101,7 @@ func devicesCommand(program func() *debugapi.Client) *cobra.Command {
 // statusInterval is the delay between two requests of "status --wait".
 const statusInterval = 250 * time.Millisecond
 
-func statusCommand(program func() *debugapi.Client) *cobra.Command {
+func statusCommand(program func() debug.Client) *cobra.Command {
 	liveness, wait := false, time.Duration(0)
 	cmd := &cobra.Command{
 		Use: "status", Short: "Report whether the agent or operator is ready, and fail with the reasons if not",
@@ -133,7 +134,7 @@ func statusCommand(program func() *debugapi.Client) *cobra.Command {
 	return cmd
 }
 
-func bugreportCommand(program func() *debugapi.Client) *cobra.Command {
+func bugreportCommand(program func() debug.Client) *cobra.Command {
 	output := ""
 	params := bugreport.Params{JournalDir: defaultJournalDir, CDIDir: defaultCDIDir, Links: bugreport.ReadLinks}
 	params.Sysfs = "/sys" // The agent's container is on the host network, so its own sysfs shows the host's interfaces.
@@ -204,7 +205,7 @@ func printJSON(w io.Writer, raw json.RawMessage) error {
 	return err
 }
 
-func printDevices(w io.Writer, devices []debugapi.Device) error {
+func printDevices(w io.Writer, devices []debug.Device) error {
 	table := newTable(w)
 	fmt.Fprintln(table, "DEVICE\tMANAGER\tPOOL\tCLAIM\tPOD\tINTERFACE\tVLAN\tNETWORK\tADDRESSES\tHEALTH\tSTATE")
 	for _, d := range devices {
@@ -231,7 +232,7 @@ func printDevices(w io.Writer, devices []debugapi.Device) error {
 }
 
 // printPools prints the number of prepared and free devices in each pool.
-func printPools(w io.Writer, devices []debugapi.Device) error {
+func printPools(w io.Writer, devices []debug.Device) error {
 	free, prepared, pools := map[string]int{}, map[string]int{}, map[string]bool{}
 	for _, d := range devices {
 		switch {

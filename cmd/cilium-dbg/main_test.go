@@ -30,6 +30,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/logging/lastlog"
+	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -59,7 +60,7 @@ func startAgent(t *testing.T, socket string, more ...cell.Cell) *health.Checks {
 	lines := lastlog.New()
 	_, err := lines.Write([]byte("level=INFO msg=Starting\n"))
 	require.NoError(t, err)
-	h := hive.New(statedb.Cell, health.Cell, debugapi.Cell, cell.Group(more...),
+	h := hive.New(statedb.Cell, health.Cell, debugapi.Cell, withChecks(&checker{}), cell.Group(more...),
 		cell.Provide(func() *lastlog.Ring { return lines }),
 		cell.Provide(tables.NewDeviceTable, tables.NewAllocationTable, tables.NewHealthTable, inventory.NewReportTable, tables.NewPoolTable),
 		cell.Invoke(func(c *health.Checks, db *statedb.DB, devices statedb.RWTable[*tables.DRADevice],
@@ -184,7 +185,7 @@ sriov-pool   3          1
 `, out)
 	out, err = dbg(t, "--socket-path", socket, "networkdriver", "-o", "json")
 	require.NoError(t, err)
-	var devices []debugapi.Device
+	var devices []debug.Device
 	require.NoError(t, json.Unmarshal([]byte(out), &devices))
 	require.Len(t, devices, 5)
 	require.Equal(t, []string{"NoCarrier", "DuplicateMAC"}, devices[0].Faults)

@@ -27,8 +27,8 @@ import (
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/health"
+	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 	"github.com/cilium/networkdriver/pkg/statedir"
 	"github.com/cilium/networkdriver/pkg/version"
@@ -37,10 +37,10 @@ import (
 // maxFile is the size limit for a file that is read from the node.
 const maxFile = 4 << 20
 
-// Program is the running agent or operator. Outside tests it is a [debugapi.Client].
+// Program is the running agent or operator. Outside tests it is a [debug.Client].
 type Program interface {
 	Dump(context.Context) (json.RawMessage, error)
-	Devices(context.Context) ([]debugapi.Device, error)
+	Devices(context.Context) ([]debug.Device, error)
 	Status(context.Context) (health.Status, error)
 	Config(context.Context) (map[string]string, error)
 	Version(context.Context) (string, error)

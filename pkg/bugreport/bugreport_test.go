@@ -18,8 +18,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/health"
+	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
@@ -32,8 +32,8 @@ type agent struct {
 }
 
 func (a *agent) Dump(context.Context) (json.RawMessage, error) { return json.RawMessage(a.dump), a.err }
-func (a *agent) Devices(context.Context) ([]debugapi.Device, error) {
-	return []debugapi.Device{{Device: "0000-03-00-1"}}, a.err
+func (a *agent) Devices(context.Context) ([]debug.Device, error) {
+	return []debug.Device{{Device: "0000-03-00-1"}}, a.err
 }
 func (a *agent) Status(context.Context) (health.Status, error) {
 	return health.Status{Live: true}, a.err

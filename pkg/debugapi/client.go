@@ -4,6 +4,7 @@
 package debugapi
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -47,62 +48,18 @@ func (c *Client) Dump(ctx context.Context) (json.RawMessage, error) {
 
 // DumpTable returns the rows of one table.
 func (c *Client) DumpTable(ctx context.Context, table string) (json.RawMessage, error) {
-	body, err := c.get(ctx, "/dump/"+url.PathEscape(table), http.StatusOK)
-	if err != nil {
-		return nil, err
-	}
-	var all map[string]json.RawMessage
-	if err := json.Unmarshal(body, &all); err != nil {
-		return nil, fmt.Errorf("table %s: %w", table, err)
-	}
-	return all[table], nil
-}
-
-// Devices returns the driver's devices.
-func (c *Client) Devices(ctx context.Context) ([]Device, error) {
-	return getList[Device](ctx, c, "/networkdriver", "devices")
-}
-
-// Interfaces returns the interfaces of the node's pods.
-func (c *Client) Interfaces(ctx context.Context) ([]Interface, error) {
-	return getList[Interface](ctx, c, "/networkdriver/interfaces", "interfaces")
-}
-
-func getList[T Device | Interface](ctx context.Context, c *Client, path, what string) (list []T, _ error) {
-	body, err := c.get(ctx, path, http.StatusOK)
-	if err != nil {
-		return nil, err
-	}
-	if err := json.Unmarshal(body, &list); err != nil {
-		return nil, fmt.Errorf("decode the %s: %w", what, err)
-	}
-	return list, nil
+	all, err := Get[map[string]json.RawMessage](ctx, c, "/dump/"+url.PathEscape(table))
+	return all[table], err
 }
 
 // Status returns the program's health.
 func (c *Client) Status(ctx context.Context) (health.Status, error) {
-	var status health.Status
-	body, err := c.get(ctx, "/readyz", http.StatusOK, http.StatusServiceUnavailable)
-	if err != nil {
-		return status, err
-	}
-	if err := json.Unmarshal(body, &status); err != nil {
-		return status, fmt.Errorf("decode the status: %w", err)
-	}
-	return status, nil
+	return decode[health.Status](c.get(ctx, "/readyz", http.StatusOK, http.StatusServiceUnavailable))
 }
 
 // Config returns the program's flags with their values.
 func (c *Client) Config(ctx context.Context) (map[string]string, error) {
-	var config map[string]string
-	body, err := c.get(ctx, "/config", http.StatusOK)
-	if err != nil {
-		return nil, err
-	}
-	if err := json.Unmarshal(body, &config); err != nil {
-		return nil, fmt.Errorf("decode the configuration: %w", err)
-	}
-	return config, nil
+	return Get[map[string]string](ctx, c, "/config")
 }
 
 // Version returns the program's version.
@@ -113,6 +70,32 @@ func (c *Client) Version(ctx context.Context) (string, error) {
 
 // Log returns the last lines of the program's log.
 func (c *Client) Log(ctx context.Context) ([]byte, error) { return c.get(ctx, "/log", http.StatusOK) }
+
+// Get returns a route's JSON response.
+func Get[T any](ctx context.Context, c *Client, path string) (T, error) {
+	return decode[T](c.get(ctx, path, http.StatusOK))
+}
+
+// Post sends a request as JSON, and returns the response. It has no timeout, because the program limits the work.
+func Post[T any](ctx context.Context, c *Client, path string, request any) (T, error) {
+	body, err := json.Marshal(request)
+	if err == nil {
+		patient := *c
+		patient.http.Timeout = 0
+		body, err = patient.do(ctx, http.MethodPost, path, bytes.NewReader(body), http.StatusOK)
+	}
+	return decode[T](body, err)
+}
+
+func decode[T any](body []byte, err error) (response T, _ error) {
+	if err != nil {
+		return response, err
+	}
+	if err := json.Unmarshal(body, &response); err != nil {
+		return response, fmt.Errorf("decode the response: %w", err)
+	}
+	return response, nil
+}
 
 func (c *Client) get(ctx context.Context, path string, want ...int) ([]byte, error) {
 	return c.do(ctx, http.MethodGet, path, nil, want...)

@@ -11,9 +11,7 @@
 //	GET /config        the flags and their values, {"flag": "value"}
 //	GET /log           the last lines of the log, as text
 //	GET /version       the program's version, as text
-//	GET /networkdriver the devices and what they are used for, see [Device]
-//	GET /networkdriver/check    what would keep the driver from working on the node
-//	POST /networkdriver/check   tests a free device; the only route that changes the node
+//	/networkdriver...  the routes of the agent, see [AgentRoutes]
 //	GET /healthz       200 when the agent is alive, else 503; the body is a [health.Status]
 //	GET /readyz        200 when the agent can serve, else 503; the same body
 package debugapi
@@ -35,7 +33,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/httpserver"
 	"github.com/cilium/networkdriver/pkg/httpserver/localsocket"
 	"github.com/cilium/networkdriver/pkg/logging/lastlog"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 	"github.com/cilium/networkdriver/pkg/version"
 )
 
@@ -52,7 +49,7 @@ var Cell = cell.Module(
 	"Local API on a unix socket",
 
 	cell.Config(Config{SocketPath: DefaultSocketPath}),
-	cell.Provide(func() *nodecheck.Slot { return &nodecheck.Slot{} }),
+	cell.Provide(func() *AgentRoutes { return &AgentRoutes{} }),
 	cell.Invoke(protectShellSocket, serve),
 )
 
@@ -75,8 +72,24 @@ type Params struct {
 	Settings cell.AllSettings
 	// LastLog holds the most recent log lines. It is nil if the program does not retain any.
 	LastLog *lastlog.Ring `optional:"true"`
-	// NodeCheck gives access to the agent's checks. It may be nil.
-	NodeCheck *nodecheck.Slot `optional:"true"`
+	Agent   *AgentRoutes
+}
+
+// AgentRoutes connects the API to the agent, whose code the operator must not contain. The driver's cell sets Handler
+// before the program starts.
+type AgentRoutes struct{ Handler http.Handler }
+
+// ServeHTTP answers for the agent. A program without one has no devices and no interfaces.
+func (a *AgentRoutes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	switch {
+	case a.Handler != nil:
+		a.Handler.ServeHTTP(w, r)
+	case r.URL.Path == "/networkdriver/check":
+		WriteJSON(w, http.StatusNotFound, Error{
+			"this program does not run the network driver: run the check in the container of an enabled agent"})
+	default:
+		WriteJSON(w, http.StatusOK, []any{})
+	}
 }
 
 // NewHandler returns the API.
@@ -88,33 +101,29 @@ func NewHandler(p Params) http.Handler {
 	mux.HandleFunc("GET /dump/{table}", func(w http.ResponseWriter, r *http.Request) {
 		// StateDB would treat an unknown table as an empty one.
 		if name := r.PathValue("table"); db.GetTable(db.ReadTxn(), name) == nil {
-			writeJSON(w, http.StatusNotFound, unknownTable(db, name))
+			WriteJSON(w, http.StatusNotFound, unknownTable(db, name))
 			return
 		}
 		db.HTTPHandler().ServeHTTP(w, r)
 	})
-	mux.HandleFunc("GET /networkdriver", func(w http.ResponseWriter, r *http.Request) {
-		writeJSON(w, http.StatusOK, Devices(db))
-	})
-	mux.HandleFunc("GET /networkdriver/interfaces", func(w http.ResponseWriter, r *http.Request) {
-		writeJSON(w, http.StatusOK, Interfaces(db))
-	})
+	for _, path := range []string{"/networkdriver", "/networkdriver/interfaces", "/networkdriver/check"} {
+		mux.Handle(path, p.Agent)
+	}
 	mux.HandleFunc("GET /config", func(w http.ResponseWriter, r *http.Request) {
 		values := make(map[string]string, len(p.Settings))
 		for name, value := range p.Settings {
 			values[name] = fmt.Sprint(value)
 		}
-		writeJSON(w, http.StatusOK, values)
+		WriteJSON(w, http.StatusOK, values)
 	})
 	mux.HandleFunc("GET /version", func(w http.ResponseWriter, r *http.Request) { writeText(w, []byte(version.String())) })
 	mux.HandleFunc("GET /log", func(w http.ResponseWriter, r *http.Request) {
 		if p.LastLog == nil {
-			writeJSON(w, http.StatusNotFound, Error{"the program does not retain its log"})
+			WriteJSON(w, http.StatusNotFound, Error{"the program does not retain its log"})
 			return
 		}
 		writeText(w, p.LastLog.Lines())
 	})
-	addCheckRoutes(mux, p.NodeCheck)
 	p.Checks.AddRoutes(mux)
 	return mux
 }
@@ -138,7 +147,8 @@ func unknownTable(db *statedb.DB, name string) Error {
 	return Error{fmt.Sprintf("there is no table %q; the tables are %q", name, names)}
 }
 
-func writeJSON(w http.ResponseWriter, code int, body any) {
+// WriteJSON sends a response.
+func WriteJSON(w http.ResponseWriter, code int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
 	// This fails only if the client has disconnected.

@@ -27,11 +27,11 @@ import (
 	"go.uber.org/dig"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/k8s/client/hostapi"
 	"github.com/cilium/networkdriver/pkg/logging/lastlog"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -116,11 +116,13 @@ func (d Driver) start(host Host, imports Imports) {
 	log := slog.New(slog.NewMultiHandler((*slog.Logger)(host.Logger).Handler(), slog.NewTextHandler(lines, nil)))
 	s := newSupervisor(log.With("module", "network-driver"))
 	panics.Intercept(s.panicked)
-	api := localAPI{db: host.DB, checks: s.checks, lines: lines, node: &nodecheck.Slot{}}
+	api := localAPI{db: host.DB, checks: s.checks, lines: lines, agent: &debugapi.AgentRoutes{}}
 	registry := prometheus.NewRegistry()
 	d.Cells = slices.Concat(d.Cells, imports.Cells, []cell.Cell{cell.Provide(
 		func() (*statedb.DB, hostapi.Connect, cell.Health) { return host.DB, host.Connect, host.Health },
-		func() (prometheus.Registerer, *health.Checks, *nodecheck.Slot) { return registry, s.checks, api.node },
+		func() (prometheus.Registerer, *health.Checks, *debugapi.AgentRoutes) {
+			return registry, s.checks, api.agent
+		},
 	)})
 	h, flags := d.newHive(func() (cell.Lifecycle, hive.Shutdowner) { return &s.hooks, s })
 	api.settings = d.settings(flags, host.Settings)

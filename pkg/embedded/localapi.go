@@ -18,7 +18,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/httpserver/localsocket"
 	"github.com/cilium/networkdriver/pkg/logging/lastlog"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 )
 
 const listenInterval, headerTimeout = 5 * time.Second, 5 * time.Second
@@ -31,7 +30,7 @@ type localAPI struct {
 	settings map[string]string
 	checks   *health.Checks
 	lines    *lastlog.Ring
-	node     *nodecheck.Slot
+	agent    *debugapi.AgentRoutes
 }
 
 func (a localAPI) serve(ctx context.Context, module cell.Health) error {
@@ -62,7 +61,7 @@ func (a localAPI) handler() http.Handler {
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/", debugapi.NewHandler(debugapi.Params{
-		DB: a.db, Checks: a.checks, Settings: settings, LastLog: a.lines, NodeCheck: a.node,
+		DB: a.db, Checks: a.checks, Settings: settings, LastLog: a.lines, Agent: a.agent,
 	}))
 	// The host's tables describe the whole cluster, and do not belong in the driver's bug report.
 	mux.HandleFunc("GET /dump", func(w http.ResponseWriter, _ *http.Request) {

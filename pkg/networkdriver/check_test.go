@@ -25,9 +25,9 @@ func TestDriverChecks(t *testing.T) {
 		require.Eventually(t, func() bool { return strings.Contains(fmt.Sprint(answer()), text) },
 			20*time.Second, 10*time.Millisecond, text)
 	}
-	findings := func() any { return a.slot.Agent.CheckNode().Findings }
+	findings := func() any { return a.agent().CheckNode().Findings }
 	refusal := func() any {
-		_, err := a.slot.Agent.CheckDevice(t.Context(), nodecheck.DeviceRequest{Device: "dummy0", VLAN: 5})
+		_, err := a.agent().CheckDevice(t.Context(), nodecheck.DeviceRequest{Device: "dummy0", VLAN: 5})
 		return err
 	}
 	waitFor("create a NodeConfig named "+testNode, findings)
@@ -41,6 +41,6 @@ func TestDriverChecks(t *testing.T) {
 		Pools: []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{PoolName: "a", Filter: &v2alpha1.CiliumNetworkDriverDeviceFilter{}}},
 	})
 	waitFor("Error "+nodestatus.ReasonWaitingForNRI, findings)
-	require.Equal(t, "not connected", a.slot.Agent.CheckNode().NRI)
+	require.Equal(t, "not connected", a.agent().CheckNode().NRI)
 	waitFor("dummy0 is a dummy interface; to fix it: choose a VF or a physical NIC", refusal)
 }

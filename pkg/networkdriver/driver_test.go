@@ -45,8 +45,8 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/health"
+	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/fakecluster"
@@ -149,9 +149,11 @@ type testAgent struct {
 	checks *health.Checks
 	client kubernetes.Interface
 	db     *statedb.DB
-	slot   nodecheck.Slot
+	routes debugapi.AgentRoutes
 	stop   func()
 }
+
+func (a *testAgent) agent() *Agent { return a.routes.Handler.(*debug.Handler).Agent.(*Agent) }
 
 func startAgent(t *testing.T, configs http.Handler, objects ...runtime.Object) *testAgent {
 	return startAgentIn(t, t.TempDir(), configs, objects...)
@@ -203,7 +205,7 @@ func newAgent(t testing.TB, dir string, configs http.Handler, clientset *fake.Cl
 			func() *rest.Config { return &rest.Config{Host: server.URL} },
 			func() prometheus.Registerer { return prometheus.NewRegistry() },
 			func() *health.Checks { return a.checks },
-			func() *nodecheck.Slot { return &a.slot },
+			func() *debugapi.AgentRoutes { return &a.routes },
 		),
 		Cell,
 		cell.Group(cells...),
@@ -250,7 +252,7 @@ func (a *testAgent) waitFor(t *testing.T, reason string) {
 func (a *testAgent) waitForHeld(t *testing.T) {
 	t.Helper()
 	require.Eventually(t, func() bool {
-		devices := debugapi.Devices(a.db)
+		devices := debug.Devices(a.db)
 		return len(devices) == 1 && devices[0].Device == "dummy3" && devices[0].Pod == "default/pod"
 	}, 20*time.Second, 10*time.Millisecond)
 }
@@ -331,7 +333,7 @@ func TestDriverServesHeldDevices(t *testing.T) {
 			})
 			valid.Generation = 2
 			configs.changes <- valid
-			require.Eventually(t, func() bool { return len(debugapi.Devices(a.db)) == 5 }, 20*time.Second, 10*time.Millisecond)
+			require.Eventually(t, func() bool { return len(debug.Devices(a.db)) == 5 }, 20*time.Second, 10*time.Millisecond)
 			a.waitFor(t, nodestatus.ReasonWaitingForNRI)
 		})
 	}
@@ -354,7 +356,7 @@ func TestDriverStartsWithoutAPI(t *testing.T) {
 	devices := func(a *testAgent, offered int, state string) func() bool {
 		return func() bool {
 			found, held := 0, ""
-			for _, device := range debugapi.Devices(a.db) {
+			for _, device := range debug.Devices(a.db) {
 				found++
 				if device.Device == "dummy3" {
 					held = device.State
@@ -411,7 +413,7 @@ func TestDriverQuarantines(t *testing.T) {
 	})}, node())
 	require.Eventually(t, func() bool {
 		offered, quarantined := 0, false
-		for _, device := range debugapi.Devices(a.db) {
+		for _, device := range debug.Devices(a.db) {
 			if device.State == "NotOffered" {
 				quarantined = device.Device == "dummy2" && strings.HasPrefix(device.Reason, "quarantined: journal entry")
 			} else {
@@ -434,14 +436,14 @@ func TestDriverQuarantines(t *testing.T) {
 	}, 20*time.Second, 10*time.Millisecond)
 
 	dump := httptest.NewRecorder()
-	debugapi.NewHandler(debugapi.Params{DB: a.db, Checks: a.checks}).ServeHTTP(dump, httptest.NewRequest(http.MethodGet, "/dump/networkdriver-journal", nil))
+	debugapi.NewHandler(debugapi.Params{DB: a.db, Checks: a.checks, Agent: &a.routes}).ServeHTTP(dump, httptest.NewRequest(http.MethodGet, "/dump/networkdriver-journal", nil))
 	require.Equal(t, http.StatusOK, dump.Code)
 	require.Regexp(t, `"name":"dummy2".*"quarantine":"journal entry .* cannot be read`, dump.Body.String())
 
 	require.NoError(t, os.Remove(entry))
 	require.Eventually(t, func() bool {
-		devices := debugapi.Devices(a.db)
-		return len(devices) == 3 && !slices.ContainsFunc(devices, func(d debugapi.Device) bool { return d.State == "NotOffered" })
+		devices := debug.Devices(a.db)
+		return len(devices) == 3 && !slices.ContainsFunc(devices, func(d debug.Device) bool { return d.State == "NotOffered" })
 	}, 30*time.Second, 10*time.Millisecond)
 }
 
@@ -481,7 +483,7 @@ func TestDriverNameIsNotTakenFromClaims(t *testing.T) {
 	configs := &nodeConfigs{changes: make(chan *v2alpha1.CiliumNetworkDriverNodeConfig)}
 	a := startAgent(t, configs, holder(t, "other.example")...)
 	a.waitFor(t, "")
-	require.Empty(t, debugapi.Devices(a.db))
+	require.Empty(t, debug.Devices(a.db))
 	configs.changes <- nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{DriverName: "other.example"})
 	a.waitForHeld(t)
 }

@@ -46,7 +46,7 @@ func TestManagersStartInOrder(t *testing.T) {
 	a := newAgent(t, t.TempDir(), &nodeConfigs{}, newClientset(), provideKind("b", nil), provideKind("a", nil))
 	require.NoError(t, a.hive.Populate(slog.New(slog.DiscardHandler)))
 	var names []string
-	for _, kind := range a.slot.Agent.(*Agent).Kinds {
+	for _, kind := range a.agent().Kinds {
 		names = append(names, kind.Type.String())
 	}
 	require.Equal(t, []string{"sr-iov", "dummy", "macvlan", "ipvlan", "netdev", "bridge", "ipoib", "a", "b"}, names)

@@ -15,12 +15,13 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
+	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
+	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodeconfig/ciliumnode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface/ciliumvlan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -42,8 +43,8 @@ type Params struct {
 	Health         *health.Checks
 	// Shutdowner stops the application if only a restart can fix the driver. Every hive provides one.
 	Shutdowner hive.Shutdowner
-	// NodeCheck comes from the cell of package debugapi. Without it, cilium-dbg cannot check the node.
-	NodeCheck *nodecheck.Slot `optional:"true"`
+	// LocalAPI comes from the cell of package debugapi. Without it, cilium-dbg cannot ask the agent.
+	LocalAPI *debugapi.AgentRoutes `optional:"true"`
 
 	Devices     statedb.RWTable[*tables.DRADevice]
 	Allocations statedb.Table[*tables.DRAAllocation]
@@ -100,8 +101,8 @@ func addAgent(p Params, own parts) error {
 	p.Health.AddReadiness("network-driver", a.Ready)
 	p.Health.AddLiveness("network-driver", a.Alive)
 	p.Jobs.Add(a.Jobs()...)
-	if p.NodeCheck != nil {
-		p.NodeCheck.Agent = a
+	if p.LocalAPI != nil {
+		p.LocalAPI.Handler = debug.NewHandler(p.DB, a)
 	}
 	if config.AutoCreateCiliumNodeResource {
 		publisher, err := ciliumnode.NewPublisher(p.Logger, p.RESTConfig, config.NodeName)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package debugapi
+package debug
 
 import (
 	"cmp"
@@ -117,7 +117,7 @@ func Devices(db *statedb.DB) []Device {
 	return devices
 }
 
-// rows returns the rows of a table by its name, so that this package works in an agent without the driver too.
+// rows returns the rows of a table by its name, because the tables are private to the driver's cell.
 func rows[T any](db *statedb.DB, txn statedb.ReadTxn, table string) func(yield func(T) bool) {
 	return func(yield func(T) bool) {
 		meta := db.GetTable(txn, table)

@@ -20,10 +20,6 @@ type Agent interface {
 	CheckDevice(context.Context, DeviceRequest) (DeviceReport, error)
 }
 
-// Slot connects the local API to the agent, because the two are separate Hive cells. The driver's cell sets Agent
-// before the program starts. Agent stays nil in a program without the driver.
-type Slot struct{ Agent Agent }
-
 // Report describes a node. Its texts are for people.
 type Report struct {
 	Kernel   string    `json:"kernel"`

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package debug
+
+import (
+	"context"
+
+	"github.com/cilium/networkdriver/pkg/debugapi"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
+)
+
+// Client adds the agent's routes to the client of the local API.
+type Client struct{ *debugapi.Client }
+
+// NewClient returns a client of the program that listens on the socket.
+func NewClient(socketPath string) Client { return Client{debugapi.NewClient(socketPath)} }
+
+// Devices returns the driver's devices.
+func (c Client) Devices(ctx context.Context) ([]Device, error) {
+	return debugapi.Get[[]Device](ctx, c.Client, "/networkdriver")
+}
+
+// Interfaces returns the interfaces of the node's pods.
+func (c Client) Interfaces(ctx context.Context) ([]Interface, error) {
+	return debugapi.Get[[]Interface](ctx, c.Client, "/networkdriver/interfaces")
+}
+
+// CheckNode returns the agent's report on its node.
+func (c Client) CheckNode(ctx context.Context) (nodecheck.Report, error) {
+	return debugapi.Get[nodecheck.Report](ctx, c.Client, checkPath)
+}
+
+// CheckDevice runs the conformance suite on a device.
+func (c Client) CheckDevice(ctx context.Context, r nodecheck.DeviceRequest) (nodecheck.DeviceReport, error) {
+	return debugapi.Post[nodecheck.DeviceReport](ctx, c.Client, checkPath, r)
+}
