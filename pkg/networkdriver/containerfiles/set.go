@@ -23,7 +23,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
-	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/dirwatch"
 	"github.com/cilium/networkdriver/pkg/statedir"
 	"github.com/cilium/networkdriver/pkg/statedir/atomicfile"
 )
@@ -58,7 +57,7 @@ type Set struct {
 	groups   map[string]*group
 	// dirs has the directories of all files. They are few, and do not depend on the claim.
 	dirs  []string
-	watch dirwatch.Watch
+	watch dirWatch
 	// hasFailed is true if a group may not be in its desired state although nobody has changed its files.
 	hasFailed bool
 }

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package dirwatch lets a periodic repair skip directories in which nothing has changed. The kernel queues the events
-// until the repair asks, so they wake nobody.
-package dirwatch
+package containerfiles
 
 import (
 	"errors"
@@ -14,9 +12,10 @@ import (
 
 const changes = unix.IN_MODIFY | unix.IN_ATTRIB | unix.IN_CREATE | unix.IN_DELETE | unix.IN_MOVE
 
-// Watch follows directories and the files directly in them. Until it is started, or if the node has run out of inotify
-// instances, everything counts as changed.
-type Watch struct {
+// dirWatch lets a periodic repair skip directories in which nothing has changed. The kernel queues the events until the
+// repair asks, so they wake nobody. Until the watch is started, or if the node has run out of inotify instances,
+// everything counts as changed.
+type dirWatch struct {
 	mu sync.Mutex // guards the fields below; no call under it waits
 	fd int
 	// watches is nil without an inotify instance. It has the watch descriptor of each directory.
@@ -24,7 +23,7 @@ type Watch struct {
 }
 
 // Start creates the inotify instance, which lasts until stop is called.
-func (w *Watch) Start() (stop func()) {
+func (w *dirWatch) Start() (stop func()) {
 	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
 	if err != nil {
 		return func() {}
@@ -40,7 +39,7 @@ func (w *Watch) Start() (stop func()) {
 }
 
 // Changed reports whether anything in the directories may have changed since the previous call.
-func (w *Watch) Changed(dirs ...string) (changed bool) {
+func (w *dirWatch) Changed(dirs ...string) (changed bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.watches == nil {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package dirwatch
+package containerfiles
 
 import (
 	"errors"
@@ -16,7 +16,7 @@ func TestEachChangeIsReportedOnce(t *testing.T) {
 	parent := filepath.Join(t.TempDir(), "parent")
 	dir := filepath.Join(parent, "dir")
 	file := filepath.Join(dir, "file")
-	var w Watch
+	var w dirWatch
 	stop := w.Start()
 	for range 2 {
 		require.True(t, w.Changed(dir), "a missing directory")
