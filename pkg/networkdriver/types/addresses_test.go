@@ -163,7 +163,6 @@ func TestRecordWithAddresses(t *testing.T) {
 		`{"version":3,"manager":"m","podUID":"p","bootID":"b","device":{},"config":{"addresses":["192.0.2.1/x"]}}`,
 		`{"version":3,"manager":"m","podUID":"p","bootID":"b","device":{},"config":{"routes":[{"to":"10.0.0.1/8","via":"fe80::1"}]}}`,
 		`{"version":3,"manager":"m","podUID":"p","bootID":"b","device":{},"config":{"routes":[{}]}}`,
-		`{"version":1,"manager":"m","podUID":"p","bootID":"b","device":{},"config":{"addresses":["192.0.2.1/24"]}}`,
 	} {
 		_, err := DecodeRecord([]byte(raw))
 		require.Error(t, err, raw)

@@ -14,7 +14,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/strictjson"
 )
 
-// The versions of the record format. A reader refuses versions that it does not know.
+// The versions of the record format. This release reads all of them alike. It writes the one that [RecordVersionOf]
+// returns, because release 0.10.0 refuses a record with any other.
 const (
 	// RecordVersion is the version of a record without a network.
 	RecordVersion = 1
@@ -132,17 +133,16 @@ func DecodeRecord(raw []byte) (Record, error) {
 	if err := json.Unmarshal(raw, &r); err != nil {
 		return Record{}, fmt.Errorf("decode record: %w", err)
 	}
-	if r.Version == RecordVersionStrict {
-		var stored struct{ Config json.RawMessage }
-		err := json.Unmarshal(raw, &stored)
-		if err = cmp.Or(err, strictjson.Unmarshal(stored.Config, &DeviceConfig{})); err != nil {
-			return Record{}, fmt.Errorf("record: config, which a newer release may have written: %w", err)
-		}
+	if r.Version < RecordVersion || r.Version > RecordVersionStrict {
+		return Record{}, fmt.Errorf("record has version %d, versions %d to %d are understood",
+			r.Version, RecordVersion, RecordVersionStrict)
 	}
-	switch {
-	case r.Version != RecordVersionOf(r.Config):
-		return Record{}, fmt.Errorf("record has version %d, version %d is understood", r.Version, RecordVersionOf(r.Config))
-	case r.Manager == "" || r.PodUID == "" || r.BootID == "" || len(r.Device) == 0 || string(r.Device) == "null":
+	stored := struct{ Config json.RawMessage }{json.RawMessage("{}")}
+	err := json.Unmarshal(raw, &stored)
+	if err = cmp.Or(err, strictjson.Unmarshal(stored.Config, &DeviceConfig{})); err != nil {
+		return Record{}, fmt.Errorf("record: config, which a newer release may have written: %w", err)
+	}
+	if r.Manager == "" || r.PodUID == "" || r.BootID == "" || len(r.Device) == 0 || string(r.Device) == "null" {
 		return Record{}, fmt.Errorf("record is incomplete: manager, podUID, bootID and device are needed")
 	}
 	if err := r.Config.Check(); err != nil {

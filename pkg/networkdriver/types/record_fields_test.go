@@ -51,11 +51,13 @@ func TestLaterFields(t *testing.T) {
 		assert.Equal(t, isLater, hasLaterField(decoded, ""), config)
 	}
 
-	const record = `{"version":%d,"manager":"m","podUID":"p","bootID":"b","device":{},"config":{"cni":{"later":1}}}`
-	_, err := DecodeRecord(fmt.Appendf(nil, record, RecordVersionStrict))
-	require.ErrorContains(t, err, `unknown field "later"`)
-	_, err = DecodeRecord(fmt.Appendf(nil, record, RecordVersionExtended))
-	require.NoError(t, err, "the released versions are read as their releases read them")
+	const record = `{"version":%d,"manager":"m","podUID":"p","bootID":"b","device":{},"config":%s}`
+	for version := RecordVersion; version <= RecordVersionStrict; version++ {
+		_, err := DecodeRecord(fmt.Appendf(nil, record, version, `{"cni":{"later":1}}`))
+		require.ErrorContains(t, err, `unknown field "later"`, version)
+		_, err = DecodeRecord(fmt.Appendf(nil, record, version, `{"addresses":["192.0.2.1/24"]}`))
+		require.NoError(t, err, version)
+	}
 }
 
 // eachField sets one stored field of v at a time, and calls visit with its JSON path.

@@ -81,8 +81,8 @@ func TestDecodeRecordRefuses(t *testing.T) {
 		change func(*Record)
 		err    string
 	}{
-		{func(r *Record) { r.Version = 0 }, "record has version 0, version 1 is understood"},
-		{func(r *Record) { r.Version = 2 }, "record has version 2, version 1 is understood"},
+		{func(r *Record) { r.Version = 0 }, "record has version 0, versions 1 to 13 are understood"},
+		{func(r *Record) { r.Version = 14 }, "record has version 14, versions 1 to 13 are understood"},
 		{func(r *Record) { r.Manager = "" }, "record is incomplete: manager, podUID, bootID and device are needed"},
 		{func(r *Record) { r.PodUID = "" }, "record is incomplete: manager, podUID, bootID and device are needed"},
 		{func(r *Record) { r.BootID = "" }, "record is incomplete: manager, podUID, bootID and device are needed"},
