@@ -122,7 +122,7 @@ func TestDerivedRoutesMatchTheDriver(t *testing.T) {
 			row, err := ipam.NewKeeper(ipam.Params{
 				Logger: log, Objects: api, Node: "node1",
 				Held: func() []*tables.DRAAllocation { return nil },
-			}, nil).Allocate(t.Context(),
+			}).Allocate(t.Context(),
 				&tables.DRAAllocation{Config: drivertypes.DeviceConfig{PodIfName: b.ifName, Network: "fabric", Joined: joined[0]}},
 				func(*tables.DRAAllocation) error { return nil })
 			require.NoError(t, err)

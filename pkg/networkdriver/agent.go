@@ -8,35 +8,26 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/cilium/hive"
 	"github.com/cilium/hive/cell"
 	"github.com/cilium/statedb"
-	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/client-go/dynamic"
-	"k8s.io/client-go/kubernetes"
-	"k8s.io/client-go/rest"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/guids"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodeconfig"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
-	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface/ciliumvlan"
-	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -66,35 +57,11 @@ const hasDevicesTimeout = 30 * time.Second
 
 const bootIDPath = "/proc/sys/kernel/random/boot_id"
 
-// agentParams are the dependencies of an [Agent].
-type agentParams struct {
-	Config    Config
-	Logger    *slog.Logger
-	DB        *statedb.DB
-	Clientset kubernetes.Interface
-	// PriorityClient is for the requests that kubelet or the runtime wait for.
-	PriorityClient client.PriorityClient
-	RESTConfig     *rest.Config
-	Metrics        prometheus.Registerer
-	Shutdowner     hive.Shutdowner
-
-	Devices     statedb.RWTable[*tables.DRADevice]
-	Allocations statedb.RWTable[*tables.DRAAllocation]
-	Reports     statedb.RWTable[*inventory.Report]
-	Journal     statedb.RWTable[*journal.Entry]
-	Faults      statedb.RWTable[*tables.DeviceHealth]
-
-	// Kinds are in the order in which their managers start. NetManagers are the node's network managers.
-	Kinds       []device.Kind
-	NetManagers *netmanager.Host
-	Cilium      *ciliumvlan.Node
-	DRA         DRAPlugin
-	NRI         NRIPlugin
-}
-
-// Agent follows the NodeConfig: it starts the session, keeps it configured, and reports its status.
-type Agent struct {
-	agentParams
+// agent follows the NodeConfig: it starts the session, keeps it configured, and reports its status.
+type agent struct {
+	Params
+	// kinds are in the order in which their managers start.
+	kinds      []device.Kind
 	supervisor *supervisor
 	lock       *nodeLock
 	node       *ownNode
@@ -148,8 +115,12 @@ type applied struct {
 	config *v2alpha1.CiliumNetworkDriverNodeConfig
 }
 
-// New returns an Agent. Nothing runs until its [Agent.Jobs] are started.
-func New(p agentParams) (*Agent, error) {
+// newAgent returns an agent. Nothing runs until its jobs are started.
+func newAgent(p Params) (*agent, error) {
+	kinds, err := inStartOrder(p.Kinds)
+	if err != nil {
+		return nil, err
+	}
 	bootID, err := os.ReadFile(bootIDPath)
 	if err != nil {
 		return nil, fmt.Errorf("read the kernel's boot id: %w", err)
@@ -184,23 +155,24 @@ func New(p agentParams) (*Agent, error) {
 	events := nodestatus.NewEvents(p.Clientset, p.Config.NodeName)
 	statuses := nodeconfig.NewStatusWriter(p.Logger, configClient, p.Config.NodeName, events.ConditionChanged)
 	statuses.OnForeignCRD(func(err error) { events.WarnNode(nodestatus.ReasonForeignCRD, err.Error()) })
-	a := &Agent{
-		agentParams: p,
-		supervisor:  newSupervisor(p.Logger),
-		node:        newOwnNode(p.Logger, p.Clientset.CoreV1().Nodes(), p.Config.NodeName),
-		crds:        crds,
-		bootID:      strings.TrimSpace(string(bootID)),
-		hostNetNS:   hostNetNS,
-		events:      events,
-		statuses:    statuses,
-		networks:    networkClient,
-		guids:       guidBlocks,
-		policyAPI:   policyClient,
-		metrics:     metrics,
-		silent:      silent,
-		started:     make(chan struct{}),
-		applied:     &watchable.Value[*applied]{},
-		waiting:     &nodestatus.Problem{Reason: nodestatus.ReasonStarting, Message: "waiting for the Kubernetes API"},
+	a := &agent{
+		Params:     p,
+		kinds:      kinds,
+		supervisor: newSupervisor(p.Logger),
+		node:       newOwnNode(p.Logger, p.Clientset.CoreV1().Nodes(), p.Config.NodeName),
+		crds:       crds,
+		bootID:     strings.TrimSpace(string(bootID)),
+		hostNetNS:  hostNetNS,
+		events:     events,
+		statuses:   statuses,
+		networks:   networkClient,
+		guids:      guidBlocks,
+		policyAPI:  policyClient,
+		metrics:    metrics,
+		silent:     silent,
+		started:    make(chan struct{}),
+		applied:    &watchable.Value[*applied]{},
+		waiting:    &nodestatus.Problem{Reason: nodestatus.ReasonStarting, Message: "waiting for the Kubernetes API"},
 	}
 	a.configs = nodeconfig.NewWatcher(p.Logger, configClient, p.Config.NodeName, statuses.Observe, a.observeAnnotations)
 	a.lock = newNodeLock(a.newJournal(""))
@@ -210,24 +182,24 @@ func New(p agentParams) (*Agent, error) {
 
 // newJournal returns the node's journal. Before the session exists, the agent uses a journal without a driver name,
 // which only reads entries and the saved NodeConfig.
-func (a *Agent) newJournal(driverName string) *journal.Journal {
+func (a *agent) newJournal(driverName string) *journal.Journal {
 	return journal.New(journal.Params{
 		Logger: a.Logger, DB: a.DB, Table: a.Journal, Dir: a.Config.JournalDir, BootID: a.bootID,
 		Backup: a.Config.JournalBackupDir, DriverName: driverName, NodeName: a.Config.NodeName,
 	})
 }
 
-// Ready is the readiness check.
-func (a *Agent) Ready() error {
+// ready is the readiness check.
+func (a *agent) ready() error {
 	if p := a.notReady.Load(); p != nil {
 		return fmt.Errorf("%s: %s", p.Reason, p.Message)
 	}
 	return nil
 }
 
-// Alive is the liveness check. It fails only for problems that a restart can fix: work that hangs in the kernel, and a
+// alive is the liveness check. It fails only for problems that a restart can fix: work that hangs in the kernel, and a
 // job that keeps failing for an internal reason.
-func (a *Agent) Alive() error {
+func (a *agent) alive() error {
 	if s := a.startedSession(); s != nil {
 		if work := cmp.Or(s.Hooks.Stuck(hangLimit), s.Manager.Stuck(stepHangLimit)); work != "" {
 			return errors.New(work)
@@ -237,7 +209,7 @@ func (a *Agent) Alive() error {
 }
 
 // startedSession returns the session, or nil if there is none yet. Any goroutine may call it.
-func (a *Agent) startedSession() *session {
+func (a *agent) startedSession() *session {
 	if !isClosed(a.started) {
 		return nil
 	}
@@ -247,7 +219,7 @@ func (a *Agent) startedSession() *session {
 // run is the driver's main loop. It starts a session when the first valid node config arrives, or if pods already have
 // devices. The session lasts until the agent stops. Later configs change the session's pools and device managers. While
 // the API server is unreachable, the last applied config serves as the first one.
-func (a *Agent) run(ctx context.Context, health cell.Health) error {
+func (a *agent) run(ctx context.Context, health cell.Health) error {
 	a.Logger.Info("Starting the network driver", "node", a.Config.NodeName, "sysfs", a.Config.SysfsPath)
 	a.NetManagers.CoverLinks()
 	a.removeStaleSocket(v2alpha1.DefaultDriverName)
@@ -300,7 +272,7 @@ func (a *Agent) run(ctx context.Context, health cell.Health) error {
 
 // checkKubernetes returns the reason why the cluster is not supported, or nil. On an unsupported cluster the driver
 // does not register with kubelet, but the rest of the agent keeps running.
-func (a *Agent) checkKubernetes(ctx context.Context) *nodestatus.Problem {
+func (a *agent) checkKubernetes(ctx context.Context) *nodestatus.Problem {
 	found, err := client.WaitForVersion(ctx, a.Clientset.Discovery(), minKubernetes, a.Logger)
 	switch {
 	case ctx.Err() != nil:

@@ -24,7 +24,7 @@ func TestHangingDriftScanFailsLiveness(t *testing.T) {
 		manager := allocation.New(allocation.Params{Logger: log, Executor: exec, Admission: checker})
 		_, err := manager.Prepare(t.Context(), claimtest.NewClaim("c", claimtest.With("net", "a")))
 		require.NoError(t, err)
-		a := &Agent{
+		a := &agent{
 			supervisor: newSupervisor(log), started: make(chan struct{}),
 			session: &session{Lifecycle: &Lifecycle{Manager: manager, Hooks: &nri.Hooks{}}},
 		}
@@ -32,7 +32,7 @@ func TestHangingDriftScanFailsLiveness(t *testing.T) {
 
 		go manager.ScanForDrift(t.Context())
 		time.Sleep(2 * stepHangLimit)
-		require.NoError(t, a.Alive(), "a scan that has finished does not count")
+		require.NoError(t, a.alive(), "a scan that has finished does not count")
 
 		kernel := make(chan struct{})
 		defer close(kernel)
@@ -42,8 +42,8 @@ func TestHangingDriftScanFailsLiveness(t *testing.T) {
 		}
 		go manager.ScanForDrift(t.Context())
 		time.Sleep(stepHangLimit - time.Second)
-		require.NoError(t, a.Alive())
+		require.NoError(t, a.alive())
 		time.Sleep(2 * time.Second)
-		require.ErrorContains(t, a.Alive(), "scan for device drift")
+		require.ErrorContains(t, a.alive(), "scan for device drift")
 	})
 }

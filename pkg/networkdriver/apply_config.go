@@ -26,7 +26,7 @@ import (
 )
 
 // apply applies the newest node config if it is valid.
-func (a *Agent) apply(ctx context.Context) {
+func (a *agent) apply(ctx context.Context) {
 	a.invalid, a.restart = nil, nil
 	if a.config == nil {
 		a.Logger.Info("There is no node config: no devices are published, and running pods keep their devices")
@@ -68,7 +68,7 @@ func (a *Agent) apply(ctx context.Context) {
 
 // startFromLast starts a session from the last applied node config, if there is one, so that pods with devices do not
 // wait for the API server. The config that the API server returns later is applied as a change.
-func (a *Agent) startFromLast(cause string) {
+func (a *agent) startFromLast(cause string) {
 	if a.session != nil {
 		return
 	}
@@ -97,7 +97,7 @@ func (a *Agent) startFromLast(cause string) {
 
 // forgetLast removes the saved node config, so that an agent that starts while the API server is unreachable does not
 // use a deleted config.
-func (a *Agent) forgetLast() {
+func (a *agent) forgetLast() {
 	if err := a.newJournal("").SaveConfig(nil, nil); err != nil {
 		a.Logger.Error("Cannot remove the saved node config; an agent that starts while the API server is unreachable would use the deleted config", "error", err)
 	}
@@ -105,7 +105,7 @@ func (a *Agent) forgetLast() {
 
 // startSession starts the driver under the name in spec, with the pools and device managers of config. A nil config has
 // none.
-func (a *Agent) startSession(spec, config *v2alpha1.CiliumNetworkDriverNodeConfigSpec) {
+func (a *agent) startSession(spec, config *v2alpha1.CiliumNetworkDriverNodeConfigSpec) {
 	a.removeStaleSocket(spec.DriverName)
 	a.session = a.newSession(spec)
 	a.session.configure(config)
@@ -118,7 +118,7 @@ func (a *Agent) startSession(spec, config *v2alpha1.CiliumNetworkDriverNodeConfi
 //
 // The driver's name is never taken from the pods' claims. Whoever may write a claim's status could have the agent
 // register with kubelet in the place of another driver.
-func (a *Agent) serveExisting(ctx context.Context, driverName string) {
+func (a *agent) serveExisting(ctx context.Context, driverName string) {
 	spec := &v2alpha1.CiliumNetworkDriverNodeConfigSpec{DriverName: driverName}
 	spec.Default()
 	if spec.Validate() != nil {
@@ -139,7 +139,7 @@ func (a *Agent) serveExisting(ctx context.Context, driverName string) {
 }
 
 // hasDevices reports whether there are devices to manage, either in the journal or allocated to pods on this node.
-func (a *Agent) hasDevices(ctx context.Context, driverName string) (bool, error) {
+func (a *agent) hasDevices(ctx context.Context, driverName string) (bool, error) {
 	records := a.newJournal("")
 	if err := records.Open(); err != nil {
 		return false, err
@@ -160,7 +160,7 @@ func (a *Agent) hasDevices(ctx context.Context, driverName string) (bool, error)
 }
 
 // listPods lists the pods of this node. It retries until it succeeds or the context ends.
-func (a *Agent) listPods(ctx context.Context) ([]*corev1.Pod, error) {
+func (a *agent) listPods(ctx context.Context) ([]*corev1.Pod, error) {
 	selector := fields.OneTermEqualSelector("spec.nodeName", a.Config.NodeName).String()
 	var failing logonce.Problems[metav1.StatusReason]
 	for {

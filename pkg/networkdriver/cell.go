@@ -19,7 +19,7 @@
 //	policy          enforces network policy in pods
 //	dhcp            obtains and renews DHCP leases       dad          detects duplicate addresses
 //
-// An [Agent] follows the NodeConfig. Once it knows the driver's name, it builds a session, which holds every component
+// The agent follows the NodeConfig. Once it knows the driver's name, it builds a session, which holds every component
 // that depends on that name. jobs.go lists the session's jobs and what each one waits for.
 package networkdriver
 
@@ -27,7 +27,6 @@ import (
 	"log/slog"
 
 	"github.com/cilium/hive/cell"
-	"github.com/cilium/statedb"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dummy"
@@ -76,17 +75,10 @@ var CellWithoutFlags = cell.Module(
 		tables.NewPoolTable,       // the pools as they are published
 		journal.NewTable,          // the original state of each prepared device, as stored on the node
 		tables.NewHealthTable,     // the health conditions of devices
-
-		statedb.RWTable[*tables.DRAAllocation].ToTable,
 	),
 
-	// The DRA plugin publishes the inventory in ResourceSlices, and serves kubelet's Prepare and Unprepare.
-	cell.ProvidePrivate(NewDRAPlugin),
-
-	// The NRI plugin moves prepared devices into a pod when the container runtime starts its sandbox, and back.
-	cell.ProvidePrivate(NewNRIPlugin),
-
 	// The agent waits for the NodeConfig and restores the prepared devices. It then starts the managers, the NRI plugin
-	// and the DRA plugin, in that order.
+	// and the DRA plugin, in that order. The NRI plugin moves prepared devices into a pod when the container runtime
+	// starts its sandbox. The DRA plugin publishes ResourceSlices, and serves kubelet's Prepare and Unprepare.
 	cell.Invoke(register),
 )

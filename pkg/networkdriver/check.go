@@ -44,7 +44,7 @@ func (s *session) serveChecks(ctx context.Context, _ cell.Health) error {
 		Logger: s.log, DB: s.db, Devices: s.devices, Faults: s.agent.Faults, Managers: s.Restorer.Managers,
 		Admission: s.Manager.Admission, Executor: s.Manager.Executor, Journal: s.journal, HostIndex: s.mover.HostIndex,
 		OpenNode:  func() (devicecheck.Node, error) { return conformance.NewHost(s.log, s.agent.Config.SysfsPath, s.mover) },
-		Unpublish: s.agent.checks.devices.Set, NoRebind: s.agent.Config.RenewInterfaces == RebindNever,
+		Unpublish: s.agent.checks.devices.Set, NoRebind: s.agent.Config.RenewInterfaces == rebindNever,
 	})
 	s.agent.checks.tester.Store(tester)
 	return tester.Run(ctx)
@@ -65,7 +65,7 @@ func withoutChecked(s types.Snapshot, names []string) types.Snapshot {
 }
 
 // CheckDevice implements [nodecheck.Agent].
-func (a *Agent) CheckDevice(ctx context.Context, r nodecheck.DeviceRequest) (nodecheck.DeviceReport, error) {
+func (a *agent) CheckDevice(ctx context.Context, r nodecheck.DeviceRequest) (nodecheck.DeviceReport, error) {
 	tester := a.checks.tester.Load()
 	if tester == nil {
 		return nodecheck.DeviceReport{},
@@ -75,7 +75,7 @@ func (a *Agent) CheckDevice(ctx context.Context, r nodecheck.DeviceRequest) (nod
 }
 
 // CheckNode implements [nodecheck.Agent].
-func (a *Agent) CheckNode() nodecheck.Report {
+func (a *agent) CheckNode() nodecheck.Report {
 	s := a.startedSession()
 	sharedRDMA := a.Config.AllowSharedRDMA || s != nil && slices.ContainsFunc(s.pools.get(),
 		func(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool { return pool.AllowSharedRDMA })
@@ -111,7 +111,7 @@ func (a *Agent) CheckNode() nodecheck.Report {
 }
 
 // addRuntime adds the state of NRI and CDI.
-func (a *Agent) addRuntime(r *nodecheck.Report, v *nodestatus.View) {
+func (a *agent) addRuntime(r *nodecheck.Report, v *nodestatus.View) {
 	switch _, err := os.Stat(a.Config.NRISocketPath); {
 	case v.Features[v2alpha1.FeatureNRI]:
 		r.NRI = "connected"
@@ -135,7 +135,7 @@ func (a *Agent) addRuntime(r *nodecheck.Report, v *nodestatus.View) {
 }
 
 // addHealth adds one finding for each distinct health condition, because a PF's condition applies to all of its VFs.
-func (a *Agent) addHealth(r *nodecheck.Report) {
+func (a *agent) addHealth(r *nodecheck.Report) {
 	devices := map[string][]string{}
 	for row := range a.Faults.All(a.DB.ReadTxn()) {
 		devices[row.Message()] = append(devices[row.Message()], row.Device)

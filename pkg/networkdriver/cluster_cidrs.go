@@ -23,8 +23,8 @@ const reasonOutsideClusterCIDRs = "OutsideClusterCIDRs"
 
 // checkClusterCIDRs warns once if --cluster-cidrs omits an API server. Cilium's socket load balancer replaces a
 // ClusterIP before routing, so it is the backend's address that must stay on eth0.
-func (a *Agent) checkClusterCIDRs(ctx context.Context, _ cell.Health) error {
-	cidrs, _ := a.Config.clusterCIDRs() // Config.Complete has checked the flag
+func (a *agent) checkClusterCIDRs(ctx context.Context, _ cell.Health) error {
+	cidrs, _ := a.Config.clusterCIDRs() // Config.complete has checked the flag
 	if cidrs == nil {
 		return nil
 	}

@@ -4,33 +4,45 @@
 package networkdriver
 
 import (
-	"github.com/spf13/pflag"
+	"context"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 
+	"go4.org/netipx"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// Flags implements [cell.Flagger].
-func (c Config) Flags(flags *pflag.FlagSet) {
-	flags.Bool("enable-network-driver", c.EnableNetworkDriver, "Enable the network driver")
-	flags.Bool("enable-cilium-network-driver", c.EnableCiliumNetworkDriver, "Alias of --enable-network-driver")
-	flags.String("node-name", c.NodeName, "Name of the Kubernetes node (default $K8S_NODE_NAME, else the host name)")
-	flags.String("sysfs-path", c.SysfsPath, "Where the host's sysfs is mounted (default /host/sys when it is there, else /sys)")
-	flags.String("net-sysctl-path", c.NetSysctlPath, "A writable mount of /proc/sys/net (default /host/proc/sys/net when it is there, else /proc/sys/net)")
-	flags.String("host-run-dir", c.HostRunDir, "Where the node's /run is mounted, for the files that keep network managers off the driver's interfaces (default none)")
-	flags.String("kubelet-root-dir", c.KubeletRootDir, "Kubelet's data directory, where plugins register")
-	flags.String("nri-socket-path", c.NRISocketPath, "The container runtime's NRI socket")
-	flags.String("nri-plugin-index", c.NRIPluginIndex, "Two-digit index that sets the driver's order among the runtime's NRI plugins")
-	flags.String("cdi-spec-dir", c.CDISpecDir, "Directory from which the container runtime reads CDI specs; a reboot must empty it")
-	flags.String("gate-hook-path", c.GateHookPath, "Path of networkdriver-hook, the same on the node and in the agent; the runtime calls it for containers that list a claim (default none)")
-	flags.String("journal-dir", c.JournalDir, "Host directory in which the agent records devices' original state; it must outlive the agent's pod, but not a reboot")
-	flags.String("journal-backup-dir", c.JournalBackupDir, "Directory on the node for a second copy of the journal (default /run/cilium-network-driver if --journal-dir is in /run/cilium, else none)")
-	flags.String("refused-runtime-handlers", c.RefusedRuntimeHandlers, "Comma-separated shell patterns of the runtime handlers whose pods get no devices, because they do not use the pod's network namespace")
-	flags.Bool("cilium-vlan-bypass", c.CiliumVLANBypass, "Assume that Cilium passes all VLANs if the agent cannot read Cilium's settings")
-	flags.String("cluster-cidrs", c.ClusterCIDRs, "Comma-separated node, pod and Service ranges, which stay reachable by eth0 in a pod with a preferred route")
-	flags.Bool("report-unenforced-policies", c.ReportUnenforcedPolicies, "Report in a claim if a MultiNetworkPolicy selects its pod on a network that does not enforce it")
-	flags.Bool("allow-shared-rdma", c.AllowSharedRDMA, "Give NICs' RDMA devices to pods although the kernel shares them among network namespaces; for pods that trust each other")
-	flags.String("renew-interfaces", c.RenewInterfaces, "When to rebind the driver of a released VF or physical NIC, to delete links that a pod stacked on it: auto (after pods with NET_ADMIN), always or never")
-	flags.Bool("auto-create-cilium-node-resource", c.AutoCreateCiliumNodeResource, "Create the node's CiliumNode and copy the Node's labels to it; disable if Cilium is installed")
+// Config holds the driver's flags. It has one field for each flag of [Config.Flags].
+type Config struct {
+	EnableNetworkDriver       bool
+	EnableCiliumNetworkDriver bool
+	NodeName                  string
+	SysfsPath                 string
+	NetSysctlPath             string
+	KubeletRootDir            string
+	NRISocketPath             string
+	NRIPluginIndex            string
+	CDISpecDir                string
+	GateHookPath              string
+	JournalDir                string
+	AllowSharedRDMA           bool
+	RenewInterfaces           string
+	JournalBackupDir          string
+	RefusedRuntimeHandlers    string
+	CiliumVLANBypass          bool
+	ClusterCIDRs              string
+	ReportUnenforcedPolicies  bool
+	HostRunDir                string
+
+	AutoCreateCiliumNodeResource bool
 }
 
 var defaultConfig = Config{
@@ -41,12 +53,104 @@ var defaultConfig = Config{
 	JournalDir:     "/run/cilium/networkdriver",
 
 	RefusedRuntimeHandlers:       "runsc*,gvisor*,kata*",
-	RenewInterfaces:              RebindAuto,
+	RenewInterfaces:              rebindAuto,
 	AutoCreateCiliumNodeResource: true,
 }
 
 // DefaultConfig returns the defaults of the flags.
 func DefaultConfig() Config { return defaultConfig }
 
-// Enabled is true for either spelling of the flag.
-func (c Config) Enabled() bool { return c.EnableNetworkDriver || c.EnableCiliumNetworkDriver }
+// enabled is true for either spelling of the flag.
+func (c Config) enabled() bool { return c.EnableNetworkDriver || c.EnableCiliumNetworkDriver }
+
+// The values of --renew-interfaces.
+const rebindAuto, rebindAlways, rebindNever = "auto", "always", "never"
+
+// rebindReason applies --renew-interfaces. The parameter auto decides only if the flag is "auto".
+func (c Config) rebindReason(auto executor.RebindReason) executor.RebindReason {
+	return func(ctx context.Context, row *tables.DRAAllocation) string {
+		switch c.RenewInterfaces {
+		case rebindAlways:
+			return "--renew-interfaces is " + rebindAlways
+		case rebindNever:
+			return ""
+		}
+		return auto(ctx, row)
+	}
+}
+
+// clusterEntries parses --cluster-cidrs. The result is nil if the flag is empty or invalid.
+func (c Config) clusterEntries() (entries []netip.Prefix, _ error) {
+	if c.ClusterCIDRs == "" {
+		return nil, nil
+	}
+	for text := range strings.SplitSeq(c.ClusterCIDRs, ",") {
+		cidr, err := netip.ParsePrefix(strings.TrimSpace(text))
+		if err != nil || cidr.Bits() == 0 {
+			return nil, fmt.Errorf("--cluster-cidrs: %q is not a range of the cluster, such as 10.96.0.0/12", text)
+		}
+		entries = append(entries, cidr.Masked())
+	}
+	return entries, nil
+}
+
+// clusterCIDRs merges the entries of --cluster-cidrs. The result is nil if the flag is empty or invalid.
+func (c Config) clusterCIDRs() (*netipx.IPSet, error) {
+	entries, err := c.clusterEntries()
+	if entries == nil {
+		return nil, err
+	}
+	var set netipx.IPSetBuilder
+	for _, cidr := range entries {
+		set.AddPrefix(cidr)
+	}
+	return set.IPSet()
+}
+
+// isCiliums reports whether Cilium's cleanup deletes the directory.
+func isCiliums(dir string) bool {
+	return strings.HasPrefix(strings.TrimPrefix(filepath.Clean(dir), "/var"), "/run/cilium/")
+}
+
+// complete fills in the defaults that depend on the host, and validates the flag values.
+func (c Config) complete() (Config, error) {
+	if !slices.Contains([]string{rebindAuto, rebindAlways, rebindNever}, c.RenewInterfaces) {
+		return c, fmt.Errorf("--renew-interfaces: %q must be %s, %s or %s", c.RenewInterfaces, rebindAuto, rebindAlways, rebindNever)
+	}
+	if _, err := c.clusterCIDRs(); err != nil {
+		return c, err
+	}
+	if err := executor.Handlers(c.RefusedRuntimeHandlers).Validate(); err != nil {
+		return c, fmt.Errorf("--refused-runtime-handlers: %w", err)
+	}
+	if c.NodeName == "" {
+		c.NodeName = os.Getenv("K8S_NODE_NAME")
+	}
+	if c.NodeName == "" {
+		name, err := os.Hostname()
+		if err != nil {
+			return c, fmt.Errorf("neither --node-name nor $K8S_NODE_NAME is set, and the host has no name: %w", err)
+		}
+		c.NodeName = name
+	}
+	if c.JournalBackupDir == "" && isCiliums(c.JournalDir) {
+		c.JournalBackupDir = "/run/cilium-network-driver"
+	}
+	if c.JournalBackupDir != "" && filepath.Clean(c.JournalBackupDir) == filepath.Clean(c.JournalDir) {
+		return c, problem.Errorf("--journal-backup-dir: %s is also --journal-dir", c.JournalBackupDir).
+			Fix("name another directory")
+	}
+	if c.SysfsPath == "" {
+		c.SysfsPath = "/sys"
+		if _, err := os.Stat("/host/sys/bus/pci"); err == nil {
+			c.SysfsPath = "/host/sys"
+		}
+	}
+	if c.NetSysctlPath == "" {
+		c.NetSysctlPath = "/proc/sys/net"
+		if _, err := os.Stat("/host/proc/sys/net"); err == nil {
+			c.NetSysctlPath = "/host/proc/sys/net"
+		}
+	}
+	return c, nil
+}

@@ -4,11 +4,21 @@
 package networkdriver
 
 import (
+	"context"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
-func TestInterfacesAreReboundAutomaticallyByDefault(t *testing.T) {
-	require.Equal(t, "auto", defaultConfig.RenewInterfaces)
+func TestRenewInterfaces(t *testing.T) {
+	auto := func(context.Context, *tables.DRAAllocation) string { return "by its pod" }
+	for value, why := range map[string]string{"auto": "by its pod", "always": "--renew-interfaces is always", "never": ""} {
+		c, err := Config{RenewInterfaces: value}.complete()
+		require.NoError(t, err)
+		require.Equal(t, why, c.rebindReason(auto)(t.Context(), nil))
+	}
+	_, err := Config{RenewInterfaces: "false"}.complete()
+	require.EqualError(t, err, `--renew-interfaces: "false" must be auto, always or never`)
 }

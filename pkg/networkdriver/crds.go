@@ -51,10 +51,10 @@ func (g *crdGuard) before(permit permitFunc) permitFunc {
 
 // followCRDs reports outdated and unusable CRDs. With unusable ones no node config arrives, so it starts a session for
 // the running pods.
-func (a *Agent) followCRDs(ctx context.Context, watch *statedb.WatchSet) {
+func (a *agent) followCRDs(ctx context.Context, watch *statedb.WatchSet) {
 	state, changed := a.crds.State()
 	watch.Add(changed)
-	a.outdated = a.warnOnce(a.outdated, nodestatus.ReasonOutdatedCRD, crdschema.Outdated(state))
+	a.outdated = a.warnOnce(a.outdated, nodestatus.ReasonOutdatedCRD, state.Outdated)
 	earlier := a.foreign
 	if a.foreign = a.warnOnce(earlier, nodestatus.ReasonForeignCRD, state.Problem); a.foreign != nil && a.foreign != earlier {
 		a.startFromLast("the CRDs are not usable")
@@ -65,7 +65,7 @@ func (a *Agent) followCRDs(ctx context.Context, watch *statedb.WatchSet) {
 }
 
 // warnOnce returns the problem that has the message, or nil if that is empty. A new message causes a Node event.
-func (a *Agent) warnOnce(earlier *nodestatus.Problem, reason, message string) *nodestatus.Problem {
+func (a *agent) warnOnce(earlier *nodestatus.Problem, reason, message string) *nodestatus.Problem {
 	switch {
 	case message == "":
 		return nil

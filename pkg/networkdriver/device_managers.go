@@ -24,9 +24,9 @@ import (
 
 // newManagers returns a runner and an unconfigured manager for each kind of device. Unconfigured managers discover no
 // devices. They only restore prepared devices and check their drift and health.
-func (a *Agent) newManagers(log *slog.Logger, state nodeState, devices *inventory.Inventory, configs *managerConfigs,
+func (a *agent) newManagers(log *slog.Logger, state nodeState, devices *inventory.Inventory, configs *managerConfigs,
 ) (runners []*managerRunner, managers []device.Manager) {
-	for _, kind := range a.Kinds {
+	for _, kind := range a.kinds {
 		runner := &managerRunner{
 			Kind: kind, log: log, inventory: devices, supervisor: a.supervisor, configs: configs,
 			quarantine: state.quarantine, checked: &a.checks.devices,

@@ -153,7 +153,7 @@ type testAgent struct {
 	stop   func()
 }
 
-func (a *testAgent) agent() *Agent { return a.routes.Handler.(*debug.Handler).Agent.(*Agent) }
+func (a *testAgent) agent() *agent { return a.routes.Handler.(*debug.Handler).Agent.(*agent) }
 
 func startAgent(t *testing.T, configs http.Handler, objects ...runtime.Object) *testAgent {
 	return startAgentIn(t, t.TempDir(), configs, objects...)
@@ -161,7 +161,7 @@ func startAgent(t *testing.T, configs http.Handler, objects ...runtime.Object) *
 
 // startAgentIn starts an agent that keeps all its files under dir.
 func startAgentIn(t *testing.T, dir string, configs http.Handler, objects ...runtime.Object) *testAgent {
-	return newAgent(t, dir, configs, newClientset(objects...)).start(t)
+	return newTestAgent(t, dir, configs, newClientset(objects...)).start(t)
 }
 
 func newClientset(objects ...runtime.Object) *fake.Clientset {
@@ -180,8 +180,8 @@ func newClientset(objects ...runtime.Object) *fake.Clientset {
 	return clientset
 }
 
-// newAgent builds an application with the driver's cell and the given ones.
-func newAgent(t testing.TB, dir string, configs http.Handler, clientset *fake.Clientset, cells ...cell.Cell,
+// newTestAgent builds an application with the driver's cell and the given ones.
+func newTestAgent(t testing.TB, dir string, configs http.Handler, clientset *fake.Clientset, cells ...cell.Cell,
 ) *testAgent {
 	server := httptest.NewServer(withCRDs(configs))
 	t.Cleanup(server.Close)

@@ -28,6 +28,6 @@ func NodeConfigs(first *v2alpha1.CiliumNetworkDriverNodeConfig, changes chan *v2
 // StartAgent returns the running application, its checks, and the function that stops it.
 func StartAgent(t testing.TB, dir string, configs http.Handler, client *fake.Clientset, cells ...cell.Cell,
 ) (*hive.Hive, *health.Checks, func()) {
-	a := newAgent(t, dir, configs, client, cells...).start(t)
+	a := newTestAgent(t, dir, configs, client, cells...).start(t)
 	return a.hive, a.checks, a.stop
 }

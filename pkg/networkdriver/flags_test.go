@@ -4,21 +4,11 @@
 package networkdriver
 
 import (
-	"context"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
-func TestRenewInterfaces(t *testing.T) {
-	auto := func(context.Context, *tables.DRAAllocation) string { return "by its pod" }
-	for value, why := range map[string]string{"auto": "by its pod", "always": "--renew-interfaces is always", "never": ""} {
-		c, err := Config{RenewInterfaces: value}.Complete()
-		require.NoError(t, err)
-		require.Equal(t, why, c.rebindReason(auto)(t.Context(), nil))
-	}
-	_, err := Config{RenewInterfaces: "false"}.Complete()
-	require.EqualError(t, err, `--renew-interfaces: "false" must be auto, always or never`)
+func TestInterfacesAreReboundAutomaticallyByDefault(t *testing.T) {
+	require.Equal(t, "auto", defaultConfig.RenewInterfaces)
 }

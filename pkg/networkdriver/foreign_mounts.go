@@ -20,7 +20,7 @@ import (
 // reportForeignMounts reports the mounts of other programs that the agent's container keeps alive. The container got
 // them when it started, so the job ends with the last of them. It unmounts none, because the last unmount writes to a
 // disk that another node may be using by then.
-func (a *Agent) reportForeignMounts(ctx context.Context, _ cell.Health) error {
+func (a *agent) reportForeignMounts(ctx context.Context, _ cell.Health) error {
 	for {
 		table, err := mounts.Read()
 		if err != nil {

@@ -13,7 +13,7 @@ import (
 
 // repairUdevRules writes the rules for links again if they have changed. While no SR-IOV manager keeps the rules for VFs,
 // it removes those of the VFs that no claim has.
-func (a *Agent) repairUdevRules(context.Context) error {
+func (a *agent) repairUdevRules(context.Context) error {
 	a.NetManagers.CoverLinks()
 	applied, _ := a.applied.Get()
 	s := a.startedSession()
@@ -32,7 +32,7 @@ func (a *Agent) repairUdevRules(context.Context) error {
 	return nil
 }
 
-func (a *Agent) removeStaleSocket(driver string) {
+func (a *agent) removeStaleSocket(driver string) {
 	if err := dra.RemoveStaleSocket(a.Config.KubeletRootDir, driver); err != nil {
 		a.Logger.Warn("Cannot remove the registration socket of a previous run, so kubelet may register the driver late",
 			"error", err)

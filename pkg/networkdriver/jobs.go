@@ -84,36 +84,36 @@ func restartHelps(name string) bool {
 		!slices.ContainsFunc(sessionJobs(nil), func(r sessionJob) bool { return r.name == name && r.external })
 }
 
-// Jobs returns the agent's jobs in start order. They stop in reverse order, so that a running job does not report a
+// jobs returns the agent's jobs in start order. They stop in reverse order, so that a running job does not report a
 // stopped one as a problem.
-func (a *Agent) Jobs() []job.Job {
+func (a *agent) jobs() []job.Job {
 	jobs := []job.Job{
 		a.supervised(lockJob, a.holdLock),
 		a.supervised("events", a.events.Run),
-		a.Job("node", a.node.Run),
-		a.Job("crd-schemas", a.crds.run),
-		a.Job("node-config-watcher", a.crds.whileUsable(a.configs.Run)),
+		a.job("node", a.node.Run),
+		a.job("crd-schemas", a.crds.run),
+		a.job("node-config-watcher", a.crds.whileUsable(a.configs.Run)),
 		job.OneShot("cluster-cidrs", panics.Guard(a.checkClusterCIDRs)),
 		job.OneShot("foreign-mounts", panics.Guard(a.reportForeignMounts)),
-		a.Job("node-config-status", a.statuses.Run),
+		a.job("node-config-status", a.statuses.Run),
 		a.repairJob("link-names", a.repairLinkNames),
 		a.repairJob("nic-owners", a.repairOwners),
 		a.repairJob("udev-rules", a.repairUdevRules),
-		a.Job("journal-repair", a.repairJournal),
+		a.job("journal-repair", a.repairJournal),
 	}
-	for _, r := range sessionJobs(a.Kinds) {
-		jobs = append(jobs, a.Job(r.name, func(ctx context.Context, health cell.Health) error {
+	for _, r := range sessionJobs(a.kinds) {
+		jobs = append(jobs, a.job(r.name, func(ctx context.Context, health cell.Health) error {
 			if !wait(ctx, a.started) {
 				return nil
 			}
 			return r.run(a.session, ctx, health)
 		}))
 	}
-	return append(jobs, a.Job("driver", a.run))
+	return append(jobs, a.job("driver", a.run))
 }
 
 // supervised returns a job that is restarted after each failure until the agent stops.
-func (a *Agent) supervised(name string, run job.OneShotFunc) job.Job {
+func (a *agent) supervised(name string, run job.OneShotFunc) job.Job {
 	return job.OneShot(name, panics.Guard(func(ctx context.Context, health cell.Health) error {
 		a.supervisor.run(ctx, health, name, func(ctx context.Context) error { return run(ctx, health) })
 		return nil
@@ -121,7 +121,7 @@ func (a *Agent) supervised(name string, run job.OneShotFunc) job.Job {
 }
 
 // repairLinkNames retries the renames of links that returned to the host while their name was taken.
-func (a *Agent) repairLinkNames(ctx context.Context) error {
+func (a *agent) repairLinkNames(ctx context.Context) error {
 	if s := a.startedSession(); s != nil {
 		return s.mover.Repair(ctx)
 	}

@@ -27,7 +27,7 @@ const journalRepairInterval = 2 * time.Second
 
 // repairJournal rewrites deleted files of the journal. If a mounted directory itself was deleted, it stops the agent,
 // so that kubelet starts a container with a new mount.
-func (a *Agent) repairJournal(ctx context.Context, health cell.Health) error {
+func (a *agent) repairJournal(ctx context.Context, health cell.Health) error {
 	dirs := a.newJournal("")
 	var failing logonce.Problems[string]
 	for pause.For(ctx, journalRepairInterval) {
@@ -56,7 +56,7 @@ func (a *Agent) repairJournal(ctx context.Context, health cell.Health) error {
 }
 
 // repairOwners rewrites the deleted owner files of prepared NICs.
-func (a *Agent) repairOwners(context.Context) error {
+func (a *agent) repairOwners(context.Context) error {
 	if s := a.startedSession(); s != nil {
 		return s.retakeNICs(ownership.NICs{Dir: nicowner.Default})
 	}

@@ -44,10 +44,10 @@ func TestJournalBackupDefault(t *testing.T) {
 	for dir, want := range map[string]string{
 		"/run/cilium/networkdriver": "/run/cilium-network-driver", "/var/run/cilium/x/": "/run/cilium-network-driver", "/run/own": "",
 	} {
-		c, err := Config{JournalDir: dir, RenewInterfaces: RebindAuto}.Complete()
+		c, err := Config{JournalDir: dir, RenewInterfaces: rebindAuto}.complete()
 		require.NoError(t, err)
 		require.Equal(t, want, c.JournalBackupDir)
 	}
-	_, err := Config{JournalDir: "/run/own", JournalBackupDir: "/run/own/", RenewInterfaces: RebindAuto}.Complete()
+	_, err := Config{JournalDir: "/run/own", JournalBackupDir: "/run/own/", RenewInterfaces: rebindAuto}.complete()
 	require.ErrorContains(t, err, "name another directory")
 }

@@ -43,10 +43,10 @@ func provideKind(name types.DeviceManagerType, m types.DeviceManager) cell.Cell 
 
 // Hive shuffles the group, so an order that depended on it would fail this test nearly every time.
 func TestManagersStartInOrder(t *testing.T) {
-	a := newAgent(t, t.TempDir(), &nodeConfigs{}, newClientset(), provideKind("b", nil), provideKind("a", nil))
+	a := newTestAgent(t, t.TempDir(), &nodeConfigs{}, newClientset(), provideKind("b", nil), provideKind("a", nil))
 	require.NoError(t, a.hive.Populate(slog.New(slog.DiscardHandler)))
 	var names []string
-	for _, kind := range a.agent().Kinds {
+	for _, kind := range a.agent().kinds {
 		names = append(names, kind.Type.String())
 	}
 	require.Equal(t, []string{"sr-iov", "dummy", "macvlan", "ipvlan", "netdev", "bridge", "ipoib", "a", "b"}, names)
@@ -58,7 +58,7 @@ func TestBadManagerNames(t *testing.T) {
 		"two device managers have the name a":     {provideKind("a", nil), provideKind("a", nil)},
 		`the name "My NICs" of a device manager`:  {provideKind("My NICs", nil)},
 	} {
-		a := newAgent(t, t.TempDir(), &nodeConfigs{}, newClientset(), cells...)
+		a := newTestAgent(t, t.TempDir(), &nodeConfigs{}, newClientset(), cells...)
 		require.ErrorContains(t, a.hive.Populate(slog.New(slog.DiscardHandler)), refusal)
 	}
 }
@@ -66,7 +66,7 @@ func TestBadManagerNames(t *testing.T) {
 // An application's manager that fails is reported, and does not keep the agent from serving the other kinds.
 func TestBrokenManagers(t *testing.T) {
 	configs := &outage{nodeConfigs: nodeConfigs{first: nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{})}}
-	a := newAgent(t, t.TempDir(), configs, newClientset(node()),
+	a := newTestAgent(t, t.TempDir(), configs, newClientset(node()),
 		provideKind("fails", brokenManager{"fails", errors.New("no card")}),
 		provideKind("panics", brokenManager{name: "panics"}),
 		provideKind("misnamed", brokenManager{name: "other"}),

@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
 )
 
@@ -32,27 +33,26 @@ type LifecycleParams struct {
 
 	// Node gives the executor access to the node's devices, links and files.
 	Node executor.Dependencies
+	// Containers has what the runtime's hooks do for each container. [NewLifecycle] sets the other fields.
+	Containers nri.Params
 	// DHCP talks to the DHCP servers on the pods' networks.
 	DHCP dhcp.Servers
-	// The remaining fields are passed on to the fields of the same name in packages admission, allocation and nri.
-	Claims      allocation.ClaimGetter
-	Networks    admission.Networks
-	Pools       admission.Pools
-	Classes     admission.Classes
-	Permit      func(context.Context, *tables.DRAAllocation) error
-	Events      admission.Events
-	Managers    []device.Manager
-	Status      allocation.StatusHints
-	MayUse      func(s executor.Sandbox, claim string) bool
-	Observer    allocation.Observer
-	Journal     allocation.Journal
-	Addresses   allocation.RestoredAddresses
-	Restored    func([]*tables.DRAAllocation)
-	AdmitBySpec nri.AdmitBySpec
-	BeforeWork  func(context.Context, allocation.Key) context.Context
+	// The remaining fields are passed on to the fields of the same name in packages admission and allocation.
+	Claims     allocation.ClaimGetter
+	Networks   admission.Networks
+	Pools      admission.Pools
+	Classes    admission.Classes
+	Permit     func(context.Context, *tables.DRAAllocation) error
+	Events     admission.Events
+	Managers   []device.Manager
+	Status     allocation.StatusHints
+	MayUse     func(s types.Sandbox, claim string) bool
+	Observer   allocation.Observer
+	Journal    allocation.Journal
+	Addresses  allocation.RestoredAddresses
+	Restored   func([]*tables.DRAAllocation)
+	BeforeWork func(context.Context, allocation.Key) context.Context
 
-	MergedVariables  nri.MergedVariables
-	ContainerCreated nri.Created
 	VirtualMachineOf admission.VirtualMachineOf
 	ChoicesOf        admission.ChoicesOf
 	AllowsSharedRDMA func(pool string) bool
@@ -78,8 +78,9 @@ func NewLifecycle(p LifecycleParams) *Lifecycle {
 	p.Node.Leases = leases
 	p.Node.AddressSteps = append([]executor.AddressStep{leases}, p.Node.AddressSteps...)
 	exec := executor.New(p.Logger, p.DB, p.Allocations, p.Node, p.MoveMetrics)
-	hooks := nri.New(exec, p.AdmitBySpec, p.MergedVariables, p.ContainerCreated, p.Node.Events, p.Logger)
-	hooks.PreparedPods = exec.PreparedPods
+	p.Containers.Logger, p.Containers.Events = p.Logger, p.Node.Events
+	p.Containers.Devices, p.Containers.PreparedPods = exec, exec.PreparedPods
+	hooks := nri.New(p.Containers)
 	promises := &pools.Promises{}
 	restorer := allocation.NewRestorer(allocation.RestorerParams{
 		Promises: promises,

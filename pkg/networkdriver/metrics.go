@@ -34,7 +34,7 @@ type metrics struct {
 }
 
 // registerMetrics creates and registers all metrics. silent receives the PFs that report no VF counters.
-func registerMetrics(p agentParams, silent *watchable.Value[[]string]) (*metrics, error) {
+func registerMetrics(p Params, silent *watchable.Value[[]string]) (*metrics, error) {
 	nriMetrics, err := nri.NewMetrics(p.Metrics)
 	if err != nil {
 		return nil, err

@@ -37,7 +37,7 @@ func newNodeLock(j *journal.Journal) *nodeLock {
 }
 
 // holdLock takes the node's lock, and keeps it until the agent stops.
-func (a *Agent) holdLock(ctx context.Context, health cell.Health) error {
+func (a *agent) holdLock(ctx context.Context, health cell.Health) error {
 	l := a.lock
 	unlock, err := l.journal.Lock(ctx, func(problem string) {
 		l.problem.Set(problem)
@@ -69,7 +69,7 @@ func (a *Agent) holdLock(ctx context.Context, health cell.Health) error {
 }
 
 // reportIdle reports another agent everywhere but in the NodeConfig, whose status belongs to that agent.
-func (a *Agent) reportIdle(health cell.Health, message string) {
+func (a *agent) reportIdle(health cell.Health, message string) {
 	if isClosed(a.lock.alone) {
 		return
 	}
@@ -78,8 +78,8 @@ func (a *Agent) reportIdle(health cell.Health, message string) {
 	a.events.WarnNode(nodestatus.ReasonOtherAgent, message)
 }
 
-// Job returns a job that starts once no other agent runs, and is restarted after each failure until the agent stops.
-func (a *Agent) Job(name string, run job.OneShotFunc) job.Job {
+// job returns a job that starts once no other agent runs, and is restarted after each failure until the agent stops.
+func (a *agent) job(name string, run job.OneShotFunc) job.Job {
 	return a.supervised(name, func(ctx context.Context, health cell.Health) error {
 		if !wait(ctx, a.lock.alone) {
 			return nil
@@ -89,7 +89,7 @@ func (a *Agent) Job(name string, run job.OneShotFunc) job.Job {
 }
 
 // repairJob returns a job that runs periodically once no other agent runs.
-func (a *Agent) repairJob(name string, repair job.TimerFunc) job.Job {
+func (a *agent) repairJob(name string, repair job.TimerFunc) job.Job {
 	return job.Timer(name, panics.Guard(func(ctx context.Context) error {
 		if !isClosed(a.lock.alone) {
 			return nil

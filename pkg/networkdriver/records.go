@@ -14,7 +14,7 @@ import (
 )
 
 // observeAnnotations passes on what the operator has written on the NodeConfig, which may be nil.
-func (a *Agent) observeAnnotations(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
+func (a *agent) observeAnnotations(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
 	if config != nil {
 		a.annotations.Set(config.Annotations)
 	}

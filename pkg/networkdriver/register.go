@@ -46,70 +46,53 @@ type Params struct {
 	// LocalAPI comes from the cell of package debugapi. Without it, cilium-dbg cannot ask the agent.
 	LocalAPI *debugapi.AgentRoutes `optional:"true"`
 
+	// The cell itself provides the rest.
+
 	Devices     statedb.RWTable[*tables.DRADevice]
-	Allocations statedb.Table[*tables.DRAAllocation]
+	Allocations statedb.RWTable[*tables.DRAAllocation]
 	Reports     statedb.RWTable[*inventory.Report]
 	Pools       statedb.RWTable[*tables.Pool]
 	Journal     statedb.RWTable[*journal.Entry]
 	Faults      statedb.RWTable[*tables.DeviceHealth]
-}
-
-// parts are what the cell itself provides beyond the tables in [Params].
-type parts struct {
-	cell.In
-
 	Kinds       []DeviceKind `group:"network-driver-device-kinds"`
 	NetManagers *netmanager.Host
 	Cilium      *ciliumvlan.Node
-	Allocations statedb.RWTable[*tables.DRAAllocation]
-	DRA         DRAPlugin
-	NRI         NRIPlugin
 }
 
-func register(p Params, own parts) error {
-	if !p.Config.Enabled() {
+func register(p Params) error {
+	if !p.Config.enabled() {
 		return nil
 	}
-	if err := addAgent(p, own); err != nil {
+	if err := addAgent(p); err != nil {
 		return fmt.Errorf("network driver: %w", err)
 	}
 	return nil
 }
 
 // addAgent builds the agent and adds its jobs and probes to the application.
-func addAgent(p Params, own parts) error {
-	config, err := p.Config.Complete()
-	if err != nil {
-		return err
-	}
-	kinds, err := inStartOrder(own.Kinds)
-	if err != nil {
+func addAgent(p Params) (err error) {
+	if p.Config, err = p.Config.complete(); err != nil {
 		return err
 	}
 	if p.PriorityClient.Interface == nil {
 		p.PriorityClient.Interface = p.Clientset
 	}
-	a, err := New(agentParams{
-		Config: config, Logger: p.Logger, DB: p.DB, Clientset: p.Clientset, PriorityClient: p.PriorityClient,
-		RESTConfig: p.RESTConfig, Metrics: p.Metrics, Shutdowner: p.Shutdowner,
-		Devices: p.Devices, Allocations: own.Allocations, Reports: p.Reports, Journal: p.Journal, Faults: p.Faults,
-		Kinds: kinds, NetManagers: own.NetManagers, Cilium: own.Cilium, DRA: own.DRA, NRI: own.NRI,
-	})
+	a, err := newAgent(p)
 	if err != nil {
 		return err
 	}
-	p.Health.AddReadiness("network-driver", a.Ready)
-	p.Health.AddLiveness("network-driver", a.Alive)
-	p.Jobs.Add(a.Jobs()...)
+	p.Health.AddReadiness("network-driver", a.ready)
+	p.Health.AddLiveness("network-driver", a.alive)
+	p.Jobs.Add(a.jobs()...)
 	if p.LocalAPI != nil {
 		p.LocalAPI.Handler = debug.NewHandler(p.DB, a)
 	}
-	if config.AutoCreateCiliumNodeResource {
-		publisher, err := ciliumnode.NewPublisher(p.Logger, p.RESTConfig, config.NodeName)
+	if p.Config.AutoCreateCiliumNodeResource {
+		publisher, err := ciliumnode.NewPublisher(p.Logger, p.RESTConfig, p.Config.NodeName)
 		if err != nil {
 			return err
 		}
-		p.Jobs.Add(a.Job("cilium-node", publisher.Run))
+		p.Jobs.Add(a.job("cilium-node", publisher.Run))
 	}
 	return nil
 }

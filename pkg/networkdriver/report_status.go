@@ -22,7 +22,7 @@ import (
 )
 
 // report updates the node config's status. It adds the channels that signal the next change to the watch set.
-func (a *Agent) report(watch *statedb.WatchSet, health cell.Health) {
+func (a *agent) report(watch *statedb.WatchSet, health cell.Health) {
 	v := nodestatus.View{}
 	if a.session != nil {
 		v = a.view(watch)
@@ -98,7 +98,7 @@ func (a *Agent) report(watch *statedb.WatchSet, health cell.Health) {
 
 // view collects the session's state for the node config's status. It adds the channels that signal a change to the
 // watch set.
-func (a *Agent) view(watch *statedb.WatchSet) nodestatus.View {
+func (a *agent) view(watch *statedb.WatchSet) nodestatus.View {
 	// This comes before the transaction, so that the reports are at least as new.
 	var pending []types.DeviceManagerType
 	for _, manager := range a.session.managers {

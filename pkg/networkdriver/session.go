@@ -7,6 +7,7 @@ import (
 	"context"
 	"log/slog"
 	"path/filepath"
+	"time"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
@@ -51,7 +52,7 @@ const rdmaFilesDir = "rdma"
 type session struct {
 	*Lifecycle
 	nodeState
-	agent *Agent
+	agent *agent
 	log   *slog.Logger
 	// spec is the config that the session started with. It determines the registration with kubelet.
 	spec v2alpha1.CiliumNetworkDriverNodeConfigSpec
@@ -86,7 +87,7 @@ type session struct {
 
 // newSession builds a session without starting it. The session publishes no devices before [session.configure]. Each
 // step uses the components of the steps before it.
-func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *session {
+func (a *agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *session {
 	s := &session{
 		agent: a, log: a.Logger.With("driver", spec.DriverName), spec: *spec,
 		nodeState: nodeState{
@@ -103,7 +104,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		DB: a.DB, Allocations: a.Allocations, ClaimsToReprepare: s.journal.ClaimsToReprepare, Events: a.events, Pool: s.pools.named,
 		HostNetNS: a.hostNetNS,
 	}
-	s.clocks = ptp.New(s.log, a.Config.GateHookPath != "", a.Config.RenewInterfaces != RebindNever)
+	s.clocks = ptp.New(s.log, a.Config.GateHookPath != "", a.Config.RenewInterfaces != rebindNever)
 	s.numa = &numa.Checker{Sysfs: a.Config.SysfsPath, DevicesOf: s.numaDevices, Events: a.events}
 	s.buildContainerFiles()
 	s.buildLifecycle(managers, s.buildAddresses())
@@ -118,7 +119,8 @@ func (s *session) buildContainerFiles() {
 	s.gate = cdi.NewFiles(cdi.Params{
 		Logger: s.log, Dir: a.Config.CDISpecDir, Driver: driver,
 		Hook: a.Config.GateHookPath, GateDir: filepath.Join(a.Config.JournalDir, gatesDir),
-	}, s.hookBlocks)
+		HookBlocks: s.hookBlocks,
+	})
 	s.rdmaFiles = &rdmafiles.Holders{
 		Logger: s.log, Dir: filepath.Join(a.Config.JournalDir, rdmaFilesDir), DB: a.DB, Allocations: a.Allocations,
 		Mode: rdma.Mode,
@@ -129,7 +131,8 @@ func (s *session) buildContainerFiles() {
 		Client: a.Clientset, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations,
 		ClaimsToReprepare: s.journal.ClaimsToReprepare, Attributes: s.pools.attributes, GateOpened: s.gate.WasOpened,
 		RDMADevices: rdmaport.In,
-	}, consumers.VMs{Guard: s.guard}.Of, s.clocks.Find)
+		VMOf:        consumers.VMs{Guard: s.guard}.Of, FindClock: s.clocks.Find,
+	})
 }
 
 // addressing holds the components for IP addresses that only the claim's life cycle uses.
@@ -146,10 +149,11 @@ func (s *session) buildAddresses() addressing {
 	s.keeper = ipam.NewBackgroundKeeper(ipam.Params{
 		Logger: s.log, Objects: a.networks, Node: s.node, Held: s.held, Metrics: a.metrics.ipam,
 		NodeAddresses: hostnet.OwnAddresses(s.log),
-	}, a.Clientset.CoreV1())
+		Cluster:       a.Clientset.CoreV1(),
+	})
 	resolver := ipam.NewResolver(a.networks, a.node.labels, s.sharedSegment)
 	resolver.Prefixes = &ipam.Prefixes{Sets: a.networks, Node: s.node, AddressesOf: hostnet.InterfaceAddresses(s.log)}
-	clusterCIDRs, _ := a.Config.clusterEntries() // Config.Complete has checked the flag
+	clusterCIDRs, _ := a.Config.clusterEntries() // Config.complete has checked the flag
 	servers, prober := dhcp.NewClient(s.log, clusterCIDRs), dad.Prober{Logger: s.log}
 	servers.Hostnames, servers.Siblings = s.guard.Hostnames(), s.siblings
 	return addressing{
@@ -168,7 +172,7 @@ func (s *session) buildHost(managers []device.Manager) *executor.Host {
 	for _, m := range managers {
 		checkers[m.Type()] = m
 	}
-	clusterCIDRs, _ := a.Config.clusterCIDRs() // Config.Complete has checked the flag
+	clusterCIDRs, _ := a.Config.clusterCIDRs() // Config.complete has checked the flag
 	s.mover = podnet.New(a.Logger, podnet.Config{
 		Sysfs: a.Config.SysfsPath, NetSysctls: a.Config.NetSysctlPath, Renames: s.journal, ClusterCIDRs: clusterCIDRs,
 	})
@@ -213,12 +217,15 @@ func (s *session) buildLifecycle(managers []device.Manager, addresses addressing
 		Claims: claims, Observer: claimstatus.Corrector{Writer: s.writer}, Status: s.writer,
 		Journal: s.journal, Events: a.events,
 		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: a.crds.before(s.permit),
-		AdmitBySpec: s.guard.Admit, MayUse: s.guard.MayUse, VirtualMachineOf: vms.Read,
+		MayUse: s.guard.MayUse, VirtualMachineOf: vms.Read,
 		ChoicesOf:    s.guard.WatchAnnotations().Read,
 		Restored:     func(rows []*tables.DRAAllocation) { s.reclaimNICs(s.log, host.Owners, rows) },
-		ClaimMetrics: a.metrics.claims, MoveMetrics: a.metrics.moves, ContainerCreated: s.numa.Note,
+		ClaimMetrics: a.metrics.claims, MoveMetrics: a.metrics.moves,
 		AllowsSharedRDMA: func(pool string) bool { return s.pools.named(pool).AllowSharedRDMA },
-		MergedVariables:  func(devices []string) map[string]string { return s.gate.MergedVariables(devices) },
+		Containers: nri.Params{
+			AdmitBySpec: s.guard.Admit, Created: s.numa.Note, MergedVariables: s.gate.MergedVariables,
+			Environment: s.metadata.Environment, PCIAddresses: s.pciAddresses,
+		},
 	})
 }
 
@@ -233,14 +240,23 @@ func (s *session) buildPlugins(managers []device.Manager) {
 		Events: a.events, Metrics: a.metrics.health, ExamineShare: subinterface.CiliumVLANFilter(),
 		FailedMembers: s.Manager.SetFailedMembers,
 	})
-	s.nri = a.NRI.build(s)
-	s.kubelet = a.DRA.build(s)
+	s.nri = nri.NewPlugin(a.Config.NRISocketPath, a.Config.NRIPluginIndex, s.Hooks, a.metrics.nri, a.Logger)
+	s.kubelet = dra.New(dra.Params{
+		Logger: s.log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Faults: a.Faults, Pools: a.Pools,
+		Client: a.Clientset, PriorityClient: a.PriorityClient, Claims: s.Manager, Metadata: s.metadata,
+		Runtime: comparedRuntime{s.nri, s.compared}, Metrics: a.metrics.dra, Health: s.health,
+		Config: dra.Config{
+			DriverName: s.spec.DriverName, NodeName: s.node, KubeletRootDir: a.Config.KubeletRootDir,
+			RetryInterval: time.Duration(s.spec.DraRegistrationRetryInterval) * time.Second,
+			Timeout:       time.Duration(s.spec.DraRegistrationTimeout) * time.Second,
+			MaxAttempts:   int(s.spec.DraRegistrationMaxAttempts),
+		},
+		NodeUID: a.node.uid.Get, Reconnected: a.node.reconnected.Changed, Promises: s.Promises,
+	})
 }
 
-// connect sets the released fields of the hooks, and connects the components that need each other.
+// connect connects the components that need each other.
 func (s *session) connect() {
-	// Containers get environment variables that describe their devices.
-	s.Hooks.Environment, s.Hooks.PCIAddresses = s.metadata.Environment, s.pciAddresses
 	// A change of a policy or of a pod's labels updates the rules of running pods.
 	s.enforcer.Changed = s.Manager.PolicyChanged
 	s.guard.OnPodChange(s.Manager.PolicyChanged)

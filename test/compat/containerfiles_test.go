@@ -28,7 +28,7 @@ const ownNetNS = "/proc/self/ns/net"
 func newCDIFiles(t *testing.T, root string) *cdi.Files {
 	return cdi.NewFiles(cdi.Params{
 		Logger: logger, Driver: driverName, Dir: root + "/cdi", GateDir: root + "/gate", Hook: write(t, nil, root, "hook"),
-	}, nil)
+	})
 }
 
 // openGate writes the CDI spec and the gate file of a claim below a new directory, and returns that directory.
@@ -108,7 +108,7 @@ func TestMetadataFile(t *testing.T) {
 		files := metadata.New(metadata.Params{
 			Logger: logger, Driver: driverName, Node: nodeName, PluginDir: root, CDIDir: filepath.Join(root, "cdi"),
 			Client: fake.NewClientset(), DB: db, Devices: devices,
-		}, nil, nil)
+		})
 		for _, ifName := range []string{"other0", "net1"} {
 			require.NoError(t, files.Update([]*tables.DRAAllocation{{
 				DeviceName: "0000-03-00-1", Manager: types.DeviceManagerTypeSRIOV, Pool: "fast", Request: "lan",

@@ -82,7 +82,7 @@ func BenchmarkAddresses(b *testing.B) {
 // plainKeeper does nothing in the background. It also reads an address before it releases it, which Prepare does not
 // wait for.
 func plainKeeper(p ipam.Params) (addressKeeper, *ipam.Keeper) {
-	k := ipam.NewKeeper(p, nil)
+	k := ipam.NewKeeper(p)
 	return k, k
 }
 

@@ -86,7 +86,7 @@ type addressKeeper interface {
 
 // backgroundKeeper is that of a real agent.
 func backgroundKeeper(p ipam.Params) (addressKeeper, *ipam.Keeper) {
-	k := ipam.NewBackgroundKeeper(p, nil)
+	k := ipam.NewBackgroundKeeper(p)
 	return k, k.Keeper
 }
 
@@ -153,7 +153,7 @@ func (c *cluster) newAgent(name string, newKeeper newKeeper, requests *requests)
 	manager := allocation.New(allocation.Params{
 		Logger: log, Executor: exec, Admission: checker, Claims: claims, Status: writer,
 		Sandboxes: a.node.Host, SandboxesOf: a.node.Host.SandboxesOf, Events: a.node.Host,
-		MayUse: func(s executor.Sandbox, claim string) bool { return s.PodName == "pod-"+claim },
+		MayUse: func(s types.Sandbox, claim string) bool { return s.PodName == "pod-"+claim },
 	})
 	manager.Enable(allocation.StepRelease, allocation.StepReassign, allocation.StepReleaseOrphan, allocation.StepForget)
 	a.manager = manager
@@ -164,7 +164,8 @@ func (c *cluster) newAgent(name string, newKeeper newKeeper, requests *requests)
 			DriverName: claimtest.Driver, NodeName: name, KubeletRootDir: a.kubelet.root,
 			RetryInterval: time.Second, Timeout: patience, MaxAttempts: 1,
 		},
-	}, dra.Sources{Reconnected: reconnected.Changed})
+		Reconnected: reconnected.Changed,
+	})
 
 	health, _ := cell.NewSimpleHealth()
 	a.jobs = []func(context.Context) error{

@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/test/hostnode"
 )
 
@@ -38,7 +39,7 @@ type pod struct {
 	claim  *resourceapi.ResourceClaim
 
 	// start sets the fields below.
-	sandbox executor.Sandbox
+	sandbox types.Sandbox
 	prepare time.Duration
 	address netip.Addr
 }
@@ -102,7 +103,7 @@ func (p *pod) start() error {
 	}
 	p.prepare, p.address = time.Since(began), p.agent.node.Row(p.device).Config.Joined.Addresses[0].Addr()
 	p.sandbox = p.agent.node.Host.StartSandbox(p.claim.Status.ReservedFor[0].Name, p.claim.Name)
-	return p.agent.exec.Attach(ctx, p.sandbox)
+	return p.agent.exec.AttachFor(ctx, p.sandbox, executor.Caller{})
 }
 
 // stop detaches the device and unprepares the claim.

@@ -97,7 +97,7 @@ func (s *sim) startAgent() {
 	a.resolver = ipam.NewResolver(objects{a.client}, func() labels.Set { return nil }, l2segment.NewTable().Between)
 	a.keeper = ipam.NewBackgroundKeeper(ipam.Params{
 		Logger: log, Objects: objects{a.client}, Node: nodeName, Held: a.held,
-	}, nil)
+	})
 
 	a.devices = must(tables.NewDeviceTable(a.db))
 	a.allocations = must(tables.NewAllocationTable(a.db))
@@ -107,12 +107,12 @@ func (s *sim) startAgent() {
 		Logger: log, DB: a.db, Table: must(journal.NewTable(a.db)), Dir: s.journalDir(), BootID: s.bootID,
 		DriverName: driverName, NodeName: nodeName,
 	})
-	a.gate = cdi.NewFiles(cdi.Params{Logger: log, Dir: s.cdiDir(), Driver: driverName}, nil)
+	a.gate = cdi.NewFiles(cdi.Params{Logger: log, Dir: s.cdiDir(), Driver: driverName})
 	a.metadata = metadata.New(metadata.Params{
 		GateOpened: a.gate.WasOpened,
 		Logger:     log, Driver: driverName, Node: nodeName, PluginDir: s.pluginDir(), CDIDir: s.cdiDir(), Client: &kubernetes.Clientset{},
 		DB: a.db, Devices: a.devices, Allocations: a.allocations, ClaimsToReprepare: a.journal.ClaimsToReprepare, Attributes: func(string) pools.Attributes { return nil },
-	}, nil, nil)
+	})
 	a.writer = claimstatus.NewWriter(claimstatus.WriterParams{
 		Logger: log, DB: a.db, Allocations: a.allocations, Client: a.client,
 		DriverName: driverName, NodeName: nodeName, BootID: s.bootID, JournalID: a.journal.ID,
@@ -125,7 +125,7 @@ func (s *sim) startAgent() {
 		Managers: []agentdevice.Manager{agentdevice.FromManager(manager{s.kernel}), agentdevice.FromManager(virtualManager{})},
 		Observer: claimstatus.Corrector{Writer: a.writer}, Status: a.writer,
 		Journal: restoredJournal{a.journal, node}, Addresses: a.keeper,
-		MayUse: func(sb executor.Sandbox, name string) bool {
+		MayUse: func(sb types.Sandbox, name string) bool {
 			p := s.api.pods[sb.PodUID]
 			return p == nil || slices.ContainsFunc(p.claims, func(c *claim) bool { return c.name == name })
 		},

@@ -82,7 +82,7 @@ func (m mutant) unprepare(ctx context.Context, a *agentRun, claim kubetypes.UID)
 	switch {
 	case m.freeInUse:
 		params.Sandboxes = noSandboxes{}
-		params.SandboxesOf = func(kubetypes.UID) ([]executor.Sandbox, error) { return nil, nil }
+		params.SandboxesOf = func(kubetypes.UID) ([]types.Sandbox, error) { return nil, nil }
 	case m.letGo:
 		// The work runs in a separate executor, whose locks exclude nothing. The real executor's lock is held except
 		// during ReleaseDevice.
@@ -127,7 +127,7 @@ func (neverReleasing) RegisterInitializer(statedb.WriteTxn, string) func(statedb
 
 type noSandboxes struct{}
 
-func (noSandboxes) Sandboxes(string) []executor.Sandbox { return nil }
+func (noSandboxes) Sandboxes(string) []types.Sandbox { return nil }
 
 // take allocates the device's addresses.
 func (m mutant) take(ctx context.Context, keeper executor.Addresses, row *tables.DRAAllocation, note func(*tables.DRAAllocation) error,

@@ -328,7 +328,7 @@ func (w *simNode) ClearNeedsReprepare(claim kubetypes.UID) error {
 
 func (w *simNode) ClaimsToReprepare() []tables.ClaimRef { return w.journal.ClaimsToReprepare() }
 
-func (w *simNode) Warn(sb executor.Sandbox, reason, message string) {
+func (w *simNode) Warn(sb types.Sandbox, reason, message string) {
 	w.sim.log("event for %s: %s: %s", sb.PodName, reason, message)
 }
 

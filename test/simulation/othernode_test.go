@@ -76,7 +76,7 @@ func (n *otherNode) start() {
 			defer n.mu.Unlock()
 			return sortedRows(n.journal)
 		},
-	}, nil)
+	})
 	if !s.mutant.keepAll {
 		go func() { _ = keeper.Run(withActor(p.ctx, "addresses")) }()
 	}

@@ -31,7 +31,7 @@ func (s *sim) hookedGate() *cdi.Files {
 	return cdi.NewFiles(cdi.Params{
 		Logger: slog.New(slog.DiscardHandler), Dir: s.cdiDir(), Driver: driverName, Hook: must(os.Executable()),
 		GateDir: s.cdiDir(),
-	}, nil)
+	})
 }
 
 func (w *simNode) OpenEarly(g cdi.Gate) error {

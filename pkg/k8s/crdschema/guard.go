@@ -19,7 +19,6 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/rest"
-	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
@@ -35,23 +34,18 @@ type State struct {
 	Known bool
 	// Problem states what is wrong and how to repair it. It is empty if the CRDs are usable.
 	Problem string
+	// Outdated names the usable CRDs that lack fields of this release, and how to repair them. It may be empty.
+	Outdated string
 
-	outdated string
-	// absent is a pointer, because State is part of the released API and must stay comparable.
-	absent *[]absentField
+	absent []absentField
 	// repairs counts how often the CRDs have gained fields. Objects that were read before a repair lack those fields.
 	repairs int
 }
 
-// Outdated names the usable CRDs that lack fields of this release, and how to repair them. It may be empty.
-func Outdated(s State) string { return s.outdated }
-
-func (s State) absentFields() []absentField { return ptr.Deref(s.absent, nil) }
-
 // isRepairOf reports whether the CRDs have fields that they lacked in an earlier state.
 func (s State) isRepairOf(earlier State) bool {
-	isPresent := func(f absentField) bool { return !slices.Contains(s.absentFields(), f) }
-	return earlier.Problem != "" || slices.ContainsFunc(earlier.absentFields(), isPresent)
+	isPresent := func(f absentField) bool { return !slices.Contains(s.absent, f) }
+	return earlier.Problem != "" || slices.ContainsFunc(earlier.absent, isPresent)
 }
 
 // Guard follows the driver's CRDs with one watch, and keeps other components from using them while they are not
@@ -66,7 +60,7 @@ func (g *Guard) State() (State, <-chan struct{}) { return g.state.Get() }
 // Lacks reports whether the cluster's CRD lacks one of the newer fields.
 func (g *Guard) Lacks(kind, path string) bool {
 	state, _ := g.State()
-	return slices.ContainsFunc(state.absentFields(), func(f absentField) bool { return f.kind == kind && f.path == path })
+	return slices.ContainsFunc(state.absent, func(f absentField) bool { return f.kind == kind && f.path == path })
 }
 
 // Run follows the CRDs until ctx is canceled.
@@ -110,7 +104,7 @@ func (g *Guard) publish(ctx context.Context, log *slog.Logger, seen *watchable.V
 		var recovered <-chan time.Time
 		switch {
 		case next.Known == current.Known && next.Problem == current.Problem &&
-			slices.Equal(next.absentFields(), current.absentFields()):
+			slices.Equal(next.absent, current.absent):
 		case next.Problem == "" && next.isRepairOf(current):
 			recovered = time.After(recoveryDelay)
 		default:
@@ -131,8 +125,8 @@ func (g *Guard) set(log *slog.Logger, state State) {
 	switch {
 	case state.Problem != "":
 		log.Error("The driver's CRDs are not usable; running pods keep their devices", "reason", state.Problem)
-	case state.outdated != "":
-		log.Warn("The driver's CRDs are outdated; the driver keeps serving", "reason", state.outdated)
+	case state.Outdated != "":
+		log.Warn("The driver's CRDs are outdated; the driver keeps serving", "reason", state.Outdated)
 	}
 	g.state.Set(state)
 }

@@ -139,13 +139,13 @@ func TestGuard(t *testing.T) {
 		}
 		requireRun(2)
 		state, _ := g.State()
-		require.Equal(t, len(newerFields) > 0, Outdated(state) != "")
+		require.Equal(t, len(newerFields) > 0, state.Outdated != "")
 		for i := range good {
 			events.Modify(&good[i])
 		}
 		requireRun(2 + int32(min(len(newerFields), 1)))
 		state, _ = g.State()
-		require.Empty(t, Outdated(state))
+		require.Empty(t, state.Outdated)
 
 		events.Delete(&good[0]) // A changed label also causes this event.
 		requireRefused("is missing, outdated or Cilium's own")

@@ -78,8 +78,8 @@ func (s *store) summary() State {
 		}
 	}
 	if len(names) > 0 {
-		state.absent = &absent
-		state.outdated = fmt.Sprintf("the CRD of %s is outdated, so fields that are newer than release %s cannot be used; "+
+		state.absent = absent
+		state.Outdated = fmt.Sprintf("the CRD of %s is outdated, so fields that are newer than release %s cannot be used; "+
 			"unless you are rolling back, %s", strings.Join(names, ", "), previousRelease, Repair)
 	}
 	return state

@@ -33,14 +33,14 @@ func (g *Guard) LimitWrites(config *rest.Config) *rest.Config {
 // wanted object with the stored one needs it, or it would repeat the write indefinitely.
 func (g *Guard) Omit(kind string, object runtime.Object) (omitted []string, _ error) {
 	state, _ := g.State()
-	if len(state.absentFields()) == 0 {
+	if len(state.absent) == 0 {
 		return nil, nil
 	}
 	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(object)
 	if err != nil {
 		return nil, err
 	}
-	for _, f := range state.absentFields() {
+	for _, f := range state.absent {
 		if f.kind == kind && f.onWrite == omit && remove(content, strings.Split(f.path, ".")) {
 			omitted = append(omitted, f.path)
 		}
@@ -59,7 +59,7 @@ type limited struct {
 // RoundTrip implements [http.RoundTripper].
 func (l limited) RoundTrip(request *http.Request) (*http.Response, error) {
 	state, _ := l.guard.State()
-	absent := slices.DeleteFunc(slices.Clone(state.absentFields()), func(f absentField) bool { return !f.canBeSetBy(request) })
+	absent := slices.DeleteFunc(slices.Clone(state.absent), func(f absentField) bool { return !f.canBeSetBy(request) })
 	if len(absent) == 0 {
 		return l.next.RoundTrip(request)
 	}

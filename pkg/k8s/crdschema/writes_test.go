@@ -25,7 +25,7 @@ func (echo) RoundTrip(request *http.Request) (*http.Response, error) {
 
 func TestLimitWrites(t *testing.T) {
 	var g Guard
-	g.state.Set(State{Known: true, absent: &[]absentField{
+	g.state.Set(State{Known: true, absent: []absentField{
 		{newerField{"Thing", "spec.items.new", refuse}, "things"}, {newerField{"Thing", "status.note", omit}, "things"},
 	}})
 	const (
@@ -70,7 +70,7 @@ func TestLimitWrites(t *testing.T) {
 
 func TestOmit(t *testing.T) {
 	var g Guard
-	g.state.Set(State{Known: true, absent: &[]absentField{
+	g.state.Set(State{Known: true, absent: []absentField{
 		{newerField: newerField{v2alpha1.NetworkKind, "spec.dhcp.useRoutes", omit}},
 		{newerField: newerField{v2alpha1.NetworkKind, "spec.vlan", refuse}},
 		{newerField: newerField{v2alpha1.AddressKind, "spec.pools", omit}},

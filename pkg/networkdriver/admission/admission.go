@@ -26,7 +26,6 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/podaddress"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claiminfo"
-	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -77,12 +76,12 @@ type Params struct {
 	HolderPatience time.Duration
 }
 
-// Node answers questions that need the kernel. [executor.Executor] implements it.
+// Node answers questions that need the kernel. The executor implements it.
 type Node interface {
 	// Validate returns an error if the device does not support the configuration.
 	Validate(dev types.Device, config types.DeviceConfig) error
 	// Alive reports whether the sandbox has a network namespace that devices can be attached to.
-	Alive(s executor.Sandbox) bool
+	Alive(s types.Sandbox) bool
 }
 
 // Checker checks claims. It is safe for concurrent use.
@@ -102,7 +101,7 @@ func New(p Params) *Checker {
 // Request is a claim that has passed all checks.
 type Request struct {
 	// Plan is what the executor has to do. Plan is nil if the claim is already prepared.
-	Plan *executor.Plan
+	Plan *tables.Plan
 	// Result is the answer to kubelet once the plan has succeeded.
 	Result Result
 	// Done ends the reservation that keeps concurrent calls from taking the same devices and interface names. Call it
@@ -219,7 +218,7 @@ func (c *Checker) Admit(ctx context.Context, claim *resourceapi.ResourceClaim, r
 // plan checks the reserved devices and returns what to release, keep and set up.
 func (c *Checker) plan(ctx context.Context, claim *resourceapi.ResourceClaim,
 	pod resourceapi.ResourceClaimConsumerReference, devices []*wanted, stale []*tables.DRAAllocation,
-) (*executor.Plan, error) {
+) (*tables.Plan, error) {
 	ref := claiminfo.Ref(claim)
 	if err := c.check(ref, pod, devices); err != nil {
 		return nil, stage.In("device", err)
@@ -227,7 +226,7 @@ func (c *Checker) plan(ctx context.Context, claim *resourceapi.ResourceClaim,
 	if err := c.checkStale(pod, stale); err != nil {
 		return nil, stage.In("device", err)
 	}
-	plan := &executor.Plan{Claim: ref, Stale: stale}
+	plan := &tables.Plan{Claim: ref, Stale: stale}
 	for _, w := range devices {
 		if w.device == nil {
 			plan.Keep = append(plan.Keep, w.row)

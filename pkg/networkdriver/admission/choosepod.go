@@ -13,15 +13,15 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/claiminfo"
-	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // Sandboxes lists the container runtime's pod sandboxes.
 type Sandboxes interface {
 	// Sandboxes returns the sandboxes in a Kubernetes namespace, oldest first.
-	Sandboxes(namespace string) []executor.Sandbox
+	Sandboxes(namespace string) []types.Sandbox
 }
 
 // ChoosePod returns the pod that gets the claim's devices. If the claim is reserved for several pods, a pod that
@@ -61,12 +61,12 @@ func (c *Checker) ChoosePod(claim *resourceapi.ResourceClaim, rows []*tables.DRA
 }
 
 // LiveSandboxes returns the sandboxes of the namespace's pods that devices can be attached to.
-func (c *Checker) LiveSandboxes(namespace string) []executor.Sandbox {
-	return slices.DeleteFunc(c.Sandboxes.Sandboxes(namespace), func(s executor.Sandbox) bool { return !c.Node.Alive(s) })
+func (c *Checker) LiveSandboxes(namespace string) []types.Sandbox {
+	return slices.DeleteFunc(c.Sandboxes.Sandboxes(namespace), func(s types.Sandbox) bool { return !c.Node.Alive(s) })
 }
 
 // NewestSandbox returns the pod's newest sandbox, or nil if it has none.
-func NewestSandbox(sandboxes []executor.Sandbox, pod kubetypes.UID) *executor.Sandbox {
+func NewestSandbox(sandboxes []types.Sandbox, pod kubetypes.UID) *types.Sandbox {
 	for i, s := range slices.Backward(sandboxes) {
 		if s.PodUID == pod {
 			return &sandboxes[i]

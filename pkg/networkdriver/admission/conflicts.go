@@ -20,7 +20,6 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -152,7 +151,7 @@ func (c *Checker) check(claim tables.ClaimRef, pod resourceapi.ResourceClaimCons
 	}
 	for _, w := range devices {
 		if _, row := holdersOf(c.Allocations.List(txn, tables.AllocationsByDevice(w.name)), claim.UID); row != nil {
-			return fmt.Errorf("request %q: %w", w.request, executor.StillHeld(row, claim.Namespace))
+			return fmt.Errorf("request %q: %w", w.request, tables.StillHeld(row, claim.Namespace))
 		}
 		if w.entry == nil {
 			continue

@@ -13,7 +13,6 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
-	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -51,7 +50,7 @@ func (c *Checker) admitVirtualMachine(ctx context.Context, pod resourceapi.Resou
 	}
 	if !follows {
 		if risk := migrationRisk(w.config); vm.Target && risk != "" {
-			warn(executor.ReasonAddressNotKept, risk)
+			warn(types.ReasonAddressNotKept, risk)
 		}
 		return nil
 	}

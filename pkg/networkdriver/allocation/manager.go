@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/inflight"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // ClaimGetter reads one claim from the API server.
@@ -45,10 +46,10 @@ type Params struct {
 	SandboxesOf executor.SandboxesOf
 	// MayUse reports whether the sandbox's pod might list the claim with the given name. If MayUse is nil, every pod
 	// might.
-	MayUse func(s executor.Sandbox, claim string) bool
+	MayUse func(s types.Sandbox, claim string) bool
 	// Status may be nil.
 	Status StatusHints
-	Events executor.Events
+	Events types.Events
 	// Metrics may be nil.
 	Metrics *Metrics
 	// Now is the clock for the schedule of steps. Nil means [time.Now].

@@ -26,6 +26,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy/policytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/policy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -150,7 +151,7 @@ func (f *policyFixture) prepare(device string) error {
 
 func (f *policyFixture) start(device string) error {
 	defer synctest.Wait()
-	return f.Executor.Attach(f.T.Context(), f.Host.StartSandbox("pod-"+device, device))
+	return f.Executor.AttachFor(f.T.Context(), f.Host.StartSandbox("pod-"+device, device), executor.Caller{})
 }
 
 func TestRulesPrecedeTheLink(t *testing.T) {

@@ -20,6 +20,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // workers is how many claims get a background step at the same time. A release can block for 30 seconds, so there are
@@ -265,7 +266,7 @@ func (m *Manager) runStep(ctx context.Context, step Step, key Key, ref tables.Cl
 		m.clearNeedsReprepare(key.Claim)
 	case StepRepair:
 		err := m.awaitMove(ctx, "repair of pod "+string(driftedPod), func(ctx context.Context) error {
-			return m.Executor.RepairPod(ctx, driftedPod, func(pod kubetypes.UID) []executor.Sandbox {
+			return m.Executor.RepairPod(ctx, driftedPod, func(pod kubetypes.UID) []types.Sandbox {
 				sandboxes, _ := m.SandboxesOf(pod) // no link moves until the runtime has listed its sandboxes
 				return sandboxes
 			})

@@ -16,6 +16,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claiminfo"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -39,7 +40,7 @@ func (m *Manager) reassign(ctx context.Context, ref tables.ClaimRef, state claim
 			return m.attach(ctx, *own)
 		}
 	}
-	mayWait := func(s executor.Sandbox) bool { return m.MayUse == nil || m.MayUse(s, ref.Name) }
+	mayWait := func(s types.Sandbox) bool { return m.MayUse == nil || m.MayUse(s, ref.Name) }
 	// A released claim is read even if no pod waits, to detect its deletion. The first attempt leaves that out, because
 	// it often falls into an ordinary Unprepare.
 	mayBeDeleted := state.phase() == PhaseReleased && state.schedule[StepReassign].delay > 0
@@ -76,17 +77,17 @@ func (m *Manager) reassign(ctx context.Context, ref tables.ClaimRef, state claim
 	}
 	err = m.moveToNextPod(ctx, claim)
 	if s := admission.NewestSandbox(sandboxes, pod.UID); err != nil && s != nil {
-		m.Events.Warn(*s, executor.ReasonFailedPrepare, problem.Report(err).Error())
+		m.Events.Warn(*s, types.ReasonFailedPrepare, problem.Report(err).Error())
 	}
 	return err
 }
 
 // warnWaitingPods records an event for each waiting pod. The event names the pod that has the devices.
 func (m *Manager) warnWaitingPods(claim *resourceapi.ResourceClaim, holder *tables.DRAAllocation,
-	sandboxes []executor.Sandbox) {
+	sandboxes []types.Sandbox) {
 	for _, c := range claim.Status.ReservedFor {
 		if s := admission.NewestSandbox(sandboxes, c.UID); s != nil && c.UID != holder.PodUID {
-			m.Events.Warn(*s, executor.ReasonClaimInUse, problem.Report(executor.InUse(holder)).Error())
+			m.Events.Warn(*s, types.ReasonClaimInUse, problem.Report(tables.InUse(holder)).Error())
 		}
 	}
 }
@@ -126,17 +127,17 @@ func (m *Manager) prepareNext(ctx context.Context, claim *resourceapi.ResourceCl
 }
 
 // attach attaches the pod's devices to a sandbox that may have stopped meanwhile. It reports a failure in an event.
-func (m *Manager) attach(ctx context.Context, s executor.Sandbox) error {
+func (m *Manager) attach(ctx context.Context, s types.Sandbox) error {
 	exists := func() bool {
-		same := func(other executor.Sandbox) bool { return other.ID == s.ID }
+		same := func(other types.Sandbox) bool { return other.ID == s.ID }
 		return slices.ContainsFunc(m.Sandboxes.Sandboxes(s.PodNamespace), same)
 	}
 	return m.awaitMove(ctx, "attach for pod "+s.Pod(), func(ctx context.Context) error {
-		err := m.Executor.AttachLate(ctx, s, exists)
+		err := m.Executor.AttachFor(ctx, s, executor.Caller{Exists: exists})
 		if err == nil || !exists() {
 			return nil
 		}
-		m.Events.Warn(s, executor.ReasonFailedAttach, problem.Report(err).Error())
+		m.Events.Warn(s, types.ReasonFailedAttach, problem.Report(err).Error())
 		return err
 	})
 }

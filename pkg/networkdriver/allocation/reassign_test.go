@@ -16,6 +16,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // reassigning is a node whose claims are reconciled only when a test calls wait.
@@ -51,13 +52,13 @@ func (h *reassigning) wait(seconds int) {
 }
 
 // prepareAndRun prepares the claim for a pod and starts its sandbox.
-func (h *reassigning) prepareAndRun(claim *resourceapi.ResourceClaim, pod, sandbox string) executor.Sandbox {
+func (h *reassigning) prepareAndRun(claim *resourceapi.ResourceClaim, pod, sandbox string) types.Sandbox {
 	h.T.Helper()
 	h.set(claim)
 	_, err := h.Prepare(h.T.Context(), claim)
 	require.NoError(h.T, err)
 	s := h.Host.StartSandbox(pod, sandbox)
-	require.NoError(h.T, h.Executor.Attach(h.T.Context(), s))
+	require.NoError(h.T, h.Executor.AttachFor(h.T.Context(), s, executor.Caller{}))
 	h.Host.TakeCalls()
 	return s
 }
@@ -173,7 +174,7 @@ func TestFirstSandboxGetsTheDevices(t *testing.T) {
 
 	// The same applies if kubelet calls Prepare after the second pod's sandbox was recreated.
 	h.Host.StopSandbox("s2")
-	require.NoError(t, h.Executor.Detach(t.Context(), executor.Sandbox{ID: "s2", PodUID: "uid-second", PodNamespace: "default"}))
+	require.NoError(t, h.Executor.Detach(t.Context(), types.Sandbox{ID: "s2", PodUID: "uid-second", PodNamespace: "default"}))
 	_, err = h.Prepare(t.Context(), claim)
 	require.NoError(t, err)
 	require.Equal(t, "second", h.Row("a").PodName)
@@ -249,7 +250,7 @@ func TestReassignInterruptedBetweenDevices(t *testing.T) {
 		require.NoError(t, h.Host.MarkNeedsReprepare(claiminfo.Ref(claim)))
 		s := h.Host.StartSandbox("first", "s1")
 		if attached {
-			require.NoError(t, h.Executor.Attach(t.Context(), s))
+			require.NoError(t, h.Executor.AttachFor(t.Context(), s, executor.Caller{}))
 		}
 		h.wait(5)
 		for _, device := range []string{"a", "b"} {

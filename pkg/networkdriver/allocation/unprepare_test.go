@@ -11,8 +11,8 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
-	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -171,7 +171,7 @@ func TestUnprepareOfRowWithoutSandbox(t *testing.T) {
 	_, err := f.Prepare(t.Context(), newClaim("c", with("net", "a"), forPod("first")))
 	require.NoError(t, err)
 	f.Host.TakeCalls()
-	f.SandboxesOf = func(kubetypes.UID) ([]executor.Sandbox, error) { return nil, errors.New("not known yet") }
+	f.SandboxesOf = func(kubetypes.UID) ([]types.Sandbox, error) { return nil, errors.New("not known yet") }
 	require.ErrorContains(t, f.Unprepare(t.Context(), "uid-c"), "device a of pod default/first: not known yet")
 	f.SandboxesOf = f.Host.SandboxesOf
 	f.Host.StartSandbox("first", "s1")

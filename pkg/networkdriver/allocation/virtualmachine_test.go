@@ -84,9 +84,9 @@ func TestVirtualMachines(t *testing.T) {
 				return // the fixture has no server
 			}
 			row := f.Row("a")
-			require.NoError(t, f.Executor.Attach(t.Context(), executor.Sandbox{
+			require.NoError(t, f.Executor.AttachFor(t.Context(), types.Sandbox{
 				ID: "sandbox", NetNS: "/run/netns/pod", PodUID: row.PodUID, PodNamespace: row.ClaimNamespace,
-			}))
+			}, executor.Caller{}))
 			require.Equal(t, c.want != nil && c.want.Target, f.Row("a").Config.Silent)
 			require.Equal(t, c.want != nil, f.Row("a").Config.Guest == types.GuestWithPodNetwork)
 		})

@@ -32,6 +32,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // testRequests takes one pod from Prepare to Unprepare, and compares the agent's requests in the audit log. The pod
@@ -94,7 +95,7 @@ func (s *apiServer) runPod(claim *resourceapi.ResourceClaim) {
 		Logger: log, DB: node.DB, Allocations: node.Allocations, Client: claims, Cache: cache,
 		DriverName: testDriver, NodeName: testNode, BootID: testBoot,
 	})
-	keeper := ipam.NewBackgroundKeeper(ipam.Params{Logger: log, Objects: objects, Node: claim.Name, Held: node.Rows}, nil)
+	keeper := ipam.NewBackgroundKeeper(ipam.Params{Logger: log, Objects: objects, Node: claim.Name, Held: node.Rows})
 	node.Dependencies.StatusWriter, node.Dependencies.Addresses = writer, keeper
 	exec, checker := node.NewComponents(log)
 	checker.Networks = ipam.NewResolver(objects, func() labels.Set { return nil }, l2segment.NewTable().Between)
@@ -102,7 +103,7 @@ func (s *apiServer) runPod(claim *resourceapi.ResourceClaim) {
 	manager := allocation.New(allocation.Params{
 		Logger: log, Executor: exec, Admission: checker, Claims: claims, Status: writer,
 		Sandboxes: node.Host, SandboxesOf: node.Host.SandboxesOf, Events: node.Host,
-		MayUse: func(s executor.Sandbox, _ string) bool { return s.PodName == podName },
+		MayUse: func(s types.Sandbox, _ string) bool { return s.PodName == podName },
 	})
 	manager.Enable(allocation.StepRelease, allocation.StepReassign, allocation.StepReleaseOrphan, allocation.StepForget)
 	ctx, stop := context.WithCancel(t.Context())
@@ -122,7 +123,7 @@ func (s *apiServer) runPod(claim *resourceapi.ResourceClaim) {
 	require.NoError(t, err)
 	time.Sleep(slowly)
 	sandbox := node.Host.StartSandbox(podName, "own")
-	require.NoError(t, exec.Attach(ctx, sandbox))
+	require.NoError(t, exec.AttachFor(ctx, sandbox, executor.Caller{}))
 	require.Eventually(t, func() bool {
 		return s.get(claim.Name).Status.Devices[0].Conditions[0].Reason == "Attached"
 	}, waitFor, 100*tick)

@@ -14,7 +14,6 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
-	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -32,7 +31,7 @@ type Host struct {
 	Block            map[string]chan struct{} // keyed by call; the call waits until the channel is closed
 	OnDetach         func()
 	Timeout          time.Duration // replaces the executor's timeouts, if set
-	Running          []executor.Sandbox
+	Running          []types.Sandbox
 	Events           []string
 	NeedsReprepare   []tables.ClaimRef
 	KeptMetadata     [][]tables.ClaimRef                       // the claims that each cleanup of metadata files kept
@@ -110,7 +109,7 @@ func (h *Host) CheckNetNS(netns string) error {
 	}
 	return nil
 }
-func (h *Host) Warn(s executor.Sandbox, reason, message string) {
+func (h *Host) Warn(s types.Sandbox, reason, message string) {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
 	h.Events = append(h.Events, s.PodName+": "+reason+": "+message)
@@ -123,21 +122,21 @@ func (h *Host) WarnClaim(claim tables.ClaimRef, pod resourceapi.ResourceClaimCon
 }
 
 // Sandboxes returns the sandboxes of a namespace, oldest first.
-func (h *Host) Sandboxes(namespace string) []executor.Sandbox {
+func (h *Host) Sandboxes(namespace string) []types.Sandbox {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(h.Running), func(s executor.Sandbox) bool { return s.PodNamespace != namespace })
+	return slices.DeleteFunc(slices.Clone(h.Running), func(s types.Sandbox) bool { return s.PodNamespace != namespace })
 }
 
-func (h *Host) SandboxesOf(pod kubetypes.UID) ([]executor.Sandbox, error) {
-	return slices.DeleteFunc(h.Sandboxes("default"), func(s executor.Sandbox) bool { return s.PodUID != pod }), nil
+func (h *Host) SandboxesOf(pod kubetypes.UID) ([]types.Sandbox, error) {
+	return slices.DeleteFunc(h.Sandboxes("default"), func(s types.Sandbox) bool { return s.PodUID != pod }), nil
 }
 
 // StartSandbox adds a sandbox for the pod.
-func (h *Host) StartSandbox(pod, id string) executor.Sandbox {
+func (h *Host) StartSandbox(pod, id string) types.Sandbox {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
-	s := executor.Sandbox{ID: id, PodUID: kubetypes.UID("uid-" + pod), PodNamespace: "default", PodName: pod, NetNS: "/" + id}
+	s := types.Sandbox{ID: id, PodUID: kubetypes.UID("uid-" + pod), PodNamespace: "default", PodName: pod, NetNS: "/" + id}
 	h.Running = append(h.Running, s)
 	return s
 }
@@ -146,7 +145,7 @@ func (h *Host) StartSandbox(pod, id string) executor.Sandbox {
 func (h *Host) StopSandbox(id string) {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
-	h.Running = slices.DeleteFunc(h.Running, func(s executor.Sandbox) bool { return s.ID == id })
+	h.Running = slices.DeleteFunc(h.Running, func(s types.Sandbox) bool { return s.ID == id })
 }
 
 // TakeEvents returns the recorded events and clears them.

@@ -55,7 +55,7 @@ func TestAPITaints(t *testing.T) {
 		d := New(Params{
 			Logger: slog.New(slog.DiscardHandler), Config: Config{DriverName: testDriver, NodeName: testNode}, Client: client,
 			Claims: fakeClaims{}, DB: db, Devices: devices, Allocations: allocations, Faults: faults,
-		}, Sources{})
+		})
 		d.SetPools(everything)
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)

@@ -68,6 +68,16 @@ type Params struct {
 	Pools statedb.RWTable[*tables.Pool]
 	// Metrics may be nil.
 	Metrics *Metrics
+
+	// The published slices also follow the fields below. Each may be nil.
+
+	// NodeUID returns the owner of the slices, or "" if no Node is known, and a channel that is closed when it changes.
+	NodeUID func() (kubetypes.UID, <-chan struct{})
+	// Reconnected returns a channel that is closed when a lost connection to the API server is back. The driver then
+	// lists its slices again, because etcd may have been restored.
+	Reconnected func() <-chan struct{}
+	// Promises are the VFs that pods had before a boot. The scheduler gets no capacity for them.
+	Promises *pools.Promises
 }
 
 // Driver registers with kubelet and publishes ResourceSlices.
@@ -85,25 +95,13 @@ type Driver struct {
 	writer    *sliceWriter
 }
 
-// Sources are what the published slices follow besides the tables. They are not in [Params], because that type is
-// released and may gain no field. Each may be nil.
-type Sources struct {
-	// NodeUID returns the owner of the slices, or "" if no Node is known, and a channel that is closed when it changes.
-	NodeUID func() (kubetypes.UID, <-chan struct{})
-	// Reconnected returns a channel that is closed when a lost connection to the API server is back. The driver then
-	// lists its slices again, because etcd may have been restored.
-	Reconnected func() <-chan struct{}
-	// Promises are the VFs that pods had before a boot. The scheduler gets no capacity for them.
-	Promises *pools.Promises
-}
-
 // New returns a driver that does nothing before [Driver.Run].
-func New(p Params, sources Sources) *Driver {
-	if sources.NodeUID == nil {
-		sources.NodeUID = func() (kubetypes.UID, <-chan struct{}) { return "", nil }
+func New(p Params) *Driver {
+	if p.NodeUID == nil {
+		p.NodeUID = func() (kubetypes.UID, <-chan struct{}) { return "", nil }
 	}
-	if sources.Reconnected == nil {
-		sources.Reconnected = func() <-chan struct{} { return nil }
+	if p.Reconnected == nil {
+		p.Reconnected = func() <-chan struct{} { return nil }
 	}
 	state := &tracker{}
 	taintless := make(chan struct{})
@@ -116,14 +114,14 @@ func New(p Params, sources Sources) *Driver {
 			close(taintless)
 		}),
 		failing: map[string]error{}, dropped: map[string]error{},
-		nodeUID: sources.NodeUID, reconnected: sources.Reconnected,
+		nodeUID: p.NodeUID, reconnected: p.Reconnected,
 	}
 	return &Driver{
 		log: p.Logger, config: p.Config, priority: p.PriorityClient, claims: p.Claims,
 		metadata: p.Metadata, runtime: p.Runtime, state: state, metrics: p.Metrics, reporter: newReporter(p), writer: writer,
 		publisher: &publisher{
 			log: p.Logger, db: p.DB, devices: p.Devices, allocations: p.Allocations, faults: p.Faults,
-			taintless: taintless, table: p.Pools, promises: sources.Promises,
+			taintless: taintless, table: p.Pools, promises: p.Promises,
 			node: p.Config.NodeName, describer: pools.NewDescriber(p.Config.NodeName),
 			state: state, metrics: p.Metrics, waitForAccess: writer.waitForAccess, features: writer.features, write: writer.write,
 		},

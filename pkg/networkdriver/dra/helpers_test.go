@@ -167,7 +167,7 @@ func newFixture(t testing.TB, claims Claims, change func(*Config)) *fixture {
 	f.Driver = New(Params{
 		Logger: log, Config: config, Client: f.client, PriorityClient: f.client, Claims: claims, Metadata: noMetadata{}, Runtime: fakeRuntime{},
 		DB: f.db, Devices: devices, Allocations: f.allocations, Faults: f.faults, Metrics: NewMetrics(),
-	}, Sources{})
+	})
 	return f
 }
 

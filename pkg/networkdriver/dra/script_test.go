@@ -68,7 +68,7 @@ func newEngine(t testing.TB, _ []string) *script.Engine {
 				c.driver = New(Params{
 					Logger: log, Config: Config{DriverName: testDriver, NodeName: testNode}, Client: c.client,
 					Claims: fakeClaims{}, DB: db, Devices: devices, Allocations: allocations,
-				}, Sources{})
+				})
 				jobs.Add(job.OneShot("inventory", func(ctx context.Context, _ cell.Health) error { return c.inventory.Run(ctx) }))
 				jobs.Add(job.OneShot("publication", func(ctx context.Context, _ cell.Health) error {
 					defer c.driver.writer.stop()

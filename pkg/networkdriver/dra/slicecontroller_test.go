@@ -33,7 +33,8 @@ func startOwnedSlices(t *testing.T) *ownedSlices {
 	o := &ownedSlices{t: t, client: newClient()}
 	o.Driver = New(Params{
 		Logger: slog.New(slog.DiscardHandler), Client: o.client, Config: Config{DriverName: testDriver, NodeName: testNode},
-	}, Sources{NodeUID: o.uid.Get})
+		NodeUID: o.uid.Get,
+	})
 	o.uid.Set("node-uid")
 	t.Cleanup(o.writer.stop)
 	require.NoError(t, o.writer.write(context.Background(), &resourceslice.DriverResources{

@@ -73,7 +73,7 @@ func withoutAddresses(config types.DeviceConfig) types.DeviceConfig {
 
 // completeInterfaces configures the interfaces whose devices have moved into the sandbox without their addresses. A
 // member that returns to a working bond needs nothing more. The first failure cancels the work on other interfaces.
-func (e *Executor) completeInterfaces(ctx context.Context, moves []*move, s Sandbox) error {
+func (e *Executor) completeInterfaces(ctx context.Context, moves []*move, s types.Sandbox) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	needsNothing := func(i podinterface.Interface) bool { return i.InPlace(s.ID) || i.Link() == nil }

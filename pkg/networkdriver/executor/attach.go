@@ -17,21 +17,10 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem/stage"
 )
 
-// Attach puts all devices of the pod into the sandbox, or none, and then opens their gates. It does not touch a device
-// that is already there. It can take many seconds, so a caller that has to answer sooner runs it in the background.
-// [Executor.Detach] cancels it. If an attach to the same sandbox is running, Attach shares its result.
-func (e *Executor) Attach(ctx context.Context, s Sandbox) error {
-	return e.AttachLate(ctx, s, func() bool { return true })
-}
-
-// AttachLate is [Executor.Attach] for a sandbox that the runtime is not waiting on and that may have stopped. It checks
-// whether the sandbox still exists, and does so at a point when no [Executor.Detach] can be running for that sandbox.
-func (e *Executor) AttachLate(ctx context.Context, s Sandbox, exists func() bool) error {
-	return e.AttachFor(ctx, s, Caller{Exists: exists})
-}
-
-// AttachFor is [Executor.Attach] for a caller that can wait only briefly.
-func (e *Executor) AttachFor(ctx context.Context, s Sandbox, caller Caller) error {
+// AttachFor puts all devices of the pod into the sandbox, or none, and then opens their gates. It does not touch a
+// device that is already there. It can take many seconds, so a caller that has to answer sooner runs it in the
+// background. [Executor.Detach] cancels it. If an attach to the same sandbox is running, AttachFor shares its result.
+func (e *Executor) AttachFor(ctx context.Context, s types.Sandbox, caller Caller) error {
 	if err := e.attempts.join(ctx, s); err != nil {
 		return err
 	}
@@ -41,11 +30,11 @@ func (e *Executor) AttachFor(ctx context.Context, s Sandbox, caller Caller) erro
 			return fmt.Errorf("pod %s: %w", s.Pod(), err)
 		}
 		defer unlock()
-		if len(rows) == 0 || !caller.Exists() {
+		if len(rows) == 0 || caller.Exists != nil && !caller.Exists() {
 			return nil
 		}
 		if err := e.deps.Links.CheckNetNS(s.NetNS); err != nil {
-			return fmt.Errorf("pod %s: %s: %w", s.Pod(), describe(rows[0]), err)
+			return fmt.Errorf("pod %s: %s: %w", s.Pod(), rows[0].Describe(), err)
 		}
 		return e.attachRows(ctx, rows, s, caller)
 	})
@@ -55,15 +44,15 @@ func (e *Executor) AttachFor(ctx context.Context, s Sandbox, caller Caller) erro
 func (e *Executor) Attaching(pod kubetypes.UID) bool { return e.attempts.running(pod) }
 
 // attachRows attaches the rows' devices. The caller must hold the locks of the rows' claims.
-func (e *Executor) attachRows(ctx context.Context, rows []*tables.DRAAllocation, s Sandbox, caller Caller) error {
+func (e *Executor) attachRows(ctx context.Context, rows []*tables.DRAAllocation, s types.Sandbox, caller Caller) error {
 	var moves []*move
 	for _, row := range rows {
 		switch {
 		case row.Releasing:
-			return fmt.Errorf("%s: the claim is being unprepared, its devices stay out of the pod", describe(row))
+			return fmt.Errorf("%s: the claim is being unprepared, its devices stay out of the pod", row.Describe())
 		case row.ClaimNamespace != s.PodNamespace:
 			// The pod of a restored row may come from the claim's status, which is untrusted.
-			return fmt.Errorf("%s: the claim is not in the namespace of pod %s", describe(row), s.Pod())
+			return fmt.Errorf("%s: the claim is not in the namespace of pod %s", row.Describe(), s.Pod())
 		case !attachedTo(row, s.ID) || row.Progress.Incomplete:
 			moves = append(moves, e.forGuest(begin(row)))
 		}
@@ -87,7 +76,7 @@ func (e *Executor) attachRows(ctx context.Context, rows []*tables.DRAAllocation,
 	}
 	if lost := e.commit(moves); len(lost) > 0 {
 		e.discardOrphans(ctx, lost, s)
-		return fmt.Errorf("%s: the claim was unprepared meanwhile", describe(lost[0].row))
+		return fmt.Errorf("%s: the claim was unprepared meanwhile", lost[0].row.Describe())
 	}
 	for _, i := range e.interfacesOf(moves) {
 		if row := i.Row(); row.Attachment != nil {
@@ -102,7 +91,7 @@ func (e *Executor) attachRows(ctx context.Context, rows []*tables.DRAAllocation,
 }
 
 // enter brings the devices into the sandbox and opens their gates. The caller undoes a failure.
-func (e *Executor) enter(ctx context.Context, claims []kubetypes.UID, moves []*move, s Sandbox, caller Caller) error {
+func (e *Executor) enter(ctx context.Context, claims []kubetypes.UID, moves []*move, s types.Sandbox, caller Caller) error {
 	if err := e.checkRuntime(moves, s); err != nil {
 		return err
 	}
@@ -125,7 +114,7 @@ func (e *Executor) enter(ctx context.Context, claims []kubetypes.UID, moves []*m
 
 // moveAll runs the phases of an attach, and stops at the first phase that fails for any device. Within a phase, the
 // devices proceed concurrently.
-func (e *Executor) moveAll(ctx context.Context, moves []*move, s Sandbox) error {
+func (e *Executor) moveAll(ctx context.Context, moves []*move, s types.Sandbox) error {
 	e.verifyBeforeMove(ctx, moves)
 	for _, m := range moves {
 		e.expel(ctx, m, moves) // the device may be in a former sandbox
@@ -148,7 +137,7 @@ func (e *Executor) moveAll(ctx context.Context, moves []*move, s Sandbox) error 
 }
 
 // moveIn moves one device into the sandbox, from the host or from a former sandbox of the pod.
-func (e *Executor) moveIn(ctx context.Context, m *move, s Sandbox) {
+func (e *Executor) moveIn(ctx context.Context, m *move, s types.Sandbox) {
 	start := e.deps.Clock.Now()
 	defer func() { e.metrics.observe("attach", e.deps.Clock.Now().Sub(start), m.err) }()
 
@@ -166,7 +155,7 @@ func (e *Executor) moveIn(ctx context.Context, m *move, s Sandbox) {
 	}
 	m.now.Returned = false
 	if m.now.PreparedDevice.Link().IsZero() && !m.now.Config.RDMA {
-		m.now.Attachment = s.holds(&types.Attachment{})
+		m.now.Attachment = inSandbox(s, &types.Attachment{})
 		return
 	}
 	config, incomplete := configWithMAC(m.now), e.configuresAfterMove(m.now)
@@ -193,7 +182,7 @@ func (e *Executor) moveIn(ctx context.Context, m *move, s Sandbox) {
 		m.err = stage.In("move", err)
 		return
 	}
-	m.now.Attachment, m.now.Progress = s.holds(attachment), tables.Progress{Incomplete: incomplete}
+	m.now.Attachment, m.now.Progress = inSandbox(s, attachment), tables.Progress{Incomplete: incomplete}
 	m.now.Attachment.Again = m.now.LostFrom == s.ID
 }
 
@@ -215,7 +204,7 @@ func (e *Executor) recover(ctx context.Context, m *move) error {
 
 // undo detaches what was attached to the sandbox, even if the context has ended. A device that does not return to the
 // host network namespace keeps its attachment, so that the detach is retried.
-func (e *Executor) undo(ctx context.Context, moves []*move, s Sandbox) {
+func (e *Executor) undo(ctx context.Context, moves []*move, s types.Sandbox) {
 	ctx, cancel := e.deps.Clock.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
 	for _, m := range moves {
@@ -238,7 +227,7 @@ func (e *Executor) undo(ctx context.Context, moves []*move, s Sandbox) {
 }
 
 // discardOrphans undoes the work on devices whose rows were removed meanwhile. No later release would find them.
-func (e *Executor) discardOrphans(ctx context.Context, lost []*move, s Sandbox) {
+func (e *Executor) discardOrphans(ctx context.Context, lost []*move, s types.Sandbox) {
 	e.undo(ctx, lost, s)
 	for _, m := range lost {
 		if !m.setUpAgain {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
@@ -34,7 +35,7 @@ func TestSandboxLifeCycle(t *testing.T) {
 	require.True(t, f.HasDevices("pod"))
 	require.False(t, f.InPlace("pod", "s1"))
 
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	f.at(a, pod.NetNS, "s1")
 	f.at(b, pod.NetNS, "s1")
 	require.Equal(t, "net-a", f.row("a").Attachment.IfName)
@@ -43,7 +44,7 @@ func TestSandboxLifeCycle(t *testing.T) {
 	require.True(t, f.InPlace("pod", "s1"))
 	require.False(t, f.InPlace("pod", "s2"))
 
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	require.Empty(t, f.node.takeCalls(), "what is in place is not touched again")
 
 	for range 3 { // stopped twice and removed
@@ -57,12 +58,12 @@ func TestSandboxLifeCycle(t *testing.T) {
 func TestPodWithoutClaimIsNotTouched(t *testing.T) {
 	f := newFixture(t)
 	f.prepare("pod", "a", 1)
-	other := Sandbox{ID: "x", PodUID: "other"}
+	other := types.Sandbox{ID: "x", PodUID: "other"}
 	require.False(t, f.HasDevices("other"))
 	require.True(t, f.InPlace("other", "x"))
-	require.NoError(t, f.Attach(t.Context(), other))
+	require.NoError(t, f.AttachFor(t.Context(), other, Caller{}))
 	require.NoError(t, f.Detach(t.Context(), other))
-	f.Synchronize(t.Context(), []Sandbox{other})
+	f.SynchronizeFor(t.Context(), []types.Sandbox{other}, func() {})
 	require.Empty(t, f.node.takeCalls())
 }
 
@@ -72,7 +73,7 @@ func TestFailureLeavesNothingInThePod(t *testing.T) {
 	a, b := f.prepare("pod", "a", 1), f.prepare("pod", "b", 2)
 	f.node.fail["attach b"] = errors.New("name net-b is taken in the pod")
 
-	require.EqualError(t, f.Attach(t.Context(), newSandbox("pod", "s1")),
+	require.EqualError(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}),
 		"device b (claim default/claim, request net): name net-b is taken in the pod")
 	f.at(a, "", "")
 	f.at(b, "", "")
@@ -81,7 +82,7 @@ func TestFailureLeavesNothingInThePod(t *testing.T) {
 
 	clear(f.node.fail)
 	again := newSandbox("pod", "s2")
-	require.NoError(t, f.Attach(t.Context(), again))
+	require.NoError(t, f.AttachFor(t.Context(), again, Caller{}))
 	f.at(a, again.NetNS, "s2")
 	f.at(b, again.NetNS, "s2")
 	require.Empty(t, f.row("b").Error)
@@ -95,7 +96,7 @@ func TestFailedUndoKeepsTheAttachment(t *testing.T) {
 	pod := newSandbox("pod", "s1")
 	f.node.fail["attach b"] = errors.New("no")
 	f.node.fail["detach a"] = errors.New("busy")
-	require.Error(t, f.Attach(t.Context(), pod))
+	require.Error(t, f.AttachFor(t.Context(), pod, Caller{}))
 	f.at(a, pod.NetNS, "s1")
 	require.Contains(t, f.row("a").Error, "busy")
 
@@ -111,7 +112,7 @@ func TestHostNetworkPodIsRefused(t *testing.T) {
 	a := f.prepare("pod", "a", 1)
 	pod := newSandbox("pod", "s1")
 	pod.NetNS = ""
-	err := f.Attach(t.Context(), pod)
+	err := f.AttachFor(t.Context(), pod, Caller{})
 	require.ErrorIs(t, err, errNone)
 	require.ErrorContains(t, err, "pod default/pod: device a (claim default/claim, request net)")
 	require.NoError(t, f.Detach(t.Context(), pod))
@@ -124,8 +125,8 @@ func TestNewSandboxBeforeOldStop(t *testing.T) {
 	f := newFixture(t)
 	a := f.prepare("pod", "a", 1)
 	old, fresh := newSandbox("pod", "old"), newSandbox("pod", "new")
-	require.NoError(t, f.Attach(t.Context(), old))
-	require.NoError(t, f.Attach(t.Context(), fresh))
+	require.NoError(t, f.AttachFor(t.Context(), old, Caller{}))
+	require.NoError(t, f.AttachFor(t.Context(), fresh, Caller{}))
 	f.at(a, fresh.NetNS, "new")
 	require.NoError(t, f.Detach(t.Context(), old))
 	f.at(a, fresh.NetNS, "new")
@@ -136,7 +137,7 @@ func TestStopWithoutNamespace(t *testing.T) {
 	f := newFixture(t)
 	a := f.prepare("pod", "a", 1)
 	pod := newSandbox("pod", "s1")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	bare := pod
 	bare.NetNS = ""
 
@@ -164,11 +165,11 @@ func TestStopLocatesRestoredDevice(t *testing.T) {
 func TestVirtualLinkIsRecreated(t *testing.T) {
 	f := newFixture(t)
 	a := f.prepare("pod", "a", 1)
-	require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "old")))
+	require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "old"), Caller{}))
 	f.node.end(a.ID)
 
 	fresh := newSandbox("pod", "new")
-	require.NoError(t, f.Attach(t.Context(), fresh))
+	require.NoError(t, f.AttachFor(t.Context(), fresh, Caller{}))
 	now := f.row("a").PreparedDevice
 	require.Equal(t, 101, now.Link().Index)
 	f.at(now, fresh.NetNS, "new")
@@ -186,7 +187,7 @@ func TestPCILinkIsFetched(t *testing.T) {
 	f.node.put(vf.ID, "somewhere")
 	f.insert(f.row("vf").With(func(a *tables.DRAAllocation) { a.PreparedDevice = vf }))
 	pod := newSandbox("pod", "s1")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	f.at(vf, pod.NetNS, "s1")
 	require.Equal(t, []string{"attach vf", "detach vf", "attach vf"}, f.node.takeCalls())
 }
@@ -200,20 +201,20 @@ func TestLateAttach(t *testing.T) {
 	pod, other := newSandbox("pod", "s1"), newSandbox("other", "s2")
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
-	go func() { done <- f.Attach(ctx, pod) }()
+	go func() { done <- f.AttachFor(ctx, pod, Caller{}) }()
 	require.Eventually(t, f.node.seen("attach a"), waitFor, tick)
 	cancel()
 
-	require.NoError(t, f.Attach(t.Context(), other))
+	require.NoError(t, f.AttachFor(t.Context(), other, Caller{}))
 	f.at(b, other.NetNS, "s2")
-	require.EqualError(t, f.Attach(ctx, pod), "pod default/pod: an earlier attach or detach is still running: context canceled")
+	require.EqualError(t, f.AttachFor(ctx, pod, Caller{}), "pod default/pod: an earlier attach or detach is still running: context canceled")
 	require.ErrorIs(t, f.Detach(ctx, newSandbox("pod", "former")), errPodBusy)
 
 	release()
 	require.NoError(t, <-done)
 	f.at(a, pod.NetNS, "s1")
 	require.NoError(t, f.Detach(t.Context(), pod))
-	require.NoError(t, f.AttachLate(t.Context(), pod, func() bool { return false }))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{Exists: func() bool { return false }}))
 	f.at(a, "", "")
 }
 
@@ -229,7 +230,7 @@ func TestRowGoneMeanwhile(t *testing.T) {
 		release := f.node.hold("attach a")
 		f.node.takeCalls()
 		done := make(chan error)
-		go func() { done <- f.Attach(context.Background(), newSandbox("pod", "s1")) }()
+		go func() { done <- f.AttachFor(context.Background(), newSandbox("pod", "s1"), Caller{}) }()
 		require.Eventually(t, f.node.seen("attach a"), waitFor, tick)
 		f.delete("a")
 		release()
@@ -256,16 +257,16 @@ func TestSynchronize(t *testing.T) {
 	restored, missedSandbox := newSandbox("restored", "s-restored"), newSandbox("missed", "s-missed")
 	f.node.put(inside.ID, restored.NetNS)
 	stopped := newSandbox("stopped", "s-stopped")
-	require.NoError(t, f.Attach(t.Context(), stopped))
+	require.NoError(t, f.AttachFor(t.Context(), stopped, Caller{}))
 	f.node.gone[stopped.NetNS] = true
 	oldSandbox := newSandbox("again", "s-old")
-	require.NoError(t, f.Attach(t.Context(), oldSandbox))
+	require.NoError(t, f.AttachFor(t.Context(), oldSandbox, Caller{}))
 	f.node.put(setUpAgain.ID, "")
 	newest := newSandbox("again", "s-new")
 	newest.Populated = true
 	one, two := newSandbox("unclear", "s-one"), newSandbox("unclear", "s-two")
 
-	f.Synchronize(t.Context(), []Sandbox{restored, missedSandbox, stopped, oldSandbox, newest, one, two, newSandbox("bystander", "s-bystander")})
+	f.SynchronizeFor(t.Context(), []types.Sandbox{restored, missedSandbox, stopped, oldSandbox, newest, one, two, newSandbox("bystander", "s-bystander")}, func() {})
 
 	f.at(inside, restored.NetNS, "s-restored")
 	require.Equal(t, "found0", f.row("a").Attachment.IfName)
@@ -276,7 +277,7 @@ func TestSynchronize(t *testing.T) {
 	f.at(setUpAgain, newest.NetNS, "s-new")
 	f.at(unclear, "", "")
 
-	require.NoError(t, f.Attach(t.Context(), two), "as CreateContainer reports")
+	require.NoError(t, f.AttachFor(t.Context(), two, Caller{}), "as CreateContainer reports")
 	f.at(unclear, two.NetNS, "s-two")
 }
 
@@ -286,22 +287,22 @@ func TestSynchronizeRecordsWhatFails(t *testing.T) {
 	pod := newSandbox("pod", "s1")
 	for _, call := range []string{"attach a", "where a"} {
 		f.node.fail[call] = errors.New("no")
-		f.Synchronize(t.Context(), []Sandbox{pod})
+		f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
 		require.Contains(t, f.row("a").Error, "no")
 		f.at(a, "", "")
 		clear(f.node.fail)
 	}
-	require.Equal(t, []string{pod.PodName + " " + ReasonFailedAttach}, f.node.events)
-	f.Synchronize(t.Context(), []Sandbox{pod})
+	require.Equal(t, []string{pod.PodName + " " + types.ReasonFailedAttach}, f.node.events)
+	f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
 	f.at(a, pod.NetNS, "s1")
 	require.Empty(t, f.row("a").Error)
 
 	f.node.fail["detach a"] = errors.New("busy")
-	f.Synchronize(t.Context(), nil)
+	f.SynchronizeFor(t.Context(), nil, func() {})
 	f.at(a, pod.NetNS, "s1")
 	require.Equal(t, "reason Failed: busy", f.row("a").Error)
 	clear(f.node.fail)
-	f.Synchronize(t.Context(), nil)
+	f.SynchronizeFor(t.Context(), nil, func() {})
 	f.at(a, "", "")
 }
 
@@ -324,7 +325,7 @@ func TestClaimPreparedWhileAnEventWaits(t *testing.T) {
 	require.NoError(t, err)
 	done, waits := make(chan error), make(chan struct{})
 	go func() {
-		done <- f.Attach(asked{t.Context(), sync.OnceFunc(func() { close(waits) })}, newSandbox("pod", "s1"))
+		done <- f.AttachFor(asked{t.Context(), sync.OnceFunc(func() { close(waits) })}, newSandbox("pod", "s1"), Caller{})
 	}()
 	<-waits
 	second, err := f.Lock(t.Context(), "another")
@@ -366,10 +367,12 @@ func TestLocksHaveAnOrder(t *testing.T) {
 	}
 	for _, pod := range []kubetypes.UID{"p", "q"} {
 		s := newSandbox(pod, "s-"+string(pod))
-		work(func() { _ = f.Attach(t.Context(), s) })
+		work(func() { _ = f.AttachFor(t.Context(), s, Caller{}) })
 		work(func() { _ = f.Detach(t.Context(), s) })
 	}
-	work(func() { f.Synchronize(t.Context(), []Sandbox{newSandbox("p", "s-p"), newSandbox("q", "s-q")}) })
+	work(func() {
+		f.SynchronizeFor(t.Context(), []types.Sandbox{newSandbox("p", "s-p"), newSandbox("q", "s-q")}, func() {})
+	})
 	work(func() {
 		if claim, err := f.Lock(t.Context(), "c2"); err == nil {
 			claim.Unlock()
@@ -435,7 +438,7 @@ func TestPodFault(t *testing.T) {
 		{nil, false},
 	} {
 		f.node.fail["attach a"] = tt.err
-		require.ErrorIs(t, f.Attach(t.Context(), newSandbox("pod", "s1")), tt.err)
+		require.ErrorIs(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}), tt.err)
 		require.Equal(t, tt.podFault, f.row("a").PodFault, "%v", tt.err)
 	}
 	require.Equal(t, 1.0, testutil.ToFloat64(f.metrics.moves.WithLabelValues("attach", "failure")), "only the node's")

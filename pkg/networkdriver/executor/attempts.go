@@ -11,6 +11,8 @@ import (
 	"sync"
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 var errSandboxStopped = errors.New("the sandbox stopped while its devices were being attached")
@@ -23,7 +25,7 @@ type attempts struct {
 }
 
 type attempt struct {
-	sandbox Sandbox
+	sandbox types.Sandbox
 	cancel  context.CancelCauseFunc
 	// done is closed after err is set.
 	done chan struct{}
@@ -31,7 +33,7 @@ type attempt struct {
 }
 
 // run calls attach with a context that [attempts.cancel] ends.
-func (l *attempts) run(ctx context.Context, s Sandbox, attach func(context.Context) error) error {
+func (l *attempts) run(ctx context.Context, s types.Sandbox, attach func(context.Context) error) error {
 	a := &attempt{sandbox: s, done: make(chan struct{})}
 	ctx, a.cancel = context.WithCancelCause(ctx)
 	l.mu.Lock()
@@ -49,8 +51,8 @@ func (l *attempts) run(ctx context.Context, s Sandbox, attach func(context.Conte
 }
 
 // join waits for a running attach to the sandbox and returns its error. It returns nil if there is none.
-func (l *attempts) join(ctx context.Context, s Sandbox) error {
-	running := l.find(func(other Sandbox) bool { return other.ID == s.ID })
+func (l *attempts) join(ctx context.Context, s types.Sandbox) error {
+	running := l.find(func(other types.Sandbox) bool { return other.ID == s.ID })
 	if len(running) == 0 {
 		return nil
 	}
@@ -63,17 +65,17 @@ func (l *attempts) join(ctx context.Context, s Sandbox) error {
 }
 
 // cancel ends the context of every attach to the sandbox.
-func (l *attempts) cancel(s Sandbox) {
-	for _, a := range l.find(func(other Sandbox) bool { return other.ID == s.ID }) {
+func (l *attempts) cancel(s types.Sandbox) {
+	for _, a := range l.find(func(other types.Sandbox) bool { return other.ID == s.ID }) {
 		a.cancel(errSandboxStopped)
 	}
 }
 
 func (l *attempts) running(pod kubetypes.UID) bool {
-	return len(l.find(func(s Sandbox) bool { return s.PodUID == pod })) > 0
+	return len(l.find(func(s types.Sandbox) bool { return s.PodUID == pod })) > 0
 }
 
-func (l *attempts) find(match func(Sandbox) bool) []*attempt {
+func (l *attempts) find(match func(types.Sandbox) bool) []*attempt {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(l.list), func(a *attempt) bool { return !match(a.sandbox) })

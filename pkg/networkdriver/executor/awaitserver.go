@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/netdev"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // returnTime is the part of a caller's time that is kept for returning the devices and for the answer.
@@ -50,7 +51,7 @@ func (e *Executor) AwaitServers(ctx context.Context, claim kubetypes.UID, sandbo
 			}
 		}
 		concurrently(moves, func(m *move) { m.err = e.awaitServer(ctx, m) })
-		e.discardOrphans(ctx, e.commit(moves), Sandbox{})
+		e.discardOrphans(ctx, e.commit(moves), types.Sandbox{})
 		return firstError(moves)
 	})
 }
@@ -88,7 +89,7 @@ func (e *Executor) outsidePod(ctx context.Context, m *move, use func()) error {
 	return e.deps.Interfaces.InTemporaryNetNS(func(netns string) (err error) {
 		e.verifyBeforeMove(ctx, []*move{m})
 		if m.err == nil {
-			e.moveIn(ctx, m, Sandbox{NetNS: netns})
+			e.moveIn(ctx, m, types.Sandbox{NetNS: netns})
 		}
 		if err, m.err = m.err, nil; err != nil {
 			return err

@@ -17,8 +17,8 @@ import (
 
 const findServer = "find a server in /temporary"
 
-func (f *fixture) awaitServers(t *testing.T, sandboxes ...Sandbox) error {
-	return f.Executor.AwaitServers(t.Context(), "claim-of-pod", func(kubetypes.UID) ([]Sandbox, error) { return sandboxes, nil })
+func (f *fixture) awaitServers(t *testing.T, sandboxes ...types.Sandbox) error {
+	return f.Executor.AwaitServers(t.Context(), "claim-of-pod", func(kubetypes.UID) ([]types.Sandbox, error) { return sandboxes, nil })
 }
 
 func TestPodWaitsForServerWithoutSandbox(t *testing.T) {
@@ -35,21 +35,24 @@ func TestPodWaitsForServerWithoutSandbox(t *testing.T) {
 	require.Empty(t, f.row("a").Error)
 	require.False(t, f.row("a").Held)
 	require.Empty(t, f.node.gates)
-	require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "s1")))
+	require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}))
 	require.NotNil(t, f.row("a").Config.Lease())
 }
 
 func TestDevicesThatAskNoServerBeforeSandbox(t *testing.T) {
 	pod := newSandbox("pod", "s1")
-	edit := func(change func(*tables.DRAAllocation)) func(*fixture) []Sandbox {
-		return func(f *fixture) []Sandbox { f.insert(f.row("a").With(change)); return nil }
+	edit := func(change func(*tables.DRAAllocation)) func(*fixture) []types.Sandbox {
+		return func(f *fixture) []types.Sandbox { f.insert(f.row("a").With(change)); return nil }
 	}
-	for name, arrange := range map[string]func(*fixture) []Sandbox{
+	for name, arrange := range map[string]func(*fixture) []types.Sandbox{
 		"no DHCP":        edit(func(r *tables.DRAAllocation) { r.Config.Joined = &types.Network{} }),
 		"a physical NIC": edit(func(r *tables.DRAAllocation) { r.Manager = netdev.Type }),
 		"a bond":         edit(func(r *tables.DRAAllocation) { r.Config.Bond = &types.Bond{} }),
-		"a sandbox":      func(*fixture) []Sandbox { return []Sandbox{pod} },
-		"in a pod":       func(f *fixture) []Sandbox { require.NoError(t, f.Attach(t.Context(), pod)); return nil },
+		"a sandbox":      func(*fixture) []types.Sandbox { return []types.Sandbox{pod} },
+		"in a pod": func(f *fixture) []types.Sandbox {
+			require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
+			return nil
+		},
 	} {
 		f := newLeaseFixture(t)
 		sandboxes := arrange(f)

@@ -26,7 +26,7 @@ func (w *fakeNode) SteerBond(working, failed []*types.Attachment) (bool, error) 
 // bondFixture has a running pod with a bond of the VFs a and b, and a lease.
 type bondFixture struct {
 	*fixture
-	pod  Sandbox
+	pod  types.Sandbox
 	a, b fakeDevice
 }
 
@@ -39,7 +39,7 @@ func newBondFixture(t *testing.T) bondFixture {
 			r.DeviceName, r.PreparedDevice, r.Config.Bond, r.Config.BondMember = dev.Name, dev, &types.Bond{}, number
 		}))
 	}
-	require.NoError(t, f.Attach(t.Context(), f.pod))
+	require.NoError(t, f.AttachFor(t.Context(), f.pod, Caller{}))
 	f.pod.Populated = true
 	f.node.takeCalls()
 	return f
@@ -50,13 +50,13 @@ func (f bondFixture) bond() podinterface.Interface { return podinterface.Of(f.ro
 // requireAfterRepair checks the bond's state, and that containers may start unless the bond has failed.
 func (f bondFixture) requireAfterRepair(want podinterface.State) {
 	f.tb.Helper()
-	f.scanAndRepair(f.tb.Context(), func(kubetypes.UID) []Sandbox { return []Sandbox{f.pod} })
+	f.scanAndRepair(f.tb.Context(), func(kubetypes.UID) []types.Sandbox { return []types.Sandbox{f.pod} })
 	state, _ := f.bond().Status()
 	require.Equal(f.tb, want, state)
 	usable := want != podinterface.Failed
 	require.Equal(f.tb, usable, f.InPlace("pod", "s1"))
 	require.Equal(f.tb, usable, len(f.node.gates) == 1, "the gate is open")
-	require.Equal(f.tb, usable, CheckInterface(f.node, f.bond(), f.pod) == nil)
+	require.Equal(f.tb, usable, f.bond().Check(f.node, f.pod) == nil)
 }
 
 func TestBondIsInPlaceWhileOneMemberIs(t *testing.T) {
@@ -88,8 +88,8 @@ func TestBondKeepsItsAddressesWhileAMemberIsInThePod(t *testing.T) {
 		f.insert(row.With(func(r *tables.DRAAllocation) { r.Attachment, r.Releasing = nil, true }))
 	}
 	f.node.put(f.a.ID, "")
-	claim, running := f.row("a").ClaimUID, []Sandbox{f.pod}
-	sandboxesOf := func(kubetypes.UID) ([]Sandbox, error) { return running, nil }
+	claim, running := f.row("a").ClaimUID, []types.Sandbox{f.pod}
+	sandboxesOf := func(kubetypes.UID) ([]types.Sandbox, error) { return running, nil }
 	require.ErrorContains(t, f.RetryRelease(t.Context(), claim, sandboxesOf), "its bond still has device b")
 	require.Len(t, f.rows(), 2)
 
@@ -105,7 +105,7 @@ func TestRestartWithoutFirstMember(t *testing.T) {
 		f.insert(row.With(func(r *tables.DRAAllocation) { r.Attachment = nil }))
 	}
 	f.node.end(f.a.ID)
-	f.Synchronize(t.Context(), []Sandbox{f.pod})
+	f.SynchronizeFor(t.Context(), []types.Sandbox{f.pod}, func() {})
 	f.requireAfterRepair(podinterface.Degraded)
 	require.NotContains(t, f.node.takeCalls(), "attach b")
 

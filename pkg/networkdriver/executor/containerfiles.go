@@ -35,7 +35,7 @@ func (e *Executor) rowsOf(claim kubetypes.UID, moves []*move) []*tables.DRAAlloc
 
 // openGates opens the gates of those claims whose devices are all in the sandbox once the moves are committed. The
 // caller must hold the claims' locks.
-func (e *Executor) openGates(claims []kubetypes.UID, moves []*move, s Sandbox) error {
+func (e *Executor) openGates(claims []kubetypes.UID, moves []*move, s types.Sandbox) error {
 	for _, claim := range claims {
 		rows := e.rowsOf(claim, moves)
 		in := commonAttachment(rows)
@@ -67,7 +67,7 @@ func (e *Executor) gateOf(claim kubetypes.UID, rows []*tables.DRAAllocation, in 
 			err = e.deps.RDMAFiles.Hold(row, in.SandboxID, exposure)
 		}
 		if err != nil {
-			return gate, fmt.Errorf("%s: %w", describe(row), err)
+			return gate, fmt.Errorf("%s: %w", row.Describe(), err)
 		}
 		if exposure.Address != "" {
 			gate.Exposed = append(gate.Exposed, cdi.Exposed{
@@ -156,7 +156,7 @@ func (e *Executor) syncGates(pod kubetypes.UID) error {
 			}
 			if _, lostClock := errors.AsType[clockError](err); lostClock {
 				in = nil
-				e.deps.Events.Warn(podOf(e.rowsOf(claim, nil)[0]), ReasonFailedAttach, problem.Report(err).Error())
+				e.deps.Events.Warn(podOf(e.rowsOf(claim, nil)[0]), types.ReasonFailedAttach, problem.Report(err).Error())
 			} else if err != nil {
 				in, failed = nil, errors.Join(failed, err)
 			}

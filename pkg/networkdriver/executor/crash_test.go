@@ -123,7 +123,7 @@ func (l agentRun) RestoreSpecs()                                   {}
 func (l agentRun) RemoveOtherMetadata([]tables.ClaimRef)           {}
 func (l agentRun) CloseOtherGates([]kubetypes.UID)                 {}
 func (l agentRun) ReadMarkers(_, _ []string) []cdi.Marker          { return nil }
-func (l agentRun) Warn(Sandbox, string, string)                    {}
+func (l agentRun) Warn(types.Sandbox, string, string)              {}
 func (l agentRun) CheckNetNS(string) error                         { return nil }
 func (l agentRun) Validate(types.Device, types.DeviceConfig) error { return nil }
 
@@ -264,7 +264,7 @@ func killOneAtATime(t *testing.T, call int, after, lost, gone bool) (killed bool
 
 // live prepares, attaches and releases the devices, and reports whether the agent crashed.
 func (n *crashNode) live(t *testing.T, exec *Executor, vlan int) (killed bool) {
-	var plan Plan
+	var plan tables.Plan
 	plan.Claim = ref
 	for _, name := range []string{"a", "b"} {
 		plan.SetUp = append(plan.SetUp, &tables.DRAAllocation{
@@ -278,7 +278,7 @@ func (n *crashNode) live(t *testing.T, exec *Executor, vlan int) (killed bool) {
 	err = claim.Prepare(t.Context(), plan)
 	claim.Unlock()
 	if err == nil {
-		err = exec.Attach(t.Context(), newSandbox("pod", "s1"))
+		err = exec.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{})
 	}
 	if err == nil {
 		claim, err = exec.Lock(t.Context(), ref.UID)

@@ -29,7 +29,7 @@ type Dependencies struct {
 	Claims    ClaimReader
 	Gate      Gate
 	Metadata  Metadata
-	Events    Events
+	Events    types.Events
 	Clock     Clock
 	// AddressSteps run in this order for each device that they apply to. The list may be empty.
 	AddressSteps []AddressStep

@@ -21,12 +21,12 @@ func (e *Executor) mayDescribe(row *tables.DRAAllocation) bool {
 }
 
 // recordLink records a link that was found in a sandbox.
-func (e *Executor) recordLink(m *move, s Sandbox, found *types.Attachment) {
+func (e *Executor) recordLink(m *move, s types.Sandbox, found *types.Attachment) {
 	earlier, isFollowed := preparedOf(m.now), attachedTo(m.row, s.ID)
 	if earlier.Attachment = m.row.Attachment; !isFollowed {
 		earlier.Attachment = beforeRestart(m.row, found)
 	}
-	a := s.holds(podnet.WithGivenAddresses(found, earlier))
+	a := inSandbox(s, podnet.WithGivenAddresses(found, earlier))
 	if m.now.Attachment, m.now.FormerIPs = a, nil; !isFollowed {
 		return
 	}

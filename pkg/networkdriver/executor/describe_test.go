@@ -28,7 +28,7 @@ const firstMAC, secondMAC = "02:00:00:00:00:01", "02:00:00:00:00:02"
 type runningPod struct {
 	*fixture
 	hostNetNS string
-	sandbox   Sandbox
+	sandbox   types.Sandbox
 }
 
 func newRunningPod(t *testing.T) *runningPod {
@@ -66,7 +66,7 @@ func (p *runningPod) startAgent() {
 			r.Attachment, r.Progress, r.FormerIPs = nil, tables.Progress{}, row.NetworkData().IPs
 		}))
 	}
-	p.Synchronize(p.tb.Context(), []Sandbox{p.sandbox})
+	p.SynchronizeFor(p.tb.Context(), []types.Sandbox{p.sandbox}, func() {})
 }
 
 func (p *runningPod) ip(commands ...string) string {
@@ -74,7 +74,7 @@ func (p *runningPod) ip(commands ...string) string {
 }
 
 func (p *runningPod) scan() *types.Attachment {
-	p.scanAndRepair(p.tb.Context(), func(kubetypes.UID) []Sandbox { return []Sandbox{p.sandbox} })
+	p.scanAndRepair(p.tb.Context(), func(kubetypes.UID) []types.Sandbox { return []types.Sandbox{p.sandbox} })
 	require.Empty(p.tb, p.row("sub").Error)
 	return p.row("sub").Attachment
 }

@@ -13,13 +13,14 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem/stage"
 )
 
 // Detach cancels any attach to the sandbox, and returns the sandbox's devices to the host network namespace,
 // concurrently. It leaves the devices in a newer sandbox of the pod alone. A device that fails to return keeps its
 // attachment, and its row records the error.
-func (e *Executor) Detach(ctx context.Context, s Sandbox) error {
+func (e *Executor) Detach(ctx context.Context, s types.Sandbox) error {
 	e.attempts.cancel(s)
 	rows, unlock, err := e.lockPod(ctx, s.PodUID)
 	if err != nil {
@@ -55,7 +56,7 @@ func (e *Executor) Detach(ctx context.Context, s Sandbox) error {
 	for _, m := range moves {
 		switch {
 		case m.err != nil:
-			errs = append(errs, fmt.Errorf("detach %s: %w", describe(m.row), m.err))
+			errs = append(errs, fmt.Errorf("detach %s: %w", m.row.Describe(), m.err))
 		case !m.row.Config.AllocateOnly: // a CNI plugin returns such a device
 			e.log.Info("Device is back from its pod", "device", m.row.DeviceName, "claim", m.row.Claim(), "pod", s.Pod(),
 				"sandbox", s.ID)
@@ -70,7 +71,7 @@ func (e *Executor) Detach(ctx context.Context, s Sandbox) error {
 
 // isIn reports whether the row's device is in the sandbox. It asks the kernel if the row may not know, as after a
 // restart of the agent.
-func (e *Executor) isIn(ctx context.Context, row *tables.DRAAllocation, s Sandbox) bool {
+func (e *Executor) isIn(ctx context.Context, row *tables.DRAAllocation, s types.Sandbox) bool {
 	if row.Attachment != nil || row.Returned || hasNoLinkYet(row) || s.NetNS == "" || row.PreparedDevice.Link().IsZero() {
 		return attachedTo(row, s.ID)
 	}

@@ -134,8 +134,8 @@ func (e *Executor) expel(ctx context.Context, m *move, all []*move) {
 		m.err = problem.Errorf("%w; the device has no interface that could be taken out of the pod", m.err).
 			Fix("delete the pod")
 		if m.row.Error != m.message() {
-			e.deps.Events.Warn(podOf(m.row), ReasonWrongVLAN,
-				describe(m.row)+": the device is in the wrong VLAN: "+m.err.Error())
+			e.deps.Events.Warn(podOf(m.row), types.ReasonWrongVLAN,
+				m.row.Describe()+": the device is in the wrong VLAN: "+m.err.Error())
 		}
 		return
 	}
@@ -152,8 +152,8 @@ func (e *Executor) expel(ctx context.Context, m *move, all []*move) {
 	}
 	e.log.Error("Device is taken out of its pod", "reason", m.harm, "device", m.row.DeviceName,
 		"claim", m.row.Claim(), "pod", m.row.Pod(), "error", m.err)
-	e.deps.Events.Warn(podOf(m.row), ReasonExpelled,
-		fmt.Sprintf("%s is taken out of the pod because %s: %v", describe(m.row), m.harm, m.err))
+	e.deps.Events.Warn(podOf(m.row), types.ReasonExpelled,
+		fmt.Sprintf("%s is taken out of the pod because %s: %v", m.row.Describe(), m.harm, m.err))
 }
 
 // ScanForDrift returns one row for each pod that has a device which seems to differ from its row. It reads each PF once
@@ -238,7 +238,7 @@ func (e *Executor) sandboxGone(ctx context.Context, row *tables.DRAAllocation) b
 // RepairPod makes the kernel agree with the pod's rows after something else changed a device: it restores a VLAN on the
 // PF, and moves the link of a recreated VF into the pod's running sandbox. The rows record what RepairPod cannot
 // repair.
-func (e *Executor) RepairPod(ctx context.Context, pod kubetypes.UID, sandboxesOf func(kubetypes.UID) []Sandbox) error {
+func (e *Executor) RepairPod(ctx context.Context, pod kubetypes.UID, sandboxesOf func(kubetypes.UID) []types.Sandbox) error {
 	ctx, cancel := e.deps.Clock.WithTimeout(ctx, MoveTimeout)
 	defer cancel()
 	rows, unlock, err := e.lockPod(ctx, pod)
@@ -248,7 +248,7 @@ func (e *Executor) RepairPod(ctx context.Context, pod kubetypes.UID, sandboxesOf
 	defer unlock()
 	// List the sandboxes under the locks, so that a sandbox that has just stopped does not get its devices back.
 	known := sandboxesOf(pod)
-	var living []Sandbox
+	var living []types.Sandbox
 	for _, s := range known {
 		if e.deps.Links.CheckNetNS(s.NetNS) == nil {
 			living = append(living, s)
@@ -257,7 +257,7 @@ func (e *Executor) RepairPod(ctx context.Context, pod kubetypes.UID, sandboxesOf
 	// Return a link to the host if the detach failed when its sandbox stopped, or if the runtime never reported the
 	// stop.
 	left := slices.ContainsFunc(rows, func(row *tables.DRAAllocation) bool {
-		inKnown := slices.ContainsFunc(known, func(s Sandbox) bool { return attachedTo(row, s.ID) })
+		inKnown := slices.ContainsFunc(known, func(s types.Sandbox) bool { return attachedTo(row, s.ID) })
 		return row.Attachment != nil && row.Error != "" && !inKnown || e.sandboxGone(ctx, row)
 	})
 	if len(living) > 0 || left {

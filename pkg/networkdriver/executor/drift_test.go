@@ -51,11 +51,11 @@ func (w *fakeNode) change(device string) {
 }
 
 // none lists the sandboxes of a node that has none.
-func none(kubetypes.UID) ([]Sandbox, error) { return nil, nil }
+func none(kubetypes.UID) ([]types.Sandbox, error) { return nil, nil }
 
 // sandboxesOf lists sandboxes as the NRI hooks do.
-func sandboxesOf(all ...Sandbox) func(kubetypes.UID) []Sandbox {
-	return func(pod kubetypes.UID) (list []Sandbox) {
+func sandboxesOf(all ...types.Sandbox) func(kubetypes.UID) []types.Sandbox {
+	return func(pod kubetypes.UID) (list []types.Sandbox) {
 		for _, s := range all {
 			if s.PodUID == pod {
 				list = append(list, s)
@@ -70,8 +70,8 @@ func sandboxesOf(all ...Sandbox) func(kubetypes.UID) []Sandbox {
 func TestDriftIsRepairedBeforeAttach(t *testing.T) {
 	pod := newSandbox("pod", "s1")
 	for name, attach := range map[string]func(*fixture){
-		"hook":  func(f *fixture) { _ = f.Attach(t.Context(), pod) },
-		"late":  func(f *fixture) { f.Synchronize(t.Context(), []Sandbox{pod}) },
+		"hook":  func(f *fixture) { _ = f.AttachFor(t.Context(), pod, Caller{}) },
+		"late":  func(f *fixture) { f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {}) },
 		"retry": func(f *fixture) { f.scanAndRepair(t.Context(), sandboxesOf(pod)) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -100,7 +100,7 @@ func TestRecreatedBeforeTheMove(t *testing.T) {
 	former, pod := newSandbox("pod", "s0"), newSandbox("pod", "s1")
 	for name, before := range map[string]func(f *fixture, vf fakeDevice){
 		"on the host":     func(*fixture, fakeDevice) {},
-		"in a former one": func(f *fixture, _ fakeDevice) { require.NoError(t, f.Attach(t.Context(), former)) },
+		"in a former one": func(f *fixture, _ fakeDevice) { require.NoError(t, f.AttachFor(t.Context(), former, Caller{})) },
 		"in a third one":  func(f *fixture, vf fakeDevice) { f.node.put(vf.ID, "elsewhere") },
 		"in the sandbox":  func(f *fixture, vf fakeDevice) { f.node.put(vf.ID, pod.NetNS) },
 	} {
@@ -110,7 +110,7 @@ func TestRecreatedBeforeTheMove(t *testing.T) {
 			before(f, vf)
 			once := sync.OnceFunc(func() { f.node.remake(vf) })
 			f.node.afterCheck = once
-			require.NoError(t, f.Attach(t.Context(), pod))
+			require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 			f.at(vf, pod.NetNS, "s1")
 			require.NoError(t, f.node.fail["check vf"], "it entered the pod without being set up")
 
@@ -118,7 +118,7 @@ func TestRecreatedBeforeTheMove(t *testing.T) {
 			vf = f.prepareVF("vf", "0000:03:00.1")
 			before(f, vf)
 			f.node.afterCheck = func() { f.node.remake(vf) }
-			require.ErrorContains(t, f.Attach(t.Context(), pod), "its link was replaced")
+			require.ErrorContains(t, f.AttachFor(t.Context(), pod, Caller{}), "its link was replaced")
 			f.at(vf, "", "")
 		})
 	}
@@ -133,7 +133,7 @@ func TestRepairDrift(t *testing.T) {
 	vf := f.prepareVF("vf", "0000:03:00.1")
 	f.prepare("other", "waiting", 7)
 	pod := newSandbox("pod", "s1")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	f.node.takeCalls()
 	ensure := func() { f.scanAndRepair(t.Context(), sandboxesOf(pod)) }
 
@@ -199,7 +199,7 @@ func TestUnrepairableDeviceIsDetached(t *testing.T) {
 			before: func(f *fixture, _ fakeDevice) {
 				f.insert(f.row("vf").With(func(r *tables.DRAAllocation) { r.Attachment = nil }))
 			},
-			ensure: func(f *fixture) { f.Synchronize(t.Context(), []Sandbox{pod}) },
+			ensure: func(f *fixture) { f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {}) },
 		},
 		"in a former sandbox": {
 			before: func(f *fixture, vf fakeDevice) {
@@ -208,13 +208,13 @@ func TestUnrepairableDeviceIsDetached(t *testing.T) {
 					r.Attachment = &types.Attachment{SandboxID: "s0", NetNS: "/run/netns/s0"}
 				}))
 			},
-			ensure: func(f *fixture) { _ = f.Attach(t.Context(), pod) },
+			ensure: func(f *fixture) { _ = f.AttachFor(t.Context(), pod, Caller{}) },
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
 			vf := f.prepareVF("vf", "0000:03:00.1")
-			require.NoError(t, f.Attach(t.Context(), pod))
+			require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 			if tt.before != nil {
 				tt.before(f, vf)
 			}
@@ -228,7 +228,7 @@ func TestUnrepairableDeviceIsDetached(t *testing.T) {
 			require.Empty(t, f.node.gates)
 			require.Len(t, f.node.events, 1)
 			require.Contains(t, f.node.events[0], "DeviceExpelled")
-			require.ErrorContains(t, f.Attach(t.Context(), pod), "refused", "containers do not start")
+			require.ErrorContains(t, f.AttachFor(t.Context(), pod, Caller{}), "refused", "containers do not start")
 
 			for range 2 {
 				f.scanAndRepair(t.Context(), sandboxesOf(pod))
@@ -250,7 +250,7 @@ func TestUnrepairableDeviceWithoutLink(t *testing.T) {
 	f := newFixture(t)
 	f.prepare("pod", "vfio", -1)
 	pod := newSandbox("pod", "s1")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	require.NotEmpty(t, f.node.gates)
 	f.node.fail["check vfio"], f.node.fail["setup vfio"] = types.WrongVLANError{Reason: "the PF has it in VLAN 6"}, errors.New("refused")
 	for range 2 {
@@ -271,7 +271,7 @@ func TestRepairAttachesAgain(t *testing.T) {
 	f := newFixture(t)
 	vf := f.prepareVF("vf", "0000:03:00.1")
 	pod := newSandbox("pod", "s1")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	f.node.takeCalls()
 
 	f.node.put(vf.ID, "")
@@ -291,7 +291,7 @@ func TestRepairAttachesAgain(t *testing.T) {
 	f.at(vf, pod.NetNS, "s1")
 	require.True(t, f.row("vf").Attachment.Again)
 	require.Empty(t, f.row("vf").Error)
-	f.Synchronize(t.Context(), []Sandbox{pod})
+	f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
 	require.True(t, f.row("vf").Attachment.Again)
 
 	// A link that the pod moved to another network namespace stays there.
@@ -303,7 +303,7 @@ func TestRepairAttachesAgain(t *testing.T) {
 	require.Empty(t, f.node.takeCalls())
 
 	require.NoError(t, f.Detach(t.Context(), pod))
-	require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "s2")))
+	require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s2"), Caller{}))
 	require.False(t, f.row("vf").Attachment.Again, "a sandbox that it was not in before")
 }
 
@@ -313,7 +313,7 @@ func TestRepairSkipsStoppedAndReleasing(t *testing.T) {
 	f := newFixture(t)
 	vf := f.prepareVF("vf", "0000:03:00.1")
 	pod := newSandbox("pod", "s1")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	f.node.put(vf.ID, "")
 	f.node.takeCalls()
 	f.scanAndRepair(t.Context(), sandboxesOf())
@@ -324,7 +324,7 @@ func TestRepairSkipsStoppedAndReleasing(t *testing.T) {
 	f.node.takeCalls()
 	f.insert(f.row("vf").With(func(r *tables.DRAAllocation) { r.Releasing, r.Error = true, "free: no" }))
 	f.scanAndRepair(t.Context(), sandboxesOf(pod))
-	f.Synchronize(t.Context(), []Sandbox{pod})
+	f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
 	require.Empty(t, f.node.takeCalls())
 	f.at(vf, "", "")
 }
@@ -347,7 +347,7 @@ func TestRepairRetriesDetach(t *testing.T) {
 	f := newFixture(t)
 	vf := f.prepareVF("vf", "0000:03:00.1")
 	pod := newSandbox("pod", "s1")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	f.node.fail["detach vf"] = errors.New("busy")
 	require.Error(t, f.Detach(t.Context(), pod))
 	f.scanAndRepair(t.Context(), sandboxesOf())
@@ -367,7 +367,7 @@ func TestSandboxStopsWithoutEvent(t *testing.T) {
 	vf := f.prepareVF("vf", "0000:03:00.1")
 	dummy := f.prepare("pod", "dummy", 7)
 	pod := newSandbox("pod", "s1")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	f.node.gone[pod.NetNS] = true
 	f.node.put(vf.ID, "nobody knows")
 	f.node.put(dummy.ID, "nobody knows")
@@ -414,9 +414,9 @@ func TestSubinterfaceDeletedWithItsParent(t *testing.T) {
 	dev.Of = "nic"
 	f.insert(row.With(func(r *tables.DRAAllocation) { r.PreparedDevice = dev }))
 	pod := newSandbox("pod", "s1")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	pod.Populated = true
-	sandboxes := func(kubetypes.UID) []Sandbox { return []Sandbox{pod} }
+	sandboxes := func(kubetypes.UID) []types.Sandbox { return []types.Sandbox{pod} }
 
 	f.node.end(dev.ID)
 	f.node.fail["setup nic-0"] = errors.New("there is no such interface")

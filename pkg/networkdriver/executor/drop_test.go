@@ -15,7 +15,7 @@ import (
 func TestDropClosesGate(t *testing.T) {
 	f := newFixture(t)
 	f.prepare("pod", "a", 1)
-	require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "s1")))
+	require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}))
 	require.Len(t, f.node.gates, 1)
 	f.insert(f.row("a").With(func(r *tables.DRAAllocation) { r.Pool, r.PodUID, r.ClaimUID = "pool2", "other", "other" }))
 	require.NoError(t, f.release(t.Context(), "pod"))

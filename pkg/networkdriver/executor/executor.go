@@ -6,7 +6,7 @@
 // allocation does that.
 //
 // The executor is the only writer of the allocation table, whose rows describe prepared devices. A row is added by
-// [Claim.Prepare] or, after a restart, by [Executor.Restore]. [Executor.Attach] and [Executor.Detach] move its link, and
+// [Claim.Prepare] or, after a restart, by [Executor.Restore]. [Executor.AttachFor] and [Executor.Detach] move its link, and
 // [Claim.Release] deletes it. Every step holds the locks of its claims from its first read of a row to its last change.
 // A device that is being released is never attached again, even if the release fails halfway.
 package executor
@@ -219,11 +219,6 @@ func attachedTo(row *tables.DRAAllocation, sandboxID string) bool {
 	return row.Attachment != nil && row.Attachment.SandboxID == sandboxID
 }
 
-// describe names the row's device in an error.
-func describe(row *tables.DRAAllocation) string {
-	return fmt.Sprintf("device %s (claim %s, request %s)", row.DeviceName, row.Claim(), row.Request)
-}
-
 // change is an update of one row.
 type change struct {
 	// row identifies the row by its pool, device, claim and pod.
@@ -263,7 +258,7 @@ func (e *Executor) update(changes ...change) error {
 		case next == nil:
 			_, _, err = e.table.Delete(txn, present)
 		case found && present == nil:
-			return StillHeld(holder, c.row.ClaimNamespace)
+			return tables.StillHeld(holder, c.row.ClaimNamespace)
 		default:
 			_, _, err = e.table.Insert(txn, next)
 		}

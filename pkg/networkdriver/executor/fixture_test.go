@@ -388,8 +388,8 @@ func (f *fixture) at(dev types.Device, netns, sandbox string) {
 }
 
 // newSandbox is a sandbox with a network namespace.
-func newSandbox(pod kubetypes.UID, id string) Sandbox {
-	return Sandbox{ID: id, PodUID: pod, PodNamespace: "default", PodName: string(pod), NetNS: "/run/netns/" + id}
+func newSandbox(pod kubetypes.UID, id string) types.Sandbox {
+	return types.Sandbox{ID: id, PodUID: pod, PodNamespace: "default", PodName: string(pod), NetNS: "/run/netns/" + id}
 }
 
 // waited returns a channel that is closed after some ticks. Tests use it to check that something does not happen.
@@ -420,7 +420,7 @@ type testNode interface {
 	StatusWriter
 	ClaimReader
 	Gate
-	Events
+	types.Events
 	Clock
 	Update(rows []*tables.DRAAllocation) error
 	RemoveMetadata(claim tables.ClaimRef)
@@ -442,7 +442,7 @@ func dependenciesOf(n testNode) Dependencies {
 }
 
 // scanAndRepair scans for drift and repairs it at once, without the work queue. Errors are recorded on the devices.
-func (e *Executor) scanAndRepair(ctx context.Context, sandboxesOf func(kubetypes.UID) []Sandbox) {
+func (e *Executor) scanAndRepair(ctx context.Context, sandboxesOf func(kubetypes.UID) []types.Sandbox) {
 	for _, row := range e.ScanForDrift(ctx) {
 		_ = e.RepairPod(ctx, row.PodUID, sandboxesOf)
 	}

@@ -34,7 +34,7 @@ func (w *fakeNode) OpenGate(g cdi.Gate) error {
 	return nil
 }
 
-func (w *fakeNode) Warn(s Sandbox, reason, _ string) {
+func (w *fakeNode) Warn(s types.Sandbox, reason, _ string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.events = append(w.events, s.PodName+" "+reason)
@@ -93,7 +93,7 @@ func TestGateKnowsTheHardware(t *testing.T) {
 			r.PreparedDevice = fakeDevice{Name: r.DeviceName, ID: id}
 		}))
 	}
-	require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "s1")))
+	require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}))
 	require.Equal(t, []gatehook.Device{{Bus: "pci", Name: "0000:03:00.1"}}, f.node.opened.Hardware)
 }
 
@@ -106,14 +106,14 @@ func TestGateFollowsTheDevices(t *testing.T) {
 	f.insert(vfio)
 	pod := newSandbox("pod", "s1")
 	require.Empty(t, f.gate("pod"))
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	require.Equal(t, "s1 net,user", f.gate("pod"))
 	opened := cdi.Gate{
 		Claim: "claim-of-pod", Requests: []string{"net", "user"}, Sandbox: "s1", NetNS: pod.NetNS, ClaimName: "default/claim", Pod: "default/pod",
 	}
 	require.Equal(t, opened, f.node.opened)
 	f.node.opened = cdi.Gate{}
-	f.Synchronize(t.Context(), []Sandbox{pod})
+	f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
 	require.Equal(t, opened, f.node.opened)
 
 	// The gate is closed before the first link leaves the pod.
@@ -125,7 +125,7 @@ func TestGateFollowsTheDevices(t *testing.T) {
 	release()
 	require.NoError(t, <-done)
 
-	require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "s2")))
+	require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s2"), Caller{}))
 	require.Equal(t, "s2 net,user", f.gate("pod"))
 	require.NoError(t, f.release(t.Context(), "pod"))
 	require.Empty(t, f.gate("pod"))
@@ -155,14 +155,14 @@ func TestGateOfUserspaceDevice(t *testing.T) {
 	plain.PreparedDevice = driven{fakeDevice: dev}
 	f.insert(plain)
 	f.prepare("other", "b", 2)
-	require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "s1")))
+	require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}))
 	require.Equal(t, []cdi.Exposed{{Request: "net", PodClaim: "nets", Exposure: types.Exposure{Address: "vfio", Nodes: []string{"/dev/vfio"}}}}, f.node.opened.Exposed)
 	require.True(t, f.LocksMemory(marked("pod", "s1")))
 	require.False(t, f.LocksMemory([]string{"PATH=/bin"}))
 	require.False(t, f.LocksMemory(marked("other", "s1")))
 
 	f.node.takeCalls()
-	f.scanAndRepair(t.Context(), func(kubetypes.UID) []Sandbox { return []Sandbox{newSandbox("pod", "s1")} })
+	f.scanAndRepair(t.Context(), func(kubetypes.UID) []types.Sandbox { return []types.Sandbox{newSandbox("pod", "s1")} })
 	require.Empty(t, f.node.takeCalls(), "it has no link that could have left")
 	require.NoError(t, f.Detach(t.Context(), newSandbox("pod", "s1")))
 	require.Empty(t, f.gate("pod"))
@@ -170,7 +170,7 @@ func TestGateOfUserspaceDevice(t *testing.T) {
 	row.PodClaim = ""
 	require.NoError(t, f.release(t.Context(), "pod"))
 	f.insert(row)
-	require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "s2")))
+	require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s2"), Caller{}))
 	require.Equal(t, "claim", f.node.opened.Exposed[0].PodClaim, "a named claim keeps its own name")
 }
 
@@ -181,7 +181,7 @@ func TestGateOfRecreatedDevice(t *testing.T) {
 	row.PreparedDevice, row.Config = driven{fakeDevice: dev}, types.DeviceConfig{Driver: v2alpha1.DriverVFIO}
 	f.insert(row)
 	f.node.fail["check vf"] = errors.New("it was recreated")
-	require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "s1")))
+	require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}))
 	require.Equal(t, []string{"/dev/vf-again"}, f.node.opened.Exposed[0].Nodes)
 }
 
@@ -192,7 +192,7 @@ func TestGateWithoutDeviceFiles(t *testing.T) {
 	row, dev := f.newRow("pod", "vf", -1)
 	row.PreparedDevice, row.Config = driven{fakeDevice: dev, missing: errors.New("no device node for verbs")}, types.DeviceConfig{Driver: v2alpha1.DriverVFIO}
 	f.insert(row)
-	require.ErrorContains(t, f.Attach(t.Context(), newSandbox("pod", "s1")), "no device node for verbs")
+	require.ErrorContains(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}), "no device node for verbs")
 	require.Empty(t, f.gate("pod"))
 	require.True(t, f.LocksMemory(marked("pod", "s1")), "which looks for nothing")
 
@@ -201,7 +201,7 @@ func TestGateWithoutDeviceFiles(t *testing.T) {
 	})
 	require.NoError(t, f.release(t.Context(), "pod"))
 	f.insert(attached)
-	f.Synchronize(t.Context(), []Sandbox{newSandbox("pod", "s1")})
+	f.SynchronizeFor(t.Context(), []types.Sandbox{newSandbox("pod", "s1")}, func() {})
 	require.Empty(t, f.gate("pod"))
 	require.Contains(t, f.row("vf").Error, "no device node for verbs")
 }
@@ -211,14 +211,14 @@ func TestGateThatCannotBeOpened(t *testing.T) {
 	f := newFixture(t)
 	a := f.prepare("pod", "a", 1)
 	f.node.fail["open claim-of-pod"] = errors.New("no space left on device")
-	require.ErrorContains(t, f.Attach(t.Context(), newSandbox("pod", "s1")), "default/claim: no space left on device")
+	require.ErrorContains(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}), "default/claim: no space left on device")
 	f.at(a, "", "")
 	require.Contains(t, f.row("a").Error, "no space left on device")
 	require.Empty(t, f.gate("pod"))
 
 	clear(f.node.fail)
 	pod := newSandbox("pod", "s2")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	f.at(a, pod.NetNS, "s2")
 	require.Empty(t, f.row("a").Error)
 }
@@ -231,7 +231,7 @@ func TestGateAfterFailedAttach(t *testing.T) {
 	other.ClaimUID = "claim-of-other"
 	f.insert(other)
 	f.node.fail["open claim-of-pod"] = errors.New("no")
-	require.Error(t, f.Attach(t.Context(), newSandbox("pod", "s1")))
+	require.Error(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}))
 	require.Empty(t, f.node.gates)
 }
 
@@ -240,7 +240,7 @@ func TestGateOfALostDevice(t *testing.T) {
 	f := newFixture(t)
 	vf := f.prepareVF("vf", "0000:03:00.1")
 	pod := newSandbox("pod", "s1")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	f.node.end(vf.ID)
 	f.scanAndRepair(t.Context(), sandboxesOf(pod))
 	require.Empty(t, f.gate("pod"))
@@ -279,7 +279,7 @@ func TestGateAfterRestart(t *testing.T) {
 	require.Empty(t, f.gate("nobody"))
 
 	f.node.gates["claim-of-inside"] = ""
-	f.Synchronize(t.Context(), []Sandbox{pod, newSandbox("late", "s2")})
+	f.SynchronizeFor(t.Context(), []types.Sandbox{pod, newSandbox("late", "s2")}, func() {})
 	require.Equal(t, "s1 net", f.gate("inside"))
 	require.Empty(t, f.gate("gone"))
 	require.Equal(t, "s2 net", f.gate("late"))
@@ -290,8 +290,8 @@ func TestAdmit(t *testing.T) {
 	f := newFixture(t)
 	f.prepare("one", "a", 1)
 	one, two := newSandbox("one", "s1"), newSandbox("two", "s2")
-	require.NoError(t, f.Attach(t.Context(), one))
-	require.NoError(t, f.Attach(t.Context(), two), "kubelet has prepared nothing for it")
+	require.NoError(t, f.AttachFor(t.Context(), one, Caller{}))
+	require.NoError(t, f.AttachFor(t.Context(), two, Caller{}), "kubelet has prepared nothing for it")
 	require.NoError(t, f.Admit(one, marked("one", "s1"), nil))
 	require.NoError(t, f.Admit(one, marked("one", "s0"), nil), "the devices have come meanwhile")
 	require.NoError(t, f.Admit(two, []string{"PATH=/bin"}, nil), "does not use the claim")
@@ -313,7 +313,7 @@ func TestClaimOfAnotherNamespace(t *testing.T) {
 	a := f.prepare("pod", "a", 1)
 	pod := newSandbox("pod", "s1")
 	pod.PodNamespace = "elsewhere"
-	require.ErrorContains(t, f.Attach(t.Context(), pod), "not in the namespace of pod elsewhere/pod")
+	require.ErrorContains(t, f.AttachFor(t.Context(), pod, Caller{}), "not in the namespace of pod elsewhere/pod")
 	f.at(a, "", "")
 }
 
@@ -323,10 +323,10 @@ func TestHeld(t *testing.T) {
 	f.prepare("pod", "a", 1)
 	pod := newSandbox("pod", "s1")
 	f.node.fail["attach a"] = errors.New("no")
-	require.Error(t, f.Attach(t.Context(), pod))
+	require.Error(t, f.AttachFor(t.Context(), pod, Caller{}))
 	require.False(t, f.row("a").Held)
 	clear(f.node.fail)
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	require.NoError(t, f.Detach(t.Context(), pod))
 	require.True(t, f.row("a").Held)
 }
@@ -335,7 +335,7 @@ func TestHeld(t *testing.T) {
 func TestAdmitHidesOtherNamespaces(t *testing.T) {
 	f := newFixture(t)
 	f.prepare("pod", "secret-device", 1)
-	require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "s1")))
+	require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}))
 	intruder := newSandbox("intruder", "s2")
 	intruder.PodNamespace = "other"
 	for _, sandbox := range []string{"s1", "s2"} {

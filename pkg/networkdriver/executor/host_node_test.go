@@ -83,7 +83,7 @@ func TestReconnectSkipsUnchangedPods(t *testing.T) {
 	node, log, db := testenv.NetNS(t), slog.New(slog.DiscardHandler), statedb.New()
 	testenv.IP(t, node, "link add name nic up type veth")
 	var rows []*tables.DRAAllocation
-	pods := map[kubetypes.UID][]Sandbox{}
+	pods := map[kubetypes.UID][]types.Sandbox{}
 	for _, name := range []string{"unchanged", "restored", "failed", "deleted", "recreated", "stopped"} {
 		netns, uid := testenv.NetNS(t), kubetypes.UID(name)
 		testenv.IP(t, node, "link add link nic name net1 index 77 netns "+netns+" type macvlan")
@@ -92,7 +92,7 @@ func TestReconnectSkipsUnchangedPods(t *testing.T) {
 			DeviceName: name, PodUID: uid, ClaimUID: uid, PreparedDevice: healthyMacvlan{},
 			Attachment: &types.Attachment{NetNS: netns, SandboxID: name, IfIndex: 77},
 		}
-		sandbox := Sandbox{ID: name, NetNS: netns}
+		sandbox := types.Sandbox{ID: name, NetNS: netns}
 		switch name {
 		case "restored":
 			row.Attachment = nil
@@ -105,7 +105,7 @@ func TestReconnectSkipsUnchangedPods(t *testing.T) {
 		case "stopped":
 			sandbox.NetNS = ""
 		}
-		rows, pods[uid] = append(rows, row), []Sandbox{sandbox}
+		rows, pods[uid] = append(rows, row), []types.Sandbox{sandbox}
 	}
 	table, err := tables.NewAllocationTable(db)
 	require.NoError(t, err)

@@ -29,7 +29,7 @@ type undoingAttacher interface {
 var _ undoingAttacher = (*Host)(nil)
 
 // attachLink moves a link into the sandbox. If that fails there, a VF leaves its VLAN before it returns to the host.
-func (e *Executor) attachLink(ctx context.Context, m *move, s Sandbox, config types.DeviceConfig) (*types.Attachment, error) {
+func (e *Executor) attachLink(ctx context.Context, m *move, s types.Sandbox, config types.DeviceConfig) (*types.Attachment, error) {
 	links, ok := e.deps.Links.(undoingAttacher)
 	if !ok || m.row.Held { // Containers may be running.
 		return e.deps.Links.Attach(ctx, s.NetNS, m.now.PreparedDevice, m.link, config)

@@ -43,13 +43,13 @@ func TestOnlyAnAttachAppliesTheVLANAgain(t *testing.T) {
 		f.at(vf, pod.NetNS, "s1")
 		f.node.change("vf")
 	}}
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	require.NoError(t, f.Detach(t.Context(), pod))
 	f.node.takeCalls()
 	require.Empty(t, f.ScanForDrift(t.Context()))
-	f.Synchronize(t.Context(), nil)
+	f.SynchronizeFor(t.Context(), nil, func() {})
 	require.Empty(t, f.node.takeCalls())
-	require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "s2")))
+	require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s2"), Caller{}))
 	require.Equal(t, []string{"setup vf", "attach vf"}, f.node.takeCalls())
 }
 
@@ -59,7 +59,7 @@ func TestFailedAttachLeavesTheVLAN(t *testing.T) {
 	f.prepareVF("vf", "0000:03:00.1")
 	f.deps.Devices = idleDevices{f.deps.Devices, func() { hasLeft = true }}
 	f.node.fail["attach vf"] = errors.New("the route exists")
-	require.Error(t, f.Attach(t.Context(), newSandbox("pod", "s1")))
+	require.Error(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}))
 	require.True(t, hasLeft)
 }
 
@@ -81,6 +81,6 @@ func TestFailedAttachLeavesTheVLANInThePod(t *testing.T) {
 	f.prepareVF("vf", "0000:03:00.1")
 	f.deps.Devices = idleDevices{f.deps.Devices, func() { hasLeft = true }}
 	f.deps.Links = conflictingLinks{f.deps.Links, func() { returnedOutside = hasLeft }}
-	require.Error(t, f.Attach(t.Context(), newSandbox("pod", "s1")))
+	require.Error(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}))
 	require.True(t, returnedOutside)
 }

@@ -11,17 +11,18 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 func TestDeviceLeavesPodWhileNodeNeedsItsAddress(t *testing.T) {
 	for _, restarts := range []bool{false, true} {
 		f, pod := newFixture(t), newSandbox("pod", "s1")
 		vf := f.prepareVF("vf", "0000:03:00.1")
-		require.NoError(t, f.Attach(t.Context(), pod))
+		require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 		f.node.fail["check vf"] = device.InterceptError{Address: netip.MustParseAddr("192.0.2.5"), Why: "is the node's own"}
 		if restarts {
 			f.insert(f.row("vf").With(func(r *tables.DRAAllocation) { r.Attachment = nil }))
-			f.Synchronize(t.Context(), []Sandbox{pod})
+			f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
 		}
 		for range 2 {
 			f.scanAndRepair(t.Context(), sandboxesOf(pod))
@@ -31,7 +32,7 @@ func TestDeviceLeavesPodWhileNodeNeedsItsAddress(t *testing.T) {
 			require.Len(t, f.node.events, 1)
 			require.Contains(t, f.node.events[0], "DeviceExpelled")
 		}
-		require.ErrorContains(t, f.Attach(t.Context(), pod), "192.0.2.5")
+		require.ErrorContains(t, f.AttachFor(t.Context(), pod, Caller{}), "192.0.2.5")
 
 		delete(f.node.fail, "check vf")
 		f.scanAndRepair(t.Context(), sandboxesOf(pod))

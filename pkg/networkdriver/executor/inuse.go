@@ -12,6 +12,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // Use describes whether a claim's devices are in use.
@@ -28,9 +29,9 @@ const (
 )
 
 // Use reports whether one of the claim's devices is in a running sandbox.
-func (c *Claim) Use(ctx context.Context, sandboxes []Sandbox) (Use, error) {
+func (c *Claim) Use(ctx context.Context, sandboxes []types.Sandbox) (Use, error) {
 	for _, row := range c.Rows() {
-		i := slices.IndexFunc(sandboxes, func(s Sandbox) bool { return attachedTo(row, s.ID) })
+		i := slices.IndexFunc(sandboxes, func(s types.Sandbox) bool { return attachedTo(row, s.ID) })
 		if i < 0 || row.Releasing || !c.exec.Alive(sandboxes[i]) {
 			continue
 		}

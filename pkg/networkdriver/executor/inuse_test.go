@@ -42,7 +42,7 @@ func TestReleaseIfOrphaned(t *testing.T) {
 	require.Len(t, f.rows(), 1, "an unreachable API server proves nothing")
 
 	delete(f.node.fail, "read claim")
-	f.node.duringRead = func() { require.NoError(t, f.Attach(t.Context(), pod)) }
+	f.node.duringRead = func() { require.NoError(t, f.AttachFor(t.Context(), pod, Caller{})) }
 	require.NoError(t, f.ReleaseIfOrphaned(t.Context(), f.rows()))
 	require.Len(t, f.rows(), 1, "the pod got a sandbox while the claim was read")
 

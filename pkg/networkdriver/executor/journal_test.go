@@ -64,12 +64,12 @@ func TestJournalCannotBeWritten(t *testing.T) {
 	row, _ := f.newRow("pod", "a", 1)
 	f.node.fail["note a"] = errors.New("no space left on device")
 	claim := f.lock()
-	require.ErrorContains(t, claim.Prepare(t.Context(), Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}), "no space left")
+	require.ErrorContains(t, claim.Prepare(t.Context(), tables.Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}), "no space left")
 	require.Empty(t, f.node.takeCalls())
 	require.Empty(t, f.rows())
 
 	delete(f.node.fail, "note a")
-	require.NoError(t, claim.Prepare(t.Context(), Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}))
+	require.NoError(t, claim.Prepare(t.Context(), tables.Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}))
 	require.Equal(t, map[string]bool{"a": true}, f.node.journaled)
 	f.node.fail["note a"] = errors.New("no space left on device")
 	f.node.takeCalls()
@@ -85,11 +85,11 @@ func TestDeviceSetUpAgainWithoutJournal(t *testing.T) {
 	pod := newSandbox("pod", "s1")
 	f.node.end(a.ID)
 	f.node.fail["note a"] = errors.New("no space left on device")
-	require.ErrorContains(t, f.Attach(t.Context(), pod), "no space left")
+	require.ErrorContains(t, f.AttachFor(t.Context(), pod, Caller{}), "no space left")
 	require.Equal(t, a, f.row("a").PreparedDevice)
 
 	delete(f.node.fail, "note a")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	require.NotEqual(t, a, f.row("a").PreparedDevice)
 	require.Equal(t, f.row("a").PreparedDevice.Link().Index, f.node.notedIndex)
 }
@@ -98,12 +98,12 @@ func TestDeviceSetUpAgainWithoutJournal(t *testing.T) {
 func TestKeptDeviceIsCommitted(t *testing.T) {
 	f := newFixture(t)
 	f.prepare("pod", "a", 1)
-	require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "s1")))
+	require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}))
 	f.node.fail["detach a"] = errors.New("busy")
 	require.Error(t, f.release(t.Context(), "pod"))
 	require.Equal(t, map[string]bool{"a": false}, f.node.journaled)
 	claim := f.lock()
-	require.NoError(t, claim.Prepare(t.Context(), Plan{Claim: ref, Keep: claim.Rows()}))
+	require.NoError(t, claim.Prepare(t.Context(), tables.Plan{Claim: ref, Keep: claim.Rows()}))
 	require.False(t, f.row("a").Releasing)
 	require.Equal(t, map[string]bool{"a": true}, f.node.journaled)
 }
@@ -128,7 +128,7 @@ func TestEntryOfWhatWasNotSetUpStays(t *testing.T) {
 	row, _ := f.newRow("pod", "a", 1)
 	f.node.fail["setup a"], f.node.fail["forget a"] = errors.New("busy"), errors.New("read-only file system")
 	claim := f.lock()
-	require.ErrorContains(t, claim.Prepare(t.Context(), Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}), "read-only")
+	require.ErrorContains(t, claim.Prepare(t.Context(), tables.Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}), "read-only")
 	claim.Unlock()
 	require.True(t, f.row("a").Releasing)
 	delete(f.node.fail, "forget a")
@@ -144,11 +144,11 @@ func TestReleaseLeftovers(t *testing.T) {
 	f.node.put(a.ID, "/run/netns/s1")
 	kept, _ := f.newRow("other", "b", 2)
 	require.NoError(t, f.Restore([]*tables.DRAAllocation{row.With(func(r *tables.DRAAllocation) { r.Releasing = true }), kept}))
-	var running []Sandbox
+	var running []types.Sandbox
 	unknown := errors.New("not connected")
-	of := func(pod kubetypes.UID) ([]Sandbox, error) { return sandboxesOf(running...)(pod), unknown }
+	of := func(pod kubetypes.UID) ([]types.Sandbox, error) { return sandboxesOf(running...)(pod), unknown }
 	require.Equal(t, 1, f.retryReleases(t.Context(), of), "a container may be about to start where it is")
-	unknown, running = nil, []Sandbox{{ID: "s1", PodUID: row.PodUID, NetNS: "/run/netns/s1"}}
+	unknown, running = nil, []types.Sandbox{{ID: "s1", PodUID: row.PodUID, NetNS: "/run/netns/s1"}}
 	require.Equal(t, 1, f.retryReleases(t.Context(), of))
 	f.node.fail["where a"] = errors.New("cannot be looked at")
 	require.Equal(t, 1, f.retryReleases(t.Context(), of), "where it is has to be known")
@@ -176,10 +176,10 @@ func TestLinklessStaysInItsSandbox(t *testing.T) {
 	require.NoError(t, f.Restore([]*tables.DRAAllocation{row.With(func(r *tables.DRAAllocation) {
 		r.PreparedDevice, r.Releasing = fakeDevice{Name: "a"}, true
 	})}))
-	unknown := func(kubetypes.UID) ([]Sandbox, error) { return nil, errors.New("not connected") }
+	unknown := func(kubetypes.UID) ([]types.Sandbox, error) { return nil, errors.New("not connected") }
 	require.Equal(t, 1, f.retryReleases(t.Context(), unknown))
-	running := []Sandbox{{ID: "s1", PodUID: row.PodUID, NetNS: "/run/netns/s1"}}
-	known := func(kubetypes.UID) ([]Sandbox, error) { return running, nil }
+	running := []types.Sandbox{{ID: "s1", PodUID: row.PodUID, NetNS: "/run/netns/s1"}}
+	known := func(kubetypes.UID) ([]types.Sandbox, error) { return running, nil }
 	require.Equal(t, 1, f.retryReleases(t.Context(), known))
 	require.NotContains(t, f.node.takeCalls(), "free a")
 	running = nil
@@ -215,7 +215,7 @@ func TestEntryGoesToTheOtherClaim(t *testing.T) {
 func TestFailedSecondPrepareKeepsEntryCommitted(t *testing.T) {
 	f := newFixture(t)
 	row, _ := f.newRow("pod", "a", 1)
-	plan := Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}
+	plan := tables.Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}
 	claim := f.lock()
 	defer claim.Unlock()
 	require.NoError(t, claim.Prepare(t.Context(), plan))

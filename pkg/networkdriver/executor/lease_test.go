@@ -70,7 +70,7 @@ func TestLifeOfLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
 		current := func() podinterface.Interface { return podinterface.Of([]*tables.DRAAllocation{f.row("a")})[0] }
-		require.NoError(t, f.Attach(t.Context(), pod))
+		require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 		require.Contains(t, f.node.takeCalls(), "apply 192.0.2.50/24 to net1")
 		first := current()
 
@@ -95,7 +95,7 @@ func TestLifeOfLease(t *testing.T) {
 
 func TestLeaseIsReleasedOnlyAfterItsAddressIsGone(t *testing.T) {
 	f := newLeaseFixture(t)
-	require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "s1")))
+	require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}))
 	f.node.fail["remove 192.0.2.50/24"] = errors.New("injected")
 	require.NoError(t, f.release(t.Context(), "pod"))
 	calls := f.node.takeCalls()
@@ -106,14 +106,14 @@ func TestLeaseIsReleasedOnlyAfterItsAddressIsGone(t *testing.T) {
 func TestFailedAttachReleasesLease(t *testing.T) {
 	f := newLeaseFixture(t)
 	f.node.fail["apply 192.0.2.50/24 to net1"] = errors.New("injected")
-	require.ErrorContains(t, f.Attach(t.Context(), newSandbox("pod", "s1")), "injected")
+	require.ErrorContains(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}), "injected")
 	require.Contains(t, f.node.takeCalls(), "release 192.0.2.50/24")
 }
 
 // CRI-O deletes the network namespace, and with it a virtual link, before it reports the stop.
 func TestLeaseIsReleasedWithoutThePod(t *testing.T) {
 	f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	f.node.gone[pod.NetNS], f.node.fail["remove 192.0.2.50/24"] = true, errors.New("no such namespace")
 	f.node.end(f.row("a").PreparedDevice.Link())
 	require.NoError(t, f.Detach(t.Context(), pod))
@@ -125,7 +125,7 @@ func TestLeaseIsReleasedWithoutThePod(t *testing.T) {
 
 func TestProbeResultEndsWithAttachment(t *testing.T) {
 	f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	result := tables.ProbeResult{Conflicts: "another host has it"}
 	require.NoError(t, f.setProbeResult(t.Context(), podinterface.Of([]*tables.DRAAllocation{f.row("a")})[0], result))
 	require.Equal(t, result, f.row("a").Probe)
@@ -138,7 +138,7 @@ func TestLeaseOfChosenMACIsNeverReleased(t *testing.T) {
 	for _, isNamespaceGone := range []bool{false, true} {
 		f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
 		f.insert(f.row("a").With(func(r *tables.DRAAllocation) { r.Config.MAC = "02:00:5e:10:00:07" }))
-		require.NoError(t, f.Attach(t.Context(), pod))
+		require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 		if isNamespaceGone {
 			f.node.gone[pod.NetNS], f.node.fail["remove 192.0.2.50/24"] = true, errors.New("no such namespace")
 			f.node.end(f.row("a").PreparedDevice.Link())

@@ -68,11 +68,11 @@ func TestMACOfVirtualMachine(t *testing.T) {
 
 // lastWarning keeps the message of the last event.
 type lastWarning struct {
-	Events
+	types.Events
 	message string
 }
 
-func (w *lastWarning) Warn(_ Sandbox, _, message string) { w.message = message }
+func (w *lastWarning) Warn(_ types.Sandbox, _, message string) { w.message = message }
 
 func TestTargetWithAnotherMACIsWarned(t *testing.T) {
 	vm := &types.VirtualMachine{Target: true}

@@ -15,6 +15,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // Update must be called before the gate opens.
@@ -67,13 +68,13 @@ func TestMetadataIsWrittenFirst(t *testing.T) {
 	f := newFixture(t)
 	f.prepare("p", "d1", 1)
 	second := f.prepare("p", "d2", 2)
-	require.NoError(t, f.Attach(t.Context(), newSandbox("p", "s1")))
+	require.NoError(t, f.AttachFor(t.Context(), newSandbox("p", "s1"), Caller{}))
 	require.Equal(t, "d1 in s1, d2 in s1", f.node.described["claim-of-p"])
 
 	// The second device leaves the pod and is attached again.
 	f.node.put(second.ID, "")
 	f.insert(f.row("d2").With(func(r *tables.DRAAllocation) { r.Attachment = nil }))
-	require.NoError(t, f.Attach(t.Context(), newSandbox("p", "s1")))
+	require.NoError(t, f.AttachFor(t.Context(), newSandbox("p", "s1"), Caller{}))
 	require.Equal(t, "d1 in s1, d2 in s1", f.node.described["claim-of-p"])
 
 	// The agent's next run finds the devices in the pod.
@@ -81,7 +82,7 @@ func TestMetadataIsWrittenFirst(t *testing.T) {
 	for _, name := range []string{"d1", "d2"} {
 		f.insert(f.row(name).With(func(r *tables.DRAAllocation) { r.Attachment = nil }))
 	}
-	f.Synchronize(t.Context(), []Sandbox{newSandbox("p", "s1")})
+	f.SynchronizeFor(t.Context(), []types.Sandbox{newSandbox("p", "s1")}, func() {})
 	require.Equal(t, "d1 in s1, d2 in s1", f.node.described["claim-of-p"])
 
 	// The metadata that was written for kubelet's Prepare has no attachments.
@@ -95,19 +96,19 @@ func TestMetadataWriteFails(t *testing.T) {
 	f := newFixture(t)
 	dev := f.prepare("p", "d1", 1)
 	f.node.fail["describe claim-of-p"] = errors.New("no space left on device")
-	require.ErrorContains(t, f.Attach(t.Context(), newSandbox("p", "s1")), "no space left")
+	require.ErrorContains(t, f.AttachFor(t.Context(), newSandbox("p", "s1"), Caller{}), "no space left")
 	f.at(dev, "", "")
 	require.Empty(t, f.gate("p"))
 
 	delete(f.node.fail, "describe claim-of-p")
-	require.NoError(t, f.Attach(t.Context(), newSandbox("p", "s1")))
+	require.NoError(t, f.AttachFor(t.Context(), newSandbox("p", "s1"), Caller{}))
 	require.Equal(t, "s1 net", f.gate("p"))
 
 	f.node.fail["describe claim-of-p"] = errors.New("no space left on device")
-	f.Synchronize(t.Context(), []Sandbox{newSandbox("p", "s1")})
+	f.SynchronizeFor(t.Context(), []types.Sandbox{newSandbox("p", "s1")}, func() {})
 	require.Empty(t, f.gate("p"), "a container would read of an earlier sandbox")
 	require.Contains(t, f.row("d1").Error, "no space left")
-	sandboxes := func(kubetypes.UID) []Sandbox { return []Sandbox{newSandbox("p", "s1")} }
+	sandboxes := func(kubetypes.UID) []types.Sandbox { return []types.Sandbox{newSandbox("p", "s1")} }
 	f.scanAndRepair(context.Background(), sandboxes)
 	require.Empty(t, f.gate("p"))
 	delete(f.node.fail, "describe claim-of-p")

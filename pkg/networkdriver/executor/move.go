@@ -54,7 +54,7 @@ func (m *move) level(level slog.Level) slog.Level {
 func firstError(moves []*move) error {
 	for _, m := range moves {
 		if m.err != nil {
-			return fmt.Errorf("%s: %w", describe(m.row), m.err)
+			return fmt.Errorf("%s: %w", m.row.Describe(), m.err)
 		}
 	}
 	return nil

@@ -31,7 +31,7 @@ func TestLinkInInnerNamespace(t *testing.T) {
 		f := newFixture(t)
 		vf := f.prepareVF("vf", "0000:03:00.1")
 		pod := newSandbox("pod", "s1")
-		require.NoError(t, f.Attach(t.Context(), pod))
+		require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 		f.node.put(vf.ID, "nested")
 		if restarted {
 			f.insert(f.row("vf").With(func(r *tables.DRAAllocation) { r.Attachment = nil }))
@@ -40,8 +40,8 @@ func TestLinkInInnerNamespace(t *testing.T) {
 
 		pod.Populated = true
 		for range 2 {
-			f.Synchronize(t.Context(), []Sandbox{pod})
-			require.NoError(t, f.Attach(t.Context(), pod))
+			f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
+			require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 			require.Empty(t, f.node.takeCalls(), "the pod's link is touched")
 			row := f.row("vf")
 			require.True(t, f.InPlace("pod", "s1"))
@@ -53,10 +53,10 @@ func TestLinkInInnerNamespace(t *testing.T) {
 			}
 		}
 		f.node.put(vf.ID, pod.NetNS)
-		f.Synchronize(t.Context(), []Sandbox{pod})
+		f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
 		require.Equal(t, "Attached", f.row("vf").State(), "the pod has moved it back")
 		f.node.put(vf.ID, "nested")
-		f.Synchronize(t.Context(), []Sandbox{pod})
+		f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
 
 		require.NoError(t, f.Detach(t.Context(), pod))
 		f.at(vf, "", "")
@@ -70,14 +70,14 @@ func TestLinkInLeftoverNamespace(t *testing.T) {
 	vf := f.prepareVF("vf", "0000:03:00.1")
 	f.node.put(vf.ID, "elsewhere")
 	pod := newSandbox("pod", "s1")
-	f.Synchronize(t.Context(), []Sandbox{pod})
+	f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
 	f.at(vf, pod.NetNS, "s1")
 
 	f.node.put(vf.ID, "nested")
 	f.node.gone[pod.NetNS] = true
 	setUpAgain := newSandbox("pod", "s2")
 	setUpAgain.Populated = true
-	f.Synchronize(t.Context(), []Sandbox{pod, setUpAgain})
+	f.SynchronizeFor(t.Context(), []types.Sandbox{pod, setUpAgain}, func() {})
 	f.at(vf, setUpAgain.NetNS, "s2")
 }
 
@@ -86,14 +86,14 @@ func TestLostVF(t *testing.T) {
 	f := newFixture(t)
 	vf := f.prepareVF("vf", "0000:03:00.1")
 	pod := newSandbox("pod", "s1")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	f.node.end(vf.ID)
-	f.Synchronize(t.Context(), []Sandbox{pod})
+	f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
 	require.Equal(t, "reason Failed: the device is lost: the device has no driver", f.row("vf").Error)
 	require.False(t, f.InPlace("pod", "s1"))
 
 	f.node.put(vf.ID, "")
-	f.Synchronize(t.Context(), []Sandbox{pod})
+	f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
 	f.at(vf, pod.NetNS, "s1")
 	require.Empty(t, f.row("vf").Error)
 }
@@ -122,7 +122,7 @@ func TestLinkThatMayLackItsAddresses(t *testing.T) {
 			f.node.gates[f.row("vf").ClaimUID] = pod.ID + " net"
 		}
 		f.node.put(vf.ID, pod.NetNS)
-		f.Synchronize(t.Context(), []Sandbox{pod})
+		f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
 		f.at(vf, pod.NetNS, "s1")
 		require.Equal(t, !tt.inPlace, slices.Contains(f.node.takeCalls(), "attach vf"))
 	}

@@ -52,7 +52,7 @@ func (e *Executor) enforcePolicy(netns string, i podinterface.Interface) (podint
 }
 
 // protect installs the rules of the moves' interfaces before any link enters the sandbox.
-func (e *Executor) protect(moves []*move, s Sandbox) error {
+func (e *Executor) protect(moves []*move, s types.Sandbox) error {
 	for _, i := range e.interfacesOf(filter(moves, func(m *move) bool { return m.now.Enforcement() != nil })) {
 		// The link enters under its configured name, whatever a former sandbox has called it.
 		entering := i.With(func(r *tables.DRAAllocation) { r.Attachment = nil })
@@ -81,7 +81,7 @@ func recordPolicy(moves []*move, i, protected podinterface.Interface, err error)
 
 // protectGuests extends the rules of a virtual machine's interfaces to its guest, which needs the index that a link has
 // only after its move.
-func (e *Executor) protectGuests(moves []*move, s Sandbox) error {
+func (e *Executor) protectGuests(moves []*move, s types.Sandbox) error {
 	for _, i := range e.interfacesOf(filter(moves, func(m *move) bool {
 		return m.now.Enforcement() != nil && e.deps.Policies.ExpectsGuest(m.now)
 	})) {

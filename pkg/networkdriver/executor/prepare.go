@@ -28,20 +28,9 @@ func (c *Claim) Rows() []*tables.DRAAllocation {
 	return statedb.Collect(c.exec.table.List(c.exec.db.ReadTxn(), tables.AllocationsByClaim(c.uid)))
 }
 
-// Plan lists the changes that one Prepare makes to a claim's rows.
-type Plan struct {
-	Claim tables.ClaimRef
-	// Stale are rows of the claim to release first.
-	Stale []*tables.DRAAllocation
-	// Keep are rows of the claim whose devices stay as they are.
-	Keep []*tables.DRAAllocation
-	// SetUp are the rows to add or to replace. Their PreparedDevice is the device that is to be set up.
-	SetUp []*tables.DRAAllocation
-}
-
 // Prepare follows the plan: it sets the devices up, records them in the claim's status and then adds their rows. After
 // a failure, it releases the devices that this call has set up.
-func (c *Claim) Prepare(ctx context.Context, plan Plan) error {
+func (c *Claim) Prepare(ctx context.Context, plan tables.Plan) error {
 	err := c.releaseStale(ctx, plan.Stale)
 	if err == nil {
 		err = c.setUp(ctx, plan)
@@ -64,7 +53,7 @@ func (c *Claim) releaseStale(ctx context.Context, stale []*tables.DRAAllocation)
 	return nil
 }
 
-func (c *Claim) setUp(ctx context.Context, plan Plan) error {
+func (c *Claim) setUp(ctx context.Context, plan tables.Plan) error {
 	var rows []*tables.DRAAllocation
 	for _, row := range plan.Keep {
 		kept := row.With(func(r *tables.DRAAllocation) { r.Releasing = false })
@@ -195,7 +184,7 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 		return nil, stage.In("journal", saveErr)
 	}
 	if errors.Is(err, ipam.ErrUnavailable) {
-		e.deps.Events.Warn(podOf(row), ReasonWaitsForAddress, problem.Report(err).Error())
+		e.deps.Events.Warn(podOf(row), types.ReasonWaitsForAddress, problem.Report(err).Error())
 	}
 	err = stage.In("addresses", err)
 	var prepared types.Device
@@ -241,9 +230,9 @@ func (e *Executor) tune(row *tables.DRAAllocation) error {
 		for i, d := range deviations {
 			values[i] = d.String()
 		}
-		e.deps.Events.Warn(podOf(row), ReasonTuningAdjusted, problem.Sprintf(
+		e.deps.Events.Warn(podOf(row), types.ReasonTuningAdjusted, problem.Sprintf(
 			"network %s: the card of %s has rounded or ignored a value: %s",
-			row.Config.Network, describe(row), strings.Join(values, ", ")).
+			row.Config.Network, row.Describe(), strings.Join(values, ", ")).
 			Fix("if the value in effect does not suit the pod, choose another value or card"))
 	}
 	return err
@@ -252,8 +241,8 @@ func (e *Executor) tune(row *tables.DRAAllocation) error {
 func (e *Executor) warnIfNothingToKeep(row *tables.DRAAllocation) {
 	if row.Config.KeepAddresses &&
 		!slices.ContainsFunc(device.InfoOf(row.PreparedDevice).Addressing.Addresses, nic.Address.ForPod) {
-		e.deps.Events.Warn(podOf(row), ReasonNoHostAddress, problem.Sprintf(
-			"keepAddresses: %s had no address on the node, so it has none in the pod", describe(row)).
+		e.deps.Events.Warn(podOf(row), types.ReasonNoHostAddress, problem.Sprintf(
+			"keepAddresses: %s had no address on the node, so it has none in the pod", row.Describe()).
 			Fix("delete the pod, and create it again once the NIC has its address on the node"))
 	}
 }

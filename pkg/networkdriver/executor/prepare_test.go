@@ -29,13 +29,13 @@ func TestPrepareAndRelease(t *testing.T) {
 	f := newFixture(t)
 	row, a := f.newRow("pod", "a", 1)
 	claim := f.lock()
-	require.NoError(t, claim.Prepare(t.Context(), Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}))
+	require.NoError(t, claim.Prepare(t.Context(), tables.Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}))
 	require.Equal(t, []*tables.DRAAllocation{row}, claim.Rows())
 	require.Equal(t, []string{"setup a", "apply claim"}, f.node.takeCalls())
 	claim.Unlock()
 
 	pod := newSandbox("pod", "s1")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	f.at(a, pod.NetNS, "s1")
 	f.node.takeCalls()
 	require.NoError(t, f.release(t.Context(), "pod"))
@@ -60,7 +60,7 @@ func TestSetupWithDriverFails(t *testing.T) {
 			f.node.fail["free a"] = errors.New("in use")
 		}
 		claim := f.lock()
-		require.ErrorIs(t, claim.Prepare(t.Context(), Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}), errTest)
+		require.ErrorIs(t, claim.Prepare(t.Context(), tables.Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}), errTest)
 		claim.Unlock()
 		require.Equal(t, []string{"setup a", "free a"}, f.node.takeCalls())
 		if freed {
@@ -119,7 +119,7 @@ func TestNoAttachWhileReleasing(t *testing.T) {
 	f := newFixture(t)
 	a := f.prepare("pod", "a", 1)
 	pod := newSandbox("pod", "s1")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	f.node.takeCalls()
 
 	release := f.node.hold("free a")
@@ -132,10 +132,10 @@ func TestNoAttachWhileReleasing(t *testing.T) {
 	synchronized := make(chan struct{})
 	go func() {
 		defer close(synchronized)
-		f.Synchronize(context.Background(), []Sandbox{pod})
+		f.SynchronizeFor(context.Background(), []types.Sandbox{pod}, func() {})
 	}()
 	attached := make(chan error)
-	go func() { attached <- f.Attach(context.Background(), pod) }()
+	go func() { attached <- f.AttachFor(context.Background(), pod, Caller{}) }()
 	select {
 	case <-synchronized:
 		t.Fatal("does not wait")
@@ -161,7 +161,7 @@ func TestNoAttachAfterAFailedRelease(t *testing.T) {
 			a := f.prepare("pod", "a", 1)
 			b := f.prepare("pod", "b", 2)
 			pod := newSandbox("pod", "s1")
-			require.NoError(t, f.Attach(t.Context(), pod))
+			require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 			f.node.fail[step] = errors.New("busy")
 			require.ErrorContains(t, f.release(t.Context(), "pod"), "busy")
 			require.Len(t, f.rows(), 1, "the claim's other device is freed")
@@ -175,9 +175,9 @@ func TestNoAttachAfterAFailedRelease(t *testing.T) {
 			f.node.takeCalls()
 
 			next := newSandbox("pod", "s2")
-			f.Synchronize(t.Context(), []Sandbox{pod})
-			f.Synchronize(t.Context(), []Sandbox{next})
-			require.EqualError(t, f.Attach(t.Context(), next),
+			f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
+			f.SynchronizeFor(t.Context(), []types.Sandbox{next}, func() {})
+			require.EqualError(t, f.AttachFor(t.Context(), next, Caller{}),
 				"device a (claim default/claim, request net): the claim is being unprepared, its devices stay out of the pod")
 			require.NotContains(t, f.node.takeCalls(), "attach a")
 
@@ -195,12 +195,12 @@ func TestNoLateAttachToAPodThatEnds(t *testing.T) {
 	f := newFixture(t)
 	a := f.prepare("pod", "a", 1)
 	pod := newSandbox("pod", "s1")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	row, b := f.newRow("pod", "b", 2)
 	f.insert(row.With(func(r *tables.DRAAllocation) { r.ClaimUID = "another" }))
 	f.node.fail["detach a"] = errors.New("busy")
 	require.Error(t, f.release(t.Context(), "pod"))
-	f.Synchronize(t.Context(), []Sandbox{pod})
+	f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
 	f.at(a, pod.NetNS, "s1")
 	f.at(b, "", "")
 }
@@ -210,14 +210,14 @@ func TestPrepareEndsARelease(t *testing.T) {
 	f := newFixture(t)
 	f.prepare("pod", "a", 1)
 	pod := newSandbox("pod", "s1")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	f.node.fail["detach a"] = errors.New("busy")
 	require.Error(t, f.release(t.Context(), "pod"))
 	claim := f.lock()
-	require.NoError(t, claim.Prepare(t.Context(), Plan{Claim: ref, Keep: claim.Rows()}))
+	require.NoError(t, claim.Prepare(t.Context(), tables.Plan{Claim: ref, Keep: claim.Rows()}))
 	require.False(t, f.row("a").Releasing)
 	claim.Unlock()
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	require.True(t, f.InPlace("pod", "s1"))
 }
 
@@ -228,12 +228,12 @@ func TestCallsForOneClaimAreSerialized(t *testing.T) {
 	claim := f.lock()
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	require.ErrorContains(t, f.Attach(ended, newSandbox("pod", "s1")), "still running")
+	require.ErrorContains(t, f.AttachFor(ended, newSandbox("pod", "s1"), Caller{}), "still running")
 	claim.Unlock()
 
 	release := f.node.hold("attach a")
 	done := make(chan error)
-	go func() { done <- f.Attach(context.Background(), newSandbox("pod", "s1")) }()
+	go func() { done <- f.AttachFor(context.Background(), newSandbox("pod", "s1"), Caller{}) }()
 	require.Eventually(t, f.node.seen("attach a"), waitFor, tick)
 	_, err := f.Lock(ended, ref.UID)
 	require.EqualError(t, err, "wait for an earlier call for the same claim: context canceled")
@@ -250,7 +250,7 @@ func TestPrepareRollsBack(t *testing.T) {
 	f := newFixture(t)
 	x, _ := f.newRow("pod", "a", 1)
 	y, _ := f.newRow("pod", "b", 2)
-	plan := Plan{Claim: ref, SetUp: []*tables.DRAAllocation{x, y}}
+	plan := tables.Plan{Claim: ref, SetUp: []*tables.DRAAllocation{x, y}}
 	claim := f.lock()
 	f.node.fail["setup b"] = errors.New("no")
 	require.EqualError(t, claim.Prepare(t.Context(), plan), `request "net": set up device b: no`)
@@ -267,7 +267,7 @@ func TestPrepareRollsBack(t *testing.T) {
 	require.Len(t, f.rows(), 1)
 	require.Equal(t, "reason Failed: roll back a failed prepare: stuck", f.row("a").Error)
 	claim.Unlock()
-	require.ErrorContains(t, f.Attach(t.Context(), newSandbox("pod", "s1")), "being unprepared")
+	require.ErrorContains(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}), "being unprepared")
 
 	clear(f.node.fail)
 	require.NoError(t, f.release(t.Context(), "pod"))
@@ -279,7 +279,7 @@ func TestPrepareRollsBack(t *testing.T) {
 func TestRebindFails(t *testing.T) {
 	f := newFixture(t)
 	row, _ := f.newRow("pod", "a", 1)
-	plan := Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}
+	plan := tables.Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}
 	f.node.fail["renew a"], f.node.fail["apply claim"] = errors.New("stuck"), errors.New("no API server")
 	claim := f.lock()
 	require.Error(t, claim.Prepare(t.Context(), plan))
@@ -305,7 +305,7 @@ func TestPrepareOfDeviceHeldByAnotherClaim(t *testing.T) {
 	row, _ := f.newRow("pod", "a", 1)
 	claim := f.lock()
 	defer claim.Unlock()
-	require.EqualError(t, claim.Prepare(t.Context(), Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}),
+	require.EqualError(t, claim.Prepare(t.Context(), tables.Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}),
 		"device a is still held by claim default/claim (uid claim-of-other) of pod default/other (uid other)")
 	require.Len(t, f.rows(), 1)
 	require.Equal(t, kubetypes.UID("other"), f.row("a").PodUID)

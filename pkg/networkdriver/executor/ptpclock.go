@@ -23,12 +23,12 @@ func (e *Executor) addClock(gate *cdi.Gate, row *tables.DRAAllocation) error {
 		return nil
 	}
 	if e.deps.FindPTPClock == nil {
-		return clockError{fmt.Errorf("%s: clock: this program does not support the parameter", describe(row))}
+		return clockError{fmt.Errorf("%s: clock: this program does not support the parameter", row.Describe())}
 	}
 	clock, err := e.deps.FindPTPClock(row)
 	e.gateClocks.Store(row.DeviceName, clock)
 	if err != nil {
-		return clockError{fmt.Errorf("%s: %w", describe(row), err)}
+		return clockError{fmt.Errorf("%s: %w", row.Describe(), err)}
 	}
 	cdi.AddClock(gate, cdi.Clock{
 		Clock: clock, Request: row.Request, Writable: row.Config.Clock == v2alpha1.ClockSteer,

@@ -14,6 +14,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/clockhold"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 func TestGateFollowsClock(t *testing.T) {
@@ -28,12 +29,12 @@ func TestGateFollowsClock(t *testing.T) {
 	row.Config.Clock = v2alpha1.ClockRead
 	f.insert(row)
 	sandbox := newSandbox("pod", "s1")
-	require.ErrorContains(t, f.Attach(t.Context(), sandbox), "no clock")
+	require.ErrorContains(t, f.AttachFor(t.Context(), sandbox, Caller{}), "no clock")
 	require.True(t, f.rowsOfPod(row.PodUID)[0].PodFault)
 	name = "ptp1"
-	require.NoError(t, f.Attach(t.Context(), sandbox))
+	require.NoError(t, f.AttachFor(t.Context(), sandbox, Caller{}))
 	for _, name = range []string{"ptp1", "", "ptp2"} {
-		f.scanAndRepair(t.Context(), func(kubetypes.UID) []Sandbox { return []Sandbox{sandbox} })
+		f.scanAndRepair(t.Context(), func(kubetypes.UID) []types.Sandbox { return []types.Sandbox{sandbox} })
 		require.Equal(t, name == "", f.gate("pod") == "")
 		require.Contains(t, fmt.Sprint(f.node.opened), name)
 		require.Empty(t, f.rowsOfPod(row.PodUID)[0].Error)

@@ -22,7 +22,7 @@ func TestFailedRebindIsReleased(t *testing.T) {
 		row.Config = config
 		f.node.fail["setup a"] = errors.New("the driver did not accept the device")
 		claim := f.lock()
-		require.Error(t, claim.Prepare(t.Context(), Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}))
+		require.Error(t, claim.Prepare(t.Context(), tables.Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}))
 		claim.Unlock()
 		require.Equal(t, []string{"setup a", "free a"}, f.node.takeCalls())
 	}
@@ -41,7 +41,7 @@ func TestRDMADeviceWithoutLinkMoves(t *testing.T) {
 	row, _ := f.newRow("pod", "efa", -1)
 	row.Config = types.DeviceConfig{RDMA: true}
 	f.insert(row)
-	require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "s1")))
+	require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}))
 	require.NoError(t, f.Detach(t.Context(), newSandbox("pod", "s1")))
 	require.Equal(t, []string{"attach efa", "detach efa"}, f.node.takeCalls())
 }
@@ -70,12 +70,12 @@ func TestRDMAFilesAreCheckedAroundTheSetup(t *testing.T) {
 		f.deps.RDMAFiles = files
 		row, _ := f.newRow("pod", "a", 1)
 		claim := f.lock()
-		err := claim.Prepare(t.Context(), Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}})
+		err := claim.Prepare(t.Context(), tables.Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}})
 		claim.Unlock()
 		require.Equal(t, refuseFrom < 3, err != nil, "%v", err)
 		require.Equal(t, want, f.node.takeCalls())
 		if err == nil {
-			require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "s1")))
+			require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}))
 			require.Contains(t, files.sandboxes, "s1")
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/crashpoint"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem/stage"
 )
 
@@ -27,7 +28,7 @@ const (
 )
 
 // SandboxesOf returns the sandboxes of a pod, or an error until the container runtime has listed them.
-type SandboxesOf = func(pod kubetypes.UID) ([]Sandbox, error)
+type SandboxesOf = func(pod kubetypes.UID) ([]types.Sandbox, error)
 
 // Release releases every device of the claim. It does not wait for the claim's status to be updated. A device that
 // cannot be released keeps its row, which records the error, and the call can be repeated.

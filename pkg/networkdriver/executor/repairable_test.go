@@ -17,7 +17,7 @@ import (
 func TestRepairableDrift(t *testing.T) {
 	f, pod := newFixture(t), newSandbox("pod", "s1")
 	vf := f.prepareVF("vf", "0000:03:00.1")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	f.node.takeCalls()
 	failure := errors.New("busy")
 	f.node.fail["check vf"] = device.RepairableDrift{

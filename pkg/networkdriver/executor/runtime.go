@@ -11,6 +11,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -45,7 +46,7 @@ func (h Handlers) match(handler string) bool {
 
 // checkRuntime refuses the moves into a sandbox of gVisor, Kata or a similar runtime. Those runtimes read the network
 // namespace once, before the NRI event. A CNI plugin runs early enough, so devices that a CNI plugin moves are allowed.
-func (e *Executor) checkRuntime(moves []*move, s Sandbox) error {
+func (e *Executor) checkRuntime(moves []*move, s types.Sandbox) error {
 	i := slices.IndexFunc(moves, func(m *move) bool { return !m.row.Config.AllocateOnly })
 	if i < 0 || !e.deps.RefusedHandlers.match(s.Handler) {
 		return nil

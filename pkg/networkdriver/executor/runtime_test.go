@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 func TestSandboxedRuntimeIsRefused(t *testing.T) {
@@ -16,8 +18,8 @@ func TestSandboxedRuntimeIsRefused(t *testing.T) {
 	pod := newSandbox("pod", "s1")
 	pod.Handler = "kata-qemu"
 
-	f.Synchronize(t.Context(), []Sandbox{pod}) // the sandbox started while the agent was down
-	require.ErrorContains(t, f.Attach(t.Context(), pod), "with the runtime handler kata-qemu")
+	f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {}) // the sandbox started while the agent was down
+	require.ErrorContains(t, f.AttachFor(t.Context(), pod, Caller{}), "with the runtime handler kata-qemu")
 	require.False(t, f.InPlace("pod", "s1"))
 	place, _ := f.node.where(a.ID)
 	require.Empty(t, place)
@@ -27,7 +29,7 @@ func TestSandboxedRuntimeIsRefused(t *testing.T) {
 	}
 
 	pod.Handler = "crun"
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 
 	require.ErrorContains(t, Handlers("runsc,[").Validate(), `"["`)
 }

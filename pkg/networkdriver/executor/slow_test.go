@@ -52,7 +52,7 @@ func TestDevicesMoveConcurrently(t *testing.T) {
 			f.prepare("pod", fmt.Sprint("rail", i), i+1)
 		}
 		pod, start := newSandbox("pod", "s1"), time.Now()
-		require.NoError(t, f.Attach(t.Context(), pod))
+		require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 		require.True(t, f.InPlace("pod", "s1"))
 		require.Equal(t, delay, time.Since(start))
 		require.NoError(t, f.Detach(t.Context(), pod))
@@ -64,7 +64,7 @@ func TestDeviceIsDetachedOnce(t *testing.T) {
 	f := newFixture(t)
 	f.prepare("pod", "a", 1)
 	pod := newSandbox("pod", "s1")
-	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	f.node.takeCalls()
 	require.NoError(t, f.Detach(t.Context(), pod))
 	require.Equal(t, []string{"detach a"}, f.node.takeCalls())
@@ -110,7 +110,7 @@ func TestAddressStepRunsBeforeAddressesAndGate(t *testing.T) {
 			return save(networkWith("192.0.2.9/24"))
 		})
 		done := make(chan error)
-		go func() { done <- f.Attach(t.Context(), newSandbox("pod", "s1")) }()
+		go func() { done <- f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}) }()
 		for range 2 {
 			attachment := <-seen
 			require.Equal(t, "/run/netns/s1", attachment.NetNS)
@@ -146,9 +146,9 @@ func TestAddressStepFails(t *testing.T) {
 			return errConflict
 		})
 		pod, start, first := newSandbox("pod", "s1"), time.Now(), make(chan error)
-		go func() { first <- f.Attach(t.Context(), pod) }()
+		go func() { first <- f.AttachFor(t.Context(), pod, Caller{}) }()
 		synctest.Wait()
-		require.ErrorIs(t, f.Attach(t.Context(), pod), errConflict)
+		require.ErrorIs(t, f.AttachFor(t.Context(), pod, Caller{}), errConflict)
 		require.ErrorIs(t, <-first, errConflict)
 		require.Equal(t, time.Second, time.Since(start))
 		f.at(a, "", "")
@@ -172,7 +172,7 @@ func TestReconnectsDoNotRepeatAttachThatWaitsForNetwork(t *testing.T) {
 			return errors.New("no server answered")
 		})
 		for range 10 {
-			go f.Synchronize(t.Context(), []Sandbox{newSandbox("pod", "s1")})
+			go f.SynchronizeFor(t.Context(), []types.Sandbox{newSandbox("pod", "s1")}, func() {})
 			time.Sleep(7 * time.Second)
 		}
 		time.Sleep(MoveTimeout)
@@ -184,8 +184,8 @@ func TestReconnectsDoNotRepeatAttachThatWaitsForNetwork(t *testing.T) {
 func TestStopCancelsAttach(t *testing.T) {
 	pod := newSandbox("pod", "s1")
 	for name, attach := range map[string]func(*fixture){
-		"of a hook":      func(f *fixture) { _ = f.Attach(context.Background(), pod) },
-		"of Synchronize": func(f *fixture) { f.Synchronize(context.Background(), []Sandbox{pod}) },
+		"of a hook":      func(f *fixture) { _ = f.AttachFor(context.Background(), pod, Caller{}) },
+		"of Synchronize": func(f *fixture) { f.SynchronizeFor(context.Background(), []types.Sandbox{pod}, func() {}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -213,7 +213,7 @@ func TestInterruptedRDMAAttachIsFinished(t *testing.T) {
 	a, pod := f.prepare("pod", "a", 1), newSandbox("pod", "s1")
 	f.insert(f.row("a").With(func(r *tables.DRAAllocation) { r.Config.RDMA = true }))
 	f.node.put(a.ID, pod.NetNS)
-	f.Synchronize(t.Context(), []Sandbox{pod})
+	f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
 	require.Contains(t, f.node.takeCalls(), "attach a")
 }
 

@@ -26,6 +26,7 @@ var ErrStillAttaching = errors.New("the network driver is still attaching them, 
 // Caller describes who waits for an attach.
 type Caller struct {
 	// Exists reports whether the sandbox still exists. It runs when no [Executor.Detach] can be running for the sandbox.
+	// It is nil if the runtime waits on the sandbox, which therefore exists.
 	Exists func() bool
 	// StopWaiting is called once Patience has passed, and at once if the attach has to wait for the network. The pod's
 	// containers can then wait in the gate hook, if they ever can. It is nil if the caller waits until the end.
@@ -46,7 +47,7 @@ type EarlyGate interface {
 // watchForDelay handles an attach that takes too long for its caller: it opens the gates early, shows the attach in the
 // rows, and lets the caller go. A quick attach pays for none of that. Call stop before the gates open or the moves are
 // committed. It reports whether a gate may be open.
-func (e *Executor) watchForDelay(claims []kubetypes.UID, moves []*move, s Sandbox, caller Caller) (stop func() bool) {
+func (e *Executor) watchForDelay(claims []kubetypes.UID, moves []*move, s types.Sandbox, caller Caller) (stop func() bool) {
 	var gates []cdi.Gate
 	if caller.StopWaiting != nil {
 		gates = e.earlyGates(claims, s)
@@ -79,7 +80,7 @@ func (e *Executor) watchForDelay(claims []kubetypes.UID, moves []*move, s Sandbo
 // earlyGates returns the gates of all of the pod's claims, or nil if its containers must not wait in the gate hook.
 // Kubelet counts a hook that gives up as a failed container, so containers wait only for a first attempt. The
 // network can take longer than a brief wait. Behind a closed gate, kubelet retries without counting a failure.
-func (e *Executor) earlyGates(claims []kubetypes.UID, s Sandbox) (gates []cdi.Gate) {
+func (e *Executor) earlyGates(claims []kubetypes.UID, s types.Sandbox) (gates []cdi.Gate) {
 	if e.deps.EarlyGate == nil || !e.deps.Restarts(s.PodUID) {
 		return nil
 	}
@@ -93,7 +94,7 @@ func (e *Executor) earlyGates(claims []kubetypes.UID, s Sandbox) (gates []cdi.Ga
 	}
 	for _, claim := range claims {
 		rows := e.rowsOf(claim, nil)
-		gate, err := e.gateOf(claim, rows, s.holds(&types.Attachment{}))
+		gate, err := e.gateOf(claim, rows, inSandbox(s, &types.Attachment{}))
 		if err != nil || slices.ContainsFunc(rows, tried) || slices.ContainsFunc(rows, needsAddress) {
 			return nil // an error means that some device files exist only after the move
 		}
@@ -102,7 +103,7 @@ func (e *Executor) earlyGates(claims []kubetypes.UID, s Sandbox) (gates []cdi.Ga
 	return gates
 }
 
-func (e *Executor) markDelayed(gates []cdi.Gate, moves []*move, s Sandbox) {
+func (e *Executor) markDelayed(gates []cdi.Gate, moves []*move, s types.Sandbox) {
 	hookWaits := len(gates) > 0
 	for _, gate := range gates {
 		if err := e.deps.EarlyGate.OpenEarly(gate); err != nil {
@@ -125,7 +126,7 @@ func (e *Executor) markDelayed(gates []cdi.Gate, moves []*move, s Sandbox) {
 // HoldContainer returns the OCI hooks that a new container with this environment needs, so that it does not start
 // before its pod has all devices. CDI has added the hooks of the claims that the container lists. If the container
 // cannot wait, the error is that of the last attach, or else [ErrStillAttaching]. HoldContainer does not block.
-func (e *Executor) HoldContainer(s Sandbox, environment []string) (hooks []*specs.Hook, _ error) {
+func (e *Executor) HoldContainer(s types.Sandbox, environment []string) (hooks []*specs.Hook, _ error) {
 	rows := e.rowsOfPod(s.PodUID)
 	var awaited []*tables.DRAAllocation
 	var err error
@@ -135,7 +136,7 @@ func (e *Executor) HoldContainer(s Sandbox, environment []string) (hooks []*spec
 		case i.Admits(s.ID):
 			awaited = append(awaited, row)
 		case row.Error != "":
-			return nil, fmt.Errorf("%s: %s", describe(row), problem.Unmark(row.Error))
+			return nil, fmt.Errorf("%s: %s", row.Describe(), problem.Unmark(row.Error))
 		default:
 			err = ErrStillAttaching
 		}

@@ -20,22 +20,19 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// syncParallel is how many pods [Executor.Synchronize] compares with the kernel at the same time.
+// syncParallel is how many pods [Executor.SynchronizeFor] compares with the kernel at the same time.
 const syncParallel = 4
 
-// Synchronize reconciles the table and the kernel with the runtime's sandboxes, to make up for events missed while the
+// SynchronizeFor reconciles the table and the kernel with the runtime's sandboxes, to make up for events missed while the
 // driver was down. It records devices that are in a sandbox or that their pod moved elsewhere, attaches devices that
 // belong in a sandbox, and returns devices of deleted sandboxes to the host network namespace. Prepared devices whose
 // pod has no sandbox yet stay unchanged. Failures are logged and recorded in the rows. A failed attach that waits for
 // the network is left to [Executor.RepairPod].
-func (e *Executor) Synchronize(ctx context.Context, sandboxes []Sandbox) {
-	e.SynchronizeFor(ctx, sandboxes, func() {})
-}
-
-// SynchronizeFor is [Executor.Synchronize] for a caller that must not wait for the network. It calls stopWaiting once
+//
+// SynchronizeFor calls stopWaiting once
 // only such waits and attaches that were already running are left.
-func (e *Executor) SynchronizeFor(ctx context.Context, sandboxes []Sandbox, stopWaiting func()) {
-	pods := map[kubetypes.UID][]Sandbox{}
+func (e *Executor) SynchronizeFor(ctx context.Context, sandboxes []types.Sandbox, stopWaiting func()) {
+	pods := map[kubetypes.UID][]types.Sandbox{}
 	for row := range e.table.All(e.db.ReadTxn()) {
 		pods[row.PodUID] = nil
 	}
@@ -68,7 +65,7 @@ func (e *Executor) SynchronizeFor(ctx context.Context, sandboxes []Sandbox, stop
 // omitUnchanged deletes the pods whose devices are in their only sandbox and as their rows record them. An overloaded
 // runtime drops the connection again and again. If each new one made the agent enter every pod, that load would cause
 // the next timeout, and each connection holds up all pods of the node.
-func (e *Executor) omitUnchanged(ctx context.Context, pods map[kubetypes.UID][]Sandbox) {
+func (e *Executor) omitUnchanged(ctx context.Context, pods map[kubetypes.UID][]types.Sandbox) {
 	devices, ok := e.deps.Devices.(examiner)
 	rows, _ := e.Rows()
 	if !ok || !slices.ContainsFunc(rows, func(row *tables.DRAAllocation) bool { return row.Attachment != nil }) {
@@ -82,12 +79,12 @@ func (e *Executor) omitUnchanged(ctx context.Context, pods map[kubetypes.UID][]S
 			changed[row.PodUID] = true
 		}
 	}
-	maps.DeleteFunc(pods, func(pod kubetypes.UID, _ []Sandbox) bool { return !changed[pod] })
+	maps.DeleteFunc(pods, func(pod kubetypes.UID, _ []types.Sandbox) bool { return !changed[pod] })
 }
 
 // syncPod synchronizes one pod. It frees its slot before it attaches or waits for an attach, so that a pod with slow
 // devices does not delay the others.
-func (e *Executor) syncPod(ctx context.Context, uid kubetypes.UID, sandboxes []Sandbox, freeSlot, stopWaiting func(),
+func (e *Executor) syncPod(ctx context.Context, uid kubetypes.UID, sandboxes []types.Sandbox, freeSlot, stopWaiting func(),
 ) error {
 	freeSlot, stopWaiting = sync.OnceFunc(freeSlot), sync.OnceFunc(stopWaiting)
 	defer stopWaiting()
@@ -118,7 +115,7 @@ func (e *Executor) syncPod(ctx context.Context, uid kubetypes.UID, sandboxes []S
 
 // attachMissing attaches the rows' devices if it is clear which of the pod's sandboxes they belong in. The caller must
 // hold the locks of the rows' claims.
-func (e *Executor) attachMissing(ctx context.Context, rows []*tables.DRAAllocation, sandboxes []Sandbox) error {
+func (e *Executor) attachMissing(ctx context.Context, rows []*tables.DRAAllocation, sandboxes []types.Sandbox) error {
 	target, ok := lateTarget(sandboxes)
 	if !ok || len(rows) == 0 {
 		return nil
@@ -128,13 +125,13 @@ func (e *Executor) attachMissing(ctx context.Context, rows []*tables.DRAAllocati
 	if err == nil || errors.Is(err, errSandboxStopped) {
 		return nil
 	}
-	e.deps.Events.Warn(target, ReasonFailedAttach, problem.Report(err).Error()) // kubelet reports only the closed gate
+	e.deps.Events.Warn(target, types.ReasonFailedAttach, problem.Report(err).Error()) // kubelet reports only the closed gate
 	return err
 }
 
 // reconcilePod records where the pod's devices are, corrects their drift, and returns those in stopped sandboxes to the
 // host. Its result is the rows that are ready to be attached. The caller must hold the locks of the rows' claims.
-func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocation, sandboxes []Sandbox,
+func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocation, sandboxes []types.Sandbox,
 ) ([]*tables.DRAAllocation, error) {
 	var moves []*move
 	for _, row := range rows {
@@ -168,7 +165,7 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 		switch {
 		case m.err != nil:
 			e.logDrift(ctx, m)
-			failed = errors.Join(failed, fmt.Errorf("%s: %w", describe(m.row), m.err))
+			failed = errors.Join(failed, fmt.Errorf("%s: %w", m.row.Describe(), m.err))
 		case inPlace[m]:
 		case m.row.Attachment == nil:
 			m.now.Error = m.row.Error
@@ -182,7 +179,7 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 				e.leaveVLAN(ctx, "", m.now)
 			}
 			if m.err = e.moveOut(ctx, m, m.row.Attachment.NetNS); m.err != nil {
-				failed = errors.Join(failed, fmt.Errorf("detach %s: %w", describe(m.row), m.err))
+				failed = errors.Join(failed, fmt.Errorf("detach %s: %w", m.row.Describe(), m.err))
 				break
 			}
 			missing = append(missing, m.now)
@@ -216,7 +213,7 @@ func (e *Executor) fail(rows []*tables.DRAAllocation, failure error) {
 
 // locate finds the device and records its location in its move. It reports whether the device is in one of the
 // sandboxes, or in a namespace that the pod has moved it to. A physical device without a link is an error.
-func (e *Executor) locate(ctx context.Context, m *move, sandboxes []Sandbox) (inPlace bool, err error) {
+func (e *Executor) locate(ctx context.Context, m *move, sandboxes []types.Sandbox) (inPlace bool, err error) {
 	dev := m.now.PreparedDevice
 	var seen podnet.Location
 	looked := false
@@ -251,11 +248,11 @@ func (e *Executor) locate(ctx context.Context, m *move, sandboxes []Sandbox) (in
 	}
 	switch {
 	case seen.Place == podnet.Elsewhere:
-		if i := slices.IndexFunc(sandboxes, func(s Sandbox) bool { return s.movedByPod(m.row) }); i >= 0 {
-			m.now.Attachment = sandboxes[i].movedAttachment(m.row)
+		if i := slices.IndexFunc(sandboxes, func(s types.Sandbox) bool { return movedByPod(s, m.row) }); i >= 0 {
+			m.now.Attachment = movedAttachment(sandboxes[i], m.row)
 			return true, nil
 		}
-	case slices.ContainsFunc(sandboxes, func(s Sandbox) bool { return s.NetNS != "" && attachedTo(m.row, s.ID) }):
+	case slices.ContainsFunc(sandboxes, func(s types.Sandbox) bool { return s.NetNS != "" && attachedTo(m.row, s.ID) }):
 		// The device was in the pod, which is still running.
 		m.now.Attachment, m.now.LostFrom, m.now.Progress = nil, m.row.Attachment.SandboxID, tables.Progress{}
 	}
@@ -270,7 +267,7 @@ func (e *Executor) locate(ctx context.Context, m *move, sandboxes []Sandbox) (in
 // and adding its addresses or its RDMA device. An open gate proves that the attach had finished. A running container is
 // no proof, because it may not list the claim. Once the gate is open and the pod has containers, the pod may have
 // reconfigured the link.
-func (e *Executor) mayBeUnconfigured(row *tables.DRAAllocation, s Sandbox, seen podnet.Location) bool {
+func (e *Executor) mayBeUnconfigured(row *tables.DRAAllocation, s types.Sandbox, seen podnet.Location) bool {
 	if row.Config.Bond != nil && seen.NoMaster {
 		return true // the gate stays open while a member returns to its bond
 	}
@@ -283,25 +280,25 @@ func (e *Executor) mayBeUnconfigured(row *tables.DRAAllocation, s Sandbox, seen 
 // movedByPod reports whether the pod has moved a link from this sandbox into another namespace. That is the case if the
 // row records this sandbox. After a restart, rows record no sandbox. It is then enough that the sandbox has containers,
 // because a link that was never attached would be on the host.
-func (s Sandbox) movedByPod(row *tables.DRAAllocation) bool {
+func movedByPod(s types.Sandbox, row *tables.DRAAllocation) bool {
 	return s.NetNS != "" && (attachedTo(row, s.ID) || row.Attachment == nil && s.Populated)
 }
 
 // movedAttachment returns the attachment of a link that the pod has moved.
-func (s Sandbox) movedAttachment(row *tables.DRAAllocation) *types.Attachment {
+func movedAttachment(s types.Sandbox, row *tables.DRAAllocation) *types.Attachment {
 	a := &types.Attachment{}
 	if row.Attachment != nil {
 		a = row.Attachment
 	}
-	a = s.holds(a)
+	a = inSandbox(s, a)
 	a.Moved = true
 	return a
 }
 
 // lateTarget returns the sandbox that the pod's devices belong in: the one with containers, or the only one. If that is
 // ambiguous, the next CreateContainer call decides.
-func lateTarget(sandboxes []Sandbox) (Sandbox, bool) {
-	var candidates []Sandbox
+func lateTarget(sandboxes []types.Sandbox) (types.Sandbox, bool) {
+	var candidates []types.Sandbox
 	for _, s := range sandboxes {
 		switch {
 		case s.NetNS == "":
@@ -312,7 +309,7 @@ func lateTarget(sandboxes []Sandbox) (Sandbox, bool) {
 		}
 	}
 	if len(candidates) != 1 {
-		return Sandbox{}, false
+		return types.Sandbox{}, false
 	}
 	return candidates[0], true
 }

@@ -26,7 +26,7 @@ func TestRefusedTuningReleasesDevice(t *testing.T) {
 	f.deps.Tune = func(*tables.DRAAllocation) ([]tuning.Deviation, error) { return nil, refusal }
 	row, _ := f.newRow("pod", "a", 1)
 	row.Config.Joined = tunedNetwork()
-	require.ErrorIs(t, f.lock().Prepare(t.Context(), Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}), refusal)
+	require.ErrorIs(t, f.lock().Prepare(t.Context(), tables.Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}), refusal)
 	require.Equal(t, []string{"setup a", "free a"}, f.node.takeCalls())
 	require.Empty(t, f.rows())
 }
@@ -49,7 +49,7 @@ func TestRoundedTuningIsReportedOnce(t *testing.T) {
 	row, _ := f.newRow("pod", "a", 1)
 	row.Config.Joined = tunedNetwork()
 	claim := f.lock()
-	require.NoError(t, claim.Prepare(t.Context(), Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}))
-	require.NoError(t, claim.Prepare(t.Context(), Plan{Claim: ref, Keep: f.rows()}))
-	require.Equal(t, []string{"pod " + ReasonTuningAdjusted}, f.node.events)
+	require.NoError(t, claim.Prepare(t.Context(), tables.Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}))
+	require.NoError(t, claim.Prepare(t.Context(), tables.Plan{Claim: ref, Keep: f.rows()}))
+	require.Equal(t, []string{"pod " + types.ReasonTuningAdjusted}, f.node.events)
 }

@@ -39,11 +39,11 @@ type BackgroundKeeper struct {
 	queued   map[kubetypes.UID][]*tables.DRAAllocation
 }
 
-// NewBackgroundKeeper returns the BackgroundKeeper of one node. The arguments are those of [NewKeeper].
-func NewBackgroundKeeper(p Params, cluster Cluster) *BackgroundKeeper {
+// NewBackgroundKeeper returns the BackgroundKeeper of one node.
+func NewBackgroundKeeper(p Params) *BackgroundKeeper {
 	created := &createdObjects{Objects: p.Objects, byName: map[string]*v2alpha1.CiliumNetworkDriverAddress{}}
 	p.Objects = created
-	keeper := NewKeeper(p, cluster)
+	keeper := NewKeeper(p)
 	keeper.spares = &spares{subnets: map[networkSubnet]*stock{}}
 	return &BackgroundKeeper{Keeper: keeper, created: created, queued: map[kubetypes.UID][]*tables.DRAAllocation{}}
 }

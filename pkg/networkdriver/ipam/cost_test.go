@@ -157,7 +157,7 @@ func (o busyObjects) Delete(ctx context.Context, a *v2alpha1.CiliumNetworkDriver
 func TestBackgroundReleaseWaitsForBusyServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		objects := newObjects()
-		keeper := NewBackgroundKeeper(Params{Logger: slog.New(slog.DiscardHandler), Objects: busyObjects{objects}, Node: "node1"}, nil)
+		keeper := NewBackgroundKeeper(Params{Logger: slog.New(slog.DiscardHandler), Objects: busyObjects{objects}, Node: "node1"})
 		row, err := keeper.Allocate(t.Context(), rowFor("a", subnet(t, "192.0.2.0/24", "")),
 			func(*tables.DRAAllocation) error { return nil })
 		require.NoError(t, err)

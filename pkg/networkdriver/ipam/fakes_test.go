@@ -206,7 +206,7 @@ func newNode(objects Objects, name string) *node {
 			defer n.mu.Unlock()
 			return slices.Collect(maps.Values(n.journal))
 		},
-	}, nil)
+	})
 	return n
 }
 

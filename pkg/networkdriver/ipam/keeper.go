@@ -117,14 +117,16 @@ type Params struct {
 	NodeAddresses func() ([]netip.Addr, error)
 	// Metrics may be nil.
 	Metrics *Metrics
+	// Cluster lets errors say why a static IP is still taken. It may be nil.
+	Cluster Cluster
 }
 
-// NewKeeper returns the Keeper of one node. Without a cluster, its errors do not say why a static IP is still taken.
-func NewKeeper(p Params, cluster Cluster) *Keeper {
+// NewKeeper returns the Keeper of one node.
+func NewKeeper(p Params) *Keeper {
 	return &Keeper{
 		Metrics: p.Metrics, log: p.Logger, objects: p.Objects, node: p.Node, held: p.Held,
 		retained: map[claimDevice]bool{}, pendingRelease: map[claimDevice]bool{}, nodeAddresses: p.NodeAddresses,
-		restored: map[string]*v2alpha1.CiliumNetworkDriverAddress{}, cluster: cluster,
+		restored: map[string]*v2alpha1.CiliumNetworkDriverAddress{}, cluster: p.Cluster,
 	}
 }
 

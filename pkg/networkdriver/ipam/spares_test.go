@@ -34,7 +34,7 @@ func discardRow(*tables.DRAAllocation) error { return nil }
 func newSpareNode(t *testing.T, name string, objects *fakeObjects, s types.Subnet) *spareNode {
 	n := &spareNode{t: t, objects: objects, subnet: s}
 	params := Params{Logger: slog.New(slog.DiscardHandler), Objects: objects, Node: name}
-	n.BackgroundKeeper = NewBackgroundKeeper(params, nil)
+	n.BackgroundKeeper = NewBackgroundKeeper(params)
 	go n.keepSpares(t.Context())
 	return n
 }

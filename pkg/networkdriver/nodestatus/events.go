@@ -21,9 +21,9 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claiminfo"
-	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/health"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem/truncate"
 )
 
@@ -46,7 +46,7 @@ type Events struct {
 }
 
 var (
-	_ executor.Events  = (*Events)(nil)
+	_ types.Events     = (*Events)(nil)
 	_ admission.Events = (*Events)(nil)
 )
 
@@ -76,8 +76,8 @@ func (e *Events) Run(ctx context.Context, _ cell.Health) error {
 	return nil
 }
 
-// Warn implements [executor.Events].
-func (e *Events) Warn(s executor.Sandbox, reason, message string) {
+// Warn implements [types.Events].
+func (e *Events) Warn(s types.Sandbox, reason, message string) {
 	e.warn(podReference(s.PodNamespace, s.PodName, s.PodUID), reason, message)
 }
 

@@ -18,8 +18,8 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 	"k8s.io/client-go/tools/record"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // Each cause produces one event a minute, regardless of other events on the object. Aggregated events are limited too.
@@ -54,14 +54,14 @@ func TestPodEvents(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
 	go func() { done <- events.Run(ctx, nil) }()
-	pod := executor.Sandbox{PodNamespace: "default", PodName: "p", PodUID: "uid-p"}
+	pod := types.Sandbox{PodNamespace: "default", PodName: "p", PodUID: "uid-p"}
 	list := func() []corev1.Event {
 		list, err := client.CoreV1().Events("default").List(t.Context(), metav1.ListOptions{})
 		require.NoError(t, err)
 		return list.Items
 	}
 	require.Eventually(t, func() bool {
-		events.Warn(pod, executor.ReasonClaimInUse, strings.Repeat("x", 2000))
+		events.Warn(pod, types.ReasonClaimInUse, strings.Repeat("x", 2000))
 		return len(list()) > 0
 	}, 10*time.Second, 10*time.Millisecond)
 	event := list()[0]
@@ -92,7 +92,7 @@ func TestPodEvents(t *testing.T) {
 	}, told)
 	cancel()
 	require.NoError(t, <-done)
-	events.Warn(pod, executor.ReasonClaimInUse, "after the end")
+	events.Warn(pod, types.ReasonClaimInUse, "after the end")
 }
 
 const testNode = "node-1"

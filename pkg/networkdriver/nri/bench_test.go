@@ -99,7 +99,7 @@ func (emptyJournal) ClaimsToReprepare() []tables.ClaimRef { return nil }
 
 type silent struct{}
 
-func (silent) Warn(executor.Sandbox, string, string) {}
+func (silent) Warn(types.Sandbox, string, string) {}
 
 // lending is a node with the hooks and several pods, each with one prepared device and an empty network namespace.
 type lending struct {
@@ -154,7 +154,7 @@ func lend(b *testing.B, configs ...types.DeviceConfig) *lending {
 	})
 	deps := executor.Dependencies{
 		Links: kernel, Devices: kernel, Journal: emptyJournal{}, Events: silent{}, Clock: executor.SystemClock{},
-		Gate: cdi.NewFiles(cdi.Params{Logger: log, Dir: b.TempDir(), Driver: "networkdriver.cilium.io"}, nil),
+		Gate: cdi.NewFiles(cdi.Params{Logger: log, Dir: b.TempDir(), Driver: "networkdriver.cilium.io"}),
 	}
 	l.plugin = b.TempDir()
 	devices, err := tables.NewDeviceTable(db)
@@ -162,12 +162,12 @@ func lend(b *testing.B, configs ...types.DeviceConfig) *lending {
 	deps.Metadata = metadata.New(metadata.Params{
 		Logger: log, Driver: "networkdriver.cilium.io", Node: "node", PluginDir: l.plugin, CDIDir: l.plugin, Client: fake.NewClientset(),
 		DB: db, Devices: devices, Allocations: table, ClaimsToReprepare: func() []tables.ClaimRef { return nil },
-	}, nil, nil)
+	})
 	metrics, err := executor.NewMetrics(prometheus.NewRegistry())
 	require.NoError(b, err)
 	l.executor = executor.New(log, db, table, deps, metrics)
 	require.NoError(b, l.executor.Restore(rows))
-	l.hooks = New(l.executor, nil, nil, nil, noEvents{}, log)
+	l.hooks = New(Params{Logger: log, Devices: l.executor, Events: noEvents{}})
 	return l
 }
 

@@ -44,7 +44,7 @@ func TestResourceVariables(t *testing.T) {
 
 func TestMergedVariablesReplaceThoseOfCDI(t *testing.T) {
 	f := newFixture(t)
-	f.hooks.merged = func(devices []string) map[string]string {
+	f.hooks.MergedVariables = func(devices []string) map[string]string {
 		return map[string]string{"PCIDEVICE_X": devices[0] + "," + devices[1]}
 	}
 	adjustment, _, err := f.hooks.CreateContainer(t.Context(), newSandbox("pod", "s1"), &api.Container{

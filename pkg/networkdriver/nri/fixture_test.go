@@ -19,6 +19,7 @@ import (
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // fakePods are pods whose devices are in one sandbox or in none.
@@ -28,7 +29,7 @@ type fakePods struct {
 	mu    sync.Mutex               // guards the fields below
 	place map[kubetypes.UID]string // sandbox by pod
 	calls []string                 // "attach s1"
-	seen  []executor.Sandbox       // of the last call
+	seen  []types.Sandbox          // of the last call
 	fail  map[string]error         // by call
 	admit error                    // returned for a container with an environment or CDI devices
 	block map[string]chan struct{} // calls that block and ignore their context
@@ -39,7 +40,7 @@ func newFakePods() *fakePods {
 }
 
 // enter records the call, waits if the call is blocked, and returns its injected error.
-func (p *fakePods) enter(ctx context.Context, call string, seen ...executor.Sandbox) error {
+func (p *fakePods) enter(ctx context.Context, call string, seen ...types.Sandbox) error {
 	p.mu.Lock()
 	p.calls = append(p.calls, call)
 	p.seen = seen
@@ -52,7 +53,7 @@ func (p *fakePods) enter(ctx context.Context, call string, seen ...executor.Sand
 	return cmp.Or(ctx.Err(), err)
 }
 
-func (p *fakePods) Warn(s executor.Sandbox, reason, message string) {
+func (p *fakePods) Warn(s types.Sandbox, reason, message string) {
 	_ = p.enter(context.Background(), "event "+reason+": "+message, s)
 }
 
@@ -116,7 +117,7 @@ func (p *fakePods) InPlace(pod kubetypes.UID, sandboxID string) bool {
 	return !ok || at == sandboxID
 }
 
-func (p *fakePods) Admit(s executor.Sandbox, environment, devices []string) error {
+func (p *fakePods) Admit(s types.Sandbox, environment, devices []string) error {
 	if len(environment) == 0 {
 		return nil
 	}
@@ -128,7 +129,7 @@ func (p *fakePods) LocksMemory(environment []string) bool {
 	return slices.Contains(environment, "DPDK=yes")
 }
 
-func (p *fakePods) Attach(ctx context.Context, s executor.Sandbox) error {
+func (p *fakePods) Attach(ctx context.Context, s types.Sandbox) error {
 	if err := p.enter(ctx, "attach "+s.ID, s); err != nil {
 		return err
 	}
@@ -138,7 +139,7 @@ func (p *fakePods) Attach(ctx context.Context, s executor.Sandbox) error {
 	return nil
 }
 
-func (p *fakePods) AttachFor(ctx context.Context, s executor.Sandbox, _ executor.Caller) error {
+func (p *fakePods) AttachFor(ctx context.Context, s types.Sandbox, _ executor.Caller) error {
 	p.attaching.Store(s.PodUID, true)
 	defer p.attaching.Delete(s.PodUID)
 	return p.Attach(ctx, s)
@@ -149,9 +150,9 @@ func (p *fakePods) Attaching(pod kubetypes.UID) bool {
 	return running
 }
 
-func (p *fakePods) Alive(executor.Sandbox) bool { return true }
+func (p *fakePods) Alive(types.Sandbox) bool { return true }
 
-func (p *fakePods) HoldContainer(s executor.Sandbox, _ []string) ([]*specs.Hook, error) {
+func (p *fakePods) HoldContainer(s types.Sandbox, _ []string) ([]*specs.Hook, error) {
 	if !p.InPlace(s.PodUID, s.ID) {
 		return nil, executor.ErrStillAttaching
 	}
@@ -160,13 +161,13 @@ func (p *fakePods) HoldContainer(s executor.Sandbox, _ []string) ([]*specs.Hook,
 
 type noEvents struct{}
 
-func (noEvents) Warn(executor.Sandbox, string, string) {}
+func (noEvents) Warn(types.Sandbox, string, string) {}
 
-func (p *fakePods) SynchronizeFor(ctx context.Context, sandboxes []executor.Sandbox, _ func()) {
+func (p *fakePods) SynchronizeFor(ctx context.Context, sandboxes []types.Sandbox, _ func()) {
 	p.Synchronize(ctx, sandboxes)
 }
 
-func (p *fakePods) Detach(ctx context.Context, s executor.Sandbox) error {
+func (p *fakePods) Detach(ctx context.Context, s types.Sandbox) error {
 	if err := p.enter(ctx, "detach "+s.ID, s); err != nil {
 		return err
 	}
@@ -176,7 +177,7 @@ func (p *fakePods) Detach(ctx context.Context, s executor.Sandbox) error {
 	return nil
 }
 
-func (p *fakePods) Synchronize(ctx context.Context, sandboxes []executor.Sandbox) {
+func (p *fakePods) Synchronize(ctx context.Context, sandboxes []types.Sandbox) {
 	if p.enter(ctx, "synchronize", sandboxes...) != nil {
 		return
 	}
@@ -189,7 +190,7 @@ func (p *fakePods) Synchronize(ctx context.Context, sandboxes []executor.Sandbox
 	}
 }
 
-func (p *fakePods) Ensure(ctx context.Context, sandboxesOf func(kubetypes.UID) []executor.Sandbox) {
+func (p *fakePods) Ensure(ctx context.Context, sandboxesOf func(kubetypes.UID) []types.Sandbox) {
 	_ = p.enter(ctx, "ensure", sandboxesOf("pod")...)
 }
 
@@ -203,7 +204,7 @@ func newFixture(tb testing.TB) *fixture {
 	metrics, err := NewMetrics(prometheus.NewRegistry())
 	require.NoError(tb, err)
 	pods := newFakePods()
-	hooks := New(pods, nil, nil, nil, pods, slog.New(slog.DiscardHandler))
+	hooks := New(Params{Logger: slog.New(slog.DiscardHandler), Devices: pods, Events: pods})
 	tb.Cleanup(hooks.Wait)
 	return &fixture{pods, hooks, metrics}
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/inflight"
 	"github.com/cilium/networkdriver/pkg/crashpoint"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -45,42 +46,51 @@ type Devices interface {
 	// InPlace reports whether every device of the pod is in this sandbox.
 	InPlace(pod kubetypes.UID, sandboxID string) bool
 	// Admit returns an error if a container with this environment and these CDI devices must not start in the sandbox.
-	Admit(s executor.Sandbox, environment, devices []string) error
+	Admit(s types.Sandbox, environment, devices []string) error
 	// LocksMemory reports whether a container with this environment needs to lock all of its memory.
 	LocksMemory(environment []string) bool
 	// AttachFor puts all devices of the pod into the sandbox, or none.
-	AttachFor(ctx context.Context, s executor.Sandbox, caller executor.Caller) error
+	AttachFor(ctx context.Context, s types.Sandbox, caller executor.Caller) error
 	// Attaching reports whether an attach to a sandbox of the pod is running.
 	Attaching(pod kubetypes.UID) bool
 	// HoldContainer returns the OCI hooks in which a container waits for the attach, or why it cannot wait.
-	HoldContainer(s executor.Sandbox, environment []string) ([]*specs.Hook, error)
+	HoldContainer(s types.Sandbox, environment []string) ([]*specs.Hook, error)
 	// Alive reports whether the sandbox has a network namespace.
-	Alive(s executor.Sandbox) bool
+	Alive(s types.Sandbox) bool
 	// Detach returns the devices in this sandbox to the host network namespace, and cancels a running Attach to that
 	// sandbox.
-	Detach(ctx context.Context, s executor.Sandbox) error
+	Detach(ctx context.Context, s types.Sandbox) error
 	// SynchronizeFor reconciles the devices with the runtime's sandboxes after events were missed.
-	SynchronizeFor(ctx context.Context, sandboxes []executor.Sandbox, stopWaiting func())
+	SynchronizeFor(ctx context.Context, sandboxes []types.Sandbox, stopWaiting func())
+}
+
+// Params are the dependencies of [Hooks].
+type Params struct {
+	Logger  *slog.Logger
+	Devices Devices
+	Events  types.Events
+
+	// The fields below may be nil.
+
+	// AdmitBySpec returns an error if a container must not start according to its pod's spec in the API server. It also
+	// returns the CDI devices that the container is to get, because CRI-O and NRI before 0.10 do not report them.
+	AdmitBySpec func(s types.Sandbox, container string, environment []string) (devices []string, err error)
+	// MergedVariables returns the variables that a container gets in place of the values from its CDI specs. The
+	// variable of a limit thus lists all devices of a container that has several requests for it.
+	MergedVariables func(cdiDevices []string) map[string]string
+	// Created learns of each new container that has CDI devices. The runtime waits for it.
+	Created func(s types.Sandbox, ctr *api.Container, cdiDevices []string)
+	// PreparedPods returns the pods with devices.
+	PreparedPods func() []kubetypes.UID
+	// Environment returns the variables for a container that opens these CDI devices directly.
+	Environment func(pod kubetypes.UID, cdiDevices []string) map[string]string
+	// PCIAddresses returns the addresses of a pod's devices by request.
+	PCIAddresses func(pod kubetypes.UID) map[string]string
 }
 
 // Hooks handle the runtime's pod events.
 type Hooks struct {
-	// AdmitBySpec may be nil. It must not change once the runtime is connected.
-	AdmitBySpec AdmitBySpec
-	// PreparedPods returns the pods with devices. It may be nil, and must be set before the runtime connects.
-	PreparedPods func() []kubetypes.UID
-	// Environment returns the variables for a container that opens these CDI devices directly. It may be nil, and must
-	// be set before the runtime connects.
-	Environment func(pod kubetypes.UID, cdiDevices []string) map[string]string
-	// PCIAddresses returns the addresses of a pod's devices by request. It may be nil, and must be set before the
-	// runtime connects.
-	PCIAddresses func(pod kubetypes.UID) map[string]string
-
-	merged  MergedVariables
-	created Created
-	pods    Devices
-	events  executor.Events
-	log     *slog.Logger
+	Params
 	timeout atomic.Int64 // a hook's timeout, in nanoseconds
 
 	budget       budget
@@ -90,22 +100,9 @@ type Hooks struct {
 	synchronized atomic.Bool // the runtime has listed its sandboxes
 }
 
-// AdmitBySpec returns an error if a container must not start according to its pod's spec in the API server. It also
-// returns the CDI devices that the container is to get, because CRI-O and NRI before 0.10 do not report them.
-type AdmitBySpec = func(s executor.Sandbox, container string, environment []string) (devices []string, err error)
-
-// MergedVariables returns the variables that a container gets in place of the values from its CDI specs. The variable of
-// a limit thus lists all devices of a container that has several requests for it.
-type MergedVariables = func(cdiDevices []string) map[string]string
-
-// Created learns of each new container that has CDI devices. The runtime waits for it.
-type Created = func(s executor.Sandbox, ctr *api.Container, cdiDevices []string)
-
-// New returns the hooks for the pods' devices. admit, merged and created may be nil.
-func New(pods Devices, admit AdmitBySpec, merged MergedVariables, created Created, events executor.Events,
-	log *slog.Logger,
-) *Hooks {
-	h := &Hooks{AdmitBySpec: admit, merged: merged, created: created, pods: pods, events: events, log: log}
+// New returns the hooks for the pods' devices.
+func New(p Params) *Hooks {
+	h := &Hooks{Params: p}
 	h.timeout.Store(int64(HookTimeout))
 	return h
 }
@@ -126,14 +123,14 @@ func (h *Hooks) hookTimeout() time.Duration { return time.Duration(h.timeout.Loa
 func (h *Hooks) RunPodSandbox(ctx context.Context, pod *api.PodSandbox) error {
 	s := sandboxOf(pod)
 	order := h.sandboxes.add(s)
-	if !h.pods.HasDevices(s.PodUID) {
+	if !h.Devices.HasDevices(s.PodUID) {
 		return nil
 	}
 	h.unlisted.forget(s.PodUID)
 	crashpoint.Here(crashpoint.SandboxRun)
 	finished, err := h.attach(ctx, s, h.patience())
 	if !finished {
-		h.log.Info("Attaching the pod's devices continues in the background; its containers start afterwards",
+		h.Logger.Info("Attaching the pod's devices continues in the background; its containers start afterwards",
 			"pod", s.Pod(), "sandbox", s.ID)
 	}
 	if err != nil && h.sandboxes.refuse(s.ID, order) {
@@ -146,7 +143,7 @@ func (h *Hooks) RunPodSandbox(ctx context.Context, pod *api.PodSandbox) error {
 
 // attach waits for the attach of the pod's devices for at most the duration patience. It reports a later failure in an
 // event, because the runtime can no longer report it.
-func (h *Hooks) attach(ctx context.Context, s executor.Sandbox, patience time.Duration) (finished bool, err error) {
+func (h *Hooks) attach(ctx context.Context, s types.Sandbox, patience time.Duration) (finished bool, err error) {
 	ctx, stopWaiting := context.WithCancel(ctx)
 	defer stopWaiting()
 	caller := executor.Caller{
@@ -156,10 +153,10 @@ func (h *Hooks) attach(ctx context.Context, s executor.Sandbox, patience time.Du
 	return h.await(ctx, "attach for pod "+s.Pod(), patience, func() error {
 		ctx, cancel := moveContext(ctx)
 		defer cancel()
-		return h.pods.AttachFor(ctx, s, caller)
+		return h.Devices.AttachFor(ctx, s, caller)
 	}, func(err error) {
 		if err != nil && caller.Exists() {
-			h.events.Warn(s, executor.ReasonFailedAttach, problem.Report(err).Error())
+			h.Events.Warn(s, types.ReasonFailedAttach, problem.Report(err).Error())
 		}
 	})
 }
@@ -171,19 +168,19 @@ func moveContext(request context.Context) (context.Context, context.CancelFunc) 
 
 // Sandboxes returns the sandboxes of the namespace's pods on this node, oldest first. A stopped sandbox is included
 // until the runtime reports the stop.
-func (h *Hooks) Sandboxes(namespace string) []executor.Sandbox { return h.sandboxes.in(namespace) }
+func (h *Hooks) Sandboxes(namespace string) []types.Sandbox { return h.sandboxes.in(namespace) }
 
 // SandboxesOf returns the sandboxes of the pod.
-func (h *Hooks) SandboxesOf(pod kubetypes.UID) []executor.Sandbox { return h.sandboxes.of(pod) }
+func (h *Hooks) SandboxesOf(pod kubetypes.UID) []types.Sandbox { return h.sandboxes.of(pod) }
 
-// Running returns the sandboxes that have [executor.Sandbox.Ran] set.
-func (h *Hooks) Running() []executor.Sandbox {
+// Running returns the sandboxes that have [types.Sandbox.Ran] set.
+func (h *Hooks) Running() []types.Sandbox {
 	return h.sandboxes.list(func(s known) bool { return s.Ran })
 }
 
 // KnownSandboxesOf is [Hooks.SandboxesOf], but returns an error until the runtime has listed its sandboxes. The error
 // delays a pod's termination, which is safer than taking a device from a running pod.
-func (h *Hooks) KnownSandboxesOf(pod kubetypes.UID) ([]executor.Sandbox, error) {
+func (h *Hooks) KnownSandboxesOf(pod kubetypes.UID) ([]types.Sandbox, error) {
 	if !h.synchronized.Load() {
 		return nil, errors.New("cannot tell whether the pod's sandbox is running: " +
 			"the agent has not connected to the runtime through NRI since it started")
@@ -210,13 +207,13 @@ func (h *Hooks) CreateContainer(ctx context.Context, pod *api.PodSandbox, ctr *a
 		err = fmt.Errorf("container %s cannot start until its pod has its devices: %w", ctr.GetName(), err)
 		return nil, nil, problem.Report(problem.ContainerRefused.Wrap(err))
 	}
-	if h.created != nil && len(devices) > 0 {
-		h.created(s, ctr, devices)
+	if h.Created != nil && len(devices) > 0 {
+		h.Created(s, ctr, devices)
 	}
-	locksMemory, variables := h.pods.LocksMemory(ctr.GetEnv()), h.resourceVariables(pod, ctr)
+	locksMemory, variables := h.Devices.LocksMemory(ctr.GetEnv()), h.resourceVariables(pod, ctr)
 	var merged map[string]string
-	if h.merged != nil {
-		merged = h.merged(devices)
+	if h.MergedVariables != nil {
+		merged = h.MergedVariables(devices)
 	}
 	if !locksMemory && len(hooks)+len(variables)+len(merged) == 0 {
 		return nil, nil, nil
@@ -244,12 +241,12 @@ func (h *Hooks) CreateContainer(ctx context.Context, pod *api.PodSandbox, ctr *a
 // hold returns the OCI hooks in which the container waits for its pod's devices. It starts an attach if none is
 // running, as when the sandbox started while the agent was down. It waits only for an attach that it has started and
 // that has not failed before.
-func (h *Hooks) hold(ctx context.Context, s executor.Sandbox, ctr *api.Container) ([]*specs.Hook, error) {
-	if h.pods.InPlace(s.PodUID, s.ID) {
+func (h *Hooks) hold(ctx context.Context, s types.Sandbox, ctr *api.Container) ([]*specs.Hook, error) {
+	if h.Devices.InPlace(s.PodUID, s.ID) {
 		return nil, nil
 	}
-	hooks, err := h.pods.HoldContainer(s, ctr.GetEnv())
-	if err == nil || h.pods.Attaching(s.PodUID) {
+	hooks, err := h.Devices.HoldContainer(s, ctr.GetEnv())
+	if err == nil || h.Devices.Attaching(s.PodUID) {
 		return hooks, err
 	}
 	var patience time.Duration
@@ -259,11 +256,11 @@ func (h *Hooks) hold(ctx context.Context, s executor.Sandbox, ctr *api.Container
 	if _, err := h.attach(ctx, s, patience); err != nil {
 		return nil, err
 	}
-	return h.pods.HoldContainer(s, ctr.GetEnv())
+	return h.Devices.HoldContainer(s, ctr.GetEnv())
 }
 
 // admit checks a container against its pod's spec and against its CDI devices, which it returns.
-func (h *Hooks) admit(pod *api.PodSandbox, s executor.Sandbox, ctr *api.Container) (devices []string, err error) {
+func (h *Hooks) admit(pod *api.PodSandbox, s types.Sandbox, ctr *api.Container) (devices []string, err error) {
 	if h.AdmitBySpec != nil && pod.GetAnnotations()[sourceAnnotation] == "api" {
 		s.Ran = h.sandboxes.ran(s.ID)
 		devices, err = h.AdmitBySpec(s, ctr.GetName(), ctr.GetEnv())
@@ -272,7 +269,7 @@ func (h *Hooks) admit(pod *api.PodSandbox, s executor.Sandbox, ctr *api.Containe
 		devices = append(devices, device.GetName())
 	}
 	// Admit also runs for a refused container, because it detects a runtime that has CDI disabled.
-	return devices, cmp.Or(err, h.pods.Admit(s, ctr.GetEnv(), devices))
+	return devices, cmp.Or(err, h.Devices.Admit(s, ctr.GetEnv(), devices))
 }
 
 // StopPodSandbox returns the devices in this sandbox to the host network namespace, but not those in a newer sandbox of
@@ -291,10 +288,10 @@ func (h *Hooks) RemovePodSandbox(ctx context.Context, pod *api.PodSandbox) error
 }
 
 func (h *Hooks) release(ctx context.Context, pod *api.PodSandbox) {
-	if s := h.sandboxes.remove(sandboxOf(pod)); h.pods.HasDevices(s.PodUID) {
+	if s := h.sandboxes.remove(sandboxOf(pod)); h.Devices.HasDevices(s.PodUID) {
 		// Waiting only keeps the network namespace until the devices have left it, so most of the time is for attaches.
 		var patience time.Duration
-		if h.pods.Alive(s) {
+		if h.Devices.Alive(s) {
 			patience = h.patience() / 2
 		}
 		h.detach(ctx, s, patience)
@@ -302,10 +299,10 @@ func (h *Hooks) release(ctx context.Context, pod *api.PodSandbox) {
 }
 
 // detach returns the sandbox's devices to the host, and waits for at most the duration patience.
-func (h *Hooks) detach(ctx context.Context, s executor.Sandbox, patience time.Duration) {
+func (h *Hooks) detach(ctx context.Context, s types.Sandbox, patience time.Duration) {
 	logFailure := func(err error) {
 		if err != nil {
-			h.log.Error("A device did not return from a pod to the host network namespace; "+
+			h.Logger.Error("A device did not return from a pod to the host network namespace; "+
 				"it is tried again when its claim is unprepared", "pod", s.Pod(), "sandbox", s.ID, "error", err)
 		}
 	}
@@ -313,7 +310,7 @@ func (h *Hooks) detach(ctx context.Context, s executor.Sandbox, patience time.Du
 		ctx, cancel := moveContext(ctx)
 		defer cancel()
 		defer crashpoint.Here(crashpoint.SandboxStopped)
-		return h.pods.Detach(ctx, s)
+		return h.Devices.Detach(ctx, s)
 	}, logFailure)
 	logFailure(err)
 }
@@ -327,7 +324,7 @@ func (h *Hooks) Synchronize(ctx context.Context, pods []*api.PodSandbox, contain
 		id := c.GetPodSandboxId()
 		running[id] = running[id] || c.GetState() == api.ContainerState_CONTAINER_RUNNING
 	}
-	all := make([]executor.Sandbox, len(pods))
+	all := make([]types.Sandbox, len(pods))
 	for i, pod := range pods {
 		all[i] = sandboxOf(pod)
 		all[i].Ran, all[i].Populated = running[pod.GetId()]
@@ -340,11 +337,11 @@ func (h *Hooks) Synchronize(ctx context.Context, pods []*api.PodSandbox, contain
 	// Leave most of the runtime's timeout for transferring the list, which is slow on an overloaded node. If the answer
 	// is late, the runtime disconnects the agent and creates containers without asking it.
 	finished, _ := h.await(ctx, "synchronize with the runtime", h.patience()/2, func() error {
-		h.pods.SynchronizeFor(context.WithoutCancel(ctx), all, stopWaiting)
+		h.Devices.SynchronizeFor(context.WithoutCancel(ctx), all, stopWaiting)
 		return nil
 	}, func(error) {})
 	if !finished && ctx.Err() == nil {
-		h.log.Info("Synchronizing with the runtime continues in the background", "sandboxes", len(all))
+		h.Logger.Info("Synchronizing with the runtime continues in the background", "sandboxes", len(all))
 	}
 	return nil, nil
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -30,11 +31,11 @@ func TestHooks(t *testing.T) {
 	f := newFixture(t)
 	f.pods.prepare("pod")
 	pod := newSandbox("pod", "s1")
-	want := executor.Sandbox{ID: "s1", PodUID: "pod", PodNamespace: "default", PodName: "pod", NetNS: "/run/netns/s1"}
+	want := types.Sandbox{ID: "s1", PodUID: "pod", PodNamespace: "default", PodName: "pod", NetNS: "/run/netns/s1"}
 	ctx := t.Context()
 
 	require.NoError(t, f.hooks.RunPodSandbox(ctx, pod))
-	require.Equal(t, []executor.Sandbox{want}, f.pods.seen)
+	require.Equal(t, []types.Sandbox{want}, f.pods.seen)
 	_, _, err := f.hooks.CreateContainer(ctx, pod, &api.Container{})
 	require.NoError(t, err)
 	require.Equal(t, []string{"attach s1"}, f.pods.takeCalls(), "what is in place needs nothing")
@@ -249,7 +250,7 @@ func BenchmarkHookWithoutClaim(b *testing.B) {
 	metrics, err := executor.NewMetrics(prometheus.NewRegistry())
 	require.NoError(b, err)
 	log := slog.New(slog.DiscardHandler)
-	gate := cdi.NewFiles(cdi.Params{Logger: log, Dir: b.TempDir(), Driver: "driver"}, nil)
+	gate := cdi.NewFiles(cdi.Params{Logger: log, Dir: b.TempDir(), Driver: "driver"})
 	exec := executor.New(log, db, table, executor.Dependencies{Gate: gate, Metadata: noMetadata{}}, metrics)
 	var rows []*tables.DRAAllocation
 	for i := range 256 {
@@ -258,7 +259,7 @@ func BenchmarkHookWithoutClaim(b *testing.B) {
 		})
 	}
 	require.NoError(b, exec.Restore(rows))
-	hooks := New(exec, nil, nil, nil, noEvents{}, log)
+	hooks := New(Params{Logger: log, Devices: exec, Events: noEvents{}})
 	pod := &api.PodSandbox{Id: "s", Uid: "2c4a1f3e-9f39-4d9c-9d6e-1f2a3b4c5d6e"}
 	ctx, container := b.Context(), &api.Container{Id: "c", Env: []string{"PATH=/bin"}}
 	b.ReportAllocs()
@@ -306,7 +307,7 @@ func TestKnownSandboxesOf(t *testing.T) {
 // Static pods, such as the API server itself, do not wait for the API server.
 func TestStaticPodsSkipSpecCheck(t *testing.T) {
 	hooks := newFixture(t).hooks
-	hooks.AdmitBySpec = func(executor.Sandbox, string, []string) ([]string, error) { return nil, context.Canceled }
+	hooks.AdmitBySpec = func(types.Sandbox, string, []string) ([]string, error) { return nil, context.Canceled }
 	for source, want := range map[string]error{"api": context.Canceled, "file": nil} {
 		pod := newSandbox("pod", "s")
 		pod.Annotations = map[string]string{sourceAnnotation: source}
@@ -319,7 +320,7 @@ func TestStaticPodsSkipSpecCheck(t *testing.T) {
 func TestRanNeedsRunningContainer(t *testing.T) {
 	hooks := newFixture(t).hooks
 	ran := map[string]bool{}
-	hooks.AdmitBySpec = func(s executor.Sandbox, _ string, _ []string) ([]string, error) {
+	hooks.AdmitBySpec = func(s types.Sandbox, _ string, _ []string) ([]string, error) {
 		ran[s.ID] = s.Ran
 		return nil, nil
 	}

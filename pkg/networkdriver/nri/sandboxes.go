@@ -11,12 +11,12 @@ import (
 	"github.com/containerd/nri/pkg/api"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // sandboxOf converts the runtime's sandbox. It does not open the network namespace, because most pods have no device.
-func sandboxOf(pod *api.PodSandbox) executor.Sandbox {
-	s := executor.Sandbox{
+func sandboxOf(pod *api.PodSandbox) types.Sandbox {
+	s := types.Sandbox{
 		ID: pod.GetId(), PodUID: kubetypes.UID(pod.GetUid()), PodNamespace: pod.GetNamespace(), PodName: pod.GetName(),
 		Handler: pod.GetRuntimeHandler(),
 	}
@@ -37,12 +37,12 @@ type sandboxes struct {
 
 // known is a sandbox with its sequence number.
 type known struct {
-	executor.Sandbox
+	types.Sandbox
 	order int
 }
 
 // add records a sandbox and returns its sequence number.
-func (l *sandboxes) add(s executor.Sandbox) (order int) {
+func (l *sandboxes) add(s types.Sandbox) (order int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.byID == nil {
@@ -66,7 +66,7 @@ func (l *sandboxes) refuse(id string, order int) bool {
 }
 
 // remove forgets the sandbox and returns it with its network namespace, which runtimes omit from the stop event.
-func (l *sandboxes) remove(s executor.Sandbox) executor.Sandbox {
+func (l *sandboxes) remove(s types.Sandbox) types.Sandbox {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if s.NetNS == "" {
@@ -83,7 +83,7 @@ func (l *sandboxes) has(id string) bool {
 	return ok
 }
 
-// ran returns [executor.Sandbox.Ran], which the runtime's events do not include.
+// ran returns [types.Sandbox.Ran], which the runtime's events do not include.
 func (l *sandboxes) ran(id string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -91,12 +91,12 @@ func (l *sandboxes) ran(id string) bool {
 }
 
 // of returns the sandboxes of a pod, oldest first.
-func (l *sandboxes) of(pod kubetypes.UID) []executor.Sandbox {
+func (l *sandboxes) of(pod kubetypes.UID) []types.Sandbox {
 	return l.list(func(s known) bool { return s.PodUID == pod })
 }
 
 // replace adopts the list that the runtime sends at the start of a connection.
-func (l *sandboxes) replace(all []executor.Sandbox) {
+func (l *sandboxes) replace(all []types.Sandbox) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.byID = make(map[string]known, len(all))
@@ -107,11 +107,11 @@ func (l *sandboxes) replace(all []executor.Sandbox) {
 }
 
 // in returns the sandboxes of a namespace's pods, oldest first.
-func (l *sandboxes) in(namespace string) []executor.Sandbox {
+func (l *sandboxes) in(namespace string) []types.Sandbox {
 	return l.list(func(s known) bool { return s.PodNamespace == namespace })
 }
 
-func (l *sandboxes) list(wanted func(known) bool) []executor.Sandbox {
+func (l *sandboxes) list(wanted func(known) bool) []types.Sandbox {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var all []known
@@ -121,7 +121,7 @@ func (l *sandboxes) list(wanted func(known) bool) []executor.Sandbox {
 		}
 	}
 	slices.SortFunc(all, func(a, b known) int { return cmp.Compare(a.order, b.order) })
-	var list []executor.Sandbox
+	var list []types.Sandbox
 	for _, s := range all {
 		list = append(list, s.Sandbox)
 	}

@@ -53,7 +53,7 @@ func (h *Hooks) findUnlisted(pods []kubetypes.UID) {
 func (h *Hooks) hasUnlisted() bool {
 	h.unlisted.mu.Lock()
 	defer h.unlisted.mu.Unlock()
-	maps.DeleteFunc(h.unlisted.pods, func(pod kubetypes.UID, _ bool) bool { return !h.pods.HasDevices(pod) })
+	maps.DeleteFunc(h.unlisted.pods, func(pod kubetypes.UID, _ bool) bool { return !h.Devices.HasDevices(pod) })
 	return len(h.unlisted.pods) > 0
 }
 
@@ -68,7 +68,7 @@ func (s *session) awaitRelist(ctx context.Context) bool {
 	for s.hasUnlisted() && pause.For(ctx, s.plugin.relistDelays.Next()) {
 		// If the connection closed during a request, the runtime would count that request as a success.
 		if idle := s.Stuck(0) == ""; idle && s.hasUnlisted() {
-			s.log.Info("A pod has devices but no known sandbox; connecting again for a new list of sandboxes")
+			s.Logger.Info("A pod has devices but no known sandbox; connecting again for a new list of sandboxes")
 			return true
 		}
 	}

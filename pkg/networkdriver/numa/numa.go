@@ -16,7 +16,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/cpuset"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic/sysfs"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -44,7 +44,7 @@ type Device struct {
 type Checker struct {
 	Sysfs     string
 	DevicesOf func(pod kubetypes.UID) []Device
-	Events    executor.Events
+	Events    types.Events
 
 	// containers maps a key to a *container, which is nil once it has been checked.
 	containers sync.Map
@@ -56,13 +56,13 @@ type key struct {
 }
 
 type container struct {
-	sandbox    executor.Sandbox
+	sandbox    types.Sandbox
 	spec       *api.Container
 	cdiDevices []string
 }
 
 // Note remembers a new container for [Checker.Review]. It does nothing else, because the runtime is waiting.
-func (c *Checker) Note(s executor.Sandbox, spec *api.Container, cdiDevices []string) {
+func (c *Checker) Note(s types.Sandbox, spec *api.Container, cdiDevices []string) {
 	c.containers.LoadOrStore(key{s.PodUID, spec.GetName()}, &container{s, spec, cdiDevices})
 }
 

@@ -13,12 +13,12 @@ import (
 	"github.com/stretchr/testify/require"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 type warnings []string
 
-func (w *warnings) Warn(_ executor.Sandbox, _, message string) { *w = append(*w, message) }
+func (w *warnings) Warn(_ types.Sandbox, _, message string) { *w = append(*w, message) }
 
 func TestOneWarning(t *testing.T) {
 	root := t.TempDir()
@@ -47,7 +47,7 @@ func TestOneWarning(t *testing.T) {
 			Resources: &api.LinuxResources{Cpu: &api.LinuxCPU{Cpus: tt.cpus, Shares: &api.OptionalUInt64{Value: 2048}}},
 		}}
 		for restarts := range 2 {
-			c.Note(executor.Sandbox{PodUID: "pod"}, spec, strings.Fields(tt.devices))
+			c.Note(types.Sandbox{PodUID: "pod"}, spec, strings.Fields(tt.devices))
 			require.Len(t, events, restarts*tt.want, "%s: the runtime's call checks nothing", name)
 			c.Review()
 			require.Len(t, events, tt.want, name)

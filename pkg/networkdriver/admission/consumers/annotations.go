@@ -10,7 +10,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/cilium/networkdriver/pkg/k8s/pods/podaddress"
-	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -72,7 +71,7 @@ func (a Annotations) reportEdits(pod *corev1.Pod) {
 		if choice.Err != nil {
 			message = "the pod keeps its addresses, but could not start again: " + choice.Err.Error()
 		}
-		g.Events.Warn(executor.Sandbox{PodNamespace: pod.Namespace, PodName: pod.Name, PodUID: pod.UID},
+		g.Events.Warn(types.Sandbox{PodNamespace: pod.Namespace, PodName: pod.Name, PodUID: pod.UID},
 			ReasonAnnotationNotApplied, message)
 	}
 }

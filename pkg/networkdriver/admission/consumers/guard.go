@@ -23,9 +23,9 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -40,7 +40,7 @@ type Guard struct {
 	Allocations            statedb.Table[*tables.DRAAllocation]
 	// ClaimsToReprepare returns the claims that kubelet considers prepared although they may have no prepared devices.
 	ClaimsToReprepare func() []tables.ClaimRef
-	Events            executor.Events
+	Events            types.Events
 	// Pool returns a pool's configuration, or the zero value if the pool is not configured.
 	Pool func(name string) v2alpha1.CiliumNetworkDriverDevicePoolConfig
 	// HostNetNS is the host network namespace. It may be nil.
@@ -52,7 +52,7 @@ type Guard struct {
 // Admit returns an error if a container with this environment must not start in the sandbox. The pod must not be a
 // static pod. Even with an error, Admit returns the CDI devices that kubelet requested from the runtime. It makes no
 // API call, and a pod without claims costs one map lookup.
-func (g *Guard) Admit(s executor.Sandbox, container string, environment []string) (devices []string, err error) {
+func (g *Guard) Admit(s types.Sandbox, container string, environment []string) (devices []string, err error) {
 	pod, known := g.pods.of(s.PodUID)
 	if !known {
 		return nil, cmp.Or(g.admitUnknown(s), g.permitDeleted(s, container))
@@ -69,7 +69,7 @@ func (g *Guard) Admit(s executor.Sandbox, container string, environment []string
 			if !u.wants(row.Request) {
 				continue
 			}
-			if err := executor.CheckInterface(g.Events, podinterface.Containing(row, rows), s); err != nil {
+			if err := podinterface.Containing(row, rows).Check(g.Events, s); err != nil {
 				return devices, err
 			}
 			if err := pod.launcher.checkStatus(row); err != nil {
@@ -90,14 +90,14 @@ func (g *Guard) Admit(s executor.Sandbox, container string, environment []string
 
 // Review warns each running pod that lacks a device because another pod has it. It can only warn, because an NRI plugin
 // cannot make the runtime stop a container.
-func (g *Guard) Review(running []executor.Sandbox) {
+func (g *Guard) Review(running []types.Sandbox) {
 	for _, s := range running {
 		pod, _ := g.pods.of(s.PodUID)
 		for _, u := range pod.uses {
 			for _, row := range g.rowsOf(s, u.claim) {
 				if u.wants(row.Request) && row.PodUID != s.PodUID && row.Attachment != nil {
-					g.Events.Warn(s, executor.ReasonRunsWithoutDevice, problem.Failed.Mark(
-						"containers have started while the agent was down, and run without a device: "+executor.InUse(row).Error()))
+					g.Events.Warn(s, types.ReasonRunsWithoutDevice, problem.Failed.Mark(
+						"containers have started while the agent was down, and run without a device: "+tables.InUse(row).Error()))
 				}
 			}
 		}
@@ -109,7 +109,7 @@ func (g *Guard) Review(running []executor.Sandbox) {
 // devices and may be needed to restore connectivity. Pods that ran before, or that got devices from a previous run of
 // the agent, are also admitted. A pod that got its devices from this run has no such exception, because it may list a
 // second claim.
-func (g *Guard) admitUnknown(s executor.Sandbox) error {
+func (g *Guard) admitUnknown(s types.Sandbox) error {
 	if s.NetNS == "" || s.Ran {
 		return nil
 	}
@@ -135,7 +135,7 @@ func (g *Guard) isHost(netns string) bool {
 
 // permitDeleted checks a pod that has devices but is no longer in the API server. kubelet may still be starting a
 // container of a force-deleted pod.
-func (g *Guard) permitDeleted(s executor.Sandbox, container string) error {
+func (g *Guard) permitDeleted(s types.Sandbox, container string) error {
 	for row := range g.Allocations.List(g.DB.ReadTxn(), tables.AllocationsByPod(s.PodUID)) {
 		if err := g.permitLate(spec{}, container, row); err != nil && g.pods.listed() {
 			return err
@@ -146,7 +146,7 @@ func (g *Guard) permitDeleted(s executor.Sandbox, container string) error {
 
 // rowsOf returns the prepared devices of the named claim in the sandbox's namespace. If the pod has some of these
 // devices, the remaining devices belong to an earlier claim of that name and are left out.
-func (g *Guard) rowsOf(s executor.Sandbox, claim string) []*tables.DRAAllocation {
+func (g *Guard) rowsOf(s types.Sandbox, claim string) []*tables.DRAAllocation {
 	rows := statedb.Collect(g.Allocations.List(g.DB.ReadTxn(), tables.AllocationsByClaimName(s.PodNamespace+"/"+claim)))
 	own := slices.DeleteFunc(slices.Clone(rows), func(row *tables.DRAAllocation) bool { return row.PodUID != s.PodUID })
 	if len(own) > 0 {

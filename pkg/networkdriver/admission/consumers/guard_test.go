@@ -13,7 +13,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -22,7 +21,7 @@ import (
 // events records the event reasons of each pod.
 type events map[kubetypes.UID]string
 
-func (e events) Warn(s executor.Sandbox, reason, _ string) { e[s.PodUID] = reason }
+func (e events) Warn(s types.Sandbox, reason, _ string) { e[s.PodUID] = reason }
 
 // opened is a device with a userspace driver.
 type opened struct{ types.Device }
@@ -56,8 +55,8 @@ func podWith(name, claim string, requests ...string) *corev1.Pod {
 	}}
 }
 
-func sandboxOf(namespace string, pod kubetypes.UID) executor.Sandbox {
-	return executor.Sandbox{ID: string(pod), PodUID: pod, PodNamespace: namespace, NetNS: "/run/netns/pod"}
+func sandboxOf(namespace string, pod kubetypes.UID) types.Sandbox {
+	return types.Sandbox{ID: string(pod), PodUID: pod, PodNamespace: namespace, NetNS: "/run/netns/pod"}
 }
 
 func TestAdmit(t *testing.T) {
@@ -105,7 +104,7 @@ func TestDeviceNodesNeedCDI(t *testing.T) {
 
 func TestUnknownPod(t *testing.T) {
 	g := newGuard(t, inventorytest.VF(0))
-	admit := func(s executor.Sandbox) error {
+	admit := func(s types.Sandbox) error {
 		_, err := g.Admit(s, "app", nil)
 		return err
 	}
@@ -134,10 +133,10 @@ func TestReview(t *testing.T) {
 	require.NoError(t, g.pods.Replace([]any{
 		podWith("holder", "shared"), podWith("second", "shared"), podWith("another request", "shared", "gpu"), podWith("another claim", "gpu"),
 	}, ""))
-	running := []executor.Sandbox{sandboxOf("ns", "unknown")}
+	running := []types.Sandbox{sandboxOf("ns", "unknown")}
 	for pod := range g.pods.specs {
 		running = append(running, sandboxOf("ns", pod))
 	}
 	g.Review(running)
-	require.Equal(t, events{"second": executor.ReasonRunsWithoutDevice}, g.Events)
+	require.Equal(t, events{"second": types.ReasonRunsWithoutDevice}, g.Events)
 }

@@ -6,11 +6,11 @@ package consumers
 import (
 	"slices"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // MayUse reports whether the sandbox's pod lists the claim with the given name. It is true for an unknown pod.
-func (g *Guard) MayUse(s executor.Sandbox, claim string) bool {
+func (g *Guard) MayUse(s types.Sandbox, claim string) bool {
 	pod, known := g.pods.of(s.PodUID)
 	return !known || slices.ContainsFunc(pod.uses, func(u use) bool { return u.claim == claim })
 }

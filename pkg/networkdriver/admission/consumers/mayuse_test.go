@@ -9,13 +9,13 @@ import (
 	"github.com/stretchr/testify/require"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 func TestMayUse(t *testing.T) {
 	g := &Guard{}
 	g.pods.specs = map[kubetypes.UID]spec{"user": {uses: []use{{claim: "c"}}}, "other": {uses: []use{{claim: "d"}}}, "none": {}}
 	for pod, want := range map[kubetypes.UID]bool{"user": true, "other": false, "none": false, "unknown": true} {
-		require.Equal(t, want, g.MayUse(executor.Sandbox{PodUID: pod}, "c"), pod)
+		require.Equal(t, want, g.MayUse(types.Sandbox{PodUID: pod}, "c"), pod)
 	}
 }

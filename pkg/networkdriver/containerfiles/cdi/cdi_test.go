@@ -27,7 +27,7 @@ const (
 )
 
 func newFiles(_ testing.TB, dir string) *Files {
-	return NewFiles(Params{Logger: slog.New(slog.DiscardHandler), Dir: dir, Driver: driver}, nil)
+	return NewFiles(Params{Logger: slog.New(slog.DiscardHandler), Dir: dir, Driver: driver})
 }
 
 func gateOf(claim kubetypes.UID, sandbox string, requests ...string) Gate {
@@ -151,7 +151,7 @@ func TestVersion(t *testing.T) {
 // A driver name that starts with a digit still gives a valid CDI kind.
 func TestVendor(t *testing.T) {
 	dir := t.TempDir()
-	f := NewFiles(Params{Logger: slog.New(slog.DiscardHandler), Dir: dir, Driver: "10g.example.com"}, nil)
+	f := NewFiles(Params{Logger: slog.New(slog.DiscardHandler), Dir: dir, Driver: "10g.example.com"})
 	require.NoError(t, f.OpenGate(gateOf(claim, "s", "net")))
 	_, err := resolve(t, dir, ID("10g.example.com", claim, "net"))
 	require.NoError(t, err)

@@ -51,7 +51,7 @@ func (f *Files) WaitingHook(claim kubetypes.UID) *specs.Hook {
 }
 
 func (f *Files) waitingHook(g Gate) *specs.Hook {
-	if f.hookBlocks != nil && f.hookBlocks() {
+	if f.HookBlocks != nil && f.HookBlocks() {
 		return f.hook(g, gatehook.Timeout, gatehook.BriefOption+g.deviceFiles())
 	}
 	return f.hook(g, gatehook.EarlyTimeout, gatehook.EarlyOption+g.deviceFiles())

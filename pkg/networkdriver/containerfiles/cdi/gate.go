@@ -36,14 +36,15 @@ type Params struct {
 	Hook string
 	// GateDir is the directory on the node for the files that the gate hook reads.
 	GateDir string
+	// HookBlocks reports whether a container that waits in the hook holds up other pods, and therefore waits only
+	// briefly. It may be nil.
+	HookBlocks func() bool
 }
 
 // Files manages the CDI spec files of a driver's claims. There is one file for each claim whose gate is open.
 type Files struct {
 	Params
 	vendor string
-	// hookBlocks reports whether a container that waits in the hook holds up other pods.
-	hookBlocks func() bool
 
 	mu sync.Mutex // guards the fields below, and the files
 	// open lists the gates that should be open.
@@ -73,10 +74,9 @@ type openGate struct {
 	early bool
 }
 
-// NewFiles returns the files of the driver's claims. Containers wait only briefly for an attach while hookBlocks
-// returns true. It may be nil.
-func NewFiles(p Params, hookBlocks func() bool) *Files {
-	f := &Files{Params: p, hookBlocks: hookBlocks, vendor: vendor(p.Driver), open: map[kubetypes.UID]*openGate{}}
+// NewFiles returns the files of the driver's claims.
+func NewFiles(p Params) *Files {
+	f := &Files{Params: p, vendor: vendor(p.Driver), open: map[kubetypes.UID]*openGate{}}
 	f.files = containerfiles.NewSet(p.Logger, f.changed.Notify)
 	return f
 }

@@ -30,7 +30,7 @@ func newHooked(t *testing.T) (*Files, Gate) {
 	require.NoError(t, os.WriteFile(hook, nil, 0o755))
 	return NewFiles(Params{
 			Logger: slog.New(slog.DiscardHandler), Dir: filepath.Join(dir, "cdi"), Driver: driver, Hook: hook, GateDir: filepath.Join(dir, "gates"),
-		}, nil), Gate{
+		}), Gate{
 			Claim: claim, Requests: []string{"lan", "wan"}, Sandbox: "s1", NetNS: testenv.NetNS(t),
 			Hardware: []gatehook.Device{{Bus: "pci", Name: "0000:03:00.1"}}, ClaimName: "default/shared", Pod: "default/one",
 		}
@@ -81,7 +81,7 @@ func TestHook(t *testing.T) {
 
 	// A restarted agent does not rewrite either file.
 	before := []os.FileInfo{stat(t, place), stat(t, f.path(claim))}
-	next := NewFiles(f.Params, nil)
+	next := NewFiles(f.Params)
 	next.CloseOtherGates([]kubetypes.UID{claim})
 	require.NoError(t, next.OpenGate(g))
 	for i, path := range []string{place, f.path(claim)} {
@@ -157,7 +157,7 @@ func TestOrphanedHookFile(t *testing.T) {
 	g.Claim = other
 	require.NoError(t, f.OpenGate(g))
 	require.NoError(t, os.Remove(f.path(other)))
-	NewFiles(f.Params, nil).CloseOtherGates([]kubetypes.UID{claim})
+	NewFiles(f.Params).CloseOtherGates([]kubetypes.UID{claim})
 	require.FileExists(t, f.placePath(claim))
 	require.NoFileExists(t, f.placePath(other))
 }
@@ -191,13 +191,14 @@ func TestMissingHook(t *testing.T) {
 
 	// An agent that has no hook configured removes the hook from the spec.
 	f.Hook = ""
-	require.NoError(t, NewFiles(f.Params, nil).OpenGate(g))
+	require.NoError(t, NewFiles(f.Params).OpenGate(g))
 	require.Empty(t, hooksOf(t, f, "lan"))
 }
 
 func TestWaitingIsLimitedWhileHooksBlock(t *testing.T) {
 	blocks := false
-	f := NewFiles(newFiles(t, t.TempDir()).Params, func() bool { return blocks })
+	f := newFiles(t, t.TempDir())
+	f.HookBlocks = func() bool { return blocks }
 	require.Contains(t, f.WaitingHook(claim).Args, gatehook.EarlyOption)
 	blocks = true
 	require.Contains(t, f.WaitingHook(claim).Args, gatehook.BriefOption)

@@ -15,7 +15,7 @@ import (
 // An init container has a limit of 2, and gets the requests of two containers that have a limit of 1 each.
 func TestMergedVariables(t *testing.T) {
 	const driver, claim, one, two = "net.example.com", "uid-1", "container-1-request-0", "container-2-request-0"
-	f := NewFiles(Params{Logger: slog.New(slog.DiscardHandler), Dir: t.TempDir(), Driver: driver}, nil)
+	f := NewFiles(Params{Logger: slog.New(slog.DiscardHandler), Dir: t.TempDir(), Driver: driver})
 	require.NoError(t, f.OpenGate(Gate{Claim: claim, Sandbox: "s", Requests: []string{one, two, "other"}, Exposed: []Exposed{
 		{one, "example.com/vf", types.Exposure{Address: "0000:01:10.0"}},
 		{two, "example.com/vf", types.Exposure{Address: "0000:01:10.2"}},

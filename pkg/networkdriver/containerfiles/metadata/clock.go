@@ -6,20 +6,17 @@ package metadata
 import (
 	resourceapi "k8s.io/api/resource/v1"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/clockhold"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
 // attributeClock is the device file of the PTP clock.
 const attributeClock = "ptpClock"
 
-type clockFinder func(*tables.DRAAllocation) (clockhold.Clock, error)
-
 func (f *Files) addClock(attributes map[string]resourceapi.DeviceAttribute, row *tables.DRAAllocation) {
-	if row.Config.Clock == "" || f.findClock == nil {
+	if row.Config.Clock == "" || f.FindClock == nil {
 		return
 	}
-	if clock, err := f.findClock(row); err == nil { // without the clock, the gate stays closed
+	if clock, err := f.FindClock(row); err == nil { // without the clock, the gate stays closed
 		attributes[attributeClock] = resourceapi.DeviceAttribute{StringValue: new(clock.Path())}
 	}
 }

@@ -23,7 +23,7 @@ type writeFunc = func(path string, data []byte, mode fs.FileMode) error
 // KubeVirt reads only that version. Other pods' files stay one JSON document, which is what simple readers expect.
 func (f *Files) withAlphaVersion(write writeFunc) writeFunc {
 	return func(path string, data []byte, mode fs.FileMode) error {
-		if f.vmOf == nil || filepath.Base(path) != fileName {
+		if f.VMOf == nil || filepath.Base(path) != fileName {
 			return write(path, data, mode)
 		}
 		var alpha v1alpha1.DeviceMetadata
@@ -31,7 +31,7 @@ func (f *Files) withAlphaVersion(write writeFunc) writeFunc {
 			return fmt.Errorf("convert %s: %w", path, err)
 		}
 		row, _, found := f.Allocations.Get(f.DB.ReadTxn(), tables.AllocationsByClaim(alpha.UID))
-		if !found || !f.vmOf(row.PodUID).Exists() {
+		if !found || !f.VMOf(row.PodUID).Exists() {
 			return write(path, data, mode)
 		}
 		encoded, err := json.Marshal(&alpha)

@@ -21,7 +21,8 @@ func TestVersionsInFile(t *testing.T) {
 	const beta, alpha = "metadata.resource.k8s.io/v1beta1", "metadata.resource.k8s.io/v1alpha1"
 	for vm, want := range map[*kubevirt.VM][]string{{}: {beta}, {Name: "db", UID: "1"}: {beta, alpha}} {
 		f := newFixture(t)
-		f.Files = New(f.Params, func(kubetypes.UID) kubevirt.VM { return *vm }, nil)
+		f.VMOf = func(kubetypes.UID) kubevirt.VM { return *vm }
+		f.Files = New(f.Params)
 		k, row := newKubelet(t, f), f.row("net", "uid-1", "lan", "vf1")
 		check := func(hasNetworkData bool) {
 			data, err := os.ReadFile(f.pathOf(row.ClaimRef(), "lan"))

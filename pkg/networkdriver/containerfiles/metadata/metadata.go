@@ -29,6 +29,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles"
+	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/clockhold"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/nic/rdma/rdmaport"
@@ -84,16 +85,16 @@ type Params struct {
 	Attributes func(pool string) pools.Attributes
 	// RDMADevices is [rdmaport.In]. If it is nil, the files have no GID index.
 	RDMADevices func(netns string, read func(rdmaport.Devices) error) error
+	// VMOf returns the virtual machine that a pod runs. If it is nil, no pod gets the version that KubeVirt reads.
+	VMOf func(pod kubetypes.UID) kubevirt.VM
+	// FindClock returns the PTP clock of a device. It is needed only for the parameter clock.
+	FindClock func(*tables.DRAAllocation) (clockhold.Clock, error)
 }
 
 // Files manages the metadata files of a driver's claims on the node.
 type Files struct {
 	Params
 	xattrs xattrs
-	// vmOf returns the virtual machine that a pod runs.
-	vmOf func(pod kubetypes.UID) kubevirt.VM
-	// findClock may be nil.
-	findClock clockFinder
 
 	mu sync.Mutex // guards the fields below, and the spec files
 	// failed holds the error of each of kubeletplugin's failed writes, by path.
@@ -102,10 +103,10 @@ type Files struct {
 	specs *containerfiles.Set
 }
 
-// New returns the metadata files of one driver. Without vmOf, no pod gets the version that KubeVirt reads.
-func New(p Params, vmOf func(pod kubetypes.UID) kubevirt.VM, findClock clockFinder) *Files {
+// New returns the metadata files of one driver.
+func New(p Params) *Files {
 	return &Files{
-		Params: p, vmOf: vmOf, findClock: findClock, xattrs: kernelXattrs(), failed: map[string]error{},
+		Params: p, xattrs: kernelXattrs(), failed: map[string]error{},
 		specs: containerfiles.NewSet(p.Logger, func() {}),
 	}
 }

@@ -67,7 +67,7 @@ func newFixture(t *testing.T) *fixture {
 		PluginDir: filepath.Join(dir, "plugin"), CDIDir: filepath.Join(dir, "cdi"), Client: fake.NewClientset(),
 		DB: db, Devices: devices, Allocations: allocations, ClaimsToReprepare: func() []tables.ClaimRef { return f.needsReprepare },
 		Attributes: func(string) pools.Attributes { return pools.Attributes{"example.com/rack": "r7"} },
-	}, nil, nil)
+	})
 	f.publish("vf1")
 	f.publish("vf2")
 	return f
@@ -337,14 +337,14 @@ func TestRepair(t *testing.T) {
 		},
 	} {
 		whileDown()
-		next := New(f.Params, nil, nil)
+		next := New(f.Params)
 		next.RestoreSpecs()
 		got, err := os.ReadFile(spec)
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 		broken(next)
 	}
-	next := New(f.Params, nil, nil)
+	next := New(f.Params)
 	next.RestoreSpecs()
 
 	// Someone deletes the spec, and then the claim is deleted.
