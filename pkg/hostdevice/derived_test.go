@@ -48,6 +48,12 @@ func (o oneNetwork) ListNetworks(context.Context) ([]v2alpha1.CiliumNetworkDrive
 	return []v2alpha1.CiliumNetworkDriverNetwork{network}, nil
 }
 
+func (o oneNetwork) ListNetwork(ctx context.Context, name string) ([]v2alpha1.CiliumNetworkDriverNetwork, error) {
+	all, err := o.ListNetworks(ctx)
+	isOther := func(network v2alpha1.CiliumNetworkDriverNetwork) bool { return network.Name != name }
+	return slices.DeleteFunc(slices.Clone(all), isOther), err
+}
+
 func (o oneNetwork) NamespaceLabels(context.Context, string) (labels.Set, error) { return nil, nil }
 
 func (o oneNetwork) Create(context.Context, *v2alpha1.CiliumNetworkDriverAddress) error { return nil }

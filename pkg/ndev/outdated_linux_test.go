@@ -230,6 +230,12 @@ func (n editedNetwork) ListNetworks(context.Context) ([]v2alpha1.CiliumNetworkDr
 	return []v2alpha1.CiliumNetworkDriverNetwork{n.object()}, nil
 }
 
+func (n editedNetwork) ListNetwork(ctx context.Context, name string) ([]v2alpha1.CiliumNetworkDriverNetwork, error) {
+	all, err := n.ListNetworks(ctx)
+	isOther := func(network v2alpha1.CiliumNetworkDriverNetwork) bool { return network.Name != name }
+	return slices.DeleteFunc(slices.Clone(all), isOther), err
+}
+
 func (editedNetwork) NamespaceLabels(context.Context, string) (labels.Set, error) {
 	return labels.Set{"team": "a"}, nil
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodeconfig"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -83,6 +84,8 @@ type agent struct {
 	foreignMounts watchable.Value[string]
 
 	checks checkState
+	// survey has the one socket for the kernel's events of all pods, which also serves the device managers.
+	survey podnet.Survey
 
 	// started is closed once the session exists.
 	started chan struct{}

@@ -35,6 +35,7 @@ func (a *agent) newManagers(log *slog.Logger, state nodeState, devices *inventor
 				Addresses: a.node.addresses, Prepared: state.prepared, Shared: state.shared, Pools: state.pools.get,
 				PreparedShares: state.preparedShares, ReserveGUIDs: a.guids.Reserve,
 				Cordoned: a.node.cordoned.Get, Pods: state.pods, JournalDir: a.Config.JournalDir,
+				LastChange: a.survey.LastChange,
 			}),
 		}
 		runners, managers = append(runners, runner), append(managers, runner.make(nil))

@@ -57,6 +57,8 @@ type LifecycleParams struct {
 	ChoicesOf        admission.ChoicesOf
 	AllowsSharedRDMA func(pool string) bool
 
+	PrepareSlots, UnprepareSlots allocation.Slots
+
 	ClaimMetrics *allocation.Metrics
 	MoveMetrics  *executor.Metrics
 }
@@ -100,6 +102,7 @@ func NewLifecycle(p LifecycleParams) *Lifecycle {
 		Logger: p.Logger, Executor: exec, Admission: checker, Restorer: restorer, Claims: p.Claims,
 		Sandboxes: hooks, SandboxesOf: hooks.KnownSandboxesOf, Events: p.Node.Events, Metrics: p.ClaimMetrics,
 		Status: p.Status, MayUse: p.MayUse, BeforeWork: p.BeforeWork,
+		PrepareSlots: p.PrepareSlots, UnprepareSlots: p.UnprepareSlots,
 	})
 	manager.Enable(allocation.StepLease, allocation.StepProbe)
 	return &Lifecycle{Manager: manager, Restorer: restorer, Hooks: hooks, Promises: promises}

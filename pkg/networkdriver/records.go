@@ -9,7 +9,6 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/claimstatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 )
 
@@ -23,7 +22,7 @@ func (a *agent) observeAnnotations(config *v2alpha1.CiliumNetworkDriverNodeConfi
 // followRecords triggers the repair of the node's Addresses and claim statuses whenever someone else may have changed
 // them.
 func (s *session) followRecords(ctx context.Context, _ cell.Health) error {
-	keeper, statuses := s.keeper.Keeper, claimstatus.Corrector{Writer: s.writer}
+	keeper, statuses := s.keeper.Keeper, s.writer
 	reconnected := s.agent.node.reconnected.Changed()
 	annotated, duplicated := (<-chan struct{})(s.compared), (<-chan struct{})(s.compared)
 	for {

@@ -178,9 +178,10 @@ func (s *session) buildHost(managers []device.Manager) *executor.Host {
 	})
 	s.announcer = podnet.NewAnnouncer(a.Logger)
 	return executor.NewHost(executor.HostParams{
-		Mover: s.mover, Announcer: s.announcer, Checkers: checkers, Owners: ownership.NICs{Dir: nicowner.Default},
+		Mover: s.mover, Announcer: s.announcer, Survey: &a.survey,
+		Checkers: checkers, Owners: ownership.NICs{Dir: nicowner.Default},
 		HostNetNS: a.hostNetNS, RebindReason: a.Config.rebindReason(s.whyRebind),
-		LeaveVLAN: sriov.LeaveVLAN, MayStack: s.guard.MayStack(),
+		RestoreVLAN: sriov.LeaveVLAN, MayStack: s.guard.MayStack(),
 	})
 }
 
@@ -214,7 +215,7 @@ func (s *session) buildLifecycle(managers []device.Manager, addresses addressing
 			RDMAFiles: s.rdmaFiles,
 		},
 		DHCP: addresses.dhcp, Networks: addresses.resolver, Addresses: s.keeper, Pools: s.pools, Managers: managers,
-		Claims: claims, Observer: claimstatus.Corrector{Writer: s.writer}, Status: s.writer,
+		Claims: claims, Observer: s.writer, Status: s.writer,
 		Journal: s.journal, Events: a.events,
 		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: a.crds.before(s.permit),
 		MayUse: s.guard.MayUse, VirtualMachineOf: vms.Read,

@@ -143,7 +143,7 @@ func (c *cluster) newAgent(name string, newKeeper newKeeper, requests *requests)
 	var reconnected watchable.Signal
 	ownNode.List = relist.Notifying(ownNode.List, func() {
 		a.keeper.Recheck()
-		claimstatus.Corrector{Writer: writer}.Recheck()
+		writer.Recheck()
 		reconnected.Notify()
 	})
 	exec, checker := a.node.NewComponents(log)

@@ -16,6 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
@@ -80,6 +81,12 @@ func (o objects) ListNetworks(ctx context.Context) (all []v2alpha1.CiliumNetwork
 	return all, err
 }
 
+func (o objects) ListNetwork(ctx context.Context, name string) ([]v2alpha1.CiliumNetworkDriverNetwork, error) {
+	all, err := o.ListNetworks(ctx)
+	isOther := func(network v2alpha1.CiliumNetworkDriverNetwork) bool { return network.Name != name }
+	return slices.DeleteFunc(slices.Clone(all), isOther), err
+}
+
 func (o objects) NamespaceLabels(context.Context, string) (labels.Set, error) { return nil, nil }
 
 func (o objects) Create(ctx context.Context, address *v2alpha1.CiliumNetworkDriverAddress) error {
@@ -108,6 +115,19 @@ func (o objects) Get(ctx context.Context, name string) (address *v2alpha1.Cilium
 		return nil
 	})
 	return address, err
+}
+
+func (o objects) GetCached(ctx context.Context, name string) (*v2alpha1.CiliumNetworkDriverAddress, error) {
+	return o.Get(ctx, name)
+}
+
+func (o objects) NamesInBlock(ctx context.Context, network, block string) (sets.Set[string], error) {
+	list, err := o.InBlock(ctx, network, block, false)
+	names := sets.New[string]()
+	for i := range list {
+		names.Insert(list[i].Name)
+	}
+	return names, err
 }
 
 func (o objects) InBlock(ctx context.Context, network, block string, fresh bool) ([]v2alpha1.CiliumNetworkDriverAddress, error) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cilium/statedb"
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sync/semaphore"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	kubetypes "k8s.io/apimachinery/pkg/types"
@@ -26,7 +27,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
 	"github.com/cilium/networkdriver/pkg/networkdriver"
-	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimstatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
@@ -55,18 +55,17 @@ type agentRun struct {
 	*networkdriver.Lifecycle
 	sim *sim
 
-	db                           *statedb.DB
-	devices                      statedb.RWTable[*tables.DRADevice]
-	allocations                  statedb.RWTable[*tables.DRAAllocation]
-	inventory                    *inventory.Inventory
-	journal                      *journal.Journal
-	gate                         *cdi.Files
-	metadata                     *metadata.Files
-	writer                       *claimstatus.Writer
-	keeper                       *ipam.BackgroundKeeper
-	resolver                     *ipam.Resolver
-	client                       client
-	prepareSlots, unprepareSlots chan struct{}
+	db          *statedb.DB
+	devices     statedb.RWTable[*tables.DRADevice]
+	allocations statedb.RWTable[*tables.DRAAllocation]
+	inventory   *inventory.Inventory
+	journal     *journal.Journal
+	gate        *cdi.Files
+	metadata    *metadata.Files
+	writer      *claimstatus.Writer
+	keeper      *ipam.BackgroundKeeper
+	resolver    *ipam.Resolver
+	client      client
 	// drivers serializes the driver changes of each VF. away lists the VFs that are not bound to their original driver.
 	drivers keylock.Locks[string]
 	away    map[string]bool
@@ -89,7 +88,6 @@ func (s *sim) cdiDir() string     { return filepath.Join(s.dir, "cdi") }
 // startAgent starts a new run of the agent.
 func (s *sim) startAgent() {
 	a := &agentRun{process: newProcess("agent"), sim: s, db: statedb.New(), changed: make(chan struct{}),
-		prepareSlots: make(chan struct{}, maxClaims), unprepareSlots: make(chan struct{}, maxClaims),
 		away: map[string]bool{}}
 	s.agent, a.kill = a, s.killAgent
 	log := slog.New(&logHandler{sim: s, process: a.process})
@@ -123,12 +121,13 @@ func (s *sim) startAgent() {
 		Config: networkdriver.Config{NodeName: nodeName, GateHookPath: "simulated"},
 		Node:   node.dependencies(), Claims: a.client, Networks: a.resolver, Pools: node, DHCP: dhcpClient{node},
 		Managers: []agentdevice.Manager{agentdevice.FromManager(manager{s.kernel}), agentdevice.FromManager(virtualManager{})},
-		Observer: claimstatus.Corrector{Writer: a.writer}, Status: a.writer,
+		Observer: a.writer, Status: a.writer,
 		Journal: restoredJournal{a.journal, node}, Addresses: a.keeper,
 		MayUse: func(sb types.Sandbox, name string) bool {
 			p := s.api.pods[sb.PodUID]
 			return p == nil || slices.ContainsFunc(p.claims, func(c *claim) bool { return c.name == name })
 		},
+		PrepareSlots: slots{a, semaphore.NewWeighted(maxClaims)}, UnprepareSlots: slots{a, semaphore.NewWeighted(maxClaims)},
 		MoveMetrics: must(executor.NewMetrics(prometheus.NewRegistry())),
 		BeforeWork: func(ctx context.Context, key allocation.Key) context.Context {
 			actor := "queue, " + key.String()
@@ -326,17 +325,7 @@ func (a *agentRun) prepareClaims(ctx context.Context, batch []*claim, results ma
 		if err := a.waitConnected(waiting); err != nil {
 			return err
 		}
-		a.Manager.AwaitDevices(ctx, object)
-		result, err := allocation.RetryWhileNoAddress(ctx, func() (admission.Result, error) {
-			if err := a.takeSlot(ctx, a.prepareSlots, object.Name); err != nil {
-				return admission.Result{}, err
-			}
-			defer func() { <-a.prepareSlots }()
-			return a.Manager.Prepare(ctx, object)
-		})
-		if err == nil && !a.sim.interfaceMutant.noServerWait {
-			err = a.Manager.AwaitServers(ctx, object)
-		}
+		result, err := a.Manager.Prepare(ctx, object)
 		for _, d := range result.Devices {
 			i := slices.Index(objects, object)
 			device := kubeletplugin.Device{Requests: []string{d.Request}, PoolName: d.Pool, DeviceName: d.Device}
@@ -359,10 +348,6 @@ func (a *agentRun) unprepareClaims(ctx context.Context, batch []*claimInfo, resu
 	actor := actorOf(ctx)
 	err := each(batch, results, func(c *claimInfo) kubetypes.UID { return c.uid }, func(info *claimInfo) error {
 		ctx := withActor(ctx, actor+" "+info.name)
-		if err := a.takeSlot(ctx, a.unprepareSlots, info.name); err != nil {
-			return err
-		}
-		defer func() { <-a.unprepareSlots }()
 		return a.sim.mutant.unprepare(ctx, a, info.uid)
 	})
 	for _, info := range batch {
@@ -394,17 +379,17 @@ func each[C any](batch []C, results map[kubetypes.UID]error, uid func(C) kubetyp
 	return nil
 }
 
-// takeSlot is a simulation step, so that the seed decides which claim goes first.
-func (a *agentRun) takeSlot(ctx context.Context, slots chan struct{}, claim string) error {
-	if err := a.sim.doUntil(ctx, &call{process: a.process, key: actorOf(ctx) + ": slot for " + claim}); err != nil {
+// slots make the wait for a slot a simulation step, so that the seed decides which claim goes first.
+type slots struct {
+	agent *agentRun
+	*semaphore.Weighted
+}
+
+func (s slots) Acquire(ctx context.Context, n int64) error {
+	if err := s.agent.sim.doUntil(ctx, &call{process: s.agent.process, key: actorOf(ctx) + ": slot"}); err != nil {
 		return err
 	}
-	select {
-	case slots <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return errors.New("waiting for other claims")
-	}
+	return s.Weighted.Acquire(ctx, n)
 }
 
 func (a *agentRun) isQuarantined(device string) bool {

@@ -13,6 +13,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	agentdevice "github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -49,6 +50,8 @@ type vf struct {
 	incarnation int
 	vlan        int
 	drivers
+	// idle is true while the VF is down and has left its VLAN. It must not enter a pod before its next setup.
+	idle bool
 	// links counts the links that the device has had.
 	links int
 
@@ -122,7 +125,7 @@ func (v *vf) hostName() string {
 func (v *vf) make() {
 	v.incarnation++
 	v.links++
-	v.present = true
+	v.present, v.idle = true, false
 	v.vlan, v.netns, v.ifName = 0, "", v.hostName()
 	v.drivers.make()
 	v.mac, v.marked = v.permanentMAC(), false
@@ -258,6 +261,9 @@ func (k *kernel) attach(actor, netns string, dev types.Device, link int, config 
 		v.entered = time.Now()
 	}
 	if entered && ns != nil {
+		if v.idle {
+			k.sim.fail("%s has entered a pod after it left its VLAN", v)
+		}
 		k.sim.checkEntered(v, ns, actor)
 	}
 	return v.attachment(), nil
@@ -369,7 +375,7 @@ func (k *kernel) setup(actor string, dev types.Device, cfg types.DeviceConfig) (
 	if d.Original.Rebound && v.isVF() {
 		v.lentMAC = d.Original.MAC
 	}
-	v.vlan, v.checked[actor] = cfg.VLAN(), time.Now()
+	v.vlan, v.idle, v.checked[actor] = cfg.VLAN(), false, time.Now()
 	return d, nil
 }
 
@@ -385,7 +391,7 @@ func (k *kernel) free(dev types.Device) error {
 		v.own = d.note.Own
 	}
 	if d.Original != nil && v.present {
-		v.vlan = d.Original.VLAN
+		v.vlan, v.idle = d.Original.VLAN, false
 	}
 	return nil
 }
@@ -405,6 +411,8 @@ func (k *kernel) check(actor string, row *tables.DRAAllocation) error {
 		return errors.New("the VF was recreated")
 	case row.Config.Driver != "" && v.driver != row.Config.Driver:
 		return fmt.Errorf("the driver %q is bound to it instead of %s", v.driver, row.Config.Driver)
+	case v.idle:
+		return agentdevice.IdleDrift{Cause: types.WrongVLANError{Reason: "it has left its VLAN"}}
 	}
 	return nil
 }

@@ -131,7 +131,7 @@ func (c dhcpClient) Decline(ctx context.Context, row *tables.DRAAllocation) erro
 func (dhcpClient) AwaitCarrier(context.Context, *types.Attachment) error { return nil }
 
 func (c dhcpClient) AwaitOffer(ctx context.Context, row *tables.DRAAllocation) error {
-	if c.sim.dhcp.stillOffers {
+	if c.sim.dhcp.stillOffers || c.sim.interfaceMutant.noServerWait {
 		return nil
 	}
 	return c.exchange(ctx, "discover", row, c.answerTime(), func() error { return nil })

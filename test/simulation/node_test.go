@@ -71,7 +71,9 @@ func (w *simNode) HostIndex(ctx context.Context, dev types.Device) (index int, e
 	return index, err
 }
 
-func (w *simNode) Attach(ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig) (found *types.Attachment, err error) {
+func (w *simNode) Attach(ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig,
+	undo func(),
+) (found *types.Attachment, err error) {
 	if config.AllocateOnly {
 		return w.awaitTaken(ctx, netns, dev)
 	}
@@ -83,6 +85,9 @@ func (w *simNode) Attach(ctx context.Context, netns string, dev types.Device, li
 		found, err = w.sim.kernel.attach(actorOf(ctx), netns, dev, link, config)
 		return err
 	})
+	if _, taken := errors.AsType[*podnet.NameTakenError](err); taken || errors.Is(err, errKernel) {
+		undo()
+	}
 	if err == nil && config.Bond != nil {
 		return w.joinBond(ctx, netns, dev, config)
 	}
@@ -224,6 +229,38 @@ func (w *simNode) Check(ctx context.Context, rows []*tables.DRAAllocation) []err
 		}
 	}
 	return errs
+}
+
+func (w *simNode) Examine(ctx context.Context, rows []*tables.DRAAllocation) []podnet.Finding {
+	if len(rows) == 0 {
+		return nil
+	}
+	findings := make([]podnet.Finding, len(rows))
+	for i, drift := range w.Check(ctx, rows) {
+		findings[i].Drift = drift
+	}
+	w.sim.do(&call{process: w.process, key: actorOf(ctx) + ": find the links", effect: func() {
+		for i, row := range rows {
+			if a := row.Attachment; a != nil && !a.Moved {
+				findings[i].InPod = w.sim.kernel.where(a.NetNS, row.PreparedDevice).Place == podnet.InPod
+			}
+		}
+	}})
+	return findings
+}
+
+// The simulated kernel sends no events, and drops nothing from an interface.
+func (*simNode) Listen() (stop func())                 { return func() {} }
+func (*simNode) RestoreLoss(types.Prepared) types.Loss { return types.Loss{} }
+
+func (w *simNode) LeaveVLAN(ctx context.Context, netns string, row *tables.DRAAllocation) error {
+	return w.ask(ctx, "take "+row.DeviceName+" out of its VLAN", nil, func() error {
+		v := w.sim.kernel.vf(row.PreparedDevice.IfName())
+		if v.isVF() && v.hasLink() && row.Config.VLAN() != 0 && (v.netns == "" || v.netns == netns) {
+			v.idle = true
+		}
+		return nil
+	})
 }
 
 // file changes a file on the node. It fails if the disk is full.

@@ -219,6 +219,13 @@ func (c *Cluster) ListNetworks(context.Context) ([]v2alpha1.CiliumNetworkDriverN
 	return c.networks, nil
 }
 
+// ListNetwork implements [ipam.Reader].
+func (c *Cluster) ListNetwork(ctx context.Context, name string) ([]v2alpha1.CiliumNetworkDriverNetwork, error) {
+	all, err := c.ListNetworks(ctx)
+	isOther := func(network v2alpha1.CiliumNetworkDriverNetwork) bool { return network.Name != name }
+	return slices.DeleteFunc(slices.Clone(all), isOther), err
+}
+
 // NamespaceLabels implements [ipam.Reader].
 func (c *Cluster) NamespaceLabels(_ context.Context, name string) (labels.Set, error) {
 	return namespaceLabels(name), nil

@@ -33,15 +33,15 @@ func TestAwaitDevices(t *testing.T) {
 		_, err := f.Prepare(t.Context(), claim)
 		require.NoError(t, err)
 	}
-	f.AwaitDevices(t.Context(), old)
-	f.AwaitDevices(t.Context(), newClaim("foreign", withResult(resourceapi.DeviceRequestAllocationResult{
+	f.Admission.AwaitDevices(t.Context(), old)
+	f.Admission.AwaitDevices(t.Context(), newClaim("foreign", withResult(resourceapi.DeviceRequestAllocationResult{
 		Request: "net", Driver: testDriver, Pool: "node-2/pool", Device: "c",
 	})))
 
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		f.AwaitDevices(t.Context(), next)
+		f.Admission.AwaitDevices(t.Context(), next)
 	}()
 	require.Eventually(t, func() bool {
 		return log.Count("Waiting for a device that another claim still holds", "device=a", "claim=default/next", "holder=default/old") == 1
@@ -58,12 +58,12 @@ func TestAwaitDevices(t *testing.T) {
 	require.NoError(t, err)
 
 	f.Admission.HolderPatience = time.Millisecond
-	f.AwaitDevices(t.Context(), newClaim("late", with("net", "b")))
+	f.Admission.AwaitDevices(t.Context(), newClaim("late", with("net", "b")))
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	f.Admission.HolderPatience = time.Hour
-	f.AwaitDevices(ended, newClaim("late", with("net", "b")))
-	f.AwaitDevices(t.Context(), newClaim("admin", with("net", "b"), func(c *resourceapi.ResourceClaim) {
+	f.Admission.AwaitDevices(ended, newClaim("late", with("net", "b")))
+	f.Admission.AwaitDevices(t.Context(), newClaim("admin", with("net", "b"), func(c *resourceapi.ResourceClaim) {
 		c.Status.Allocation.Devices.Results[0].AdminAccess = ptr.To(true)
 	}))
 }
@@ -88,7 +88,7 @@ func TestAwaitDevicesThatComeIntoTheirPool(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		f.AwaitDevices(t.Context(), newClaim("c", with("net", "a")))
+		f.Admission.AwaitDevices(t.Context(), newClaim("c", with("net", "a")))
 	}()
 	require.Eventually(t, func() bool {
 		return log.Count("Waiting for a device that is not in its pool yet", "device=a", "claim=default/c") == 1
@@ -107,7 +107,7 @@ func TestAwaitDevicesThatAreBeingCreated(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		f.AwaitDevices(t.Context(), claim)
+		f.Admission.AwaitDevices(t.Context(), claim)
 	}()
 	require.Eventually(t, func() bool {
 		return log.Count("Waiting for a device that is not in its pool yet", "device=b", "claim=default/c") == 1
@@ -120,7 +120,7 @@ func TestAwaitDevicesThatAreBeingCreated(t *testing.T) {
 	txn := f.DB.WriteTxn(f.Devices)
 	require.NoError(t, f.Devices.DeleteAll(txn))
 	txn.Commit()
-	f.AwaitDevices(t.Context(), claim)
+	f.Admission.AwaitDevices(t.Context(), claim)
 }
 
 // Prepare also waits if all shares of a device are taken, although the scheduler gives the reallocated share a new ID.
@@ -132,14 +132,14 @@ func TestAwaitShare(t *testing.T) {
 	f.Admission.Logger = slog.New(slog.NewTextHandler(log, nil))
 	old, next := newClaim("old", withShare("net", "nic", share1)), newClaim("next", withShare("net", "nic", share3))
 	for _, claim := range []*resourceapi.ResourceClaim{old, newClaim("other", withShare("net", "nic", share2)), old} {
-		f.AwaitDevices(t.Context(), claim)
+		f.Admission.AwaitDevices(t.Context(), claim)
 		_, err := f.Prepare(t.Context(), claim)
 		require.NoError(t, err)
 	}
 
 	prepared := make(chan error, 1)
 	go func() {
-		f.AwaitDevices(t.Context(), next)
+		f.Admission.AwaitDevices(t.Context(), next)
 		_, err := f.Prepare(t.Context(), next)
 		prepared <- err
 	}()
@@ -165,7 +165,7 @@ func TestAwaitSlowRelease(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second)
 		defer cancel()
 		start := time.Now()
-		f.AwaitDevices(ctx, newClaim("next", with("net", "a")))
+		f.Admission.AwaitDevices(ctx, newClaim("next", with("net", "a")))
 		require.Equal(t, release, time.Since(start))
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"context"
 	"log/slog"
 	"testing"
+	"time"
 
 	resourceapply "k8s.io/client-go/applyconfigurations/resource/v1"
 
@@ -46,6 +47,7 @@ func newFixture(t testing.TB, devices ...string) *fixture {
 func fixtureOn(node *claimtest.Node) *fixture {
 	log := slog.New(slog.DiscardHandler)
 	exec, checker := node.NewComponents(log)
+	checker.HolderPatience = time.Millisecond
 	return &fixture{Node: node, Manager: New(Params{
 		Logger: log, Executor: exec, Admission: checker, Metrics: NewMetrics(),
 		Sandboxes: node.Host, SandboxesOf: node.Host.SandboxesOf, Events: node.Host,

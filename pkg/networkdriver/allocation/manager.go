@@ -4,11 +4,13 @@
 package allocation
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	resourceapi "k8s.io/api/resource/v1"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -52,6 +54,9 @@ type Params struct {
 	Events types.Events
 	// Metrics may be nil.
 	Metrics *Metrics
+	// PrepareSlots and UnprepareSlots are separate, because a Prepare may be waiting for what an Unprepare releases.
+	// Only the simulation sets them.
+	PrepareSlots, UnprepareSlots Slots
 	// Now is the clock for the schedule of steps. Nil means [time.Now].
 	Now func() time.Time
 	// BeforeWork, if not nil, runs whenever a worker takes a key from the queue, and returns the context for that work.
@@ -82,6 +87,8 @@ func New(p Params) *Manager {
 	if p.Now == nil {
 		p.Now = time.Now
 	}
+	p.PrepareSlots = cmp.Or[Slots](p.PrepareSlots, semaphore.NewWeighted(maxClaims))
+	p.UnprepareSlots = cmp.Or[Slots](p.UnprepareSlots, semaphore.NewWeighted(maxClaims))
 	return &Manager{Params: p, tracked: map[Key]tracked{}, unpreparedAt: map[kubetypes.UID]time.Time{}}
 }
 

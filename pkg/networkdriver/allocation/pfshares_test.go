@@ -171,7 +171,7 @@ func TestShareWaitsForAFreeVF(t *testing.T) {
 		f.addVFs("a")
 		waited := func(claim string) time.Duration {
 			start := time.Now()
-			f.AwaitDevices(t.Context(), pfClaim(claim))
+			f.Admission.AwaitDevices(t.Context(), pfClaim(claim))
 			return time.Since(start)
 		}
 		require.Zero(t, waited("first"))

@@ -6,6 +6,7 @@ package allocation
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
@@ -18,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claiminfo"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/problem"
 	"github.com/cilium/networkdriver/pkg/problem/confidential"
 	"github.com/cilium/networkdriver/pkg/problem/stage"
@@ -30,45 +32,65 @@ const (
 	firstAddressWait, lastAddressWait = time.Second, 4 * time.Second
 )
 
-// AwaitDevices waits briefly until no other claim holds the claim's devices. Call it before [Manager.Prepare].
-func (m *Manager) AwaitDevices(ctx context.Context, claim *resourceapi.ResourceClaim) {
-	m.Admission.AwaitDevices(ctx, claim)
-}
-
 // Prepare sets up all devices of this driver that are allocated to the claim. It checks everything before it changes
 // anything, and it releases the devices that it has set up if a later step fails. A claim that is already prepared gets
 // the same result and is not changed.
 //
-// Prepare does not wait for an IP address to become free. Call it through [RetryWhileNoAddress].
-func (m *Manager) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim) (_ admission.Result, err error) {
-	start := time.Now()
-	defer func() {
+// Prepare waits for the devices' former holders, for a free IP address and for the DHCP servers. It holds no slot while
+// it waits, so that a waiting claim does not delay other claims.
+func (m *Manager) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim) (admission.Result, error) {
+	m.Admission.AwaitDevices(ctx, claim)
+	result, err := m.prepareWithRetries(ctx, claim)
+	if err != nil {
+		return admission.Result{}, err
+	}
+	if err := m.Executor.AwaitServers(ctx, claim.UID, m.SandboxesOf); err != nil {
+		return admission.Result{}, problem.InClaim(claiminfo.Ref(claim).String(), err)
+	}
+	return result, nil
+}
+
+// prepareWithRetries tries again while the claim's network is full or its static IP is taken. The metrics count only
+// the last attempt.
+func (m *Manager) prepareWithRetries(ctx context.Context, claim *resourceapi.ResourceClaim) (admission.Result, error) {
+	first, delays := time.Now(), backoff.New(firstAddressWait, lastAddressWait)
+	for {
+		freeSlot, err := takeSlot(ctx, m.PrepareSlots)
+		if err != nil {
+			return admission.Result{}, err
+		}
+		start := time.Now()
+		result, err := m.prepareOnce(ctx, claim, freeSlot)
 		if errors.Is(err, ipam.ErrUnavailable) {
-			err = &noAddressError{error: err, metrics: m.Metrics}
-			return
+			if delay := delays.Next(); time.Since(first)+delay <= addressPatience && pause.For(ctx, delay) {
+				continue
+			}
+			start = first
 		}
 		m.Metrics.done("prepare", start, err)
-	}()
+		return result, err
+	}
+}
 
+func (m *Manager) prepareOnce(ctx context.Context, claim *resourceapi.ResourceClaim, freeSlot func(),
+) (admission.Result, error) {
+	defer freeSlot()
 	held, err := m.Executor.Lock(ctx, claim.UID)
 	if err != nil {
 		return admission.Result{}, problem.InClaim(claiminfo.Ref(claim).String(), stage.In("lock", err))
 	}
 	defer held.Unlock()
 	defer crashpoint.Here(crashpoint.Prepared)
-	return m.prepareLocked(ctx, claim, held)
+	return m.prepareLocked(ctx, claim, held, freeSlot)
 }
 
-// AwaitServers waits until the DHCP servers of a prepared claim answer. Call it after [Manager.Prepare].
-func (m *Manager) AwaitServers(ctx context.Context, claim *resourceapi.ResourceClaim) error {
-	if err := m.Executor.AwaitServers(ctx, claim.UID, m.SandboxesOf); err != nil {
-		return problem.InClaim(claiminfo.Ref(claim).String(), err)
-	}
-	return nil
-}
+// mayAwaitHostAddress reports whether the device's setup can wait for the node's network manager. The number of NICs
+// limits such claims, so they need no slot.
+func mayAwaitHostAddress(row *tables.DRAAllocation) bool { return row.Config.KeepAddresses }
 
 // prepareLocked is the part of Prepare that kubelet's call and reassignment share.
 func (m *Manager) prepareLocked(ctx context.Context, claim *resourceapi.ResourceClaim, held *executor.Claim,
+	freeSlot func(),
 ) (admission.Result, error) {
 	request, err := m.Admission.Admit(ctx, claim, held.Rows())
 	if err == nil {
@@ -76,6 +98,9 @@ func (m *Manager) prepareLocked(ctx context.Context, claim *resourceapi.Resource
 		if request.Plan != nil {
 			if m.Status != nil {
 				m.Status.Preparing(claim)
+			}
+			if slices.ContainsFunc(request.Plan.SetUp, mayAwaitHostAddress) {
+				freeSlot()
 			}
 			err = held.Prepare(ctx, *request.Plan)
 		}
@@ -103,35 +128,6 @@ func (m *Manager) clearNeedsReprepare(claim kubetypes.UID) {
 	delete(m.unpreparedAt, claim)
 	m.mu.Unlock()
 	m.Executor.ClearNeedsReprepare(claim)
-}
-
-// noAddressError is the failure of one attempt to prepare a claim whose IP address is not free. The metrics count it
-// only if it is the last attempt.
-type noAddressError struct {
-	error
-	metrics *Metrics
-}
-
-func (e *noAddressError) Unwrap() error { return e.error }
-
-// RetryWhileNoAddress repeats a call of [Manager.Prepare] for up to 30 seconds while the claim's network is full or its
-// static IP is taken. The pauses are outside of the function prepare, so the claim holds no lock and no slot while it
-// waits.
-func RetryWhileNoAddress(ctx context.Context, prepare func() (admission.Result, error)) (admission.Result, error) {
-	start, delays := time.Now(), backoff.New(firstAddressWait, lastAddressWait)
-	for {
-		result, err := prepare()
-		if !errors.Is(err, ipam.ErrUnavailable) {
-			return result, err
-		}
-		if delay := delays.Next(); time.Since(start)+delay > addressPatience || !pause.For(ctx, delay) {
-			if uncounted, ok := errors.AsType[*noAddressError](err); ok {
-				uncounted.metrics.done("prepare", start, err)
-				err = uncounted.error
-			}
-			return result, err
-		}
-	}
 }
 
 // Redescribe rewrites the claim's metadata files after the kubelet plugin library has written them, because a sandbox

@@ -15,7 +15,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
@@ -144,9 +143,7 @@ func TestPrepareOnFullNetwork(t *testing.T) {
 		f := newFixture(t, "a")
 		f.Dependencies.Addresses = fullNetwork{f.Dependencies.Addresses}
 		start := time.Now()
-		_, err := RetryWhileNoAddress(t.Context(), func() (admission.Result, error) {
-			return f.Prepare(t.Context(), newClaim("c", with("net", "a")))
-		})
+		_, err := f.Prepare(t.Context(), newClaim("c", with("net", "a")))
 		require.ErrorIs(t, err, ipam.ErrUnavailable)
 		require.InDelta(t, 27, time.Since(start).Seconds(), 3)
 		require.Contains(t, f.Host.TakeEvents()[0], "pod-c: WaitsForAddress: reason Failed: network n")

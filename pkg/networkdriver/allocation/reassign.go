@@ -120,7 +120,7 @@ func (m *Manager) prepareNext(ctx context.Context, claim *resourceapi.ResourceCl
 	if state, _ := m.stateOf(Key{Claim: claim.UID}); len(state.rows) == 0 && !state.mustReprepare() {
 		return "", nil
 	}
-	if _, err := m.prepareLocked(ctx, claim, held); err != nil {
+	if _, err := m.prepareLocked(ctx, claim, held, func() {}); err != nil {
 		return "", err
 	}
 	return held.Rows()[0].PodUID, nil

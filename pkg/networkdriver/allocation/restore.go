@@ -49,6 +49,8 @@ type Observer interface {
 	Observe(claim *resourceapi.ResourceClaim, rows []*tables.DRAAllocation)
 	// Withdraw is the method of the same name in [executor.StatusWriter]. It makes the claim's status match the rows.
 	Withdraw(claim tables.ClaimRef)
+	// NotPrepared makes the claim's status say that its devices are not prepared.
+	NotPrepared(claim tables.ClaimRef, cause string)
 }
 
 // RestoredAddresses is what the restorer needs from IPAM.

@@ -37,6 +37,8 @@ func (o fakeObserver) Observe(claim *resourceapi.ResourceClaim, rows []*tables.D
 	o[claim.UID] += len(rows)
 }
 
+func (fakeObserver) NotPrepared(tables.ClaimRef, string) {}
+
 // restored is the result of a restore.
 type restored struct {
 	*fixture

@@ -25,6 +25,11 @@ import (
 // Unprepare fails until such a pod's sandbox has stopped, so that no container starts without its device, and kubelet
 // then calls again.
 func (m *Manager) Unprepare(ctx context.Context, claim kubetypes.UID) (err error) {
+	freeSlot, err := takeSlot(ctx, m.UnprepareSlots)
+	if err != nil {
+		return err
+	}
+	defer freeSlot()
 	start := time.Now()
 	defer func() { m.Metrics.done("unprepare", start, err) }()
 

@@ -11,20 +11,14 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claiminfo"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
-	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
-
-// unpreparedReporter is an optional extension of [Observer], which is released and so cannot get another method.
-type unpreparedReporter interface {
-	NotPrepared(claim tables.ClaimRef, cause string)
-}
 
 // reportUnprepared corrects the status of a claim without prepared devices, if it is from before a reboot or from a
 // backup. cause is the error of a failed Prepare, or "".
 func (r *Restorer) reportUnprepared(claim *resourceapi.ResourceClaim, cause string) {
-	if reporter, ok := r.Observer.(unpreparedReporter); ok && r.hasOnlyFormerRecords(claim) {
-		reporter.NotPrepared(claiminfo.Ref(claim), cause)
+	if r.hasOnlyFormerRecords(claim) {
+		r.Observer.NotPrepared(claiminfo.Ref(claim), cause)
 	}
 }
 

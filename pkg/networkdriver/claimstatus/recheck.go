@@ -24,11 +24,8 @@ type unprepared struct {
 	cause string
 }
 
-// Corrector makes a [Writer] correct statuses although no prepared device has changed.
-type Corrector struct{ *Writer }
-
 // Recheck reads the status of each of the node's claims, and writes those that are not as the writer left them.
-func (w Corrector) Recheck() {
+func (w *Writer) Recheck() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for row := range w.Allocations.All(w.DB.ReadTxn()) {
@@ -41,7 +38,7 @@ func (w Corrector) Recheck() {
 }
 
 // SetDuplicates sets the source of the messages about addresses that IPAM has allocated twice.
-func (w Corrector) SetDuplicates(describe func(*tables.DRAAllocation) string) {
+func (w *Writer) SetDuplicates(describe func(*tables.DRAAllocation) string) {
 	w.duplicates.Store(&describe)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -51,7 +48,7 @@ func (w Corrector) SetDuplicates(describe func(*tables.DRAAllocation) string) {
 }
 
 // NotPrepared makes the claim's entries say that their devices are not prepared, until the next [Writer.Apply].
-func (w Corrector) NotPrepared(claim tables.ClaimRef, cause string) {
+func (w *Writer) NotPrepared(claim tables.ClaimRef, cause string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.unprepared[claim.UID] = unprepared{claim, cause}
@@ -99,7 +96,7 @@ func (w *Writer) swapDoubted(claim tables.ClaimRef, doubted bool) (before bool) 
 	return before
 }
 
-// writeUnprepared carries out [Corrector.NotPrepared]. The caller holds the lock of a claim without prepared devices.
+// writeUnprepared carries out [Writer.NotPrepared]. The caller holds the lock of a claim without prepared devices.
 func (w *Writer) writeUnprepared(ctx context.Context, claim tables.ClaimRef) error {
 	w.mu.Lock()
 	u, found := w.unprepared[claim.UID]

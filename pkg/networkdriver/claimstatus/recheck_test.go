@@ -36,7 +36,7 @@ func (f *writerFixture) restore(entries []resourceapi.AllocatedDeviceStatus) {
 	f.api.Mu.Lock()
 	f.api.Claims["default/c"].Status.Devices = entries
 	f.api.Mu.Unlock()
-	Corrector{f.writer}.Recheck()
+	f.writer.Recheck()
 	time.Sleep(time.Second)
 }
 
@@ -70,11 +70,11 @@ func TestNotPreparedShowsNoAddress(t *testing.T) {
 			require.NoError(t, err)
 		}
 		f.Delete("a")
-		Corrector{f.writer}.NotPrepared(claiminfo.Ref(claim), "no such network")
+		f.writer.NotPrepared(claiminfo.Ref(claim), "no such network")
 		requireNotPrepared()
 		f.restore(backup)
 		requireNotPrepared()
-		Corrector{f.writer}.NotPrepared(claiminfo.Ref(claim), "") // The agent restarts.
+		f.writer.NotPrepared(claiminfo.Ref(claim), "") // The agent restarts.
 		requireNotPrepared()
 
 		_, err := f.Prepare(t.Context(), claim)

@@ -76,7 +76,7 @@ type WriterParams struct {
 type Writer struct {
 	WriterParams
 	claims claimLocks // serialises writes and the use of a claim's *written
-	// duplicates is nil until [Corrector.SetDuplicates] is called.
+	// duplicates is nil until [Writer.SetDuplicates] is called.
 	duplicates atomic.Pointer[func(*tables.DRAAllocation) string]
 
 	mu         sync.Mutex // guards the fields below

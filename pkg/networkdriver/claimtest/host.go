@@ -94,7 +94,7 @@ func (h *Host) Detach(ctx context.Context, _ string, dev types.Device) error {
 }
 func (h *Host) HostIndex(context.Context, types.Device) (int, error) { return 1, nil }
 
-func (h *Host) Attach(ctx context.Context, netns string, dev types.Device, _ int, config types.DeviceConfig) (*types.Attachment, error) {
+func (h *Host) Attach(ctx context.Context, netns string, dev types.Device, _ int, config types.DeviceConfig, _ func()) (*types.Attachment, error) {
 	if err := h.Enter(ctx, "attach "+dev.IfName()+" "+netns); err != nil {
 		return nil, err
 	}
@@ -235,3 +235,17 @@ func (h *Host) IsHeld(_ context.Context, row *tables.DRAAllocation) (bool, error
 	}
 	return h.Held(row)
 }
+
+func (h *Host) Examine(ctx context.Context, rows []*tables.DRAAllocation) (findings []podnet.Finding) {
+	if len(rows) == 0 {
+		return nil
+	}
+	for _, drift := range h.Check(ctx, rows) {
+		findings = append(findings, podnet.Finding{Drift: drift})
+	}
+	return findings
+}
+
+func (*Host) Listen() (stop func())                                          { return func() {} }
+func (*Host) RestoreLoss(types.Prepared) types.Loss                          { return types.Loss{} }
+func (*Host) LeaveVLAN(context.Context, string, *tables.DRAAllocation) error { return nil }

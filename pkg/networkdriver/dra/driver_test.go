@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -184,66 +183,26 @@ func TestSocketPathTooLong(t *testing.T) {
 }
 
 func TestClaimsInParallel(t *testing.T) {
-	var running, most atomic.Int32
-	release := make(chan struct{})
-	p := newKubeletPlugin(nil, "", fakeClaims{prepare: func(context.Context, *resourceapi.ResourceClaim) (admission.Result, error) {
-		n := running.Add(1)
-		defer running.Add(-1)
-		for old := most.Load(); n > old && !most.CompareAndSwap(old, n); old = most.Load() {
+	synctest.Test(t, func(t *testing.T) {
+		prepare := func(ctx context.Context, _ *resourceapi.ResourceClaim) (admission.Result, error) {
+			<-time.After(time.Second)
+			return admission.Result{}, ctx.Err()
 		}
-		<-release
-		return admission.Result{}, nil
-	}}, nil, noMetadata{}, fakeRuntime{})
-	var cs []*resourceapi.ResourceClaim
-	for i := range 3 * maxClaims {
-		cs = append(cs, &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{UID: kubetypes.UID(fmt.Sprint(i))}})
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan map[kubetypes.UID]kubeletplugin.PrepareResult)
-	go func() {
-		results, err := p.PrepareResourceClaims(ctx, cs)
-		assert.NoError(t, err)
-		done <- results
-	}()
-	require.Eventually(t, func() bool { return running.Load() == maxClaims }, patience, time.Millisecond)
-	cancel()
-	// All calls that wait for a slot fail before the first slot is free.
-	require.Eventually(t, func() bool { return !p.prepareSlots.TryAcquire(1) }, patience, time.Millisecond)
-	close(release)
-	results := <-done
-	assert.Len(t, results, len(cs), "kubelet gets a result for every claim")
-	assert.LessOrEqual(t, most.Load(), int32(maxClaims))
-
-	results, err := p.PrepareResourceClaims(context.Background(), cs)
-	require.NoError(t, err)
-	for uid, result := range results {
-		assert.NoError(t, result.Err, "claim %s", uid)
-	}
-	assert.ErrorIs(t, p.WatchHealthStatus(ctx, nil), kubeletplugin.ErrHealthNotSupported)
-}
-
-// Claims that wait for devices hold no slot, so the claims that release those devices can run.
-func TestAwaitingTakesNoSlot(t *testing.T) {
-	var waiting atomic.Int32
-	freed := make(chan struct{})
-	p := newKubeletPlugin(nil, "", fakeClaims{
-		await:     func(context.Context, *resourceapi.ResourceClaim) { waiting.Add(1); <-freed },
-		unprepare: func(context.Context, kubetypes.UID) error { close(freed); return nil },
-	}, nil, noMetadata{}, fakeRuntime{})
-	var cs []*resourceapi.ResourceClaim
-	for i := range 2 * maxClaims {
-		cs = append(cs, &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{UID: kubetypes.UID(fmt.Sprint(i))}})
-	}
-	done := make(chan map[kubetypes.UID]kubeletplugin.PrepareResult)
-	go func() {
+		p := newKubeletPlugin(nil, "", fakeClaims{prepare: prepare}, nil, noMetadata{}, fakeRuntime{})
+		var cs []*resourceapi.ResourceClaim
+		for i := range 24 {
+			cs = append(cs, &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{UID: kubetypes.UID(fmt.Sprint(i))}})
+		}
+		start := time.Now()
 		results, err := p.PrepareResourceClaims(t.Context(), cs)
-		assert.NoError(t, err)
-		done <- results
-	}()
-	require.Eventually(t, func() bool { return waiting.Load() == 2*maxClaims }, patience, time.Millisecond)
-	_, err := p.UnprepareResourceClaims(t.Context(), []kubeletplugin.NamespacedObject{{UID: "holder"}})
-	require.NoError(t, err)
-	assert.Len(t, <-done, len(cs))
+		require.NoError(t, err)
+		assert.Equal(t, time.Second, time.Since(start))
+		assert.Len(t, results, len(cs), "kubelet gets a result for every claim")
+		for uid, result := range results {
+			assert.NoError(t, result.Err, "claim %s", uid)
+		}
+		assert.ErrorIs(t, p.WatchHealthStatus(t.Context(), nil), kubeletplugin.ErrHealthNotSupported)
+	})
 }
 
 // Prepare needs the runtime, because otherwise the pod would start and nothing would move its devices into it.

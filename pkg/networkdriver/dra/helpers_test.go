@@ -65,17 +65,10 @@ func newClient() *fake.Clientset {
 
 // fakeClaims implements Claims. A function that is not set succeeds.
 type fakeClaims struct {
-	await      func(context.Context, *resourceapi.ResourceClaim)
 	prepare    func(context.Context, *resourceapi.ResourceClaim) (admission.Result, error)
 	unprepare  func(context.Context, kubetypes.UID) error
 	redescribe func(kubetypes.UID) error
 	answered   func([]kubetypes.UID)
-}
-
-func (f fakeClaims) AwaitDevices(ctx context.Context, claim *resourceapi.ResourceClaim) {
-	if f.await != nil {
-		f.await(ctx, claim)
-	}
 }
 
 func (f fakeClaims) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim) (admission.Result, error) {

@@ -11,23 +11,17 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/semaphore"
 	resourceapi "k8s.io/api/resource/v1"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/slots"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
-	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
-
-// maxClaims is how many claims are processed concurrently. Each needs a few netlink and API requests.
-const maxClaims = 8
 
 // runtimePatience is how long Prepare waits for the container runtime. It covers a restart of the runtime. Together
 // with the wait for a device's former holder, it stays within kubelet's timeout of 45 seconds.
@@ -35,8 +29,6 @@ const runtimePatience = 30 * time.Second
 
 // Claims prepares and unprepares claims. Calls for different claims run concurrently.
 type Claims interface {
-	// AwaitDevices waits briefly until no other claim holds the claim's devices.
-	AwaitDevices(ctx context.Context, claim *resourceapi.ResourceClaim)
 	// Prepare sets up the claim's devices. It is idempotent; the error is shown in the pod's event.
 	Prepare(ctx context.Context, claim *resourceapi.ResourceClaim) (admission.Result, error)
 	// Unprepare releases the claim's devices. It succeeds for a claim that is not prepared.
@@ -46,13 +38,6 @@ type Claims interface {
 	// Unprepared reports that kubelet is getting a successful Unprepare response for all of these claims.
 	Unprepared(claims []kubetypes.UID)
 }
-
-// serverWaiter is a [Claims] whose pods wait for their DHCP servers before they get a sandbox.
-type serverWaiter interface {
-	AwaitServers(ctx context.Context, claim *resourceapi.ResourceClaim) error
-}
-
-var _ serverWaiter = (*allocation.Manager)(nil)
 
 // Runtime is the connection to the container runtime, whose events move prepared devices into pods.
 type Runtime interface {
@@ -79,9 +64,6 @@ type kubeletPlugin struct {
 	reporter *reporter
 	metadata Metadata
 	runtime  Runtime
-	// The slots limit how many claims are processed at once. Unprepare has its own slots, because a Prepare may be
-	// waiting for what an Unprepare releases.
-	prepareSlots, unprepareSlots *semaphore.Weighted
 	// failed receives the error of a gRPC server that stopped unexpectedly.
 	failed chan error
 }
@@ -91,7 +73,6 @@ var _ kubeletplugin.DRAPlugin = &kubeletPlugin{}
 func newKubeletPlugin(log *slog.Logger, driver string, claims Claims, reporter *reporter, metadata Metadata, runtime Runtime) *kubeletPlugin {
 	return &kubeletPlugin{
 		log: log, driver: driver, claims: claims, reporter: reporter, metadata: metadata, runtime: runtime,
-		prepareSlots: semaphore.NewWeighted(maxClaims), unprepareSlots: semaphore.NewWeighted(maxClaims),
 		failed: make(chan error, 1),
 	}
 }
@@ -108,23 +89,12 @@ func (p *kubeletPlugin) PrepareResourceClaims(ctx context.Context, cs []*resourc
 	return results, nil
 }
 
-// prepare prepares one claim. It holds no slot while it waits, so that a waiting claim does not delay other claims.
+// prepare prepares one claim.
 func (p *kubeletPlugin) prepare(ctx context.Context, claim *resourceapi.ResourceClaim) ([]kubeletplugin.Device, error) {
 	if err := p.awaitRuntime(ctx); err != nil {
 		return nil, problem.InClaim(claim.Namespace+"/"+claim.Name, err)
 	}
-	p.claims.AwaitDevices(ctx, claim)
-	result, err := allocation.RetryWhileNoAddress(ctx, func() (admission.Result, error) {
-		ctx, release, err := slots.Take(ctx, p.prepareSlots)
-		if err != nil {
-			return admission.Result{}, fmt.Errorf("waiting for other claims: %w", err)
-		}
-		defer release()
-		return p.claims.Prepare(ctx, claim)
-	})
-	if waiter, ok := p.claims.(serverWaiter); ok && err == nil {
-		err = waiter.AwaitServers(ctx, claim)
-	}
+	result, err := p.claims.Prepare(ctx, claim)
 	if err != nil {
 		return nil, err
 	}
@@ -194,10 +164,6 @@ func (p *kubeletPlugin) awaitRuntime(ctx context.Context) error {
 // UnprepareResourceClaims implements [kubeletplugin.DRAPlugin].
 func (p *kubeletPlugin) UnprepareResourceClaims(ctx context.Context, cs []kubeletplugin.NamespacedObject) (map[kubetypes.UID]error, error) {
 	return each(cs, func(c kubeletplugin.NamespacedObject) (kubetypes.UID, error) {
-		if err := p.unprepareSlots.Acquire(ctx, 1); err != nil {
-			return c.UID, fmt.Errorf("waiting for other claims: %w", err)
-		}
-		defer p.unprepareSlots.Release(1)
 		return c.UID, p.claims.Unprepare(ctx, c.UID)
 	}), nil
 }

@@ -25,20 +25,16 @@ var errNotTaken = problem.NotMovedByCNI.Wrap(
 		"NetworkAttachmentDefinition whose annotation k8s.v1.cni.cncf.io/resourceName is the device's pool"))
 
 // Attach implements [Links].
-func (h *Host) Attach(ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig) (*types.Attachment, error) {
-	return h.attachWithUndo(ctx, netns, dev, link, config, func() {})
-}
-
-func (h *Host) attachWithUndo(
+func (h *Host) Attach(
 	ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig, undo func(),
 ) (*types.Attachment, error) {
 	var a *types.Attachment
 	var err error
 	if config.AllocateOnly {
 		a, err = h.findTaken(ctx, netns, dev)
-	} else if a, err = podnet.AttachWithUndo(ctx, h.Mover, netns, dev, link, config, undo); err == nil &&
+	} else if a, err = h.Mover.AttachWithUndo(ctx, netns, dev, link, config, undo); err == nil &&
 		a.IfIndex != 0 && config.InPod() != nil {
-		h.survey.Attached(h.Mover, a)
+		h.Survey.Attached(h.Mover, a)
 	}
 	if err != nil {
 		return nil, err

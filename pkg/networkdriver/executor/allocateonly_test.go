@@ -74,14 +74,14 @@ func TestAllocateOnly(t *testing.T) {
 	owner, err := o.Owners.Owner(dev.NIC())
 	require.NoError(t, err)
 	require.Nil(t, owner, "the plugin could not take it")
-	_, err = o.Attach(t.Context(), podPath, dev, 0, config)
+	_, err = o.Attach(t.Context(), podPath, dev, 0, config, func() {})
 	require.ErrorIs(t, err, errNotTaken, "the pod would run without it")
 
 	plugin := nicowner.Owner{Program: "amd-host-device", For: "interface net1 of container c1"}
 	_, err = o.Owners.Claim(dev.NIC(), plugin)
 	require.NoError(t, err)
 	require.NoError(t, host.Change(link.Attrs().Index, rtlink.Change{To: pod.NS, Name: "net1"}))
-	attachment, err := o.Attach(t.Context(), podPath, dev, 0, config)
+	attachment, err := o.Attach(t.Context(), podPath, dev, 0, config, func() {})
 	require.NoError(t, err)
 	require.Equal(t, "net1", attachment.IfName)
 

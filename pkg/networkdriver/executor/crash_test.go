@@ -95,7 +95,7 @@ type agentRun struct {
 
 func (l agentRun) HostIndex(context.Context, types.Device) (int, error) { return 1, nil }
 
-func (l agentRun) Attach(_ context.Context, netns string, dev types.Device, _ int, config types.DeviceConfig) (*types.Attachment, error) {
+func (l agentRun) Attach(_ context.Context, netns string, dev types.Device, _ int, config types.DeviceConfig, _ func()) (*types.Attachment, error) {
 	return &types.Attachment{IfName: config.PodIfName}, l.step(func() error { l.place[dev.IfName()] = netns; return nil })
 }
 
@@ -113,6 +113,14 @@ func (l agentRun) Locate(_ context.Context, netns string, dev types.Device) (pod
 func (l agentRun) Check(_ context.Context, rows []*tables.DRAAllocation) []error {
 	return make([]error, len(rows))
 }
+
+func (l agentRun) Examine(ctx context.Context, rows []*tables.DRAAllocation) []podnet.Finding {
+	return examineBy(ctx, l, rows)
+}
+
+func (agentRun) Listen() (stop func())                                          { return func() {} }
+func (agentRun) RestoreLoss(types.Prepared) types.Loss                          { return types.Loss{} }
+func (agentRun) LeaveVLAN(context.Context, string, *tables.DRAAllocation) error { return nil }
 
 func (l agentRun) OpenGate(cdi.Gate) error                         { return nil }
 func (l agentRun) CloseGate(kubetypes.UID)                         {}

@@ -79,8 +79,9 @@ type Links interface {
 	// Attach moves the device's link from the host into the namespace, configures it and brings it up. It moves a
 	// physical link only if the link still has the given index, and otherwise returns [podnet.ErrLinkReplaced]. A link
 	// that is already in the namespace gets the configuration that it lacks. After a failed move, the link is on the
-	// host. [podnet.ErrLinkGone] means that the link is in neither namespace.
-	Attach(ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig,
+	// host. [podnet.ErrLinkGone] means that the link is in neither namespace. If Attach fails after it has begun to
+	// move the link, it calls undo before the link returns to the host.
+	Attach(ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig, undo func(),
 	) (*types.Attachment, error)
 	// Detach returns the link to the host network namespace, from the given namespace or from wherever the kernel left
 	// it. A link that is already on the host, an empty path and a deleted namespace are not errors.
@@ -108,6 +109,14 @@ type Devices interface {
 	// Check returns for each row how its device differs from the result of PrepareDevice, or why that is unknown. The
 	// entry is nil for a device without drift. Check changes nothing.
 	Check(ctx context.Context, rows []*tables.DRAAllocation) []error
+	// Examine is a cheaper Check for all of the node's devices, which also finds most links in their pods.
+	Examine(ctx context.Context, rows []*tables.DRAAllocation) []podnet.Finding
+	// Listen subscribes to the kernel's events until stop is called, so that Examine can skip unchanged pods.
+	Listen() (stop func())
+	// RestoreLoss adds what the kernel has dropped from an interface in its pod, and returns what remains lost.
+	RestoreLoss(device types.Prepared) types.Loss
+	// LeaveVLAN sets a VF down in the namespace and restores its VLAN. PrepareDevice applies the claim's VLAN again.
+	LeaveVLAN(ctx context.Context, netns string, row *tables.DRAAllocation) error
 	// Rebind runs before ReleaseDevice, when the link is back on the host. If the pod may have stacked interfaces on
 	// the link, Rebind destroys those interfaces by rebinding the driver. It calls beginRebind before it changes
 	// anything, and returns the row to release.

@@ -168,7 +168,7 @@ func (e *Executor) ScanForDrift(ctx context.Context) []*tables.DRAAllocation {
 	// A scan without rows still reads the kernel's events, whose queue must not be full when the first pod starts.
 	var suspects []*tables.DRAAllocation
 	seen := map[kubetypes.UID]bool{}
-	for i, found := range e.examine(ctx, rows) {
+	for i, found := range e.deps.Devices.Examine(ctx, rows) {
 		row := rows[i]
 		if seen[row.PodUID] || e.Attaching(row.PodUID) {
 			continue
@@ -181,27 +181,6 @@ func (e *Executor) ScanForDrift(ctx context.Context) []*tables.DRAAllocation {
 		}
 	}
 	return suspects
-}
-
-// examiner is an optional extension of [Devices], which is released and so cannot get another method.
-type examiner interface {
-	examine(ctx context.Context, rows []*tables.DRAAllocation) []podnet.Finding
-}
-
-var _ examiner = (*Host)(nil)
-
-// examine returns the drift of each device, and whatever else [Devices] can tell at no extra cost.
-func (e *Executor) examine(ctx context.Context, rows []*tables.DRAAllocation) (findings []podnet.Finding) {
-	if devices, ok := e.deps.Devices.(examiner); ok {
-		return devices.examine(ctx, rows)
-	}
-	if len(rows) == 0 {
-		return nil
-	}
-	for _, drift := range e.deps.Devices.Check(ctx, rows) {
-		findings = append(findings, podnet.Finding{Drift: drift})
-	}
-	return findings
 }
 
 // linkMisplaced reports whether the device's link is not where the row records it. It skips a virtual link that only

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -32,6 +33,25 @@ func (w *fakeNode) Check(_ context.Context, rows []*tables.DRAAllocation) []erro
 		w.afterCheck()
 	}
 	return errs
+}
+
+func (w *fakeNode) Examine(ctx context.Context, rows []*tables.DRAAllocation) []podnet.Finding {
+	return examineBy(ctx, w, rows)
+}
+
+func (*fakeNode) Listen() (stop func())                                          { return func() {} }
+func (*fakeNode) RestoreLoss(types.Prepared) types.Loss                          { return types.Loss{} }
+func (*fakeNode) LeaveVLAN(context.Context, string, *tables.DRAAllocation) error { return nil }
+
+// examineBy finds only the drift that Check reports.
+func examineBy(ctx context.Context, d Devices, rows []*tables.DRAAllocation) (findings []podnet.Finding) {
+	if len(rows) == 0 {
+		return nil
+	}
+	for _, drift := range d.Check(ctx, rows) {
+		findings = append(findings, podnet.Finding{Drift: drift})
+	}
+	return findings
 }
 
 // remake simulates a change of the VF count: the VF is on the host, with a new link and no VLAN.

@@ -167,7 +167,7 @@ func (w *fakeNode) HostIndex(_ context.Context, dev types.Device) (int, error) {
 	return 10 + w.made, nil
 }
 
-func (w *fakeNode) Attach(_ context.Context, netns string, dev types.Device, link int, config types.DeviceConfig) (*types.Attachment, error) {
+func (w *fakeNode) Attach(_ context.Context, netns string, dev types.Device, link int, config types.DeviceConfig, _ func()) (*types.Attachment, error) {
 	if err := w.enter("attach " + dev.IfName()); err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,13 +37,15 @@ type DriftChecker interface {
 type HostParams struct {
 	*podnet.Mover
 	*podnet.Announcer
+	// Survey follows the changes in pods. The default is a new one.
+	Survey *podnet.Survey
 	// Checkers are the device managers that can detect drift.
 	Checkers     map[types.DeviceManagerType]DriftChecker
 	RebindReason RebindReason
-	// LeaveVLAN restores the VLAN of a VF after silence has succeeded. MayStack reports without an API call whether the
-	// row's pod may have stacked links on its device. Both are nil, or neither.
-	LeaveVLAN func(ctx context.Context, dev types.Device, config types.DeviceConfig, silence func() error) error
-	MayStack  func(*tables.DRAAllocation) bool
+	// RestoreVLAN restores the VLAN of a VF after silence has succeeded. MayStack reports without an API call whether
+	// the row's pod may have stacked links on its device. Both are nil, or neither.
+	RestoreVLAN func(ctx context.Context, dev types.Device, config types.DeviceConfig, silence func() error) error
+	MayStack    func(*tables.DRAAllocation) bool
 	// Owners records which program on the node owns each NIC.
 	Owners ownership.NICs
 	// HostNetNS is the result of [HostNetNS].
@@ -52,11 +55,13 @@ type HostParams struct {
 // Host implements [Links] and [Devices] on the real kernel.
 type Host struct {
 	HostParams
-	survey podnet.Survey
 }
 
 // NewHost returns a Host.
-func NewHost(p HostParams) *Host { return &Host{HostParams: p} }
+func NewHost(p HostParams) *Host {
+	p.Survey = cmp.Or(p.Survey, &podnet.Survey{})
+	return &Host{HostParams: p}
+}
 
 // HostNetNS identifies the calling thread's network namespace as the host's. Call it at startup, because a thread may
 // be in a pod's namespace later.
@@ -188,13 +193,13 @@ func (h *Host) Check(ctx context.Context, rows []*tables.DRAAllocation) []error 
 	return errs
 }
 
-// examine is a cheaper [Host.Check] for all of the node's devices, which also finds most links in their pods.
-func (h *Host) examine(ctx context.Context, rows []*tables.DRAAllocation) []podnet.Finding {
+// Examine implements [Devices].
+func (h *Host) Examine(ctx context.Context, rows []*tables.DRAAllocation) []podnet.Finding {
 	devices := make([]podnet.Subject, len(rows))
 	for i, row := range rows { // Rows are immutable, so a changed row is a new pointer.
 		devices[i] = podnet.Subject{Prepared: preparedOf(row), Revision: row, IsConfigured: canLose(row)}
 	}
-	findings := h.survey.Examine(h.Mover, devices)
+	findings := h.Survey.Examine(h.Mover, devices)
 	for i, err := range h.askManagers(ctx, rows) {
 		if err != nil {
 			findings[i].Drift = err

@@ -12,29 +12,12 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// vlanLeaver is an optional extension of [Devices], which is released and so cannot get another method.
-type vlanLeaver interface {
-	leaveVLAN(ctx context.Context, netns string, row *tables.DRAAllocation) error
-}
-
-var _ vlanLeaver = (*Host)(nil)
-
-// undoingAttacher is an optional extension of [Links]. See [podnet.AttachWithUndo].
-type undoingAttacher interface {
-	attachWithUndo(
-		ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig, undo func(),
-	) (*types.Attachment, error)
-}
-
-var _ undoingAttacher = (*Host)(nil)
-
 // attachLink moves a link into the sandbox. If that fails there, a VF leaves its VLAN before it returns to the host.
 func (e *Executor) attachLink(ctx context.Context, m *move, s types.Sandbox, config types.DeviceConfig) (*types.Attachment, error) {
-	links, ok := e.deps.Links.(undoingAttacher)
-	if !ok || m.row.Held { // Containers may be running.
-		return e.deps.Links.Attach(ctx, s.NetNS, m.now.PreparedDevice, m.link, config)
-	}
-	return links.attachWithUndo(ctx, s.NetNS, m.now.PreparedDevice, m.link, config, func() {
+	return e.deps.Links.Attach(ctx, s.NetNS, m.now.PreparedDevice, m.link, config, func() {
+		if m.row.Held { // Containers may be running.
+			return
+		}
 		ctx, cancel := e.deps.Clock.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 		defer cancel()
 		e.leaveVLAN(ctx, s.NetNS, m.now)
@@ -44,20 +27,18 @@ func (e *Executor) attachLink(ctx context.Context, m *move, s types.Sandbox, con
 // leaveVLAN sets a VF down and restores its VLAN, so that a network manager on the host finds it outside the claim's
 // VLAN. No process may be left in the namespace. A failure does not keep the VF there, because the release cleans up.
 func (e *Executor) leaveVLAN(ctx context.Context, netns string, row *tables.DRAAllocation) {
-	if devices, ok := e.deps.Devices.(vlanLeaver); ok {
-		if err := devices.leaveVLAN(ctx, netns, row); err != nil {
-			e.log.Warn("A VF returns to the host in its claim's VLAN", "device", row.DeviceName, "pod", row.Pod(), "error", err)
-		}
+	if err := e.deps.Devices.LeaveVLAN(ctx, netns, row); err != nil {
+		e.log.Warn("A VF returns to the host in its claim's VLAN", "device", row.DeviceName, "pod", row.Pod(), "error", err)
 	}
 }
 
-// leaveVLAN keeps the VLAN after a pod with NET_ADMIN. A link that such a pod has stacked on the VF can outlive the pod,
-// and would send outside the VLAN until the driver rebind.
-func (h *Host) leaveVLAN(ctx context.Context, netns string, row *tables.DRAAllocation) error {
-	if h.LeaveVLAN == nil || !row.PreparedDevice.Link().Physical() || h.MayStack(row) {
+// LeaveVLAN implements [Devices]. It keeps the VLAN after a pod with NET_ADMIN. A link that such a pod has stacked on
+// the VF can outlive the pod, and would send outside the VLAN until the driver rebind.
+func (h *Host) LeaveVLAN(ctx context.Context, netns string, row *tables.DRAAllocation) error {
+	if h.RestoreVLAN == nil || !row.PreparedDevice.Link().Physical() || h.MayStack(row) {
 		return nil
 	}
-	return h.LeaveVLAN(ctx, row.PreparedDevice, row.Config,
+	return h.RestoreVLAN(ctx, row.PreparedDevice, row.Config,
 		func() error { return h.Mover.SetDownIn(netns, row.PreparedDevice) })
 }
 

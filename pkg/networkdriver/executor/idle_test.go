@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -21,7 +22,7 @@ type idleDevices struct {
 	leave func()
 }
 
-func (d idleDevices) leaveVLAN(context.Context, string, *tables.DRAAllocation) error {
+func (d idleDevices) LeaveVLAN(context.Context, string, *tables.DRAAllocation) error {
 	d.leave()
 	return nil
 }
@@ -34,6 +35,10 @@ func (d idleDevices) Check(ctx context.Context, rows []*tables.DRAAllocation) []
 		}
 	}
 	return drifts
+}
+
+func (d idleDevices) Examine(ctx context.Context, rows []*tables.DRAAllocation) []podnet.Finding {
+	return examineBy(ctx, d, rows)
 }
 
 func TestOnlyAnAttachAppliesTheVLANAgain(t *testing.T) {
@@ -69,7 +74,7 @@ type conflictingLinks struct {
 	returnToHost func()
 }
 
-func (l conflictingLinks) attachWithUndo(_ context.Context, _ string, _ types.Device, _ int, _ types.DeviceConfig, undo func(),
+func (l conflictingLinks) Attach(_ context.Context, _ string, _ types.Device, _ int, _ types.DeviceConfig, undo func(),
 ) (*types.Attachment, error) {
 	undo()
 	l.returnToHost()

@@ -62,7 +62,7 @@ func (e *Executor) apply(ctx context.Context, i podinterface.Interface, former t
 	described := withLeasedAddress(link, former.Lease(), config)
 	if err == nil && !slices.ContainsFunc(i.Present(), isComplete) {
 		// The link is in the pod, so this adds only what it lacks. Index 0 matches no link on the host.
-		described, err = e.deps.Links.Attach(ctx, link.NetNS, member.PreparedDevice, 0, config)
+		described, err = e.deps.Links.Attach(ctx, link.NetNS, member.PreparedDevice, 0, config, func() {})
 	}
 	if err != nil {
 		return podinterface.Interface{}, err

@@ -8,28 +8,17 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// podFollower is an optional extension of [Devices] that follows what happens to interfaces inside their pods.
-type podFollower interface {
-	listen() (stop func())
-	restoreLoss(device types.Prepared) types.Loss
-}
+// Listen implements [Devices].
+func (h *Host) Listen() (stop func()) { return h.Survey.Listen(h.Mover) }
 
-var _ podFollower = (*Host)(nil)
-
-func (h *Host) listen() (stop func()) { return h.survey.Listen(h.Mover) }
-
-func (h *Host) restoreLoss(device types.Prepared) types.Loss {
-	return h.survey.Restore(h.Mover, device)
+// RestoreLoss implements [Devices].
+func (h *Host) RestoreLoss(device types.Prepared) types.Loss {
+	return h.Survey.Restore(h.Mover, device)
 }
 
 // FollowPods subscribes to the kernel's events until stop is called, so that [Executor.ScanForDrift] enters only the
 // pods that have changed.
-func (e *Executor) FollowPods() (stop func()) {
-	if follower, ok := e.deps.Devices.(podFollower); ok {
-		return follower.listen()
-	}
-	return func() {}
-}
+func (e *Executor) FollowPods() (stop func()) { return e.deps.Devices.Listen() }
 
 // canLose reports whether the row describes an interface that the agent has configured in the pod.
 func canLose(row *tables.DRAAllocation) bool {
@@ -44,8 +33,8 @@ func preparedOf(row *tables.DRAAllocation) types.Prepared {
 
 // restoreLoss adds what the kernel has dropped from the row's interface, and returns what remains lost.
 func (e *Executor) restoreLoss(row *tables.DRAAllocation) types.Loss {
-	if follower, ok := e.deps.Devices.(podFollower); ok && canLose(row) {
-		return follower.restoreLoss(preparedOf(row))
+	if canLose(row) {
+		return e.deps.Devices.RestoreLoss(preparedOf(row))
 	}
 	return types.Loss{}
 }

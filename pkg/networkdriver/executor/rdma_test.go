@@ -31,7 +31,7 @@ func TestFailedRebindIsReleased(t *testing.T) {
 // rdmaOnlyNode attaches a device that has no link.
 type rdmaOnlyNode struct{ *fakeNode }
 
-func (n rdmaOnlyNode) Attach(_ context.Context, _ string, dev types.Device, _ int, _ types.DeviceConfig) (*types.Attachment, error) {
+func (n rdmaOnlyNode) Attach(_ context.Context, _ string, dev types.Device, _ int, _ types.DeviceConfig, _ func()) (*types.Attachment, error) {
 	return &types.Attachment{}, n.enter("attach " + dev.IfName())
 }
 

@@ -26,10 +26,10 @@ type slowLinks struct {
 	delay time.Duration
 }
 
-func (l slowLinks) Attach(ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig,
+func (l slowLinks) Attach(ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig, undo func(),
 ) (*types.Attachment, error) {
 	time.Sleep(l.delay)
-	attachment, err := l.Links.Attach(ctx, netns, dev, link, config)
+	attachment, err := l.Links.Attach(ctx, netns, dev, link, config, undo)
 	if err == nil && config.Joined != nil {
 		for _, address := range config.Joined.Addresses {
 			attachment.IPs = append(attachment.IPs, address.String())

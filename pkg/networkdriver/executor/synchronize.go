@@ -66,13 +66,12 @@ func (e *Executor) SynchronizeFor(ctx context.Context, sandboxes []types.Sandbox
 // runtime drops the connection again and again. If each new one made the agent enter every pod, that load would cause
 // the next timeout, and each connection holds up all pods of the node.
 func (e *Executor) omitUnchanged(ctx context.Context, pods map[kubetypes.UID][]types.Sandbox) {
-	devices, ok := e.deps.Devices.(examiner)
 	rows, _ := e.Rows()
-	if !ok || !slices.ContainsFunc(rows, func(row *tables.DRAAllocation) bool { return row.Attachment != nil }) {
+	if !slices.ContainsFunc(rows, func(row *tables.DRAAllocation) bool { return row.Attachment != nil }) {
 		return // after the agent's start, no row has a sandbox
 	}
 	changed := map[kubetypes.UID]bool{}
-	for i, found := range devices.examine(ctx, rows) {
+	for i, found := range e.deps.Devices.Examine(ctx, rows) {
 		row, sandboxes := rows[i], pods[rows[i].PodUID]
 		if !found.InPod || found.Drift != nil || row.Error != "" || row.Releasing || row.Progress.Incomplete ||
 			len(sandboxes) != 1 || sandboxes[0].NetNS == "" || !attachedTo(row, sandboxes[0].ID) {

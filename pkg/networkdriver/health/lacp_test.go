@@ -31,9 +31,9 @@ func lacpMember(name, netns string, index int) *tables.DRAAllocation {
 // withoutPartner is a node on which no bond member has an LACP partner.
 type withoutPartner struct{ Pods }
 
-func (withoutPartner) failedLinks(rows []*tables.DRAAllocation) (failed []failedLink, _ error) {
+func (withoutPartner) FailedLinks(rows []*tables.DRAAllocation) (failed []FailedLink, _ error) {
 	for _, row := range rows {
-		failed = append(failed, failedLink{row, lacp.ErrNoPartner})
+		failed = append(failed, FailedLink{row, lacp.ErrNoPartner})
 	}
 	return failed, nil
 }
@@ -64,7 +64,7 @@ func TestLabLACPProblems(t *testing.T) {
 	await := func(want ...error) {
 		t.Helper()
 		require.EventuallyWithT(t, func(t *assert.CollectT) {
-			failed, err := Kernel{log}.failedLinks(rows)
+			failed, err := Kernel{log}.FailedLinks(rows)
 			require.NoError(t, err)
 			var problems []error
 			for _, f := range failed {

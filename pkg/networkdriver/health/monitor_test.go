@@ -61,11 +61,15 @@ func (w *world) Examine(_ context.Context, devices []types.Prepared, fresh bool)
 	return faults, slices.Repeat([]error{w.err}, len(devices))
 }
 
-func (w *world) WithoutCarrier(rows []*tables.DRAAllocation) (without []*tables.DRAAllocation, _ error) {
+func (w *world) FailedLinks(rows []*tables.DRAAllocation) (failed []FailedLink, _ error) {
 	w.with(func() {
-		without = slices.DeleteFunc(rows, func(row *tables.DRAAllocation) bool { return !slices.Contains(w.dark, row.DeviceName) })
+		for _, row := range rows {
+			if slices.Contains(w.dark, row.DeviceName) {
+				failed = append(failed, FailedLink{row, errNoCarrier})
+			}
+		}
 	})
-	return without, nil
+	return failed, nil
 }
 
 func (w *world) WatchLinks(ctx context.Context, notify func()) error {

@@ -32,17 +32,12 @@ const lacpDelay = 15 * time.Second
 
 // Pods checks the interfaces in pods.
 type Pods interface {
-	// WithoutCarrier returns the rows whose interface is up in its pod but has no carrier.
-	WithoutCarrier(rows []*tables.DRAAllocation) ([]*tables.DRAAllocation, error)
+	// FailedLinks returns the interfaces that are up in their pods but do not work.
+	FailedLinks(rows []*tables.DRAAllocation) ([]FailedLink, error)
 }
 
-// linkExaminer is a [Pods] that also finds interfaces that fail despite their carrier.
-type linkExaminer interface {
-	failedLinks(rows []*tables.DRAAllocation) ([]failedLink, error)
-}
-
-// failedLink is an interface that is up in its pod but does not work.
-type failedLink struct {
+// FailedLink is an interface that is up in its pod but does not work.
+type FailedLink struct {
 	row *tables.DRAAllocation
 	// problem follows the interface's name in a message, as in "its interface net1 has no carrier in the pod".
 	problem error
@@ -51,41 +46,15 @@ type failedLink struct {
 var errNoCarrier = problem.Errorf("has no carrier in the pod").
 	Fix("check the cable, the switch, and the kernel's log on the node")
 
-// failedLinks returns the rows' interfaces that do not work.
-func failedLinks(pods Pods, rows []*tables.DRAAllocation) (failed []failedLink, _ error) {
-	if examiner, ok := pods.(linkExaminer); ok {
-		return examiner.failedLinks(rows)
-	}
-	without, err := pods.WithoutCarrier(rows)
-	for _, row := range without {
-		failed = append(failed, failedLink{row, errNoCarrier})
-	}
-	return failed, err
-}
-
 // Kernel implements [Pods] with netlink requests from the host network namespace.
 type Kernel struct{ Logger *slog.Logger }
 
-// WithoutCarrier implements [Pods].
-func (k Kernel) WithoutCarrier(rows []*tables.DRAAllocation) ([]*tables.DRAAllocation, error) {
-	return k.withoutCarrier("", rows)
-}
-
-func (k Kernel) withoutCarrier(host string, rows []*tables.DRAAllocation) (without []*tables.DRAAllocation, _ error) {
-	failed, err := k.examine(host, rows)
-	for _, f := range failed {
-		if errors.Is(f.problem, errNoCarrier) {
-			without = append(without, f.row)
-		}
-	}
-	return without, err
-}
-
-func (k Kernel) failedLinks(rows []*tables.DRAAllocation) ([]failedLink, error) {
+// FailedLinks implements [Pods].
+func (k Kernel) FailedLinks(rows []*tables.DRAAllocation) ([]FailedLink, error) {
 	return k.examine("", rows)
 }
 
-func (k Kernel) examine(host string, rows []*tables.DRAAllocation) (failed []failedLink, err error) {
+func (k Kernel) examine(host string, rows []*tables.DRAAllocation) (failed []FailedLink, err error) {
 	if len(rows) == 0 {
 		return nil, nil
 	}
@@ -107,7 +76,7 @@ func (k Kernel) examine(host string, rows []*tables.DRAAllocation) (failed []fai
 			continue
 		}
 		if problem := problemOf(link, row.Config); problem != nil {
-			failed = append(failed, failedLink{row, problem})
+			failed = append(failed, FailedLink{row, problem})
 		}
 	}
 	return failed, errors.Join(errs...)
@@ -139,7 +108,7 @@ type carriers struct {
 
 // refresh checks the rows' interfaces.
 func (c *carriers) refresh(now time.Time, pods Pods, rows []*tables.DRAAllocation) error {
-	failed, err := failedLinks(pods, rows)
+	failed, err := pods.FailedLinks(rows)
 	before := c.lost
 	c.lost, c.faults = map[attached]time.Time{}, map[string]types.Fault{}
 	for _, f := range failed {

@@ -42,10 +42,11 @@ func TestKernel(t *testing.T) {
 	rows := []*tables.DRAAllocation{row("a", pod, index), row("gone", pod, 4711), row("ended", pod+"-gone", index)}
 	without := func() (names []string) {
 		t.Helper()
-		found, err := Kernel{log}.withoutCarrier(host, rows)
+		found, err := Kernel{log}.examine(host, rows)
 		require.NoError(t, err)
 		for _, r := range found {
-			names = append(names, r.DeviceName)
+			require.ErrorIs(t, r.problem, errNoCarrier)
+			names = append(names, r.row.DeviceName)
 		}
 		return names
 	}

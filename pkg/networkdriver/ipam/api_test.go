@@ -98,7 +98,7 @@ func TestAPIReuse(t *testing.T) {
 		return assert.NoError(t, err) && slices.ContainsFunc(found, func(a v2alpha1.CiliumNetworkDriverAddress) bool { return a.Spec.Address == addr.String() })
 	}, time.Minute, 10*time.Millisecond, "in the cache")
 	for network, has := range map[string]bool{"storage": true, "other": false} {
-		names, err := objects.namesInBlock(t.Context(), network, v2alpha1.AddressBlock(addr))
+		names, err := objects.NamesInBlock(t.Context(), network, v2alpha1.AddressBlock(addr))
 		require.NoError(t, err)
 		require.Equal(t, has, names.Has(v2alpha1.AddressName("storage", addr)))
 	}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
@@ -145,14 +144,6 @@ type createdObjects struct {
 	Objects
 	mu     sync.Mutex // guards byName
 	byName map[string]*v2alpha1.CiliumNetworkDriverAddress
-}
-
-func (c *createdObjects) getCached(ctx context.Context, name string) (*v2alpha1.CiliumNetworkDriverAddress, error) {
-	return cachedGet(c.Objects)(ctx, name)
-}
-
-func (c *createdObjects) namesInBlock(ctx context.Context, network, block string) (sets.Set[string], error) {
-	return namesInBlock(ctx, c.Objects, network, block)
 }
 
 func (c *createdObjects) Create(ctx context.Context, address *v2alpha1.CiliumNetworkDriverAddress) error {

@@ -41,11 +41,8 @@ type Client struct {
 }
 
 var (
-	_ Reader       = (*Client)(nil)
-	_ namedReader  = (*Client)(nil)
-	_ Objects      = (*Client)(nil)
-	_ cachedGetter = (*Client)(nil)
-	_ nameLister   = (*Client)(nil)
+	_ Reader  = (*Client)(nil)
+	_ Objects = (*Client)(nil)
 )
 
 // NewClient returns a client for the API server in config. Except for Get, it shares the rate limiter of core.
@@ -122,8 +119,8 @@ func (c *Client) Get(ctx context.Context, name string) (*v2alpha1.CiliumNetworkD
 	return address, c.custom.Get().Throttle(c.gets).Resource(v2alpha1.AddressResource).Name(name).Do(ctx).Into(address)
 }
 
-// getCached implements [cachedGetter].
-func (c *Client) getCached(ctx context.Context, name string) (*v2alpha1.CiliumNetworkDriverAddress, error) {
+// GetCached implements [Objects].
+func (c *Client) GetCached(ctx context.Context, name string) (*v2alpha1.CiliumNetworkDriverAddress, error) {
 	address := &v2alpha1.CiliumNetworkDriverAddress{}
 	return address, c.custom.Get().Throttle(c.gets).Resource(v2alpha1.AddressResource).Name(name).
 		VersionedParams(&metav1.GetOptions{ResourceVersion: "0"}, c.params).Do(ctx).Into(address)
@@ -144,8 +141,8 @@ func (c *Client) InBlock(ctx context.Context, network, block string, fresh bool)
 	return c.list(ctx, options)
 }
 
-// namesInBlock implements [nameLister].
-func (c *Client) namesInBlock(ctx context.Context, network, block string) (sets.Set[string], error) {
+// NamesInBlock implements [Objects].
+func (c *Client) NamesInBlock(ctx context.Context, network, block string) (sets.Set[string], error) {
 	selector := labels.Set{v2alpha1.LabelNetwork: network, v2alpha1.LabelBlock: block}
 	list, err := c.names.List(ctx, metav1.ListOptions{LabelSelector: selector.String(), ResourceVersion: "0"})
 	if err != nil {

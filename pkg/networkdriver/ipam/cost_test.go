@@ -67,7 +67,7 @@ type emptyCache struct {
 	reads int
 }
 
-func (c *emptyCache) getCached(_ context.Context, name string) (*v2alpha1.CiliumNetworkDriverAddress, error) {
+func (c *emptyCache) GetCached(_ context.Context, name string) (*v2alpha1.CiliumNetworkDriverAddress, error) {
 	c.reads++
 	return nil, apierrors.NewNotFound(v2alpha1.Resource(v2alpha1.AddressResource), name)
 }

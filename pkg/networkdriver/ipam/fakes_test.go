@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -101,6 +102,19 @@ func (o *fakeObjects) Get(_ context.Context, name string) (a *v2alpha1.CiliumNet
 		a = &found
 		return nil
 	})
+}
+
+func (o *fakeObjects) GetCached(ctx context.Context, name string) (*v2alpha1.CiliumNetworkDriverAddress, error) {
+	return o.Get(ctx, name)
+}
+
+func (o *fakeObjects) NamesInBlock(ctx context.Context, network, block string) (sets.Set[string], error) {
+	list, err := o.InBlock(ctx, network, block, false)
+	names := sets.New[string]()
+	for i := range list {
+		names.Insert(list[i].Name)
+	}
+	return names, err
 }
 
 func (o *fakeObjects) InBlock(_ context.Context, network, block string, fresh bool) (found []v2alpha1.CiliumNetworkDriverAddress, err error) {

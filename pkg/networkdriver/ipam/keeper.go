@@ -14,6 +14,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
@@ -42,6 +43,10 @@ type Objects interface {
 	// Create creates the object. If the name exists, the error satisfies [apierrors.IsAlreadyExists].
 	Create(ctx context.Context, address *v2alpha1.CiliumNetworkDriverAddress) error
 	Get(ctx context.Context, name string) (*v2alpha1.CiliumNetworkDriverAddress, error)
+	// GetCached is Get from the API server's cache, which saves the request to etcd and may be stale.
+	GetCached(ctx context.Context, name string) (*v2alpha1.CiliumNetworkDriverAddress, error)
+	// NamesInBlock is InBlock from the API server's cache for the names alone, which costs far less CPU time.
+	NamesInBlock(ctx context.Context, network, block string) (sets.Set[string], error)
 	// InBlock lists the addresses of a network in one block, or those of all networks if network is empty. Unless fresh
 	// is set, the answer comes from the API server's cache and may be stale.
 	InBlock(ctx context.Context, network, block string, fresh bool) ([]v2alpha1.CiliumNetworkDriverAddress, error)

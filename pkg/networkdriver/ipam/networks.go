@@ -11,12 +11,6 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
-// namedReader is a [Reader] that can also read a single network.
-type namedReader interface {
-	// ListNetwork returns the network with the name, or an empty list.
-	ListNetwork(ctx context.Context, name string) ([]v2alpha1.CiliumNetworkDriverNetwork, error)
-}
-
 // networkReader reads the networks that a claim depends on. In general these are all networks, because any two may
 // conflict. A network that the operator has marked as disjoint is read alone. The mark stays true for as long as it is
 // set, even if the operator is down, because agents refuse any network that overlaps a marked one.
@@ -46,16 +40,15 @@ func (r *networkReader) read(ctx context.Context, queries []Query) ([]v2alpha1.C
 // readDisjoint returns the networks that the queries name, or nil unless all of them are marked as disjoint.
 func (r *networkReader) readDisjoint(ctx context.Context, queries []Query,
 ) (some []v2alpha1.CiliumNetworkDriverNetwork, _ error) {
-	named, canRead := r.Reader.(namedReader)
 	marked := r.marked.Load()
-	if !canRead || marked == nil || slices.ContainsFunc(queries, func(q Query) bool { return !(*marked)[q.Network] }) {
+	if marked == nil || slices.ContainsFunc(queries, func(q Query) bool { return !(*marked)[q.Network] }) {
 		return nil, nil
 	}
 	for _, q := range queries {
 		if slices.ContainsFunc(some, func(n v2alpha1.CiliumNetworkDriverNetwork) bool { return n.Name == q.Network }) {
 			continue
 		}
-		found, err := named.ListNetwork(ctx, q.Network)
+		found, err := r.ListNetwork(ctx, q.Network)
 		if err != nil || len(found) != 1 || !isMarkedDisjoint(&found[0]) {
 			return nil, err
 		}

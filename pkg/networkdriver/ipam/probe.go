@@ -72,7 +72,7 @@ func (a *allocation) tryCandidate(ctx context.Context, subnet types.Subnet, addr
 		// allocate for the same owner must agree on the first free candidate.
 		get := a.objects.Get
 		if ownerLabel(a.row) == "" {
-			get = cachedGet(a.objects)
+			get = a.objects.GetCached
 		}
 		if present, err = a.readWith(ctx, get, addr); err != nil {
 			return false, err
@@ -98,19 +98,6 @@ func (a *allocation) read(ctx context.Context, addr netip.Addr) (*v2alpha1.Ciliu
 }
 
 type getFunc func(ctx context.Context, name string) (*v2alpha1.CiliumNetworkDriverAddress, error)
-
-// cachedGetter is an optional extension of [Objects], which is released and so cannot get another method.
-type cachedGetter interface {
-	// getCached is Get from the API server's cache, which saves the request to etcd and may be stale.
-	getCached(ctx context.Context, name string) (*v2alpha1.CiliumNetworkDriverAddress, error)
-}
-
-func cachedGet(objects Objects) getFunc {
-	if cached, ok := objects.(cachedGetter); ok {
-		return cached.getCached
-	}
-	return objects.Get
-}
 
 func (a *allocation) readWith(ctx context.Context, get getFunc, addr netip.Addr,
 ) (*v2alpha1.CiliumNetworkDriverAddress, error) {

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -27,6 +28,12 @@ type onlyNetwork struct {
 
 func (o onlyNetwork) ListNetworks(context.Context) ([]v2alpha1.CiliumNetworkDriverNetwork, error) {
 	return []v2alpha1.CiliumNetworkDriverNetwork{{ObjectMeta: metav1.ObjectMeta{Name: "storage"}, Spec: *o.spec}}, nil
+}
+
+func (o onlyNetwork) ListNetwork(ctx context.Context, name string) ([]v2alpha1.CiliumNetworkDriverNetwork, error) {
+	all, err := o.ListNetworks(ctx)
+	isOther := func(network v2alpha1.CiliumNetworkDriverNetwork) bool { return network.Name != name }
+	return slices.DeleteFunc(slices.Clone(all), isOther), err
 }
 
 func TestReplace(t *testing.T) {

@@ -31,6 +31,8 @@ import (
 type Reader interface {
 	// ListNetworks reads all networks.
 	ListNetworks(ctx context.Context) ([]v2alpha1.CiliumNetworkDriverNetwork, error)
+	// ListNetwork returns the network with the name, or an empty list.
+	ListNetwork(ctx context.Context, name string) ([]v2alpha1.CiliumNetworkDriverNetwork, error)
 	// NamespaceLabels reads the labels of a namespace.
 	NamespaceLabels(ctx context.Context, namespace string) (labels.Set, error)
 }

@@ -6,6 +6,7 @@ package ipam
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -36,6 +37,12 @@ func (r *fakeReader) ListNetworks(context.Context) ([]v2alpha1.CiliumNetworkDriv
 		all = append(all, network)
 	}
 	return all, r.err
+}
+
+func (r *fakeReader) ListNetwork(ctx context.Context, name string) ([]v2alpha1.CiliumNetworkDriverNetwork, error) {
+	all, err := r.ListNetworks(ctx)
+	isOther := func(network v2alpha1.CiliumNetworkDriverNetwork) bool { return network.Name != name }
+	return slices.DeleteFunc(slices.Clone(all), isOther), err
 }
 
 func (r *fakeReader) NamespaceLabels(_ context.Context, namespace string) (labels.Set, error) {

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
@@ -105,7 +104,7 @@ func (k *Keeper) searchSpares(ctx context.Context, key networkSubnet, subnet typ
 			k.spares.add(key, freeIn(subnet.Addresses, blockOf(addr), taken, seed)...)
 			break
 		}
-		_, err := cachedGet(k.objects)(ctx, v2alpha1.AddressName(key.network, addr))
+		_, err := k.objects.GetCached(ctx, v2alpha1.AddressName(key.network, addr))
 		if err != nil && !apierrors.IsNotFound(err) {
 			return err
 		}
@@ -117,27 +116,9 @@ func (k *Keeper) searchSpares(ctx context.Context, key networkSubnet, subnet typ
 	return nil
 }
 
-// nameLister is an optional extension of [Objects], which is released and so cannot get another method.
-type nameLister interface {
-	// namesInBlock is InBlock from the API server's cache for the names alone, which costs far less CPU time.
-	namesInBlock(ctx context.Context, network, block string) (sets.Set[string], error)
-}
-
-func namesInBlock(ctx context.Context, objects Objects, network, block string) (sets.Set[string], error) {
-	if lister, ok := objects.(nameLister); ok {
-		return lister.namesInBlock(ctx, network, block)
-	}
-	list, err := objects.InBlock(ctx, network, block, false)
-	names := sets.New[string]()
-	for i := range list {
-		names.Insert(list[i].Name)
-	}
-	return names, err
-}
-
 // markTaken adds the block's addresses that have an object to the set taken.
 func (k *Keeper) markTaken(ctx context.Context, network string, block netip.Prefix, taken map[netip.Addr]bool) error {
-	names, err := namesInBlock(ctx, k.objects, network, v2alpha1.AddressBlock(block.Addr()))
+	names, err := k.objects.NamesInBlock(ctx, network, v2alpha1.AddressBlock(block.Addr()))
 	if err != nil {
 		return fmt.Errorf("list the addresses in %s: %w", block, err)
 	}

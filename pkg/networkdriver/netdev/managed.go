@@ -11,7 +11,6 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
-	"github.com/cilium/networkdriver/pkg/concurrency/slots"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -36,7 +35,6 @@ func (d *Device) awaitAddress(ctx context.Context) error {
 		if err != nil || slices.ContainsFunc(addrs, nic.Address.ForPod) {
 			return err
 		}
-		slots.Leave(ctx) // Other claims must not wait too. The number of NICs limits the claims that do.
 		if !pause.For(ctx, leasePoll) {
 			break
 		}

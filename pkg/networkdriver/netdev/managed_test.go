@@ -8,11 +8,10 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
-	"golang.org/x/sync/semaphore"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/slots"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -26,15 +25,8 @@ func TestKeepAddressesWaitsForTheLease(t *testing.T) {
 	require.NoError(t, os.MkdirAll(dir, 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, fmt.Sprint(h.rail().Attrs().Index)), []byte("ADMIN_STATE=configuring"), 0o600))
 	lease := testenv.Command(t, h.path, "ip", "address", "add", "10.0.0.9/24", "dev", "rail0")
-	only := semaphore.NewWeighted(1)
-	ctx, release, err := slots.Take(t.Context(), only)
-	require.NoError(t, err)
-	defer release()
-	go func() { // The lease comes only after another claim has got the slot.
-		if only.Acquire(ctx, 1) == nil {
-			_ = lease.Run()
-		}
-	}()
+	ctx := t.Context()
+	defer time.AfterFunc(leasePoll, func() { _ = lease.Run() }).Stop() // The lease comes after the first read.
 	found, err := d.Snapshot(ctx, types.DeviceConfig{KeepAddresses: true})
 	require.NoError(t, err)
 	require.Contains(t, fmt.Sprint(found.Info().Addressing), "10.0.0.9")

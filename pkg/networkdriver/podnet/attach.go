@@ -58,13 +58,13 @@ func (m *Mover) HostIndex(ctx context.Context, dev types.Device) (int, error) {
 func (m *Mover) Attach(
 	ctx context.Context, netnsPath string, dev types.Device, index int, config types.DeviceConfig,
 ) (*types.Attachment, error) {
-	return AttachWithUndo(ctx, m, netnsPath, dev, index, config, func() {})
+	return m.AttachWithUndo(ctx, netnsPath, dev, index, config, func() {})
 }
 
 // AttachWithUndo is [Mover.Attach]. If that fails after it has begun to move the link, it calls undo before the link
 // returns to the host.
-func AttachWithUndo(
-	ctx context.Context, m *Mover, netnsPath string, dev types.Device, index int, config types.DeviceConfig, undo func(),
+func (m *Mover) AttachWithUndo(
+	ctx context.Context, netnsPath string, dev types.Device, index int, config types.DeviceConfig, undo func(),
 ) (*types.Attachment, error) {
 	config = silenced(config)
 	needsOwnMAC := func(err error) bool { return config.MACIsDerived && errors.Is(err, ErrPodConflict) && refusesMAC(err) }

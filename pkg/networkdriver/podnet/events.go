@@ -42,6 +42,11 @@ type podEvents struct {
 	changed   map[int]moment
 	addresses moment
 	wentDown  map[linkInNamespace]moment
+	// namespaceOf and followed have the namespaces in which the last scan has found links. elsewhere is for all other
+	// namespaces together. The host's is among them, because its events can come with an ID too.
+	namespaceOf map[string]int
+	followed    map[int]bool
+	elsewhere   moment
 }
 
 // linkInNamespace has the host's ID of a namespace, and the index of a link there.
@@ -126,6 +131,9 @@ func (e *podEvents) read() {
 		if e.changed[event.Namespace] = at; event.IsAddress {
 			e.addresses = at
 		}
+		if !e.followed[event.Namespace] {
+			e.elsewhere = at
+		}
 		if event.WentDown != 0 {
 			e.wentDown[linkInNamespace{event.Namespace, event.WentDown}] = at
 		}
@@ -162,11 +170,36 @@ func (e *podEvents) wentDownSince(m moment, link linkInNamespace) (down, certain
 	return e.wentDown[link] > m, e.isCompleteSince(m)
 }
 
-// forgetChangesExcept frees the memory for other namespaces, whose IDs a pod can choose.
-func (e *podEvents) forgetChangesExcept(followed map[int]bool, before moment) {
+// lastChange implements [Survey.LastChange].
+func (e *podEvents) lastChange(netns string) moment {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	maps.DeleteFunc(e.changed, func(namespace int, at moment) bool { return !followed[namespace] && at < before })
+	e.read()
+	namespace, isFollowed := e.namespaceOf[netns]
+	switch {
+	case e.socket == nil || netns != "" && !isFollowed:
+		return e.tick()
+	case isFollowed:
+		return max(e.complete, e.elsewhere, e.changed[namespace])
+	}
+	return max(e.complete, e.elsewhere)
+}
+
+// follow sets the IDs of the pods' namespaces by their paths. It frees the memory for other namespaces, whose IDs a pod
+// can choose.
+func (e *podEvents) follow(namespaceOf map[string]int, before moment) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.namespaceOf, e.followed = namespaceOf, make(map[int]bool, len(namespaceOf))
+	for _, namespace := range namespaceOf {
+		e.followed[namespace] = true
+	}
+	for namespace, at := range e.changed {
+		if !e.followed[namespace] && at < before {
+			e.elsewhere = max(e.elsewhere, at)
+			delete(e.changed, namespace)
+		}
+	}
 }
 
 // forgetDownsExcept frees the memory for the links that pods have created themselves.

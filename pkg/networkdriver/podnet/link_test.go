@@ -61,7 +61,7 @@ func TestRefusedMACAndMTU(t *testing.T) {
 		require.Equal(t, 1500, f.host.link("parent0").Attrs().MTU)
 	}
 
-	att, err := AttachWithUndo(f.ctx, f.Mover, f.pod.path, dev, 0, types.DeviceConfig{MAC: parent.host.MAC, MACIsDerived: true},
+	att, err := f.Mover.AttachWithUndo(f.ctx, f.pod.path, dev, 0, types.DeviceConfig{MAC: parent.host.MAC, MACIsDerived: true},
 		func() { t.Error("A VF would enter the pod outside its VLAN.") })
 	require.NoError(t, err, "no claim has asked for a derived address")
 	require.Equal(t, dev.host.MAC, att.MAC)

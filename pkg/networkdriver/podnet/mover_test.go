@@ -178,12 +178,12 @@ func TestUndoComesBeforeTheReturn(t *testing.T) {
 	undo := func() { inPod = append(inPod, f.pod.names()...) }
 
 	// The kernel refuses a multicast address after it has moved the link.
-	_, err := AttachWithUndo(f.ctx, f.Mover, f.pod.path, dev, 0, types.DeviceConfig{MAC: "01:00:5e:00:00:01"}, undo)
+	_, err := f.Mover.AttachWithUndo(f.ctx, f.pod.path, dev, 0, types.DeviceConfig{MAC: "01:00:5e:00:00:01"}, undo)
 	require.Error(t, err)
 	require.Equal(t, []string{"v0"}, inPod)
 	f.host.requireRestored(dev)
 
-	_, err = AttachWithUndo(f.ctx, f.Mover, f.pod.path, dev, 0, types.DeviceConfig{}, undo)
+	_, err = f.Mover.AttachWithUndo(f.ctx, f.pod.path, dev, 0, types.DeviceConfig{}, undo)
 	require.NoError(t, err)
 	require.Len(t, inPod, 1)
 }

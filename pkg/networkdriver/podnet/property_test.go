@@ -84,6 +84,12 @@ func (o oneNetwork) ListNetworks(context.Context) ([]v2alpha1.CiliumNetworkDrive
 	return []v2alpha1.CiliumNetworkDriverNetwork{o.network}, nil
 }
 
+func (o oneNetwork) ListNetwork(ctx context.Context, name string) ([]v2alpha1.CiliumNetworkDriverNetwork, error) {
+	all, err := o.ListNetworks(ctx)
+	isOther := func(network v2alpha1.CiliumNetworkDriverNetwork) bool { return network.Name != name }
+	return slices.DeleteFunc(slices.Clone(all), isOther), err
+}
+
 func (oneNetwork) Create(context.Context, *v2alpha1.CiliumNetworkDriverAddress) error { return nil }
 
 // joinNetwork returns the configuration of a device in the network, or why validation refuses the network.

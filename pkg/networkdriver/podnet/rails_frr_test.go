@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -37,6 +38,12 @@ type railsAPI struct {
 
 func (a railsAPI) ListNetworks(context.Context) ([]v2alpha1.CiliumNetworkDriverNetwork, error) {
 	return []v2alpha1.CiliumNetworkDriverNetwork{a.network}, nil
+}
+
+func (a railsAPI) ListNetwork(ctx context.Context, name string) ([]v2alpha1.CiliumNetworkDriverNetwork, error) {
+	all, err := a.ListNetworks(ctx)
+	isOther := func(network v2alpha1.CiliumNetworkDriverNetwork) bool { return network.Name != name }
+	return slices.DeleteFunc(slices.Clone(all), isOther), err
 }
 
 func (a railsAPI) GetPrefixSet(context.Context, string) (*v2alpha1.CiliumNetworkDriverPrefixSet, error) {

@@ -96,6 +96,10 @@ func (s *Survey) Listen(m *Mover) (stop func()) {
 	return func() { s.events.listen(nil) }
 }
 
+// LastChange returns a positive number that grows whenever the host network namespace, or the pod's at the path, may
+// have changed. With an empty path it is for the host alone. Changes in other pods with devices do not count.
+func (s *Survey) LastChange(netns string) uint64 { return uint64(s.events.lastChange(netns)) }
+
 // Examine returns a finding for each device. A device that it cannot read gets the zero Finding. The drift of
 // a pod that is slow to read comes with a later call.
 func (s *Survey) Examine(m *Mover, devices []Subject) []Finding {
@@ -114,7 +118,7 @@ func (s *Survey) Examine(m *Mover, devices []Subject) []Finding {
 		}
 	}
 	reads, places := map[linkInPod]func() verdict{}, map[linkInPod]int{}
-	followed := map[int]bool{}
+	followed := map[string]int{}
 	for i := range devices {
 		d := &devices[i]
 		if d.Attachment == nil || d.Attachment.Moved {
@@ -122,7 +126,7 @@ func (s *Survey) Examine(m *Mover, devices []Subject) []Finding {
 		}
 		link := linkInPod{d.Attachment.NetNS, d.Attachment.DeviceIndex()}
 		if last, found := before[link]; found && s.stillPasses(last, d) {
-			findings[i].InPod, s.passed[link], followed[last.namespace] = true, last, true
+			findings[i].InPod, s.passed[link], followed[link.netns] = true, last, last.namespace
 			continue
 		}
 		if d.Device.Link().IsZero() || openHost() != nil {
@@ -130,7 +134,10 @@ func (s *Survey) Examine(m *Mover, devices []Subject) []Finding {
 		}
 		current := pass{at: now, revision: d.Revision, node: new(s.node)}
 		current.namespace, current.inPod = findInPod(host, d.Attachment, d.Device.Link())
-		findings[i].InPod, followed[current.namespace] = current.inPod, true
+		findings[i].InPod = current.inPod
+		if current.inPod {
+			followed[link.netns] = current.namespace
+		}
 		places[link], reads[link] = i, func() verdict { return s.read(m, *d, current) }
 	}
 	if host != nil {
@@ -143,7 +150,7 @@ func (s *Survey) Examine(m *Mover, devices []Subject) []Finding {
 			s.passed[link] = *v.pass
 		}
 	}
-	s.events.forgetChangesExcept(followed, now)
+	s.events.follow(followed, now)
 	s.events.forgetDownsExcept(s.losses.keep(devices), now)
 	return findings
 }

@@ -153,7 +153,7 @@ func (k kernel) readNeeded(h *rtlink.Conn, lower netlink.Link) (hostnet.Needed, 
 			segment = append(segment, l.Attrs().Index)
 		}
 	}
-	revision := k.state.guard.lastRevision()
+	revision := k.revision("")
 	needed, err := hostnet.ReadNeeded(h, segment)
 	if err == nil {
 		k.state.guard.needed.Store(lower.Attrs().Name, neededAt{needed, revision})

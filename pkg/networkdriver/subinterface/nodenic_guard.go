@@ -15,86 +15,46 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
-	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
-	"github.com/cilium/networkdriver/pkg/kernel/nsevents"
-	"github.com/cilium/networkdriver/pkg/kernel/osthread"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 )
-
-// maxEvents bounds the time for which a pod's flood of events can delay a check.
-const maxEvents = 4096
 
 // guard remembers what the checks have read. The zero value is ready to use.
 type guard struct {
 	// needed maps an interface's name to its [neededAt].
 	needed sync.Map
 
-	mu sync.Mutex // guards the fields below; no call under it waits
-	// events is open while pods are guarded. revision grows whenever any network namespace may have changed.
-	events   *nsevents.Socket
-	revision int
+	mu sync.Mutex // guards passed
 	// passed has each subinterface that is on the node's own NIC, with the revision at which it last passed in its pod.
-	passed map[string]int
+	passed map[string]uint64
 }
 
 // neededAt is a result of [kernel.readNeeded], and the revision before that read.
 type neededAt struct {
 	hostnet.Needed
-	revision int
+	revision uint64
 }
 
-func (g *guard) lastRevision() int {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.revision
-}
-
-// currentRevision reads the queued events. If events are lost or unavailable, each call returns a new revision.
-func (g *guard) currentRevision(hostNetNS string) int {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for left := maxEvents; g.events != nil; left-- {
-		_, found, err := g.events.Next()
-		if err != nil || left == 0 {
-			g.stopListening()
-		} else if !found {
-			return g.revision
-		}
-		g.revision++
+// revision is [types.Node.LastChange]. It is 0, which stands for any change, if the node has no events.
+func (k kernel) revision(netns string) uint64 {
+	if k.node == nil || k.node.LastChange == nil {
+		return 0
 	}
-	if host, err := netnamespace.Open(cmp.Or(hostNetNS, "/proc/thread-self/ns/net")); err == nil {
-		defer host.Close()
-		_ = osthread.Run(func() (err error) { // The survey of package podnet logs the same failure.
-			if err = unix.Setns(host.FD, unix.CLONE_NEWNET); err == nil {
-				g.events, err = nsevents.Open()
-			}
-			return err
-		})
-	}
-	g.revision++
-	return g.revision
-}
-
-func (g *guard) stopListening() {
-	if g.events != nil {
-		g.events.Close()
-		g.events = nil
-	}
+	return k.node.LastChange(netns)
 }
 
 // passedAt returns the revision at which a subinterface last passed, or 0, and whether it is guarded.
-func (g *guard) passedAt(name string) (revision int, isGuarded bool) {
+func (g *guard) passedAt(name string) (revision uint64, isGuarded bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	revision, isGuarded = g.passed[name]
 	return revision, isGuarded
 }
 
-func (g *guard) setPassed(name string, revision int) {
+func (g *guard) setPassed(name string, revision uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.passed == nil {
-		g.passed = map[string]int{}
+		g.passed = map[string]uint64{}
 	}
 	g.passed[name] = revision
 }
@@ -103,9 +63,6 @@ func (g *guard) forget(name string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	delete(g.passed, name)
-	if len(g.passed) == 0 {
-		g.stopListening()
-	}
 }
 
 // IsOnNodeNIC implements [device.Interceptor].
@@ -140,13 +97,16 @@ func (o *observed) checkInterception() error {
 			return nil
 		}
 	}
-	revision := g.currentRevision(k.netns)
-	if o.attachment != nil && passed == revision {
+	var revision uint64
+	if o.attachment != nil {
+		revision = k.revision(o.attachment.NetNS)
+	}
+	if revision != 0 && passed == revision {
 		return nil
 	}
 	g.setPassed(o.name, 0)
 	var err error
-	if !isKnown || last.revision != revision {
+	if last.revision == 0 || last.revision != k.revision("") {
 		last.Needed, err = o.rereadNeeded()
 	}
 	var added, learned []netip.Addr
@@ -158,7 +118,7 @@ func (o *observed) checkInterception() error {
 	}
 	// The pod would learn the same address again after each attach, so a route through another interface does not count.
 	found := cmp.Or(checkNeeded(last.Needed, append(addrs, added...)), checkNeeded(last.WithoutRouted(), learned))
-	if found == nil && err == nil && o.attachment != nil {
+	if found == nil && err == nil {
 		g.setPassed(o.name, revision)
 	}
 	return found

@@ -18,6 +18,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
@@ -140,8 +141,11 @@ func TestNodeGetsAddressOfPod(t *testing.T) {
 	waiting.attachment = nil
 	check := (*observed).checkInterception
 	defer h.k.state.guard.forget(running.name)
-	_, _, err := h.conn().InNamespace(p.Attachment.NetNS, p.link().Attrs().Index) // The pod now sends its events.
-	require.NoError(t, err)
+	survey, mover := &podnet.Survey{}, podnet.New(h.k.log, podnet.Config{HostNetNS: h.k.netns})
+	defer survey.Listen(mover)()
+	running.kernel.node = &types.Node{LastChange: survey.LastChange}
+	subject := podnet.Subject{Prepared: types.Prepared{Device: p.Device, Attachment: p.Attachment}}
+	require.True(t, survey.Examine(mover, []podnet.Subject{subject})[0].InPod) // The pod now sends its events.
 	require.False(t, running.IsOnNodeNIC())
 	for change, want := range map[string]string{
 		"address %s 192.0.2.50/32 dev switch": "is the node's own",
@@ -176,6 +180,13 @@ func TestNodeGetsAddressOfPod(t *testing.T) {
 		_, isRead := h.k.state.guard.needed.Load("nic0")
 		return err == nil && !isRead
 	}, time.Minute, 10*time.Millisecond, "an idle node causes no read")
+
+	// A change in the pod concerns only that pod.
+	require.Eventually(t, func() bool {
+		host, pod := survey.LastChange(""), survey.LastChange(p.Attachment.NetNS)
+		testenv.IP(t, p.Attachment.NetNS, "address add 192.0.2.52/24 dev net1", "address del 192.0.2.52/24 dev net1")
+		return survey.LastChange("") == host && survey.LastChange(p.Attachment.NetNS) > pod
+	}, time.Minute, 10*time.Millisecond)
 }
 
 // A macvlan interface stands for the node's VLAN interface.

@@ -47,7 +47,7 @@ func (p *pod) linkReaders(manager device.Manager) map[string]func(context.Contex
 		"health": func(ctx context.Context) error { _, errs := manager.Examine(ctx, all, true); return errs[0] },
 		"carrier": func(context.Context) error {
 			return onHost(func() error {
-				return failure(health.Kernel{Logger: log}.WithoutCarrier([]*tables.DRAAllocation{row}))
+				return failure(health.Kernel{Logger: log}.FailedLinks([]*tables.DRAAllocation{row}))
 			})
 		},
 		"counters": func(context.Context) error {
