@@ -5,12 +5,12 @@ package main
 
 import (
 	"context"
+	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
-	"strings"
 
-	ocidigest "github.com/opencontainers/go-digest"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 
 	"github.com/cilium/networkdriver/tools/cilium"
@@ -42,11 +42,11 @@ func (s *source) pushCilium(ctx context.Context, out io.Writer, o ciliumOptions,
 		return err
 	}
 	// The build takes many minutes, so everything that it needs is checked first.
-	agents, err := r.openBases(ctx, from.Images.Agent, o.mirror, o.architectures)
+	agents, err := openBases(ctx, from.Images.Agent, o.mirror, o.architectures)
 	if err != nil {
 		return err
 	}
-	operators, err := r.openBases(ctx, from.Images.Operator, o.mirror, o.architectures)
+	operators, err := openBases(ctx, from.Images.Operator, o.mirror, o.architectures)
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func (s *source) pushCilium(ctx context.Context, out io.Writer, o ciliumOptions,
 	if err := from.PrepareCopy(ctx, prepared); err != nil {
 		return err
 	}
-	var digests strings.Builder
+	digests := sha256.New()
 	for i, arch := range o.architectures {
 		fmt.Fprintf(out, "Building for %s; the first build takes about 25 CPU minutes\n", arch)
 		agent, operator, err := from.Build(ctx, cilium.Build{
@@ -64,16 +64,21 @@ func (s *source) pushCilium(ctx context.Context, out io.Writer, o ciliumOptions,
 		if err != nil {
 			return err
 		}
-		if agents[i], err = agents[i].withLayer(ctx, agent); err != nil {
+		if agents[i], err = withLayer(agents[i], agent); err != nil {
 			return err
 		}
-		if operators[i], err = operators[i].withLayer(ctx, operator); err != nil {
+		if operators[i], err = withLayer(operators[i], operator); err != nil {
 			return err
 		}
-		fmt.Fprint(&digests, agents[i].manifest.Digest, operators[i].manifest.Digest)
+		agentDigest, agentErr := agents[i].Digest()
+		operatorDigest, operatorErr := operators[i].Digest()
+		if err := errors.Join(agentErr, operatorErr); err != nil {
+			return err
+		}
+		fmt.Fprint(digests, agentDigest, operatorDigest)
 	}
 	// The content is part of the name, because the driver's version says nothing about the checkout or the base images.
-	build := "networkdriver-" + s.version + "-" + ocidigest.FromString(digests.String()).Encoded()[:8]
+	build := fmt.Sprintf("networkdriver-%s-%.4x", s.version, digests.Sum(nil))
 	tag := ":v" + from.Version + "-" + build
 	images := cilium.Images{Agent: r.name(ciliumAgentRepository) + tag, Operator: r.name(ciliumOperatorRepository) + tag}
 	name, version := r.name(ciliumChartRepository), from.Version+"+"+build

@@ -4,17 +4,20 @@
 package main
 
 import (
-	"context"
-	"encoding/json"
+	"archive/tar"
+	"crypto/sha256"
 	"fmt"
+	"io"
+	"os"
+	"path"
 	"path/filepath"
 	"slices"
 
 	"github.com/distribution/reference"
-	ocidigest "github.com/opencontainers/go-digest"
-	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
-	"oras.land/oras-go/v2/content"
-	"oras.land/oras-go/v2/content/oci"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/partial"
+	"github.com/google/go-containerregistry/pkg/v1/static"
+	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
 // imageNameAnnotation holds an image's fully qualified name in the index of its archive.
@@ -23,24 +26,18 @@ const imageNameAnnotation = "io.containerd.image.name"
 // image is one image, built for several platforms.
 type image struct {
 	repository string // without the registry
-	platforms  []platformImage
-}
-
-// platformImage is an image for one platform.
-type platformImage struct {
-	archive  content.ReadOnlyStorage
-	manifest ocispec.Descriptor
+	platforms  []v1.Image
 }
 
 // readImages opens the image archives in dir, which must all have the tag.
-func readImages(ctx context.Context, dir, tag string) ([]image, error) {
+func readImages(dir, tag string) ([]image, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.tar"))
 	if err != nil || len(files) == 0 {
 		return nil, fmt.Errorf("%s has no images: name a directory with the files of one release", dir)
 	}
 	var images []image
 	for _, file := range files {
-		name, p, err := readImage(ctx, file)
+		name, p, err := readImage(file)
 		if err != nil {
 			return nil, fmt.Errorf("read image %s: %w", file, err)
 		}
@@ -56,30 +53,64 @@ func readImages(ctx context.Context, dir, tag string) ([]image, error) {
 	return images, nil
 }
 
-func readImage(ctx context.Context, file string) (reference.NamedTagged, platformImage, error) {
+func readImage(file string) (reference.NamedTagged, v1.Image, error) {
 	listed, name, err := imageIn(file)
 	if err != nil {
-		return nil, platformImage{}, err
+		return nil, nil, err
 	}
-	p := platformImage{manifest: ocispec.Descriptor{
-		MediaType: string(listed.MediaType), Digest: ocidigest.Digest(listed.Digest.String()), Size: listed.Size,
-	}}
-	if p.archive, err = oci.NewStorageFromTar(file); err != nil {
-		return nil, p, err
+	image, err := partial.CompressedToImage(archivedImage{file, listed})
+	if err == nil {
+		_, err = image.ConfigFile() // A damaged archive should fail before anything is pushed.
 	}
-	var manifest ocispec.Manifest
-	if err := readJSON(ctx, p.archive, p.manifest, &manifest); err != nil {
-		return nil, p, err
-	}
-	// An image's configuration has the fields of a platform.
-	p.manifest.Platform = &ocispec.Platform{}
-	return name, p, readJSON(ctx, p.archive, manifest.Config, p.manifest.Platform)
+	return name, image, err
 }
 
-func readJSON[T any](ctx context.Context, from content.Fetcher, blob ocispec.Descriptor, into *T) error {
-	data, err := content.FetchAll(ctx, from, blob)
+// archivedImage is a [partial.CompressedImageCore] in a tar file with an OCI layout. The library's own reader of tar
+// files writes a new manifest, which would change the digest that a release has published.
+type archivedImage struct {
+	file   string
+	listed v1.Descriptor
+}
+
+func (a archivedImage) MediaType() (types.MediaType, error) { return a.listed.MediaType, nil }
+
+func (a archivedImage) RawManifest() ([]byte, error) { return a.blob(a.listed.Digest) }
+
+func (a archivedImage) RawConfigFile() ([]byte, error) {
+	manifest, err := partial.Manifest(a)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return json.Unmarshal(data, into)
+	return a.blob(manifest.Config.Digest)
+}
+
+func (a archivedImage) LayerByDigest(digest v1.Hash) (partial.CompressedLayer, error) {
+	data, err := a.blob(digest)
+	return static.NewLayer(data, types.OCILayer), err
+}
+
+func (a archivedImage) blob(digest v1.Hash) ([]byte, error) {
+	data, err := readEntry(a.file, path.Join("blobs", digest.Algorithm, digest.Hex))
+	if err == nil && fmt.Sprintf("%x", sha256.Sum256(data)) != digest.Hex {
+		return nil, fmt.Errorf("the blob %s in %s is damaged: build or download that file again", digest, a.file)
+	}
+	return data, err
+}
+
+// readEntry returns the content of one file in a tar file.
+func readEntry(file, name string) ([]byte, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	for in := tar.NewReader(f); ; {
+		h, err := in.Next()
+		if err != nil {
+			return nil, fmt.Errorf("find %s: %w", name, err)
+		}
+		if path.Clean(h.Name) == name {
+			return io.ReadAll(in)
+		}
+	}
 }

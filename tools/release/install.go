@@ -47,7 +47,7 @@ func install(ctx context.Context, o installer.Options, to, dir string, prebuilt 
 		if err := cmd.Run(); err != nil {
 			return nil, fmt.Errorf("build the images and the plugin: %w", err)
 		}
-		built, err := readFiles(ctx, dir)
+		built, err := readFiles(dir)
 		if err == nil {
 			result, err = r.pushFiles(ctx, os.Stdout, built)
 		}

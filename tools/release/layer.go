@@ -6,10 +6,7 @@ package main
 import (
 	"archive/tar"
 	"bytes"
-	"compress/gzip"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -17,17 +14,18 @@ import (
 	"slices"
 	"strings"
 
-	ocidigest "github.com/opencontainers/go-digest"
-	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
-	"oras.land/oras-go/v2"
-	"oras.land/oras-go/v2/content"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
+	"github.com/google/go-containerregistry/pkg/v1/types"
 
 	"github.com/cilium/networkdriver/tools/cilium"
 )
 
 // openBases finds a published image for each architecture. A mirror replaces the registry in the image's name.
-func (r *registry) openBases(ctx context.Context, name, mirror string, architectures []string) ([]platformImage, error) {
-	from := registry{client: r.client}
+func openBases(ctx context.Context, name, mirror string, architectures []string) ([]v1.Image, error) {
+	var from registry
 	if mirror != "" {
 		prefix, plainHTTP, err := parseRegistry(mirror)
 		if err != nil {
@@ -37,72 +35,40 @@ func (r *registry) openBases(ctx context.Context, name, mirror string, architect
 		_, path, _ := strings.Cut(name, "/")
 		name, from.plainHTTP = prefix+"/"+path, plainHTTP || isLocalWithoutTLS(ctx, host)
 	}
-	repository, err := from.repository(name)
-	if err != nil {
-		return nil, err
-	}
-	var bases []platformImage
+	var bases []v1.Image
 	for _, arch := range architectures {
-		platform := &ocispec.Platform{OS: "linux", Architecture: arch}
-		manifest, err := oras.Resolve(ctx, repository, repository.Reference.Reference,
-			oras.ResolveOptions{TargetPlatform: platform})
+		base, err := from.pull(ctx, name, v1.Platform{OS: "linux", Architecture: arch})
 		if err != nil {
 			return nil, fmt.Errorf("read Cilium's image %s for %s: %w; set CILIUM_REGISTRY to a mirror of Cilium's "+
 				"images, or IMAGE_ARCHS to the architectures that the image has", name, arch, err)
 		}
-		manifest.Platform = platform
-		bases = append(bases, platformImage{archive: repository, manifest: manifest})
+		bases = append(bases, base)
 	}
 	return bases, nil
 }
 
-// withLayer returns the image with one more layer.
-func (base platformImage) withLayer(ctx context.Context, files cilium.Layer) (platformImage, error) {
-	var manifest ocispec.Manifest
-	var config ocispec.Image
-	if err := readJSON(ctx, base.archive, base.manifest, &manifest); err != nil {
-		return base, fmt.Errorf("read the manifest of Cilium's image: %w", err)
-	}
-	if err := readJSON(ctx, base.archive, manifest.Config, &config); err != nil {
-		return base, fmt.Errorf("read the configuration of Cilium's image: %w", err)
-	}
-	layer, diffID, err := packLayer(files)
+func (r *registry) pull(ctx context.Context, name string, platform v1.Platform) (v1.Image, error) {
+	ref, err := r.reference(name)
 	if err != nil {
-		return base, err
+		return nil, err
 	}
-	// Some registries refuse a mix of Docker's and OCI's media types. Both describe the same bytes.
-	for i, l := range manifest.Layers {
-		if l.MediaType == "application/vnd.docker.image.rootfs.diff.tar.gzip" {
-			manifest.Layers[i].MediaType = ocispec.MediaTypeImageLayerGzip
-		}
-	}
-	config.RootFS.DiffIDs = append(config.RootFS.DiffIDs, diffID)
-	if config.History != nil {
-		config.History = append(config.History, ocispec.History{CreatedBy: product})
-	}
-	store := overlay{ReadOnlyStorage: base.archive, added: map[ocidigest.Digest][]byte{}}
-	manifest.MediaType = ocispec.MediaTypeImageManifest
-	manifest.Layers = append(manifest.Layers, store.add(ocispec.MediaTypeImageLayerGzip, layer))
-	data, err := json.Marshal(config)
+	image, err := remote.Image(ref, append(r.options(ctx, ref), remote.WithPlatform(platform))...)
 	if err != nil {
-		return base, err
+		return nil, err
 	}
-	manifest.Config = store.add(ocispec.MediaTypeImageConfig, data)
-	if data, err = json.Marshal(manifest); err != nil {
-		return base, err
+	// The library compares the platform only if the name refers to an index.
+	config, err := image.ConfigFile()
+	if err == nil && config.Architecture != platform.Architecture {
+		err = fmt.Errorf("the image is only for %s", config.Architecture)
 	}
-	image := platformImage{archive: store, manifest: store.add(manifest.MediaType, data)}
-	image.manifest.Platform = base.manifest.Platform
-	return image, nil
+	return image, err
 }
 
-// packLayer returns a compressed layer, and the digest of its uncompressed content. It has no entry for a directory,
-// so that the base image's owners and modes stay.
-func packLayer(files cilium.Layer) ([]byte, ocidigest.Digest, error) {
-	var layer bytes.Buffer
-	zip, _ := gzip.NewWriterLevel(&layer, gzip.BestSpeed) // The level is valid.
-	digester := ocidigest.Canonical.Digester()
-	archive := tar.NewWriter(io.MultiWriter(zip, digester.Hash()))
+// withLayer returns the image with one more layer. That layer has no entry for a directory, so that the base image's
+// owners and modes stay.
+func withLayer(base v1.Image, files cilium.Layer) (v1.Image, error) {
+	var packed bytes.Buffer
+	archive := tar.NewWriter(&packed)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		data, err := os.ReadFile(files[name])
 		if err == nil {
@@ -112,29 +78,25 @@ func packLayer(files cilium.Layer) ([]byte, ocidigest.Digest, error) {
 			_, err = archive.Write(data)
 		}
 		if err != nil {
-			return nil, "", fmt.Errorf("add %s to the image: %w", name, err)
+			return nil, fmt.Errorf("add %s to the image: %w", name, err)
 		}
 	}
-	err := errors.Join(archive.Close(), zip.Close())
-	return layer.Bytes(), digester.Digest(), err
-}
-
-// overlay is a storage with further blobs in memory.
-type overlay struct {
-	content.ReadOnlyStorage
-	added map[ocidigest.Digest][]byte
-}
-
-func (o overlay) add(mediaType string, data []byte) ocispec.Descriptor {
-	blob := content.NewDescriptorFromBytes(mediaType, data)
-	o.added[blob.Digest] = data
-	return blob
-}
-
-// Fetch implements [content.Fetcher].
-func (o overlay) Fetch(ctx context.Context, blob ocispec.Descriptor) (io.ReadCloser, error) {
-	if data, ok := o.added[blob.Digest]; ok {
-		return io.NopCloser(bytes.NewReader(data)), nil
+	if err := archive.Close(); err != nil {
+		return nil, err
 	}
-	return o.ReadOnlyStorage.Fetch(ctx, blob)
+	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) {
+		return io.NopCloser(bytes.NewReader(packed.Bytes())), nil
+	}, tarball.WithMediaType(mediaTypeLike(base, types.DockerLayer, types.OCILayer)))
+	if err != nil {
+		return nil, err
+	}
+	return mutate.Append(base, mutate.Addendum{Layer: layer, History: v1.History{CreatedBy: product}})
+}
+
+// mediaTypeLike returns the media type that suits an image, because some registries refuse a mix of Docker's and OCI's.
+func mediaTypeLike(image v1.Image, docker, oci types.MediaType) types.MediaType {
+	if own, _ := image.MediaType(); own == types.DockerManifestSchema2 {
+		return docker
+	}
+	return oci
 }

@@ -14,7 +14,7 @@ import (
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
-	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+	"github.com/google/go-containerregistry/pkg/v1/types"
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/tools/cilium"
@@ -27,14 +27,19 @@ func TestLayerOnPublishedImage(t *testing.T) {
 	r, err := openRepositories(ctx, host, ciliumAgentRepository)
 	require.NoError(t, err)
 	published := "published.example.com/cilium/agent:" + released.version
-	_, err = r.openBases(ctx, published, mirror, []string{"amd64", "riscv64"})
+	_, err = openBases(ctx, published, mirror, []string{"amd64", "riscv64"})
 	require.ErrorContains(t, err, "for riscv64")
-	images, err := r.openBases(ctx, published, mirror, []string{"amd64", "arm64"})
+	architectures := []string{"amd64", "arm64"}
+	images, err := openBases(ctx, published, mirror, architectures)
 	require.NoError(t, err)
+	onlyAMD64, err := images[0].Digest()
+	require.NoError(t, err)
+	_, err = openBases(ctx, published+"@"+onlyAMD64.String(), mirror, architectures)
+	require.ErrorContains(t, err, "for arm64: the image is only for amd64")
 	for i, base := range images {
 		program := filepath.Join(t.TempDir(), "program")
-		require.NoError(t, os.WriteFile(program, []byte(base.manifest.Platform.Architecture), 0o600))
-		images[i], err = base.withLayer(ctx, cilium.Layer{"usr/bin/cilium-agent": program})
+		require.NoError(t, os.WriteFile(program, []byte(architectures[i]), 0o600))
+		images[i], err = withLayer(base, cilium.Layer{"usr/bin/cilium-agent": program})
 		require.NoError(t, err)
 	}
 	require.NoError(t, r.pushImage(ctx, io.Discard, r.name(ciliumAgentRepository)+":new", images))
@@ -50,15 +55,18 @@ func TestLayerOnPublishedImage(t *testing.T) {
 		body, _ := get(path)
 		require.NoError(t, json.NewDecoder(body).Decode(into))
 	}
-	var index ocispec.Index
+	var index v1.IndexManifest
 	decode("/manifests/new", &index)
 	require.Len(t, index.Manifests, 2)
 	for _, listed := range index.Manifests {
-		var manifest ocispec.Manifest
+		var manifest v1.Manifest
 		var config v1.ConfigFile
 		decode("/manifests/"+listed.Digest.String(), &manifest)
 		decode("/blobs/"+manifest.Config.Digest.String(), &config)
 		require.Equal(t, listed.Platform.Architecture, config.Architecture)
+		require.Equal(t, []types.MediaType{types.DockerManifestList, types.DockerManifestSchema2, types.DockerLayer},
+			[]types.MediaType{index.MediaType, manifest.MediaType, manifest.Layers[0].MediaType},
+			"the base has Docker's types")
 		layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) {
 			return get("/blobs/" + manifest.Layers[0].Digest.String())
 		})

@@ -176,9 +176,13 @@ func writeImages(dir string) error {
 
 // imageIn returns the one image of an OCI layout in a tar file, and the first of its names.
 func imageIn(file string) (v1.Descriptor, reference.NamedTagged, error) {
-	index, err := indexIn(file)
+	data, err := readEntry(file, "index.json")
 	if err != nil {
 		return v1.Descriptor{}, nil, err
+	}
+	index, err := v1.ParseIndexManifest(bytes.NewReader(data))
+	if err != nil {
+		return v1.Descriptor{}, nil, fmt.Errorf("read index.json: %w", err)
 	}
 	images := slices.CompactFunc(index.Manifests, func(a, b v1.Descriptor) bool { return a.Digest == b.Digest })
 	if len(images) != 1 {
@@ -193,28 +197,6 @@ func imageIn(file string) (v1.Descriptor, reference.NamedTagged, error) {
 		return v1.Descriptor{}, nil, fmt.Errorf("the name %s has no tag", name)
 	}
 	return images[0], tagged, nil
-}
-
-func indexIn(file string) (*v1.IndexManifest, error) {
-	f, err := os.Open(file)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	for in := tar.NewReader(f); ; {
-		h, err := in.Next()
-		if err != nil {
-			return nil, fmt.Errorf("find index.json: %w", err)
-		}
-		if h.Name != "index.json" {
-			continue
-		}
-		index, err := v1.ParseIndexManifest(in)
-		if err != nil {
-			return nil, fmt.Errorf("read index.json: %w", err)
-		}
-		return index, nil
-	}
 }
 
 // writeSums writes the digests of all files in dir, sorted by name, in the format of sha256sum.

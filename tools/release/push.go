@@ -6,25 +6,26 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	ocidigest "github.com/opencontainers/go-digest"
-	"github.com/opencontainers/image-spec/specs-go"
-	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/empty"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/types"
 	chartv2 "helm.sh/helm/v4/pkg/chart/v2"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
+	"helm.sh/helm/v4/pkg/cli"
 	helmregistry "helm.sh/helm/v4/pkg/registry"
-	"oras.land/oras-go/v2"
-	"oras.land/oras-go/v2/registry/remote"
-	"oras.land/oras-go/v2/registry/remote/errcode"
 
 	"github.com/cilium/networkdriver/install/helm"
 )
@@ -42,9 +43,9 @@ type pushed struct {
 	files
 }
 
-func readFiles(ctx context.Context, dir string) (f files, err error) {
+func readFiles(dir string) (f files, err error) {
 	if f.file, f.chart, err = readChart(dir); err == nil {
-		f.images, err = readImages(ctx, dir, f.chart.Metadata.AppVersion)
+		f.images, err = readImages(dir, f.chart.Metadata.AppVersion)
 	}
 	return f, err
 }
@@ -66,7 +67,7 @@ func readChart(dir string) (string, *chartv2.Chart, error) {
 
 // push pushes the images and the chart in dir, and prints the command that installs them.
 func push(ctx context.Context, out io.Writer, dir, to string) error {
-	files, err := readFiles(ctx, dir)
+	files, err := readFiles(dir)
 	if err != nil {
 		return err
 	}
@@ -128,33 +129,34 @@ func (r *registry) helmFlags() (flags string) {
 }
 
 // pushImage pushes the image of each platform, and then an index of them under the name.
-func (r *registry) pushImage(ctx context.Context, out io.Writer, name string, platforms []platformImage) error {
-	index := ocispec.Index{Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageIndex}
-	for _, p := range platforms {
-		index.Manifests = append(index.Manifests, p.manifest)
+func (r *registry) pushImage(ctx context.Context, out io.Writer, name string, platforms []v1.Image) error {
+	mediaType := mediaTypeLike(platforms[0], types.DockerManifestList, types.OCIImageIndex)
+	index := mutate.IndexMediaType(empty.Index, mediaType)
+	for _, image := range platforms {
+		config, err := image.ConfigFile()
+		if err != nil {
+			return err
+		}
+		index = mutate.AppendManifests(index,
+			mutate.IndexAddendum{Add: image, Descriptor: v1.Descriptor{Platform: config.Platform()}})
 	}
-	data, err := json.Marshal(index)
+	digest, err := index.Digest()
 	if err != nil {
 		return err
 	}
-	repository, err := r.repository(name)
+	ref, err := r.reference(name)
 	if err != nil {
 		return err
 	}
-	present := readTag(ctx, repository)
-	if bytes.Equal(present, data) {
-		fmt.Fprintf(out, "Kept %s  %s\n", name, ocidigest.FromBytes(data))
+	present, _ := remote.Get(ref, r.options(ctx, ref)...) // After any failure, a push is still worth a try.
+	if present != nil && present.Digest == digest {
+		fmt.Fprintf(out, "Kept %s  %s\n", name, digest)
 		return nil
 	}
-	for _, p := range platforms {
-		if err := oras.CopyGraph(ctx, p.archive, repository, p.manifest, oras.DefaultCopyGraphOptions); err != nil {
-			return fmt.Errorf("%w%s", err, advice(err))
-		}
-	}
-	if _, err := oras.TagBytes(ctx, repository, index.MediaType, data, repository.Reference.Reference); err != nil {
+	if err := remote.WriteIndex(ref, index, r.options(ctx, ref)...); err != nil {
 		return explainTag(err, present)
 	}
-	fmt.Fprintf(out, "Pushed %s  %s\n", name, ocidigest.FromBytes(data))
+	fmt.Fprintf(out, "Pushed %s  %s\n", name, digest)
 	return nil
 }
 
@@ -164,18 +166,16 @@ func (r *registry) pushChart(ctx context.Context, out io.Writer, name string, f 
 	if err != nil {
 		return err
 	}
-	repository, err := r.repository(strings.ReplaceAll(name, "+", "_")) // Helm spells a version's + this way in tags.
+	ref, err := r.reference(strings.ReplaceAll(name, "+", "_")) // Helm spells a version's + this way in tags.
 	if err != nil {
 		return err
 	}
-	present := readTag(ctx, repository)
-	var manifest ocispec.Manifest
-	if json.Unmarshal(present, &manifest) == nil && slices.ContainsFunc(manifest.Layers,
-		func(layer ocispec.Descriptor) bool { return layer.Digest == ocidigest.FromBytes(data) }) {
+	present, _ := remote.Get(ref, r.options(ctx, ref)...) // After any failure, a push is still worth a try.
+	if present != nil && bytes.Contains(present.Manifest, fmt.Appendf(nil, `"sha256:%x"`, sha256.Sum256(data))) {
 		fmt.Fprintf(out, "Kept %s\n", name)
 		return nil
 	}
-	options := []helmregistry.ClientOption{helmregistry.ClientOptAuthorizer(*r.client)}
+	options := []helmregistry.ClientOption{helmregistry.ClientOptCredentialsFile(cli.New().RegistryConfig)}
 	if r.plainHTTP {
 		options = append(options, helmregistry.ClientOptPlainHTTP())
 	}
@@ -190,15 +190,9 @@ func (r *registry) pushChart(ctx context.Context, out io.Writer, name string, f 
 	return nil
 }
 
-// readTag returns the manifest of the repository's tag, or nil. After any failure, a push is still worth a try.
-func readTag(ctx context.Context, repository *remote.Repository) []byte {
-	_, manifest, _ := oras.FetchBytes(ctx, repository, repository.Reference.Reference, oras.DefaultFetchBytesOptions)
-	return manifest
-}
-
 // explainTag adds the fix to the error of a write to a tag. present is the manifest that the tag has, or nil.
-func explainTag(err error, present []byte) error {
-	if _, isRefusal := errors.AsType[*errcode.ErrorResponse](err); isRefusal && present != nil {
+func explainTag(err error, present *remote.Descriptor) error {
+	if _, isOutage := errors.AsType[*url.Error](err); !isOutage && present != nil {
 		return fmt.Errorf("%w; the tag has other content, such as a build with another version of Go. If the "+
 			"registry's tags are immutable, delete this one, or choose another with PUSH_VERSION", err)
 	}

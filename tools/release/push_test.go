@@ -105,11 +105,32 @@ func withLogin(registry http.Handler) http.Handler {
 }
 
 func TestPushLogsIn(t *testing.T) {
-	host, dir := serve(t, withLogin(emptyRegistry())), releaseFiles(t, released.version)
-	require.ErrorContains(t, push(t.Context(), io.Discard, dir, host), "docker login")
-	require.NoError(t, os.WriteFile(filepath.Join(os.Getenv("DOCKER_CONFIG"), "config.json"),
-		[]byte(`{"auths": {"`+host+`": {"auth": "YTpi"}}}`), 0o600))
-	require.NoError(t, push(t.Context(), io.Discard, dir, host))
+	files := map[string]string{"DOCKER_CONFIG": "config.json", "HELM_CONFIG_HOME": "registry/config.json"}
+	for variable, file := range files {
+		host, dir := serve(t, withLogin(emptyRegistry())), releaseFiles(t, released.version)
+		require.ErrorContains(t, push(t.Context(), io.Discard, dir, host), "docker login")
+		file = filepath.Join(os.Getenv(variable), file)
+		require.NoError(t, os.MkdirAll(filepath.Dir(file), 0o700))
+		require.NoError(t, os.WriteFile(file, []byte(`{"auths": {"`+host+`": {"auth": "YTpi"}}}`), 0o600))
+		require.NoError(t, push(t.Context(), io.Discard, dir, host), variable)
+	}
+}
+
+// The library falls back to plain HTTP for a loopback address as it does for a private one.
+func TestNoFallbackToPlainHTTP(t *testing.T) {
+	r := registry{prefix: serve(t, emptyRegistry()), repositories: []string{agentRepository}}
+	require.ErrorContains(t, r.ping(t.Context()), "start REGISTRY with http://")
+	r.plainHTTP = true
+	require.NoError(t, r.ping(t.Context()))
+}
+
+func TestPushRefusesDamagedImage(t *testing.T) {
+	dir := releaseFiles(t, released.version)
+	file := filepath.Join(dir, "agent-arm64.tar")
+	data, err := os.ReadFile(file)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(file, bytes.ReplaceAll(data, []byte("linux"), []byte("minix")), 0o644))
+	require.ErrorContains(t, push(t.Context(), io.Discard, dir, serve(t, emptyRegistry())), file+" is damaged")
 }
 
 func TestPushChecksFilesFirst(t *testing.T) {

@@ -13,19 +13,15 @@ import (
 	"strings"
 
 	"github.com/distribution/reference"
-	"helm.sh/helm/v4/pkg/cli"
-	"oras.land/oras-go/v2/registry/remote"
-	"oras.land/oras-go/v2/registry/remote/auth"
-	"oras.land/oras-go/v2/registry/remote/credentials"
-	"oras.land/oras-go/v2/registry/remote/errcode"
-	"oras.land/oras-go/v2/registry/remote/retry"
+	imagename "github.com/google/go-containerregistry/pkg/name"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 )
 
 // registry is a registry and the path in it under which the images and the chart are stored.
 type registry struct {
 	prefix    string // host/path
 	plainHTTP bool
-	client    *auth.Client
 	// isFlat is true if the registry refuses the usual names of the repositories, and accepts those of one level.
 	isFlat bool
 	// repositories are the usual names of the repositories to push to.
@@ -61,20 +57,8 @@ func openRepositories(ctx context.Context, value string, repositories ...string)
 	if err != nil {
 		return nil, err
 	}
-	helmLogins, err := credentials.NewStore(cli.New().RegistryConfig, credentials.StoreOptions{})
-	if err != nil {
-		return nil, fmt.Errorf("read Helm's registry credentials: %w", err)
-	}
-	dockerLogins, err := credentials.NewStoreFromDocker(credentials.StoreOptions{})
-	if err != nil {
-		return nil, fmt.Errorf("read Docker's registry credentials: %w", err)
-	}
 	host, _, _ := strings.Cut(prefix, "/")
-	r := &registry{prefix: prefix, plainHTTP: plainHTTP || isLocalWithoutTLS(ctx, host), client: &auth.Client{
-		Client: retry.DefaultClient, Cache: auth.NewCache(),
-		Credential: credentials.Credential(credentials.NewStoreWithFallbacks(helmLogins, dockerLogins)),
-	}}
-	r.repositories = repositories
+	r := &registry{prefix: prefix, plainHTTP: plainHTTP || isLocalWithoutTLS(ctx, host), repositories: repositories}
 	if err := r.ping(ctx); err != nil {
 		return nil, err
 	}
@@ -99,28 +83,46 @@ func isLocalWithoutTLS(ctx context.Context, host string) bool {
 	return errors.Is(err, http.ErrSchemeMismatch)
 }
 
-// ping fails if the registry does not answer or refuses the credentials.
+// ping fails if no registry answers.
 func (r *registry) ping(ctx context.Context) error {
-	host, _, _ := strings.Cut(r.prefix, "/")
-	server, err := remote.NewRegistry(host)
+	ref, err := r.reference(r.name(r.repositories[0]))
 	if err != nil {
 		return err
 	}
-	server.Client, server.PlainHTTP = r.client, r.plainHTTP
-	if err := server.Ping(ctx); err != nil {
-		return fmt.Errorf("cannot use the registry %s: %w%s", host, err, advice(err))
+	if _, err := transport.Ping(ctx, ref.Context().Registry, r.transport(ctx, ref)); err != nil {
+		return fmt.Errorf("cannot use the registry %s: %w%s", ref.Context().Registry, err, advice(err))
 	}
 	return nil
 }
 
-// repository returns a client for a repository or a tag, which name has with the registry's host.
-func (r *registry) repository(name string) (*remote.Repository, error) {
-	repository, err := remote.NewRepository(name)
-	if err == nil {
-		repository.Client, repository.PlainHTTP = r.client, r.plainHTTP
+// reference parses the name of a repository or an image, which starts with the registry's host.
+func (r *registry) reference(name string) (imagename.Reference, error) {
+	if r.plainHTTP {
+		return imagename.ParseReference(name, imagename.Insecure)
 	}
-	return repository, err
+	return imagename.ParseReference(name)
 }
+
+func (r *registry) options(ctx context.Context, ref imagename.Reference) []remote.Option {
+	return []remote.Option{
+		remote.WithContext(ctx), remote.WithAuthFromKeychain(logins{}), remote.WithTransport(r.transport(ctx, ref)),
+	}
+}
+
+// transport refuses plain HTTP unless the user has asked for it. The library would fall back to it for any private
+// address, and send the credentials. The requests end with ctx, which [remote.CheckPushPermission] does not take.
+func (r *registry) transport(ctx context.Context, ref imagename.Reference) http.RoundTripper {
+	return roundTripper(func(request *http.Request) (*http.Response, error) {
+		if !r.plainHTTP && request.URL.Scheme == "http" && request.URL.Host == ref.Context().RegistryStr() {
+			return nil, errors.New("not tried without TLS")
+		}
+		return remote.DefaultTransport.RoundTrip(request.WithContext(ctx))
+	})
+}
+
+type roundTripper func(*http.Request) (*http.Response, error)
+
+func (f roundTripper) RoundTrip(request *http.Request) (*http.Response, error) { return f(request) }
 
 const logIn = `log in with "helm registry login" or "docker login"`
 
@@ -129,8 +131,8 @@ func advice(err error) string {
 	if errors.Is(err, http.ErrSchemeMismatch) {
 		return "; start REGISTRY with http:// for a registry without TLS"
 	}
-	if response, ok := errors.AsType[*errcode.ErrorResponse](err); errors.Is(err, auth.ErrBasicCredentialNotFound) ||
-		ok && (response.StatusCode == http.StatusUnauthorized || response.StatusCode == http.StatusForbidden) {
+	if response, ok := errors.AsType[*transport.Error](err); ok &&
+		(response.StatusCode == http.StatusUnauthorized || response.StatusCode == http.StatusForbidden) {
 		return "; " + logIn
 	}
 	return ""

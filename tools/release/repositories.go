@@ -5,16 +5,13 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"net/url"
 	"strings"
 
-	"oras.land/oras-go/v2/registry/remote/auth"
-	"oras.land/oras-go/v2/registry/remote/errcode"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
 	"github.com/cilium/networkdriver/install/helm"
 )
@@ -59,7 +56,7 @@ func (r *registry) chooseNames(ctx context.Context) error {
 	var first, missing error
 	for _, r.isFlat = range []bool{false, true} {
 		err := r.tryUploads(ctx)
-		response, isAnswer := errors.AsType[*errcode.ErrorResponse](err)
+		response, isAnswer := errors.AsType[*transport.Error](err)
 		switch {
 		case err == nil:
 			return nil
@@ -79,55 +76,17 @@ func (r *registry) chooseNames(ctx context.Context) error {
 	return first
 }
 
+// tryUploads starts an upload to each repository and cancels it, so it stores nothing.
 func (r *registry) tryUploads(ctx context.Context) error {
+	whenBusy := transport.WithRetryStatusCodes(http.StatusTooManyRequests, http.StatusServiceUnavailable)
 	for _, name := range r.names() {
-		if err := r.tryUpload(ctx, name); err != nil {
+		ref, err := r.reference(name)
+		if err == nil {
+			err = remote.CheckPushPermission(ref, logins{}, transport.NewRetry(r.transport(ctx, ref), whenBusy))
+		}
+		if err != nil {
 			return fmt.Errorf("cannot push to %s: %w", name, err)
 		}
 	}
 	return nil
-}
-
-// tryUpload starts an upload and cancels it, so it stores nothing.
-func (r *registry) tryUpload(ctx context.Context, name string) error {
-	repository, err := r.repository(name)
-	if err != nil {
-		return err
-	}
-	ref := repository.Reference
-	ctx = auth.AppendRepositoryScope(ctx, ref, auth.ActionPull, auth.ActionPush)
-	uploads := &url.URL{Scheme: "https", Host: ref.Host(), Path: "/v2/" + ref.Repository + "/blobs/uploads/"}
-	if r.plainHTTP {
-		uploads.Scheme = "http"
-	}
-	response, err := r.send(ctx, http.MethodPost, uploads)
-	if err != nil {
-		return err
-	}
-	if upload, err := response.Location(); err == nil && upload.Host == uploads.Host {
-		_, _ = r.send(ctx, http.MethodDelete, upload) // A registry that cannot cancel an upload lets it expire.
-	}
-	return nil
-}
-
-// send makes a request without a body, and returns an answer other than success as an error.
-func (r *registry) send(ctx context.Context, method string, to *url.URL) (*http.Response, error) {
-	request, err := http.NewRequestWithContext(ctx, method, to.String(), nil)
-	if err != nil {
-		return nil, err
-	}
-	response, err := r.client.Do(request)
-	if err != nil {
-		return nil, err
-	}
-	defer response.Body.Close()
-	if response.StatusCode < http.StatusMultipleChoices {
-		return response, nil
-	}
-	refusal := &errcode.ErrorResponse{Method: method, URL: to, StatusCode: response.StatusCode}
-	var body struct{ Errors errcode.Errors }
-	if json.NewDecoder(io.LimitReader(response.Body, 8<<10)).Decode(&body) == nil {
-		refusal.Errors = body.Errors
-	}
-	return nil, refusal
 }

@@ -15,7 +15,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"oras.land/oras-go/v2/registry/remote/retry"
 
 	"github.com/cilium/networkdriver/tools/chart"
 	"github.com/cilium/networkdriver/tools/installer"
@@ -116,13 +115,9 @@ func TestRefusalComesBeforeTheBuild(t *testing.T) {
 		"no repository, 2 levels": {strictRegistry{existing: []string{}, twoLevels: true}, "/a", "these: HOST/a/cilium-network-driver-agent"},
 		"too deep":                {strictRegistry{twoLevels: true}, "/a/b", "give REGISTRY one"},
 		"two levels":              {strictRegistry{twoLevels: true}, "/a", accepted},
-		"outage":                  {strictRegistry{outage: http.StatusNotImplemented}, "/a", "501"},
+		"outage":                  {strictRegistry{outage: http.StatusNotImplemented}, "/a", "UNAVAILABLE"},
 	} {
 		host := c.serve(t)
-		if c.outage != 0 {
-			defer func(client *http.Client) { retry.DefaultClient = client }(retry.DefaultClient)
-			retry.DefaultClient = http.DefaultClient // The retries would take seconds.
-		}
 		err := install(t.Context(), installer.Options{}, host+c.path, dir, true, []string{"false"})
 		require.ErrorContains(t, err, strings.ReplaceAll(c.want, "HOST", host), name)
 	}
