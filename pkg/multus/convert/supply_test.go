@@ -96,11 +96,8 @@ func TestMisindentedVirtualMachine(t *testing.T) {
 	}
 }
 
-func TestMarkdownFence(t *testing.T) {
-	for _, fence := range []string{"```", "~~~"} {
-		text := "Apply this\n\n" + fence + "yaml\n" + macvlan("{}") + fence + "\nand then\n" + fence + "\n" + deployment("a") + fence
-		has(text, "will start: ", "!not converted").require(t)
-	}
+func TestMarkdownIsNotConverted(t *testing.T) {
+	has("# Apply this\n\n```yaml\n"+macvlan("{}")+"```\n", "not converted: line 3: found character").require(t)
 }
 
 func TestOneVLANInBothForms(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 )
@@ -147,12 +148,10 @@ func (r *reader) add(file string, value any, inherited map[string]any) {
 
 // decode returns the documents of a YAML or JSON stream in UTF-8, or in UTF-16 as Windows PowerShell writes it.
 func decode(data []byte) ([]any, error) {
-	data, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
-	if err != nil {
-		return nil, err
+	data, _, err := transform.Bytes(transform.Chain(unicode.BOMOverride(transform.Nop), encoding.UTF8Validator), data)
+	if err != nil { // The data now ends before the invalid byte.
+		return nil, fmt.Errorf("line %d is not valid UTF-8; save the file as UTF-8", bytes.Count(data, []byte("\n"))+1)
 	}
-	// Concatenating files leaves their byte order marks at the start of lines.
-	data = bytes.ReplaceAll(data, []byte("\n\uFEFF"), []byte("\n"))
 	if documents, err := DecodeJSON(data); err == nil {
 		return documents, nil
 	}

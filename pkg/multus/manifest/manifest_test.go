@@ -23,14 +23,20 @@ func TestWaysToSaveObjects(t *testing.T) {
 		documents     = first + "---\n" + second
 		one, two      = `{"apiVersion": "v1", "kind": "A", "id": "15e3"}`, `{"apiVersion": "v1", "kind": "A", "id": "0x10"}`
 	)
-	utf16, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(one + "\r\n" + two)
-	require.NoError(t, err)
+	utf16 := func(order unicode.Endianness, text string) string {
+		encoded, err := unicode.UTF16(order, unicode.UseBOM).NewEncoder().String(strings.ReplaceAll(text, "\n", "\r\n"))
+		require.NoError(t, err)
+		return encoded
+	}
 	for name, text := range map[string]string{
 		"documents":       documents,
 		"empty documents": "# comment\n---\n---\n" + first + "...\n--- # comment\n" + second + "---\n",
 		"CRLF":            strings.ReplaceAll(documents, "\n", "\r\n"),
-		"BOMs":            "\uFEFF" + first + "\uFEFF---\n" + second,
-		"UTF-16":          utf16,
+		"BOM":             "\uFEFF" + documents,
+		"BOM and JSON":    "\uFEFF" + one + two,
+		"UTF-16":          utf16(unicode.LittleEndian, documents),
+		"UTF-16 and JSON": utf16(unicode.LittleEndian, one+"\n"+two),
+		"UTF-16BE":        utf16(unicode.BigEndian, documents),
 		"JSON stream":     "\t" + one + two,
 		"JSON array":      "[" + one + "," + two + "]",
 		"JSON documents":  one + "\n---\n" + two,
@@ -53,22 +59,36 @@ func TestBadInput(t *testing.T) {
 		bomb += fmt.Sprintf("a%d: &a%[1]d [*a%d, *a%[2]d]\n", i+1, i)
 	}
 	for text, want := range map[string]string{
-		"kind: A\nkind: B\n":                          `line 2: the key "kind" is repeated`,
-		"a: 1\n---\nb: 1\n c: 2":                      "line 4",
-		"name: {{ .Values.name }}":                    "render it first",
-		"a: 1\n---\nb:\n\tc: 2":                       "line 4 is indented with a tab",
-		" ```yaml\n a: 1\n ```":                       "Markdown fence",
-		"a: 1\n---\nb: 1\nc:\n  d: 1\n e: 2\nf: 3":    "line 6 does not line up",
-		"a:\n  - b: 1\n    c: [1,\n      2]\n   d: 2": "line 5 does not line up",
-		"{\n\"a\": \"http://b\",\n// c: d\n\"e\": 1}": "line 3 has a comment",
-		"// a\n{\n\"b\": 1}":                          "line 1 has a comment",
-		"a: &a [*a]":                                  "nested too deeply",
-		bomb:                                          "aliases expand too far",
+		"kind: A\nkind: B\n":              `line 2: the key "kind" is repeated`,
+		"a: 1\n---\nb: 1\n c: 2":          "line 4",
+		"name: {{ .Values.name }}":        "render it first",
+		"a: 1\n---\nb:\n\tc: 2":           "line 4: found character that cannot start any token",
+		"a: 1\r\n---\r\nb:\r\n\tc: 2":     "line 4: found character that cannot start any token",
+		"```yaml\na: 1\n```":              "the document at line 1: yaml: found character that cannot start any token",
+		"a: 1\n---\nb: *c":                "the document at line 2: yaml: unknown anchor 'c'",
+		"a: 1\n---\nline 1: b\nline 1: c": `line 4: the key "line 1" is repeated`,
+		"a: &a [*a]":                      "nested too deeply",
+		bomb:                              "aliases expand too far",
 	} {
 		objects, err := parse(text + "\n---\nkind: Next")
 		require.NoError(t, err)
 		require.ErrorContains(t, objects[len(objects)-2].Invalid.Err, want)
 		require.Equal(t, "Next", objects[len(objects)-1].Text("kind"))
+	}
+}
+
+func TestInvalidUTF8(t *testing.T) {
+	for text, line := range map[string]int{
+		"\xe9: 1":                                  1,
+		"a: é\r\n---\r\n# caf\xe9\r\nb: 1":         3,
+		"\uFEFFa: 1\nb: \xe9\n":                    2,
+		"{\n\"a\": \"\xe9\"}":                      2,
+		"a: 1\nb: \xc3":                            2,
+		strings.Repeat("# é\n", 9999) + "\xff\n\n": 10000,
+	} {
+		_, err := parse(text)
+		require.EqualError(t, err,
+			fmt.Sprintf("standard input: line %d is not valid UTF-8; save the file as UTF-8", line))
 	}
 }
 

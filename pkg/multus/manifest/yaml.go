@@ -9,9 +9,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	"sort"
 	"strconv"
-	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -25,18 +23,11 @@ const (
 
 var (
 	documentStart = regexp.MustCompile(`(?m)^---(\s|$)`)
-	// fence matches the first or last line of a Markdown code block, which is never valid inside a mapping.
-	fence      = regexp.MustCompile("(?m)^(```|~~~)[`~]* ?\\w*[ \t\r]*$")
-	lineNumber = regexp.MustCompile(`line [0-9]+`)
-	misplaced  = regexp.MustCompile(`did not find expected (key|'-')`)
-	// jsonStart allows comments before the document, and jsonComment skips strings, which can hold URLs.
-	jsonStart   = regexp.MustCompile(`^(---)?(\s|//.*|/\*(?s:.*?)\*/)*[{[]\s*["{/]`)
-	jsonComment = regexp.MustCompile(`^([^"]|"([^"\\]|\\.)*")*?/[/*]`)
+	lineNumber    = regexp.MustCompile(`^(?:yaml: )?line ([0-9]+)`)
 )
 
 // decodeYAML returns the documents of a stream, with an [*InvalidDocument] for each that cannot be decoded.
 func decodeYAML(data []byte) []any {
-	data = fence.ReplaceAll(data, []byte("---")) // The text around a code block then is a document of its own.
 	e := expander{budget: maxAliasGrowth}
 	documents, err := e.decode(data)
 	if err == nil {
@@ -49,7 +40,7 @@ func decodeYAML(data []byte) []any {
 		part := data[start:next[0]]
 		decoded, err := e.decode(part)
 		if err != nil {
-			decoded = []any{&InvalidDocument{string(part), explain(err, string(part), linesBefore)}}
+			decoded = []any{&InvalidDocument{string(part), inFile(err, linesBefore)}}
 		}
 		documents = append(documents, decoded...)
 		start, linesBefore = next[0], linesBefore+bytes.Count(part, []byte("\n"))
@@ -57,52 +48,14 @@ func decodeYAML(data []byte) []any {
 	return documents
 }
 
-// explain makes the line number of a document's error relative to its file, and names a likely cause.
-func explain(err error, text string, linesBefore int) error {
-	message := lineNumber.ReplaceAllStringFunc(err.Error(), func(match string) string {
-		number, _ := strconv.Atoi(strings.TrimPrefix(match, "line "))
-		return fmt.Sprint("line ", linesBefore+number)
-	})
-	isJSON := jsonStart.MatchString(text)
-	for i, line := range strings.Split(text, "\n") {
-		if isJSON && jsonComment.MatchString(line) {
-			return fmt.Errorf("line %d has a comment, which JSON does not allow; remove it", linesBefore+i+1)
-		}
+// inFile makes the line number of a document's error relative to its file. Some errors of the parser have no line.
+func inFile(err error, linesBefore int) error {
+	match := lineNumber.FindStringSubmatch(err.Error())
+	if match == nil {
+		return fmt.Errorf("the document at line %d: %w", linesBefore+1, err)
 	}
-	for i, line := range strings.Split(text, "\n") {
-		var cause string
-		switch line = strings.TrimLeft(line, " "); {
-		case strings.HasPrefix(line, "\t"):
-			cause = "is indented with a tab; use spaces"
-		case strings.Contains(line, "\u00a0"):
-			cause = "has a no-break space (U+00A0); use a plain space"
-		case strings.HasPrefix(line, "```"), strings.HasPrefix(line, "~~~"):
-			cause = "is a Markdown fence; remove it"
-		case strings.HasPrefix(line, "{{"):
-			cause = "belongs to a template; render it first"
-		default:
-			continue
-		}
-		return fmt.Errorf("%s; line %d %s", message, linesBefore+i+1, cause)
-	}
-	// The parser names the start of the mapping or list that the line should have continued.
-	if misplaced.MatchString(message) {
-		if line := firstBadLine(text); line > 0 {
-			return fmt.Errorf("line %d does not line up with the keys or items before it; check its indentation",
-				linesBefore+line)
-		}
-	}
-	return errors.New(message)
-}
-
-// firstBadLine returns the number of the first line after which a document's mappings and lists no longer fit, or 0.
-func firstBadLine(text string) int {
-	lines := strings.SplitAfter(text, "\n")
-	count := sort.Search(len(lines)+1, func(count int) bool {
-		err := yaml.Unmarshal([]byte(strings.Join(lines[:count], "")), &yaml.Node{})
-		return err != nil && misplaced.MatchString(err.Error())
-	})
-	return count % (len(lines) + 1)
+	number, _ := strconv.Atoi(match[1])
+	return fmt.Errorf("line %d%s", linesBefore+number, err.Error()[len(match[0]):])
 }
 
 func (e *expander) decode(data []byte) ([]any, error) {
