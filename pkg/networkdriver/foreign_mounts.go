@@ -42,8 +42,8 @@ func (a *agent) reportForeignMounts(ctx context.Context, _ cell.Health) error {
 
 // describeForeignMounts returns the problem of the first volume that has mounts of other programs, or "".
 func (c Config) describeForeignMounts(table mounts.Table) string {
-	narrow := "set the Helm value admissionPolicies.agents to true, and list each driver name in driverNames; " +
-		"in your own manifests, mount only " + dra.PluginDir(c.KubeletRootDir, v2alpha1.DefaultDriverName)
+	narrow := "mount only " + dra.PluginDir(c.KubeletRootDir, v2alpha1.DefaultDriverName) +
+		" among kubelet's plugins, as the chart does for each name in the Helm value driverNames"
 	volumes := []struct{ dir, fix string }{
 		{c.KubeletRootDir, narrow},
 		{filepath.Join(c.KubeletRootDir, "plugins"), narrow},
@@ -63,7 +63,7 @@ func (c Config) describeForeignMounts(table mounts.Table) string {
 			return problem.Sprintf("the agent's container keeps the mount %s in use even if the node unmounts it, "+
 				"so a volume can lose its last writes", someOf(held[0], len(held))).
 				Fix("if the node has unmounted it, first stop that volume's pod wherever it runs, because the agent's "+
-					"restart writes to it; then %s; inside Cilium, these values are below networkDriver", v.fix)
+					"restart writes to it; then %s; inside Cilium, the values are below networkDriver", v.fix)
 		}
 	}
 	return ""

@@ -27,7 +27,7 @@ func TestForeignMounts(t *testing.T) {
 		table mounts.Table
 		want  string
 	}{
-		"all plugins":       {volume("/k/plugins", "", "/csi/globalmount"), "/k/plugins/csi/globalmount .*admissionPolicies.agents"},
+		"all plugins":       {volume("/k/plugins", "", "/csi/globalmount"), "/k/plugins/csi/globalmount .*mount only"},
 		"all of kubelet":    {volume("/k", "", "/pods/a"), "/k/pods/a .*mount only /k/plugins/networkdriver.cilium.io"},
 		"runtime's":         {volume("/runtime", "", "/rootfs"), "/runtime/rootfs .*agent.nriSocketPath"},
 		"CDI":               {volume("/runtime/cdi", "", "/x"), "agent.cdiSpecDir"},

@@ -54,18 +54,23 @@ func TestForeignMounts(t *testing.T) {
 	e.mustShell(agents + "delete pod " + e.agentPods()[n.Name()].Name + agentRolledOut)
 	require.Empty(e, e.unstage(volume))
 
-	volume = e.stageVolume(n, "wide")
+	volume = e.stageVolume(n, "unchecked")
 	e.mustShell(upgrade + "false" + agentRolledOut)
 	require.Empty(e, e.unstage(volume))
 	const events = "kubectl get events --field-selector reason=ForeignMount"
 	require.NotContains(e, e.mustShell(events), "globalmount")
 
-	e.Log("The control: without propagation, as inside Cilium, the agent holds the volume and reports that.")
+	e.Log("The control: with all of kubelet's plugins, the agent holds the volume and reports that.")
 	volume = e.stageVolume(n, "held")
-	e.mustShell(agents + `patch daemonset cilium-network-driver -p '{"spec": {"template": {"spec": {"containers": [{
-"name": "cilium-agent", "volumeMounts": [{"mountPath": "/var/lib/kubelet/plugins", "mountPropagation": null}]}]}}}}'` + agentRolledOut)
+	patch := func(volume, mount string) {
+		e.mustShell(agents + `patch daemonset cilium-network-driver -p '{"spec": {"template": {"spec": {
+"volumes": [{"name": "all-plugins", ` + volume + `}], "containers": [{"name": "cilium-agent",
+"volumeMounts": [{"mountPath": "/var/lib/kubelet/plugins", ` + mount + `}]}]}}}}'` + agentRolledOut)
+	}
+	e.atEnd(func() { patch(`"$patch": "delete"`, `"$patch": "delete"`) }) // Helm keeps what others have added.
+	patch(`"hostPath": {"path": "/var/lib/kubelet/plugins"}`, `"name": "all-plugins"`)
 	users := e.unstage(volume)
 	require.Contains(e, users, "mountinfo")
 	require.Contains(e, users, "busy")
-	e.waitForOutput(events, volume.dir, "admissionPolicies.agents")
+	e.waitForOutput(events, volume.dir, "mount only")
 }

@@ -31,7 +31,6 @@ var safeHostPaths = regexp.MustCompile(`^(` + strings.Join([]string{
 
 // wideValues make the agent mount directories that do have other programs' mounts.
 const wideValues = `
-  admissionPolicies: {agents: false}
   agent: {nriSocketPath: /run/containerd/nri.sock, cdiSpecDir: /run/specs, gateHook: {hostDir: /opt/bin}}`
 
 // hostMounts returns the host paths of all containers that keep running, and whether the node's unmounts reach each.
@@ -91,10 +90,12 @@ func TestHostPathsHoldNoMount(t *testing.T) {
 	assert.Empty(t, holding(narrow))
 	assert.Subset(t, narrow, map[string]bool{plugins + "/networkdriver.cilium.io": false, plugins + "/nics.example.com": false})
 	assert.NotContains(t, narrow, plugins)
+	unchecked := withValues(t, "{driverNames: [nics.example.com], admissionPolicies: {agents: false}}")
+	assert.Equal(t, narrow, hostMounts(t, render(t, unchecked, Options{})))
 
 	wide := hostMounts(t, render(t, withValues(t, wideValues), Options{}))
 	assert.Empty(t, holding(wide))
-	assert.Subset(t, wide, map[string]bool{plugins: true, "/run/containerd": true})
+	assert.Subset(t, wide, map[string]bool{"/run/containerd": true, "/run/specs": true, "/opt/bin": true})
 }
 
 func TestHostPathsInsideCilium(t *testing.T) {
@@ -107,13 +108,13 @@ func TestHostPathsInsideCilium(t *testing.T) {
 		}
 		return mounts
 	}
-	narrow := added("\n  driverNames: [nics.example.com]\n  amdHostDevice: {enabled: true}")
+	narrow := added("\n  driverNames: [nics.example.com]\n  admissionPolicies: {agents: false}" +
+		"\n  amdHostDevice: {enabled: true}")
 	assert.Empty(t, holding(narrow))
 	assert.Contains(t, narrow, "/var/lib/kubelet/plugins/nics.example.com")
 
 	// Propagation can fail, which would stop Cilium. The agent reports what it holds instead.
-	assert.ElementsMatch(t, []string{"/var/lib/kubelet/plugins", "/run/containerd", "/run/specs", "/opt/bin"},
-		holding(added(wideValues)))
+	assert.ElementsMatch(t, []string{"/run/containerd", "/run/specs", "/opt/bin"}, holding(added(wideValues)))
 }
 
 // No values decide the volumes of these, so they have no host path at all.

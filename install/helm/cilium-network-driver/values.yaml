@@ -8,7 +8,8 @@ networkDriver:
   enabled: false
 
 # Every `spec.driverName` that the cluster's NodeConfigs use. The admission policies limit the agents to these drivers
-# and validate claim parameters for them. The agents mount the kubelet plugin directory of each.
+# and validate claim parameters for them. An agent can register with kubelet only under these names and
+# the default one.
 driverNames:
 - networkdriver.cilium.io
 
@@ -45,7 +46,7 @@ ciliumNodes:
   create: auto
 
 admissionPolicies:
-  # Reject an agent's writes to the objects of other nodes. Without it, agents mount all of kubelet's `plugins`.
+  # Reject an agent's writes to the objects of other nodes.
   agents: true
   # Reject claims, claim templates and DeviceClasses that have invalid parameters.
   parameters: true

@@ -299,8 +299,7 @@ spec:
           mountPath: /run/cilium-network-driver
         # The sockets through which kubelet registers the driver and calls it.
         - name: kubelet-plugins
-          mountPath: /var/lib/kubelet/plugins
-          mountPropagation: HostToContainer
+          mountPath: /var/lib/kubelet/plugins/networkdriver.cilium.io
         - name: kubelet-registry
           mountPath: /var/lib/kubelet/plugins_registry
         # The runtime's NRI socket. Connecting to a socket works through a read-only mount.
@@ -374,7 +373,7 @@ spec:
           type: DirectoryOrCreate
       - name: kubelet-plugins
         hostPath:
-          path: /var/lib/kubelet/plugins
+          path: /var/lib/kubelet/plugins/networkdriver.cilium.io
           type: DirectoryOrCreate
       - name: kubelet-registry
         hostPath:

@@ -8,17 +8,13 @@ node's unmount, so a CSI volume is detached before its last writes reach the dis
 
 {{/*
 The agent's directories among kubelet's plugins, by the name of their volume. CSI drivers stage their volumes next to
-them. Without the agents' admission policies, a NodeConfig can have any driver name, so the agent needs them all.
+them, so the agent never mounts their parent.
 */}}
 {{- define "network-driver.pluginDirs" -}}
 {{- $plugins := printf "%s/plugins" .Values.agent.kubeletRootDir -}}
-{{- if .Values.admissionPolicies.agents -}}
 {{- range $i, $name := prepend .Values.driverNames "networkdriver.cilium.io" | uniq }}
 kubelet-plugins{{ if $i }}-{{ $i }}{{ end }}: {{ printf "%s/%s" $plugins $name | quote }}
 {{- end }}
-{{- else -}}
-kubelet-plugins: {{ quote $plugins }}
-{{- end -}}
 {{- end -}}
 
 {{/*
@@ -26,7 +22,7 @@ Lets the node's unmounts reach a volume, unless the directory's name shows that 
 a list of the root and the directory. Propagation fails on a node whose mount is private, and that must not stop Cilium.
 */}}
 {{- define "network-driver.followUnmounts" -}}
-{{- $dedicated := regexMatch "/(nri|cdi|cilium-network-driver[^/]*|plugins/[^/]+)$" (clean (last .)) -}}
+{{- $dedicated := regexMatch "/(nri|cdi|cilium-network-driver[^/]*)$" (clean (last .)) -}}
 {{- if not (or $dedicated (first .).Cilium) }}
           mountPropagation: HostToContainer
 {{- end -}}

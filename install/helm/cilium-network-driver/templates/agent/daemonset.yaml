@@ -171,7 +171,6 @@ spec:
         {{- range $name, $dir := $pluginDirs }}
         - name: {{ $name }}
           mountPath: {{ $dir }}
-          {{- include "network-driver.followUnmounts" (list $ $dir) }}
         {{- end }}
         - name: kubelet-registry
           mountPath: {{ .Values.agent.kubeletRootDir }}/plugins_registry
