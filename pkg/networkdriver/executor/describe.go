@@ -23,14 +23,17 @@ func (e *Executor) mayDescribe(row *tables.DRAAllocation) bool {
 // recordLink records a link that was found in a sandbox.
 func (e *Executor) recordLink(m *move, s types.Sandbox, found *types.Attachment) {
 	earlier, isFollowed := preparedOf(m.now), attachedTo(m.row, s.ID)
-	if earlier.Attachment = m.row.Attachment; !isFollowed {
+	earlier.Attachment = m.row.Attachment
+	if !isFollowed {
 		earlier.Attachment = beforeRestart(m.row, found)
 	}
 	a := inSandbox(s, podnet.WithGivenAddresses(found, earlier))
-	if m.now.Attachment, m.now.FormerIPs = a, nil; !isFollowed {
+	m.now.Attachment, m.now.FormerIPs = a, nil
+	if !isFollowed {
 		return
 	}
-	switch a.Again = m.row.Attachment.Again; {
+	a.Again = m.row.Attachment.Again
+	switch {
 	case !podnet.LooksDifferent(a, m.row.Attachment):
 	case e.mayDescribe(m.row):
 		m.now.Progress.DescribedAt = e.deps.Clock.Now()
