@@ -94,9 +94,6 @@ func (c *conversion) read(ctx context.Context, streams genericiooptions.IOStream
 	cluster, err := convert.Connect(restConfig)
 	if err == nil && len(c.files) == 0 {
 		objects, err = cluster.Objects(ctx)
-		for _, warning := range cluster.Warnings {
-			fmt.Fprintln(streams.ErrOut, advice.Safe(warning))
-		}
 	}
 	if err != nil || !c.excludeAllocated {
 		return objects, err

@@ -103,7 +103,7 @@ the change instead of making it.`,
 	flags.Lookup("dry-run").NoOptDefVal = "client"
 	flags.BoolVar(&c.wait, "wait", true, "Wait for the nodes")
 	flags.DurationVar(&c.timeout, "timeout", 3*time.Minute, "How long to wait for the nodes")
-	warnOfRepeats(flags, streams.ErrOut)
+	refuseRepeats(flags)
 	return cmd
 }
 

@@ -106,15 +106,16 @@ func warningsOf(t *testing.T, line string) (objects, warnings string) {
 	return out.String(), errOut.String()
 }
 
-func TestCreateTakesTheLastOfRepeatedFlags(t *testing.T) {
+func TestCreateRefusesRepeatedFlags(t *testing.T) {
 	for first, last := range map[string]string{
 		"--macvlan eth0": "--macvlan eth1", "-l a=1": "-l b=1", "-n home": "-n media", "--timeout 1m": "--timeout 5m",
 	} {
-		want, warnings := warningsOf(t, "create lan "+last+" "+last)
-		require.NotContains(t, warnings, "more than once")
-		got, warnings := warningsOf(t, "create lan "+first+" "+last)
+		want, _ := warningsOf(t, "create lan "+last)
+		got, _ := warningsOf(t, "create lan "+last+" "+last)
 		require.Equal(t, want, got)
-		require.Contains(t, warnings, "more than once")
+		cmd := Command(genericiooptions.NewTestIOStreamsDiscard())
+		cmd.SetArgs(strings.Fields("create lan " + first + " " + last + " --dry-run --kubeconfig " + os.DevNull))
+		require.ErrorContains(t, cmd.ExecuteContext(t.Context()), "give it only once")
 	}
 }
 
@@ -182,7 +183,6 @@ func TestAPICreate(t *testing.T) {
 	s.scenario(t, "UsersPool", s.testUsersPool)
 	s.scenario(t, "UsersAdditions", s.testUsersAdditions)
 	s.scenario(t, "LANRoutes", s.testLANRoutes)
-	s.scenario(t, "CRDsWithoutUnmanaged", s.testCRDsWithoutUnmanaged)
 	s.scenario(t, "Selectors", s.testSelectors)
 	s.scenario(t, "NodeGroups", s.testNodeGroups)
 	s.scenario(t, "GroupsOfOthers", s.testGroupsOfOthers)
@@ -437,7 +437,7 @@ func TestAPICreateWithoutExtendedResources(t *testing.T) {
 	s.must(t, "delete lan")
 	require.Empty(t, s.snapshot(t))
 
-	t.Run("PreviousCRDs", s.testPreviousCRDs)
+	t.Run("OutdatedCRDs", s.testOutdatedCRDs)
 }
 
 func TestCreatePublishesPFs(t *testing.T) {

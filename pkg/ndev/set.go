@@ -6,7 +6,6 @@ package ndev
 import (
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -82,21 +81,6 @@ func bindOptional(flag *pflag.Flag, target **bool) {
 
 // refuseRepeats makes each flag that is not a list refuse a second, different value.
 func refuseRepeats(flags *pflag.FlagSet) {
-	onRepeat(flags, func(_ *pflag.Flag, previous string) error {
-		return fmt.Errorf("the flag already has the value %q; give it only once", previous)
-	})
-}
-
-// warnOfRepeats is for a command that release 0.5.0 has, in which the last value wins.
-func warnOfRepeats(flags *pflag.FlagSet, warnings io.Writer) {
-	onRepeat(flags, func(flag *pflag.Flag, previous string) error {
-		fmt.Fprintf(warnings, "Warning: --%s is given more than once, so %q replaces %q.\n", flag.Name, flag.Value, previous)
-		return nil
-	})
-}
-
-// onRepeat calls a function when a flag that is not a list gets a second, different value.
-func onRepeat(flags *pflag.FlagSet, repeated func(flag *pflag.Flag, previous string) error) {
 	flags.VisitAll(func(flag *pflag.Flag) {
 		if _, isList := flag.Value.(pflag.SliceValue); isList {
 			return
@@ -104,7 +88,7 @@ func onRepeat(flags *pflag.FlagSet, repeated func(flag *pflag.Flag, previous str
 		var previous string
 		afterSet(flag, func() (err error) {
 			if flag.Changed && flag.Value.String() != previous {
-				err = repeated(flag, previous)
+				err = fmt.Errorf("the flag already has the value %q; give it only once", previous)
 			}
 			previous = flag.Value.String()
 			return err

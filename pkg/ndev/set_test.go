@@ -327,17 +327,16 @@ func (s *site) testOtherHosts(t *testing.T) {
 	}
 }
 
-// testPreviousCRDs replaces the CRDs.
-func (s *site) testPreviousCRDs(t *testing.T) {
+// testOutdatedCRDs replaces the CRDs with some that would drop fields.
+func (s *site) testOutdatedCRDs(t *testing.T) {
 	for _, plural := range []string{v2alpha1.ClusterConfigResource, v2alpha1.NetworkResource} {
 		crd, err := os.ReadFile("../../api/released/v0.5.0/cilium.io_" + plural + ".yaml")
 		require.NoError(t, err)
 		s.apply(t, string(crd))
 	}
 	eventually(t, func(c *assert.CollectT) {
-		_, err := runNdev(t.Context(), s.kubeconfig, createLAN+" --allow-mac --dry-run=server")
+		_, err := runNdev(t.Context(), s.kubeconfig, createLAN+" --dry-run=server")
 		require.ErrorContains(c, err, "upgrade the driver")
 	})
-	s.must(t, createLAN+" --wait=false")
 	s.refuses(t, createStorage+" -l rack=1", "upgrade the driver")
 }

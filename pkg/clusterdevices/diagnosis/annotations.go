@@ -82,10 +82,10 @@ func (t *diagnoser) checkEditedAddresses() {
 			return !slices.ContainsFunc(d.Use.Addresses, func(has string) bool { return strings.HasPrefix(has, a.Addr.String()+"/") })
 		}
 		if c.Err != nil || c.MAC != "" && c.MAC != d.Use.MAC || slices.ContainsFunc(c.Addresses, lacks) {
-			// The event expires after an hour, and an agent of release 0.5.0 sends none.
+			// The event expires after an hour.
 			a := advice.Advice{
 				Cause: "the pod's annotations for network " + d.Use.Network + " differ from its addresses",
-				Fix:   "recreate the pod; its node needs an agent newer than 0.5.0",
+				Fix:   "recreate the pod",
 			}
 			if e.Message != "" {
 				a = advice.Quote(e.Message, "recreate the pod")

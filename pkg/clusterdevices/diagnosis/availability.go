@@ -11,7 +11,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
@@ -125,24 +124,12 @@ func (t *diagnoser) readSupply(ctx context.Context) {
 	}
 }
 
-// readClasses reports whether the diagnosis has the existing classes that the claims name.
+// readClasses reports whether it could list the device classes.
 func (t *diagnoser) readClasses(ctx context.Context) bool {
 	var err error
 	t.classes, err = t.read.Classes(ctx)
-	if t.classesRead = t.wasRead("the device classes", err); t.classesRead {
-		return true
-	}
-	for _, state := range t.Claims { // The viewer's role of release 0.5.0 may only get classes.
-		for _, r := range state.Requests {
-			class, err := t.read.Kube.ResourceV1().DeviceClasses().Get(ctx, r.Class, metav1.GetOptions{})
-			if err == nil {
-				t.classes = append(t.classes, class)
-			} else if !apierrors.IsNotFound(err) {
-				return false
-			}
-		}
-	}
-	return true
+	t.classesRead = t.wasRead("the device classes", err)
+	return t.classesRead
 }
 
 func (t *diagnoser) addDemands() {

@@ -57,12 +57,6 @@ type Guard struct {
 // State returns the current result, and a channel that is closed when the result changes.
 func (g *Guard) State() (State, <-chan struct{}) { return g.state.Get() }
 
-// Lacks reports whether the cluster's CRD lacks one of the newer fields.
-func (g *Guard) Lacks(kind, path string) bool {
-	state, _ := g.State()
-	return slices.ContainsFunc(state.absent, func(f absentField) bool { return f.kind == kind && f.path == path })
-}
-
 // Run follows the CRDs until ctx is canceled.
 func (g *Guard) Run(ctx context.Context, health cell.Health, log *slog.Logger, config *rest.Config) error {
 	api, err := newListWatcher(config)

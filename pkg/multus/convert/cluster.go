@@ -27,8 +27,6 @@ import (
 // Cluster lists the input of a conversion in all namespaces. It sends no other requests.
 type Cluster struct {
 	objects dynamic.Interface
-	// Warnings name the input that the caller may not list.
-	Warnings []string
 }
 
 // Connect returns a client. It does not modify config.
@@ -55,6 +53,7 @@ func (c *Cluster) Objects(ctx context.Context) ([]manifest.Object, error) {
 		{nvidiaGroup, "v1alpha1", "hostdevicenetworks"},
 		{nvidiaGroup, "v1alpha1", "ipoibnetworks"},
 		{"", "v1", "configmaps"},
+		{nvidiaGroup, "v1alpha1", "nicnodepolicies"},
 	} {
 		resource := schema.GroupVersionResource{Group: query.group, Version: query.version, Resource: query.resource}
 		objects, err := c.list(ctx, resource, isInput)
@@ -63,15 +62,7 @@ func (c *Cluster) Objects(ctx context.Context) ([]manifest.Object, error) {
 		}
 		all = append(all, objects...)
 	}
-	// Permissions that were written for release 0.6.0 lack this resource, and must keep working.
-	policies, err := c.list(ctx,
-		schema.GroupVersionResource{Group: nvidiaGroup, Version: "v1alpha1", Resource: "nicnodepolicies"}, isInput)
-	if apierrors.IsForbidden(err) {
-		c.Warnings = append(c.Warnings, "Warning: the output lacks any NicNodePolicies: "+err.Error())
-	} else if err != nil {
-		return nil, err
-	}
-	if all = append(all, policies...); len(all) == 0 {
+	if len(all) == 0 {
 		return nil, errors.New("the cluster has no objects of Multus, the SR-IOV Network Operator or its device plugin")
 	}
 	core := corev1.SchemeGroupVersion

@@ -53,7 +53,7 @@ func staticWarning(network string, spec *networkSpec) []string {
 		tenants, strings.Join(ranges, ", "), network)}
 }
 
-// allWarnings adds what a new network allows. It comes last, because older CRDs can turn off chosen MAC addresses.
+// allWarnings adds what a new network allows.
 func (p *plan) allWarnings() []string {
 	if !p.isNew {
 		return p.warnings

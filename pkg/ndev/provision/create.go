@@ -46,24 +46,10 @@ func (c *Cluster) Create(ctx context.Context, r Request, o Options) ([]*unstruct
 	}
 	// The dry run finds missing permissions and namespaces, and what admission policies refuse.
 	objects, err := c.apply(ctx, p, true)
-	if err != nil && r.AllowMAC == nil && strings.Contains(err.Error(), `unknown field "spec.allowChosenMAC"`) {
-		p.spec.AllowChosenMAC = false // The cluster has the CRDs of release 0.5.0.
-		objects, err = c.apply(ctx, p, true)
-	}
-	if err != nil && strings.Contains(err.Error(), "unknown field") && strings.Contains(err.Error(), `.unmanaged"`) {
-		for _, t := range p.targets {
-			t.addition.unmanaged = false
-		}
-		p.warnf("The cluster cannot keep network managers off the VFs. After an upgrade to release 0.8.0, " +
-			"set unmanaged: true in the pool.")
-		objects, err = c.apply(ctx, p, true)
-	}
-	if err == nil {
-		warn(c.progress, p.allWarnings())
-	}
 	if err != nil {
 		return nil, err
 	}
+	warn(c.progress, p.allWarnings())
 	if o.DryRun {
 		for _, object := range objects {
 			stripForGit(object)
@@ -203,9 +189,6 @@ func (c *Cluster) apply(ctx context.Context, p *plan, dryRun bool) (written []*u
 	}
 	for _, t := range p.targets {
 		made, err := c.applyConfig(ctx, t, dryRun)
-		if err == nil && dryRun {
-			err = c.checkGroupFields(ctx, t.addition, made.after)
-		}
 		if err != nil {
 			return nil, err
 		}
@@ -214,24 +197,6 @@ func (c *Cluster) apply(ctx context.Context, p *plan, dryRun bool) (written []*u
 		}
 	}
 	return written, nil
-}
-
-// checkGroupFields returns the API server's error if a node group's new pool has a field that the CRDs lack. The server
-// does not check a group's patch, and an older operator would refuse the whole config.
-func (c *Cluster) checkGroupFields(ctx context.Context, a addition, object *unstructured.Unstructured) error {
-	if !a.inGroup || !a.unmanaged && !a.bindsNICs() && !a.AllowSharedRDMA {
-		return nil
-	}
-	trial := decodeConfig(object)
-	a.write(&trial.spec, []part{partPool})
-	object, err := trial.marshal()
-	if err != nil {
-		return err
-	}
-	if _, err = c.write(ctx, object, true); err != nil && strings.Contains(err.Error(), "unknown field") {
-		return err
-	}
-	return nil // Other errors are about the trial, which is never written.
 }
 
 // applyObject creates an object. In one that an earlier run has created, it updates only what depends on the pools, and

@@ -66,15 +66,6 @@ func Objects(r Request, progress io.Writer) ([]*unstructured.Unstructured, error
 	if _, err := p.targets[0].addition.applyTo(c); err != nil {
 		return nil, err
 	}
-	if p.targets[0].addition.unmanaged {
-		p.warnf("The pool's field unmanaged needs release 0.8.0. For an older cluster, remove that line.")
-	}
-	if p.bindsNICs() {
-		p.warnf("The pool's field allowVFIO needs release 0.8.0.")
-	}
-	if p.AllowSharedRDMA {
-		p.warnf("The pool's field allowSharedRDMA needs release 0.10.0.")
-	}
 	warn(progress, p.allWarnings())
 	clear(c.uses) // The objects belong to whoever applies them.
 	object, err := c.encode()

@@ -28,8 +28,6 @@ import (
 // these reads must not use up the rate limit of the other claims' requests.
 const getQPS, getBurst = 200, 400
 
-const secondNodeField = "spec.secondUser.node"
-
 // Client reads networks, and reads and writes addresses.
 type Client struct {
 	core   coreclient.CoreV1Interface
@@ -165,10 +163,9 @@ func (c *Client) Reserved(ctx context.Context, network, reservation string) ([]v
 // read in that order, so that an address that changes between them is not missed.
 func (c *Client) OfNode(ctx context.Context, node string) ([]v2alpha1.CiliumNetworkDriverAddress, error) {
 	byName := map[string]v2alpha1.CiliumNetworkDriverAddress{}
-	for _, field := range []string{secondNodeField, "spec.node"} {
+	for _, field := range []string{"spec.secondUser.node", "spec.node"} {
 		list, err := c.list(ctx, metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector(field, node).String()})
-		// Without the CRD there are no addresses, and the CRD of release 0.4.0 has no second users.
-		if err != nil && !apierrors.IsNotFound(err) && !(field == secondNodeField && apierrors.IsBadRequest(err)) {
+		if err != nil && !apierrors.IsNotFound(err) { // Without the CRD there are no addresses.
 			return nil, err
 		}
 		for _, address := range list {

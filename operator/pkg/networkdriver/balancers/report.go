@@ -26,7 +26,6 @@ const (
 	reasonAddressesSkipped = "AddressesSkipped"
 	reasonTooManyAddresses = "TooManyAddresses"
 	reasonCannotList       = "CannotList"
-	reasonOutdatedCRD      = "OutdatedCRD"
 )
 
 const (
@@ -53,9 +52,9 @@ type conflicts struct {
 }
 
 // report sets the network's loadBalancerAddresses and its condition. allocated yields the addresses of the network's
-// Address objects, and whether each is in use. canStore is false if the cluster's CRD lacks the field.
-func (v view) report(n *network, allocated iter.Seq2[netip.Addr, bool], canStore bool) conflicts {
-	skipping := v.skip(n, canStore)
+// Address objects, and whether each is in use.
+func (v view) report(n *network, allocated iter.Seq2[netip.Addr, bool]) conflicts {
+	skipping := v.skip(n)
 	found := conflicts{shared: v.findShared(n, allocated), usedUp: findUsedUp(n, allocated)}
 	if v.keepsCondition(n) {
 		return found
@@ -184,25 +183,18 @@ func (v view) findBlindSpots(n *network) []finding {
 
 // skip lists the addresses that agents must not allocate automatically. As far as there is room, the list also has the
 // rest of the subnets, because a range can grow while the operator is down.
-func (v view) skip(n *network, canStore bool) []finding {
+func (v view) skip(n *network) []finding {
 	if v.services.mayRecover() {
 		return nil // The stored list is the best that is known.
 	}
 	n.Status.LoadBalancerAddresses = nil
 	all, others := v.inSubnets(n)
 	skipped := fairShare(all, maxSkipped)
-	if canStore {
-		for _, e := range sortedByAddress(slices.Concat(skipped, fairShare(others, maxSkipped-len(skipped)))) {
-			n.Status.LoadBalancerAddresses = append(n.Status.LoadBalancerAddresses, e.addr.String())
-		}
+	for _, e := range sortedByAddress(slices.Concat(skipped, fairShare(others, maxSkipped-len(skipped)))) {
+		n.Status.LoadBalancerAddresses = append(n.Status.LoadBalancerAddresses, e.addr.String())
 	}
 	if len(all) == 0 {
 		return nil
-	}
-	if !canStore {
-		return []finding{{metav1.ConditionUnknown, reasonOutdatedCRD, problem.Sprintf(
-			"the CRD is outdated, so pods may get what LoadBalancer Services have: %s", describe(addressesOf(all))).
-			Fix("upgrade the driver's CRDs")}}
 	}
 	if len(skipped) < len(all) {
 		return []finding{{metav1.ConditionUnknown, reasonTooManyAddresses, problem.Sprintf(

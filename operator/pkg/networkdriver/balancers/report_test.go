@@ -83,8 +83,7 @@ func TestReport(t *testing.T) {
 		spec             string
 		services, claims *store
 		// allocated tells whether each address is in use.
-		allocated   map[string]bool
-		outdatedCRD bool
+		allocated map[string]bool
 		// was is the status of the stored condition, by default True. A network that isNew has no status.
 		was       metav1.ConditionStatus
 		isNew     bool
@@ -126,7 +125,6 @@ func TestReport(t *testing.T) {
 			condition: "^False"},
 		"a later refusal": {spec: lan, services: failed(services(), errRefusal), skipped: skipped,
 			condition: "^False"},
-		"outdated CRD": {spec: lan, outdatedCRD: true, condition: "^Unknown OutdatedCRD: .*10.88.0.20, fd88::1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := networkOf(t, tt.spec)
@@ -141,7 +139,7 @@ func TestReport(t *testing.T) {
 				allocated[netip.MustParseAddr(text)] = inUse
 			}
 			v := newView(cmp.Or(tt.services, services()), cmp.Or(tt.claims, claims))
-			v.report(n, maps.All(allocated), !tt.outdatedCRD)
+			v.report(n, maps.All(allocated))
 			require.Equal(t, tt.skipped, n.Status.LoadBalancerAddresses)
 			require.Regexp(t, cmp.Or(tt.condition, "^$"), conditionOf(n))
 			require.NotRegexp(t, `secret|\bred\b|blue`, conditionOf(n))
@@ -178,17 +176,17 @@ func TestOneTenantWithManyServices(t *testing.T) {
 		allocated[netip.MustParseAddr(s.Status.LoadBalancer.Ingress[0].IP)] = true
 	}
 	v, n := newView(services, &store{}), networkOf(t, "subnets: [{cidr: 'fd88:aaaa:bbbb:cccc::/64'}]")
-	v.report(n, maps.All(map[netip.Addr]bool{}), true)
+	v.report(n, maps.All(map[netip.Addr]bool{}))
 	require.Len(t, n.Status.LoadBalancerAddresses, maxSkipped)
 	require.Contains(t, n.Status.LoadBalancerAddresses, prefix+"ffff", "the tenant displaces nobody")
 	require.True(t, strings.HasPrefix(conditionOf(n), "Unknown TooManyAddresses: LoadBalancer Services have 20001 of"))
 
-	v.report(n, maps.All(allocated), true)
+	v.report(n, maps.All(allocated))
 	require.Regexp(t, "^True AddressShared: .* and 19990 more; .*skips only 1024", conditionOf(n))
 	require.Less(t, len(conditionOf(n)), 1024)
 
 	n.Spec.Subnets[0].Ranges = []v2alpha1.AddressRange{{From: prefix + "a000", To: prefix + "a0ff"}}
-	v.report(n, maps.All(map[netip.Addr]bool{}), true)
+	v.report(n, maps.All(map[netip.Addr]bool{}))
 	require.Len(t, n.Status.LoadBalancerAddresses, maxSkipped)
 	require.Contains(t, n.Status.LoadBalancerAddresses, prefix+"a0fe", "the range comes before the rest of the subnet")
 	require.Regexp(t, "^False AddressesSkipped: LoadBalancer Services have 128 of", conditionOf(n))

@@ -40,15 +40,9 @@ import (
 // minInterval limits the work and the writes that changing Services cause.
 const minInterval = time.Second
 
-// CRDs tells which newer fields the cluster's CRDs lack.
-type CRDs interface {
-	Lacks(kind, path string) bool
-}
-
 // Tracker follows the addresses of LoadBalancer Services during one term.
 type Tracker struct {
 	log      *slog.Logger
-	crds     CRDs
 	networks client.Reader
 	api      kubernetes.Interface
 
@@ -65,14 +59,14 @@ type Tracker struct {
 
 // Add adds a tracker to the manager. It has its own watches, because one that may not list would stop the manager's
 // cache.
-func Add(mgr manager.Manager, log *slog.Logger, crds CRDs) (*Tracker, error) {
+func Add(mgr manager.Manager, log *slog.Logger) (*Tracker, error) {
 	restConfig := rest.CopyConfig(mgr.GetConfig())
 	restConfig.ContentType = runtime.ContentTypeProtobuf
 	api, err := kubernetes.NewForConfig(restConfig)
 	if err != nil {
 		return nil, err
 	}
-	t := &Tracker{log: log, crds: crds, networks: mgr.GetClient(), api: api, needsClaims: make(chan struct{})}
+	t := &Tracker{log: log, networks: mgr.GetClient(), api: api, needsClaims: make(chan struct{})}
 	t.announcer.events, t.announcer.byNetwork = mgr.GetEventRecorder("cilium-operator"), map[string]*announced{}
 	t.services.changed, t.claims.changed = &t.changed, &t.changed
 	return t, mgr.Add(manager.RunnableFunc(panics.Guard(t.run)))
@@ -107,8 +101,7 @@ func (t *Tracker) Report(n *v2alpha1.CiliumNetworkDriverNetwork, allocated iter.
 	if current.needsClaims(n) {
 		t.askOnce.Do(func() { close(t.needsClaims) })
 	}
-	canStore := !t.crds.Lacks(v2alpha1.NetworkKind, "status.loadBalancerAddresses")
-	return t.announcer.announce(n, current.report(n, allocated, canStore))
+	return t.announcer.announce(n, current.report(n, allocated))
 }
 
 // Forget drops what the tracker holds for a deleted network.

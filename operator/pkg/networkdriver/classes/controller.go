@@ -11,7 +11,6 @@ import (
 	"context"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/util/workqueue"
@@ -150,9 +149,6 @@ func (c *Controller) reconcileClass(ctx context.Context, request reconcile.Reque
 	class := classState{err: c.watches.start(ctx)}
 	if class.err != nil {
 		p = c.ledger.start(n.Name, goalOf(n, access, class))
-		if access == nil && apierrors.IsForbidden(class.err) {
-			return reconcile.Result{}, nil // RBAC rules that predate the field suffice without it.
-		}
 	} else if class = c.ownerFor(n).keepClass(ctx, access); isStale(class.err) {
 		return retryAfter(ctx, class.err), nil
 	} else if p, err = c.pursue(ctx, n.Name, goalOf(n, access, class)); err != nil {

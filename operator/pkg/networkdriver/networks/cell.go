@@ -113,7 +113,7 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	if err != nil {
 		return err
 	}
-	loadBalancers, err := balancers.Add(mgr, o.Logger, &o.Controllers.CRDs)
+	loadBalancers, err := balancers.Add(mgr, o.Logger)
 	if err != nil {
 		return err
 	}

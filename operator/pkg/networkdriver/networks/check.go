@@ -86,7 +86,7 @@ func (r *checkReconciler) Reconcile(ctx context.Context, request reconcile.Reque
 	}
 	config := &nodeconfigs.NodeConfig{}
 	if err := r.client.Get(ctx, request.NamespacedName, config); err != nil || config.Status.AddressDigest == "" {
-		delete(r.mismatches, request.Name) // An earlier release's agent reports no digest.
+		delete(r.mismatches, request.Name) // The agent has not reported a digest yet.
 		return reconcile.Result{}, client.IgnoreNotFound(err)
 	}
 	used := r.index.usedOn(config.Name)

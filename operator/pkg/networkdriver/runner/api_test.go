@@ -27,7 +27,7 @@ import (
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
 )
 
-// TestAPIManager checks when components run: never beside a leader of release 0.3 or with an outdated CRD, but also
+// TestAPIManager checks when components run: never beside a leader of release 0.10.0 or with an outdated CRD, but also
 // while another component waits.
 func TestAPIManager(t *testing.T) {
 	c, ctx := apitest.Start(t), t.Context()
@@ -76,7 +76,7 @@ func TestAPIManager(t *testing.T) {
 	old.Spec.LeaseDurationSeconds = new(int32(1)) // The former leader dies, and its lease expires.
 	require.NoError(t, c.Update(ctx, old))
 	await(&leading, 2)
-	require.NotEmpty(t, holder(old.Name), "an operator of release 0.3 must find its lease taken")
+	require.NotEmpty(t, holder(old.Name), "an operator of release 0.10.0 must find its lease taken")
 	require.Equal(t, holder(runner.MainLease), holder(old.Name))
 
 	served.Store(true)

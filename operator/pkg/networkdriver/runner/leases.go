@@ -26,8 +26,8 @@ import (
 // MainLease is the lease of components that name no other.
 const MainLease = "cilium-network-driver-operator"
 
-// leases is a lock that consists of the leases of all components. Release 0.3 elects a leader for each of them, so only
-// a replica that holds them all knows that no operator of that release writes.
+// leases is a lock that consists of [MainLease] and the leases of all components. An operator of release 0.10.0 holds
+// only those of its running components, so only a replica that holds them all knows that no such operator writes.
 type leases struct {
 	// all is sorted by name. Of two replicas that acquire at once, the loser therefore fails at the first lease.
 	all    []*lease
@@ -51,7 +51,7 @@ func newLeases(restConfig *rest.Config, s Settings, components []Component) (*le
 	if err != nil {
 		return nil, err
 	}
-	var names []string
+	names := []string{MainLease}
 	for _, c := range components {
 		names = append(names, cmp.Or(c.Lease, MainLease))
 	}

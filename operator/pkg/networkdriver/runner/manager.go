@@ -32,7 +32,7 @@ import (
 // Component is a set of controllers. Only Name and Setup are required.
 type Component struct {
 	Name string
-	// Lease is the lease under which a released operator runs this component by itself. The default is [MainLease].
+	// Lease is the lease that an operator of release 0.10.0 holds for this component. The default is [MainLease].
 	Lease string
 	// Needs returns an error while the component cannot run. The other components run without it in the meantime.
 	Needs func(context.Context) error

@@ -6,6 +6,4 @@ package l2segment
 // ReasonAddressesInUse is the reason of a network's condition Conflicting if the only conflict is that devices on its L2
 // segment have some of its addresses from another network. Claims can still join, and agents skip those addresses. Any
 // agent can write such an address, so closing the network would let one node harm all others.
-//
-// Agents up to release 0.6.0 do not know the reason. They refuse claims, as for any other conflict.
 const ReasonAddressesInUse = "AddressesInUse"

@@ -59,8 +59,11 @@
 - args: set fixed --static-range 192.168.1.50-192.168.1.59 --help
 - args: set storage --static-range 10.1.0.50-10.1.0.59 --dry-run --help
 - args: create lan --macvlan eth0 --dhcp --timeout 1m --timeout 5m --dry-run=client -o json
+  wrongResult: The first value of the repeated flag had no effect.
 - args: create lan --macvlan eth0 --macvlan eth1 --dhcp --dry-run=client -o json
+  wrongResult: The first value of the repeated flag had no effect.
 - args: create lan --macvlan eth0 --dhcp -n home -n media --dry-run=client -o json
+  wrongResult: The first value of the repeated flag had no effect.
 - args: create lan --macvlan eth0 --dhcp -l rack=1 --namespaces red,blue --dry-run=client -o json
 - args: convert --exclude-allocated --help
 - args: convert -f testdata/released/nad-macvlan.yaml -f testdata/released/pod-annotated.yaml -o json
