@@ -22,6 +22,7 @@ import (
 
 	manifests "github.com/cilium/networkdriver/install/kubernetes"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/apitest"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/claimtest"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 )
@@ -58,15 +59,21 @@ func startCluster(t testing.TB) cluster {
 	return c
 }
 
+func (c cluster) params(t *testing.T, jobs job.Group) params {
+	p := params{
+		Config: c.config, Operator: apitest.OperatorConfig(), Logger: slog.New(slog.DiscardHandler),
+		RESTConfig: c.AsOperator(t), Jobs: jobs,
+	}
+	p.Controllers = runner.NewManager(p.Operator.ManagerSettings(), p.Logger, jobs, p.RESTConfig)
+	return p
+}
+
 // startOperator runs the cell with the RBAC permissions of the manifests.
 func (c cluster) startOperator(t *testing.T) (stop func()) {
 	var o *operator
 	stop = apitest.RunJobs(t, func(jobs job.Group) {
 		var err error
-		o, err = newOperator(params{
-			Config: c.config, Operator: apitest.OperatorConfig(), Logger: slog.New(slog.DiscardHandler),
-			RESTConfig: c.AsOperator(t), Jobs: jobs,
-		})
+		o, err = newOperator(c.params(t, jobs))
 		require.NoError(t, err)
 		o.host, o.templateGrace = "127.0.0.1", time.Second
 		require.Error(t, o.ready())

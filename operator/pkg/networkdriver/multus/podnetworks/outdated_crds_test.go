@@ -5,7 +5,6 @@ package podnetworks
 
 import (
 	"context"
-	"log/slog"
 	"testing"
 
 	"github.com/cilium/hive/job"
@@ -35,10 +34,7 @@ func (c cluster) testOutdatedCRDs(t *testing.T) {
 	}
 	clients := make(chan client.Client, 1)
 	apitest.RunJobs(t, func(jobs job.Group) {
-		o, err := newOperator(params{
-			Config: c.config, Operator: apitest.OperatorConfig(), Logger: slog.New(slog.DiscardHandler),
-			RESTConfig: c.AsOperator(t), Jobs: jobs,
-		})
+		o, err := newOperator(c.params(t, jobs))
 		require.NoError(t, err)
 		o.host = "127.0.0.1"
 		setup := func(ctx context.Context, mgr manager.Manager) error {
