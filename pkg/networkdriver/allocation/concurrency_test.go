@@ -63,7 +63,7 @@ func TestPrepareSlowClaimDelaysNoOther(t *testing.T) {
 
 	impatient, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, err = f.Prepare(impatient, slow)
+	_, err = f.prepareOnce(impatient, slow, func() {}) // Prepare would already fail to get a slot.
 	require.EqualError(t, err, "prepare claim default/slow: wait for an earlier call for the same claim: context canceled")
 	require.ErrorIs(t, f.Unprepare(impatient, "uid-slow"), context.Canceled)
 

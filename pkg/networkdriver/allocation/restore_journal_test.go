@@ -57,7 +57,7 @@ func TestRestoreFromTheJournal(t *testing.T) {
 			return newClaim("c", forPod("p"), with("net", "a"), fromClaim(parameters), recorded("a", `{"version":`))
 		}, restored: "c", state: "Prepared", withdrawn: true},
 		{name: "the record of a later version", claim: func(string) *resourceapi.ResourceClaim {
-			return newClaim("c", forPod("p"), with("net", "a"), fromClaim(parameters), recorded("a", changed(func(r *types.Record) { r.Version = 9 })))
+			return newClaim("c", forPod("p"), with("net", "a"), fromClaim(parameters), recorded("a", changed(func(r *types.Record) { r.Version = 14 })))
 		}, restored: "c", state: "Prepared", withdrawn: true},
 		{name: "Prepare never completed", unsettled: true, claim: func(id string) *resourceapi.ResourceClaim {
 			return newClaim("c", forPod("p"), with("net", "a"), fromClaim(parameters), recorded("a", journaled(id, as)))

@@ -156,7 +156,7 @@ func TestRestoreMatrix(t *testing.T) {
 		{name: "entry without data", options: []claimOption{recorded("a", nil)}, logs: []string{"no record that it was prepared"}},
 		{name: "no JSON", options: []claimOption{recorded("a", `{"version":`)}, logs: []string{"level=WARN", invalidData, "device=a", "claim=default/c", "decode record"}},
 		{name: "no object", options: []claimOption{recorded("a", `"x"`)}, logs: []string{invalidData}},
-		{name: "unknown version", options: []claimOption{recorded("a", changed(func(r *types.Record) { r.Version = 2 }))}, logs: []string{invalidData, "version 2"}},
+		{name: "unknown version", options: []claimOption{recorded("a", changed(func(r *types.Record) { r.Version = 14 }))}, logs: []string{invalidData, "version 14"}},
 		{name: "incomplete", options: []claimOption{recorded("a", changed(func(r *types.Record) { r.BootID = "" }))}, logs: []string{invalidData, "incomplete"}},
 		{name: "bad vlan", options: []claimOption{recorded("a", changed(func(r *types.Record) { r.Config.Vlan = ptr.To(5000) }))}, logs: []string{invalidData, "vlan"}},
 		{name: "bad name", options: []claimOption{recorded("a", changed(func(r *types.Record) { r.Config.PodIfName = "../x" }))}, logs: []string{invalidData, "podIfName"}},
@@ -364,7 +364,7 @@ func FuzzRestoreRecord(f *testing.F) {
 	}
 	seed(goodRecord("a", "p"))
 	seed(changed(func(r *types.Record) { r.PodUID = "uid-q" }))
-	seed(changed(func(r *types.Record) { r.Version = 2 }))
+	seed(changed(func(r *types.Record) { r.Version = 14 }))
 	seed(changed(func(r *types.Record) { r.BootID = "another" }))
 	seed(changed(func(r *types.Record) { r.Journal = "another" }))
 	f.Add([]byte(`{"version":1,"manager":"sr-iov","podUID":"uid-p","bootID":"boot-1","config":{"vlan":5,"podIfName":"net1","later":1},"device":{"name":"a","found":true,"settings":{}},"later":[1]}`))

@@ -94,7 +94,8 @@ func (h *Host) Detach(ctx context.Context, _ string, dev types.Device) error {
 }
 func (h *Host) HostIndex(context.Context, types.Device) (int, error) { return 1, nil }
 
-func (h *Host) Attach(ctx context.Context, netns string, dev types.Device, _ int, config types.DeviceConfig, _ func()) (*types.Attachment, error) {
+func (h *Host) Attach(ctx context.Context, netns string, dev types.Device, _ int, config types.DeviceConfig, _ func(),
+) (*types.Attachment, error) {
 	if err := h.Enter(ctx, "attach "+dev.IfName()+" "+netns); err != nil {
 		return nil, err
 	}

@@ -91,7 +91,8 @@ func (e *Executor) attachRows(ctx context.Context, rows []*tables.DRAAllocation,
 }
 
 // enter brings the devices into the sandbox and opens their gates. The caller undoes a failure.
-func (e *Executor) enter(ctx context.Context, claims []kubetypes.UID, moves []*move, s types.Sandbox, caller Caller) error {
+func (e *Executor) enter(ctx context.Context, claims []kubetypes.UID, moves []*move, s types.Sandbox, caller Caller,
+) error {
 	if err := e.checkRuntime(moves, s); err != nil {
 		return err
 	}

@@ -156,7 +156,8 @@ func (e *Executor) syncGates(pod kubetypes.UID) error {
 			}
 			if _, lostClock := errors.AsType[clockError](err); lostClock {
 				in = nil
-				e.deps.Events.Warn(podOf(e.rowsOf(claim, nil)[0]), types.ReasonFailedAttach, problem.Report(err).Error())
+				e.deps.Events.Warn(podOf(e.rowsOf(claim, nil)[0]), types.ReasonFailedAttach,
+					problem.Report(err).Error())
 			} else if err != nil {
 				in, failed = nil, errors.Join(failed, err)
 			}

@@ -217,7 +217,9 @@ func (e *Executor) sandboxGone(ctx context.Context, row *tables.DRAAllocation) b
 // RepairPod makes the kernel agree with the pod's rows after something else changed a device: it restores a VLAN on the
 // PF, and moves the link of a recreated VF into the pod's running sandbox. The rows record what RepairPod cannot
 // repair.
-func (e *Executor) RepairPod(ctx context.Context, pod kubetypes.UID, sandboxesOf func(kubetypes.UID) []types.Sandbox) error {
+func (e *Executor) RepairPod(ctx context.Context, pod kubetypes.UID,
+	sandboxesOf func(kubetypes.UID) []types.Sandbox,
+) error {
 	ctx, cancel := e.deps.Clock.WithTimeout(ctx, MoveTimeout)
 	defer cancel()
 	rows, unlock, err := e.lockPod(ctx, pod)

@@ -6,8 +6,9 @@
 // allocation does that.
 //
 // The executor is the only writer of the allocation table, whose rows describe prepared devices. A row is added by
-// [Claim.Prepare] or, after a restart, by [Executor.Restore]. [Executor.AttachFor] and [Executor.Detach] move its link, and
-// [Claim.Release] deletes it. Every step holds the locks of its claims from its first read of a row to its last change.
+// [Claim.Prepare] or, after a restart, by [Executor.Restore]. [Executor.AttachFor] and [Executor.Detach] move its link,
+// and [Claim.Release] deletes it. Every step holds the locks of its claims from its first read of a row to its last
+// change.
 // A device that is being released is never attached again, even if the release fails halfway.
 package executor
 

@@ -13,7 +13,8 @@ import (
 )
 
 // attachLink moves a link into the sandbox. If that fails there, a VF leaves its VLAN before it returns to the host.
-func (e *Executor) attachLink(ctx context.Context, m *move, s types.Sandbox, config types.DeviceConfig) (*types.Attachment, error) {
+func (e *Executor) attachLink(ctx context.Context, m *move, s types.Sandbox, config types.DeviceConfig,
+) (*types.Attachment, error) {
 	return e.deps.Links.Attach(ctx, s.NetNS, m.now.PreparedDevice, m.link, config, func() {
 		if m.row.Held { // Containers may be running.
 			return
@@ -28,7 +29,8 @@ func (e *Executor) attachLink(ctx context.Context, m *move, s types.Sandbox, con
 // VLAN. No process may be left in the namespace. A failure does not keep the VF there, because the release cleans up.
 func (e *Executor) leaveVLAN(ctx context.Context, netns string, row *tables.DRAAllocation) {
 	if err := e.deps.Devices.LeaveVLAN(ctx, netns, row); err != nil {
-		e.log.Warn("A VF returns to the host in its claim's VLAN", "device", row.DeviceName, "pod", row.Pod(), "error", err)
+		e.log.Warn("A VF returns to the host in its claim's VLAN",
+			"device", row.DeviceName, "pod", row.Pod(), "error", err)
 	}
 }
 

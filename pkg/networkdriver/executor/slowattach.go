@@ -47,7 +47,8 @@ type EarlyGate interface {
 // watchForDelay handles an attach that takes too long for its caller: it opens the gates early, shows the attach in the
 // rows, and lets the caller go. A quick attach pays for none of that. Call stop before the gates open or the moves are
 // committed. It reports whether a gate may be open.
-func (e *Executor) watchForDelay(claims []kubetypes.UID, moves []*move, s types.Sandbox, caller Caller) (stop func() bool) {
+func (e *Executor) watchForDelay(claims []kubetypes.UID, moves []*move, s types.Sandbox, caller Caller,
+) (stop func() bool) {
 	var gates []cdi.Gate
 	if caller.StopWaiting != nil {
 		gates = e.earlyGates(claims, s)

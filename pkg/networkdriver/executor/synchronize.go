@@ -23,11 +23,11 @@ import (
 // syncParallel is how many pods [Executor.SynchronizeFor] compares with the kernel at the same time.
 const syncParallel = 4
 
-// SynchronizeFor reconciles the table and the kernel with the runtime's sandboxes, to make up for events missed while the
-// driver was down. It records devices that are in a sandbox or that their pod moved elsewhere, attaches devices that
-// belong in a sandbox, and returns devices of deleted sandboxes to the host network namespace. Prepared devices whose
-// pod has no sandbox yet stay unchanged. Failures are logged and recorded in the rows. A failed attach that waits for
-// the network is left to [Executor.RepairPod].
+// SynchronizeFor reconciles the table and the kernel with the runtime's sandboxes, to make up for events missed while
+// the driver was down. It records devices that are in a sandbox or that their pod moved elsewhere, attaches devices
+// that belong in a sandbox, and returns devices of deleted sandboxes to the host network namespace. Prepared devices
+// whose pod has no sandbox yet stay unchanged. Failures are logged and recorded in the rows. A failed attach that waits
+// for the network is left to [Executor.RepairPod].
 //
 // SynchronizeFor calls stopWaiting once
 // only such waits and attaches that were already running are left.
@@ -83,7 +83,8 @@ func (e *Executor) omitUnchanged(ctx context.Context, pods map[kubetypes.UID][]t
 
 // syncPod synchronizes one pod. It frees its slot before it attaches or waits for an attach, so that a pod with slow
 // devices does not delay the others.
-func (e *Executor) syncPod(ctx context.Context, uid kubetypes.UID, sandboxes []types.Sandbox, freeSlot, stopWaiting func(),
+func (e *Executor) syncPod(ctx context.Context, uid kubetypes.UID, sandboxes []types.Sandbox,
+	freeSlot, stopWaiting func(),
 ) error {
 	freeSlot, stopWaiting = sync.OnceFunc(freeSlot), sync.OnceFunc(stopWaiting)
 	defer stopWaiting()
@@ -124,7 +125,8 @@ func (e *Executor) attachMissing(ctx context.Context, rows []*tables.DRAAllocati
 	if err == nil || errors.Is(err, errSandboxStopped) {
 		return nil
 	}
-	e.deps.Events.Warn(target, types.ReasonFailedAttach, problem.Report(err).Error()) // kubelet reports only the closed gate
+	// Kubelet reports only the closed gate.
+	e.deps.Events.Warn(target, types.ReasonFailedAttach, problem.Report(err).Error())
 	return err
 }
 

@@ -53,16 +53,18 @@ func (e *Executor) warnIfNotInherited(row *tables.DRAAllocation) {
 	}
 	switch guest := e.vmOf(row).MACs[vm.Interface]; {
 	case !vm.Inherited && len(row.Config.Joined.Addresses) > 0:
-		e.deps.Events.Warn(podOf(row), types.ReasonAddressNotKept, problem.Sprintf("network %s: virtual machine %s had no "+
-			"address to share. Unless this migration adds the interface, the guest started before the network had "+
-			"addressOwner, and its address is released with the source pod", row.Config.Network, vm.Name).
-			Fix("restart the virtual machine"))
+		e.deps.Events.Warn(podOf(row), types.ReasonAddressNotKept,
+			problem.Sprintf("network %s: virtual machine %s had no "+
+				"address to share. Unless this migration adds the interface, the guest started before the network had "+
+				"addressOwner, and its address is released with the source pod", row.Config.Network, vm.Name).
+				Fix("restart the virtual machine"))
 	case row.Config.MAC != "", guest == "" && (vm.Inherited || row.Config.Driver != ""): // A VF is plugged in again.
 	case guest != configWithMAC(row).MAC:
-		e.deps.Events.Warn(podOf(row), types.ReasonAddressNotKept, problem.Sprintf("network %s: the MAC address of this pod "+
-			"may differ from that of its guest (%.17s), which then gets no answer from KubeVirt's DHCP server and "+
-			"fails a spoof check", row.Config.Network, cmp.Or(guest, "unknown")).
-			Fix("restart the virtual machine, unless this migration adds the interface"))
+		e.deps.Events.Warn(podOf(row), types.ReasonAddressNotKept,
+			problem.Sprintf("network %s: the MAC address of this pod "+
+				"may differ from that of its guest (%.17s), which then gets no answer from KubeVirt's DHCP server and "+
+				"fails a spoof check", row.Config.Network, cmp.Or(guest, "unknown")).
+				Fix("restart the virtual machine, unless this migration adds the interface"))
 	}
 }
 

@@ -231,7 +231,8 @@ func (s *session) Configure(_ context.Context, config, runtime, version string) 
 	s.runtime.Store(runtime)
 	s.plugin.hookBlocks.Store(locksShimDuringHooks(runtime, version))
 	s.setRequestTimeout(s.stub.RequestTimeout())
-	s.Logger.Info("Registered with the container runtime", "runtime", runtime, "version", version, "hookTimeout", s.hookTimeout())
+	s.Logger.Info("Registered with the container runtime",
+		"runtime", runtime, "version", version, "hookTimeout", s.hookTimeout())
 	return 0, nil
 }
 

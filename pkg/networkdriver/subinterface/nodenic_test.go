@@ -20,6 +20,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
@@ -127,12 +128,17 @@ func (h *host) conn() *rtlink.Conn {
 	return conn
 }
 
+// vethDevice is the veth with the alias "share".
+type vethDevice struct{ types.Device }
+
+func (vethDevice) Link() nic.Identity { return nic.Identity{Kind: "veth", Alias: "share"} }
+
 // A veth stands for the subinterface in the pod.
 func TestNodeGetsAddressOfPod(t *testing.T) {
 	h := newNodeNIC(t, restrictedPool())
 	require.Empty(t, h.problems(Parent{IfName: "nic0", Mode: "L2"}))
 	p := &pod{types.Prepared{Attachment: &types.Attachment{NetNS: h.newNamespace()}}, h}
-	testenv.IP(t, p.Attachment.NetNS, "link add net1 type veth")
+	testenv.IP(t, p.Attachment.NetNS, "link add net1 type veth", "link set net1 alias share")
 	running := &observed{
 		share{h.share("L2", "one", "1").(*link), withAddress("192.0.2.50"), p.Attachment}, path{parent: h.link("nic0")},
 		p.link(),
@@ -144,7 +150,8 @@ func TestNodeGetsAddressOfPod(t *testing.T) {
 	survey, mover := &podnet.Survey{}, podnet.New(h.k.log, podnet.Config{HostNetNS: h.k.netns})
 	defer survey.Listen(mover)()
 	running.kernel.node = &types.Node{LastChange: survey.LastChange}
-	subject := podnet.Subject{Prepared: types.Prepared{Device: p.Device, Attachment: p.Attachment}}
+	p.Attachment.IfIndex = running.own.Attrs().Index
+	subject := podnet.Subject{Prepared: types.Prepared{Device: vethDevice{}, Attachment: p.Attachment}}
 	require.True(t, survey.Examine(mover, []podnet.Subject{subject})[0].InPod) // The pod now sends its events.
 	require.False(t, running.IsOnNodeNIC())
 	for change, want := range map[string]string{

@@ -40,8 +40,8 @@ type Node struct {
 	ReserveGUIDs func(ctx context.Context, from v2alpha1.GUIDRange, pfAddr string, firstVF int) (uint64, error)
 	// Pools returns the currently configured pools.
 	Pools func() []v2alpha1.CiliumNetworkDriverDevicePoolConfig
-	// LastChange returns a positive number that grows whenever the host network namespace, or the pod's at the path, may
-	// have changed. With an empty path it is for the host alone.
+	// LastChange returns a positive number that grows whenever the host network namespace, or the pod's at the path,
+	// may have changed. With an empty path it is for the host alone.
 	LastChange func(netns string) uint64
 }
 

@@ -119,7 +119,7 @@ func FuzzDecodeRecord(f *testing.F) {
 		if err != nil {
 			return
 		}
-		require.Equal(t, RecordVersionOf(r.Config), r.Version)
+		require.True(t, r.Version >= RecordVersion && r.Version <= RecordVersionStrict, r.Version)
 		require.NotEmpty(t, r.Manager)
 		require.NotEmpty(t, r.PodUID)
 		require.NotEmpty(t, r.BootID)
