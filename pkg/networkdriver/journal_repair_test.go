@@ -9,7 +9,6 @@ import (
 	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
 	"github.com/cilium/networkdriver/pkg/networkdriver/sriov"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -27,7 +26,7 @@ func TestRetakeNICs(t *testing.T) {
 		"0000:03:00.2": {DeviceName: "releasing", Releasing: true},
 		"0000:03:00.3": {DeviceName: "for-cni", Config: types.DeviceConfig{AllocateOnly: true}},
 	} {
-		row.PreparedDevice = device.Row(&sriov.Device{Addr: addr})
+		row.PreparedDevice = &sriov.Device{Addr: addr}
 		_, _, err := allocations.Insert(txn, row)
 		require.NoError(t, err)
 	}

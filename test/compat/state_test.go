@@ -51,7 +51,7 @@ func restoreDevice(t *testing.T, manager types.DeviceManagerType, data []byte, f
 		if kind.Type == manager {
 			restored, err := kind.Start(types.Node{Logger: logger, SysfsPath: t.TempDir()})(nil).Decode(data, from)
 			require.NoError(t, err, unreadable)
-			return restored
+			return device.From(restored)
 		}
 	}
 	t.Fatalf("No device manager is called %q. %s", manager, unreadable)
@@ -66,7 +66,7 @@ func TestJournalEntry(t *testing.T) {
 		require.Empty(t, entry.Quarantine, unreadable)
 		restored := restoreDevice(t, entry.Manager, entry.Device, device.Journal)
 		j := openJournal(t)
-		require.NoError(t, j.Save(entry.Row(device.Row(restored)), entry.Committed))
+		require.NoError(t, j.Save(entry.Row(restored), entry.Committed))
 		s.requireSame(t, read(t, j.Dir, s.name()))
 	})
 }

@@ -29,6 +29,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/multus/manifest"
 	"github.com/cilium/networkdriver/pkg/ndev/dryrun"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dummy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/netdev"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
@@ -57,7 +58,7 @@ func runDriver(s *sandbox, c *testCase, mistake func(*types.DeviceConfig)) error
 		}
 		dev, err := prepare(s.t, node, claims[i], i)
 		if err == nil {
-			_, err = mover.Attach(s.t.Context(), s.path, device.Row(dev), 0, claims[i].Config)
+			_, err = mover.Attach(s.t.Context(), s.path, dev, 0, claims[i].Config)
 		}
 		if err != nil {
 			return err
@@ -116,18 +117,18 @@ func prepare(t *testing.T, node v2alpha1.CiliumNetworkDriverNodeConfigSpec, clai
 		return nil, err
 	}
 	dev := parent.NewShare(fmt.Sprint(parent.Name, "-", i), fmt.Sprint("claim", i))
-	if err := dev.Info().Validate(claim.Config); err != nil {
+	if err := dev.Validate(claim.Config); err != nil {
 		return nil, err
 	}
-	if dev, err = dev.Snapshot(t.Context(), claim.Config); err != nil {
+	if dev, err = devicetest.From(dev.Remember(t.Context(), claim.Config)); err != nil {
 		return nil, err
 	}
 	// A parent's first macvlan is created on the host. Most are created in their pod, so the cases have both.
-	prepared, err := dev.(device.Deferrable).PrepareDeferred(t.Context(), claim.Config)
+	prepared, err := devicetest.From(dev.(device.Deferrable).SetupDeferred(t.Context(), claim.Config))
 	if err != nil || i == 1 {
 		return prepared, err
 	}
-	return dev.(device.Deferrable).PrepareDeferred(t.Context(), claim.Config)
+	return devicetest.From(dev.(device.Deferrable).SetupDeferred(t.Context(), claim.Config))
 }
 
 // discover runs the filter's device manager until it publishes a device that the filter selects.
@@ -157,14 +158,7 @@ func discover(ctx context.Context, node v2alpha1.CiliumNetworkDriverNodeConfigSp
 	return found, nil
 }
 
-// hostNIC is a veth in place of a prepared physical NIC, because the manager of those publishes only hardware.
-type hostNIC struct {
-	device.Device
-	info device.Info
-}
-
-func (n hostNIC) Info() device.Info { return n.info }
-
+// newHostNIC returns a veth in place of a prepared physical NIC, because the manager of those publishes only hardware.
 func newHostNIC(t *testing.T, name string) device.Device {
 	link, err := netlink.LinkByName(name)
 	require.NoError(t, err)
@@ -174,8 +168,7 @@ func newHostNIC(t *testing.T, name string) device.Device {
 	defer host.Close()
 	addressing, err := host.Addressing(link.Attrs().Index)
 	require.NoError(t, err)
-	return hostNIC{info: device.Info{
+	return devicetest.Device{Description: device.Info{
 		Name: name, KernelIfName: name, Addressing: addressing,
-		ReadLink: func() nic.Identity { return nic.Identity{Kind: "veth", Index: link.Attrs().Index, Alias: name} },
-	}}
+	}, ID: nic.Identity{Kind: "veth", Index: link.Attrs().Index, Alias: name}}
 }

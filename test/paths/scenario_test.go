@@ -24,6 +24,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/ndev/dryrun"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -188,16 +189,6 @@ func clusterRanges() *netipx.IPSet {
 	return set
 }
 
-// prepared is a link on the node in place of a prepared device.
-type prepared struct {
-	device.Device
-	id nic.Identity
-}
-
-func (p prepared) Info() device.Info {
-	return device.Info{Name: "lan", KernelIfName: "lan", ReadLink: func() nic.Identity { return p.id }}
-}
-
 // attachment is the second network of a running pod.
 type attachment struct {
 	mover *podnet.Mover
@@ -255,7 +246,7 @@ func (s scenario) attach(t *testing.T, site *site, pod string) attachment {
 	id.Index = link.Index
 
 	mover := podnet.New(slog.New(slog.DiscardHandler), podnet.Config{HostNetNS: node, ClusterCIDRs: clusterRanges()})
-	dev := device.Row(prepared{id: id})
+	dev := devicetest.Device{Description: device.Info{Name: "lan", KernelIfName: "lan"}, ID: id}
 	attached, err := mover.Attach(t.Context(), pod, dev, 0, config)
 	require.NoError(t, err)
 	a := attachment{mover, types.Prepared{Device: dev, Config: config, Attachment: attached}}

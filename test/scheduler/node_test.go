@@ -17,7 +17,6 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/api/v2alpha1/devicematch"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/health"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
@@ -126,12 +125,12 @@ func devicesOf(n int, port string, vfs int) (devices []*tables.DRADevice) {
 		return []*tables.DRADevice{{Name: nic.Name, Manager: nic.Manager, Dev: nic}}
 	}
 	for i := range vfs {
-		vf := device.Row(&sriov.Device{
+		vf := &sriov.Device{
 			Addr: fmt.Sprintf("0000:%02x:%02x.%d", n+1, i/8, i%8), KernelIfaceName: fmt.Sprintf("%sv%d", port, i), MTU: 1500,
 			MAC: fmt.Sprintf("02:00:00:00:%02x:%02x", n, i), PFName: port, VFID: i, Vendor: "0x15b3", DeviceID: "0x101e",
 			Driver: "mlx5_core", PCIeRoot: *root(n), IOMMUGroup: new(int64(n*vfs + i)), NUMANode: new(int64(0)),
 			LinkSpeed: 400_000,
-		})
+		}
 		devices = append(devices, &tables.DRADevice{Name: vf.IfName(), Manager: types.DeviceManagerTypeSRIOV, Dev: vf})
 	}
 	return devices

@@ -120,7 +120,7 @@ func (s *sim) startAgent() {
 		Logger: log, DB: a.db, Devices: a.devices, Allocations: a.allocations, DriverName: driverName, BootID: s.bootID,
 		Config: networkdriver.Config{NodeName: nodeName, GateHookPath: "simulated"},
 		Node:   node.dependencies(), Claims: a.client, Networks: a.resolver, Pools: node, DHCP: dhcpClient{node},
-		Managers: []agentdevice.Manager{agentdevice.FromManager(manager{s.kernel}), agentdevice.FromManager(virtualManager{})},
+		Managers: []agentdevice.Manager{manager{kernel: s.kernel}, virtualManager{}},
 		Observer: a.writer, Status: a.writer,
 		Journal: restoredJournal{a.journal, node}, Addresses: a.keeper,
 		MayUse: func(sb types.Sandbox, name string) bool {

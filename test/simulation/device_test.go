@@ -12,12 +12,15 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	agentdevice "github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
 // device is the driver's view of a VF or a virtual link. Its JSON form is stored in the claim status and the journal.
 type device struct {
+	agentdevice.Defaults
+
 	// Made distinguishes successive virtual links of the same name. It is 0 if the device is not prepared.
 	Virtual bool `json:"virtual,omitempty"`
 	Made    int  `json:"made,omitempty"`
@@ -45,7 +48,18 @@ type original struct {
 	Rebound bool `json:"rebound,omitempty"`
 }
 
-var _ types.Device = &device{}
+var _ agentdevice.Device = &device{}
+
+func (d *device) Info() agentdevice.Info {
+	info := agentdevice.Info{
+		Traits: agentdevice.Traits{Noun: "a simulated device"}, Name: d.Name, KernelIfName: d.Kernel,
+		PCI: agentdevice.PCI{IOMMUGroup: new(int64(d.Group))}, VF: agentdevice.VF{PFName: d.PFName, Index: d.VF},
+	}
+	if d.Share {
+		info.ShareOf = sharedNIC
+	}
+	return info
+}
 
 func (d *device) IfName() string       { return d.Name }
 func (d *device) KernelIfName() string { return d.Kernel }
@@ -71,6 +85,9 @@ func (d *device) HostState() nic.State {
 	return nic.State{Name: d.Original.Name, MAC: d.Original.MAC}
 }
 
+func (d *device) Remember(context.Context, types.DeviceConfig) (types.Device, error) {
+	return nil, errors.New("must be called through simNode")
+}
 func (d *device) Setup(context.Context, types.DeviceConfig) (types.Device, error) {
 	return nil, errors.New("must be called through simNode")
 }
@@ -90,7 +107,10 @@ func (d *device) MarshalJSON() ([]byte, error) {
 }
 
 // manager restores VFs. The simulated agent publishes them itself.
-type manager struct{ kernel *kernel }
+type manager struct {
+	agentdevice.ManagerDefaults
+	kernel *kernel
+}
 
 // virtualManager restores virtual links, including those that were never created.
 type virtualManager struct{ manager }
@@ -98,17 +118,18 @@ type virtualManager struct{ manager }
 func (virtualManager) Type() types.DeviceManagerType { return types.DeviceManagerTypeDummy }
 
 func (m virtualManager) RestoreDevice(data []byte) (types.Device, error) {
-	d, err := m.RestoreUnfinished(data)
-	if err == nil && plain(d).Made == 0 {
-		err = errors.New("made: is missing, the device was not prepared")
-	}
-	return d, err
+	return m.Decode(data, agentdevice.ClaimStatus)
 }
 
-func (virtualManager) RestoreUnfinished(data []byte) (types.Device, error) {
-	d := &device{}
-	err := json.Unmarshal(data, d)
-	return d.known(), err
+func (virtualManager) Decode(data []byte, from agentdevice.Store) (types.Device, error) {
+	return agentdevice.Decode(data, from, func(data []byte) (*device, error) {
+		d := &device{}
+		err := json.Unmarshal(data, d)
+		if err == nil && d.Made == 0 && from != agentdevice.UncommittedJournal {
+			err = errors.New("made: is missing, the device was not prepared")
+		}
+		return d, err
+	}, (*device).withJournalData)
 }
 
 func (manager) Type() types.DeviceManagerType { return types.DeviceManagerTypeSRIOV }
@@ -116,6 +137,14 @@ func (manager) Type() types.DeviceManagerType { return types.DeviceManagerTypeSR
 func (manager) Run(context.Context, func(types.Snapshot)) error { return errors.New("not used") }
 
 func (m manager) RestoreDevice(data []byte) (types.Device, error) {
+	return m.Decode(data, agentdevice.ClaimStatus)
+}
+
+func (m manager) Decode(data []byte, from agentdevice.Store) (types.Device, error) {
+	return agentdevice.Decode(data, from, m.decodeRecord, (*device).withJournalData)
+}
+
+func (m manager) decodeRecord(data []byte) (*device, error) {
 	d := &device{}
 	if err := json.Unmarshal(data, d); err != nil {
 		return nil, err

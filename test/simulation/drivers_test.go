@@ -174,13 +174,6 @@ func (s *sim) lose(v *vf) {
 	}
 }
 
-//lint:ignore SA1019 The simulated devices test the agent through the deprecated optional interfaces.
-var _ types.Exposed = &device{}
-
-// Exposes implements [types.Exposed].
-func (d *device) Exposes(cfg types.DeviceConfig) bool { return cfg.Driver != "" }
-
-// Exposure implements [types.Exposed].
 func (d *device) Exposure(types.DeviceConfig) (types.Exposure, error) {
 	return types.Exposure{Address: d.Name, Nodes: []string{vfioNode, fmt.Sprintf("/dev/vfio/%d", d.Group)}}, nil
 }

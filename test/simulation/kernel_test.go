@@ -254,7 +254,7 @@ func (k *kernel) attach(actor, netns string, dev types.Device, link int, config 
 		v.addresses = config.Joined.Addresses
 	}
 	if config.KeepAddresses {
-		v.addresses = plain(dev).note.Own
+		v.addresses = dev.(*device).note.Own
 	}
 	if entered {
 		v.own, v.probed, v.bond, v.leased = nil, false, "", leased{}
@@ -270,7 +270,7 @@ func (k *kernel) attach(actor, netns string, dev types.Device, link int, config 
 }
 
 func (k *kernel) detach(dev types.Device) error {
-	v, d := k.vf(dev.IfName()), plain(dev)
+	v, d := k.vf(dev.IfName()), dev.(*device)
 	if !v.hasLink() {
 		return nil
 	}
@@ -314,7 +314,7 @@ func (k *kernel) checkNetNS(netns string) error {
 }
 
 func (k *kernel) remember(dev types.Device, cfg types.DeviceConfig) (*device, error) {
-	d := plain(dev)
+	d := dev.(*device)
 	if d.Original != nil || d.Virtual {
 		return d, nil
 	}
@@ -380,7 +380,7 @@ func (k *kernel) setup(actor string, dev types.Device, cfg types.DeviceConfig) (
 }
 
 func (k *kernel) free(dev types.Device) error {
-	d := plain(dev)
+	d := dev.(*device)
 	v := k.vf(d.Name)
 	switch {
 	case d.Share:
@@ -397,7 +397,7 @@ func (k *kernel) free(dev types.Device) error {
 }
 
 func (k *kernel) check(actor string, row *tables.DRAAllocation) error {
-	d := plain(row.PreparedDevice)
+	d := row.PreparedDevice.(*device)
 	v := k.vf(d.Name)
 	v.checked[actor] = time.Now()
 	switch {

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-//lint:file-ignore SA1019 The simulated devices test the agent through the deprecated optional interfaces.
-
 package simulation
 
 import (
@@ -18,6 +16,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
+	agentdevice "github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -139,37 +138,15 @@ func nameOf(result resourceapi.DeviceRequestAllocationResult) string {
 // parent is the driver's view of the shared NIC.
 type parent struct{ *device }
 
-var (
-	_ types.Shared = parent{}
-	_ types.Share  = share{}
-	_ types.Noted  = &device{}
-)
-
-func (parent) Shares() int                       { return shareCount }
 func (p parent) Merge(types.Device) types.Device { return p }
 
-func (parent) Share(name, _ string) types.Device {
-	return share{&device{Name: name, Kernel: name, Virtual: true, Share: true, note: note{On: sharedNIC}}}
-}
-
-// share is a subinterface of the shared NIC.
-type share struct{ *device }
-
-func (share) SharedName() string { return sharedNIC }
-
-// known wraps a device in the type that the driver expects for its kind, and plain unwraps it.
-func (d *device) known() types.Device {
-	if d.Share {
-		return share{d}
+func (p parent) Info() agentdevice.Info {
+	info := p.device.Info()
+	info.Shares = shareCount
+	info.NewShare = func(name, _ string) agentdevice.Device {
+		return &device{Name: name, Kernel: name, Virtual: true, Share: true, note: note{On: sharedNIC}}
 	}
-	return d
-}
-
-func plain(dev types.Device) *device {
-	if s, ok := dev.(share); ok {
-		return s.device
-	}
-	return dev.(*device)
+	return info
 }
 
 // note holds the device data that only the journal stores: a subinterface's parent and a physical NIC's addresses.
@@ -178,7 +155,10 @@ type note struct {
 	Own []netip.Prefix `json:"own,omitempty"`
 }
 
-func (d *device) MarshalNote() ([]byte, error) {
+func (d *device) Encode(to agentdevice.Store) ([]byte, error) {
+	if to == agentdevice.ClaimStatus {
+		return d.MarshalJSON()
+	}
 	type fields device
 	return json.Marshal(struct {
 		*fields
@@ -186,10 +166,10 @@ func (d *device) MarshalNote() ([]byte, error) {
 	}{(*fields)(d), d.note})
 }
 
-func (d *device) RestoreNote(data []byte) (types.Device, error) {
+func (d *device) withJournalData(data []byte) (types.Device, error) {
 	noted := *d
 	err := json.Unmarshal(data, &noted.note)
-	return noted.known(), err
+	return &noted, err
 }
 
 // setUpShare simulates package subinterface, which sees only the host network namespace.
@@ -200,13 +180,13 @@ func (k *kernel) setUpShare(v *vf, d *device, cfg types.DeviceConfig) (types.Dev
 	case v.present && v.netns != "":
 		k.sim.fail("a second link is created for %s", v)
 	case v.present && v.incarnation == d.Made:
-		return d.known(), nil
+		return d, nil
 	}
 	v.make()
 	v.vlan, v.marked = cfg.VLAN(), true
 	made := *d
 	made.Made = v.incarnation
-	return made.known(), nil
+	return &made, nil
 }
 
 func (k *kernel) freeShare(v *vf) {

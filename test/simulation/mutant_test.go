@@ -69,9 +69,9 @@ func (m mutant) noted(row *tables.DRAAllocation) *tables.DRAAllocation {
 			r.Config.PFShare, r.ShareID = nil, ""
 		}
 		if m.forgetOwn {
-			d := *plain(r.PreparedDevice)
+			d := *r.PreparedDevice.(*device)
 			d.note.Own = nil
-			r.PreparedDevice = d.known()
+			r.PreparedDevice = &d
 		}
 	})
 }

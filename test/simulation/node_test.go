@@ -156,7 +156,7 @@ func (w *simNode) Snapshot(ctx context.Context, dev types.Device, config types.D
 	err = w.ask(ctx, "remember "+dev.IfName(), nil, func() error {
 		d, err := w.sim.kernel.remember(dev, config)
 		if err == nil {
-			found = d.known()
+			found = d
 		}
 		return err
 	})
@@ -187,7 +187,7 @@ func (w *simNode) ReleaseDevice(ctx context.Context, dev types.Device, config ty
 		return w.takeOver(ctx, dev)
 	}
 	home, err := dev, error(nil)
-	if d, ok := dev.(*device); ok && !w.sim.mutant.keepDriver {
+	if d, ok := dev.(*device); ok && !d.Share && !w.sim.mutant.keepDriver {
 		home, err = w.bindBack(ctx, d)
 	}
 	if err == nil && home != dev {
@@ -221,7 +221,7 @@ func (w *simNode) Check(ctx context.Context, rows []*tables.DRAAllocation) []err
 	})
 	for i, row := range rows {
 		// Shares and devices that a CNI plugin takes have no drift check.
-		if err != nil && !plain(row.PreparedDevice).Share && !row.Config.AllocateOnly {
+		if err != nil && !row.PreparedDevice.(*device).Share && !row.Config.AllocateOnly {
 			errs[i] = err
 		}
 		if w.sim.mutant.blind {

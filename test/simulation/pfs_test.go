@@ -47,8 +47,6 @@ func (s *sim) pfOf(v *vf) string {
 	return ""
 }
 
-func (d *device) PF() (string, int) { return d.PFName, d.VF }
-
 // offers returns what the agent's own code publishes. A device appears once for each claim that it can serve.
 func (a *agentRun) offers() (names []string) {
 	txn := a.db.ReadTxn()

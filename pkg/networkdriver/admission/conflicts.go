@@ -132,7 +132,7 @@ func shareOf(dev types.Device, claim tables.ClaimRef, w *wanted) (types.Device, 
 		return nil, errors.New("was allocated exclusively, but is shared")
 	}
 	owner := fmt.Sprintf("%s/%s/%d", claim.UID, resourceclaim.BaseRequestRef(w.request), w.ordinal)
-	return device.Row(info.NewShare(w.name, owner)), nil
+	return info.NewShare(w.name, owner), nil
 }
 
 // errNameTaken returns the error for an interface name that another claim of the same pod uses.

@@ -13,17 +13,10 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
-
-// describedDevice has only a description.
-type describedDevice struct {
-	device.Device
-	info device.Info
-}
-
-func (d describedDevice) Info() device.Info { return d.info }
 
 // wantShare returns a request for a share of a parent whose frames leave through pf0.
 func wantShare(t *testing.T, number int, parent, parameters string) *wanted {
@@ -31,12 +24,12 @@ func wantShare(t *testing.T, number int, parent, parameters string) *wanted {
 	require.NoError(t, err)
 	shared := device.Info{Name: parent, Ports: []string{"pf0"}, Shares: 9}
 	shared.NewShare = func(name, _ string) device.Device {
-		return describedDevice{info: device.Info{Name: name, ShareOf: parent}}
+		return devicetest.Device{Description: device.Info{Name: name, ShareOf: parent}}
 	}
 	name := fmt.Sprint(parent, "-", number)
 	return &wanted{
-		request: name, name: name, config: config, device: device.Row(shared.NewShare(name, "")),
-		entry: &tables.DRADevice{Name: parent, Dev: device.Row(describedDevice{info: shared})},
+		request: name, name: name, config: config, device: shared.NewShare(name, ""),
+		entry: &tables.DRADevice{Name: parent, Dev: devicetest.Device{Description: shared}},
 	}
 }
 

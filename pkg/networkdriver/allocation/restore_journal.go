@@ -120,10 +120,10 @@ func (r *Restorer) rowOf(e *journal.Entry) (row *tables.DRAAllocation, err error
 	if err != nil {
 		return nil, err
 	}
-	if name := dev.Info().Name; name != e.Name {
+	if name := dev.IfName(); name != e.Name {
 		return nil, fmt.Errorf("it has device %.64q", name)
 	}
-	return e.Row(device.Row(dev)), nil
+	return e.Row(dev), nil
 }
 
 // isHeldByEntryPod reports whether the claim, which may be nil, holds the device for the pod that the entry names. The

@@ -244,7 +244,7 @@ func (r *Restorer) restore(c *podClaim, name string, data []byte) (*tables.DRAAl
 	if record.Journal != "" && record.Journal == r.Journal.ID() && !r.isQuarantined(name) {
 		return nil, errReleased
 	}
-	prepared, err := device.RowResult(manager.Decode(record.Device, device.ClaimStatus))
+	prepared, err := manager.Decode(record.Device, device.ClaimStatus)
 	if err != nil {
 		return nil, fmt.Errorf("restore the device: %w", err)
 	}

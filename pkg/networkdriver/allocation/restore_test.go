@@ -56,7 +56,7 @@ func newRestoredWith(t testing.TB, api *claimtest.API, j Journal) *restored {
 	r := &restored{fixture: newFixture(t), log: &testenv.LogBuffer{}, observed: fakeObserver{}, api: api}
 	r.restorer = NewRestorer(RestorerParams{
 		Logger: slog.New(slog.NewTextHandler(r.log, nil)), Executor: r.Executor, Claims: api,
-		Managers: []device.Manager{device.FromManager(claimtest.DeviceManager{Host: r.Host})}, Observer: r.observed,
+		Managers: []device.Manager{claimtest.DeviceManager{Host: r.Host}}, Observer: r.observed,
 		Journal:    j,
 		DriverName: testDriver, NodeName: testNode, BootID: testBoot, Networks: r.Networks, Addresses: r.Networks,
 		Pools: r.Networks, Classes: r.Networks, Promises: r.Admission.Promises,

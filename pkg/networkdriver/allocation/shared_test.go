@@ -13,6 +13,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -23,9 +24,13 @@ type fakeShared struct {
 	shares int
 }
 
-func (d fakeShared) Shares() int { return d.shares }
-func (d fakeShared) Share(name, owner string) types.Device {
-	return &claimtest.Device{Host: d.Host, Name: name, Of: d.Name, Owner: owner}
+func (d fakeShared) Info() device.Info {
+	info := d.Device.Info()
+	info.Shares = d.shares
+	info.NewShare = func(name, owner string) device.Device {
+		return &claimtest.Device{Host: d.Host, Name: name, Of: d.Name, Owner: owner}
+	}
+	return info
 }
 
 func (f *fixture) addShared(name string, shares int) {

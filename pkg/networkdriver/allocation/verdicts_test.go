@@ -79,7 +79,7 @@ func traitsOfKinds(t *testing.T) []device.Traits {
 		manager := kind.Start(types.Node{Logger: slog.New(slog.DiscardHandler)})(nil)
 		d, err := manager.Decode([]byte(`{"ifIndex":1,"mtu":1500,`+fields+`}`), device.ClaimStatus)
 		require.NoError(t, err)
-		all = append(all, d.Info().Traits)
+		all = append(all, device.InfoOf(d).Traits)
 	}
 	const mac = `,"mac":"02:00:00:00:00:01"`
 	add(dummy.Kind(), `"name":"dummy0"`+mac)

@@ -237,7 +237,7 @@ func (s *apiServer) testRestartWritesNothing(t *testing.T) {
 	again := NewWriter(params(g))
 	require.NoError(t, allocation.NewRestorer(allocation.RestorerParams{
 		Logger: g.Logger, Executor: g.Executor, Claims: NewClaimClient(s.client.ResourceV1()),
-		Managers: []device.Manager{device.FromManager(claimtest.DeviceManager{Host: g.Host})}, Observer: again, DriverName: testDriver, NodeName: testNode, BootID: testBoot,
+		Managers: []device.Manager{claimtest.DeviceManager{Host: g.Host}}, Observer: again, DriverName: testDriver, NodeName: testNode, BootID: testBoot,
 		Journal: claimtest.NewJournal(t, t.TempDir(), testDriver), Pools: g.Networks,
 	}).Restore(t.Context(), []*corev1.Pod{pod}))
 	require.Len(t, g.Rows(), 4)

@@ -14,6 +14,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
@@ -38,11 +39,10 @@ type Device struct {
 	RDMA       rdma.Device `json:"-"`
 }
 
-func (d *Device) PF() (string, int) { return d.PFName, 0 }
-
-func (d *Device) RDMADevice() rdma.Device { return d.RDMA }
-
-func (d *Device) MarshalNote() ([]byte, error) {
+func (d *Device) Encode(to device.Store) ([]byte, error) {
+	if to == device.ClaimStatus {
+		return d.MarshalJSON()
+	}
 	type plain Device
 	return json.Marshal(struct {
 		*plain
@@ -50,25 +50,23 @@ func (d *Device) MarshalNote() ([]byte, error) {
 	}{(*plain)(d), d.Checkpoint})
 }
 
-func (d *Device) RestoreNote(data []byte) (types.Device, error) {
-	var note struct {
-		Checkpoint string `json:"noted"`
+var _ device.Device = (*Device)(nil)
+
+func (d *Device) Info() device.Info {
+	return device.Info{
+		Name: d.Name, KernelIfName: d.Kernel, ShareOf: cmp.Or(d.Of, d.Name), VF: device.VF{PFName: d.PFName},
+		ReadRDMADevice: func() rdma.Device { return d.RDMA },
 	}
-	if err := json.Unmarshal(data, &note); err != nil {
-		return nil, err
-	}
-	journaled := *d
-	journaled.Checkpoint = note.Checkpoint
-	return &journaled, nil
 }
 
-var _ types.Device = (*Device)(nil)
+func (d *Device) Remember(context.Context, types.DeviceConfig) (types.Device, error) { return d, nil }
+func (d *Device) Exposure(types.DeviceConfig) (types.Exposure, error)                { return types.Exposure{}, nil }
+func (d *Device) Rebind(context.Context, device.RebindOptions) error                 { return errors.ErrUnsupported }
 
 func (d *Device) MarshalJSON() ([]byte, error) {
 	type plain Device
 	return json.Marshal((*plain)(d))
 }
-func (d *Device) SharedName() string   { return cmp.Or(d.Of, d.Name) }
 func (d *Device) IfName() string       { return d.Name }
 func (d *Device) KernelIfName() string { return d.Kernel }
 func (d *Device) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute {
@@ -119,7 +117,10 @@ func (d *Device) Free(ctx context.Context, _ types.DeviceConfig) error {
 }
 
 // DeviceManager decodes stored values of [Device].
-type DeviceManager struct{ Host *Host }
+type DeviceManager struct {
+	device.ManagerDefaults
+	Host *Host
+}
 
 func (m DeviceManager) Type() types.DeviceManagerType { return types.DeviceManagerTypeSRIOV }
 func (m DeviceManager) Run(ctx context.Context, _ func(types.Snapshot)) error {
@@ -137,4 +138,17 @@ func (m DeviceManager) RestoreDevice(data []byte) (types.Device, error) {
 	}
 	d.Host = m.Host
 	return (*Device)(&d), nil
+}
+
+func (m DeviceManager) Decode(data []byte, from device.Store) (types.Device, error) {
+	d, err := m.RestoreDevice(data)
+	if err != nil || from == device.ClaimStatus {
+		return d, err
+	}
+	var journaled struct {
+		Checkpoint string `json:"noted"`
+	}
+	err = json.Unmarshal(data, &journaled)
+	d.(*Device).Checkpoint = journaled.Checkpoint
+	return d, err
 }

@@ -39,7 +39,7 @@ type Node interface {
 	// if it has no way to try.
 	Send(ctx context.Context, from device.Device, cfg types.DeviceConfig, peer device.Device) error
 	// State returns everything about a device on the host that a claim must restore, by property.
-	State(ctx context.Context, d device.Info) (map[string]string, error)
+	State(ctx context.Context, d device.Device) (map[string]string, error)
 }
 
 // ErrCannotSend means that a [Node] cannot test traffic, for example without a peer or without an interface.
@@ -148,24 +148,25 @@ type refusal struct{ error }
 func (s Suite) claim(
 	ctx context.Context, free device.Device, f feature, r *Result, t *Timings, use func(device.Device) error,
 ) (err error) {
-	if err := free.Info().Validate(f.config); err != nil {
+	if err := free.Validate(f.config); err != nil {
 		return refusal{err}
 	}
 	if f.rebind && s.NoRebind {
 		return refusal{errors.New("driver rebinds are disabled on this node")}
 	}
-	if info := free.Info(); f.rebind && (!info.Rebindable || info.Link().IsZero()) {
+	if info := free.Info(); f.rebind && (!info.Rebindable || free.Link().IsZero()) {
 		return refusal{fmt.Errorf("%s has no interface that a driver rebind would recreate", info.Name)}
 	}
-	before, err := s.Node.State(ctx, free.Info())
+	before, err := s.Node.State(ctx, free)
 	if err != nil {
 		return fmt.Errorf("read the state of %s: %w", free.Info().Name, err)
 	}
 	start := time.Now()
-	d, err := free.Snapshot(ctx, f.config)
+	found, err := free.Remember(ctx, f.config)
 	if err != nil {
 		return refusal{err}
 	}
+	d := device.From(found)
 	forget := func() error { return nil }
 	if s.Journal != nil {
 		if forget, err = s.Journal(d, f.config); err != nil {
@@ -177,15 +178,15 @@ func (s Suite) claim(
 		defer cancel()
 		cleanupErr := s.release(ctx, d, f, t)
 		if cleanupErr == nil {
-			cleanupErr = errors.Join(forget(), s.compare(ctx, free.Info(), before))
+			cleanupErr = errors.Join(forget(), s.compare(ctx, free, before))
 		}
 		r.Restored, err = r.Restored && cleanupErr == nil, errors.Join(err, cleanupErr)
 	}()
-	prepared, err := d.Prepare(ctx, f.config)
+	prepared, err := d.Setup(ctx, f.config)
 	if t.Prepare = time.Since(start); err != nil {
 		return refusal{err}
 	}
-	d = prepared
+	d = device.From(prepared)
 	if _, err := device.ExposureOf(d, f.config); err != nil {
 		return err
 	}
@@ -202,7 +203,7 @@ func (s Suite) release(ctx context.Context, d device.Device, f feature, t *Timin
 	}
 	return timed(&t.Release, func() error {
 		if f.rebind {
-			opts := device.RebindBeforeRelease(f.config)
+			opts := device.RebindOptions{Releasing: &f.config}
 			opts.Checkpoint = func(next device.Device) error {
 				if d = next; s.BeginRebind == nil {
 					return nil
@@ -214,13 +215,13 @@ func (s Suite) release(ctx context.Context, d device.Device, f feature, t *Timin
 				return err
 			}
 		}
-		return d.Release(ctx, f.config, device.ReleaseOptions{RestoreLink: detach})
+		return device.Free(ctx, d, f.config, detach)
 	})
 }
 
 // checkHealth returns an error if the agent would repair or taint the prepared device.
 func (s Suite) checkHealth(ctx context.Context, d device.Device, cfg types.DeviceConfig) error {
-	prepared := []types.Prepared{{Device: device.Row(d), Config: cfg}}
+	prepared := []types.Prepared{{Device: d, Config: cfg}}
 	faults, errs := s.Manager.Examine(ctx, prepared, true)
 	for _, fault := range faults[0] {
 		errs = append(errs, fmt.Errorf("the device is unhealthy (%s): %s", fault.Cause, fault.Message))
@@ -229,10 +230,10 @@ func (s Suite) checkHealth(ctx context.Context, d device.Device, cfg types.Devic
 }
 
 // compare returns an error that lists how the device's state differs from before.
-func (s Suite) compare(ctx context.Context, d device.Info, before map[string]string) error {
+func (s Suite) compare(ctx context.Context, d device.Device, before map[string]string) error {
 	after, err := s.Node.State(ctx, d)
 	if err != nil {
-		return fmt.Errorf("read the state of %s: %w", d.Name, err)
+		return fmt.Errorf("read the state of %s: %w", d.IfName(), err)
 	}
 	all := maps.Clone(before)
 	maps.Copy(all, after)
@@ -243,7 +244,7 @@ func (s Suite) compare(ctx context.Context, d device.Info, before map[string]str
 		}
 	}
 	if len(changes) > 0 {
-		return fmt.Errorf("%s is not restored: %s", d.Name, strings.Join(changes, "; "))
+		return fmt.Errorf("%s is not restored: %s", d.IfName(), strings.Join(changes, "; "))
 	}
 	return nil
 }

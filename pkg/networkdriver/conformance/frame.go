@@ -32,7 +32,7 @@ const (
 
 // Send implements [Node] for Ethernet interfaces. The frame is addressed to the peer, so it normally stays in the card.
 func (h *Host) Send(ctx context.Context, from device.Device, _ types.DeviceConfig, peer device.Device) error {
-	if peer == nil || from.Info().Link().IsZero() || from.Info().LinkType == device.LinkInfiniBand {
+	if peer == nil || from.Link().IsZero() || from.Info().LinkType == device.LinkInfiniBand {
 		return ErrCannotSend
 	}
 	pod, err := nic.Open(h.log, h.podPath(), "")
@@ -42,7 +42,7 @@ func (h *Host) Send(ctx context.Context, from device.Device, _ types.DeviceConfi
 	defer pod.Close()
 	var links [2]*netlink.LinkAttrs
 	for i, d := range []device.Device{from, peer} {
-		link, err := pod.Find(d.Info().Link(), nil)
+		link, err := pod.Find(d.Link(), nil)
 		if link == nil {
 			return errors.Join(fmt.Errorf("the interface of %s is not in the test's namespace", d.Info().Name), err)
 		}

@@ -57,30 +57,31 @@ func (h *Host) podPath() string { return fmt.Sprint("/proc/self/fd/", h.pod.Fd()
 
 // Attach implements [Node].
 func (h *Host) Attach(ctx context.Context, d device.Device, cfg types.DeviceConfig) error {
-	if d.Info().Link().IsZero() && !cfg.RDMA {
+	if d.Link().IsZero() && !cfg.RDMA {
 		return nil
 	}
-	index, err := h.mover.HostIndex(ctx, device.Row(d))
+	index, err := h.mover.HostIndex(ctx, d)
 	if err == nil {
-		_, err = h.mover.Attach(ctx, h.podPath(), device.Row(d), index, cfg)
+		_, err = h.mover.Attach(ctx, h.podPath(), d, index, cfg)
 	}
 	return err
 }
 
 // Detach implements [Node].
 func (h *Host) Detach(ctx context.Context, d device.Device) error {
-	return h.mover.Detach(ctx, h.podPath(), device.Row(d))
+	return h.mover.Detach(ctx, h.podPath(), d)
 }
 
 // State implements [Node].
-func (h *Host) State(ctx context.Context, d device.Info) (map[string]string, error) {
+func (h *Host) State(ctx context.Context, dev device.Device) (map[string]string, error) {
 	host, err := nic.OpenOwn(h.log, h.sysfs)
 	if err != nil {
 		return nil, err
 	}
 	defer host.Close()
 	state := map[string]string{}
-	mac, err := readLink(host, d.Link(), state)
+	d := dev.Info()
+	mac, err := readLink(host, dev.Link(), state)
 	if err != nil || d.PCI.Address == "" {
 		return state, err
 	}

@@ -85,7 +85,7 @@ func Devices(db *statedb.DB) []Device {
 			continue
 		}
 		state := "Free"
-		if _, shares := device.SharingOf(row.Dev); shares > 0 && taken[name] >= shares {
+		if shares := device.InfoOf(row.Dev).Shares; shares > 0 && taken[name] >= shares {
 			state = "Full"
 		}
 		devices = append(devices, Device{

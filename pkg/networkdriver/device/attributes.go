@@ -16,9 +16,6 @@ import (
 // values are omitted, and so are strings that are long enough for the API server to refuse the whole slice. A share
 // has no attributes, because only its shared device is published.
 func (i Info) Attributes() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute {
-	if i.adapted != nil {
-		return i.adapted.Attrs()
-	}
 	if i.ShareOf != "" {
 		return nil
 	}

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package device defines what the agent needs from a kind of network device. Each subdirectory with a kind (sriov,
+// Package device defines what the agent needs from a kind of network device. Each package with a kind (sriov,
 // netdev, subinterface, dummy) implements [Device] and [Manager], and the driver's cell lists them.
 //
 // A device describes itself in an [Info]. Attributes, pool filters and the validation of claim parameters are
-// derived from that description, so a kind does not implement them. [Defaults] and [ManagerDefaults] supply the
-// methods that a simple kind does not need.
+// derived from that description, so those methods of a kind take one line each. [Defaults] and [ManagerDefaults]
+// supply the methods that a simple kind does not need.
 //
 // The agent calls a device's methods in this order:
 //
-//	Snapshot -> (journal) -> Prepare -> (pod runs) -> Rebind, if required -> Release
+//	Remember -> (journal) -> Setup -> (pod runs) -> Rebind, if required -> Free
 //
-// StateDB tables store devices as [types.Device]. [From] and [Row] convert between the two interfaces.
+// StateDB tables store devices as [types.Device]. [From] returns such a device as a [Device].
 package device
 
 import (
@@ -25,16 +25,11 @@ import (
 // Device is one network device. Values are immutable because StateDB readers share them; a method that learns
 // something new returns a new value.
 type Device interface {
+	types.Device
+	types.Rememberer
+
 	// Info describes the device. It makes no system call.
 	Info() Info
-
-	// Snapshot returns the device with the host state that Prepare would change, so that the caller can write that
-	// state to the journal first. It changes nothing, and it keeps a snapshot that the device already has.
-	Snapshot(ctx context.Context, cfg types.DeviceConfig) (Device, error)
-
-	// Prepare applies the whole configuration on the host and returns the prepared device. It does not move the
-	// interface; package podnet does. Prepare is idempotent, keeps the snapshot, and undoes its changes on failure.
-	Prepare(ctx context.Context, cfg types.DeviceConfig) (Device, error)
 
 	// Exposure returns the device files that containers get. Call it only if [Info.Exposes] is true.
 	Exposure(cfg types.DeviceConfig) (types.Exposure, error)
@@ -45,15 +40,8 @@ type Device interface {
 	// It is not an error if the device is gone or has another driver by now.
 	Rebind(ctx context.Context, opts RebindOptions) error
 
-	// Release undoes Prepare after the interface has returned to the host. It is idempotent, and it is not an
-	// error if the device is gone.
-	Release(ctx context.Context, cfg types.DeviceConfig, opts ReleaseOptions) error
-
-	// WithPrepared completes this newly scanned device with data from its prepared counterpart. A scan cannot see that
-	// data, such as the interface name, while the interface is in a pod.
-	WithPrepared(prepared Device) Device
-
-	// Encode returns the JSON that [Manager.Decode] reads back from the same store.
+	// Encode returns the JSON that [Manager.Decode] reads back from the same store. MarshalJSON is
+	// Encode for [ClaimStatus].
 	Encode(to Store) ([]byte, error)
 }
 
@@ -64,22 +52,20 @@ type RebindOptions struct {
 	Checkpoint func(Device) error
 	// Resume is true if an earlier attempt has already destroyed the old interface.
 	Resume bool
-	// releasing is unexported because programs can reach this type, and a release would freeze the field.
-	releasing *types.DeviceConfig
+	// Releasing is the configuration that Free undoes after the rebind, or nil if the device stays prepared. The
+	// rebind may already undo the part that must not apply to the new interface.
+	Releasing *types.DeviceConfig
 }
 
-// RebindBeforeRelease returns the options of a rebind after which [Device.Release] undoes the configuration. Such a
-// rebind may already undo the part that must not apply to the new interface.
-func RebindBeforeRelease(cfg types.DeviceConfig) RebindOptions { return RebindOptions{releasing: &cfg} }
+// RestoreLink restores the name and settings of the interface that a device's original driver has just created.
+type RestoreLink func(Device) error
 
-// Releasing returns the configuration of [RebindBeforeRelease], or nil for other options.
-func Releasing(opts RebindOptions) *types.DeviceConfig { return opts.releasing }
-
-// ReleaseOptions are what [Device.Release] needs from its caller.
-type ReleaseOptions struct {
-	// RestoreLink restores the name and settings of the device's interface. Release calls it if it had to bind the
-	// original driver again, because that creates a new interface. It may be nil.
-	RestoreLink func(Device) error
+// Free frees the device. It calls restoreLink, which may be nil, if it had to bind the original driver again.
+func Free(ctx context.Context, d types.Device, cfg types.DeviceConfig, restoreLink RestoreLink) error {
+	if free := InfoOf(d).FreeWith; free != nil {
+		return free(ctx, cfg, restoreLink)
+	}
+	return d.Free(ctx, cfg)
 }
 
 // Store is a place where an encoded device is kept. It determines how much is stored and how far it is trusted.
@@ -89,10 +75,10 @@ const (
 	// ClaimStatus is the status of a ResourceClaim. It is untrusted, so it holds no data that could be forged to change
 	// the node, and Decode prefers what the kernel reports.
 	ClaimStatus Store = iota
-	// Journal is a committed journal entry. It holds everything that Release needs.
+	// Journal is a committed journal entry. It holds everything that Free needs.
 	Journal
-	// UncommittedJournal is a journal entry whose Prepare may not have finished. A device decoded from it may be usable
-	// only for Release. Encode treats it as Journal.
+	// UncommittedJournal is a journal entry whose Setup may not have finished. A device decoded from it may be usable
+	// only for Free. Encode treats it as Journal.
 	UncommittedJournal
 )
 

@@ -8,14 +8,12 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // Match reports whether a pool filter selects the device. Every field that the filter sets must match, so an empty
 // filter selects every device. A nil filter selects none, and a share is never selected.
 func (i Info) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool {
-	if i.adapted != nil {
-		return i.adapted.Match(f)
-	}
 	if f == nil || i.ShareOf != "" || i.PolicyRouted && !f.PolicyRouted {
 		return false
 	}
@@ -51,11 +49,16 @@ func Properties(i Info) poolfilter.Device {
 	return d
 }
 
-// IsSelected reports whether a pool selects the device. A program on the node may own a physical NIC that is on
-// vfio-pci, so a pool must allow and name that driver to get such a NIC.
-func IsSelected(i Info, pool *v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
+// IsSelected reports whether a pool selects the device.
+func IsSelected(d types.Device, pool *v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
+	return pool.Filter != nil && d.Match(pool.Filter) && InfoOf(d).isDriverAllowedBy(pool)
+}
+
+// isDriverAllowedBy takes a pool with a filter. A program on the node may own a physical NIC that is on vfio-pci, so a
+// pool must allow and name that driver to get such a NIC.
+func (i Info) isDriverAllowedBy(pool *v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
 	isBoundNIC := i.PCI.Driver == v2alpha1.DriverVFIO && !i.isVF()
-	return pool.Filter != nil && i.Match(pool.Filter) && (!isBoundNIC || pool.AllowVFIO && len(pool.Filter.Drivers) > 0)
+	return !isBoundNIC || pool.AllowVFIO && len(pool.Filter.Drivers) > 0
 }
 
 // PoolOf returns the pool that gets an unprepared device, or zero. That is the alphabetically first one that selects it.
@@ -63,7 +66,7 @@ func PoolOf(
 	i Info, pools []v2alpha1.CiliumNetworkDriverDevicePoolConfig,
 ) (first v2alpha1.CiliumNetworkDriverDevicePoolConfig) {
 	for _, pool := range pools {
-		if (first.PoolName == "" || pool.PoolName < first.PoolName) && IsSelected(i, &pool) {
+		if (first.PoolName == "" || pool.PoolName < first.PoolName) && i.Match(pool.Filter) && i.isDriverAllowedBy(&pool) {
 			first = pool
 		}
 	}

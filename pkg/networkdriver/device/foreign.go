@@ -24,7 +24,7 @@ func ForeignKind(name types.DeviceManagerType, newManager func(types.Node) types
 		Start: func(node types.Node) func(any) Manager {
 			m := &foreignManager{name: name, log: node.Logger}
 			if err := m.build(func() types.DeviceManager { return newManager(node) }); err != nil {
-				m.Manager = unbuiltManager{name: name, err: err}
+				m.Manager = FromManager(unbuiltManager{name: name, err: err})
 			}
 			return func(any) Manager { return m }
 		},
@@ -54,12 +54,16 @@ func (m *foreignManager) Run(ctx context.Context, publish func(types.Snapshot)) 
 }
 
 // Decode survives a panic, because untrusted data could otherwise keep the agent from ever starting.
-func (m *foreignManager) Decode(data []byte, from Store) (d Device, err error) {
+func (m *foreignManager) Decode(data []byte, from Store) (d types.Device, err error) {
 	defer m.recoverAs(&err)
 	if d, err = m.Manager.Decode(data, from); err == nil && d == nil {
 		err = fmt.Errorf("device manager %s has restored no device", m.name)
 	}
 	return d, err
+}
+
+func (m *foreignManager) RestoreDevice(data []byte) (types.Device, error) {
+	return m.Decode(data, ClaimStatus)
 }
 
 // recoverAs turns a panic into an error. It works only if it is deferred directly.
@@ -72,11 +76,10 @@ func (m *foreignManager) recoverAs(err *error) {
 
 // unbuiltManager reports why a manager could not be built.
 type unbuiltManager struct {
-	ManagerDefaults
 	name types.DeviceManagerType
 	err  error
 }
 
 func (m unbuiltManager) Type() types.DeviceManagerType                   { return m.name }
 func (m unbuiltManager) Run(context.Context, func(types.Snapshot)) error { return m.err }
-func (m unbuiltManager) Decode([]byte, Store) (Device, error)            { return nil, m.err }
+func (m unbuiltManager) RestoreDevice([]byte) (types.Device, error)      { return nil, m.err }

@@ -4,10 +4,14 @@
 package device
 
 import (
+	"context"
 	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
 
+	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
+	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nic/linkconfig"
@@ -40,7 +44,7 @@ type Info struct {
 	Addressing nic.Addressing
 	// HostConfig is everything that a prepared device had on the host. It is nil if only Addressing was recorded.
 	HostConfig *linkconfig.Config
-	// RemoveHops is the part of Prepare that a device also needs before a CNI plugin moves it, or nil. See
+	// RemoveHops is the part of Setup that a device also needs before a CNI plugin moves it, or nil. See
 	// [linkconfig.Host.RemoveHops].
 	RemoveHops func() error
 
@@ -70,14 +74,24 @@ type Info struct {
 	// parameters. The error starts with the parameter's name.
 	CheckConfig func(types.DeviceConfig) error
 
-	// The following are functions because their results can change during the life of a device value, and some kinds
-	// read the results from sysfs. Call them through [Info.Link], [Info.HostState] and [Info.RDMADevice].
-	ReadLink       func() nic.Identity
-	ReadHostState  func() nic.State
+	// ReadRDMADevice is a function because its result can change during the life of a device value. Call it through
+	// [Info.RDMADevice].
 	ReadRDMADevice func() rdma.Device
 
-	// adapted is set if the device has its own attributes, filter and validation. See adapter.go.
-	adapted types.Device
+	// FreeWith is set if Free may have to bind the original driver again, which creates a new interface. It is Free
+	// with a step that restores that interface. Call it through [Free].
+	FreeWith func(context.Context, types.DeviceConfig, RestoreLink) error
+	// ForNewInterface is set if the device's stored form depends on its interface. For a device that has lost its
+	// driver, it returns the form that stays valid when Free binds that driver, and otherwise nil.
+	ForNewInterface func() Device
+
+	// NeededByNode is set if the device can get the packets for its IP addresses before the node sees them. It reads
+	// the addresses that the device must not have. Call it through [NeededByNode].
+	NeededByNode func(types.DeviceConfig) (hostnet.Needed, error)
+	// IsOnNodeNIC is set for the same devices. It reports from memory whether the last check has found the device on
+	// the node's own NIC. Call it through [IsOnNodeNIC].
+	IsOnNodeNIC func() bool
+
 	// isDefaultParent is set by [AsDefaultParent].
 	isDefaultParent bool
 }
@@ -111,7 +125,7 @@ type PCI struct {
 	Address string
 	// Vendor and DeviceID have the form 0x8086.
 	Vendor, DeviceID string
-	// Driver is the kernel driver. For a prepared device, it is the driver from before Prepare.
+	// Driver is the kernel driver. For a prepared device, it is the driver from before Setup.
 	Driver string
 	// Root is the PCIe root complex, such as pci0000:00.
 	Root       string
@@ -163,27 +177,11 @@ func (i Info) Uplinks() []string {
 	return i.Ports
 }
 
-// Link returns how to recognize the device's interface in any network namespace, or zero if it has no interface.
-func (i Info) Link() nic.Identity {
-	if i.adapted != nil {
-		return i.adapted.Link()
-	}
-	return read(i.ReadLink)
-}
-
-// HostState returns the state that the interface of a prepared device is restored to on the host.
-func (i Info) HostState() nic.State {
-	if i.adapted != nil {
-		return i.adapted.HostState()
-	}
-	return read(i.ReadHostState)
-}
-
 // IdleState returns the state for the interface of a prepared device while it is on the host. A VF stays down, so that
-// the host does not talk to the claim's VLAN. [Device.Release] brings the VF up after restoring the VLAN.
-func (i Info) IdleState() nic.State {
-	state := i.HostState()
-	state.Up = state.Up && (i.adapted != nil || !i.isVF())
+// the host does not talk to the claim's VLAN. [Device.Free] brings the VF up after restoring the VLAN.
+func IdleState(d types.Device) nic.State {
+	state := d.HostState()
+	state.Up = state.Up && !InfoOf(d).isVF()
 	return state
 }
 
@@ -200,9 +198,6 @@ func read[T any](f func() T) (value T) {
 // Exposes reports whether programs in the pod open the device directly, through RDMA or VFIO device files. Such
 // programs lock the memory that the device accesses.
 func (i Info) Exposes(cfg types.DeviceConfig) bool {
-	if i.adapted != nil {
-		return adaptedExposes(i.adapted, cfg)
-	}
 	return cfg.RDMA && i.Supports("rdma") || cfg.Driver != "" && i.PCI.IOMMUGroup != nil
 }
 
@@ -212,4 +207,38 @@ func ExposureOf(d Device, cfg types.DeviceConfig) (types.Exposure, error) {
 		return types.Exposure{}, nil
 	}
 	return d.Exposure(cfg)
+}
+
+// InfoOf describes the device of a table row. It returns the zero Info if the argument is nil.
+func InfoOf(d types.Device) Info {
+	if d == nil {
+		return Info{}
+	}
+	return From(d).Info()
+}
+
+// Share is a [Device] that is a share of another one. The periodic checks ask each device for its parent many times,
+// and a whole [Info] costs far more.
+type Share interface {
+	// ShareOf returns [Info.ShareOf].
+	ShareOf() string
+}
+
+// ShareOf returns [Info.ShareOf] for the device of a table row.
+func ShareOf(d types.Device) string {
+	switch d := d.(type) {
+	case Share:
+		return d.ShareOf()
+	case Device:
+		return d.Info().ShareOf
+	}
+	return ""
+}
+
+// ParentsOn returns the names of the shared devices that a NIC can be the parent of.
+func ParentsOn(ifName string) (names []string) {
+	for _, kind := range []string{devicekind.Macvlan, devicekind.IPvlan, devicekind.IPoIB} {
+		names = append(names, poolfilter.Port{Manager: kind, NIC: ifName}.ParentDevice())
+	}
+	return names
 }

@@ -11,24 +11,13 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// Interceptor is a [Device] that can get the packets for its IP addresses before the node sees them.
-type Interceptor interface {
-	// NeededByNode reads the addresses that the device must not have with this configuration.
-	NeededByNode(cfg types.DeviceConfig) (hostnet.Needed, error)
-	// IsOnNodeNIC reports from memory whether the last check has found the device on the node's own NIC.
-	IsOnNodeNIC() bool
-}
-
-// IsOnNodeNIC is the method of the same name for the device of a table row.
-func IsOnNodeNIC(d types.Device) bool {
-	interceptor, ok := From(d).(Interceptor)
-	return ok && interceptor.IsOnNodeNIC()
-}
+// IsOnNodeNIC returns the result of [Info.IsOnNodeNIC] for the device of a table row.
+func IsOnNodeNIC(d types.Device) bool { return read(InfoOf(d).IsOnNodeNIC) }
 
 // NeededByNode reads the addresses that the device of a table row must not have. Most devices may have any.
 func NeededByNode(d types.Device, cfg types.DeviceConfig) (hostnet.Needed, error) {
-	if d, ok := From(d).(Interceptor); ok {
-		return d.NeededByNode(cfg)
+	if needed := InfoOf(d).NeededByNode; needed != nil {
+		return needed(cfg)
 	}
 	return hostnet.Needed{}, nil
 }

@@ -12,19 +12,15 @@ import (
 
 // Manager discovers and monitors the devices of one kind.
 type Manager interface {
-	// Type is the value of the deviceManager attribute.
-	Type() types.DeviceManagerType
-
-	// Run publishes the complete inventory after the first scan and after each change, until the context ends.
-	// Package rescan has the loop.
-	Run(ctx context.Context, publish func(types.Snapshot)) error
+	// DeviceManager's RestoreDevice is Decode for [ClaimStatus]. Package rescan has the loop for Run.
+	types.DeviceManager
 
 	// Decode returns the prepared device that [Device.Encode] wrote to the store. It changes nothing on the node,
 	// and it fails for anything that is not a complete device of this kind.
-	Decode(data []byte, from Store) (Device, error)
+	Decode(data []byte, from Store) (types.Device, error)
 
 	// Check reports for each prepared device how it has drifted from its configuration, or nil. It changes nothing
-	// (Prepare repairs drift) and reads little, because pod starts wait for it. A [types.WrongVLANError] means that the
+	// (Setup repairs drift) and reads little, because pod starts wait for it. A [types.WrongVLANError] means that the
 	// device is in the wrong VLAN and must leave its pod until it is repaired. A [RepairableDrift] includes a function
 	// that repairs the drift.
 	Check(ctx context.Context, devices []types.Prepared) []error
@@ -87,4 +83,32 @@ type Kind struct {
 	Start func(types.Node) func(config any) Manager
 	// IsOptional lets the agent serve the other kinds if the manager fails before its first inventory.
 	IsOptional bool
+}
+
+// NewKind returns a kind whose managers are configured by a C. configOf returns nil if the kind is disabled, and start
+// implements [Kind.Start].
+func NewKind[C any](
+	manager types.DeviceManagerType,
+	configOf func(v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *C,
+	start func(types.Node) func(*C) Manager,
+) Kind {
+	return Kind{
+		Type: manager,
+		Config: func(all *v2alpha1.CiliumNetworkDriverDeviceManagerConfig) any {
+			if all == nil {
+				return nil
+			}
+			if c := configOf(*all); c != nil {
+				return c
+			}
+			return nil // return an untyped nil, because c is a typed nil
+		},
+		Start: func(node types.Node) func(any) Manager {
+			newManager := start(node)
+			return func(config any) Manager {
+				c, _ := config.(*C)
+				return newManager(c)
+			}
+		},
+	}
 }

@@ -46,9 +46,6 @@ func IsHardware(t Traits) bool {
 // Validate refuses a configuration that the device cannot apply. It changes nothing. The error starts with the name
 // of the parameter.
 func (i Info) Validate(cfg types.DeviceConfig) error {
-	if i.adapted != nil {
-		return i.adapted.Validate(cfg)
-	}
 	if i.IsShared() {
 		return fmt.Errorf("%s is a shared device and cannot be allocated exclusively", i.Name)
 	}

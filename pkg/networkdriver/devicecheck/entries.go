@@ -32,7 +32,7 @@ type entries struct {
 func (e *entries) save(snapshot device.Device, cfg types.DeviceConfig) (forget func() error, err error) {
 	info := snapshot.Info()
 	row := &tables.DRAAllocation{
-		DeviceName: info.Name, Manager: info.Manager, PreparedDevice: device.Row(snapshot), Pool: e.pool, Config: cfg,
+		DeviceName: info.Name, Manager: info.Manager, PreparedDevice: snapshot, Pool: e.pool, Config: cfg,
 		ClaimNamespace: e.owner.Namespace, ClaimName: e.owner.Name, ClaimUID: e.owner.UID,
 		PodName: e.owner.Name, PodUID: e.owner.UID, Releasing: true,
 	}
@@ -52,7 +52,7 @@ func (e *entries) beginRebind(ctx context.Context, next device.Device) error {
 	if err != nil {
 		return fmt.Errorf("look for the link on the host: %w", err)
 	}
-	row.PreparedDevice, row.IndexBeforeRebind = device.Row(next), index
+	row.PreparedDevice, row.IndexBeforeRebind = next, index
 	return e.write(&row)
 }
 

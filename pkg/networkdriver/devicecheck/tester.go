@@ -170,7 +170,7 @@ func (t *Tester) holdPeer(owner tables.ClaimRef, of admission.Held) (peer admiss
 	pf := device.InfoOf(of.Dev).VF.PFName
 	for _, row := range slices.Backward(statedb.Collect(t.Devices.All(t.DB.ReadTxn()))) {
 		info := device.InfoOf(row.Dev)
-		if pf == "" || info.VF.PFName != pf || row.Name == of.Name || info.Link().IsZero() {
+		if pf == "" || info.VF.PFName != pf || row.Name == of.Name || row.Dev.Link().IsZero() {
 			continue
 		}
 		peer, err := t.hold(owner, row.Name)

@@ -21,6 +21,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/conformance"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -52,37 +53,42 @@ func (*card) Send(context.Context, device.Device, types.DeviceConfig, device.Dev
 	return nil
 }
 
-func (*card) State(context.Context, device.Info) (map[string]string, error) {
+func (*card) State(context.Context, device.Device) (map[string]string, error) {
 	return map[string]string{}, nil
 }
 
-func (c *card) Decode(data []byte, _ device.Store) (device.Device, error) {
+func (c *card) Decode(data []byte, _ device.Store) (types.Device, error) {
 	name, err := strconv.Unquote(string(data))
-	return &vf{card: c, name: name}, err
+	if err != nil {
+		return nil, err
+	}
+	return c.vf(name), nil
+}
+
+func (c *card) RestoreDevice(data []byte) (types.Device, error) {
+	return c.Decode(data, device.ClaimStatus)
 }
 
 // vf is a VF of the PF that the first letter of its name stands for.
 type vf struct {
-	device.Defaults
+	devicetest.Device
 	card *card
 	name string
 }
 
-func (v *vf) Info() device.Info {
-	return device.Info{
+func (c *card) vf(name string) *vf {
+	return &vf{card: c, name: name, Device: devicetest.Device{ID: nic.PCI(name), Description: device.Info{
 		Traits: device.Traits{
-			Manager: v.card.Type(), Rebindable: true, Parameters: device.InterfaceParameters("driver", "rdma", "vlan"),
+			Manager: c.Type(), Rebindable: true, Parameters: device.InterfaceParameters("driver", "rdma", "vlan"),
 		},
-		Name: v.name, KernelIfName: v.name, RDMAName: v.name, VF: device.VF{PFName: v.name[:1]},
-		ReadLink: func() nic.Identity { return nic.PCI(v.name) },
-	}
+		Name: name, KernelIfName: name, RDMAName: name, VF: device.VF{PFName: name[:1]},
+	}}}
 }
 
-func (v *vf) Snapshot(context.Context, types.DeviceConfig) (device.Device, error) { return v, nil }
-func (v *vf) WithPrepared(device.Device) device.Device                            { return v }
-func (v *vf) Encode(device.Store) ([]byte, error)                                 { return []byte(strconv.Quote(v.name)), nil }
+func (v *vf) Remember(context.Context, types.DeviceConfig) (types.Device, error) { return v, nil }
+func (v *vf) Merge(types.Device) types.Device                                    { return v }
 
-func (v *vf) Prepare(context.Context, types.DeviceConfig) (device.Device, error) {
+func (v *vf) Setup(context.Context, types.DeviceConfig) (types.Device, error) {
 	return v, v.card.step("prepare", v.name)
 }
 
@@ -90,7 +96,7 @@ func (v *vf) Rebind(_ context.Context, opts device.RebindOptions) error {
 	return errors.Join(opts.Checkpoint(v), v.card.step("rebind", v.name))
 }
 
-func (v *vf) Release(context.Context, types.DeviceConfig, device.ReleaseOptions) error {
+func (v *vf) Free(context.Context, types.DeviceConfig) error {
 	return v.card.step("release", v.name)
 }
 
@@ -119,7 +125,7 @@ func run(t *testing.T, test func(*testing.T, *rig)) {
 		faults := r.node.Faults
 		txn := r.node.DB.WriteTxn(r.node.Devices, faults)
 		for _, name := range []string{"a1", "a2", "a3", "a4", "a5", "b1", "b2"} {
-			row := &tables.DRADevice{Name: name, Manager: r.card.Type(), Dev: device.Row(&vf{card: r.card, name: name})}
+			row := &tables.DRADevice{Name: name, Manager: r.card.Type(), Dev: r.card.vf(name)}
 			_, _, err := r.node.Devices.Insert(txn, row)
 			require.NoError(t, err)
 		}

@@ -16,7 +16,6 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/scheduling"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/sriov"
@@ -168,7 +167,7 @@ func TestAttributesOfPF(t *testing.T) {
 func TestDifferingAttributeIsEmpty(t *testing.T) {
 	f := pfNode{publish: v2alpha1.PublishPFs, vfs: 1}.start(t)
 	devices := f.publisher.devices.(statedb.RWTable[*tables.DRADevice])
-	odd := device.Row(&sriov.Device{Addr: "0000:03:00.1", PFName: "ens1f0", Driver: "vfio-pci", Vendor: "0x8086"})
+	odd := &sriov.Device{Addr: "0000:03:00.1", PFName: "ens1f0", Driver: "vfio-pci", Vendor: "0x8086"}
 	txn := f.db.WriteTxn(devices)
 	_, _, err := devices.Insert(txn, &tables.DRADevice{Name: odd.IfName(), Manager: types.DeviceManagerTypeSRIOV, Dev: odd})
 	require.NoError(t, err)

@@ -19,6 +19,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -29,8 +30,11 @@ import (
 // shared is a device with two shares.
 type shared struct{ *inventorytest.Device }
 
-func (shared) Shares() int                       { return 2 }
-func (shared) Share(string, string) types.Device { return nil }
+func (s shared) Info() device.Info {
+	info := s.Device.Info()
+	info.Shares, info.NewShare = 2, func(string, string) device.Device { return nil }
+	return info
+}
 
 // A shared device is published with a capacity if the API server supports that. Otherwise each share is published as a
 // device.

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -36,7 +37,7 @@ var traits = device.Traits{
 	IgnoresPFNames: true,
 }
 
-// dummyDevice is a dummy interface. Before Prepare, only its name exists.
+// dummyDevice is a dummy interface. Before Setup, only its name exists.
 type dummyDevice struct {
 	device.Defaults
 	links links
@@ -44,7 +45,7 @@ type dummyDevice struct {
 	// index is the interface index, or 0 if the device is not prepared.
 	index int
 	mtu   int
-	// mac is empty before Prepare, because the kernel generates it.
+	// mac is empty before Setup, because the kernel generates it.
 	mac string
 }
 
@@ -52,35 +53,46 @@ type dummyDevice struct {
 func (d *dummyDevice) Info() device.Info {
 	return device.Info{
 		Traits: traits, Name: d.name, KernelIfName: d.name, MTU: d.mtu, MAC: d.mac,
-		ReadLink: d.identity, ReadHostState: d.hostState,
 	}
 }
 
-// identity has the alias even before Prepare, but no index.
-func (d *dummyDevice) identity() nic.Identity {
+// These methods of [device.Device] follow from Info and Encode.
+
+func (d *dummyDevice) IfName() string                        { return d.name }
+func (d *dummyDevice) KernelIfName() string                  { return d.name }
+func (d *dummyDevice) Attrs() types.Attributes               { return d.Info().Attributes() }
+func (d *dummyDevice) Validate(cfg types.DeviceConfig) error { return d.Info().Validate(cfg) }
+func (d *dummyDevice) MarshalJSON() ([]byte, error)          { return d.Encode(device.ClaimStatus) }
+
+func (d *dummyDevice) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool {
+	return d.Info().Match(f)
+}
+
+// Link has the alias even before Setup, but no index.
+func (d *dummyDevice) Link() nic.Identity {
 	return nic.Identity{Kind: linkKind, Alias: aliasOf(d.name), Index: d.index}
 }
 
-// hostState sets NoARP because the kernel creates dummy interfaces that way (dummy_setup in drivers/net/dummy.c).
-func (d *dummyDevice) hostState() nic.State {
+// HostState sets NoARP because the kernel creates dummy interfaces that way (dummy_setup in drivers/net/dummy.c).
+func (d *dummyDevice) HostState() nic.State {
 	if d.index == 0 {
 		return nic.State{}
 	}
 	return nic.State{Name: d.name, MTU: d.mtu, MAC: d.mac, NoARP: true}
 }
 
-// Snapshot implements [device.Device]. A dummy interface has no earlier state.
-func (d *dummyDevice) Snapshot(context.Context, types.DeviceConfig) (device.Device, error) {
+// Remember implements [device.Device]. A dummy interface has no earlier state.
+func (d *dummyDevice) Remember(context.Context, types.DeviceConfig) (types.Device, error) {
 	return d, nil
 }
 
-// Prepare implements [device.Device]. It creates the interface, even if an earlier one was destroyed with a pod's
-// network namespace. It replaces an interface that an interrupted Prepare left behind.
-func (d *dummyDevice) Prepare(ctx context.Context, cfg types.DeviceConfig) (device.Device, error) {
+// Setup implements [device.Device]. It creates the interface, even if an earlier one was destroyed with a pod's
+// network namespace. It replaces an interface that an interrupted Setup left behind.
+func (d *dummyDevice) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if err := d.Info().Validate(cfg); err != nil {
+	if err := d.Validate(cfg); err != nil {
 		return nil, err
 	}
 	created, err := d.links.create(d.name, d.index)
@@ -93,17 +105,17 @@ func (d *dummyDevice) Prepare(ctx context.Context, cfg types.DeviceConfig) (devi
 	return &dummyDevice{links: d.links, name: d.name, index: created.index, mtu: created.mtu, mac: created.mac}, nil
 }
 
-// Release implements [device.Device].
-func (d *dummyDevice) Release(ctx context.Context, _ types.DeviceConfig, _ device.ReleaseOptions) error {
+// Free implements [device.Device].
+func (d *dummyDevice) Free(ctx context.Context, _ types.DeviceConfig) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	return d.links.delete(d.name)
 }
 
-// WithPrepared implements [device.Device]. A scan does not look for created interfaces, which are usually in pods.
-func (d *dummyDevice) WithPrepared(prepared device.Device) device.Device {
-	p, ok := device.As[*dummyDevice](prepared)
+// Merge implements [device.Device]. A scan does not look for created interfaces, which are usually in pods.
+func (d *dummyDevice) Merge(prepared types.Device) types.Device {
+	p, ok := prepared.(*dummyDevice)
 	if !ok || p.name != d.name {
 		return d
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -130,11 +131,11 @@ func TestMatch(t *testing.T) {
 
 func TestValidate(t *testing.T) {
 	dev := &dummyDevice{name: "dummy1"}
-	require.NoError(t, dev.Info().Validate(types.DeviceConfig{PodIfName: "net1"}))
+	require.NoError(t, dev.Validate(types.DeviceConfig{PodIfName: "net1"}))
 	for _, vlan := range []int{0, 7} {
 		cfg := types.DeviceConfig{Vlan: &vlan}
-		require.ErrorContains(t, dev.Info().Validate(cfg), "vlan")
-		_, err := dev.Prepare(t.Context(), cfg)
+		require.ErrorContains(t, dev.Validate(cfg), "vlan")
+		_, err := dev.Setup(t.Context(), cfg)
 		require.ErrorContains(t, err, "vlan", "nothing is touched")
 	}
 }
@@ -150,12 +151,12 @@ func TestAttributes(t *testing.T) {
 	prepared := &dummyDevice{name: "dummy1", index: 7, mtu: 1500, mac: "02:00:00:00:00:01"}
 	require.Equal(t, "02:00:00:00:00:01", *prepared.Info().Attributes()["mac"].StringValue)
 
-	merged := fresh.WithPrepared(prepared)
+	merged := device.From(fresh.Merge(prepared))
 	require.Equal(t, prepared.Info().Attributes(), merged.Info().Attributes(), "a prepared device is published with what its link was made with")
-	require.Zero(t, merged.Info().HostState(), "the row of the inventory is not prepared")
-	require.Equal(t, fresh.Info().Link(), merged.Info().Link())
+	require.Zero(t, merged.HostState(), "the row of the inventory is not prepared")
+	require.Equal(t, fresh.Link(), merged.Link())
 	other := &dummyDevice{name: "dummy2", mtu: defaultMTU}
-	require.Same(t, other, other.WithPrepared(prepared), "another device's state is not taken")
+	require.Same(t, other, device.From(other.Merge(prepared)), "another device's state is not taken")
 }
 
 func TestRestore(t *testing.T) {
@@ -164,7 +165,7 @@ func TestRestore(t *testing.T) {
 	raw, err := dev.Encode(device.ClaimStatus)
 	require.NoError(t, err)
 	require.JSONEq(t, `{"name":"dummy1","ifIndex":7,"mtu":1500,"mac":"02:00:00:00:00:01"}`, string(raw))
-	restored, err := m.Decode(raw, device.ClaimStatus)
+	restored, err := devicetest.From(m.Decode(raw, device.ClaimStatus))
 	require.NoError(t, err)
 	require.Equal(t, dev, restored)
 
@@ -201,16 +202,16 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte(`{"name":"eth0"}`))
 	m := newManager(nil, &scripted{})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		dev, err := m.Decode(data, device.ClaimStatus)
+		dev, err := devicetest.From(m.Decode(data, device.ClaimStatus))
 		if err != nil {
 			return
 		}
-		if !validName(dev.Info().Name) || dev.Info().Link().Index <= 0 || dev.Info().HostState().MTU <= 0 {
+		if !validName(dev.Info().Name) || dev.Link().Index <= 0 || dev.HostState().MTU <= 0 {
 			t.Errorf("%q restores %+v", data, dev)
 		}
 		raw, err := dev.Encode(device.ClaimStatus)
 		require.NoError(t, err)
-		again, err := m.Decode(raw, device.ClaimStatus)
+		again, err := devicetest.From(m.Decode(raw, device.ClaimStatus))
 		require.NoError(t, err)
 		require.Equal(t, dev, again)
 	})

@@ -10,6 +10,7 @@ import (
 	"net"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/strictjson"
 )
 
@@ -26,8 +27,13 @@ func (d *dummyDevice) Encode(device.Store) ([]byte, error) {
 	return json.Marshal(record{Name: d.name, IfIndex: d.index, MTU: d.mtu, MAC: d.mac})
 }
 
+// RestoreDevice implements [device.Manager].
+func (m *Manager) RestoreDevice(data []byte) (types.Device, error) {
+	return m.Decode(data, device.ClaimStatus)
+}
+
 // Decode implements [device.Manager].
-func (m *Manager) Decode(data []byte, from device.Store) (device.Device, error) {
+func (m *Manager) Decode(data []byte, from device.Store) (types.Device, error) {
 	r, err := decodeRecord(data)
 	if err != nil {
 		return nil, err
@@ -35,7 +41,7 @@ func (m *Manager) Decode(data []byte, from device.Store) (device.Device, error) 
 	switch err := r.checkCreated(); {
 	case err == nil:
 		return &dummyDevice{links: m.links, name: r.Name, index: r.IfIndex, mtu: r.MTU, mac: r.MAC}, nil
-	case from == device.UncommittedJournal: // Release finds the interface by its name and alias
+	case from == device.UncommittedJournal: // Free finds the interface by its name and alias
 		return &dummyDevice{links: m.links, name: r.Name}, nil
 	default:
 		return nil, fmt.Errorf("dummy device %s: %w", r.Name, err)

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -80,47 +81,47 @@ func add(t *testing.T, h *netlink.Handle, kind, name string) netlink.Link {
 func TestPrepareAndRelease(t *testing.T) {
 	eachKind(t, func(t *testing.T, k kernelLinks, h *netlink.Handle) {
 		dev := &dummyDevice{links: k, name: "dummy2"}
-		prepared, err := dev.Prepare(t.Context(), types.DeviceConfig{PodIfName: "net1"})
+		prepared, err := devicetest.From(dev.Setup(t.Context(), types.DeviceConfig{PodIfName: "net1"}))
 		require.NoError(t, err)
 		l, err := h.LinkByName("dummy2")
 		require.NoError(t, err)
 		attrs := l.Attrs()
-		require.Equal(t, nic.Identity{Kind: linkKind, Index: attrs.Index, Alias: attrs.Alias}, prepared.Info().Link())
+		require.Equal(t, nic.Identity{Kind: linkKind, Index: attrs.Index, Alias: attrs.Alias}, prepared.Link())
 		require.Equal(t, "networkdriver:dummy2", attrs.Alias)
 		require.Zero(t, attrs.Group)
-		require.Equal(t, nic.State{Name: "dummy2", MTU: 1500, MAC: attrs.HardwareAddr.String(), NoARP: true}, prepared.Info().HostState())
+		require.Equal(t, nic.State{Name: "dummy2", MTU: 1500, MAC: attrs.HardwareAddr.String(), NoARP: true}, prepared.HostState())
 		require.Zero(t, attrs.RawFlags&unix.IFF_UP)
-		require.True(t, nic.Difference(l, prepared.Info().HostState()).IsZero(), "it is what it was made as")
+		require.True(t, nic.Difference(l, prepared.HostState()).IsZero(), "it is what it was made as")
 
-		again, err := prepared.Prepare(t.Context(), types.DeviceConfig{})
+		again, err := devicetest.From(prepared.Setup(t.Context(), types.DeviceConfig{}))
 		require.NoError(t, err)
 		require.Equal(t, prepared, again)
 
 		// It may be back from a pod under another name.
 		require.NoError(t, h.LinkSetName(l, "netdrv0"))
-		again, err = prepared.Prepare(t.Context(), types.DeviceConfig{})
+		again, err = devicetest.From(prepared.Setup(t.Context(), types.DeviceConfig{}))
 		require.NoError(t, err)
 		require.Equal(t, prepared, again)
-		require.NoError(t, prepared.Release(t.Context(), types.DeviceConfig{}, device.ReleaseOptions{}))
+		require.NoError(t, prepared.Free(t.Context(), types.DeviceConfig{}))
 		require.Empty(t, names(t, h))
-		require.NoError(t, prepared.Release(t.Context(), types.DeviceConfig{}, device.ReleaseOptions{}), "what is gone is freed")
+		require.NoError(t, prepared.Free(t.Context(), types.DeviceConfig{}), "what is gone is freed")
 	})
 }
 
-// The unprepared device is enough to undo an interrupted Prepare.
+// The unprepared device is enough to undo an interrupted Setup.
 func TestReleaseOfUnfinished(t *testing.T) {
 	eachKind(t, func(t *testing.T, k kernelLinks, h *netlink.Handle) {
 		m := &Manager{log: slog.New(slog.DiscardHandler), links: k}
 		dev := &dummyDevice{links: k, name: "dummy2"}
 		data, err := dev.Encode(device.ClaimStatus)
 		require.NoError(t, err)
-		_, err = dev.Prepare(t.Context(), types.DeviceConfig{})
+		_, err = dev.Setup(t.Context(), types.DeviceConfig{})
 		require.NoError(t, err)
 		_, err = m.Decode(data, device.ClaimStatus)
 		require.Error(t, err, "it is no prepared device")
-		unfinished, err := m.Decode(data, device.UncommittedJournal)
+		unfinished, err := devicetest.From(m.Decode(data, device.UncommittedJournal))
 		require.NoError(t, err)
-		require.NoError(t, unfinished.Release(t.Context(), types.DeviceConfig{}, device.ReleaseOptions{}))
+		require.NoError(t, unfinished.Free(t.Context(), types.DeviceConfig{}))
 		require.Empty(t, names(t, h))
 		_, err = m.Decode([]byte(`{"name":"eth0"}`), device.UncommittedJournal)
 		require.ErrorContains(t, err, "is not one of dummy0")
@@ -130,43 +131,43 @@ func TestReleaseOfUnfinished(t *testing.T) {
 func TestPrepareAfterTheLinkDied(t *testing.T) {
 	eachKind(t, func(t *testing.T, k kernelLinks, h *netlink.Handle) {
 		dev := &dummyDevice{links: k, name: "dummy0"}
-		prepared, err := dev.Prepare(t.Context(), types.DeviceConfig{})
+		prepared, err := devicetest.From(dev.Setup(t.Context(), types.DeviceConfig{}))
 		require.NoError(t, err)
 		l, err := h.LinkByName("dummy0")
 		require.NoError(t, err)
 		require.NoError(t, h.LinkDel(l))
 
-		again, err := prepared.Prepare(t.Context(), types.DeviceConfig{})
+		again, err := devicetest.From(prepared.Setup(t.Context(), types.DeviceConfig{}))
 		require.NoError(t, err)
-		require.NotEqual(t, prepared.Info().Link().Index, again.Info().Link().Index)
+		require.NotEqual(t, prepared.Link().Index, again.Link().Index)
 		l, err = h.LinkByName("dummy0")
 		require.NoError(t, err)
-		require.Equal(t, l.Attrs().Index, again.Info().Link().Index)
+		require.Equal(t, l.Attrs().Index, again.Link().Index)
 	})
 }
 
 func TestPrepareReplacesWhatWasLeft(t *testing.T) {
 	eachKind(t, func(t *testing.T, k kernelLinks, h *netlink.Handle) {
 		dev := &dummyDevice{links: k, name: "dummy0"}
-		left, err := dev.Prepare(t.Context(), types.DeviceConfig{})
+		left, err := devicetest.From(dev.Setup(t.Context(), types.DeviceConfig{}))
 		require.NoError(t, err)
 		l, err := h.LinkByName("dummy0")
 		require.NoError(t, err)
 		require.NoError(t, h.LinkSetMTU(l, 1300))
-		prepared, err := dev.Prepare(t.Context(), types.DeviceConfig{})
+		prepared, err := devicetest.From(dev.Setup(t.Context(), types.DeviceConfig{}))
 		require.NoError(t, err)
-		require.NotEqual(t, left.Info().Link(), prepared.Info().Link())
-		require.Equal(t, 1500, prepared.Info().HostState().MTU)
+		require.NotEqual(t, left.Link(), prepared.Link())
+		require.Equal(t, 1500, prepared.HostState().MTU)
 		require.Equal(t, []string{"dummy0"}, names(t, h))
-		require.NoError(t, dev.Release(t.Context(), types.DeviceConfig{}, device.ReleaseOptions{}))
+		require.NoError(t, dev.Free(t.Context(), types.DeviceConfig{}))
 
 		// The agent was killed between creating a link and marking it.
 		attrs := netlink.NewLinkAttrs()
 		attrs.Name, attrs.Group = "dummy0", unfinishedGroup
 		require.NoError(t, h.LinkAdd(&netlink.GenericLink{LinkAttrs: attrs, LinkType: k.kind}))
-		_, err = dev.Prepare(t.Context(), types.DeviceConfig{})
+		_, err = dev.Setup(t.Context(), types.DeviceConfig{})
 		require.NoError(t, err)
-		require.NoError(t, dev.Release(t.Context(), types.DeviceConfig{}, device.ReleaseOptions{}))
+		require.NoError(t, dev.Free(t.Context(), types.DeviceConfig{}))
 		require.Empty(t, names(t, h))
 	})
 }
@@ -179,9 +180,9 @@ func TestForeignLinksAreLeftAlone(t *testing.T) {
 		require.NoError(t, h.LinkSetAlias(bridge, aliasOf("dummy3")))
 		for _, name := range []string{"dummy0", "dummy1", "dummy3"} {
 			dev := &dummyDevice{links: k, name: name}
-			_, err := dev.Prepare(t.Context(), types.DeviceConfig{})
+			_, err := dev.Setup(t.Context(), types.DeviceConfig{})
 			require.ErrorContains(t, err, "create link "+name+": "+foreignReason)
-			require.NoError(t, dev.Release(t.Context(), types.DeviceConfig{}, device.ReleaseOptions{}))
+			require.NoError(t, dev.Free(t.Context(), types.DeviceConfig{}))
 		}
 		require.ElementsMatch(t, []string{"dummy0", "dummy1", "dummy3"}, names(t, h))
 	})
@@ -189,7 +190,7 @@ func TestForeignLinksAreLeftAlone(t *testing.T) {
 
 func TestKernelWithoutSupport(t *testing.T) {
 	k := kernelLinks{log: slog.New(slog.DiscardHandler), netns: testenv.NetNS(t), kind: "no-such-kind"}
-	_, err := (&dummyDevice{links: k, name: "dummy0"}).Prepare(t.Context(), types.DeviceConfig{})
+	_, err := (&dummyDevice{links: k, name: "dummy0"}).Setup(t.Context(), types.DeviceConfig{})
 	require.ErrorContains(t, err, "kernel has no no-such-kind link support")
 }
 
@@ -218,7 +219,7 @@ func TestRunFollowsTheHost(t *testing.T) {
 		require.Equal(t, []types.Skipped{{Device: "dummy1", Reason: foreignReason}}, s.Skipped)
 
 		// The driver's own link does not count as a change.
-		_, err := device.From(s.Devices[0]).Prepare(t.Context(), types.DeviceConfig{})
+		_, err := s.Devices[0].Setup(t.Context(), types.DeviceConfig{})
 		require.NoError(t, err)
 		require.NoError(t, h.LinkDel(foreign))
 		s = next()
@@ -242,11 +243,11 @@ func TestNoDescriptorIsLeftOpen(t *testing.T) {
 		dev := &dummyDevice{links: k, name: "dummy0"}
 		before := open()
 		for range 3 {
-			_, err := dev.Prepare(t.Context(), types.DeviceConfig{})
+			_, err := dev.Setup(t.Context(), types.DeviceConfig{})
 			require.NoError(t, err)
 			_, err = k.list()
 			require.NoError(t, err)
-			require.NoError(t, dev.Release(t.Context(), types.DeviceConfig{}, device.ReleaseOptions{}))
+			require.NoError(t, dev.Free(t.Context(), types.DeviceConfig{}))
 		}
 		require.Equal(t, before, open())
 	})

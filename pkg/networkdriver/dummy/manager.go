@@ -82,7 +82,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 			s.Skipped = append(s.Skipped, types.Skipped{Device: name, Reason: foreignReason})
 			continue
 		}
-		s.Devices = append(s.Devices, device.Row(&dummyDevice{links: m.links, name: name, mtu: defaultMTU}))
+		s.Devices = append(s.Devices, &dummyDevice{links: m.links, name: name, mtu: defaultMTU})
 	}
 	return s, nil
 }

@@ -14,6 +14,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -24,16 +25,19 @@ import (
 
 // takeable is a NIC that a CNI plugin can take. Calling Setup on it panics, because that method is nil.
 type takeable struct {
-	types.Device
+	device.Device
 	id    nic.Identity
 	attrs map[resourceapi.QualifiedName]resourceapi.DeviceAttribute
 	// freed is called when the device is released.
 	freed func() error
 }
 
-func (d takeable) IfName() string                                                   { return "vf" }
-func (d takeable) Link() nic.Identity                                               { return d.id }
-func (d takeable) NIC() string                                                      { return "pci-0000:03:00.1" }
+func (d takeable) IfName() string     { return "vf" }
+func (d takeable) Link() nic.Identity { return d.id }
+func (d takeable) Info() device.Info {
+	return device.Info{Name: "vf", KernelIfName: "vf0", OwnerKey: "pci-0000:03:00.1"}
+}
+
 func (d takeable) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute { return d.attrs }
 func (d takeable) HostState() nic.State                                             { return nic.State{Name: "vf0", MTU: 1500} }
 func (d takeable) KernelIfName() string                                             { return "vf0" }
@@ -71,14 +75,14 @@ func TestAllocateOnly(t *testing.T) {
 
 	_, err = o.PrepareDevice(t.Context(), dev, config)
 	require.NoError(t, err)
-	owner, err := o.Owners.Owner(dev.NIC())
+	owner, err := o.Owners.Owner(dev.Info().OwnerKey)
 	require.NoError(t, err)
 	require.Nil(t, owner, "the plugin could not take it")
 	_, err = o.Attach(t.Context(), podPath, dev, 0, config, func() {})
 	require.ErrorIs(t, err, errNotTaken, "the pod would run without it")
 
 	plugin := nicowner.Owner{Program: "amd-host-device", For: "interface net1 of container c1"}
-	_, err = o.Owners.Claim(dev.NIC(), plugin)
+	_, err = o.Owners.Claim(dev.Info().OwnerKey, plugin)
 	require.NoError(t, err)
 	require.NoError(t, host.Change(link.Attrs().Index, rtlink.Change{To: pod.NS, Name: "net1"}))
 	attachment, err := o.Attach(t.Context(), podPath, dev, 0, config, func() {})
@@ -94,7 +98,7 @@ func TestAllocateOnly(t *testing.T) {
 		require.ErrorContains(t, err, "the device is not released yet: ")
 		require.ErrorContains(t, err, "amd-host-device has it for interface net1 of container c1")
 	}
-	require.NoError(t, o.Owners.Release(dev.NIC(), plugin.Program))
+	require.NoError(t, o.Owners.Release(dev.Info().OwnerKey, plugin.Program))
 	elsewhere := dev
 	elsewhere.id = nic.PCI("0000:03:00.1")
 	require.ErrorIs(t, o.ReleaseDevice(t.Context(), elsewhere, config), errNotReturned, "a plugin that writes no owner file")
@@ -107,7 +111,7 @@ func TestAllocateOnly(t *testing.T) {
 	free := 0
 	dev.freed = func() error {
 		free++
-		owner, err := o.Owners.Owner(dev.NIC())
+		owner, err := o.Owners.Owner(dev.Info().OwnerKey)
 		require.NoError(t, err)
 		require.Equal(t, ownership.Program, owner.Program, "another pod's plugin could take it meanwhile")
 		return nil

@@ -12,7 +12,7 @@ import (
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/netdev"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -60,7 +60,7 @@ func (e *Executor) AwaitServers(ctx context.Context, claim kubetypes.UID, sandbo
 // would lose its link, and a bond its LACP partner.
 func (e *Executor) asksBeforeSandbox(row *tables.DRAAllocation) bool {
 	return row.Config.UsesDHCP() && e.waitsForNetwork(row) && row.Attachment == nil && !row.Releasing &&
-		row.Config.Bond == nil && row.Manager != netdev.Type
+		row.Config.Bond == nil && !devicekind.Of(row.Manager).OwnsPort
 }
 
 func (e *Executor) mayHaveSandbox(pod kubetypes.UID, sandboxesOf SandboxesOf) bool {

@@ -156,7 +156,7 @@ func TestKeptAndLeasedAddressesAreEndpoints(t *testing.T) {
 			WithLease(&types.Lease{Address: netip.MustParsePrefix("203.0.113.7/24")}),
 	} {
 		p.insert(original.With(func(r *tables.DRAAllocation) {
-			r.Config, r.PreparedDevice = config, device.Row(nicWithAddress{device.From(r.PreparedDevice)})
+			r.Config, r.PreparedDevice = config, nicWithAddress{device.From(r.PreparedDevice)}
 		}))
 		p.startAgent()
 		require.Equal(t, []string{want}, p.row("sub").NetworkData().IPs)

@@ -22,6 +22,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -37,7 +38,18 @@ type fakeDevice struct {
 	Of string
 }
 
-func (d fakeDevice) SharedName() string { return cmp.Or(d.Of, d.Name) }
+func (d fakeDevice) Info() device.Info {
+	return device.Info{Name: d.Name, KernelIfName: d.Name, ShareOf: cmp.Or(d.Of, d.Name)}
+}
+
+func (d fakeDevice) Remember(context.Context, types.DeviceConfig) (types.Device, error) {
+	return d, nil
+}
+func (d fakeDevice) Exposure(types.DeviceConfig) (types.Exposure, error) {
+	return types.Exposure{}, nil
+}
+func (d fakeDevice) Rebind(context.Context, device.RebindOptions) error { return errors.ErrUnsupported }
+func (d fakeDevice) Encode(device.Store) ([]byte, error)                { return d.MarshalJSON() }
 
 func (d fakeDevice) MarshalJSON() ([]byte, error) { return json.Marshal(d.Name) }
 func (d fakeDevice) IfName() string               { return d.Name }

@@ -16,6 +16,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/gatehook"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -138,7 +139,11 @@ type driven struct {
 	node    string
 }
 
-func (d driven) Exposes(config types.DeviceConfig) bool { return config.Driver != "" }
+func (d driven) Info() device.Info {
+	info := d.fakeDevice.Info()
+	info.PCI.IOMMUGroup = new(int64(7))
+	return info
+}
 
 func (d driven) Exposure(types.DeviceConfig) (types.Exposure, error) {
 	return types.Exposure{Address: d.Name, Nodes: []string{"/dev/" + d.Name + d.node}}, d.missing

@@ -13,7 +13,6 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
-	"github.com/cilium/networkdriver/pkg/networkdriver/netdev"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -98,9 +97,9 @@ func (h *Host) Validate(dev types.Device, config types.DeviceConfig) error {
 	return dev.Validate(config)
 }
 
-// Snapshot calls the method of the same name on the device.
+// Snapshot calls the device's Remember.
 func (h *Host) Snapshot(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
-	return device.RowResult(device.From(dev).Snapshot(ctx, config))
+	return device.From(dev).Remember(ctx, config)
 }
 
 // PrepareDevice implements [Devices].
@@ -108,11 +107,11 @@ func (h *Host) PrepareDevice(ctx context.Context, dev types.Device, config types
 	if config.AllocateOnly {
 		return dev, h.setUpForPlugin(ctx, dev)
 	}
-	prepare := device.From(dev).Prepare
-	if d, ok := device.From(dev).(device.Deferrable); ok {
-		prepare = d.PrepareDeferred
+	prepare := dev.Setup
+	if d, ok := dev.(device.Deferrable); ok {
+		prepare = d.SetupDeferred
 	}
-	prepared, err := device.RowResult(prepare(ctx, config))
+	prepared, err := prepare(ctx, config)
 	if err == nil && goesDownAtSetup(prepared) {
 		h.SetDown(prepared)
 	}
@@ -130,11 +129,14 @@ func goesDownAtSetup(dev types.Device) bool {
 func (h *Host) Rebind(ctx context.Context, row *tables.DRAAllocation,
 	beginRebind func(*tables.DRAAllocation, string) error) (*tables.DRAAllocation, error) {
 	dev := row.PreparedDevice
-	if next := netdev.ForNewInterface(device.From(dev)); next != nil {
-		row = row.With(func(r *tables.DRAAllocation) { r.PreparedDevice = device.Row(next) })
-		return row, beginRebind(row, "it has lost its driver")
+	info := device.InfoOf(dev)
+	if info.ForNewInterface != nil {
+		if next := info.ForNewInterface(); next != nil {
+			row = row.With(func(r *tables.DRAAllocation) { r.PreparedDevice = next })
+			return row, beginRebind(row, "it has lost its driver")
+		}
 	}
-	if !device.InfoOf(dev).Rebindable || dev.Link().IsZero() {
+	if !info.Rebindable || dev.Link().IsZero() {
 		return row, nil
 	}
 	var why string
@@ -152,7 +154,7 @@ func (h *Host) Rebind(ctx context.Context, row *tables.DRAAllocation,
 	if err != nil {
 		return nil, fmt.Errorf("look for the link on the host: %w", err)
 	}
-	opts := device.RebindBeforeRelease(row.Config)
+	opts := device.RebindOptions{Releasing: new(row.Config)}
 	switch {
 	case row.IndexBeforeRebind != 0:
 		opts.Resume = index != row.IndexBeforeRebind
@@ -160,7 +162,7 @@ func (h *Host) Rebind(ctx context.Context, row *tables.DRAAllocation,
 		return row, nil // The link no longer exists, and neither does anything that was stacked on it.
 	default:
 		opts.Checkpoint = func(rebound device.Device) error {
-			row = row.With(func(r *tables.DRAAllocation) { r.PreparedDevice, r.IndexBeforeRebind = device.Row(rebound), index })
+			row = row.With(func(r *tables.DRAAllocation) { r.PreparedDevice, r.IndexBeforeRebind = rebound, index })
 			return beginRebind(row, why)
 		}
 	}
@@ -177,9 +179,7 @@ func (h *Host) ReleaseDevice(ctx context.Context, dev types.Device, config types
 			return err
 		}
 	}
-	return device.From(dev).Release(ctx, config, device.ReleaseOptions{
-		RestoreLink: func(restored device.Device) error { return h.Detach(ctx, "", device.Row(restored)) },
-	})
+	return device.Free(ctx, dev, config, func(restored device.Device) error { return h.Detach(ctx, "", restored) })
 }
 
 // Check implements [Devices].

@@ -14,6 +14,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -57,13 +58,15 @@ func TestNewAddressOfParentIsDrift(t *testing.T) {
 
 // rebindSpy is a device that records the options of its rebind.
 type rebindSpy struct {
-	device.Device
+	devicetest.Device
 	opts device.RebindOptions
 }
 
 func (*rebindSpy) Info() device.Info {
-	return device.Info{Traits: device.Traits{Rebindable: true}, ReadLink: healthyMacvlan{}.Link}
+	return device.Info{Traits: device.Traits{Rebindable: true}}
 }
+
+func (*rebindSpy) Link() nic.Identity { return healthyMacvlan{}.Link() }
 
 func (s *rebindSpy) Rebind(_ context.Context, opts device.RebindOptions) error {
 	s.opts = opts
@@ -74,9 +77,9 @@ func (s *rebindSpy) Rebind(_ context.Context, opts device.RebindOptions) error {
 func TestRebindIsToldOfTheRelease(t *testing.T) {
 	host := NewHost(HostParams{Mover: podnet.New(slog.New(slog.DiscardHandler), podnet.Config{HostNetNS: testenv.NetNS(t)})})
 	spy, config := &rebindSpy{}, types.DeviceConfig{Vlan: new(100)}
-	_, err := host.Rebind(t.Context(), &tables.DRAAllocation{PreparedDevice: device.Row(spy), Config: config, IndexBeforeRebind: 7}, nil)
+	_, err := host.Rebind(t.Context(), &tables.DRAAllocation{PreparedDevice: spy, Config: config, IndexBeforeRebind: 7}, nil)
 	require.ErrorIs(t, err, errors.ErrUnsupported)
-	require.Equal(t, &config, device.Releasing(spy.opts))
+	require.Equal(t, &config, spy.opts.Releasing)
 }
 
 func TestReconnectSkipsUnchangedPods(t *testing.T) {

@@ -12,24 +12,20 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// describedDevice is a device that supports the parameters and can do nothing else.
-type describedDevice struct {
-	device.Device
-	parameters []string
-}
-
-func (d describedDevice) Info() device.Info {
-	return device.Info{Traits: device.Traits{Parameters: d.parameters}}
+// supporting returns a device that supports the claim parameters.
+func supporting(parameters ...string) devicetest.Device {
+	return devicetest.Device{Description: device.Info{Traits: device.Traits{Parameters: parameters}}}
 }
 
 func TestMACOfAddressReuse(t *testing.T) {
 	row := &tables.DRAAllocation{
 		ClaimNamespace: "default", PodName: "db-0", PodUID: "first",
-		PreparedDevice: device.Row(describedDevice{parameters: []string{"mac", "network"}}),
+		PreparedDevice: supporting("mac", "network"),
 		Config: types.DeviceConfig{Network: "lan", Joined: &types.Network{
 			Reservation: &v2alpha1.AddressReservation{Claim: "net", Request: "nic"},
 		}},
@@ -43,7 +39,7 @@ func TestMACOfAddressReuse(t *testing.T) {
 	require.Equal(t, "02:00:00:00:00:01", macAfter(func(r *tables.DRAAllocation) { r.Config.MAC = "02:00:00:00:00:01" }))
 	require.Empty(t, macAfter(func(r *tables.DRAAllocation) { r.Config.Joined = &types.Network{} }))
 	require.Empty(t, macAfter(func(r *tables.DRAAllocation) {
-		r.PreparedDevice = device.Row(describedDevice{parameters: []string{"network"}})
+		r.PreparedDevice = supporting("network")
 	}))
 	require.Equal(t, types.RecordVersionNetwork, types.RecordVersionOf(row.Config))
 }
@@ -51,7 +47,7 @@ func TestMACOfAddressReuse(t *testing.T) {
 func TestMACOfVirtualMachine(t *testing.T) {
 	macOf := func(pod, namespace string, vm v2alpha1.AddressVirtualMachine) string {
 		return configWithMAC(&tables.DRAAllocation{
-			ClaimNamespace: namespace, PodName: pod, PreparedDevice: device.Row(describedDevice{parameters: []string{"mac", "network"}}),
+			ClaimNamespace: namespace, PodName: pod, PreparedDevice: supporting("mac", "network"),
 			Config: types.DeviceConfig{Network: "lan", Joined: &types.Network{
 				VirtualMachine: &types.VirtualMachine{AddressVirtualMachine: vm},
 			}},
@@ -78,7 +74,7 @@ func TestTargetWithAnotherMACIsWarned(t *testing.T) {
 	vm := &types.VirtualMachine{Target: true}
 	vm.Name, vm.Interface = "db", "pod0"
 	row := &tables.DRAAllocation{
-		PreparedDevice: device.Row(describedDevice{parameters: []string{"mac", "network"}}),
+		PreparedDevice: supporting("mac", "network"),
 		Config:         types.DeviceConfig{Network: "lan", Joined: &types.Network{VirtualMachine: vm}},
 	}
 	for guest, want := range map[string]string{configWithMAC(row).MAC: "^$", "02:00:00:00:00:07": "07.*restart", "": "unknown"} {

@@ -20,6 +20,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -376,7 +377,7 @@ func TestStartWithFault(t *testing.T) {
 // share is a claim's link on the NIC "parent".
 type share struct{ *inventorytest.Device }
 
-func (share) SharedName() string { return "parent" }
+func (share) Info() device.Info { return device.Info{ShareOf: "parent"} }
 
 // A parent that was already unhealthy when the agent started never enters the inventory. Its subinterfaces are still
 // reported as unhealthy.

@@ -16,7 +16,6 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/kernel/lacp"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -72,7 +71,7 @@ func (k Kernel) examine(host string, rows []*tables.DRAAllocation) (failed []Fai
 		}
 		// If the interface is missing or belongs to another device, the attachment is stale. Other components handle
 		// that.
-		if link == nil || link.Attrs().ParentDev != device.InfoOf(row.PreparedDevice).Link().Device {
+		if link == nil || link.Attrs().ParentDev != row.PreparedDevice.Link().Device {
 			continue
 		}
 		if problem := problemOf(link, row.Config); problem != nil {

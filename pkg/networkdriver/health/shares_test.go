@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -19,7 +20,11 @@ import (
 // shareOfNIC is a share of the device "nic".
 type shareOfNIC struct{ *inventorytest.Device }
 
-func (shareOfNIC) SharedName() string { return "nic" }
+func (s shareOfNIC) Info() device.Info {
+	info := s.Device.Info()
+	info.ShareOf = "nic"
+	return info
+}
 
 // A share has conditions of its own, which do not affect its parent. It does not repeat those of its parent, and it is
 // still examined after its parent has left the configuration.

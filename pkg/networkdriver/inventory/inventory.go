@@ -157,7 +157,7 @@ func (i *Inventory) apply(txn statedb.WriteTxn, manager types.DeviceManagerType)
 		}
 		s.byName[name] = dev
 		if p := prepared[name]; p != nil {
-			dev = withPrepared(dev, p)
+			dev = dev.Merge(p)
 		}
 		i.write(txn, row, &tables.DRADevice{Name: name, Manager: manager, Dev: dev})
 	}
@@ -261,12 +261,11 @@ func (i *Inventory) merge(names map[string]struct{}) {
 		prepared := false
 		for allocation := range i.allocations.List(txn, tables.AllocationsByDevice(name)) {
 			if allocation.Manager == row.Manager {
-				dev, prepared = withPrepared(dev, allocation.PreparedDevice), true
+				dev, prepared = dev.Merge(allocation.PreparedDevice), true
 				break
 			}
 		}
-		info := device.InfoOf(dev)
-		if !prepared && !info.Link().IsZero() && info.KernelIfName == "" && device.InfoOf(row.Dev).KernelIfName != "" {
+		if !prepared && !dev.Link().IsZero() && dev.KernelIfName() == "" && row.Dev.KernelIfName() != "" {
 			// The snapshot was taken while the interface was in the pod, and a new snapshot will follow. Keep the row
 			// until then, or every pod that exits would cause two writes of the ResourceSlice.
 			continue
@@ -274,8 +273,4 @@ func (i *Inventory) merge(names map[string]struct{}) {
 		i.write(txn, row, &tables.DRADevice{Name: name, Manager: row.Manager, Dev: dev})
 	}
 	txn.Commit()
-}
-
-func withPrepared(scanned, prepared types.Device) types.Device {
-	return device.Row(device.From(scanned).WithPrepared(device.From(prepared)))
 }

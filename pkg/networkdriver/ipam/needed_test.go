@@ -12,19 +12,18 @@ import (
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
 // routingNode is a device whose node needs what it routes through lo.
 type routingNode struct {
-	device.Device
+	devicetest.Device
 	conn *rtlink.Conn
 }
 
-func (routingNode) Info() device.Info { return device.Info{} }
-
-func (routingNode) IsOnNodeNIC() bool { return true }
+func (r routingNode) Info() device.Info { return device.Info{NeededByNode: r.NeededByNode} }
 
 func (r routingNode) NeededByNode(types.DeviceConfig) (hostnet.Needed, error) {
 	return hostnet.ReadNeeded(r.conn, nil)
@@ -38,7 +37,7 @@ func TestNeededAddressesAreNeitherAllocatedNorRetained(t *testing.T) {
 	n := newNode(newObjects(), "node1")
 	allocate := func(claim string) (string, error) {
 		row := podRow("db-0", claim, subnet(t, "10.88.0.0/30", ""))
-		row.PreparedDevice = device.Row(routingNode{conn: conn})
+		row.PreparedDevice = routingNode{conn: conn}
 		row, err := n.Allocate(t.Context(), row, n.save)
 		if err != nil {
 			return "", err

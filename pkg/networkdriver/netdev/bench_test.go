@@ -15,6 +15,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -35,7 +36,7 @@ func BenchmarkLabAttach(b *testing.B) {
 	i := slices.IndexFunc(found.Devices, func(d types.Device) bool { return device.InfoOf(d).KernelIfName == name })
 	require.NotEqual(b, -1, i, "%+v", found.Skipped)
 	cfg := types.DeviceConfig{PodIfName: "net1"}
-	dev, err := device.From(found.Devices[i]).Prepare(ctx, cfg)
+	dev, err := devicetest.From(found.Devices[i].Setup(ctx, cfg))
 	require.NoError(b, err)
 	host, err := m.open()
 	require.NoError(b, err)
@@ -44,13 +45,13 @@ func BenchmarkLabAttach(b *testing.B) {
 	require.NoError(b, err)
 	defer pod.Close()
 	mover := podnet.New(log, podnet.Config{})
-	home := func() { require.NoError(b, mover.Detach(ctx, pod.Path, device.Row(dev))) }
+	home := func() { require.NoError(b, mover.Detach(ctx, pod.Path, dev)) }
 
 	testenv.Ratio(b, func() func() {
-		index, err := mover.HostIndex(ctx, device.Row(dev))
+		index, err := mover.HostIndex(ctx, dev)
 		require.NoError(b, err)
-		require.NoError(b, m.Check(ctx, []types.Prepared{{Device: device.Row(dev), Config: cfg}})[0])
-		_, err = mover.Attach(ctx, pod.Path, device.Row(dev), index, cfg)
+		require.NoError(b, m.Check(ctx, []types.Prepared{{Device: dev, Config: cfg}})[0])
+		_, err = mover.Attach(ctx, pod.Path, dev, index, cfg)
 		require.NoError(b, err)
 		return home
 	}, func() func() {

@@ -12,6 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -43,22 +44,22 @@ func TestRDMAOnlyNIC(t *testing.T) {
 	free := devices[cardName]
 	require.NotNil(t, free)
 	require.Equal(t, "other", *free.Info().Attributes()["linkType"].StringValue)
-	require.ErrorContains(t, free.Info().Validate(types.DeviceConfig{}), "set rdma: true")
-	require.ErrorContains(t, free.Info().Validate(types.DeviceConfig{RDMA: true, PodIfName: "net1"}), "has no interface")
+	require.ErrorContains(t, free.Validate(types.DeviceConfig{}), "set rdma: true")
+	require.ErrorContains(t, free.Validate(types.DeviceConfig{RDMA: true, PodIfName: "net1"}), "has no interface")
 
 	cfg := types.DeviceConfig{RDMA: true}
-	d, err := free.Prepare(t.Context(), cfg)
+	d, err := devicetest.From(free.Setup(t.Context(), cfg))
 	require.NoError(t, err)
 	data, err := d.Encode(device.Journal)
 	require.NoError(t, err)
-	d, err = m.Decode(data, device.Journal)
+	d, err = devicetest.From(m.Decode(data, device.Journal))
 	require.NoError(t, err)
-	require.True(t, d.Info().Link().IsZero())
+	require.True(t, d.Link().IsZero())
 	exposure, err := device.ExposureOf(d, cfg)
 	require.NoError(t, err)
 	require.Equal(t, []string{"/dev/infiniband/uverbs0", "/dev/infiniband/rdma_cm"}, exposure.Nodes)
-	require.NoError(t, m.Check(t.Context(), []types.Prepared{{Device: device.Row(d), Config: cfg}})[0])
-	require.NoError(t, d.Release(t.Context(), cfg, device.ReleaseOptions{}))
+	require.NoError(t, m.Check(t.Context(), []types.Prepared{{Device: d, Config: cfg}})[0])
+	require.NoError(t, d.Free(t.Context(), cfg))
 
 	// A forged record must not keep the interface of an Ethernet NIC in a pod.
 	h.write(cardDir+"net/eth1/ifindex", "5")

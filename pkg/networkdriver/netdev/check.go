@@ -12,7 +12,6 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -22,9 +21,9 @@ func (m *Manager) Check(ctx context.Context, devices []types.Prepared) []error {
 	errs := make([]error, len(devices))
 	view := sync.OnceValues(m.quickView) // read once for all NICs of a pod, because the runtime is waiting
 	for i, p := range devices {
-		if d, ok := device.As[*Device](device.From(p.Device)); ok {
+		if d, ok := p.Device.(*Device); ok {
 			errs[i] = d.checkUnusedByNode(ctx, view)
-		} else if b, ok := device.As[*boundNIC](device.From(p.Device)); ok {
+		} else if b, ok := p.Device.(*boundNIC); ok {
 			errs[i] = m.binder().CheckBound(b.snapshot.Addr)
 		}
 	}
@@ -52,7 +51,7 @@ func (m *Manager) view() (*hostnet.View, error) {
 }
 
 // quickView considers only default routes, the Node's addresses and upper devices. Listing the connections of a busy
-// node takes longer than the runtime waits, and Prepare has just checked the connections.
+// node takes longer than the runtime waits, and Setup has just checked the connections.
 func (m *Manager) quickView() (*hostnet.View, error) {
 	host, err := m.open()
 	if err != nil {

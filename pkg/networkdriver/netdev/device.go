@@ -7,10 +7,10 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -32,7 +32,7 @@ type Device struct {
 	Driver string `json:"driver"`
 	// PolicyRouted is true if the NIC carries a default route of a policy routing table.
 	PolicyRouted bool `json:"policyRouted,omitempty"`
-	// Original is the snapshot from before Prepare, or nil if the device is not prepared.
+	// Original is the snapshot from before Setup, or nil if the device is not prepared.
 	Original *Original `json:"original,omitempty"`
 
 	// The following fields come from the kernel and are not stored.
@@ -43,9 +43,8 @@ type Device struct {
 	// LinkSpeed is the highest speed in Mbit/s that the link has had since the agent started, or 0 if unknown.
 	LinkSpeed int `json:"-"`
 
-	// altNames are the interface's alternative names on the host, separated by spaces. A slice would make Device
-	// incomparable, which breaks its released API.
-	altNames string
+	// altNames are the interface's alternative names on the host.
+	altNames []string
 
 	id      nic.Identity
 	rdma    rdma.Device
@@ -59,7 +58,7 @@ type Device struct {
 	isBindable bool
 }
 
-// Original is the state from before Prepare, which Release restores.
+// Original is the state from before Setup, which Free restores.
 type Original struct {
 	Link nic.State `json:"link"`
 	// RDMAOnly is true if the NIC had an RDMA device and no interface.
@@ -91,8 +90,8 @@ func (d *Device) Info() device.Info {
 			Address: d.Addr, Vendor: d.Vendor, DeviceID: d.DeviceID, Driver: d.Driver, Root: d.PCIeRoot, NUMANode: d.NUMANode,
 			IOMMUGroup: d.iommuGroup,
 		},
-		ReadLink: d.identity, ReadHostState: d.hostState, ReadRDMADevice: d.currentRDMADevice,
-		LinkType: d.linkType, AltNames: strings.Fields(d.altNames), RemoveHops: d.removeHops, CheckConfig: d.checkConfig,
+		ReadRDMADevice: d.currentRDMADevice, FreeWith: d.freeWith, ForNewInterface: d.forNewInterface,
+		LinkType: d.linkType, AltNames: d.altNames, RemoveHops: d.removeHops, CheckConfig: d.checkConfig,
 	}
 	if d.isBindable {
 		info.ExtraAttributes = maps.Clone(info.ExtraAttributes)
@@ -103,6 +102,16 @@ func (d *Device) Info() device.Info {
 	}
 	return info
 }
+
+// These methods of [device.Device] follow from Info and Encode.
+
+func (d *Device) IfName() string                        { return d.name() }
+func (d *Device) KernelIfName() string                  { return d.KernelIfaceName }
+func (d *Device) Attrs() types.Attributes               { return d.Info().Attributes() }
+func (d *Device) Validate(cfg types.DeviceConfig) error { return d.Info().Validate(cfg) }
+func (d *Device) MarshalJSON() ([]byte, error)          { return d.Encode(device.ClaimStatus) }
+
+func (d *Device) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool { return d.Info().Match(f) }
 
 func (d *Device) currentRDMADevice() rdma.Device {
 	if d.rdma.Name == "" {
@@ -117,8 +126,8 @@ func (d *Device) ownerKey() string { return d.id.Key() }
 
 func (d *Device) hasLink() bool { return !d.rdmaOnly && !d.isPrebound() }
 
-// identity returns how to recognize the NIC's interface in any network namespace.
-func (d *Device) identity() nic.Identity {
+// Link returns how to recognize the NIC's interface in any network namespace.
+func (d *Device) Link() nic.Identity {
 	if !d.hasLink() {
 		return nic.Identity{}
 	}
@@ -137,8 +146,8 @@ func (d *Device) currentIdentity() nic.Identity {
 	return d.id
 }
 
-// hostState returns the state that the NIC's interface is restored to on the host.
-func (d *Device) hostState() nic.State {
+// HostState returns the state that the NIC's interface is restored to on the host.
+func (d *Device) HostState() nic.State {
 	if d.Original == nil {
 		return nic.State{}
 	}
@@ -153,13 +162,13 @@ func (d *Device) Exposure(types.DeviceConfig) (types.Exposure, error) {
 	return types.Exposure{Address: d.Addr, Nodes: nodes}, err
 }
 
-// WithPrepared implements [device.Device]. The published attributes of a prepared device stay as they were when the
+// Merge implements [device.Device]. The published attributes of a prepared device stay as they were when the
 // scheduler allocated it.
-func (d *Device) WithPrepared(prepared device.Device) device.Device {
-	if bound, ok := device.As[*boundNIC](prepared); ok {
+func (d *Device) Merge(prepared types.Device) types.Device {
+	if bound, ok := prepared.(*boundNIC); ok {
 		prepared = bound.snapshot
 	}
-	p, ok := device.As[*Device](prepared)
+	p, ok := prepared.(*Device)
 	if !ok || p.Addr != d.Addr {
 		return d
 	}

@@ -42,14 +42,12 @@ func (d *Device) needsItsDriver() bool {
 		d.Original.Own != nil && d.manager.binder().HasLost(d.Addr, d.pciDriver())
 }
 
-// ForNewInterface returns a NIC that has lost its driver in the form that stays valid when [Device.Release] binds that
-// driver. It returns nil if the device's current form stays valid.
-func ForNewInterface(dev device.Device) device.Device {
-	d, ok := device.As[*Device](dev)
-	if !ok || d.Original == nil || d.Original.PermMAC == "" || !d.needsItsDriver() {
+// forNewInterface is [device.Info.ForNewInterface].
+func (d *Device) forNewInterface() device.Device {
+	if d.Original == nil || d.Original.PermMAC == "" || !d.needsItsDriver() {
 		return nil
 	}
-	if isInstalled, _ := d.isInstalled(); !isInstalled { // Release reports the error.
+	if isInstalled, _ := d.isInstalled(); !isInstalled { // Free reports the error.
 		return nil
 	}
 	return d.beforeRebind()
@@ -65,7 +63,7 @@ func (d *Device) isInstalled() (bool, error) {
 }
 
 // restoreWithDriver binds the original driver again, and gives the new interface the state of the old one.
-func (d *Device) restoreWithDriver(ctx context.Context, opts device.ReleaseOptions) error {
+func (d *Device) restoreWithDriver(ctx context.Context, restoreLink device.RestoreLink) error {
 	if isInstalled, err := d.isInstalled(); !isInstalled {
 		return err
 	}
@@ -75,8 +73,8 @@ func (d *Device) restoreWithDriver(ctx context.Context, opts device.ReleaseOptio
 		return fmt.Errorf("bind the driver %s back: %w", d.pciDriver(), err)
 	}
 	err := d.awaitInterface(ctx)
-	if err == nil && opts.RestoreLink != nil {
-		err = opts.RestoreLink(d)
+	if err == nil && restoreLink != nil {
+		err = restoreLink(d)
 	}
 	if err != nil {
 		return err

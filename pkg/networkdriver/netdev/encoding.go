@@ -8,9 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
 )
@@ -42,7 +42,7 @@ func (d *Device) Encode(to device.Store) ([]byte, error) {
 }
 
 // withJournalData returns the device with the data that only the journal stores.
-func (d *Device) withJournalData(data []byte) (device.Device, error) {
+func (d *Device) withJournalData(data []byte) (types.Device, error) {
 	var n journalData
 	if err := json.Unmarshal(data, &n); err != nil {
 		return nil, fmt.Errorf("decode NIC: %w", err)
@@ -65,8 +65,13 @@ func (d *Device) withJournalData(data []byte) (device.Device, error) {
 	return &complete, nil
 }
 
+// RestoreDevice implements [device.Manager].
+func (m *Manager) RestoreDevice(data []byte) (types.Device, error) {
+	return m.Decode(data, device.ClaimStatus)
+}
+
 // Decode implements [device.Manager].
-func (m *Manager) Decode(data []byte, from device.Store) (device.Device, error) {
+func (m *Manager) Decode(data []byte, from device.Store) (types.Device, error) {
 	var bound boundRecord
 	if json.Unmarshal(data, &bound) == nil && bound.Snapshot != nil {
 		return m.decodeBound(bound, from)
@@ -87,7 +92,7 @@ func (m *Manager) decodeRecord(data []byte) (*Device, error) {
 	if d.isPrebound() {
 		return nil, errors.New("decode NIC: beforeVFIO: is missing")
 	}
-	d.altNames = strings.Join(d.Original.Link.AltNames, " ")
+	d.altNames = d.Original.Link.AltNames
 	c, err := m.sysfs.card(d.Addr)
 	switch {
 	case errors.Is(err, errVF):

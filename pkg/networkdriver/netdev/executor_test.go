@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/netdev"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -17,7 +16,7 @@ import (
 // A virtual machine's VF gets a new permanent address with its driver, so the journal must forget the old one first.
 func TestLostDriverEndsThePermanentMAC(t *testing.T) {
 	var stored *tables.DRAAllocation
-	row := &tables.DRAAllocation{PreparedDevice: device.Row(netdev.UnboundNIC(t))}
+	row := &tables.DRAAllocation{PreparedDevice: netdev.UnboundNIC(t)}
 	row, err := executor.NewHost(executor.HostParams{}).Rebind(t.Context(), row,
 		func(row *tables.DRAAllocation, _ string) error { stored = row; return nil })
 	require.NoError(t, err)

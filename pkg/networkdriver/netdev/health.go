@@ -13,7 +13,6 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -32,19 +31,19 @@ func (m *Manager) Examine(_ context.Context, devices []types.Prepared, _ bool) (
 	}
 	defer host.Close()
 	for i, p := range devices {
-		if b, ok := device.As[*boundNIC](device.From(p.Device)); ok {
+		if b, ok := p.Device.(*boundNIC); ok {
 			m.idleTracker.linkTrained(b.snapshot.Addr, false)
 			if err := m.binder().CheckBound(b.snapshot.Addr); err != nil {
 				faults[i] = []types.Fault{{Cause: types.CauseDriverGone, Of: types.OfVF, Message: err.Error()}}
 			}
 		}
-		d, ok := device.As[*Device](device.From(p.Device))
+		d, ok := p.Device.(*Device)
 		if !ok || !d.hasLink() {
 			continue
 		}
 		var link netlink.Link
 		if d.Original == nil {
-			if link, err = host.Find(d.identity(), nil); err != nil {
+			if link, err = host.Find(d.Link(), nil); err != nil {
 				errs[i] = fmt.Errorf("inspect NIC %s: %w", d.Addr, err)
 				continue
 			}

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -98,16 +99,16 @@ func (n *node) addressing(t *testing.T) nic.Addressing {
 func TestLife(t *testing.T) {
 	n := newNode(t)
 	cfg := types.DeviceConfig{PodIfName: "net1", KeepAddresses: true}
-	_, err := n.nic.Prepare(t.Context(), cfg)
+	_, err := n.nic.Setup(t.Context(), cfg)
 	require.ErrorContains(t, err, "its interface rail0 is part of the node's own network: it carries a default route", "no pool has allowed that")
 	owner, err := n.owners.Owner(n.nic.Info().OwnerKey)
 	require.NoError(t, err)
 	require.Nil(t, owner)
 
 	n.nic.PolicyRouted = true
-	found, err := n.nic.Snapshot(t.Context(), cfg)
+	found, err := devicetest.From(n.nic.Remember(t.Context(), cfg))
 	require.NoError(t, err)
-	prepared, err := found.Prepare(t.Context(), cfg)
+	prepared, err := devicetest.From(found.Setup(t.Context(), cfg))
 	require.NoError(t, err)
 	require.Equal(t, found, prepared)
 	owner, err = n.owners.Owner(n.nic.Info().OwnerKey)
@@ -117,36 +118,36 @@ func TestLife(t *testing.T) {
 	state, own := nic.Read(n.link(t, "rail0")), n.addressing(t)
 	require.Len(t, own.Routes, 2)
 	check := func() error {
-		return n.Check(t.Context(), []types.Prepared{{Device: device.Row(prepared), Config: cfg}})[0]
+		return n.Check(t.Context(), []types.Prepared{{Device: prepared, Config: cfg}})[0]
 	}
 	require.NoError(t, check())
 	needed := &netlink.Route{LinkIndex: n.link(t, "rail0").Attrs().Index, Gw: netip.MustParseAddr("10.1.2.4").AsSlice()}
 	require.NoError(t, n.RouteAdd(needed))
 	require.ErrorContains(t, check(), "it carries a default route", "the node has come to need it before the pod's sandbox started")
-	_, err = prepared.Prepare(t.Context(), cfg)
+	_, err = prepared.Setup(t.Context(), cfg)
 	require.ErrorContains(t, err, "it carries a default route")
 	require.NoError(t, n.RouteDel(needed))
 	pod := testenv.NetNS(t)
 	mover := podnet.New(slog.New(slog.DiscardHandler), podnet.Config{HostNetNS: n.path, Sysfs: t.TempDir()})
-	att, err := mover.Attach(t.Context(), pod, device.Row(prepared), 0, cfg)
+	att, err := mover.Attach(t.Context(), pod, prepared, 0, cfg)
 	require.NoError(t, err)
 	require.Equal(t, "net1", att.IfName)
 	require.Contains(t, att.IPs, "10.1.2.5/31")
 
 	data, err := prepared.Encode(device.Journal)
 	require.NoError(t, err)
-	restored, err := n.Decode(data, device.Journal)
+	restored, err := devicetest.From(n.Decode(data, device.Journal))
 	require.NoError(t, err)
 	restored.(*Device).id = n.nic.id
 	require.Equal(t, prepared, restored)
-	again, err := restored.Prepare(t.Context(), cfg)
+	again, err := devicetest.From(restored.Setup(t.Context(), cfg))
 	require.NoError(t, err)
 	require.Equal(t, restored, again, "it keeps what it remembers while the NIC is in the pod")
 	require.NoError(t, check())
 
-	require.NoError(t, mover.Detach(t.Context(), pod, device.Row(restored)))
+	require.NoError(t, mover.Detach(t.Context(), pod, restored))
 	for range 2 {
-		require.NoError(t, restored.Release(t.Context(), cfg, device.ReleaseOptions{}))
+		require.NoError(t, restored.Free(t.Context(), cfg))
 		require.Equal(t, state, nic.Read(n.link(t, "rail0")))
 		require.Equal(t, own, n.addressing(t))
 		owner, err = n.owners.Owner(n.nic.Info().OwnerKey)
@@ -159,12 +160,12 @@ func TestLife(t *testing.T) {
 func TestRecordHasNoAddresses(t *testing.T) {
 	n := newNode(t)
 	n.nic.PolicyRouted = true
-	prepared, err := n.nic.Prepare(t.Context(), types.DeviceConfig{})
+	prepared, err := devicetest.From(n.nic.Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
 	data, err := prepared.Encode(device.ClaimStatus)
 	require.NoError(t, err)
 	require.NotContains(t, string(data), "10.1.2.5")
-	restored, err := n.Decode(data, device.ClaimStatus)
+	restored, err := devicetest.From(n.Decode(data, device.ClaimStatus))
 	require.NoError(t, err)
 	require.Nil(t, restored.(*Device).Original.Own)
 }
@@ -173,9 +174,9 @@ func TestRestoreRefuses(t *testing.T) {
 	h := newHost(t)
 	h.card("0000:03:00.0", "", "pci", "0000:03:00.0")
 	h.write("bus/pci/devices/0000:03:10.0/physfn", "")
-	gone, err := h.manager(nil).Decode([]byte(`{"pciAddr": "0000:09:00.0", "kernelIfName": "x", "original": {"link": {"name": "x"}}}`), device.ClaimStatus)
+	gone, err := devicetest.From(h.manager(nil).Decode([]byte(`{"pciAddr": "0000:09:00.0", "kernelIfName": "x", "original": {"link": {"name": "x"}}}`), device.ClaimStatus))
 	require.NoError(t, err)
-	require.Equal(t, nic.PCI("0000:09:00.0"), gone.Info().Link())
+	require.Equal(t, nic.PCI("0000:09:00.0"), gone.Link())
 	for want, data := range map[string]string{
 		"decode NIC: ":                                   `{`,
 		"pciAddr: \"../x\" is not a PCI address":         `{"pciAddr": "../x"}`,
@@ -198,15 +199,15 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte(`{"pciAddr":"0000:03:00.0","kernelIfName":"ens1f0","mtu":1500,"mac":"02:00:00:00:00:01","vendor":"0x8086","deviceID":"0x10c9","driver":"igb",` +
 		`"original":{"link":{"name":"ens1f0","mtu":1500,"up":true},"permanentMAC":"02:00:00:00:00:01"},"own":{"addresses":[{"local":"10.1.2.5","prefixLen":31}]}}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		dev, err := m.Decode(data, device.ClaimStatus)
+		dev, err := devicetest.From(m.Decode(data, device.ClaimStatus))
 		if err != nil {
 			return
 		}
 		require.NotContains(t, dev.Info().Name, "/")
-		require.NoError(t, dev.Info().HostState().Validate())
-		require.NotEmpty(t, dev.Info().Link().Device)
+		require.NoError(t, dev.HostState().Validate())
+		require.NotEmpty(t, dev.Link().Device)
 		if noted, err := dev.(*Device).withJournalData(data); err == nil {
-			require.NoError(t, noted.Info().Addressing.Validate())
+			require.NoError(t, device.InfoOf(noted).Addressing.Validate())
 		}
 	})
 }
@@ -234,13 +235,13 @@ func TestRoutesComeBack(t *testing.T) {
 			add(t, n)
 			before := n.addressing(t)
 			n.nic.PolicyRouted = true
-			prepared, err := n.nic.Prepare(t.Context(), cfg)
+			prepared, err := devicetest.From(n.nic.Setup(t.Context(), cfg))
 			require.NoError(t, err)
 			pod, mover := testenv.NetNS(t), podnet.New(n.log, podnet.Config{HostNetNS: n.path, Sysfs: t.TempDir()})
-			_, err = mover.Attach(t.Context(), pod, device.Row(prepared), 0, cfg)
+			_, err = mover.Attach(t.Context(), pod, prepared, 0, cfg)
 			require.NoError(t, err)
-			require.NoError(t, mover.Detach(t.Context(), pod, device.Row(prepared)))
-			require.NoError(t, prepared.Release(t.Context(), cfg, device.ReleaseOptions{}))
+			require.NoError(t, mover.Detach(t.Context(), pod, prepared))
+			require.NoError(t, prepared.Free(t.Context(), cfg))
 			require.Equal(t, before, n.addressing(t))
 		})
 	}
@@ -286,9 +287,9 @@ func TestLinkOfAnotherPod(t *testing.T) {
 		}}))
 	}
 	stack(other, "net1")
-	_, err := n.nic.Snapshot(t.Context(), types.DeviceConfig{})
+	_, err := n.nic.Remember(t.Context(), types.DeviceConfig{})
 	require.NoError(t, err, "that is a link with the same index elsewhere")
 	stack(n, "net2")
-	_, err = n.nic.Snapshot(t.Context(), types.DeviceConfig{})
+	_, err = n.nic.Remember(t.Context(), types.DeviceConfig{})
 	require.ErrorContains(t, err, `its interface rail0 carries the macvlan link "net2" of the network namespace`)
 }

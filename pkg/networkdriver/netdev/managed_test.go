@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -27,7 +28,7 @@ func TestKeepAddressesWaitsForTheLease(t *testing.T) {
 	lease := testenv.Command(t, h.path, "ip", "address", "add", "10.0.0.9/24", "dev", "rail0")
 	ctx := t.Context()
 	defer time.AfterFunc(leasePoll, func() { _ = lease.Run() }).Stop() // The lease comes after the first read.
-	found, err := d.Snapshot(ctx, types.DeviceConfig{KeepAddresses: true})
+	found, err := devicetest.From(d.Remember(ctx, types.DeviceConfig{KeepAddresses: true}))
 	require.NoError(t, err)
 	require.Contains(t, fmt.Sprint(found.Info().Addressing), "10.0.0.9")
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -166,13 +167,13 @@ func TestScan(t *testing.T) {
 
 	d := devices["0000-03-00-0"]
 	require.Equal(t, "ens1f0", d.Info().KernelIfName)
-	require.Equal(t, nic.PCI("0000:03:00.0"), d.Info().Link())
+	require.Equal(t, nic.PCI("0000:03:00.0"), d.Link())
 	attrs := d.Info().Attributes()
 	require.Equal(t, int64(25000), *attrs["linkSpeed"].IntValue)
 	require.Equal(t, int64(9000), *attrs["mtu"].IntValue)
 	require.False(t, *attrs["virtual"].BoolValue)
 	require.Equal(t, "igb", *attrs["driver"].StringValue)
-	require.Equal(t, nic.Identity{Bus: "virtio", Device: "virtio1"}, devices["0000-00-04-0"].Info().Link())
+	require.Equal(t, nic.Identity{Bus: "virtio", Device: "virtio1"}, devices["0000-00-04-0"].Link())
 	require.Empty(t, devices["0000-08-00-0"].Info().KernelIfName, "it is in a pod; Merge completes it")
 
 	h.nodeIPs = nil
@@ -237,10 +238,10 @@ func TestAlternativeNames(t *testing.T) {
 	require.Contains(t, skipped["bond0"], "it is a link of kind bond")
 
 	// A NIC stays in its pool while it is in a pod, also after a restart of the agent.
-	prepared, err := m.Decode([]byte(`{"pciAddr": "0000:06:00.0", "kernelIfName": "rail1",
-		"original": {"link": {"name": "rail1", "altNames": ["alt-rail1"]}}}`), device.ClaimStatus)
+	prepared, err := devicetest.From(m.Decode([]byte(`{"pciAddr": "0000:06:00.0", "kernelIfName": "rail1",
+		"original": {"link": {"name": "rail1", "altNames": ["alt-rail1"]}}}`), device.ClaimStatus))
 	require.NoError(t, err)
-	require.True(t, devices["0000-06-00-0"].WithPrepared(prepared).Info().Match(filter))
+	require.True(t, device.From(devices["0000-06-00-0"].Merge(prepared)).Info().Match(filter))
 }
 
 func TestMatch(t *testing.T) {
@@ -273,9 +274,9 @@ func TestValidate(t *testing.T) {
 		"rdma: 0000-03-00-0 has no RDMA device":                                       {RDMA: true},
 		"podIfName: ":                                                                 {PodIfName: "lo"},
 	} {
-		require.ErrorContains(t, d.Info().Validate(cfg), want)
+		require.ErrorContains(t, d.Validate(cfg), want)
 	}
-	require.NoError(t, d.Info().Validate(types.DeviceConfig{PodIfName: "net1", KeepAddresses: true, Network: "flat", Joined: &types.Network{MTU: 9000}}))
+	require.NoError(t, d.Validate(types.DeviceConfig{PodIfName: "net1", KeepAddresses: true, Network: "flat", Joined: &types.Network{MTU: 9000}}))
 }
 
 // NICs that other device managers use are not published, unless those managers are disabled.

@@ -110,7 +110,7 @@ func (m *Manager) addLosses(view *hostnet.View, host *nic.Place, links []netlink
 	view.Losses = found.Losses
 	for _, l := range links {
 		if index := l.Attrs().Index; found.Entries[index] > fewEntries && movable(l) {
-			// The link may have left just now, so other errors do not fail the scan. Prepare reports those that persist.
+			// The link may have left just now, so other errors do not fail the scan. Setup reports those that persist.
 			if _, err := m.readOwn(host, l); errors.Is(err, errTooLarge) {
 				view.Losses[index] = errTooLarge.Error()
 			}

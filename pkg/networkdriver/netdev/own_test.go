@@ -30,6 +30,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -143,7 +144,7 @@ func (h *realHost) nic() *Device {
 func (h *realHost) lend(cfg types.DeviceConfig, edit func(*Own), inPod func()) {
 	stored, pod := h.prepareAndStore(h.nic(), cfg, edit), testenv.NetNS(h.t)
 	for range 2 { // the second time, the link is in the pod already
-		_, err := h.mover.Attach(h.t.Context(), pod, device.Row(stored), 0, cfg)
+		_, err := h.mover.Attach(h.t.Context(), pod, stored, 0, cfg)
 		require.NoError(h.t, err)
 	}
 	h.enter(pod)
@@ -154,14 +155,14 @@ func (h *realHost) lend(cfg types.DeviceConfig, edit func(*Own), inPod func()) {
 
 func (h *realHost) prepareAndStore(found *Device, cfg types.DeviceConfig, edit func(*Own)) device.Device {
 	t := h.t
-	prepared, err := found.Prepare(t.Context(), cfg)
+	prepared, err := devicetest.From(found.Setup(t.Context(), cfg))
 	require.NoError(t, err)
 	if edit != nil {
 		edit(prepared.(*Device).Original.Own)
 	}
 	data, err := prepared.Encode(device.Journal)
 	require.NoError(t, err)
-	stored, err := h.Decode(data, device.Journal)
+	stored, err := devicetest.From(h.Decode(data, device.Journal))
 	require.NoError(t, err)
 	stored.(*Device).id = found.id
 	return stored
@@ -169,10 +170,10 @@ func (h *realHost) prepareAndStore(found *Device, cfg types.DeviceConfig, edit f
 
 func (h *realHost) release(stored device.Device, pod string, cfg types.DeviceConfig) {
 	t, ctx := h.t, h.t.Context()
-	require.NoError(t, h.mover.Detach(ctx, pod, device.Row(stored)))
-	require.NoError(t, h.mover.RemoveRules(pod, device.Row(stored), cfg))
+	require.NoError(t, h.mover.Detach(ctx, pod, stored))
+	require.NoError(t, h.mover.RemoveRules(pod, stored, cfg))
 	for range 2 {
-		require.NoError(t, stored.Release(ctx, cfg, device.ReleaseOptions{}))
+		require.NoError(t, stored.Free(ctx, cfg))
 	}
 	require.Empty(t, h.warnings.String())
 }
@@ -452,7 +453,7 @@ func TestRecordWithoutConfig(t *testing.T) {
 
 func TestDamagedConfig(t *testing.T) {
 	h := newRealHost(t)
-	prepared, err := h.nic().Prepare(t.Context(), types.DeviceConfig{})
+	prepared, err := devicetest.From(h.nic().Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
 	own := prepared.(*Device).Original.Own
 	own.Config.Sysctls["ipv4/../all/forwarding"] = "1"
@@ -530,7 +531,7 @@ func TestLossKeepsNICOnHost(t *testing.T) {
 			require.NoError(t, err)
 			d := h.nic()
 			reason := h.skipReason(card{addr: d.Addr, id: d.id}, d, links, view)
-			_, err = d.Prepare(t.Context(), types.DeviceConfig{})
+			_, err = d.Setup(t.Context(), types.DeviceConfig{})
 			if test.want == "" {
 				require.Empty(t, reason)
 				require.NoError(t, err)

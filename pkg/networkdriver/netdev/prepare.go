@@ -16,8 +16,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// Snapshot implements [device.Device].
-func (d *Device) Snapshot(ctx context.Context, cfg types.DeviceConfig) (device.Device, error) {
+// Remember implements [device.Device].
+func (d *Device) Remember(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
 	if d.Original == nil { // the scan may have run before the NIC's last pod terminated
 		now := *d
 		now.id = d.currentIdentity()
@@ -42,17 +42,17 @@ func (d *Device) Snapshot(ctx context.Context, cfg types.DeviceConfig) (device.D
 	return nil, fmt.Errorf("set up NIC %s: %w", d.Addr, err)
 }
 
-// Prepare implements [device.Device]. It takes ownership of the NIC, and takes it out of the host's multipath routes.
-func (d *Device) Prepare(ctx context.Context, cfg types.DeviceConfig) (device.Device, error) {
-	if err := d.Info().Validate(cfg); err != nil {
+// Setup implements [device.Device]. It takes ownership of the NIC, and takes it out of the host's multipath routes.
+func (d *Device) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
+	if err := d.Validate(cfg); err != nil {
 		return nil, err
 	}
 	if cfg.Driver != "" {
-		bound, err := d.Snapshot(ctx, cfg)
+		bound, err := d.Remember(ctx, cfg)
 		if err != nil {
 			return nil, err
 		}
-		return bound.Prepare(ctx, cfg)
+		return bound.Setup(ctx, cfg)
 	}
 	first, err := d.manager.owners.Take(d.ownerKey(), d.name())
 	if err == nil {
@@ -160,7 +160,7 @@ func (d *Device) onHost() (*nic.Place, netlink.Link, error) {
 	if !d.hasLink() {
 		return host, nil, nil
 	}
-	link, err := host.Find(d.identity(), nil)
+	link, err := host.Find(d.Link(), nil)
 	if err != nil {
 		host.Close()
 		return nil, nil, err

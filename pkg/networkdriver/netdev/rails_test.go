@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -59,7 +58,7 @@ func (h *realHost) take(name, pod string) (release func()) {
 	h.describe(found, link)
 	found.id = nic.Identity{Kind: "veth", Index: link.Attrs().Index, MAC: found.MAC}
 	stored := h.prepareAndStore(found, cfg, nil)
-	_, err = h.mover.Attach(t.Context(), pod, device.Row(stored), 0, cfg)
+	_, err = h.mover.Attach(t.Context(), pod, stored, 0, cfg)
 	require.NoError(t, err)
 	return func() { h.release(stored, pod, cfg) }
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -22,7 +23,7 @@ import (
 func TestRebindSparesTheNodesNetwork(t *testing.T) {
 	n := newNode(t)
 	n.nic.PolicyRouted = true
-	prepared, err := n.nic.Prepare(t.Context(), types.DeviceConfig{})
+	prepared, err := devicetest.From(n.nic.Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
 	n.bus.Write = func(path, _ string) error { t.Errorf("%s is written to", path); return nil }
 	route := &netlink.Route{LinkIndex: n.link(t, "rail0").Attrs().Index, Gw: net.IPv4(10, 1, 2, 4)}
@@ -48,12 +49,12 @@ func TestVirtioIsFollowed(t *testing.T) {
 	d := m.device(c)
 	d.Original = &Original{PermMAC: "02:00:00:00:00:01"}
 	d = d.beforeRebind()
-	require.Equal(t, nic.Identity{Bus: "virtio", Device: "virtio3"}, d.Info().Link())
+	require.Equal(t, nic.Identity{Bus: "virtio", Device: "virtio3"}, d.Link())
 
 	away := filepath.Join(h.root, "away")
 	require.NoError(t, os.Rename(filepath.Join(h.root, "bus/pci/devices", addr, "virtio3"), away))
-	require.Equal(t, nic.PCI(addr), d.Info().Link())
+	require.Equal(t, nic.PCI(addr), d.Link())
 	require.NoError(t, os.Rename(away, filepath.Join(h.root, "bus/pci/devices", addr, "virtio1")))
-	require.Equal(t, nic.Identity{Bus: "virtio", Device: "virtio1"}, d.Info().Link())
+	require.Equal(t, nic.Identity{Bus: "virtio", Device: "virtio1"}, d.Link())
 	require.Equal(t, "virtio-virtio3", d.Info().OwnerKey, "which is what was taken, and has to be given up")
 }

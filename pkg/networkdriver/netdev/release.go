@@ -11,8 +11,12 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// Release implements [device.Device]. It restores the configuration of a NIC that has returned to the host.
-func (d *Device) Release(ctx context.Context, cfg types.DeviceConfig, opts device.ReleaseOptions) error {
+// Free implements [device.Device]. It restores the configuration of a NIC that has returned to the host.
+func (d *Device) Free(ctx context.Context, cfg types.DeviceConfig) error {
+	return d.freeWith(ctx, cfg, nil)
+}
+
+func (d *Device) freeWith(ctx context.Context, cfg types.DeviceConfig, restoreLink device.RestoreLink) error {
 	if d.Original == nil {
 		return nil
 	}
@@ -20,7 +24,7 @@ func (d *Device) Release(ctx context.Context, cfg types.DeviceConfig, opts devic
 	switch {
 	case err != nil || !d.hasLink():
 	case d.needsItsDriver():
-		err = d.restoreWithDriver(ctx, opts)
+		err = d.restoreWithDriver(ctx, restoreLink)
 	default:
 		err = d.restore(ctx)
 	}

@@ -6,14 +6,12 @@ package netdev
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/vishvananda/netlink"
 	"k8s.io/dynamic-resource-allocation/deviceattribute"
 
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -34,7 +32,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		if dev, reason := m.scanLinkless(addr); reason != "" {
 			s.Skipped = append(s.Skipped, types.Skipped{Device: device.PCIName(addr), Reason: reason})
 		} else {
-			s.Devices = append(s.Devices, device.Row(dev))
+			s.Devices = append(s.Devices, dev)
 		}
 	}
 	for _, c := range cards {
@@ -44,7 +42,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 				types.Skipped{Device: dev.name(), Reason: reason, WantedBy: device.WantedBy(dev.Info(), m.pools)})
 			continue
 		}
-		s.Devices = append(s.Devices, device.Row(dev))
+		s.Devices = append(s.Devices, dev)
 	}
 	s.Skipped = append(s.Skipped, m.virtual(links)...)
 	m.managers.Report(Type.String(), m.cardsInUse(s.Devices, cards, links, view)...)
@@ -88,7 +86,7 @@ func (m *Manager) skipReason(c card, dev *Device, links []netlink.Link, view *ho
 	}
 	m.describe(dev, found[0])
 	dev.PolicyRouted = view.Reason(found[0].Attrs().Index) != ""
-	if dev.PolicyRouted && !m.node.Selected(device.Row(dev)) {
+	if dev.PolicyRouted && !m.node.Selected(dev) {
 		return fmt.Sprintf("its interface %s carries a default route of a policy table, and no matching pool sets policyRouted", dev.KernelIfaceName)
 	}
 	if !m.allowsVFIO(dev) {
@@ -117,7 +115,7 @@ func (m *Manager) refuse(c card, link *netlink.LinkAttrs, need func(index int) s
 		switch {
 		case m.config.needed[name] != "":
 			return fmt.Sprintf("its interface %s %s", name, m.config.needed[name])
-		case m.node.Shared != nil && slices.ContainsFunc(subinterface.DevicesOn(name), m.node.Shared):
+		case m.node.Shared != nil && slices.ContainsFunc(device.ParentsOn(name), m.node.Shared):
 			return fmt.Sprintf("pods have links on its interface %s", name) // the host cannot see those links
 		}
 	}
@@ -197,7 +195,7 @@ func (m *Manager) device(c card) *Device {
 func (m *Manager) describe(d *Device, link netlink.Link) {
 	state := nic.Read(link)
 	d.KernelIfaceName, d.MTU, d.MAC = state.Name, state.MTU, state.MAC
-	d.altNames = strings.Join(state.AltNames, " ")
+	d.altNames = state.AltNames
 	d.LinkSpeed = m.speeds.Observe(d.Addr, m.sysfs.speed(state.Name))
 	d.rdma, _ = m.rdma.Of(d.Addr, state.Name)
 }

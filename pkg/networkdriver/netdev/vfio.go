@@ -102,7 +102,7 @@ func (m *Manager) snapshotPrebound(addr string) (*boundNIC, error) {
 func (b *boundNIC) Info() device.Info {
 	published := b.snapshot.withAttributesOf(b.snapshot)
 	info := published.Info()
-	info.ReadLink, info.ReadRDMADevice, info.RDMAName = nil, nil, ""
+	info.ReadRDMADevice, info.RDMAName, info.FreeWith, info.ForNewInterface = nil, "", b.freeWith, nil
 	info.CheckConfig = func(cfg types.DeviceConfig) error {
 		if cfg.Driver == "" {
 			return errors.New("driver: the NIC was prepared for " + v2alpha1.DriverVFIO)
@@ -112,17 +112,29 @@ func (b *boundNIC) Info() device.Info {
 	return info
 }
 
-// Snapshot implements [device.Device].
-func (b *boundNIC) Snapshot(context.Context, types.DeviceConfig) (device.Device, error) {
+// These methods of [device.Device] follow from Info and Encode.
+
+func (b *boundNIC) IfName() string                        { return b.snapshot.name() }
+func (b *boundNIC) KernelIfName() string                  { return b.snapshot.KernelIfaceName }
+func (b *boundNIC) Attrs() types.Attributes               { return b.Info().Attributes() }
+func (b *boundNIC) Validate(cfg types.DeviceConfig) error { return b.Info().Validate(cfg) }
+func (b *boundNIC) MarshalJSON() ([]byte, error)          { return b.Encode(device.ClaimStatus) }
+func (b *boundNIC) Link() nic.Identity                    { return nic.Identity{} }
+func (b *boundNIC) HostState() nic.State                  { return nic.State{} }
+
+func (b *boundNIC) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool { return b.Info().Match(f) }
+
+// Remember implements [device.Device].
+func (b *boundNIC) Remember(context.Context, types.DeviceConfig) (types.Device, error) {
 	return b, nil
 }
 
-// WithPrepared implements [device.Device]. No scan returns this type.
-func (b *boundNIC) WithPrepared(device.Device) device.Device { return b }
+// Merge implements [device.Device]. No scan returns this type.
+func (b *boundNIC) Merge(types.Device) types.Device { return b }
 
-// Prepare implements [device.Device]. If the driver cannot be bound, Release cleans up.
-func (b *boundNIC) Prepare(ctx context.Context, cfg types.DeviceConfig) (device.Device, error) {
-	if err := b.Info().Validate(cfg); err != nil {
+// Setup implements [device.Device]. If the driver cannot be bound, Free cleans up.
+func (b *boundNIC) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
+	if err := b.Validate(cfg); err != nil {
 		return nil, err
 	}
 	prepared, err := b.bind(ctx)
@@ -186,12 +198,16 @@ func (b *boundNIC) Exposure(cfg types.DeviceConfig) (types.Exposure, error) {
 	return e, nil
 }
 
-// Release implements [device.Device].
-func (b *boundNIC) Release(ctx context.Context, cfg types.DeviceConfig, opts device.ReleaseOptions) error {
+// Free implements [device.Device].
+func (b *boundNIC) Free(ctx context.Context, cfg types.DeviceConfig) error {
+	return b.freeWith(ctx, cfg, nil)
+}
+
+func (b *boundNIC) freeWith(ctx context.Context, cfg types.DeviceConfig, restoreLink device.RestoreLink) error {
 	d, m := b.snapshot, b.snapshot.manager
 	m.drivers.DropMinors(d.Addr) // the claim's containers have exited
 	if _, isTaken := errors.AsType[*nicowner.TakenError](m.owners.CheckFree(d.ownerKey())); isTaken {
-		return nil // Prepare has failed for that reason, before any change.
+		return nil // Setup has failed for that reason, before any change.
 	}
 	m.drivers.originals.Keep(d.Addr, d)
 	var err error
@@ -201,7 +217,7 @@ func (b *boundNIC) Release(ctx context.Context, cfg types.DeviceConfig, opts dev
 	case b.hasOriginalInterface(ctx): // The node may have started to use it.
 		err = m.binder().Restore(ctx, d.Addr, d.pciDriver(), nil)
 	default:
-		return d.Release(ctx, cfg, opts)
+		return d.freeWith(ctx, cfg, restoreLink)
 	}
 	if err == nil {
 		err = m.owners.GiveUp(d.ownerKey())
@@ -213,10 +229,10 @@ func (b *boundNIC) Release(ctx context.Context, cfg types.DeviceConfig, opts dev
 	return nil
 }
 
-// hasOriginalInterface reports whether Prepare has changed nothing but driver_override.
+// hasOriginalInterface reports whether Setup has changed nothing but driver_override.
 func (b *boundNIC) hasOriginalInterface(ctx context.Context) bool {
 	d := b.snapshot
-	unlock, err := d.manager.drivers.Changes.Lock(ctx, d.Addr) // The unbind of a cancelled Prepare may still run.
+	unlock, err := d.manager.drivers.Changes.Lock(ctx, d.Addr) // The unbind of a cancelled Setup may still run.
 	if err != nil {
 		return false
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -163,21 +164,21 @@ func TestPreboundNIC(t *testing.T) {
 		m := h.manager(nil)
 		h.simulateBus(m, writes, nil, nil)
 		devices, _ := h.scan(m)
-		require.ErrorContains(t, devices[nicName].Info().Validate(types.DeviceConfig{}), "has no interface")
-		prepared, err := devices[nicName].Prepare(t.Context(), onVFIO())
+		require.ErrorContains(t, devices[nicName].Validate(types.DeviceConfig{}), "has no interface")
+		prepared, err := devicetest.From(devices[nicName].Setup(t.Context(), onVFIO()))
 		require.NoError(t, err)
 		entry, err := prepared.Encode(device.Journal)
 		require.NoError(t, err)
-		require.ErrorContains(t, prepared.Release(t.Context(), onVFIO(), device.ReleaseOptions{}), "has exited")
+		require.ErrorContains(t, prepared.Free(t.Context(), onVFIO()), "has exited")
 
 		m.drivers = newDrivers(nil)
 		h.simulateBus(m, 4, nil, nil)
-		prepared, err = m.Decode(entry, device.UncommittedJournal)
+		prepared, err = devicetest.From(m.Decode(entry, device.UncommittedJournal))
 		require.NoError(t, err)
 		require.ErrorContains(t, m.binder().CheckMinor("0000:04:10.0"), nicAddr, "a VF must not get its device number")
 		during, _ := h.scan(m)
 		require.Equal(t, devices[nicName].Info().Attributes(), during[nicName].Info().Attributes())
-		require.NoError(t, prepared.Release(t.Context(), onVFIO(), device.ReleaseOptions{}))
+		require.NoError(t, prepared.Free(t.Context(), onVFIO()))
 		requireBinding(t, m, v2alpha1.DriverVFIO, "")
 		require.NoError(t, m.binder().CheckMinor("0000:04:10.0"))
 	}
@@ -192,13 +193,13 @@ func TestPreboundNICWithKernelDriver(t *testing.T) {
 		m := h.manager(nil)
 		h.simulateBus(m, 4, nil, func() {})
 		devices, _ := h.scan(m)
-		prepared, err := devices[nicName].Prepare(t.Context(), onVFIO())
+		prepared, err := devicetest.From(devices[nicName].Setup(t.Context(), onVFIO()))
 		require.NoError(t, err)
 
 		h.symlink("igb", nicDir+"driver")
 		h.write(nicDir+"net/ens1/ifindex", "2")
 		h.addrs = []hostnet.Address{{Index: 2, Addr: netip.MustParseAddr(address)}}
-		require.NoError(t, prepared.Release(t.Context(), onVFIO(), device.ReleaseOptions{}))
+		require.NoError(t, prepared.Free(t.Context(), onVFIO()))
 		requireBinding(t, m, driver, "")
 	}
 }
@@ -236,9 +237,8 @@ func (h *bindableHost) allowWrites(count int) {
 }
 
 func (h *bindableHost) release(d device.Device) error {
-	return d.Release(h.t.Context(), types.DeviceConfig{}, device.ReleaseOptions{
-		RestoreLink: func(d device.Device) error { return h.mover.Detach(h.t.Context(), "", device.Row(d)) },
-	})
+	return device.Free(h.t.Context(), d, types.DeviceConfig{},
+		func(d device.Device) error { return h.mover.Detach(h.t.Context(), "", d) })
 }
 
 func (h *bindableHost) requireAsFound() {
@@ -253,17 +253,17 @@ func TestBindCutOff(t *testing.T) {
 	h := newBindableHost(t)
 	for writes := range 7 {
 		h.allowWrites(writes)
-		found, err := h.free.Snapshot(t.Context(), onVFIO())
+		found, err := devicetest.From(h.free.Remember(t.Context(), onVFIO()))
 		require.NoError(t, err)
 		entry, err := found.Encode(device.Journal)
 		require.NoError(t, err)
-		prepared, err := found.Prepare(t.Context(), onVFIO())
+		prepared, err := devicetest.From(found.Setup(t.Context(), onVFIO()))
 		if require.Equal(t, writes >= 3, err == nil, err); err == nil {
 			requireBinding(t, h.Manager, v2alpha1.DriverVFIO, v2alpha1.DriverVFIO)
 			exposure, err := device.ExposureOf(prepared, onVFIO())
 			require.NoError(t, err)
 			require.Equal(t, []string{"/dev/vfio/vfio", "/dev/vfio/7"}, exposure.Nodes)
-			rows := []types.Prepared{{Device: device.Row(prepared), Config: onVFIO()}}
+			rows := []types.Prepared{{Device: prepared, Config: onVFIO()}}
 			require.NoError(t, h.Check(t.Context(), rows)[0])
 			require.Equal(t, writes == 6, h.release(prepared) == nil)
 			require.Equal(t, writes >= 5, h.Check(t.Context(), rows)[0] != nil)
@@ -271,7 +271,7 @@ func TestBindCutOff(t *testing.T) {
 
 		h.drivers = newDrivers(nil)
 		h.allowWrites(3)
-		restored, err := h.Decode(entry, device.UncommittedJournal)
+		restored, err := devicetest.From(h.Decode(entry, device.UncommittedJournal))
 		require.NoError(t, err)
 		restored.(*boundNIC).snapshot.id = h.free.id // A veth has no PCI address.
 		require.NoError(t, h.release(restored))
@@ -283,13 +283,13 @@ func TestBindCutOff(t *testing.T) {
 func TestBindRefused(t *testing.T) {
 	h := newBindableHost(t)
 	h.allowWrites(0)
-	found, err := h.free.Snapshot(t.Context(), onVFIO())
+	found, err := devicetest.From(h.free.Remember(t.Context(), onVFIO()))
 	require.NoError(t, err)
 	h.sysfs.pools = poolWith(false)
-	_, err = h.free.Prepare(t.Context(), onVFIO())
+	_, err = h.free.Setup(t.Context(), onVFIO())
 	require.ErrorContains(t, err, "set allowVFIO: true")
 	h.ip("address add 10.1.2.5/31 dev rail0", "link set rail0 up")
-	_, err = found.Prepare(t.Context(), onVFIO())
+	_, err = found.Setup(t.Context(), onVFIO())
 	require.ErrorContains(t, err, "the node has the address 10.1.2.5")
 	require.NoError(t, h.release(found))
 	require.Contains(t, h.ip("address show up dev rail0"), "10.1.2.5", "the node keeps what it has configured")
@@ -299,12 +299,12 @@ func TestBindRefused(t *testing.T) {
 func TestClaimOutlastsAllowVFIO(t *testing.T) {
 	h := newBindableHost(t)
 	h.allowWrites(6)
-	prepared, err := h.free.Prepare(t.Context(), onVFIO())
+	prepared, err := devicetest.From(h.free.Setup(t.Context(), onVFIO()))
 	require.NoError(t, err)
 
 	h.sysfs.pools = poolWith(false)
-	require.NoError(t, h.Check(t.Context(), []types.Prepared{{Device: device.Row(prepared), Config: onVFIO()}})[0])
-	prepared, err = prepared.Prepare(t.Context(), onVFIO())
+	require.NoError(t, h.Check(t.Context(), []types.Prepared{{Device: prepared, Config: onVFIO()}})[0])
+	prepared, err = devicetest.From(prepared.Setup(t.Context(), onVFIO()))
 	require.NoError(t, err)
 	requireBinding(t, h.Manager, v2alpha1.DriverVFIO, v2alpha1.DriverVFIO)
 	require.NoError(t, h.release(prepared))
@@ -315,10 +315,10 @@ func TestClaimOutlastsAllowVFIO(t *testing.T) {
 func UnboundNIC(t *testing.T) device.Device {
 	h := newBindableHost(t)
 	h.allowWrites(2)
-	prepared, err := h.free.Prepare(t.Context(), types.DeviceConfig{})
+	prepared, err := devicetest.From(h.free.Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
 	prepared.(*Device).Original.PermMAC = "02:00:00:00:00:01"
-	require.Nil(t, ForNewInterface(prepared))
+	require.Nil(t, device.InfoOf(prepared).ForNewInterface())
 
 	require.NoError(t, h.binder().UnbindFor(t.Context(), nicAddr, v2alpha1.DriverVFIO))
 	return prepared
@@ -327,7 +327,7 @@ func UnboundNIC(t *testing.T) device.Device {
 func TestReboundByPod(t *testing.T) {
 	h := newBindableHost(t)
 	h.allowWrites(6)
-	prepared, err := h.free.Prepare(t.Context(), types.DeviceConfig{})
+	prepared, err := devicetest.From(h.free.Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
 	require.NoError(t, h.binder().UnbindFor(t.Context(), nicAddr, v2alpha1.DriverVFIO))
 	require.NoError(t, h.bus.Bind(nicAddr, v2alpha1.DriverVFIO))
@@ -352,11 +352,11 @@ func TestBoundRecord(t *testing.T) {
 	require.ErrorContains(t, err, "has not prepared", "a forged record must not unbind a NIC")
 	_, err = m.owners.Take("pci-"+nicAddr, nicName)
 	require.NoError(t, err)
-	untrusted, err := m.Decode(golden, device.ClaimStatus)
+	untrusted, err := devicetest.From(m.Decode(golden, device.ClaimStatus))
 	require.NoError(t, err)
 	require.Nil(t, untrusted.(*boundNIC).snapshot.Original.Own)
 	require.Empty(t, untrusted.(*boundNIC).Minors)
-	trusted, err := m.Decode(golden, device.Journal)
+	trusted, err := devicetest.From(m.Decode(golden, device.Journal))
 	require.NoError(t, err)
 	written, err := trusted.Encode(device.Journal)
 	require.NoError(t, err)

@@ -8,9 +8,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nic/driverbind"
 )
@@ -20,7 +20,7 @@ import (
 type boundRecord struct {
 	Addr       string `json:"pciAddr"`
 	IOMMUGroup *int64 `json:"iommuGroup"`
-	// Snapshot is an encoded [Device].
+	// Remember is an encoded [Device].
 	Snapshot json.RawMessage `json:"beforeVFIO"`
 	vfioState
 }
@@ -38,7 +38,7 @@ func (b *boundNIC) Encode(to device.Store) ([]byte, error) {
 	return json.Marshal(record)
 }
 
-func (m *Manager) decodeBound(record boundRecord, from device.Store) (device.Device, error) {
+func (m *Manager) decodeBound(record boundRecord, from device.Store) (types.Device, error) {
 	decode := func([]byte) (*Device, error) { return m.decodeSnapshot(record, from) }
 	decoded, err := device.Decode(record.Snapshot, from, decode, (*Device).withJournalData)
 	if err != nil {
@@ -47,7 +47,7 @@ func (m *Manager) decodeBound(record boundRecord, from device.Store) (device.Dev
 	if from == device.ClaimStatus {
 		record.vfioState = vfioState{}
 	}
-	snapshot, _ := device.As[*Device](decoded)
+	snapshot, _ := decoded.(*Device)
 	b := newBoundNIC(snapshot, record.vfioState)
 	m.drivers.AddMinors(snapshot.Addr, b.Minors)
 	if from != device.ClaimStatus || m.drivers.originals.Of(snapshot.Addr) == nil {
@@ -81,7 +81,7 @@ func (m *Manager) decodeSnapshot(record boundRecord, from device.Store) (*Device
 		d.PCIeRoot, d.NUMANode, d.linkType = seen.PCIeRoot, seen.NUMANode, seen.linkType
 		d.iommuGroup = cmp.Or(seen.iommuGroup, d.iommuGroup)
 	}
-	d.altNames = strings.Join(d.Original.Link.AltNames, " ")
+	d.altNames = d.Original.Link.AltNames
 	return d, nil
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -25,7 +24,7 @@ const ReasonNetRawOnNodeNIC = "NetRawOnNodeNIC"
 func (v *View) AddNetRawOnNodeNIC(configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig, devices []*tables.DRADevice) {
 	devices = slices.DeleteFunc(slices.Clone(devices), func(d *tables.DRADevice) bool {
 		return d.Manager.String() != devicekind.IPvlan ||
-			!ptr.Deref(device.AttributesOf(d.Dev)["nodeNIC"].BoolValue, false)
+			!ptr.Deref(d.Dev.Attrs()["nodeNIC"].BoolValue, false)
 	})
 	if len(devices) == 0 {
 		return

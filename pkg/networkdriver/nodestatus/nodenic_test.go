@@ -11,14 +11,17 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 type ipvlanParent struct {
-	device.Device
+	devicetest.Device
 	isNodeNIC bool
 }
+
+func (p ipvlanParent) Attrs() types.Attributes { return p.Info().Attributes() }
 
 func (p ipvlanParent) Info() device.Info {
 	return device.Info{Name: "a", Traits: device.Traits{
@@ -37,7 +40,7 @@ func TestNetRawOnNodeNIC(t *testing.T) {
 			PoolName: "p", Filter: &v2alpha1.CiliumNetworkDriverDeviceFilter{}, Claims: v2alpha1.ClaimsNetworkOnly,
 			PodCapabilities: c.capabilities,
 		}}, []*tables.DRADevice{
-			{Name: "a", Manager: types.DeviceManagerTypeIPvlan, Dev: device.Row(ipvlanParent{isNodeNIC: c.isNodeNIC})},
+			{Name: "a", Manager: types.DeviceManagerTypeIPvlan, Dev: ipvlanParent{isNodeNIC: c.isNodeNIC}},
 		})
 		require.Len(t, v.Notices, c.notices, "%+v", c)
 	}

@@ -47,8 +47,7 @@ func (m *Mover) detach(ctx context.Context, netnsPath string, dev types.Device) 
 		return err
 	}
 	defer host.Close()
-	info := device.InfoOf(dev)
-	want := info.IdleState()
+	want := device.IdleState(dev)
 	if want.Name == "" {
 		want.Name = dev.KernelIfName()
 	}
@@ -67,14 +66,14 @@ func (m *Mover) detach(ctx context.Context, netnsPath string, dev types.Device) 
 			return err
 		}
 		// A CNI plugin may return a link that is already up. That link would lose its routes if it went down.
-		to.want.Up = to.want.Up || info.HostState().Up && nic.Read(link).Up
+		to.want.Up = to.want.Up || dev.HostState().Up && nic.Read(link).Up
 		err = m.restore(host, link, to)
 		crashpoint.Here(crashpoint.DetachRestored)
 		if err != nil {
 			return err
 		}
 	}
-	if info.RDMADevice().Name == "" {
+	if device.InfoOf(dev).RDMADevice().Name == "" {
 		return nil
 	}
 	pod, err := m.openPod(netnsPath, host.NS.ID)

@@ -6,6 +6,7 @@ package podnet
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -24,6 +25,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -47,7 +49,21 @@ func (d fakeDevice) Validate(types.DeviceConfig) error                          
 func (d fakeDevice) Setup(context.Context, types.DeviceConfig) (types.Device, error)  { return d, nil }
 func (d fakeDevice) Free(context.Context, types.DeviceConfig) error                   { return nil }
 func (d fakeDevice) Merge(types.Device) types.Device                                  { return d }
-func (d fakeDevice) MarshalJSON() ([]byte, error)                                     { return json.Marshal(d.name) }
+
+func (d fakeDevice) Info() device.Info {
+	return device.Info{Name: d.name, KernelIfName: d.host.Name}
+}
+
+func (d fakeDevice) Remember(context.Context, types.DeviceConfig) (types.Device, error) {
+	return d, nil
+}
+func (d fakeDevice) Exposure(types.DeviceConfig) (types.Exposure, error) {
+	return types.Exposure{}, nil
+}
+func (d fakeDevice) Rebind(context.Context, device.RebindOptions) error { return errors.ErrUnsupported }
+func (d fakeDevice) Encode(device.Store) ([]byte, error)                { return d.MarshalJSON() }
+
+func (d fakeDevice) MarshalJSON() ([]byte, error) { return json.Marshal(d.name) }
 
 // testNS is a network namespace for one test. It has a handle of the netlink library, so that tests check podnet's work
 // independently of podnet's code.

@@ -15,6 +15,7 @@ import (
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/policyroute"
@@ -26,7 +27,11 @@ type addressed struct {
 	own nic.Addressing
 }
 
-func (a addressed) Addressing() nic.Addressing { return a.own }
+func (a addressed) Info() device.Info {
+	info := a.fakeDevice.Info()
+	info.Addressing = a.own
+	return info
+}
 
 // own adds addresses and routes to a link on the host, and returns the device with them as the kernel reports them.
 func (f *fixture) own(dev fakeDevice, addrs []string, routes ...netlink.Route) addressed {

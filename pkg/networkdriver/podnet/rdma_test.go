@@ -21,7 +21,11 @@ import (
 // rdmaCapable is a link with an RDMA device.
 type rdmaCapable struct{ fakeDevice }
 
-func (rdmaCapable) RDMADevice() rdma.Device { return rdma.Device{Name: "mlx5_3"} }
+func (r rdmaCapable) Info() device.Info {
+	info := r.fakeDevice.Info()
+	info.ReadRDMADevice = func() rdma.Device { return rdma.Device{Name: "mlx5_3"} }
+	return info
+}
 
 // recordingFollower records the calls that the Mover makes for RDMA devices.
 type recordingFollower struct {
@@ -144,16 +148,10 @@ func TestRDMADeviceWithoutLink(t *testing.T) {
 }
 
 // asVF describes a link as a VF's.
-type asVF struct {
-	device.Device
-	link fakeDevice
-}
+type asVF struct{ fakeDevice }
 
 func (v asVF) Info() device.Info {
-	return device.Info{
-		Traits: device.Traits{Manager: types.DeviceManagerTypeSRIOV}, Name: v.link.name,
-		ReadLink: v.link.Link, ReadHostState: func() nic.State { return v.link.host },
-	}
+	return device.Info{Traits: device.Traits{Manager: types.DeviceManagerTypeSRIOV}, Name: v.name}
 }
 
 // A VF is still in its claim's VLAN when it leaves the pod.
@@ -161,7 +159,7 @@ func TestVFReturnsDown(t *testing.T) {
 	f := setup(t)
 	link := f.host.addLink("v0")
 	link.host.Up = true
-	dev := device.Row(asVF{link: link})
+	dev := asVF{link}
 	_, err := f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{})
 	require.NoError(t, err)
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))

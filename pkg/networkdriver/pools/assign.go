@@ -93,9 +93,8 @@ func Assign(devices iter.Seq[*tables.DRADevice], allocations iter.Seq[*tables.DR
 			continue
 		}
 		matching = matching[:0]
-		info := device.InfoOf(d.Dev)
 		for _, c := range configs {
-			if device.IsSelected(info, &c) && !slices.Contains(matching, c.PoolName) {
+			if device.IsSelected(d.Dev, &c) && !slices.Contains(matching, c.PoolName) {
 				matching = append(matching, c.PoolName)
 			}
 		}

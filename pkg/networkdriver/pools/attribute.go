@@ -15,7 +15,6 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -30,7 +29,7 @@ func Describe(pool string, own Attributes, d *tables.DRADevice) map[resourceapi.
 // interface name can contain arbitrary bytes, and an application's own manager can return any attributes.
 func attributes(pool string, own Attributes, d *tables.DRADevice) (map[resourceapi.QualifiedName]resourceapi.DeviceAttribute, []Omission) {
 	const driversOwn = 3
-	given := device.AttributesOf(d.Dev)
+	given := d.Dev.Attrs()
 	attrs := make(map[resourceapi.QualifiedName]resourceapi.DeviceAttribute, len(given)+len(own)+driversOwn)
 	var omissions []Omission
 	for name, value := range own {

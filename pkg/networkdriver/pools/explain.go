@@ -48,8 +48,8 @@ func Explain(configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig, node Node) 
 		case len(members) == 0:
 			notes = append(invalidRanges(pool.Filter), node.whyEmpty(pool.Filter, assignment))
 		default:
-			notes = slices.Concat(invalidRanges(pool.Filter), unusedValues(pool.Filter, infosOf(members)),
-				node.ineffective(pool, infosOf(members)))
+			notes = slices.Concat(invalidRanges(pool.Filter), unusedValues(pool.Filter, members),
+				node.ineffective(pool, members))
 		}
 		if notes = append(notes, withheld...); len(notes) > 0 {
 			messages[pool.PoolName] = strings.Join(notes, "; ")
@@ -79,14 +79,6 @@ func (n Node) policyRouted(pool string) (notes []string) {
 		"the pool's filter, as kubectl ndev create --policy-routed does")}
 }
 
-func infosOf(rows []*tables.DRADevice) []device.Info {
-	infos := make([]device.Info, len(rows))
-	for i, row := range rows {
-		infos[i] = device.InfoOf(row.Dev)
-	}
-	return infos
-}
-
 func invalidRanges(f *filter) (notes []string) {
 	for _, value := range slices.Concat(f.PfNames, f.PfPciAddrs) {
 		if _, _, err := devicematch.SplitVFs(value); err != nil {
@@ -99,9 +91,9 @@ func invalidRanges(f *filter) (notes []string) {
 // whyEmpty explains why a pool with the filter has no device.
 func (n Node) whyEmpty(f *filter, assignment Assignment) string {
 	for _, other := range slices.Sorted(maps.Keys(assignment)) {
-		for _, info := range infosOf(assignment[other]) {
-			if info.Match(f) {
-				return problem.Sprintf("all matching devices are in other pools, such as %s in %s", info.Name, other).
+		for _, row := range assignment[other] {
+			if row.Dev.Match(f) {
+				return problem.Sprintf("all matching devices are in other pools, such as %s in %s", row.Name, other).
 					Fix("make the filters disjoint")
 			}
 		}
@@ -133,7 +125,8 @@ func (n Node) whyEmpty(f *filter, assignment Assignment) string {
 
 // ifNames returns the values of a filter's ifNames that would match a device of these managers.
 func (n Node) ifNames(managers []string) (names []string) {
-	for _, info := range infosOf(n.Devices) {
+	for _, row := range n.Devices {
+		info := device.InfoOf(row.Dev)
 		if slices.Contains(managers, info.Manager.String()) && !info.IsShared() && info.KernelIfName != "" {
 			names = append(names, info.KernelIfName)
 		}
@@ -153,14 +146,14 @@ func mentions(f *filter, s types.Skipped) bool {
 
 // unusedValues names the filter's names and addresses that select none of the pool's devices. IDs and drivers are left
 // out, because one filter often lists the IDs and drivers of several kinds of nodes.
-func unusedValues(f *filter, members []device.Info) (notes []string) {
+func unusedValues(f *filter, members []*tables.DRADevice) (notes []string) {
 	for _, field := range poolfilter.Fields {
 		if !field.Identifies {
 			continue
 		}
 		unused := slices.DeleteFunc(slices.Clone(*field.List(f)), func(value string) bool {
 			only := field.Only(value)
-			return slices.ContainsFunc(members, func(i device.Info) bool { return i.Match(only) })
+			return slices.ContainsFunc(members, func(row *tables.DRADevice) bool { return row.Dev.Match(only) })
 		})
 		if len(unused) > 0 {
 			notes = append(notes, fmt.Sprintf("%s: no device of the pool matches %s", field.Name, abbreviate(unused)))
@@ -170,7 +163,7 @@ func unusedValues(f *filter, members []device.Info) (notes []string) {
 }
 
 // ineffective names the settings of a pool that have no effect on some of its devices.
-func (n Node) ineffective(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig, members []device.Info) (notes []string) {
+func (n Node) ineffective(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig, members []*tables.DRADevice) (notes []string) {
 	note := func(format string, args ...any) {
 		if text := fmt.Sprintf(format, args...); !slices.Contains(notes, text) {
 			notes = append(notes, text)
@@ -192,7 +185,8 @@ func (n Node) ineffective(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig, mem
 	if pool.AllowSharedRDMA && pool.Mode == v2alpha1.ModeAllocateOnly {
 		note("allowSharedRDMA has no effect in the mode AllocateOnly, which takes no parameters")
 	}
-	for _, i := range members {
+	for _, row := range members {
+		i := device.InfoOf(row.Dev)
 		if pool.AllowSharedRDMA && (i.IsShared() || !i.Supports("rdma")) {
 			note("allowSharedRDMA does not apply to %s", i.Noun)
 		}
@@ -217,7 +211,7 @@ func (n Node) ineffective(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig, mem
 		if len(pool.Attributes) == 0 {
 			continue
 		}
-		own := i.Attributes()
+		own := row.Dev.Attrs()
 		for _, name := range slices.Sorted(maps.Keys(pool.Attributes)) {
 			if _, taken := own[resourceapi.QualifiedName(name)]; taken {
 				note("attributes: the device's own %s replaces the pool's, so choose another name", name)

@@ -11,17 +11,10 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
-
-// described is a device that has only a description.
-type described struct {
-	device.Device
-	info device.Info
-}
-
-func (d described) Info() device.Info { return d.info }
 
 // typicalNode has two PFs with two VFs each, a dummy interface, and an uplink that is not published.
 func typicalNode() Node {
@@ -31,7 +24,7 @@ func typicalNode() Node {
 	}}
 	add := func(i device.Info) {
 		node.Devices = append(node.Devices,
-			&tables.DRADevice{Name: i.Name, Manager: i.Manager, Dev: device.Row(described{info: i})})
+			&tables.DRADevice{Name: i.Name, Manager: i.Manager, Dev: devicetest.Device{Description: i}})
 	}
 	for n := range 4 {
 		pf, address := n/2, fmt.Sprintf("0000:03:10.%d", n)
@@ -83,7 +76,7 @@ func TestExplainListsPhysicalNICs(t *testing.T) {
 	for _, name := range []string{"eth2", "eth1"} {
 		info := device.Info{Traits: device.Traits{Manager: "netdev"}, Name: name, KernelIfName: name}
 		node.Devices = append(node.Devices,
-			&tables.DRADevice{Name: name, Manager: info.Manager, Dev: device.Row(described{info: info})})
+			&tables.DRADevice{Name: name, Manager: info.Manager, Dev: devicetest.Device{Description: info}})
 	}
 	wrong := pool("p", &filter{DeviceManagers: []string{"netdev"}, IfNames: []string{"eth9"}})
 	require.Contains(t, Explain([]v2alpha1.CiliumNetworkDriverDevicePoolConfig{wrong}, node)["p"], "(candidates: eth1, eth2)")

@@ -14,6 +14,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 type filter = v2alpha1.CiliumNetworkDriverDeviceFilter
@@ -35,7 +36,7 @@ func nearestMiss(f *filter, devices []*tables.DRADevice) string {
 	var misses []miss
 	for _, row := range devices {
 		if len(f.DeviceManagers) == 0 || slices.Contains(f.DeviceManagers, row.Manager.String()) {
-			if m := missOf(f, device.InfoOf(row.Dev)); len(m.causes) > 0 {
+			if m := missOf(f, row.Dev); len(m.causes) > 0 {
 				misses = append(misses, m)
 			}
 		}
@@ -50,14 +51,15 @@ func nearestMiss(f *filter, devices []*tables.DRADevice) string {
 	return fmt.Sprintf("the nearest is %s, but %s", nearest.device, strings.Join(nearest.causes, ", and "))
 }
 
-func missOf(f *filter, i device.Info) miss {
+func missOf(f *filter, d types.Device) miss {
+	i := device.InfoOf(d)
 	m := miss{device: i.Name}
 	// The most common mistake is to describe the PF instead of its VFs.
 	pf := device.Info{KernelIfName: i.VF.PFName, AltNames: i.VF.PFAltNames, PCI: i.VF.PF}
 	for _, field := range poolfilter.Fields {
 		values := *field.List(f)
 		only := field.Only(values...)
-		if len(values) == 0 || i.Match(only) {
+		if len(values) == 0 || d.Match(only) {
 			continue
 		}
 		value := field.Value(device.Properties(i))

@@ -20,17 +20,19 @@ import (
 
 type rdmaVF struct{ device.Device }
 
+func (v rdmaVF) Attrs() types.Attributes { return v.Info().Attributes() }
+
 func (v rdmaVF) Info() device.Info {
 	info := v.Device.Info()
 	info.RDMAName = "mlx5_2"
 	return info
 }
 
-func newVF(addr string) types.Device { return device.Row(&sriov.Device{Addr: addr, PFName: "ens1"}) }
+func newVF(addr string) types.Device { return &sriov.Device{Addr: addr, PFName: "ens1"} }
 
 // After a restart, the agent knows no RDMA device of a VF that is bound to vfio-pci.
 func TestHeldVFTakesNoAttributeFromItsPF(t *testing.T) {
-	held, free := newVF("0000:03:00.1"), device.Row(rdmaVF{device.From(newVF("0000:03:00.2"))})
+	held, free := newVF("0000:03:00.1"), rdmaVF{device.From(newVF("0000:03:00.2"))}
 	use := Use{Prepared: []*tables.DRAAllocation{{
 		Pool: "a", DeviceName: "held", PreparedDevice: held, Config: types.DeviceConfig{PFShare: &types.PFShare{Device: PFOf(held)}},
 	}}}

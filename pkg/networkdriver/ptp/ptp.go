@@ -19,9 +19,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/version"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/clockhold"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/netdev"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -104,7 +104,7 @@ func (c Clocks) Find(row *tables.DRAAllocation) (clockhold.Clock, error) {
 	if row.Attachment != nil {
 		netns = row.Attachment.NetNS
 	}
-	info, err := c.ask(netns, dev.Link())
+	info, err := c.ask(netns, row.PreparedDevice.Link())
 	switch {
 	case err != nil:
 		return clockhold.Clock{}, fmt.Errorf("clock: cannot find the device's PTP clock: %w", err)
@@ -119,13 +119,13 @@ func (c Clocks) Find(row *tables.DRAAllocation) (clockhold.Clock, error) {
 
 func (c Clocks) checkAccess(row *tables.DRAAllocation) error {
 	switch dev := device.InfoOf(row.PreparedDevice); {
-	case dev.Link().IsZero():
+	case row.PreparedDevice.Link().IsZero():
 		return errNoClock
 	case !c.hooked:
 		return problem.Errorf("clock: needs the gate hook, without which a container could get another device's clock").
 			Fix("set the Helm value agent.gateHook.enabled")
 	case !c.MayChange(row.Config):
-	case dev.Manager != netdev.Type:
+	case !devicekind.Of(dev.Manager).OwnsPort:
 		return sharedError(row.Config, "the device is "+dev.Noun)
 	case !slices.Contains(clockPerPort, dev.PCI.Driver) && c.hasOtherPort(dev.PCI.Address):
 		return sharedError(row.Config, "the ports of a card with the driver "+dev.PCI.Driver+" can share one")

@@ -14,19 +14,13 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/netdev"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
-
-type described struct {
-	device.Device
-	info device.Info
-}
-
-func (d described) Info() device.Info { return d.info }
 
 func TestWhoGetsAClock(t *testing.T) {
 	const read, steer = v2alpha1.ClockRead, v2alpha1.ClockSteer
@@ -59,10 +53,9 @@ func TestWhoGetsAClock(t *testing.T) {
 		{read, physical, none, "virtio_net", newer, "has no PTP clock"},
 	} {
 		row := &tables.DRAAllocation{Config: types.DeviceConfig{Clock: tt.access}}
-		row.PreparedDevice = device.Row(described{info: device.Info{
+		row.PreparedDevice = devicetest.Device{Description: device.Info{
 			Traits: device.Traits{Manager: tt.manager}, PCI: device.PCI{Address: tt.address, Driver: tt.driver},
-			ReadLink: func() nic.Identity { return nic.Identity{Bus: "pci", Device: tt.address} },
-		}})
+		}, ID: nic.Identity{Bus: "pci", Device: tt.address}}
 		c.kernel, c.hooked = tt.kernel, false
 		require.ErrorContains(t, c.Permit(row), "needs the gate hook")
 		c.hooked, c.rebinds = true, false

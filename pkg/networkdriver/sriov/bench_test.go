@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 )
 
 // BenchmarkClaim measures a VF's share of Prepare and Unprepare. It reads real files, but rtnetlink is a fake.
@@ -18,11 +18,11 @@ func BenchmarkClaim(b *testing.B) {
 	ctx, cfg := b.Context(), withVLAN(5)
 	node.kernel.scans = 0
 	for b.Loop() {
-		found, err := devices[vf0].Snapshot(ctx, cfg)
+		found, err := devicetest.From(devices[vf0].Remember(ctx, cfg))
 		require.NoError(b, err)
-		prepared, err := found.Prepare(ctx, cfg)
+		prepared, err := devicetest.From(found.Setup(ctx, cfg))
 		require.NoError(b, err)
-		require.NoError(b, prepared.Release(ctx, cfg, device.ReleaseOptions{}))
+		require.NoError(b, prepared.Free(ctx, cfg))
 	}
 	b.ReportMetric(float64(node.kernel.scans)/float64(b.N), "host-scans/op")
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/cardmodel"
 )
@@ -42,7 +43,7 @@ func (m *model) rebindVF(t *testing.T, id int) {
 }
 
 func (m *model) drift(t *testing.T, d device.Device, cfg types.DeviceConfig) error {
-	return m.manager.Check(t.Context(), []types.Prepared{{Device: device.Row(d), Config: cfg}})[0]
+	return m.manager.Check(t.Context(), []types.Prepared{{Device: d, Config: cfg}})[0]
 }
 
 // restart returns the device as another agent reads it from the store.
@@ -50,7 +51,7 @@ func (m *model) restart(t *testing.T, d device.Device, store device.Store) devic
 	data, err := d.Encode(store)
 	require.NoError(t, err)
 	m.start(Params{Owners: m.manager.owners})
-	d, err = m.manager.Decode(data, store)
+	d, err = devicetest.From(m.manager.Decode(data, store))
 	require.NoError(t, err)
 	return d
 }
@@ -76,7 +77,7 @@ func TestSpoofCheckPassesFrames(t *testing.T) {
 
 				require.NoError(t, m.SetMAC(0, ""))
 				require.ErrorContains(t, m.drift(t, d, tc.cfg), "the PF has it with address none")
-				d, err := m.restart(t, d, device.ClaimStatus).Prepare(t.Context(), tc.cfg)
+				d, err := devicetest.From(m.restart(t, d, device.ClaimStatus).Setup(t.Context(), tc.cfg))
 				require.NoError(t, err)
 				require.NoError(t, m.Node.Send(0, 1), "Prepare repairs the entry while the VF is in its pod")
 
@@ -104,7 +105,7 @@ func TestSwitchdev(t *testing.T) {
 			withVLAN(5), inNetwork(types.Network{VF: types.VFRights{Trust: new(true)}}),
 			inNetwork(types.Network{VF: types.VFRights{LinkState: v2alpha1.LinkStateDisable}}),
 		} {
-			_, err := free.Prepare(t.Context(), cfg)
+			_, err := free.Setup(t.Context(), cfg)
 			require.ErrorContains(t, err, "the PF is in switchdev mode")
 		}
 
@@ -126,11 +127,11 @@ func TestInfiniBand(t *testing.T) {
 		onCard(t, card, func(t *testing.T, m *model) {
 			free, before := m.vf(t, 0), m.Node.State(0)
 			require.Equal(t, "infiniband", plainAttrs(free.Info().Attributes())["linkType"])
-			require.ErrorContains(t, free.Info().Validate(withVLAN(5)), "is an InfiniBand VF, which has no VLANs")
-			require.Equal(t, card.NoIPoIB, free.Info().Validate(types.DeviceConfig{}) != nil)
+			require.ErrorContains(t, free.Validate(withVLAN(5)), "is an InfiniBand VF, which has no VLANs")
+			require.Equal(t, card.NoIPoIB, free.Validate(types.DeviceConfig{}) != nil)
 
 			d := m.restart(t, m.claim(t, 0, cfg), device.Journal)
-			require.Equal(t, card.NoIPoIB, d.Info().Link().IsZero())
+			require.Equal(t, card.NoIPoIB, d.Link().IsZero())
 			require.NoError(t, m.CheckRDMACM(0, m.pod.Path))
 			require.NoError(t, m.drift(t, d, cfg))
 			require.Empty(t, m.faults(t, d, cfg), "the table shows the PF's address for each VF, which is no duplicate")
@@ -161,13 +162,13 @@ func TestResetAffectsNoOtherVF(t *testing.T) {
 		var waiting sync.WaitGroup
 		defer waiting.Wait()
 		waiting.Go(func() {
-			_, err := stuck.Prepare(t.Context(), withVLAN(6))
+			_, err := stuck.Setup(t.Context(), withVLAN(6))
 			assert.ErrorContains(t, err, "the PF does not report the VF")
 		})
 		synctest.Wait()
 
 		start := time.Now()
-		d, err := m.vf(t, 0).Prepare(t.Context(), withVLAN(5))
+		d, err := devicetest.From(m.vf(t, 0).Setup(t.Context(), withVLAN(5)))
 		require.NoError(t, err)
 		require.NoError(t, m.drift(t, d, withVLAN(5)))
 		require.Empty(t, m.faults(t, d, withVLAN(5)))
@@ -218,7 +219,7 @@ func TestInvalidArgumentDuringResetIsRetried(t *testing.T) {
 func TestRefusalNamesItsCause(t *testing.T) {
 	onCard(t, cardmodel.Ionic(), func(t *testing.T, m *model) {
 		start := time.Now()
-		_, err := m.vf(t, 0).Prepare(t.Context(), inNetwork(types.Network{VLAN: 5, VLANPriority: 3}))
+		_, err := m.vf(t, 0).Setup(t.Context(), inNetwork(types.Network{VLAN: 5, VLANPriority: 3}))
 		require.ErrorIs(t, err, unix.EINVAL)
 		require.ErrorContains(t, err, "the card or its driver ionic does not support this setting or value")
 		require.Zero(t, time.Since(start), "an invalid value is not retried")
@@ -237,14 +238,14 @@ func TestRoCEGetsNodeGUID(t *testing.T) {
 		require.NoError(t, m.CheckRDMACM(0, m.pod.Path))
 		inPod := m.LinkOf(0)
 		require.Equal(t, []any{l.MAC, 9000}, []any{inPod.MAC, inPod.MTU})
-		d, err := m.restart(t, d, device.Journal).Prepare(t.Context(), cfg)
+		d, err := devicetest.From(m.restart(t, d, device.Journal).Setup(t.Context(), cfg))
 		require.NoError(t, err)
 		require.Equal(t, inPod, m.LinkOf(0), "the driver is rebound only once")
 		require.NoError(t, m.release(t.Context(), d, cfg))
 		require.Equal(t, before, m.Node.State(0))
 
 		for _, failing := range []string{"unbind", "bind"} {
-			snapshot, err := m.vf(t, 0).Snapshot(t.Context(), cfg)
+			snapshot, err := devicetest.From(m.vf(t, 0).Remember(t.Context(), cfg))
 			require.NoError(t, err)
 			m.manager.sysfs.write = func(path, value string) error {
 				if filepath.Base(path) == failing {
@@ -252,7 +253,7 @@ func TestRoCEGetsNodeGUID(t *testing.T) {
 				}
 				return m.WriteAttribute(path, value)
 			}
-			_, err = snapshot.Prepare(t.Context(), cfg)
+			_, err = snapshot.Setup(t.Context(), cfg)
 			require.ErrorIs(t, err, unix.EIO)
 			require.NoError(t, m.release(t.Context(), m.restart(t, snapshot, device.UncommittedJournal), cfg))
 			require.Equal(t, before, m.Node.State(0))
@@ -308,7 +309,7 @@ func TestVFIOUnbindsConcurrently(t *testing.T) {
 		var all sync.WaitGroup
 		for _, d := range []*Device{m.vf(t, 0), m.vf(t, 1), m.vf(t, 2)} {
 			all.Go(func() {
-				_, err := d.Prepare(t.Context(), onVFIO(5))
+				_, err := d.Setup(t.Context(), onVFIO(5))
 				assert.NoError(t, err)
 			})
 		}
@@ -339,7 +340,7 @@ func TestPFInBond(t *testing.T) {
 func TestHostIsNeverUpInClaimsVLAN(t *testing.T) {
 	onCard(t, cardmodel.ICE(), func(t *testing.T, m *model) {
 		require.NoError(t, m.kernel.SetUp(m.LinkOf(0).Index))
-		d, err := m.vf(t, 0).Prepare(t.Context(), withVLAN(5))
+		d, err := devicetest.From(m.vf(t, 0).Setup(t.Context(), withVLAN(5)))
 		require.NoError(t, err)
 		assert.False(t, m.LinkOf(0).Up, "before the pod")
 		require.NoError(t, m.Attach(t.Context(), d, withVLAN(5)))
@@ -355,17 +356,17 @@ func TestHostIsNeverUpInClaimsVLAN(t *testing.T) {
 	})
 }
 
-// Without a VF table, the VF's VLAN is unknown, so Prepare always sets it.
+// Without a VF table, the VF's VLAN is unknown, so Setup always sets it.
 func TestVLANIsSetWithoutVFTable(t *testing.T) {
 	for _, vlan := range []int{0, 5} {
 		node := newNode(t)
 		_, d, pf := discovered(t, node, Params{})
 		node.kernel.noTable = true
 		node.kernel.vfs[pf][0] = VFSettings{VLAN: 9}
-		prepared, err := d.Prepare(t.Context(), withVLAN(vlan))
+		prepared, err := devicetest.From(d.Setup(t.Context(), withVLAN(vlan)))
 		require.NoError(t, err)
 		require.Equal(t, vlan, node.kernel.vfs[pf][0].VLAN)
-		require.NoError(t, prepared.Release(t.Context(), withVLAN(vlan), device.ReleaseOptions{}))
+		require.NoError(t, prepared.Free(t.Context(), withVLAN(vlan)))
 		require.Zero(t, node.kernel.vfs[pf][0].VLAN)
 	}
 }

@@ -20,12 +20,12 @@ type vfTable struct {
 }
 
 // Check implements [device.Manager]. It reads each PF's VF table once and without the PF's lock, so that it never
-// waits. Prepare checks again before it repairs anything.
+// waits. Setup checks again before it repairs anything.
 func (m *Manager) Check(ctx context.Context, devices []types.Prepared) []error {
 	errs := make([]error, len(devices))
 	tables := map[string]*vfTable{}
 	for i, p := range devices {
-		d, ok := device.As[*Device](device.From(p.Device))
+		d, ok := p.Device.(*Device)
 		switch {
 		case !ok || d.Original == nil:
 		case ctx.Err() != nil:
@@ -77,7 +77,7 @@ func (t *vfTable) checkEntry(d *Device, cfg types.DeviceConfig) error {
 	switch {
 	case t.err != nil || t.settings == nil: // without a VF table, there is nothing to compare
 		return t.err
-	case inReset(t.settings, d.VFID): // the VLAN is unknown; Prepare waits for the entry
+	case inReset(t.settings, d.VFID): // the VLAN is unknown; Setup waits for the entry
 		return errInReset
 	}
 	now := t.settings[d.VFID]

@@ -13,17 +13,18 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 func prepared(t *testing.T, d device.Device, cfg types.DeviceConfig) types.Prepared {
 	t.Helper()
-	dev, err := d.Prepare(t.Context(), cfg)
+	dev, err := devicetest.From(d.Setup(t.Context(), cfg))
 	require.NoError(t, err)
-	return types.Prepared{Device: device.Row(dev), Config: cfg}
+	return types.Prepared{Device: dev, Config: cfg}
 }
 
-// Outside changes on the PF are detected with one read of each PF. Prepare repairs them without reading the node's own
+// Outside changes on the PF are detected with one read of each PF. Setup repairs them without reading the node's own
 // network.
 func TestCheck(t *testing.T) {
 	node := newNode(t)
@@ -50,7 +51,7 @@ func TestCheck(t *testing.T) {
 	require.ErrorAs(t, errs[0], &types.WrongVLANError{})
 	require.NoError(t, errs[1])
 	node.kernel.scans = 0
-	again, err := device.From(all[0].Device).Prepare(t.Context(), withVLAN(5))
+	again, err := devicetest.From(all[0].Device.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
 	require.Equal(t, all[0].Device, again)
 	require.Zero(t, node.kernel.scans)
@@ -87,20 +88,20 @@ func TestVFRecreated(t *testing.T) {
 	require.EqualError(t, m.Check(t.Context(), []types.Prepared{p})[0], "the VF was recreated")
 
 	node.kernel.vfs[pf][0] = VFSettings{MAC: l.MAC}
-	recreated, err := device.From(p.Device).Prepare(t.Context(), p.Config)
+	recreated, err := devicetest.From(p.Device.Setup(t.Context(), p.Config))
 	require.NoError(t, err)
 	require.Equal(t, VFSettings{VLAN: 5, MAC: l.MAC}, node.kernel.vfs[pf][0])
 	require.Contains(t, log.String(), "A VF was recreated while it was prepared")
 	require.Empty(t, p.Device.HostState().MAC, "the former address is not for the new VF")
 	want := p.Device.HostState()
 	want.MAC = l.MAC
-	require.Equal(t, want, recreated.Info().HostState(), "name and the rest are the old ones")
-	require.Equal(t, []error{nil}, m.Check(t.Context(), []types.Prepared{{Device: device.Row(recreated), Config: p.Config}}))
+	require.Equal(t, want, recreated.HostState(), "name and the rest are the old ones")
+	require.Equal(t, []error{nil}, m.Check(t.Context(), []types.Prepared{{Device: recreated, Config: p.Config}}))
 
 	// The recreated VF entered the pod before the agent noticed.
 	node.hideNetdev(d.Addr, "eth0")
 	node.kernel.vfs[pf][0] = VFSettings{MAC: l.MAC}
-	inPod, err := device.From(p.Device).Prepare(t.Context(), p.Config)
+	inPod, err := devicetest.From(p.Device.Setup(t.Context(), p.Config))
 	require.NoError(t, err)
 	unknown, original := *recreated.(*Device), *recreated.(*Device).Original
 	original.Settings, unknown.Original = nil, &original // the host's settings are unknown for an interface that is in a pod
@@ -121,12 +122,12 @@ func TestVFRecreated(t *testing.T) {
 	node.hideNetdev(l.parent, l.Name)
 	node.showNetdev(l)
 	node.kernel.vfs[pf][0] = VFSettings{VLAN: 5, MAC: l.MAC}
-	require.Equal(t, []error{nil}, m.Check(t.Context(), []types.Prepared{{Device: device.Row(recreated), Config: p.Config}}))
+	require.Equal(t, []error{nil}, m.Check(t.Context(), []types.Prepared{{Device: recreated, Config: p.Config}}))
 	// Nor does a restart of the VF's driver, which generates a new address.
 	node.remove(filepath.Join(bus, d.Addr, "net"))
 	node.netdev(d.Addr, "eth1")
-	require.Equal(t, []error{nil}, m.Check(t.Context(), []types.Prepared{{Device: device.Row(recreated), Config: p.Config}}))
-	again, err := recreated.Prepare(t.Context(), p.Config)
+	require.Equal(t, []error{nil}, m.Check(t.Context(), []types.Prepared{{Device: recreated, Config: p.Config}}))
+	again, err := devicetest.From(recreated.Setup(t.Context(), p.Config))
 	require.NoError(t, err)
 	require.Equal(t, recreated, again, "it gets its address back")
 }
@@ -149,11 +150,11 @@ func BenchmarkCheck(b *testing.B) {
 	}
 	m := node.manager(Params{})
 	devices, _ := node.scan(m)
-	dev, err := devices[vf0].Prepare(b.Context(), withVLAN(0))
+	dev, err := devicetest.From(devices[vf0].Setup(b.Context(), withVLAN(0)))
 	require.NoError(b, err)
 	node.write(filepath.Join(bus, pfAddr, "net/ens1f0/ifindex"), "1")
 	m.kernel = loopbackAsPF{rtnetlink{log: slog.New(slog.DiscardHandler), socketCache: &socketCache{}}}
-	one := []types.Prepared{{Device: device.Row(dev)}}
+	one := []types.Prepared{{Device: dev}}
 	for b.Loop() {
 		if err := m.Check(b.Context(), one)[0]; err != nil {
 			b.Fatal(err)

@@ -24,7 +24,7 @@ func TestVFWithCiliumsProgram(t *testing.T) {
 	m, d, _ := discovered(t, node, Params{})
 	m.kernel = ciliumKernel{m.kernel}
 
-	_, err := d.Prepare(t.Context(), types.DeviceConfig{})
+	_, err := d.Setup(t.Context(), types.DeviceConfig{})
 	require.ErrorContains(t, err, reason)
 	require.Empty(t, node.kernel.changes)
 

@@ -35,7 +35,7 @@ type Device struct {
 	// Vendor and DeviceID are the PCI identifiers, such as 0x8086.
 	Vendor   string `json:"vendor"`
 	DeviceID string `json:"deviceID"`
-	// Driver is the bound kernel driver. For a prepared device, it is the driver from before Prepare.
+	// Driver is the bound kernel driver. For a prepared device, it is the driver from before Setup.
 	Driver string `json:"driver"`
 	// PCIeRoot is the root complex, such as pci0000:00; empty if unknown.
 	PCIeRoot string `json:"pcieRoot,omitempty"`
@@ -51,7 +51,7 @@ type Device struct {
 	// LinkSpeed is the highest speed in Mbit/s that the PF's link has had since the agent started, or 0 if unknown. It
 	// is not stored.
 	LinkSpeed int `json:"-"`
-	// Original is the snapshot from before Prepare, or nil if the device is not prepared.
+	// Original is the snapshot from before Setup, or nil if the device is not prepared.
 	Original *Original `json:"original,omitempty"`
 
 	manager *Manager
@@ -59,20 +59,20 @@ type Device struct {
 	// stores the name of a software one (Soft-RoCE), because the kernel destroys that device when the interface moves
 	// into a pod.
 	rdma rdma.Device
-	// linkMoved is true if the record says that the VF had no interface at Prepare, but the VF now has one outside the
+	// linkMoved is true if the record says that the VF had no interface at Setup, but the VF now has one outside the
 	// host network namespace.
 	linkMoved bool
 	// infiniBand and rdmaOnly have the same meaning as in [physFn]. representor is empty unless the PF is in switchdev
 	// mode. These fields are read from the kernel and not stored.
 	infiniBand, rdmaOnly bool
 	representor          string
-	// checked is set only between Snapshot and Prepare.
+	// checked is set only between Remember and Setup.
 	checked hostCheck
 	// facts is nil unless the VF was read from the node. A VF from the journal has no alternative names.
 	facts *filterFacts
 }
 
-// Original is the state from before Prepare, which Release restores.
+// Original is the state from before Setup, which Free restores.
 type Original struct {
 	// Link is the state of the VF's interface, or zero if it has none. Records from older agents have only names, mtu,
 	// mac and up.
@@ -154,11 +154,21 @@ func (d *Device) Info() device.Info {
 		VF: device.VF{
 			PFName: d.PFName, Index: d.VFID, Representor: d.representor, PFAltNames: facts.pfAltNames, PF: facts.pf,
 		},
-		LinkType:    d.linkType(),
-		CheckConfig: d.checkConfig,
-		ReadLink:    d.identity, ReadHostState: d.hostState, ReadRDMADevice: d.currentRDMADevice,
+		LinkType:       d.linkType(),
+		CheckConfig:    d.checkConfig,
+		ReadRDMADevice: d.currentRDMADevice, FreeWith: d.freeWith,
 	}
 }
+
+// These methods of [device.Device] follow from Info and Encode.
+
+func (d *Device) IfName() string                        { return d.name() }
+func (d *Device) KernelIfName() string                  { return d.KernelIfaceName }
+func (d *Device) Attrs() types.Attributes               { return d.Info().Attributes() }
+func (d *Device) Validate(cfg types.DeviceConfig) error { return d.Info().Validate(cfg) }
+func (d *Device) MarshalJSON() ([]byte, error)          { return d.Encode(device.ClaimStatus) }
+
+func (d *Device) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool { return d.Info().Match(f) }
 
 func (d *Device) name() string { return device.PCIName(d.Addr) }
 
@@ -178,9 +188,9 @@ func (d *Device) currentRDMADevice() rdma.Device {
 	return device.CurrentRDMADevice(d.manager.rdma, d.Addr, d.rdma)
 }
 
-// identity is based on the interface that a prepared VF had at Prepare, whatever driver is bound now. A rebind by
+// Link is based on the interface that a prepared VF had at Setup, whatever driver is bound now. A rebind by
 // someone else must not stop the interface from returning to the host.
-func (d *Device) identity() nic.Identity {
+func (d *Device) Link() nic.Identity {
 	if !d.hasLink() {
 		return nic.Identity{}
 	}
@@ -198,8 +208,8 @@ func (d *Device) hasLink() bool {
 	return !nic.IsUserspaceDriver(d.Driver) && !d.rdmaOnly
 }
 
-// hostState omits the MAC address if the VF was recreated, because the new VF keeps its own.
-func (d *Device) hostState() nic.State {
+// HostState omits the MAC address if the VF was recreated, because the new VF keeps its own.
+func (d *Device) HostState() nic.State {
 	if d.Original == nil {
 		return nic.State{}
 	}
@@ -240,11 +250,11 @@ func (d *Device) checkConfig(cfg types.DeviceConfig) error {
 	return cfg.CheckUserspace()
 }
 
-// WithPrepared implements [device.Device]. All published attributes of a prepared VF stay as they were when the
+// Merge implements [device.Device]. All published attributes of a prepared VF stay as they were when the
 // scheduler allocated it, not only those that a scan cannot see. The exception is the link speed, which belongs to the
 // PF.
-func (d *Device) WithPrepared(prepared device.Device) device.Device {
-	p, ok := device.As[*Device](prepared)
+func (d *Device) Merge(prepared types.Device) types.Device {
+	p, ok := prepared.(*Device)
 	if !ok || p.Addr != d.Addr {
 		return d
 	}

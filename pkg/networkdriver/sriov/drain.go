@@ -21,7 +21,7 @@ const withdrawDelay = 2 * time.Second
 // asks for the change. withdraw has the same meaning as in [result].
 //
 // No claim can get a VF between the search for users and the change. The VFs are withdrawn before the search, and
-// [Device.Prepare] checks for a withdrawal after it has recorded its ownership of the VF. The search would find that
+// [Device.Setup] checks for a withdrawal after it has recorded its ownership of the VF. The search would find that
 // ownership.
 func (p *provisioner) awaitIdle(ctx context.Context, pf *pfState, t target, field, change string,
 ) (_ finding, withdraw bool) {

@@ -10,6 +10,7 @@ import (
 	"fmt"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nic/driverbind"
@@ -40,7 +41,7 @@ func (m *Manager) checkCanBind(vf *virtFn, allowedOverride string) error {
 	return err
 }
 
-// mustBind reports whether Prepare has to bind a driver: either the requested driver, or the VF's current driver again,
+// mustBind reports whether Setup has to bind a driver: either the requested driver, or the VF's current driver again,
 // so that the VF adopts [Original.AssignedMAC].
 func (m *Manager) mustBind(vf *virtFn, d *Device, cfg types.DeviceConfig) bool {
 	switch {
@@ -84,7 +85,7 @@ func (m *Manager) adoptAssignedMAC(ctx context.Context, vf *virtFn, d *Device) e
 	if err != nil {
 		return err
 	}
-	err = m.kernel.Restore(l.index, d.Info().IdleState())
+	err = m.kernel.Restore(l.index, device.IdleState(d))
 	return errors.Join(err, m.kernel.RestoreSettings(l.index, d.Original.Settings))
 }
 

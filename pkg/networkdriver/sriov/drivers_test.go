@@ -18,6 +18,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nic/driverbind"
@@ -113,22 +114,22 @@ func rebindable(t *testing.T, node *tree) (*Manager, *Device, int) {
 
 // release releases the VF as the executor does, which restores the name and address of a recreated interface.
 func (t *tree) release(ctx context.Context, dev device.Device, cfg types.DeviceConfig) error {
-	return dev.Release(ctx, cfg, device.ReleaseOptions{RestoreLink: func(restored device.Device) error {
-		want := restored.Info().HostState()
+	return device.Free(ctx, dev, cfg, func(restored device.Device) error {
+		want := restored.HostState()
 		index := t.indexOf(vfAddr)
 		t.rename(index, want.Name)
 		l, err := t.kernel.Link(index)
 		require.NoError(t.tb, err)
 		l.State = want
 		t.kernel.set(l)
-		require.Equal(t.tb, nic.PCI(vfAddr), restored.Info().Link())
+		require.Equal(t.tb, nic.PCI(vfAddr), restored.Link())
 		return nil
-	}})
+	})
 }
 
 // release releases a VF whose interface needs no repair.
 func release(ctx context.Context, dev device.Device, cfg types.DeviceConfig) error {
-	return dev.Release(ctx, cfg, device.ReleaseOptions{})
+	return dev.Free(ctx, cfg)
 }
 
 func TestDriver(t *testing.T) {
@@ -137,18 +138,18 @@ func TestDriver(t *testing.T) {
 	require.Equal(t, int64(11), *d.Info().Attributes()["iommuGroup"].IntValue)
 	before := node.kernel.links[3].State
 
-	found, err := d.Snapshot(t.Context(), onVFIO(1001))
+	found, err := devicetest.From(d.Remember(t.Context(), onVFIO(1001)))
 	require.NoError(t, err)
 	require.Equal(t, "igbvf", node.driverOf(vfAddr), "nothing is changed")
-	dev, err := found.Prepare(t.Context(), onVFIO(1001))
+	dev, err := devicetest.From(found.Setup(t.Context(), onVFIO(1001)))
 	require.NoError(t, err)
 	require.Equal(t, "vfio-pci", node.driverOf(vfAddr))
 	require.Equal(t, "vfio-pci", node.read(filepath.Join(bus, vfAddr, "driver_override")))
 	require.Equal(t, VFSettings{VLAN: 1001, MAC: before.MAC}, node.kernel.vfs[pf][0], "the program gets the VF's address")
-	require.True(t, dev.Info().Link().IsZero(), "nothing is moved")
+	require.True(t, dev.Link().IsZero(), "nothing is moved")
 	require.Equal(t, types.Exposure{Address: vfAddr, Nodes: []string{"/dev/vfio/vfio", "/dev/vfio/11"}, IOMMUGroup: new(int64(11))}, exposure(t, dev, onVFIO(1001)))
 	require.Zero(t, exposure(t, dev, withVLAN(1001)))
-	again, err := dev.Prepare(t.Context(), onVFIO(1001))
+	again, err := devicetest.From(dev.Setup(t.Context(), onVFIO(1001)))
 	require.NoError(t, err)
 	require.Equal(t, dev, again)
 
@@ -159,13 +160,13 @@ func TestDriver(t *testing.T) {
 	m, _, _ = rebindable(t, node)
 	note, err := dev.Encode(device.Journal)
 	require.NoError(t, err)
-	restored, err := m.Decode(note, device.Journal)
+	restored, err := devicetest.From(m.Decode(note, device.Journal))
 	require.NoError(t, err)
-	require.True(t, restored.Info().Link().IsZero())
+	require.True(t, restored.Link().IsZero())
 	devices, _ = node.scan(m)
-	require.Equal(t, d.Info().Attributes(), devices[vf0].WithPrepared(restored).Info().Attributes())
-	require.ErrorContains(t, restored.Info().Validate(withVLAN(1001)), "driver: the VF was prepared for a different driver")
-	require.NoError(t, m.Check(t.Context(), []types.Prepared{{Device: device.Row(restored), Config: onVFIO(1001)}})[0])
+	require.Equal(t, d.Info().Attributes(), device.From(devices[vf0].Merge(restored)).Info().Attributes())
+	require.ErrorContains(t, restored.Validate(withVLAN(1001)), "driver: the VF was prepared for a different driver")
+	require.NoError(t, m.Check(t.Context(), []types.Prepared{{Device: restored, Config: onVFIO(1001)}})[0])
 
 	for range 2 { // it can be repeated
 		require.NoError(t, node.release(t.Context(), restored, onVFIO(1001)))
@@ -179,7 +180,7 @@ func TestDriver(t *testing.T) {
 	require.Equal(t, d.Info().Attributes(), devices[vf0].Info().Attributes())
 }
 
-// If the VF table mirrored the interface, the address that Prepare set is cleared, so that later pods can choose their
+// If the VF table mirrored the interface, the address that Setup set is cleared, so that later pods can choose their
 // own.
 func TestDriverOfFollowedVF(t *testing.T) {
 	node := newVFIONode(t)
@@ -187,9 +188,9 @@ func TestDriverOfFollowedVF(t *testing.T) {
 	vf := node.kernel.vfs[pf][0]
 	vf.MAC = node.kernel.links[3].MAC
 	node.kernel.vfs[pf][0] = vf
-	found, err := d.Snapshot(t.Context(), onVFIO(1001))
+	found, err := devicetest.From(d.Remember(t.Context(), onVFIO(1001)))
 	require.NoError(t, err)
-	dev, err := found.Prepare(t.Context(), onVFIO(1001))
+	dev, err := devicetest.From(found.Setup(t.Context(), onVFIO(1001)))
 	require.NoError(t, err)
 	require.NoError(t, node.release(t.Context(), dev, onVFIO(1001)))
 	require.Contains(t, node.kernel.changes, "vf 0 mac ")
@@ -204,12 +205,12 @@ func TestDriverOfTrustedVF(t *testing.T) {
 		no := false
 		node.kernel.vfs[pf][0] = VFSettings{Rights: types.VFRights{Trust: &no}}
 		cfg := types.DeviceConfig{Driver: v2alpha1.DriverVFIO, Network: "lan", Joined: &types.Network{VF: types.VFRights{Trust: &trust}}}
-		dev, err := d.Prepare(t.Context(), cfg)
+		dev, err := devicetest.From(d.Setup(t.Context(), cfg))
 		require.NoError(t, err)
 		s := node.kernel.vfs[pf][0]
 		s.MAC = "02:00:00:00:00:77"
 		node.kernel.vfs[pf][0] = s
-		err = m.Check(t.Context(), []types.Prepared{{Device: device.Row(dev), Config: cfg}})[0]
+		err = m.Check(t.Context(), []types.Prepared{{Device: dev, Config: cfg}})[0]
 		if want == "" {
 			require.NoError(t, err)
 		} else {
@@ -228,14 +229,14 @@ func TestDriverOfItsOwn(t *testing.T) {
 	node.bind(vfAddr, "vfio-pci")
 	node.write(filepath.Join(bus, vfAddr, "driver_override"), "vfio-pci")
 	m, d, pf := rebindable(t, node)
-	dev, err := d.Prepare(t.Context(), onVFIO(5))
+	dev, err := devicetest.From(d.Setup(t.Context(), onVFIO(5)))
 	require.NoError(t, err)
 	require.Equal(t, []string{"/dev/vfio/vfio", "/dev/vfio/11", "/dev/vhost-net", "/dev/net/tun"},
 		exposure(t, dev, types.DeviceConfig{Driver: v2alpha1.DriverVFIO, Vhost: true}).Nodes)
 	// Something else binds another driver while the claim has the VF.
 	node.bind(vfAddr, "pci-stub")
-	require.ErrorContains(t, m.Check(t.Context(), []types.Prepared{{Device: device.Row(dev), Config: onVFIO(5)}})[0], "the driver pci-stub is bound to it instead of vfio-pci")
-	_, err = dev.Prepare(t.Context(), onVFIO(5))
+	require.ErrorContains(t, m.Check(t.Context(), []types.Prepared{{Device: dev, Config: onVFIO(5)}})[0], "the driver pci-stub is bound to it instead of vfio-pci")
+	_, err = dev.Setup(t.Context(), onVFIO(5))
 	require.ErrorContains(t, err, "driver: the VF had vfio-pci bound to it and now has pci-stub; to fix it: bind vfio-pci again")
 	node.bind(vfAddr, "vfio-pci")
 
@@ -280,12 +281,12 @@ func TestDriverRefused(t *testing.T) {
 			node := newVFIONode(t)
 			tc.change(node)
 			_, d, pf := rebindable(t, node)
-			err := d.Info().Validate(tc.cfg)
+			err := d.Validate(tc.cfg)
 			if err == nil {
-				_, err = d.Snapshot(t.Context(), tc.cfg)
+				_, err = d.Remember(t.Context(), tc.cfg)
 			}
 			require.ErrorContains(t, err, tc.want)
-			_, err = d.Prepare(t.Context(), tc.cfg)
+			_, err = d.Setup(t.Context(), tc.cfg)
 			require.ErrorContains(t, err, tc.want)
 			require.Equal(t, "igbvf", node.driverOf(vfAddr))
 			require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
@@ -299,7 +300,7 @@ func TestDriverRefused(t *testing.T) {
 	node.group(other, 11)
 	node.bind(other, "pci-stub")
 	_, d, _ := rebindable(t, node)
-	_, err := d.Prepare(t.Context(), onVFIO(5))
+	_, err := d.Setup(t.Context(), onVFIO(5))
 	require.NoError(t, err)
 }
 
@@ -312,7 +313,7 @@ func TestDriverRace(t *testing.T) {
 	errs := make(chan error)
 	for _, dev := range []*Device{d, devices["0000-03-10-2"]} {
 		go func() {
-			_, err := dev.Prepare(t.Context(), onVFIO(5))
+			_, err := dev.Setup(t.Context(), onVFIO(5))
 			errs <- err
 		}()
 	}
@@ -330,11 +331,11 @@ func TestDriverInterrupted(t *testing.T) {
 			node := newVFIONode(t)
 			m, d, pf := rebindable(t, node)
 			before := node.kernel.links[3].State
-			found, err := d.Snapshot(t.Context(), cfg)
+			found, err := devicetest.From(d.Remember(t.Context(), cfg))
 			require.NoError(t, err)
 			dev := found
 			if ending == "free" {
-				dev, err = found.Prepare(t.Context(), cfg)
+				dev, err = devicetest.From(found.Setup(t.Context(), cfg))
 				require.NoError(t, err)
 			}
 			note, err := dev.Encode(device.Journal)
@@ -356,7 +357,7 @@ func TestDriverInterrupted(t *testing.T) {
 			node.kernel.setVLAN = func(int, int, VFSettings) error { return die() }
 			node.kernel.setMAC = func(string) error { return die() }
 			if ending == "setup" {
-				_, err = found.Prepare(t.Context(), cfg)
+				_, err = found.Setup(t.Context(), cfg)
 			} else {
 				err = node.release(t.Context(), dev, cfg)
 			}
@@ -369,10 +370,10 @@ func TestDriverInterrupted(t *testing.T) {
 
 			next := node.manager(Params{})
 			next.sysfs.write = node.writeSysfs
-			restored, err := next.Decode(note, device.Journal)
+			restored, err := devicetest.From(next.Decode(note, device.Journal))
 			require.NoError(t, err)
-			if step%2 == 1 { // kubelet first calls Prepare again
-				restored, err = restored.Prepare(t.Context(), cfg)
+			if step%2 == 1 { // kubelet first calls Setup again
+				restored, err = devicetest.From(restored.Setup(t.Context(), cfg))
 				require.NoError(t, err)
 				require.Equal(t, "vfio-pci", node.driverOf(vfAddr))
 			}
@@ -389,7 +390,7 @@ func TestDriverInterrupted(t *testing.T) {
 func TestDriverOfVFRecreated(t *testing.T) {
 	node := newVFIONode(t)
 	m, d, pf := rebindable(t, node)
-	dev, err := d.Prepare(t.Context(), onVFIO(7))
+	dev, err := devicetest.From(d.Setup(t.Context(), onVFIO(7)))
 	require.NoError(t, err)
 	node.kernel.with(func() { node.kernel.vfs[pf][0] = VFSettings{} })
 	node.remove(filepath.Join(bus, vfAddr, "driver"))
@@ -401,8 +402,8 @@ func TestDriverOfVFRecreated(t *testing.T) {
 
 	devices, _ := node.scan(m)
 	require.Equal(t, recreated.MAC, devices[vf0].MAC, "it is seen as what it is")
-	require.ErrorContains(t, m.Check(t.Context(), []types.Prepared{{Device: device.Row(dev), Config: onVFIO(7)}})[0], "instead of VLAN 7")
-	dev, err = dev.Prepare(t.Context(), onVFIO(7))
+	require.ErrorContains(t, m.Check(t.Context(), []types.Prepared{{Device: dev, Config: onVFIO(7)}})[0], "instead of VLAN 7")
+	dev, err = devicetest.From(dev.Setup(t.Context(), onVFIO(7)))
 	require.NoError(t, err)
 	require.Equal(t, VFSettings{VLAN: 7, MAC: recreated.MAC}, node.kernel.vfs[pf][0])
 	require.Equal(t, "vfio-pci", node.driverOf(vfAddr))
@@ -411,7 +412,7 @@ func TestDriverOfVFRecreated(t *testing.T) {
 	require.Equal(t, recreated.MAC, node.kernel.links[node.indexOf(vfAddr)].MAC)
 
 	// A VF that no longer exists needs no driver restored.
-	dev, err = d.Prepare(t.Context(), onVFIO(7))
+	dev, err = devicetest.From(d.Setup(t.Context(), onVFIO(7)))
 	require.NoError(t, err)
 	node.remove("bus/pci/devices/" + vfAddr)
 	restored, err := dev.(*Device).restoreDriver(t.Context(), nil)
@@ -423,7 +424,7 @@ func TestDriverOfVFRecreated(t *testing.T) {
 func TestDriverCannotComeBack(t *testing.T) {
 	node := newVFIONode(t)
 	m, d, _ := rebindable(t, node)
-	dev, err := d.Prepare(t.Context(), onVFIO(7))
+	dev, err := devicetest.From(d.Setup(t.Context(), onVFIO(7)))
 	require.NoError(t, err)
 	record, err := dev.Encode(device.ClaimStatus)
 	require.NoError(t, err)
@@ -434,7 +435,7 @@ func TestDriverCannotComeBack(t *testing.T) {
 
 	// A forged record is harmless, because the kernel does not bind a driver that does not match the VF.
 	node.mkdir("bus/pci/drivers/nvme")
-	forged, err := m.Decode([]byte(strings.Replace(string(record), "igbvf", "nvme", 1)), device.ClaimStatus)
+	forged, err := devicetest.From(m.Decode([]byte(strings.Replace(string(record), "igbvf", "nvme", 1)), device.ClaimStatus))
 	require.NoError(t, err)
 	require.ErrorContains(t, node.release(t.Context(), forged, onVFIO(7)), "bind the driver nvme: no such device")
 	require.NoError(t, node.release(t.Context(), dev, onVFIO(7)))
@@ -446,7 +447,7 @@ func TestDriverInUse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node := newVFIONode(t)
 		m, d, _ := rebindable(t, node)
-		dev, err := d.Prepare(t.Context(), onVFIO(7))
+		dev, err := devicetest.From(d.Setup(t.Context(), onVFIO(7)))
 		require.NoError(t, err)
 		closed, unbound := make(chan struct{}), 0
 		m.sysfs.write = func(path, value string) error {

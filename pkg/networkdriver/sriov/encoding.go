@@ -69,7 +69,7 @@ func (d *Device) Encode(to device.Store) ([]byte, error) {
 }
 
 // withJournalData returns the device with the data that only the journal stores.
-func (d *Device) withJournalData(data []byte) (device.Device, error) {
+func (d *Device) withJournalData(data []byte) (types.Device, error) {
 	var n journalData
 	if err := json.Unmarshal(data, &n); err != nil {
 		return nil, fmt.Errorf("decode VF: %w", err)
@@ -100,15 +100,20 @@ func (d *Device) withJournalData(data []byte) (device.Device, error) {
 	return &complete, nil
 }
 
+// RestoreDevice implements [device.Manager].
+func (m *Manager) RestoreDevice(data []byte) (types.Device, error) {
+	return m.Decode(data, device.ClaimStatus)
+}
+
 // Decode implements [device.Manager].
-func (m *Manager) Decode(data []byte, from device.Store) (device.Device, error) {
+func (m *Manager) Decode(data []byte, from device.Store) (types.Device, error) {
 	decode := func(data []byte) (*Device, error) { return m.decodeRecord(data, from) }
 	return device.Decode(data, from, decode, (*Device).withJournalData)
 }
 
 // decodeRecord tolerates unknown fields, because a newer agent may have written the record. It prefers sysfs to the
 // record unless the VF is gone; a forged driver name, for example, would leave the interface in the pod. Only the
-// interface's state before Prepare is always taken from the record.
+// interface's state before Setup is always taken from the record.
 func (m *Manager) decodeRecord(data []byte, from device.Store) (*Device, error) {
 	d := &Device{}
 	if err := json.Unmarshal(data, d); err != nil {
@@ -126,7 +131,7 @@ func (m *Manager) decodeRecord(data []byte, from device.Store) (*Device, error) 
 		d.VFID, d.Vendor, d.DeviceID, d.PCIeRoot, d.NUMANode = seen.VFID, seen.Vendor, seen.DeviceID, seen.PCIeRoot, seen.NUMANode
 		d.IOMMUGroup, d.rdma = seen.IOMMUGroup, seen.rdma
 		d.infiniBand, d.rdmaOnly, d.representor = seen.infiniBand, seen.rdmaOnly, seen.representor
-		// If the VF has no driver or the PF has no interface now, use the values from Prepare. Only the record knows
+		// If the VF has no driver or the PF has no interface now, use the values from Setup. Only the record knows
 		// the original driver of a rebound VF. That is safe, because only a driver that matches the VF can be bound
 		// again.
 		isReboundByPod := from != device.ClaimStatus &&

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -21,12 +22,12 @@ func TestRestore(t *testing.T) {
 	node := newNode(t)
 	m, d, pf := discovered(t, node, Params{})
 	node.kernel.vfs[pf][0] = VFSettings{VLAN: 9, QoS: 2, MAC: d.MAC}
-	dev, err := d.Prepare(t.Context(), withVLAN(1001))
+	dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(1001)))
 	require.NoError(t, err)
 	data, err := dev.Encode(device.Journal)
 	require.NoError(t, err)
 
-	restored, err := m.Decode(data, device.Journal)
+	restored, err := devicetest.From(m.Decode(data, device.Journal))
 	require.NoError(t, err)
 	require.Equal(t, "0000:03:00.0", restored.Info().VF.PF.Address, "the record of a share is checked against the PF")
 	restored.(*Device).facts = nil
@@ -44,7 +45,7 @@ func TestRestoredVFHasAlternativeNames(t *testing.T) {
 	m := node.manager(Params{})
 	type filter = v2alpha1.CiliumNetworkDriverDeviceFilter
 	selects := func(f filter) bool {
-		dev, err := m.Decode([]byte(goodRecord), device.ClaimStatus)
+		dev, err := devicetest.From(m.Decode([]byte(goodRecord), device.ClaimStatus))
 		require.NoError(t, err)
 		return dev.Info().Match(&f)
 	}
@@ -54,19 +55,19 @@ func TestRestoredVFHasAlternativeNames(t *testing.T) {
 	require.False(t, selects(filter{PfNames: []string{"a"}}), "the record cannot name the PF")
 }
 
-// A forged record cannot make Release touch another VF, a PF, or a device that is not a VF.
+// A forged record cannot make Free touch another VF, a PF, or a device that is not a VF.
 func TestRestoreForgedPF(t *testing.T) {
 	node := newNode(t)
 	m, d, pf := discovered(t, node, Params{})
 	other := node.pf("0000:04:00.0", "ens2f0", 7)
 	node.kernelVF("0000:04:00.0", 0, "0000:04:10.0", "ens2f0v0")
-	dev, err := d.Prepare(t.Context(), withVLAN(5))
+	dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
 	forged := *dev.(*Device)
 	forged.PFName, forged.VFID = "ens2f0", 1
 	data, err := json.Marshal(&forged)
 	require.NoError(t, err)
-	restored, err := m.Decode(data, device.ClaimStatus)
+	restored, err := devicetest.From(m.Decode(data, device.ClaimStatus))
 	require.NoError(t, err)
 	require.Equal(t, dev.Info().Attributes(), restored.Info().Attributes())
 	node.kernel.vfs[pf][1], node.kernel.vfs[other][0], node.kernel.vfs[other][1] = VFSettings{VLAN: 5}, VFSettings{VLAN: 5}, VFSettings{VLAN: 5}
@@ -132,25 +133,25 @@ func TestRestoreRefuses(t *testing.T) {
 	} {
 		data := strings.Replace(goodRecord, tc.old, tc.new, 1)
 		require.NotEqual(t, goodRecord, data, "%s is not in the record", tc.old)
-		dev, err := m.Decode([]byte(data), device.ClaimStatus)
+		dev, err := devicetest.From(m.Decode([]byte(data), device.ClaimStatus))
 		require.Nil(t, dev, data)
 		require.ErrorContains(t, err, tc.want, data)
 	}
 
 	// A VF without an interface needs none in its record.
 	dpdk := strings.NewReplacer(`"kernelIfName":"ens1f0v0",`, "", `"name":"ens1f0v0",`, "", "igbvf", "vfio-pci").Replace(goodRecord)
-	dev, err := m.Decode([]byte(dpdk), device.ClaimStatus)
+	dev, err := devicetest.From(m.Decode([]byte(dpdk), device.ClaimStatus))
 	require.NoError(t, err)
-	require.True(t, dev.Info().Link().IsZero())
+	require.True(t, dev.Link().IsZero())
 }
 
 // An older agent stored only these fields of the link.
 func TestRestoreOldRecord(t *testing.T) {
-	dev, err := newNode(t).manager(Params{}).Decode([]byte(goodRecord), device.ClaimStatus)
+	dev, err := devicetest.From(newNode(t).manager(Params{}).Decode([]byte(goodRecord), device.ClaimStatus))
 	require.NoError(t, err)
-	require.Equal(t, nic.State{Name: "ens1f0v0", AltNames: []string{"a"}, MTU: 1500, MAC: "02:00:00:00:00:03", Up: true}, dev.Info().HostState(),
+	require.Equal(t, nic.State{Name: "ens1f0v0", AltNames: []string{"a"}, MTU: 1500, MAC: "02:00:00:00:00:03", Up: true}, dev.HostState(),
 		"what is not there is not known")
-	require.Equal(t, nic.PCI("0000:03:10.0"), dev.Info().Link())
+	require.Equal(t, nic.PCI("0000:03:10.0"), dev.Link())
 	require.Equal(t, VFSettings{VLAN: 9, QoS: 1, MAC: "02:00:00:00:00:03"}, dev.(*Device).Original.VF)
 
 	_, err = newNode(t).manager(Params{}).Decode([]byte(strings.Replace(goodRecord, `["a"]`, `["a%b"]`, 1)), device.ClaimStatus)
@@ -164,15 +165,15 @@ func TestRestoreBelievesSysfs(t *testing.T) {
 	m, d, _ := discovered(t, node, Params{})
 	forged := strings.NewReplacer(`"pfName":"ens1f0"`, `"pfName":"eth0"`, `"vfID":0`, `"vfID":3`, `0x8086`, `0x15b3`, `0x10ca`, `0x1018`, `igbvf`, `vfio-pci`,
 		`pci0000:00`, `pci0000:80`, `"numaNode":0`, `"numaNode":7`).Replace(goodRecord)
-	dev, err := m.Decode([]byte(forged), device.ClaimStatus)
+	dev, err := devicetest.From(m.Decode([]byte(forged), device.ClaimStatus))
 	require.NoError(t, err)
 	require.Equal(t, d.Info().Attributes(), dev.Info().Attributes())
-	require.Equal(t, nic.PCI("0000:03:10.0"), dev.Info().Link())
+	require.Equal(t, nic.PCI("0000:03:10.0"), dev.Link())
 
-	// If the VF has lost its driver or the PF its interface, the values from Prepare are used.
+	// If the VF has lost its driver or the PF its interface, the values from Setup are used.
 	node.remove(filepath.Join(bus, "0000:03:10.0", "driver"))
 	node.hideNetdev(pfAddr, pfName)
-	dev, err = m.Decode([]byte(goodRecord), device.ClaimStatus)
+	dev, err = devicetest.From(m.Decode([]byte(goodRecord), device.ClaimStatus))
 	require.NoError(t, err)
 	require.Equal(t, d.Info().Attributes(), dev.Info().Attributes())
 }
@@ -183,7 +184,7 @@ func TestRestoreReboundVF(t *testing.T) {
 	const addr = "0000:03:10.0"
 	prepare := func(t *testing.T, node *tree) (record []byte, pf int) {
 		_, d, pf := discovered(t, node, Params{})
-		dev, err := d.Prepare(t.Context(), withVLAN(5))
+		dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(5)))
 		require.NoError(t, err)
 		require.Equal(t, VFSettings{VLAN: 5}, node.kernel.vfs[pf][0])
 		record, err = dev.Encode(device.ClaimStatus)
@@ -191,15 +192,15 @@ func TestRestoreReboundVF(t *testing.T) {
 		return record, pf
 	}
 	restore := func(t *testing.T, node *tree, record []byte) device.Device {
-		dev, err := node.manager(Params{}).Decode(record, device.ClaimStatus)
+		dev, err := devicetest.From(node.manager(Params{}).Decode(record, device.ClaimStatus))
 		require.NoError(t, err)
 		// The record may be written again.
 		again, err := dev.Encode(device.ClaimStatus)
 		require.NoError(t, err)
-		same, err := node.manager(Params{}).Decode(again, device.ClaimStatus)
+		same, err := devicetest.From(node.manager(Params{}).Decode(again, device.ClaimStatus))
 		require.NoError(t, err)
-		require.Equal(t, dev.Info().Link(), same.Info().Link())
-		require.Equal(t, dev.Info().HostState(), same.Info().HostState())
+		require.Equal(t, dev.Link(), same.Link())
+		require.Equal(t, dev.HostState(), same.HostState())
 		return dev
 	}
 	restorePFSettings := func(t *testing.T, node *tree, dev device.Device, pf int) {
@@ -216,8 +217,8 @@ func TestRestoreReboundVF(t *testing.T) {
 		record, pf := prepare(t, node)
 		toVFIO(node)
 		dev := restore(t, node, record)
-		require.Equal(t, nic.PCI(addr), dev.Info().Link(), "it is looked for, and sysfs says that there is none")
-		require.Equal(t, "ens1f0v0", dev.Info().HostState().Name)
+		require.Equal(t, nic.PCI(addr), dev.Link(), "it is looked for, and sysfs says that there is none")
+		require.Equal(t, "ens1f0v0", dev.HostState().Name)
 		restorePFSettings(t, node, dev, pf)
 	})
 	t.Run("from vfio-pci", func(t *testing.T) {
@@ -227,7 +228,7 @@ func TestRestoreReboundVF(t *testing.T) {
 		node.bind(addr, "igbvf")
 		node.showNetdev(node.kernel.links[3])
 		dev := restore(t, node, record)
-		require.True(t, dev.Info().Link().IsZero(), "the interface is already in the host network namespace")
+		require.True(t, dev.Link().IsZero(), "the interface is already in the host network namespace")
 		restorePFSettings(t, node, dev, pf)
 	})
 	// Only a forged record can cause this.
@@ -237,8 +238,8 @@ func TestRestoreReboundVF(t *testing.T) {
 		record, pf := prepare(t, node)
 		node.bind(addr, "igbvf")
 		dev := restore(t, node, record)
-		require.Equal(t, nic.PCI(addr), dev.Info().Link())
-		require.Zero(t, dev.Info().HostState())
+		require.Equal(t, nic.PCI(addr), dev.Link())
+		require.Zero(t, dev.HostState())
 		restorePFSettings(t, node, dev, pf)
 	})
 }
@@ -248,7 +249,7 @@ func TestRestoreReboundVF(t *testing.T) {
 func TestSettingsAreNotRecorded(t *testing.T) {
 	node := newNode(t)
 	m, d, _ := discovered(t, node, Params{})
-	dev, err := d.Prepare(t.Context(), withVLAN(5))
+	dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
 	require.NotEmpty(t, dev.(*Device).Original.Settings)
 	record, err := dev.Encode(device.ClaimStatus)
@@ -256,7 +257,7 @@ func TestSettingsAreNotRecorded(t *testing.T) {
 	require.NotContains(t, string(record), "settings")
 	note, err := dev.Encode(device.Journal)
 	require.NoError(t, err)
-	forged, err := m.Decode(note, device.ClaimStatus)
+	forged, err := devicetest.From(m.Decode(note, device.ClaimStatus))
 	require.NoError(t, err, "an older agent takes a note")
 	require.Nil(t, forged.(*Device).Original.Settings)
 
@@ -274,13 +275,13 @@ func FuzzJournalData(f *testing.F) {
 	f.Add([]byte(`{"settings":{"flow rules":[],"features":[1,2,3,4]}}`))
 	m := newManager(Params{SysfsPath: filepath.Join(f.TempDir(), "none")}, &fakeKernel{})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		dev, err := m.Decode([]byte(goodRecord), device.ClaimStatus)
+		dev, err := devicetest.From(m.Decode([]byte(goodRecord), device.ClaimStatus))
 		require.NoError(t, err)
 		updated, err := dev.(*Device).withJournalData(data)
 		if err != nil {
 			return
 		}
-		again, err := updated.Encode(device.Journal)
+		again, err := device.From(updated).Encode(device.Journal)
 		require.NoError(t, err)
 		same, err := dev.(*Device).withJournalData(again)
 		require.NoError(t, err)
@@ -297,21 +298,21 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte(strings.Replace(goodRecord, `"future":true`, `"settings":{"flow rules":[1]},"strayed":true,"manager":{}`, 1)))
 	m := newManager(Params{SysfsPath: filepath.Join(f.TempDir(), "none")}, &fakeKernel{})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		dev, err := m.Decode(data, device.ClaimStatus)
+		dev, err := devicetest.From(m.Decode(data, device.ClaimStatus))
 		if err != nil {
 			return
 		}
 		// An accepted record survives a round trip unchanged, and has a name that the driver could have generated.
 		out, err := dev.Encode(device.ClaimStatus)
 		require.NoError(t, err)
-		again, err := m.Decode(out, device.ClaimStatus)
+		again, err := devicetest.From(m.Decode(out, device.ClaimStatus))
 		require.NoError(t, err)
 		if link := &dev.(*Device).Original.Link; len(link.AltNames) == 0 {
 			link.AltNames = nil // an empty list equals nil
 		}
 		require.Equal(t, dev, again)
 		require.Equal(t, device.PCIName(dev.(*Device).Addr), dev.Info().Name)
-		require.NotContains(t, dev.Info().HostState().Name, "/")
-		require.NoError(t, dev.Info().Validate(types.DeviceConfig{}))
+		require.NotContains(t, dev.HostState().Name, "/")
+		require.NoError(t, dev.Validate(types.DeviceConfig{}))
 	})
 }

@@ -13,7 +13,6 @@ import (
 	"sync"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -36,7 +35,7 @@ func (m *Manager) Examine(ctx context.Context, devices []types.Prepared, fresh b
 	ports, pfErrors := map[string]*port{}, map[string]error{} // keyed by PF name
 	bound := bindings{sysfs: m.sysfs, byDriver: map[string]map[string]bool{}}
 	for i, p := range devices {
-		d, ok := device.As[*Device](device.From(p.Device))
+		d, ok := p.Device.(*Device)
 		if !ok {
 			continue
 		}

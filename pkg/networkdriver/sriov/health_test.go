@@ -11,18 +11,18 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 func TestRenamedPFIsNoFault(t *testing.T) {
 	node := newNode(t)
 	m, d, pf := discovered(t, node, Params{})
-	dev, err := d.Prepare(t.Context(), withVLAN(5))
+	dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
 	node.rename(pf, "lan")
 
-	prepared := []types.Prepared{{Device: device.Row(dev), Config: withVLAN(5)}}
+	prepared := []types.Prepared{{Device: dev, Config: withVLAN(5)}}
 	faults, errs := m.Examine(t.Context(), prepared, true)
 	require.NoError(t, errs[0])
 	require.Empty(t, faults[0])

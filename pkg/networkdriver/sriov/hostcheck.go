@@ -5,11 +5,11 @@ package sriov
 
 import "time"
 
-// hostCheckTTL is how long a hostCheck stays valid. It covers the journal write between Snapshot and Prepare, but not a
+// hostCheckTTL is how long a hostCheck stays valid. It covers the journal write between Remember and Setup, but not a
 // wait for the API server.
 const hostCheckTTL = 250 * time.Millisecond
 
-// hostCheck records that the node was found not to use an interface. It spares Prepare a repeat of Snapshot's check,
+// hostCheck records that the node was found not to use an interface. It spares Setup a repeat of Remember's check,
 // which reads every link, route and address of the node. The zero value covers no interface.
 type hostCheck struct {
 	index   int

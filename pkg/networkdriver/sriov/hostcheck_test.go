@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 )
 
 func TestPrepareRepeatsOnlyAStaleHostCheck(t *testing.T) {
@@ -16,17 +18,17 @@ func TestPrepareRepeatsOnlyAStaleHostCheck(t *testing.T) {
 		node, cfg := newNode(t), withVLAN(5)
 		_, d, _ := discovered(t, node, Params{})
 		node.kernel.scans = 0
-		found, err := d.Snapshot(t.Context(), cfg)
+		found, err := devicetest.From(d.Remember(t.Context(), cfg))
 		require.NoError(t, err)
-		prepared, err := found.Prepare(t.Context(), cfg)
+		prepared, err := devicetest.From(found.Setup(t.Context(), cfg))
 		require.NoError(t, err)
 		require.Equal(t, 1, node.kernel.scans)
 
 		node.kernel.routes = []int{3}
-		_, err = prepared.Prepare(t.Context(), cfg)
+		_, err = prepared.Setup(t.Context(), cfg)
 		require.ErrorContains(t, err, "part of the node's own network")
 		time.Sleep(hostCheckTTL)
-		_, err = found.Prepare(t.Context(), cfg)
+		_, err = found.Setup(t.Context(), cfg)
 		require.ErrorContains(t, err, "part of the node's own network")
 	})
 }

@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -23,10 +22,10 @@ func (d *Device) changesVLAN(cfg types.DeviceConfig) bool {
 	return !cfg.AllocateOnly && !d.infiniBand && d.Original != nil && !settingsFor(cfg).sameVLAN(d.Original.VF)
 }
 
-// LeaveVLAN restores the VLAN of a prepared VF, and does nothing for other devices. [Device.Prepare] applies the claim's
+// LeaveVLAN restores the VLAN of a prepared VF, and does nothing for other devices. [Device.Setup] applies the claim's
 // VLAN again. silence must set the interface down, so that no frame of the pod leaves in the restored VLAN.
 func LeaveVLAN(ctx context.Context, dev types.Device, cfg types.DeviceConfig, silence func() error) error {
-	d, ok := device.As[*Device](device.From(dev))
+	d, ok := dev.(*Device)
 	if !ok || !d.hasLink() || !d.changesVLAN(cfg) {
 		return nil
 	}

@@ -17,13 +17,13 @@ func TestRequestedMAC(t *testing.T) {
 		onCard(t, card, func(t *testing.T, m *model) {
 			require.NoError(t, m.SetMAC(1, adminsMAC))
 			before := m.Node.State(0)
-			_, err := m.vf(t, 0).Prepare(t.Context(), types.DeviceConfig{MAC: adminsMAC})
+			_, err := m.vf(t, 0).Setup(t.Context(), types.DeviceConfig{MAC: adminsMAC})
 			require.ErrorContains(t, err, "is in use on PF")
 			require.Equal(t, before, m.Node.State(0))
 
 			cfg := types.DeviceConfig{MAC: "02:00:5e:10:00:07"}
 			d := m.claim(t, 0, cfg)
-			require.Equal(t, cfg.MAC, d.Info().HostState().MAC)
+			require.Equal(t, cfg.MAC, d.HostState().MAC)
 			require.NoError(t, m.release(t.Context(), d, cfg))
 			require.Equal(t, before, m.Node.State(0))
 		})
@@ -35,7 +35,7 @@ func TestDerivedMACSurvivesRollback(t *testing.T) {
 	for _, card := range cardmodel.All() {
 		onCard(t, card, func(t *testing.T, m *model) {
 			cfg := types.DeviceConfig{MAC: "02:00:5e:10:00:07", MACIsDerived: true}
-			if m.vf(t, 0).Info().Validate(cfg) != nil { // InfiniBand
+			if m.vf(t, 0).Validate(cfg) != nil { // InfiniBand
 				return
 			}
 			before, ownMAC := m.Node.State(0), m.LinkOf(0).MAC

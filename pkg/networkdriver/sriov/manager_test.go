@@ -25,7 +25,6 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
@@ -204,7 +203,7 @@ func TestRunFollowsNodeAddresses(t *testing.T) {
 		offered := r.published()[0].Devices[0]
 
 		known.Store(true)
-		_, err := device.From(offered).Prepare(t.Context(), types.DeviceConfig{})
+		_, err := offered.Setup(t.Context(), types.DeviceConfig{})
 		require.ErrorContains(t, err, "it has the node's address 192.0.2.1", "also before the next scan")
 		close(changed)
 		after(rescan.QuietPeriod)

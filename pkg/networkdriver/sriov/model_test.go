@@ -17,6 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -149,7 +150,7 @@ func (m *model) vf(t *testing.T, id int) *Device {
 // claim prepares and attaches the VF with the index.
 func (m *model) claim(t *testing.T, id int, cfg types.DeviceConfig) device.Device {
 	t.Helper()
-	d, err := m.vf(t, id).Prepare(t.Context(), cfg)
+	d, err := devicetest.From(m.vf(t, id).Setup(t.Context(), cfg))
 	require.NoError(t, err)
 	require.NoError(t, m.Attach(t.Context(), d, cfg))
 	return d
@@ -159,13 +160,13 @@ func (m *model) release(ctx context.Context, d device.Device, cfg types.DeviceCo
 	if err := m.Detach(ctx, d); err != nil {
 		return err
 	}
-	return d.Release(ctx, cfg, device.ReleaseOptions{RestoreLink: func(d device.Device) error { return m.Detach(ctx, d) }})
+	return device.Free(ctx, d, cfg, func(d device.Device) error { return m.Detach(ctx, d) })
 }
 
 // faults returns the device's health conditions.
 func (m *model) faults(t *testing.T, d device.Device, cfg types.DeviceConfig) []types.Fault {
 	t.Helper()
-	faults, errs := m.manager.Examine(t.Context(), []types.Prepared{{Device: device.Row(d), Config: cfg}}, true)
+	faults, errs := m.manager.Examine(t.Context(), []types.Prepared{{Device: d, Config: cfg}}, true)
 	require.NoError(t, errs[0])
 	return faults[0]
 }
@@ -177,7 +178,7 @@ func (m *model) Attach(ctx context.Context, d device.Device, cfg types.DeviceCon
 			return err
 		}
 	}
-	if info.Link().IsZero() {
+	if d.Link().IsZero() {
 		return nil
 	}
 	l := m.LinkOf(info.VF.Index)
@@ -193,10 +194,10 @@ func (m *model) Detach(_ context.Context, d device.Device) error {
 		}
 	}
 	l := m.LinkOf(info.VF.Index)
-	if info.Link().IsZero() || l.Index == 0 {
+	if d.Link().IsZero() || l.Index == 0 {
 		return nil
 	}
-	return m.kernel.Restore(l.Index, info.IdleState())
+	return m.kernel.Restore(l.Index, device.IdleState(d))
 }
 
 func (m *model) Send(_ context.Context, from device.Device, cfg types.DeviceConfig, peer device.Device) error {
@@ -209,6 +210,7 @@ func (m *model) Send(_ context.Context, from device.Device, cfg types.DeviceConf
 	return m.Node.Send(id, peer.Info().VF.Index)
 }
 
-func (m *model) State(_ context.Context, d device.Info) (map[string]string, error) {
+func (m *model) State(_ context.Context, dev device.Device) (map[string]string, error) {
+	d := dev.Info()
 	return m.Node.State(d.VF.Index), nil
 }

@@ -16,10 +16,10 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// Prepare implements [device.Device]. It takes ownership of the VF on the node, and sets the requested VLAN or clears
+// Setup implements [device.Device]. It takes ownership of the VF on the node, and sets the requested VLAN or clears
 // any existing one.
-func (d *Device) Prepare(ctx context.Context, cfg types.DeviceConfig) (device.Device, error) {
-	if err := d.Info().Validate(cfg); err != nil {
+func (d *Device) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
+	if err := d.Validate(cfg); err != nil {
 		return nil, err
 	}
 	first, err := d.manager.owners.Take(d.ownerKey(), d.name())
@@ -50,11 +50,11 @@ func (d *Device) settingsFor(cfg types.DeviceConfig, pf *physFn, now VFSettings)
 }
 
 // prepare applies the whole configuration, including "no VLAN": the users of a leftover VLAN must not receive this
-// pod's frames. Release restores the earlier state regardless of who set it, because an administrator's VLAN cannot be
+// pod's frames. Free restores the earlier state regardless of who set it, because an administrator's VLAN cannot be
 // distinguished from one that an earlier agent left behind.
 //
 // The node is changed last, first the VF table and then the driver, so that a failure of an earlier step needs no undo.
-// If a driver cannot be bound, Release cleans up.
+// If a driver cannot be bound, Free cleans up.
 func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig) (*Device, error) {
 	prepared, err := m.snapshot(ctx, d, cfg)
 	if err != nil {
@@ -65,7 +65,7 @@ func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig
 		return nil, err
 	}
 	prepared = new(*prepared)
-	prepared.checked = hostCheck{} // a repeated Prepare runs its own check
+	prepared.checked = hostCheck{} // a repeated Setup runs its own check
 	prepared, recreated, err := m.adoptRecreated(ctx, vf, prepared)
 	if err != nil {
 		return nil, err

@@ -22,6 +22,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -73,13 +74,13 @@ func TestPrepareAndRelease(t *testing.T) {
 			node.kernel.vfs[pf][0] = tc.found
 			node.kernel.vfs[pf][1] = VFSettings{VLAN: 77}
 
-			dev, err := d.Prepare(t.Context(), tc.cfg)
+			dev, err := devicetest.From(d.Setup(t.Context(), tc.cfg))
 			require.NoError(t, err)
 			require.Equal(t, tc.inUse, node.kernel.vfs[pf][0])
 			require.Nil(t, d.Original, "a device is immutable")
-			require.Equal(t, nic.State{Name: "ens1f0v0", AltNames: []string{"altens1f0v0"}, MTU: 1500, MAC: "02:00:00:00:00:03"}, dev.Info().HostState())
+			require.Equal(t, nic.State{Name: "ens1f0v0", AltNames: []string{"altens1f0v0"}, MTU: 1500, MAC: "02:00:00:00:00:03"}, dev.HostState())
 
-			again, err := dev.Prepare(t.Context(), tc.cfg)
+			again, err := devicetest.From(dev.Setup(t.Context(), tc.cfg))
 			require.NoError(t, err)
 			require.Equal(t, dev, again, "the second Prepare remembers the same")
 			require.Equal(t, tc.found.VLAN != 0, strings.Contains(log.String(), "A VF was in a VLAN before it was prepared"), log.String())
@@ -92,40 +93,40 @@ func TestPrepareAndRelease(t *testing.T) {
 	}
 }
 
-// The VF's original state can be read before it is changed, and is enough to undo an interrupted Prepare.
+// The VF's original state can be read before it is changed, and is enough to undo an interrupted Setup.
 func TestSnapshotBeforePrepare(t *testing.T) {
 	node := newNode(t)
 	m, dev, pf := discovered(t, node, Params{})
 	node.kernel.vfs[pf][0] = VFSettings{VLAN: 7}
-	found, err := dev.Snapshot(t.Context(), withVLAN(1001))
+	found, err := devicetest.From(dev.Remember(t.Context(), withVLAN(1001)))
 	require.NoError(t, err)
 	require.Empty(t, node.kernel.changes, "nothing is changed")
 	data, err := found.Encode(device.ClaimStatus)
 	require.NoError(t, err)
 
-	_, err = dev.Prepare(t.Context(), withVLAN(1001))
+	_, err = dev.Setup(t.Context(), withVLAN(1001))
 	require.NoError(t, err)
-	left, err := m.Decode(data, device.ClaimStatus)
+	left, err := devicetest.From(m.Decode(data, device.ClaimStatus))
 	require.NoError(t, err)
-	again, err := left.Prepare(t.Context(), withVLAN(1001))
+	again, err := devicetest.From(left.Setup(t.Context(), withVLAN(1001)))
 	require.NoError(t, err)
 	require.Equal(t, 7, again.(*Device).Original.VF.VLAN, "not the claim's")
 	require.NoError(t, release(t.Context(), left, withVLAN(1001)))
 	require.Equal(t, 7, node.kernel.vfs[pf][0].VLAN)
-	same, err := left.Snapshot(t.Context(), withVLAN(1))
+	same, err := devicetest.From(left.Remember(t.Context(), withVLAN(1)))
 	require.NoError(t, err)
 	require.Same(t, left, same)
 }
 
-// A repeated Prepare restores lost settings, even when the interface is in the pod.
+// A repeated Setup restores lost settings, even when the interface is in the pod.
 func TestPrepareOfPreparedDeviceInPod(t *testing.T) {
 	node := newNode(t)
 	_, d, pf := discovered(t, node, Params{})
-	dev, err := d.Prepare(t.Context(), withVLAN(5))
+	dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
 	node.hideNetdev("0000:03:10.0", "ens1f0v0")
 	node.kernel.vfs[pf][0] = VFSettings{}
-	again, err := dev.Prepare(t.Context(), withVLAN(5))
+	again, err := devicetest.From(dev.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
 	require.Equal(t, dev, again)
 	require.Equal(t, VFSettings{VLAN: 5}, node.kernel.vfs[pf][0])
@@ -136,11 +137,11 @@ func TestPrepareUserspaceDriver(t *testing.T) {
 	node.hideNetdev("0000:03:10.0", "ens1f0v0")
 	node.bind("0000:03:10.0", "vfio-pci")
 	_, d, pf := discovered(t, node, Params{})
-	dev, err := d.Prepare(t.Context(), withVLAN(5))
+	dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
 	require.Equal(t, VFSettings{VLAN: 5}, node.kernel.vfs[pf][0])
-	require.Zero(t, dev.Info().HostState())
-	require.True(t, dev.Info().Link().IsZero())
+	require.Zero(t, dev.HostState())
+	require.True(t, dev.Link().IsZero())
 	require.NoError(t, release(t.Context(), dev, withVLAN(5)))
 	require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 }
@@ -153,19 +154,19 @@ func TestPrepareRemembersWholeState(t *testing.T) {
 	l := node.kernel.links[3]
 	l.Alias, l.Group, l.TxQLen, l.Promisc, l.AllMulti, l.NoARP, l.XDP = &alias, &group, &txQLen, true, true, true, 11
 	node.kernel.set(l)
-	dev, err := d.Prepare(t.Context(), types.DeviceConfig{})
+	dev, err := devicetest.From(d.Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
-	require.Equal(t, l.State, dev.Info().HostState())
+	require.Equal(t, l.State, dev.HostState())
 	record, err := dev.Encode(device.ClaimStatus)
 	require.NoError(t, err)
-	restored, err := m.Decode(record, device.ClaimStatus)
+	restored, err := devicetest.From(m.Decode(record, device.ClaimStatus))
 	require.NoError(t, err)
-	require.Equal(t, l.State, restored.Info().HostState())
+	require.Equal(t, l.State, restored.HostState())
 
 	// A state that could not be decoded again must not be stored.
 	l.AltNames = []string{"two words"}
 	node.kernel.set(l)
-	_, err = d.Prepare(t.Context(), types.DeviceConfig{})
+	_, err = d.Setup(t.Context(), types.DeviceConfig{})
 	require.ErrorContains(t, err, `its interface "ens1f0v0" could not be restored to its current state: altNames[0]: "two words" contains ' '`)
 }
 
@@ -183,21 +184,21 @@ func TestSeveralInterfaces(t *testing.T) {
 	m, d, _ := discovered(t, node, Params{})
 	require.Equal(t, "zzz0", d.Info().KernelIfName)
 
-	dev, err := d.Prepare(t.Context(), types.DeviceConfig{})
+	dev, err := devicetest.From(d.Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
 	want := nic.PCI(addr)
-	require.Equal(t, want, d.Info().Link())
+	require.Equal(t, want, d.Link())
 	want.PermMAC = permMAC
-	require.Equal(t, want, dev.Info().Link())
+	require.Equal(t, want, dev.Link())
 	record, err := dev.Encode(device.ClaimStatus)
 	require.NoError(t, err)
 	// While the first interface is in a pod, only the second is visible on the host.
 	node.remove(filepath.Join(bus, addr, "net", "zzz0"))
 	node.remove("class/net/zzz0")
-	restored, err := m.Decode(record, device.ClaimStatus)
+	restored, err := devicetest.From(m.Decode(record, device.ClaimStatus))
 	require.NoError(t, err)
-	require.Equal(t, want, restored.Info().Link())
-	require.Equal(t, "zzz0", restored.Info().HostState().Name)
+	require.Equal(t, want, restored.Link())
+	require.Equal(t, "zzz0", restored.HostState().Name)
 
 	node.showNetdev(l)
 	port("zzz0", "1")
@@ -206,7 +207,7 @@ func TestSeveralInterfaces(t *testing.T) {
 	require.Equal(t, "cannot be read: the interfaces ens1f0v0 and zzz0 are ambiguous, because both are for port 1 (dev_port)", skipped[vf0])
 }
 
-// Prepare detects changes since discovery before it changes anything.
+// Setup detects changes since discovery before it changes anything.
 func TestPrepareRefuses(t *testing.T) {
 	for name, tc := range map[string]struct {
 		change func(node *tree, pf int)
@@ -236,7 +237,7 @@ func TestPrepareRefuses(t *testing.T) {
 			node := newNode(t)
 			_, d, pf := discovered(t, node, Params{})
 			tc.change(node, pf)
-			dev, err := d.Prepare(t.Context(), tc.cfg)
+			dev, err := devicetest.From(d.Setup(t.Context(), tc.cfg))
 			require.ErrorContains(t, err, tc.want)
 			require.Nil(t, dev)
 			require.Empty(t, node.kernel.changes)
@@ -256,7 +257,7 @@ func TestPrepareFailureLeavesNothing(t *testing.T) {
 		}
 		return nil
 	}
-	_, err := d.Prepare(t.Context(), withVLAN(1001))
+	_, err := d.Setup(t.Context(), withVLAN(1001))
 	require.ErrorIs(t, err, unix.EIO)
 	require.ErrorContains(t, err, "set up VF 0000:03:10.0: set VLAN 1001 of VF 0 on PF ens1f0")
 	require.Equal(t, VFSettings{VLAN: 9}, node.kernel.vfs[pf][0])
@@ -268,10 +269,10 @@ func TestPrepareWithoutVFSettings(t *testing.T) {
 	_, d, pf := discovered(t, node, Params{})
 	delete(node.kernel.vfs, pf)
 	node.kernel.setVLAN = func(int, int, VFSettings) error { return unix.EOPNOTSUPP }
-	dev, err := d.Prepare(t.Context(), types.DeviceConfig{})
+	dev, err := devicetest.From(d.Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
 	require.NoError(t, release(t.Context(), dev, types.DeviceConfig{}))
-	_, err = d.Prepare(t.Context(), withVLAN(5))
+	_, err = d.Setup(t.Context(), withVLAN(5))
 	require.ErrorIs(t, err, unix.EOPNOTSUPP)
 }
 
@@ -286,19 +287,19 @@ func TestBusyIsRetried(t *testing.T) {
 			}
 			return nil
 		}
-		_, err := d.Prepare(t.Context(), withVLAN(5))
+		_, err := d.Setup(t.Context(), withVLAN(5))
 		require.NoError(t, err)
 		require.Equal(t, 5, calls)
 
 		node.kernel.setVLAN = func(int, int, VFSettings) error { return unix.EBUSY }
 		start := time.Now()
-		_, err = d.Prepare(t.Context(), withVLAN(6))
+		_, err = d.Setup(t.Context(), withVLAN(6))
 		require.ErrorIs(t, err, unix.EBUSY)
 		require.Less(t, time.Since(start), 5*time.Second)
 
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		_, err = d.Prepare(ctx, withVLAN(6))
+		_, err = d.Setup(ctx, withVLAN(6))
 		require.ErrorIs(t, err, unix.EBUSY)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 	})
@@ -339,13 +340,13 @@ func TestConcurrentPrepare(t *testing.T) {
 		}
 		var stuck, rest sync.WaitGroup
 		stuck.Go(func() {
-			_, err := devices[0]["0000-04-10-0"].Prepare(t.Context(), withVLAN(5))
+			_, err := devices[0]["0000-04-10-0"].Setup(t.Context(), withVLAN(5))
 			require.NoError(t, err)
 		})
 		synctest.Wait()
 		for i := range 7 {
 			rest.Go(func() {
-				_, err := devices[i%2][fmt.Sprintf("0000-03-10-%d", i)].Prepare(t.Context(), withVLAN(100+i))
+				_, err := devices[i%2][fmt.Sprintf("0000-03-10-%d", i)].Setup(t.Context(), withVLAN(100+i))
 				require.NoError(t, err)
 			})
 		}
@@ -357,7 +358,7 @@ func TestConcurrentPrepare(t *testing.T) {
 		// A caller that waits for the stuck PF can be cancelled.
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		_, err := devices[0]["0000-04-10-0"].Prepare(ctx, withVLAN(6))
+		_, err := devices[0]["0000-04-10-0"].Setup(ctx, withVLAN(6))
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.ErrorContains(t, err, "wait for other work on PF 0000:04:00.0")
 		close(slow)
@@ -365,7 +366,7 @@ func TestConcurrentPrepare(t *testing.T) {
 	})
 }
 
-// If udev renames the VF during Prepare, the final name is saved.
+// If udev renames the VF during Setup, the final name is saved.
 func TestPrepareRemembersSettledName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node := newNode(t)
@@ -373,9 +374,9 @@ func TestPrepareRemembersSettledName(t *testing.T) {
 		node.rename(3, "dev3")
 		renamed := time.AfterFunc(rescan.QuietPeriod/2, func() { node.rename(3, "fast0") })
 		defer renamed.Stop()
-		dev, err := d.Prepare(t.Context(), types.DeviceConfig{})
+		dev, err := devicetest.From(d.Setup(t.Context(), types.DeviceConfig{}))
 		require.NoError(t, err)
-		require.Equal(t, "fast0", dev.Info().HostState().Name)
+		require.Equal(t, "fast0", dev.HostState().Name)
 		require.Equal(t, "fast0", dev.Info().KernelIfName)
 	})
 }
@@ -385,7 +386,7 @@ func TestPrepareWarnsOfSharedAddress(t *testing.T) {
 	var log bytes.Buffer
 	_, d, pf := discovered(t, node, Params{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	node.kernel.vfs[pf][1] = VFSettings{MAC: d.MAC}
-	_, err := d.Prepare(t.Context(), types.DeviceConfig{})
+	_, err := d.Setup(t.Context(), types.DeviceConfig{})
 	require.NoError(t, err)
 	require.Contains(t, log.String(), "same hardware address")
 	require.Contains(t, log.String(), "otherVF=1")

@@ -14,6 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -188,11 +190,11 @@ func TestFiltersAsPeopleTypeThem(t *testing.T) {
 	m := node.manager(Params{Prepared: func(string) bool { return true }})
 	devices, _ := node.scan(m)
 	first, second := devices["0000-03-10-0"], devices["0000-03-10-2"]
-	prepared, err := second.Prepare(t.Context(), types.DeviceConfig{})
+	prepared, err := devicetest.From(second.Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
 	node.hideNetdev(second.Addr, second.KernelIfaceName)
 	devices, _ = node.scan(m)
-	inPod := devices["0000-03-10-2"].WithPrepared(prepared)
+	inPod := device.From(devices["0000-03-10-2"].Merge(prepared))
 
 	for _, f := range []v2alpha1.CiliumNetworkDriverDeviceFilter{
 		{PfNames: []string{"ens1f0#1-3"}},

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
 )
@@ -34,13 +35,13 @@ func TestRDMA(t *testing.T) {
 	require.False(t, *d.Info().Attributes()["rdma"].BoolValue)
 	require.NotContains(t, d.Info().Attributes(), "rdmaDevice")
 	cfg := types.DeviceConfig{RDMA: true, PodIfName: "rdma0"}
-	require.ErrorContains(t, d.Info().Validate(cfg), "rdma: 0000-03-10-0 has no RDMA device; to fix it: load the NIC's RDMA kernel module")
+	require.ErrorContains(t, d.Validate(cfg), "rdma: 0000-03-10-0 has no RDMA device; to fix it: load the NIC's RDMA kernel module")
 
 	node.verbs(vfAddr, "mlx5_3", "7")
 	m, d, _ := rebindable(t, node)
 	require.True(t, *d.Info().Attributes()["rdma"].BoolValue)
 	require.Equal(t, "mlx5_3", *d.Info().Attributes()["rdmaDevice"].StringValue)
-	dev, err := d.Prepare(t.Context(), cfg)
+	dev, err := devicetest.From(d.Setup(t.Context(), cfg))
 	require.NoError(t, err)
 	nodes := func(number string) []string {
 		return []string{"/dev/infiniband/uverbs" + number, "/dev/infiniband/umad" + number, "/dev/infiniband/rdma_cm"}
@@ -48,7 +49,7 @@ func TestRDMA(t *testing.T) {
 	require.Equal(t, types.Exposure{Address: vfAddr, Nodes: nodes("7")}, exposure(t, dev, cfg))
 	require.Zero(t, exposure(t, dev, types.DeviceConfig{}), "a claim that does not ask for it")
 	require.False(t, dev.Info().Exposes(types.DeviceConfig{}))
-	require.False(t, dev.Info().Link().IsZero(), "the interface goes into the pod as well")
+	require.False(t, dev.Link().IsZero(), "the interface goes into the pod as well")
 
 	for _, dir := range []string{"infiniband", "infiniband_verbs", "infiniband_mad"} {
 		node.remove(filepath.Join(bus, vfAddr, dir))
@@ -62,11 +63,11 @@ func TestRDMA(t *testing.T) {
 	data, err := dev.Encode(device.ClaimStatus)
 	require.NoError(t, err)
 	require.NotContains(t, string(data), "mlx5")
-	restored, err := m.Decode(data, device.ClaimStatus)
+	restored, err := devicetest.From(m.Decode(data, device.ClaimStatus))
 	require.NoError(t, err)
 	require.Equal(t, rdma.Device{Name: "mlx5_5"}, restored.Info().RDMADevice())
 	devices, _ := node.scan(m)
-	require.Equal(t, "mlx5_3", *devices[vf0].WithPrepared(dev).Info().Attributes()["rdmaDevice"].StringValue, "it is published as it was allocated")
+	require.Equal(t, "mlx5_3", *device.From(devices[vf0].Merge(dev)).Info().Attributes()["rdmaDevice"].StringValue, "it is published as it was allocated")
 }
 
 // A claim whose RDMA device files are missing is refused before anything is changed.
@@ -76,9 +77,9 @@ func TestRDMAWithoutModules(t *testing.T) {
 	_, d, pf := rebindable(t, node)
 	node.remove("devices/virtual/misc/rdma_cm")
 	for range 2 {
-		_, err := d.Snapshot(t.Context(), types.DeviceConfig{RDMA: true})
+		_, err := d.Remember(t.Context(), types.DeviceConfig{RDMA: true})
 		require.ErrorContains(t, err, "rdma: the node has no connection manager for RDMA: load the module rdma_ucm")
-		_, err = d.Prepare(t.Context(), types.DeviceConfig{RDMA: true})
+		_, err = d.Setup(t.Context(), types.DeviceConfig{RDMA: true})
 		require.ErrorContains(t, err, "load the module rdma_ucm")
 	}
 	require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
@@ -95,17 +96,17 @@ func TestSoftRDMA(t *testing.T) {
 	node.mkdir("devices/virtual/misc/rdma_cm")
 	m, d, _ := rebindable(t, node)
 	cfg := types.DeviceConfig{RDMA: true}
-	dev, err := d.Prepare(t.Context(), cfg)
+	dev, err := devicetest.From(d.Setup(t.Context(), cfg))
 	require.NoError(t, err)
 	require.Equal(t, []string{"/dev/infiniband/uverbs0", "/dev/infiniband/rdma_cm"}, exposure(t, dev, cfg).Nodes)
 	note, err := dev.Encode(device.Journal)
 	require.NoError(t, err)
 	node.hideNetdev(vfAddr, "ens1f0v0")
 
-	restored, err := m.Decode(note, device.ClaimStatus)
+	restored, err := devicetest.From(m.Decode(note, device.ClaimStatus))
 	require.NoError(t, err)
 	require.Zero(t, restored.Info().RDMADevice())
-	restored, err = restored.(*Device).withJournalData(note)
+	restored, err = devicetest.From(restored.(*Device).withJournalData(note))
 	require.NoError(t, err)
 	require.Equal(t, rdma.Device{Name: "rxe0", Soft: true}, restored.Info().RDMADevice())
 	_, err = restored.(*Device).withJournalData([]byte(`{"softRDMA":"../x"}`))

@@ -48,7 +48,7 @@ func (p *rdmaPods) restartAgent() {
 }
 
 func (p *rdmaPods) rowOf(t *testing.T, vf int, pod string, cfg types.DeviceConfig) *tables.DRAAllocation {
-	d := device.Row(p.vf(t, vf))
+	d := p.vf(t, vf)
 	return &tables.DRAAllocation{
 		DeviceName: d.IfName(), PreparedDevice: d, Config: cfg, ClaimNamespace: "tenant", ClaimUID: kubetypes.UID(pod),
 		PodName: pod, PodUID: kubetypes.UID(pod),

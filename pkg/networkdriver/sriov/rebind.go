@@ -56,7 +56,7 @@ func (m *Manager) rebind(ctx context.Context, d *Device, opts device.RebindOptio
 			// The rebind goes on after its caller has stopped waiting for a slow unbind.
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 			defer cancel()
-			d.leaveVLANUnbound(ctx, device.Releasing(opts))
+			d.leaveVLANUnbound(ctx, opts.Releasing)
 		})
 		return err
 	})

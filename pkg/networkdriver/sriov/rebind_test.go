@@ -16,6 +16,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -45,7 +46,7 @@ func TestRebind(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			node := newVFIONode(t)
 			_, d, pf := rebindable(t, node)
-			dev, err := d.Prepare(t.Context(), withVLAN(1001))
+			dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(1001)))
 			require.NoError(t, err)
 			if c.meanwhile != nil {
 				c.meanwhile(node)
@@ -92,7 +93,7 @@ func TestVFLeavesItsVLANBetweenDrivers(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				node := newVFIONode(t)
 				m, d, pf := rebindable(t, node)
-				dev, err := d.Prepare(t.Context(), cfg)
+				dev, err := devicetest.From(d.Setup(t.Context(), cfg))
 				require.NoError(t, err)
 				if c.unbinding {
 					require.NoError(t, node.writeSysfs(node.path(bus, vfAddr, "driver/unbind"), vfAddr))
@@ -114,7 +115,7 @@ func TestVFLeavesItsVLANBetweenDrivers(t *testing.T) {
 					return node.writeSysfs(path, value)
 				}
 				if !c.vfio {
-					opts := device.RebindBeforeRelease(cfg)
+					opts := device.RebindOptions{Releasing: &cfg}
 					opts.Resume = c.unbinding
 					if err := dev.Rebind(ctx, opts); !c.givesUp {
 						require.NoError(t, err)
@@ -138,7 +139,7 @@ func TestVFLeavesItsVLANBetweenDrivers(t *testing.T) {
 func TestRebindIsRepeated(t *testing.T) {
 	node := newVFIONode(t)
 	m, d, _ := rebindable(t, node)
-	dev, err := d.Prepare(t.Context(), withVLAN(1001))
+	dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(1001)))
 	require.NoError(t, err)
 	m.sysfs.write = func(path, value string) error {
 		if strings.HasSuffix(path, "/bind") {
@@ -160,7 +161,7 @@ func TestRebindIsRepeated(t *testing.T) {
 func TestRebindKeepsAddresses(t *testing.T) {
 	node := newVFIONode(t)
 	m, d, _ := rebindable(t, node)
-	dev, err := d.Prepare(t.Context(), types.DeviceConfig{})
+	dev, err := devicetest.From(d.Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
 	own := nic.Addressing{Addresses: []nic.Address{{Local: netip.MustParseAddr("10.1.2.5"), PrefixLen: 31, Valid: nic.Forever, Preferred: nic.Forever}}}
 	node.kernel.addressing = map[int]nic.Addressing{node.indexOf(vfAddr): own}
@@ -170,7 +171,7 @@ func TestRebindKeepsAddresses(t *testing.T) {
 		return err
 	}}))
 
-	dev, err = m.Decode(note, device.Journal)
+	dev, err = devicetest.From(m.Decode(note, device.Journal))
 	require.NoError(t, err)
 	require.NoError(t, node.release(t.Context(), dev, types.DeviceConfig{}))
 	require.Equal(t, own, node.kernel.addressing[node.indexOf(vfAddr)])

@@ -17,13 +17,17 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// Release implements [device.Device]. The caller guarantees that the VF still belongs to the claim.
-func (d *Device) Release(ctx context.Context, cfg types.DeviceConfig, opts device.ReleaseOptions) error {
+// Free implements [device.Device]. The caller guarantees that the VF still belongs to the claim.
+func (d *Device) Free(ctx context.Context, cfg types.DeviceConfig) error {
+	return d.freeWith(ctx, cfg, nil)
+}
+
+func (d *Device) freeWith(ctx context.Context, cfg types.DeviceConfig, restoreLink device.RestoreLink) error {
 	restored, err := d.restoreDriver(ctx, &cfg)
 	// An earlier attempt may have bound the driver, and then failed.
 	isNewLink := restored != d || d.hasLink() && d.manager.drivers.originals.Of(d.Addr) != nil
-	if err == nil && isNewLink && opts.RestoreLink != nil {
-		err = opts.RestoreLink(restored)
+	if err == nil && isNewLink && restoreLink != nil {
+		err = restoreLink(restored)
 	}
 	if err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -31,7 +31,7 @@ func TestReleaseOfWhatIsGone(t *testing.T) {
 			node := newNode(t)
 			var log bytes.Buffer
 			_, d, _ := discovered(t, node, Params{Logger: slog.New(slog.NewTextHandler(&log, nil))})
-			dev, err := d.Prepare(t.Context(), withVLAN(5))
+			dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(5)))
 			require.NoError(t, err)
 			vanish(node)
 			require.NoError(t, release(t.Context(), dev, withVLAN(5)))
@@ -52,7 +52,7 @@ func TestReleaseWithoutSysfs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			node := newNode(t)
 			_, d, pf := discovered(t, node, Params{})
-			dev, err := d.Prepare(t.Context(), withVLAN(5))
+			dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(5)))
 			require.NoError(t, err)
 			away := filepath.Join(t.TempDir(), "away")
 			require.NoError(t, os.Rename(node.path(missing), away))
@@ -68,7 +68,7 @@ func TestReleaseWithoutSysfs(t *testing.T) {
 func TestReleaseResolvesAgain(t *testing.T) {
 	node := newNode(t)
 	_, d, pf := discovered(t, node, Params{})
-	dev, err := d.Prepare(t.Context(), withVLAN(5))
+	dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
 	node.remove(filepath.Join(bus, pfAddr, "virtfn0"))
 	node.symlink("../0000:03:10.0", filepath.Join(bus, pfAddr, "virtfn6"))
@@ -82,7 +82,7 @@ func TestReleaseWarnsOfForeignVLAN(t *testing.T) {
 	node := newNode(t)
 	var log bytes.Buffer
 	_, d, pf := discovered(t, node, Params{Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	dev, err := d.Prepare(t.Context(), withVLAN(5))
+	dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
 	node.kernel.vfs[pf][0] = VFSettings{VLAN: 66}
 	require.NoError(t, release(t.Context(), dev, withVLAN(5)))
@@ -94,7 +94,7 @@ func TestReleaseWarnsOfForeignVLAN(t *testing.T) {
 func TestReleaseWithPFOutOfReach(t *testing.T) {
 	node := newNode(t)
 	_, d, pf := discovered(t, node, Params{})
-	tagged, err := d.Prepare(t.Context(), withVLAN(5))
+	tagged, err := devicetest.From(d.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
 	link, err := node.kernel.Link(pf)
 	require.NoError(t, err)
@@ -106,7 +106,7 @@ func TestReleaseWithPFOutOfReach(t *testing.T) {
 	require.NoError(t, release(t.Context(), tagged, withVLAN(5)))
 	require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 
-	untagged, err := d.Prepare(t.Context(), types.DeviceConfig{})
+	untagged, err := devicetest.From(d.Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
 	node.hideNetdev(pfAddr, pfName)
 	require.NoError(t, release(t.Context(), untagged, types.DeviceConfig{}), "there is nothing to take off")
@@ -115,7 +115,7 @@ func TestReleaseWithPFOutOfReach(t *testing.T) {
 func TestReleaseFailureIsReported(t *testing.T) {
 	node := newNode(t)
 	_, d, pf := discovered(t, node, Params{})
-	dev, err := d.Prepare(t.Context(), withVLAN(5))
+	dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
 	node.kernel.setVLAN = func(int, int, VFSettings) error { return unix.EIO }
 	require.ErrorIs(t, release(t.Context(), dev, withVLAN(5)), unix.EIO)
@@ -124,7 +124,7 @@ func TestReleaseFailureIsReported(t *testing.T) {
 	require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 }
 
-// The ethtool settings of the VF's interface are restored to their state before Prepare.
+// The ethtool settings of the VF's interface are restored to their state before Setup.
 func TestReleasePutsSettingsBack(t *testing.T) {
 	const addr = "0000:03:10.0"
 	ofPod := nic.Settings{"ring sizes": {64, 0, 0, 64}, "flow rules": {1}}
@@ -154,10 +154,10 @@ func TestReleasePutsSettingsBack(t *testing.T) {
 			index := node.indexOf(addr)
 			before, err := node.kernel.Settings(index)
 			require.NoError(t, err)
-			dev, err := d.Prepare(t.Context(), withVLAN(5))
+			dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(5)))
 			require.NoError(t, err)
 			node.kernel.settings[index] = ofPod
-			require.NoError(t, tc.change(node, dev.(*Device)).Release(t.Context(), withVLAN(5), device.ReleaseOptions{}))
+			require.NoError(t, tc.change(node, dev.(*Device)).Free(t.Context(), withVLAN(5)))
 			if tc.back {
 				require.Equal(t, before, node.kernel.settings[index])
 			} else {
@@ -174,7 +174,7 @@ func TestReleasePutsSettingsBack(t *testing.T) {
 func TestReleaseWithSettingsThatStay(t *testing.T) {
 	node := newNode(t)
 	_, d, pf := discovered(t, node, Params{})
-	dev, err := d.Prepare(t.Context(), withVLAN(5))
+	dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
 	node.kernel.restoreErr = errors.New("rule 9 stays")
 	require.ErrorContains(t, release(t.Context(), dev, withVLAN(5)), "free VF 0000:03:10.0: rule 9 stays")
@@ -188,7 +188,7 @@ func TestSettingsOfVFRecreated(t *testing.T) {
 	const addr = "0000:03:10.0"
 	node := newNode(t)
 	_, d, _ := discovered(t, node, Params{})
-	dev, err := d.Prepare(t.Context(), withVLAN(5))
+	dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
 	index := node.indexOf(addr)
 	l, err := node.kernel.Link(index)
@@ -197,7 +197,7 @@ func TestSettingsOfVFRecreated(t *testing.T) {
 	node.showNetdev(l)
 	recreated := nic.Settings{"ring sizes": {1024, 0, 0, 1024}}
 	node.kernel.settings[index] = recreated
-	again, err := dev.Prepare(t.Context(), withVLAN(5))
+	again, err := devicetest.From(dev.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
 	require.Equal(t, recreated, again.(*Device).Original.Settings)
 }
@@ -220,7 +220,7 @@ func TestReleaseRestoresPFsAddress(t *testing.T) {
 			node := newNode(t)
 			_, d, pf := discovered(t, node, Params{})
 			node.kernel.vfs[pf][0] = VFSettings{MAC: tc.was}
-			dev, err := d.Prepare(t.Context(), types.DeviceConfig{})
+			dev, err := devicetest.From(d.Setup(t.Context(), types.DeviceConfig{}))
 			require.NoError(t, err)
 			node.kernel.vfs[pf][0] = VFSettings{MAC: tc.now}
 			require.NoError(t, release(t.Context(), dev, types.DeviceConfig{}))
@@ -230,7 +230,7 @@ func TestReleaseRestoresPFsAddress(t *testing.T) {
 
 	node := newNode(t)
 	_, d, pf := discovered(t, node, Params{})
-	dev, err := d.Prepare(t.Context(), types.DeviceConfig{})
+	dev, err := devicetest.From(d.Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
 	node.kernel.vfs[pf][0] = VFSettings{MAC: foreign}
 	node.kernel.setMAC = func(string) error { return unix.EINVAL }

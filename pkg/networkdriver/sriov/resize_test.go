@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -36,7 +37,7 @@ func TestResizeWhenFree(t *testing.T) {
 					return owner != nil && name == "0000-03-01-1"
 				}})
 				held, allocated := m.claim(t, 1, cfg), m.vf(t, 2)
-				snapshot, err := m.vf(t, 3).Snapshot(t.Context(), cfg)
+				snapshot, err := devicetest.From(m.vf(t, 3).Remember(t.Context(), cfg))
 				require.NoError(t, err)
 				before := m.LinkOf(1)
 
@@ -51,11 +52,11 @@ func TestResizeWhenFree(t *testing.T) {
 				require.Empty(t, s.Skipped[0].Cause, "a cause would publish the VF with a taint")
 				require.Equal(t, before, m.LinkOf(1))
 
-				_, err = allocated.Snapshot(t.Context(), cfg)
+				_, err = allocated.Remember(t.Context(), cfg)
 				require.ErrorContains(t, err, "are recreated as soon as none is in use")
-				_, err = snapshot.Prepare(t.Context(), cfg)
+				_, err = snapshot.Setup(t.Context(), cfg)
 				require.ErrorContains(t, err, "are recreated as soon as none is in use")
-				_, err = held.Prepare(t.Context(), cfg)
+				_, err = held.Setup(t.Context(), cfg)
 				require.NoError(t, err, "the agent still repairs a prepared VF")
 
 				require.NoError(t, m.release(t.Context(), held, cfg))

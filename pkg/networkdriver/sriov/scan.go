@@ -56,7 +56,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 			d.facts = m.filterFactsOf(vf, view, pfFacts)
 			seen = append(seen, seenVF{vf, d})
 			if was := m.drivers.originals.Of(addr); was != nil && vf.pf.reachable() && !was.wasRecreated() {
-				s.Devices = append(s.Devices, device.Row(d.WithPrepared(was)))
+				s.Devices = append(s.Devices, d.Merge(was))
 				continue
 			}
 			fault = vf.unusable()
@@ -89,7 +89,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		if vf.netdev != nil {
 			m.stackedLinks.addPublished(vf.netdev.index)
 		}
-		s.Devices = append(s.Devices, device.Row(d))
+		s.Devices = append(s.Devices, d)
 	}
 	m.hider.review(&s, seen, addrs, view)
 	return s, nil
@@ -120,7 +120,7 @@ func (m *Manager) usedByNode(dev *netdev, d *Device, view *hostnet.View) string 
 	}
 	reason := view.Reason(dev.index)
 	d.PolicyRouted = reason != "" && view.Need(dev.index) == ""
-	if reason == "" || d.PolicyRouted && m.selected != nil && m.selected(device.Row(d)) {
+	if reason == "" || d.PolicyRouted && m.selected != nil && m.selected(d) {
 		return ""
 	}
 	return fmt.Sprintf("its interface %s is part of the node's own network: it %s", dev.name, reason)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -64,7 +65,7 @@ func TestScanAttributes(t *testing.T) {
 	attrs := plainAttrs(devices["0000-03-10-2"].Info().Attributes())
 	require.Equal(t, int64(1), attrs["resource.kubernetes.io/numaNode"])
 	require.Equal(t, int64(1), attrs["vfID"])
-	require.Equal(t, nic.PCI("0000:03:10.2"), devices["0000-03-10-2"].Info().Link())
+	require.Equal(t, nic.PCI("0000:03:10.2"), devices["0000-03-10-2"].Link())
 }
 
 func TestLongAttributeIsDropped(t *testing.T) {
@@ -101,7 +102,7 @@ func TestScanLeavesOut(t *testing.T) {
 	require.Contains(t, devices, "0000-03-10-2")
 	require.Equal(t, "vfio-pci", devices["0000-03-10-6"].Driver)
 	require.Empty(t, devices["0000-03-10-6"].Info().KernelIfName)
-	require.True(t, devices["0000-03-10-6"].Info().Link().IsZero())
+	require.True(t, devices["0000-03-10-6"].Link().IsZero())
 
 	require.Len(t, skipped, 6)
 	require.Equal(t, "its VFs are neither Ethernet nor InfiniBand controllers (PCI class 0x108000)", skipped["0000-03-00-0"])
@@ -140,11 +141,11 @@ func TestPolicyRoutedVF(t *testing.T) {
 	filter.PolicyRouted = true
 	devices, skipped := node.scan(m)
 	require.Empty(t, skipped)
-	prepared, err := devices["0000-03-11-4"].Prepare(t.Context(), types.DeviceConfig{})
+	prepared, err := devicetest.From(devices["0000-03-11-4"].Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
 	require.True(t, prepared.(*Device).PolicyRouted)
 	node.kernel.policyRoutes = false
-	_, err = devices["0000-03-11-4"].Prepare(t.Context(), types.DeviceConfig{})
+	_, err = devices["0000-03-11-4"].Setup(t.Context(), types.DeviceConfig{})
 	require.ErrorContains(t, err, "it carries a default route")
 }
 
@@ -152,7 +153,7 @@ func TestScanPreparedVFInPod(t *testing.T) {
 	node := newNode(t)
 	m := node.manager(Params{Prepared: func(name string) bool { return name == "0000-03-10-0" }})
 	before, _ := node.scan(m)
-	prepared, err := before["0000-03-10-0"].Prepare(t.Context(), types.DeviceConfig{})
+	prepared, err := devicetest.From(before["0000-03-10-0"].Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
 
 	node.hideNetdev("0000:03:10.0", "ens1f0v0")
@@ -162,10 +163,10 @@ func TestScanPreparedVFInPod(t *testing.T) {
 	require.Contains(t, skipped, "0000-03-10-2", "no one knows where its link is")
 	require.Empty(t, devices["0000-03-10-0"].Info().KernelIfName)
 
-	merged := devices["0000-03-10-0"].WithPrepared(prepared)
+	merged := device.From(devices["0000-03-10-0"].Merge(prepared))
 	require.Equal(t, plainAttrs(before["0000-03-10-0"].Info().Attributes()), plainAttrs(merged.Info().Attributes()))
-	require.Zero(t, merged.Info().HostState(), "the row of the inventory is not prepared")
-	require.Same(t, before["0000-03-10-2"], before["0000-03-10-2"].WithPrepared(prepared), "another device's state is not taken")
+	require.Zero(t, merged.HostState(), "the row of the inventory is not prepared")
+	require.Same(t, before["0000-03-10-2"], device.From(before["0000-03-10-2"].Merge(prepared)), "another device's state is not taken")
 
 	// A VF that loses its driver inside a pod is unpublished too.
 	node.remove(filepath.Join(bus, "0000:03:10.0", "driver"))
@@ -242,16 +243,16 @@ func TestValidate(t *testing.T) {
 	vlan := func(id int) *int { return &id }
 	kernelVF := &Device{Addr: "0000:03:10.0", Driver: "igbvf"}
 	dpdk := &Device{Addr: "0000:03:10.0", Driver: "vfio-pci"}
-	require.NoError(t, kernelVF.Info().Validate(types.DeviceConfig{}))
-	require.NoError(t, kernelVF.Info().Validate(types.DeviceConfig{PodIfName: "net1", Vlan: vlan(4094)}))
-	require.NoError(t, dpdk.Info().Validate(types.DeviceConfig{Vlan: vlan(0)}))
-	require.ErrorContains(t, kernelVF.Info().Validate(types.DeviceConfig{Vlan: vlan(4095)}), "vlan: 4095 is not in 0..4094")
-	require.ErrorContains(t, kernelVF.Info().Validate(types.DeviceConfig{Vlan: vlan(-1)}), "vlan: -1")
-	require.ErrorContains(t, kernelVF.Info().Validate(types.DeviceConfig{PodIfName: "a/b"}), "podIfName")
-	require.ErrorContains(t, dpdk.Info().Validate(types.DeviceConfig{PodIfName: "net1"}), "vfio-pci")
+	require.NoError(t, kernelVF.Validate(types.DeviceConfig{}))
+	require.NoError(t, kernelVF.Validate(types.DeviceConfig{PodIfName: "net1", Vlan: vlan(4094)}))
+	require.NoError(t, dpdk.Validate(types.DeviceConfig{Vlan: vlan(0)}))
+	require.ErrorContains(t, kernelVF.Validate(types.DeviceConfig{Vlan: vlan(4095)}), "vlan: 4095 is not in 0..4094")
+	require.ErrorContains(t, kernelVF.Validate(types.DeviceConfig{Vlan: vlan(-1)}), "vlan: -1")
+	require.ErrorContains(t, kernelVF.Validate(types.DeviceConfig{PodIfName: "a/b"}), "podIfName")
+	require.ErrorContains(t, dpdk.Validate(types.DeviceConfig{PodIfName: "net1"}), "vfio-pci")
 	byHand := types.DeviceConfig{Routes: []types.Route{{To: netip.MustParsePrefix("2001:db8::/32"), Via: netip.MustParseAddr("fe80::1")}}}
-	require.NoError(t, kernelVF.Info().Validate(byHand))
-	require.NoError(t, dpdk.Info().Validate(byHand), "the program applies the addresses")
+	require.NoError(t, kernelVF.Validate(byHand))
+	require.NoError(t, dpdk.Validate(byHand), "the program applies the addresses")
 }
 
 func BenchmarkScan256(b *testing.B) {

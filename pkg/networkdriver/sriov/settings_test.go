@@ -11,6 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -26,30 +27,30 @@ func asFound() types.VFRights {
 var everything = types.Network{VLAN: 7, VLANPriority: 3, VLANProtocol: "802.1ad",
 	VF: types.VFRights{Trust: ptr.To(true), SpoofCheck: ptr.To(false), LinkState: "Enable", MaxTxRate: ptr.To(100)}}
 
-// Prepare applies the network's VF settings, and Release restores exactly those.
+// Setup applies the network's VF settings, and Free restores exactly those.
 func TestRights(t *testing.T) {
 	node := newNode(t)
 	m, d, pf := discovered(t, node, Params{})
 	node.kernel.vfs[pf][0] = VFSettings{VLAN: 9, Rights: asFound()}
-	prepared, err := d.Prepare(t.Context(), joined(everything))
+	prepared, err := devicetest.From(d.Setup(t.Context(), joined(everything)))
 	require.NoError(t, err)
 	require.Equal(t, []string{"vf 0 vlan 7 qos 3 proto 34984", "vf 0 trust true", "vf 0 spoofchk false", "vf 0 state Enable", "vf 0 rates 0 100"},
 		node.kernel.changes, "the VLAN first")
-	require.Equal(t, make([]error, 1), m.Check(t.Context(), []types.Prepared{{Device: device.Row(prepared), Config: joined(everything)}}))
+	require.Equal(t, make([]error, 1), m.Check(t.Context(), []types.Prepared{{Device: prepared, Config: joined(everything)}}))
 
 	// Another program changes a VF setting while the pod runs, and the agent restores it.
 	_ = node.kernel.SetVFTrust(pf, 0, false)
-	require.EqualError(t, m.Check(t.Context(), []types.Prepared{{Device: device.Row(prepared), Config: joined(everything)}})[0],
+	require.EqualError(t, m.Check(t.Context(), []types.Prepared{{Device: prepared, Config: joined(everything)}})[0],
 		"the PF has it with trust off instead of trust on")
 	node.kernel.changes = nil
-	_, err = prepared.Prepare(t.Context(), joined(everything))
+	_, err = prepared.Setup(t.Context(), joined(everything))
 	require.NoError(t, err)
 	require.Equal(t, []string{"vf 0 trust true"}, node.kernel.changes)
 
 	// The settings in the record are restored, also after a restart.
 	data, err := prepared.Encode(device.ClaimStatus)
 	require.NoError(t, err)
-	restored, err := m.Decode(data, device.ClaimStatus)
+	restored, err := devicetest.From(m.Decode(data, device.ClaimStatus))
 	require.NoError(t, err)
 	require.NoError(t, release(t.Context(), restored, joined(everything)))
 	require.Equal(t, VFSettings{VLAN: 9, Rights: asFound()}, node.kernel.vfs[pf][0])
@@ -62,22 +63,22 @@ func TestRatesInSteps(t *testing.T) {
 	node.kernel.vfs[pf][0] = VFSettings{Rights: asFound()}
 	node.kernel.round = func(mbits int) int { return mbits / 50 * 50 }
 	cfg := joined(types.Network{VF: types.VFRights{MaxTxRate: ptr.To(120)}})
-	prepared, err := d.Prepare(t.Context(), cfg)
+	prepared, err := devicetest.From(d.Setup(t.Context(), cfg))
 	require.NoError(t, err)
 	require.Equal(t, 100, *node.kernel.vfs[pf][0].Rights.MaxTxRate)
 	data, err := prepared.Encode(device.ClaimStatus)
 	require.NoError(t, err)
-	restored, err := m.Decode(data, device.ClaimStatus)
+	restored, err := devicetest.From(m.Decode(data, device.ClaimStatus))
 	require.NoError(t, err)
-	require.Equal(t, make([]error, 2), m.Check(t.Context(), []types.Prepared{{Device: device.Row(prepared), Config: cfg}, {Device: device.Row(restored), Config: cfg}}))
-	again, err := prepared.Prepare(t.Context(), cfg)
+	require.Equal(t, make([]error, 2), m.Check(t.Context(), []types.Prepared{{Device: prepared, Config: cfg}, {Device: restored, Config: cfg}}))
+	again, err := devicetest.From(prepared.Setup(t.Context(), cfg))
 	require.NoError(t, err)
 	require.Equal(t, prepared, again)
 
 	// An outside change counts as drift, and so does a recorded rate that rounding does not explain.
 	changed := 90
 	node.kernel.vfs[pf][0] = VFSettings{Rights: types.VFRights{MinTxRate: ptr.To(0), MaxTxRate: &changed}}
-	require.EqualError(t, m.Check(t.Context(), []types.Prepared{{Device: device.Row(restored), Config: cfg}})[0],
+	require.EqualError(t, m.Check(t.Context(), []types.Prepared{{Device: restored, Config: cfg}})[0],
 		"the PF has it with minTxRate 0 Mbit/s and maxTxRate 90 Mbit/s instead of minTxRate as it is and maxTxRate 100 Mbit/s")
 	forged := *restored.(*Device)
 	for _, rate := range []int{0, 4000} {
@@ -85,10 +86,10 @@ func TestRatesInSteps(t *testing.T) {
 		require.ErrorContains(t, m.Check(t.Context(), []types.Prepared{{Device: &forged, Config: cfg}})[0], "maxTxRate 120 Mbit/s")
 	}
 
-	// If the PF ignores a rate limit, Prepare fails and undoes all settings.
+	// If the PF ignores a rate limit, Setup fails and undoes all settings.
 	node.kernel.vfs[pf][0] = VFSettings{VLAN: 9, Rights: asFound()}
 	node.kernel.round = func(int) int { return 0 }
-	_, err = d.Prepare(t.Context(), cfg)
+	_, err = d.Setup(t.Context(), cfg)
 	require.ErrorContains(t, err, "set minTxRate as it is and maxTxRate 120 Mbit/s of VF 0 on PF ens1f0: the PF set it to minTxRate 0 Mbit/s and maxTxRate 0 Mbit/s")
 	require.Equal(t, VFSettings{VLAN: 9, Rights: asFound()}, node.kernel.vfs[pf][0])
 }
@@ -99,7 +100,7 @@ func TestRightsThatAreNotAskedFor(t *testing.T) {
 	_, d, pf := discovered(t, node, Params{})
 	node.kernel.vfs[pf][0] = VFSettings{Rights: asFound()}
 	cfg := joined(types.Network{VF: types.VFRights{Trust: ptr.To(true)}})
-	prepared, err := d.Prepare(t.Context(), cfg)
+	prepared, err := devicetest.From(d.Setup(t.Context(), cfg))
 	require.NoError(t, err)
 	_ = node.kernel.SetVFSpoofCheck(pf, 0, false)
 	require.NoError(t, release(t.Context(), prepared, cfg))
@@ -118,7 +119,7 @@ func TestRightsThatAPluginLeaves(t *testing.T) {
 	left.Rights.MinTxRate = ptr.To(50)
 	node.kernel.vfs[pf][0] = found
 	cfg := types.DeviceConfig{AllocateOnly: true}
-	dev, err := d.Snapshot(t.Context(), cfg)
+	dev, err := devicetest.From(d.Remember(t.Context(), cfg))
 	require.NoError(t, err)
 	require.Empty(t, node.kernel.changes)
 	record, err := dev.Encode(device.ClaimStatus)
@@ -127,14 +128,14 @@ func TestRightsThatAPluginLeaves(t *testing.T) {
 	require.NoError(t, err)
 
 	node.kernel.vfs[pf][0] = left
-	recorded, err := m.Decode(record, device.ClaimStatus)
+	recorded, err := devicetest.From(m.Decode(record, device.ClaimStatus))
 	require.NoError(t, err)
 	require.NoError(t, release(t.Context(), recorded, cfg))
 	require.Equal(t, VFSettings{VLAN: 9, Rights: left.Rights}, node.kernel.vfs[pf][0])
 	node.kernel.vfs[pf][0] = left
 	updated, err := recorded.(*Device).withJournalData(note)
 	require.NoError(t, err)
-	require.NoError(t, release(t.Context(), updated, cfg))
+	require.NoError(t, release(t.Context(), device.From(updated), cfg))
 	require.Equal(t, found, node.kernel.vfs[pf][0])
 }
 
@@ -145,7 +146,7 @@ func TestForgedRights(t *testing.T) {
 		node := newNode(t)
 		m, d, pf := discovered(t, node, Params{})
 		node.kernel.vfs[pf][0] = VFSettings{Rights: asFound()}
-		prepared, err := d.Prepare(t.Context(), cfg)
+		prepared, err := devicetest.From(d.Setup(t.Context(), cfg))
 		require.NoError(t, err)
 		forged := *prepared.(*Device)
 		original := *forged.Original
@@ -153,7 +154,7 @@ func TestForgedRights(t *testing.T) {
 		forged.Original = &original
 		data, err := forged.Encode(device.ClaimStatus)
 		require.NoError(t, err)
-		restored, err := m.Decode(data, device.ClaimStatus)
+		restored, err := devicetest.From(m.Decode(data, device.ClaimStatus))
 		require.NoError(t, err)
 		require.NoError(t, release(t.Context(), restored, cfg))
 		require.Equal(t, VFSettings{Rights: asFound()}, node.kernel.vfs[pf][0])
@@ -174,7 +175,7 @@ func TestRightsFail(t *testing.T) {
 				}
 				return nil
 			}
-			_, err := d.Prepare(t.Context(), joined(everything))
+			_, err := d.Setup(t.Context(), joined(everything))
 			require.ErrorIs(t, err, unix.EOPNOTSUPP)
 			require.ErrorContains(t, err, "of VF 0 on PF ens1f0")
 			require.Equal(t, before, node.kernel.vfs[pf][0])
@@ -189,7 +190,7 @@ func TestSettingsThatCannotBeRestored(t *testing.T) {
 	node.kernel.vfs[pf][0] = VFSettings{VLAN: 9}
 	refused := func(n types.Network, want string) {
 		t.Helper()
-		_, err := d.Prepare(t.Context(), joined(n))
+		_, err := d.Setup(t.Context(), joined(n))
 		require.ErrorContains(t, err, want)
 		require.Empty(t, node.kernel.changes)
 	}
@@ -198,6 +199,6 @@ func TestSettingsThatCannotBeRestored(t *testing.T) {
 	node.kernel.noTable = true
 	refused(types.Network{VF: types.VFRights{Trust: ptr.To(true)}}, "vf: ")
 
-	_, err := d.Prepare(t.Context(), joined(types.Network{MTU: 1500}))
+	_, err := d.Setup(t.Context(), joined(types.Network{MTU: 1500}))
 	require.NoError(t, err)
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// Snapshot implements [device.Device].
-func (d *Device) Snapshot(ctx context.Context, cfg types.DeviceConfig) (device.Device, error) {
+// Remember implements [device.Device].
+func (d *Device) Remember(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
 	err := d.manager.owners.CheckFree(d.ownerKey())
 	if err == nil && d.Original == nil {
 		err = d.checkAvailable()
@@ -53,7 +53,7 @@ func (m *Manager) snapshot(ctx context.Context, d *Device, cfg types.DeviceConfi
 	}
 	prepared.PolicyRouted, prepared.checked = d.PolicyRouted, checked
 	// The driver may have changed since the scheduler allocated the device.
-	if err := prepared.Info().Validate(cfg); err != nil {
+	if err := prepared.Validate(cfg); err != nil {
 		return nil, err
 	}
 	if cfg.RDMA {
@@ -174,7 +174,7 @@ func (m *Manager) warnOfSharedMAC(vf *virtFn, mac string, settings map[int]VFSet
 	}
 }
 
-// linkAfterUdev reads the VF's interface after udev has named it, because Release restores the name that is read here.
+// linkAfterUdev reads the VF's interface after udev has named it, because Free restores the name that is read here.
 func (m *Manager) linkAfterUdev(ctx context.Context, addr, knownName string) (l link, err error) {
 	err = rescan.AwaitName(ctx, knownName, func() (string, error) {
 		l, err = m.hostLink(ctx, addr)

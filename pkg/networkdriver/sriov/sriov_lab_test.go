@@ -22,6 +22,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
@@ -44,12 +45,12 @@ func BenchmarkLabBinding(b *testing.B) {
 		d = l.device(b, 0)
 	}
 	prepare := func(cfg types.DeviceConfig) (restorePFSettings func()) {
-		found, err := d.Snapshot(b.Context(), cfg)
+		found, err := devicetest.From(d.Remember(b.Context(), cfg))
 		require.NoError(b, err)
-		prepared, err := found.Prepare(b.Context(), cfg)
+		prepared, err := devicetest.From(found.Setup(b.Context(), cfg))
 		require.NoError(b, err)
 		return func() {
-			require.NoError(b, prepared.Release(b.Context(), cfg, device.ReleaseOptions{}))
+			require.NoError(b, prepared.Free(b.Context(), cfg))
 			rest()
 		}
 	}
@@ -123,13 +124,13 @@ func (l *lab) testProvisioned(t *testing.T) {
 func (l *lab) testVLAN(t *testing.T) {
 	d := l.device(t, 0)
 	before, other := l.settings(t, 0), l.settings(t, 1)
-	dev, err := d.Prepare(t.Context(), withVLAN(1001))
+	dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(1001)))
 	require.NoError(t, err)
 	require.Equal(t, 1001, l.settings(t, 0).Vlan)
 	require.Equal(t, other, l.settings(t, 1))
-	require.Equal(t, d.KernelIfaceName, dev.Info().HostState().Name)
+	require.Equal(t, d.KernelIfaceName, dev.HostState().Name)
 
-	again, err := dev.Prepare(t.Context(), withVLAN(1001))
+	again, err := devicetest.From(dev.Setup(t.Context(), withVLAN(1001)))
 	require.NoError(t, err)
 	require.Equal(t, dev, again)
 	require.NoError(t, release(t.Context(), dev, withVLAN(1001)))
@@ -137,7 +138,7 @@ func (l *lab) testVLAN(t *testing.T) {
 
 	// The VF has a leftover VLAN, and the claim requests none.
 	require.NoError(t, l.kernel.SetVFVLAN(l.pfIndex, 0, VFSettings{VLAN: 7, QoS: 3}))
-	dev, err = l.device(t, 0).Prepare(t.Context(), types.DeviceConfig{})
+	dev, err = devicetest.From(l.device(t, 0).Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
 	require.Zero(t, l.settings(t, 0).Vlan)
 	require.NoError(t, release(t.Context(), dev, types.DeviceConfig{}))
@@ -160,7 +161,7 @@ func requireSameSettings(t *testing.T, want, have netlink.VfInfo) {
 func (l *lab) testAddress(t *testing.T) {
 	d := l.device(t, 1)
 	before := l.settings(t, 1)
-	dev, err := d.Prepare(t.Context(), types.DeviceConfig{})
+	dev, err := devicetest.From(d.Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
 	link, err := netlink.LinkByName(d.KernelIfaceName)
 	require.NoError(t, err)
@@ -182,7 +183,7 @@ func (l *lab) testConcurrentVLANs(t *testing.T) {
 		for vf := range labVFs {
 			d := l.device(t, vf)
 			all.Go(func() {
-				dev, err := d.Prepare(t.Context(), withVLAN(100*(round+1)+vf))
+				dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(100*(round+1)+vf)))
 				prepared[vf] = dev
 				errs <- err
 			})
@@ -193,7 +194,7 @@ func (l *lab) testConcurrentVLANs(t *testing.T) {
 			require.Equal(t, 100*(round+1)+vf, l.settings(t, vf).Vlan)
 		}
 		for vf := range labVFs {
-			require.NoError(t, prepared[vf].Release(t.Context(), withVLAN(100*(round+1)+vf), device.ReleaseOptions{}))
+			require.NoError(t, prepared[vf].Free(t.Context(), withVLAN(100*(round+1)+vf)))
 			require.Zero(t, l.settings(t, vf).Vlan)
 		}
 	}
@@ -216,7 +217,7 @@ func (l *lab) testNodesOwnNetwork(t *testing.T) {
 	link, err := netlink.LinkByName(d.KernelIfaceName)
 	require.NoError(t, err)
 	require.NoError(t, netlink.LinkSetMaster(link, bridge))
-	_, err = d.Prepare(t.Context(), withVLAN(5))
+	_, err = d.Setup(t.Context(), withVLAN(5))
 	require.ErrorContains(t, err, "has the upper device brlab")
 	require.Zero(t, l.settings(t, 2).Vlan)
 	l.waitFor(t, "the VF to be withdrawn", func(_ map[string]*Device, skipped map[string]string) bool { return skipped[d.Info().Name] != "" })
@@ -262,7 +263,7 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 	doubted := func(shared, known bool) bool { return !unshared(shared, known) }
 	refused := func(kind, why string) {
 		t.Helper()
-		_, err = d.Prepare(t.Context(), withVLAN(5))
+		_, err = d.Setup(t.Context(), withVLAN(5))
 		require.ErrorContains(t, err, "carries the "+kind+` link "net1"`, why)
 		require.Zero(t, l.settings(t, 2).Vlan)
 		made, err := inPod.LinkByName(attrs.Name)
@@ -283,7 +284,7 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 	nameless.Namespace = netlink.NsFd(held)
 	require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: nameless}))
 	await("a namespace without a name is searched", byEvent, func(shared, _ bool) bool { return shared })
-	_, err = d.Prepare(t.Context(), withVLAN(5))
+	_, err = d.Setup(t.Context(), withVLAN(5))
 	require.ErrorContains(t, err, `carries the macvlan link "net1" of the network namespace /proc/`)
 	made, err := inHeld.LinkByName(attrs.Name)
 	require.NoError(t, err)
@@ -321,7 +322,7 @@ func (l *lab) testUnbound(t *testing.T) {
 	l.waitFor(t, "the VF to be withdrawn", func(devices map[string]*Device, skipped map[string]string) bool {
 		return devices[d.Info().Name] == nil && skipped[d.Info().Name] == "no driver is bound to it"
 	})
-	_, err := d.Prepare(t.Context(), withVLAN(5))
+	_, err := d.Setup(t.Context(), withVLAN(5))
 	require.ErrorContains(t, err, "no driver is bound")
 	l.bindVF(t, d.Addr, d.Driver)
 	l.device(t, 3)
@@ -344,15 +345,15 @@ func (l *lab) testVFIO(t *testing.T) {
 	})
 	vf := devices[d.Info().Name]
 	require.Empty(t, vf.Info().KernelIfName)
-	require.True(t, vf.Info().Link().IsZero())
-	dev, err := vf.Prepare(t.Context(), withVLAN(5))
+	require.True(t, vf.Link().IsZero())
+	dev, err := devicetest.From(vf.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
 	require.Equal(t, 5, l.settings(t, 3).Vlan)
 	require.NoError(t, release(t.Context(), dev, withVLAN(5)))
 	require.Zero(t, l.settings(t, 3).Vlan)
 
 	// A process that keeps the IOMMU group open loses access when the claim is released.
-	dev, err = vf.Prepare(t.Context(), onVFIO(6))
+	dev, err = devicetest.From(vf.Setup(t.Context(), onVFIO(6)))
 	require.NoError(t, err)
 	node := fmt.Sprint("/dev/vfio/", *vf.IOMMUGroup)
 	kept, err := os.Open(node)
@@ -374,11 +375,11 @@ func (l *lab) testVFIO(t *testing.T) {
 
 // A restored device works like the one that the record was written from.
 func (l *lab) testRestore(t *testing.T) {
-	dev, err := l.device(t, 0).Prepare(t.Context(), withVLAN(1001))
+	dev, err := devicetest.From(l.device(t, 0).Setup(t.Context(), withVLAN(1001)))
 	require.NoError(t, err)
 	data, err := dev.Encode(device.ClaimStatus)
 	require.NoError(t, err)
-	restored, err := New(Params{Logger: l.log, SysfsPath: "/sys", Owners: l.owners}).Decode(data, device.ClaimStatus)
+	restored, err := devicetest.From(New(Params{Logger: l.log, SysfsPath: "/sys", Owners: l.owners}).Decode(data, device.ClaimStatus))
 	require.NoError(t, err)
 	require.NoError(t, release(t.Context(), restored, withVLAN(1001)))
 	require.Zero(t, l.settings(t, 0).Vlan)
@@ -388,10 +389,10 @@ func (l *lab) testRestore(t *testing.T) {
 // when the PF recreates its VFs.
 func (l *lab) testIncarnation(t *testing.T) {
 	d := l.device(t, 3)
-	dev, err := d.Prepare(t.Context(), withVLAN(5))
+	dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
 	check := func() error {
-		return l.Check(t.Context(), []types.Prepared{{Device: device.Row(dev), Config: withVLAN(5)}})[0]
+		return l.Check(t.Context(), []types.Prepared{{Device: dev, Config: withVLAN(5)}})[0]
 	}
 	require.NoError(t, check())
 
@@ -429,9 +430,9 @@ func (l *lab) testIncarnation(t *testing.T) {
 	require.NoError(t, nicsysfs.SetAttribute(numVFs, strconv.Itoa(labVFs)))
 	d = l.device(t, 3)
 	require.ErrorContains(t, check(), "the PF has it with VLAN 0 instead of VLAN 5")
-	dev, err = dev.Prepare(t.Context(), withVLAN(5))
+	dev, err = devicetest.From(dev.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
 	require.NoError(t, check())
-	require.Equal(t, d.MAC, dev.Info().HostState().MAC, "not %s", former)
+	require.Equal(t, d.MAC, dev.HostState().MAC, "not %s", former)
 	require.NoError(t, release(t.Context(), dev, withVLAN(5)))
 }

@@ -45,7 +45,7 @@ func TestSharingIsKnownAhead(t *testing.T) {
 				d := run(t, node.manager(Params{})).published()[0].Devices[0].(*Device)
 				require.Equal(t, 3, node.indexOf(d.Addr))
 				after(3 * rescan.PollInterval)
-				_, err := d.Snapshot(t.Context(), types.DeviceConfig{})
+				_, err := d.Remember(t.Context(), types.DeviceConfig{})
 				require.NoError(t, err)
 				k.with(func() {
 					require.Equal(t, 1, k.searches, "one for all VFs, none for a scan without news or for the claim")
@@ -53,7 +53,7 @@ func TestSharingIsKnownAhead(t *testing.T) {
 
 				comes(k)
 				after(rescan.QuietPeriod / 2)
-				_, err = d.Snapshot(t.Context(), types.DeviceConfig{})
+				_, err = d.Remember(t.Context(), types.DeviceConfig{})
 				require.ErrorContains(t, err, upper)
 			})
 		})
@@ -76,7 +76,7 @@ func TestSharingInNamespaceNamedLater(t *testing.T) {
 
 				k.with(func() { k.named = append(k.named, harmless) })
 				after(3 * rescan.PollInterval)
-				_, err := d.Snapshot(t.Context(), types.DeviceConfig{})
+				_, err := d.Remember(t.Context(), types.DeviceConfig{})
 				require.NoError(t, err)
 				k.with(func() {
 					require.Equal(t, 2, k.searches, "one at the start, one for the new name")
@@ -85,7 +85,7 @@ func TestSharingInNamespaceNamedLater(t *testing.T) {
 
 				k.with(func() { k.named = append(k.named, late) })
 				after(wait)
-				_, err = d.Snapshot(t.Context(), types.DeviceConfig{})
+				_, err = d.Remember(t.Context(), types.DeviceConfig{})
 				require.ErrorContains(t, err, upper)
 			})
 		})
@@ -102,7 +102,7 @@ func TestFailedSearchIsRepeatedSeldom(t *testing.T) {
 		k.with(func() { require.Equal(t, 1, k.searches) })
 
 		after(searchTTL)
-		_, err := d.Snapshot(t.Context(), types.DeviceConfig{})
+		_, err := d.Remember(t.Context(), types.DeviceConfig{})
 		require.NoError(t, err)
 		k.with(func() { require.Equal(t, 2, k.searches, "once more, and not by the claim") })
 	})

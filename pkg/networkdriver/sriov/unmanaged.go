@@ -175,7 +175,7 @@ func (h *hider) managerOf(dev *netdev) netmanager.Manager {
 // replugPending takes back the VFs that a manager had before the rules covered them. NetworkManager reads udev's
 // properties only when an interface appears.
 func (h *hider) replugPending(ctx context.Context) {
-	const prepareTime = 2 * time.Second // A Prepare that began while a VF was published owns it by then.
+	const prepareTime = 2 * time.Second // A Setup that began while a VF was published owns it by then.
 	pending := h.pending
 	if h.pending = nil; len(pending) == 0 || !pause.For(ctx, prepareTime) || !h.managers.AwaitVFRules(ctx) {
 		return

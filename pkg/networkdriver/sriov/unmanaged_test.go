@@ -18,6 +18,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -159,7 +160,7 @@ func TestVFThatAManagerHas(t *testing.T) {
 
 func (n *managedNode) prepare(cfg types.DeviceConfig) device.Device {
 	devices, _ := n.scan(n.m)
-	dev, err := devices[vf0].Prepare(n.tb.Context(), cfg)
+	dev, err := devicetest.From(devices[vf0].Setup(n.tb.Context(), cfg))
 	require.NoError(n.tb, err)
 	n.held, n.kernel.changes = true, nil
 	return dev
@@ -170,18 +171,18 @@ func TestVFLeavesItsVLANUntilTheNextAttach(t *testing.T) {
 	vf := n.addVFs()
 	dev := n.prepare(cfg)
 	drift := func() error {
-		return n.m.Check(t.Context(), []types.Prepared{{Device: device.Row(dev), Config: cfg}})[0]
+		return n.m.Check(t.Context(), []types.Prepared{{Device: dev, Config: cfg}})[0]
 	}
-	require.Error(t, LeaveVLAN(t.Context(), device.Row(dev), cfg, func() error { return errors.New("it is still up") }))
+	require.Error(t, LeaveVLAN(t.Context(), dev, cfg, func() error { return errors.New("it is still up") }))
 	require.NoError(t, drift())
-	require.NoError(t, LeaveVLAN(t.Context(), device.Row(dev), cfg, func() error { return nil }))
+	require.NoError(t, LeaveVLAN(t.Context(), dev, cfg, func() error { return nil }))
 	require.ErrorAs(t, drift(), &device.IdleDrift{})
 	n.hideNetdev(firstVF, "vf0")
 	require.IsType(t, types.WrongVLANError{}, drift(), "a VF in a pod is never idle")
 	n.showNetdev(n.kernel.links[vf])
 
 	n.lease(vf)
-	_, err := dev.Prepare(t.Context(), cfg)
+	_, err := dev.Setup(t.Context(), cfg)
 	require.NoError(t, err)
 	require.NoError(t, drift())
 	require.False(t, n.kernel.links[vf].Up)
@@ -193,13 +194,13 @@ func TestReleaseRemovesWhatTheHostHasLearned(t *testing.T) {
 	n.write("ipv6/conf/vf0/accept_ra", "0")
 	stored, err := n.prepare(cfg).Encode(device.Journal)
 	require.NoError(t, err)
-	dev, err := n.m.Decode(stored, device.Journal)
+	dev, err := devicetest.From(n.m.Decode(stored, device.Journal))
 	require.NoError(t, err)
 	n.write("ipv6/conf/vf0/accept_ra", "1")
 	n.lease(vf)
 	dev.(*Device).Original.Addresses = n.kernel.addressing[vf] // as after a rebind
 	n.kernel.settings[vf], dev.(*Device).Original.Settings = nic.Settings{}, nic.Settings{}
-	require.NoError(t, dev.Release(t.Context(), cfg, device.ReleaseOptions{}))
+	require.NoError(t, dev.Free(t.Context(), cfg))
 	require.Equal(t, []string{"vf 0 vlan 0 qos 0 proto 0", "replug vf0"}, n.kernel.changes)
 	require.Empty(t, n.kernel.addressing[vf].Addresses)
 	require.Equal(t, "0", n.read("ipv6/conf/vf0/accept_ra"))
@@ -217,7 +218,7 @@ func TestReleaseRemovesALeaseThatArrivesMeanwhile(t *testing.T) {
 		n.write("ipv6/conf/vf0/accept_ra", "1") // as after the replug
 		return nil
 	}
-	require.NoError(t, dev.Release(t.Context(), cfg, device.ReleaseOptions{}))
+	require.NoError(t, dev.Free(t.Context(), cfg))
 	require.Empty(t, n.kernel.addressing[vf].Addresses)
 	require.Equal(t, []string{"vf 0 vlan 0 qos 0 proto 0", "replug vf0"}, n.kernel.changes)
 	require.Equal(t, "0", n.read("ipv6/conf/vf0/accept_ra"))

@@ -15,7 +15,7 @@ import (
 	"sync"
 
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
-	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -47,7 +47,7 @@ func (p *provisioner) subinterfaceUsers(pf link, others ...string) (users []stri
 		names = append(names, *pf.Alias)
 	}
 	for _, name := range slices.Concat(names, pf.AltNames, others) {
-		for _, parent := range subinterface.DevicesOn(name) {
+		for _, parent := range device.ParentsOn(name) {
 			if p.shared == nil || !p.shared(parent) {
 				continue
 			}

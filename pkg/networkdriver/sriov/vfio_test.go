@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/nic/driverbind"
 )
 
@@ -24,10 +25,10 @@ func TestRevoke(t *testing.T) {
 		node.hideNetdev(vfAddr, "ens1f0v0")
 		node.bind(vfAddr, "vfio-pci")
 		m, d, pf := rebindable(t, node)
-		dev, err := d.Prepare(t.Context(), onVFIO(7))
+		dev, err := devicetest.From(d.Setup(t.Context(), onVFIO(7)))
 		require.NoError(t, err)
 		require.NotEmpty(t, node.kernel.vfs[pf][0].MAC, "the program does not choose its address")
-		require.Equal(t, node.kernel.vfs[pf][0].MAC, *d.WithPrepared(dev).Info().Attributes()["mac"].StringValue, "and can read it in its metadata")
+		require.Equal(t, node.kernel.vfs[pf][0].MAC, *device.From(d.Merge(dev)).Info().Attributes()["mac"].StringValue, "and can read it in its metadata")
 		closed := make(chan struct{})
 		m.sysfs.write = func(path, value string) error {
 			if strings.HasSuffix(path, "/unbind") {
@@ -53,7 +54,7 @@ func TestLostMinor(t *testing.T) {
 	m, d, pf := rebindable(t, node)
 	devices, _ := node.scan(m)
 	other := devices[device.PCIName("0000:03:10.2")]
-	dev, err := d.Prepare(t.Context(), onVFIO(7))
+	dev, err := devicetest.From(d.Setup(t.Context(), onVFIO(7)))
 	require.NoError(t, err)
 	node.mkdir("devices/virtual/vfio/11")
 	node.write("devices/virtual/vfio/11/dev", "243:0")
@@ -61,7 +62,7 @@ func TestLostMinor(t *testing.T) {
 
 	node.remove("devices/virtual/vfio/11")
 	require.NoError(t, m.binder().CheckMinor(d.Addr), "it may have its own again")
-	_, err = other.Prepare(t.Context(), onVFIO(8))
+	_, err = other.Setup(t.Context(), onVFIO(8))
 	require.ErrorContains(t, err, "containers of the lost device "+vfAddr)
 	require.Equal(t, "igbvf", node.driverOf(other.Addr))
 	require.Zero(t, node.kernel.vfs[pf][1].VLAN)
@@ -69,7 +70,7 @@ func TestLostMinor(t *testing.T) {
 	record, err := dev.Encode(device.Journal)
 	require.NoError(t, err)
 	m.drivers = &Drivers{}
-	dev, err = m.Decode(record, device.Journal)
+	dev, err = devicetest.From(m.Decode(record, device.Journal))
 	require.NoError(t, err)
 	require.Error(t, m.binder().CheckMinor(other.Addr))
 	require.NoError(t, node.release(t.Context(), dev, onVFIO(7)))
@@ -89,7 +90,7 @@ func TestRevokeCutOff(t *testing.T) {
 	for writes := range 4 {
 		node := newPreboundNode(t)
 		m, d, pf := rebindable(t, node)
-		dev, err := d.Prepare(t.Context(), onVFIO(7))
+		dev, err := devicetest.From(d.Setup(t.Context(), onVFIO(7)))
 		require.NoError(t, err)
 		note, err := dev.Encode(device.Journal)
 		require.NoError(t, err)
@@ -102,7 +103,7 @@ func TestRevokeCutOff(t *testing.T) {
 		require.ErrorContains(t, release(t.Context(), dev, onVFIO(7)), "ended")
 
 		m.sysfs.write, m.drivers = node.writeSysfs, &Drivers{}
-		dev, err = m.Decode(note, device.Journal)
+		dev, err = devicetest.From(m.Decode(note, device.Journal))
 		require.NoError(t, err)
 		require.NoError(t, release(t.Context(), dev, onVFIO(7)))
 		require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
@@ -117,7 +118,7 @@ func TestReboundByPod(t *testing.T) {
 		node := newVFIONode(t)
 		m, d, pf := rebindable(t, node)
 		before := node.kernel.links[node.indexOf(vfAddr)].State
-		dev, err := d.Prepare(t.Context(), withVLAN(7))
+		dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(7)))
 		require.NoError(t, err)
 		entry, err := dev.Encode(device.Journal)
 		require.NoError(t, err)
@@ -127,7 +128,7 @@ func TestReboundByPod(t *testing.T) {
 		if driver != "" {
 			node.bind(vfAddr, driver)
 		}
-		dev, err = m.Decode(entry, device.Journal)
+		dev, err = devicetest.From(m.Decode(entry, device.Journal))
 		require.NoError(t, err)
 		require.NoError(t, node.release(t.Context(), dev, withVLAN(7)))
 		require.Equal(t, "igbvf", node.driverOf(vfAddr), "after %q", driver)
@@ -140,14 +141,14 @@ func TestReboundByPod(t *testing.T) {
 func TestPreboundVFWithKernelDriver(t *testing.T) {
 	node := newPreboundNode(t)
 	m, d, pf := rebindable(t, node)
-	dev, err := d.Prepare(t.Context(), onVFIO(7))
+	dev, err := devicetest.From(d.Setup(t.Context(), onVFIO(7)))
 	require.NoError(t, err)
 	entry, err := dev.Encode(device.Journal)
 	require.NoError(t, err)
 
 	require.NoError(t, m.sysfs.bus().Unbind(vfAddr))
 	require.NoError(t, m.sysfs.bus().Bind(vfAddr, "igbvf"))
-	dev, err = m.Decode(entry, device.Journal)
+	dev, err = devicetest.From(m.Decode(entry, device.Journal))
 	require.NoError(t, err)
 	require.NoError(t, release(t.Context(), dev, onVFIO(7)))
 	require.Equal(t, "vfio-pci", node.driverOf(vfAddr))

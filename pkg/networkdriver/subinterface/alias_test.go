@@ -30,7 +30,7 @@ func TestParentByAlias(t *testing.T) {
 			require.Empty(t, s.Problems)
 			info, cfg := device.InfoOf(s.Devices[0]), network(vlan, 0)
 			require.True(t, info.Match(&v2alpha1.CiliumNetworkDriverDeviceFilter{ParentIfNames: []string{"ethSel0"}}))
-			dev, err := device.RowResult(info.NewShare(info.Name+"-a", "a").Prepare(t.Context(), cfg))
+			dev, err := info.NewShare(info.Name+"-a", "a").Setup(t.Context(), cfg)
 			require.NoError(t, err)
 			p := &pod{types.Prepared{Device: dev, Config: cfg}, h}
 			p.Attachment, err = h.mover().Attach(t.Context(), h.newNamespace(), dev, 0, cfg)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -23,7 +23,7 @@ func BenchmarkLabAttach(b *testing.B) {
 	h, ctx := newHost(b, types.DeviceManagerTypeMacvlan), b.Context()
 	h.needs("macvlan")
 	cfg := types.DeviceConfig{PodIfName: "net1"}
-	dev, err := h.share("bridge", "a", "claim").Prepare(ctx, cfg)
+	dev, err := devicetest.From(h.share("bridge", "a", "claim").Setup(ctx, cfg))
 	require.NoError(b, err)
 	conn, err := h.k.open()
 	require.NoError(b, err)
@@ -32,17 +32,17 @@ func BenchmarkLabAttach(b *testing.B) {
 	require.NoError(b, err)
 	defer pod.Close()
 	mover := podnet.New(h.k.log, podnet.Config{HostNetNS: h.k.netns})
-	home := func() { require.NoError(b, mover.Detach(ctx, pod.Path, device.Row(dev))) }
+	home := func() { require.NoError(b, mover.Detach(ctx, pod.Path, dev)) }
 
 	attach := func() func() {
-		_, err := mover.Attach(ctx, pod.Path, device.Row(dev), 0, cfg)
+		_, err := mover.Attach(ctx, pod.Path, dev, 0, cfg)
 		require.NoError(b, err)
 		return home
 	}
 	move := rtlink.Change{To: pod, Name: "net1", Flags: unix.IFF_UP, Mask: unix.IFF_UP}
 	b.Run("request", func(b *testing.B) {
 		testenv.Ratio(b, attach, func() func() {
-			require.NoError(b, conn.Change(dev.Info().Link().Index, move))
+			require.NoError(b, conn.Change(dev.Link().Index, move))
 			return home
 		})
 	})
@@ -51,7 +51,7 @@ func BenchmarkLabAttach(b *testing.B) {
 			host, err := h.k.open()
 			require.NoError(b, err)
 			defer host.Close()
-			link, err := host.ByIndex(dev.Info().Link().Index)
+			link, err := host.ByIndex(dev.Link().Index)
 			require.NoError(b, err)
 			require.NoError(b, host.Change(link.Attrs().Index, move))
 			there, err := rtlink.DialPath(h.k.log, pod.Path)

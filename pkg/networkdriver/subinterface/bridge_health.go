@@ -50,7 +50,7 @@ func (m bridgeManager) eachPort(devices []types.Prepared, visit func(i int, o ob
 		return uplinksOf(links), err
 	})
 	for i, d := range devices {
-		l, ok := device.From(d.Device).(*link)
+		l, ok := d.Device.(*link)
 		if errs[i] = err; !ok || err != nil {
 			continue
 		}
@@ -85,7 +85,7 @@ func (o *observedPort) read(h *rtlink.Conn, uplinks func() (map[int][]netlink.Li
 func (m bridgeManager) Check(_ context.Context, devices []types.Prepared) []error {
 	drifts := m.eachPort(devices, func(_ int, o observedPort) error { return o.drift() })
 	for i, drift := range drifts {
-		if l, ok := device.From(devices[i].Device).(*link); ok && drift != nil {
+		if l, ok := devices[i].Device.(*link); ok && drift != nil {
 			p := port{l, devices[i].Config}
 			drifts[i] = device.RepairableDrift{Reason: drift.Error(), Cause: drift, Repair: p.repair}
 		}

@@ -168,7 +168,7 @@ func (p port) createPair(h *rtlink.Conn, bridge *netlink.Bridge) (netlink.Link, 
 	if end == nil {
 		return nil, cmp.Or(err, errors.New("it is gone right after its creation"))
 	}
-	if err := h.Change(end.Attrs().ParentIndex, rtlink.Change{Alias: new(p.identity().Alias)}); err != nil {
+	if err := h.Change(end.Attrs().ParentIndex, rtlink.Change{Alias: new(p.Link().Alias)}); err != nil {
 		return nil, err
 	}
 	return end, p.kernel.adopt(h, end, aliasOf(p.name)+portSuffix)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/kernel/bridgeport"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
@@ -59,9 +60,9 @@ func (h bridgeHost) claim(n int, parameters string) (device.Device, types.Device
 
 func (h bridgeHost) start(dev device.Device, cfg types.DeviceConfig) *pod {
 	h.t.Helper()
-	dev, err := dev.Prepare(h.t.Context(), cfg)
+	dev, err := devicetest.From(dev.Setup(h.t.Context(), cfg))
 	require.NoError(h.t, err)
-	p := &pod{types.Prepared{Device: device.Row(dev), Config: cfg}, h.host}
+	p := &pod{types.Prepared{Device: dev, Config: cfg}, h.host}
 	require.NoError(h.t, h.drift(p))
 	p.Attachment, err = h.mover().Attach(h.t.Context(), h.newNamespace(), p.Device, 0, cfg)
 	require.NoError(h.t, err)
@@ -103,7 +104,7 @@ func (h bridgeHost) needsVLANFiltering() {
 	h.ip("link del probe")
 }
 
-func (p *pod) portName() string { return port{link: device.From(p.Device).(*link)}.hostEndName() }
+func (p *pod) portName() string { return port{link: p.Device.(*link)}.hostEndName() }
 
 // resolves reports whether pod n answers an ARP request. A veth delivers both frames before the request returns.
 func (p *pod) resolves(n int) bool {
@@ -136,7 +137,7 @@ func TestBridgeIsCreatedAndRemoved(t *testing.T) {
 
 	one.stop()
 	require.Contains(t, h.names(), "br0")
-	require.NoError(t, device.From(two.Device).Release(t.Context(), two.Config, device.ReleaseOptions{}), "the pod still has its end")
+	require.NoError(t, two.Device.Free(t.Context(), two.Config), "the pod still has its end")
 	require.Equal(t, names, h.names())
 }
 
@@ -161,7 +162,7 @@ func TestBridgeOfTheNodeStaysUnchanged(t *testing.T) {
 		9: {``, "is the node's own"},
 	} {
 		dev, cfg := h.claim(n, c.parameters)
-		_, err := dev.Prepare(t.Context(), cfg)
+		_, err := dev.Setup(t.Context(), cfg)
 		require.ErrorContains(t, err, c.message)
 	}
 	require.Equal(t, names, h.names())
@@ -220,7 +221,7 @@ func TestBridgeSpoofCheck(t *testing.T) {
 
 	reused := net.HardwareAddr{2, 0, 0, 0, 0, 4}
 	dev, cfg := h.claim(4, check)
-	dev, err := dev.Snapshot(t.Context(), types.DeviceConfig{MAC: reused.String(), MACIsDerived: true})
+	dev, err := devicetest.From(dev.Remember(t.Context(), types.DeviceConfig{MAC: reused.String(), MACIsDerived: true}))
 	require.NoError(t, err)
 	p = h.start(dev, cfg)
 	require.Equal(t, reused, p.link().Attrs().HardwareAddr)
@@ -233,7 +234,7 @@ func TestBridgeAfterCrash(t *testing.T) {
 	dev, cfg := h.claim(1, "")
 	const entry = `{"name":"bridge-br0-1","of":"bridge-br0","owner":"0123456789ab","ifIndex":0,"mtu":65535,` +
 		`"mac":"02:00:00:00:00:01","on":{"parent":"br0","mode":"create"}}`
-	restored, err := h.m.Decode([]byte(entry), device.UncommittedJournal)
+	restored, err := devicetest.From(h.m.Decode([]byte(entry), device.UncommittedJournal))
 	require.NoError(t, err)
 	steps := []string{
 		fmt.Sprintf("link add br0 group %d type bridge", unfinishedGroup),
@@ -242,20 +243,20 @@ func TestBridgeAfterCrash(t *testing.T) {
 	}
 	for i := range steps {
 		h.ip(steps[:i+1]...)
-		require.NoError(t, restored.Release(t.Context(), cfg, device.ReleaseOptions{}))
+		require.NoError(t, restored.Free(t.Context(), cfg))
 		require.Equal(t, names, h.names())
 
 		h.ip(steps[:i+1]...)
-		prepared, err := dev.Prepare(t.Context(), cfg)
+		prepared, err := devicetest.From(dev.Setup(t.Context(), cfg))
 		require.NoError(t, err)
-		again, err := prepared.Prepare(t.Context(), cfg)
+		again, err := devicetest.From(prepared.Setup(t.Context(), cfg))
 		require.NoError(t, err)
 		require.Equal(t, prepared, again)
 		data, err := prepared.Encode(device.ClaimStatus)
 		require.NoError(t, err)
-		fromStatus, err := h.m.Decode(data, device.ClaimStatus)
+		fromStatus, err := devicetest.From(h.m.Decode(data, device.ClaimStatus))
 		require.NoError(t, err)
-		require.NoError(t, fromStatus.Release(t.Context(), cfg, device.ReleaseOptions{}))
+		require.NoError(t, fromStatus.Free(t.Context(), cfg))
 		require.Equal(t, names, h.names())
 	}
 }

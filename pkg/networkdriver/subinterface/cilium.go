@@ -16,7 +16,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/kernel/bridgeport"
 	"github.com/cilium/networkdriver/pkg/kernel/ciliumbpf"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface/ciliumvlan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -210,7 +209,7 @@ func CiliumVLANFilter() func(types.Prepared) ([]types.Fault, error) {
 	var found map[lower][]types.Fault
 	var began time.Time
 	return func(prepared types.Prepared) ([]types.Fault, error) {
-		l, ok := device.From(prepared.Device).(*link)
+		l, ok := prepared.Device.(*link)
 		if !ok || l.placement == nil || l.kernel.state.cilium == nil {
 			return nil, nil
 		}

@@ -17,7 +17,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface/ciliumvlan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -45,7 +44,7 @@ func TestCiliumOnTheUplinksOfABridge(t *testing.T) {
 	h.k.state.cilium = ciliumvlan.New(h.k.log, false)
 	isReported := func(parameters string) bool {
 		dev, config := h.claim(1, parameters)
-		faults, err := CiliumVLANFilter()(types.Prepared{Device: device.Row(dev), Config: config})
+		faults, err := CiliumVLANFilter()(types.Prepared{Device: dev, Config: config})
 		require.NoError(t, err)
 		return len(faults) > 0
 	}
@@ -90,7 +89,7 @@ func TestCiliumVLANFilter(t *testing.T) {
 
 func testCiliumVLANFilter(t *testing.T, h *host) {
 	h.k.state.cilium = ciliumvlan.New(h.k.log, false)
-	share := device.Row(&link{kernel: h.k, placement: &placement{Parent: "nic0"}})
+	share := &link{kernel: h.k, placement: &placement{Parent: "nic0"}}
 	examine := CiliumVLANFilter()
 	faults := func(vlan int32) []types.Fault {
 		var config types.DeviceConfig

@@ -150,8 +150,8 @@ func trunkAmong(nics map[string]nicInfo, top nicInfo) nicInfo {
 	return top
 }
 
-// IsOn reports whether a subinterface is on the NIC for which [DevicesOn] has returned the name.
+// IsOn reports whether a subinterface is on the NIC for which [device.ParentsOn] has returned the name.
 func IsOn(share types.Device, name string) bool {
-	l, ok := device.From(share).(*link)
+	l, ok := share.(*link)
 	return ok && l.placement != nil && nameOf(l.manager, l.placement.Parent) == name
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
@@ -40,16 +41,16 @@ func TestDefaultParentStaysWhilePodsUseIt(t *testing.T) {
 		require.Equal(t, want, info.Match(&v2alpha1.CiliumNetworkDriverDeviceFilter{ParentIfNames: []string{name}}))
 	}
 
-	share, err := info.NewShare("macvlan-default-0", "a").Prepare(t.Context(), network(0, 0))
+	share, err := info.NewShare("macvlan-default-0", "a").Setup(t.Context(), network(0, 0))
 	require.NoError(t, err)
 	require.Equal(t, h.link("nic0").Attrs().Index, h.link(hostName("macvlan-default-0")).Attrs().ParentIndex)
 	// A restarted agent has only the journal.
-	stored, err := share.Encode(device.Journal)
+	stored, err := device.From(share).Encode(device.Journal)
 	require.NoError(t, err)
-	share, err = h.manager().Decode(stored, device.Journal)
+	share, err = devicetest.From(h.manager().Decode(stored, device.Journal))
 	require.NoError(t, err)
-	require.True(t, IsOn(device.Row(share), DevicesOn("nic0")[0]))
-	h.hasPods(&pod{Prepared: types.Prepared{Device: device.Row(share)}})
+	require.True(t, IsOn(share, device.ParentsOn("nic0")[0]))
+	h.hasPods(&pod{Prepared: types.Prepared{Device: share}})
 	testenv.IP(t, h.k.netns, "route del default dev nic0")
 	s, err := h.manager(defaultParent).scan()
 	require.NoError(t, err)
@@ -82,7 +83,7 @@ func (h *host) runOnDefault(p Parent, name string, cfg types.DeviceConfig) *pod 
 	h.t.Helper()
 	s, err := h.manager(p).scan()
 	require.NoError(h.t, err)
-	dev, err := device.RowResult(device.InfoOf(s.Devices[0]).NewShare("macvlan-default-"+name, name).Prepare(h.t.Context(), cfg))
+	dev, err := device.InfoOf(s.Devices[0]).NewShare("macvlan-default-"+name, name).Setup(h.t.Context(), cfg)
 	require.NoError(h.t, err)
 	attached, err := h.mover().Attach(h.t.Context(), h.newNamespace(), dev, 0, cfg)
 	require.NoError(h.t, err)
@@ -108,20 +109,20 @@ func TestDefaultParentOnVLANInterface(t *testing.T) {
 	untagged := h.runOnDefault(defaultParent, "1", network(0, 0))
 	require.Equal(t, "nic0.100", lowerOf(untagged))
 	untagged.stop()
-	_, err := h.scanDefault().NewShare("macvlan-default-2", "2").Prepare(t.Context(), network(100, 0))
+	_, err := h.scanDefault().NewShare("macvlan-default-2", "2").Setup(t.Context(), network(100, 0))
 	require.ErrorContains(t, err, "is in VLAN 100 already", "two networks would share one L2 segment unnoticed")
 
 	// A pod of release 0.6.0 has two tags, as one that names the VLAN interface has.
 	former := h.runOnDefault(Parent{IfName: "nic0.100", Mode: "bridge", Links: 9}, "3", network(30, 0))
 	require.Equal(t, "nic0.100.30", lowerOf(former))
-	device.From(former.Device).(*link).of = "macvlan-default"
+	former.Device.(*link).of = "macvlan-default"
 	require.NoError(t, former.drift())
 	require.NoError(t, former.conn().Delete(former.link().Attrs().Index)) // as with a lost sandbox
-	_, err = device.From(former.Device).Prepare(t.Context(), former.Config)
+	_, err = former.Device.Setup(t.Context(), former.Config)
 	require.NoError(t, err)
 	require.Equal(t, h.link("nic0.100.30").Attrs().Index, h.link(hostName("macvlan-default-3")).Attrs().ParentIndex)
 
-	require.NoError(t, device.From(former.Device).Release(t.Context(), former.Config, device.ReleaseOptions{}))
+	require.NoError(t, former.Device.Free(t.Context(), former.Config))
 	tagged.stop()
 	require.Equal(t, []string{"nic0", "nic0.100", "switch"}, h.names())
 }

@@ -32,14 +32,14 @@ func (p path) segment(cfg types.DeviceConfig) segment {
 }
 
 // acceptsMacvlan reports whether the last creation of a macvlan interface on the path has succeeded. Only an attempt
-// shows that, so the first subinterface is created on the host, and a path that cannot work fails in Prepare.
+// shows that, so the first subinterface is created on the host, and a path that cannot work fails in Setup.
 func (k kernel) acceptsMacvlan(p path, cfg types.DeviceConfig) bool {
 	_, accepted := k.state.accepting.Load(p.segment(cfg))
 	return accepted && p.lower().Attrs().MasterIndex == 0
 }
 
-// PrepareDeferred implements [device.Deferrable].
-func (l *link) PrepareDeferred(ctx context.Context, cfg types.DeviceConfig) (device.Device, error) {
+// SetupDeferred implements [device.Deferrable].
+func (l *link) SetupDeferred(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
 	return l.prepare(ctx, cfg, func(ctx context.Context, h *nic.Place, p path) (location, error) {
 		if l.manager != types.DeviceManagerTypeMacvlan {
 			return l.createOnHost(ctx, h, p, cfg)

@@ -10,6 +10,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -18,9 +19,9 @@ import (
 
 // prepareAgain prepares the pod's device as the executor does.
 func (p *pod) prepareAgain() error {
-	dev, err := device.From(p.Device).(device.Deferrable).PrepareDeferred(p.h.t.Context(), p.Config)
+	dev, err := devicetest.From(p.Device.(device.Deferrable).SetupDeferred(p.h.t.Context(), p.Config))
 	if err == nil {
-		p.Device = device.Row(dev)
+		p.Device = dev
 	}
 	return err
 }
@@ -37,12 +38,12 @@ func deferredPod(t *testing.T, cfg types.DeviceConfig) *pod {
 	if cfg.VLAN() != 0 {
 		h.needs("vlan")
 	}
-	first := &pod{types.Prepared{Device: device.Row(h.share("bridge", "first", "1")), Config: cfg}, h}
+	first := &pod{types.Prepared{Device: h.share("bridge", "first", "1"), Config: cfg}, h}
 	require.NoError(t, first.prepareAgain())
 	require.Contains(t, h.names(), first.Device.KernelIfName(), "only an attempt shows that the parent accepts it")
-	require.NoError(t, device.From(first.Device).Release(t.Context(), cfg, device.ReleaseOptions{}))
+	require.NoError(t, first.Device.Free(t.Context(), cfg))
 
-	p := &pod{types.Prepared{Device: device.Row(h.share("bridge", "second", "2")), Config: cfg}, h}
+	p := &pod{types.Prepared{Device: h.share("bridge", "second", "2"), Config: cfg}, h}
 	require.NoError(t, p.prepareAgain())
 	require.NotContains(t, h.names(), p.Device.KernelIfName())
 	return p
@@ -53,9 +54,9 @@ func (p *pod) restart() {
 	data, err := device.From(p.Device).Encode(device.Journal)
 	require.NoError(p.h.t, err)
 	p.h.k.state = &state{namespaces: p.h.search}
-	dev, err := p.h.manager().Decode(data, device.Journal)
+	dev, err := devicetest.From(p.h.manager().Decode(data, device.Journal))
 	require.NoError(p.h.t, err)
-	p.Device = device.Row(dev)
+	p.Device = dev
 }
 
 func (p *pod) place(netns string) podnet.Place {
@@ -72,7 +73,7 @@ func TestDeferredLifeCycle(t *testing.T) {
 			p := deferredPod(t, cfg)
 			h, lower := p.h, map[int]string{0: "nic0", 7: "nic0.7"}[vlan]
 			prepared := h.names()
-			for range 2 { // The second sandbox needs no new Prepare.
+			for range 2 { // The second sandbox needs no new Setup.
 				netns := h.newNamespace()
 				require.NoError(t, p.attachTo(netns))
 				l := p.link().(*netlink.Macvlan)
@@ -106,7 +107,7 @@ func TestDeferredPathIsChecked(t *testing.T) {
 	require.NoError(t, p.attachTo(netns))
 }
 
-// If the kernel refuses the creation, the next Prepare tries it on the host and names the cause.
+// If the kernel refuses the creation, the next Setup tries it on the host and names the cause.
 func TestDeferredCreationFails(t *testing.T) {
 	p := deferredPod(t, network(0, 0))
 	remove := p.h.addForeign(&netlink.Macvlan{LinkAttrs: p.h.on("nic0", "other"), Mode: netlink.MACVLAN_MODE_PASSTHRU})
@@ -155,7 +156,7 @@ func TestDeferredWithoutJournal(t *testing.T) {
 	require.NoError(t, p.attachTo(p.h.newNamespace()))
 	data, err := device.From(p.Device).Encode(device.ClaimStatus)
 	require.NoError(t, err)
-	p.Device, err = device.RowResult(p.h.manager().Decode(data, device.ClaimStatus))
+	p.Device, err = p.h.manager().Decode(data, device.ClaimStatus)
 	require.NoError(t, err)
 	require.NoError(t, p.h.mover().Detach(t.Context(), p.Attachment.NetNS, p.Device))
 	require.NoError(t, p.attachTo(p.h.newNamespace()))

@@ -16,11 +16,11 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// Check implements [device.Manager]. For a subinterface that waits for its pod, it reports everything that Prepare
+// Check implements [device.Manager]. For a subinterface that waits for its pod, it reports everything that Setup
 // repairs or refuses. For a subinterface in a pod, it reports only what the driver may repair, and leaves the rest to
 // Examine. In both cases, it first reports an address that the node needs.
 func (m *Manager) Check(ctx context.Context, devices []types.Prepared) []error {
-	// Do not report an error as drift, because Prepare would then create a second subinterface beside the one in the
+	// Do not report an error as drift, because Setup would then create a second subinterface beside the one in the
 	// pod. Examine reports the error.
 	seen, _ := m.observeAll(devices)
 	drift := make([]error, len(devices))

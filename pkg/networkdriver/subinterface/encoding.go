@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/strictjson"
 )
 
@@ -42,11 +43,16 @@ func (l *link) Encode(to device.Store) ([]byte, error) {
 	return json.Marshal(r)
 }
 
+// RestoreDevice implements [device.Manager].
+func (m *Manager) RestoreDevice(data []byte) (types.Device, error) {
+	return m.Decode(data, device.ClaimStatus)
+}
+
 // Decode implements [device.Manager].
-func (m *Manager) Decode(data []byte, from device.Store) (device.Device, error) {
+func (m *Manager) Decode(data []byte, from device.Store) (types.Device, error) {
 	return device.Decode(data, from, func(data []byte) (*link, error) {
 		l, err := m.decode(data)
-		if err == nil && from != device.UncommittedJournal { // for an uncommitted entry, Release searches by name
+		if err == nil && from != device.UncommittedJournal { // for an uncommitted entry, Free searches by name
 			err = l.checkCreated()
 		}
 		return l, err
@@ -62,7 +68,7 @@ func decode(data []byte) (record, error) {
 }
 
 // withJournalData returns the subinterface with its parent and mode, which only the journal stores.
-func (l *link) withJournalData(data []byte) (device.Device, error) {
+func (l *link) withJournalData(data []byte) (types.Device, error) {
 	r, err := decode(data)
 	if err != nil {
 		return nil, err

@@ -147,7 +147,7 @@ func (k kernel) wrongParentProblem(c defaultChoice) string {
 }
 
 // parentFault returns the health condition of a subinterface of the default parent that is on the wrong NIC.
-// A NIC that was renamed since Prepare is still the right one.
+// A NIC that was renamed since Setup is still the right one.
 func (o *observed) parentFault() (_ types.Fault, found bool) {
 	c := o.kernel.state.defaultNIC.Load()
 	if !o.followsDefaultRoute() || !c.isWrong(o.placement.Parent) || !c.isWrong(o.parent.Attrs().Name) {

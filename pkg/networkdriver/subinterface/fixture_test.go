@@ -120,7 +120,7 @@ func (h *host) prepare(name, mode string, cfg types.DeviceConfig) (*pod, error) 
 	require.NoError(h.t, err)
 	require.Len(h.t, s.Devices, 1)
 	info := device.InfoOf(s.Devices[0])
-	dev, err := device.RowResult(info.NewShare(info.Name+"-"+name, name).Prepare(h.t.Context(), cfg))
+	dev, err := info.NewShare(info.Name+"-"+name, name).Setup(h.t.Context(), cfg)
 	return &pod{types.Prepared{Device: dev, Config: cfg}, h}, err
 }
 
@@ -141,7 +141,7 @@ func (h *host) mover() *podnet.Mover {
 func (p *pod) stop() {
 	p.h.t.Helper()
 	require.NoError(p.h.t, p.h.mover().Detach(p.h.t.Context(), p.Attachment.NetNS, p.Device))
-	require.NoError(p.h.t, device.From(p.Device).Release(p.h.t.Context(), p.Config, device.ReleaseOptions{}))
+	require.NoError(p.h.t, p.Device.Free(p.h.t.Context(), p.Config))
 }
 
 func (p *pod) conn() *rtlink.Conn {

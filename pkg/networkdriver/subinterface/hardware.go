@@ -89,13 +89,13 @@ func (k kernel) topologyOf(addr string) (topology device.PCI) {
 	return topology
 }
 
-// Snapshot implements [device.Device]. A subinterface has no earlier state. It keeps the parent's RDMA device only if
+// Remember implements [device.Device]. A subinterface has no earlier state. It keeps the parent's RDMA device only if
 // the claim uses it, because release 0.2.0 cannot read a journal entry that has one.
-func (l *link) Snapshot(_ context.Context, cfg types.DeviceConfig) (device.Device, error) {
+func (l *link) Remember(_ context.Context, cfg types.DeviceConfig) (types.Device, error) {
 	if !cfg.RDMA {
 		without := *l
 		without.rdma = sharedRDMA{}
-		if l.isPort() && cfg.MACIsDerived { // the spoof check needs this address, which Prepare does not get
+		if l.isPort() && cfg.MACIsDerived { // the spoof check needs this address, which Setup does not get
 			without.mac = cfg.MAC
 		}
 		return &without, nil

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -42,21 +43,21 @@ func TestSharedRDMA(t *testing.T) {
 
 	private := parentOf(Parent{IfName: "a"})
 	require.Equal(t, device.PCI{Root: "pci0000:3a", NUMANode: new(int64(1))}, private.Info().PCI)
-	require.ErrorContains(t, private.newShare("macvlan-a-0", "owner").Info().Validate(verbs), "parents[].rdma")
+	require.ErrorContains(t, private.newShare("macvlan-a-0", "owner").Validate(verbs), "parents[].rdma")
 	require.Equal(t, device.PCI{NUMANode: new(int64(1))}, parentOf(Parent{IfName: "bond0"}, "a", "b").Info().PCI)
 
 	share := parentOf(Parent{IfName: "a", RDMA: true}).newShare("macvlan-a-0", "owner")
-	require.NoError(t, share.Info().Validate(verbs))
+	require.NoError(t, share.Validate(verbs))
 	require.Zero(t, share.Info().RDMADevice(), "the RDMA device must not follow the subinterface into the pod")
 	stored := func(cfg types.DeviceConfig) []byte {
-		d, err := share.Snapshot(t.Context(), cfg)
+		d, err := devicetest.From(share.Remember(t.Context(), cfg))
 		require.NoError(t, err)
 		data, err := d.Encode(device.Journal)
 		require.NoError(t, err)
 		return data
 	}
 	require.NotContains(t, string(stored(types.DeviceConfig{})), "rdma", "release 0.2.0 refuses unknown fields")
-	restored, err := m.Decode(stored(verbs), device.UncommittedJournal)
+	restored, err := devicetest.From(m.Decode(stored(verbs), device.UncommittedJournal))
 	require.NoError(t, err)
 	exposure, err := device.ExposureOf(restored, verbs)
 	require.NoError(t, err)

@@ -11,7 +11,6 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -61,7 +60,7 @@ func (m *Manager) observeAll(devices []types.Prepared) ([]*observed, []error) {
 	seen, errs := make([]*observed, len(devices)), make([]error, len(devices))
 	below := sharedLinks{}
 	for i, p := range devices {
-		l, ok := device.From(p.Device).(*link)
+		l, ok := p.Device.(*link)
 		if !ok {
 			continue
 		}

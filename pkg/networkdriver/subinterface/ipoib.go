@@ -19,7 +19,7 @@ import (
 
 // IPoIB returns the kind for the child interfaces of InfiniBand ports. A child has its partition key itself, so it needs
 // nothing like a VLAN interface below it. The kernel returns it to the host when its pod's namespace is destroyed
-// (netns_refund), where Release finds it by its alias.
+// (netns_refund), where Free finds it by its alias.
 func IPoIB(managers *netmanager.Host) device.Kind {
 	return kind(managers, nil, types.DeviceManagerTypeIPoIB, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
 		if all.IPoIB == nil || !all.IPoIB.Enabled {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/testutils/cardmodel"
@@ -28,17 +29,17 @@ func TestIPoIBChild(t *testing.T) {
 	port, l := card.IPoIBPort(), shareOfKind(types.DeviceManagerTypeIPoIB, "datagram")
 	require.Empty(t, l.kernel.unsuitable(port, nil))
 	require.NotEmpty(t, kernel{kind: "macvlan"}.unsuitable(port, nil))
-	attrs := netlink.LinkAttrs{ParentIndex: port.Index, Alias: l.identity().Alias}
+	attrs := netlink.LinkAttrs{ParentIndex: port.Index, Alias: l.Link().Alias}
 	for key, want := range map[uint16]uint16{0: 0xffff, 1: 0x8001, 0x8001: 0x8001, 2: 0x8002} {
 		cfg := joined(types.Network{PartitionKey: key})
-		require.NoError(t, l.Info().Validate(cfg))
+		require.NoError(t, l.Validate(cfg))
 		request, err := l.ipoibChild(attrs, port, cfg)
 		require.NoError(t, err)
 		child, err := card.IPoIBChild(*request.(*netlink.IPoIB), 0xffff, 0x8001)
 		require.NoError(t, err)
 		require.Equal(t, want, child.Pkey)
 		require.Equal(t, l.mode(), modeOf(child), "a repeated Prepare must keep the child")
-		require.True(t, l.identity().Matches(child))
+		require.True(t, l.Link().Matches(child))
 		require.False(t, nic.PCI(cardmodel.PFAddr).Matches(child))
 		require.Contains(t, l.kernel.unsuitable(child, nil), "name its port")
 		_, faulty := (&observed{path: path{parent: port}, own: child}).partitionFault()
@@ -50,7 +51,7 @@ func TestIPoIBChild(t *testing.T) {
 	l.index = 7
 	data, err := l.Encode(device.Journal)
 	require.NoError(t, err)
-	stored, err := (&Manager{kernel: l.kernel, kind: l.manager}).Decode(data, device.Journal)
+	stored, err := devicetest.From((&Manager{kernel: l.kernel, kind: l.manager}).Decode(data, device.Journal))
 	require.NoError(t, err)
 	require.Equal(t, l, stored)
 }
@@ -64,9 +65,9 @@ func TestIPoIBRefusals(t *testing.T) {
 		"mac: an IPoIB child does not support": {MAC: "02:00:00:00:00:01"},
 		"which is for RoCE":                    {RDMA: true, Joined: &types.Network{TrafficClass: new(uint8)}},
 	} {
-		require.ErrorContains(t, l.Info().Validate(cfg), want)
+		require.ErrorContains(t, l.Validate(cfg), want)
 	}
-	require.ErrorContains(t, shareOfKind(macvlan, "bridge").Info().Validate(joined(types.Network{PartitionKey: 1})),
+	require.ErrorContains(t, shareOfKind(macvlan, "bridge").Validate(joined(types.Network{PartitionKey: 1})),
 		"has a partitionKey")
 }
 
@@ -77,7 +78,7 @@ func TestIPoIBChildHasItsPartitionsMTU(t *testing.T) {
 	port, l := card.IPoIBPort(), shareOfKind(types.DeviceManagerTypeIPoIB, "datagram")
 	port.MTU = small
 	cfg := joined(types.Network{PartitionKey: 1, MTU: large})
-	require.NoError(t, l.Info().Validate(cfg))
+	require.NoError(t, l.Validate(cfg))
 	require.NoError(t, path{parent: port}.check(cfg))
 
 	child, err := card.IPoIBChild(netlink.IPoIB{LinkAttrs: netlink.LinkAttrs{ParentIndex: port.Index}, Pkey: 1}, 0x8001)

@@ -245,7 +245,7 @@ func (l *link) createOnHost(ctx context.Context, h *nic.Place, p path, cfg types
 		return at, errors.Join(err, errors.New("the link is gone right after its creation"))
 	}
 	index := created.Attrs().Index
-	if err := h.Change(index, rtlink.Change{Alias: new(l.identity().Alias), Group: new(uint32(0))}); err != nil {
+	if err := h.Change(index, rtlink.Change{Alias: new(l.Link().Alias), Group: new(uint32(0))}); err != nil {
 		return at, errors.Join(fmt.Errorf("mark the link: %w", err), h.Delete(index))
 	}
 	return location{index: index}, nil

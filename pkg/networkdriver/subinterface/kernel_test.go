@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -100,41 +101,41 @@ func TestLinks(t *testing.T) {
 			h := newHost(t, c.kind)
 			h.needs(c.kind.String())
 			before := h.names()
-			one, err := h.share(c.mode, "one", "1").Prepare(t.Context(), types.DeviceConfig{})
+			one, err := devicetest.From(h.share(c.mode, "one", "1").Setup(t.Context(), types.DeviceConfig{}))
 			require.NoError(t, err)
-			two, err := h.share(c.mode, "two", "2").Prepare(t.Context(), types.DeviceConfig{})
+			two, err := devicetest.From(h.share(c.mode, "two", "2").Setup(t.Context(), types.DeviceConfig{}))
 			require.NoError(t, err)
-			again, err := one.Prepare(t.Context(), types.DeviceConfig{})
+			again, err := devicetest.From(one.Setup(t.Context(), types.DeviceConfig{}))
 			require.NoError(t, err)
 			require.Equal(t, one, again)
 
 			l, err := h.LinkByName(one.Info().KernelIfName)
 			require.NoError(t, err)
-			require.True(t, one.Info().Link().Matches(l))
-			require.False(t, two.Info().Link().Matches(l))
+			require.True(t, one.Link().Matches(l))
+			require.False(t, two.Link().Matches(l))
 			require.Zero(t, l.Attrs().RawFlags&unix.IFF_UP, "it is for the pod to be up")
 			switch l := l.(type) {
 			case *netlink.Macvlan:
 				require.Equal(t, macvlanModes[c.mode], l.Mode)
-				require.Equal(t, one.Info().HostState().MAC, l.HardwareAddr.String())
+				require.Equal(t, one.HostState().MAC, l.HardwareAddr.String())
 			case *netlink.IPVlan:
 				require.Equal(t, ipvlanModes[c.mode], l.Mode)
 			}
 
 			// The pod's namespace is deleted, and the link with it.
 			require.NoError(t, h.LinkDel(l))
-			again, err = one.Prepare(t.Context(), types.DeviceConfig{})
+			again, err = devicetest.From(one.Setup(t.Context(), types.DeviceConfig{}))
 			require.NoError(t, err)
-			require.NotEqual(t, one.Info().Link().Index, again.Info().Link().Index)
-			require.Equal(t, one.Info().HostState().MAC, again.Info().HostState().MAC)
+			require.NotEqual(t, one.Link().Index, again.Link().Index)
+			require.Equal(t, one.HostState().MAC, again.HostState().MAC)
 
 			// The subinterface returns to the host network namespace under another name.
 			l, err = h.LinkByName(again.Info().KernelIfName)
 			require.NoError(t, err)
 			require.NoError(t, h.LinkSetName(l, "net1"))
 			for range 2 {
-				require.NoError(t, again.Release(t.Context(), types.DeviceConfig{}, device.ReleaseOptions{}))
-				require.NoError(t, two.Release(t.Context(), types.DeviceConfig{}, device.ReleaseOptions{}))
+				require.NoError(t, again.Free(t.Context(), types.DeviceConfig{}))
+				require.NoError(t, two.Free(t.Context(), types.DeviceConfig{}))
 			}
 			require.Equal(t, before, h.names())
 		})
@@ -154,19 +155,19 @@ func TestUnfinishedLink(t *testing.T) {
 		require.NoError(t, h.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs, Mode: netlink.MACVLAN_MODE_BRIDGE}))
 	}
 	add(unfinishedGroup)
-	require.NoError(t, dev.Release(t.Context(), types.DeviceConfig{}, device.ReleaseOptions{}))
+	require.NoError(t, dev.Free(t.Context(), types.DeviceConfig{}))
 	require.Equal(t, before, h.names())
 
 	add(unfinishedGroup)
-	prepared, err := dev.Prepare(t.Context(), types.DeviceConfig{})
+	prepared, err := devicetest.From(dev.Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
-	require.NoError(t, prepared.Release(t.Context(), types.DeviceConfig{}, device.ReleaseOptions{}))
+	require.NoError(t, prepared.Free(t.Context(), types.DeviceConfig{}))
 	require.Equal(t, before, h.names())
 
 	add(0) // a link that the driver did not create
-	require.NoError(t, dev.Release(t.Context(), types.DeviceConfig{}, device.ReleaseOptions{}))
+	require.NoError(t, dev.Free(t.Context(), types.DeviceConfig{}))
 	require.Contains(t, h.names(), dev.Info().KernelIfName)
-	_, err = dev.Prepare(t.Context(), types.DeviceConfig{})
+	_, err = dev.Setup(t.Context(), types.DeviceConfig{})
 	require.ErrorIs(t, err, unix.EEXIST)
 }
 
@@ -195,7 +196,7 @@ func TestScan(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, s.Devices, 1, "a NIC with the node's own addresses or links can have more")
 	require.Equal(t, "macvlan-nic0", s.Devices[0].IfName())
-	require.Equal(t, 2, s.Devices[0].(parentRow).Shares())
+	require.Equal(t, 2, device.InfoOf(s.Devices[0]).Shares)
 	problems := map[string]string{}
 	for _, p := range s.Problems {
 		problems[p.Field] = p.Message
@@ -228,7 +229,7 @@ func TestNodesAddresses(t *testing.T) {
 	require.NoError(t, h.AddrAdd(nic, own))
 	before := h.names()
 	dev := h.share("L2", "one", "1")
-	_, err = dev.Prepare(t.Context(), types.DeviceConfig{Network: "n", Joined: &types.Network{Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.1/32")}}})
+	_, err = dev.Setup(t.Context(), types.DeviceConfig{Network: "n", Joined: &types.Network{Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.1/32")}}})
 	require.ErrorContains(t, err, "address 192.0.2.1 is the node's own")
 	require.Equal(t, before, h.names())
 }
@@ -241,9 +242,9 @@ func TestVLAN(t *testing.T) {
 	before := h.names()
 	vlan := 7
 	cfg := types.DeviceConfig{Vlan: &vlan}
-	one, err := h.share("bridge", "one", "1").Prepare(t.Context(), cfg)
+	one, err := devicetest.From(h.share("bridge", "one", "1").Setup(t.Context(), cfg))
 	require.NoError(t, err)
-	two, err := h.share("bridge", "two", "2").Prepare(t.Context(), cfg)
+	two, err := devicetest.From(h.share("bridge", "two", "2").Setup(t.Context(), cfg))
 	require.NoError(t, err)
 	v, err := h.LinkByName("nic0.7")
 	require.NoError(t, err)
@@ -252,11 +253,11 @@ func TestVLAN(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, v.Attrs().Index, l.Attrs().ParentIndex)
 	for range 2 {
-		require.NoError(t, one.Release(t.Context(), cfg, device.ReleaseOptions{}))
+		require.NoError(t, one.Free(t.Context(), cfg))
 		require.Contains(t, h.names(), "nic0.7")
 	}
 	for range 2 {
-		require.NoError(t, two.Release(t.Context(), cfg, device.ReleaseOptions{}))
+		require.NoError(t, two.Free(t.Context(), cfg))
 		require.Equal(t, before, h.names())
 	}
 
@@ -269,33 +270,33 @@ func TestVLAN(t *testing.T) {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.ParentIndex, attrs.Group = "nic0.7", nic.Attrs().Index, unfinishedGroup
 	require.NoError(t, h.LinkAdd(&netlink.Vlan{LinkAttrs: attrs, VlanId: vlan}))
-	require.NoError(t, one.Release(t.Context(), cfg, device.ReleaseOptions{}))
+	require.NoError(t, one.Free(t.Context(), cfg))
 	require.Equal(t, before, h.names())
 	_, err = h.k.joinVLAN(t.Context(), conn, nic, vlan, one.Info().Name)
 	require.NoError(t, err)
-	require.NoError(t, one.Release(t.Context(), cfg, device.ReleaseOptions{}))
+	require.NoError(t, one.Free(t.Context(), cfg))
 	require.Equal(t, before, h.names())
 
 	attrs.Name, attrs.Group, attrs.Flags = "storage", 0, net.FlagUp
 	require.NoError(t, h.LinkAdd(&netlink.Vlan{LinkAttrs: attrs, VlanId: vlan}))
-	one, err = one.Prepare(t.Context(), cfg)
+	one, err = devicetest.From(one.Setup(t.Context(), cfg))
 	require.NoError(t, err)
-	require.NoError(t, one.Release(t.Context(), cfg, device.ReleaseOptions{}))
+	require.NoError(t, one.Free(t.Context(), cfg))
 	require.Contains(t, h.names(), "storage")
 }
 
 // A subinterface returns to the host network namespace even if it can no longer have its parent's published MTU.
 func TestSmallerMTU(t *testing.T) {
 	h := newHost(t, types.DeviceManagerTypeMacvlan)
-	dev, err := h.share("bridge", "one", "1").Prepare(t.Context(), types.DeviceConfig{})
+	dev, err := devicetest.From(h.share("bridge", "one", "1").Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
 	pod, mover := testenv.NetNS(t), podnet.New(h.k.log, podnet.Config{HostNetNS: h.k.netns, Sysfs: h.k.sysfs})
-	_, err = mover.Attach(t.Context(), pod, device.Row(dev), 0, types.DeviceConfig{PodIfName: "net1"})
+	_, err = mover.Attach(t.Context(), pod, dev, 0, types.DeviceConfig{PodIfName: "net1"})
 	require.NoError(t, err)
 	nic, err := h.LinkByName("nic0")
 	require.NoError(t, err)
 	require.NoError(t, h.LinkSetMTU(nic, 1400))
-	require.NoError(t, mover.Detach(t.Context(), pod, device.Row(dev)))
+	require.NoError(t, mover.Detach(t.Context(), pod, dev))
 }
 
 // An interface that is already in a VLAN can be a parent, but not for that same VLAN.
@@ -317,9 +318,9 @@ func TestParentInVLAN(t *testing.T) {
 
 	p := &parent{kernel: h.k, manager: macvlan, Parent: Parent{IfName: "nic0.5", Mode: "bridge"}, mtu: 1500}
 	require.NoError(t, h.LinkSetUp(h.link("nic0.5")))
-	_, err = p.newShare("a", "a").Prepare(t.Context(), network(5, 0))
+	_, err = p.newShare("a", "a").Setup(t.Context(), network(5, 0))
 	require.ErrorContains(t, err, "frames would get that tag twice")
-	dev, err := p.newShare("a", "a").Prepare(t.Context(), network(0, 0))
+	dev, err := devicetest.From(p.newShare("a", "a").Setup(t.Context(), network(0, 0)))
 	require.NoError(t, err)
 	require.Equal(t, h.link("nic0.5").Attrs().Index, h.link(dev.Info().KernelIfName).Attrs().ParentIndex)
 }
@@ -334,6 +335,6 @@ func TestNodesAddressOnMacvlan(t *testing.T) {
 	require.NoError(t, h.AddrAdd(nic, own))
 	cfg, err := types.ParseDeviceConfig([]byte(`{"addresses": ["192.0.2.1/24"]}`))
 	require.NoError(t, err)
-	_, err = h.share("bridge", "one", "1").Prepare(t.Context(), cfg)
+	_, err = h.share("bridge", "one", "1").Setup(t.Context(), cfg)
 	require.ErrorContains(t, err, "address 192.0.2.1 is the node's own")
 }

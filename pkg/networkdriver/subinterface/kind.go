@@ -8,7 +8,7 @@
 // parent also gets a VLAN interface on the host, which is deleted with its last subinterface.
 //
 // The package recognizes its interfaces by their alias, networkdriver:<device>, so it never attaches or deletes others.
-// It checks the interfaces below a subinterface at Prepare, before the move into the pod, and while the pod runs. It
+// It checks the interfaces below a subinterface at Setup, before the move into the pod, and while the pod runs. It
 // repairs those that only the driver uses, and refuses or reports the rest.
 //
 // A veth on a Linux bridge is shared, named and stored in the same way. See bridge.go for what differs.

@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -31,7 +32,7 @@ type link struct {
 	rdma sharedRDMA
 }
 
-// location is where Prepare has left a subinterface. It is zero before that.
+// location is where Setup has left a subinterface. It is zero before that.
 type location struct {
 	// index is the subinterface's index on the host, or [deferredIndex].
 	index int
@@ -67,12 +68,22 @@ var (
 func (l *link) Info() device.Info {
 	return device.Info{
 		Traits: traitsOf(l.manager), Name: l.name, KernelIfName: hostName(l.name), ShareOf: l.of, RDMAName: l.rdma.Name,
-		CheckConfig: l.checkConfig, ReadLink: l.identity, ReadHostState: l.hostState, ReadRDMAPort: l.rdmaPort,
-		LinkType: l.kernel.linkType(),
+		CheckConfig: l.checkConfig, ReadRDMAPort: l.rdmaPort,
+		LinkType: l.kernel.linkType(), NeededByNode: l.NeededByNode, IsOnNodeNIC: l.IsOnNodeNIC,
 	}
 }
 
-func (l *link) identity() nic.Identity {
+// These methods of [device.Device] follow from Info and Encode.
+
+func (l *link) IfName() string                        { return l.name }
+func (l *link) KernelIfName() string                  { return hostName(l.name) }
+func (l *link) Attrs() types.Attributes               { return l.Info().Attributes() }
+func (l *link) Validate(cfg types.DeviceConfig) error { return l.Info().Validate(cfg) }
+func (l *link) MarshalJSON() ([]byte, error)          { return l.Encode(device.ClaimStatus) }
+
+func (l *link) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool { return l.Info().Match(f) }
+
+func (l *link) Link() nic.Identity {
 	kind := l.manager.String()
 	if l.isPort() {
 		kind = "veth"
@@ -80,9 +91,9 @@ func (l *link) identity() nic.Identity {
 	return nic.Identity{Kind: kind, Alias: aliasOf(l.name) + "/" + l.owner, Index: l.index}
 }
 
-// hostState has no MTU. The lower interface may have a smaller MTU than the parent had, and a subinterface that cannot
+// HostState has no MTU. The lower interface may have a smaller MTU than the parent had, and a subinterface that cannot
 // be restored would never be released.
-func (l *link) hostState() nic.State {
+func (l *link) HostState() nic.State {
 	if l.index == 0 {
 		return nic.State{}
 	}
@@ -105,7 +116,7 @@ func (l *link) checkConfig(cfg types.DeviceConfig) error {
 	case cfg.VLAN() != 0 && cfg.BridgePort != nil && cfg.BridgePort.TaggedOnly:
 		return problem.Errorf("bridgePort: taggedOnly would drop the untagged frames of VLAN %d", cfg.VLAN()).
 			Fix("remove one of them")
-	case cfg.VLAN() != 0 && l.followsDefaultRoute(): // Prepare compares the MTU with that of the trunk.
+	case cfg.VLAN() != 0 && l.followsDefaultRoute(): // Setup compares the MTU with that of the trunk.
 	case l.mtu != 0 && cfg.MTU() > l.mtu && !l.kernel.isForIPoIB():
 		return problem.Errorf("mtu: %d is more than the MTU of the %s parent %s, which is %d",
 			cfg.MTU(), l.manager, l.parentName(), l.mtu).
@@ -122,12 +133,12 @@ func (l *link) parentName() string {
 	return l.placement.Parent
 }
 
-// WithPrepared implements [device.Device]. A scan never returns a subinterface.
-func (l *link) WithPrepared(device.Device) device.Device { return l }
+// Merge implements [device.Device]. A scan never returns a subinterface.
+func (l *link) Merge(types.Device) types.Device { return l }
 
-// Prepare implements [device.Device]. It creates the subinterface, even if an earlier one was destroyed with a pod's
-// network namespace. It replaces a subinterface that an interrupted Prepare left behind.
-func (l *link) Prepare(ctx context.Context, cfg types.DeviceConfig) (device.Device, error) {
+// Setup implements [device.Device]. It creates the subinterface, even if an earlier one was destroyed with a pod's
+// network namespace. It replaces a subinterface that an interrupted Setup left behind.
+func (l *link) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
 	return l.prepare(ctx, cfg, func(ctx context.Context, h *nic.Place, p path) (location, error) {
 		return l.createOnHost(ctx, h, p, cfg)
 	})
@@ -136,8 +147,8 @@ func (l *link) Prepare(ctx context.Context, cfg types.DeviceConfig) (device.Devi
 // creator creates a subinterface on a path that has passed all checks, or decides to do so later.
 type creator func(ctx context.Context, h *nic.Place, p path) (location, error)
 
-func (l *link) prepare(ctx context.Context, cfg types.DeviceConfig, create creator) (device.Device, error) {
-	if err := l.Info().Validate(cfg); err != nil {
+func (l *link) prepare(ctx context.Context, cfg types.DeviceConfig, create creator) (types.Device, error) {
+	if err := l.Validate(cfg); err != nil {
 		return nil, err
 	}
 	if l.placement == nil {
@@ -153,8 +164,8 @@ func (l *link) prepare(ctx context.Context, cfg types.DeviceConfig, create creat
 	return &created, nil
 }
 
-// Release implements [device.Device].
-func (l *link) Release(ctx context.Context, cfg types.DeviceConfig, _ device.ReleaseOptions) error {
+// Free implements [device.Device].
+func (l *link) Free(ctx context.Context, cfg types.DeviceConfig) error {
 	if err := l.kernel.remove(ctx, l, cfg.VLAN()); err != nil {
 		return fmt.Errorf("remove %s link %s: %w", l.manager, l.name, err)
 	}

@@ -115,9 +115,9 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		}
 		if p.Mode == modeCreate && (!ok || isOurBridge(found.attrs)) {
 			// The device does not change when its bridge is created or deleted.
-			s.Devices = append(s.Devices, device.Row(&parent{
+			s.Devices = append(s.Devices, &parent{
 				kernel: m.kernel, Parent: p, manager: m.kind, kernelName: p.IfName, mtu: maxVethMTU, ports: found.ports,
-			}))
+			})
 			continue
 		}
 		if !ok {
@@ -170,7 +170,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		if dev.hardware = m.kernel.hardwareOf(p, found.cards); p.RDMA && dev.hardware.rdma.Name == "" {
 			unmet("rdma", problem.Sprintf("has no RDMA device").Fix("load the NIC's RDMA kernel module on the node"))
 		}
-		s.Devices = append(s.Devices, device.Row(dev))
+		s.Devices = append(s.Devices, dev)
 	}
 	m.kernel.reportCilium(published) // The status thus never has the devices without the verdict.
 	return s, nil
@@ -178,12 +178,4 @@ func (m *Manager) scan() (types.Snapshot, error) {
 
 func nameOf(kind types.DeviceManagerType, ifName string) string {
 	return poolfilter.Port{Manager: kind.String(), NIC: ifName}.ParentDevice()
-}
-
-// DevicesOn returns the device names that a NIC has as a parent of each kind.
-func DevicesOn(ifName string) []string {
-	return []string{
-		nameOf(types.DeviceManagerTypeMacvlan, ifName), nameOf(types.DeviceManagerTypeIPvlan, ifName),
-		nameOf(types.DeviceManagerTypeIPoIB, ifName),
-	}
 }

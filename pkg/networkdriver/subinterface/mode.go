@@ -10,7 +10,6 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -122,7 +121,7 @@ func (k kernel) eachShare(yield func(share) bool) {
 		return
 	}
 	for _, p := range k.node.PreparedShares() {
-		l, ok := device.From(p.Device).(*link)
+		l, ok := p.Device.(*link)
 		if ok && l.placement != nil && !yield(share{l, p.Config, p.Attachment}) {
 			return
 		}

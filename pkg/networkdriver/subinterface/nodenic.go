@@ -93,7 +93,7 @@ func (p *parent) refusal() string {
 // Permit returns an error if a device must not be prepared from the pool. The scan cannot decide that alone: a parent
 // stays in the pool of its running pods, and a claim's VLAN interface can be the node's own.
 func Permit(dev types.Device, cfg types.DeviceConfig, pool poolConfig) error {
-	l, ok := device.From(dev).(*link)
+	l, ok := dev.(*link)
 	if !ok {
 		return nil
 	}
@@ -117,7 +117,7 @@ func (l *link) onNodeNIC(cfg types.DeviceConfig, use func(h *rtlink.Conn, lower 
 	}
 	defer h.Close()
 	o, err := share{link: l, config: cfg}.observeByName(h)
-	if o == nil { // Prepare reports a missing parent, and creates a missing VLAN interface.
+	if o == nil { // Setup reports a missing parent, and creates a missing VLAN interface.
 		return err
 	}
 	own, err := l.kernel.nodeNICs(h)
@@ -127,9 +127,7 @@ func (l *link) onNodeNIC(cfg types.DeviceConfig, use func(h *rtlink.Conn, lower 
 	return err
 }
 
-var _ device.Interceptor = (*link)(nil)
-
-// NeededByNode implements [device.Interceptor].
+// NeededByNode is [device.Info.NeededByNode].
 func (l *link) NeededByNode(cfg types.DeviceConfig) (needed hostnet.Needed, err error) {
 	err = l.onNodeNIC(cfg, func(h *rtlink.Conn, lower netlink.Link, _ string) error {
 		needed, err = l.kernel.readNeeded(h, lower)

@@ -3,7 +3,7 @@
 
 package subinterface
 
-// This file checks the subinterfaces of the node's own NIC after Prepare, because the node and the pod can both get
+// This file checks the subinterfaces of the node's own NIC after Setup, because the node and the pod can both get
 // addresses later. An idle node costs one read of an empty queue.
 
 import (
@@ -65,7 +65,7 @@ func (g *guard) forget(name string) {
 	delete(g.passed, name)
 }
 
-// IsOnNodeNIC implements [device.Interceptor].
+// IsOnNodeNIC is [device.Info.IsOnNodeNIC].
 func (l *link) IsOnNodeNIC() bool {
 	if !l.kernel.isForIPvlan() {
 		return false

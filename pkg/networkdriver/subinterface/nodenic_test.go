@@ -18,6 +18,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -56,14 +57,14 @@ func TestPoolsOnNodeNIC(t *testing.T) {
 		t.Run(c.mode+" "+c.claims+" "+c.capabilities, func(t *testing.T) {
 			pool := poolConfig{PoolName: "p", Claims: c.claims, PodCapabilities: c.capabilities}
 			h := newNodeNIC(t, pool)
-			m, share := h.manager(Parent{IfName: "nic0", Mode: c.mode, Links: 2}), device.Row(h.share(c.mode, "one", "1"))
+			m, share := h.manager(Parent{IfName: "nic0", Mode: c.mode, Links: 2}), h.share(c.mode, "one", "1")
 			s, err := m.scan()
 			require.NoError(t, err)
 			err = Permit(share, network(0, 0), pool)
 			if c.refusal == "" {
 				require.NoError(t, err)
 				require.Empty(t, s.Problems)
-				require.Contains(t, device.AttributesOf(s.Devices[0]), resourceapi.QualifiedName("nodeNIC"))
+				require.Contains(t, s.Devices[0].Attrs(), resourceapi.QualifiedName("nodeNIC"))
 				return
 			}
 			require.ErrorContains(t, err, c.refusal)
@@ -74,7 +75,7 @@ func TestPoolsOnNodeNIC(t *testing.T) {
 			require.NoError(t, Permit(share, network(0, 0), pool), "another parent serves any pool")
 			s, err = m.scan()
 			require.NoError(t, err)
-			require.NotContains(t, device.AttributesOf(s.Devices[0]), resourceapi.QualifiedName("nodeNIC"))
+			require.NotContains(t, s.Devices[0].Attrs(), resourceapi.QualifiedName("nodeNIC"))
 
 			h.k.node.Addresses = func() ([]netip.Addr, <-chan struct{}) {
 				return []netip.Addr{netip.MustParseAddr("192.0.2.11")}, nil
@@ -94,9 +95,9 @@ func TestIPvlanFollowsDefaultRouteToWiFi(t *testing.T) {
 	share := device.InfoOf(s.Devices[0]).NewShare("ipvlan-default-0", "a")
 	stored, err := share.Encode(device.Journal)
 	require.NoError(t, err)
-	share, err = m.Decode(stored, device.UncommittedJournal)
+	share, err = devicetest.From(m.Decode(stored, device.UncommittedJournal))
 	require.NoError(t, err)
-	require.True(t, IsOn(device.Row(share), "ipvlan-nic0"))
+	require.True(t, IsOn(share, "ipvlan-nic0"))
 }
 
 func TestPrepareRefusesNeededAddresses(t *testing.T) {
@@ -109,7 +110,7 @@ func TestPrepareRefusesNeededAddresses(t *testing.T) {
 		inline, err := types.ParseDeviceConfig([]byte(`{"addresses": ["` + address + `/24"]}`))
 		require.NoError(t, err)
 		for _, cfg := range []types.DeviceConfig{inline, withAddress(address)} {
-			_, err = share.Prepare(t.Context(), cfg)
+			_, err = share.Setup(t.Context(), cfg)
 			require.ErrorContains(t, err, "address "+address+" "+want)
 		}
 	}
@@ -202,5 +203,5 @@ func TestParentBelowNodeNIC(t *testing.T) {
 	testenv.IP(t, h.k.netns, "link add nic0.100 link nic0 up type macvlan", "route replace default dev nic0.100")
 	s, err := h.manager(Parent{IfName: "nic0", Mode: "L2", Links: 2}).scan()
 	require.NoError(t, err)
-	require.Contains(t, device.AttributesOf(s.Devices[0]), resourceapi.QualifiedName("nodeNIC"))
+	require.Contains(t, s.Devices[0].Attrs(), resourceapi.QualifiedName("nodeNIC"))
 }

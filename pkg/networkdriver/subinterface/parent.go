@@ -11,9 +11,11 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
 )
 
 // parent is a NIC on which claims get subinterfaces.
@@ -61,6 +63,18 @@ func (p *parent) Info() device.Info {
 	return info
 }
 
+// These methods of [device.Device] follow from Info and Encode.
+
+func (p *parent) IfName() string                        { return p.name() }
+func (p *parent) KernelIfName() string                  { return p.kernelName }
+func (p *parent) Attrs() types.Attributes               { return p.Info().Attributes() }
+func (p *parent) Validate(cfg types.DeviceConfig) error { return p.Info().Validate(cfg) }
+func (p *parent) MarshalJSON() ([]byte, error)          { return p.Encode(device.ClaimStatus) }
+func (p *parent) Link() nic.Identity                    { return nic.Identity{} }
+func (p *parent) HostState() nic.State                  { return nic.State{} }
+
+func (p *parent) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool { return p.Info().Match(f) }
+
 func (p *parent) name() string { return nameOf(p.manager, p.Parent.IfName) }
 
 func (p *parent) newShare(name, owner string) device.Device {
@@ -87,21 +101,21 @@ func macOf(owner string) string {
 	return net.HardwareAddr(sum[:6]).String()
 }
 
-// Snapshot implements [device.Device].
-func (p *parent) Snapshot(context.Context, types.DeviceConfig) (device.Device, error) { return p, nil }
+// Remember implements [device.Device].
+func (p *parent) Remember(context.Context, types.DeviceConfig) (types.Device, error) { return p, nil }
 
-// Prepare implements [device.Device]. It always fails, because only shares are prepared.
-func (p *parent) Prepare(_ context.Context, cfg types.DeviceConfig) (device.Device, error) {
-	return nil, p.Info().Validate(cfg)
+// Setup implements [device.Device]. It always fails, because only shares are prepared.
+func (p *parent) Setup(_ context.Context, cfg types.DeviceConfig) (types.Device, error) {
+	return nil, p.Validate(cfg)
 }
 
-// Release implements [device.Device]. It always fails, like Prepare.
-func (p *parent) Release(_ context.Context, cfg types.DeviceConfig, _ device.ReleaseOptions) error {
-	return p.Info().Validate(cfg)
+// Free implements [device.Device]. It always fails, like Setup.
+func (p *parent) Free(_ context.Context, cfg types.DeviceConfig) error {
+	return p.Validate(cfg)
 }
 
-// WithPrepared implements [device.Device].
-func (p *parent) WithPrepared(device.Device) device.Device { return p }
+// Merge implements [device.Device].
+func (p *parent) Merge(types.Device) types.Device { return p }
 
 // Encode implements [device.Device]. The result is only displayed, never decoded.
 func (p *parent) Encode(device.Store) ([]byte, error) {

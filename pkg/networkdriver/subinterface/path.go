@@ -137,7 +137,7 @@ func (s share) observe(h *rtlink.Conn, below sharedLinks) (_ *observed, err erro
 			o.own, _, err = h.InNamespace(a.NetNS, a.DeviceIndex())
 		}
 	}
-	if err != nil || o.own == nil || !s.identity().Matches(o.own) {
+	if err != nil || o.own == nil || !s.Link().Matches(o.own) {
 		return nil, err
 	}
 	if o.path, err = pathFrom(h, below, o.own.Attrs().ParentIndex, s.config); o.parent == nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -87,7 +88,7 @@ func TestParentMTU(t *testing.T) {
 	require.Equal(t, []string{"MTUTooSmall: " + message}, p.health())
 	require.NoError(t, p.drift())
 	require.EqualError(t, waiting.drift(), message)
-	_, err = device.From(waiting.Device).Prepare(t.Context(), waiting.Config)
+	_, err = waiting.Device.Setup(t.Context(), waiting.Config)
 	require.ErrorContains(t, err, message)
 	_, err = h.prepare("three", "bridge", network(0, 9000))
 	require.ErrorContains(t, err, "parent nic0, which is 1500")
@@ -124,7 +125,7 @@ func TestAlternativeNames(t *testing.T) {
 		require.Equal(t, want, info.Match(filter), name)
 	}
 	require.False(t, info.Match(&v2alpha1.CiliumNetworkDriverDeviceFilter{IfNames: []string{"enp1s0"}}))
-	dev, err := info.NewShare(info.Name+"-0", "owner").Prepare(t.Context(), types.DeviceConfig{})
+	dev, err := devicetest.From(info.NewShare(info.Name+"-0", "owner").Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
 	require.Equal(t, h.link("nic0").Attrs().Index, h.link(dev.Info().KernelIfName).Attrs().ParentIndex)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -23,7 +24,7 @@ func newManager(kind types.DeviceManagerType, parents ...Parent) *Manager {
 
 func macvlanParent() *parent {
 	p := &parent{manager: types.DeviceManagerTypeMacvlan, Parent: Parent{IfName: "bond0.7", Mode: "bridge", Links: 2}, mtu: 1500}
-	p.kernelName = p.IfName
+	p.kernelName = p.Parent.IfName
 	return p
 }
 
@@ -31,7 +32,7 @@ func TestNames(t *testing.T) {
 	for ifName, want := range map[string]string{"eth0": "macvlan-eth0", "Bond_0.7": "macvlan-bond-0-v7", "_x-": "macvlan-x"} {
 		require.Equal(t, want, nameOf(types.DeviceManagerTypeMacvlan, ifName))
 	}
-	require.NotEqual(t, types.NumberedShareName(DevicesOn("bond0")[0], 7), DevicesOn("bond0.7")[0])
+	require.NotEqual(t, types.NumberedShareName(device.ParentsOn("bond0")[0], 7), device.ParentsOn("bond0.7")[0])
 	require.Equal(t, "eth0.4094", vlanName("eth0", 4094))
 	require.Len(t, vlanName("enp129s0f0np0", 100), 15, "an interface name has 15 characters at most")
 	require.Len(t, hostName("macvlan-eth0-0"), 14)
@@ -79,14 +80,14 @@ func TestValidate(t *testing.T) {
 		"protocol":      {Network: "n", Joined: &types.Network{VLAN: 7, VLANProtocol: v2alpha1.VlanProtocol8021ad}},
 		"mtu":           {Network: "n", Joined: &types.Network{MTU: 1501}},
 	} {
-		require.ErrorContains(t, l.Info().Validate(cfg), want)
-		_, err := l.Prepare(t.Context(), cfg)
+		require.ErrorContains(t, l.Validate(cfg), want)
+		_, err := l.Setup(t.Context(), cfg)
 		require.ErrorContains(t, err, want, "nothing is touched")
 	}
-	require.NoError(t, l.Info().Validate(types.DeviceConfig{Vlan: &vlan, PodIfName: "net1"}))
+	require.NoError(t, l.Validate(types.DeviceConfig{Vlan: &vlan, PodIfName: "net1"}))
 	routed := &parent{manager: types.DeviceManagerTypeIPvlan, Parent: Parent{IfName: "eth1", Mode: "L3", Links: 2}, mtu: 1500}
-	require.ErrorContains(t, routed.newShare("ipvlan-eth1-0", "").Info().Validate(types.DeviceConfig{Vlan: &vlan}), "vlan")
-	require.NoError(t, l.Info().Validate(types.DeviceConfig{Network: "n", Joined: &types.Network{VLAN: 7, VLANProtocol: v2alpha1.VlanProtocol8021Q, MTU: 1500}}))
+	require.ErrorContains(t, routed.newShare("ipvlan-eth1-0", "").Validate(types.DeviceConfig{Vlan: &vlan}), "vlan")
+	require.NoError(t, l.Validate(types.DeviceConfig{Network: "n", Joined: &types.Network{VLAN: 7, VLANProtocol: v2alpha1.VlanProtocol8021Q, MTU: 1500}}))
 }
 
 // The claim status is untrusted, so only the journal stores a subinterface's parent.
@@ -101,13 +102,13 @@ func TestRestore(t *testing.T) {
 	require.NotContains(t, string(record), `"on"`)
 
 	for _, data := range [][]byte{record, note} {
-		restored, err := m.Decode(data, device.ClaimStatus)
+		restored, err := devicetest.From(m.Decode(data, device.ClaimStatus))
 		require.NoError(t, err)
 		require.Equal(t, "macvlan-bond0-v7", restored.Info().ShareOf)
 		require.Nil(t, restored.(*link).placement)
-		_, err = restored.Prepare(t.Context(), types.DeviceConfig{})
+		_, err = restored.Setup(t.Context(), types.DeviceConfig{})
 		require.ErrorContains(t, err, "the parent NIC of the subinterface is no longer known")
-		restored, err = restored.(*link).withJournalData(note)
+		restored, err = devicetest.From(restored.(*link).withJournalData(note))
 		require.NoError(t, err)
 		require.Equal(t, l, restored)
 	}
@@ -129,9 +130,9 @@ func TestRestore(t *testing.T) {
 		_, err := m.Decode([]byte(bad), device.ClaimStatus)
 		require.Error(t, err, bad)
 	}
-	unfinished, err := m.Decode([]byte(strings.Replace(string(note), ":7,", ":0,", 1)), device.UncommittedJournal)
+	unfinished, err := devicetest.From(m.Decode([]byte(strings.Replace(string(note), ":7,", ":0,", 1)), device.UncommittedJournal))
 	require.NoError(t, err)
-	require.Equal(t, l.Info().Link().Alias, unfinished.Info().Link().Alias)
+	require.Equal(t, l.Link().Alias, unfinished.Link().Alias)
 }
 
 func FuzzDecode(f *testing.F) {
@@ -139,16 +140,16 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte(`{"name":"eth0","on":{"parent":"eth0","mode":"bridge"}}`))
 	m := newManager(types.DeviceManagerTypeMacvlan)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		dev, err := m.Decode(data, device.ClaimStatus)
+		dev, err := devicetest.From(m.Decode(data, device.ClaimStatus))
 		if err != nil {
 			return
 		}
-		if !strings.HasPrefix(dev.Info().Name, "macvlan-") || dev.Info().Link().Index <= 0 || dev.(*link).mtu <= 0 || dev.(*link).placement != nil {
+		if !strings.HasPrefix(dev.Info().Name, "macvlan-") || dev.Link().Index <= 0 || dev.(*link).mtu <= 0 || dev.(*link).placement != nil {
 			t.Errorf("%q restores %+v", data, dev)
 		}
 		raw, err := dev.Encode(device.ClaimStatus)
 		require.NoError(t, err)
-		again, err := m.Decode(raw, device.ClaimStatus)
+		again, err := devicetest.From(m.Decode(raw, device.ClaimStatus))
 		require.NoError(t, err)
 		require.Equal(t, dev, again)
 	})
@@ -173,13 +174,13 @@ func TestWire(t *testing.T) {
 		&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Index: 7, Name: "pod", MasterIndex: 6}},
 	}, "device")
 	bridge := &parent{Parent: Parent{IfName: "uplink"}, kernelName: "br0", ports: ports[6]}
-	require.Equal(t, map[string][]string{"shared": {"br0", "pf0", "pf1"}}, pools.Assignment{"shared": {{Dev: bridge.Row()}}}.PFs())
+	require.Equal(t, map[string][]string{"shared": {"br0", "pf0", "pf1"}}, pools.Assignment{"shared": {{Dev: bridge}}}.PFs())
 }
 
 // All tenants know the names of numbered shares, and a pod can set the alias of its own link.
 func TestAliasIsTheClaims(t *testing.T) {
 	p := macvlanParent()
-	earlier, present := p.newShare("macvlan-bond0-v7-0", "one/net/0").Info().Link(), p.newShare("macvlan-bond0-v7-0", "other/net/0").Info().Link()
+	earlier, present := p.newShare("macvlan-bond0-v7-0", "one/net/0").Link(), p.newShare("macvlan-bond0-v7-0", "other/net/0").Link()
 	left := &netlink.Macvlan{LinkAttrs: netlink.LinkAttrs{Alias: earlier.Alias}}
 	require.True(t, earlier.Matches(left))
 	require.False(t, present.Matches(left))

@@ -8,8 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
-
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 )
 
 // The driver does not change a VLAN interface that it did not create. It refuses new pods and reports running ones.
@@ -35,7 +33,7 @@ func TestForeignVLAN(t *testing.T) {
 		require.Equal(t, []string{"PFDown: " + down}, running.health())
 		require.NoError(t, running.drift())
 		require.EqualError(t, waiting.drift(), down)
-		_, err = device.From(waiting.Device).Prepare(t.Context(), waiting.Config)
+		_, err = waiting.Device.Setup(t.Context(), waiting.Config)
 		require.ErrorContains(t, err, down)
 		require.False(t, isUp(h.link("nic0.100").Attrs()))
 		require.Equal(t, 1500, h.link("nic0.100").Attrs().MTU)

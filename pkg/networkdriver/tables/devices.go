@@ -77,7 +77,7 @@ func DeviceOffered(txn statedb.ReadTxn, devices statedb.Table[*DRADevice], name 
 	if !found {
 		return nil, changed, false
 	}
-	if _, shares := device.SharingOf(of.Dev); number >= shares || name != types.NumberedShareName(of.Name, number) {
+	if number >= device.InfoOf(of.Dev).Shares || name != types.NumberedShareName(of.Name, number) {
 		return nil, changed, false
 	}
 	return of, ofChanged, true

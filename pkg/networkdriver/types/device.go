@@ -18,6 +18,9 @@ import (
 // AttributeMultusDeviceID is the attribute from which Multus reads the PCI address that it passes to a CNI plugin.
 const AttributeMultusDeviceID resourceapi.QualifiedName = "k8s.cni.cncf.io/deviceID"
 
+// Attributes are the attributes of a device in a ResourceSlice.
+type Attributes = map[resourceapi.QualifiedName]resourceapi.DeviceAttribute
+
 // Device is one network device, in the form that StateDB tables hold. Values are immutable because table readers share
 // them, so Setup and Merge return new values. [json.Marshaler] encodes a device, and [DeviceManager.RestoreDevice]
 // decodes it.
@@ -35,7 +38,7 @@ type Device interface {
 	// Attrs returns at most 21 attributes to publish, with names that are valid in a ResourceSlice. The driver adds the
 	// rest: pool, deviceManager, the Multus resource name, and up to eight from the administrator. Invalid string
 	// values are omitted.
-	Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute
+	Attrs() Attributes
 
 	// Match reports whether the device passes the filter. All fields that are set must match; an empty filter matches.
 	Match(filter *v2alpha1.CiliumNetworkDriverDeviceFilter) bool
@@ -56,8 +59,8 @@ type Device interface {
 	// snapshot, and undoes its changes on failure.
 	Setup(ctx context.Context, cfg DeviceConfig) (Device, error)
 
-	// Free restores the snapshot after the interface has returned to the host. It is not an error if the device is
-	// gone.
+	// Free restores the snapshot after the interface has returned to the host. It is idempotent, and it is not an
+	// error if the device is gone.
 	Free(ctx context.Context, cfg DeviceConfig) error
 
 	// Merge completes this newly scanned device with data from the prepared device. A scan cannot see that data, such

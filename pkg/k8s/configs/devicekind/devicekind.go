@@ -21,6 +21,8 @@ type Kind struct {
 	Name string
 	// IsHardware means that the device is a PCI function, with its own driver, queues and clock.
 	IsHardware bool
+	// OwnsPort means that the device is a whole port, whose link and clock no other device uses.
+	OwnsPort bool
 	// HasParent means that each claim gets a new interface on a shared interface of the node.
 	HasParent bool
 	// IsSubinterface means that the parent is an Ethernet NIC, which may be that of the default route.
@@ -37,7 +39,7 @@ type Kind struct {
 var All = []Kind{
 	{Name: SRIOV, IsHardware: true, HasOwnMAC: true, HasVLANs: true},
 	{Name: Dummy, HasOwnMAC: true},
-	{Name: Netdev, IsHardware: true, HasOwnMAC: true},
+	{Name: Netdev, IsHardware: true, OwnsPort: true, HasOwnMAC: true},
 	{Name: Macvlan, HasParent: true, IsSubinterface: true, ParentLimitsMTU: true, HasOwnMAC: true, HasVLANs: true},
 	{Name: IPvlan, HasParent: true, IsSubinterface: true, ParentLimitsMTU: true, HasVLANs: true},
 	{Name: Bridge, HasParent: true, ParentLimitsMTU: true, HasOwnMAC: true, HasVLANs: true},

@@ -96,7 +96,7 @@ func (g *Guard) allowed(row *tables.DRAAllocation) (most capability, why string)
 			return most, "its podCapabilities field is " + pool.PodCapabilities
 		}
 	}
-	parent, _ := device.SharingOf(row.PreparedDevice)
+	parent := device.ShareOf(row.PreparedDevice)
 	shared := parent != ""
 	switch {
 	case row.Manager == types.DeviceManagerTypeBridge && pool.Claims != v2alpha1.ClaimsAny:

@@ -20,9 +20,9 @@ import (
 type poolConfig = v2alpha1.CiliumNetworkDriverDevicePoolConfig
 
 // share is a macvlan or ipvlan subinterface.
-type share struct{ types.Device }
+type share struct{ device.Device }
 
-func (share) SharedName() string { return "macvlan-eth1" }
+func (share) Info() device.Info { return device.Info{ShareOf: "macvlan-eth1"} }
 
 func dropping(c corev1.Capability, add ...corev1.Capability) *corev1.SecurityContext {
 	return &corev1.SecurityContext{Capabilities: &corev1.Capabilities{Drop: []corev1.Capability{c}, Add: add}}
@@ -142,18 +142,18 @@ func TestEphemeralContainers(t *testing.T) {
 // ipvlan is a subinterface whose parent may be the node's own NIC.
 type ipvlan struct {
 	device.Device
-	device.Interceptor
 	isOnNodeNIC bool
 }
 
-func (ipvlan) Info() device.Info   { return device.Info{Name: "ipvlan-eth0-0", ShareOf: "ipvlan-eth0"} }
-func (i ipvlan) IsOnNodeNIC() bool { return i.isOnNodeNIC }
+func (i ipvlan) Info() device.Info {
+	return device.Info{Name: "ipvlan-eth0-0", ShareOf: "ipvlan-eth0", IsOnNodeNIC: func() bool { return i.isOnNodeNIC }}
+}
 
 func TestNoLateNetAdminOnNodeNIC(t *testing.T) {
 	g := &Guard{Pool: func(string) poolConfig { return poolConfig{PodCapabilities: v2alpha1.CapabilitiesNetAdmin} }}
 	pod := spec{containers: []container{{name: "debug", has: netAdmin, ephemeral: true}}}
 	for _, isOnNodeNIC := range []bool{false, true} {
-		row := &tables.DRAAllocation{PreparedDevice: device.Row(ipvlan{isOnNodeNIC: isOnNodeNIC})}
+		row := &tables.DRAAllocation{PreparedDevice: ipvlan{isOnNodeNIC: isOnNodeNIC}}
 		for _, name := range []string{"debug", "unknown"} {
 			require.Equal(t, isOnNodeNIC, g.permitLate(pod, name, row) != nil, name)
 		}

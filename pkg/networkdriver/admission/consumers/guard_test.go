@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -24,20 +25,27 @@ type events map[kubetypes.UID]string
 func (e events) Warn(s types.Sandbox, reason, _ string) { e[s.PodUID] = reason }
 
 // opened is a device with a userspace driver.
-type opened struct{ types.Device }
+type opened struct{ device.Device }
 
-func (opened) Exposes(types.DeviceConfig) bool                     { return true }
-func (opened) Exposure(types.DeviceConfig) (types.Exposure, error) { return types.Exposure{}, nil }
+func (o opened) Info() device.Info {
+	info := o.Device.Info()
+	info.PCI.IOMMUGroup = new(int64(7))
+	return info
+}
 
 // newGuard returns a guard for which the pod "holder" has the device of request "net" in the claim ns/shared.
-func newGuard(t *testing.T, device types.Device) *Guard {
+func newGuard(t *testing.T, dev types.Device) *Guard {
+	return newGuardWith(t, dev, types.DeviceConfig{})
+}
+
+func newGuardWith(t *testing.T, dev types.Device, config types.DeviceConfig) *Guard {
 	db := statedb.New()
 	table, err := tables.NewAllocationTable(db)
 	require.NoError(t, err)
 	txn := db.WriteTxn(table)
 	defer txn.Commit()
 	_, _, err = table.Insert(txn, &tables.DRAAllocation{
-		Pool: "pool", DeviceName: "vf", PreparedDevice: device, ClaimNamespace: "ns", ClaimName: "shared", ClaimUID: "uid", Request: "net/fast",
+		Pool: "pool", DeviceName: "vf", PreparedDevice: dev, Config: config, ClaimNamespace: "ns", ClaimName: "shared", ClaimUID: "uid", Request: "net/fast",
 		PodUID: "holder", PodName: "holder", Attachment: &types.Attachment{SandboxID: "holder"},
 	})
 	require.NoError(t, err)
@@ -91,7 +99,7 @@ func TestAdmit(t *testing.T) {
 }
 
 func TestDeviceNodesNeedCDI(t *testing.T) {
-	g := newGuard(t, opened{inventorytest.VF(0)})
+	g := newGuardWith(t, opened{inventorytest.VF(0)}, types.DeviceConfig{Driver: "vfio-pci"})
 	require.NoError(t, g.pods.Replace([]any{podWith("holder", "shared", "")}, ""))
 	s := sandboxOf("ns", "holder")
 	_, err := g.Admit(s, "app", nil)

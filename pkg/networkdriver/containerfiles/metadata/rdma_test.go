@@ -16,6 +16,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
@@ -23,13 +24,16 @@ import (
 )
 
 type rdmaDevice struct {
-	fakeDevice
+	devicetest.Device
 	name string
 }
 
-func (d rdmaDevice) RDMADevice() rdma.Device { return rdma.Device{Name: d.name} }
-func (d rdmaDevice) IfName() string          { return d.name }
-func (d rdmaDevice) KernelIfName() string    { return d.name }
+func (d rdmaDevice) Info() device.Info {
+	return device.Info{Name: d.name, KernelIfName: d.name, ReadRDMADevice: func() rdma.Device { return rdma.Device{Name: d.name} }}
+}
+
+func (d rdmaDevice) IfName() string       { return d.name }
+func (d rdmaDevice) KernelIfName() string { return d.name }
 
 func (f *fixture) rdmaRow(claim, request, name string, env bool, class *uint8) *tables.DRAAllocation {
 	return f.set(f.row(claim, claim, request, name).With(func(r *tables.DRAAllocation) {
@@ -95,10 +99,12 @@ func TestGIDIndex(t *testing.T) {
 
 // sharedPort is a subinterface whose parent has the RDMA device.
 type sharedPort struct {
-	device.Device
+	devicetest.Device
 	name, rdma string
 	link       device.LinkType
 }
+
+func (s sharedPort) IfName() string { return s.name }
 
 func (s sharedPort) Info() device.Info {
 	return device.Info{Name: s.name, ShareOf: "parent", RDMAName: s.rdma, LinkType: s.link}
@@ -114,7 +120,7 @@ func TestEnvironmentSelectsOwnAddress(t *testing.T) {
 			}
 			if share != nil {
 				share.name = name
-				r.PreparedDevice = device.Row(*share)
+				r.PreparedDevice = *share
 			}
 		}))
 		return cdi.ID(testDriver, row.ClaimUID, row.Request)

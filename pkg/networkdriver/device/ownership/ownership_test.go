@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic/nicowner"
@@ -16,11 +17,15 @@ import (
 
 // owned is a device with a NIC.
 type owned struct {
-	types.Device
+	device.Device
 	key string
 }
 
-func (o owned) NIC() string { return o.key }
+func (o owned) Info() device.Info {
+	info := o.Device.Info()
+	info.OwnerKey = o.key
+	return info
+}
 
 // After a restart, the driver owns exactly the prepared NICs, including those that an older agent did not own.
 func TestReclaim(t *testing.T) {

@@ -184,7 +184,7 @@ func isInPod(row *tables.DRAAllocation) bool {
 // needsPFCounters reports whether the device is in use but has no interface to query, because it has a userspace driver
 // or the pod has moved the interface.
 func needsPFCounters(row *tables.DRAAllocation) bool {
-	return row.Config.Driver != "" || row.Attachment != nil || device.InfoOf(row.PreparedDevice).Link().IsZero()
+	return row.Config.Driver != "" || row.Attachment != nil || row.PreparedDevice.Link().IsZero()
 }
 
 // link returns the counters of a device's interface. It finds none if the index now belongs to another device.
@@ -193,5 +193,5 @@ func link(kernel Kernel, row *tables.DRAAllocation) (rtlink.Counters, bool, erro
 	if err != nil {
 		return rtlink.Counters{}, false, fmt.Errorf("counters of device %s in pod %s: %w", row.DeviceName, row.Pod(), err)
 	}
-	return counters, found && parent == device.InfoOf(row.PreparedDevice).Link().Device, nil
+	return counters, found && parent == row.PreparedDevice.Link().Device, nil
 }

@@ -7,6 +7,7 @@ package inventorytest
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -30,7 +32,7 @@ type Device struct {
 	Attributes map[resourceapi.QualifiedName]resourceapi.DeviceAttribute `json:",omitempty"`
 }
 
-var _ types.Device = &Device{}
+var _ device.Device = &Device{}
 
 // Devices returns n devices of the manager, named prefix0, prefix1 and so on.
 func Devices(manager types.DeviceManagerType, prefix string, n int) []types.Device {
@@ -50,14 +52,6 @@ func VF(n int) *Device {
 
 // PCIAddr returns a distinct PCI address for each number.
 func PCIAddr(n int) string { return fmt.Sprintf("0000:%02x:%02x.%d", n>>8, n>>3&0x1f, n&7) }
-
-// PF returns the name of a VF's physical function, and the VF's number.
-func (d *Device) PF() (name string, vf int) {
-	if d.VF == nil {
-		return "", 0
-	}
-	return d.PFName, *d.VF
-}
 
 func (d *Device) IfName() string       { return d.Name }
 func (d *Device) KernelIfName() string { return d.Kernel }
@@ -108,7 +102,23 @@ func (d *Device) Merge(prepared types.Device) types.Device {
 	return &merged
 }
 
+func (d *Device) Info() device.Info {
+	return device.Info{Name: d.Name, KernelIfName: d.Kernel, VF: d.vf()}
+}
+
+func (d *Device) Remember(context.Context, types.DeviceConfig) (types.Device, error) { return d, nil }
+func (d *Device) Exposure(types.DeviceConfig) (types.Exposure, error)                { return types.Exposure{}, nil }
+func (d *Device) Rebind(context.Context, device.RebindOptions) error                 { return errors.ErrUnsupported }
+func (d *Device) Encode(device.Store) ([]byte, error)                                { return d.MarshalJSON() }
+
 func (d *Device) MarshalJSON() ([]byte, error) {
 	type plain Device
 	return json.Marshal((*plain)(d))
+}
+
+func (d *Device) vf() device.VF {
+	if d.VF == nil {
+		return device.VF{}
+	}
+	return device.VF{PFName: d.PFName, Index: *d.VF}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -23,20 +24,20 @@ import (
 
 // interceptor is a share of the parent ipvlan-eth0 on the node's own NIC.
 type interceptor struct {
-	device.Device
+	devicetest.Device
 	needed hostnet.Needed
 }
 
-func (interceptor) Info() device.Info { return device.Info{ShareOf: "ipvlan-eth0"} }
-
-func (interceptor) IsOnNodeNIC() bool { return true }
+func (i interceptor) Info() device.Info {
+	return device.Info{ShareOf: "ipvlan-eth0", NeededByNode: i.NeededByNode}
+}
 
 func (i interceptor) NeededByNode(types.DeviceConfig) (hostnet.Needed, error) { return i.needed, nil }
 
 func ipvlanRow(name string, needed hostnet.Needed) *tables.DRAAllocation {
 	return newRow(false).With(func(r *tables.DRAAllocation) {
 		r.DeviceName, r.Manager = name, types.DeviceManagerTypeIPvlan
-		r.PreparedDevice = device.Row(interceptor{needed: needed})
+		r.PreparedDevice = interceptor{needed: needed}
 	})
 }
 
