@@ -14,7 +14,6 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device/rescan"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nic/driverbind"
 	"github.com/cilium/networkdriver/pkg/nic/sysfs"
@@ -165,7 +164,7 @@ func (c *call) rebindDriver(ctx context.Context, host *nic.Place, r *record) err
 		c.log.Info("Rebinding the NIC's driver to recreate its interface",
 			"nic", r.NIC.String(), "driver", r.Rebind.Driver)
 	}
-	bound, err := c.busOf(r).Rebind(r.NIC.Device, r.Rebind.Driver, begun)
+	bound, err := c.busOf(r).Rebind(r.NIC.Device, r.Rebind.Driver, begun, nil)
 	if err == nil && bound {
 		err = c.awaitInterface(ctx, host, r)
 	}
@@ -197,13 +196,10 @@ func (c *call) finishRebinds(ctx context.Context, host *nic.Place) (found bool, 
 
 // awaitInterface waits for the driver to create the interface, and for udev to name it.
 func (c *call) awaitInterface(ctx context.Context, host *nic.Place, r *record) error {
-	err := driverbind.AwaitInterface(ctx, r.Rebind.Driver, func() (bool, error) {
+	exists := func() (bool, error) {
 		return sysfs.Linkless(sysfs.DeviceDir(c.sysfs, r.NIC.Bus, r.NIC.Device)) == "", nil
-	})
-	if err != nil {
-		return err
 	}
-	return rescan.AwaitName(ctx, r.State.Name, func() (string, error) {
+	return driverbind.AwaitInterface(ctx, r.Rebind.Driver, exists, r.State.Name, func() (string, error) {
 		link, err := host.Find(r.NIC, nil)
 		if link == nil || err != nil {
 			return "", err

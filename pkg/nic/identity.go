@@ -5,7 +5,11 @@ package nic
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 
 	"github.com/vishvananda/netlink"
 )
@@ -145,4 +149,24 @@ func (id Identity) String() string {
 		return fmt.Sprintf("%s (%s)", id.Name, id.MAC)
 	}
 	return fmt.Sprintf("%s link with index %d", id.Kind, id.Index)
+}
+
+// PCIAddrs lists the PCI devices in the sysfs at root. A missing PCI directory is no error if sysfs has other buses.
+func PCIAddrs(root string) ([]string, error) {
+	entries, err := os.ReadDir(filepath.Join(root, "bus/pci/devices"))
+	if errors.Is(err, fs.ErrNotExist) {
+		if _, noBuses := os.Stat(filepath.Join(root, "bus")); noBuses == nil {
+			return nil, nil
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("list PCI devices: %w", err)
+	}
+	addrs := make([]string, 0, len(entries))
+	for _, e := range entries {
+		if IsPCIAddr(e.Name()) {
+			addrs = append(addrs, e.Name())
+		}
+	}
+	return addrs, nil
 }

@@ -9,7 +9,6 @@ import (
 	"fmt"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device/rescan"
 	"github.com/cilium/networkdriver/pkg/nic/driverbind"
 )
 
@@ -42,12 +41,8 @@ func (d *Device) rebind(ctx context.Context, resume bool) error {
 			return err
 		}
 	}
-	var bound bool
-	err := d.manager.drivers.Changes.Do(ctx, d.Addr, func() (err error) {
-		bound, err = d.manager.bus.Rebind(d.Addr, d.pciDriver(), resume)
-		return err
-	})
-	if err != nil || !bound {
+	bound, err := d.manager.drivers.Changes.Rebind(ctx, d.manager.bus, d.Addr, d.pciDriver(), resume, nil)
+	if !bound {
 		return err
 	}
 	return d.awaitInterface(ctx)
@@ -91,12 +86,9 @@ func (d *Device) awaitInterface(ctx context.Context) error {
 		}
 		return link.Attrs().Name, nil
 	}
-	err := driverbind.AwaitInterface(ctx, d.Driver, func() (bool, error) {
+	exists := func() (bool, error) {
 		now, err := name()
 		return now != "", err
-	})
-	if err != nil {
-		return err
 	}
-	return rescan.AwaitName(ctx, d.Original.Link.Name, name)
+	return driverbind.AwaitInterface(ctx, d.Driver, exists, d.Original.Link.Name, name)
 }

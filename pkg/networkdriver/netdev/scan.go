@@ -5,6 +5,7 @@ package netdev
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 
 	"github.com/vishvananda/netlink"
@@ -14,6 +15,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
+	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -196,6 +198,6 @@ func (m *Manager) describe(d *Device, link netlink.Link) {
 	state := nic.Read(link)
 	d.KernelIfaceName, d.MTU, d.MAC = state.Name, state.MTU, state.MAC
 	d.altNames = state.AltNames
-	d.LinkSpeed = m.speeds.Observe(d.Addr, m.sysfs.speed(state.Name))
+	d.LinkSpeed = m.speeds.Observe(d.Addr, nicsysfs.Speed(filepath.Join(string(m.sysfs), "class/net", state.Name)))
 	d.rdma, _ = m.rdma.Of(d.Addr, state.Name)
 }

@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
@@ -48,23 +47,20 @@ var (
 // cards finds all cards, and the addresses of the network controllers that have no interface. VFs are excluded, because
 // package sriov manages them.
 func (s sysfs) cards() (found []card, linkless []string, _ error) {
-	entries, err := os.ReadDir(filepath.Join(string(s), "bus/pci/devices"))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a machine without a PCI bus has no such directory
-		return nil, nil, fmt.Errorf("list PCI devices: %w", err)
+	addrs, err := nic.PCIAddrs(string(s))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, nil, err
 	}
-	for _, e := range entries {
-		if !nic.IsPCIAddr(e.Name()) {
-			continue
-		}
-		c, err := s.card(e.Name())
-		if errors.Is(err, errNoCard) && strings.HasPrefix(s.class(e.Name()), nicdriver.ClassNetwork) {
-			linkless = append(linkless, e.Name())
+	for _, addr := range addrs {
+		c, err := s.card(addr)
+		if errors.Is(err, errNoCard) && strings.HasPrefix(s.class(addr), nicdriver.ClassNetwork) {
+			linkless = append(linkless, addr)
 		}
 		if errors.Is(err, errNoCard) || errors.Is(err, errVF) || errors.Is(err, fs.ErrNotExist) { // ErrNotExist means that the device was just removed
 			continue
 		}
 		if err != nil {
-			return nil, nil, fmt.Errorf("read PCI device %s: %w", e.Name(), err)
+			return nil, nil, fmt.Errorf("read PCI device %s: %w", addr, err)
 		}
 		found = append(found, c)
 	}
@@ -74,7 +70,7 @@ func (s sysfs) cards() (found []card, linkless []string, _ error) {
 func (s sysfs) dir(addr string) string { return nicsysfs.DeviceDir(string(s), "pci", addr) }
 
 func (s sysfs) class(addr string) string {
-	class, _ := readTrimmed(filepath.Join(string(s), "bus/pci/devices", addr, "class"))
+	class, _ := nicsysfs.Attribute(filepath.Join(s.dir(addr), "class"))
 	return class
 }
 
@@ -116,14 +112,12 @@ func (s sysfs) complete(c card, deviceDir string) (card, error) {
 	if strings.HasPrefix(s.class(c.addr), nicdriver.ClassInfiniBand) {
 		c.linkType = device.LinkInfiniBand
 	}
-	if driver, err := os.Readlink(filepath.Join(deviceDir, "driver")); err == nil {
-		c.driver = filepath.Base(driver)
-	}
+	c.driver, _ = nicsysfs.Target(filepath.Join(deviceDir, "driver"))
 	var err error
-	if c.vendor, err = readTrimmed(filepath.Join(dir, "vendor")); err != nil {
+	if c.vendor, err = nicsysfs.Attribute(filepath.Join(dir, "vendor")); err != nil {
 		return card{}, err
 	}
-	if c.deviceID, err = readTrimmed(filepath.Join(dir, "device")); err != nil {
+	if c.deviceID, err = nicsysfs.Attribute(filepath.Join(dir, "device")); err != nil {
 		return card{}, err
 	}
 	// Reading sriov_numvfs would block for as long as the kernel creates VFs (sriov_numvfs_show).
@@ -135,7 +129,7 @@ func (s sysfs) complete(c card, deviceDir string) (card, error) {
 // virtioID returns the current identity of a virtio NIC's interface, given the last known one. A virtio device gets a
 // new number each time its PCI function is bound.
 func (s sysfs) virtioID(addr string, last nic.Identity) nic.Identity {
-	if _, err := os.Lstat(filepath.Join(string(s), "bus/pci/devices", addr, last.Device)); err == nil {
+	if _, err := os.Lstat(filepath.Join(s.dir(addr), last.Device)); err == nil {
 		return last
 	}
 	if c, err := s.card(addr); err == nil {
@@ -148,21 +142,6 @@ func (s sysfs) virtioID(addr string, last nic.Identity) nic.Identity {
 // hypervisor ignores the IOMMU for that NIC. sysfs shows the features only while the kernel's driver is bound.
 func (s sysfs) virtioUsesIOMMU(c card) bool {
 	const accessPlatform = 33
-	bits, _ := readTrimmed(filepath.Join(s.dir(c.addr), c.id.Device, "features"))
+	bits, _ := nicsysfs.Attribute(filepath.Join(s.dir(c.addr), c.id.Device, "features"))
 	return len(bits) > accessPlatform && bits[accessPlatform] == '1'
-}
-
-// speed returns the link speed in Mbit/s, or 0 if it is unknown, for example without a carrier.
-func (s sysfs) speed(ifName string) int {
-	text, err := readTrimmed(filepath.Join(string(s), "class/net", ifName, "speed"))
-	if err != nil {
-		return 0
-	}
-	mbit, _ := strconv.Atoi(text)
-	return max(mbit, 0)
-}
-
-func readTrimmed(path string) (string, error) {
-	data, err := os.ReadFile(path)
-	return strings.TrimSpace(string(data)), err
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 )
 
 const nicAddr, nicName, nicDir = "0000:03:00.0", "0000-03-00-0", "bus/pci/devices/0000:03:00.0/"
@@ -244,7 +245,7 @@ func (h *bindableHost) release(d device.Device) error {
 func (h *bindableHost) requireAsFound() {
 	requireBinding(h.t, h.Manager, "igb", "")
 	require.Equal(h.t, 1400, h.rail().Attrs().MTU)
-	value, _ := readTrimmed(netSysctls + "/ipv4/conf/rail0/arp_ignore")
+	value, _ := nicsysfs.Attribute(netSysctls + "/ipv4/conf/rail0/arp_ignore")
 	require.Equal(h.t, "2", value)
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
+	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -57,7 +58,7 @@ func (m *Manager) checkFunction(c card) error {
 		return errors.New(reason)
 	}
 	// vfio-pci enables a function only while a process has it open.
-	users, _ := readTrimmed(filepath.Join(m.sysfs.dir(c.addr), "enable"))
+	users, _ := nicsysfs.Attribute(filepath.Join(m.sysfs.dir(c.addr), "enable"))
 	if c.driver == v2alpha1.DriverVFIO && cmp.Or(users, "0") != "0" {
 		return errors.New("a program on the node has it open")
 	}

@@ -179,12 +179,12 @@ func (m *Manager) awaitInterface(ctx context.Context, d *Device) error {
 	if d.Original.Link.Name == "" {
 		return nil
 	}
-	err := driverbind.AwaitInterface(ctx, d.Driver, func() (bool, error) {
+	exists := func() (bool, error) {
 		dev, err := m.sysfs.netdev(d.Addr)
 		return dev != nil, err
-	})
-	if err == nil {
-		_, err = m.linkAfterUdev(ctx, d.Addr, d.Original.Link.Name)
 	}
-	return err
+	return driverbind.AwaitInterface(ctx, d.Driver, exists, d.Original.Link.Name, func() (string, error) {
+		l, err := m.hostLink(ctx, d.Addr)
+		return l.Name, err
+	})
 }

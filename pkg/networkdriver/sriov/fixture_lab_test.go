@@ -61,7 +61,7 @@ func startLab(t testing.TB, log slog.Handler) *lab {
 	target, err := os.Readlink(filepath.Join("/sys/class/net", pf, "device"))
 	require.NoError(t, err)
 	l.pfAddr = filepath.Base(target)
-	l.pfIndex, err = readInt(filepath.Join("/sys/class/net", pf, "ifindex"))
+	l.pfIndex, err = nicsysfs.Number(filepath.Join("/sys/class/net", pf, "ifindex"))
 	require.NoError(t, err)
 
 	ctx, cancel := context.WithCancel(context.Background())

@@ -126,7 +126,7 @@ func (p *provisioner) setGUID(ctx context.Context, vf *virtFn, blocks map[int]ui
 // adoptGUID rebinds the VF's driver, which reads the node GUID only then. InfiniBand VFs have the driver of their PF.
 func (p *provisioner) adoptGUID(ctx context.Context, vf *virtFn) error {
 	return p.binder().Changes.Do(context.WithoutCancel(ctx), vf.addr, func() error {
-		_, err := p.sysfs.bus().Rebind(vf.addr, vf.pf.driver, false)
+		_, err := p.sysfs.bus().Rebind(vf.addr, vf.pf.driver, false, nil)
 		if err == nil && p.sysfs.lacksNodeGUID(vf.addr) {
 			err = problem.Errorf("its driver still shows no GUID").Fix("check the card's firmware and dmesg")
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -136,7 +137,7 @@ func (m *Manager) linkFault(pf *physFn) (*types.Fault, error) {
 	if err != nil {
 		return nil, err
 	}
-	mbit := m.sysfs.speed(pf.addr, pf.ifName)
+	mbit := nicsysfs.Speed(m.sysfs.path(pf.addr, "net", pf.ifName))
 	switch fastest := m.speeds.Observe(pf.addr, mbit); {
 	case !state.Up:
 		return fault(types.CausePFDown, problem.Sprintf("its physical function %s is down", pf.ifName).
@@ -195,7 +196,7 @@ func (m *Manager) representorDown(pf *physFn, id int) (name string, down bool, e
 	if name = pf.representors[id]; name == "" {
 		return "", false, nil
 	}
-	index, err := readInt(m.sysfs.path(pf.addr, "net", name, "ifindex"))
+	index, err := nicsysfs.Number(m.sysfs.path(pf.addr, "net", name, "ifindex"))
 	var state PortState
 	if err == nil {
 		state, err = m.kernel.PortState(index)

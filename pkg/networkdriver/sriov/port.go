@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
+	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 )
 
 // vfRepresentorPort matches the phys_port_name of the representor of a local VF. The VFs of another host, as on a DPU,
@@ -60,12 +61,12 @@ func (s sysfs) physFn(addr string) (*physFn, error) {
 		if pf.ifName == "" {
 			return 0
 		}
-		return s.speed(addr, pf.ifName)
+		return nicsysfs.Speed(s.path(addr, "net", pf.ifName))
 	})
 	if pf.driver, err = s.linkBase(addr, "driver"); err != nil {
 		return nil, err
 	}
-	class, err := readTrimmed(s.path(addr, "class"))
+	class, err := nicsysfs.Attribute(s.path(addr, "class"))
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +101,7 @@ func (s sysfs) bondOf(pf *physFn) (*netdev, error) {
 	if err != nil {
 		return nil, err
 	}
-	index, err := readInt(s.path(pf.addr, master, "ifindex"))
+	index, err := nicsysfs.Number(s.path(pf.addr, master, "ifindex"))
 	if err != nil {
 		return nil, fmt.Errorf("read its bond %s: %w", name, err)
 	}
@@ -114,7 +115,7 @@ func (s sysfs) rdmaAttribute(addr, name string) string {
 	if len(devices) != 1 {
 		return ""
 	}
-	value, _ := readTrimmed(s.path(addr, "infiniband", devices[0].Name(), name))
+	value, _ := nicsysfs.Attribute(s.path(addr, "infiniband", devices[0].Name(), name))
 	return value
 }
 

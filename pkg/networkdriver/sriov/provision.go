@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
+	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -159,11 +160,11 @@ func (p *provisioner) applyVFCount(ctx context.Context, pf *pfState, t target) (
 	case want < 0:
 		return t.failed("vfCount", "%d VFs are wanted, but the number must not be negative", want), false
 	}
-	limit, err := readInt(p.sysfs.path(t.addr, "sriov_totalvfs"))
+	limit, err := nicsysfs.Number(p.sysfs.path(t.addr, "sriov_totalvfs"))
 	if err != nil {
 		return t.failed("vfCount", "read the limit of VFs: %v", err), false
 	}
-	have, err := readInt(p.sysfs.path(t.addr, "sriov_numvfs"))
+	have, err := nicsysfs.Number(p.sysfs.path(t.addr, "sriov_numvfs"))
 	present := application{p, t.index}
 	pf.history.observe(present, have == want || time.Now().Before(p.work.bootEnds))
 	switch {

@@ -50,17 +50,13 @@ func (m *Manager) rebind(ctx context.Context, d *Device, opts device.RebindOptio
 		}
 	}
 	m.drivers.originals.Keep(d.Addr, d)
-	var bound bool
-	err := m.binder().Changes.Do(ctx, d.Addr, func() (err error) {
-		bound, err = m.sysfs.bus().RebindWith(d.Addr, d.Driver, opts.Resume, func() {
-			// The rebind goes on after its caller has stopped waiting for a slow unbind.
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
-			defer cancel()
-			d.leaveVLANUnbound(ctx, opts.Releasing)
-		})
-		return err
+	bound, err := m.binder().Changes.Rebind(ctx, m.sysfs.bus(), d.Addr, d.Driver, opts.Resume, func() {
+		// The rebind goes on after its caller has stopped waiting for a slow unbind.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+		defer cancel()
+		d.leaveVLANUnbound(ctx, opts.Releasing)
 	})
-	if err != nil || !bound || nic.IsUserspaceDriver(d.Driver) {
+	if !bound || nic.IsUserspaceDriver(d.Driver) {
 		return err
 	}
 	return m.awaitInterface(ctx, d)

@@ -6,6 +6,8 @@ package sriov
 import (
 	"context"
 	"fmt"
+
+	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 )
 
 // resize takes the next step in changing the number of a PF's existing VFs. withdraw has the same meaning as in
@@ -46,7 +48,7 @@ func (p *provisioner) recreate(ctx context.Context, pf *pfState, t target, have 
 		return fmt.Errorf("%w%s; it has %d VFs again", err, likelyCause(err), have)
 	}
 	// A driver may create fewer VFs without an error (sriov_numvfs_store).
-	made, err := readInt(numVFs)
+	made, err := nicsysfs.Number(numVFs)
 	if err == nil && made != t.want.vfCount {
 		err = fmt.Errorf("its driver created %d", made)
 	}

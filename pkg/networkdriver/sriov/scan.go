@@ -15,6 +15,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
+	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -26,7 +27,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 	if err != nil {
 		return types.Snapshot{}, fmt.Errorf("read the node's own network: %w", err)
 	}
-	addrs, err := m.sysfs.pciAddrs()
+	addrs, err := nic.PCIAddrs(m.sysfs.root)
 	if err != nil {
 		return types.Snapshot{}, err
 	}
@@ -189,7 +190,7 @@ type topology struct {
 // topologyOf caches the result for all VFs of a PF on the same NUMA node, because the lookup takes as long as reading
 // everything else about a VF.
 func (s sysfs) topologyOf(v *virtFn) topology {
-	node, _ := readTrimmed(s.path(v.addr, "numa_node"))
+	node, _ := nicsysfs.Attribute(s.path(v.addr, "numa_node"))
 	found := v.pf.topologies[node]
 	if found.pcieRoot != "" { // an empty result may be from a VF that was removed during the lookup
 		return found

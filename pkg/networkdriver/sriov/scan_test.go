@@ -275,10 +275,10 @@ func BenchmarkScan256(b *testing.B) {
 func TestNoPCI(t *testing.T) {
 	node := newTree(t)
 	node.remove("bus/pci")
-	addrs, err := sysfs{root: node.path()}.pciAddrs()
+	addrs, err := nic.PCIAddrs(node.path())
 	require.NoError(t, err)
 	require.Empty(t, addrs)
 	node.remove("bus")
-	_, err = sysfs{root: node.path()}.pciAddrs()
+	_, err = nic.PCIAddrs(node.path())
 	require.ErrorContains(t, err, "list PCI devices: open "+node.path("bus/pci/devices")+": no such file")
 }

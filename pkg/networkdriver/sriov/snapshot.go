@@ -11,8 +11,8 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic/driverbind"
 )
 
 // Remember implements [device.Device].
@@ -176,7 +176,7 @@ func (m *Manager) warnOfSharedMAC(vf *virtFn, mac string, settings map[int]VFSet
 
 // linkAfterUdev reads the VF's interface after udev has named it, because Free restores the name that is read here.
 func (m *Manager) linkAfterUdev(ctx context.Context, addr, knownName string) (l link, err error) {
-	err = rescan.AwaitName(ctx, knownName, func() (string, error) {
+	err = driverbind.AwaitName(ctx, knownName, func() (string, error) {
 		l, err = m.hostLink(ctx, addr)
 		return l.Name, err
 	})

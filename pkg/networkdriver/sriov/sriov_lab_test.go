@@ -85,7 +85,7 @@ func TestLab(t *testing.T) {
 }
 
 func (l *lab) testProvisioned(t *testing.T) {
-	n, err := readInt(filepath.Join("/sys/class/net", l.pfName, "device/sriov_numvfs"))
+	n, err := nicsysfs.Number(filepath.Join("/sys/class/net", l.pfName, "device/sriov_numvfs"))
 	require.NoError(t, err)
 	require.Equal(t, labVFs, n)
 	pf, err := l.kernel.Link(l.pfIndex)

@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 )
 
 // sysctls is a writable mount of the host's /proc/sys/net, or "" if the manager has none.
@@ -19,7 +21,7 @@ func (s sysctls) acceptRA(ifName string) string {
 
 // ignoresRouters reports whether an interface is known to ignore router advertisements.
 func (s sysctls) ignoresRouters(ifName string) bool {
-	value, _ := readTrimmed(s.acceptRA(ifName))
+	value, _ := nicsysfs.Attribute(s.acceptRA(ifName))
 	return value == "0"
 }
 

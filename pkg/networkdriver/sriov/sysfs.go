@@ -16,7 +16,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nic/driverbind"
 	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 )
@@ -63,26 +62,6 @@ type virtFn struct {
 }
 
 func (v *virtFn) name() string { return device.PCIName(v.addr) }
-
-// pciAddrs lists all PCI devices. A missing PCI directory is not an error if sysfs has other buses.
-func (s sysfs) pciAddrs() ([]string, error) {
-	entries, err := os.ReadDir(filepath.Join(s.root, "bus/pci/devices"))
-	if errors.Is(err, fs.ErrNotExist) {
-		if _, noBuses := os.Stat(filepath.Join(s.root, "bus")); noBuses == nil {
-			return nil, nil
-		}
-	}
-	if err != nil {
-		return nil, fmt.Errorf("list PCI devices: %w", err)
-	}
-	addrs := make([]string, 0, len(entries))
-	for _, e := range entries {
-		if nic.IsPCIAddr(e.Name()) {
-			addrs = append(addrs, e.Name())
-		}
-	}
-	return addrs, nil
-}
 
 func (s sysfs) path(addr string, elem ...string) string {
 	return filepath.Join(append([]string{s.root, "bus/pci/devices", addr}, elem...)...)
@@ -134,7 +113,7 @@ func (s sysfs) readVirtFn(addr string, likelyID int, pfs map[string]*physFn) (*v
 	}
 	v := &virtFn{addr: addr}
 	for file, value := range map[string]*string{"class": &v.class, "vendor": &v.vendor, "device": &v.deviceID} {
-		if *value, err = readTrimmed(s.path(addr, file)); err != nil {
+		if *value, err = nicsysfs.Attribute(s.path(addr, file)); err != nil {
 			return nil, err
 		}
 	}
@@ -206,9 +185,9 @@ func (s sysfs) vfIDs(addr string) (map[string]int, error) {
 func (s sysfs) vfAddresses(pf string, count int) (addresses []string) {
 	var domain, bus, slot, function int
 	_, err := fmt.Sscanf(pf, "%x:%x:%x.%x", &domain, &bus, &slot, &function)
-	offset, offsetErr := readInt(s.path(pf, "sriov_offset"))
-	stride, strideErr := readInt(s.path(pf, "sriov_stride"))
-	limit, limitErr := readInt(s.path(pf, "sriov_totalvfs"))
+	offset, offsetErr := nicsysfs.Number(s.path(pf, "sriov_offset"))
+	stride, strideErr := nicsysfs.Number(s.path(pf, "sriov_stride"))
+	limit, limitErr := nicsysfs.Number(s.path(pf, "sriov_totalvfs"))
 	if errors.Join(err, offsetErr, strideErr, limitErr) != nil || count > limit {
 		return nil
 	}
@@ -267,7 +246,7 @@ func (s sysfs) netdevNames(addr string) (own []string, representors map[int]stri
 	}
 	representors = map[int]string{}
 	for _, e := range entries {
-		port, _ := readTrimmed(s.path(addr, "net", e.Name(), "phys_port_name")) // fails if the driver has no port names
+		port, _ := nicsysfs.Attribute(s.path(addr, "net", e.Name(), "phys_port_name")) // fails if the driver has no port names
 		if id, ok := representedVF(port); ok {
 			representors[id] = e.Name()
 		} else if !representorPort.MatchString(port) {
@@ -285,7 +264,7 @@ func (s sysfs) readFirstPort(addr string, names []string) (*netdev, error) {
 		if len(names) == 1 {
 			break
 		}
-		port, err := readInt(s.path(addr, "net", name, "dev_port"))
+		port, err := nicsysfs.Number(s.path(addr, "net", name, "dev_port"))
 		switch {
 		case err != nil:
 			return nil, err
@@ -301,13 +280,13 @@ func (s sysfs) readFirstPort(addr string, names []string) (*netdev, error) {
 func (s sysfs) readNetdev(addr, name string) (*netdev, error) {
 	dev := &netdev{name: name}
 	var err error
-	if dev.mac, err = readTrimmed(s.path(addr, "net", name, "address")); err != nil {
+	if dev.mac, err = nicsysfs.Attribute(s.path(addr, "net", name, "address")); err != nil {
 		return nil, err
 	}
-	if dev.mtu, err = readInt(s.path(addr, "net", name, "mtu")); err != nil {
+	if dev.mtu, err = nicsysfs.Number(s.path(addr, "net", name, "mtu")); err != nil {
 		return nil, err
 	}
-	if dev.index, err = readInt(s.path(addr, "net", name, "ifindex")); err != nil {
+	if dev.index, err = nicsysfs.Number(s.path(addr, "net", name, "ifindex")); err != nil {
 		return nil, err
 	}
 	return dev, nil
@@ -329,35 +308,5 @@ func (s sysfs) boundTo(driver string) map[string]bool {
 
 // linkBase returns the base name of the target of a PCI device's symbolic link, or "" if the link does not exist.
 func (s sysfs) linkBase(addr, name string) (string, error) {
-	target, err := os.Readlink(s.path(addr, name))
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	}
-	if err != nil {
-		return "", err
-	}
-	return filepath.Base(target), nil
-}
-
-func readTrimmed(path string) (string, error) { return nicsysfs.Attribute(path) }
-
-func readInt(path string) (int, error) {
-	text, err := readTrimmed(path)
-	if err != nil {
-		return 0, err
-	}
-	n, err := strconv.Atoi(text)
-	if err != nil {
-		return 0, fmt.Errorf("%s: %w", path, err)
-	}
-	return n, nil
-}
-
-// speed returns the link speed in Mbit/s, or 0 if it is unknown, for example without a carrier.
-func (s sysfs) speed(addr, ifName string) int {
-	mbit, err := readInt(s.path(addr, "net", ifName, "speed"))
-	if err != nil || mbit < 0 {
-		return 0
-	}
-	return mbit
+	return nicsysfs.Target(s.path(addr, name))
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
+	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -140,7 +141,7 @@ func (p *provisioner) findByName(t *target) error {
 		return err
 	}
 	t.addr = filepath.Base(function)
-	t.index, err = readInt(filepath.Join(dir, "ifindex"))
+	t.index, err = nicsysfs.Number(filepath.Join(dir, "ifindex"))
 	return err
 }
 
@@ -194,13 +195,13 @@ func describeNoMatch(pfs []device.PCI, entryOf map[string]string) string {
 
 // networkPFs lists the Ethernet and InfiniBand controllers that can have VFs.
 func (s sysfs) networkPFs() ([]device.PCI, error) {
-	addrs, err := s.pciAddrs()
+	addrs, err := nic.PCIAddrs(s.root)
 	var pfs []device.PCI
 	for _, addr := range addrs {
 		if !s.has(addr, "sriov_totalvfs") {
 			continue
 		}
-		if class, _ := readTrimmed(s.path(addr, "class")); isNetworkClass(class) {
+		if class, _ := nicsysfs.Attribute(s.path(addr, "class")); isNetworkClass(class) {
 			pfs = append(pfs, s.identify(addr))
 		}
 	}
@@ -221,8 +222,8 @@ func (s sysfs) pfNames() (names []string) {
 // identify reads what a selector compares. A value is empty if it cannot be read, and then matches nothing.
 func (s sysfs) identify(addr string) device.PCI {
 	pci := device.PCI{Address: addr}
-	pci.Vendor, _ = readTrimmed(s.path(addr, "vendor"))
-	pci.DeviceID, _ = readTrimmed(s.path(addr, "device"))
+	pci.Vendor, _ = nicsysfs.Attribute(s.path(addr, "vendor"))
+	pci.DeviceID, _ = nicsysfs.Attribute(s.path(addr, "device"))
 	pci.Driver, _ = s.linkBase(addr, "driver")
 	return pci
 }

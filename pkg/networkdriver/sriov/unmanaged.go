@@ -16,6 +16,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -211,7 +212,7 @@ func (h *hider) futureVFs(view *hostnet.View) (addresses []string) {
 			continue
 		}
 		facts := &filterFacts{pf: h.sysfs.identify(t.addr), pfAltNames: view.AltNames(t.index)}
-		deviceID, _ := readTrimmed(h.sysfs.path(t.addr, "sriov_vf_device"))
+		deviceID, _ := nicsysfs.Attribute(h.sysfs.path(t.addr, "sriov_vf_device"))
 		for id, addr := range h.sysfs.vfAddresses(t.addr, t.want.vfCount) {
 			d := &Device{
 				Addr: addr, PFName: t.name, VFID: id, Vendor: facts.pf.Vendor, DeviceID: fmt.Sprintf("0x%04s", deviceID),

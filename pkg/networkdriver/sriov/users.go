@@ -18,6 +18,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
+	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -128,7 +129,7 @@ func (p *provisioner) userOf(vf *virtFn) string {
 		return "its interface is not in the host's network namespace"
 	case nic.IsUserspaceDriver(vf.driver):
 		// vfio-pci enables a device only while a program has it open (vfio_pci_core_enable).
-		if enabled, err := readInt(p.sysfs.path(vf.addr, "enable")); err != nil || enabled != 0 {
+		if enabled, err := nicsysfs.Number(p.sysfs.path(vf.addr, "enable")); err != nil || enabled != 0 {
 			return "a program uses it through " + vf.driver
 		}
 	}

@@ -32,6 +32,12 @@ const (
 	// InterfaceTimeout is how long a driver may take to create the interface of a device after binding.
 	InterfaceTimeout      = 10 * time.Second
 	interfacePollInterval = 20 * time.Millisecond
+
+	// QuietPeriod is how long an interface must keep its name before that name counts as final. udev renames an
+	// interface shortly after the kernel creates it.
+	QuietPeriod = 200 * time.Millisecond
+	// MaxSettle limits the wait for a quiet period.
+	MaxSettle = 2 * time.Second
 )
 
 var nameFormat = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
@@ -60,13 +66,11 @@ func (b Bus) Dir(driver string) string {
 
 // Driver returns the driver that is bound to the device, or "" if there is none.
 func (b Bus) Driver(addr string) (string, error) {
-	target, err := os.Readlink(b.path(addr, "driver"))
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	} else if err != nil {
+	driver, err := sysfs.Target(b.path(addr, "driver"))
+	if err != nil {
 		return "", fmt.Errorf("read the device's driver: %w", err)
 	}
-	return filepath.Base(target), nil
+	return driver, nil
 }
 
 // Override returns the only driver that may bind to the device, or "" if any matching driver may. If the device does
@@ -144,13 +148,10 @@ func (b Bus) CheckLoaded(driver string) error {
 // Rebind unbinds the device's driver and binds it again. If begun is true, Rebind resumes an interrupted rebind and
 // does not unbind a second time. bound is false if the device no longer exists, or if somebody chose another driver for
 // the device while the device was unbound.
-func (b Bus) Rebind(addr, driver string, begun bool) (bound bool, err error) {
-	return b.RebindWith(addr, driver, begun, func() {})
-}
-
-// RebindWith is [Bus.Rebind], and calls whileUnbound after it has unbound the driver itself. An earlier unbind may still
+//
+// Rebind calls whileUnbound, which may be nil, only after it has unbound the driver itself. An earlier unbind may still
 // be running, because sysfs stops showing a driver before that driver has let go of the device.
-func (b Bus) RebindWith(addr, driver string, begun bool, whileUnbound func()) (bound bool, err error) {
+func (b Bus) Rebind(addr, driver string, begun bool, whileUnbound func()) (bound bool, err error) {
 	if _, err := os.Stat(b.path(addr, "")); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -183,7 +184,7 @@ func (b Bus) RebindWith(addr, driver string, begun bool, whileUnbound func()) (b
 		return false, err
 	}
 	crashpoint.Here(crashpoint.DriverReleased)
-	if now != "" {
+	if now != "" && whileUnbound != nil {
 		whileUnbound()
 	}
 	err = b.Bind(addr, driver)
@@ -191,19 +192,43 @@ func (b Bus) RebindWith(addr, driver string, begun bool, whileUnbound func()) (b
 	return err == nil, err
 }
 
-// AwaitInterface calls the function made until that function reports that the newly bound driver has created an
-// interface.
-func AwaitInterface(ctx context.Context, driver string, made func() (bool, error)) error {
-	ctx, cancel := context.WithTimeout(ctx, InterfaceTimeout)
+// AwaitInterface waits until the newly bound driver has created an interface, and udev has named it. The function
+// exists reports the first, and the other arguments are those of [AwaitName].
+func AwaitInterface(
+	ctx context.Context, driver string, exists func() (bool, error), known string, look func() (string, error),
+) error {
+	creating, cancel := context.WithTimeout(ctx, InterfaceTimeout)
 	defer cancel()
 	for {
-		there, err := made()
+		there, err := exists()
 		if err == nil && there {
-			return nil
+			return AwaitName(ctx, known, look)
 		}
-		if !pause.For(ctx, interfacePollInterval) {
-			return errors.Join(fmt.Errorf("the driver %s did not create an interface: %w", driver, ctx.Err()), err)
+		if !pause.For(creating, interfacePollInterval) {
+			return errors.Join(fmt.Errorf("the driver %s did not create an interface: %w", driver, creating.Err()), err)
 		}
+	}
+}
+
+// AwaitName waits for udev to finish naming an interface. It returns once the function look reports the known name, or
+// reports any other name twice in a row.
+func AwaitName(ctx context.Context, known string, look func() (string, error)) error {
+	name, err := look()
+	if err != nil || name == known {
+		return err
+	}
+	for deadline := time.Now().Add(MaxSettle); ; {
+		if !pause.For(ctx, QuietPeriod) {
+			return fmt.Errorf("wait for its interface %s to keep its name: %w", name, ctx.Err())
+		}
+		next, err := look()
+		if err != nil || next == name {
+			return err
+		}
+		if time.Now().After(deadline) {
+			return fmt.Errorf("its interface keeps being renamed (now %s)", next)
+		}
+		name = next
 	}
 }
 
@@ -228,4 +253,14 @@ func (c *Changes) Do(ctx context.Context, addr string, do func() error) error {
 	case <-ctx.Done():
 		return fmt.Errorf("its driver is still being changed, a process may have the device open: %w", ctx.Err())
 	}
+}
+
+// Rebind runs [Bus.Rebind] as a change.
+func (c *Changes) Rebind(ctx context.Context, b Bus, addr, driver string, begun bool, whileUnbound func()) (bool, error) {
+	var bound bool
+	err := c.Do(ctx, addr, func() (err error) {
+		bound, err = b.Rebind(addr, driver, begun, whileUnbound)
+		return err
+	})
+	return err == nil && bound, err // After an error, the change may still be running.
 }

@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 )
@@ -71,6 +72,36 @@ func Attribute(path string) (string, error) {
 			return "", &fs.PathError{Op: "read", Path: path, Err: err}
 		}
 	}
+}
+
+// Number reads an attribute that is a decimal number.
+func Number(path string) (int, error) {
+	text, err := Attribute(path)
+	if err != nil {
+		return 0, err
+	}
+	n, err := strconv.Atoi(text)
+	if err != nil {
+		return 0, fmt.Errorf("%s: %w", path, err)
+	}
+	return n, nil
+}
+
+// Speed returns the speed in Mbit/s of the interface in dir, or 0 if it is unknown, for example without a carrier.
+func Speed(dir string) int {
+	mbit, _ := Number(filepath.Join(dir, "speed"))
+	return max(mbit, 0)
+}
+
+// Target returns the base name of a symbolic link's target, or "" if the link does not exist.
+func Target(path string) (string, error) {
+	target, err := os.Readlink(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	} else if err != nil {
+		return "", err
+	}
+	return filepath.Base(target), nil
 }
 
 // SetAttribute writes an attribute. It keeps the file out of Go's poller, which would double the number of system

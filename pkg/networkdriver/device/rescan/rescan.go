@@ -6,24 +6,23 @@ package rescan
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/nic/driverbind"
 )
 
 const (
 	// PollInterval limits how long a change without a link event goes unnoticed, such as a VF being bound to vfio-pci
 	// or a name becoming free after a rename.
 	PollInterval = 10 * time.Second
-	// QuietPeriod is how long all interfaces must stay unchanged before their names count as final. udev renames an
-	// interface shortly after the kernel creates it.
-	QuietPeriod = 200 * time.Millisecond
+	// QuietPeriod is how long all interfaces must stay unchanged before their names count as final.
+	QuietPeriod = driverbind.QuietPeriod
 	// MaxSettle limits the wait for a quiet period on a node where interfaces never stop changing.
-	MaxSettle = 2 * time.Second
+	MaxSettle = driverbind.MaxSettle
 	// ResubscribeDelay is the delay before a lost subscription to link events is renewed.
 	ResubscribeDelay = time.Second
 )
@@ -92,27 +91,5 @@ func Follow(ctx context.Context, log *slog.Logger, watch func(context.Context, f
 		if !pause.For(ctx, ResubscribeDelay) {
 			return
 		}
-	}
-}
-
-// AwaitName waits for udev to finish naming an interface. It returns once the function look reports the known name, or
-// reports any other name twice in a row.
-func AwaitName(ctx context.Context, known string, look func() (string, error)) error {
-	name, err := look()
-	if err != nil || name == known {
-		return err
-	}
-	for deadline := time.Now().Add(MaxSettle); ; {
-		if !pause.For(ctx, QuietPeriod) {
-			return fmt.Errorf("wait for its interface %s to keep its name: %w", name, ctx.Err())
-		}
-		next, err := look()
-		if err != nil || next == name {
-			return err
-		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("its interface keeps being renamed (now %s)", next)
-		}
-		name = next
 	}
 }
