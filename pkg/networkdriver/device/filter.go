@@ -66,7 +66,8 @@ func PoolOf(
 	i Info, pools []v2alpha1.CiliumNetworkDriverDevicePoolConfig,
 ) (first v2alpha1.CiliumNetworkDriverDevicePoolConfig) {
 	for _, pool := range pools {
-		if (first.PoolName == "" || pool.PoolName < first.PoolName) && i.Match(pool.Filter) && i.isDriverAllowedBy(&pool) {
+		if (first.PoolName == "" || pool.PoolName < first.PoolName) &&
+			i.Match(pool.Filter) && i.isDriverAllowedBy(&pool) {
 			first = pool
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -68,6 +69,8 @@ type vf struct {
 func (d vf) MarshalJSON() ([]byte, error) {
 	return json.Marshal(map[string]any{"name": d.Name, "original": d.Original})
 }
+
+func (d vf) Encode(device.Store) ([]byte, error) { return d.MarshalJSON() }
 
 func restoreVF(data []byte) (types.Device, error) {
 	var d struct {

@@ -17,7 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// leaseWait is how long a claim with keepAddresses waits for a network manager. Kubelet allows Setup 45 seconds.
+// leaseWait is how long a claim with keepAddresses waits for a network manager. Kubelet allows Prepare 45 seconds.
 const leaseWait, leasePoll = 20 * time.Second, 250 * time.Millisecond
 
 // awaitAddress gives a network manager time to configure a NIC without an address, as after a boot. The NIC may be meant

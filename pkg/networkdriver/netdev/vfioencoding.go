@@ -20,7 +20,7 @@ import (
 type boundRecord struct {
 	Addr       string `json:"pciAddr"`
 	IOMMUGroup *int64 `json:"iommuGroup"`
-	// Remember is an encoded [Device].
+	// Snapshot is an encoded [Device].
 	Snapshot json.RawMessage `json:"beforeVFIO"`
 	vfioState
 }

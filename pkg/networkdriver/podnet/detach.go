@@ -17,7 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// Detach returns the device's link to the host and restores [device.Info.IdleState], as [nic.Place.Restore] does.
+// Detach returns the device's link to the host and restores [device.IdleState], as [nic.Place.Restore] does.
 // Detach is idempotent: it does not change a link that is already on the host in the right state. It deletes the link of
 // a [device.Deferred] device instead.
 //

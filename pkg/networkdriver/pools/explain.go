@@ -163,7 +163,9 @@ func unusedValues(f *filter, members []*tables.DRADevice) (notes []string) {
 }
 
 // ineffective names the settings of a pool that have no effect on some of its devices.
-func (n Node) ineffective(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig, members []*tables.DRADevice) (notes []string) {
+func (n Node) ineffective(
+	pool v2alpha1.CiliumNetworkDriverDevicePoolConfig, members []*tables.DRADevice,
+) (notes []string) {
 	note := func(format string, args ...any) {
 		if text := fmt.Sprintf(format, args...); !slices.Contains(notes, text) {
 			notes = append(notes, text)

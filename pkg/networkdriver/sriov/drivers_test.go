@@ -372,7 +372,7 @@ func TestDriverInterrupted(t *testing.T) {
 			next.sysfs.write = node.writeSysfs
 			restored, err := devicetest.From(next.Decode(note, device.Journal))
 			require.NoError(t, err)
-			if step%2 == 1 { // kubelet first calls Setup again
+			if step%2 == 1 { // kubelet first calls Prepare again
 				restored, err = devicetest.From(restored.Setup(t.Context(), cfg))
 				require.NoError(t, err)
 				require.Equal(t, "vfio-pci", node.driverOf(vfAddr))

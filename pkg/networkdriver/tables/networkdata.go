@@ -16,8 +16,8 @@ import (
 // returns the addresses that the pod's program has to use.
 func (a *DRAAllocation) NetworkData() *resourceapi.NetworkDeviceData {
 	if c := a.Config; c.Userspace || (c.MAC != "" || c.VirtualMachine() != nil) && a.PreparedDevice.Link().IsZero() {
-		dev := a.PreparedDevice
-		data := &resourceapi.NetworkDeviceData{HardwareAddress: cmp.Or(c.MAC, dev.HostState().MAC, device.InfoOf(dev).MAC)}
+		mac := cmp.Or(c.MAC, a.PreparedDevice.HostState().MAC, device.InfoOf(a.PreparedDevice).MAC)
+		data := &resourceapi.NetworkDeviceData{HardwareAddress: mac}
 		if n := c.InPod(); n != nil {
 			for _, address := range n.Addresses {
 				data.IPs = append(data.IPs, address.String())

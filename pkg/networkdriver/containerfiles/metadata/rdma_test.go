@@ -29,7 +29,9 @@ type rdmaDevice struct {
 }
 
 func (d rdmaDevice) Info() device.Info {
-	return device.Info{Name: d.name, KernelIfName: d.name, ReadRDMADevice: func() rdma.Device { return rdma.Device{Name: d.name} }}
+	return device.Info{
+		Name: d.name, KernelIfName: d.name, ReadRDMADevice: func() rdma.Device { return rdma.Device{Name: d.name} },
+	}
 }
 
 func (d rdmaDevice) IfName() string       { return d.name }
