@@ -15,7 +15,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
 )
 
-// LiveNADLabel, with the value "true", marks the templates and networks that the operator has written for
+// LiveNADLabel has the value "true" on the templates and networks that the operator has written for
 // NetworkAttachmentDefinitions.
 const LiveNADLabel = "networkdriver.cilium.io/live-nad"
 

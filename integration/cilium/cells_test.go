@@ -91,7 +91,7 @@ func TestCells(t *testing.T) {
 		hosted     func() cell.Cell
 	}{
 		"agent":    {testhost.Agent, networkdriver.Cell, agent.Cell[k8sclient.Clientset]},
-		"operator": {testhost.Operator, config.Cell, operator.Cell[k8sclient.Clientset]},
+		"operator": {testhost.Operator, config.Cell(config.DefaultConfig()), operator.Cell[k8sclient.Clientset]},
 	} {
 		t.Run(name, func(t *testing.T) {
 			flags := cell.Config(commandFlags{})

@@ -288,12 +288,6 @@ func requireRecordSound(t *testing.T, data []byte) {
 	}
 	require.NotContains(t, r.attachment().file(), "/")
 	for _, a := range r.State.Addresses {
-		if out, alive := a.ToKernel(nic.Elapsed(r.Recorded, 100)); alive {
-			back, ok := nic.AddressOf(out)
-			require.True(t, ok)
-			require.Equal(t, a.Local, back.Local)
-			require.Equal(t, a.PrefixLen, back.PrefixLen)
-		}
 		prefix, _ := inPod(a)
 		require.True(t, prefix.IsValid(), "%+v", a)
 	}

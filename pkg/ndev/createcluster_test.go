@@ -99,7 +99,7 @@ func (s *site) startOperator(t *testing.T) {
 		},
 	}
 	h := hive.NewWithOptions(options, job.Cell, hivecell.SimpleHealthCell, statedb.Cell, metrics.Cell, health.Cell,
-		operatorconfig.Cell, networks.Cell, hivecell.Provide(func() *rest.Config { return rest.CopyConfig(s.restConfig) }))
+		operatorconfig.Cell(operatorconfig.DefaultConfig()), networks.Cell, hivecell.Provide(func() *rest.Config { return rest.CopyConfig(s.restConfig) }))
 	hive.AddConfigOverride(h, func(c *operatorconfig.Config) {
 		c.EnableNetworkDriver, c.NetworkDriverAgentSelector, c.K8sNamespace = true, "", "default"
 	})

@@ -42,12 +42,11 @@ import (
 
 // Cell is the network driver. [Params] lists what it needs from the application, and [NewDeviceKind] adds a device
 // manager to it.
-var Cell = cell.Group(cell.Config(defaultConfig), CellWithoutFlags)
-
-// CellWithoutFlags is [Cell] for an application that provides [Config] itself, starting from [DefaultConfig].
-var CellWithoutFlags = cell.Module(
+var Cell = cell.Module(
 	"network-driver",
 	"Gives pods real network devices through DRA and NRI",
+
+	cell.Config(defaultConfig),
 
 	// The device kinds. The manager of each kind discovers its devices, sets them up for a claim, and frees them.
 	cell.ProvidePrivate(func(managers *netmanager.Host, cilium *ciliumvlan.Node) builtinKindsOut {

@@ -57,9 +57,6 @@ var defaultConfig = Config{
 	AutoCreateCiliumNodeResource: true,
 }
 
-// DefaultConfig returns the defaults of the flags.
-func DefaultConfig() Config { return defaultConfig }
-
 // enabled is true for either spelling of the flag.
 func (c Config) enabled() bool { return c.EnableNetworkDriver || c.EnableCiliumNetworkDriver }
 

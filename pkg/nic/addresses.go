@@ -5,7 +5,6 @@ package nic
 
 import (
 	"fmt"
-	"net"
 	"net/netip"
 
 	"github.com/vishvananda/netlink"
@@ -84,35 +83,6 @@ func AddressOf(a netlink.Addr) (Address, bool) {
 	}
 	out.Temporary = local.Is6() && !local.Is4In6() && a.Flags&unix.IFA_F_TEMPORARY != 0
 	return out, true
-}
-
-// ToKernel converts the address for the netlink library and subtracts the elapsed seconds from its lifetimes. It
-// returns false if the address has expired.
-func (a Address) ToKernel(elapsed uint32) (netlink.Addr, bool) {
-	bits := a.Local.BitLen()
-	out := netlink.Addr{
-		IPNet: &net.IPNet{IP: a.Local.AsSlice(), Mask: net.CIDRMask(a.PrefixLen, bits)},
-		Label: a.Label, Flags: a.Flags, Scope: a.Scope,
-	}
-	if a.Peer.IsValid() {
-		out.IPNet.Mask = net.CIDRMask(bits, bits)
-		out.Peer = &net.IPNet{IP: a.Peer.AsSlice(), Mask: net.CIDRMask(a.PrefixLen, bits)}
-	}
-	if a.Local.Is4() {
-		// The library computes a broadcast address unless it is given the zero address.
-		out.Broadcast = net.IPv4zero
-		if a.Broadcast.IsValid() {
-			out.Broadcast = a.Broadcast.AsSlice()
-		}
-	}
-	left := func(lifetime uint32) uint32 {
-		if lifetime == Forever {
-			return Forever
-		}
-		return lifetime - min(lifetime, elapsed)
-	}
-	out.ValidLft, out.PreferedLft = int(left(a.Valid)), int(left(a.Preferred))
-	return out, out.ValidLft > 0
 }
 
 // Addresses returns the addresses of a link, in the kernel's order.

@@ -13,9 +13,6 @@ type Addressing struct {
 	Read int64 `json:"read,omitempty"`
 }
 
-// Age returns how many seconds ago the addresses and routes were read.
-func (a Addressing) Age() uint32 { return Elapsed(a.Read, SinceBoot()) }
-
 // Validate rejects addresses and routes that the kernel could not have reported.
 func (a Addressing) Validate() error {
 	for _, addr := range a.Addresses {

@@ -151,7 +151,7 @@ func (g *gitOps) site(name, networksPool string, nodes int) []*unstructured.Unst
 func (g *gitOps) startOperator() (stop func()) {
 	restConfig := rest.CopyConfig(g.config)
 	restConfig.Impersonate.UserName = "system:serviceaccount:kube-system:cilium-network-driver-operator"
-	h := hive.New(job.Cell, cell.SimpleHealthCell, statedb.Cell, health.Cell, config.Cell, networks.Cell,
+	h := hive.New(job.Cell, cell.SimpleHealthCell, statedb.Cell, health.Cell, config.Cell(config.DefaultConfig()), networks.Cell,
 		cell.Provide(
 			func(jobs job.Registry, health cell.Health) job.Group { return jobs.NewGroup(health) },
 			func() (*rest.Config, prometheus.Registerer) { return restConfig, prometheus.NewRegistry() }))

@@ -48,6 +48,10 @@ func TestNames(t *testing.T) {
 	}
 	names, err := findNames(t.Context(), repository)
 	require.NoError(t, err)
+	// The operator of 0.10.0 contained the agent's states without reporting them. Only older CRDs caused OutdatedCRD.
+	for reason := range strings.FieldsSeq("Attached Failed Moved Prepared Releasing OutdatedCRD") {
+		names = append(names, "reason "+reason+" in cilium-operator")
+	}
 	versions := releases(t)
 	version := versions[len(versions)-1]
 	for name := range strings.SplitSeq(strings.TrimSpace(read(t, "api/released", version, namesFile)), "\n") {

@@ -43,7 +43,7 @@ func metricNames() ([]string, error) {
 	var names []string
 	for program, cells := range map[string]cell.Cell{
 		"cilium-agent":    networkdriver.Cell,
-		"cilium-operator": cell.Group(config.Cell, networks.Cell, devicemap.Cell),
+		"cilium-operator": cell.Group(config.Cell(config.DefaultConfig()), networks.Cell, devicemap.Cell),
 	} {
 		options := hive.DefaultOptions()
 		options.ModulePrivateProviders = cell.ModulePrivateProviders{

@@ -80,7 +80,7 @@ func (d *described) Register(c prometheus.Collector) error {
 func metrics(t *testing.T) map[string][]string {
 	t.Helper()
 	all := map[string][]string{}
-	for _, cells := range [][]cell.Cell{{networkdriver.Cell}, {config.Cell, networks.Cell}} {
+	for _, cells := range [][]cell.Cell{{networkdriver.Cell}, {config.Cell(config.DefaultConfig()), networks.Cell}} {
 		opts := hive.DefaultOptions()
 		opts.ModulePrivateProviders = cell.ModulePrivateProviders{
 			func(jobs job.Registry, health cell.Health, log *slog.Logger, id cell.ModuleID) job.Group {

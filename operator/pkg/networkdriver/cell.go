@@ -17,11 +17,10 @@ import (
 // Cell returns the operator's controllers, with these defaults for the flags that they share.
 func Cell(defaults config.Config) cell.Cell {
 	return cell.Group(
-		cell.Config(defaults),
-		config.CellWithoutFlags, // turns ClusterConfigs into NodeConfigs
-		networks.Cell,           // reports on networks, and generates their classes and templates
-		services.Cell,           // maintains the endpoints of Services on a network
-		podnetworks.Cell,        // turns the Multus annotations of pods into claims
-		policies.Cell,           // resolves the selectors of network policies
+		config.Cell(defaults), // turns ClusterConfigs into NodeConfigs
+		networks.Cell,         // reports on networks, and generates their classes and templates
+		services.Cell,         // maintains the endpoints of Services on a network
+		podnetworks.Cell,      // turns the Multus annotations of pods into claims
+		policies.Cell,         // resolves the selectors of network policies
 	)
 }

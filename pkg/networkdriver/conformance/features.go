@@ -18,14 +18,6 @@ type feature struct {
 	rebind bool
 }
 
-// Features returns the names of the features that [Suite.Run] tests.
-func Features() (names []string) {
-	for _, f := range features(1) {
-		names = append(names, f.name)
-	}
-	return names
-}
-
 func features(vlan int) []feature {
 	withVF := func(vf types.VFRights) types.DeviceConfig { return inNetwork(types.Network{VF: vf}) }
 	return []feature{

@@ -24,24 +24,6 @@ var errNotTaken = problem.NotMovedByCNI.Wrap(
 	errors.New("no CNI plugin has brought the device into the pod: the pod's annotation k8s.v1.cni.cncf.io/networks has to name a " +
 		"NetworkAttachmentDefinition whose annotation k8s.v1.cni.cncf.io/resourceName is the device's pool"))
 
-// Attach implements [Links].
-func (h *Host) Attach(
-	ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig, undo func(),
-) (*types.Attachment, error) {
-	var a *types.Attachment
-	var err error
-	if config.AllocateOnly {
-		a, err = h.findTaken(ctx, netns, dev)
-	} else if a, err = h.Mover.AttachWithUndo(ctx, netns, dev, link, config, undo); err == nil &&
-		a.IfIndex != 0 && config.InPod() != nil {
-		h.Survey.Attached(h.Mover, a)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return podnet.WithGivenAddresses(a, types.Prepared{Device: dev, Config: config}), nil
-}
-
 // findTaken describes the link that a CNI plugin has moved into the pod.
 func (h *Host) findTaken(ctx context.Context, netns string, dev types.Device) (*types.Attachment, error) {
 	seen, err := h.Locate(ctx, netns, dev)

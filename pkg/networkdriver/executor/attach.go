@@ -187,6 +187,19 @@ func (e *Executor) moveIn(ctx context.Context, m *move, s types.Sandbox) {
 	m.now.Attachment.Again = m.now.LostFrom == s.ID
 }
 
+// attachLink moves a link into the sandbox. If that fails there, a VF leaves its VLAN before it returns to the host.
+func (e *Executor) attachLink(ctx context.Context, m *move, s types.Sandbox, config types.DeviceConfig,
+) (*types.Attachment, error) {
+	return e.deps.Links.Attach(ctx, s.NetNS, m.now.PreparedDevice, m.link, config, func() {
+		if m.row.Held { // Containers may be running.
+			return
+		}
+		ctx, cancel := e.deps.Clock.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+		defer cancel()
+		e.leaveVLAN(ctx, s.NetNS, m.now)
+	})
+}
+
 // recover retrieves a link that is neither on the host nor in the sandbox, which happens when the pod's previous
 // sandbox disappeared unnoticed. It searches for the link of a PCI device. It recreates a virtual link, which was
 // deleted with the sandbox.

@@ -208,6 +208,24 @@ func (h *Host) Examine(ctx context.Context, rows []*tables.DRAAllocation) []podn
 	return findings
 }
 
+// Attach implements [Links].
+func (h *Host) Attach(
+	ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig, undo func(),
+) (*types.Attachment, error) {
+	var a *types.Attachment
+	var err error
+	if config.AllocateOnly {
+		a, err = h.findTaken(ctx, netns, dev)
+	} else if a, err = h.Mover.AttachWithUndo(ctx, netns, dev, link, config, undo); err == nil &&
+		a.IfIndex != 0 && config.InPod() != nil {
+		h.Survey.Attached(h.Mover, a)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return podnet.WithGivenAddresses(a, types.Prepared{Device: dev, Config: config}), nil
+}
+
 // askManagers asks each device manager once for the drift of its devices.
 func (h *Host) askManagers(ctx context.Context, rows []*tables.DRAAllocation) []error {
 	errs := make([]error, len(rows))

@@ -9,21 +9,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
-	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
-
-// attachLink moves a link into the sandbox. If that fails there, a VF leaves its VLAN before it returns to the host.
-func (e *Executor) attachLink(ctx context.Context, m *move, s types.Sandbox, config types.DeviceConfig,
-) (*types.Attachment, error) {
-	return e.deps.Links.Attach(ctx, s.NetNS, m.now.PreparedDevice, m.link, config, func() {
-		if m.row.Held { // Containers may be running.
-			return
-		}
-		ctx, cancel := e.deps.Clock.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
-		defer cancel()
-		e.leaveVLAN(ctx, s.NetNS, m.now)
-	})
-}
 
 // leaveVLAN sets a VF down and restores its VLAN, so that a network manager on the host finds it outside the claim's
 // VLAN. No process may be left in the namespace. A failure does not keep the VF there, because the release cleans up.

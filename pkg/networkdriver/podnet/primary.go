@@ -83,7 +83,7 @@ func (eth0 primary) routeTo(to netip.Prefix, table int) *netlink.Route {
 	return nil
 }
 
-// ErrRoutesOutdated is the cause of each [RouteDrift]. It is no fault, because pods may change their own addresses.
+// ErrRoutesOutdated is the cause of each [Mover.RouteDrift]. It is no fault, because pods may change their own addresses.
 var ErrRoutesOutdated = errors.New(
 	"the agent's routes and rules no longer match the addresses and routes of the pod and its node")
 

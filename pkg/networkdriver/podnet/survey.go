@@ -34,7 +34,7 @@ type Subject struct {
 type Finding struct {
 	// InPod is true if the link is where its attachment says. Otherwise, only [Mover.Locate] can tell where it is.
 	InPod bool
-	// Drift is the result of [RouteDrift].
+	// Drift is the result of [Mover.RouteDrift].
 	Drift error
 	// NeedsRestore is true if the device needs [Survey.Restore]: its link has been down and is up again, or lacks
 	// something else than its attachment says.

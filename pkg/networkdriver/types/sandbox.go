@@ -17,7 +17,7 @@ type Sandbox struct {
 	NetNS string
 	// Handler is the runtime handler that the pod's RuntimeClass names. It is empty for the default runtime.
 	Handler string
-	// Populated is true if the sandbox has containers. A leftover sandbox has none. Only [Executor.Synchronize] reads
+	// Populated is true if the sandbox has containers. A leftover sandbox has none. Only the executor's SynchronizeFor reads
 	// it.
 	Populated bool
 	// Ran is true if a container was running in the sandbox when the runtime last listed all sandboxes. That container

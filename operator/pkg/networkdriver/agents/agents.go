@@ -15,7 +15,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
@@ -75,13 +74,8 @@ func targetNode(pod *corev1.Pod) string {
 	return ""
 }
 
-// Add adds the controller to the manager. The manager's cache must contain the agents' pods and no other pods.
-func Add(ctx context.Context, mgr manager.Manager, log *slog.Logger) error {
-	return AddWithPods(ctx, mgr, mgr.GetCache(), log)
-}
-
-// AddWithPods is like [Add], but reads the agents' pods from a separate cache.
-func AddWithPods(ctx context.Context, mgr manager.Manager, pods cache.Cache, log *slog.Logger) error {
+// Add adds the controller to the manager. The cache must contain the agents' pods and no other pods.
+func Add(ctx context.Context, mgr manager.Manager, pods cache.Cache, log *slog.Logger) error {
 	nodeName := func(o client.Object) []string { return []string{o.(*corev1.Pod).Spec.NodeName} }
 	if err := pods.IndexField(ctx, &corev1.Pod{}, nodeField, nodeName); err != nil {
 		return fmt.Errorf("index pods by node: %w", err)
@@ -89,22 +83,10 @@ func AddWithPods(ctx context.Context, mgr manager.Manager, pods cache.Cache, log
 	nodeOf := func(_ context.Context, pod *corev1.Pod) []reconcile.Request {
 		return []reconcile.Request{{NamespacedName: types.NamespacedName{Name: pod.Spec.NodeName}}}
 	}
-	config, _ := newNodeConfig(mgr.GetScheme())
 	return builder.ControllerManagedBy(mgr).Named("agents").
-		For(config).
+		For(&nodeconfigs.NodeConfig{}).
 		WatchesRawSource(source.Kind(pods, &corev1.Pod{}, handler.TypedEnqueueRequestsFromMapFunc(nodeOf))).
 		Complete(newReconciler(log, mgr.GetClient(), pods, time.Now))
-}
-
-// newNodeConfig returns an empty node config and its conditions. The operator's manager has its own Go type for node
-// configs, and the manager of another application has the public one.
-func newNodeConfig(scheme *runtime.Scheme) (client.Object, *[]metav1.Condition) {
-	own := &nodeconfigs.NodeConfig{}
-	if _, _, err := scheme.ObjectKinds(own); err == nil {
-		return own, &own.Status.Conditions
-	}
-	public := &v2alpha1.CiliumNetworkDriverNodeConfig{}
-	return public, &public.Status.Conditions
 }
 
 type reconciler struct {
@@ -125,7 +107,8 @@ func newReconciler(log *slog.Logger, c client.Client, pods client.Reader, now fu
 // Reconcile implements [reconcile.Reconciler]. The request names a node and thus its node config.
 func (r *reconciler) Reconcile(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
 	node := request.Name
-	config, conditions := newNodeConfig(r.client.Scheme())
+	config := &nodeconfigs.NodeConfig{}
+	conditions := &config.Status.Conditions
 	if err := r.client.Get(ctx, request.NamespacedName, config); err != nil {
 		r.forget(node)
 		return reconcile.Result{}, client.IgnoreNotFound(err)

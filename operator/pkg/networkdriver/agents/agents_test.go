@@ -19,6 +19,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
 )
 
 func pod(node string, ready corev1.ConditionStatus) *corev1.Pod {
@@ -29,8 +30,8 @@ func pod(node string, ready corev1.ConditionStatus) *corev1.Pod {
 	}
 }
 
-func config(status metav1.ConditionStatus, reason string) *v2alpha1.CiliumNetworkDriverNodeConfig {
-	c := &v2alpha1.CiliumNetworkDriverNodeConfig{ObjectMeta: metav1.ObjectMeta{Name: "n"}}
+func config(status metav1.ConditionStatus, reason string) *nodeconfigs.NodeConfig {
+	c := &nodeconfigs.NodeConfig{ObjectMeta: metav1.ObjectMeta{Name: "n"}}
 	c.Status.Devices = 9
 	c.Status.Conditions = []metav1.Condition{{Type: v2alpha1.ConditionDegraded, Status: metav1.ConditionFalse, Reason: "AsConfigured"}}
 	if reason != "" {
@@ -43,7 +44,7 @@ func TestAgents(t *testing.T) {
 	request := reconcile.Request{NamespacedName: types.NamespacedName{Name: "n"}}
 	for _, tt := range []struct {
 		name   string
-		config *v2alpha1.CiliumNetworkDriverNodeConfig
+		config *nodeconfigs.NodeConfig
 		pod    *corev1.Pod
 		want   string // The status and reason of Ready after the grace period.
 	}{
@@ -60,7 +61,7 @@ func TestAgents(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			scheme := runtime.NewScheme()
-			require.NoError(t, v2alpha1.AddToScheme(scheme))
+			require.NoError(t, nodeconfigs.AddToScheme(scheme))
 			require.NoError(t, corev1.AddToScheme(scheme))
 			b := fake.NewClientBuilder().WithScheme(scheme).WithStatusSubresource(tt.config).WithObjects(tt.config).
 				WithIndex(&corev1.Pod{}, nodeField, func(o client.Object) []string { return []string{o.(*corev1.Pod).Spec.NodeName} })
@@ -71,7 +72,7 @@ func TestAgents(t *testing.T) {
 			now := time.Unix(1_000_000, 0)
 			r := newReconciler(slog.New(slog.DiscardHandler), api, api, func() time.Time { return now })
 			ready := func() string {
-				now := &v2alpha1.CiliumNetworkDriverNodeConfig{}
+				now := &nodeconfigs.NodeConfig{}
 				require.NoError(t, api.Get(t.Context(), request.NamespacedName, now))
 				require.EqualValues(t, 9, now.Status.Devices, "the rest of the status is unchanged")
 				require.NotNil(t, meta.FindStatusCondition(now.Status.Conditions, v2alpha1.ConditionDegraded))
@@ -100,7 +101,7 @@ func TestAgents(t *testing.T) {
 // TestAgentThatComesBack checks that the grace period restarts when the pod becomes ready in between.
 func TestAgentThatComesBack(t *testing.T) {
 	scheme := runtime.NewScheme()
-	require.NoError(t, v2alpha1.AddToScheme(scheme))
+	require.NoError(t, nodeconfigs.AddToScheme(scheme))
 	require.NoError(t, corev1.AddToScheme(scheme))
 	api := fake.NewClientBuilder().WithScheme(scheme).WithObjects(config(metav1.ConditionTrue, "Serving")).
 		WithIndex(&corev1.Pod{}, nodeField, func(o client.Object) []string { return []string{o.(*corev1.Pod).Spec.NodeName} }).Build()

@@ -222,13 +222,6 @@ func fairShare(all []entry, limit int) []entry {
 	return sortedByAddress(byTurn[:limit])
 }
 
-func addressesOf(entries []entry) (addrs []netip.Addr) {
-	for _, e := range entries {
-		addrs = append(addrs, e.addr)
-	}
-	return addrs
-}
-
 func describe(addrs []netip.Addr) string {
 	var texts []string
 	for _, addr := range addrs[:min(len(addrs), maxNamed)] {

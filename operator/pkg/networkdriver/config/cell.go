@@ -30,11 +30,11 @@ import (
 	"github.com/cilium/networkdriver/pkg/health"
 )
 
-// Cell creates node configs from cluster configs. [Params] lists its dependencies.
-var Cell = cell.Group(cell.Config(defaultConfig), CellWithoutFlags)
+// Cell creates node configs from cluster configs. It declares the flags that the operator's cells share, with these
+// defaults. [Params] lists its dependencies.
+func Cell(defaults Config) cell.Cell { return cell.Group(cell.Config(defaults), module) }
 
-// CellWithoutFlags is [Cell] for an application that provides [Config] itself, starting from [DefaultConfig].
-var CellWithoutFlags = cell.Module(
+var module = cell.Module(
 	"network-driver-config",
 	"Makes node configs from cluster configs",
 

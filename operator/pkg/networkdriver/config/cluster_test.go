@@ -269,7 +269,8 @@ func (c *cluster) startReplica(tb testing.TB, change func(*Config)) (*replica, e
 			return jobs.NewGroup(health.NewScope(string(id)), job.WithLogger(log))
 		},
 	}
-	r.hive = hive.NewWithOptions(opts, job.Cell, cell.SimpleHealthCell, statedb.Cell, metricsserver.Cell, health.Cell, Cell,
+	r.hive = hive.NewWithOptions(opts, job.Cell, cell.SimpleHealthCell, statedb.Cell, metricsserver.Cell, health.Cell,
+		Cell(DefaultConfig()),
 		cell.Provide(func() *rest.Config { return config }),
 		cell.Invoke(func(db *statedb.DB, checks *health.Checks) { r.db, r.checks = db, checks }),
 	)

@@ -170,7 +170,7 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	if err != nil {
 		return err
 	}
-	if err := agents.AddWithPods(ctx, mgr, pods.GetCache(), o.Logger); err != nil {
+	if err := agents.Add(ctx, mgr, pods.GetCache(), o.Logger); err != nil {
 		return err
 	}
 	return addAgentGone(mgr, pods.GetCache(), o.metrics)

@@ -20,7 +20,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/builder"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
-	"sigs.k8s.io/controller-runtime/pkg/log"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
@@ -155,13 +154,11 @@ func (r *allocationReconciler) allocate(ctx context.Context, pod *corev1.Pod, al
 	return nil
 }
 
-// taintRules returns no rules if Kubernetes does not serve them, or if the operator has the RBAC rules of release 0.4.
+// taintRules returns no rules if Kubernetes does not serve them.
 func (r *allocationReconciler) taintRules(ctx context.Context) ([]resourceapi.DeviceTaintRule, error) {
 	rules := &resourceapi.DeviceTaintRuleList{}
-	switch err := r.api.List(ctx, rules); {
-	case apierrors.IsForbidden(err):
-		log.FromContext(ctx).Error(err, "Ignoring DeviceTaintRules; allow the operator to list them")
-	case client.IgnoreNotFound(err) != nil && !meta.IsNoMatchError(err):
+	err := r.api.List(ctx, rules)
+	if client.IgnoreNotFound(err) != nil && !meta.IsNoMatchError(err) {
 		return nil, fmt.Errorf("list DeviceTaintRules: %w", err)
 	}
 	return rules.Items, nil
