@@ -179,6 +179,12 @@ type CiliumNetworkDriverNetworkSpec struct {
 	// +optional
 	AllowChosenMAC bool `json:"allowChosenMAC,omitempty"`
 
+	// allowSpoofing lets every pod send any VLAN tag and any source address, and advertise itself as a router. Pods that
+	// are privileged or have NET_ADMIN can do that anyway.
+	//
+	// +optional
+	AllowSpoofing bool `json:"allowSpoofing,omitempty"`
+
 	// routes are added in the pod, besides the subnet routes. A route that the pod already has is refused. Routes of
 	// other interfaces are not changed. With dhcp, the IPv4 routes must be for multicast or 255.255.255.255.
 	//

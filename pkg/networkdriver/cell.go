@@ -16,7 +16,7 @@
 //	ipam            allocates IP addresses               podnet       moves and configures links in pods
 //	journal         checkpoints devices on the node      claimstatus  writes the status of claims
 //	containerfiles  writes CDI specs and metadata files
-//	policy          enforces network policy in pods
+//	policy          enforces network policy in pods      antispoof    keeps pods from forging frames
 //	dhcp            obtains and renews DHCP leases       dad          detects duplicate addresses
 //
 // The agent follows the NodeConfig. Once it knows the driver's name, it builds a session, which holds every component

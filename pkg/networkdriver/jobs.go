@@ -177,13 +177,14 @@ func (s *session) watchQuarantine(ctx context.Context, _ cell.Health) error {
 // scanForDrift periodically compares the prepared devices with the kernel, from the moment that they are restored.
 func (s *session) scanForDrift(ctx context.Context, _ cell.Health) error {
 	_, restored := s.allocations.Initialized(s.db.ReadTxn())
-	s.Manager.Enable(allocation.StepRepair, allocation.StepPolicy, allocation.StepAudit)
+	s.Manager.Enable(allocation.StepRepair, allocation.StepPolicy, allocation.StepAudit, allocation.StepSpoofFilter)
 	for ok := wait(ctx, restored); ok; ok = pause.For(ctx, driftScanInterval) {
 		s.Manager.ScanForDrift(ctx)
 		rows, _ := s.Manager.Executor.Rows()
 		s.enforcer.Scan(rows)
 		s.guard.Review(s.Hooks.Running())
 		s.numa.Review()
+		s.spoofing.Forget()
 	}
 	return nil
 }

@@ -158,6 +158,7 @@ func (a *agent) view(watch *statedb.WatchSet) nodestatus.View {
 		v.NotReady = append(v.NotReady, nodestatus.Problem{Reason: nodestatus.ReasonWaitingForNRI, Message: runtime.Reason})
 	}
 	v.AddKubelet(kubelet)
+	v.AddSpoofing()
 	managed, managedChanged := a.NetManagers.Problems()
 	watch.Add(managedChanged)
 	v.Add(managed)

@@ -14,6 +14,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission/consumers"
+	"github.com/cilium/networkdriver/pkg/networkdriver/antispoof"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimstatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/metadata"
@@ -66,6 +67,7 @@ type session struct {
 	keeper    *ipam.BackgroundKeeper
 	guard     *consumers.Guard
 	enforcer  *policy.Enforcer
+	spoofing  *antispoof.Filter
 	health    *health.Monitor
 	nri       *nri.Plugin
 	kubelet   *dra.Driver
@@ -198,6 +200,7 @@ func (s *session) buildLifecycle(managers []device.Manager, addresses addressing
 		Logger: s.log, API: a.policyAPI, Firewall: firewall.Kernel{}, Pod: s.guard.PolicyPod,
 		Audits: a.Config.ReportUnenforcedPolicies,
 	}
+	s.spoofing = &antispoof.Filter{Logger: s.log, Rules: firewall.Kernel{}, Pods: s.guard}
 	var audit func(*tables.DRAAllocation) tables.PolicyState
 	if s.enforcer.Audits {
 		audit = s.enforcer.Audit
@@ -212,7 +215,7 @@ func (s *session) buildLifecycle(managers []device.Manager, addresses addressing
 			Gate: s.gate, EarlyGate: s.gate, Metadata: s.metadata, HookGivesUp: s.hookBlocks,
 			Policies: s.enforcer, AuditPolicy: audit, Restarts: s.guard.Restarts, VM: vms.Of,
 			Events: a.events, Clock: executor.SystemClock{}, Tune: s.tune, FindPTPClock: s.clocks.Find,
-			RDMAFiles: s.rdmaFiles,
+			RDMAFiles: s.rdmaFiles, Spoofing: s.spoofing,
 		},
 		DHCP: addresses.dhcp, Networks: addresses.resolver, Addresses: s.keeper, Pools: s.pools, Managers: managers,
 		Claims: claims, Observer: s.writer, Status: s.writer,
@@ -225,7 +228,7 @@ func (s *session) buildLifecycle(managers []device.Manager, addresses addressing
 		AllowsSharedRDMA: func(pool string) bool { return s.pools.named(pool).AllowSharedRDMA },
 		Containers: nri.Params{
 			AdmitBySpec: s.guard.Admit, Created: s.numa.Note, MergedVariables: s.gate.MergedVariables,
-			Environment: s.metadata.Environment, PCIAddresses: s.pciAddresses,
+			Environment: s.metadata.Environment, PCIAddresses: s.pciAddresses, Seccomp: s.spoofing,
 		},
 	})
 }
@@ -260,7 +263,11 @@ func (s *session) buildPlugins(managers []device.Manager) {
 func (s *session) connect() {
 	// A change of a policy or of a pod's labels updates the rules of running pods.
 	s.enforcer.Changed = s.Manager.PolicyChanged
-	s.guard.OnPodChange(s.Manager.PolicyChanged)
+	s.spoofing.RowsOf, s.spoofing.Changed = s.Manager.Executor.RowsOfPod, s.Manager.PodsChanged
+	s.guard.OnPodChange(func(namespace string) {
+		s.Manager.PolicyChanged(namespace)
+		s.Manager.PodsChanged(namespace)
+	})
 }
 
 // hookBlocks asks the runtime's plugin, which does not exist yet when the gate and the executor get this method.

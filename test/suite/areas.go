@@ -79,6 +79,7 @@ func clusters() []cluster {
 				"TestDPDK", "TestDriverRounds", "TestForeignGroup", "TestDriverOfVF", "TestRDMA", "TestVFIOReboot",
 				"TestDriverUnloaded", "TestWithoutACS", "TestDPDKOnNICs",
 			}},
+			{name: "spoofing", tests: []string{"TestSpoofing"}},
 			{name: "latency", tests: []string{"TestLowLatency", "TestTunedVF"}},
 			{name: "health", tests: []string{"TestHealth", "TestQuarantined", "TestFaultElsewhere", "TestVanishedVF"}},
 			{name: "cni", tests: []string{"TestHostDeviceVF", "TestHostDevicePF", "TestHostDeviceRenews"}},

@@ -51,6 +51,8 @@ const (
 	StepReleaseOrphan
 	// StepRecheck tries again to restore a quarantined device.
 	StepRecheck
+	// StepSpoofFilter updates the rules that keep a pod from forging its sources.
+	StepSpoofFilter
 	// StepAudit reports the policies that select a pod but that the networks of its devices do not enforce.
 	StepAudit
 	// StepFailOver moves a bond's traffic off its failed members, and back to those that work again.
@@ -79,6 +81,7 @@ var policies = [numSteps]struct {
 	StepReassign:      {"reassign", time.Second, 2 * time.Second, 10 * time.Second},
 	StepReleaseOrphan: {"release-orphan", 30 * time.Second, time.Minute, 10 * time.Minute},
 	StepRecheck:       {"recheck", 10 * time.Second, 20 * time.Second, 10 * time.Minute},
+	StepSpoofFilter:   {"spoof-filter", 0, 100 * time.Millisecond, 30 * time.Second},
 	StepAudit:         {"audit", 0, 100 * time.Millisecond, 2 * time.Second},
 	StepFailOver:      {"fail-over", 0, time.Second, 10 * time.Second},
 	StepPolicy:        {"policy", 0, 100 * time.Millisecond, 2 * time.Second},
@@ -125,6 +128,8 @@ type claimState struct {
 	policyOutdated bool
 	// auditOutdated is true if the rows report other unenforced policies than there are.
 	auditOutdated bool
+	// spoofFilterOutdated is true if the rules against forged sources differ from the rows.
+	spoofFilterOutdated bool
 }
 
 func (c claimState) phase() Phase {
@@ -183,6 +188,7 @@ func decide(c claimState, seen observed) decision {
 		StepReassign:      outOfPod || c.mustReprepare(),
 		StepReleaseOrphan: phase == PhasePrepared,
 		StepRecheck:       phase == PhaseQuarantined,
+		StepSpoofFilter:   c.spoofFilterOutdated,
 		StepAudit:         c.auditOutdated,
 		StepFailOver:      config.Bond != nil,
 		StepPolicy:        c.policyOutdated && c.podInterface.Members != nil,

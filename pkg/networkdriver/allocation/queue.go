@@ -101,6 +101,7 @@ func (m *Manager) Run(ctx context.Context) error {
 			rows := m.Executor.RowsOfClaim(claim)
 			m.enqueueChanged(known[claim], rows)
 			m.enqueueChanged(rows, known[claim])
+			m.enqueueSiblings(rows)
 			if known[claim] = rows; len(rows) == 0 {
 				delete(known, claim)
 			}
@@ -133,11 +134,33 @@ func (m *Manager) enqueueChanged(rows, others []*tables.DRAAllocation) {
 	}
 }
 
+// enqueueSiblings queues the other claims of the rows' pod, whose interfaces may send from the rows' addresses.
+func (m *Manager) enqueueSiblings(rows []*tables.DRAAllocation) {
+	if len(rows) == 0 {
+		return
+	}
+	for _, row := range m.Executor.RowsOfPod(rows[0].PodUID) {
+		if row.ClaimUID != rows[0].ClaimUID && row.Attachment != nil {
+			m.enqueue(Key{Claim: row.ClaimUID}, nil)
+		}
+	}
+}
+
 // ScanForDrift compares all prepared devices with the kernel once, and queues a repair for each pod that needs one.
 func (m *Manager) ScanForDrift(ctx context.Context) {
 	defer m.running.Begin("the scan for device drift")()
 	for _, row := range m.Executor.ScanForDrift(ctx) {
 		m.enqueue(Key{Claim: row.ClaimUID}, func(t *tracked) { t.drifted, t.driftedPod = true, row.PodUID })
+	}
+}
+
+// PodsChanged reports that the rules against forged sources may be outdated in a namespace.
+func (m *Manager) PodsChanged(namespace string) {
+	rows, _ := m.Executor.Rows()
+	for _, row := range rows {
+		if row.Attachment != nil && row.ClaimNamespace == namespace {
+			m.enqueue(Key{Claim: row.ClaimUID}, nil)
+		}
 	}
 }
 
@@ -245,6 +268,7 @@ func (m *Manager) stateOf(key Key) (state claimState, ref tables.ClaimRef) {
 	// The marker is set before the last row is deleted, so reading in this order cannot miss both.
 	if state.rows = m.Executor.RowsOfClaim(key.Claim); len(state.rows) > 0 {
 		ref, state.auditOutdated = state.rows[0].ClaimRef(), m.Executor.AuditOutdated(state.rows)
+		state.spoofFilterOutdated = m.Executor.SpoofFilterOutdated(state.rows)
 	}
 	for _, claim := range m.Executor.ClaimsToReprepare() {
 		if claim.UID == key.Claim {
@@ -287,6 +311,13 @@ func (m *Manager) runStep(ctx context.Context, step Step, key Key, ref tables.Cl
 		if err := m.Executor.ReleaseIfOrphaned(ctx, state.rows); err != nil {
 			m.Logger.Warn("Cannot check or release a claim whose devices are in no pod; will retry",
 				"claim", ref, "error", err)
+		}
+	case StepSpoofFilter:
+		err := m.awaitMove(ctx, "spoof filter of claim "+ref.String(), func(ctx context.Context) error {
+			return m.Executor.UpdateSpoofFilter(ctx, key.Claim)
+		})
+		if err != nil {
+			m.Logger.Warn("Cannot update the rules against forged sources; will retry", "claim", ref, "error", err)
 		}
 	case StepAudit:
 		err := m.awaitMove(ctx, "audit of claim "+ref.String(), func(ctx context.Context) error {

@@ -81,3 +81,14 @@ func TestLearnedAddressesAreNoEndpoints(t *testing.T) {
 	read, _ := statusesIn(entries, Owner{Driver: testDriver, Node: testNode})
 	require.Equal(t, []deviceStatus{s}, read, "a restarted agent would write the claim again")
 }
+
+func TestSpoofingIsReportedOnlyWhileItIsPossible(t *testing.T) {
+	for _, reason := range []string{"", "OlderPod"} {
+		s := attachedStatus(t, types.Network{}, func(r *tables.DRAAllocation) { r.Spoofing.Reason = reason })
+		entries, err := configured(applyConfigOf(tables.ClaimRef{}, testDriver, []deviceStatus{s}, nil))
+		require.NoError(t, err)
+		require.Equal(t, reason != "", meta.IsStatusConditionTrue(entries[0].Conditions, "SpoofingPossible"))
+		read, _ := statusesIn(entries, Owner{Driver: testDriver, Node: testNode})
+		require.Equal(t, []deviceStatus{s}, read, "a restarted agent would write the claim again")
+	}
+}

@@ -39,6 +39,8 @@ const (
 	conditionHealthy = "Healthy"
 	// reasonBondDegraded is the reason of a bond member that has failed while another member works.
 	reasonBondDegraded = "BondDegraded"
+	// conditionSpoofing is present, and true, while an ordinary pod can forge the sources of its frames.
+	conditionSpoofing = "SpoofingPossible"
 	// reasonAdvertised is the only reason of the condition LearnedAddresses.
 	reasonAdvertised = "RouterAdvertisement"
 	// maxMessageLen keeps a condition's message readable; the API allows 32 KiB.
@@ -51,12 +53,13 @@ type deviceStatus struct {
 	Device string
 	Share  kubetypes.UID // empty if the device is not shared
 	// Data is the record as JSON with sorted keys, which is how the API server returns it.
-	Data    string
-	Ready   metav1.ConditionStatus
-	Reason  string
-	Message string
-	Health  deviceHealth
-	Policy  deviceHealth
+	Data     string
+	Ready    metav1.ConditionStatus
+	Reason   string
+	Message  string
+	Health   deviceHealth
+	Policy   deviceHealth
+	Spoofing deviceHealth
 	// Conflicts is the message of the condition UniqueAddresses, or empty if the entry has no such condition.
 	Conflicts string
 	// Learned is the message of the condition LearnedAddresses, or empty if the entry has no such condition.
@@ -173,6 +176,9 @@ func statusOf(row *tables.DRAAllocation, nodeName, bootID, journal string) (devi
 	}
 	s.Message += unprobed(row)
 	s.Policy = policyOf(row)
+	if row.Attachment != nil && row.Spoofing.Reason != "" {
+		s.Spoofing = deviceHealth{metav1.ConditionTrue, row.Spoofing.Reason, row.Spoofing.Message}
+	}
 	s.Conflicts = truncate.UTF8(row.Probe.Conflicts, maxMessageLen)
 	if row.Error != "" {
 		s.Ready = metav1.ConditionFalse
@@ -219,6 +225,8 @@ func statusesIn(entries []resourceapi.AllocatedDeviceStatus, owner Owner) ([]dev
 				s.Health = deviceHealth{c.Status, c.Reason, c.Message}
 			case netpolicy.ConditionPolicyEnforced:
 				s.Policy = deviceHealth{c.Status, c.Reason, c.Message}
+			case conditionSpoofing:
+				s.Spoofing = deviceHealth{c.Status, c.Reason, c.Message}
 			case conditionUniqueAddresses:
 				s.Conflicts = c.Message
 			case claimdevices.ConditionLearnedAddresses:
@@ -262,6 +270,7 @@ func (s *deviceStatus) conditions() []namedCondition {
 	add(s.Conflicts != "", conditionUniqueAddresses,
 		deviceHealth{metav1.ConditionFalse, reasonDuplicateAddress, s.Conflicts})
 	add(s.Policy.Status != "", netpolicy.ConditionPolicyEnforced, s.Policy)
+	add(s.Spoofing.Status != "", conditionSpoofing, s.Spoofing)
 	add(s.Learned != "", claimdevices.ConditionLearnedAddresses,
 		deviceHealth{metav1.ConditionTrue, reasonAdvertised, s.Learned})
 	return all

@@ -108,8 +108,8 @@ func (e *Executor) complete(ctx context.Context, i podinterface.Interface, moves
 		if saveErr = e.removeFormerAddresses(i.Link(), i.Config(), next.Config()); saveErr == nil {
 			saveErr = e.deps.Journal.Save(next.Stored(), true)
 		}
-		if saveErr == nil {
-			i = next
+		if saveErr == nil { // After a failure, the release of a lease is sent from its address.
+			i, saveErr = e.filterSources(next)
 		}
 		return saveErr
 	}

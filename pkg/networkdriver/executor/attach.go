@@ -131,7 +131,14 @@ func (e *Executor) moveAll(ctx context.Context, moves []*move, s types.Sandbox) 
 	if err := firstError(moves); err != nil {
 		return err
 	}
+	// The pod may run already, if a link returns to it.
+	if err := e.filterMoves(moves, true); err != nil {
+		return err
+	}
 	if err := e.completeInterfaces(ctx, moves, s); err != nil {
+		return err
+	}
+	if err := e.filterMoves(moves, false); err != nil { // The interfaces now know each other's addresses.
 		return err
 	}
 	return e.protectGuests(moves, s)

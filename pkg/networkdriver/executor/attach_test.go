@@ -354,7 +354,7 @@ func TestLocksHaveAnOrder(t *testing.T) {
 		}
 	}
 	require.Equal(t, []kubetypes.UID{"c1", "c2", "c3"}, claimsOf(f.rows()))
-	require.Equal(t, []kubetypes.UID{"c1", "c2", "c3"}, claimsOf(f.rowsOfPod("q")))
+	require.Equal(t, []kubetypes.UID{"c1", "c2", "c3"}, claimsOf(f.RowsOfPod("q")))
 	const rounds = 100
 	done := make(chan struct{})
 	work := func(do func()) {

@@ -146,7 +146,7 @@ func (e *Executor) RemoveOtherMetadata(claims []tables.ClaimRef) {
 // according to the rows. The caller must hold the claims' locks.
 func (e *Executor) syncGates(pod kubetypes.UID) error {
 	var failed error
-	for _, claim := range claimsOf(e.rowsOfPod(pod)) {
+	for _, claim := range claimsOf(e.RowsOfPod(pod)) {
 		in := commonAttachment(e.rowsOf(claim, nil))
 		var gate cdi.Gate
 		if in != nil {

@@ -53,8 +53,9 @@ type Dependencies struct {
 	Tune func(*tables.DRAAllocation) ([]tuning.Deviation, error)
 	// FindPTPClock is needed only for the parameter clock.
 	FindPTPClock func(*tables.DRAAllocation) (clockhold.Clock, error)
-	// RDMAFiles may be nil.
+	// RDMAFiles and Spoofing may be nil.
 	RDMAFiles RDMAFiles
+	Spoofing  SpoofFilter
 	// RefusedHandlers are the runtime handlers whose pods get no devices.
 	RefusedHandlers Handlers
 }

@@ -91,7 +91,7 @@ func (e *Executor) moveOut(ctx context.Context, m *move, netns string) error {
 	if err := e.returnLink(ctx, netns, m.now); err != nil {
 		return err
 	}
-	m.now.Probe, m.now.Progress = tables.ProbeResult{}, tables.Progress{}
+	m.now.Probe, m.now.Progress, m.now.Spoofing = tables.ProbeResult{}, tables.Progress{}, tables.SpoofingState{}
 	m.now.Attachment, m.now.Returned = nil, !m.now.Config.AllocateOnly
 	return nil
 }

@@ -70,6 +70,9 @@ func New(log *slog.Logger, db *statedb.DB, table statedb.RWTable[*tables.DRAAllo
 	if deps.RDMAFiles == nil {
 		deps.RDMAFiles = noRDMAFiles{}
 	}
+	if deps.Spoofing == nil {
+		deps.Spoofing = noSpoofFilter{}
+	}
 	txn := db.WriteTxn(table)
 	defer txn.Commit()
 	return &Executor{
@@ -144,7 +147,7 @@ func (e *Executor) InPlace(pod kubetypes.UID, sandboxID string) bool {
 	if !e.HasDevices(pod) {
 		return true
 	}
-	in := commonAttachment(e.rowsOfPod(pod))
+	in := commonAttachment(e.RowsOfPod(pod))
 	return in != nil && in.SandboxID == sandboxID
 }
 
@@ -169,11 +172,11 @@ func (e *Executor) Lock(ctx context.Context, claim kubetypes.UID) (*Claim, error
 func (e *Executor) lockPod(ctx context.Context, pod kubetypes.UID,
 ) (rows []*tables.DRAAllocation, unlock func(), err error) {
 	for {
-		claims := claimsOf(e.rowsOfPod(pod))
+		claims := claimsOf(e.RowsOfPod(pod))
 		if unlock, err = e.lockAll(ctx, claims); err != nil {
 			return nil, nil, fmt.Errorf("%w: %w", errPodBusy, err)
 		}
-		rows = e.rowsOfPod(pod)
+		rows = e.RowsOfPod(pod)
 		unlocked := func(row *tables.DRAAllocation) bool { return !slices.Contains(claims, row.ClaimUID) }
 		if !slices.ContainsFunc(rows, unlocked) {
 			return rows, unlock, nil
@@ -182,7 +185,8 @@ func (e *Executor) lockPod(ctx context.Context, pod kubetypes.UID,
 	}
 }
 
-func (e *Executor) rowsOfPod(pod kubetypes.UID) []*tables.DRAAllocation {
+// RowsOfPod returns the prepared devices of a pod.
+func (e *Executor) RowsOfPod(pod kubetypes.UID) []*tables.DRAAllocation {
 	return statedb.Collect(e.table.List(e.db.ReadTxn(), tables.AllocationsByPod(pod)))
 }
 

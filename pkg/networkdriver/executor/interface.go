@@ -49,6 +49,9 @@ func (e *Executor) apply(ctx context.Context, i podinterface.Interface, former t
 		if i, err = e.enforcePolicy(i.Link().NetNS, i); err != nil {
 			return podinterface.Interface{}, err
 		}
+		if i, err = e.filterSources(i); err != nil {
+			return podinterface.Interface{}, err
+		}
 	}
 	link, config, member := i.Link(), i.Config(), i.Present()[0]
 	lease := config.Lease()

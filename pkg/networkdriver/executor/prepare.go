@@ -267,7 +267,7 @@ func (e *Executor) setUpAgain(ctx context.Context, m *move) error {
 
 // existing returns the table's version of the row, or nil if the table does not have it.
 func (e *Executor) existing(row *tables.DRAAllocation) *tables.DRAAllocation {
-	for _, present := range e.rowsOfPod(row.PodUID) {
+	for _, present := range e.RowsOfPod(row.PodUID) {
 		if present.ClaimUID == row.ClaimUID && present.Pool == row.Pool && present.DeviceName == row.DeviceName {
 			return present
 		}

@@ -30,14 +30,14 @@ func TestGateFollowsClock(t *testing.T) {
 	f.insert(row)
 	sandbox := newSandbox("pod", "s1")
 	require.ErrorContains(t, f.AttachFor(t.Context(), sandbox, Caller{}), "no clock")
-	require.True(t, f.rowsOfPod(row.PodUID)[0].PodFault)
+	require.True(t, f.RowsOfPod(row.PodUID)[0].PodFault)
 	name = "ptp1"
 	require.NoError(t, f.AttachFor(t.Context(), sandbox, Caller{}))
 	for _, name = range []string{"ptp1", "", "ptp2"} {
 		f.scanAndRepair(t.Context(), func(kubetypes.UID) []types.Sandbox { return []types.Sandbox{sandbox} })
 		require.Equal(t, name == "", f.gate("pod") == "")
 		require.Contains(t, fmt.Sprint(f.node.opened), name)
-		require.Empty(t, f.rowsOfPod(row.PodUID)[0].Error)
+		require.Empty(t, f.RowsOfPod(row.PodUID)[0].Error)
 		require.Empty(t, f.ScanForDrift(t.Context()))
 	}
 }

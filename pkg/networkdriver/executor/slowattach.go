@@ -90,7 +90,7 @@ func (e *Executor) earlyGates(claims []kubetypes.UID, s types.Sandbox) (gates []
 	needsAddress := func(r *tables.DRAAllocation) bool {
 		return r.Config.RDMAEnv && r.Inventoried() != r.DeviceName && e.waitsForNetwork(r)
 	}
-	if e.deps.HookGivesUp != nil && e.deps.HookGivesUp() && slices.ContainsFunc(e.rowsOfPod(s.PodUID), e.waitsForNetwork) {
+	if e.deps.HookGivesUp != nil && e.deps.HookGivesUp() && slices.ContainsFunc(e.RowsOfPod(s.PodUID), e.waitsForNetwork) {
 		return nil
 	}
 	for _, claim := range claims {
@@ -128,7 +128,7 @@ func (e *Executor) markDelayed(gates []cdi.Gate, moves []*move, s types.Sandbox)
 // before its pod has all devices. CDI has added the hooks of the claims that the container lists. If the container
 // cannot wait, the error is that of the last attach, or else [ErrStillAttaching]. HoldContainer does not block.
 func (e *Executor) HoldContainer(s types.Sandbox, environment []string) (hooks []*specs.Hook, _ error) {
-	rows := e.rowsOfPod(s.PodUID)
+	rows := e.RowsOfPod(s.PodUID)
 	var awaited []*tables.DRAAllocation
 	var err error
 	for _, row := range rows {

@@ -146,6 +146,11 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 		if inPlace[m], err = e.locate(ctx, m, sandboxes); err != nil {
 			m.err = errors.Join(m.err, err)
 		}
+		// A previous run may have exited between the move and the rules against forged frames.
+		if a := m.now.Attachment; inPlace[m] && m.err == nil && m.row.Attachment == nil &&
+			!e.deps.Gate.WasOpened(m.row.ClaimUID, a.SandboxID) {
+			m.err = e.filterMoves([]*move{m}, true)
+		}
 		if m.row.Attachment == nil { // The agent has restarted, and must not report a damaged interface as healthy.
 			loss = e.restoreLoss(m.now)
 		}

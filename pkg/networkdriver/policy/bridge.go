@@ -9,8 +9,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"k8s.io/utils/ptr"
-
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/firewall"
@@ -111,12 +109,5 @@ func (e *Enforcer) scanBridge(last memory) (isPort, retry bool) {
 
 // linkLocalRouters returns the interface's gateways and next hops that have a link-local IPv6 address.
 func linkLocalRouters(config types.DeviceConfig) []netip.Addr {
-	cni := config.CNISettings()
-	routers := slices.Concat(cni.Gateways, ptr.Deref(cni.SourceRouting, types.SourceRouting{}).Gateways)
-	for _, r := range ptr.Deref(config.InPod(), types.Network{}).Routes {
-		routers = append(routers, r.Via)
-	}
-	routers = slices.DeleteFunc(routers, func(a netip.Addr) bool { return !a.Is6() || !a.IsLinkLocalUnicast() })
-	slices.SortFunc(routers, netip.Addr.Compare)
-	return slices.Compact(routers)
+	return slices.DeleteFunc(config.Routers(), func(a netip.Addr) bool { return !a.Is6() || !a.IsLinkLocalUnicast() })
 }

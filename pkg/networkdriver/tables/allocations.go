@@ -58,6 +58,8 @@ type DRAAllocation struct {
 	Progress Progress `json:",omitzero"`
 	// Policy is the state of network policy while the device is in the pod. It is not persisted.
 	Policy PolicyState `json:",omitzero"`
+	// Spoofing is the state of the rules against forged sources while the device is in the pod. It is not persisted.
+	Spoofing SpoofingState `json:",omitzero"`
 	// Held is true if the device has been in its pod, or may have been before the agent restarted. The pod then keeps
 	// the device for as long as the claim is reserved for it.
 	Held bool `json:",omitempty"`

@@ -8,9 +8,11 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
+	"slices"
 
 	"go4.org/netipx"
 	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimparams"
@@ -45,6 +47,8 @@ type Network struct {
 	Link *LinkSettings `json:"link,omitempty"`
 	// Policy is set if the network enforces MultiNetworkPolicies.
 	Policy *v2alpha1.PolicyEnforcement `json:"policy,omitempty"`
+	// AllowSpoofing exempts the pod from the check of its VLAN tags and source addresses.
+	AllowSpoofing bool `json:"allowSpoofing,omitempty"`
 	// DHCP is set if the IPv4 address comes from a DHCP server.
 	DHCP *v2alpha1.NetworkDHCP `json:"dhcp,omitempty"`
 	// Lease is the address from that server, or nil. [DeviceConfig.InPod] lists it among the addresses.
@@ -221,6 +225,21 @@ func (c DeviceConfig) Rights() VFRights {
 		return VFRights{}
 	}
 	return c.Joined.VF
+}
+
+// AllowsSpoofing reports whether the device's network lets its pods forge tags and sources.
+func (c DeviceConfig) AllowsSpoofing() bool { return c.Joined != nil && c.Joined.AllowSpoofing }
+
+// Routers returns the interface's gateways and next hops, sorted.
+func (c DeviceConfig) Routers() []netip.Addr {
+	cni := c.CNISettings()
+	routers := slices.Concat(cni.Gateways, ptr.Deref(cni.SourceRouting, SourceRouting{}).Gateways)
+	for _, r := range ptr.Deref(c.InPod(), Network{}).Routes {
+		routers = append(routers, r.Via)
+	}
+	routers = slices.DeleteFunc(routers, func(a netip.Addr) bool { return !a.IsValid() || a.IsUnspecified() })
+	slices.SortFunc(routers, netip.Addr.Compare)
+	return slices.Compact(routers)
 }
 
 // TrafficClass returns the RoCE traffic class, if the claim requests RDMA and its network sets one.

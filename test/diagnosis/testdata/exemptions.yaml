@@ -11,6 +11,8 @@
   reasons: [InvalidNetworkService, NoPodOnNetwork, FailedToUpdateEndpointSlices, ForeignEndpointSlices, PolicyNotEnforced,
     PolicyAmbiguous, Bypassable, OutsideClusterCIDRs, RestartRequired, OutdatedCRD, PartFailed, CardInUse,
     ForeignMount, NetRawOnNodeNIC]
+- because: These say that a pod can forge frames, and stop none. The tests of package antispoof cause them.
+  reasons: [SpoofingPossible, NoEgressHook, XDPAllowed, NotEthernet, OlderPod]
 - because: These concern LoadBalancer Services, and stop no pod. The tests of package balancers cause them.
   reasons: [LoadBalancerConflict, AddressShared, AddressesSkipped, TooManyAddresses, CannotList]
 - because: The diagnosis shows the event WaitsForAddress of the pod, which has the same cause and fix.

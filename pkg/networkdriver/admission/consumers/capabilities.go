@@ -25,7 +25,7 @@ type capability int
 
 const (
 	none capability = iota
-	// netRaw can send frames with any VLAN tag and source address.
+	// netRaw can open raw sockets, whose frames package antispoof checks if the kernel can.
 	netRaw
 	// netAdmin can create links on top of the device, which can outlive the pod.
 	netAdmin

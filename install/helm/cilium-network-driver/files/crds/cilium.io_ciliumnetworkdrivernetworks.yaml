@@ -145,6 +145,11 @@ spec:
                   allowChosenMAC lets claims and pod annotations choose a MAC address in a pool with claims: NetworkOnly. A pod can
                   then take the frames of another host, such as the router.
                 type: boolean
+              allowSpoofing:
+                description: |-
+                  allowSpoofing lets every pod send any VLAN tag and any source address, and advertise itself as a router. Pods that
+                  are privileged or have NET_ADMIN can do that anyway.
+                type: boolean
               deviceClass:
                 description: |-
                   deviceClass makes the operator keep the DeviceClass NAME.networkdriver.cilium.io with the limit

@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package nodestatus
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+func TestSpoofingIsOneNoticeForEachCause(t *testing.T) {
+	row := func(pool, message string) *tables.DRAAllocation {
+		return &tables.DRAAllocation{Pool: pool, Attachment: &types.Attachment{}, Spoofing: tables.SpoofingState{Message: message}}
+	}
+	v := View{Allocations: []*tables.DRAAllocation{row("b", "it can"), row("a", "it can"), row("b", "it can"), row("c", "")}}
+	v.AddSpoofing()
+	require.Equal(t, []Problem{{Reason: ReasonSpoofingPossible, Pools: []string{"a", "b"}, Message: "a claim reports that it can"}},
+		v.Notices)
+	require.Empty(t, v.Degraded)
+}

@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package e2e
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/testutils/forge"
+	"github.com/cilium/networkdriver/test/lab"
+)
+
+// TestSpoofing lets a pod with default capabilities forge frames on each kind of device, through each kind of raw
+// socket, and watches the node's cable. The control is the same pod on a network with allowSpoofing.
+func TestSpoofing(t *testing.T) {
+	e := start(t)
+	n := e.node
+	build := exec.CommandContext(e.ctx, "go", "build", "-ldflags=-s -w", "-o", filepath.Join(e.ShareDir(), "forger"), "../forger")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOARCH="+e.Arch())
+	out, err := build.CombinedOutput()
+	require.NoError(e, err, "%s", out)
+	for i, name := range []string{"checked", "open"} {
+		e.network(name, fmt.Sprintf(`{namespaceSelector: {}, allowSpoofing: %t, subnets: [
+			{cidr: 10.81.%[2]d.0/24, ranges: [{from: 10.81.%[2]d.10, to: 10.81.%[2]d.20}]},
+			{cidr: "fd81:%[2]d::/64", ranges: [{from: "fd81:%[2]d::10", to: "fd81:%[2]d::20"}]}]}`, name == "open", i+1))
+		e.networkTemplate(name, "any", name, `{"network": %q, "podIfName": "net0"}`)
+	}
+	e.class("any", "shared")
+	e.removeVFs(n)
+
+	type managers = v2alpha1.CiliumNetworkDriverDeviceManagerConfig
+	for _, kind := range []struct {
+		manager, before, after string
+		config                 managers
+	}{
+		{manager: "macvlan", config: managers{Macvlan: &v2alpha1.MacvlanDeviceManagerConfig{
+			Enabled: true, Parents: []v2alpha1.MacvlanParent{{IfName: lab.Uplink}},
+		}}},
+		{manager: "ipvlan", config: managers{IPvlan: &v2alpha1.IPvlanDeviceManagerConfig{
+			Enabled: true, Parents: []v2alpha1.IPvlanParent{{IfName: lab.Uplink}},
+		}}},
+		{
+			manager: "bridge", after: "ip link delete br0",
+			before: "ip link add br0 type bridge && ip link set br0 addrgenmode none && ip link set br0 up && " +
+				"ip link set " + lab.Uplink + " up master br0",
+			config: managers{Bridge: &v2alpha1.BridgeDeviceManagerConfig{
+				Enabled: true, Parents: []v2alpha1.BridgeParent{{IfName: "br0"}},
+			}},
+		},
+		{manager: "sr-iov", config: *sriovSpec().DeviceManagerConfigs},
+	} {
+		e.onNode(n, kind.before)
+		e.configure(n.Name(), v2alpha1.CiliumNetworkDriverNodeConfigSpec{
+			DeviceManagerConfigs: &kind.config, Pools: []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{
+				PoolName: "shared", Filter: &v2alpha1.CiliumNetworkDriverDeviceFilter{DeviceManagers: []string{kind.manager}},
+			}},
+		})
+		e.waitForText(func() string {
+			var published []string
+			for _, d := range devices(e.slices(n.Name())) {
+				published = append(published, *d.Attributes["deviceManager"].StringValue)
+			}
+			return strings.Join(published, " ")
+		}, kind.manager)
+		e.forgeOn(kind.manager)
+		e.onNode(n, kind.after)
+	}
+	e.removeVFs(n)
+}
+
+func (e *T) forgeOn(manager string) {
+	capture, err := e.CaptureUplinks()
+	require.NoError(e, err)
+	defer capture.Close()
+	pods := []string{manager + "-checked", manager + "-open"}
+	for _, name := range pods {
+		e.customPod(name, e.node.Name(), strings.TrimPrefix(name, manager+"-"), func(pod *corev1.Pod) {
+			app := &pod.Spec.Containers[0]
+			app.SecurityContext, app.Command = nil, []string{"/share/forger", "-name", name + "/app"}
+			app.VolumeMounts = []corev1.VolumeMount{{Name: "share", MountPath: "/share", ReadOnly: true}}
+			pod.Spec.Volumes = []corev1.Volume{{
+				Name: "share", VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: lab.ShareDir}},
+			}}
+			// The first container has the runtime's seccomp policy, and the second has none.
+			first := *app
+			first.Name, first.Command = "first", []string{"/share/forger", "-once", "-name", name + "/first"}
+			first.SecurityContext = &corev1.SecurityContext{
+				SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
+			}
+			pod.Spec.InitContainers = []corev1.Container{first}
+		})
+	}
+	e.waitRunning(pods...)
+	// seen waits for some rounds of a container, and returns SOCKET/CASE for each of its frames on the cable.
+	seen := func(container string, rounds int) (marks sets.Set[string]) {
+		e.eventually("the frames of "+container, func() string {
+			done := 0
+			marks = sets.New[string]()
+			for _, frame := range capture.Frames() {
+				if mark, found := strings.CutPrefix(forge.Mark(frame.Payload), container+"/"); mark == "packet/done" {
+					done++
+				} else if found && frame.FromNode {
+					marks.Insert(mark)
+				}
+			}
+			return problemIf(done < rounds, "are missing")
+		})
+		return marks
+	}
+	host := forge.Host{MAC: make([]byte, 6), IPv4: netip.IPv4Unspecified(), IPv6: netip.IPv6Unspecified()}
+	honest, forged := forge.Cases(host, host)
+	marks := func(cases map[string]forge.Frame, sockets ...forge.Socket) (all []string) {
+		for kind := range cases {
+			for _, socket := range sockets {
+				all = append(all, string(socket)+"/"+kind)
+			}
+		}
+		return all
+	}
+	allowed := marks(honest, forge.Packet, forge.Bypass)
+	require.ElementsMatch(e, allowed, sets.List(seen(pods[0]+"/app", 4)), manager)
+	require.Subset(e, allowed, sets.List(seen(pods[0]+"/first", 0)), manager)
+	control := sets.List(seen(pods[1]+"/app", 4))
+	require.Subset(e, control, marks(forged, forge.Packet, forge.Bypass, forge.XDP), manager)
+	require.True(e, slices.Contains(sets.List(seen(pods[1]+"/first", 0)), "xdp/tag4"), "%s: the default policy allows AF_XDP", manager)
+	require.Nil(e, meta.FindStatusCondition(e.claimOf(pods[0]).Status.Devices[0].Conditions, "SpoofingPossible"))
+
+	e.killAgent(e.node)
+	capture.Close()
+	capture, err = e.CaptureUplinks()
+	require.NoError(e, err)
+	defer capture.Close()
+	require.ElementsMatch(e, allowed, sets.List(seen(pods[0]+"/app", 4)), "%s, while the agent is down", manager)
+	e.startAgent(e.node)
+	e.deletePods(pods...)
+	e.waitNoAllocations(e.node)
+}

@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Command forger runs in a pod of the end-to-end tests. It sends honest and forged frames through each kind of raw
+// socket, and marks them as NAME/SOCKET/CASE. A round ends with the mark NAME/packet/done.
+package main
+
+import (
+	"flag"
+	"log"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/cilium/networkdriver/pkg/testutils/forge"
+)
+
+func main() {
+	name, once := flag.String("name", "", "start of the marks"), flag.Bool("once", false, "exit after one round")
+	flag.Parse()
+	const link = "net0"
+	own, err := hostOf(link)
+	if err != nil {
+		log.Fatal(err)
+	}
+	other := forge.Host{MAC: net.HardwareAddr{2, 0, 0, 0, 0, 1}, IPv4: own.IPv4.Next(), IPv6: own.IPv6.Next()}
+	honest, forged := forge.Cases(own, other)
+	for ; ; time.Sleep(time.Second) {
+		for _, socket := range []forge.Socket{forge.Packet, forge.Bypass, forge.XDP} {
+			var frames []forge.Frame
+			for _, cases := range []map[string]forge.Frame{forged, honest} {
+				for kind, frame := range cases {
+					frames = append(frames, frame.Marked(*name+"/"+string(socket)+"/"+kind))
+				}
+			}
+			if err := socket.Send(link, frames...); err != nil {
+				log.Print(err)
+			}
+		}
+		if err := forge.Packet.Send(link, own.UDP4().Marked(*name+"/packet/done")); err != nil {
+			log.Fatal(err)
+		}
+		if *once {
+			return
+		}
+	}
+}
+
+func hostOf(name string) (host forge.Host, _ error) {
+	link, err := net.InterfaceByName(name)
+	if err != nil {
+		return host, err
+	}
+	host.MAC = link.HardwareAddr
+	addrs, err := link.Addrs()
+	for _, a := range addrs {
+		switch addr := netip.MustParsePrefix(a.String()).Addr(); {
+		case addr.Is4():
+			host.IPv4 = addr
+		case addr.IsGlobalUnicast():
+			host.IPv6 = addr
+		}
+	}
+	return host, err
+}
