@@ -29,7 +29,6 @@ spec:
     matchLabels: {kubernetes.io/metadata.name: default}
   pools: [macvlan-eth0]
   deviceClass: {}
-  allowChosenMAC: true
   dhcp: {sendHostname: true}
 ---
 apiVersion: v1

@@ -813,7 +813,8 @@ spec:
                           default: Any
                           description: |-
                             claims limits the parameters that a claim may set. Any allows all. NetworkOnly allows networks, their addresses,
-                            podIfName, and mac with the network's allowChosenMAC. None allows none. DeviceClass parameters are not limited.
+                            podIfName and mac. None allows none. DeviceClass parameters are not limited. In every pool, a network decides who
+                            gets its VLAN and who may choose a MAC address on it.
                           enum:
                           - Any
                           - NetworkOnly
@@ -1026,7 +1027,8 @@ spec:
                         unmanaged:
                           description: |-
                             unmanaged keeps NetworkManager and systemd-networkd off the pool's VFs, so that the node gets no address or route
-                            from them. It does not apply to a VF of the node's own network, or in the mode AllocateOnly.
+                            from them. If it is unset, that holds only while a claim has a VF. It does not apply to a VF of the node's own
+                            network, or in the mode AllocateOnly.
                           type: boolean
                       required:
                       - name

@@ -142,8 +142,8 @@ spec:
                 type: object
               allowChosenMAC:
                 description: |-
-                  allowChosenMAC lets claims and pod annotations choose a MAC address in a pool with claims: NetworkOnly. A pod can
-                  then take the frames of another host, such as the router.
+                  allowChosenMAC lets claims and pod annotations choose a MAC address. A pod can then take the frames of another
+                  host, such as the router.
                 type: boolean
               allowSpoofing:
                 description: |-
@@ -209,8 +209,9 @@ spec:
                 type: object
               duplicateAddressDetection:
                 description: |-
-                  duplicateAddressDetection probes for other hosts that have a pod's address. Report, the default, only reports a
-                  conflict. Prevent probes before containers start, and takes another address.
+                  duplicateAddressDetection probes for other hosts that have a pod's address. If it is unset, a pod probes for
+                  200 ms before its containers start, unless its address is from ranges or staticRanges. Report only reports a
+                  conflict. Prevent probes every address first, and starts no pod without a conclusive probe.
                 enum:
                 - Report
                 - Prevent

@@ -10,7 +10,7 @@ type DuplicateAddressDetection string
 
 // Modes of duplicate address detection.
 const (
-	// DetectionReport probes while the pod starts, and only reports a conflict. It is the default.
+	// DetectionReport probes while the pod starts, and only reports a conflict.
 	DetectionReport DuplicateAddressDetection = "Report"
 	// DetectionPrevent probes before containers start, and replaces an address that another host has.
 	DetectionPrevent DuplicateAddressDetection = "Prevent"

@@ -154,8 +154,9 @@ type CiliumNetworkDriverNetworkSpec struct {
 	// +optional
 	DHCP *NetworkDHCP `json:"dhcp,omitempty"`
 
-	// duplicateAddressDetection probes for other hosts that have a pod's address. Report, the default, only reports a
-	// conflict. Prevent probes before containers start, and takes another address.
+	// duplicateAddressDetection probes for other hosts that have a pod's address. If it is unset, a pod probes for
+	// 200 ms before its containers start, unless its address is from ranges or staticRanges. Report only reports a
+	// conflict. Prevent probes every address first, and starts no pod without a conclusive probe.
 	//
 	// +optional
 	DuplicateAddressDetection DuplicateAddressDetection `json:"duplicateAddressDetection,omitempty"`
@@ -173,8 +174,8 @@ type CiliumNetworkDriverNetworkSpec struct {
 	// +kubebuilder:validation:Enum=Pod;VirtualMachine
 	AddressOwner string `json:"addressOwner,omitempty"`
 
-	// allowChosenMAC lets claims and pod annotations choose a MAC address in a pool with claims: NetworkOnly. A pod can
-	// then take the frames of another host, such as the router.
+	// allowChosenMAC lets claims and pod annotations choose a MAC address. A pod can then take the frames of another
+	// host, such as the router.
 	//
 	// +optional
 	AllowChosenMAC bool `json:"allowChosenMAC,omitempty"`

@@ -259,10 +259,11 @@ type CiliumNetworkDriverDevicePoolConfig struct {
 	Publish string `json:"publish,omitempty"`
 
 	// unmanaged keeps NetworkManager and systemd-networkd off the pool's VFs, so that the node gets no address or route
-	// from them. It does not apply to a VF of the node's own network, or in the mode AllocateOnly.
+	// from them. If it is unset, that holds only while a claim has a VF. It does not apply to a VF of the node's own
+	// network, or in the mode AllocateOnly.
 	//
 	// +optional
-	Unmanaged bool `json:"unmanaged,omitempty"`
+	Unmanaged *bool `json:"unmanaged,omitempty"`
 
 	// allowVFIO allows the driver vfio-pci for the pool's physical NICs. If filter.drivers names vfio-pci, the pool also
 	// publishes NICs that are already bound to it. VFs do not need this field.
@@ -277,7 +278,8 @@ type CiliumNetworkDriverDevicePoolConfig struct {
 	AllowSharedRDMA bool `json:"allowSharedRDMA,omitempty"`
 
 	// claims limits the parameters that a claim may set. Any allows all. NetworkOnly allows networks, their addresses,
-	// podIfName, and mac with the network's allowChosenMAC. None allows none. DeviceClass parameters are not limited.
+	// podIfName and mac. None allows none. DeviceClass parameters are not limited. In every pool, a network decides who
+	// gets its VLAN and who may choose a MAC address on it.
 	//
 	// +optional
 	// +kubebuilder:default=Any

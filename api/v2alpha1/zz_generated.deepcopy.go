@@ -445,6 +445,11 @@ func (in *CiliumNetworkDriverDevicePoolConfig) DeepCopyInto(out *CiliumNetworkDr
 		*out = new(CiliumNetworkDriverDeviceFilter)
 		(*in).DeepCopyInto(*out)
 	}
+	if in.Unmanaged != nil {
+		in, out := &in.Unmanaged, &out.Unmanaged
+		*out = new(bool)
+		**out = **in
+	}
 	if in.Attributes != nil {
 		in, out := &in.Attributes, &out.Attributes
 		*out = make(map[string]PoolAttribute, len(*in))

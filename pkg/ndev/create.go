@@ -93,7 +93,6 @@ the change instead of making it.`,
 	flags.Lookup("namespaces").Usage += " (default: the current one)"
 	// This hides the flag of all commands, which takes the last of several values without a warning.
 	flags.StringVarP(config.Namespace, "namespace", "n", "", "The current namespace; for several, use --namespaces")
-	flags.Lookup("allow-mac").Usage += " (default: true for macvlan with one namespace)"
 	flags.StringVar(&c.Interface, "interface", "", "The name of the interface in pods (default: NAME)")
 	flags.StringVarP(&c.Selector, "selector", "l", "", "Use only the nodes with these labels")
 	flags.StringVar(&c.Pool, "pool", "", "The pool to use if the NIC has several, or the name of a new pool")

@@ -21,11 +21,10 @@ func TestCreateWritesTheClassOfANetwork(t *testing.T) {
 	for flags, class := range map[string]v2alpha1.NetworkDeviceClass{
 		"": {}, "--dpdk": {Driver: "vfio-pci"}, "--rdma --interface rdma0": {RDMA: true, PodIfName: "rdma0"},
 	} {
-		streams, _, out, warnings := genericiooptions.NewTestIOStreams()
+		streams, _, out, _ := genericiooptions.NewTestIOStreams()
 		cmd := Command(streams)
 		cmd.SetArgs(strings.Fields("create fast --sriov ens1f0 --pool vfs --dry-run -o yaml -n default " + flags))
 		require.NoError(t, cmd.ExecuteContext(t.Context()))
-		require.Equal(t, flags != "", strings.Contains(warnings.String(), "serves every tenant of the pool vfs"), warnings)
 		network := blueprint.Network("fast",
 			v2alpha1.CiliumNetworkDriverNetworkSpec{Pools: []string{"vfs"}, DeviceClass: &class})
 		access := blueprint.AccessOf(network, v2alpha1.DefaultDriverName)

@@ -119,19 +119,11 @@ func TestCreateRefusesRepeatedFlags(t *testing.T) {
 	}
 }
 
-func TestCreateSaysWhatItAllows(t *testing.T) {
-	const static = "--subnet 10.1.0.0/24 --static-range 10.1.0.53 "
-	for _, c := range []struct{ flags, control, want string }{
-		{"-n red", "-n red --allow-mac=false", "namespace red may choose.*set lan --allow-mac=false"},
-		{"--sriov eth0 -A --allow-mac", "--sriov eth0 -A", "all namespaces may choose.*--allow-mac=false"},
-		{static + "--namespaces red,blue", static + "-n red", "namespaces blue, red can take.*--static-range="},
-		{static + "-A", "--subnet 10.1.0.0/24 -A", "all namespaces can take"},
-		{"-n red -l rack=1", "-n red", "namespace red can also join.*pool macvlan-default.*--pool"},
-	} {
-		_, warnings := warningsOf(t, "create lan "+c.flags)
-		assert.Regexp(t, c.want, warnings, c.flags)
-		_, warnings = warningsOf(t, "create lan "+c.control)
-		assert.NotRegexp(t, c.want[strings.Index(c.want, " ")+1:], warnings, c.control)
+func TestCreateAllowsChosenMACOnlyIfAsked(t *testing.T) {
+	for flags, allows := range map[string]bool{"-n red": false, "-n red --allow-mac": true} {
+		out, warnings := warningsOf(t, "create lan "+flags)
+		assert.Equal(t, allows, strings.Contains(out, "allowChosenMAC"), flags)
+		assert.NotContains(t, warnings, "Warning", flags)
 	}
 }
 

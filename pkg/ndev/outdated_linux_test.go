@@ -417,6 +417,7 @@ func TestWarningBeforeAReboot(t *testing.T) {
 		"fixed address, open": {rule: v2alpha1.ClaimsAny, chosen: fixed, edit: moved},
 		"MAC allowed":         {chosen: mac, edit: `allowChosenMAC: true`},
 		"MAC forbidden":       {chosen: mac, want: "the network's allowChosenMAC"},
+		"MAC forbidden, open": {rule: v2alpha1.ClaimsAny, chosen: mac, want: "the network's allowChosenMAC"},
 		"strict":              {chosen: `{"rdma":true}`, edit: `policy: {mode: Strict}`, want: "a Strict policy"},
 	} {
 		api, network := newFakeAPI(t, os.DevNull), editedNetwork(`{"namespaceSelector": {}}`).with(t, nil, routed)

@@ -70,7 +70,7 @@ func addSettingsFlags(flags *pflag.FlagSet, s *provision.Settings) {
 	flags.StringSliceVar(&s.KeepOnEth0, "keep-on-eth0", nil, "Reach the LoadBalancer addresses FIRST-LAST through eth0")
 	flags.StringSliceVar(&s.Namespaces, "namespaces", nil, "The namespaces that may join")
 	flags.BoolVarP(&s.AllNamespaces, "all-namespaces", "A", false, "Let pods of every namespace join")
-	flags.Bool("allow-mac", false, "Let pods choose their MAC addresses")
+	flags.Bool("allow-mac", false, "Let pods choose any MAC address, even that of another host")
 	bindOptional(flags.Lookup("allow-mac"), &s.AllowMAC)
 }
 

@@ -98,7 +98,7 @@ func (s *site) testNodeGroups(t *testing.T) {
 // testGroupsOfOthers deletes networks on which a wider network and a user's group depend.
 func (s *site) testGroupsOfOthers(t *testing.T) {
 	s.must(t, "create lan --dhcp --wait=false")
-	require.Contains(t, s.must(t, "create red --dhcp -n red --wait=false"), "--allow-mac=false on both networks")
+	require.Contains(t, s.must(t, "create red --dhcp -n red --allow-mac --wait=false"), "--allow-mac=false on both networks")
 	s.must(t, createStorage+" -l rack=1 --wait=false")
 	require.Contains(t, s.must(t, "create b --sriov ens1f0 --vlan 200 --dry-run=server -o yaml"), "unmanaged: true")
 	s.must(t, "create b --sriov ens1f0 --vlan 200 --wait=false")
@@ -132,7 +132,7 @@ func (s *site) testSelectorFirst(t *testing.T) {
 
 func (s *site) testSet(t *testing.T) {
 	const create = "create lan --subnet 10.1.0.0/24 --subnet 2001:db8::/64 --range 2001:db8::10-2001:db8::20 --wait=false"
-	s.must(t, create+" --range 10.1.0.10-10.1.0.19")
+	s.must(t, create+" --range 10.1.0.10-10.1.0.19 --allow-mac")
 	s.must(t, "create b --subnet 10.1.0.0/24 --range 10.1.0.100-10.1.0.109 -A --wait=false")
 	require.False(t, s.network(t, "b").AllowChosenMAC)
 	s.add(t, `{apiVersion: resource.k8s.io/v1, kind: ResourceClaim, metadata: {namespace: default, name: a,
@@ -162,14 +162,13 @@ func (s *site) testSet(t *testing.T) {
 	out := s.must(t, "set lan"+ranges)
 	require.Contains(t, out, "running pods (1) keep")
 	require.Contains(t, out, "10.1.0.10 (pod default/app)")
-	require.NotRegexp(t, "MAC|can take", out)
-	require.Contains(t, s.must(t, "set lan --namespaces default,red --dry-run"), "default, red can take")
+	require.NotContains(t, out, "MAC")
 	want.Subnets[0].Ranges = []v2alpha1.AddressRange{{From: "10.1.0.20", To: "10.1.0.29"}}
 	want.Subnets[0].StaticRanges = []v2alpha1.AddressRange{{From: "10.1.0.53", To: "10.1.0.53"}}
 	require.Equal(t, want, s.network(t, "lan"))
 	require.Contains(t, s.must(t, "set lan"+ranges), "has these settings already")
 
-	require.Contains(t, s.must(t, "set lan --namespaces red --gateway 10.1.0.1"), "--allow-mac=false")
+	s.must(t, "set lan --namespaces red --gateway 10.1.0.1")
 	require.Len(t, s.network(t, "lan").Routes, 1)
 	require.NotContains(t, s.snapshot(t), "ResourceClaimTemplate/default/lan")
 	require.NotRegexp(t, "Created|Updated", s.must(t, create+ranges+" --namespaces red --gateway 10.1.0.1"))
@@ -250,17 +249,14 @@ func (s *site) testVFsOfKeptPool(t *testing.T) {
 }
 
 func (s *site) testMACWarnings(t *testing.T) {
-	const ofNeighbor, ofOpenPool = "on both networks", "--allow-mac=false has no effect in the pool own"
+	const ofNeighbor = "on both networks"
 	s.apply(t, nodeConfigOf("node1", ownSpec))
-	s.must(t, createLAN)
+	s.must(t, createLAN+" --allow-mac")
 	for flags, warns := range map[string]bool{"": true, "--sriov eth0": true, "--vlan 7": false, "--macvlan eth1": false} {
 		out := s.must(t, "create red -n red --wait=false "+flags)
 		require.Equal(t, warns, strings.Contains(out, ofNeighbor), flags)
 		s.must(t, "delete red")
 	}
-	require.Contains(t, s.must(t, "create b --macvlan eth1 --allow-mac=false --wait=false"), ofOpenPool)
-	require.Contains(t, s.must(t, "set b --allow-mac=false"), ofOpenPool)
-	require.NotContains(t, s.must(t, "set lan --allow-mac=false"), "no effect")
 }
 
 func (s *site) testOpenPool(t *testing.T) {

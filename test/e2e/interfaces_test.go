@@ -39,7 +39,8 @@ func TestInterfaces(t *testing.T) {
 		"ip address add %s/24 dev lan; ip address add %s/32 dev lan", lab.Uplink, lanRouter, outsideAddress))
 
 	e.publishTwoPFsAndParent()
-	e.network("lan", `{namespaceSelector: {}, vlan: 1007, subnets: [{cidr: 10.77.7.0/24, gateway: `+lanRouter+`}]}`)
+	e.network("lan", `{namespaceSelector: {}, vlan: 1007, allowChosenMAC: true,
+		subnets: [{cidr: 10.77.7.0/24, gateway: `+lanRouter+`}]}`)
 
 	// The steps are independent, so a failure does not hide the results of the others.
 	for _, s := range []step{

@@ -208,6 +208,7 @@ func (e fixedSite) requireReachableOn(node string) {
 }
 
 func (e fixedSite) deploy() {
+	e.Log(e.mustShell("kubectl ndev set lan --allow-mac"))
 	e.Log(e.mustShell("kubectl ndev create fixed --subnet 10.88.0.0/24 --range 10.88.0.200-10.88.0.209"))
 	e.Log(e.mustShell("kubectl ndev set fixed --static-range 10.88.0.50-" + staticAddress))
 	for _, name := range []string{"static", "reserved"} {

@@ -253,7 +253,7 @@ func TestJumboFrames(t *testing.T) {
 	e.class("vf", "sriov-pool")
 	const vlan = 1100
 	e.network("storage", fmt.Sprintf(`{namespaceSelector: {}, pools: [sriov-pool], vlan: %d, mtu: 9000, policyRouting: {},
-		subnets: [{cidr: 10.79.0.0/24, gateway: 10.79.0.1}, {cidr: '2001:db8:79::/64'}],
+		allowChosenMAC: true, subnets: [{cidr: 10.79.0.0/24, gateway: 10.79.0.1}, {cidr: '2001:db8:79::/64'}],
 		routes: [{to: 10.79.128.0/17}], interface: {arpIgnore: 1, arpAnnounce: 2}}`, vlan))
 	parameters := func(name string) string {
 		return fmt.Sprintf(`{"network": %q, "podIfName": %q}`, e.networkName("storage"), name)

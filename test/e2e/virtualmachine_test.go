@@ -179,7 +179,7 @@ func TestMigration(t *testing.T) {
 	e := startVirtualMachines(t, `{namespaceSelector: {}, addressOwner: VirtualMachine,
   subnets: [{cidr: 10.77.9.0/24, ranges: [{from: 10.77.9.10, to: 10.77.9.49}]}],
   routes: [{to: 0.0.0.0/0, via: 10.77.9.1, preferred: true}]}`)
-	e.guestNetwork("plain", `{namespaceSelector: {}, addressOwner: VirtualMachine}`)
+	e.guestNetwork("plain", `{namespaceSelector: {}, addressOwner: VirtualMachine, allowChosenMAC: true}`)
 	from, to := e.nodes[0], e.nodes[1]
 	source := e.launch("source", "lan", from, false)
 	source.bridge()

@@ -78,10 +78,10 @@ func (d Device) parameters(source resourceapi.AllocationConfigSource, request st
 }
 
 // refusals returns a sentence for each of the pod's own choices that the network no longer allows.
-func (d Device) refusals(r record, request string, spec *networkSpec, known Cluster) (found []string) {
+func (d Device) refusals(r record, request string, spec *networkSpec) (found []string) {
 	var byClaim struct{ MAC string }
 	decodeAll(d.parameters(resourceapi.AllocationConfigSourceClaim, request), &byClaim)
-	if byClaim.MAC+r.Annotated.MAC != "" && !spec.AllowChosenMAC && d.rule(known) == v2alpha1.ClaimsNetworkOnly {
+	if byClaim.MAC+r.Annotated.MAC != "" && !spec.AllowChosenMAC {
 		found = append(found, because("the network's allowChosenMAC no longer lets it choose its MAC address"))
 	}
 	isStrict := func(p *v2alpha1.PolicyEnforcement) bool { return p != nil && p.Mode == v2alpha1.PolicyStrict }

@@ -50,8 +50,8 @@ type addition struct {
 	inGroup bool
 	// pfSelector is the entry of pfSelectors that configures the PF, or nil. An entry in ifaces would override it.
 	pfSelector *v2alpha1.SRIOVPFSelector
-	// unmanaged is true if a new pool keeps network managers off its VFs.
-	unmanaged bool
+	// unmanaged is that field of a new pool.
+	unmanaged *bool
 	netRaw    netRaw
 }
 

@@ -14,7 +14,6 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
@@ -146,22 +145,6 @@ func (p *plan) warnOfNeighbors(s *state) {
 				"its MAC address can take their frames. To prevent that, set --allow-mac=false on both networks.", n.Name)
 		}
 	}
-}
-
-// checkMACRestriction warns if the user turns off chosen MAC addresses, but a pool of the network allows them anyway.
-func (s *state) checkMACRestriction(flags Settings, pools []string) (warnings []string) {
-	if ptr.Deref(flags.AllowMAC, true) {
-		return nil
-	}
-	for _, config := range s.reported {
-		for _, pool := range config.Spec.Pools {
-			if pool.Claims == v2alpha1.ClaimsAny && (len(pools) == 0 || slices.Contains(pools, pool.PoolName)) {
-				warnings = append(warnings, fmt.Sprintf("--allow-mac=false has no effect in the pool %s, whose claims "+
-					"may choose anything. Set claims: %s in that pool.", pool.PoolName, v2alpha1.ClaimsNetworkOnly))
-			}
-		}
-	}
-	return sorted(warnings)
 }
 
 // predatesGroups reports whether release 0.5.0 has added a network with a selector to all nodes of the target.

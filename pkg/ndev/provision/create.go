@@ -49,7 +49,7 @@ func (c *Cluster) Create(ctx context.Context, r Request, o Options) ([]*unstruct
 	if err != nil {
 		return nil, err
 	}
-	warn(c.progress, p.allWarnings())
+	warn(c.progress, p.warnings)
 	if o.DryRun {
 		for _, object := range objects {
 			stripForGit(object)

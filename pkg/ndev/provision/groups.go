@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/nodegroup"
@@ -125,7 +126,9 @@ func (c *config) dropCopiesOf(name string) (err error) {
 		}
 		same := *common
 		if same.Attributes, same.Unmanaged = own.Attributes, own.Unmanaged; reflect.DeepEqual(same, *own) {
-			common.Unmanaged = common.Unmanaged || own.Unmanaged // A manager would otherwise take the group's VFs.
+			if ptr.Deref(own.Unmanaged, false) { // A manager would otherwise take the group's VFs.
+				common.Unmanaged = own.Unmanaged
+			}
 			*own = poolConfig{PoolName: name, Attributes: own.Attributes}
 			err = errors.Join(err, g.save())
 		}

@@ -66,7 +66,7 @@ func Objects(r Request, progress io.Writer) ([]*unstructured.Unstructured, error
 	if _, err := p.targets[0].addition.applyTo(c); err != nil {
 		return nil, err
 	}
-	warn(progress, p.allWarnings())
+	warn(progress, p.warnings)
 	clear(c.uses) // The objects belong to whoever applies them.
 	object, err := c.encode()
 	if err != nil {
@@ -93,7 +93,9 @@ func (r *request) plan(s *state, targets []*target) (*plan, error) {
 		}
 		if r.Manager == devicekind.SRIOV {
 			t.addition.pfSelector = t.pfSelectorOf(r.NIC)
-			t.addition.unmanaged = t.createsVFs()
+			if t.createsVFs() {
+				t.addition.unmanaged = new(true)
+			}
 		}
 		if err := p.checkPools(s, t); err != nil {
 			return nil, err
@@ -115,7 +117,6 @@ func (r *request) plan(s *state, targets []*target) (*plan, error) {
 		p.warnings = append(p.warnings, s.protectHosts(&r.spec, r.fixedFlags())...)
 		p.warnOfNeighbors(s)
 	}
-	p.warnings = append(p.warnings, s.checkMACRestriction(r.Settings, p.pools)...)
 	if conflict := s.conflictOf(p.network(), targets); conflict != "" {
 		return nil, fmt.Errorf("%s; choose another --subnet, --range or --vlan", conflict)
 	}

@@ -19,7 +19,6 @@ import (
 
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/validation"
-	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
@@ -172,7 +171,6 @@ func (r Request) networkSpec() (spec networkSpec, err error) {
 		spec.Subnets = append(spec.Subnets, v2alpha1.NetworkSubnet{CIDR: cidr.Masked().String()})
 	}
 	err = r.Settings.applyTo(&spec)
-	spec.AllowChosenMAC = ptr.Deref(r.AllowMAC, allowsMACByDefault(r.Manager == devicekind.Macvlan, &spec))
 	return spec, err
 }
 

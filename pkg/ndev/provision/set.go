@@ -150,7 +150,6 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 	if err := c.checkAccess(ctx, u, before, after, to); err != nil {
 		return nil, err
 	}
-	u.warnings = append(u.warnings, s.checkMACRestriction(to, after.Spec.AllowedPools())...)
 	if !equality.Semantic.DeepEqual(before.Spec, after.Spec) {
 		if ownership.IsApplied(current) {
 			u.warnings = append(u.warnings, fileWarning(before, after))
@@ -239,17 +238,8 @@ func (c *Cluster) checkAccess(ctx context.Context, u *update, before, after *v2a
 		u.warnings = append(u.warnings, "These pods stay on the network, but their namespaces may no longer join it, so "+
 			"they cannot start again: "+advice.Some(excluded)+".")
 	}
-	had, hadAll := namespacesOf(&before.Spec)
-	isNew := func(name string) bool { return !slices.Contains(had, name) }
-	widens := !hadAll && (to.AllNamespaces || slices.ContainsFunc(to.Namespaces, isNew))
-	switch allowed, allows := before.Spec.AllowChosenMAC, after.Spec.AllowChosenMAC; {
-	case allows && (widens || !allowed):
-		u.warnings = append(u.warnings, macWarning(after.Name, &after.Spec)...)
-	case allowed && !allows && u.pods > 0:
+	if before.Spec.AllowChosenMAC && !after.Spec.AllowChosenMAC && u.pods > 0 {
 		u.warnings = append(u.warnings, "A pod with a chosen MAC address keeps it, but cannot start again.")
-	}
-	if widens || !slices.Equal(staticRanges(&before.Spec), staticRanges(&after.Spec)) {
-		u.warnings = append(u.warnings, staticWarning(after.Name, &after.Spec)...)
 	}
 	return err
 }

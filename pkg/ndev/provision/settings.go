@@ -105,12 +105,6 @@ func namespacesOf(spec *networkSpec) (names []string, all bool) {
 	return nil, len(selector.MatchLabels)+len(selector.MatchExpressions) == 0
 }
 
-// allowsMACByDefault is true if a chosen MAC address cannot disturb another tenant's pods on the network.
-func allowsMACByDefault(isMacvlan bool, spec *networkSpec) bool {
-	names, _ := namespacesOf(spec)
-	return isMacvlan && len(names) == 1
-}
-
 func setRanges(spec *networkSpec, texts []string, listOf func(*v2alpha1.NetworkSubnet) *addressRanges) error {
 	given := map[string]addressRanges{}
 	for _, text := range texts {

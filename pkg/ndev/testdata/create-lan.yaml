@@ -25,7 +25,6 @@ kind: CiliumNetworkDriverNetwork
 metadata:
   name: lan
 spec:
-  allowChosenMAC: true
   dhcp:
     sendHostname: true
   namespaceSelector:

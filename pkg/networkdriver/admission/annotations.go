@@ -15,7 +15,6 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/podaddress"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission/consumers"
@@ -134,8 +133,7 @@ func CheckChosen(pools Pools, pool string, byClaim, config types.DeviceConfig, n
 			return err
 		}
 	}
-	rule, _ := pools.ClaimParameters(pool)
-	if rule == v2alpha1.ClaimsNetworkOnly && byClaim.MAC != "" && !network.AllowsChosenMAC {
+	if byClaim.MAC != "" && !network.AllowsChosenMAC {
 		err := problem.Errorf("mac: network %s does not let pods choose a MAC address", config.Network).
 			Fix("ask an administrator to set its allowChosenMAC with \"kubectl ndev set %s --allow-mac\"",
 				config.Network)

@@ -168,7 +168,9 @@ func TestChoicesNeedThePoolsPermission(t *testing.T) {
 		return err
 	}
 	inClaim := fromClaim(`{"mac":"` + chosenMAC + `"}`)
-	assert.NoError(t, prepare(v2alpha1.ClaimsAny, false, chosenMAC))
+	assert.NoError(t, prepare(v2alpha1.ClaimsAny, true, chosenMAC))
+	assert.ErrorContains(t, prepare(v2alpha1.ClaimsAny, false, chosenMAC), "--allow-mac")
+	assert.ErrorContains(t, prepare(v2alpha1.ClaimsAny, false, "", inClaim), "--allow-mac")
 	assert.NoError(t, prepare(v2alpha1.ClaimsNetworkOnly, true, "", inClaim))
 	assert.ErrorContains(t, prepare(v2alpha1.ClaimsNetworkOnly, false, "", inClaim), "--allow-mac")
 	assert.ErrorContains(t, prepare(v2alpha1.ClaimsNetworkOnly, true, "", inClaim, fromClaim(`{"mtu":1400}`)), "mtu")

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/api/v2alpha1/devicematch"
@@ -178,7 +179,7 @@ func (n Node) ineffective(
 		note("publish: PFs has no effect and the pool publishes VFs, because the cluster lacks the feature gate " +
 			"DRAConsumableCapacity")
 	}
-	if pool.Unmanaged && pool.Mode == v2alpha1.ModeAllocateOnly {
+	if ptr.Deref(pool.Unmanaged, false) && pool.Mode == v2alpha1.ModeAllocateOnly {
 		note("unmanaged has no effect in the mode AllocateOnly, because a CNI plugin may need the VFs' addresses")
 	}
 	if pool.AllowVFIO && pool.Mode == v2alpha1.ModeAllocateOnly {
@@ -195,7 +196,7 @@ func (n Node) ineffective(
 		if pool.Publish == v2alpha1.PublishPFs && i.VF.PFName == "" {
 			note("publish: PFs does not apply to %s", i.Noun)
 		}
-		if pool.Unmanaged && i.VF.PFName == "" {
+		if ptr.Deref(pool.Unmanaged, false) && i.VF.PFName == "" {
 			note("unmanaged does not apply to %s", i.Noun)
 		}
 		if pool.AllowVFIO && !i.Supports("driver") {

@@ -22,6 +22,9 @@ import (
 
 type poolConfig = v2alpha1.CiliumNetworkDriverDevicePoolConfig
 
+// hidesAll reports whether the pool also hides its free VFs.
+func hidesAll(pool poolConfig) bool { return pool.Unmanaged != nil && *pool.Unmanaged }
+
 // hider hides the VFs of unmanaged pools from the node's network managers, and reports the VFs that a manager has. Only
 // the goroutine that scans changes it.
 type hider struct {
@@ -78,7 +81,7 @@ func (h *hider) review(s *types.Snapshot, seen []seenVF, listed []string, view *
 	for _, vf := range seen {
 		pool := h.poolOf(vf.device)
 		isOwn := vf.netdev != nil && view.Configured(vf.netdev.index) != ""
-		if isOwn && pool.Unmanaged {
+		if isOwn && hidesAll(pool) {
 			problems = append(problems, v2alpha1.Problem{Impact: v2alpha1.ImpactNotice, Interface: vf.pf.ifName,
 				Message: problem.Sprintf("the node uses the VF %s, which the agent hides from network managers if it "+
 					"creates the VF again, as after a reboot", vf.netdev.name).
@@ -88,13 +91,13 @@ func (h *hider) review(s *types.Snapshot, seen []seenVF, listed []string, view *
 			continue
 		}
 		isSpare := func() bool { return h.isSpare(vf, view, hasOtherRoute) }
-		isCovered := pool.Unmanaged && (slices.Contains(before, vf.addr) || isSpare())
+		isCovered := hidesAll(pool) && (slices.Contains(before, vf.addr) || isSpare())
 		if isCovered {
 			covered = append(covered, vf.addr)
 		}
 		if p, found := h.examine(s, vf, view, pool, isCovered, isSpare); found {
 			problems = append(problems, p)
-		} else if pool.Unmanaged && !h.managers.Enabled() {
+		} else if hidesAll(pool) && !h.managers.Enabled() {
 			problems = append(problems, v2alpha1.Problem{Impact: v2alpha1.ImpactNotice,
 				Message: problem.Sprintf("pool %s: unmanaged has no effect, because the agent writes no udev rules", pool.PoolName).
 					Fix("%s", h.managers.Fix("", ""))})
@@ -134,7 +137,7 @@ func (h *hider) examine(s *types.Snapshot, vf seenVF, view *hostnet.View, pool p
 		p.Message = fmt.Sprintf("%s has not examined the VFs of %s yet", netmanager.Networkd, vf.pf.ifName)
 		return p, isCovered && h.managers.IsUndecided(vf.netdev.index)
 	}
-	if manager != "" && (isTaken || pool.Unmanaged) { // A tenant can send a router advertisement.
+	if manager != "" && (isTaken || hidesAll(pool)) { // A tenant can send a router advertisement.
 		p.Impact = v2alpha1.ImpactDegraded
 	}
 	cause := fmt.Sprintf("%s manages the VF %s of %s, and may connect the node through it",
@@ -145,7 +148,7 @@ func (h *hider) examine(s *types.Snapshot, vf seenVF, view *hostnet.View, pool p
 	}
 	incarnation, _ := h.sysfs.incarnation(vf.addr)
 	switch text := problem.Sprintf("%s", cause); {
-	case !pool.Unmanaged:
+	case !hidesAll(pool):
 		p.Message = text.Fix("set unmanaged: true in the pool %s", pool.PoolName)
 	case !isCovered:
 		p.Message = text.Fix("if the node needs the VF, leave it out of the pool's filter; otherwise %s", netmanager.ManualFix)
@@ -204,7 +207,7 @@ func (h *hider) replugPending(ctx context.Context) {
 // futureVFs returns the addresses that the configured VFs of unmanaged pools have once they exist. It misses a VF that
 // a pool selects by its own name or driver, so a manager has such a VF until it is replugged.
 func (h *hider) futureVFs(view *hostnet.View) (addresses []string) {
-	if !slices.ContainsFunc(h.pools(), func(p poolConfig) bool { return p.Unmanaged }) {
+	if !slices.ContainsFunc(h.pools(), hidesAll) {
 		return nil
 	}
 	for _, t := range h.provisioner.targets() {
@@ -218,7 +221,7 @@ func (h *hider) futureVFs(view *hostnet.View) (addresses []string) {
 				Addr: addr, PFName: t.name, VFID: id, Vendor: facts.pf.Vendor, DeviceID: fmt.Sprintf("0x%04s", deviceID),
 				facts: facts,
 			}
-			if h.poolOf(d).Unmanaged {
+			if hidesAll(h.poolOf(d)) {
 				addresses = append(addresses, addr)
 			}
 		}

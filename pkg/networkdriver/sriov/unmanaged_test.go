@@ -50,7 +50,7 @@ type managedNode struct {
 }
 
 func newManagedNode(t *testing.T) *managedNode {
-	n := &managedNode{tree: newTree(t), pool: poolConfig{PoolName: "vfs", Unmanaged: true,
+	n := &managedNode{tree: newTree(t), pool: poolConfig{PoolName: "vfs", Unmanaged: new(true),
 		Filter: &v2alpha1.CiliumNetworkDriverDeviceFilter{PfNames: []string{pfName + "#0-0"}, DeviceIDs: []string{"10ca"}}}}
 	n.kernel.routes, n.kernel.addressing = []int{n.pf("0000:01:00.0", "eno1", 0)}, map[int]nic.Addressing{}
 	n.pfIndex, n.managers = n.pf(pfAddr, pfName, 7), netmanager.New(n.path("run"))
@@ -123,7 +123,7 @@ func TestVFThatAManagerHas(t *testing.T) {
 		change  func(n *managedNode, vf int)
 		problem string
 	}{
-		"without the field": {func(n *managedNode, _ int) { n.pool.Unmanaged = false },
+		"without the field": {func(n *managedNode, _ int) { n.pool.Unmanaged = nil },
 			"Degraded NetworkManager has given .* set unmanaged: true in the pool vfs"},
 		"for a CNI plugin":       {func(n *managedNode, _ int) { n.pool.Mode = v2alpha1.ModeAllocateOnly }, `^\[\]$`},
 		"the only default route": {func(n *managedNode, _ int) { n.kernel.routes = nil }, "leave it out of the pool"},

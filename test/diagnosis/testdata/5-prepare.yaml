@@ -106,7 +106,6 @@
 - name: the network allows no chosen MAC address
   <<: *limit
   patch:
-    pool: {claims: NetworkOnly, podCapabilities: NetRaw}
     pod: {metadata: {annotations: {$ID.networkdriver.cilium.io/mac: "02:00:00:00:00:07"}}}
   cause: does not let pods choose a MAC address
   fix: (allowChosenMAC)
@@ -162,7 +161,7 @@
   fix: verify the quoted advice
 - name: the MAC address is taken
   <<: *template
-  patch: {parameters: {mac: "02:00:00:00:00:07"}}
+  patch: {network: {spec: {allowChosenMAC: true}}, parameters: {mac: "02:00:00:00:00:07"}}
   before: [start holder]
   cause: 02:00:00:00:00:07 is in use
   fix: choose another address

@@ -35,16 +35,30 @@
     --namespaces tenant-blue --dry-run=client -o json
 - args: create bridged --bridge br0 --vlan 10 --subnet 10.10.0.0/24 --dry-run=client -o json
 - args: create cameras --vlan 30 --subnet 10.30.0.0/24 --dry-run=client -o json
+  wrongResult: &chosenMAC A pod could take the router's MAC address, although nobody had allowed that.
+  lost: &allowChosenMAC [List.items.CiliumNetworkDriverNetwork.spec.allowChosenMAC]
 - args: create direct --nic ens2f0 --subnet 10.4.0.0/24 --dry-run=client -o json
 - args: create fixed --subnet 192.168.1.0/24 --gateway 192.168.1.1 --multicast
     --range 192.168.1.200-192.168.1.249 --static-range 192.168.1.50-192.168.1.59 --dry-run=client -o json
+  wrongResult: *chosenMAC
+  lost: *allowChosenMAC
 - args: create fixed --subnet 192.168.1.0/24 --range 192.168.1.200-192.168.1.249 --gateway 192.168.1.1
     --dry-run=client -o json
+  wrongResult: *chosenMAC
+  lost: *allowChosenMAC
 - args: create guarded --vlan 51 --subnet 10.51.0.0/24 --dry-run=client -o json
+  wrongResult: *chosenMAC
+  lost: *allowChosenMAC
 - args: create lan --dhcp --dry-run=client -o json
+  wrongResult: *chosenMAC
+  lost: *allowChosenMAC
 - args: create lan --macvlan eth0 --dhcp --dry-run=client -o json
+  wrongResult: *chosenMAC
+  lost: *allowChosenMAC
 - args: create lan --macvlan eth0 --subnet 192.168.1.0/24 --range 192.168.1.200-192.168.1.249
     --gateway 192.168.1.1 --dry-run=client -o json
+  wrongResult: *chosenMAC
+  lost: *allowChosenMAC
 - args: create red --sriov ens1f0 --vlan 201 --subnet 10.80.0.0/24 --static-range 10.80.0.10-10.80.0.29
     --namespaces tenant-red --dry-run=client -o json
 - args: create sensors --ipvlan ens2f0 --subnet 10.3.0.0/24 --range 10.3.0.100-10.3.0.199 --dry-run=client -o json
@@ -88,6 +102,8 @@
 - args: convert -f testdata/released/misindented-vm.yaml -o json
   wrongResult: The status was 0, although the virtual machine was not read.
 - args: create red --macvlan eth1 --pool lan --vlan 10 --dhcp --dry-run=client -o json
+  wrongResult: *chosenMAC
+  lost: *allowChosenMAC
 - args: create fast --sriov ens1f0 --vfs 4 --dpdk --publish-pfs --dry-run=client -o json
 - args: create roce --sriov ens1f0 --rdma --subnet 10.1.0.0/24 --dry-run=client -o json
 - args: convert -f testdata/released/multus.yaml --restrict-claims -o json
