@@ -50,15 +50,15 @@ func (c cluster) testOutdatedCRDs(t *testing.T) {
 
 	t.Log("The controllers' writes fail if the API server would drop a newer field.")
 	write := func(writer client.Client) error {
-		config := &unstructured.Unstructured{Object: map[string]any{
-			"spec": map[string]any{"pools": []any{map[string]any{"name": "p", "allowSharedRDMA": true}}},
+		network := &unstructured.Unstructured{Object: map[string]any{
+			"spec": map[string]any{"namespaceSelector": map[string]any{}, "allowSpoofing": true},
 		}}
-		config.SetGroupVersionKind(v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.NodeConfigKind))
-		config.SetName("outdated")
-		return writer.Create(ctx, config, client.DryRunAll, client.FieldValidation(metav1.FieldValidationStrict))
+		network.SetGroupVersionKind(v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.NetworkKind))
+		network.SetName("outdated")
+		return writer.Create(ctx, network, client.DryRunAll, client.FieldValidation(metav1.FieldValidationStrict))
 	}
 	apitest.Eventually(t, func(collect *assert.CollectT) {
 		require.ErrorContains(collect, write(c.Client), "unknown field", "the control")
 	})
-	require.ErrorContains(t, write(<-clients), "is outdated and would drop the field spec.pools.allowSharedRDMA")
+	require.ErrorContains(t, write(<-clients), "is outdated and would drop the field spec.allowSpoofing")
 }
