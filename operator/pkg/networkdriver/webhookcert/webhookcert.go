@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package webhookcert provides the serving certificate of an admission webhook.
+// Package webhookcert provides the serving certificate of an admission webhook, and a path that only the API server
+// knows.
 //
 // The chart creates an empty Secret and a webhook configuration without a CA bundle, so its output is the same on every
-// run, as GitOps tools need. Each operator replica fills in what is missing: a self-signed certificate in the Secret,
-// and that certificate in the CA bundle. Optimistic locking makes the replicas agree on one certificate.
+// run, as GitOps tools need. Each operator replica fills in what is missing: a self-signed certificate and a
+// random path in the Secret, and both in the configuration. Optimistic locking makes the replicas agree.
 package webhookcert
 
 import (
@@ -24,6 +25,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/util/cert"
 	"k8s.io/client-go/util/retry"
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 )
@@ -45,13 +47,18 @@ type Keeper struct {
 	// Name is the name of the webhook's Service, Secret and MutatingWebhookConfiguration.
 	Namespace, Name string
 
-	current atomic.Pointer[tls.Certificate]
+	current atomic.Pointer[credentials]
+}
+
+type credentials struct {
+	certificate tls.Certificate
+	paths       paths
 }
 
 // GetCertificate is for [tls.Config].
 func (k *Keeper) GetCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	if current := k.current.Load(); current != nil {
-		return current, nil
+		return &current.certificate, nil
 	}
 	return nil, fmt.Errorf("the certificate in Secret %s/%s is not loaded yet; see the operator's log", k.Namespace, k.Name)
 }
@@ -89,10 +96,12 @@ func (k *Keeper) sync(ctx context.Context, now time.Time) error {
 			return fmt.Errorf("update Secret %s/%s: %w", k.Namespace, k.Name, err)
 		}
 	}
-	if err := k.trust(ctx, slices.Concat(secret.Data[corev1.TLSCertKey], secret.Data[previousKey])); err != nil {
-		return fmt.Errorf("set the CA bundle of MutatingWebhookConfiguration %s: %w", k.Name, err)
+	paths := pathsOf(secret)
+	bundle := slices.Concat(secret.Data[corev1.TLSCertKey], secret.Data[previousKey])
+	if err := k.trust(ctx, bundle, paths.present()); err != nil {
+		return fmt.Errorf("set the CA bundle and the path of MutatingWebhookConfiguration %s: %w", k.Name, err)
 	}
-	k.current.Store(&pair)
+	k.current.Store(&credentials{pair, paths})
 	return nil
 }
 
@@ -106,27 +115,31 @@ func (k *Keeper) load(secret *corev1.Secret, now time.Time) (tls.Certificate, er
 		return pair, err
 	case pair.Leaf.NotAfter.Sub(now) < renewBefore:
 		return pair, errors.New("the certificate expires soon")
+	case pathsOf(secret) == nil:
+		return pair, errors.New("the Secret has no paths")
 	case pair.Leaf.NotBefore.After(now):
 		return pair, errors.New("the certificate is not valid yet")
 	}
 	return pair, pair.Leaf.VerifyHostname(k.host())
 }
 
-// issue puts a new certificate into the Secret object.
+// issue puts a new certificate and a new path into the Secret object.
 func (k *Keeper) issue(secret *corev1.Secret) (tls.Certificate, error) {
 	chain, key, err := cert.GenerateSelfSignedCertKeyWithOptions(cert.SelfSignedCertKeyOptions{Host: k.host(), MaxAge: lifetime})
 	if err != nil {
 		return tls.Certificate{}, err
 	}
 	previous := secret.Data[corev1.TLSCertKey]
-	secret.Data = map[string][]byte{corev1.TLSCertKey: chain, corev1.TLSPrivateKeyKey: key}
+	secret.Data = map[string][]byte{
+		corev1.TLSCertKey: chain, corev1.TLSPrivateKeyKey: key, pathsKey: pathsOf(secret).renewed(),
+	}
 	if _, err := cert.ParseCertsPEM(previous); err == nil {
 		secret.Data[previousKey] = previous
 	}
 	return tls.X509KeyPair(chain, key)
 }
 
-func (k *Keeper) trust(ctx context.Context, bundle []byte) error {
+func (k *Keeper) trust(ctx context.Context, bundle []byte, path string) error {
 	configurations := k.Client.AdmissionregistrationV1().MutatingWebhookConfigurations()
 	configuration, err := configurations.Get(ctx, k.Name, metav1.GetOptions{})
 	if err != nil {
@@ -137,6 +150,10 @@ func (k *Keeper) trust(ctx context.Context, bundle []byte) error {
 		config := &configuration.Webhooks[i].ClientConfig
 		changed = changed || !bytes.Equal(config.CABundle, bundle)
 		config.CABundle = bundle
+		if wantsSecretPath(&configuration.Webhooks[i]) {
+			changed = changed || ptr.Deref(config.Service.Path, "") != path
+			config.Service.Path = &path
+		}
 	}
 	if changed {
 		_, err = configurations.Update(ctx, configuration, metav1.UpdateOptions{})

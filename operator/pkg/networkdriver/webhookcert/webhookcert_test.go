@@ -6,6 +6,8 @@ package webhookcert
 import (
 	"crypto/x509"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 	"time"
 
@@ -73,4 +75,60 @@ func TestKeeper(t *testing.T) {
 	require.True(t, second.Equal(trusted(a)), "the replicas' clocks may differ a little")
 	require.NoError(t, a.sync(ctx, now.Add(-24*time.Hour)))
 	require.False(t, second.Equal(trusted(a)), "a certificate from the future is replaced")
+}
+
+func TestSecretPath(t *testing.T) {
+	ctx, now := t.Context(), time.Now()
+	webhook := func(policy admissionv1.FailurePolicyType, path *string) admissionv1.MutatingWebhook {
+		return admissionv1.MutatingWebhook{
+			FailurePolicy: &policy,
+			ClientConfig:  admissionv1.WebhookClientConfig{Service: &admissionv1.ServiceReference{Path: path}},
+		}
+	}
+	client := fake.NewSimpleClientset(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "hook"}},
+		&admissionv1.MutatingWebhookConfiguration{
+			ObjectMeta: metav1.ObjectMeta{Name: "hook"}, Webhooks: []admissionv1.MutatingWebhook{
+				webhook(admissionv1.Ignore, nil), webhook(admissionv1.Fail, nil), webhook(admissionv1.Ignore, new("/own")),
+			},
+		})
+	a := &Keeper{Logger: slog.New(slog.DiscardHandler), Client: client, Namespace: "ns", Name: "hook"}
+	b := &Keeper{Logger: a.Logger, Client: client, Namespace: "ns", Name: "hook"}
+	answers := func(k *Keeper, path string) (isCalled bool) {
+		k.Protect(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { isCalled = true })).
+			ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, path, nil))
+		return isCalled
+	}
+	sync := func(k *Keeper, at time.Time) string {
+		require.NoError(t, k.sync(ctx, at))
+		configuration, err := client.AdmissionregistrationV1().MutatingWebhookConfigurations().
+			Get(ctx, "hook", metav1.GetOptions{})
+		require.NoError(t, err)
+		require.Nil(t, configuration.Webhooks[1].ClientConfig.Service.Path, "its errors would show the path")
+		require.Equal(t, "/own", *configuration.Webhooks[2].ClientConfig.Service.Path)
+		return *configuration.Webhooks[0].ClientConfig.Service.Path
+	}
+
+	require.False(t, answers(a, PathPrefix))
+	first := sync(a, now)
+	require.Equal(t, first, sync(b, now))
+	require.True(t, answers(a, first) && answers(b, first))
+	for _, guess := range []string{"/", PathPrefix, first[:len(first)-1], first + "/"} {
+		require.False(t, answers(a, guess), guess)
+	}
+
+	second := sync(a, now.Add(lifetime-renewBefore))
+	require.NotEqual(t, first, second)
+	require.True(t, answers(b, second), "the other replica knows the new path before its next sync")
+	require.True(t, answers(a, first), "the API server may lag")
+	sync(a, now.Add(lifetime-renewBefore))
+	require.False(t, answers(a, first))
+
+	t.Log("Release 0.10.0 leaves a valid certificate without paths.")
+	secret, err := client.CoreV1().Secrets("ns").Get(ctx, "hook", metav1.GetOptions{})
+	require.NoError(t, err)
+	delete(secret.Data, pathsKey)
+	_, err = client.CoreV1().Secrets("ns").Update(ctx, secret, metav1.UpdateOptions{})
+	require.NoError(t, err)
+	require.True(t, answers(a, sync(a, now)))
+	require.False(t, answers(a, second))
 }

@@ -5,7 +5,7 @@
 {{- fail "multusAnnotations.enabled needs the operator, which serves the webhook; set operator.enabled to true" }}
 {{- end }}
 {{- $labels := include "network-driver.componentLabels" (dict "root" . "component" "operator") }}
-# The operator sets the CA bundle.
+# The operator sets the CA bundle, and a secret path in the webhooks that have none.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:
@@ -13,11 +13,11 @@ metadata:
   labels:
     {{- $labels | nindent 4 }}
 webhooks:
-- name: multus-annotations.networkdriver.cilium.io
+- name: multus-claims.networkdriver.cilium.io
   admissionReviewVersions: [v1]
   sideEffects: NoneOnDryRun
-  # A pod must not start without its networks. The conditions keep an outage from affecting any other pod.
-  failurePolicy: Fail
+  # The error of a failed call would show the secret path to the pod's author. The next webhook refuses such a pod.
+  failurePolicy: Ignore
   matchConditions:
   # Multus also ignores the annotations of a pod on the host network. A pod that has the webhook's claims without the
   # annotation is a copy of another pod, and must lose them.
@@ -39,10 +39,33 @@ webhooks:
     service:
       name: cilium-network-driver-multus
       namespace: {{ .Release.Namespace | quote }}
+- name: multus-annotations.networkdriver.cilium.io
+  admissionReviewVersions: [v1]
+  sideEffects: None
+  # A pod must not start without its networks. The conditions keep an outage from affecting any other pod.
+  failurePolicy: Fail
+  matchConditions:
+  - name: has-networks
+    expression: >-
+      !object.spec.?hostNetwork.orValue(false) &&
+        ['k8s.v1.cni.cncf.io/networks', 'v1.multus-cni.io/default-network'].exists(key,
+          object.metadata.?annotations[?key].orValue('').trim() != '') ||
+      object.spec.?resourceClaims.orValue([]).exists(entry, entry.name.matches('^multus-net[0-9]+$') &&
+        entry.?resourceClaimTemplateName.orValue('').matches('^multus-[0-9a-f]{16}$'))
+  reinvocationPolicy: IfNeeded
+  rules:
+  - apiGroups: [""]
+    apiVersions: [v1]
+    operations: [CREATE]
+    resources: [pods]
+  clientConfig:
+    service:
+      name: cilium-network-driver-multus
+      namespace: {{ .Release.Namespace | quote }}
       path: /pods
 # Applying a pod's manifest again would restore the fields that the first webhook has changed. This
 # webhook also keeps the record of a pod's admitted networks.
-- name: multus-reapply.networkdriver.cilium.io
+- name: multus-updates.networkdriver.cilium.io
   admissionReviewVersions: [v1]
   sideEffects: None
   failurePolicy: Ignore
@@ -64,7 +87,6 @@ webhooks:
     service:
       name: cilium-network-driver-multus
       namespace: {{ .Release.Namespace | quote }}
-      path: /pod-updates
 ---
 apiVersion: v1
 kind: Service

@@ -204,6 +204,7 @@ func TestAPIMultusAnnotations(t *testing.T) {
 
 	require.NoError(t, c.Delete(ctx, bond))
 	require.NoError(t, c.Delete(ctx, foreign))
+	t.Run("callers", c.testCallers)
 	t.Run("edited annotation", c.testEditedAnnotation)
 	t.Run("copied pod", c.testCopiedPod)
 	t.Run("restored pod", c.testRestoredPod)
@@ -224,5 +225,6 @@ func TestAPIMultusAnnotations(t *testing.T) {
 	c.awaitAdmission(t, "storage", "")
 
 	stop()
+	t.Run("secret path", c.testOutageHidesPath)
 	t.Run("outdated CRDs", c.testOutdatedCRDs)
 }

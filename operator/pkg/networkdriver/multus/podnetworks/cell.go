@@ -61,10 +61,7 @@ import (
 
 const (
 	// objectName is the name of the lease, and of the chart's Service, Secret and MutatingWebhookConfiguration.
-	objectName  = "cilium-network-driver-multus"
-	webhookPath = "/pods"
-	// updatePath is separate, because an older replica would treat an update as a new pod.
-	updatePath = "/pod-updates"
+	objectName = "cilium-network-driver-multus"
 
 	firstRetry, lastRetry = 100 * time.Millisecond, time.Minute
 )
@@ -254,8 +251,10 @@ func (o *operator) serve(ctx context.Context, objects client.Reader) error {
 		multusNamespaces: o.Config.NetworkDriverMultusNamespaces, api: api,
 		omitsNetInfo: o.Config.NetworkDriverOmitPodnetinfo,
 	}}
-	server.Register(webhookPath, handler)
-	server.Register(updatePath, handler)
+	server.Register(webhookcert.PathPrefix, o.certificate.Protect(handler)) // Logs and metrics show only the prefix.
+	server.Register(guardPath, &admission.Webhook{Handler: guard{runsMultus: func(ctx context.Context) bool {
+		return refuseBesideMultus(ctx, objects, o.Config.NetworkDriverMultusNamespaces) != nil
+	}}})
 	if err := server.Start(ctx); err != nil {
 		return fmt.Errorf("--network-driver-webhook-port: %w", err)
 	}
