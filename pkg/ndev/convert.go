@@ -38,9 +38,9 @@ func convertCommand(config *genericclioptions.ConfigFlags, print *printing, stre
 from files or from all namespaces of the cluster. Prints ClusterConfigs, DeviceClasses, networks and claim templates,
 and changes nothing in the cluster. Include your workloads and Nodes. Files may have %d MiB together.
 
-Standard error names every field that is not carried or whose meaning changes, and ends with a summary of the workloads.
-If an object cannot be converted, a route is lost or a workload will not start, the command prints the rest and exits
-with status 1.`, manifest.MaxMiB),
+Standard error names every field that is not carried or whose meaning changes, and each restriction that is loosened.
+It ends with a summary of the workloads. If an object cannot be converted, a route is lost or a workload will not start,
+the command prints the rest and exits with status 1.`, manifest.MaxMiB),
 		Example: `  kubectl ndev convert > converted.yaml    # from the cluster
   kubectl ndev convert -f manifests/       # from the YAML and JSON files below a directory
   helm template . | kubectl ndev convert -f -`,
@@ -61,11 +61,11 @@ with status 1.`, manifest.MaxMiB),
 	flags := cmd.Flags()
 	flags.StringSliceVarP(&c.files, "filename", "f", nil, "Read a file, a directory or - instead of the cluster")
 	flags.BoolVar(&c.excludeAllocated, "exclude-allocated", false,
-		"Exclude the addresses that whereabouts has given out in the cluster")
+		"Exclude the addresses that whereabouts has given out, and that pods of Multus have in the cluster")
 	flags.BoolVar(&c.NamespaceIsolation, "namespace-isolation", false,
 		"Let only pods of its own namespace use a network, unless that namespace is default")
 	flags.BoolVar(&c.RestrictClaims, "restrict-claims", false,
-		"Let pods only join the networks, instead of choosing any VLAN, and report what stops working")
+		"Never let claims choose more than a network and its ranges, and report what stops working")
 	flags.StringVar(&c.ResourcePrefix, "resource-prefix", "openshift.io",
 		"The prefix of the SR-IOV Network Operator's resource names")
 	flags.StringVar(&c.DefaultMaster, "default-master", "", "The parent of macvlan and ipvlan networks that name none")
@@ -93,6 +93,7 @@ func (c *conversion) read(ctx context.Context, streams genericiooptions.IOStream
 	}
 	cluster, err := convert.Connect(restConfig)
 	if err == nil && len(c.files) == 0 {
+		cluster.WithPodAddresses = c.excludeAllocated
 		objects, err = cluster.Objects(ctx)
 	}
 	if err != nil || !c.excludeAllocated {

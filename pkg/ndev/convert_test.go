@@ -48,7 +48,7 @@ items:
 	out, report, err := runConvert(t, input, "-f", "-", "-n", "red", "--default-master", "eth1",
 		"--driver", "nics.example.com", "-o", "jsonpath={.items[*].metadata.name} {..namespace} {..driverName}")
 	require.ErrorContains(t, err, "the output is incomplete")
-	require.Equal(t, "converted macvlan-eth1.networkdriver.cilium.io good red nics.example.com", out)
+	require.Equal(t, "converted macvlan-eth1.networkdriver.cilium.io red-good good red nics.example.com", out)
 	require.Contains(t, report, "NetworkAttachmentDefinition bad: not converted")
 	require.Contains(t, report, `spec.config."\x1b[2J": ignored`, "the terminal gets no control characters")
 }

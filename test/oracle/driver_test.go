@@ -77,7 +77,18 @@ func admit(c *testCase) (node v2alpha1.CiliumNetworkDriverNodeConfigSpec, claims
 			"metadata": object{"name": a.Element.Name}, "spec": object{"config": a.config()},
 		}})
 	}
-	// As for a definition that stays live, the converter does not see the pod.
+	pod := &corev1.Pod{
+		TypeMeta: metav1.TypeMeta{Kind: "Pod"},
+		ObjectMeta: metav1.ObjectMeta{
+			Namespace: "red", Annotations: map[string]string{multus.NetworksAnnotation: encode(elements)},
+		},
+		Spec: corev1.PodSpec{SecurityContext: &corev1.PodSecurityContext{Sysctls: c.Sysctls}},
+	}
+	workload := manifest.Object{}
+	if err := json.Unmarshal([]byte(encode(pod)), &workload.Content); err != nil {
+		return node, nil, err
+	}
+	input = append(input, workload)
 	result, err := convert.Convert(input, convert.Options{DriverName: v2alpha1.DefaultDriverName, Namespace: "red"})
 	if err != nil || result.Failed > 0 {
 		return node, nil, errors.Join(err, errors.New(strings.Join(result.Report, "\n")))
@@ -94,12 +105,7 @@ func admit(c *testCase) (node v2alpha1.CiliumNetworkDriverNodeConfigSpec, claims
 		}
 		objects = append(objects, typed)
 	}
-	claims, _, err = dryrun.New(objects).Admit(&corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: "red", Annotations: map[string]string{multus.NetworksAnnotation: encode(elements)},
-		},
-		Spec: corev1.PodSpec{SecurityContext: &corev1.PodSecurityContext{Sysctls: c.Sysctls}},
-	})
+	claims, _, err = dryrun.New(objects).Admit(pod)
 	return config.Spec.Spec, claims, err
 }
 
@@ -107,7 +113,7 @@ func admit(c *testCase) (node v2alpha1.CiliumNetworkDriverNodeConfigSpec, claims
 func prepare(t *testing.T, node v2alpha1.CiliumNetworkDriverNodeConfigSpec, claim dryrun.Device, i int,
 ) (device.Device, error) {
 	filter := node.Pools[slices.IndexFunc(node.Pools, func(p v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
-		return strings.HasPrefix(claim.Class, p.PoolName+".")
+		return strings.HasPrefix(claim.Class, p.PoolName+".") || strings.HasPrefix(claim.Class, p.PoolName+"-red-")
 	})].Filter
 	if len(filter.IfNames) > 0 {
 		return newHostNIC(t, filter.IfNames[0]), nil

@@ -17,6 +17,8 @@ import (
 // Limits of the network API and of claim parameters.
 const (
 	maxExcluded      = 64
+	maxStaticRanges  = 16
+	maxSubnets       = 256
 	maxRoutes        = 64
 	maxNetworkRoutes = 32
 	maxTable         = 1<<20 - 1
@@ -34,13 +36,13 @@ func (a *attachment) needsNetwork() bool {
 func (a *attachment) hasVRF() bool { return a.spec.Interface != nil && a.spec.Interface.VRF != nil }
 
 // completeAddressing puts the subnets and routes into the spec or the parameters, and validates the spec.
-func (a *attachment) completeAddressing() {
+func (a *attachment) completeAddressing(inUse []netip.Addr) {
 	if a.cni.SourceRouting != nil && a.hasVRF() {
 		a.cni.SourceRouting = nil
 		a.source.notef("not carried: the plugin sbr; the VRF has the interface's routes")
 	}
 	for _, s := range a.subnets {
-		a.spec.Subnets = append(a.spec.Subnets, a.networkSubnet(s))
+		a.spec.Subnets = append(a.spec.Subnets, a.networkSubnet(s, inUse))
 	}
 	a.placeRoutes()
 	if err := (&v2alpha1.CiliumNetworkDriverNetwork{Spec: a.spec}).Validate(); err != nil {
@@ -72,20 +74,21 @@ func addressText(address netip.Addr) string {
 	return address.String()
 }
 
-func (a *attachment) networkSubnet(s *subnet) v2alpha1.NetworkSubnet {
+func (a *attachment) networkSubnet(s *subnet, inUse []netip.Addr) v2alpha1.NetworkSubnet {
 	result := v2alpha1.NetworkSubnet{CIDR: s.cidr.String(), Gateway: addressText(s.gateway), PerNode: s.perNode}
 	for _, r := range rangesOf(&s.ranges) {
 		if r != netipx.RangeOfPrefix(s.cidr) {
 			result.Ranges = append(result.Ranges, v2alpha1.AddressRange{From: r.From().String(), To: r.To().String()})
 		}
 	}
-	var outside netipx.IPSetBuilder
-	outside.AddPrefix(s.cidr)
-	outside.Complement()
-	for _, r := range rangesOf(&outside) {
-		s.excluded.RemoveRange(r)
+	var excluded, whole netipx.IPSetBuilder
+	excluded.AddSet(setOf(&s.excluded))
+	for _, r := range a.takenFrom(s, inUse) {
+		excluded.AddRange(r)
 	}
-	for _, r := range a.limitExclusions(s, rangesOf(&s.excluded)) {
+	whole.AddPrefix(s.cidr)
+	excluded.Intersect(setOf(&whole))
+	for _, r := range a.limitExclusions(s, rangesOf(&excluded)) {
 		text := r.String()
 		if r.From() == r.To() {
 			text = r.From().String()

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"go4.org/netipx"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -36,7 +37,7 @@ type attachment struct {
 	policyMode string
 	// forMachines is true if the attachment needs a network whose addresses follow virtual machines.
 	forMachines bool
-	// isRestricted is true if its pool needs a network in any case.
+	// isRestricted is true if it needs a network in any case. Only a live NAD in unrestricted pools does not.
 	isRestricted bool
 	// forPods is true if its annotation asks for the opposite.
 	forPods bool
@@ -56,6 +57,13 @@ type attachment struct {
 	// resource is set by completeAttachments, except for a bond.
 	resource  *resource
 	bondLinks []string
+	// members are those that the workloads give a bond.
+	members []*attachment
+	// ownClass is the name of a DeviceClass that holds its parameters, or "".
+	ownClass string
+	grants   networkGrants
+	// outsideRanges are the addresses of its subnets that pods choose, and that it does not allocate.
+	outsideRanges netipx.IPSetBuilder
 
 	// spec has all settings that a network can hold, whether or not the attachment gets a network.
 	spec       v2alpha1.CiliumNetworkDriverNetworkSpec
@@ -67,6 +75,8 @@ type attachment struct {
 	sharesSubnets bool
 	// replacesIPs is true if a pod's ips replace the static addresses, and ignoresMAC if no plugin reads a pod's mac.
 	replacesIPs, ignoresMAC bool
+	// offersMAC is true if a plugin has the capability mac.
+	offersMAC bool
 	// prefixIsGuessed is true if the input does not say which prefix resourceName has.
 	prefixIsGuessed bool
 }
@@ -102,11 +112,11 @@ func (c *converter) readDefinition(root *fields, name types.NamespacedName) {
 
 func (a *attachment) readMainCapabilities(f *fields) {
 	a.replacesIPs = f.flag("ips")
-	readCapabilities(f)
+	a.readCapabilities(f)
 }
 
 func (c *converter) newAttachment(s *source, name types.NamespacedName) *attachment {
-	a := &attachment{source: s, name: name, isRestricted: c.RestrictClaims}
+	a := &attachment{source: s, name: name, isRestricted: true}
 	a.spec.NamespaceSelector = &v2alpha1.LabelSelector{}
 	switch {
 	case len(validation.IsDNS1123Subdomain(name.Name)) > 0:
@@ -114,15 +124,10 @@ func (c *converter) newAttachment(s *source, name types.NamespacedName) *attachm
 	case name.Namespace != "" && len(validation.IsDNS1123Label(name.Namespace)) > 0:
 		s.failf("%.64q is not the name of a namespace", name.Namespace)
 	case c.NamespaceIsolation && name.Namespace == "":
-		s.failf("--namespace-isolation needs its namespace; pass --namespace")
+		s.failf("the namespace isolation needs its namespace; pass --namespace")
 	}
 	c.attachments[name] = a
 	return a
-}
-
-// isGlobal reports whether pods of other namespaces may use the attachment. Multus never isolates "default".
-func (c *converter) isGlobal(a *attachment) bool {
-	return !c.NamespaceIsolation || a.name.Namespace == metav1.NamespaceDefault
 }
 
 // completeAttachments applies what depends on other objects, and returns the attachments that can be converted.
@@ -136,13 +141,14 @@ func (c *converter) completeAttachments() []*attachment {
 	c.shareRDMA(all)
 	separateParents(all)
 	markSharedSubnets(all)
+	c.findAddressesInUse(all)
 	for _, a := range all {
 		if r := c.resources[c.findResource(a.resourceName)]; r != nil {
 			a.adaptTo(r)
 		} else if host := c.hostOf(a); host != nil {
 			a.adaptTo(c.resources[host.resourceKey])
 		}
-		a.completeAddressing()
+		a.completeAddressing(c.inUse)
 	}
 	checkBothVLANForms(all)
 	for _, a := range all {
@@ -229,7 +235,7 @@ func (c *converter) templates(attachments []*attachment) []runtime.Object {
 			metav1.SetMetaDataAnnotation(&t.ObjectMeta, multus.BondLinksAnnotation, strings.Join(a.bondLinks, ","))
 			devices.Requests = []resourceapi.DeviceRequest{} // The pod's annotation names the members.
 		} else {
-			devices.Requests = blueprint.OneDevice(a.resource.className())
+			devices.Requests = blueprint.OneDevice(a.className())
 		}
 		if a.resourceName != "" {
 			metav1.SetMetaDataAnnotation(&t.ObjectMeta, multus.ResourceNameAnnotation, a.resourceName)
@@ -241,13 +247,17 @@ func (c *converter) templates(attachments []*attachment) []runtime.Object {
 		if c.isGlobal(a) {
 			metav1.SetMetaDataAnnotation(&t.ObjectMeta, multus.AllNamespacesAnnotation, "true")
 		}
-		if config, isSet := c.opaque(a.claimParameters()); isSet {
+		p := a.claimParameters()
+		if a.ownClass != "" {
+			p = parameters{Network: p.Network, MAC: p.MAC}
+		}
+		if config, isSet := c.opaque(p); isSet {
 			devices.Config = []resourceapi.DeviceClaimConfiguration{{DeviceConfiguration: config}}
 		}
 		templates = append(templates, t)
 		if !c.NamespaceIsolation {
 			c.general["Pods of every namespace may use the networks, as by default with Multus. "+
-				"To restrict them, pass --namespace-isolation."] = true
+				"To restrict them, include its configuration or pass --namespace-isolation."] = true
 		}
 	}
 	return templates

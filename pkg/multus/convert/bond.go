@@ -8,11 +8,16 @@ import (
 	"slices"
 	"strings"
 
+	resourceapi "k8s.io/api/resource/v1"
+
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
 // Modes of the claim parameter bond.
 const activeBackup, lacp = "ActiveBackup", "802.3ad"
+
+// maxBondLinks is the number of requests that a claim can have.
+const maxBondLinks = resourceapi.DeviceRequestsMaxSize
 
 func (a *attachment) readBond(f *fields) {
 	mode := map[string]string{"active-backup": activeBackup, "balance-xor": "BalanceXOR", lacp: lacp}[f.text("mode")]
@@ -23,6 +28,10 @@ func (a *attachment) readBond(f *fields) {
 		f.fail("linksInContainer", "must be true; give each member its own network and list it in the pod's annotation")
 	}
 	for _, link := range f.children("links") {
+		if len(a.bondLinks) == maxBondLinks {
+			f.fail("links", "has more than %d members", maxBondLinks)
+			return
+		}
 		name := link.text("name")
 		if name == "" || strings.ContainsAny(name, ", ") || slices.Contains(a.bondLinks, name) {
 			link.fail("name", "%.64q is not a distinct interface name", name)
@@ -52,7 +61,7 @@ func (a *attachment) readBond(f *fields) {
 
 // adoptMembers gives a bond the VLAN and the VF settings of its members, because its claim configures them all.
 func (c *converter) adoptMembers(bond *attachment, members []*attachment) {
-	if len(members) == 0 {
+	if bond.members = members; len(members) == 0 {
 		bond.source.notef("changed: the bond needs the VLAN and the VF settings of its members; " +
 			"to have them copied, include a pod and the members' networks in the input")
 		return

@@ -35,7 +35,7 @@ func (a *attachment) readChainedPlugin(f *fields) {
 		dropPlugin(f, plugin)
 		return
 	}
-	readCapabilities(f.child("capabilities"))
+	a.readCapabilities(f.child("capabilities"))
 }
 
 // dropPlugin reports a chained plugin that the driver lacks, with the settings that it had.
@@ -57,7 +57,15 @@ func dropPlugin(f *fields, plugin string) {
 }
 
 // readCapabilities reads what a pod's annotation may set. Multus passes ips and mac even without a capability.
-func readCapabilities(f *fields) { f.ignore("ips", "mac", "deviceID", "CNIDeviceInfoFile") }
+func (a *attachment) readCapabilities(f *fields) {
+	a.offersMAC = f.flag("mac") || a.offersMAC
+	f.ignore("ips", "deviceID", "CNIDeviceInfoFile")
+	for key, value := range f.values {
+		if value == false { // It asks the runtime for nothing.
+			f.ignore(key)
+		}
+	}
+}
 
 // link returns the spec's interface settings, and creates them if necessary, so that the caller can change them.
 func (a *attachment) link() *v2alpha1.NetworkInterface {

@@ -21,11 +21,15 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/multus/manifest"
 )
 
 // Cluster lists the input of a conversion in all namespaces. It sends no other requests.
 type Cluster struct {
+	// WithPodAddresses makes [Cluster.Objects] show the addresses of all running pods.
+	WithPodAddresses bool
+
 	objects dynamic.Interface
 }
 
@@ -66,7 +70,7 @@ func (c *Cluster) Objects(ctx context.Context) ([]manifest.Object, error) {
 		return nil, errors.New("the cluster has no objects of Multus, the SR-IOV Network Operator or its device plugin")
 	}
 	core := corev1.SchemeGroupVersion
-	pods, podsErr := c.list(ctx, core.WithResource("pods"), distinctPods{}.keep)
+	pods, podsErr := c.list(ctx, core.WithResource("pods"), c.podFilter())
 	nodes, nodesErr := c.list(ctx, core.WithResource("nodes"), isInput)
 	quotas, quotasErr := c.list(ctx, core.WithResource("resourcequotas"), isInput)
 	for _, resource := range []schema.GroupVersionResource{
@@ -82,12 +86,14 @@ func (c *Cluster) Objects(ctx context.Context) ([]manifest.Object, error) {
 	return slices.Concat(all, pods, nodes, quotas), errors.Join(podsErr, nodesErr, quotasErr)
 }
 
-// isInput omits the ConfigMaps that configure no device plugin, and those that repeat a policy of NVIDIA's operator.
+// isInput omits the ConfigMaps that configure neither a device plugin nor the isolation of Multus, and those that
+// repeat a policy of NVIDIA's operator.
 func isInput(o *unstructured.Unstructured) bool {
 	isPolicy := func(owner metav1.OwnerReference) bool {
 		return owner.Kind == "NicClusterPolicy" || owner.Kind == "NicNodePolicy"
 	}
-	return o.GetKind() != "ConfigMap" ||
+	_, isolates := isolationOf(manifest.Object{Content: o.Object})
+	return o.GetKind() != "ConfigMap" || isolates ||
 		len(devicePluginKeys(o.Object["data"])) > 0 && !slices.ContainsFunc(o.GetOwnerReferences(), isPolicy)
 }
 
@@ -123,21 +129,44 @@ func (c *Cluster) list(ctx context.Context, r schema.GroupVersionResource, keep 
 	return objects, nil
 }
 
+// podFilter keeps one pod of each workload. Of the others, it keeps at most their addresses.
+func (c *Cluster) podFilter() func(*unstructured.Unstructured) bool {
+	seen := distinctPods{}
+	return func(o *unstructured.Unstructured) bool {
+		if !c.WithPodAddresses {
+			unstructured.RemoveNestedField(o.Object, "metadata", "annotations", multus.NetworkStatusAnnotation)
+		}
+		phase := corev1.PodPhase(textsAt(o.Object, "status")["phase"])
+		if phase == corev1.PodSucceeded || phase == corev1.PodFailed {
+			return false
+		}
+		if seen.keep(o) {
+			return true
+		}
+		hasAddresses := len(addressesOfPod(manifest.Object{Content: o.Object})) > 0
+		delete(o.Object, "spec")
+		status := o.GetAnnotations()[multus.NetworkStatusAnnotation]
+		o.SetAnnotations(map[string]string{multus.NetworkStatusAnnotation: status})
+		return hasAddresses
+	}
+}
+
 // distinctPods remembers the pods that were kept.
 type distinctPods map[string]bool
 
-// keep accepts an unfinished pod with a network or an extended resource, unless an equal pod of its owner came first.
+// keep accepts a pod that has a network or an extended resource or is Multus, unless an equal pod of its owner
+// came first.
 func (seen distinctPods) keep(o *unstructured.Unstructured) bool {
-	pods, phase := findPods(o.Object), corev1.PodPhase(textsAt(o.Object, "status")["phase"])
-	if len(pods) == 0 || len(pods[0].pod.Annotations)+len(pods[0].limits) == 0 ||
-		phase == corev1.PodSucceeded || phase == corev1.PodFailed {
+	pods := findPods(o.Object)
+	_, isolates := isolationOf(manifest.Object{Content: o.Object})
+	if len(pods) == 0 || len(pods[0].pod.Annotations)+len(pods[0].limits) == 0 && !isolates {
 		return false
 	}
 	owner := o.GetUID()
 	if controller := metav1.GetControllerOf(o); controller != nil {
 		owner = controller.UID
 	}
-	key := fmt.Sprint(owner, pods[0].pod.Annotations, pods[0].limits)
+	key := fmt.Sprint(owner, pods[0].pod.Annotations, pods[0].limits, pods[0].hasNetAdmin)
 	isNew := !seen[key]
 	seen[key] = true
 	return isNew

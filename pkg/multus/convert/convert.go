@@ -23,6 +23,7 @@ import (
 
 	"go4.org/netipx"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -51,8 +52,10 @@ type Options struct {
 	KeepMasters []string
 	// NamespaceIsolation restricts networks to their own namespace, like the Multus option of that name.
 	NamespaceIsolation bool
-	// RestrictClaims lets the claims in all pools only name a network.
+	// RestrictClaims keeps claims to the networks and their ranges, even if a definition or a workload then stops working.
 	RestrictClaims bool
+	// RestrictedPools are the cluster's pools with claims: NetworkOnly. Only [NewDefinition] reads them.
+	RestrictedPools []string
 	// NewChecker gets the converted objects. If it is nil or returns nil, workloads get only the converter's own checks.
 	NewChecker func([]runtime.Object) PodChecker
 }
@@ -89,6 +92,10 @@ type converter struct {
 	// allocated has the addresses that whereabouts has given out, sorted.
 	allocated         []netip.Addr
 	allocatedBySubnet map[netip.Prefix][]netipx.IPRange
+	// podAddresses are those of the running pods of Multus. inUse has them and those of all other hosts, sorted.
+	podAddresses, inUse []netip.Addr
+	// globalNamespaces are exempt from the namespace isolation.
+	globalNamespaces []string
 	// workloads, quotas and nodes are those of the input.
 	workloads []*workload
 	quotas    []manifest.Object
@@ -146,6 +153,7 @@ func Convert(objects []manifest.Object, options Options) (Result, error) {
 		return Result{}, err
 	}
 	c := newConverter(options)
+	objects = c.readIsolation(objects)
 	for _, k := range kinds {
 		c.readKind(k, objects)
 	}
@@ -158,6 +166,7 @@ func Convert(objects []manifest.Object, options Options) (Result, error) {
 	}
 	c.chooseVLANForms()
 	attachments := c.completeAttachments()
+	c.grant(attachments)
 	c.checkDevices(attachments)
 	c.provideGUIDs(attachments)
 	c.shortenSearches(attachments)
@@ -169,7 +178,8 @@ func Convert(objects []manifest.Object, options Options) (Result, error) {
 	c.noteQuotas(attachments)
 	networks := c.networks(slices.Concat(attachments, c.unusedNVPools()))
 	c.notePolicyNames(networks)
-	return c.result(slices.Concat(configs, c.deviceClasses(), networks, c.templates(attachments)))
+	return c.result(slices.Concat(configs, c.deviceClasses(), c.ownClasses(attachments), networks,
+		c.templates(attachments)))
 }
 
 func newConverter(options Options) *converter {
@@ -177,7 +187,7 @@ func newConverter(options Options) *converter {
 		Options: options, resources: map[string]*resource{}, resourceNames: names{},
 		attachments: map[types.NamespacedName]*attachment{}, nvPools: map[nvPoolName]*nvPool{},
 		general: map[string]bool{}, definedBy: map[string]*source{}, bindingHasDefinition: map[string]bool{},
-		allocatedBySubnet: map[netip.Prefix][]netipx.IPRange{},
+		allocatedBySubnet: map[netip.Prefix][]netipx.IPRange{}, globalNamespaces: []string{metav1.NamespaceDefault},
 	}
 }
 
@@ -254,7 +264,7 @@ func (c *converter) result(objects []runtime.Object) (Result, error) {
 	if c.NewChecker != nil {
 		checker = c.NewChecker(objects)
 	}
-	c.noteRestriction(objects, checker)
+	c.noteStopped(objects, checker)
 	for _, object := range objects {
 		content, err := blueprint.Manifest(object)
 		if err != nil {

@@ -178,7 +178,7 @@ var conversions = map[string][]string{
 	"priority": {
 		policy("a", "resourceName: a, priority: 50, nicSelector: {pfNames: [eth1]}") +
 			policy("b", "resourceName: b, priority: 10, nicSelector: {pfNames: [eth1]}"),
-		`"name":"b"}]`, `!"name":"a"}`, "resource openshift.io/b gets the devices of openshift.io/a",
+		`"name":"b","unmanaged":true}]`, `!"name":"a"`, "resource openshift.io/b gets the devices of openshift.io/a",
 	},
 	"externally managed": {
 		policy("p", "resourceName: r, externallyManaged: true, nicSelector: {pfNames: [eth1]}"),
@@ -232,7 +232,8 @@ var conversions = map[string][]string{
 	"static address": {
 		macvlan("{type: static, addresses: [{address: 10.0.0.5/24, gateway: 10.0.0.1}], routes: [{dst: 10.9.0.0/16}]}",
 			"{type: tuning, mac: '02:00:00:00:00:0A'}"),
-		`{"gateways":["10.0.0.1"],"plugin":"macvlan","routes":[{"to":"10.9.0.0/16"}]},"mac":"02:00:00:00:00:0a"`,
+		`{"gateways":["10.0.0.1"],"plugin":"macvlan","routes":[{"to":"10.9.0.0/16"}]},"network":"red-a"`,
+		`{"mac":"02:00:00:00:00:0a","network":"red-a"}`,
 	},
 	"one range in two namespaces": {
 		macvlan("{type: whereabouts, range: 10.0.0.0/24}") +
@@ -362,9 +363,13 @@ func TestNamespaceIsolation(t *testing.T) {
 	options.NamespaceIsolation = true
 	result := mustConvert(t, options, macvlan("{type: dhcp}")+
 		definition("blue/b", "x/r", "{type: sriov}")+definition("default/c", "x/r", "{type: sriov}"))
-	network := objectsOf[v2alpha1.CiliumNetworkDriverNetwork](t, result, v2alpha1.NetworkKind)[0]
-	require.Equal(t, "kubernetes.io/metadata.name in (red)",
-		metav1.FormatLabelSelector(network.Spec.NamespaceSelector.AsLabelSelector()))
+	selectors := map[string]string{}
+	for _, network := range objectsOf[v2alpha1.CiliumNetworkDriverNetwork](t, result, v2alpha1.NetworkKind) {
+		selectors[network.Name] = metav1.FormatLabelSelector(network.Spec.NamespaceSelector.AsLabelSelector())
+	}
+	require.Equal(t, map[string]string{
+		"red-a": "kubernetes.io/metadata.name in (red)", "blue-b": "kubernetes.io/metadata.name in (blue)", "c": "<none>",
+	}, selectors)
 	for _, template := range objectsOf[resourceapi.ResourceClaimTemplate](t, result, "ResourceClaimTemplate") {
 		require.Equal(t, template.Name == "c", template.Annotations["networkdriver.cilium.io/all-namespaces"] == "true")
 	}

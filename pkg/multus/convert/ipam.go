@@ -64,15 +64,23 @@ func (c *converter) readIPAM(a *attachment, f *fields) {
 	default:
 		f.fail("type", "%.64q is not whereabouts, host-local, nv-ipam, static or dhcp; use one of them", a.ipam)
 	}
+	if len(a.subnets) > 0 {
+		a.source.advise("The IPAM plugins fill a range from the bottom, but the driver allocates any of its addresses. " +
+			"Exclude those of hosts that the input does not show.")
+	}
 	f.drop("dns", "use the pod's dnsConfig")
 	a.readRoutes(f)
 }
 
 // subnet returns the subnet of an address, and adds it if it is new.
-func (a *addressing) subnet(address netip.Prefix) *subnet {
+func (a *addressing) subnet(f *fields, address netip.Prefix) *subnet {
 	i := slices.IndexFunc(a.subnets, func(s *subnet) bool { return s.cidr == address.Masked() })
 	if i >= 0 {
 		return a.subnets[i]
+	}
+	if len(a.subnets) == maxSubnets {
+		f.fail("", "a network has at most %d subnets", maxSubnets)
+		return &subnet{cidr: address.Masked()}
 	}
 	a.subnets = append(a.subnets, &subnet{cidr: address.Masked()})
 	return a.subnets[len(a.subnets)-1]
@@ -81,7 +89,7 @@ func (a *addressing) subnet(address netip.Prefix) *subnet {
 // addRange adds allocatable addresses. An unset bound defaults to the corresponding bound of the subnet.
 func (a *addressing) addRange(f *fields, key, cidr string, from, to netip.Addr) *subnet {
 	prefix := f.parsePrefix(key, cidr)
-	s := a.subnet(prefix)
+	s := a.subnet(f, prefix)
 	r := netipx.IPRangeFrom(cmp.Or(from, s.cidr.Addr()), cmp.Or(to, netipx.PrefixLastIP(s.cidr)))
 	if !r.IsValid() || !s.cidr.Contains(r.From()) || !s.cidr.Contains(r.To()) {
 		f.fail(key, "%s to %s is not a range in %s", r.From(), r.To(), s.cidr)
@@ -140,6 +148,7 @@ func checkRangeSets(f *fields, key string, subnets []*subnet) {
 	for _, s := range subnets {
 		if seen[s.cidr.Addr().Is4()] {
 			f.changed(key, "a pod gets one address of each IP family, not one of each range")
+			return
 		}
 		seen[s.cidr.Addr().Is4()] = true
 	}

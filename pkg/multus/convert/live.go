@@ -23,6 +23,9 @@ import (
 // maxLiveConfig limits the work that a tenant's NAD can cause.
 const maxLiveConfig = 64 << 10
 
+// maxLiveNotes limits what the operator keeps about a NAD. An event has no space for more.
+const maxLiveNotes = 32
+
 // Definition is one NetworkAttachmentDefinition, converted for the DeviceClasses that a cluster already has.
 type Definition struct {
 	// Network is nil if the template needs none. Its namespaceSelector is left to the caller.
@@ -61,6 +64,7 @@ func newDefinition(
 	a := d.attachment
 	a.sharesSubnets = sharesSubnets
 	pools := d.chooseClass(classes)
+	a.isRestricted = slices.ContainsFunc(pools, func(p string) bool { return slices.Contains(options.RestrictedPools, p) })
 	c.completeAttachments()
 	if a.source.failed() {
 		return nil, errors.New(a.source.failure)
@@ -69,10 +73,25 @@ func newDefinition(
 		d.Network = c.networkObject(&network{attachments: []*attachment{a}}).Spec.DeepCopy()
 		d.Network.Pools = pools
 	}
-	for _, line := range a.source.report() {
+	a.noteUngranted()
+	lines := a.source.report()
+	for _, line := range lines[:min(len(lines), maxLiveNotes)] {
 		d.Notes = append(d.Notes, strings.TrimPrefix(line, ": "))
 	}
+	*a.source = source{}
 	return d, nil
+}
+
+// noteUngranted reports what a live NAD needs, but only an administrator can allow.
+func (a *attachment) noteUngranted() {
+	const fix = "ask an administrator to convert it with kubectl ndev convert"
+	if reserved := a.reservedParameters(); a.isRestricted && len(reserved) > 0 {
+		a.source.notef("stops working: its pool restricts claims, so they cannot set %s; %s",
+			strings.Join(reserved, ", "), fix)
+	}
+	if why := a.whySpoofs(); why != "" {
+		a.source.notef("changed: %s, but only a network with allowSpoofing lets pods send for other hosts; %s", why, fix)
+	}
 }
 
 // Over returns the spec of a network after the NAD has changed it. What no NAD can express stays as it is.

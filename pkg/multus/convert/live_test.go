@@ -4,6 +4,7 @@
 package convert
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -25,13 +26,14 @@ func TestDefinitionUsesPublishedClasses(t *testing.T) {
     selectors: [{cel: {expression: device.driver == "nics.example.com"}}]
     config: [{opaque: {driver: nics.example.com, parameters: {driver: vfio-pci}}}]
 `, "NAD", "networkdriver.cilium.io/nad")), &classes))
+	var options Options
 	define := func(resource, config string) (*Definition, error) {
 		return NewDefinition(manifest.Object{Content: map[string]any{
 			"metadata": map[string]any{
 				"namespace": "red", "name": "n", "annotations": map[string]any{multus.ResourceNameAnnotation: resource},
 			},
 			"spec": map[string]any{"config": config},
-		}}, classes, Options{})
+		}}, classes, options)
 	}
 
 	d, err := define("", `{"type": "macvlan", "master": "eth1.10", "ipam": {"type": "dhcp"}}`)
@@ -45,6 +47,25 @@ func TestDefinitionUsesPublishedClasses(t *testing.T) {
 	require.Equal(t, []string{"a", "b"}, d.Network.Pools)
 	require.EqualValues(t, 9000, d.Network.MTU)
 	require.Equal(t, "nics.example.com", d.Template("n").Spec.Spec.Devices.Config[0].Opaque.Driver)
+
+	require.NotContains(t, fmt.Sprint(d.Notes), "allowSpoofing")
+
+	d, err = define("example.com/vf", `{"type": "sriov", "spoofchk": "off", "mac": "02:00:00:00:00:07"}`)
+	require.NoError(t, err)
+	require.False(t, d.Network.AllowSpoofing || d.Network.AllowChosenMAC, "a tenant writes the NAD")
+	require.Contains(t, fmt.Sprint(d.Notes), "allowSpoofing")
+
+	const plain = `{"type": "macvlan", "master": "eth1.10"`
+	const static = `, "ipam": {"type": "static", "addresses": [{"address": "10.0.0.5/24"}]}`
+	for _, options.RestrictedPools = range [][]string{{"ten"}, {"other"}} {
+		isRestricted := options.RestrictedPools[0] == "ten"
+		d, err = define("", plain+"}")
+		require.NoError(t, err)
+		require.Equal(t, isRestricted, d.Network != nil, "a restricted pool refuses a claim without a network")
+		d, err = define("", plain+static+"}")
+		require.NoError(t, err)
+		require.Equal(t, isRestricted, strings.Contains(fmt.Sprint(d.Notes), "cannot set addresses"))
+	}
 
 	for config, message := range map[string]string{
 		`{"type": "macvlan", "master": "eth1.20"}`:    "no DeviceClass is published",

@@ -173,8 +173,7 @@ func TestReport(t *testing.T) {
 			"\n    resource intel.com/r: selectors[0]: changed: without drivers"),
 		"advice is apart": has(definition("red/a", "", "{cniVersion: 1.0.0, name: n, type: macvlan, master: eth1}"),
 			"\nGeneral advice:\n  ", "!not carried", "!cniVersion"),
-		"NET_ADMIN":              has(macvlan("{}"), `"podCapabilities":"NetAdmin"`, "can read other pods' traffic"),
-		"VFs keep their default": has(policy("p", "resourceName: r, nicSelector: {vendor: 8086}"), "!NET_ADMIN"),
+		"VFs keep their default": has(policy("p", "resourceName: r, nicSelector: {vendor: 8086}"), "!podCapabilities"),
 		"sections to remove": has(nicPolicy, "spec.secondaryNetwork: remove this section",
 			"spec.sriovDevicePlugin: remove this section", "!spec.ofedDriver", "!spec.nvIpam"),
 	})

@@ -47,6 +47,7 @@ func (c *converter) networks(attachments []*attachment) []runtime.Object {
 		}
 		n.attachments, a.parameters.Network = append(n.attachments, a), n.name
 	}
+	setAside(all)
 	noteOverlaps(all)
 	noteRouters(all)
 	var objects []runtime.Object
@@ -64,6 +65,8 @@ func (c *converter) networkObject(n *network) *v2alpha1.CiliumNetworkDriverNetwo
 	var namespaces []v2alpha1.LabelValue
 	anyPool := false
 	for _, a := range n.attachments {
+		object.Spec.AllowChosenMAC = object.Spec.AllowChosenMAC || a.grants.chosenMAC
+		object.Spec.AllowSpoofing = object.Spec.AllowSpoofing || a.grants.spoofing
 		namespaces = append(namespaces, v2alpha1.LabelValue(a.name.Namespace))
 		// A pod chooses the members of a bond, and a resource outside the input can have any number of pools.
 		if anyPool = anyPool || a.resource == nil || a.resource.poolCount == 0; !anyPool {
@@ -133,12 +136,15 @@ func noteRouters(networks []*network) {
 			gatewaysOf(n.attachments[0])[s.gateway] = n
 		}
 	}
+	sorted := map[segment][]netip.Addr{}
+	for on, byAddress := range gateways {
+		sorted[on] = slices.SortedFunc(maps.Keys(byAddress), netip.Addr.Compare)
+	}
 	for _, n := range networks {
 		a := n.attachments[0]
-		sorted := slices.SortedFunc(maps.Keys(gatewaysOf(a)), netip.Addr.Compare)
 		for i := range a.spec.Subnets {
 			addresses, _ := a.spec.Addresses(i) // The spec is valid.
-			for _, gateway := range sorted {
+			for _, gateway := range within(a.spec.Subnets[i].Prefix(), sorted[segment{a.resource, a.spec.Vlan}]) {
 				if addresses.Contains(gateway) && v2alpha1.CountAddresses(addresses) > 1 {
 					a.source.notef("changed: it conflicts with network %s, whose gateway %s is in its range; exclude "+
 						"that address, or make it the whole range if a pod is the gateway", gatewaysOf(a)[gateway].name, gateway)

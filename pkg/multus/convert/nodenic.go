@@ -3,13 +3,8 @@
 
 package convert
 
-import (
-	"fmt"
-	"slices"
-)
-
 // The agent serves ipvlan on the node's own NIC only in the mode L2, and in a pool that restricts claims and refuses
-// NET_ADMIN. The pools of other parents allow what Multus did.
+// NET_ADMIN.
 
 // isOnNodeNIC reports whether the input shows that the attachment's parent is the own NIC of all nodes that have it.
 func (c *converter) isOnNodeNIC(a *attachment) bool {
@@ -24,33 +19,24 @@ func (c *converter) isOnNodeNIC(a *attachment) bool {
 	return isOwn
 }
 
-// restrictNodeNIC gives an attachment's pool the limits for ipvlan on the nodes' own NIC, if the user has agreed to
-// restrictions.
-func (c *converter) restrictNodeNIC(a *attachment) {
-	if !c.RestrictClaims || a.parent() == "" || a.ownPool.mode != "L2" {
-		return
-	}
-	i := slices.IndexFunc(c.ownPools, func(p *pool) bool { return p.resourceKey == a.ownPool.resourceKey })
-	if i >= 0 && c.isOnNodeNIC(a) {
-		c.ownPools[i].isNodeNIC = true
-		a.source.notef("changed: %s is the nodes' own NIC, so its pool has podCapabilities: None", a.parent())
+// markNodeNIC keeps the attachment's pool from being loosened, if the agent would then refuse its parent.
+func (c *converter) markNodeNIC(a *attachment) {
+	if a.isIPvlanL2() && c.isOnNodeNIC(a) {
+		a.resource.isNodeNIC = true
 	}
 }
 
-// servesNodeNIC reports whether [converter.restrictNodeNIC] has limited the attachment's pool.
-func (c *converter) servesNodeNIC(a *attachment) bool {
-	return a.ownPool != nil && slices.ContainsFunc(c.ownPools, func(p *pool) bool {
-		return p.isNodeNIC && p.resourceKey == a.ownPool.resourceKey
-	})
+func (a *attachment) isIPvlanL2() bool { return a.parent() != "" && a.ownPool.mode == "L2" }
+
+// suitsNodeNIC reports whether the agent would serve the attachment on the node's own NIC.
+func (a *attachment) suitsNodeNIC() bool {
+	return a.isIPvlanL2() && !a.resource.anyClaim && !a.resource.netAdmin
 }
 
 // nodeNICFix says how the attachment can work on the node's own NIC.
-func (c *converter) nodeNICFix(a *attachment) string {
-	switch {
-	case a.ownPool.mode != "L2":
-		return "use the mode l2, and pass --restrict-claims"
-	case c.isOnNodeNIC(a) && !c.RestrictClaims:
-		return "pass --restrict-claims, or use macvlan"
+func (a *attachment) nodeNICFix() string {
+	if !a.isIPvlanL2() {
+		return "use the mode l2"
 	}
-	return fmt.Sprintf("set claims: NetworkOnly and podCapabilities: None in the pool of %s, or use macvlan", a.parent())
+	return "use macvlan, or remove what the report has loosened its pool for"
 }

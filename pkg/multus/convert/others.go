@@ -38,7 +38,8 @@ func (c *converter) readOthers(objects []manifest.Object) {
 	}
 	ignored := map[string]int{}
 	for _, o := range objects {
-		isWorkload := c.readWorkloads(o)
+		isWorkload, addresses := c.readWorkloads(o), addressesOfPod(o)
+		c.podAddresses = append(c.podAddresses, addresses...)
 		switch kind, reason := o.Text("kind"), whyNotConverted(o); {
 		case o.Invalid != nil && (relatedText.MatchString(o.Invalid.Text) || len(c.sources) == 0):
 			c.newSource(o.File).failf("%v", o.Invalid.Err)
@@ -55,7 +56,7 @@ func (c *converter) readOthers(objects []manifest.Object) {
 			c.links.read(o)
 		case kind == "ResourceQuota":
 			c.quotas = append(c.quotas, o)
-		case !isWorkload && !c.noteReferences(o):
+		case !isWorkload && len(addresses) == 0 && !c.noteReferences(o):
 			ignored[cmp.Or(kind, "without a kind")]++
 		}
 	}
@@ -115,7 +116,7 @@ func (c *converter) noteQuotas(attachments []*attachment) {
 		for _, a := range attachments {
 			if key := corev1.DefaultResourceRequestsPrefix + a.resourceName; hard[key] != "" && a.resource != nil {
 				s.remarkf("changed: %s no longer limits annotated pods; add %s%s: %s",
-					key, a.resource.className(), corev1.ResourceClaimsPerClass, hard[key])
+					key, a.className(), corev1.ResourceClaimsPerClass, hard[key])
 			}
 		}
 	}

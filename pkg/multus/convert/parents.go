@@ -92,8 +92,6 @@ func (a *attachment) readIPoIB(f *fields) {
 }
 
 func readIPvlanMode(f *fields) string {
-	f.changed("type", "an ipvlan parent that has the node's address or default route needs the mode l2 and a "+
-		"restricted pool")
 	mode := strings.ToUpper(cmp.Or(f.text("mode"), "l2"))
 	if mode == "L3S" {
 		mode = "L3"
@@ -111,9 +109,6 @@ func (a *attachment) setParent(manager, parent, mode string) {
 	}
 	a.source.advise(fmt.Sprintf("A parent serves at most %d pods of a node, and a node without it reports Degraded.",
 		blueprint.LinksPerParent))
-	a.source.advise("The pools of parents allow pods the capability NET_ADMIN (podCapabilities: NetAdmin), as Multus " +
-		"did. With it, a pod on a macvlan or ipvlan parent can read other pods' traffic. " +
-		"If no pod needs it, change the value to NetRaw.")
 }
 
 // parent returns the name of the attachment's parent, or "".

@@ -56,10 +56,9 @@ type pool struct {
 	publishesPFs bool
 	// createsBridge makes the agent create a parent bridge that is missing.
 	createsBridge bool
-	// claims is the pool's field of that name.
-	claims string
-	// isNodeNIC is true if the pool has ipvlan on the nodes' own NIC, and the restrictions that this needs.
-	isNodeNIC bool
+	// isUnmanaged keeps the node's network manager off the pool's VFs.
+	isUnmanaged bool
+	poolGrants
 }
 
 // isNamedDevice reports whether the pool is that of one device, which a CNI configuration names.
@@ -78,9 +77,6 @@ func (c *converter) includePhysicalNICs(p *pool) {
 // addPools adds the pools of one source, unless the source has failed or one of the pools is invalid.
 func (c *converter) addPools(pools ...*pool) {
 	for _, p := range pools {
-		if c.RestrictClaims {
-			p.claims = v2alpha1.ClaimsNetworkOnly
-		}
 		if c.definedBy[p.resourceKey] != nil && len(validation.IsQualifiedName(p.resourceKey)) > 0 {
 			p.source.failf("%.64q is not the name of an extended resource", p.resourceKey)
 		}
@@ -119,12 +115,16 @@ func (p *pool) addTo(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, name stri
 				blueprint.Parent{IfName: parents[0], Mode: p.mode, Create: p.createsBridge, RDMA: p.sharesRDMA})
 		}
 	}
-	config.Claims = p.claims
-	if len(parents) > 0 {
-		config.PodCapabilities = v2alpha1.CapabilitiesNetAdmin // The default would refuse pods that Multus starts.
+	if config.Claims = v2alpha1.ClaimsNetworkOnly; p.anyClaim {
+		config.Claims = v2alpha1.ClaimsAny
 	}
-	if p.isNodeNIC {
-		config.PodCapabilities = v2alpha1.CapabilitiesNone
+	if p.netAdmin {
+		config.PodCapabilities = v2alpha1.CapabilitiesNetAdmin
+	} else if len(parents) > 0 {
+		config.PodCapabilities = v2alpha1.CapabilitiesNetRaw // A container has it by default, and ping needs it.
+	}
+	if p.isUnmanaged {
+		config.Unmanaged = new(true)
 	}
 	if p.publishesPFs {
 		config.Publish = v2alpha1.PublishPFs

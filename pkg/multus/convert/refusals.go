@@ -31,14 +31,13 @@ func (c *converter) checkDevices(attachments []*attachment) {
 	for _, a := range attachments {
 		// The plugin rdma and rdmaIsolation work only in the exclusive mode.
 		c.links.hasExclusiveRDMA = c.links.hasExclusiveRDMA || a.movesHardware() && a.parameters.RDMA
-		c.restrictNodeNIC(a)
 	}
 	for _, a := range attachments {
 		switch a.refusal = a.settingsRefusal(); {
 		case a.parent() != "":
 			a.refusal = worse(a.refusal, c.parentRefusal(a))
 		case a.ownPool != nil:
-			a.refusal = worse(a.refusal, c.deviceRefusal(a.ownPool.filter))
+			a.refusal = worse(a.refusal, c.deviceRefusal(a))
 		}
 		if a.refusal.risk != noRisk {
 			a.source.remarkf("warning: %s", a.refusal.cause)
@@ -84,13 +83,13 @@ func (c *converter) parentRefusal(a *attachment) shortage {
 		return shortage{}
 	case slices.Contains(c.links.refused, name):
 		return probably("a NodeConfig reports a problem with the parent %s; see its conditions", name)
-	case hasStates, c.servesNodeNIC(a): // The next two questions have their answer.
+	case hasStates, a.suitsNodeNIC(): // The next two questions have their answer.
 	case manager == devicekind.IPvlan && a.hasDefaultMaster:
 		return certainly("the agent refuses ipvlan on %s, the interface of the default route, with these settings; %s",
-			name, c.nodeNICFix(a))
+			name, a.nodeNICFix())
 	case manager == devicekind.IPvlan && !c.links.servesIPvlan(name) && (!isVLAN || a.hasSubnetOf(c.links.addresses)):
 		return probably("the agent refuses the ipvlan parent %s if it has the node's address or default route; include "+
-			"the NodeNetworkStates to have that checked, or %s", name, c.nodeNICFix(a))
+			"the NodeNetworkStates to have that checked, or %s", name, a.nodeNICFix())
 	}
 	for _, unusable := range unusableParents {
 		if !isVLAN && unusable.name.MatchString(name) {
@@ -120,8 +119,8 @@ func (c *converter) whyNoParent(a *attachment, link nodeLink) string {
 		return "is a port of " + link.controller + "; name that interface"
 	case unusableParents[0].name.MatchString(a.parent()):
 		return "is " + unusableParents[0].what
-	case manager == devicekind.IPvlan && c.links.isNodesOwn(link) && !c.servesNodeNIC(a):
-		return "has the node's address or default route, so the agent refuses ipvlan with these settings; " + c.nodeNICFix(a)
+	case manager == devicekind.IPvlan && c.links.isNodesOwn(link) && !a.suitsNodeNIC():
+		return "has the node's address or default route, so the agent refuses ipvlan with these settings; " + a.nodeNICFix()
 	}
 	return ""
 }
@@ -150,7 +149,8 @@ func (c *converter) onNodes(name string, isOptional bool, why func(nodeLink) str
 }
 
 // deviceRefusal checks the one device that a CNI configuration names.
-func (c *converter) deviceRefusal(device filter) shortage {
+func (c *converter) deviceRefusal(a *attachment) shortage {
+	device := a.ownPool.filter
 	name := slices.Concat(device.IfNames, device.PciAddrs)[0]
 	for _, p := range c.pools {
 		isPF := slices.Contains(withoutVFRanges(p.filter.PfNames), name) ||
@@ -165,8 +165,12 @@ func (c *converter) deviceRefusal(device filter) shortage {
 			return probably("the agent keeps %s on the nodes where it has the VFs of %s; use a VF", name, p.resourceKey)
 		}
 	}
-	if len(c.links.states) == 0 || len(device.IfNames) == 0 {
+	switch {
+	case a.resource.host != nil || !a.takesAnyNIC(): // It is a VF, or a device plugin has given it to pods.
 		return shortage{}
+	case len(c.links.states) == 0 || len(device.IfNames) == 0:
+		return probably("the agent keeps %s on a node whose own network uses it; to have that checked, set device and "+
+			"include the NodeNetworkStates", name)
 	}
 	return c.onNodes(name, true, func(link nodeLink) string { // A pod may have it now.
 		switch {
@@ -206,20 +210,15 @@ func (c *converter) judgeRefusals(w *workload) {
 // podRefusal checks the network with that index in the pod's annotation.
 func (c *converter) podRefusal(w *workload, index int) shortage {
 	a, earlier := w.attachments[index], w.attachments[:index]
-	isNodes := func(text string) bool {
-		address, _, _ := strings.Cut(text, "/")
-		ip, _ := netip.ParseAddr(address) // The webhook's check reports an invalid one.
-		return slices.Contains(c.links.addresses, ip)
-	}
+	isNodes := func(address netip.Addr) bool { return slices.Contains(c.links.addresses, address) }
 	hasDevice := func(other *attachment) bool { return other != nil && other.resource == a.resource }
 	switch {
-	case a.parent() != "" && slices.ContainsFunc(w.selections[index].IPs, isNodes):
+	case a.parent() != "" && slices.ContainsFunc(parseAddresses(w.selections[index].IPs), isNodes):
 		return probably("the agent refuses its address on the node that has it too; choose another")
 	case a.ownPool != nil && a.ownPool.isNamedDevice() && slices.ContainsFunc(earlier, hasDevice):
 		return certainly("the pod requests its one device twice; remove one of the networks")
-	case w.hasNetCapability && c.servesNodeNIC(a):
-		return certainly("ipvlan on the node's own NIC refuses a container with NET_RAW or NET_ADMIN; drop them, or set " +
-			"the pool's podCapabilities to NetRaw, with which a pod can pose as its node")
+	case w.hasNetAdmin && a.parent() != "" && a.resource.isNodeNIC:
+		return certainly("ipvlan on the node's own NIC refuses a container with NET_ADMIN; drop it, or use macvlan")
 	case a.policyMode == v2alpha1.PolicyStrict && w.mayBypassPolicy:
 		return certainly("the policy mode Strict refuses a container that is privileged or has NET_RAW or NET_ADMIN; " +
 			"drop them")

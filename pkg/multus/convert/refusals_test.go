@@ -51,15 +51,17 @@ func TestRefusals(t *testing.T) {
 		"a bridge of OVS":         has(on("type: bridge, bridge: br0")+state("{name: br0, type: ovs-bridge}"), stops),
 		"a bridge to create":      has(on("type: bridge, bridge: br0")+state(""), starts),
 
-		"ipvlan on any NIC":     has(on(ipvlan+"eth0"), may, "podCapabilities: None in the pool of eth0"),
-		"ipvlan on the node's":  has(on(ipvlan+"eth0")+state(""), stops, "default route", "pass --restrict-claims"),
-		"ipvlan on a spare NIC": has(on(ipvlan+"eth1")+state("{name: eth1}"), changes),
-		"ipvlan beside a Node IP": has(on(ipvlan+"eth1")+state("{name: eth1, ipv4: {address: [{ip: 10.1.0.2}]}}")+
+		"ipvlan on any NIC":     has(on(ipvlan+"eth0"), starts),
+		"a loosened ipvlan":     has(on(ipvlan+"eth0, ipam: {type: static}"), may, "use macvlan"),
+		"L3 on the node's":      has(on(ipvlan+"eth0, mode: l3")+state(""), stops, "default route", "use the mode l2"),
+		"ipvlan on the node's":  has(on(ipvlan+"eth0")+state(""), starts),
+		"ipvlan on a spare NIC": has(on(ipvlan+"eth1")+state("{name: eth1}"), starts),
+		"ipvlan beside a Node IP": has(on(ipvlan+"eth1, mode: l3")+state("{name: eth1, ipv4: {address: [{ip: 10.1.0.2}]}}")+
 			node("v1.36.0"), stops),
 		"ipvlan on a VLAN": has(on(ipvlan+"eth1.5, ipam: {type: whereabouts, range: 10.2.0.0/24}")+
-			node("v1.36.0"), changes),
-		"ipvlan on the node's VLAN": has(on(ipvlan+"eth1.5, ipam: {type: whereabouts, range: 10.1.0.0/24}")+node("v1.36.0"),
-			may),
+			node("v1.36.0"), starts),
+		"ipvlan on the node's VLAN": has(on(ipvlan+"eth1.5, mode: l3, ipam: {type: whereabouts, range: 10.1.0.0/24}")+
+			node("v1.36.0"), may),
 		"DHCP in the mode L3": has(on(ipvlan+"eth1, mode: l3, ipam: {type: dhcp}"), stops, "use l2"),
 		"DHCP on InfiniBand":  has(on("type: ipoib, master: ib0, ipam: {type: dhcp}"), stops, "only on Ethernet"),
 		"a Node's address": has(macvlan("{type: static}")+deployment(`[{"name": "a", "ips": ["10.1.0.2/24"]}]`)+
@@ -93,24 +95,17 @@ func TestRefusals(t *testing.T) {
 
 	options := defaults()
 	options.DefaultMaster = "eth0"
-	require.Equal(t, 1, mustConvert(t, options, on("type: ipvlan")).Stopped)
-
-	options.RestrictClaims = true
-	const ipam = ", ipam: {type: whereabouts, range: 10.2.0.0/24}"
-	withContext := func(fields, context string) string {
-		return strings.Replace(on(fields+ipam), "{name: c}", "{name: c, securityContext: "+context+"}", 1)
-	}
-	const drops = "{capabilities: {drop: [NET_RAW]}}"
+	const admin = "{capabilities: {add: [NET_ADMIN]}}"
 	for name, c := range map[string]struct {
 		input, capabilities string
 		stopped             int
 	}{
-		"the default master": {withContext("type: ipvlan", drops), "None", 0},
-		"the node's NIC":     {withContext(ipvlan+"eth0", drops) + state(""), "None", 0},
-		"a privileged pod":   {withContext("type: ipvlan", "{privileged: true}"), "None", 0},
-		"NET_RAW":            {withContext("type: ipvlan", "{}"), "None", 1},
-		"the mode L3":        {withContext("type: ipvlan, mode: l3", drops), "NetAdmin", 1},
-		"a spare NIC":        {withContext(ipvlan+"eth1", "{}") + state("{name: eth1}"), "NetAdmin", 0},
+		"the default master": {on("type: ipvlan"), "NetRaw", 0},
+		"a privileged pod":   {withContext(on("type: ipvlan"), "{privileged: true}"), "NetRaw", 0},
+		"NET_ADMIN":          {withContext(on("type: ipvlan"), admin), "NetRaw", 1},
+		"the node's NIC":     {withContext(on(ipvlan+"eth0"), admin) + state(""), "NetRaw", 1},
+		"the mode L3":        {on("type: ipvlan, mode: l3"), "NetRaw", 1},
+		"a spare NIC":        {withContext(on(ipvlan+"eth1"), admin) + state("{name: eth1}"), "NetAdmin", 0},
 	} {
 		result := mustConvert(t, options, c.input)
 		require.Equal(t, c.stopped, result.Stopped, "%s: %s", name, result.Report)

@@ -23,7 +23,17 @@ var (
 	fieldWaitForDrain = newerField{"waitForDrain", "0.7.0", "all nodes begin a change of a PF at once"}
 	fieldPublish      = newerField{"publish", "0.7.0", "a node that lacks one of a pod's VFs can stall the scheduler"}
 	fieldAllowVFIO    = newerField{"allowVFIO", "0.8.0", "only VFs whose PF is on the node can use vfio-pci"}
+
+	fieldUnmanaged     = newerField{"unmanaged", "0.8.0", "a node's network manager can configure the VFs"}
+	fieldAllowSpoofing = newerField{"allowSpoofing", "0.11.0", "nothing changes, because that release filters nothing"}
 )
+
+// releaseOfClassCNI is the first release that lets a claim in a restricted pool repeat the parameter cni of its class.
+const releaseOfClassCNI = "0.11.0"
+
+func (c *converter) isDriverOlderThan(release string) bool {
+	return c.DriverVersion != "" && version.MustParseGeneric(c.DriverVersion).LessThan(version.MustParse(release))
+}
 
 func checkRelease(release string) error {
 	v, err := version.ParseGeneric(release)
@@ -39,7 +49,7 @@ func (c *converter) maySet(f newerField) bool {
 	case c.DriverVersion == "":
 		c.general[fmt.Sprintf("The field %s needs release %s of the driver. For an older one, set --driver-version.",
 			f.name, f.release)] = true
-	case version.MustParseGeneric(c.DriverVersion).LessThan(version.MustParse(f.release)):
+	case c.isDriverOlderThan(f.release):
 		c.general[fmt.Sprintf("The field %s needs release %s of the driver. Without it, %s.",
 			f.name, f.release, f.without)] = true
 		return false

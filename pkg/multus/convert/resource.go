@@ -38,6 +38,9 @@ type resource struct {
 	hasNetwork bool
 	// extendedName is the limit by which pods without a network request the resource, or "".
 	extendedName string
+	// plugin goes into its class. In a restricted pool, only a class can give pods the sysctls of a CNI plugin.
+	plugin string
+	poolGrants
 	// host is set if the resource is the one device with this address in the pools of another resource.
 	host    *resource
 	address devicematch.PCIAddress
@@ -180,23 +183,30 @@ func (c *converter) deviceClasses() []runtime.Object {
 	for _, r := range slices.SortedFunc(maps.Values(c.resources), func(a, b *resource) int {
 		return cmp.Compare(a.name, b.name)
 	}) {
-		var conditions []string
-		if r.rdma {
-			conditions = append(conditions, "?rdma.orValue(false)")
-		}
-		if len(r.linkTypes) > 0 {
-			conditions = append(conditions, `?linkType.orValue("") in `+blueprint.CELList(r.linkTypes))
-		}
-		class := blueprint.DeviceClass(r.className(), c.DriverName, r.poolNames(), conditions...)
-		r.selectAddress(class)
+		p := parameters{Driver: r.driver, RDMA: r.rdma, Vhost: r.vhost, CNI: cniParameter{Plugin: r.plugin}}
+		class := c.deviceClass(r.className(), r, p)
 		class.Annotations = r.annotations()
 		if r.extendedName != "" {
 			class.Spec.ExtendedResourceName = &r.extendedName
 		}
-		if config, isSet := c.opaque(parameters{Driver: r.driver, RDMA: r.rdma, Vhost: r.vhost}); isSet {
-			class.Spec.Config = []resourceapi.DeviceClassConfiguration{{DeviceConfiguration: config}}
-		}
 		classes = append(classes, class)
 	}
 	return classes
+}
+
+// deviceClass returns a class for the devices of a resource.
+func (c *converter) deviceClass(name string, r *resource, p parameters) *resourceapi.DeviceClass {
+	var conditions []string
+	if r.rdma {
+		conditions = append(conditions, "?rdma.orValue(false)")
+	}
+	if len(r.linkTypes) > 0 {
+		conditions = append(conditions, `?linkType.orValue("") in `+blueprint.CELList(r.linkTypes))
+	}
+	class := blueprint.DeviceClass(name, c.DriverName, r.poolNames(), conditions...)
+	r.selectAddress(class)
+	if config, isSet := c.opaque(p); isSet {
+		class.Spec.Config = []resourceapi.DeviceClassConfiguration{{DeviceConfiguration: config}}
+	}
+	return class
 }

@@ -25,14 +25,18 @@ func TestRestrictClaims(t *testing.T) {
 		stops   string
 		isNamed bool
 	}{
-		"a VLAN alone":      {input: vlan("") + deployment("a")},
-		"a range":           {input: vlan(ipam) + deployment(`[{"name": "a", "ips": ["10.1.0.5/24"]}]`)},
-		"outside the range": {input: vlan(ipam) + deployment(`[{"name": "a", "ips": ["10.1.0.200/24"]}]`), stops: "staticRanges"},
-		"a pod's MAC":       {input: vlan("") + deployment(`[{"name": "a", "mac": "02:00:00:00:00:07"}]`), stops: "allowChosenMAC"},
-		"a limit alone":     {input: vfs + pod("", "openshift.io/r: 1", ""), stops: "names no network"},
-		"a static address": {
-			vlan(", ipam: {type: static, addresses: [{address: 10.1.0.5/24}]}") + deployment("a"), "addresses", true,
+		"a VLAN alone": {input: vlan("") + deployment("a")},
+		"a range":      {input: vlan(ipam) + deployment(`[{"name": "a", "ips": ["10.1.0.5/24"]}]`)},
+		"outside the range": {
+			input: vlan(ipam) + deployment(`[{"name": "a", "ips": ["10.1.0.200/24"]}]`), stops: "staticRanges",
 		},
+		"a pod's MAC": {
+			input: vlan("") + deployment(`[{"name": "a", "mac": "02:00:00:00:00:07"}]`), stops: "allowChosenMAC",
+		},
+		"a limit alone":      {input: vfs + pod("", "openshift.io/r: 1", ""), stops: "names no network"},
+		"a static address":   {input: vlan(", ipam: {type: static, addresses: [{address: 10.1.0.5/24}]}") + deployment("a")},
+		"shared RDMA":        {input: sharedRDMAPolicy + macvlan("{}") + pod("a", "rdma/r: 1", "")},
+		"a definition's MAC": {vlan(", mac: '02:00:00:00:00:07'") + deployment("a"), "allowChosenMAC", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			options := defaults()
@@ -47,8 +51,7 @@ func TestRestrictClaims(t *testing.T) {
 			output, err := json.Marshal(result.Objects)
 			require.NoError(t, err)
 			require.Contains(t, string(output), `"claims":"NetworkOnly"`)
-			require.Contains(t, fmt.Sprint(result.Report), "can tag its own frames")
-			require.NotContains(t, fmt.Sprint(result.Report), "choose any VLAN")
+			require.NotContains(t, fmt.Sprint(result.Report), "loosened")
 		})
 	}
 }

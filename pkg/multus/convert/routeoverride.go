@@ -16,6 +16,10 @@ func (a *attachment) readRouteOverride(f *fields) {
 			"add the routes in an init container")
 		return
 	}
+	if len(a.routes) > maxRoutes {
+		f.fail("", "follows more than %d routes", maxRoutes)
+		return
+	}
 	f.ignore("skipcheck")
 	if f.has("args") {
 		f.lost("args", "write its settings in the plugin's own fields")
@@ -63,6 +67,8 @@ func (a *attachment) addOverridingRoute(f *fields) {
 	case r.to.Bits() == 0 && r.to.Addr().Is4():
 		a.source.remarkf("%s: has no effect, as with the plugin, because eth0 has a default route; "+
 			"to move it, write default-route in the pod's annotation", f.path)
+	case len(a.routes) > maxRoutes:
+		f.fail("", "it has more than %d routes", maxRoutes)
 	case !slices.ContainsFunc(a.routes, r.hasSameKey):
 		a.routes = append(a.routes, r)
 	}

@@ -51,6 +51,9 @@ func (c *converter) summarize(result *Result, checker PodChecker) {
 				result.Report = append(result.Report, w.name+": "+warning)
 			}
 		}
+		if checker == nil {
+			w.doubts = append(w.doubts, "for the checks of the webhook and the agent, run this command on Linux")
+		}
 		switch {
 		case w.failure != "":
 			stopped.add("will not start: " + w.name + ": " + w.failure)
@@ -66,9 +69,6 @@ func (c *converter) summarize(result *Result, checker PodChecker) {
 		unchanged.count, changed.count, stopped.count)
 	if doubtful.count > 0 {
 		head += fmt.Sprintf(" %d more passed the checks, but depend on something that was not checked.", doubtful.count)
-	}
-	if checker == nil {
-		head += " For the checks of the webhook and the agent, run this command on Linux."
 	}
 	result.Summary = slices.Concat([]string{head}, unchanged.lines, changed.lines, doubtful.lines, stopped.lines)
 	result.Stopped = stopped.count
@@ -89,6 +89,9 @@ func (c *converter) judge(w *workload) {
 			w.failf("its network %s is not converted: %s", s.Network, a.source.failure)
 		case definition != nil && definition.failed() && a.resource.poolCount == 0:
 			w.failf("its resource %s is not converted: %s", a.resourceName, definition.failure)
+		case a.resource != nil && a.resource.poolCount == 0:
+			w.doubts = append(w.doubts, "the input does not define its resource "+a.resourceName+"; include the "+
+				"policy or the device plugin's configuration, or configure the pool "+a.resource.name)
 		}
 		w.addChanges("network "+s.Network.Name, a.source)
 		c.addResourceChanges(w, a.resourceName)

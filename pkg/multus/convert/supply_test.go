@@ -70,7 +70,7 @@ func TestNamedDeviceOfAResource(t *testing.T) {
 	requireOutcomes(t, map[string]outcome{
 		"the same device": has(input("03:00.1"), "will start: ", `!"name":"device-03-00-1"}`, `"netdev":{"enabled":true}`,
 			`.pool in [\"r\"] \u0026\u0026\ndevice.attributes[\"resource.kubernetes.io\"].?pciBusID.orValue(\"\") == \"0000:03:00.1\"`),
-		"another device": has(input("03:00.2"), "will start: ", `"name":"device-03-00-2"}`),
+		"another device": has(input("03:00.2"), "may start: ", `"name":"device-03-00-2"}`),
 	})
 }
 
@@ -110,9 +110,6 @@ func TestOneVLANInBothForms(t *testing.T) {
 	has(input("{type: whereabouts, range: 10.5.0.0/24, range_start: 10.5.0.100}"), "!not converted",
 		"keep their ranges separate").require(t)
 	has(input("{type: whereabouts, range: 10.5.0.0/24, range_start: 10.5.0.99}"), refusal).require(t)
-	has(input("{type: static, addresses: [{address: 10.5.0.7/24}]}"), refusal).require(t)
-}
-
-func TestReportSaysThatPodsChooseVLANs(t *testing.T) {
-	has(macvlan("{}"), "choose any VLAN", "--restrict-claims", `!"claims"`).require(t)
+	has(input("{type: static, addresses: [{address: 10.5.0.7/24}]}"), "!not converted",
+		`"exclude":["10.5.0.7"]`).require(t)
 }

@@ -44,8 +44,13 @@ func keysOfPlugin(plugin string) []string {
 // noteUnread reports each key that nothing has read. One that its plugin ignores too changes nothing for the pods.
 func (f *fields) noteUnread() {
 	known := keysOfPlugin(f.plugin)
+	// Reporting a key marks it as read, so the list must not be computed again for each key.
+	unset := slices.DeleteFunc(slices.Sorted(maps.Keys(f.read)), func(key string) bool {
+		_, isSet := f.values[key]
+		return isSet
+	})
 	for _, key := range f.unreadKeys() {
-		meant := f.similarKey(key)
+		meant := similarKey(key, unset)
 		isKnown := slices.ContainsFunc(known, func(k string) bool { return strings.EqualFold(k, key) })
 		switch {
 		case known != nil && !isKnown:
@@ -70,7 +75,7 @@ func (f *fields) hintAt(key, meant string) string {
 }
 
 // similarKey returns the unset key that is most like an unknown one, or "".
-func (f *fields) similarKey(key string) string {
+func similarKey(key string, unset []string) string {
 	const leastInCommon = 4
 	key = simplify(key)
 	inCommon := func(other string) (n int) {
@@ -79,8 +84,8 @@ func (f *fields) similarKey(key string) string {
 		return n
 	}
 	distance := func(other string) int { return max(len(simplify(other))-len(key), len(key)-len(simplify(other))) }
-	unset := slices.DeleteFunc(slices.Sorted(maps.Keys(f.read)), func(other string) bool {
-		return f.values[other] != nil || inCommon(other) < min(leastInCommon, len(key))
+	unset = slices.DeleteFunc(slices.Clone(unset), func(other string) bool {
+		return inCommon(other) < min(leastInCommon, len(key))
 	})
 	if len(unset) == 0 {
 		return ""

@@ -77,13 +77,20 @@ func hasStrayNetwork(o manifest.Object) bool {
 	return stray > 0
 }
 
-// coreBinding returns "sriov" or "bridge" if a machine's interface of that name has such a binding, and otherwise "".
-func coreBinding(machine map[string]any, name string) string {
+// interfacesOf returns the interfaces of a machine by their names.
+func interfacesOf(machine map[string]any) map[string]any {
+	interfaces := map[string]any{}
 	for _, item := range listAt(machine, "domain", "devices", "interfaces") {
-		for _, binding := range []string{"sriov", "bridge"} {
-			if textsAt(item)["name"] == name && valueAt(item, binding) != nil {
-				return binding
-			}
+		interfaces[textsAt(item)["name"]] = item
+	}
+	return interfaces
+}
+
+// coreBinding returns "sriov" or "bridge" if an interface of a machine has such a binding, and otherwise "".
+func coreBinding(iface any) string {
+	for _, binding := range []string{"sriov", "bridge"} {
+		if valueAt(iface, binding) != nil {
+			return binding
 		}
 	}
 	return ""

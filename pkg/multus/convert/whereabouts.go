@@ -45,9 +45,8 @@ func (c *converter) readWhereabouts(a *attachment, f *fields) {
 func (c *converter) allocatedIn(a *attachment, s *subnet) []netipx.IPRange {
 	if c.allocatedBySubnet[s.cidr] == nil {
 		var inUse netipx.IPSetBuilder
-		i, _ := slices.BinarySearchFunc(c.allocated, s.cidr.Addr(), netip.Addr.Compare)
-		for ; i < len(c.allocated) && s.cidr.Contains(c.allocated[i]); i++ {
-			inUse.Add(c.allocated[i])
+		for _, address := range within(s.cidr, c.allocated) {
+			inUse.Add(address)
 		}
 		c.allocatedBySubnet[s.cidr] = a.limitExclusions(s, rangesOf(&inUse))
 	}
@@ -148,8 +147,10 @@ func joinClosest(ranges []netipx.IPRange, limit int) []netipx.IPRange {
 	return rangesOf(&joined)
 }
 
-// rangesOf ignores the builder's error. Only a source that has failed adds an invalid range.
-func rangesOf(builder *netipx.IPSetBuilder) []netipx.IPRange {
+// setOf ignores the builder's error. Only a source that has failed adds an invalid range.
+func setOf(builder *netipx.IPSetBuilder) *netipx.IPSet {
 	set, _ := builder.IPSet()
-	return set.Ranges()
+	return set
 }
+
+func rangesOf(builder *netipx.IPSetBuilder) []netipx.IPRange { return setOf(builder).Ranges() }

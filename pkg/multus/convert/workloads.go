@@ -19,6 +19,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/multus/manifest"
+	"github.com/cilium/networkdriver/pkg/multus/plan"
 )
 
 // workload is a pod or a pod template that uses a network or a resource of the input.
@@ -40,10 +41,12 @@ type workload struct {
 	bindings []string
 	// coreBindings has its other bindings, by the index of the selection.
 	coreBindings map[int]string
+	// choosesMAC has the indexes of the selections for which a machine sets macAddress.
+	choosesMAC map[int]bool
 	// isMachine is true for a KubeVirt machine.
 	isMachine bool
 	// These are the results of the functions with the same names.
-	hasExclusiveCPUs, mayBindDrivers, mayBypassPolicy, hasNetCapability bool
+	hasExclusiveCPUs, mayBindDrivers, mayBypassPolicy, hasNetAdmin bool
 }
 
 func (w *workload) failf(format string, args ...any) {
@@ -64,8 +67,11 @@ func (c *converter) readWorkloads(o manifest.Object) (found bool) {
 		if err != nil {
 			w.failf("the webhook will refuse its annotation: %v", err)
 		}
-		if pod.Annotations[multus.DefaultNetworkAnnotation] != "" {
-			w.failf("the driver cannot replace its primary network")
+		if name := pod.Annotations[multus.DefaultNetworkAnnotation]; name != "" && w.isMachine {
+			w.failf("the driver cannot replace its primary network; remove default: true from the network %.320q, "+
+				"which the guest then gets as an additional one", name)
+		} else if name != "" {
+			w.failf("%v", plan.ErrDefaultNetwork)
 		}
 		c.checkBindingPlugins(w)
 		isOurs := func(limit string) bool { return c.definedBy[cmp.Or(c.findResource(limit), limit)] != nil }
@@ -114,7 +120,7 @@ func findPods(content map[string]any) (pods []*workload) {
 		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Annotations: annotations}, Spec: podSpec(spec)}
 		pods = append(pods, &workload{
 			pod: pod, limits: limitsOf(pod), hasExclusiveCPUs: hasExclusiveCPUs(spec), mayBindDrivers: mayBindDrivers(spec),
-			mayBypassPolicy: mayBypassPolicy(spec), hasNetCapability: hasNetCapability(spec),
+			mayBypassPolicy: mayBypassPolicy(spec), hasNetAdmin: hasNetAdmin(spec),
 		})
 		return pods[len(pods)-1]
 	}
@@ -135,17 +141,20 @@ func findPods(content map[string]any) (pods []*workload) {
 				w.doubts = []string{"only its network was checked; to have the rest checked, include a pod of Ceph"}
 			}
 		case m["domain"] != nil && len(listAt(m, "networks")) > 0:
-			annotations, core := map[string]string{}, map[int]string{}
+			annotations, core, choosesMAC := map[string]string{}, map[int]string{}, map[int]bool{}
+			interfaces := interfacesOf(m)
 			for _, network := range listAt(m, "networks") {
 				if n := textsAt(network, "multus"); n["default"] == "true" {
 					annotations[multus.DefaultNetworkAnnotation] = n["networkName"]
 				} else if n["networkName"] != "" {
 					annotations[multus.NetworksAnnotation] += n["networkName"] + ","
-					core[len(core)] = coreBinding(m, textsAt(network)["name"])
+					iface := interfaces[textsAt(network)["name"]]
+					choosesMAC[len(core)] = textsAt(iface)["macAddress"] != ""
+					core[len(core)] = coreBinding(iface)
 				}
 			}
 			w := add(annotations, nil)
-			w.isMachine, w.bindings, w.coreBindings = true, bindingPlugins(m), core
+			w.isMachine, w.bindings, w.coreBindings, w.choosesMAC = true, bindingPlugins(m), core, choosesMAC
 			w.hasExclusiveCPUs = textsAt(m, "domain", "cpu")["dedicatedCpuPlacement"] == "true"
 		default:
 			return true

@@ -34,6 +34,9 @@ type Cluster struct {
 	templates map[client.ObjectKey]*resourceapi.ResourceClaimTemplate
 	classes   map[string]*resourceapi.DeviceClass
 	networks  []v2alpha1.CiliumNetworkDriverNetwork
+	// networkAt has the index of each network.
+	networkAt map[string]int
+	blocks    [][]*block
 	pools     pools
 }
 
@@ -42,6 +45,7 @@ func New(objects []runtime.Object) *Cluster {
 	c := &Cluster{
 		templates: map[client.ObjectKey]*resourceapi.ResourceClaimTemplate{},
 		classes:   map[string]*resourceapi.DeviceClass{},
+		networkAt: map[string]int{},
 		pools:     pools{},
 	}
 	for _, object := range objects {
@@ -55,9 +59,11 @@ func New(objects []runtime.Object) *Cluster {
 		case *resourceapi.DeviceClass:
 			c.classes[o.Name] = o
 		case *v2alpha1.CiliumNetworkDriverNetwork:
+			c.networkAt[o.Name] = len(c.networks)
 			c.networks = append(c.networks, onAnyNode(o))
 		}
 	}
+	c.blocks = blocksOf(c.networks)
 	return c
 }
 
@@ -157,7 +163,8 @@ func (c *Cluster) join(d Device, namespace string, earlier []Device) (types.Devi
 	if pools := c.network(config.Network).Spec.Pools; len(pools) > 0 {
 		query.Pool = pools[0]
 	}
-	resolver := ipam.NewResolver(c, func() labels.Set { return nil }, func(_, _ []string) string { return "" })
+	resolver := ipam.NewResolver(neighborhood{c, c.networkAt[config.Network]},
+		func() labels.Set { return nil }, func(_, _ []string) string { return "" })
 	found, err := resolver.Resolve(context.Background(), []ipam.Query{query})
 	if detail := confidential.Detail(err); detail != "" { // The converter's user has written all networks.
 		err = fmt.Errorf("%w (%s)", err, detail)
@@ -184,10 +191,8 @@ func (c *Cluster) join(d Device, namespace string, earlier []Device) (types.Devi
 }
 
 func (c *Cluster) network(name string) *v2alpha1.CiliumNetworkDriverNetwork {
-	for i := range c.networks {
-		if c.networks[i].Name == name {
-			return &c.networks[i]
-		}
+	if i, exists := c.networkAt[name]; exists {
+		return &c.networks[i]
 	}
 	return nil
 }
@@ -214,16 +219,12 @@ func assign[T any](into, found *T, key client.ObjectKey) error {
 	return nil
 }
 
-// ListNetworks implements [ipam.Reader].
-func (c *Cluster) ListNetworks(context.Context) ([]v2alpha1.CiliumNetworkDriverNetwork, error) {
-	return c.networks, nil
-}
-
 // ListNetwork implements [ipam.Reader].
-func (c *Cluster) ListNetwork(ctx context.Context, name string) ([]v2alpha1.CiliumNetworkDriverNetwork, error) {
-	all, err := c.ListNetworks(ctx)
-	isOther := func(network v2alpha1.CiliumNetworkDriverNetwork) bool { return network.Name != name }
-	return slices.DeleteFunc(slices.Clone(all), isOther), err
+func (c *Cluster) ListNetwork(_ context.Context, name string) ([]v2alpha1.CiliumNetworkDriverNetwork, error) {
+	if n := c.network(name); n != nil {
+		return []v2alpha1.CiliumNetworkDriverNetwork{*n}, nil
+	}
+	return nil, nil
 }
 
 // NamespaceLabels implements [ipam.Reader].

@@ -7,8 +7,6 @@ import (
 	"cmp"
 	"context"
 	"iter"
-	"maps"
-	"slices"
 
 	resourceapi "k8s.io/api/resource/v1"
 
@@ -28,13 +26,9 @@ func (p pools) ClaimParameters(pool string) (string, bool) {
 	return cmp.Or(p[pool], v2alpha1.ClaimsAny), true
 }
 
-// restrictedPool returns a pool of the class that restricts claims, or "". Without a class, any pool counts.
+// restrictedPool returns a pool of the class that restricts claims, or "".
 func (c *Cluster) restrictedPool(class string) string {
-	names := slices.Sorted(maps.Keys(c.pools))
-	if class != "" {
-		names = multus.SplitList(c.classes[class].Annotations[multus.ClassPoolsAnnotation])
-	}
-	for _, name := range names {
+	for _, name := range multus.SplitList(c.classes[class].Annotations[multus.ClassPoolsAnnotation]) {
 		if c.pools[name] == v2alpha1.ClaimsNetworkOnly {
 			return name
 		}
@@ -44,15 +38,17 @@ func (c *Cluster) restrictedPool(class string) string {
 
 // CheckRestriction returns the agent's error if the template's pool does not allow the template's parameters.
 func (c *Cluster) CheckRestriction(template *resourceapi.ResourceClaimTemplate) error {
-	claim, class := template.Spec.Spec.Devices, ""
-	if len(claim.Requests) > 0 { // A pod chooses the members of a bond.
-		class = claim.Requests[0].Exactly.DeviceClassName
+	claim := template.Spec.Spec.Devices
+	var errs []error
+	for _, request := range claim.Requests { // A bond has none until a pod has chosen its members.
+		errs = append(errs, c.checkRequest(request.Exactly.DeviceClassName, claim.Config[0].Opaque))
 	}
+	return cmp.Or(errs...)
+}
+
+func (c *Cluster) checkRequest(class string, opaque *resourceapi.OpaqueDeviceConfiguration) error {
 	pool := c.restrictedPool(class)
-	if pool == "" {
-		return nil
-	}
-	config, err := types.ParseDeviceConfig(claim.Config[0].Opaque.Parameters.Raw)
+	config, err := types.ParseDeviceConfig(opaque.Parameters.Raw)
 	if err != nil {
 		return err
 	}
@@ -60,7 +56,15 @@ func (c *Cluster) CheckRestriction(template *resourceapi.ResourceClaimTemplate) 
 	if n := c.network(config.Network); n != nil {
 		joined.AllowsChosenMAC = n.Spec.AllowChosenMAC
 	}
-	asked := admission.Asked{DeviceConfig: config, ByClaim: config}
-	return cmp.Or(admission.CheckPermission(context.Background(), c.pools, nil, "", pool, asked),
+	asked := admission.Asked{DeviceConfig: config, ByClaim: config, Class: class}
+	for _, entry := range c.classes[class].Spec.Config {
+		asked.FromClass = append(asked.FromClass, entry.Opaque.Parameters.Raw)
+	}
+	return cmp.Or(admission.CheckPermission(context.Background(), c.pools, c, opaque.Driver, pool, asked),
 		admission.CheckChosen(c.pools, pool, config, config, joined))
+}
+
+// GetClass implements [admission.Classes].
+func (c *Cluster) GetClass(_ context.Context, name string) (*resourceapi.DeviceClass, error) {
+	return c.classes[name], nil
 }

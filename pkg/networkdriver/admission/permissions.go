@@ -72,6 +72,7 @@ func mayAsk(pools Pools, pool string, byClaim types.DeviceConfig, onNetwork bool
 	if i := slices.IndexFunc(reserved, func(p claimparams.Parameter) bool { return p.ClassOnly }); i >= 0 {
 		return problem.Errorf("%s: only a device class may set it", reserved[i].Name).Fix("request a class that has it")
 	}
+	userspace := slices.IndexFunc(reserved, func(p claimparams.Parameter) bool { return p.Userspace })
 	switch rule, configured := pools.ClaimParameters(pool); {
 	case !configured:
 		return fmt.Errorf("pool %s is not configured on this node any more, so claims may not set parameters for its devices", pool)
@@ -80,10 +81,10 @@ func mayAsk(pools Pools, pool string, byClaim types.DeviceConfig, onNetwork bool
 	case rule != v2alpha1.ClaimsNetworkOnly:
 		return fmt.Errorf("claims may not have parameters for devices of pool %s (its claims field is %s): only their device class may set them",
 			pool, rule)
-	case slices.ContainsFunc(reserved, func(p claimparams.Parameter) bool { return p.Userspace }):
+	case userspace >= 0:
 		return problem.Errorf(
-			"driver: claims may not request userspace access to devices of pool %s (its claims field is %s)",
-			pool, rule).
+			"%s: claims may not request userspace access to devices of pool %s (its claims field is %s)",
+			reserved[userspace].Name, pool, rule).
 			Fix("leave driver, rdma and vhost to the device class; a claim may set only network, addresses and " +
 				"podIfName")
 	default:
@@ -172,7 +173,12 @@ func newPermission(pools Pools, classes Classes, driver string) *permission {
 // check returns an error if the pool does not allow the parameters. If the pool restricts claims, the class parameters
 // in the allocation must match the DeviceClass, as far as package classchange requires.
 func (p *permission) check(ctx context.Context, pool string, asked Asked) error {
-	if err := mayAsk(p.pools, pool, asked.ByClaim, asked.Network != ""); err != nil {
+	var fromClass types.DeviceConfig
+	for _, raw := range asked.FromClass {
+		layer, _ := types.ParseDeviceConfig(raw) // Invalid parameters permit nothing.
+		fromClass = fromClass.Override(layer)
+	}
+	if err := mayAsk(p.pools, pool, asked.ByClaim.BeyondCNIOf(fromClass), asked.Network != ""); err != nil {
 		return problem.InvalidClaim.Wrap(fmt.Errorf("parameters: %w", err))
 	}
 	rule, _ := p.pools.ClaimParameters(pool)

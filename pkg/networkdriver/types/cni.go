@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -67,6 +68,27 @@ func (c DeviceConfig) CNISettings() CNIConfig { return ptr.Deref(c.CNI, CNIConfi
 // supplies only the settings of the link, as a main plugin does beside the IPAM plugin static.
 func (c DeviceConfig) BringsAddresses() bool {
 	return c.CNI != nil && c.Network != "" && len(c.Addresses) > 0 && c.Addresses[0].IsInline()
+}
+
+// BeyondCNIOf returns the parameters without the fields of cni that only repeat those of a class. A claim's cni
+// replaces the whole cni of its class, so the webhook must repeat them to add what depends on the pod.
+func (c DeviceConfig) BeyondCNIOf(class DeviceConfig) DeviceConfig {
+	if c.CNI == nil || class.CNI == nil {
+		return c
+	}
+	own := *c.CNI
+	clearIfEqual(&own.Gateways, class.CNI.Gateways)
+	clearIfEqual(&own.Routes, class.CNI.Routes)
+	clearIfEqual(&own.SourceRouting, class.CNI.SourceRouting)
+	clearIfEqual(&own.TxQueueLength, class.CNI.TxQueueLength)
+	c.CNI = &own
+	return c
+}
+
+func clearIfEqual[T any](field *T, other T) {
+	if reflect.DeepEqual(*field, other) {
+		*field = *new(T)
+	}
 }
 
 // Gateway returns the first gateway in the family of an address, or zero.

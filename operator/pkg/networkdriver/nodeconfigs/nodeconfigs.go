@@ -36,6 +36,8 @@ type NodeConfig struct {
 	WrittenDigest Digest `json:"-"`
 	// Verdicts is what the node serves. Trim sets it, and copies share its map.
 	Verdicts serving.Node `json:"-"`
+	// RestrictedPools have claims: NetworkOnly. Trim sets it, and copies share it.
+	RestrictedPools []string `json:"-"`
 }
 
 // List is a list of node configs.
@@ -62,7 +64,7 @@ func AddToScheme(scheme *runtime.Scheme) error {
 // DeepCopyObject implements [runtime.Object].
 func (n *NodeConfig) DeepCopyObject() runtime.Object {
 	out := &NodeConfig{TypeMeta: n.TypeMeta, Spec: slices.Clone(n.Spec), Digest: n.Digest,
-		WrittenDigest: n.WrittenDigest, Verdicts: n.Verdicts}
+		WrittenDigest: n.WrittenDigest, Verdicts: n.Verdicts, RestrictedPools: n.RestrictedPools}
 	n.ObjectMeta.DeepCopyInto(&out.ObjectMeta)
 	n.Status.DeepCopyInto(&out.Status)
 	return out
@@ -113,6 +115,11 @@ func (n *NodeConfig) Trim() error {
 	typed := &v2alpha1.CiliumNetworkDriverNodeConfig{ObjectMeta: n.ObjectMeta, Status: n.Status}
 	_ = json.Unmarshal(n.Spec, &typed.Spec) // The CRD has checked the types, and the agent reports an invalid spec.
 	n.Verdicts, n.Spec = serving.Of(typed), nil
+	for _, pool := range typed.Spec.Pools {
+		if pool.Claims == v2alpha1.ClaimsNetworkOnly {
+			n.RestrictedPools = append(n.RestrictedPools, pool.PoolName)
+		}
+	}
 	n.Status = Status{
 		Conditions: n.Status.Conditions, AddressDigest: n.Status.AddressDigest,
 		DuplicateAddresses: n.Status.DuplicateAddresses,

@@ -84,10 +84,13 @@
 - args: convert -f testdata/released/multus.yaml -o json
   wrongResult: &ofRelease3 >-
     Release 0.3.0 created VFs on a PF of the right name but another vendor, and gave a pod other routes than the CNI
-    plugin did. The fields are now pfSelectors and cni.routes.
+    plugin did. The fields are now pfSelectors and cni.routes. Up to release 0.10.0, the pools let any claim choose any
+    VLAN. The VLAN and the MTU are now in a network.
   lost: &sinceRelease3
   - List.items.CiliumNetworkDriverClusterConfig.spec.spec.deviceManagerConfigs.sriov.ifaces
+  - List.items.ResourceClaimTemplate.spec.spec.devices.config.opaque.parameters.mtu
   - List.items.ResourceClaimTemplate.spec.spec.devices.config.opaque.parameters.routes
+  - List.items.ResourceClaimTemplate.spec.spec.devices.config.opaque.parameters.vlan
 - args: convert -f testdata/released/multus.yaml --namespace-isolation -o json
   wrongResult: *ofRelease3
   lost: *sinceRelease3

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -20,6 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
 	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -69,7 +71,7 @@ type nad struct {
 	err     error
 }
 
-type nadVersion struct{ object, namespace, keptMasters string }
+type nadVersion struct{ object, namespace, options string }
 
 // read reads the objects from the cache, with the reconciler's own writes.
 func (r *reconciler) read(ctx context.Context) (*cluster, error) {
@@ -106,9 +108,20 @@ func (r *reconciler) read(ctx context.Context) (*cluster, error) {
 	c.networks = slices.SortedFunc(maps.Values(c.stored), func(a, b *network) int {
 		return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), strings.Compare(a.Name, b.Name))
 	})
-	c.nads = r.convertAll(nads.Items, tenantsOf(namespaces.Items, classes.Items),
-		c.parents.MastersInUse(c.networks))
+	c.nads = r.convertAll(nads.Items, tenantsOf(namespaces.Items, classes.Items), convert.Options{
+		NamespaceIsolation: r.Isolation, KeepMasters: c.parents.MastersInUse(c.networks),
+		RestrictedPools: restrictedPools(nodes.Items),
+	})
 	return c, nil
+}
+
+// restrictedPools returns the pools that need a network on some node.
+func restrictedPools(nodes []nodeconfigs.NodeConfig) []string {
+	names := sets.New[string]()
+	for i := range nodes {
+		names.Insert(nodes[i].RestrictedPools...)
+	}
+	return sets.List(names)
 }
 
 func segmentsOf(nodes []nodeconfigs.NodeConfig) v2alpha1.SharedSegment {
@@ -162,11 +175,13 @@ func tenantsOf(namespaces []metav1.PartialObjectMetadata, classes []resourceapi.
 	return tenants
 }
 
-// convertAll returns the NADs of the tenants. It converts only those that have changed since the last call.
+// convertAll returns the NADs of the tenants. It converts only those that have changed since the last call, and leaves
+// those beyond a namespace's ration to a later call.
 func (r *reconciler) convertAll(
-	objects []unstructured.Unstructured, tenants map[string]*tenant, keptMasters []string,
+	objects []unstructured.Unstructured, tenants map[string]*tenant, options convert.Options,
 ) (nads []*nad) {
-	converted, kept := make(map[client.ObjectKey]*nad, len(objects)), strings.Join(keptMasters, " ")
+	converted := make(map[client.ObjectKey]*nad, len(objects))
+	settings := fmt.Sprint(options.KeepMasters, options.RestrictedPools)
 	for i := range objects {
 		o := &objects[i]
 		key := client.ObjectKeyFromObject(o)
@@ -174,15 +189,12 @@ func (r *reconciler) convertAll(
 		if t == nil {
 			continue
 		}
-		if v := (nadVersion{o.GetResourceVersion(), t.version, kept}); n == nil || n.version != v {
+		if v := (nadVersion{o.GetResourceVersion(), t.version, settings}); n == nil || n.version != v {
 			n = &nad{
 				key: key, object: new(*o), namespaceLabels: t.labels, classes: t.classes, version: v,
 				name: key.String(), uid: o.GetUID(), generation: o.GetGeneration(), created: o.GetCreationTimestamp().Time,
+				err: errWaiting,
 			}
-			n.convert(convert.Options{NamespaceIsolation: r.Isolation, KeepMasters: keptMasters})
-		}
-		if err := n.omitNewerFields(r.crds); err != nil {
-			n.forms, n.err = nil, err
 		}
 		nads, converted[key] = append(nads, n), n
 	}
@@ -190,6 +202,15 @@ func (r *reconciler) convertAll(
 	slices.SortFunc(nads, func(a, b *nad) int {
 		return cmp.Or(a.created.Compare(b.created), strings.Compare(a.name, b.name))
 	})
+	spent := conversions{}
+	for _, n := range nads {
+		if errors.Is(n.err, errWaiting) && spent.allow(n) {
+			n.convert(options)
+		}
+		if err := n.omitNewerFields(r.crds); err != nil {
+			n.forms, n.err = nil, err
+		}
+	}
 	return nads
 }
 

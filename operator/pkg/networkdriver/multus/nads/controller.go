@@ -34,7 +34,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	"sigs.k8s.io/controller-runtime/pkg/predicate"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+	"sigs.k8s.io/controller-runtime/pkg/source"
 
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 )
@@ -103,6 +105,8 @@ func setup(shared manager.Manager, settings Settings, crds CRDs) error {
 			predicate.GenerationChangedPredicate{}, predicate.AnnotationChangedPredicate{}, predicate.LabelChangedPredicate{}))).
 		Watches(&resourceapi.DeviceClass{}, pass).
 		Watches(newNamespace(), pass, builder.WithPredicates(predicate.LabelChangedPredicate{})).
+		WatchesRawSource(source.Kind[client.Object](shared.GetCache(), &nodeconfigs.NodeConfig{}, pass,
+			predicate.GenerationChangedPredicate{})).
 		Complete(r)
 }
 

@@ -332,3 +332,53 @@ func TestEditsThatNeedEachOtherTakeTurns(t *testing.T) {
 		}
 	}
 }
+
+func TestConversionsAreRationed(t *testing.T) {
+	f := newFixture(t, false)
+	padding := `, "description": "` + strings.Repeat("x", conversionRation) + `"`
+	put := func(bits int) {
+		for i := range 3 {
+			f.put(fmt.Sprint("blue/n", i), inRange(fmt.Sprintf("10.%d.0.0/%d", i, bits))+padding, "")
+		}
+	}
+	converted := func() (count int) {
+		for _, n := range f.reconciler.converted {
+			if n.key.Namespace == "blue" && n.err == nil {
+				count++
+			}
+		}
+		return count
+	}
+	put(24)
+	f.put("red/a", inRange("10.9.0.0/24"), "")
+	f.pass()
+	f.requireConverted("red/a", "10.9.0.0/24")
+	require.Equal(t, 1, converted())
+	require.Empty(t, f.events["blue/n2"], "waiting is no refusal")
+	f.pass()
+	require.Len(t, f.converge(), 4)
+
+	put(25)
+	f.pass()
+	require.Equal(t, 1, converted())
+	require.Equal(t, "10.2.0.0/24", f.networkOf("blue/n2").Spec.Subnets[0].CIDR, "the previous version stays")
+	f.pass()
+	require.Len(t, f.converge(), 4)
+	f.requireConverted("blue/n2", "10.2.0.0/25")
+}
+
+func TestEditCannotMoveSpoofing(t *testing.T) {
+	f := newFixture(t, false)
+	f.migrate(true, f.put("red/a", inRange("10.1.0.0/24"), ""))
+	n := f.networkOf("red/a")
+	n.Spec.AllowSpoofing = true
+	require.NoError(t, f.Update(t.Context(), n))
+	f.put("red/a", inRange("10.1.0.0/23"), "")
+	f.converge()
+	f.requireConverted("red/a", "10.1.0.0/23")
+
+	f.put("red/a", inRange("10.1.0.0/23")+`, "master": "eth1.20"`, "")
+	f.converge()
+	require.Contains(t, f.events["red/a"], "remove spec.allowSpoofing")
+	require.Zero(t, f.networkOf("red/a").Spec.Vlan)
+}

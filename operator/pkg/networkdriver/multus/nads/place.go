@@ -220,9 +220,14 @@ func (p *placer) provide(r *request) error {
 		}
 		return err
 	}
-	if r.current != nil && r.mayChange(r.current) && movesChosenMAC(r.current, r.forms[0]) {
+	switch n := r.current; {
+	case n == nil || !r.mayChange(n) || !movesPermission(n, r.forms[0]):
+	case n.Spec.AllowChosenMAC:
 		return fmt.Errorf("its network lets pods choose MAC addresses, so it cannot move to another VLAN or parent; ask "+
-			"an administrator to run \"kubectl ndev set %s --allow-mac=false\"", r.current.Name)
+			"an administrator to run \"kubectl ndev set %s --allow-mac=false\"", n.Name)
+	default:
+		return fmt.Errorf("its network lets pods forge addresses, so it cannot move to another VLAN or parent; ask an "+
+			"administrator to remove spec.allowSpoofing from network %s", n.Name)
 	}
 	if p.hasOtherForm(r) {
 		return errOtherForm
@@ -311,7 +316,7 @@ func (p *placer) overlaps(d *convert.Definition, s *slot) bool {
 
 // change gives a network the settings of a form, if all its users ask for them.
 func (p *placer) change(s *slot, r *request, d *convert.Definition) bool {
-	if s.isFixed || !r.mayEnter(s) || !isOwn(s.present) && (!r.mayChange(s.present) || movesChosenMAC(s.present, d)) {
+	if s.isFixed || !r.mayEnter(s) || !isOwn(s.present) && (!r.mayChange(s.present) || movesPermission(s.present, d)) {
 		return false
 	}
 	n := s.present.DeepCopy()
@@ -355,10 +360,10 @@ func (p *placer) hasOtherForm(r *request) bool {
 	})
 }
 
-// movesChosenMAC reports whether a form would take the administrator's permission to another L2 segment.
-func movesChosenMAC(n *network, d *convert.Definition) bool {
+// movesPermission reports whether a form would take the administrator's permission to another L2 segment.
+func movesPermission(n *network, d *convert.Definition) bool {
 	from, to := &n.Spec, d.Network
-	return from.AllowChosenMAC && (from.Vlan != to.Vlan || from.VlanProtocol != to.VlanProtocol ||
+	return (from.AllowChosenMAC || from.AllowSpoofing) && (from.Vlan != to.Vlan || from.VlanProtocol != to.VlanProtocol ||
 		len(from.Pools) > 0 && !sets.New(from.Pools...).HasAll(to.Pools...))
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"time"
 
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/util/sets"
 )
 
@@ -15,6 +16,23 @@ import (
 const backlogSize, backlogPause = 16, 100 * time.Millisecond
 
 var errWaiting = errors.New("a later pass will convert it")
+
+// A pass converts about conversionRation bytes of configuration for each namespace. A short one counts as
+// leastConversion.
+const conversionRation, leastConversion = 32 << 10, 256
+
+// conversions has the bytes that one pass has converted, by namespace.
+type conversions map[string]int
+
+// allow reports whether it is the NAD's turn, and counts it if so.
+func (c conversions) allow(n *nad) bool {
+	if c[n.key.Namespace] >= conversionRation {
+		return false
+	}
+	config, _, _ := unstructured.NestedString(n.object.Object, "spec", "config") // The conversion reports another type.
+	c[n.key.Namespace] += max(len(config), leastConversion)
+	return true
+}
 
 // turns limits the changes of one pass. The zero value sets no limit.
 type turns struct {

@@ -42,7 +42,7 @@ func TestConvertedObjects(t *testing.T) {
 		`{"addresses":["192.0.2.20"],"cni":{"plugin":"sriov","replaceDefaultRoutes":true,"before":["net5"]},` +
 			`"network":"red-storage","podIfName":"net4"}`,
 		`{"addresses":["203.0.113.7/24"],"cni":{"plugin":"macvlan","routes":[{"to":"10.8.0.0/16","via":"203.0.113.1"}],` +
-			`"replaceDefaultRoutes":true},"mac":"02:00:00:00:00:07","mtu":1400,"podIfName":"net5",` +
-			`"routes":[{"to":"0.0.0.0/0","via":"203.0.113.1","preferred":true}],"vlan":300}`,
+			`"replaceDefaultRoutes":true},"mac":"02:00:00:00:00:07","network":"office","podIfName":"net5",` +
+			`"routes":[{"to":"0.0.0.0/0","via":"203.0.113.1","preferred":true}]}`,
 	}, parameters)
 }
