@@ -5,12 +5,10 @@
 package main
 
 import (
-	"github.com/containernetworking/cni/pkg/skel"
-
 	"github.com/cilium/networkdriver/pkg/hostdevice"
 	"github.com/cilium/networkdriver/pkg/version"
 )
 
 func main() {
-	skel.PluginMainFuncs(hostdevice.New().Funcs(), hostdevice.Versions, "CNI plugin "+hostdevice.Name+" "+version.String())
+	hostdevice.New().Main("CNI plugin " + hostdevice.Name + " " + version.String())
 }

@@ -359,6 +359,25 @@ func TestNodesOwnNetwork(t *testing.T) {
 	refused("upper device br0")
 	require.NoError(t, b.host.LinkDel(bridge))
 
+	var connection net.Conn
+	b.host.do(func() error {
+		listener, err := net.Listen("tcp", "10.1.2.130:0")
+		require.NoError(t, err)
+		t.Cleanup(func() { listener.Close() })
+		require.NoError(t, b.host.LinkSetUp(b.host.mustLink("lo")))
+		connection, err = (&net.Dialer{}).DialContext(t.Context(), "tcp", listener.Addr().String())
+		return err
+	})
+	refused("carries a connection of the node to 10.1.2.130")
+	require.NoError(t, connection.Close())
+
+	htb := netlink.NewHtb(netlink.QdiscAttrs{
+		LinkIndex: index, Parent: netlink.HANDLE_ROOT, Handle: netlink.MakeHandle(1, 0),
+	})
+	require.NoError(t, b.host.QdiscAdd(htb))
+	refused("could not be restored after a pod: it has the qdisc htb")
+	require.NoError(t, b.host.QdiscDel(htb))
+
 	// The node does not depend on a fabric's default route in a policy table.
 	require.NoError(t, b.host.RouteAdd(&netlink.Route{Gw: net.IPv4(10, 1, 2, 129), LinkIndex: index, Table: 77}))
 	b.must("ADD", b.single())
@@ -371,6 +390,16 @@ func TestNodesOwnNetwork(t *testing.T) {
 	refused("default route")
 	b.must("ADD", b.single(asked))
 	b.must("DEL", b.single())
+}
+
+func TestInputLimit(t *testing.T) {
+	t.Parallel()
+	b := newTestbed(t)
+	atLimit := b.single() + strings.Repeat(" ", maxInput-len(b.single()))
+	b.must("DEL", atLimit)
+	_, _, failure := b.run(b.call("DEL", atLimit+" "))
+	require.NotNil(t, failure)
+	require.Contains(t, failure.Msg, "larger than 4 MiB")
 }
 
 // Only one container gets the NIC. The other gets an error that names the holder, and does not touch the NIC.

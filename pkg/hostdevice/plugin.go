@@ -32,6 +32,9 @@ import (
 // hostNetNS is the namespace that NICs come from and return to. The runtime starts the plugin in it.
 const hostNetNS = "/proc/thread-self/ns/net"
 
+// netSysctls has the sysctls of that namespace.
+const netSysctls = "/proc/sys/net"
+
 // Name is the plugin's type in network configurations.
 const Name = "amd-host-device"
 

@@ -68,7 +68,7 @@ func (c *call) release(ctx context.Context, host *nic.Place, r *record) error {
 }
 
 func (c *call) linkConfigs(host *nic.Place) linkconfig.Host {
-	return linkconfig.Host{Place: host, Log: c.log, Sysctls: "/proc/sys/net", Owners: c.owners}
+	return linkconfig.Host{Place: host, Log: c.log, Sysctls: netSysctls, Owners: c.owners}
 }
 
 // fetch moves an attachment's NIC to the host and returns its link there, or nil if the link no longer exists.

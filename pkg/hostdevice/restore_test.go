@@ -279,7 +279,9 @@ func TestXDP(t *testing.T) {
 	require.False(t, b.host.mustLink(nicName).Attrs().Xdp.Attached)
 
 	attach(b.host, nicName, prog)
-	call := b.call("ADD", b.single())
+	const allowed = `"allowNodeNetwork": true` // The plugin could not restore the program.
+	b.node(allowed)
+	call := b.call("ADD", b.single(allowed))
 	call.path = t.TempDir() // no sub-plugin
 	_, _, failure := b.run(call)
 	require.NotNil(t, failure)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/nic/linkconfig"
 )
 
 // selector finds the NIC that a configuration selects.
@@ -164,21 +165,40 @@ func onlyOne(links []netlink.Link) (choice, error) {
 		strings.Join(names, ", "))
 }
 
-// refuseNodeNetwork returns an error if the node's own traffic needs the NIC.
+// refuseNodeNetwork returns an error if the node's own traffic needs the NIC, or if the node would lose configuration
+// that the plugin cannot restore. The agent publishes no such NIC either.
 func refuseNodeNetwork(host *nic.Place, link netlink.Link, node *nodeConfig) error {
-	view, err := hostnet.Scan(hostnet.Kernel{Conn: host.Conn}, nil)
-	if err != nil {
-		return fmt.Errorf("check whether the node itself needs NIC %s: %w", link.Attrs().Name, err)
+	name, index := link.Attrs().Name, link.Attrs().Index
+	kernel := hostnet.Kernel{Conn: host.Conn}
+	view, err := hostnet.Scan(kernel, nil)
+	if err == nil {
+		err = view.AddConnections(kernel, "/proc/thread-self")
 	}
-	reason := view.Need(link.Attrs().Index)
-	if link.Type() == "loopback" || link.Attrs().Name == "lo" {
+	if err != nil {
+		return fmt.Errorf("check whether the node itself needs NIC %s: %w", name, err)
+	}
+	refusal := func(what, reason string) error {
+		return errorf(types.ErrInvalidNetworkConfig, "NIC %s %s: it %s. To move it into a pod, set %s to true in the "+
+			"network configuration and in %s on the node", name, what, reason, fieldAllow, node.file)
+	}
+	reason := view.Need(index)
+	if link.Type() == "loopback" || name == "lo" {
 		reason = "is the loopback interface"
 	}
-	if reason == "" {
-		return nil
+	if reason != "" {
+		return refusal("is part of the node's own network", reason)
 	}
-	return errorf(types.ErrInvalidNetworkConfig,
-		"NIC %s is part of the node's own network: it %s. To move it into a pod, "+
-			"set %s to true in the network configuration and in %s on the node",
-		link.Attrs().Name, reason, fieldAllow, node.file)
+	links, err := host.List()
+	if err != nil {
+		return fmt.Errorf("list the node's interfaces: %w", err)
+	}
+	isChosen := func(l netlink.Link) bool { return l.Attrs().Index == index }
+	found, err := linkconfig.Survey(host.Conn, links, isChosen, netSysctls)
+	if err != nil {
+		return fmt.Errorf("check what NIC %s would lose: %w", name, err)
+	}
+	if loss := found.Losses[index]; loss != "" {
+		return refusal("has configuration that could not be restored after a pod", loss)
+	}
+	return nil
 }

@@ -38,10 +38,10 @@ func TestConnections(t *testing.T) {
 	h.addrs = []hostnet.Address{{Index: 2, Addr: netip.MustParseAddr("127.0.0.77")}, {Index: 3, Addr: netip.MustParseAddr("127.0.0.78")}}
 	view, err := hostnet.Scan(h, nil)
 	require.NoError(t, err)
-	require.NoError(t, addConnections(view, h, "/proc/thread-self"))
+	require.NoError(t, view.AddConnections(h, "/proc/thread-self"))
 	require.Equal(t, "carries a connection of the node to "+l.Addr().String(), view.Need(2))
 	require.Empty(t, view.Need(3))
-	require.Error(t, addConnections(view, h, t.TempDir()+"/none"), "nobody knows what the node needs")
+	require.Error(t, view.AddConnections(h, t.TempDir()+"/none"), "nobody knows what the node needs")
 }
 
 // Cilium's devices are recognized by its BPF programs, however those are attached.

@@ -119,7 +119,7 @@ func (m *Manager) readHostNetwork(nodeIPs []netip.Addr) ([]netlink.Link, *hostne
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := addConnections(view, kernel, "/proc/thread-self"); err != nil {
+	if err := view.AddConnections(kernel, "/proc/thread-self"); err != nil {
 		return nil, nil, err
 	}
 	if err := addCilium(view, host.Conn, links); err != nil {

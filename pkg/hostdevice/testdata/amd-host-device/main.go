@@ -8,8 +8,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/containernetworking/cni/pkg/skel"
-
 	"github.com/cilium/networkdriver/pkg/hostdevice"
 	"github.com/cilium/networkdriver/pkg/nic/nicowner"
 )
@@ -18,5 +16,5 @@ func main() {
 	plugin := hostdevice.New()
 	dir := filepath.Dir(os.Args[0])
 	plugin.NodeConfig, plugin.Owners = filepath.Join(dir, "node.json"), nicowner.Dir(filepath.Join(dir, "owners"))
-	skel.PluginMainFuncs(plugin.Funcs(), hostdevice.Versions, "under test")
+	plugin.Main("under test")
 }
