@@ -25,8 +25,8 @@ type poolConfig = v2alpha1.CiliumNetworkDriverDevicePoolConfig
 // hidesAll reports whether the pool also hides its free VFs.
 func hidesAll(pool poolConfig) bool { return pool.Unmanaged != nil && *pool.Unmanaged }
 
-// hider hides the VFs of unmanaged pools from the node's network managers, and reports the VFs that a manager has. Only
-// the goroutine that scans changes it.
+// hider hides prepared VFs, and all VFs of unmanaged pools, from the node's network managers. It reports the VFs that a
+// manager has. Only the goroutine that scans changes it.
 type hider struct {
 	*Manager
 	managers *netmanager.Host
@@ -92,7 +92,8 @@ func (h *hider) review(s *types.Snapshot, seen []seenVF, listed []string, view *
 		}
 		isSpare := func() bool { return h.isSpare(vf, view, hasOtherRoute) }
 		isCovered := hidesAll(pool) && (slices.Contains(before, vf.addr) || isSpare())
-		if isCovered {
+		// A VF that no claim has may be the node's own after a reboot, so only an explicit choice hides it.
+		if isCovered || pool.Unmanaged == nil && h.isPrepared(vf.virtFn) {
 			covered = append(covered, vf.addr)
 		}
 		if p, found := h.examine(s, vf, view, pool, isCovered, isSpare); found {

@@ -118,6 +118,23 @@ func TestRulesPrecedeVFsAndOutlastTheirPool(t *testing.T) {
 	})
 }
 
+func TestDefaultHidesOnlyPreparedVFs(t *testing.T) {
+	for unmanaged, hidden := range map[*bool][]string{nil: {firstVF}, new(false): nil} {
+		n := newManagedNode(t)
+		n.pool.Unmanaged = unmanaged
+		n.addVFs()
+		n.round()
+		require.Empty(t, n.managers.VFs())
+		n.held = true
+		n.hideNetdev(firstVF, "vf0") // The VF has moved into its pod.
+		n.round()
+		require.Equal(t, hidden, n.managers.VFs())
+		n.held = false
+		n.round()
+		require.Empty(t, n.managers.VFs())
+	}
+}
+
 func TestVFThatAManagerHas(t *testing.T) {
 	for name, tc := range map[string]struct {
 		change  func(n *managedNode, vf int)
