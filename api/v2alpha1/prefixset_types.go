@@ -16,7 +16,7 @@ const (
 // LabelGenerated marks a prefix set that the driver created. The operator deletes only such sets.
 const LabelGenerated = "networkdriver.cilium.io/generated"
 
-// ConditionPrefixesAssigned is False on a network with perNode subnets while one of its nodes lacks a prefix. The other
+// ConditionPrefixesAssigned is False on a network with perNode subnets until its nodes have their prefixes. The other
 // nodes are not affected.
 const ConditionPrefixesAssigned = "PrefixesAssigned"
 

@@ -31,10 +31,12 @@ func testPrefixes(t *testing.T, c client.Client) {
 		object := metav1.ObjectMeta{Name: name, Labels: map[string]string{"gpu": ""}}
 		require.NoError(t, c.Create(ctx, &corev1.Node{ObjectMeta: object}))
 		config := &v2alpha1.CiliumNetworkDriverNodeConfig{ObjectMeta: object}
+		// No agent has reported the pool yet.
+		config.Spec.Pools = []v2alpha1.CiliumNetworkDriverDevicePoolConfig{
+			{PoolName: "rail0", Filter: &v2alpha1.CiliumNetworkDriverDeviceFilter{}},
+		}
 		config.Spec.Default()
 		require.NoError(t, c.Create(ctx, config))
-		config.Status.Pools = []v2alpha1.DevicePoolStatus{{Name: "rail0"}}
-		require.NoError(t, c.Status().Update(ctx, config))
 	}
 	await := func(prefixes, condition string, used, free int64) {
 		t.Helper()

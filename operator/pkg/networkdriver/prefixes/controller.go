@@ -8,7 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -145,11 +147,14 @@ func (c *Controller) load(ctx context.Context, s *state) error {
 	return nil
 }
 
-func poolsOf(config *nodeconfigs.NodeConfig) (pools []string) {
+// poolsOf includes the pools that the agent has not reported yet, or PrefixesAssigned would be True without that node.
+func poolsOf(config *nodeconfigs.NodeConfig) []string {
+	pools := slices.Collect(maps.Keys(config.Verdicts.Pools))
 	for _, pool := range config.Status.Pools {
 		pools = append(pools, pool.Name)
 	}
-	return pools
+	slices.Sort(pools)
+	return slices.Compact(pools)
 }
 
 // deleteUnneeded deletes the generated sets whose node or network has been gone for the grace period, unless a pod still

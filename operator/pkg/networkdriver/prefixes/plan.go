@@ -79,6 +79,8 @@ type planner struct {
 	holders   *holders
 	addresses netipx.IPSetBuilder
 	writes    []write
+	// hasNode is true once a node has turned out to need a prefix.
+	hasNode bool
 }
 
 // plan returns the next write for each set that needs one, and the report that is true after those writes.
@@ -97,6 +99,10 @@ func plan(s state) ([]write, Report) {
 		if found := p.planNode(name); len(found) > 0 {
 			problems = append(problems, fault{found[0].reason, "node " + name + ": " + found[0].message})
 		}
+	}
+	if len(problems) == 0 && !p.hasNode {
+		problems = []fault{{reasonPending, problem.Sprintf("no node needs a prefix yet").
+			Fix("check that some node has the network's pools, and matches the nodeSelector of a perNode subnet")}}
 	}
 	report := Report{Condition: condition(v2alpha1.ConditionPrefixesAssigned, s.network.Generation, problems)}
 	report.Addresses, _ = p.addresses.IPSet() // it got only valid sets
@@ -131,6 +137,7 @@ func (p *planner) planNode(name string) []fault {
 		stored = v2alpha1.NewPrefixSet(p.network.Name, name)
 	}
 	needs := p.needsOf(p.nodes[name])
+	p.hasNode = p.hasNode || len(needs) > 0
 	if len(needs) > 0 && len(stored.Name) > validation.DNS1123SubdomainMaxLength {
 		return []fault{{reasonInvalid,
 			problem.Sprintf("the names of the network and the node are too long together").Fix("shorten one")}}

@@ -91,6 +91,14 @@ subnets:
 	require.EqualValues(t, 2*(1+2)+254, v2alpha1.CountAddresses(s.converge(t).Addresses))
 }
 
+func TestNotAssignedBeforeANodeHasThePool(t *testing.T) {
+	s := newState(t, oneRail)
+	s.nodes["a"] = node{}
+	s.requireResult(t, "", "Pending: no node needs a prefix yet")
+	s.join("a")
+	s.requireResult(t, "a:[10.0.0.0/31]", "Assigned")
+}
+
 func TestExhaustion(t *testing.T) {
 	s := newState(t, oneRail, "b", "c", "d")
 	s.list("c", "10.0.0.0/30")
