@@ -52,6 +52,8 @@ type schedulerView struct {
 	publishing map[string]bool
 	// fits has the allocator's result for each node that it has tried.
 	fits map[string]bool
+	// refused is true for the holders of devices that no agent will admit.
+	refused map[supply.Holder]bool
 	// These are false if the caller may not read the nodes, the classes, or the devices and claims.
 	nodesRead, classesRead, counted bool
 }
@@ -180,6 +182,7 @@ func (t *diagnoser) count(ctx context.Context) {
 	t.wasRead("the ClusterConfigs", t.read.ClusterConfigs(ctx, func(c *v2alpha1.CiliumNetworkDriverClusterConfig) {
 		t.clusterConfigs = append(t.clusterConfigs, c)
 	}))
+	t.readRefused(ctx)
 	t.tryNodes(ctx, taken, rules)
 }
 

@@ -190,6 +190,7 @@ func (t *diagnoser) shortage(d *demand, node *corev1.Node) (advice.Advice, dista
 		if config != nil && !d.Selector.IsForOtherDriver() {
 			a.Fix += ` ("kubectl ndev" lists them), or ` + more + ": " + supply.EditConfig(config)
 		}
+		a = t.blameRefused(a, s)
 	}
 	return a, devicesTaken
 }

@@ -14,6 +14,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/dynamic-resource-allocation/cel"
+	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"k8s.io/dynamic-resource-allocation/structured"
 	"k8s.io/utils/ptr"
 
@@ -44,13 +45,18 @@ func MaxClaims(d *resourceapi.Device) int {
 type Taken struct {
 	state  structured.AllocatedState
 	claims map[structured.DeviceID]int
+	// waiting has the holders of each device that no agent has prepared it for.
+	waiting map[structured.DeviceID][]Holder
 }
+
+// Holder describes a claim that has allocated a device. Network is empty if it names none.
+type Holder struct{ Namespace, Class, Network string }
 
 // NewTaken returns the state of a cluster without claims.
 func NewTaken() *Taken {
 	return &Taken{claims: map[structured.DeviceID]int{}, state: structured.AllocatedState{
 		AllocatedDevices: sets.New[structured.DeviceID](), AggregatedCapacity: structured.NewConsumedCapacityCollection(),
-	}}
+	}, waiting: map[structured.DeviceID][]Holder{}}
 }
 
 // Add records the devices of a claim.
@@ -66,7 +72,32 @@ func (t *Taken) Add(claim *resourceapi.ResourceClaim) {
 			t.state.AggregatedCapacity.Insert(structured.NewDeviceConsumedCapacity(id, r.ConsumedCapacity))
 		}
 		t.claims[id]++
+		isOfDriver := func(d resourceapi.AllocatedDeviceStatus) bool { return d.Driver == r.Driver }
+		if !slices.ContainsFunc(claim.Status.Devices, isOfDriver) {
+			t.waiting[id] = append(t.waiting[id], holderOf(claim, r))
+		}
 	}
+}
+
+func holderOf(claim *resourceapi.ResourceClaim, r resourceapi.DeviceRequestAllocationResult) Holder {
+	h, base := Holder{Namespace: claim.Namespace}, resourceclaim.BaseRequestRef(r.Request)
+	for _, request := range claim.Spec.Devices.Requests {
+		if request.Name == r.Request && request.Exactly != nil {
+			h.Class = request.Exactly.DeviceClassName
+		}
+		for _, sub := range request.FirstAvailable {
+			if request.Name+"/"+sub.Name == r.Request {
+				h.Class = sub.DeviceClassName
+			}
+		}
+	}
+	for _, c := range claim.Status.Allocation.Devices.Config {
+		applies := len(c.Requests) == 0 || slices.Contains(c.Requests, r.Request) || slices.Contains(c.Requests, base)
+		if applies && c.Opaque != nil {
+			h.Network = cmp.Or(NetworkIn(c.Opaque, []string{r.Driver}), h.Network)
+		}
+	}
+	return h
 }
 
 // Fits runs the scheduler's allocator, and reports whether a node's slices have devices for all claims together.
@@ -97,6 +128,8 @@ type Stock struct {
 	PFs bool
 	// Pools are the configured names of the devices' pools. PoolsOfVFs are those that publish several free VFs.
 	Pools, PoolsOfVFs []string
+	// Waiting has the claims that hold the devices in use, although no agent has prepared them.
+	Waiting []Holder
 	// Taint explains the first tainted device.
 	Taint advice.Advice
 	// Err is the first error of the selector.
@@ -129,9 +162,10 @@ func (c *Counter) Add(ctx context.Context, slice *resourceapi.ResourceSlice, tak
 		s.PFs = s.PFs || isPF
 		pool := Attribute(d, "pool")
 		s.Pools = withName(s.Pools, pool)
+		id := structured.MakeDeviceID(slice.Spec.Driver, slice.Spec.Pool.Name, d.Name)
 		switch taint, tainted := TaintTrouble(d, c.Tolerations); {
-		case taken.claims[structured.MakeDeviceID(slice.Spec.Driver, slice.Spec.Pool.Name, d.Name)] >= MaxClaims(d):
-			s.InUse++
+		case taken.claims[id] >= MaxClaims(d):
+			s.InUse, s.Waiting = s.InUse+1, append(s.Waiting, taken.waiting[id]...)
 		case tainted:
 			s.Tainted, s.Taint = s.Tainted+1, cmp.Or(s.Taint, taint)
 		default:

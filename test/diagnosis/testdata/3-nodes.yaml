@@ -112,6 +112,19 @@
   cause: in use
   fix: "raise the parent's links: kubectl edit (.*)"
   repair: *eightLinks
+- name: a refused pod holds the device
+  ways: [limit]
+  patch:
+    parent: {links: 1}
+    network: {spec: {namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: $ID}}}}
+  before:
+  - "create namespace {metadata: {name: $ID-b}}"
+  - "create pod {metadata: {name: holder, namespace: $ID-b}}"
+  - kubectl wait -n $ID-b pod/holder --for=condition=PodScheduled --timeout=2m
+  reasons: [Unschedulable]
+  cause: pods of namespace $ID-b hold some, although they may not join the network $ID
+  fix: set a quota with "(kubectl create quota [^"]*=0)", and delete those pods
+  repair: [$FIX, kubectl delete pod -n $ID-b holder]
 - name: the named node is full
   ways: [annotation]
   patch: {parent: {links: 1}, pod: {spec: {nodeName: $ID}}}
