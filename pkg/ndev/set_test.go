@@ -316,9 +316,10 @@ func (s *site) testOtherHosts(t *testing.T) {
 		"--subnet 10.88.0.0/24 --range 10.88.0.10-10.88.0.19": true,
 		"--subnet 10.88.0.0/24 --range 10.88.0.20-10.88.0.29": false,
 	} {
-		out := s.must(t, "create lan --wait=false --allow-mac=false "+flags)
+		out := s.must(t, "create lan --wait=false "+flags)
 		require.Equal(t, isRisky, strings.Contains(out, "Warning: "), flags)
-		require.Equal(t, isRisky, s.network(t, "lan").DuplicateAddressDetection == v2alpha1.DetectionPrevent, flags)
+		require.Equal(t, isRisky && strings.Contains(flags, "--range"),
+			s.network(t, "lan").DuplicateAddressDetection == v2alpha1.DetectionPrevent, flags)
 		s.must(t, "delete lan")
 	}
 }
@@ -331,7 +332,7 @@ func (s *site) testOutdatedCRDs(t *testing.T) {
 		s.apply(t, string(crd))
 	}
 	eventually(t, func(c *assert.CollectT) {
-		_, err := runNdev(t.Context(), s.kubeconfig, createLAN+" --dry-run=server")
+		_, err := runNdev(t.Context(), s.kubeconfig, createLAN+" --allow-mac --dry-run=server")
 		require.ErrorContains(c, err, "upgrade the driver")
 	})
 	s.refuses(t, createStorage+" -l rack=1", "upgrade the driver")

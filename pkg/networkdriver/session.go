@@ -161,7 +161,7 @@ func (s *session) buildAddresses() addressing {
 	return addressing{
 		resolver: resolver, dhcp: servers, reporter: dad.Reporter{Logger: s.log, Probes: prober, Events: a.events},
 		preventer: &dad.Preventer{
-			Probes: prober, Allocated: ipam.Replacer{Keeper: s.keeper.Keeper, Resolver: resolver},
+			Probes: prober, Networks: resolver, Allocated: ipam.Replacer{Keeper: s.keeper.Keeper, Resolver: resolver},
 			Leased: dhcp.Step{Servers: servers}, Events: a.events,
 		},
 	}

@@ -38,6 +38,9 @@ type row struct {
 	// Patch has a JSON merge patch for some parts in testdata/base.yaml. A null omits the object.
 	Patch map[string]json.RawMessage
 
+	// NeedsThisAgent is true if the agent of the last release would start the pod.
+	NeedsThisAgent bool
+
 	// Count is the number of devices, if it is not 1.
 	Count int
 
@@ -74,7 +77,9 @@ func readRows(t *testing.T) (all []row) {
 func TestCatalogue(t *testing.T) {
 	c, cases := startCluster(t), 0
 	for _, r := range readRows(t) {
-
+		if r.NeedsThisAgent && *released != "" {
+			continue
+		}
 		if r.Ways == nil {
 			r.Ways = []way{byLimit, byTemplate, byAnnotation}
 		}

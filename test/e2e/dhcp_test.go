@@ -89,4 +89,12 @@ func TestDuplicateAddress(t *testing.T) {
 	e.waitRunning("prevented")
 	require.Contains(e, e.mustInPod("prevented", "ip address show net1"), free+"/24")
 	e.waitReachable("prevented", taken)
+	e.deletePodsAndWaitForRelease("prevented")
+
+	// Without a mode and a range, a pod that requests the other host's address waits.
+	patch(`"duplicateAddressDetection": null, "subnets": [{"cidr": "10.77.9.0/24"}]`)
+	e.networkTemplate("static", "lan", "lan", `{"network": %q, "podIfName": "net1", "addresses": ["`+taken+`"]}`)
+	e.pod("waiting", e.node.Name(), "static")
+	e.waitForEvent("waiting", taken, "the claim requests that address")
+	require.False(e, e.isRunning("waiting"))
 }

@@ -105,7 +105,9 @@ func TestRequestsOfPod(t *testing.T) {
 		requests := e.agentRequests()[before:]
 		e.Logf("%s: %q", name, requests)
 		ofPod := slices.DeleteFunc(slices.Clone(requests), func(r string) bool { return r == nodeStatus })
-		assert.Equal(e, []string{"get resourceclaims", "patch resourceclaims", "patch resourceclaims"}, ofPod)
+		assert.Equal(e, []string{
+			"get resourceclaims", "list " + v2alpha1.NetworkResource, "patch resourceclaims", "patch resourceclaims",
+		}, ofPod)
 		assert.LessOrEqual(e, len(requests)-len(ofPod), 2, "the node's count of allocated devices rises and falls once")
 	}
 	metrics, err := e.Metrics(e.ctx, e.node)

@@ -96,6 +96,7 @@ func BenchmarkPeers(b *testing.B) {
 		}
 		contenders = append(contenders, other)
 	}
+	contenders = append(contenders, probingDriver{driver, subnet})
 
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	defer table.Flush()
@@ -125,6 +126,7 @@ func BenchmarkPeers(b *testing.B) {
 				r.failures, float64(r.requests)/n, 1000*r.cpu/n, 1000*r.serverCPU/n)
 		}
 		require.Zero(b, results[0].failures, "the driver has failed")
+		require.Zero(b, results[len(results)-1].failures, "the driver has failed with the probe")
 		faster := min(percentile(results[1].all, 50), percentile(results[2].all, 50))
 		b.ReportMetric(percentile(results[0].all, 50).Seconds()/faster.Seconds(), fmt.Sprintf("ratio-of-%d", count))
 		if *otherAgent != "" {

@@ -17,10 +17,12 @@ import (
 	"github.com/containerd/nri/pkg/api"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go4.org/netipx"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/uuid"
 	"sigs.k8s.io/yaml"
 
@@ -60,9 +62,44 @@ type realPod struct {
 	sandbox *api.PodSandbox
 }
 
-// installRealDriver installs the driver for macvlan interfaces in the subnet, but starts no agent.
+// installRealDriver installs the driver for macvlan interfaces in the subnet, but starts no agent. The subnet is one
+// range, so pods wait for no probe.
 func (c *cluster) installRealDriver(subnet netip.Prefix) *realDriver {
-	return c.installRealDriverWith(fmt.Sprintf(`{cidr: %s}`, subnet))
+	return c.installRealDriverWith(asRange(subnet))
+}
+
+func asRange(subnet netip.Prefix) string {
+	return fmt.Sprintf(`{cidr: %s, ranges: [{from: %s, to: %s}]}`,
+		subnet, subnet.Addr().Next(), netipx.PrefixLastIP(subnet).Prev())
+}
+
+// setSubnet replaces the network's subnet with one in YAML.
+func (c *cluster) setSubnet(subnet string) {
+	patch, err := yaml.YAMLToJSON([]byte(`{spec: {subnets: [` + subnet + `]}}`))
+	require.NoError(c.tb, err)
+	require.NoError(c.tb, c.admin.RESTClient().Patch(kubetypes.MergePatchType).
+		AbsPath(customAPI, "v2alpha1", v2alpha1.NetworkResource, network).Body(patch).Do(c.tb.Context()).Error())
+	c.awaitNetwork(func(n *v2alpha1.CiliumNetworkDriverNetwork) bool {
+		return n.Status.ObservedGeneration == n.Generation
+	})
+}
+
+// probingDriver is the driver on a network without a range, whose pods wait for a probe.
+type probingDriver struct {
+	*realDriver
+	subnet netip.Prefix
+}
+
+func (d probingDriver) name() string { return d.realDriver.name() + " with the probe" }
+
+func (d probingDriver) schedule(sandboxes []*sandbox) {
+	d.setSubnet(fmt.Sprintf(`{cidr: %s}`, d.subnet))
+	d.realDriver.schedule(sandboxes)
+}
+
+func (d probingDriver) awaitReleased(taken int) {
+	d.realDriver.awaitReleased(taken)
+	d.setSubnet(asRange(d.subnet))
 }
 
 // installRealDriverWith is [cluster.installRealDriver] for a subnet in YAML.

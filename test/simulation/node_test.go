@@ -431,7 +431,7 @@ func (w *simNode) dependencies() executor.Dependencies {
 		Links: w, Devices: w, Journal: w, Addresses: w, Status: w.writer, Claims: w.writer, Gate: w,
 		Metadata: simMetadata{w}, Events: w, Clock: executor.SystemClock{},
 		AddressSteps: []executor.AddressStep{&dad.Preventer{
-			Probes: w, Allocated: ipam.Replacer{Keeper: w.keeper.Keeper, Resolver: w.resolver},
+			Probes: w, Networks: w.resolver, Allocated: ipam.Replacer{Keeper: w.keeper.Keeper, Resolver: w.resolver},
 			Leased: dhcp.Step{Servers: dhcpClient{w}}, Events: w,
 		}},
 		Interfaces: w, EarlyGate: w, Restarts: w.restarts, Prober: w,

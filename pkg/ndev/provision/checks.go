@@ -95,8 +95,7 @@ func (p *plan) warnf(format string, args ...any) {
 	p.warnings = append(p.warnings, fmt.Sprintf(format, args...))
 }
 
-// otherUsersOf describes who can get any device of a pool without joining the network, or returns "". A class is no
-// boundary, because any claim can combine it with another network.
+// otherUsersOf describes who can get any device of a pool without joining the network, or returns "".
 func (s *state) otherUsersOf(pool poolConfig, network string) string {
 	if pool.Claims != v2alpha1.ClaimsNetworkOnly {
 		return "the claims of every namespace"
@@ -153,7 +152,8 @@ func (t *target) predatesGroups() bool {
 	return t.addition.inGroup && pool != nil && pool.Attributes[attributeOf(t.addition.Name)] != ""
 }
 
-// protectHosts makes pods probe their addresses if other hosts are likely to have some of them, and returns warnings.
+// protectHosts warns if other hosts are likely to have some of the pods' addresses. If those are in a range, which pods
+// would take without a probe, it sets the mode Prevent.
 func (s *state) protectHosts(spec *networkSpec, flags fixedFlags) (warnings []string) {
 	// A subnet can be a part of the LAN without containing a node.
 	isOnLAN := spec.Vlan == 0 && cmp.Or(flags["macvlan"], flags["ipvlan"], flags["bridge"]) != ""
@@ -172,9 +172,11 @@ func (s *state) protectHosts(spec *networkSpec, flags fixedFlags) (warnings []st
 		default:
 			continue
 		}
-		spec.DuplicateAddressDetection = cmp.Or(spec.DuplicateAddressDetection, v2alpha1.DetectionPrevent)
-		if spec.DuplicateAddressDetection == v2alpha1.DetectionPrevent {
-			risk += " Pods therefore probe first (duplicateAddressDetection: Prevent), which finds only running hosts."
+		if len(subnet.Ranges) > 0 {
+			spec.DuplicateAddressDetection = cmp.Or(spec.DuplicateAddressDetection, v2alpha1.DetectionPrevent)
+		}
+		if mode := spec.DuplicateAddressDetection; mode == "" || mode == v2alpha1.DetectionPrevent {
+			risk += " Pods probe first, which finds only running hosts."
 		}
 		warnings = append(warnings, risk+" Give it a --range that no other host uses.")
 	}

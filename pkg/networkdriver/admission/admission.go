@@ -226,6 +226,9 @@ func (c *Checker) plan(ctx context.Context, claim *resourceapi.ResourceClaim,
 	if err := c.checkStale(pod, stale); err != nil {
 		return nil, stage.In("device", err)
 	}
+	if err := c.checkVLANs(ctx, claim.Namespace, devices); err != nil {
+		return nil, stage.In("network", err)
+	}
 	plan := &tables.Plan{Claim: ref, Stale: stale}
 	for _, w := range devices {
 		if w.device == nil {

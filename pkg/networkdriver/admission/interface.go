@@ -78,7 +78,7 @@ func withSubnetsOfRouters(n *types.Network, routes []types.Route) *types.Network
 // that owns the bond's addresses.
 func withoutAddresses(n *types.Network) *types.Network {
 	member := *n
-	member.Offer = nil
+	member.Offer, member.FirstProbe = nil, nil
 	return &member
 }
 

@@ -30,6 +30,8 @@ import (
 type Networks interface {
 	// Resolve returns the network for each query, or an error if one of them cannot be joined.
 	Resolve(ctx context.Context, queries []ipam.Query) ([]*types.Network, error)
+	// CheckVLANs returns an error if a device would get the VLAN of a network that the namespace may not join.
+	CheckVLANs(ctx context.Context, namespace string, queries []ipam.VLANQuery) error
 }
 
 // Pools knows the configured pools.
@@ -173,12 +175,8 @@ func newPermission(pools Pools, classes Classes, driver string) *permission {
 // check returns an error if the pool does not allow the parameters. If the pool restricts claims, the class parameters
 // in the allocation must match the DeviceClass, as far as package classchange requires.
 func (p *permission) check(ctx context.Context, pool string, asked Asked) error {
-	var fromClass types.DeviceConfig
-	for _, raw := range asked.FromClass {
-		layer, _ := types.ParseDeviceConfig(raw) // Invalid parameters permit nothing.
-		fromClass = fromClass.Override(layer)
-	}
-	if err := mayAsk(p.pools, pool, asked.ByClaim.BeyondCNIOf(fromClass), asked.Network != ""); err != nil {
+	byClaim := asked.ByClaim.BeyondCNIOf(asked.byClass())
+	if err := cmp.Or(mayAsk(p.pools, pool, byClaim, asked.Network != ""), checkClassNetwork(asked)); err != nil {
 		return problem.InvalidClaim.Wrap(fmt.Errorf("parameters: %w", err))
 	}
 	rule, _ := p.pools.ClaimParameters(pool)

@@ -203,7 +203,7 @@ func (r *Restorer) proveNetwork(ctx context.Context, row *tables.DRAAllocation, 
 	now, recorded := *found[0], *row.Config.Joined
 	now.AllowsChosenMAC, recorded.OutsideRanges = false, false
 	now.Offer, now.Routes, recorded.Addresses, recorded.Routes, recorded.Reservation = nil, nil, nil, nil, nil
-	now.ForVirtualMachines, recorded.VirtualMachine = false, nil
+	now.ForVirtualMachines, now.FirstProbe, recorded.VirtualMachine = false, nil, nil
 	if strings.HasPrefix(recorded.RailIfName, now.RailIfName+"-") {
 		recorded.RailIfName = now.RailIfName // a further device on the rail
 	}

@@ -50,10 +50,10 @@ func (s *apiServer) testRequests(t *testing.T) {
 		generated  bool
 		want       []string
 	}{
-		"generated":             {`{"vlan":5}`, true, []string{get, patch, patch}},
-		"named":                 {`{"vlan":5}`, false, []string{get, patch, patch, update}},
-		"generated-with-spaces": {`{"vlan": 5}`, true, []string{get, update, update}},
-		"named-with-spaces":     {`{"vlan": 5}`, false, []string{get, update, update, update}},
+		"generated":             {`{"vlan":5}`, true, []string{get, list, patch, patch}},
+		"named":                 {`{"vlan":5}`, false, []string{get, list, patch, patch, update}},
+		"generated-with-spaces": {`{"vlan": 5}`, true, []string{get, list, update, update}},
+		"named-with-spaces":     {`{"vlan": 5}`, false, []string{get, list, update, update, update}},
 		"two-addresses": {
 			`{"network":"dual"}`, true, []string{get, list, create, create, patch, patch, remove, remove},
 		},

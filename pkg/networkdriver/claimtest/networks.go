@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -28,6 +29,8 @@ type Networks struct {
 	Rules             map[string]string
 	AllocateOnlyPools map[string]bool
 	ByName            map[string]*types.Network
+	// ClosedVLANs belong to networks that admit no namespace.
+	ClosedVLANs []int
 	// Classes and Resources map a DeviceClass to its parameters and to its extended resource.
 	Classes   map[string][]string
 	Resources map[string]string
@@ -117,4 +120,13 @@ func (n *Networks) Resolve(_ context.Context, queries []ipam.Query) ([]*types.Ne
 		found = append(found, &network)
 	}
 	return found, nil
+}
+
+func (n *Networks) CheckVLANs(_ context.Context, _ string, queries []ipam.VLANQuery) error {
+	for _, q := range queries {
+		if i := slices.IndexFunc(n.ClosedVLANs, q.Gets); i >= 0 {
+			return fmt.Errorf("VLAN %d is closed", n.ClosedVLANs[i])
+		}
+	}
+	return nil
 }

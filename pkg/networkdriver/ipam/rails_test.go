@@ -16,6 +16,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem/confidential"
 )
@@ -118,11 +119,13 @@ subnets:
 	}
 	require.Equal(t, &types.Network{
 		VLAN: 5, RailIfName: "a", PolicyRouting: true, Addresses: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/31")},
-		Routes: []types.Route{route("10.0.0.0/8", "10.0.0.1", false), route("10.0.0.0/16", "10.0.0.1", true)},
+		Routes:     []types.Route{route("10.0.0.0/8", "10.0.0.1", false), route("10.0.0.0/16", "10.0.0.1", true)},
+		FirstProbe: &types.FirstProbe{SetAside: ipspec.ValidSet(nil)},
 	}, allocateOn(t, found[0]))
 	require.Equal(t, &types.Network{
 		VLAN: 6, RailIfName: "roce1", PolicyRouting: true, Addresses: []netip.Prefix{netip.MustParsePrefix("fd00::9/127")},
-		Routes: []types.Route{route("fd00::/64", "fd00::8", true)},
+		Routes:     []types.Route{route("fd00::/64", "fd00::8", true)},
+		FirstProbe: &types.FirstProbe{SetAside: ipspec.ValidSet(nil)},
 	}, allocateOn(t, found[1]))
 
 	found[0].Offer.AllowSpare = true

@@ -5,6 +5,7 @@ package ipam
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/netip"
 	"slices"
@@ -102,4 +103,30 @@ func TestModeReportIsNotStored(t *testing.T) {
 		n := settings(&v2alpha1.CiliumNetworkDriverNetworkSpec{DuplicateAddressDetection: mode})
 		require.EqualValues(t, stored, n.Detection)
 	}
+}
+
+func TestFirstProbeFollowsTheNetworkAndIsNotStored(t *testing.T) {
+	stored := map[string]bool{}
+	for _, test := range []struct {
+		mode    v2alpha1.DuplicateAddressDetection
+		address string
+		probes  bool
+	}{
+		{"", "10.0.0.1/24", true}, {"Report", "10.0.0.1/24", false},
+		{"", "10.0.0.10/24", false}, {"", "10.0.0.53/24", false},
+	} {
+		spec := &v2alpha1.CiliumNetworkDriverNetworkSpec{DuplicateAddressDetection: test.mode,
+			Subnets: []v2alpha1.NetworkSubnet{{
+				CIDR: "10.0.0.0/24", Ranges: []v2alpha1.AddressRange{{From: "10.0.0.10", To: "10.0.0.19"}},
+				StaticRanges: []v2alpha1.AddressRange{{From: "10.0.0.53", To: "10.0.0.53"}},
+			}}}
+		config, address := types.DeviceConfig{Joined: settings(spec)}, netip.MustParsePrefix(test.address)
+		data, err := json.Marshal(config)
+		require.NoError(t, err)
+		stored[string(data)], config.Joined.Addresses = true, []netip.Prefix{address}
+		require.Equal(t, test.probes, config.ProbesFirst(), test)
+		reader := &fakeReader{networks: map[string]*v2alpha1.CiliumNetworkDriverNetworkSpec{"lan": spec}}
+		require.Equal(t, test.probes, newResolver(reader).FirstProbe(t.Context(), "lan").Covers(address), test)
+	}
+	require.Equal(t, map[string]bool{`{"joined":{}}`: true}, stored)
 }

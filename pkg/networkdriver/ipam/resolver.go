@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
@@ -95,6 +96,17 @@ func (r *Resolver) Resolve(ctx context.Context, queries []Query) ([]*types.Netwo
 	return found, nil
 }
 
+// FirstProbe returns the present [types.FirstProbe] of a prepared device's network. Without an answer, no address
+// counts as set aside: the probe is harmless, and a pod must be able to start again after its network was deleted.
+func (r *Resolver) FirstProbe(ctx context.Context, network string) types.FirstProbe {
+	found, err := r.reader.ListNetwork(ctx, network)
+	if err != nil || len(found) != 1 {
+		return types.FirstProbe{}
+	}
+	spec := &found[0].Spec
+	return ptr.Deref(firstProbe(spec), types.FirstProbe{Never: spec.DuplicateAddressDetection == v2alpha1.DetectionOff})
+}
+
 // answer sets found[i] for each query that names the network. It goes on after an error, so that one attempt requests
 // the prefixes of all parents.
 func (r *Resolver) answer(ctx context.Context, network *v2alpha1.CiliumNetworkDriverNetwork,
@@ -164,6 +176,8 @@ func (r *Resolver) checkConflicts(network *v2alpha1.CiliumNetworkDriverNetwork,
 	return nil
 }
 
+var errUnreadNamespace = errors.New("read the labels of namespace")
+
 // checkNamespace checks that a namespace may join the network. namespaces caches the labels that it has read.
 func (r *Resolver) checkNamespace(ctx context.Context, network *v2alpha1.CiliumNetworkDriverNetwork, namespace string,
 	namespaces map[string]labels.Set) error {
@@ -180,7 +194,7 @@ func (r *Resolver) checkNamespace(ctx context.Context, network *v2alpha1.CiliumN
 		set = labels.Set{corev1.LabelMetadataName: namespace}
 	} else if !ok {
 		if set, err = r.reader.NamespaceLabels(ctx, namespace); err != nil {
-			return fmt.Errorf("read the labels of namespace %s to check spec.namespaceSelector: %w", namespace,
+			return fmt.Errorf("%w %s to check spec.namespaceSelector: %w", errUnreadNamespace, namespace,
 				client.Unanswered(err))
 		}
 		namespaces[namespace] = set

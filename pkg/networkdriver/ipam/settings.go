@@ -94,12 +94,30 @@ func settings(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) *types.Network {
 	if spec.DuplicateAddressDetection != v2alpha1.DetectionReport {
 		n.Detection = spec.DuplicateAddressDetection
 	}
+	n.FirstProbe = firstProbe(spec)
 	if len(spec.Subnets) == 0 {
 		n.Derive = deriveConfig(spec)
 	} else {
 		n.PolicyRouting = spec.PolicyRouting != nil
 	}
 	return n
+}
+
+// firstProbe returns nil if the network gives no addresses, or if the stored mode decides by itself.
+func firstProbe(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) *types.FirstProbe {
+	switch mode := spec.DuplicateAddressDetection; {
+	case len(spec.Subnets) == 0 && spec.DHCP == nil, mode != "" && mode != v2alpha1.DetectionReport:
+		return nil
+	case mode == v2alpha1.DetectionReport:
+		return &types.FirstProbe{Never: true}
+	}
+	var ranges []string
+	for _, subnet := range spec.Subnets {
+		for _, r := range slices.Concat(subnet.Ranges, subnet.StaticRanges) {
+			ranges = append(ranges, r.From+"-"+r.To)
+		}
+	}
+	return &types.FirstProbe{SetAside: ipspec.ValidSet(ranges)}
 }
 
 // linkSettings returns nil if the network sets no link settings, so that older agents can read the device's record.

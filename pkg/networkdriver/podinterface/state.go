@@ -6,7 +6,6 @@ package podinterface
 import (
 	"slices"
 
-	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -46,7 +45,7 @@ func (i Interface) Status() (_ State, nextStep string) {
 		return Prepared, "attach it when the pod's sandbox starts"
 	case config.UsesDHCP() && (!inPlace || config.Lease() == nil):
 		return WaitingForAddress, "get a DHCP lease"
-	case !inPlace && config.Detection() == v2alpha1.DetectionPrevent:
+	case !inPlace && config.ProbesFirst():
 		return WaitingForAddress, "probe its addresses"
 	case !inPlace:
 		return Attaching, "let the containers start"

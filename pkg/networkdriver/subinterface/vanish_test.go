@@ -70,8 +70,10 @@ func (p *pod) linkReaders(manager device.Manager) map[string]func(context.Contex
 		"lease": func(context.Context) error {
 			return errors.Join(mover.ApplyLease(a, leased), mover.RemoveAddress(a, address))
 		},
-		"DHCP":  func(ctx context.Context) error { return dhcp.NewClient(log, nil).Release(ctx, row) },
-		"probe": func(ctx context.Context) error { return failure(dad.Prober{Logger: log}.Probe(ctx, a, nil)) },
+		"DHCP": func(ctx context.Context) error { return dhcp.NewClient(log, nil).Release(ctx, row) },
+		"probe": func(ctx context.Context) error {
+			return failure(dad.Prober{Logger: log}.Probe(ctx, a, nil, dad.Patience{Carrier: time.Minute}))
+		},
 	}
 }
 

@@ -53,9 +53,11 @@ type Network struct {
 	DHCP *v2alpha1.NetworkDHCP `json:"dhcp,omitempty"`
 	// Lease is the address from that server, or nil. [DeviceConfig.InPod] lists it among the addresses.
 	Lease *Lease `json:"lease,omitempty"`
-	// Detection is the mode of duplicate address detection. It is empty for the mode Report, so that release 0.2.0 can
-	// read the record.
+	// Detection is the mode of duplicate address detection. It is empty for the mode Report and for a network without
+	// a mode, so that earlier releases can read the record.
 	Detection v2alpha1.DuplicateAddressDetection `json:"duplicateAddressDetection,omitempty"`
+	// FirstProbe tells those two apart. It is not stored, so it is nil for a device that an earlier agent has prepared.
+	FirstProbe *FirstProbe `json:"-"`
 	// Addresses are the addresses allocated to the device, with their prefix lengths, at most one for each family.
 	Addresses []netip.Prefix `json:"addresses,omitempty"`
 	// OutsideRanges is true if an address is a static IP that the network would not allocate dynamically.

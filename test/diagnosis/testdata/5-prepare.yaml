@@ -36,6 +36,23 @@
   cause: namespace $ID may not join.*team=secret
   fix: "select the namespace $ID.*kubectl edit (ndnet $ID)"
   repair: ["patch $FIX {spec: {namespaceSelector: {matchLabels: {team: null, kubernetes.io/metadata.name: $ID}}}}"]
+- name: the claim names the VLAN of another namespace's network
+  ways: [template]
+  patch: {classParameters: {network: null}, parameters: {vlan: 304}}
+  before:
+  - "create network {metadata: {name: secret-$ID}, spec: {vlan: 304, namespaceSelector: {matchLabels: {team: secret}}}}"
+  reasons: [FailedPrepareDynamicResources]
+  cause: VLAN 304 of pool $ID belongs to a network that claims of namespace $ID may not join
+  fix: correct .*ResourceClaimTemplate $ID
+  needsThisAgent: true
+- name: the claim names another network than its class
+  ways: [template]
+  patch: {parameters: {network: $ID-b}}
+  before: ["create network {metadata: {name: $ID-b}, spec: {vlan: 305}}"]
+  reasons: [FailedPrepareDynamicResources]
+  cause: device class $ID serves only the network $ID
+  fix: correct .*ResourceClaimTemplate $ID
+  needsThisAgent: true
 - name: the network has other pools
   <<: *limit
   patch: {network: {spec: {pools: [$ID-b]}}}
@@ -109,6 +126,7 @@
     pod: {metadata: {annotations: {$ID.networkdriver.cilium.io/mac: "02:00:00:00:00:07"}}}
   cause: does not let pods choose a MAC address
   fix: (allowChosenMAC)
+  needsThisAgent: true
   repair: ["patch ndnet $ID {spec: {$FIX: true}}"]
 - name: unknown parameter in the class
   <<: *limit

@@ -59,11 +59,12 @@
   fix: clusterCIDRs
 - name: another host has the static IP
   ways: [template]
-  patch: {network: {spec: {duplicateAddressDetection: Prevent}}, parameters: {addresses: [10.9.0.12]}}
+  patch: {subnet: {ranges: null}, parameters: {addresses: [10.9.0.12]}}
   before: [on-lan ip address add 10.9.0.12/24 dev port]
   reasons: [FailedAttach]
   cause: the host with MAC address .* has 10.9.0.12
   fix: remove it from that host
+  needsThisAgent: true
   repair: [on-lan ip address delete 10.9.0.12/24 dev port]
 - name: crun refuses a container in a new sandbox
   ways: [limit]

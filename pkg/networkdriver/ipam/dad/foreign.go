@@ -5,6 +5,7 @@ package dad
 
 import (
 	"maps"
+	"net"
 	"net/netip"
 	"sync"
 	"time"
@@ -22,7 +23,13 @@ const (
 // replacement of an address, so it never keeps a pod from getting its first address.
 type foreignAddresses struct {
 	mu      sync.Mutex // guards expires
-	expires map[foreignAddress]time.Time
+	expires map[foreignAddress]answer
+}
+
+// answer is the host that has answered for an address, and the time until which that counts.
+type answer struct {
+	host  string
+	until time.Time
 }
 
 type foreignAddress struct {
@@ -32,11 +39,11 @@ type foreignAddress struct {
 
 // add remembers an address and returns all remembered addresses of its network. It returns false if the network has too
 // many of them.
-func (f *foreignAddresses) add(network string, addr netip.Addr) (all []netip.Addr, ok bool) {
+func (f *foreignAddresses) add(network string, c Conflict) (all []netip.Addr, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	now := time.Now()
-	maps.DeleteFunc(f.expires, func(_ foreignAddress, expires time.Time) bool { return !now.Before(expires) })
+	now, addr := time.Now(), c.Address
+	maps.DeleteFunc(f.expires, func(_ foreignAddress, a answer) bool { return !now.Before(a.until) })
 	for known := range f.expires {
 		if known.network == network && known.addr != addr {
 			all = append(all, known.addr)
@@ -46,8 +53,20 @@ func (f *foreignAddresses) add(network string, addr netip.Addr) (all []netip.Add
 		return nil, false
 	}
 	if f.expires == nil {
-		f.expires = map[foreignAddress]time.Time{}
+		f.expires = map[foreignAddress]answer{}
 	}
-	f.expires[foreignAddress{network, addr}] = now.Add(foreignTime)
+	f.expires[foreignAddress{network, addr}] = answer{c.MAC.String(), now.Add(foreignTime)}
 	return append(all, addr), true
+}
+
+// countOf returns how many of the network's remembered addresses the host has.
+func (f *foreignAddresses) countOf(network string, host net.HardwareAddr) (count int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for known, a := range f.expires {
+		if known.network == network && a.host == host.String() {
+			count++
+		}
+	}
+	return count
 }

@@ -29,6 +29,10 @@ type node struct {
 	err     error
 
 	probed, events []string
+	patience       Patience
+	// firstProbe is what the network says now. errReplace fails the replacement of an address.
+	firstProbe types.FirstProbe
+	errReplace error
 }
 
 func newNode(mode v2alpha1.DuplicateAddressDetection, addresses []netip.Prefix) *node {
@@ -38,7 +42,9 @@ func newNode(mode v2alpha1.DuplicateAddressDetection, addresses []netip.Prefix) 
 	}}
 }
 
-func (n *node) Probe(_ context.Context, _ *types.Attachment, addresses []netip.Prefix) (found []Conflict, _ error) {
+func (n *node) Probe(_ context.Context, _ *types.Attachment, addresses []netip.Prefix, patience Patience,
+) (found []Conflict, _ error) {
+	n.patience = patience
 	for _, a := range addresses {
 		if n.probed = append(n.probed, a.Addr().String()); n.answers(a.Addr()) {
 			found = append(found, Conflict{a.Addr(), net.HardwareAddr{2, 0, 0, 0, 0, 0x99}})
@@ -50,6 +56,9 @@ func (n *node) Probe(_ context.Context, _ *types.Attachment, addresses []netip.P
 // Replace takes the next address that is not foreign.
 func (n *node) Replace(_ context.Context, row *tables.DRAAllocation, addr netip.Addr, foreign []netip.Addr,
 	save func(*types.Network) error) error {
+	if n.errReplace != nil {
+		return n.errReplace
+	}
 	network := *row.Config.Joined
 	network.Addresses = slices.Clone(network.Addresses)
 	i := slices.IndexFunc(network.Addresses, func(a netip.Prefix) bool { return a.Addr() == addr })
@@ -69,9 +78,13 @@ func (n *node) save(network *types.Network) error {
 	return nil
 }
 
-func (n *node) preventer() *Preventer { return &Preventer{Probes: n, Allocated: n, Events: n} }
+func (n *node) FirstProbe(context.Context, string) types.FirstProbe { return n.firstProbe }
 
-// The executor runs only the steps that apply, so no other mode can delay an attach.
+func (n *node) preventer() *Preventer {
+	return &Preventer{Probes: n, Networks: n, Allocated: n, Events: n}
+}
+
+// The executor runs only the steps that apply, so a restored device waits only in the mode Prevent.
 func TestOnlyPreventIsPartOfAttach(t *testing.T) {
 	for _, mode := range []v2alpha1.DuplicateAddressDetection{"", v2alpha1.DetectionOff, v2alpha1.DetectionPrevent} {
 		require.Equal(t, mode == v2alpha1.DetectionPrevent, new(Preventer).Applies(newNode(mode, free).row), mode)

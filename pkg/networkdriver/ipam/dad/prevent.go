@@ -11,14 +11,24 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/packet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// maxAddresses is how many addresses of one IP family an attach tries.
-const maxAddresses = 3
+const (
+	// maxAddresses is how many addresses of one IP family an attach tries in the mode Prevent.
+	maxAddresses = 3
+	// maxOfOneHost is how many conflicts show that a host answers every probe, in a network without a mode.
+	maxOfOneHost = 8
+)
+
+// Networks reads what the journal does not store.
+type Networks interface {
+	FirstProbe(ctx context.Context, network string) types.FirstProbe
+}
 
 // Events records events on the pod that uses a device.
 type Events interface {
@@ -41,9 +51,13 @@ type Leased interface {
 	Replace(ctx context.Context, row *tables.DRAAllocation, save func(*types.Network) error) error
 }
 
-// Preventer is the executor's address step for networks with the mode Prevent.
+// Preventer is the executor's address step that probes before a pod's containers start.
+//
+// In the mode Prevent, a pod starts only with addresses that are free. In a network without a mode, that holds only for
+// an address that the pod requests. Any other address is replaced as far as possible, and [Reporter] reports the rest.
 type Preventer struct {
 	Probes    Probes
+	Networks  Networks
 	Allocated Allocated
 	Leased    Leased
 	Events    Events
@@ -53,68 +67,141 @@ type Preventer struct {
 }
 
 // Applies reports whether the device's addresses must be probed before its pod starts.
-func (*Preventer) Applies(row *tables.DRAAllocation) bool {
-	return row.Config.Detection() == v2alpha1.DetectionPrevent
-}
+func (*Preventer) Applies(row *tables.DRAAllocation) bool { return row.Config.ProbesFirst() }
 
-// Run returns nil once no other host has an address of the device, or if the interface cannot probe.
+// Run returns nil once the pod may start with the device's addresses, or if the interface cannot probe.
 func (p *Preventer) Run(ctx context.Context, row *tables.DRAAllocation, save func(*types.Network) error) error {
-	saveRow := func(network *types.Network) error {
-		row = row.With(func(r *tables.DRAAllocation) { r.Config.Joined = network })
+	a := attempt{Preventer: p, row: row, isStrict: row.Config.Detection() == v2alpha1.DetectionPrevent,
+		conflictsByHost: map[string]int{}}
+	a.save = func(network *types.Network) error {
+		a.row = a.row.With(func(r *tables.DRAAllocation) { r.Config.Joined = network })
 		return save(network)
 	}
-	for tried, unprobed := 1, row.Config.InPod().Addresses; len(unprobed) > 0; tried++ {
-		conflicts, err := p.Probes.Probe(ctx, row.Attachment, unprobed)
-		if errors.Is(err, packet.ErrNoBroadcast) {
-			return nil // the Reporter records that in the claim's status
-		}
+	var first types.FirstProbe
+	if known := row.Config.Joined.FirstProbe; known != nil {
+		first = *known
+	} else if !a.isStrict {
+		first = p.Networks.FirstProbe(ctx, row.Config.Network)
+	}
+	for families := []types.Family{types.IPv4, types.IPv6}; len(families) > 0; {
+		unprobed := slices.DeleteFunc(slices.Clone(a.row.Config.InPod().Addresses), func(address netip.Prefix) bool {
+			return !first.Covers(address) || !slices.Contains(families, types.FamilyOf(address.Addr()))
+		})
+		conflicts, err := a.probe(ctx, unprobed)
 		if err != nil {
 			return fmt.Errorf("network %s: probe for duplicate addresses: %w", row.Config.Network, err)
 		}
-		for _, c := range conflicts {
-			if err := p.replace(ctx, row, c, tried, saveRow); err != nil {
-				return fmt.Errorf("network %s: %s, and %w", row.Config.Network, c, err)
-			}
-			p.Events.DuplicateAddress(row,
-				fmt.Sprintf("network %s: %s, so device %s takes another address",
-					row.Config.Network, c, row.DeviceName))
+		if families, err = a.replaceAll(ctx, conflicts); err != nil {
+			return err
 		}
-		unprobed = slices.DeleteFunc(slices.Clone(row.Config.InPod().Addresses), func(a netip.Prefix) bool {
-			return !slices.ContainsFunc(conflicts, func(c Conflict) bool { return c.Address.Is4() == a.Addr().Is4() })
-		})
 	}
 	return nil
 }
 
+// attempt is the state of one call of [Preventer.Run].
+type attempt struct {
+	*Preventer
+	row  *tables.DRAAllocation
+	save func(*types.Network) error
+	// isStrict is true in the mode Prevent.
+	isStrict bool
+	// rounds counts the calls of probe.
+	rounds          int
+	conflictsByHost map[string]int
+}
+
+// probe fails only if the pod needs a conclusive probe. The [Reporter] records a skipped probe in the claim's status.
+func (a *attempt) probe(ctx context.Context, addresses []netip.Prefix) ([]Conflict, error) {
+	if a.rounds++; len(addresses) == 0 {
+		return nil, nil
+	}
+	patience, mustConclude := brief, a.isStrict || slices.ContainsFunc(addresses, a.row.Config.Requests)
+	if a.isStrict {
+		patience = thorough
+	} else if mustConclude {
+		patience.Carrier = thorough.Carrier
+	}
+	conflicts, err := a.Probes.Probe(ctx, a.row.Attachment, addresses, patience)
+	if errors.Is(err, packet.ErrNoBroadcast) || err != nil && !mustConclude {
+		return nil, ctx.Err()
+	}
+	return conflicts, err
+}
+
+// replaceAll returns the IP families in which the device has a new address.
+func (a *attempt) replaceAll(ctx context.Context, conflicts []Conflict) (replaced []types.Family, _ error) {
+	network := a.row.Config.Network
+	for _, c := range conflicts {
+		err := a.replace(ctx, c)
+		if _, isLast := errors.AsType[lastAddressError](err); isLast && !a.isStrict {
+			continue
+		} else if err != nil {
+			return nil, fmt.Errorf("network %s: %s, and %w", network, c, err)
+		}
+		replaced = append(replaced, types.FamilyOf(c.Address))
+		a.Events.DuplicateAddress(a.row,
+			fmt.Sprintf("network %s: %s, so device %s takes another address", network, c, a.row.DeviceName))
+	}
+	return replaced, nil
+}
+
+// lastAddressError means that the device keeps its address, because a host seems to answer every probe.
+type lastAddressError struct{ error }
+
+func (e lastAddressError) Unwrap() error { return e.error }
+
 // replace replaces the address of a conflict. The text of an error completes the sentence "HOST has ADDRESS, and ...".
-func (p *Preventer) replace(ctx context.Context, row *tables.DRAAllocation, c Conflict, tried int,
-	save func(*types.Network) error) (err error) {
-	const fix = "exclude the addresses of other hosts from the network, or find the host that answers every probe"
+func (a *attempt) replace(ctx context.Context, c Conflict) error {
+	config := a.row.Config
 	isTaken := func(a types.Address) bool { return a.Addr == c.Address }
-	if a := row.Config.Annotated; a != nil && slices.ContainsFunc(a.Addresses, isTaken) {
+	if config.Annotated != nil && slices.ContainsFunc(config.Annotated.Addresses, isTaken) {
 		return problem.Errorf("the pod's annotation requests that address").
 			Fix("recreate the pod with another one, or remove it from that host")
 	}
-	if slices.ContainsFunc(row.Config.Addresses, isTaken) {
+	if slices.ContainsFunc(config.Addresses, isTaken) {
 		return problem.Errorf("the claim requests that address").
 			Fix("request another one, or remove it from that host")
 	}
-	foreign, ok := p.foreign.add(row.Config.Network, c.Address)
+	giveUp := func(format string, args ...any) error {
+		return lastAddressError{fmt.Errorf(format+"; exclude the addresses of other hosts from the network, or find "+
+			"the host that answers every probe", args...)}
+	}
+	foreign, ok := a.foreign.add(config.Network, c)
+	a.conflictsByHost[c.MAC.String()]++
+	isLease := config.UsesDHCP() && c.Address.Is4()
+	var err error
 	switch {
 	case !ok:
-		return fmt.Errorf("other hosts have answered for %d more addresses within %s; %s", maxForeign, foreignTime, fix)
-	case tried == maxAddresses:
-		return fmt.Errorf("the %d addresses tried before it were in use too; %s", maxAddresses-1, fix)
-	case row.Config.UsesDHCP() && c.Address.Is4():
-		if !p.declines.allow(row.Config.Network, c.MAC) {
-			return fmt.Errorf("declining more leases could use up the DHCP server's pool; %s", fix)
-		}
-		err = p.Leased.Replace(ctx, row, save)
+		return giveUp("other hosts have answered for %d more addresses within %s", maxForeign, foreignTime)
+	case a.isStrict && a.rounds == maxAddresses, a.conflictsByHost[c.MAC.String()] >= maxOfOneHost, a.rounds > maxForeign:
+		return giveUp("the %d addresses tried before it were in use too", a.rounds-1)
+	case isLease && !a.declines.allow(config.Network, c.MAC):
+		return giveUp("declining more leases could use up the DHCP server's pool")
+	case isLease:
+		err = a.Leased.Replace(ctx, a.row, a.save)
 	default:
-		err = p.Allocated.Replace(ctx, row, c.Address, foreign, save)
+		err = a.Allocated.Replace(ctx, a.row, c.Address, foreign, a.save)
+		if !a.isStrict && errors.Is(err, ipam.ErrUnavailable) && a.answersEveryProbe(ctx, c) {
+			err = lastAddressError{err}
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("the device cannot get another address: %w", err)
 	}
 	return nil
+}
+
+// answersEveryProbe tells such a host from those that really have the last addresses of a small subnet. It has answered
+// for several addresses, or answers for the address of the IPv4 subnet itself, which no host has.
+func (a *attempt) answersEveryProbe(ctx context.Context, c Conflict) bool {
+	if a.foreign.countOf(a.row.Config.Network, c.MAC) >= maxAddresses {
+		return true
+	}
+	for _, own := range a.row.Config.Joined.Addresses {
+		if own.Addr() == c.Address && own.Addr().Is4() && own.Bits() < 31 {
+			conflicts, _ := a.Probes.Probe(ctx, a.row.Attachment, []netip.Prefix{own.Masked()}, brief)
+			return len(conflicts) > 0
+		}
+	}
+	return false
 }

@@ -26,12 +26,17 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-const (
-	// An address gets as many probes as RFC 5227 asks for, but at shorter intervals, because a pod may wait.
-	probeCount, probeInterval = 3, 200 * time.Millisecond
-	// No host can answer an interface that cannot send yet. A bridge with spanning tree drops frames for 30 seconds.
-	carrierTimeout = 35 * time.Second
-)
+// An address gets as many probes as RFC 5227 asks for, but at shorter intervals, because a pod may wait.
+const probeCount = 3
+
+// Patience is how long a probe waits for answers, and before that for a carrier, without which no host can answer.
+type Patience struct{ Answers, Carrier time.Duration }
+
+// thorough is for the mode Prevent and for reports. A bridge with spanning tree drops frames for 30 seconds.
+var thorough = Patience{Answers: 600 * time.Millisecond, Carrier: 35 * time.Second}
+
+// brief is for a network without a mode. NetworkManager waits as long for answers. A VF's carrier takes a moment.
+var brief = Patience{Answers: 200 * time.Millisecond, Carrier: time.Second}
 
 // ownNetNS is the agent's own network namespace. The main thread may be in a pod's namespace.
 const ownNetNS = "/proc/thread-self/ns/net"
@@ -50,7 +55,7 @@ func (c Conflict) String() string {
 type Probes interface {
 	// Probe returns the conflicts on the attachment's interface, which need not have the addresses yet. The error is
 	// [packet.ErrNoBroadcast] if the interface cannot send probes.
-	Probe(ctx context.Context, a *types.Attachment, addresses []netip.Prefix) ([]Conflict, error)
+	Probe(ctx context.Context, a *types.Attachment, addresses []netip.Prefix, patience Patience) ([]Conflict, error)
 }
 
 // Prober sends ARP probes (RFC 5227) and the neighbour solicitations of IPv6 DAD (RFC 4862).
@@ -61,8 +66,9 @@ type Prober struct {
 }
 
 // Probe implements [Probes]. It probes all addresses at the same time.
-func (p Prober) Probe(ctx context.Context, a *types.Attachment, addresses []netip.Prefix) ([]Conflict, error) {
-	from, err := p.originOf(ctx, a)
+func (p Prober) Probe(ctx context.Context, a *types.Attachment, addresses []netip.Prefix, patience Patience,
+) ([]Conflict, error) {
+	from, err := p.originOf(ctx, a, patience)
 	if err != nil {
 		return nil, err
 	}
@@ -88,20 +94,23 @@ type origin struct {
 	mac   net.HardwareAddr
 	// own lists the pod's interfaces. Linux answers on each of these interfaces for the addresses of all of them.
 	own []netlink.Link
+	// interval is how long each probe waits for an answer.
+	interval time.Duration
 }
 
 // originOf waits until the attachment's interface can send.
-func (p Prober) originOf(ctx context.Context, a *types.Attachment) (*origin, error) {
+func (p Prober) originOf(ctx context.Context, a *types.Attachment, patience Patience) (*origin, error) {
 	pod, err := rtlink.DialPath(p.Logger, a.NetNS)
 	if err != nil {
 		return nil, err
 	}
 	defer pod.Close()
-	link, err := packet.AwaitCarrier(ctx, pod, a, carrierTimeout)
+	link, err := packet.AwaitCarrier(ctx, pod, a, patience.Carrier)
 	if err != nil {
 		return nil, err
 	}
 	o := &origin{netns: a.NetNS, index: link.Attrs().Index, mac: link.Attrs().HardwareAddr}
+	o.interval = patience.Answers / probeCount
 	if link.Type() == "ipvlan" {
 		// ipvlan delivers by IP address. The answer to an ARP probe has no destination IP address, so only the parent
 		// receives the answer.
@@ -138,7 +147,7 @@ func (o *origin) ask(ctx context.Context, q question) (net.HardwareAddr, error) 
 		if err := conn.Send(q.to, q.payload); err != nil {
 			return nil, err
 		}
-		for deadline := time.Now().Add(probeInterval); ; {
+		for deadline := time.Now().Add(o.interval); ; {
 			answer, err := conn.Receive(ctx, deadline)
 			if err != nil {
 				return nil, err

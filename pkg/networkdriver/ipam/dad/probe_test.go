@@ -60,7 +60,9 @@ func requireConflicts(t *testing.T, probe func([]netip.Prefix) ([]Conflict, erro
 
 func TestProbe(t *testing.T) {
 	a, peer := newSegment(t)
-	probe := func(addresses []netip.Prefix) ([]Conflict, error) { return prober.Probe(t.Context(), a, addresses) }
+	probe := func(addresses []netip.Prefix) ([]Conflict, error) {
+		return prober.Probe(t.Context(), a, addresses, thorough)
+	}
 	requireConflicts(t, probe)
 	require.NotContains(t, testenv.IP(t, peer, "neighbour show"), "192.0.2.", "a probe changes no ARP cache")
 
@@ -76,9 +78,9 @@ func TestPodDoesNotConflictWithItself(t *testing.T) {
 		"link set lan master switch", "link set lan2 up master switch")
 	addAddresses(t, a.NetNS, "net1", free)
 	// net2 must be able to answer before its silence means anything.
-	_, err := prober.Probe(t.Context(), &types.Attachment{NetNS: a.NetNS, IfName: "net2"}, free)
+	_, err := prober.Probe(t.Context(), &types.Attachment{NetNS: a.NetNS, IfName: "net2"}, free, thorough)
 	require.NoError(t, err)
-	conflicts, err := prober.Probe(t.Context(), a, free)
+	conflicts, err := prober.Probe(t.Context(), a, free, thorough)
 	require.NoError(t, err)
 	require.Empty(t, conflicts)
 }
@@ -93,7 +95,7 @@ func TestStaleSwitchEntryIsNoConflict(t *testing.T) {
 	testenv.IP(t, far, "link set far up")
 	out, err := testenv.Command(t, bridge, "bridge", "fdb", "replace", peerMAC, "dev", "vtep", "master", "static").CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	from, err := prober.originOf(t.Context(), a)
+	from, err := prober.originOf(t.Context(), a, thorough)
 	require.NoError(t, err)
 	q := arpProbe(from.mac, taken[0].Addr())
 	ask := func() net.HardwareAddr {
@@ -105,11 +107,11 @@ func TestStaleSwitchEntryIsNoConflict(t *testing.T) {
 		t.Skip("needs a kernel whose bridge answers broadcast probes and forwards unicast ones")
 	}
 
-	conflicts, err := prober.Probe(t.Context(), a, taken[:1])
+	conflicts, err := prober.Probe(t.Context(), a, taken[:1], thorough)
 	require.NoError(t, err)
 	require.Empty(t, conflicts)
 	addAddresses(t, far, "far", taken[:1])
-	conflicts, err = prober.Probe(t.Context(), a, taken[:1])
+	conflicts, err = prober.Probe(t.Context(), a, taken[:1], thorough)
 	require.NoError(t, err)
 	require.Len(t, conflicts, 1)
 }
@@ -117,14 +119,14 @@ func TestStaleSwitchEntryIsNoConflict(t *testing.T) {
 // Not every kernel's bridge can play that switch. Here a host that ignores unicast frames stands for it.
 func TestModelOfStaleSwitchEntryIsNoConflict(t *testing.T) {
 	a, peer := newSegment(t)
-	conflicts, err := prober.Probe(t.Context(), a, taken[:1])
+	conflicts, err := prober.Probe(t.Context(), a, taken[:1], thorough)
 	require.NoError(t, err)
 	require.Len(t, conflicts, 1)
 
 	out, err := testenv.Command(t, peer, "nft",
 		"table netdev t { chain c { type filter hook ingress device lan priority 0; meta pkttype host drop; }; }").CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	conflicts, err = prober.Probe(t.Context(), a, taken[:1])
+	conflicts, err = prober.Probe(t.Context(), a, taken[:1], thorough)
 	require.NoError(t, err)
 	require.Empty(t, conflicts)
 }
@@ -134,7 +136,9 @@ func TestProbeFromMacvlan(t *testing.T) {
 	a := &types.Attachment{NetNS: testenv.NetNS(t), IfName: "sub"}
 	testenv.IP(t, parent.NetNS, "link add link net1 name sub netns "+a.NetNS+" type macvlan mode bridge")
 	testenv.IP(t, a.NetNS, "link set sub up")
-	requireConflicts(t, func(all []netip.Prefix) ([]Conflict, error) { return prober.Probe(t.Context(), a, all) })
+	requireConflicts(t, func(all []netip.Prefix) ([]Conflict, error) {
+		return prober.Probe(t.Context(), a, all, thorough)
+	})
 }
 
 func TestProbeFromIPvlan(t *testing.T) {
@@ -147,7 +151,9 @@ func TestProbeFromIPvlan(t *testing.T) {
 	}
 	testenv.IP(t, a.NetNS, "link set sub up")
 	onHost := Prober{Logger: prober.Logger, hostNetNS: parent.NetNS}
-	requireConflicts(t, func(all []netip.Prefix) ([]Conflict, error) { return onHost.Probe(t.Context(), a, all) })
+	requireConflicts(t, func(all []netip.Prefix) ([]Conflict, error) {
+		return onHost.Probe(t.Context(), a, all, thorough)
+	})
 }
 
 func TestInterfaceThatCannotProbe(t *testing.T) {
@@ -155,11 +161,11 @@ func TestInterfaceThatCannotProbe(t *testing.T) {
 	testenv.IP(t, peer, "link set lan down")
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	_, err := prober.Probe(ctx, a, free)
+	_, err := prober.Probe(ctx, a, free, thorough)
 	require.ErrorIs(t, err, packet.ErrNoCarrier)
 
 	testenv.IP(t, a.NetNS, "link set net1 arp off")
-	_, err = prober.Probe(t.Context(), a, free)
+	_, err = prober.Probe(t.Context(), a, free, thorough)
 	require.ErrorIs(t, err, packet.ErrNoBroadcast)
 }
 
@@ -169,7 +175,7 @@ func BenchmarkProbe(b *testing.B) {
 	for name, addresses := range map[string][]netip.Prefix{"free": free, "taken": taken} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				_, err := prober.Probe(b.Context(), a, addresses)
+				_, err := prober.Probe(b.Context(), a, addresses, thorough)
 				require.NoError(b, err)
 			}
 		})
@@ -183,7 +189,7 @@ func TestProbeWaitsForSpanningTree(t *testing.T) {
 		"link set lan master switch", "link set switch up")
 	addAddresses(t, node, "switch", taken)
 	a := &types.Attachment{NetNS: pod, IfName: "net1"}
-	conflicts, err := prober.Probe(t.Context(), a, taken[:1])
+	conflicts, err := prober.Probe(t.Context(), a, taken[:1], thorough)
 	require.NoError(t, err)
 	require.Len(t, conflicts, 1)
 }

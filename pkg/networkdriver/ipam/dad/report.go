@@ -15,8 +15,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// Reporter probes the addresses of attached devices. It changes nothing in a pod. It also covers networks with the mode
-// Prevent, whose pods may get a new lease or outlive the agent.
+// Reporter probes the addresses of attached devices. It changes nothing in a pod. It also covers pods that have probed
+// first, because they may get a new lease or outlive the agent.
 type Reporter struct {
 	Logger *slog.Logger
 	Probes Probes
@@ -40,7 +40,7 @@ func (r Reporter) probe(ctx context.Context, row *tables.DRAAllocation) (result 
 	if len(addresses) == 0 {
 		return result, true // the lease has ended
 	}
-	conflicts, err := r.Probes.Probe(ctx, row.Attachment, addresses)
+	conflicts, err := r.Probes.Probe(ctx, row.Attachment, addresses, thorough)
 	if err != nil {
 		return tables.ProbeResult{Skipped: err.Error()}, errors.Is(err, packet.ErrNoBroadcast)
 	}

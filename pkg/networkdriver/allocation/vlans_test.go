@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package allocation
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+func TestNetworkIsTheOnlyWayIn(t *testing.T) {
+	const trunk = `"bridgePort":{"trunk":["300-310"],"taggedOnly":true}`
+	for _, test := range []struct{ class, claim, want string }{
+		{``, `"vlan":304`, "VLAN 304 is closed"},
+		{``, `"vlan":305`, ""},
+		{``, ``, "VLAN 0 is closed"},
+		{`"vlan":0`, ``, ""},
+		{`"vlan":304`, ``, ""},
+		{`"vlan":304`, `"vlan":304`, ""},
+		{`"vlan":305`, `"vlan":304`, "VLAN 304 is closed"},
+		{``, `"network":"lan"`, ""},
+		{``, trunk, "VLAN 304 is closed"},
+		{`"network":"lan"`, `"bridgePort":{"trunk":[304]}`, "VLAN 304 is closed"},
+		{``, `"bridgePort":{"trunk":[305]}`, "VLAN 0 is closed"},
+		{``, `"bridgePort":{"trunk":[305],"taggedOnly":true}`, ""},
+		{trunk, ``, ""},
+		{trunk, `"bridgePort":{"trunk":[304],"taggedOnly":true}`, ""},
+		{`"network":"lan"`, `"network":"lan"`, ""},
+		{`"network":"lan"`, `"network":"other"`, "serves only the network lan"},
+	} {
+		f := newFixture(t, "a")
+		f.Admission.Node = refusingNode{f.Admission.Node, func(types.DeviceConfig) error { return nil }}
+		f.Networks.ClosedVLANs = []int{0, 304}
+		f.Networks.ByName["lan"], f.Networks.ByName["other"] = &types.Network{}, &types.Network{}
+		claim := newClaim("c", with("net", "a"), fromClass("{"+test.class+"}"), fromClaim("{"+test.claim+"}"))
+		request, err := f.Admission.Admit(t.Context(), claim, nil)
+		if test.want != "" {
+			assert.ErrorContains(t, err, test.want, test)
+		} else if assert.NoError(t, err, test) {
+			request.Done()
+		}
+	}
+}
+
+func TestPreparedDeviceKeepsItsVLAN(t *testing.T) {
+	f, claim := newFixture(t, "a"), newClaim("c", with("net", "a"), fromClaim(`{"vlan":304}`))
+	for _, f.Networks.ClosedVLANs = range [][]int{nil, {304}} {
+		_, err := f.Prepare(t.Context(), claim)
+		require.NoError(t, err)
+	}
+}

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ipam
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/client"
+	"github.com/cilium/networkdriver/pkg/problem"
+	"github.com/cilium/networkdriver/pkg/problem/confidential"
+)
+
+// VLANQuery describes a device that is to get VLANs without joining their networks.
+type VLANQuery struct {
+	// Request names the claim's request in an error.
+	Request string
+	// Pool is the configured name of the pool that the device was allocated from.
+	Pool string
+	// Gets reports whether the device gets the VLAN. 0 stands for untagged frames.
+	Gets func(vlan int) bool
+}
+
+// CheckVLANs refuses a VLAN that has networks on the device's L2 segment, unless one of them admits the namespace. Only
+// the error's [confidential.Detail] names a network.
+func (r *Resolver) CheckVLANs(ctx context.Context, namespace string, queries []VLANQuery) error {
+	all, err := r.reader.ListNetworks(ctx)
+	if err != nil && !apierrors.IsNotFound(err) { // Without the CRD, there is no network.
+		return fmt.Errorf("read the CiliumNetworkDriverNetworks to check the claim's VLAN: %w", client.Unanswered(err))
+	}
+	namespaces := map[string]labels.Set{}
+	for _, q := range queries {
+		byVLAN := r.networksByVLAN(all, q)
+		for _, vlan := range slices.Sorted(maps.Keys(byVLAN)) {
+			if admitted, err := r.anyAdmits(ctx, byVLAN[vlan], namespace, namespaces); err != nil {
+				return fmt.Errorf("request %q: %w", q.Request, err)
+			} else if !admitted {
+				return confidential.With(errForeignVLAN(q, vlan, namespace), "it is the network "+byVLAN[vlan][0].Name)
+			}
+		}
+	}
+	return nil
+}
+
+// networksByVLAN returns the networks whose frames the device would get.
+func (r *Resolver) networksByVLAN(all []v2alpha1.CiliumNetworkDriverNetwork, q VLANQuery,
+) map[int][]*v2alpha1.CiliumNetworkDriverNetwork {
+	found := map[int][]*v2alpha1.CiliumNetworkDriverNetwork{}
+	for i := range all {
+		for _, s := range all[i].Spec.Segments() {
+			if vlan := int(s.Vlan); q.Gets(vlan) && s.Reaches(s.Vlan, []string{q.Pool}, r.sharedSegment) != "" {
+				found[vlan] = append(found[vlan], &all[i])
+			}
+		}
+	}
+	return found
+}
+
+func (r *Resolver) anyAdmits(ctx context.Context, networks []*v2alpha1.CiliumNetworkDriverNetwork, namespace string,
+	namespaces map[string]labels.Set) (bool, error) {
+	for _, network := range networks {
+		switch err := r.checkNamespace(ctx, network, namespace, namespaces); {
+		case err == nil:
+			return true, nil
+		case errors.Is(err, errUnreadNamespace):
+			return false, err
+		}
+	}
+	return false, nil
+}
+
+func errForeignVLAN(q VLANQuery, vlan int, namespace string) error {
+	what := fmt.Sprintf("VLAN %d", vlan)
+	if vlan == 0 {
+		what = "the untagged L2 segment"
+	}
+	return problem.InvalidClaim.Wrap(problem.Errorf("request %q: %s of pool %s belongs to a network that claims of "+
+		"namespace %s may not join", q.Request, what, q.Pool, namespace).
+		Fix("choose another VLAN, or ask an administrator to admit the namespace to that network"))
+}

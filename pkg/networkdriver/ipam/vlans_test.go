@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ipam
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+func TestOnlyItsNamespacesGetANetworksVLAN(t *testing.T) {
+	reader := &fakeReader{
+		namespaces: map[string]labels.Set{"team-a": {"team": "a"}, "team-b": {"team": "b"}},
+		networks: map[string]*v2alpha1.CiliumNetworkDriverNetworkSpec{
+			"secret":          {NamespaceSelector: selecting("a"), Vlan: 304, Pools: []string{"fast"}},
+			"secret-untagged": {NamespaceSelector: selecting("a"), Pools: []string{"fast"}},
+			"secret-rails": {
+				NamespaceSelector: selecting("a"), Rails: []v2alpha1.NetworkRail{{Pool: "fast", Vlan: new(int32(7))}},
+			},
+			"shared-a": {NamespaceSelector: selecting("a"), Vlan: 5},
+			"shared-b": {NamespaceSelector: selecting("b"), Vlan: 5},
+		},
+	}
+	table := l2segment.NewTable()
+	table.Set("node", map[string][]string{"fast": {"eth1"}, "beside": {"eth1"}, "apart": {"eth2"}})
+	check := func(namespace, pool string, vlan int) error {
+		return newResolverOf(reader, table).CheckVLANs(t.Context(), namespace,
+			[]VLANQuery{{Request: "net", Pool: pool, Gets: func(v int) bool { return v == vlan }}})
+	}
+	for _, vlan := range []int{304, 0, 7} {
+		for _, pool := range []string{"fast", "beside"} {
+			err := check("team-b", pool, vlan)
+			require.ErrorContains(t, err, "claims of namespace team-b may not join")
+			require.NotContains(t, err.Error(), "secret")
+			require.True(t, problem.IsRefusal(err))
+			require.NoError(t, check("team-a", pool, vlan))
+		}
+		require.NoError(t, check("team-b", "apart", vlan))
+	}
+	require.NoError(t, check("team-b", "fast", 305), "no network has that VLAN")
+	require.NoError(t, check("team-b", "fast", 5), "one of its networks admits the namespace")
+	require.ErrorContains(t, check("unreadable", "fast", 5), "read the labels of namespace unreadable")
+	reader.err = errors.New("unreachable")
+	require.ErrorIs(t, check("team-a", "fast", 305), reader.err)
+}
