@@ -154,11 +154,14 @@ func (f *fields) get(key string) any {
 	f.read[key] = true
 	value, found := f.values[key]
 	if !found && f.foldCase {
-		for _, spelling := range f.keys() {
-			if strings.EqualFold(spelling, key) {
-				f.read[spelling], value = true, f.values[spelling]
-				break
+		first := ""
+		for spelling := range f.values {
+			if strings.EqualFold(spelling, key) && (first == "" || spelling < first) {
+				first = spelling
 			}
+		}
+		if first != "" {
+			f.read[first], value = true, f.values[first]
 		}
 	}
 	if isEmpty(value) {
