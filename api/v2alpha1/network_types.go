@@ -213,7 +213,7 @@ type CiliumNetworkDriverNetworkSpec struct {
 	// +optional
 	PolicyRouting *NetworkPolicyRouting `json:"policyRouting,omitempty"`
 
-	// policy makes the network enforce MultiNetworkPolicies. An empty object enables it.
+	// policy says how the network enforces MultiNetworkPolicies, which it does without this field too.
 	//
 	// +optional
 	Policy *PolicyEnforcement `json:"policy,omitempty"`

@@ -13,7 +13,7 @@ import (
 
 // Modes of policy enforcement.
 const (
-	// PolicyBestEffort admits pods that can bypass the rules, and reports them.
+	// PolicyBestEffort admits pods that can bypass the rules, and reports them. Packet sockets are not filtered.
 	PolicyBestEffort = "BestEffort"
 	// PolicyStrict refuses pods that can bypass the rules.
 	PolicyStrict = "Strict"
@@ -22,10 +22,11 @@ const (
 // MaxPolicyAttachments limits [PolicyEnforcement.Attachments], which must fit into the status of a claim.
 const MaxPolicyAttachments = 64
 
-// PolicyEnforcement makes a network enforce MultiNetworkPolicies.
+// PolicyEnforcement says how a network enforces MultiNetworkPolicies.
 type PolicyEnforcement struct {
 	// mode decides about pods that can bypass the rules with VFIO, RDMA, NET_ADMIN, NET_RAW or a privileged container.
-	// BestEffort, the default, reports them in the claim's status. Strict refuses them.
+	// By default, NET_RAW cannot send past the rules, and the claim's status reports the other bypasses. BestEffort
+	// reports NET_RAW too, instead of filtering it. Strict refuses all such pods.
 	//
 	// +optional
 	// +kubebuilder:validation:Enum=BestEffort;Strict

@@ -151,7 +151,7 @@ func newAgent(p Params) (*agent, error) {
 	if err != nil {
 		return nil, err
 	}
-	policyClient, err := dynamic.NewForConfig(p.RESTConfig)
+	policyClient, err := dynamic.NewForConfig(client.WithPriority(p.RESTConfig))
 	if err != nil {
 		return nil, err
 	}

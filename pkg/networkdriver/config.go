@@ -46,11 +46,12 @@ type Config struct {
 }
 
 var defaultConfig = Config{
-	KubeletRootDir: "/var/lib/kubelet",
-	NRISocketPath:  "/var/run/nri/nri.sock",
-	NRIPluginIndex: nri.DefaultIndex,
-	CDISpecDir:     "/var/run/cdi",
-	JournalDir:     "/run/cilium/networkdriver",
+	ReportUnenforcedPolicies: true,
+	KubeletRootDir:           "/var/lib/kubelet",
+	NRISocketPath:            "/var/run/nri/nri.sock",
+	NRIPluginIndex:           nri.DefaultIndex,
+	CDISpecDir:               "/var/run/cdi",
+	JournalDir:               "/run/cilium/networkdriver",
 
 	RefusedRuntimeHandlers:       "runsc*,gvisor*,kata*",
 	RenewInterfaces:              rebindAuto,

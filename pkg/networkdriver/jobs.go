@@ -130,6 +130,7 @@ func (a *agent) repairLinkNames(ctx context.Context) error {
 
 // runClaimQueue runs the background steps. It is the last job to stop that needs the watches of network policies.
 func (s *session) runClaimQueue(ctx context.Context, _ cell.Health) error {
+	s.enforcer.Start()
 	defer s.enforcer.Close()
 	return s.Manager.Run(ctx)
 }

@@ -201,10 +201,6 @@ func (s *session) buildLifecycle(managers []device.Manager, addresses addressing
 		Audits: a.Config.ReportUnenforcedPolicies,
 	}
 	s.spoofing = &antispoof.Filter{Logger: s.log, Rules: firewall.Kernel{}, Pods: s.guard}
-	var audit func(*tables.DRAAllocation) tables.PolicyState
-	if s.enforcer.Audits {
-		audit = s.enforcer.Audit
-	}
 	vms := consumers.VMs{Guard: s.guard}
 	s.Lifecycle = NewLifecycle(LifecycleParams{
 		Logger: s.log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Faults: a.Faults, Config: a.Config,
@@ -213,7 +209,7 @@ func (s *session) buildLifecycle(managers []device.Manager, addresses addressing
 			Links: host, Devices: host, Interfaces: host, Journal: s.journal, Status: s.writer, Claims: s.writer,
 			Addresses: s.keeper, AddressSteps: []executor.AddressStep{addresses.preventer}, Prober: addresses.reporter,
 			Gate: s.gate, EarlyGate: s.gate, Metadata: s.metadata, HookGivesUp: s.hookBlocks,
-			Policies: s.enforcer, AuditPolicy: audit, Restarts: s.guard.Restarts, VM: vms.Of,
+			Policies: s.enforcer, AuditPolicy: s.enforcer.Audit, Restarts: s.guard.Restarts, VM: vms.Of,
 			Events: a.events, Clock: executor.SystemClock{}, Tune: s.tune, FindPTPClock: s.clocks.Find,
 			RDMAFiles: s.rdmaFiles, Spoofing: s.spoofing,
 		},

@@ -10,15 +10,15 @@ import (
 )
 
 func TestNetworkPolicy(t *testing.T) {
-	const crd, flagAndRoles = "name: multi-networkpolicies.k8s.cni.cncf.io", "network-driver-policies"
+	const crd, roles = "name: multi-networkpolicies.k8s.cni.cncf.io", "name: cilium-network-driver-policies-"
 	values := enabled()
 	rendered := func() string { return string(render(t, values, Options{}).YAML()) }
 	require.NotContains(t, rendered(), crd)
-	require.NotContains(t, rendered(), flagAndRoles)
+	require.Contains(t, rendered(), roles+"agent")
+	require.Contains(t, rendered(), roles+"operator")
 
 	values["networkPolicy"] = map[string]any{"enabled": true}
 	require.Contains(t, rendered(), crd)
-	require.Contains(t, rendered(), flagAndRoles+`: "true"`)
 
 	values["networkPolicy"] = map[string]any{"enabled": true, "installCRD": false}
 	require.NotContains(t, rendered(), crd)

@@ -269,9 +269,9 @@ multusAnnotations:
     installCRD: false
 
 networkPolicy:
-  # Let networks enforce MultiNetworkPolicies.
+  # Bring the CRD of MultiNetworkPolicy. Policies are enforced wherever that CRD exists, also without this value.
   enabled: false
-  # Install the CRD of MultiNetworkPolicy, unless the cluster has it. Argo CD and `helm template` cannot see an
+  # With enabled, install that CRD unless the cluster has it. Argo CD and `helm template` cannot see an
   # existing CRD and would overwrite it, so set this to false there if something else installs that CRD.
   installCRD: true
 

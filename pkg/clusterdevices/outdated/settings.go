@@ -34,8 +34,7 @@ type settings struct {
 	PartitionKey string                    `json:"partitionKey,omitempty"`
 	Interface    v2alpha1.NetworkInterface `json:"interface"`
 
-	// Policy, DHCP and PolicyRouting have the value "set" if the network has that object, which can be empty.
-	Policy        string   `json:"policy,omitempty"`
+	// DHCP and PolicyRouting have the value "set" if the network has that object, which can be empty.
 	PolicyMode    string   `json:"policy.mode,omitempty"`
 	Attachments   []string `json:"policy.attachments,omitempty"`
 	DHCP          string   `json:"dhcp,omitempty"`
@@ -98,7 +97,7 @@ func settingsOf(spec *networkSpec) *settings {
 		s.PartitionKey = fmt.Sprintf("%#x", spec.PartitionKey)
 	}
 	if spec.Policy != nil {
-		s.Policy, s.PolicyMode = setIf(true), spec.Policy.Mode
+		s.PolicyMode = spec.Policy.Mode
 	}
 	if spec.DHCP != nil {
 		s.DHCP, s.UseRoutes, s.SendHostname = setIf(true), spec.DHCP.UseRoutes, spec.DHCP.SendHostname

@@ -21,9 +21,14 @@ const (
 // own rate limit, so background requests through [kubernetes.Interface] cannot delay it.
 type PriorityClient struct{ kubernetes.Interface }
 
-func newPriorityClient(cfg *rest.Config) (PriorityClient, error) {
+// WithPriority returns a copy of the configuration with the rate limit of a [PriorityClient].
+func WithPriority(cfg *rest.Config) *rest.Config {
 	cfg = rest.CopyConfig(cfg)
 	cfg.QPS, cfg.Burst, cfg.RateLimiter = priorityQPS, priorityBurst, nil
-	clientset, err := newClientset(cfg)
+	return cfg
+}
+
+func newPriorityClient(cfg *rest.Config) (PriorityClient, error) {
+	clientset, err := newClientset(WithPriority(cfg))
 	return PriorityClient{clientset}, err
 }

@@ -92,8 +92,6 @@ func VisibleTo(namespace string, enforcement *v2alpha1.PolicyEnforcement) *v2alp
 type Device struct {
 	// Network is empty if the device has joined none.
 	Network string
-	// Enforcing is true if the network had spec.policy when the device was prepared.
-	Enforcing bool
 	// Attachment is the result of [AttachmentOf].
 	Attachment string
 }
@@ -113,17 +111,13 @@ func AttachmentOf(pod Pod, namespace, request, bond string) string {
 // Gap returns the cause and the fix if a policy is meant for a device of the pod but is not enforced there.
 func (a Attachments) Gap(policies []*Policy, pod Pod, d Device) error {
 	for _, p := range policies {
-		applies := a.IsFor(p, d.Network)
 		named := slices.ContainsFunc(p.For, func(entry string) bool { return p.Attachment(entry) == d.Attachment })
-		hidden := d.Enforcing && a.Hides(p, d.Network)
-		if applies && d.Enforcing || !applies && !named && !hidden || !p.Selects(pod) {
+		hidden := a.Hides(p, d.Network)
+		if a.IsFor(p, d.Network) || !named && !hidden || !p.Selects(pod) {
 			continue
 		}
 		var cause string
 		switch {
-		case applies:
-			cause = problem.Sprintf("the pod joined network %s while that had no spec.policy", d.Network).
-				Fix("recreate the pod, after an administrator has set that field")
 		case hidden && !named:
 			cause = problem.Sprintf("the name %s in it means NetworkAttachmentDefinition %s, which another network lists",
 				d.Network, p.Attachment(d.Network)).
@@ -132,15 +126,11 @@ func (a Attachments) Gap(policies []*Policy, pod Pod, d Device) error {
 		case d.Network == "":
 			cause = problem.Sprintf("NetworkAttachmentDefinition %s had no network when the pod started", d.Attachment).
 				Fix("recreate the pod, after giving the definition the annotation %s=%s",
-					multus.PolicyAnnotation, v2alpha1.PolicyBestEffort)
+					multus.PolicyAnnotation, multus.DefaultPolicyMode)
 		default:
 			cause = problem.Sprintf("network %s does not list NetworkAttachmentDefinition %s", d.Network, d.Attachment).
-				Fix("ask an administrator to add it to the network's spec.policy.attachments")
-			if d.Enforcing {
-				cause += ", or name the network in the policy"
-			} else {
-				cause += ", and then recreate the pod"
-			}
+				Fix("ask an administrator to add it to the network's spec.policy.attachments, or name the " +
+					"network in the policy")
 		}
 		return fmt.Errorf("policy %s selects the pod but is not enforced, because %s", p.Name, cause)
 	}

@@ -93,16 +93,14 @@ func TestGap(t *testing.T) {
 		device      netpolicy.Device
 		want        string
 	}{
-		{"blue", "", netpolicy.Device{Network: "blue", Enforcing: true}, ""},
+		{"blue", "", netpolicy.Device{Network: "blue"}, ""},
 		{"red", "", netpolicy.Device{Network: "blue"}, ""},
 		{"red", "", netpolicy.Device{}, ""},
-		{"blue", "podSelector: {matchLabels: {a: b}}", netpolicy.Device{Network: "blue"}, ""},
-		{"a,blue", "", netpolicy.Device{Network: "blue", Enforcing: true, Attachment: "x/a"}, ""},
-		{"blue", "", netpolicy.Device{Network: "blue"}, "joined network blue while that had no spec.policy; to fix it: recreate"},
-		{"listed", "", netpolicy.Device{Network: "blue"}, "joined network blue"},
+		{"a", "podSelector: {matchLabels: {a: b}}", netpolicy.Device{Attachment: "x/a"}, ""},
+		{"a,blue", "", netpolicy.Device{Network: "blue", Attachment: "x/a"}, ""},
+		{"listed", "", netpolicy.Device{Network: "blue"}, ""},
 		{"a", "", netpolicy.Device{Attachment: "x/a"}, "x/a had no network"},
-		{"a", "", netpolicy.Device{Network: "blue", Attachment: "x/a"}, "attachments, and then recreate the pod$"},
-		{"x/a", "", netpolicy.Device{Network: "blue", Enforcing: true, Attachment: "x/a"}, "attachments, or name the network"},
+		{"x/a", "", netpolicy.Device{Network: "blue", Attachment: "x/a"}, "attachments, or name the network"},
 	} {
 		p := netpolicy.Parse(policytest.Object(t, "x", "p", c.names, c.spec))
 		if err := attachments.Gap([]*netpolicy.Policy{p}, pod, c.device); c.want == "" {

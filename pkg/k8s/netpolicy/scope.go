@@ -142,6 +142,21 @@ func (s Scope) Each() []Scope {
 	return each
 }
 
+// Selecting returns the policies that select a pod, and what else [Scope.Rules] reads for it.
+func (s Scope) Selecting(pod Pod) (policies []*Policy, readsPeers, readsPorts bool) {
+	for _, p := range s.Policies {
+		if !p.Selects(pod) {
+			continue
+		}
+		policies = append(policies, p)
+		hasName := func(r rule) bool { return len(r.named) > 0 }
+		readsPeers = readsPeers || p.SelectsPeers(Ingress) || p.SelectsPeers(Egress) ||
+			slices.ContainsFunc(p.rules[Egress], hasName)
+		readsPorts = readsPorts || slices.ContainsFunc(p.rules[Ingress], hasName)
+	}
+	return policies, readsPeers, readsPorts
+}
+
 // SelectsPeers reports whether the policy has a peer selector in the direction.
 func (p *Policy) SelectsPeers(d Direction) bool {
 	return p.hasSelector(d, func(*selector) bool { return true })
@@ -156,6 +171,14 @@ func (p *Policy) hasSelector(d Direction, test func(*selector) bool) bool {
 	return slices.ContainsFunc(p.rules[d], func(r rule) bool {
 		return slices.ContainsFunc(r.peers, func(p peer) bool { return p.selector != nil && test(p.selector) })
 	})
+}
+
+// Bypass is a way around the rules. It is zero if there is none.
+type Bypass struct {
+	// Cause includes the fix.
+	Cause string
+	// OnlyNetRaw is true if the pod cannot change the rules, but can open packet sockets.
+	OnlyNetRaw bool
 }
 
 // CheckStrict returns an error if a pod has a way around the rules that the network does not tolerate.

@@ -34,16 +34,12 @@ func (c *converter) readNetworkPolicy(root *fields, name types.NamespacedName) {
 	for _, entry := range p.For {
 		for _, a := range c.attachments {
 			if a.policyName() == p.Attachment(entry) {
-				a.policyMode = cmp.Or(a.policyMode, v2alpha1.PolicyBestEffort)
+				a.policyMode = cmp.Or(a.policyMode, multus.DefaultPolicyMode)
 			}
 		}
 	}
 	c.networkPolicies = append(c.networkPolicies, networkPolicy{p, root.source})
-	c.general[needsPolicyValue] = true
 }
-
-const needsPolicyValue = "MultiNetworkPolicies stay as they are. Set the Helm value networkPolicy.enabled: without it, " +
-	"no policy is enforced, and no pod starts on a network that has spec.policy."
 
 // networkPolicy is a MultiNetworkPolicy of the input.
 type networkPolicy struct {
@@ -76,12 +72,15 @@ func (c *converter) notePolicyNames(objects []runtime.Object) {
 	}
 }
 
+// policyModes are the values of an attachment's policyMode, from the weakest to the strictest.
+var policyModes = []string{"", v2alpha1.PolicyBestEffort, multus.DefaultPolicyMode, v2alpha1.PolicyStrict}
+
 // readPolicyMode lets a definition opt in without a policy in the input.
 func (a *attachment) readPolicyMode(definition manifest.Object) {
 	a.policyMode = definition.Text("metadata", "annotations", multus.PolicyAnnotation)
-	if !slices.Contains([]string{"", v2alpha1.PolicyBestEffort, v2alpha1.PolicyStrict}, a.policyMode) {
-		a.source.failf("the annotation %s must be %s or %s",
-			multus.PolicyAnnotation, v2alpha1.PolicyBestEffort, v2alpha1.PolicyStrict)
+	if !slices.Contains(policyModes, a.policyMode) {
+		a.source.failf("the annotation %s must be %s, %s or %s",
+			multus.PolicyAnnotation, multus.DefaultPolicyMode, v2alpha1.PolicyBestEffort, v2alpha1.PolicyStrict)
 	}
 }
 
@@ -106,13 +105,16 @@ func (c *converter) enforcement(n *network) *v2alpha1.PolicyEnforcement {
 		if len(n.attachments) > 1 {
 			a.source.notef("changed: its policies apply to all definitions that share the network %s", n.name)
 		}
-		if e.Attachments = append(e.Attachments, a.policyName()); e.Mode != v2alpha1.PolicyStrict {
+		e.Attachments = append(e.Attachments, a.policyName())
+		if slices.Index(policyModes, a.policyMode) > slices.Index(policyModes, e.Mode) {
 			e.Mode = a.policyMode
 		}
 	}
-	if e.Mode == "" {
+	switch e.Mode {
+	case "":
 		return nil
+	case multus.DefaultPolicyMode:
+		e.Mode = ""
 	}
-	c.general[needsPolicyValue] = true
 	return &e
 }

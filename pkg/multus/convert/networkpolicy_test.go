@@ -38,12 +38,12 @@ spec: {config: '{"type": "macvlan", "master": "eth1", "ipam": %s}'}
 		got[n.Name] = n.Spec.Policy
 	}
 	require.Equal(t, map[string]*v2alpha1.PolicyEnforcement{
-		"red-static": {Mode: v2alpha1.PolicyBestEffort, Attachments: []string{"red/static"}},
+		"red-static": {Attachments: []string{"red/static"}},
 		"red-one":    {Mode: v2alpha1.PolicyStrict, Attachments: []string{"red/one", "red/two"}},
 		"red-plain":  nil,
 	}, got)
 	report := strings.Join(result.Report, "\n")
-	for _, want := range []string{`define "blue/missing"`, "apply to all definitions", "must be BestEffort or Strict"} {
+	for _, want := range []string{`define "blue/missing"`, "apply to all definitions", "must be Default, BestEffort or Strict"} {
 		require.Contains(t, report, want)
 	}
 	require.NotContains(t, report, "metadata.annotations")
@@ -70,5 +70,4 @@ spec: {}
 	report := strings.Join(mustConvert(t, defaults(), input).Report, "\n")
 	require.Contains(t, report, "it still means red/lan")
 	require.Contains(t, report, `lan means the network of that name, because the input does not define "blue/lan"`)
-	require.Contains(t, report, "without it, no policy is enforced")
 }

@@ -171,8 +171,8 @@ func (n names) decide(d netpolicy.Direction, self, peer endpoint, to service) Si
 		return Side{Verdict: Allowed, Reason: "no pod has the address, so it is taken for a host outside the cluster"}
 	case self.Pod == peer.Pod:
 		return Side{Verdict: Allowed, Reason: "a pod can always reach itself"}
-	case self.Policy == nil:
-		return Side{Verdict: Allowed, Reason: "the network enforced no policy when the pod joined it", Note: self.PolicyProblem.Message}
+	case self.Network == "":
+		return Side{Verdict: Allowed, Reason: "the device is on no network, so no policy applies", Note: self.PolicyProblem.Message}
 	case self.Attached && self.Interface == "":
 		return Side{Verdict: Allowed, Reason: "the device has no kernel interface, so nothing is filtered"}
 	case self.PolicyProblem.Reason == netpolicy.ReasonAddressHeld, self.PolicyProblem.Reason == netpolicy.ReasonBridgeBlocked:

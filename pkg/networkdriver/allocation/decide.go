@@ -53,7 +53,7 @@ const (
 	StepRecheck
 	// StepSpoofFilter updates the rules that keep a pod from forging its sources.
 	StepSpoofFilter
-	// StepAudit reports the policies that select a pod but that the networks of its devices do not enforce.
+	// StepAudit reports the policies that select a pod whose devices cannot have rules.
 	StepAudit
 	// StepFailOver moves a bond's traffic off its failed members, and back to those that work again.
 	StepFailOver

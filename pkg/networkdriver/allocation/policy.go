@@ -3,11 +3,11 @@
 
 package allocation
 
-// PolicyChanged reports that the network policy of interfaces in a namespace may be outdated.
+// PolicyChanged reports that the network policy of interfaces in a namespace may be outdated. "" stands for all.
 func (m *Manager) PolicyChanged(namespace string) {
 	rows, _ := m.Executor.Rows()
 	for _, row := range rows {
-		if row.ClaimNamespace == namespace && m.Executor.FollowsPolicy(row) {
+		if (namespace == "" || row.ClaimNamespace == namespace) && m.Executor.FollowsPolicy(row) {
 			for _, key := range keysOf(row, rows) {
 				m.enqueue(key, nil)
 			}

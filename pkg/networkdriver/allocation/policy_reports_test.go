@@ -18,6 +18,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy/policytest"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt/kubevirttest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -96,19 +97,22 @@ func TestFailedBridgeTableIsRetried(t *testing.T) {
 	})
 }
 
-func TestUnenforcedPolicyIsReported(t *testing.T) {
-	auditedTest(t, true, func(t *testing.T, f *policyFixture) {
-		f.Networks.ByName["blue"].Policy = nil
-		require.NoError(t, errors.Join(f.prepare("a"), f.start("a"), f.prepare("b"), f.start("b")))
+func TestPolicyForDeviceWithoutRulesIsReported(t *testing.T) {
+	policyTest(t, func(t *testing.T, f *policyFixture) {
+		f.Networks.ByName["blue"].Policy, f.pod = nil, policytest.Annotated("storage")
+		f.AddDevice(&claimtest.Device{Name: "c", NoLink: true})
+		_, err := f.Prepare(t.Context(), newClaim("a", with("net1", "a")))
+		require.NoError(t, errors.Join(err, f.start("a"), f.prepare("c"), f.start("c")))
 		require.Zero(t, f.scanned())
-		f.addPolicy("closed", "podSelector: {matchLabels: {pod: a}}")
+		require.Zero(t, f.Row("c").Policy)
+		f.addPolicyFor("storage,blue", "closed", "")
 		require.Equal(t, netpolicy.ReasonNotEnforced, f.scanned().Reason)
-		require.Regexp(t, "policy closed .* recreate the pod", f.Row("a").Policy.Message)
-		require.Zero(t, f.Row("b").Policy, "the policy does not select the pod")
-		require.NotContains(t, f.Host.TakeCalls(), "filter eth1")
+		require.Regexp(t, "policy closed .* had no network", f.Row("a").Policy.Message)
+		require.Equal(t, netpolicy.ReasonBypassable, f.Row("c").Policy.Reason)
 		policies := f.api.Resource(netpolicy.Resource).Namespace(f.namespace)
 		require.NoError(t, policies.Delete(t.Context(), "closed", metav1.DeleteOptions{}))
 		require.Zero(t, f.scanned())
+		require.Zero(t, f.Row("c").Policy)
 	})
 }
 

@@ -33,45 +33,52 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-var peerSets = v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.PeerSetResource)
+var (
+	peerSets = v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.PeerSetResource)
+	crds     = schema.GroupVersionResource{Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions"}
+)
 
 // policyFixture is a node with a real enforcer, in a cluster without an operator. It is its own fake firewall.
 type policyFixture struct {
 	*fixture
-	enforcer          *policy.Enforcer
-	api               *fake.FakeDynamicClient
-	apiDown           atomic.Bool
-	namespace, bypass string
-	generation        atomic.Uint32
-	tables            sync.Map
+	enforcer   *policy.Enforcer
+	api        *fake.FakeDynamicClient
+	apiDown    atomic.Bool
+	namespace  string
+	bypass     netpolicy.Bypass
+	generation atomic.Uint32
+	tables     sync.Map
 	// pod is returned for all pods, with a label. bridged has the last table of the bridge family.
 	pod     netpolicy.Pod
 	bridged atomic.Pointer[firewall.Table]
+	// raw has the table for packet sockets.
+	raw atomic.Pointer[firewall.Table]
 	// kernel guards the error of each layer, and whether all links are ports of a bridge.
 	kernel sync.Mutex
 	lacks  map[firewall.Layer]error
 	isPort bool
 }
 
-func policyTest(t *testing.T, test func(*testing.T, *policyFixture)) { auditedTest(t, false, test) }
+func policyTest(t *testing.T, test func(*testing.T, *policyFixture)) {
+	testWithoutCRD(t, func(t *testing.T, f *policyFixture) { f.installCRD(); test(t, f) })
+}
 
-func auditedTest(t *testing.T, audits bool, test func(*testing.T, *policyFixture)) {
+func testWithoutCRD(t *testing.T, test func(*testing.T, *policyFixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f, node := &policyFixture{namespace: newClaim("a").Namespace}, claimtest.NewNode(t)
-		if audits {
-			node.AuditPolicy = func(row *tables.DRAAllocation) tables.PolicyState { return f.enforcer.Audit(row) }
-		}
+		node.AuditPolicy = func(row *tables.DRAAllocation) tables.PolicyState { return f.enforcer.Audit(row) }
 		f.fixture, node.Host.IfIndex = fixtureOn(node), 7
 		f.AddDevice(&claimtest.Device{Name: "a", Kernel: "eth1"})
 		f.AddDevice(&claimtest.Device{Name: "b", Kernel: "eth2"})
 		f.api = fake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), map[schema.GroupVersionResource]string{
 			netpolicy.Resource: "MultiNetworkPolicyList", peerSets: v2alpha1.PeerSetKind + "List",
+			crds: "CustomResourceDefinitionList",
 		})
 		f.api.PrependReactor("get", "*", func(clienttesting.Action) (bool, runtime.Object, error) {
 			return f.apiDown.Load(), nil, errors.New("connection refused")
 		})
-		f.enforcer = &policy.Enforcer{Logger: f.Logger, API: f.api, Firewall: f, Changed: f.PolicyChanged, Audits: audits,
-			Pod: func(uid kubetypes.UID) (netpolicy.Pod, string, bool) {
+		f.enforcer = &policy.Enforcer{Logger: f.Logger, API: f.api, Firewall: f, Changed: f.PolicyChanged, Audits: true,
+			Pod: func(uid kubetypes.UID) (netpolicy.Pod, netpolicy.Bypass, bool) {
 				pod := f.pod
 				pod.Labels = map[string]string{"pod": string(uid[len(uid)-1:])}
 				return pod, f.bypass, true
@@ -87,6 +94,26 @@ func auditedTest(t *testing.T, audits bool, test func(*testing.T, *policyFixture
 	})
 }
 
+func (f *policyFixture) installCRD() {
+	crd := &unstructured.Unstructured{Object: map[string]any{
+		"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+		"spec":   map[string]any{"versions": []any{map[string]any{"name": "v1beta1", "served": true}}},
+		"status": map[string]any{"conditions": []any{map[string]any{"type": "Established", "status": "True"}}},
+	}}
+	crd.SetName(netpolicy.Resource.GroupResource().String())
+	require.NoError(f.T, f.api.Tracker().Create(crds, crd, ""))
+}
+
+func (f *policyFixture) Remove(_ string, table firewall.Table) error {
+	switch table.Layer {
+	case firewall.IP:
+		f.tables.Delete(table.Name)
+	case firewall.Raw:
+		f.raw.Store(nil)
+	}
+	return nil
+}
+
 func (f *policyFixture) Generation(string) (firewall.Generation, error) {
 	return firewall.Generation(f.generation.Load()), nil
 }
@@ -98,7 +125,11 @@ func (f *policyFixture) Install(_ string, table firewall.Table) (firewall.Genera
 		if err := f.lacks[table.Layer]; err != nil {
 			return 0, err
 		}
-		f.bridged.Store(&table)
+		if table.Layer == firewall.Raw {
+			f.raw.Store(&table)
+		} else {
+			f.bridged.Store(&table)
+		}
 		return firewall.Generation(f.generation.Add(1)), nil
 	}
 	if err := f.Host.Enter(f.T.Context(), "filter "+table.Interface); err != nil {
@@ -130,8 +161,8 @@ func (f *policyFixture) scanned() tables.PolicyState {
 
 func (f *policyFixture) accepts(ifName string, port uint16) bool {
 	synctest.Wait()
-	table, _ := f.tables.Load(ifName)
-	return table.(firewall.Table).Rules[netpolicy.Ingress].Allows(netip.MustParseAddr("192.0.2.9"), "TCP", port)
+	table, found := f.tables.Load(ifName)
+	return !found || table.(firewall.Table).Rules[netpolicy.Ingress].Allows(netip.MustParseAddr("192.0.2.9"), "TCP", port)
 }
 
 func (f *policyFixture) addPolicy(name, spec string) { f.addPolicyFor("blue", name, spec) }
@@ -204,13 +235,18 @@ func TestRulesFollowAndAreRepaired(t *testing.T) {
 	})
 }
 
+func formerOwner() *unstructured.Unstructured {
+	owners := &unstructured.Unstructured{Object: map[string]any{"spec": map[string]any{
+		"peers": []any{map[string]any{"address": "192.0.2.1", "pod": "former"}},
+	}}}
+	owners.SetGroupVersionKind(v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.PeerSetKind))
+	owners.SetName(netpolicy.OwnerSetName("blue", "192.0.2.1"))
+	return owners
+}
+
 func TestAddressOfFormerPeerIsHeld(t *testing.T) {
 	policyTest(t, func(t *testing.T, f *policyFixture) {
-		owners := &unstructured.Unstructured{Object: map[string]any{"spec": map[string]any{
-			"peers": []any{map[string]any{"address": "192.0.2.1", "pod": "former"}},
-		}}}
-		owners.SetGroupVersionKind(v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.PeerSetKind))
-		owners.SetName(netpolicy.OwnerSetName("blue", "192.0.2.1"))
+		owners := formerOwner()
 		require.NoError(t, errors.Join(f.api.Tracker().Create(peerSets, owners, ""), f.prepare("a"), f.start("a")))
 		time.Sleep(time.Minute)
 		require.False(t, f.accepts("eth1", 80))
@@ -237,9 +273,9 @@ func TestPrepareDoesNotTrustLaggingWatch(t *testing.T) {
 
 func TestBypasses(t *testing.T) {
 	policyTest(t, func(t *testing.T, f *policyFixture) {
-		f.bypass = "container app has NET_RAW"
+		f.bypass.Cause = "container app has NET_ADMIN"
 		f.AddDevice(&claimtest.Device{Name: "c", NoLink: true})
-		for device, want := range map[string]string{"a": f.bypass, "c": "VFIO"} {
+		for device, want := range map[string]string{"a": f.bypass.Cause, "c": "VFIO"} {
 			f.Networks.ByName["blue"] = &types.Network{Policy: &v2alpha1.PolicyEnforcement{Mode: v2alpha1.PolicyStrict}}
 			require.ErrorContains(t, f.prepare(device), want)
 			f.Networks.ByName["blue"].Policy.Mode = ""
@@ -251,16 +287,5 @@ func TestBypasses(t *testing.T) {
 		rdma.Config.RDMA = true
 		rdma.Config.Joined = &types.Network{Policy: &v2alpha1.PolicyEnforcement{Mode: v2alpha1.PolicyStrict}}
 		require.ErrorContains(t, f.enforcer.Permit(t.Context(), &rdma), "remove the parameter rdma")
-	})
-}
-
-func TestNetworkWithoutPolicyCostsNothing(t *testing.T) {
-	policyTest(t, func(t *testing.T, f *policyFixture) {
-		f.Networks.ByName["blue"].Policy = nil
-		require.NoError(t, errors.Join(f.prepare("a"), f.start("a")))
-		f.enforcer.Scan(f.Rows())
-		time.Sleep(time.Hour)
-		require.Empty(t, f.api.Actions())
-		require.NotContains(t, f.Host.TakeCalls(), "filter eth1")
 	})
 }

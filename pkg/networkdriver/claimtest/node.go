@@ -178,3 +178,8 @@ type metadata struct{ *Dependencies }
 
 func (m metadata) Remove(claim tables.ClaimRef)          { m.RemoveMetadata(claim) }
 func (m metadata) RemoveOthers(claims []tables.ClaimRef) { m.RemoveOtherMetadata(claims) }
+
+// Covers implements [executor.Policies]. No policy applies unless a test has set them.
+func (d *Dependencies) Covers(row *tables.DRAAllocation) bool {
+	return d.Policies != nil && d.Policies.Covers(row)
+}

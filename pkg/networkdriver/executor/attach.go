@@ -141,7 +141,7 @@ func (e *Executor) moveAll(ctx context.Context, moves []*move, s types.Sandbox) 
 	if err := e.filterMoves(moves, false); err != nil { // The interfaces now know each other's addresses.
 		return err
 	}
-	return e.protectGuests(moves, s)
+	return e.protectLinks(moves, s)
 }
 
 // moveIn moves one device into the sandbox, from the host or from a former sandbox of the pod.

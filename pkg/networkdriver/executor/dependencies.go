@@ -45,7 +45,7 @@ type Dependencies struct {
 	HookGivesUp func() bool
 	// Policies is needed only for networks that enforce policy.
 	Policies Policies
-	// AuditPolicy, unless it is nil, returns from memory the state of policy of a device on any other network.
+	// AuditPolicy, unless it is nil, returns from memory the state of policy of a device that cannot have rules.
 	AuditPolicy func(*tables.DRAAllocation) tables.PolicyState
 	// VM returns the virtual machine that a pod runs, if that is known. It must not block, and may be nil.
 	VM func(pod kubetypes.UID) kubevirt.VM

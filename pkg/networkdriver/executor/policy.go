@@ -18,8 +18,12 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem/stage"
 )
 
-// Policies enforces network policy. The executor calls it only for interfaces whose network has opted in.
+// Policies enforces network policy. The executor calls it only for interfaces that it covers.
 type Policies interface {
+	// Covers reports whether policies can apply to the device.
+	Covers(row *tables.DRAAllocation) bool
+	// AwaitTurn waits until an update in the background may begin. Call done after Enforce.
+	AwaitTurn(ctx context.Context, i podinterface.Interface) (done func(), _ error)
 	// Fetch gets from the API server what Enforce needs.
 	Fetch(ctx context.Context, i podinterface.Interface) error
 	// Enforce installs the rules for [podinterface.Interface.Name] in the namespace, without waiting for the API server.
@@ -27,13 +31,13 @@ type Policies interface {
 	Enforce(netns string, i podinterface.Interface) (tables.PolicyState, error)
 	// Outdated reports from memory whether an interface that has a link needs Fetch and Enforce.
 	Outdated(i podinterface.Interface) bool
-	// ExpectsGuest reports from memory whether the pod must not start before Enforce has seen the complete interface.
-	ExpectsGuest(row *tables.DRAAllocation) bool
+	// NeedsLink reports from memory whether the pod must not start before Enforce has seen the complete interface.
+	NeedsLink(row *tables.DRAAllocation) bool
 }
 
 // fetchPolicy lets the attach of a device that has just been set up do without the API server.
 func (e *Executor) fetchPolicy(ctx context.Context, row *tables.DRAAllocation) error {
-	if row.Enforcement() == nil {
+	if !e.deps.Policies.Covers(row) {
 		return nil
 	}
 	return stage.In("policy", e.deps.Policies.Fetch(ctx, podinterface.Interface{Members: []*tables.DRAAllocation{row}}))
@@ -41,23 +45,26 @@ func (e *Executor) fetchPolicy(ctx context.Context, row *tables.DRAAllocation) e
 
 // enforcePolicy installs the interface's rules, and returns the interface with their state.
 func (e *Executor) enforcePolicy(netns string, i podinterface.Interface) (podinterface.Interface, error) {
-	if i.Stored().Enforcement() == nil {
+	if !e.deps.Policies.Covers(i.Stored()) {
 		return i, nil
 	}
 	state, err := e.deps.Policies.Enforce(netns, i)
 	if err != nil {
 		return i, stage.In("policy", fmt.Errorf("enforce the policies of network %s: %w", i.Config().Network, err))
 	}
+	if state == i.Stored().Policy {
+		return i, nil
+	}
 	return i.With(func(r *tables.DRAAllocation) { r.Policy = state }), nil
 }
 
 // protect installs the rules of the moves' interfaces before any link enters the sandbox.
 func (e *Executor) protect(moves []*move, s types.Sandbox) error {
-	for _, i := range e.interfacesOf(filter(moves, func(m *move) bool { return m.now.Enforcement() != nil })) {
+	for _, i := range e.interfacesOf(filter(moves, func(m *move) bool { return e.deps.Policies.Covers(m.now) })) {
 		// The link enters under its configured name, whatever a former sandbox has called it.
 		entering := i.With(func(r *tables.DRAAllocation) { r.Attachment = nil })
 		protected, err := e.enforcePolicy(s.NetNS, entering)
-		if m := recordPolicy(moves, i, protected, err); m != nil {
+		if m := recordPolicy(moves, i, protected, err); m != nil && m.now.Policy.Reason != "" {
 			m.filteredAs = entering.Name()
 		}
 	}
@@ -79,11 +86,10 @@ func recordPolicy(moves []*move, i, protected podinterface.Interface, err error)
 	return stored
 }
 
-// protectGuests extends the rules of a virtual machine's interfaces to its guest, which needs the index that a link has
-// only after its move.
-func (e *Executor) protectGuests(moves []*move, s types.Sandbox) error {
+// protectLinks extends the rules to a virtual machine's guest and to packet sockets, which needs the link in the pod.
+func (e *Executor) protectLinks(moves []*move, s types.Sandbox) error {
 	for _, i := range e.interfacesOf(filter(moves, func(m *move) bool {
-		return m.now.Enforcement() != nil && e.deps.Policies.ExpectsGuest(m.now)
+		return e.deps.Policies.Covers(m.now) && e.deps.Policies.NeedsLink(m.now)
 	})) {
 		protected, err := e.enforcePolicy(s.NetNS, i)
 		recordPolicy(moves, i, protected, err)
@@ -93,13 +99,12 @@ func (e *Executor) protectGuests(moves []*move, s types.Sandbox) error {
 
 // FollowsPolicy reports whether a change of its namespace's policies can matter to the device.
 func (e *Executor) FollowsPolicy(row *tables.DRAAllocation) bool {
-	return row.Enforcement() != nil || e.deps.AuditPolicy != nil
+	return e.deps.Policies.Covers(row) || e.deps.AuditPolicy != nil
 }
 
-// audit returns the state of policy that a device should report. [Executor.UpdatePolicy] sets that of an enforcing
-// network.
+// audit returns the state of policy that a device should report.
 func (e *Executor) audit(row *tables.DRAAllocation) tables.PolicyState {
-	if e.deps.AuditPolicy == nil || row.Enforcement() != nil || row.Attachment == nil {
+	if e.deps.AuditPolicy == nil || row.Attachment == nil {
 		return row.Policy
 	}
 	return e.deps.AuditPolicy(row)
@@ -110,7 +115,7 @@ func (e *Executor) AuditOutdated(rows []*tables.DRAAllocation) bool {
 	return slices.ContainsFunc(rows, func(row *tables.DRAAllocation) bool { return e.audit(row) != row.Policy })
 }
 
-// AuditPolicy records which of a claim's devices are selected by a policy that their network does not enforce.
+// AuditPolicy records which of a claim's devices are selected by a policy, but cannot have rules.
 func (e *Executor) AuditPolicy(ctx context.Context, uid kubetypes.UID) error {
 	claim, err := e.Lock(ctx, uid)
 	if err != nil {
@@ -126,13 +131,19 @@ func (e *Executor) AuditPolicy(ctx context.Context, uid kubetypes.UID) error {
 
 // PolicyOutdated reports whether [Executor.UpdatePolicy] has work to do.
 func (e *Executor) PolicyOutdated(i podinterface.Interface) bool {
-	return i.Link() != nil && i.Stored().Enforcement() != nil && e.deps.Policies.Outdated(i)
+	return i.Link() != nil && e.deps.Policies.Covers(i.Stored()) && e.deps.Policies.Outdated(i)
 }
 
 // UpdatePolicy brings the rules of an interface in a pod up to date. After a failure the former rules stay, which may
 // be those of a previous run of the agent.
 func (e *Executor) UpdatePolicy(ctx context.Context, seen podinterface.Interface) error {
 	failure := e.deps.Policies.Fetch(ctx, seen)
+	if failure == nil {
+		var done func()
+		if done, failure = e.deps.Policies.AwaitTurn(ctx, seen); failure == nil {
+			defer done()
+		}
+	}
 	err := e.changeInterface(ctx, seen, func(i podinterface.Interface) podinterface.Interface {
 		if failure == nil {
 			i, failure = e.enforcePolicy(i.Link().NetNS, i)

@@ -57,7 +57,7 @@ func (c *conn) prepare(t Table, before Generation) *builder {
 	for d := range netpolicy.Directions {
 		b.AddObj(&nftables.CounterObj{Table: b.table, Name: counterName(d)})
 	}
-	if t.Layer != ClosedBridge {
+	if t.Layer == IP || t.Layer == Bridge {
 		b.policy()
 	}
 	return b
@@ -70,6 +70,8 @@ func (b *builder) activate() error {
 		b.buildIP()
 	case Bridge:
 		b.buildBridge()
+	case Raw:
+		b.buildRaw()
 	case ClosedBridge:
 		b.rule(b.hook("receive"), indexed(expr.MetaKeyIIF, b.t.Index), drop(netpolicy.Ingress))
 		b.rule(b.hook("send"), indexed(expr.MetaKeyOIF, b.t.Index), drop(netpolicy.Egress))

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package firewall installs network policy in a pod's network namespace. Each interface has two nftables tables: one
-// for the pod's own IP stack, and one for the frames that a bridge in the pod forwards, for example to a virtual machine.
+// Package firewall installs network policy in a pod's network namespace. An interface has an nftables table for each
+// [Layer]: the pod's own IP stack, the frames that a bridge in the pod forwards, and those of packet sockets.
 package firewall
 
 import (
@@ -33,9 +33,11 @@ const (
 	Bridge
 	// ClosedBridge replaces Bridge with a table that drops all frames, and therefore needs no connection tracking.
 	ClosedBridge
+	// Raw is what the pod sends past its IP stack. The table has no rules of policies, and drops all such IP packets.
+	Raw
 )
 
-// Table is the wanted state of one interface in one layer. The interface need not exist yet.
+// Table is the wanted state of one interface in one layer. Except for Raw, the interface need not exist yet.
 type Table struct {
 	Layer Layer
 	// Name identifies the tables of an interface that may have been renamed. The default is Interface.
@@ -53,14 +55,19 @@ type Table struct {
 	CheckSource bool
 	// Routers are link-local IPv6 addresses that CheckSource denies to a guest. It may use all others.
 	Routers []netip.Addr
-	Rules   netpolicy.Rules
+	// UsesDHCP lets the agent's DHCP requests pass the layer Raw.
+	UsesDHCP bool
+	Rules    netpolicy.Rules
 }
 
 // id returns the table's family and name.
 func (t Table) id() *nftables.Table {
 	id := &nftables.Table{Family: nftables.TableFamilyBridge, Name: "cilium-policy-" + cmp.Or(t.Name, t.Interface)}
-	if t.Layer == IP {
+	switch t.Layer {
+	case IP:
 		id.Family = nftables.TableFamilyINet
+	case Raw:
+		id.Family = nftables.TableFamilyNetdev
 	}
 	return id
 }
@@ -76,6 +83,8 @@ func missingFeature(layer Layer, err error) error {
 	switch unknown := errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP); {
 	case layer == IP && unknown:
 		return fmt.Errorf("%w; the node's kernel needs the modules nf_tables and nft_ct", err)
+	case layer == Raw && (unknown || errors.Is(err, unix.EINVAL)):
+		return ErrNoRawFilter
 	case unknown:
 		return ErrNoBridgeFamily
 	case layer == Bridge && errors.Is(err, unix.EPROTO):
@@ -101,8 +110,11 @@ func (Kernel) Install(netns string, t Table) (Generation, error) {
 		return 0, err
 	}
 	defer c.close()
-	installed, err := c.update(t)
-	if err != nil && !errors.Is(err, unix.EPROTO) {
+	var installed Generation
+	if t.Layer != Raw { // An update cannot move a hook to another interface.
+		installed, err = c.update(t)
+	}
+	if t.Layer == Raw || err != nil && !errors.Is(err, unix.EPROTO) {
 		// Someone may have changed the table in a way that an update cannot undo. A new socket has no unread replies.
 		installed, err = recreate(netns, t)
 	}
@@ -113,6 +125,28 @@ func (Kernel) Install(netns string, t Table) (Generation, error) {
 		return 0, fmt.Errorf("install nftables table %s: %w", c.table.Name, err)
 	}
 	return installed, nil
+}
+
+// Remove deletes a table if it exists.
+func (Kernel) Remove(netns string, t Table) error {
+	c, err := dial(netns, t.id())
+	if errors.Is(err, unix.EPROTONOSUPPORT) {
+		return nil // A kernel without nftables has no table.
+	} else if err != nil {
+		return err
+	}
+	defer c.close()
+	switch _, err = c.ListTableOfFamily(c.table.Name, c.table.Family); {
+	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.EINVAL):
+		return nil
+	case err == nil:
+		c.DelTable(c.table)
+		err = c.Flush()
+	}
+	if err != nil {
+		return fmt.Errorf("delete nftables table %s: %w", c.table.Name, err)
+	}
+	return nil
 }
 
 // update keeps the table's hooks and counters. A packet that is passing the former rules during the transaction still
@@ -203,7 +237,7 @@ func (Kernel) Drops(netns, name string) (drops Drops, err error) {
 		return drops, err
 	}
 	defer c.close()
-	for _, layer := range []Layer{IP, Bridge} {
+	for _, layer := range []Layer{IP, Bridge, Raw} {
 		objects, err := c.GetObjects(Table{Layer: layer, Name: name}.id()) // a missing table has no objects
 		if err != nil {
 			return drops, err

@@ -55,11 +55,12 @@ func (b bridgeState) kernelLacksFeature() bool {
 	return errors.Is(b.cause, firewall.ErrNoBridgeFamily) || errors.Is(b.cause, firewall.ErrNoBridgeConntrack)
 }
 
-// ExpectsGuest reports whether the device's pod runs a virtual machine, whose frames must be filtered before the pod
-// starts. Other pods get the same rules in the background.
-func (e *Enforcer) ExpectsGuest(row *tables.DRAAllocation) bool {
-	pod, _, _ := e.Pod(row.PodUID)
-	return netpolicy.VMOf(pod) != ""
+// NeedsLink reports whether the device needs rules that can be installed only once its link is in the pod, and that
+// must precede the pod's containers: those for a virtual machine's frames, or for packet sockets. Other pods get the
+// rules for bridged frames in the background.
+func (e *Enforcer) NeedsLink(row *tables.DRAAllocation) bool {
+	last := e.recall(row)
+	return last.input.isFiltered && (netpolicy.VMOf(last.input.pod) != "" || needsRawFilter(last.input, last.table))
 }
 
 // coverBridge applies the table to bridged frames. If the kernel cannot do that, a Strict network drops them. Most pods

@@ -51,7 +51,7 @@ func (c *Drops) Collect(out chan<- prometheus.Metric) {
 func (c *Drops) read() (series []prometheus.Metric) {
 	for _, i := range podinterface.Of(statedb.Collect(c.Allocations.All(c.DB.ReadTxn()))) {
 		row := i.Stored()
-		if row.Enforcement() == nil || i.Link() == nil {
+		if row.Config.Joined == nil || row.Policy.Reason == "" || i.Link() == nil {
 			continue
 		}
 		drops, err := firewall.Kernel{}.Drops(i.Link().NetNS, tableName(i))

@@ -5,14 +5,12 @@ package policy
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/cilium/hive/cell"
@@ -30,7 +28,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
-	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 var peerSets = v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.PeerSetResource)
@@ -38,10 +35,8 @@ var peerSets = v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.PeerSetResource
 // namespaceWatch follows the policies and peer sets of one namespace.
 type namespaceWatch struct {
 	policies store[*netpolicy.Policy]
-	sets     store[peerSet]
-	// changes counts the changes of both stores.
-	changes atomic.Uint64
-	stop    func()
+	sets     store[*peerSet]
+	stop     func()
 	// usedAt is guarded by the enforcer's mutex.
 	usedAt time.Time
 }
@@ -50,9 +45,8 @@ func watchNamespace(log *slog.Logger, api dynamic.Interface, namespace string, c
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	w := &namespaceWatch{stop: func() { cancel(); running.Wait() }}
-	notify := func() { w.changes.Add(1); changed() }
-	w.policies.parse, w.policies.changed = netpolicy.Parse, notify
-	w.sets.parse, w.sets.changed = parseSet, notify
+	w.policies.parse, w.policies.changed = netpolicy.Parse, changed
+	w.sets.parse, w.sets.changed = parseSet, changed
 	follow := func(resource schema.GroupVersionResource, in string, r client.Reflector) {
 		objects := api.Resource(resource).Namespace(in)
 		r.Logger, r.Resource, r.Watch = log.With("namespace", namespace), resource.GroupResource(), objects.Watch
@@ -84,31 +78,23 @@ func (w *namespaceWatch) attachments(row *tables.DRAAllocation) netpolicy.Attach
 	return attachments
 }
 
-// rules returns the rules of a pod's device. The error explains why they allow less than the policies ask for.
-func (w *namespaceWatch) rules(row *tables.DRAAllocation, pod netpolicy.Pod) (netpolicy.Rules, error) {
-	scope := netpolicy.NewScope(w.policies.all(), row.Config.Network, w.attachments(row))
-	var peers []v2alpha1.PolicyPeer
-	for _, set := range w.sets.all() {
-		if set.Network != row.Config.Network {
-			continue
-		}
-		if peers = append(peers, set.Peers...); set.Refused != "" {
-			scope.Refused = errors.New(set.Refused)
-		}
+// gap describes a policy that is meant for a pod's device but is not enforced there, or returns "". The watch may be nil.
+func (w *namespaceWatch) gap(row *tables.DRAAllocation, pod netpolicy.Pod) string {
+	if w == nil {
+		return ""
 	}
-	return scope.Rules(pod, peers)
-}
-
-// gap returns an error if a policy is meant for a pod's device but is not enforced there.
-func (w *namespaceWatch) gap(row *tables.DRAAllocation, pod netpolicy.Pod) error {
 	policies := w.policies.all()
 	if len(policies) == 0 {
-		return nil
+		return ""
 	}
-	return w.attachments(row).Gap(policies, pod, netpolicy.Device{
-		Network: row.Config.Network, Enforcing: row.Enforcement() != nil,
+	err := w.attachments(row).Gap(policies, pod, netpolicy.Device{
+		Network:    row.Config.Network,
 		Attachment: netpolicy.AttachmentOf(pod, row.ClaimNamespace, row.Request, row.Config.BondName()),
 	})
+	if err == nil {
+		return ""
+	}
+	return err.Error()
 }
 
 // peerSet is the content of a peer set.
@@ -117,23 +103,13 @@ type peerSet struct {
 	attachments []string
 }
 
-func parseSet(object *unstructured.Unstructured) peerSet {
+func parseSet(object *unstructured.Unstructured) *peerSet {
 	var set v2alpha1.CiliumNetworkDriverPeerSet
 	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(object.Object, &set); err != nil {
 		set.Spec.Refused = fmt.Sprintf("peer set %s is damaged: %v", object.GetName(), err)
 	}
 	isComma := func(r rune) bool { return r == ',' }
-	return peerSet{set.Spec, strings.FieldsFunc(set.Annotations[netpolicy.AttachmentsAnnotation], isComma)}
-}
-
-// listPolicies reads the current policies of a namespace.
-func listPolicies(ctx context.Context, api dynamic.Interface, namespace string) (*unstructured.UnstructuredList, error) {
-	list, err := api.Resource(netpolicy.Resource).Namespace(namespace).List(ctx, metav1.ListOptions{})
-	if apierrors.IsForbidden(err) || apierrors.IsNotFound(err) {
-		return nil, problem.Errorf("%w", err).
-			Fix("set the Helm value networkPolicy.enabled, or remove the network's spec.policy")
-	}
-	return list, client.Unanswered(err)
+	return &peerSet{set.Spec, strings.FieldsFunc(set.Annotations[netpolicy.AttachmentsAnnotation], isComma)}
 }
 
 // ownersOf returns the UIDs of the pods for which peer sets may list the address.

@@ -12,14 +12,14 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// findings are the facts behind the condition PolicyEnforced of an interface on an enforcing network.
+// findings are the facts behind the condition PolicyEnforced of an interface that has rules.
 type findings struct {
+	input
 	// table is nil for a device without a kernel interface.
-	table          *firewall.Table
-	bridge         bridgeState
-	held, hasGuest bool
-	refusal, gap   error
-	bypass         string
+	table   *firewall.Table
+	bridge  bridgeState
+	raw     rawState
+	refusal error
 }
 
 // state names all problems in the message, and gives the most urgent one as the reason.
@@ -43,8 +43,8 @@ func (f findings) state() tables.PolicyState {
 		add(netpolicy.ReasonEnforced, fmt.Sprintf("ingress is %s, egress is %s",
 			word[f.table.Rules[netpolicy.Ingress].Isolated], word[f.table.Rules[netpolicy.Egress].Isolated]))
 	}
-	if f.gap != nil {
-		add(netpolicy.ReasonNotEnforced, f.gap.Error())
+	if f.gap != "" {
+		add(netpolicy.ReasonNotEnforced, f.gap)
 	}
 	if cause := f.bridge.cause; cause != nil {
 		next, effect := netpolicy.ReasonBridgeNotFiltered, "not filtered"
@@ -61,22 +61,45 @@ func (f findings) state() tables.PolicyState {
 	} else if f.hasGuest && f.table.CheckSource && len(f.table.Addresses) == 0 {
 		add(netpolicy.ReasonEnforced, "the guest's source addresses are not checked, because the interface has no address")
 	}
-	if f.bypass != "" {
-		add(netpolicy.ReasonBypassable, "the pod can bypass policies because "+f.bypass)
+	switch {
+	case f.bypass.Cause != "" && (f.mode != "" || !f.bypass.OnlyNetRaw):
+		add(netpolicy.ReasonBypassable, "the pod can bypass policies because "+f.bypass.Cause)
+	case f.bypass.OnlyNetRaw && f.raw.cause != nil:
+		add(netpolicy.ReasonBypassable, fmt.Sprintf("packet sockets can send and read past the policies, because %v, and %s",
+			f.raw.cause, f.bypass.Cause))
+	default:
+		if f.spoofing != "" {
+			add(netpolicy.ReasonBypassable, "the pod can pose as a peer, because "+f.spoofing)
+		}
+		if f.bypass.OnlyNetRaw {
+			add(netpolicy.ReasonEnforced, "packet sockets can still read what the policies drop, because "+f.bypass.Cause)
+		}
 	}
 	return tables.PolicyState{Reason: reason, Message: problem.Join(facts)}
 }
 
-// Audit returns the state of a device whose network enforces no policy. It is zero unless a policy is meant for the
-// device. Audit reads only memory, and keeps the present state until it knows the pod and its namespace's policies.
+func stateOfGap(gap string) tables.PolicyState {
+	if gap == "" {
+		return tables.PolicyState{}
+	}
+	return tables.PolicyState{Reason: netpolicy.ReasonNotEnforced, Message: gap}
+}
+
+// Audit returns the state of a device that cannot have rules, because it lacks a network or a kernel interface. Other
+// devices keep their state. Audit reads only memory, and also keeps the state until it knows the pod and its
+// namespace's policies.
 func (e *Enforcer) Audit(row *tables.DRAAllocation) tables.PolicyState {
-	w := e.watch(row.ClaimNamespace)
-	pod, _, known := e.Pod(row.PodUID)
-	if !known || !w.listed() {
+	if e.Covers(row) && hasLink(row) || !e.Covers(row) && !e.Audits || row.Config.BondMember != 0 {
 		return row.Policy
 	}
-	if gap := w.gap(row, pod); gap != nil && row.Config.BondMember == 0 {
-		return tables.PolicyState{Reason: netpolicy.ReasonNotEnforced, Message: gap.Error()}
+	w, listed := e.watch(row.ClaimNamespace)
+	pod, _, known := e.Pod(row.PodUID)
+	switch {
+	case asksForRules(row, w != nil):
+	case !known || !listed:
+		return row.Policy
+	case w.selectFor(row, pod).key == "":
+		return stateOfGap(w.gap(row, pod))
 	}
-	return tables.PolicyState{}
+	return findings{input: input{bypass: netpolicy.Bypass{Cause: deviceBypass(row)}}}.state()
 }

@@ -5,13 +5,13 @@ package tables
 
 import "github.com/cilium/networkdriver/api/v2alpha1"
 
-// PolicyState is the content of the condition PolicyEnforced. It is zero on a network that enforces no policy.
+// PolicyState is the content of the condition PolicyEnforced. It is zero while no policy concerns the device.
 type PolicyState struct {
 	Reason  string
 	Message string
 }
 
-// Enforcement returns how the device's network enforces policy, or nil if it does not.
+// Enforcement returns the spec.policy of the device's network, or nil.
 func (a *DRAAllocation) Enforcement() *v2alpha1.PolicyEnforcement {
 	if a.Config.Joined == nil {
 		return nil

@@ -45,7 +45,7 @@ type Network struct {
 	Interface InterfaceSettings `json:"interface,omitzero"`
 	// Link holds the other settings of the interface in the pod, or is nil.
 	Link *LinkSettings `json:"link,omitempty"`
-	// Policy is set if the network enforces MultiNetworkPolicies.
+	// Policy is the network's spec.policy.
 	Policy *v2alpha1.PolicyEnforcement `json:"policy,omitempty"`
 	// AllowSpoofing exempts the pod from the check of its VLAN tags and source addresses.
 	AllowSpoofing bool `json:"allowSpoofing,omitempty"`

@@ -172,11 +172,6 @@
   boot: [on-node ip link add br0 up type bridge, start agent, await Serving]
   cause: the bridge br0 does not separate VLANs
   fix: "on the node, run: ip link set br0 type bridge vlan_filtering 1"
-- name: policy is not installed
-  <<: *limit
-  patch: {network: {spec: {policy: {mode: Strict}}}}
-  cause: the policies of network $ID.*set the Helm value networkPolicy.enabled
-  fix: verify the quoted advice
 - name: the MAC address is taken
   <<: *template
   patch: {network: {spec: {allowChosenMAC: true}}, parameters: {mac: "02:00:00:00:00:07"}}

@@ -192,9 +192,6 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ .Values.agent.serviceAccount.n
 {{- if or .Values.agent.ciliumVLANBypass (and (not .Cilium) (include "network-driver.ciliumPassesVLANs" .)) -}}
 {{- $_ := set $config "cilium-vlan-bypass" "true" -}}
 {{- end -}}
-{{- if (.Values.networkPolicy).enabled -}}
-{{- $_ := set $config "report-unenforced-policies" "true" -}}
-{{- end -}}
 {{- with .Values.clusterCIDRs -}}
 {{- $_ := set $config "cluster-cidrs" (join "," .) -}}
 {{- end -}}
@@ -232,9 +229,6 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ .Values.agent.serviceAccount.n
 {{- if .Values.operator.map.enabled -}}
 {{- $_ := set $config "network-driver-map-port" (toString .Values.operator.map.port) -}}
 {{- $_ := set $config "network-driver-map-group-label" .Values.operator.map.groupLabel -}}
-{{- end -}}
-{{- if (.Values.networkPolicy).enabled -}}
-{{- $_ := set $config "network-driver-policies" "true" -}}
 {{- end -}}
 {{- if not (.Values.services).enabled -}}
 {{- $_ := set $config "network-driver-services" "false" -}}

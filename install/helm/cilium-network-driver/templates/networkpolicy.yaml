@@ -1,6 +1,7 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 {{- /* Copyright Authors of Cilium */ -}}
-{{- if and (include "network-driver.enabled" .) (.Values.networkPolicy).enabled }}
+{{- if include "network-driver.enabled" . }}
+{{- if (.Values.networkPolicy).enabled }}
 {{- if not .Values.operator.enabled }}
 {{- fail "networkPolicy.enabled needs the operator: set operator.enabled=true" }}
 {{- end }}
@@ -13,7 +14,8 @@
 ---
 {{ toYaml $crd }}
 {{- end }}
-{{- range $component := list "agent" "operator" }}
+{{- end }}
+{{- range $component := ternary (list "agent" "operator") (list "agent") .Values.operator.enabled }}
 {{- $labels := include "network-driver.componentLabels" (dict "root" $ "component" $component) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -30,6 +32,10 @@ rules:
   resources: [ciliumnetworkdriverpeersets]
 {{- if eq $component "agent" }}
   verbs: [get, list, watch]
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  resourceNames: [multi-networkpolicies.k8s.cni.cncf.io]
+  verbs: [list, watch]
 {{- else }}
   verbs: [list, watch, create, update, delete]
 - apiGroups: [""]

@@ -17,7 +17,6 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/dynamic"
 
-	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/apitest"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/claimtest"
@@ -38,6 +37,8 @@ type installedRules map[string]netpolicy.Rules
 func (installedRules) Generation(string) (firewall.Generation, error) { return 1, nil }
 
 func (installedRules) Master(string, int) (firewall.Master, error) { return firewall.Master{}, nil }
+
+func (r installedRules) Remove(netns string, _ firewall.Table) error { delete(r, netns); return nil }
 
 func (r installedRules) Install(netns string, table firewall.Table) (firewall.Generation, error) {
 	r[netns] = table.Rules
@@ -64,9 +65,9 @@ func join(t *testing.T, c *apitest.Cluster, name, address string) (*corev1.Pod, 
 	}
 	require.NoError(t, c.Create(t.Context(), pod))
 	require.NoError(t, c.Create(t.Context(), claim))
-	joined := &types.Network{Policy: &v2alpha1.PolicyEnforcement{}, Addresses: []netip.Prefix{netip.MustParsePrefix(address)}}
+	joined := &types.Network{Addresses: []netip.Prefix{netip.MustParsePrefix(address)}}
 	claim.Status = claimtest.Status(t, pod,
-		claimtest.Device{Request: "net", Network: "blue", Allocated: []string{address}, Policy: joined.Policy})
+		claimtest.Device{Request: "net", Network: "blue", Allocated: []string{address}})
 	require.NoError(t, c.Status().Update(t.Context(), claim))
 	return pod, &tables.DRAAllocation{
 		ClaimNamespace: pod.Namespace, PodName: name, PodUID: pod.UID, PreparedDevice: linked{inventorytest.VF(0)},
@@ -81,7 +82,9 @@ func TestAPIPolicies(t *testing.T) {
 	rules := installedRules{}
 	agent := &policy.Enforcer{
 		Logger: log, API: dynamic.NewForConfigOrDie(c.RESTConfig), Firewall: rules, Changed: func(string) {},
-		Pod: func(kubetypes.UID) (netpolicy.Pod, string, bool) { return netpolicy.Pod{}, "", true },
+		Pod: func(kubetypes.UID) (netpolicy.Pod, netpolicy.Bypass, bool) {
+			return netpolicy.Pod{}, netpolicy.Bypass{}, true
+		},
 	}
 	defer agent.Close()
 	await := func(row *tables.DRAAllocation, reason string, reachesPeer bool) {
@@ -106,7 +109,9 @@ func TestAPIPolicies(t *testing.T) {
 
 	_, app := join(t, c, "app", "10.0.0.1/24")
 	peer, _ := join(t, c, "peer", "10.0.0.2/24")
-	require.ErrorContains(t, agent.Permit(ctx, app), "networkPolicy.enabled")
+	require.NoError(t, agent.Permit(ctx, app))
+	await(app, "", true)
+	stop := startOperator() // It waits for the CRD.
 	crd, err := os.ReadFile("../../../../install/helm/cilium-network-driver/files/multinetworkpolicy-crd.yaml")
 	require.NoError(t, err)
 	c.Apply(t, crd)
@@ -114,9 +119,6 @@ func TestAPIPolicies(t *testing.T) {
 		"egress: [{to: [{podSelector: {matchLabels: {role: peer}}}], ports: [{port: web}]}]")
 	apitest.Eventually(t, func(t *assert.CollectT) { require.NoError(t, c.Create(ctx, object)) })
 	require.NoError(t, agent.Permit(ctx, app))
-	await(app, netpolicy.ReasonEnforced, false)
-
-	stop := startOperator()
 	await(app, netpolicy.ReasonEnforced, true)
 	c.RequireEvent(t, object, reasonNotEnforced, `"red"`)
 

@@ -15,7 +15,6 @@ import (
 	"github.com/spf13/pflag"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/workqueue"
@@ -32,7 +31,6 @@ import (
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
-	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 )
 
 // batchDelay is how long changes are collected for one pass.
@@ -43,7 +41,7 @@ var Cell = cell.Module(
 	"network-driver-policies",
 	"Resolves the selectors of MultiNetworkPolicies",
 
-	cell.Config(Config{}),
+	cell.Config(Config{NetworkDriverPolicies: true}),
 	cell.Invoke(register),
 )
 
@@ -55,7 +53,7 @@ type Config struct {
 // Flags implements [cell.Flagger].
 func (c Config) Flags(flags *pflag.FlagSet) {
 	flags.Bool("network-driver-policies", c.NetworkDriverPolicies,
-		"Resolve the selectors of MultiNetworkPolicies for the agents")
+		"Resolve the selectors of MultiNetworkPolicies for the agents, once their CRD exists")
 }
 
 type params struct {
@@ -71,8 +69,11 @@ type params struct {
 func register(p params) {
 	if p.Operator.Enabled() && p.Config.NetworkDriverPolicies {
 		p.Controllers.Add(runner.Component{
-			Name: "policies", Needs: runner.Served(p.RESTConfig, netpolicy.Resource), Setup: p.setup,
-			Cache: map[client.Object]cache.ByObject{&corev1.Pod{}: {Transform: stripPod}},
+			Name: "policies", Needs: runner.Served(p.RESTConfig, netpolicy.Resource), IsOptional: true, Setup: p.setup,
+			Cache: map[client.Object]cache.ByObject{
+				&corev1.Pod{}: {Transform: stripPod}, &resourceapi.ResourceClaim{}: {Transform: stripClaim},
+				newPolicy(): {Transform: stripPolicy},
+			},
 		})
 	}
 }
@@ -85,25 +86,35 @@ func (p params) setup(_ context.Context, mgr manager.Manager) error {
 		UpdateFunc: func(_ context.Context, _ event.UpdateEvent, q queue) { later(q) },
 		DeleteFunc: func(_ context.Context, _ event.DeleteEvent, q queue) { later(q) },
 	}
-	withClaims := predicate.NewPredicateFuncs(func(o client.Object) bool { return hasClaims(o.(*corev1.Pod)) })
+	relevant := &relevance{}
+	withClaims := predicate.NewPredicateFuncs(func(o client.Object) bool {
+		return hasClaims(o.(*corev1.Pod)) && relevant.hasPodsOf(o.GetNamespace())
+	})
+	matters := func(o client.Object) bool { return relevant.hasClaim(o.(*resourceapi.ResourceClaim)) }
+	claimChanged := predicate.NewPredicateFuncs(matters)
+	claimChanged.UpdateFunc = func(e event.UpdateEvent) bool { return matters(e.ObjectOld) || matters(e.ObjectNew) }
 	podChanged := predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) bool {
 		before, after := e.ObjectOld.(*corev1.Pod), e.ObjectNew.(*corev1.Pod)
 		return before.UID != after.UID || isMember(before) != isMember(after) || !maps.Equal(before.Labels, after.Labels)
 	}}
 	networkChanged := predicate.Or[client.Object](predicate.GenerationChangedPredicate{}, predicate.AnnotationChangedPredicate{})
-	policy := &unstructured.Unstructured{}
-	policy.SetGroupVersionKind(netpolicy.Kind)
 	return builder.ControllerManagedBy(mgr).Named("policies").
-		Watches(policy, pass).
+		Watches(newPolicy(), pass).
 		Watches(&v2alpha1.CiliumNetworkDriverPeerSet{}, pass).
 		Watches(&v2alpha1.CiliumNetworkDriverNetwork{}, pass, builder.WithPredicates(networkChanged)).
 		Watches(&corev1.Namespace{}, pass).
 		Watches(&corev1.Pod{}, pass, builder.WithPredicates(withClaims, podChanged)).
-		Watches(&resourceapi.ResourceClaim{}, pass).
+		Watches(&resourceapi.ResourceClaim{}, pass, builder.WithPredicates(claimChanged)).
 		Complete(&controller{
-			log: p.Logger, reader: reader{cache: mgr.GetCache()}, writer: writer{client: mgr.GetClient()},
+			log: p.Logger, reader: reader{cache: mgr.GetCache(), relevant: relevant}, writer: writer{client: mgr.GetClient()},
 			reporter: reporter{events: mgr.GetEventRecorder("cilium-operator")}, now: time.Now,
 		})
+}
+
+func newPolicy() *unstructured.Unstructured {
+	policy := &unstructured.Unstructured{}
+	policy.SetGroupVersionKind(netpolicy.Kind)
+	return policy
 }
 
 func hasClaims(pod *corev1.Pod) bool {
@@ -113,33 +124,4 @@ func hasClaims(pod *corev1.Pod) bool {
 // isMember reports whether a pod can have an address on a network.
 func isMember(pod *corev1.Pod) bool {
 	return hasClaims(pod) && pod.Status.Phase != corev1.PodSucceeded && pod.Status.Phase != corev1.PodFailed
-}
-
-// stripPod keeps only what this package reads, because the cache holds all pods of the cluster.
-func stripPod(object any) (any, error) {
-	pod, ok := object.(*corev1.Pod)
-	if !ok {
-		return object, nil
-	}
-	kept := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{
-		Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID, ResourceVersion: pod.ResourceVersion,
-	}}
-	ports := func(containers []corev1.Container) (kept []corev1.Container) {
-		for _, c := range containers {
-			if len(c.Ports) > 0 {
-				kept = append(kept, corev1.Container{Ports: c.Ports, RestartPolicy: c.RestartPolicy})
-			}
-		}
-		return kept
-	}
-	if hasClaims(pod) {
-		kept.Labels, kept.Spec.ResourceClaims = pod.Labels, pod.Spec.ResourceClaims
-		kept.OwnerReferences = pod.OwnerReferences
-		if networks := multus.AdmittedNetworks(pod.Annotations); networks != "" {
-			kept.Annotations = map[string]string{multus.AdmittedAnnotation: networks}
-		}
-		kept.Spec.Containers, kept.Spec.InitContainers = ports(pod.Spec.Containers), ports(pod.Spec.InitContainers)
-		kept.Status.Phase, kept.Status.ExtendedResourceClaimStatus = pod.Status.Phase, pod.Status.ExtendedResourceClaimStatus
-	}
-	return kept, nil
 }

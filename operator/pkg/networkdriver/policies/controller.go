@@ -157,14 +157,13 @@ func (c *controller) keepOwners(wanted, recorded owners, listed sets.Set[address
 	c.unlisted = unlisted
 }
 
-// addPeers adds the sets for each network on which a namespace has a filtered pod. It follows the claims and not the
-// network's spec, because a prepared claim keeps its settings.
+// addPeers adds the sets for each network on which a namespace has a pod.
 func (p plan) addPeers(in *cluster, recorded owners) {
 	networks, holders := in.candidates(recorded)
 	for namespace, policies := range in.policies {
 		filtered := sets.New[string]()
 		for _, m := range in.members[namespace] {
-			if m.Policy != nil {
+			if m.Network != "" {
 				filtered.Insert(m.Network)
 			}
 		}

@@ -16,6 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
 	kubetypes "k8s.io/apimachinery/pkg/types"
@@ -27,6 +28,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/claimtest"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy/policytest"
@@ -42,26 +44,25 @@ type fixture struct {
 	events     *events.FakeRecorder
 	now        time.Time
 	// The fields below apply to the next pods.
-	enforcement         *v2alpha1.PolicyEnforcement
 	network, annotation string
 	owners              []metav1.OwnerReference
 }
 
-// newFixture has the enforcing network blue, and a server in namespace x that accepts clients.
+// newFixture has the network blue, and a server in namespace x that accepts clients.
 func newFixture(t *testing.T) *fixture {
 	scheme := runtime.NewScheme()
 	require.NoError(t, errors.Join(corev1.AddToScheme(scheme), resourceapi.AddToScheme(scheme), v2alpha1.AddToScheme(scheme)))
 	tracker := clienttesting.NewObjectTracker(scheme, serializer.NewCodecFactory(scheme).UniversalDecoder())
 	f := &fixture{
 		T: t, api: fake.NewClientBuilder().WithScheme(scheme).WithObjectTracker(tracker).Build(),
-		events: events.NewFakeRecorder(100), now: time.Now(), enforcement: &v2alpha1.PolicyEnforcement{}, network: "blue",
+		events: events.NewFakeRecorder(100), now: time.Now(), network: "blue",
 	}
 	f.controller = &controller{
 		log: slog.New(slog.DiscardHandler), now: func() time.Time { return f.now },
-		reader: reader{cache: f.api}, writer: writer{client: f.api}, reporter: reporter{events: f.events},
+		reader: reader{cache: f.api, relevant: &relevance{}}, writer: writer{client: f.api}, reporter: reporter{events: f.events},
 	}
 	network := &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "blue"}}
-	network.Spec.Policy, network.Spec.NamespaceSelector = f.enforcement, &v2alpha1.LabelSelector{}
+	network.Spec.NamespaceSelector = &v2alpha1.LabelSelector{}
 	f.create(network, policytest.Object(t, "x", "clients", "blue", fromClients),
 		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "x"}},
 		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "y"}})
@@ -86,7 +87,7 @@ func (f *fixture) pod(namespace, name, address string) *corev1.Pod {
 		ObjectMeta: meta, Spec: corev1.PodSpec{NodeName: name, ResourceClaims: []corev1.PodResourceClaim{{Name: "net"}}},
 	}
 	f.create(pod, &resourceapi.ResourceClaim{ObjectMeta: meta, Status: claimtest.Status(f, pod,
-		claimtest.Device{Request: "net1", Network: f.network, Allocated: []string{address + "/8"}, Policy: f.enforcement})})
+		claimtest.Device{Request: "net1", Network: f.network, Allocated: []string{address + "/8"}})})
 	return pod
 }
 
@@ -200,19 +201,52 @@ func TestWarnings(t *testing.T) {
 	f := newFixture(t)
 	f.pass()
 	require.Empty(t, f.warnings())
-	f.enforcement = nil
-	f.pod("x", "early", "10.0.0.3")
-	f.create(&v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "red"}},
-		policytest.Object(t, "y", "a", "blue,red", ""), policytest.Object(t, "y", "b", "", ""),
+	f.create(policytest.Object(t, "y", "a", "blue,red", ""), policytest.Object(t, "y", "b", "", ""),
 		policytest.Object(t, "y", "c", "blue", "ingress: [{ports: [{port: 0}]}]"))
 	for range 2 {
 		f.pass()
 		warnings := f.warnings()
-		for _, want := range []string{"Pod early is not protected", `enforces policy for "red"`, "names no network", "ports[0].port"} {
+		for _, want := range []string{`enforces policy for "red"`, "names no network", "ports[0].port"} {
 			require.Contains(t, warnings, want)
 		}
 		f.pass()
 		require.Empty(t, f.warnings())
 		f.now = f.now.Add(repeatEvents)
 	}
+}
+
+func TestPodWithoutPolicyCausesNoPass(t *testing.T) {
+	f := newFixture(t)
+	causesPass := func(pod *corev1.Pod) []bool {
+		claim := &resourceapi.ResourceClaim{}
+		require.NoError(t, f.api.Get(t.Context(), client.ObjectKeyFromObject(pod), claim))
+		byClaim := f.controller.relevant.hasClaim(claim)
+		f.pass()
+		return []bool{byClaim, f.controller.relevant.hasPodsOf(pod.Namespace)}
+	}
+	f.pass()
+	f.network = "red"
+	require.Equal(t, []bool{false, false}, causesPass(f.pod("y", "client-red", "10.0.0.2")))
+	f.network = "blue"
+	require.Equal(t, []bool{true, true}, causesPass(f.pod("y", "client-blue", "10.0.0.3")))
+}
+
+func TestTenantsCannotPadTheCache(t *testing.T) {
+	f := newFixture(t)
+	claim, policy := &resourceapi.ResourceClaim{}, policytest.Object(t, "x", "p", "blue", fromClients)
+	require.NoError(t, f.api.Get(t.Context(), client.ObjectKey{Namespace: "x", Name: "server"}, claim))
+	padding := strings.Repeat("x", 250_000)
+	claim.Annotations, claim.Finalizers = map[string]string{"pad": padding}, []string{padding}
+	claim.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Name: padding}}
+	kept, err := stripClaim(claim)
+	require.NoError(t, err)
+	require.Less(t, kept.(*resourceapi.ResourceClaim).Size(), 2000)
+	require.Len(t, claimdevices.Of(claim), 1)
+	require.Equal(t, claimdevices.Of(claim), claimdevices.Of(kept.(*resourceapi.ResourceClaim)))
+
+	policy.SetAnnotations(map[string]string{"pad": padding, netpolicy.ForAnnotation: "blue"})
+	kept, err = stripPolicy(policy)
+	require.NoError(t, err)
+	require.Less(t, len(fmt.Sprint(kept)), 2000)
+	require.Equal(t, netpolicy.Parse(policy), netpolicy.Parse(kept.(*unstructured.Unstructured)))
 }

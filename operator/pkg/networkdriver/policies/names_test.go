@@ -42,7 +42,7 @@ func TestDefinitionThatDoesNotEnforce(t *testing.T) {
 	f.pass()
 	require.Regexp(t, "x/blue does not enforce policy: ask .* applies to the network blue instead\n$", f.warnings())
 
-	f.network, f.annotation, f.enforcement = "", "plain", nil
+	f.network, f.annotation = "", "plain"
 	f.pod("y", "user", "10.0.0.5")
 	f.create(policytest.Object(t, "y", "p", "plain", ""))
 	f.pass()
@@ -99,7 +99,7 @@ func TestPeerOnNetworkOfAnotherTenant(t *testing.T) {
 	f := newFixture(t)
 	red := &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "red"}}
 	red.Spec.NamespaceSelector = &v2alpha1.LabelSelector{MatchLabels: map[string]v2alpha1.LabelValue{"team": "red"}}
-	red.Spec.Policy, f.network = f.enforcement, "red"
+	f.network = "red"
 	f.pod("y", "client-red", "10.0.0.2")
 	f.create(red, policytest.Object(t, "x", "both", "blue,red", fromClients))
 	require.Empty(t, f.pass(), "the address is neither listed nor held")

@@ -11,6 +11,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -51,6 +52,7 @@ type member struct {
 // reader reads the cache. It parses each version of an object once.
 type reader struct {
 	cache    client.Reader
+	relevant *relevance
 	policies parsed[*netpolicy.Policy]
 	devices  parsed[[]claimdevices.Device]
 }
@@ -74,12 +76,11 @@ func (r *reader) read(ctx context.Context) (*cluster, error) {
 	var (
 		policies   unstructured.UnstructuredList
 		networks   v2alpha1.CiliumNetworkDriverNetworkList
-		sets       v2alpha1.CiliumNetworkDriverPeerSetList
+		peerSets   v2alpha1.CiliumNetworkDriverPeerSetList
 		namespaces corev1.NamespaceList
-		claims     resourceapi.ResourceClaimList
 	)
 	policies.SetGroupVersionKind(netpolicy.Kind.GroupVersion().WithKind(netpolicy.Kind.Kind + "List"))
-	for _, list := range []client.ObjectList{&policies, &networks, &sets, &namespaces, &claims} {
+	for _, list := range []client.ObjectList{&policies, &networks, &peerSets, &namespaces} {
 		if err := r.cache.List(ctx, list, client.UnsafeDisableDeepCopy); err != nil {
 			return nil, err
 		}
@@ -98,21 +99,43 @@ func (r *reader) read(ctx context.Context) (*cluster, error) {
 	for i := range networks.Items {
 		c.networks[networks.Items[i].Name] = &networks.Items[i]
 	}
-	for _, set := range sets.Items {
+	for _, set := range peerSets.Items {
 		c.stored[set.Name] = &set
 	}
 	for _, namespace := range namespaces.Items {
 		c.labels[namespace.Name] = namespace.Labels
 	}
+	return c, r.addMembers(ctx, c, former.devices)
+}
+
+// addMembers adds the devices that matter to a policy.
+func (r *reader) addMembers(ctx context.Context, c *cluster, former parsed[[]claimdevices.Device]) error {
+	filter := c.deviceFilter()
+	r.relevant.devices.Store(filter)
+	var claims resourceapi.ResourceClaimList
+	if !filter.isEmpty() {
+		if err := r.cache.List(ctx, &claims, client.UnsafeDisableDeepCopy); err != nil {
+			return err
+		}
+	}
+	devices, namespaces := make([][]claimdevices.Device, len(claims.Items)), sets.New[string]()
 	for i := range claims.Items {
 		claim := &claims.Items[i]
-		for _, d := range r.devices.carry(former.devices, claim, func() []claimdevices.Device { return claimdevices.Of(claim) }) {
-			if err := r.addMember(ctx, c, claim, d); err != nil {
-				return nil, err
+		for _, d := range r.devices.carry(former, claim, func() []claimdevices.Device { return claimdevices.Of(claim) }) {
+			if filter.passes(claim.Namespace, d) {
+				devices[i], namespaces = append(devices[i], d), namespaces.Insert(claim.Namespace)
 			}
 		}
 	}
-	return c, nil
+	r.relevant.pods.Store(&namespaces)
+	for i := range claims.Items {
+		for _, d := range devices[i] {
+			if err := r.addMember(ctx, c, &claims.Items[i], d); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // addMember adds a device as soon as it is prepared, so that its peers usually know it before its first packet.

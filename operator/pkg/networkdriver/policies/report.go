@@ -13,7 +13,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/tools/events"
 
-	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/problem/truncate"
@@ -86,7 +85,7 @@ func (in *cluster) definitions() map[string]string {
 	return all
 }
 
-// unenforcedEntry describes the first entry of the policy's annotation that does not lead to the enforcing network
+// unenforcedEntry describes the first entry of the policy's annotation that does not lead to the network
 // which it is meant for, or returns "".
 func (in *cluster) unenforcedEntry(p *netpolicy.Policy, attachments netpolicy.Attachments,
 	definitions map[string]string) string {
@@ -94,23 +93,23 @@ func (in *cluster) unenforcedEntry(p *netpolicy.Policy, attachments netpolicy.At
 		return "The policy names no network: set the annotation " + netpolicy.ForAnnotation
 	}
 	admits := func(name string) bool { return in.admits(name, p.Namespace) }
-	enforces := func(name string) bool { return in.networks[name] != nil && in.networks[name].Spec.Policy != nil }
+	isNetwork := func(name string) bool { return in.networks[name] != nil }
 	for _, entry := range p.For {
-		definition, enforced := p.Attachment(entry), slices.ContainsFunc(attachments.Networks(p, entry), enforces)
+		definition, enforced := p.Attachment(entry), slices.ContainsFunc(attachments.Networks(p, entry), isNetwork)
 		network, exists := definitions[definition]
 		switch {
 		case exists && len(attachments[definition]) == 0 && network != entry:
 			fix := "ask an administrator to list it in spec.policy.attachments of its network"
 			if network == "" {
-				fix = "give it a network with the annotation " + multus.PolicyAnnotation + "=" + v2alpha1.PolicyBestEffort
+				fix = "give it a network with the annotation " + multus.PolicyAnnotation + "=" + multus.DefaultPolicyMode
 			}
 			if enforced {
 				fix += "; until then, the policy applies to the network " + entry + " instead"
 			}
 			return fmt.Sprintf("NetworkAttachmentDefinition %s does not enforce policy: %s", definition, fix)
 		case !enforced:
-			return fmt.Sprintf("No network enforces policy for %.320q: ask an administrator to set spec.policy in that "+
-				"network, and to list a NetworkAttachmentDefinition in spec.policy.attachments", entry)
+			return fmt.Sprintf("No network enforces policy for %.320q: correct the name, or ask an administrator to "+
+				"list that NetworkAttachmentDefinition in spec.policy.attachments of its network", entry)
 		case !slices.ContainsFunc(attachments.Networks(p, entry), admits):
 			return fmt.Sprintf("The network of %.320q does not select this namespace, so no selector matches its pods: "+
 				"use ipBlock, or ask an administrator to extend its namespaceSelector", entry)
@@ -122,7 +121,7 @@ func (in *cluster) unenforcedEntry(p *netpolicy.Policy, attachments netpolicy.At
 // unenforcedPod describes the first pod that the policy selects without effect, or returns "".
 func (in *cluster) unenforcedPod(p *netpolicy.Policy, attachments netpolicy.Attachments) (first string) {
 	for _, m := range in.members[p.Namespace] {
-		device := netpolicy.Device{Network: m.Network, Enforcing: m.Policy != nil, Attachment: m.attachment}
+		device := netpolicy.Device{Network: m.Network, Attachment: m.attachment}
 		if err := attachments.Gap([]*netpolicy.Policy{p}, m.pod, device); err != nil {
 			message := fmt.Sprintf("Pod %s is not protected: %v", m.name, err)
 			first = min(cmp.Or(first, message), message)

@@ -5,6 +5,7 @@ package runner
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -103,6 +104,9 @@ func (s selection) GetCache() cache.Cache                { return s.cache }
 func (s selection) GetFieldIndexer() client.FieldIndexer { return s.cache }
 func (s selection) GetClient() client.Client             { return s.client }
 
+// ErrNotServed is the error of [Served] for a resource that the API server does not have.
+var ErrNotServed = errors.New("waiting for the CustomResourceDefinition")
+
 // Served returns a function for [Component.Needs] that fails until the API server serves the custom resources.
 func Served(restConfig *rest.Config, resources ...schema.GroupVersionResource) func(context.Context) error {
 	return func(ctx context.Context) error {
@@ -117,7 +121,7 @@ func Served(restConfig *rest.Config, resources ...schema.GroupVersionResource) f
 				return fmt.Errorf("discover the resources of %s: %w", want.GroupVersion(), err)
 			}
 			if !slices.ContainsFunc(list.APIResources, func(r metav1.APIResource) bool { return r.Name == want.Resource }) {
-				return fmt.Errorf("waiting for the CustomResourceDefinition %s to be installed", want.GroupResource())
+				return fmt.Errorf("%w %s to be installed", ErrNotServed, want.GroupResource())
 			}
 		}
 		return nil

@@ -36,6 +36,8 @@ type Component struct {
 	Lease string
 	// Needs returns an error while the component cannot run. The other components run without it in the meantime.
 	Needs func(context.Context) error
+	// IsOptional is true if a cluster that lacks what the component needs is healthy.
+	IsOptional bool
 	// AddToScheme registers the component's own Go types. They take precedence over those of package v2alpha1.
 	AddToScheme func(*runtime.Scheme) error
 	// Cache configures kinds in the shared cache. At most one component may configure a kind.
@@ -44,6 +46,10 @@ type Component struct {
 	Setup func(context.Context, manager.Manager) error
 	// Stopped is called after each term, with the reason for its end.
 	Stopped func(error)
+}
+
+func (c Component) isUnneeded(missing error) bool {
+	return c.IsOptional && errors.Is(missing, ErrNotServed)
 }
 
 // Settings are the operator's flags that apply to the manager.
@@ -101,7 +107,9 @@ func (m *Manager) term(ctx context.Context, health cell.Health) error {
 	for _, c := range m.components {
 		if c.Needs != nil {
 			if err := c.Needs(ctx); err != nil {
-				health.Degraded("Waiting for the Kubernetes API", err)
+				if !c.isUnneeded(err) {
+					health.Degraded("Waiting for the Kubernetes API", err)
+				}
 				group.Go(panics.Guard(func() error { return m.await(ctx, c, err) }))
 				continue
 			}
@@ -126,6 +134,9 @@ func (m *Manager) await(ctx context.Context, c Component, missing error) error {
 	var logged logonce.Problems[string]
 	for delays := backoff.New(minRestartDelay, maxRestartDelay); missing != nil; missing = c.Needs(ctx) {
 		level := logged.Level(missing.Error(), slog.LevelWarn)
+		if c.isUnneeded(missing) {
+			level = slog.LevelDebug
+		}
 		m.log.Log(ctx, level, "Waiting for the Kubernetes API", "component", c.Name, "error", missing)
 		if err := delays.Wait(ctx); err != nil {
 			return err

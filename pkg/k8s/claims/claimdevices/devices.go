@@ -60,7 +60,7 @@ type Device struct {
 	// Healthy is false while a health condition stops the device from passing traffic. The members of a bond count as
 	// healthy while at least one member is healthy.
 	Healthy bool
-	// Policy is how the network enforced policy when the device was prepared, or nil.
+	// Policy is the network's spec.policy from when the device was prepared, or nil.
 	Policy *v2alpha1.PolicyEnforcement
 	// PolicyProblem is the condition PolicyEnforced if that is false, and otherwise zero.
 	PolicyProblem metav1.Condition

@@ -43,3 +43,6 @@ const (
 	// commas.
 	BondLinksAnnotation = "networkdriver.cilium.io/bond-links"
 )
+
+// DefaultPolicyMode is the value of [PolicyAnnotation] that asks for a network, but for no spec.policy.mode.
+const DefaultPolicyMode = "Default"

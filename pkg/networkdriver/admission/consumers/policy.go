@@ -28,12 +28,13 @@ func (c container) bypass() string {
 	return ""
 }
 
-// PolicyPod describes a pod with claims for network policy, and names a container that can bypass the rules.
-func (g *Guard) PolicyPod(uid kubetypes.UID) (pod netpolicy.Pod, bypass string, known bool) {
+// PolicyPod describes a pod with claims for network policy, and names the container with the worst bypass.
+func (g *Guard) PolicyPod(uid kubetypes.UID) (pod netpolicy.Pod, bypass netpolicy.Bypass, known bool) {
 	kept, _ := g.pods.of(uid)
 	for _, c := range kept.containers {
-		if bypass == "" && !c.idle {
-			bypass = c.bypass()
+		next := netpolicy.Bypass{Cause: c.bypass(), OnlyNetRaw: !c.privileged && c.has == netRaw}
+		if !c.idle && next.Cause != "" && (bypass.Cause == "" || bypass.OnlyNetRaw && !next.OnlyNetRaw) {
+			bypass = next
 		}
 	}
 	return kept.policy, bypass, len(kept.uses) > 0

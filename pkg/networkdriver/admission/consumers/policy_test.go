@@ -41,7 +41,8 @@ func TestPolicyBypasses(t *testing.T) {
 		pod.Spec.InitContainers = []corev1.Container{{Name: "init", SecurityContext: context}}
 		require.NoError(t, g.pods.Update(pod))
 		_, bypass, _ = g.PolicyPod(pod.UID)
-		require.Contains(t, bypass, "container init "+want)
+		require.Contains(t, bypass.Cause, "container init "+want)
+		require.Equal(t, want == "has NET_RAW", bypass.OnlyNetRaw)
 		require.Equal(t, 2, changes)
 	}
 }

@@ -15,6 +15,7 @@ package nads
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
@@ -38,6 +39,7 @@ import (
 
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
+	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 )
 
@@ -51,7 +53,7 @@ type Settings struct {
 	Namespaces labels.Selector
 	// Isolation restricts a NAD outside the namespace default to the pods of its own namespace.
 	Isolation bool
-	// Policies makes all of the operator's networks enforce MultiNetworkPolicies.
+	// Policies makes the operator's networks list their NADs for MultiNetworkPolicies, if that CRD exists.
 	Policies bool
 }
 
@@ -66,7 +68,15 @@ func Component(settings Settings, crds CRDs, restConfig *rest.Config) runner.Com
 	return runner.Component{
 		Name:  "definitions",
 		Needs: runner.Served(restConfig, groupVersion.WithResource("network-attachment-definitions")),
-		Setup: func(_ context.Context, mgr manager.Manager) error { return setup(mgr, settings, crds) },
+		Setup: func(ctx context.Context, mgr manager.Manager) error {
+			ofTerm := settings // A new term begins when the CRD is installed.
+			if err := runner.Served(restConfig, netpolicy.Resource)(ctx); errors.Is(err, runner.ErrNotServed) {
+				ofTerm.Policies = false
+			} else if err != nil {
+				return err
+			}
+			return setup(mgr, ofTerm, crds)
+		},
 	}
 }
 

@@ -74,12 +74,12 @@ func sameSettings(a, b networkSpec) bool {
 	return equality.Semantic.DeepEqual(a, b)
 }
 
-// enforcement orders the modes of policy enforcement.
+// enforcement orders the values of spec.policy. The default mode and BestEffort rank alike.
 type enforcement int
 
 const (
 	unenforced enforcement = iota
-	bestEffort
+	lenient
 	strict
 )
 
@@ -90,17 +90,22 @@ func enforcementOf(spec *networkSpec) enforcement {
 	case spec.Policy.Mode == v2alpha1.PolicyStrict:
 		return strict
 	}
-	return bestEffort
+	return lenient
 }
 
-func (e enforcement) mode() string {
-	return [...]string{"", v2alpha1.PolicyBestEffort, v2alpha1.PolicyStrict}[e]
+// annotation returns the value with which a NAD asks for the enforcement.
+func (e enforcement) annotation() string {
+	return [...]string{"", multus.DefaultPolicyMode, v2alpha1.PolicyStrict}[e]
+}
+
+func isBestEffort(spec *networkSpec) bool {
+	return spec != nil && spec.Policy != nil && spec.Policy.Mode == v2alpha1.PolicyBestEffort
 }
 
 // ownEnforcement returns how one of the operator's networks with this spec enforces policies.
 func (s Settings) ownEnforcement(spec *networkSpec) enforcement {
 	if s.Policies {
-		return max(enforcementOf(spec), bestEffort)
+		return max(enforcementOf(spec), lenient)
 	}
 	return enforcementOf(spec)
 }
@@ -116,7 +121,11 @@ func newPolicy(e enforcement, nads []string) *v2alpha1.PolicyEnforcement {
 			attachments.Insert(name)
 		}
 	}
-	return &v2alpha1.PolicyEnforcement{Mode: e.mode(), Attachments: sets.List(attachments)}
+	policy := &v2alpha1.PolicyEnforcement{Attachments: sets.List(attachments)}
+	if e == strict {
+		policy.Mode = v2alpha1.PolicyStrict
+	}
+	return policy
 }
 
 func attachmentsOf(n *network) []string {

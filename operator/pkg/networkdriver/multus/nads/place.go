@@ -268,7 +268,7 @@ func (r *request) checkPromises(e enforcement, addressOwner string) error {
 		return nil
 	}
 	return fmt.Errorf("its network enforces policies; add the annotation %s=%s, or ask an administrator to change the "+
-		"network's spec.policy", multus.PolicyAnnotation, r.least.mode())
+		"network's spec.policy", multus.PolicyAnnotation, r.least.annotation())
 }
 
 // neighbors yields the slots that have a part of a form's subnets.
@@ -332,6 +332,7 @@ func (p *placer) change(s *slot, r *request, d *convert.Definition) bool {
 			return name != n.Name && p.byName[name] != nil
 		})
 		n.Spec.Policy = newPolicy(e, slices.Concat(attachmentsOf(s.present), added))
+		n.Spec.Policy.Mode = d.Network.Policy.Mode
 	}
 	for other := range p.neighbors(d) { // The settings that the network keeps can overlap too.
 		if !isOwn(n) && p.overlap(n, other.wanted) && p.stays(other) {

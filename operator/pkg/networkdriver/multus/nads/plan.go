@@ -199,7 +199,7 @@ func (p *placer) newRequest(nad *nad, blocked error) *request {
 	if n != nil && (isOwn(n) && slices.Contains(p.memos.factsOf(n).listed, nad.name) && isLive(t) ||
 		!isOwn(n) && netpolicy.Selects(n, nad.namespaceLabels)) {
 		r.current, r.forMachines = n, n.Spec.AddressOwner == v2alpha1.AddressOwnerVirtualMachine
-		// BestEffort on the operator's network may be only the cluster's default.
+		// A lenient spec.policy on the operator's network may be only the cluster's default.
 		if e := enforcementOf(&n.Spec); e == strict || !isOwn(n) {
 			r.least = e
 		}
@@ -232,17 +232,22 @@ func (p *placer) holdPreviousVersions() (again bool) {
 // complete adds the objects that follow from the placement.
 func (p *placer) complete(result *plan) {
 	users := make(map[*slot][]client.ObjectKey, len(p.slots))
+	// BestEffort is weaker than the default, so all NADs of a network must ask for it.
+	wantsDefault := map[*slot]bool{}
 	for _, r := range p.requests {
 		if r.refusal != nil && r.needsCurrent() {
 			r.slot = p.slotOf[r.current]
 		}
 		users[r.slot] = append(users[r.slot], r.key)
+		if len(r.forms) == 0 || !isBestEffort(r.forms[0].Network) {
+			wantsDefault[r.slot] = true
+		}
 	}
 	for _, s := range p.slots {
 		if isOwn(s.wanted) && len(users[s]) == 0 {
 			result.unused = append(result.unused, s.present)
 		} else {
-			p.finish(s, users[s])
+			p.finish(s, users[s], !wantsDefault[s])
 			result.networks = append(result.networks, s.wanted)
 		}
 	}
@@ -270,12 +275,16 @@ func (p *placer) complete(result *plan) {
 }
 
 // finish gives a slot its final network, which is the present one if nothing differs.
-func (p *placer) finish(s *slot, users []client.ObjectKey) {
-	if s.wanted == s.present && (!isOwn(s.present) || slices.Equal(s.rightFor, users)) {
+func (p *placer) finish(s *slot, users []client.ObjectKey, bestEffort bool) {
+	if s.wanted == s.present &&
+		(!isOwn(s.present) || slices.Equal(s.rightFor, users) && isBestEffort(&s.present.Spec) == bestEffort) {
 		return
 	}
 	if isOwn(s.wanted) {
 		s.wanted = p.forNADs(s.wanted, users)
+		if bestEffort && enforcementOf(&s.wanted.Spec) == lenient {
+			s.wanted.Spec.Policy.Mode = v2alpha1.PolicyBestEffort
+		}
 	}
 	if equality.Semantic.DeepEqual(s.wanted, s.present) {
 		s.wanted, s.rightFor = s.present, users

@@ -203,7 +203,7 @@ func TestNetworksOfEarlierRelease(t *testing.T) {
 	require.Equal(t, before.Items, after.Items)
 	require.Len(t, networks, 1)
 	require.Equal(t, old.UID, networks[0].UID)
-	require.Equal(t, &v2alpha1.PolicyEnforcement{Mode: v2alpha1.PolicyBestEffort, Attachments: []string{"blue/b", "red/a"}},
+	require.Equal(t, &v2alpha1.PolicyEnforcement{Attachments: []string{"blue/b", "red/a"}},
 		networks[0].Spec.Policy)
 
 	t.Log("Without the feature, the network costs nothing again.")
@@ -271,7 +271,7 @@ func TestEditNeverWeakensPolicy(t *testing.T) {
 	f.migrate(true, f.put("red/a", inRange("10.1.0.0/24"), v2alpha1.PolicyBestEffort))
 	f.put("red/a", `"ipam": {}`, "")
 	f.converge()
-	require.Contains(t, f.events["red/a"], "add the annotation networkdriver.cilium.io/policy=BestEffort")
+	require.Contains(t, f.events["red/a"], "add the annotation networkdriver.cilium.io/policy=Default")
 
 	t.Log("A copy cannot make another tenant's network stricter.")
 	f.put("red/b", inRange("10.2.0.0/24"), "")
@@ -279,7 +279,25 @@ func TestEditNeverWeakensPolicy(t *testing.T) {
 	f.put("blue/b", inRange("10.2.0.0/24"), v2alpha1.PolicyStrict)
 	f.converge()
 	require.Contains(t, f.events["blue/b"], errOverlap.Error())
-	require.Equal(t, v2alpha1.PolicyBestEffort, f.networkOf("red/b").Spec.Policy.Mode)
+	require.Empty(t, f.networkOf("red/b").Spec.Policy.Mode)
+}
+
+func TestModeOnlyWhereNADsAskForIt(t *testing.T) {
+	f := newFixture(t, true)
+	f.put("red/a", inRange("10.1.0.0/24"), "")
+	f.put("red/asks", inRange("10.2.0.0/24"), v2alpha1.PolicyBestEffort)
+	f.converge()
+	earlier := f.networkOf("red/a")
+	earlier.Spec.Policy.Mode = v2alpha1.PolicyBestEffort // as release 0.10.0 wrote it
+	require.NoError(t, f.Update(t.Context(), earlier))
+	f.converge()
+	require.Equal(t, &v2alpha1.PolicyEnforcement{Attachments: []string{"red/a"}}, f.networkOf("red/a").Spec.Policy)
+	require.Equal(t, v2alpha1.PolicyBestEffort, f.networkOf("red/asks").Spec.Policy.Mode)
+
+	f.put("blue/copy", inRange("10.1.0.0/24"), v2alpha1.PolicyBestEffort)
+	f.converge()
+	require.Equal(t, &v2alpha1.PolicyEnforcement{Attachments: []string{"blue/copy", "red/a"}},
+		f.networkOf("red/a").Spec.Policy, "a copy cannot weaken another tenant's network")
 }
 
 func TestNADsThatPoliciesCannotName(t *testing.T) {

@@ -104,7 +104,7 @@ func (s Settings) notesOf(o *outcome) (notes []note) {
 func gapOf(o *outcome) string {
 	switch n := o.network; {
 	case n == nil:
-		return fmt.Sprintf("it has no network; add the annotation %s=%s", multus.PolicyAnnotation, v2alpha1.PolicyBestEffort)
+		return fmt.Sprintf("it has no network; add the annotation %s=%s", multus.PolicyAnnotation, multus.DefaultPolicyMode)
 	case len(attachmentsOf(n)) == v2alpha1.MaxPolicyAttachments:
 		return fmt.Sprintf("%d other NetworkAttachmentDefinitions share its network; name the network %s in the policy "+
 			"instead, or use a separate range", v2alpha1.MaxPolicyAttachments, n.Name)

@@ -182,7 +182,7 @@ func strength(p *v2alpha1.PolicyEnforcement) int {
 	if p == nil {
 		return 0
 	}
-	return slices.Index([]string{"", v2alpha1.PolicyBestEffort, v2alpha1.PolicyStrict}, p.Mode)
+	return map[string]int{"": 1, v2alpha1.PolicyBestEffort: 1, v2alpha1.PolicyStrict: 2}[p.Mode]
 }
 
 // checkAddresses checks that no address or prefix is given twice. [model.startPod] checks the capacity of parents.
@@ -244,7 +244,7 @@ func (m *model) checkVerdicts(s *snapshot) (problems []error) {
 			}
 		case cidrOf(n).String() != cmp.Or(spec.cidr, netip.Prefix{}.String()) || cmp.Or(p.MTU, int(n.Spec.MTU)) != spec.mtu ||
 			!slices.Equal(n.Spec.Pools, []string{"macvlan-" + spec.parent}) ||
-			strength(n.Spec.Policy) < strength(&v2alpha1.PolicyEnforcement{Mode: spec.policy}):
+			spec.policy != "" && strength(n.Spec.Policy) < strength(&v2alpha1.PolicyEnforcement{Mode: spec.policy}):
 			problem = "has a network with other settings"
 		case spec.owner != "" && spec.owner != cmp.Or(n.Spec.AddressOwner, v2alpha1.AddressOwnerPod):
 			problem = "has a network with another addressOwner"

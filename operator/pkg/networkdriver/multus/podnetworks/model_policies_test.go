@@ -188,8 +188,12 @@ type ingressRules struct {
 
 func (*ingressRules) Generation(string) (firewall.Generation, error) { return 1, nil }
 
+func (*ingressRules) Remove(string, firewall.Table) error { return nil }
+
 func (r *ingressRules) Install(_ string, table firewall.Table) (firewall.Generation, error) {
-	r.last = table.Rules[netpolicy.Ingress]
+	if table.Layer == firewall.IP {
+		r.last = table.Rules[netpolicy.Ingress]
+	}
 	return 1, nil
 }
 
@@ -208,18 +212,19 @@ func (m *model) enforce(s *snapshot) map[*member]netpolicy.Filter {
 	agent := &policy.Enforcer{
 		Logger: slog.New(slog.DiscardHandler), API: dynamic.NewForConfigOrDie(m.RESTConfig), Firewall: rules,
 		Changed: func(string) {},
-		Pod: func(uid kubetypes.UID) (netpolicy.Pod, string, bool) {
+		Pod: func(uid kubetypes.UID) (netpolicy.Pod, netpolicy.Bypass, bool) {
 			i := slices.IndexFunc(m.members, func(p *member) bool { return p.UID == uid })
-			return netpolicy.PodOf(m.members[i].Pod), "", true
+			return netpolicy.PodOf(m.members[i].Pod), netpolicy.Bypass{}, true
 		},
 	}
 	defer agent.Close()
 	for _, p := range m.members {
 		i := podinterface.Interface{Members: []*tables.DRAAllocation{p.row}}
 		require.NoError(m.t, agent.Fetch(m.t.Context(), i))
+		rules.last = netpolicy.Filter{}
 		state, err := agent.Enforce(p.Name, i)
 		require.NoError(m.t, err)
-		if filters[p] = rules.last; state.Reason == netpolicy.ReasonEnforced {
+		if filters[p] = rules.last; state.Reason == netpolicy.ReasonEnforced || state.Reason == "" {
 			m.checkEnforced(s, p, rules.last)
 		}
 	}

@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package policies
+
+import (
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
+)
+
+// stripPod keeps only what this package reads, because the cache holds all pods of the cluster.
+func stripPod(object any) (any, error) {
+	pod, ok := object.(*corev1.Pod)
+	if !ok {
+		return object, nil
+	}
+	kept := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{
+		Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID, ResourceVersion: pod.ResourceVersion,
+	}}
+	ports := func(containers []corev1.Container) (kept []corev1.Container) {
+		for _, c := range containers {
+			if len(c.Ports) > 0 {
+				kept = append(kept, corev1.Container{Ports: c.Ports, RestartPolicy: c.RestartPolicy})
+			}
+		}
+		return kept
+	}
+	if hasClaims(pod) {
+		kept.Labels, kept.Spec.ResourceClaims = pod.Labels, pod.Spec.ResourceClaims
+		kept.OwnerReferences = pod.OwnerReferences
+		if networks := multus.AdmittedNetworks(pod.Annotations); networks != "" {
+			kept.Annotations = map[string]string{multus.AdmittedAnnotation: networks}
+		}
+		kept.Spec.Containers, kept.Spec.InitContainers = ports(pod.Spec.Containers), ports(pod.Spec.InitContainers)
+		kept.Status.Phase, kept.Status.ExtendedResourceClaimStatus = pod.Status.Phase, pod.Status.ExtendedResourceClaimStatus
+	}
+	return kept, nil
+}
+
+// stripClaim keeps what claimdevices reads. None of it is for a tenant to write.
+func stripClaim(object any) (any, error) {
+	claim, ok := object.(*resourceapi.ResourceClaim)
+	if !ok {
+		return object, nil
+	}
+	kept := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{
+		Namespace: claim.Namespace, Name: claim.Name, UID: claim.UID, ResourceVersion: claim.ResourceVersion,
+	}}
+	if claim.Status.Allocation == nil || len(claim.Status.Devices) == 0 {
+		return kept, nil
+	}
+	kept.Status = resourceapi.ResourceClaimStatus{
+		Allocation: &resourceapi.AllocationResult{}, ReservedFor: claim.Status.ReservedFor, Devices: claim.Status.Devices,
+	}
+	for _, r := range claim.Status.Allocation.Devices.Results {
+		kept.Status.Allocation.Devices.Results = append(kept.Status.Allocation.Devices.Results,
+			resourceapi.DeviceRequestAllocationResult{
+				Request: r.Request, Driver: r.Driver, Pool: r.Pool, Device: r.Device, ShareID: r.ShareID,
+			})
+	}
+	return kept, nil
+}
+
+// stripPolicy keeps a policy's identity, its networks and its spec.
+func stripPolicy(object any) (any, error) {
+	policy, ok := object.(*unstructured.Unstructured)
+	if !ok {
+		return object, nil
+	}
+	kept := newPolicy()
+	kept.SetNamespace(policy.GetNamespace())
+	kept.SetName(policy.GetName())
+	kept.SetUID(policy.GetUID())
+	kept.SetResourceVersion(policy.GetResourceVersion())
+	kept.SetAnnotations(map[string]string{netpolicy.ForAnnotation: policy.GetAnnotations()[netpolicy.ForAnnotation]})
+	kept.Object["spec"] = policy.Object["spec"]
+	return kept, nil
+}

@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package policy
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"weak"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+// largeRules is the number of address and port ranges above which a transaction takes more than a few milliseconds.
+const largeRules = 1000
+
+// selection is the part of a namespace's policies and peer sets that decides the rules of an interface.
+type selection struct {
+	// key is equal for equal rules. It has the addresses of the parsed objects, which are immutable.
+	key   string
+	scope netpolicy.Scope
+	pod   netpolicy.Pod
+	sets  []*peerSet
+}
+
+// selectFor returns the selection for a pod's device. The watch may be nil.
+func (w *namespaceWatch) selectFor(row *tables.DRAAllocation, pod netpolicy.Pod) selection {
+	if w == nil {
+		return selection{}
+	}
+	s := selection{scope: netpolicy.NewScope(w.policies.all(), row.Config.Network, w.attachments(row)), pod: pod}
+	policies, readsPeers, readsPorts := s.scope.Selecting(pod)
+	if len(policies) == 0 {
+		return s
+	}
+	var key []byte
+	for _, p := range policies {
+		key = fmt.Appendf(key, "%p ", p)
+	}
+	for _, set := range w.sets.all() {
+		if set.Network != row.Config.Network {
+			continue
+		}
+		if set.Refused != "" {
+			s.scope.Refused = errors.New(set.Refused)
+		}
+		if readsPeers {
+			s.sets, key = append(s.sets, set), fmt.Appendf(key, "%p ", set)
+		}
+	}
+	if readsPorts {
+		key = fmt.Append(key, pod.Ports)
+	}
+	s.key = string(fmt.Append(key, s.scope.Refused))
+	return s
+}
+
+// compiled has the rules of all interfaces with one selection.
+type compiled struct {
+	// from keeps the objects in its key alive, so that no others get their addresses.
+	from selection
+	once sync.Once
+	netpolicy.Rules
+	// refusal explains why the rules allow less than the policies ask for.
+	refusal error
+}
+
+func (c *compiled) isLarge() bool {
+	size := 0
+	for _, filter := range c.Rules {
+		size += len(filter.Spans)
+		for _, ports := range filter.Classes {
+			size += len(ports)
+		}
+	}
+	return size > largeRules
+}
+
+// compiledRules compiles each selection once, and keeps the result for as long as an interface has it.
+type compiledRules struct {
+	mu    sync.Mutex
+	byKey map[string]weak.Pointer[compiled]
+}
+
+func (r *compiledRules) of(s selection) *compiled {
+	r.mu.Lock()
+	c := r.byKey[s.key].Value()
+	if c == nil {
+		if r.byKey == nil {
+			r.byKey = map[string]weak.Pointer[compiled]{}
+		}
+		maps.DeleteFunc(r.byKey, func(_ string, p weak.Pointer[compiled]) bool { return p.Value() == nil })
+		if c = (&compiled{}); s.key != "" {
+			c.from = s
+		}
+		r.byKey[s.key] = weak.Make(c)
+	}
+	r.mu.Unlock()
+	c.once.Do(func() {
+		var peers []v2alpha1.PolicyPeer
+		for _, set := range c.from.sets {
+			peers = append(peers, set.Peers...)
+		}
+		c.Rules, c.refusal = c.from.scope.Rules(c.from.pod, peers)
+	})
+	return c
+}
