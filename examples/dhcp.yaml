@@ -12,4 +12,4 @@ spec:
   namespaceSelector: {}
   pools: [sriov-pool]
   deviceClass: {podIfName: net1}
-  dhcp: {useRoutes: true, sendHostname: true}
+  dhcp: {useRoutes: true}

@@ -15,7 +15,6 @@ spec:
   vlan: 1051
   subnets:
   - cidr: 10.77.51.0/24
-  policy: {}
 ---
 apiVersion: k8s.cni.cncf.io/v1beta1
 kind: MultiNetworkPolicy

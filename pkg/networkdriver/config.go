@@ -22,25 +22,26 @@ import (
 
 // Config holds the driver's flags. It has one field for each flag of [Config.Flags].
 type Config struct {
-	EnableNetworkDriver       bool
-	EnableCiliumNetworkDriver bool
-	NodeName                  string
-	SysfsPath                 string
-	NetSysctlPath             string
-	KubeletRootDir            string
-	NRISocketPath             string
-	NRIPluginIndex            string
-	CDISpecDir                string
-	GateHookPath              string
-	JournalDir                string
-	AllowSharedRDMA           bool
-	RenewInterfaces           string
-	JournalBackupDir          string
-	RefusedRuntimeHandlers    string
-	CiliumVLANBypass          bool
-	ClusterCIDRs              string
-	ReportUnenforcedPolicies  bool
-	HostRunDir                string
+	EnableNetworkDriver         bool
+	EnableCiliumNetworkDriver   bool
+	NodeName                    string
+	SysfsPath                   string
+	NetSysctlPath               string
+	KubeletRootDir              string
+	NRISocketPath               string
+	NRIPluginIndex              string
+	CDISpecDir                  string
+	GateHookPath                string
+	JournalDir                  string
+	AllowSharedRDMA             bool
+	RenewInterfaces             string
+	JournalBackupDir            string
+	RefusedRuntimeHandlers      string
+	CiliumVLANBypass            bool
+	ClusterCIDRs                string
+	NetworkDriverNamesInMetrics bool
+	ReportUnenforcedPolicies    bool
+	HostRunDir                  string
 
 	AutoCreateCiliumNodeResource bool
 }

@@ -25,6 +25,8 @@ func (c Config) Flags(flags *pflag.FlagSet) {
 	flags.String("refused-runtime-handlers", c.RefusedRuntimeHandlers, "Comma-separated shell patterns of the runtime handlers whose pods get no devices, because they do not use the pod's network namespace")
 	flags.Bool("cilium-vlan-bypass", c.CiliumVLANBypass, "Assume that Cilium passes all VLANs if the agent cannot read Cilium's settings")
 	flags.String("cluster-cidrs", c.ClusterCIDRs, "Comma-separated node, pod and Service ranges, which stay reachable by eth0 in a pod with a preferred route")
+	flags.Bool("network-driver-names-in-metrics", c.NetworkDriverNamesInMetrics,
+		"Export metrics that name pods, claims, namespaces and networks; whoever reaches the port can read them")
 	flags.Bool("report-unenforced-policies", c.ReportUnenforcedPolicies, "Report in a claim if a MultiNetworkPolicy is meant for a device that has no network")
 	flags.Bool("allow-shared-rdma", c.AllowSharedRDMA, "Give NICs' RDMA devices to pods although the kernel shares them among network namespaces; for pods that trust each other")
 	flags.String("renew-interfaces", c.RenewInterfaces, "When to rebind the driver of a released VF or physical NIC, to delete links that a pod stacked on it: auto (after pods with NET_ADMIN), always or never")

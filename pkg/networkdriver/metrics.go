@@ -53,8 +53,12 @@ func registerMetrics(p Params, silent *watchable.Value[[]string]) (*metrics, err
 		Open: func() (counters.Kernel, error) { return counters.OpenHost(p.Logger) },
 	})
 	drops := &policy.Drops{DB: p.DB, Allocations: p.Allocations}
+	var naming []prometheus.Collector
+	if p.Config.NetworkDriverNamesInMetrics {
+		naming = []prometheus.Collector{traffic, drops}
+	}
 	for _, c := range slices.Concat(m.claims.Collectors(), m.dra.Collectors(), m.ipam.Collectors(),
-		m.health.Collectors(), m.node.Collectors(), []prometheus.Collector{traffic, drops}) {
+		m.health.Collectors(), m.node.Collectors(), naming) {
 		if err := p.Metrics.Register(c); err != nil {
 			return nil, err
 		}

@@ -263,6 +263,7 @@ func AgentCommand(n *lab.Node, flags ...string) []string {
 	return append([]string{
 		Program(Agent), "--enable-network-driver", "--node-name=" + n.Name(),
 		"--k8s-kubeconfig-path=" + kubeconfigPath(agentAccount), "--prometheus-serve-addr=" + MetricsAddress,
+		"--network-driver-names-in-metrics",
 		"--gate-hook-path=" + HookPath,
 	}, flags...)
 }

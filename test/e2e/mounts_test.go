@@ -57,7 +57,7 @@ func TestForeignMounts(t *testing.T) {
 	volume = e.stageVolume(n, "unchecked")
 	e.mustShell(upgrade + "false" + agentRolledOut)
 	require.Empty(e, e.unstage(volume))
-	const events = "kubectl get events --field-selector reason=ForeignMount"
+	const events = "kubectl -n kube-system get events --field-selector reason=ForeignMount"
 	require.NotContains(e, e.mustShell(events), "globalmount")
 
 	e.Log("The control: with all of kubelet's plugins, the agent holds the volume and reports that.")

@@ -146,7 +146,7 @@ func (e *T) restartWithoutWarnings() {
 	e.deleteEvents(e.ns)
 	e.deleteAgent(e.node)
 	e.mustShell("kubectl wait --for=condition=Ready --timeout=3m ndnc --all")
-	e.waitForOutput("kubectl get events", "Serving")
+	e.waitForOutput("kubectl -n kube-system get events", "Serving")
 	agent := e.agentPods()[e.node.Name()]
 	events, err := e.Client.CoreV1().Events(metav1.NamespaceAll).List(e.ctx, metav1.ListOptions{FieldSelector: "type=Warning"})
 	require.NoError(e, err)

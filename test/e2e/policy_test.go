@@ -22,7 +22,7 @@ const dbAddress, appAddress, strangerAddress, lateAddress = "10.77.51.1", "10.77
 
 // TestPolicy enforces the manual's example between VFs on two nodes.
 func TestPolicy(t *testing.T) {
-	e := startOnRelease(t, "networkPolicy.enabled=true")
+	e := startOnRelease(t, "networkPolicy.enabled=true", "namesInMetrics=true")
 	e.onNode(e.node, "modprobe bonding max_bonds=0")
 	e.atEnd(func() {
 		if e.Failed() {
@@ -321,12 +321,13 @@ END
 	}
 }
 
+// testJoinedBeforePolicy uses the network late, which has no spec.policy.
 func (e *T) testJoinedBeforePolicy() {
-	e.mustShell(`kubectl patch ciliumnetworkdrivernetwork late --type=merge -p '{"spec": {"policy": {}}}'`)
+	e.waitReachable("own", lateNetworkAddress)
 	e.applyPolicy("closed", "late", "policyTypes: [Ingress]")
-	e.waitPolicyOf("late", "NotEnforced: policy closed selects the pod")
-	e.waitForOutput("kubectl ndev pod late || true", "recreate the pod")
-	e.waitForOutput("kubectl get events --field-selector reason=PolicyNotEnforced", "Pod late is not protected")
+	e.waitPolicyOf("late", "Enforced: ingress is isolated")
+	e.requireUnreachable("own", lateNetworkAddress)
+	e.waitForOutput("kubectl ndev policy own late 80 || true", "denied")
 }
 
 func (e *T) testPolicyForLiveDefinition() {

@@ -107,7 +107,7 @@ func TestNoValue(t *testing.T) {
 var mayLack = map[string]bool{
 	"tag": true, "digest": true, "imagePullSecrets": true, "annotations": true, "labels": true, "extraConfig": true, "extraEnv": true,
 	"appArmorProfile": true, "seLinuxOptions": true, "updateStrategy": true, "nodeSelector": true, "affinity": true, "tolerations": true,
-	"networkPolicy": true, "hostNetwork": true, "runbookBaseURL": true, "networkManagers": true,
+	"namesInMetrics": true, "networkPolicy": true, "hostNetwork": true, "runbookBaseURL": true, "networkManagers": true,
 	"resources": true, "podAnnotations": true, "podLabels": true, "services": true, "multusAnnotations": true,
 	"clusterCIDRs":               true,
 	"securityContextConstraints": true, "ciliumVLANBypass": true, "refusedRuntimeHandlers": true,

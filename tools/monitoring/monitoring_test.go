@@ -95,6 +95,7 @@ func metrics(t *testing.T) map[string][]string {
 			`"contexts":[{"name":"c","context":{"cluster":"c"}}],"current-context":"c"}`), 0o600))
 		h.Viper().Set("k8s-kubeconfig-path", kubeconfig)
 		h.Viper().Set("enable-network-driver", true)
+		h.Viper().Set("network-driver-names-in-metrics", true)
 		require.NoError(t, h.Populate(slog.New(slog.DiscardHandler)))
 	}
 	require.Greater(t, len(all), 30)

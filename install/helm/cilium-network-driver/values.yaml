@@ -16,6 +16,9 @@ driverNames:
 # The node, pod and Service ranges, which stay on eth0 in a pod with a preferred route.
 clusterCIDRs: []
 
+# Export metrics with the names of pods, claims, namespaces and networks. Any pod can then read those names.
+namesInMetrics: false
+
 image:
   # Registry and path to put before the image names. With localhost or "", each node must already have the images,
   # unless a `repository` names another registry or namespace.

@@ -161,7 +161,7 @@ func DeviceFlags() map[string]string {
 func (r Request) networkSpec() (spec networkSpec, err error) {
 	spec.Vlan, spec.MTU = r.VLAN, r.MTU
 	if r.DHCP {
-		spec.DHCP = &v2alpha1.NetworkDHCP{SendHostname: true}
+		spec.DHCP = &v2alpha1.NetworkDHCP{}
 	}
 	for _, text := range r.Subnets {
 		cidr, err := netip.ParsePrefix(text)
@@ -171,6 +171,9 @@ func (r Request) networkSpec() (spec networkSpec, err error) {
 		spec.Subnets = append(spec.Subnets, v2alpha1.NetworkSubnet{CIDR: cidr.Masked().String()})
 	}
 	err = r.Settings.applyTo(&spec)
+	if r.DHCP {
+		spec.DHCP.SendHostname = hasOneNamespace(&spec)
+	}
 	return spec, err
 }
 

@@ -78,6 +78,7 @@ func (s Settings) setNamespaces(spec *networkSpec) error {
 		}
 		names = append(names, v2alpha1.LabelValue(name))
 	}
+	hadOne := hasOneNamespace(spec)
 	switch {
 	case s.AllNamespaces:
 		spec.NamespaceSelector = &v2alpha1.LabelSelector{}
@@ -86,7 +87,16 @@ func (s Settings) setNamespaces(spec *networkSpec) error {
 	case s.Namespaces != nil:
 		return errors.New("--namespaces: name at least one namespace")
 	}
+	if hadOne && !hasOneNamespace(spec) && spec.DHCP != nil {
+		spec.DHCP.SendHostname = false
+	}
 	return nil
+}
+
+// hasOneNamespace is true if no pod on the network could take the host name of another tenant's pod.
+func hasOneNamespace(spec *networkSpec) bool {
+	names, _ := namespacesOf(spec)
+	return len(names) == 1
 }
 
 func sorted(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }

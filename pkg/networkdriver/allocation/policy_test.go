@@ -174,7 +174,8 @@ func (f *policyFixture) addPolicyFor(networks, name, spec string) {
 
 // prepare prepares a device for the pod whose name ends with the device's.
 func (f *policyFixture) prepare(device string) error {
-	_, err := f.Prepare(f.T.Context(), newClaim(device, with("net", device), fromClaim(`{"network": "blue"}`)))
+	name := map[string]string{"a": `, "podIfName": "eth1"`, "b": `, "podIfName": "eth2"`}[device]
+	_, err := f.Prepare(f.T.Context(), newClaim(device, with("net", device), fromClaim(`{"network": "blue"`+name+`}`)))
 	synctest.Wait()
 	f.Host.TakeCalls()
 	return err

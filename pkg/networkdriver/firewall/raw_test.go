@@ -14,11 +14,19 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/testutils/forge"
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
 func TestPacketSocketsSendNoIP(t *testing.T) {
-	s := newSegment(t, "x/a x/b")
-	pod, peer := s.hosts[0], s.hosts[1]
+	testenv.Privileged(t)
+	pod, peer := &host{netns: testenv.NetNS(t)}, &host{netns: testenv.NetNS(t)}
+	testenv.IP(t, pod.netns, "link add name net1 type veth peer net1 netns "+peer.netns)
+	for n, h := range map[string]*host{"1": pod, "2": peer} {
+		h.table.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2." + n), netip.MustParseAddr("2001:db8::" + n)}
+		testenv.IP(t, h.netns, "link set net1 up", "addr add 192.0.2."+n+"/24 dev net1",
+			"addr add 2001:db8::"+n+"/64 dev net1 nodad")
+	}
+	peer.echoUDP(t, 80)
 	own := forge.Host{IPv4: pod.table.Addresses[0], IPv6: pod.table.Addresses[1]}
 	pod.enter(t, func() error {
 		link, err := net.InterfaceByName("net1")
@@ -57,6 +65,22 @@ func TestPacketSocketsSendNoIP(t *testing.T) {
 			}
 		}
 	}
+	requireEcho := func() {
+		for _, addr := range peer.table.Addresses {
+			var conn *net.UDPConn
+			pod.enter(t, func() (err error) {
+				conn, err = net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr, 80)))
+				return err
+			})
+			defer conn.Close()
+			require.NoError(t, conn.SetDeadline(time.Now().Add(patience)))
+			_, err := conn.Write(make([]byte, 4000))
+			require.NoError(t, err)
+			_, err = conn.Read(make([]byte, 4000))
+			require.NoError(t, err)
+		}
+	}
+	requireEcho()
 	require.Len(t, arrived(forge.Packet), len(frames))
 
 	table := Table{Layer: Raw, Interface: "net1"}
@@ -74,19 +98,7 @@ func TestPacketSocketsSendNoIP(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 6, drops[netpolicy.Egress])
 
-	for _, addr := range peer.table.Addresses { // The IP stack still sends, also in fragments.
-		var conn *net.UDPConn
-		pod.enter(t, func() (err error) {
-			conn, err = net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr, 80)))
-			return err
-		})
-		defer conn.Close()
-		require.NoError(t, conn.SetDeadline(time.Now().Add(patience)))
-		_, err = conn.Write(make([]byte, 4000))
-		require.NoError(t, err)
-		_, err = conn.Read(make([]byte, 4000))
-		require.NoError(t, err)
-	}
+	requireEcho() // The IP stack still sends, also in fragments.
 
 	for range 2 {
 		require.NoError(t, Kernel{}.Remove(pod.netns, table))

@@ -19,6 +19,7 @@ import (
 	"k8s.io/client-go/tools/record"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/clusterevents"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claiminfo"
 	"github.com/cilium/networkdriver/pkg/networkdriver/health"
@@ -30,8 +31,8 @@ import (
 const (
 	// eventRate limits the events for one cause and one object. Its unit is events per second.
 	eventRate = 1. / 60
-	// maxEventMessage is the API's limit.
-	maxEventMessage = 1024
+	// maxEventMessage stays within the API's limit, also in an aggregated event.
+	maxEventMessage = 1024 - len(combined)
 	// combined is the prefix that client-go adds to the message of an aggregated event.
 	combined = "(combined from similar events): "
 )
@@ -69,7 +70,9 @@ func causeOf(event *corev1.Event) string {
 
 // Run sends events until the context ends.
 func (e *Events) Run(ctx context.Context, _ cell.Health) error {
-	sending := e.broadcaster.StartRecordingToSink(&typedcorev1.EventSinkImpl{Interface: e.client.CoreV1().Events("")})
+	sending := e.broadcaster.StartRecordingToSink(clusterevents.CoreSink{
+		Next: &typedcorev1.EventSinkImpl{Interface: e.client.CoreV1().Events("")},
+	})
 	<-ctx.Done()
 	sending.Stop()
 	e.broadcaster.Shutdown()

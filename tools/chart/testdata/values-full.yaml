@@ -51,6 +51,7 @@ operator:
   podLabels: {example.com/team: net}
   extraEnv:
   - {name: GOMAXPROCS, value: "1"}
+namesInMetrics: true
 networkPolicy:
   enabled: true
 multusAnnotations:

@@ -198,6 +198,9 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ .Values.agent.serviceAccount.n
 {{- if .Values.agent.gateHook.enabled -}}
 {{- $_ := set $config "gate-hook-path" (printf "%s/networkdriver-hook" .Values.agent.gateHook.hostDir) -}}
 {{- end -}}
+{{- if .Values.namesInMetrics -}}
+{{- $_ := set $config "network-driver-names-in-metrics" "true" -}}
+{{- end -}}
 {{- if .Values.agent.prometheus.enabled -}}
 {{- $_ := set $config "prometheus-serve-addr" (printf ":%v" .Values.agent.prometheus.port) -}}
 {{- end -}}
@@ -223,6 +226,9 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ .Values.agent.serviceAccount.n
   "network-driver-write-qps" (include "network-driver.flag" .Values.operator.writes.qps)
   "network-driver-write-burst" (include "network-driver.flag" .Values.operator.writes.burst)
 -}}
+{{- if .Values.namesInMetrics -}}
+{{- $_ := set $config "network-driver-names-in-metrics" "true" -}}
+{{- end -}}
 {{- if .Values.operator.prometheus.enabled -}}
 {{- $_ := set $config "prometheus-serve-addr" (printf ":%v" .Values.operator.prometheus.port) -}}
 {{- end -}}

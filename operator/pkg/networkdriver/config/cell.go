@@ -59,6 +59,7 @@ type Config struct {
 
 	NetworkDriverAddressGracePeriod time.Duration
 	NetworkDriverAgentSelector      string
+	NetworkDriverNamesInMetrics     bool
 }
 
 var defaultConfig = Config{
@@ -88,6 +89,8 @@ func (c Config) Flags(flags *pflag.FlagSet) {
 		"Time for which the leader tries to renew its lease before it stops writing")
 	flags.Duration("leader-election-retry-period", c.LeaderElectionRetryPeriod,
 		"Time between attempts to acquire or renew the lease")
+	flags.Bool("network-driver-names-in-metrics", c.NetworkDriverNamesInMetrics,
+		"Label the metrics of networks with their names instead of their UIDs")
 	flags.Duration("network-driver-refresh-interval", c.NetworkDriverRefreshInterval,
 		"Interval at which all node configs are listed, to find changes that the watch missed")
 	flags.Float64("network-driver-write-qps", c.NetworkDriverWriteQPS,

@@ -71,6 +71,7 @@ func register(p Params) error {
 	if err != nil {
 		return fmt.Errorf("networks: register metrics: %w", err)
 	}
+	m.showsNames = p.Config.NetworkDriverNamesInMetrics
 	addComponent(p, m)
 	return nil
 }

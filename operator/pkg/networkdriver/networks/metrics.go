@@ -4,12 +4,16 @@
 package networks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
+	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -19,6 +23,12 @@ import (
 // metrics holds the metrics of networks and of their nodes.
 type metrics struct {
 	addresses, servingNodes, stalled, down, agentGone *prometheus.GaugeVec
+	// showsNames is false if the label network has a UID, because a name could tell one tenant about another.
+	showsNames bool
+
+	mu sync.Mutex // guards labels
+	// labels has by name the label of each network that has series.
+	labels map[string]string
 }
 
 func newMetrics(registerer prometheus.Registerer) (m *metrics, err error) {
@@ -29,6 +39,7 @@ func newMetrics(registerer prometheus.Registerer) (m *metrics, err error) {
 		return g
 	}
 	m = &metrics{
+		labels: map[string]string{},
 		addresses: gauge("network_addresses",
 			"Addresses of networks, by network, family (ipv4, ipv6) and state (used, reserved, free).",
 			"network", "family", "state"),
@@ -62,28 +73,54 @@ func (m *metrics) setAgentGone(node string, isGone bool) {
 }
 
 func (m *metrics) set(network *v2alpha1.CiliumNetworkDriverNetwork) {
+	label := m.relabel(network.Name, network.UID)
 	conditions, number := network.Status.Conditions, map[bool]float64{true: 1}
-	m.servingNodes.WithLabelValues(network.Name).Set(float64(ptr.Deref(network.Status.ServingNodes, 0)))
-	m.stalled.WithLabelValues(network.Name).Set(number[meta.IsStatusConditionTrue(conditions, v2alpha1.ConditionStalled)])
-	m.down.WithLabelValues(network.Name).Set(number[serving.IsDown(conditions)])
-	m.addresses.DeletePartialMatch(prometheus.Labels{"network": network.Name})
+	m.servingNodes.WithLabelValues(label).Set(float64(ptr.Deref(network.Status.ServingNodes, 0)))
+	m.stalled.WithLabelValues(label).Set(number[meta.IsStatusConditionTrue(conditions, v2alpha1.ConditionStalled)])
+	m.down.WithLabelValues(label).Set(number[serving.IsDown(conditions)])
+	m.addresses.DeletePartialMatch(prometheus.Labels{"network": label})
 	for _, s := range network.Status.Subnets {
 		family := "ipv6"
 		if prefix, err := netip.ParsePrefix(s.CIDR); err == nil && prefix.Addr().Is4() {
 			family = "ipv4"
 		}
-		m.addresses.WithLabelValues(network.Name, family, "used").Add(float64(s.Used))
-		m.addresses.WithLabelValues(network.Name, family, "reserved").Add(float64(s.Reserved))
-		m.addresses.WithLabelValues(network.Name, family, "free").Add(float64(s.Free))
+		m.addresses.WithLabelValues(label, family, "used").Add(float64(s.Used))
+		m.addresses.WithLabelValues(label, family, "reserved").Add(float64(s.Reserved))
+		m.addresses.WithLabelValues(label, family, "free").Add(float64(s.Free))
 	}
 }
 
 // setMissing counts a deleted network as down while pods have its addresses, because they cannot start again.
 func (m *metrics) setMissing(network string, isUsed bool) {
-	for _, g := range m.ofNetworks() {
-		g.DeletePartialMatch(prometheus.Labels{"network": network})
-	}
 	if isUsed {
-		m.down.WithLabelValues(network).Set(1)
+		label := m.relabel(network, "")
+		m.deleteSeries(label)
+		m.down.WithLabelValues(label).Set(1)
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.deleteSeries(m.labels[network])
+	delete(m.labels, network)
+}
+
+// relabel returns a network's label, and deletes the series of a former network of that name. A missing network has no
+// UID, so it keeps its label or gets a random one.
+func (m *metrics) relabel(name string, uid types.UID) string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	former, label := m.labels[name], name
+	if !m.showsNames {
+		label = cmp.Or(string(uid), former, string(uuid.NewUUID()))
+	}
+	if m.labels[name] = label; former != "" && former != label {
+		m.deleteSeries(former)
+	}
+	return label
+}
+
+func (m *metrics) deleteSeries(label string) {
+	for _, g := range m.ofNetworks() {
+		g.DeletePartialMatch(prometheus.Labels{"network": label})
 	}
 }

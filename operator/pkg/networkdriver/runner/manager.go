@@ -150,6 +150,11 @@ func (m *Manager) start(ctx context.Context, components []Component) error {
 	if err != nil {
 		return fmt.Errorf("create the controller manager: %w", err)
 	}
+	mgr, stop, err := withClusterEvents(ctx, mgr)
+	if err != nil {
+		return fmt.Errorf("create the event recorder: %w", err)
+	}
+	defer stop()
 	for _, c := range components {
 		if err := c.Setup(ctx, mgr); err != nil {
 			return fmt.Errorf("set up component %s: %w", c.Name, err)

@@ -71,7 +71,7 @@ func stripForeignClaim(object any) (any, error) {
 	if claim.Labels[multus.GeneratedLabel] != "true" {
 		return parents.StripClaim(claim), nil
 	}
-	claim.ManagedFields = nil
+	claim.ManagedFields, claim.Annotations = nil, nil // A tenant can set the label too.
 	return claim, nil
 }
 

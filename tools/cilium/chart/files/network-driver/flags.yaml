@@ -19,6 +19,7 @@
 - network-driver-multus-namespaces
 - network-driver-nad-isolation
 - network-driver-nad-namespaces
+- network-driver-names-in-metrics
 - network-driver-omit-podnetinfo
 - network-driver-policies
 - network-driver-refresh-interval

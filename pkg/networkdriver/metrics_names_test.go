@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package networkdriver
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+)
+
+// descriptions is a registerer that keeps the text of all descriptions.
+type descriptions struct {
+	prometheus.Registerer
+	text string
+}
+
+func (d *descriptions) Register(c prometheus.Collector) error {
+	all := make(chan *prometheus.Desc, 100)
+	c.Describe(all)
+	for close(all); len(all) > 0; {
+		d.text += fmt.Sprintln(<-all)
+	}
+	return nil
+}
+
+func TestMetricsNameTenantsOnlyOnRequest(t *testing.T) {
+	const naming = `variableLabels: \{[^}]*\b(namespace|pod|claim|network)\b`
+	registered := func(c Config) string {
+		d := &descriptions{}
+		_, err := registerMetrics(Params{Config: c, Metrics: d}, &watchable.Value[[]string]{})
+		require.NoError(t, err)
+		return d.text
+	}
+	require.NotRegexp(t, naming, registered(defaultConfig))
+	require.Regexp(t, naming, registered(Config{NetworkDriverNamesInMetrics: true}))
+}
