@@ -178,3 +178,38 @@ subjects:
 - kind: ServiceAccount
   name: cilium-network-driver-operator
   namespace: kube-system
+---
+# The operator uses these only where the CRD of MultiNetworkPolicy exists.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: cilium-network-driver-policies-operator
+rules:
+- apiGroups: [k8s.cni.cncf.io]
+  resources: [multi-networkpolicies]
+  verbs: [list, watch]
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriverpeersets]
+  verbs: [list, watch, create, update, delete]
+- apiGroups: [""]
+  resources: [pods, namespaces]
+  verbs: [list, watch]
+- apiGroups: [resource.k8s.io]
+  resources: [resourceclaims]
+  verbs: [list, watch]
+- apiGroups: [events.k8s.io]
+  resources: [events]
+  verbs: [create, patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: cilium-network-driver-policies-operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: cilium-network-driver-policies-operator
+subjects:
+- kind: ServiceAccount
+  name: cilium-network-driver-operator
+  namespace: kube-system

@@ -94,3 +94,29 @@ subjects:
 - kind: ServiceAccount
   name: cilium-network-driver
   namespace: kube-system
+---
+# The agent uses these only where the CRD of MultiNetworkPolicy exists.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: cilium-network-driver-policies-agent
+rules:
+- apiGroups: [k8s.cni.cncf.io]
+  resources: [multi-networkpolicies]
+  verbs: [list, watch]
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriverpeersets]
+  verbs: [get, list, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: cilium-network-driver-policies-agent
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: cilium-network-driver-policies-agent
+subjects:
+- kind: ServiceAccount
+  name: cilium-network-driver
+  namespace: kube-system

@@ -18,6 +18,9 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs, ciliumnetworkdrivernetworks, ciliumnetworkdriveraddresses]
   verbs: [get, list]
+- apiGroups: [k8s.cni.cncf.io]
+  resources: [multi-networkpolicies]
+  verbs: [list]
 # The diagnosis of a pod: its requests, the nodes that can meet them, and its events.
 - apiGroups: [resource.k8s.io]
   resources: [resourceclaimtemplates, deviceclasses]

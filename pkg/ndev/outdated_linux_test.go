@@ -162,7 +162,7 @@ var edits = []edit{
 	{"policyRouting.derive.nexthopNetAddrOffset", derived, `policyRouting: {derive: {nexthopNetAddrOffset: 254}}`, "via 10.0.0.254"},
 	{"policyRouting.derive.routeDstPrefixLen", derived, `policyRouting: {derive: {routeDstPrefixLen: 8}}`, "route to 10.0.0.0/8"},
 	{"policyRouting.derive.routeDstPrefixLen", routed, `policyRouting: {}`, "its policyRouting is unset"},
-	{"policy.mode", routed, `policy: {}`, doesNotConcernIt},
+	{"policy.mode", routed, `policy: {}`, "its policy is unset"},
 	{"policy.mode", policed, `policy: {mode: BestEffort}`, "its policy.mode"},
 	{"policy.attachments", policed, `policy: {attachments: [shop/old]}`, "now [shop/old]"},
 }

@@ -81,9 +81,6 @@ spec: {namespaceSelector: {}, %s}`, f.template, f.network)
 	return all
 }
 
-// policiesFlag turns on network policy in the operator.
-const policiesFlag = "--network-driver-policies"
-
 // serveFeatures installs the CRD and the permissions for network policy, and starts a DHCP server.
 func serveFeatures(ctx context.Context, c *deploy.Cluster, dir string) (*lab.Server, error) {
 	out, err := c.Shell(ctx, ".", `helm template network-driver ./install/helm/cilium-network-driver -n kube-system \

@@ -197,7 +197,7 @@ func (b *bench) booted(ctx context.Context) error {
 	if state, err := b.node.Process(ctx, deploy.Operator); err == nil && state.Running {
 		return nil
 	}
-	return b.StartOperator(ctx, b.node, policiesFlag)
+	return b.StartOperator(ctx, b.node)
 }
 
 // nics returns the output of showNICs, or an empty string if the bench has no physical NIC or parents.

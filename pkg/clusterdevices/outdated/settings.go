@@ -34,7 +34,8 @@ type settings struct {
 	PartitionKey string                    `json:"partitionKey,omitempty"`
 	Interface    v2alpha1.NetworkInterface `json:"interface"`
 
-	// DHCP and PolicyRouting have the value "set" if the network has that object, which can be empty.
+	// Policy, DHCP and PolicyRouting have the value "set" if the network has that object, which can be empty.
+	Policy        string   `json:"policy,omitempty"`
 	PolicyMode    string   `json:"policy.mode,omitempty"`
 	Attachments   []string `json:"policy.attachments,omitempty"`
 	DHCP          string   `json:"dhcp,omitempty"`
@@ -97,7 +98,7 @@ func settingsOf(spec *networkSpec) *settings {
 		s.PartitionKey = fmt.Sprintf("%#x", spec.PartitionKey)
 	}
 	if spec.Policy != nil {
-		s.PolicyMode = spec.Policy.Mode
+		s.Policy, s.PolicyMode = setIf(true), spec.Policy.Mode
 	}
 	if spec.DHCP != nil {
 		s.DHCP, s.UseRoutes, s.SendHostname = setIf(true), spec.DHCP.UseRoutes, spec.DHCP.SendHostname

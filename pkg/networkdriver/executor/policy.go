@@ -35,9 +35,13 @@ type Policies interface {
 	NeedsLink(row *tables.DRAAllocation) bool
 }
 
+func (e *Executor) isCovered(row *tables.DRAAllocation) bool {
+	return e.deps.Policies != nil && e.deps.Policies.Covers(row)
+}
+
 // fetchPolicy lets the attach of a device that has just been set up do without the API server.
 func (e *Executor) fetchPolicy(ctx context.Context, row *tables.DRAAllocation) error {
-	if !e.deps.Policies.Covers(row) {
+	if !e.isCovered(row) {
 		return nil
 	}
 	return stage.In("policy", e.deps.Policies.Fetch(ctx, podinterface.Interface{Members: []*tables.DRAAllocation{row}}))
@@ -45,7 +49,7 @@ func (e *Executor) fetchPolicy(ctx context.Context, row *tables.DRAAllocation) e
 
 // enforcePolicy installs the interface's rules, and returns the interface with their state.
 func (e *Executor) enforcePolicy(netns string, i podinterface.Interface) (podinterface.Interface, error) {
-	if !e.deps.Policies.Covers(i.Stored()) {
+	if !e.isCovered(i.Stored()) {
 		return i, nil
 	}
 	state, err := e.deps.Policies.Enforce(netns, i)
@@ -60,7 +64,7 @@ func (e *Executor) enforcePolicy(netns string, i podinterface.Interface) (podint
 
 // protect installs the rules of the moves' interfaces before any link enters the sandbox.
 func (e *Executor) protect(moves []*move, s types.Sandbox) error {
-	for _, i := range e.interfacesOf(filter(moves, func(m *move) bool { return e.deps.Policies.Covers(m.now) })) {
+	for _, i := range e.interfacesOf(filter(moves, func(m *move) bool { return e.isCovered(m.now) })) {
 		// The link enters under its configured name, whatever a former sandbox has called it.
 		entering := i.With(func(r *tables.DRAAllocation) { r.Attachment = nil })
 		protected, err := e.enforcePolicy(s.NetNS, entering)
@@ -89,7 +93,7 @@ func recordPolicy(moves []*move, i, protected podinterface.Interface, err error)
 // protectLinks extends the rules to a virtual machine's guest and to packet sockets, which needs the link in the pod.
 func (e *Executor) protectLinks(moves []*move, s types.Sandbox) error {
 	for _, i := range e.interfacesOf(filter(moves, func(m *move) bool {
-		return e.deps.Policies.Covers(m.now) && e.deps.Policies.NeedsLink(m.now)
+		return e.isCovered(m.now) && e.deps.Policies.NeedsLink(m.now)
 	})) {
 		protected, err := e.enforcePolicy(s.NetNS, i)
 		recordPolicy(moves, i, protected, err)
@@ -99,7 +103,7 @@ func (e *Executor) protectLinks(moves []*move, s types.Sandbox) error {
 
 // FollowsPolicy reports whether a change of its namespace's policies can matter to the device.
 func (e *Executor) FollowsPolicy(row *tables.DRAAllocation) bool {
-	return e.deps.Policies.Covers(row) || e.deps.AuditPolicy != nil
+	return e.isCovered(row) || e.deps.AuditPolicy != nil
 }
 
 // audit returns the state of policy that a device should report.
@@ -131,7 +135,7 @@ func (e *Executor) AuditPolicy(ctx context.Context, uid kubetypes.UID) error {
 
 // PolicyOutdated reports whether [Executor.UpdatePolicy] has work to do.
 func (e *Executor) PolicyOutdated(i podinterface.Interface) bool {
-	return i.Link() != nil && e.deps.Policies.Covers(i.Stored()) && e.deps.Policies.Outdated(i)
+	return i.Link() != nil && e.isCovered(i.Stored()) && e.deps.Policies.Outdated(i)
 }
 
 // UpdatePolicy brings the rules of an interface in a pod up to date. After a failure the former rules stay, which may

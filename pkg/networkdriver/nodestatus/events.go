@@ -31,8 +31,8 @@ import (
 const (
 	// eventRate limits the events for one cause and one object. Its unit is events per second.
 	eventRate = 1. / 60
-	// maxEventMessage stays within the API's limit, also in an aggregated event.
-	maxEventMessage = 1024 - len(combined)
+	// maxEventMessage is the API's limit.
+	maxEventMessage = 1024
 	// combined is the prefix that client-go adds to the message of an aggregated event.
 	combined = "(combined from similar events): "
 )
@@ -125,7 +125,7 @@ func (e *Events) ConditionChanged(config *v2alpha1.CiliumNetworkDriverNodeConfig
 	message := fmt.Sprintf("%s is %s: %s", c.Type, c.Status, c.Message)
 	overdue := func() { e.warn(object, c.Reason, fmt.Sprintf("after %s, %s", startupPatience, message)) }
 	if e.startup.isStep(c, overdue) || c.Status == good || c.Reason == ReasonGateNotSeen {
-		e.recorder.Event(object, corev1.EventTypeNormal, c.Reason, truncate.UTF8(message, maxEventMessage))
+		e.recorder.Event(object, corev1.EventTypeNormal, c.Reason, fitted(object, message))
 	} else {
 		e.warn(object, c.Reason, message)
 	}
@@ -140,7 +140,15 @@ func (e *Events) WarnNode(reason, message string) {
 }
 
 func (e *Events) warn(object *corev1.ObjectReference, reason, message string) {
-	e.recorder.Event(object, corev1.EventTypeWarning, reason, truncate.UTF8(message, maxEventMessage))
+	e.recorder.Event(object, corev1.EventTypeWarning, reason, fitted(object, message))
+}
+
+// fitted shortens a message. For a cluster object, the API server also refuses a longer aggregated message.
+func fitted(object *corev1.ObjectReference, message string) string {
+	if object.Namespace == "" {
+		return truncate.UTF8(message, maxEventMessage-len(combined))
+	}
+	return truncate.UTF8(message, maxEventMessage)
 }
 
 func podReference(namespace, name string, uid kubetypes.UID) *corev1.ObjectReference {

@@ -187,6 +187,55 @@ rules:
   resources: [ciliumnetworkdrivernodeconfigs/status]
   verbs: [patch]
 ---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: cilium-network-driver-policies-agent
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "nics"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    app.kubernetes.io/component: agent
+rules:
+- apiGroups: [k8s.cni.cncf.io]
+  resources: [multi-networkpolicies]
+  verbs: [list, watch]
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriverpeersets]
+  verbs: [get, list, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: cilium-network-driver-policies-operator
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "nics"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    app.kubernetes.io/component: operator
+rules:
+- apiGroups: [k8s.cni.cncf.io]
+  resources: [multi-networkpolicies]
+  verbs: [list, watch]
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriverpeersets]
+  verbs: [list, watch, create, update, delete]
+- apiGroups: [""]
+  resources: [pods, namespaces]
+  verbs: [list, watch]
+- apiGroups: [resource.k8s.io]
+  resources: [resourceclaims]
+  verbs: [list, watch]
+- apiGroups: [events.k8s.io]
+  resources: [events]
+  verbs: [create, patch]
+---
 # The operator's permissions. It uses only the metadata of CiliumNodes and never deletes a ClusterConfig.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -312,6 +361,9 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs, ciliumnetworkdrivernetworks, ciliumnetworkdriveraddresses]
   verbs: [get, list]
+- apiGroups: [k8s.cni.cncf.io]
+  resources: [multi-networkpolicies]
+  verbs: [list]
 # The diagnosis of a pod: its requests, the nodes that can meet them, and its events.
 - apiGroups: [resource.k8s.io]
   resources: [resourceclaimtemplates, deviceclasses]
@@ -352,6 +404,48 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: "nic-agent"
+  namespace: "networking"
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: cilium-network-driver-policies-agent
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "nics"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    app.kubernetes.io/component: agent
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: cilium-network-driver-policies-agent
+subjects:
+- kind: ServiceAccount
+  name: "nic-agent"
+  namespace: "networking"
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: cilium-network-driver-policies-operator
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "nics"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    app.kubernetes.io/component: operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: cilium-network-driver-policies-operator
+subjects:
+- kind: ServiceAccount
+  name: "nic-operator"
   namespace: "networking"
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -93,11 +93,11 @@ data:
   k8s-client-qps: "30"
   kubelet-root-dir: /data/kubelet
   log-format: json
+  network-driver-names-in-metrics: "true"
   nri-plugin-index: "20"
   nri-socket-path: /run/containerd-nri/nri.sock
   prometheus-serve-addr: :9972
   refused-runtime-handlers: runsc*,gvisor*,kata*
-  report-unenforced-policies: "true"
   sysfs-path: /host/sys
 ---
 apiVersion: v1
@@ -385,7 +385,7 @@ data:
        "id": 6,
        "type": "timeseries",
        "title": "Free addresses",
-       "description": "",
+       "description": "Shows UIDs unless the Helm value namesInMetrics is set.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -419,7 +419,7 @@ data:
        "id": 7,
        "type": "timeseries",
        "title": "Received",
-       "description": "The 20 devices that receive the most traffic",
+       "description": "The 20 devices that receive the most traffic Needs the Helm value namesInMetrics.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -453,7 +453,7 @@ data:
        "id": 8,
        "type": "timeseries",
        "title": "Sent",
-       "description": "The 20 devices that send the most traffic",
+       "description": "The 20 devices that send the most traffic Needs the Helm value namesInMetrics.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -487,7 +487,7 @@ data:
        "id": 9,
        "type": "timeseries",
        "title": "Packets",
-       "description": "By network",
+       "description": "By network Needs the Helm value namesInMetrics.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -530,7 +530,7 @@ data:
        "id": 10,
        "type": "timeseries",
        "title": "Dropped",
-       "description": "",
+       "description": "Needs the Helm value namesInMetrics.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -847,7 +847,7 @@ data:
        "id": 18,
        "type": "timeseries",
        "title": "RDMA received by pod",
-       "description": "port_rcv_data counts four-byte words. On a shared NIC, the values cover the whole port",
+       "description": "port_rcv_data counts four-byte words. On a shared NIC, the values cover the whole port Needs the Helm value namesInMetrics.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -881,7 +881,7 @@ data:
        "id": 19,
        "type": "timeseries",
        "title": "RDMA sent by pod",
-       "description": "port_xmit_data counts four-byte words. On a shared NIC, the values cover the whole port",
+       "description": "port_xmit_data counts four-byte words. On a shared NIC, the values cover the whole port Needs the Helm value namesInMetrics.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -915,7 +915,7 @@ data:
        "id": 20,
        "type": "timeseries",
        "title": "RDMA congestion by pod",
-       "description": "ECN marks, congestion notifications, and ticks without credits to send",
+       "description": "ECN marks, congestion notifications, and ticks without credits to send Needs the Helm value namesInMetrics.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -949,7 +949,7 @@ data:
        "id": 21,
        "type": "timeseries",
        "title": "RDMA errors by pod",
-       "description": "Errors, drops and retransmissions, under the names of the kernel driver",
+       "description": "Errors, drops and retransmissions, under the names of the kernel driver Needs the Helm value namesInMetrics.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -983,7 +983,7 @@ data:
        "id": 22,
        "type": "timeseries",
        "title": "Packets dropped by network policy",
-       "description": "The 20 pods and directions with the most drops",
+       "description": "The 20 pods and directions with the most drops Needs the Helm value namesInMetrics.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1041,7 +1041,7 @@ data:
   network-driver-map-group-label: example.com/rack
   network-driver-map-port: "12200"
   network-driver-multus-namespaces: kube-system,openshift-multus
-  network-driver-policies: "true"
+  network-driver-names-in-metrics: "true"
   network-driver-refresh-interval: 5m
   network-driver-webhook-port: "9443"
   network-driver-write-burst: "100"
@@ -1812,7 +1812,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: cilium-agent
         # The agent reads its flags only at startup, so a change must replace the pods.
-        checksum/config: 598f8b7af1ec69387f0764fac0002742727a2b5be8ecbe92619379146dffd538
+        checksum/config: 21271d52ef15fa88a5e3ee69f96f7c048b2a1ad0d2da47b10614400bccbaf1ea
         example.com/note: agent
     spec:
       serviceAccountName: "cilium-network-driver"
@@ -2148,7 +2148,7 @@ spec:
         example.com/team: net
       annotations:
         kubectl.kubernetes.io/default-container: cilium-operator
-        checksum/config: c1f461942d836381e0a6d2996e2751b86323a283d01b81c64b7269b188a4c815
+        checksum/config: cf888430b454c305b82189b1ff3338bd453cb233b12e82caa866ce44eb90eddd
         example.com/note: operator
     spec:
       serviceAccountName: "cilium-network-driver-operator"

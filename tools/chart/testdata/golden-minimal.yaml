@@ -108,6 +108,26 @@ rules:
   resources: [ciliumnetworkdrivernodeconfigs/status]
   verbs: [patch]
 ---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: cilium-network-driver-policies-agent
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    app.kubernetes.io/component: agent
+rules:
+- apiGroups: [k8s.cni.cncf.io]
+  resources: [multi-networkpolicies]
+  verbs: [list, watch]
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriverpeersets]
+  verbs: [get, list, watch]
+---
 # Read-only permissions for using "kubectl ndev" across the cluster. Bind them to your users:
 #   kubectl create clusterrolebinding ndev --clusterrole=cilium-network-driver-viewer --group=GROUP
 apiVersion: rbac.authorization.k8s.io/v1
@@ -133,6 +153,9 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs, ciliumnetworkdrivernetworks, ciliumnetworkdriveraddresses]
   verbs: [get, list]
+- apiGroups: [k8s.cni.cncf.io]
+  resources: [multi-networkpolicies]
+  verbs: [list]
 # The diagnosis of a pod: its requests, the nodes that can meet them, and its events.
 - apiGroups: [resource.k8s.io]
   resources: [resourceclaimtemplates, deviceclasses]
@@ -170,6 +193,27 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
   name: cilium-network-driver
+subjects:
+- kind: ServiceAccount
+  name: "nics"
+  namespace: "kube-system"
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: cilium-network-driver-policies-agent
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    app.kubernetes.io/component: agent
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: cilium-network-driver-policies-agent
 subjects:
 - kind: ServiceAccount
   name: "nics"

@@ -32,10 +32,6 @@ rules:
   resources: [ciliumnetworkdriverpeersets]
 {{- if eq $component "agent" }}
   verbs: [get, list, watch]
-- apiGroups: [apiextensions.k8s.io]
-  resources: [customresourcedefinitions]
-  resourceNames: [multi-networkpolicies.k8s.cni.cncf.io]
-  verbs: [list, watch]
 {{- else }}
   verbs: [list, watch, create, update, delete]
 - apiGroups: [""]

@@ -571,8 +571,8 @@ spec:
                     number'
                   rule: self != 32768
               policy:
-                description: policy makes the network enforce MultiNetworkPolicies.
-                  An empty object enables it.
+                description: policy says how the network enforces MultiNetworkPolicies,
+                  which it does without this field too.
                 properties:
                   attachments:
                     description: |-
@@ -587,7 +587,8 @@ spec:
                   mode:
                     description: |-
                       mode decides about pods that can bypass the rules with VFIO, RDMA, NET_ADMIN, NET_RAW or a privileged container.
-                      BestEffort, the default, reports them in the claim's status. Strict refuses them.
+                      By default, NET_RAW cannot send past the rules, and the claim's status reports the other bypasses. BestEffort
+                      reports NET_RAW too, instead of filtering it. Strict refuses all such pods.
                     enum:
                     - BestEffort
                     - Strict
