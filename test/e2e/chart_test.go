@@ -129,7 +129,7 @@ func (e *T) upgradeWithRunningPods() {
 	agents := e.agentPods()
 
 	// The next steps and tests need these values.
-	e.setValues("networkPolicy.enabled=true", "operator.map.enabled=true")
+	e.setValues("networkPolicy.enabled=true", "namesInMetrics=true", "operator.map.enabled=true")
 	for node, pod := range e.agentPods() {
 		require.NotEqual(e, agents[node].UID, pod.UID, "the agent pod on %s must be replaced", node)
 		require.Zero(e, pod.Status.ContainerStatuses[0].RestartCount)
