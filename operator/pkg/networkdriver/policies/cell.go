@@ -72,7 +72,7 @@ func register(p params) {
 			Name: "policies", Needs: runner.Served(p.RESTConfig, netpolicy.Resource), IsOptional: true, Setup: p.setup,
 			Cache: map[client.Object]cache.ByObject{
 				&corev1.Pod{}: {Transform: stripPod}, &resourceapi.ResourceClaim{}: {Transform: stripClaim},
-				newPolicy(): {Transform: stripPolicy},
+				newPolicy(): {Transform: stripPolicy}, &corev1.Namespace{}: {Transform: runner.StripTenantMetadata},
 			},
 		})
 	}

@@ -10,7 +10,6 @@ import (
 	"reflect"
 	"slices"
 
-	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -57,7 +56,7 @@ func addRemainingKinds(scheme *runtime.Scheme) error {
 
 func cacheOptions(scheme *runtime.Scheme, components []Component) (cache.Options, error) {
 	options := cache.Options{
-		DefaultTransform: strip,
+		DefaultTransform: cache.TransformStripManagedFields(),
 		ByObject:         map[client.Object]cache.ByObject{&nodeconfigs.NodeConfig{}: {Transform: nodeconfigs.Transform}},
 	}
 	owners := map[schema.GroupVersionKind]string{}
@@ -74,14 +73,6 @@ func cacheOptions(scheme *runtime.Scheme, components []Component) (cache.Options
 		}
 	}
 	return options, nil
-}
-
-// strip also drops the annotations of namespaces, which no component reads.
-func strip(object any) (any, error) {
-	if namespace, ok := object.(*corev1.Namespace); ok {
-		namespace.Annotations = nil
-	}
-	return cache.TransformStripManagedFields()(object)
 }
 
 // Selecting returns a view of mgr that reads a selection of objects, such as the pods with a label. One cache cannot

@@ -84,7 +84,10 @@ func setup(shared manager.Manager, settings Settings, crds CRDs) error {
 	mgr, err := runner.Selecting(shared, cache.Options{
 		DefaultTransform: cache.TransformStripManagedFields(),
 		ByObject: map[client.Object]cache.ByObject{
-			&template{}: {Label: labels.Set{multus.AttachmentLabel: "true"}.AsSelector()},
+			newNAD(): {Transform: runner.StripTenantMetadata},
+			&template{}: {
+				Label: labels.Set{multus.AttachmentLabel: "true"}.AsSelector(), Transform: runner.StripTenantMetadata,
+			},
 		},
 	})
 	if err != nil {

@@ -28,6 +28,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -209,7 +210,7 @@ func (o *operator) runWebhook(ctx context.Context, health cell.Health) error {
 // newWebhookCache returns a cache of all objects that the webhook reads, so that it need not ask the API server.
 func (o *operator) newWebhookCache(ctx context.Context) (cache.Cache, error) {
 	objects, err := cache.New(o.RESTConfig, cache.Options{
-		Scheme: o.scheme, DefaultTransform: cache.TransformStripManagedFields(), ReaderFailOnMissingInformer: true,
+		Scheme: o.scheme, DefaultTransform: runner.StripTenantMetadata, ReaderFailOnMissingInformer: true,
 		NewInformer: relist.NewInformer, // This cache outlasts the terms of the controllers.
 		ByObject: map[client.Object]cache.ByObject{
 			&resourceapi.ResourceClaimTemplate{}: {Label: labels.Set{multus.AttachmentLabel: "true"}.AsSelector()},
@@ -265,8 +266,10 @@ func (o *operator) serve(ctx context.Context, objects client.Reader) error {
 func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	mgr, err := runner.Selecting(mgr, cache.Options{
 		DefaultLabelSelector: labels.Set{multus.GeneratedLabel: "true"}.AsSelector(),
-		DefaultTransform:     cache.TransformStripManagedFields(),
-		ByObject: map[client.Object]cache.ByObject{ // Every claim can hold a link of a parent.
+		DefaultTransform:     runner.StripTenantMetadata,
+		ByObject: map[client.Object]cache.ByObject{
+			&corev1.Pod{}: {Transform: stripPod},
+			// Every claim can hold a link of a parent.
 			&resourceapi.ResourceClaim{}: {Label: labels.Everything(), Transform: stripForeignClaim},
 		},
 	})

@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
 	"github.com/cilium/networkdriver/pkg/multus/plan"
 )
 
@@ -20,6 +21,30 @@ import (
 type ownClaim struct {
 	*resourceapi.ResourceClaim
 	entry string
+}
+
+// stripPod is a cache transform that keeps what the controllers read.
+func stripPod(object any) (any, error) {
+	pod, ok := object.(*corev1.Pod)
+	if !ok {
+		return object, nil
+	}
+	kept := &corev1.Pod{
+		ObjectMeta: pod.ObjectMeta,
+		Spec: corev1.PodSpec{
+			NodeName: pod.Spec.NodeName, ResourceClaims: pod.Spec.ResourceClaims, ReadinessGates: pod.Spec.ReadinessGates,
+			SecurityContext: pod.Spec.SecurityContext,
+		},
+		Status: corev1.PodStatus{
+			Phase: pod.Status.Phase, PodIPs: pod.Status.PodIPs, Conditions: pod.Status.Conditions,
+			ResourceClaimStatuses: pod.Status.ResourceClaimStatuses,
+		},
+	}
+	if hasNetInfo(pod) {
+		source := corev1.VolumeSource{DownwardAPI: &corev1.DownwardAPIVolumeSource{}}
+		kept.Spec.Volumes = []corev1.Volume{{Name: netInfoName, VolumeSource: source}}
+	}
+	return runner.StripTenantMetadata(kept)
 }
 
 // generatedClaims returns a pod's generated claims, once Kubernetes has created them all.
