@@ -276,9 +276,9 @@ spec:
                                     rule: self.matches('^[!-.0-9;-~]+$') && self !=
                                       '.' && self != '..'
                                 links:
-                                  default: 32
                                   description: links is the maximum number of ports
-                                    for pods.
+                                    for pods. The default is 32 in a config, and 110
+                                    in a network.
                                   format: int32
                                   maximum: 256
                                   minimum: 1
@@ -387,8 +387,8 @@ spec:
                                     rule: self.matches('^[!-.0-9;-~]+$') && self !=
                                       '.' && self != '..'
                                 links:
-                                  default: 32
                                   description: links is the maximum number of subinterfaces.
+                                    The default is 32 in a config, and 110 in a network.
                                   format: int32
                                   maximum: 256
                                   minimum: 1
@@ -481,8 +481,8 @@ spec:
                                     rule: self.matches('^[!-.0-9;-~]+$') && self !=
                                       '.' && self != '..'
                                 links:
-                                  default: 32
                                   description: links is the maximum number of subinterfaces.
+                                    The default is 32 in a config, and 110 in a network.
                                   format: int32
                                   maximum: 256
                                   minimum: 1

@@ -118,9 +118,9 @@ spec:
                                 rule: self.matches('^[!-.0-9;-~]+$') && self != '.'
                                   && self != '..'
                             links:
-                              default: 32
                               description: links is the maximum number of ports for
-                                pods.
+                                pods. The default is 32 in a config, and 110 in a
+                                network.
                               format: int32
                               maximum: 256
                               minimum: 1
@@ -229,8 +229,8 @@ spec:
                                 rule: self.matches('^[!-.0-9;-~]+$') && self != '.'
                                   && self != '..'
                             links:
-                              default: 32
                               description: links is the maximum number of subinterfaces.
+                                The default is 32 in a config, and 110 in a network.
                               format: int32
                               maximum: 256
                               minimum: 1
@@ -323,8 +323,8 @@ spec:
                                 rule: self.matches('^[!-.0-9;-~]+$') && self != '.'
                                   && self != '..'
                             links:
-                              default: 32
                               description: links is the maximum number of subinterfaces.
+                                The default is 32 in a config, and 110 in a network.
                               format: int32
                               maximum: 256
                               minimum: 1
@@ -1037,7 +1037,8 @@ spec:
                 format: int64
                 type: integer
               pfs:
-                description: pfs reports on sriov.ifaces and sriov.pfSelectors.
+                description: pfs reports on sriov.ifaces, sriov.pfSelectors and the
+                  PFs of wishes.
                 items:
                   description: PFStatus reports on one configured physical function,
                     or on an entry of the configuration that matches none.
@@ -1234,6 +1235,48 @@ spec:
                 - manager
                 - device
                 x-kubernetes-list-type: map
+              wishes:
+                description: wishes reports on each wish.
+                items:
+                  description: WishStatus reports what has become of a wish.
+                  properties:
+                    hasDevices:
+                      description: hasDevices is true if the node has devices for
+                        the wish.
+                      type: boolean
+                    key:
+                      description: key is that of the wish.
+                      maxLength: 63
+                      type: string
+                    pfs:
+                      description: pfs are the host interfaces that carry the traffic
+                        of those devices.
+                      items:
+                        maxLength: 15
+                        type: string
+                      maxItems: 64
+                      type: array
+                      x-kubernetes-list-type: set
+                    pool:
+                      description: pool is the pool that has the NIC's devices, or
+                        would have them.
+                      maxLength: 63
+                      type: string
+                    skipped:
+                      description: skipped says why the agent has skipped the wish.
+                      maxLength: 1024
+                      type: string
+                    warning:
+                      description: warning names a setting that has no effect, because
+                        the spec has another value.
+                      maxLength: 1024
+                      type: string
+                  required:
+                  - key
+                  type: object
+                maxItems: 256
+                type: array
+                x-kubernetes-list-type: atomic
               withoutCounters:
                 description: |-
                   withoutCounters lists PFs that report no VF counters. Their VFs that use a userspace driver have no traffic
@@ -1245,6 +1288,238 @@ spec:
                 type: array
                 x-kubernetes-list-type: set
             type: object
+          wishes:
+            description: |-
+              wishes are the devices that networks ask of this node, the oldest first. The operator writes them, and the agent
+              adds them to the spec.
+            items:
+              description: Wish is what networks ask of a node with their field device.
+                It names no network, so that any number can share it.
+              properties:
+                allowSharedRDMA:
+                  description: allowSharedRDMA is as in a pool, but only for this
+                    network.
+                  type: boolean
+                allowVFIO:
+                  description: allowVFIO is as in a pool, but only for these networks.
+                  type: boolean
+                attribute:
+                  description: attribute marks the NIC's devices for the networks'
+                    classes. It is a hash of the NIC and the node selector.
+                  maxLength: 32
+                  type: string
+                bridge:
+                  description: bridge gives each pod a port of a Linux bridge.
+                  properties:
+                    create:
+                      description: |-
+                        create makes the agent create a missing bridge for its first pod, and delete it after the last. Such a bridge
+                        connects only the pods of one node.
+                      type: boolean
+                    ifName:
+                      description: ifName names the bridge.
+                      maxLength: 15
+                      type: string
+                      x-kubernetes-validations:
+                      - message: 'must be an interface name: 1 to 15 printable ASCII
+                          characters without space, ''/'' and '':'', not ''.'' or
+                          ''..'''
+                        rule: self.matches('^[!-.0-9;-~]+$') && self != '.' && self
+                          != '..'
+                    links:
+                      description: links is the maximum number of ports for pods.
+                        The default is 32 in a config, and 110 in a network.
+                      format: int32
+                      maximum: 256
+                      minimum: 1
+                      type: integer
+                  required:
+                  - ifName
+                  type: object
+                ipvlan:
+                  description: ipvlan gives each pod an ipvlan subinterface.
+                  properties:
+                    ifName:
+                      description: |-
+                        ifName names a physical NIC, bond, bridge or VLAN interface. It may have VFs, but must not be a VF or a port of
+                        a bond or bridge. default is the NIC of the default route. The node's own NIC needs the mode L2, and a pool that
+                        restricts claims and refuses NET_ADMIN.
+                      maxLength: 15
+                      type: string
+                      x-kubernetes-validations:
+                      - message: 'must be an interface name: 1 to 15 printable ASCII
+                          characters without space, ''/'' and '':'', not ''.'' or
+                          ''..'''
+                        rule: self.matches('^[!-.0-9;-~]+$') && self != '.' && self
+                          != '..'
+                    links:
+                      description: links is the maximum number of subinterfaces. The
+                        default is 32 in a config, and 110 in a network.
+                      format: int32
+                      maximum: 256
+                      minimum: 1
+                      type: integer
+                    mode:
+                      default: L2
+                      description: |-
+                        mode is L2 to put subinterfaces on the parent's network, or L3 to route to them, without broadcast or multicast.
+                        They never reach the host through the parent.
+                      enum:
+                      - L2
+                      - L3
+                      type: string
+                    rdma:
+                      description: rdma lets claims use the parent's RDMA device.
+                        It does not isolate tenants.
+                      type: boolean
+                  required:
+                  - ifName
+                  type: object
+                key:
+                  description: key is a hash of the other fields.
+                  maxLength: 63
+                  type: string
+                macvlan:
+                  description: macvlan gives each pod a macvlan subinterface.
+                  properties:
+                    ifName:
+                      description: |-
+                        ifName names a physical NIC, bond, bridge or VLAN interface. It may have VFs and the node's addresses. It must
+                        not be a VF or a port of a bond or bridge. The name default stands for the NIC of the node's default route.
+                      maxLength: 15
+                      type: string
+                      x-kubernetes-validations:
+                      - message: 'must be an interface name: 1 to 15 printable ASCII
+                          characters without space, ''/'' and '':'', not ''.'' or
+                          ''..'''
+                        rule: self.matches('^[!-.0-9;-~]+$') && self != '.' && self
+                          != '..'
+                    links:
+                      description: links is the maximum number of subinterfaces. The
+                        default is 32 in a config, and 110 in a network.
+                      format: int32
+                      maximum: 256
+                      minimum: 1
+                      type: integer
+                    mode:
+                      default: bridge
+                      description: |-
+                        mode is how subinterfaces reach each other: directly (bridge), through a hairpin switch (vepa), or not at all
+                        (private). They never reach the host through the parent.
+                      enum:
+                      - bridge
+                      - private
+                      - vepa
+                      type: string
+                    rdma:
+                      description: rdma lets claims use the parent's RDMA device.
+                        It does not isolate tenants.
+                      type: boolean
+                  required:
+                  - ifName
+                  type: object
+                nic:
+                  description: nic moves a physical NIC into the pod.
+                  properties:
+                    ifName:
+                      description: ifName is the NIC's interface name.
+                      maxLength: 127
+                      type: string
+                      x-kubernetes-validations:
+                      - message: 'must be an interface name or alternative name: printable
+                          ASCII characters without space, ''/'' and '':'', not ''.''
+                          or ''..'''
+                        rule: self.matches('^[!-.0-9;-~]+$') && self != '.' && self
+                          != '..'
+                  required:
+                  - ifName
+                  type: object
+                podCapabilities:
+                  description: |-
+                    podCapabilities is as in a pool, but only for this network. The default is NetAdmin for sriov and nic, None for
+                    ipvlan on the node's own NIC, and otherwise NetRaw.
+                  enum:
+                  - None
+                  - NetRaw
+                  - NetAdmin
+                  type: string
+                policyRouted:
+                  description: policyRouted is as in a pool's filter.
+                  type: boolean
+                pool:
+                  description: |-
+                    pool names the NIC's pool, unless a config or an older network has given it one. The default is the kind and the
+                    NIC, such as macvlan-eth0.
+                  maxLength: 63
+                  type: string
+                  x-kubernetes-validations:
+                  - message: 'must be a DNS subdomain: lower case letters, digits,
+                      ''-'' and ''.'', each part beginning and ending with a letter
+                      or digit'
+                    rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                publish:
+                  description: publish is as in a pool.
+                  enum:
+                  - VFs
+                  - PFs
+                  type: string
+                sriov:
+                  description: |-
+                    sriov gives each pod a VF. The PF gets the largest vfCount and mtu of its networks, once no pod uses it. mtu
+                    defaults to the network's. Without resize, the number of VFs only grows.
+                  properties:
+                    ifName:
+                      description: ifName is the PF's interface name.
+                      maxLength: 127
+                      type: string
+                      x-kubernetes-validations:
+                      - message: 'must be an interface name or alternative name: printable
+                          ASCII characters without space, ''/'' and '':'', not ''.''
+                          or ''..'''
+                        rule: self.matches('^[!-.0-9;-~]+$') && self != '.' && self
+                          != '..'
+                    mtu:
+                      description: mtu raises the PF's MTU. It never lowers it.
+                      format: int32
+                      maximum: 65535
+                      minimum: 68
+                      type: integer
+                    resize:
+                      description: resize is when to recreate VFs whose number is
+                        not vfCount. The default is Never.
+                      enum:
+                      - Never
+                      - WhenFree
+                      type: string
+                    vfCount:
+                      default: 0
+                      description: vfCount is the number of VFs, at most the PF's
+                        sriov_totalvfs. If it is 0 or unset, the VFs stay as they
+                        are.
+                      format: int32
+                      maximum: 4096
+                      minimum: 0
+                      type: integer
+                    waitForDrain:
+                      description: |-
+                        waitForDrain delays a resize or a higher MTU until the node is cordoned or no VF of the PF is in use. The PF keeps
+                        serving new pods until then.
+                      type: boolean
+                  required:
+                  - ifName
+                  type: object
+                  x-kubernetes-validations:
+                  - fieldPath: .resize
+                    message: 'resize: WhenFree needs a vfCount of 1 or more'
+                    rule: '!has(self.resize) || self.resize != ''WhenFree'' || has(self.vfCount)
+                      && self.vfCount > 0'
+              required:
+              - attribute
+              - key
+              type: object
+            maxItems: 256
+            type: array
+            x-kubernetes-list-type: atomic
         required:
         - spec
         type: object

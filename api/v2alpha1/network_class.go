@@ -60,7 +60,7 @@ func (n *CiliumNetworkDriverNetwork) validateDeviceClass() (errs field.ErrorList
 		return nil
 	}
 	if len(n.Spec.AllowedPools()) == 0 {
-		errs = append(errs, field.Forbidden(path, "deviceClass requires pools or rails"))
+		errs = append(errs, field.Forbidden(path, "deviceClass requires device, pools or rails"))
 	}
 	switch driver := path.Child("driver"); {
 	case class.Driver == "":

@@ -22,9 +22,13 @@ const MaxPerNodeRoutes = 16
 // IfName returns the name of the rail's interface in a pod.
 func (r NetworkRail) IfName() string { return cmp.Or(r.PodIfName, r.Pool) }
 
-// AllowedPools returns the pools whose devices can join the network. An empty list means all pools.
+// AllowedPools returns the pools whose devices can join the network. An empty list means all pools. For a network with
+// the field device, the name of its wish's pool stands for its NIC, which a node may have in another pool.
 func (s *CiliumNetworkDriverNetworkSpec) AllowedPools() []string {
 	pools := slices.Clone(s.Pools)
+	if s.Device != nil {
+		pools = append(pools, s.Device.PoolName())
+	}
 	for _, rail := range s.Rails {
 		pools = append(pools, rail.Pool)
 	}
@@ -46,8 +50,14 @@ func (s *CiliumNetworkDriverNetworkSpec) OnRail(rail NetworkRail) *CiliumNetwork
 	return &plain
 }
 
-// Segments returns the network as it is on each of its rails, or the network itself if it has no rails.
+// Segments returns the network as it is on each of its rails, or the network itself if it has no rails. In each, the
+// field pools has the result of AllowedPools.
 func (s *CiliumNetworkDriverNetworkSpec) Segments() []*CiliumNetworkDriverNetworkSpec {
+	if s.Device != nil {
+		plain := *s
+		plain.Pools = []string{s.Device.PoolName()}
+		return []*CiliumNetworkDriverNetworkSpec{&plain}
+	}
 	if len(s.Rails) == 0 {
 		return []*CiliumNetworkDriverNetworkSpec{s}
 	}

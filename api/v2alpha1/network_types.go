@@ -19,7 +19,7 @@ import (
 // +kubebuilder:printcolumn:name="Reserved",type=integer,JSONPath=`.status.reservedAddresses`,description="Addresses reserved for pods",priority=1
 // +kubebuilder:printcolumn:name="Claims",type=integer,JSONPath=`.status.claims`,description="Claims that have an address"
 // +kubebuilder:printcolumn:name="Message",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].message`,description="Why claims cannot join",priority=1
-// +kubebuilder:printcolumn:name="Pools",type=string,JSONPath=`.spec.pools`,description="Pools whose devices can join, empty for all",priority=1
+// +kubebuilder:printcolumn:name="Pools",type=string,JSONPath=`.spec.pools`,description="Pools whose devices can join",priority=1
 // +kubebuilder:printcolumn:name="Serving",type=integer,JSONPath=`.status.servingNodes`,description="Nodes on which it works"
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:validation:XValidation:rule="self.metadata.name.size() <= 63 && !self.metadata.name.contains('.')",message="the name of a network must have at most 63 characters and no dot",fieldPath=".metadata"
@@ -74,7 +74,12 @@ type CiliumNetworkDriverNetworkList struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.interface) || !has(self.interface.vrf) || !has(self.policyRouting) && (!has(self.routes) || !self.routes.exists(r, has(r.preferred) && r.preferred))",message="a VRF has its own routing table: remove policyRouting and preferred routes",fieldPath=".interface.vrf"
 // +kubebuilder:validation:XValidation:rule="!has(self.rails) || !has(self.pools)",message="rails lists the pools already: remove pools",fieldPath=".pools"
 // +kubebuilder:validation:XValidation:rule="!has(self.subnets) || self.subnets.all(s, !has(s.pool) || has(self.rails) && self.rails.exists(r, r.pool == s.pool))",message="the pool of a subnet must be listed in rails",fieldPath=".subnets"
-// +kubebuilder:validation:XValidation:rule="!has(self.deviceClass) || has(self.pools) && self.pools.size() > 0 || has(self.rails) && self.rails.size() > 0",message="deviceClass requires pools or rails",fieldPath=".deviceClass"
+// +kubebuilder:validation:XValidation:rule="!has(self.deviceClass) || has(self.device) || has(self.pools) && self.pools.size() > 0 || has(self.rails) && self.rails.size() > 0",message="deviceClass requires device, pools or rails",fieldPath=".deviceClass"
+// +kubebuilder:validation:XValidation:rule="!has(self.device) || has(self.deviceClass)",message="device requires deviceClass: add deviceClass: {}",fieldPath=".device"
+// +kubebuilder:validation:XValidation:rule="!has(self.device) || self.?pools.orValue([]).size() + self.?rails.orValue([]).size() == 0",message="device replaces pools and rails: remove one of them",fieldPath=".device"
+// +kubebuilder:validation:XValidation:rule="!self.?device.?nic.hasValue() || self.?vlan.orValue(0) == 0",message="the driver cannot confine a physical NIC to a VLAN: set it on the switch port",fieldPath=".vlan"
+// +kubebuilder:validation:XValidation:rule="!has(self.device) || !self.?deviceClass.?driver.hasValue() || has(self.device.sriov) || has(self.device.nic)",message="applies only to sriov and nic",fieldPath=".deviceClass.driver"
+// +kubebuilder:validation:XValidation:rule="!has(self.device) || !self.?deviceClass.?rdma.orValue(false) || has(self.device.sriov) || has(self.device.nic) || self.device.?macvlan.?rdma.orValue(false) || self.device.?ipvlan.?rdma.orValue(false)",message="needs sriov, nic, or a macvlan or ipvlan parent with rdma: true",fieldPath=".deviceClass.rdma"
 // +kubebuilder:validation:XValidation:rule="!has(self.rails) || !self.?deviceClass.?podIfName.hasValue()",message="rails name their own interfaces: remove podIfName",fieldPath=".deviceClass.podIfName"
 // +kubebuilder:validation:XValidation:rule="!has(self.dhcp) || !self.?deviceClass.?driver.hasValue()",message="a VF with vfio-pci cannot get a lease: replace dhcp with subnets",fieldPath=".deviceClass.driver"
 type CiliumNetworkDriverNetworkSpec struct {
@@ -84,8 +89,14 @@ type CiliumNetworkDriverNetworkSpec struct {
 	// +required
 	NamespaceSelector *LabelSelector `json:"namespaceSelector"`
 
-	// pools lists the pools whose devices are connected to this network. Devices from other pools are refused. If
-	// unset, all pools are allowed.
+	// device names the network's NIC, for which the nodes then configure themselves. Other devices are refused. An empty
+	// object means macvlan on the NIC of the default route. It requires deviceClass.
+	//
+	// +optional
+	Device *NetworkDevice `json:"device,omitempty"`
+
+	// pools lists the pools whose devices are connected to this network. Devices from other pools are refused. Without
+	// device, pools and rails, all pools are allowed.
 	//
 	// +optional
 	// +listType=set
@@ -105,7 +116,7 @@ type CiliumNetworkDriverNetworkSpec struct {
 
 	// deviceClass makes the operator keep the DeviceClass NAME.networkdriver.cilium.io with the limit
 	// networkdriver.cilium.io/NAME, and the claim template NAME in each namespace that may join. An empty object
-	// enables it. It requires pools or rails. With rails, the template requests one device of each.
+	// enables it. It requires device, pools or rails. With rails, the template requests one device of each.
 	//
 	// +optional
 	DeviceClass *NetworkDeviceClass `json:"deviceClass,omitempty"`

@@ -69,6 +69,7 @@ func (s *CiliumNetworkDriverNetworkSpec) validate(path *field.Path) field.ErrorL
 		errs = s.NamespaceSelector.validate(path.Child("namespaceSelector"))
 	}
 	errs = append(errs, validateSet(path.Child("pools"), s.Pools, maxPools, domainFormat.validate)...)
+	errs = append(errs, s.validateDevice(path)...)
 	errs = append(errs, validateRange(path.Child("vlan"), s.Vlan, 0, maxVLAN)...)
 	errs = append(errs, validateRange(path.Child("vlanPriority"), s.VlanPriority, 0, maxVLANPriority)...)
 	if s.VlanPriority > 0 && s.Vlan == 0 {

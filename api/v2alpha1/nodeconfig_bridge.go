@@ -41,10 +41,9 @@ type BridgeParent struct {
 	// +optional
 	Create bool `json:"create,omitempty"`
 
-	// links is the maximum number of ports for pods.
+	// links is the maximum number of ports for pods. The default is 32 in a config, and 110 in a network.
 	//
 	// +optional
-	// +kubebuilder:default=32
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=256
 	Links int32 `json:"links,omitempty"`

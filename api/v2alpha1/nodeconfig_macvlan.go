@@ -60,10 +60,9 @@ type MacvlanParent struct {
 	// +kubebuilder:validation:Enum=bridge;private;vepa
 	Mode string `json:"mode,omitempty"`
 
-	// links is the maximum number of subinterfaces.
+	// links is the maximum number of subinterfaces. The default is 32 in a config, and 110 in a network.
 	//
 	// +optional
-	// +kubebuilder:default=32
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=256
 	Links int32 `json:"links,omitempty"`

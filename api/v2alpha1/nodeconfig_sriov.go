@@ -32,6 +32,9 @@ type SRIOVDeviceManagerConfig struct {
 	//
 	// +optional
 	GUIDRange *GUIDRange `json:"guidRange,omitempty"`
+
+	// Wished are the PFs that an agent has added for wishes. They only set what the other entries leave unset.
+	Wished []SRIOVDeviceConfig `json:"-"`
 }
 
 // SRIOVDeviceConfig configures one physical function.

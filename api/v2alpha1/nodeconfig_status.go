@@ -104,7 +104,14 @@ type CiliumNetworkDriverNodeConfigStatus struct {
 	// +kubebuilder:validation:MaxItems=1024
 	Pools []DevicePoolStatus `json:"pools,omitempty"`
 
-	// pfs reports on sriov.ifaces and sriov.pfSelectors.
+	// wishes reports on each wish.
+	//
+	// +optional
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=256
+	Wishes []WishStatus `json:"wishes,omitempty"`
+
+	// pfs reports on sriov.ifaces, sriov.pfSelectors and the PFs of wishes.
 	//
 	// +optional
 	// +listType=atomic

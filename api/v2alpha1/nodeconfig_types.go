@@ -33,6 +33,14 @@ type CiliumNetworkDriverNodeConfig struct {
 	// +required
 	Spec CiliumNetworkDriverNodeConfigSpec `json:"spec"`
 
+	// wishes are the devices that networks ask of this node, the oldest first. The operator writes them, and the agent
+	// adds them to the spec.
+	//
+	// +optional
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=256
+	Wishes []Wish `json:"wishes,omitempty"`
+
 	// status is written by the node's agent.
 	//
 	// +optional
@@ -209,10 +217,9 @@ type IPvlanParent struct {
 	// +kubebuilder:validation:Enum=L2;L3
 	Mode string `json:"mode,omitempty"`
 
-	// links is the maximum number of subinterfaces.
+	// links is the maximum number of subinterfaces. The default is 32 in a config, and 110 in a network.
 	//
 	// +optional
-	// +kubebuilder:default=32
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=256
 	Links int32 `json:"links,omitempty"`
@@ -311,6 +318,9 @@ type CiliumNetworkDriverDevicePoolConfig struct {
 	// +kubebuilder:default=NoSchedule
 	// +kubebuilder:validation:Enum=NoSchedule;NoExecute
 	FaultEffect string `json:"faultEffect,omitempty"`
+
+	// Wished is true for a pool that an agent has added for wishes. It gets only the devices that no other pool selects.
+	Wished bool `json:"-"`
 }
 
 // PoolAttribute is the value of an attribute of a pool's devices.

@@ -4,6 +4,7 @@
 package v2alpha1
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -292,7 +293,7 @@ func validateParent(path *field.Path, ifName, mode string, links int32, modes []
 	if modes != nil && !slices.Contains(modes, mode) {
 		errs = append(errs, field.NotSupported(path.Child("mode"), mode, modes))
 	}
-	return append(errs, validateRange(path.Child("links"), links, 1, maxLinks)...)
+	return append(errs, validateRange(path.Child("links"), cmp.Or(links, defaultLinks), 1, maxLinks)...)
 }
 
 func validatePools(path *field.Path, pools []CiliumNetworkDriverDevicePoolConfig) field.ErrorList {

@@ -94,9 +94,9 @@ type agent struct {
 
 	// Only the goroutine of run uses the fields below. The exception is session, which is set before started is closed.
 
-	// config is the newest node config, or nil if there is none. active is the applied spec.
+	// config is the newest node config, or nil if there is none. active has the applied one.
 	config *v2alpha1.CiliumNetworkDriverNodeConfig
-	active *v2alpha1.CiliumNetworkDriverNodeConfigSpec
+	active *merger
 	// waiting is set until the node config is known. tooOld is set if the Kubernetes version is not supported.
 	waiting *nodestatus.Problem
 	tooOld  *nodestatus.Problem
@@ -239,6 +239,9 @@ func (a *agent) run(ctx context.Context, health cell.Health) error {
 		watch := statedb.NewWatchSet()
 		if events != nil && a.tooOld == nil {
 			a.followCRDs(ctx, watch)
+		}
+		if a.active != nil && a.refresh(a.active) {
+			a.session.configure(a.active.merged)
 		}
 		a.report(watch, health)
 		waiting, cancel := context.WithCancel(ctx)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/logging/logonce"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimstatus"
@@ -40,28 +41,28 @@ func (a *agent) apply(ctx context.Context) {
 		a.applied.Set(&applied{})
 		return
 	}
-	spec := a.config.Spec.DeepCopy()
-	spec.Default()
 	log := a.Logger.With("nodeConfig", a.config.Name, "generation", a.config.Generation)
-	if err := spec.Validate(); err != nil {
+	active, err := a.newMerger(a.config)
+	if err != nil {
 		log.Error("Node config is invalid, the previous config stays applied", "error", err)
 		a.invalid = &nodestatus.Problem{Reason: nodestatus.ReasonInvalidConfig, Message: err.Error()}
 		if a.session == nil {
-			a.serveExisting(ctx, spec.DriverName)
+			a.serveExisting(ctx, a.config.Spec.DriverName)
 		}
 		return
 	}
+	spec := active.merged.Spec
 	if a.session == nil {
-		a.startSession(spec, spec)
+		a.startSession(spec, active.merged)
 	} else {
-		a.session.configure(spec)
+		a.session.configure(active.merged)
 	}
 	if s := a.session; !s.registersAs(spec) {
 		message := fmt.Sprintf("driverName and draRegistration settings are read when the agent starts: it is registered as %s, restart it to change them", s.spec.DriverName)
 		log.Warn("A change in the node config needs a restart of the agent", "reason", message)
 		a.restart = &nodestatus.Problem{Reason: nodestatus.ReasonRestartRequired, Message: message}
 	}
-	a.active = spec
+	a.active = active
 	a.applied.Set(&applied{a.config})
 	log.Info("Node config is applied", "pools", len(spec.Pools))
 }
@@ -79,10 +80,9 @@ func (a *agent) startFromLast(cause string) {
 		}
 		return
 	}
-	spec := last.Config.Spec.DeepCopy()
-	spec.Default()
 	log := a.Logger.With("nodeConfig", last.Config.Name, "generation", last.Config.Generation)
-	if err := spec.Validate(); err != nil {
+	active, err := a.newMerger(last.Config)
+	if err != nil {
 		log.Error("The API server does not answer, and the saved node config is invalid for this version; the driver waits", "error", err)
 		return
 	}
@@ -91,8 +91,8 @@ func (a *agent) startFromLast(cause string) {
 	log.Warn("Running from the last node config", "reason", a.last.Message)
 	a.metrics.node.LastConfig.Set(1)
 	a.node.assume(last.Addresses)
-	a.config, a.active = last.Config, spec
-	a.startSession(spec, spec)
+	a.config, a.active = last.Config, active
+	a.startSession(active.merged.Spec, active.merged)
 }
 
 // forgetLast removes the saved node config, so that an agent that starts while the API server is unreachable does not
@@ -105,7 +105,7 @@ func (a *agent) forgetLast() {
 
 // startSession starts the driver under the name in spec, with the pools and device managers of config. A nil config has
 // none.
-func (a *agent) startSession(spec, config *v2alpha1.CiliumNetworkDriverNodeConfigSpec) {
+func (a *agent) startSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, config *wishes.Merged) {
 	a.removeStaleSocket(spec.DriverName)
 	a.session = a.newSession(spec)
 	a.session.configure(config)
@@ -188,14 +188,14 @@ func (s *session) registersAs(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) 
 		spec.DraRegistrationMaxAttempts == s.spec.DraRegistrationMaxAttempts
 }
 
-// configure gives the session the pools and device managers of the spec, or none of them if the spec is nil.
-func (s *session) configure(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) {
-	if spec == nil {
-		spec = &v2alpha1.CiliumNetworkDriverNodeConfigSpec{}
+// configure gives the session the pools and device managers of the config, or none of them if it is nil.
+func (s *session) configure(config *wishes.Merged) {
+	if config == nil {
+		config = &wishes.Merged{Spec: &v2alpha1.CiliumNetworkDriverNodeConfigSpec{}}
 	}
-	s.pools.set(spec.Pools)
-	s.kubelet.SetPools(spec.Pools)
-	s.configs.Set(spec.DeviceManagerConfigs)
+	s.pools.merged.Store(config)
+	s.kubelet.SetPools(config.Spec.Pools)
+	s.configs.Set(config.Spec.DeviceManagerConfigs)
 }
 
 // expectManagers registers the enabled device managers with the inventory. The inventory is complete once all of them

@@ -9,6 +9,8 @@ import (
 
 	"github.com/cilium/statedb"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
@@ -55,7 +57,8 @@ type LifecycleParams struct {
 
 	VirtualMachineOf admission.VirtualMachineOf
 	ChoicesOf        admission.ChoicesOf
-	AllowsSharedRDMA func(pool string) bool
+	Pool             func(name string) v2alpha1.CiliumNetworkDriverDevicePoolConfig
+	Wishes           func() *wishes.Merged
 
 	PrepareSlots, UnprepareSlots allocation.Slots
 
@@ -96,7 +99,7 @@ func NewLifecycle(p LifecycleParams) *Lifecycle {
 		Networks: p.Networks, Pools: p.Pools, Classes: p.Classes, Permit: p.Permit, Events: p.Events,
 		Unhooked: p.Config.GateHookPath == "", RDMAMode: rdma.Mode, SharedRDMA: p.Config.AllowSharedRDMA,
 		KnowsClusterCIDRs: p.Config.ClusterCIDRs != "", VirtualMachineOf: p.VirtualMachineOf, ChoicesOf: p.ChoicesOf,
-		AllowsSharedRDMA: p.AllowsSharedRDMA,
+		Pool: p.Pool, Wishes: p.Wishes,
 	})
 	manager := allocation.New(allocation.Params{
 		Logger: p.Logger, Executor: exec, Admission: checker, Restorer: restorer, Claims: p.Claims,

@@ -14,6 +14,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
@@ -59,7 +60,7 @@ func (s nodeState) sharedSegment(some, others []string) string {
 	txn := s.db.ReadTxn()
 	assignment, _ := pools.Assign(statedb.ToSeq(s.devices.All(txn)), statedb.ToSeq(s.allocations.All(txn)), s.pools.get())
 	table := l2segment.NewTable()
-	table.Set(s.node, assignment.PFs())
+	table.Set(s.node, assignment.PFsWithWishes(s.pools.merged.Load()))
 	return table.Between(some, others)
 }
 
@@ -163,19 +164,15 @@ func (s nodeState) reclaimNICs(log *slog.Logger, owners ownership.NICs, rows []*
 
 // configuredPools holds the pools of the applied node config.
 type configuredPools struct {
-	// configs is replaced as a whole. It is nil until the first config is applied.
-	configs atomic.Pointer[[]v2alpha1.CiliumNetworkDriverDevicePoolConfig]
+	// merged is replaced as a whole. It is nil until the first config is applied.
+	merged atomic.Pointer[wishes.Merged]
 }
 
 var _ admission.Pools = (*configuredPools)(nil)
 
-func (p *configuredPools) set(configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig) {
-	p.configs.Store(&configs)
-}
-
 func (p *configuredPools) get() []v2alpha1.CiliumNetworkDriverDevicePoolConfig {
-	if configs := p.configs.Load(); configs != nil {
-		return *configs
+	if merged := p.merged.Load(); merged != nil {
+		return merged.Spec.Pools
 	}
 	return nil
 }

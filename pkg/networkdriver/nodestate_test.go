@@ -12,6 +12,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/sriov"
@@ -31,7 +32,9 @@ func TestSharedSegment(t *testing.T) {
 	filter := func(pf string) *v2alpha1.CiliumNetworkDriverDeviceFilter {
 		return &v2alpha1.CiliumNetworkDriverDeviceFilter{PfNames: []string{pf}}
 	}
-	s.pools.set([]v2alpha1.CiliumNetworkDriverDevicePoolConfig{{PoolName: "a", Filter: filter("eth0")}, {PoolName: "b", Filter: filter("eth1")}})
+	s.pools.merged.Store(&wishes.Merged{Spec: &v2alpha1.CiliumNetworkDriverNodeConfigSpec{
+		Pools: []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{PoolName: "a", Filter: filter("eth0")}, {PoolName: "b", Filter: filter("eth1")}},
+	}})
 	between := func() string { return s.sharedSegment([]string{"a"}, []string{"b"}) }
 	txn := db.WriteTxn(devices, allocations)
 	for i, pf := range []string{"eth0", "eth0", "eth1"} {

@@ -64,7 +64,8 @@ func (a *agent) report(watch *statedb.WatchSet, health cell.Health) {
 		a.notReady.Store(nil)
 	}
 	if a.active != nil {
-		for _, p := range a.active.Pools {
+		configs := a.active.merged.Spec.Pools
+		for _, p := range configs {
 			v.Pools = append(v.Pools, p.PoolName)
 		}
 		devices, devicesChanged := a.Devices.AllWatch(a.DB.ReadTxn())
@@ -72,10 +73,11 @@ func (a *agent) report(watch *statedb.WatchSet, health cell.Health) {
 		faults, faultsChanged := a.Faults.AllWatch(a.DB.ReadTxn())
 		watch.Add(faultsChanged)
 		rows := statedb.Collect(devices)
-		v.ExplainPools(a.active.Pools, rows)
-		v.AddRefusedRDMA(a.active.Pools, rows, a.Config.AllowSharedRDMA)
-		v.AddNetRawOnNodeNIC(a.active.Pools, rows)
-		v.AddUnhealthyPools(a.active.Pools, rows, statedb.Collect(faults))
+		v.ExplainPools(configs, rows)
+		v.AddWishes(a.active.merged, rows)
+		v.AddRefusedRDMA(configs, rows, a.Config.AllowSharedRDMA)
+		v.AddNetRawOnNodeNIC(configs, rows)
+		v.AddUnhealthyPools(configs, rows, statedb.Collect(faults))
 	}
 	a.checks.view.Store(new(v))
 	a.metrics.node.CountDevices(v.Allocations, v.PoolStatus())
@@ -85,6 +87,7 @@ func (a *agent) report(watch *statedb.WatchSet, health cell.Health) {
 	}
 	v.Generation = a.config.Generation
 	v.KeepPFs(a.config.Status.Pools)
+	v.KeepWishes(a.config.Status.Wishes)
 	status := v.Status()
 	nodestatus.ExportState(a.metrics.node, false, status.Conditions)
 	if a.session != nil {

@@ -221,7 +221,7 @@ func (s *session) buildLifecycle(managers []device.Manager, addresses addressing
 		ChoicesOf:    s.guard.WatchAnnotations().Read,
 		Restored:     func(rows []*tables.DRAAllocation) { s.reclaimNICs(s.log, host.Owners, rows) },
 		ClaimMetrics: a.metrics.claims, MoveMetrics: a.metrics.moves,
-		AllowsSharedRDMA: func(pool string) bool { return s.pools.named(pool).AllowSharedRDMA },
+		Pool: s.pools.named, Wishes: s.pools.merged.Load,
 		Containers: nri.Params{
 			AdmitBySpec: s.guard.Admit, Created: s.numa.Note, MergedVariables: s.gate.MergedVariables,
 			Environment: s.metadata.Environment, PCIAddresses: s.pciAddresses, Seccomp: s.spoofing,
@@ -252,6 +252,7 @@ func (s *session) buildPlugins(managers []device.Manager) {
 			MaxAttempts:   int(s.spec.DraRegistrationMaxAttempts),
 		},
 		NodeUID: a.node.uid.Get, Reconnected: a.node.reconnected.Changed, Promises: s.Promises,
+		Wishes: s.pools.merged.Load,
 	})
 }
 
@@ -271,7 +272,7 @@ func (s *session) hookBlocks() bool { return s.nri.HookBlocks() }
 
 // permit returns the reason why a device's pod may not have it.
 func (s *session) permit(ctx context.Context, row *tables.DRAAllocation) error {
-	if err := subinterface.Permit(row.PreparedDevice, row.Config, s.pools.named(row.Pool)); err != nil {
+	if err := subinterface.Permit(row.PreparedDevice, row.Config, s.guard.PoolOf(row)); err != nil {
 		return err
 	}
 	if err := s.guard.Permit(ctx, row); err != nil {

@@ -4,6 +4,7 @@
 package paths
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -158,7 +159,7 @@ func (s scenario) config(t *testing.T) types.DeviceConfig {
 	if s.edit != nil {
 		s.edit(spec)
 	}
-	resolver := ipam.NewResolver(dryrun.New([]runtime.Object{network}), func() labels.Set { return nil },
+	resolver := ipam.NewResolver(onlyNetwork{dryrun.New([]runtime.Object{network}), network}, func() labels.Set { return nil },
 		func(_, _ []string) string { return "" })
 	found, err := resolver.Resolve(t.Context(), []ipam.Query{{Network: "lan", Namespace: "default"}})
 	require.NoError(t, err)
@@ -254,4 +255,14 @@ func (s scenario) attach(t *testing.T, site *site, pod string) attachment {
 		a.renew(t, s)
 	}
 	return a
+}
+
+// onlyNetwork is a cluster with one network.
+type onlyNetwork struct {
+	*dryrun.Cluster
+	network *v2alpha1.CiliumNetworkDriverNetwork
+}
+
+func (c onlyNetwork) ListNetworks(context.Context) ([]v2alpha1.CiliumNetworkDriverNetwork, error) {
+	return []v2alpha1.CiliumNetworkDriverNetwork{*c.network}, nil
 }

@@ -45,7 +45,7 @@ func Differences(d Device, network *v2alpha1.CiliumNetworkDriverNetwork, known C
 	}
 	node, pool, _ := strings.Cut(d.Pool, "/")
 	spec, ifName := &network.Spec, ""
-	if allowed := spec.AllowedPools(); len(allowed) > 0 && !slices.Contains(allowed, pool) {
+	if allowed := spec.AllowedPools(); spec.Device == nil && len(allowed) > 0 && !slices.Contains(allowed, pool) {
 		return append(found, fmt.Sprintf("its device is of the pool %s, which the network's pools or rails no longer list, so %s",
 			pool, NoReboot))
 	}

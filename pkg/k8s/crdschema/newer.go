@@ -32,6 +32,9 @@ type newerField struct {
 // object's next write, so the changelog must name the field under "Upgrading".
 var newerFields = []newerField{
 	{v2alpha1.NetworkKind, "spec.allowSpoofing", refuse},
+	{v2alpha1.NetworkKind, "spec.device", refuse},
+	{v2alpha1.NodeConfigKind, "wishes", refuse},
+	{v2alpha1.NodeConfigKind, "status.wishes", omit},
 }
 
 // absentField is a newer field that the cluster's CRD lacks.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
-	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
 )
 
 // vlanInterface matches the usual name of a VLAN interface on an interface that is not in a VLAN itself.
@@ -108,7 +107,7 @@ func (a *attachment) setParent(manager, parent, mode string) {
 		},
 	}
 	a.source.advise(fmt.Sprintf("A parent serves at most %d pods of a node, and a node without it reports Degraded.",
-		blueprint.LinksPerParent))
+		v2alpha1.NetworkLinks))
 }
 
 // parent returns the name of the attachment's parent, or "".

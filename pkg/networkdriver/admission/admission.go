@@ -24,6 +24,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/podaddress"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claiminfo"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
@@ -67,9 +68,11 @@ type Params struct {
 	// RDMAMode returns whether RDMA devices are shared by all network namespaces or exclusive to one. It is called only
 	// for claims that request a NIC's RDMA device.
 	RDMAMode func() (string, error)
-	// SharedRDMA is the flag --allow-shared-rdma. AllowsSharedRDMA returns a pool's allowSharedRDMA, and may be nil.
-	SharedRDMA       bool
-	AllowsSharedRDMA func(pool string) bool
+	// SharedRDMA is the flag --allow-shared-rdma.
+	SharedRDMA bool
+	// Pool returns a pool's configuration, and Wishes the node's wishes. Both may be nil.
+	Pool   func(name string) v2alpha1.CiliumNetworkDriverDevicePoolConfig
+	Wishes func() *wishes.Merged
 	// KnowsClusterCIDRs is true if the agent can keep the cluster reachable in a pod with a preferred route.
 	KnowsClusterCIDRs bool
 	// HolderPatience is the timeout of [Checker.AwaitDevices]. The default is 10 seconds.
@@ -150,6 +153,7 @@ type wanted struct {
 	config    types.DeviceConfig
 	asked     Asked                 // the parameters from the claim and its class; config is built from them
 	choice    podaddress.Choice     // what the pod's annotations add to them
+	wish      *v2alpha1.Wish        // that of the network, or nil
 	row       *tables.DRAAllocation // the state from an earlier Prepare for this claim and pod, or nil
 	entry     *tables.DRADevice     // the inventory entry; nil if the device is already set up
 	device    types.Device          // the device to set up; nil if it is already set up

@@ -128,10 +128,7 @@ func claimChoosesPlugin(pools Pools, w *wanted) bool {
 // checkRDMA refuses a NIC's RDMA device in the kernel's shared mode, unless the administrator has accepted what package
 // rdmafiles describes.
 func (c *Checker) checkRDMA(w *wanted, d rdma.Device) error {
-	var pool v2alpha1.CiliumNetworkDriverDevicePoolConfig
-	pool.Claims, _ = c.Pools.ClaimParameters(w.pool)
-	pool.AllowSharedRDMA = c.AllowsSharedRDMA != nil && c.AllowsSharedRDMA(w.pool)
-	if !w.config.RDMA || !device.NeedsExclusiveRDMA(d, pool, c.SharedRDMA) {
+	if !w.config.RDMA || !device.NeedsExclusiveRDMA(d, c.poolFor(w), c.SharedRDMA) {
 		return nil
 	}
 	switch mode, err := c.RDMAMode(); {
@@ -239,6 +236,7 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 	}
 	for i, network := range found {
 		w := places[i]
+		w.wish, network.Wish = network.Wish, nil
 		if err := w.addChoice(network); err != nil {
 			return w.annotationError(err)
 		}

@@ -234,7 +234,9 @@ func TestRDMAAmongTenants(t *testing.T) {
 		f.AddDevice(&claimtest.Device{Name: "a", RDMA: rdma.Device{Name: "mlx5_3", Soft: c.soft}})
 		f.Networks.Rules["pool"], f.Networks.Classes["class"] = c.rule, []string{parameters}
 		f.Admission.SharedRDMA, f.Admission.RDMAMode = c.allowed, func() (string, error) { return c.mode, nil }
-		f.Admission.AllowsSharedRDMA = func(pool string) bool { return pool == "pool" && c.allowedByPool }
+		f.Admission.Pool = func(pool string) v2alpha1.CiliumNetworkDriverDevicePoolConfig {
+			return v2alpha1.CiliumNetworkDriverDevicePoolConfig{AllowSharedRDMA: pool == "pool" && c.allowedByPool}
+		}
 		_, err := f.Prepare(t.Context(), newClaim("c", with("net", "a"), fromClass(parameters)))
 		if c.refused {
 			require.ErrorContains(t, err, "the node shares RDMA devices among all pods", "%+v", c)

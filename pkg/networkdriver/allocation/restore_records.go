@@ -20,6 +20,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	apiclient "github.com/cilium/networkdriver/pkg/k8s/client"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claiminfo"
@@ -201,6 +202,10 @@ func (r *Restorer) proveNetwork(ctx context.Context, row *tables.DRAAllocation, 
 		}
 	}
 	now, recorded := *found[0], *row.Config.Joined
+	if now.Wish != nil && !row.PreparedDevice.Match(wishes.Devices(now.Wish)) && device.ShareOf(row.PreparedDevice) != wishes.PortOf(now.Wish).ParentDevice() {
+		return fmt.Errorf("the device is not of the NIC that network %s names", row.Config.Network)
+	}
+	now.Wish = nil
 	now.AllowsChosenMAC, recorded.OutsideRanges = false, false
 	now.Offer, now.Routes, recorded.Addresses, recorded.Routes, recorded.Reservation = nil, nil, nil, nil, nil
 	now.ForVirtualMachines, now.FirstProbe, recorded.VirtualMachine = false, nil, nil

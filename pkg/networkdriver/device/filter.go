@@ -4,6 +4,7 @@
 package device
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -61,12 +62,23 @@ func (i Info) isDriverAllowedBy(pool *v2alpha1.CiliumNetworkDriverDevicePoolConf
 	return !isBoundNIC || pool.AllowVFIO && len(pool.Filter.Drivers) > 0
 }
 
-// PoolOf returns the pool that gets an unprepared device, or zero. That is the alphabetically first one that selects it.
+// ComparePools orders pools by their right to a device that both select. They go by name, but those for wishes come last.
+func ComparePools(a, b *v2alpha1.CiliumNetworkDriverDevicePoolConfig) int {
+	switch {
+	case a.Wished == b.Wished:
+		return cmp.Compare(a.PoolName, b.PoolName)
+	case a.Wished:
+		return 1
+	}
+	return -1
+}
+
+// PoolOf returns the pool that gets an unprepared device, or zero. That is the first one that selects it.
 func PoolOf(
 	i Info, pools []v2alpha1.CiliumNetworkDriverDevicePoolConfig,
 ) (first v2alpha1.CiliumNetworkDriverDevicePoolConfig) {
 	for _, pool := range pools {
-		if (first.PoolName == "" || pool.PoolName < first.PoolName) &&
+		if (first.PoolName == "" || ComparePools(&pool, &first) < 0) &&
 			i.Match(pool.Filter) && i.isDriverAllowedBy(&pool) {
 			first = pool
 		}

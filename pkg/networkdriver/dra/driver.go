@@ -21,6 +21,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -78,6 +79,8 @@ type Params struct {
 	Reconnected func() <-chan struct{}
 	// Promises are the VFs that pods had before a boot. The scheduler gets no capacity for them.
 	Promises *pools.Promises
+	// Wishes returns the wishes that belong to the last call of [Driver.SetPools]. It may be nil.
+	Wishes func() *wishes.Merged
 }
 
 // Driver registers with kubelet and publishes ResourceSlices.
@@ -121,7 +124,7 @@ func New(p Params) *Driver {
 		metadata: p.Metadata, runtime: p.Runtime, state: state, metrics: p.Metrics, reporter: newReporter(p), writer: writer,
 		publisher: &publisher{
 			log: p.Logger, db: p.DB, devices: p.Devices, allocations: p.Allocations, faults: p.Faults,
-			taintless: taintless, table: p.Pools, promises: p.Promises,
+			taintless: taintless, table: p.Pools, promises: p.Promises, wishes: p.Wishes,
 			node: p.Config.NodeName, describer: pools.NewDescriber(p.Config.NodeName),
 			state: state, metrics: p.Metrics, waitForAccess: writer.waitForAccess, features: writer.features, write: writer.write,
 		},

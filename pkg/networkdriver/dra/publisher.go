@@ -19,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
 	"github.com/cilium/networkdriver/pkg/crashpoint"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/logging/logonce"
 	"github.com/cilium/networkdriver/pkg/networkdriver/health"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
@@ -49,6 +50,7 @@ type publisher struct {
 	faults    statedb.Table[*tables.DeviceHealth]
 	promises  *pools.Promises
 	describer *pools.Describer
+	wishes    func() *wishes.Merged
 	state     *tracker
 	metrics   *Metrics
 	// waitForAccess waits until slices can be published, and returns the times of the existing taints.
@@ -201,6 +203,9 @@ func (p *publisher) build(txn statedb.ReadTxn, watch *statedb.WatchSet,
 			return taints
 		}
 		defer func() { p.taintTimes = added }()
+	}
+	if p.wishes != nil {
+		p.describer.Wishes = p.wishes()
 	}
 	resources, omissions := p.describer.Slices(offered, pools.AttributesOf(configs), taints)
 	publication := &Publication{

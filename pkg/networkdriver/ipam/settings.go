@@ -29,7 +29,10 @@ func (r *Resolver) deviceSettings(network *v2alpha1.CiliumNetworkDriverNetworkSp
 		return nil, err
 	}
 	n := settings(spec)
-	n.RailIfName = ifName
+	n.RailIfName, n.Wish = ifName, spec.Wish()
+	if n.Wish != nil {
+		n.PodCapabilities = n.Wish.PodCapabilities
+	}
 	if len(spec.Subnets) == 0 {
 		return n, nil
 	}
@@ -51,7 +54,8 @@ func (r *Resolver) deviceSettings(network *v2alpha1.CiliumNetworkDriverNetworkSp
 	return n, nil
 }
 
-// onPool returns the network as it is for a pool's devices, and their interface name if the pool is a rail.
+// onPool returns the network as it is for a pool's devices, and their interface name if the pool is a rail. A
+// network that names its device can use any pool, so the caller must check its wish.
 func onPool(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, pool string,
 ) (_ *v2alpha1.CiliumNetworkDriverNetworkSpec, ifName string, _ error) {
 	field := "pools"
@@ -60,7 +64,7 @@ func onPool(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, pool string,
 			return spec.OnRail(rail), rail.IfName(), nil
 		}
 	}
-	if allowed := spec.AllowedPools(); len(allowed) > 0 && !slices.Contains(allowed, pool) {
+	if allowed := spec.AllowedPools(); spec.Device == nil && len(allowed) > 0 && !slices.Contains(allowed, pool) {
 		return nil, "", problem.PoolRefused.Wrap(fmt.Errorf("the device is from pool %s, but spec.%s allows only %s",
 			pool, field, strings.Join(allowed, ", ")))
 	}

@@ -49,6 +49,7 @@ func (j *Journal) SaveConfig(config *v2alpha1.CiliumNetworkDriverNodeConfig, add
 	}
 	kept := &v2alpha1.CiliumNetworkDriverNodeConfig{
 		ObjectMeta: metav1.ObjectMeta{Name: config.Name, UID: config.UID, Generation: config.Generation}, Spec: config.Spec,
+		Wishes: config.Wishes,
 	}
 	data, err := json.Marshal(LastConfig{version, kept, addresses})
 	if err == nil && len(data) > maxLastConfig {

@@ -4,6 +4,8 @@
 package netdev
 
 import (
+	"slices"
+
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
@@ -45,7 +47,7 @@ func Kind(managers *netmanager.Host, bindings *vfio.Node) device.Kind {
 func neededBy(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) map[string]string {
 	needed := map[string]string{}
 	if all.SRIOV != nil && all.SRIOV.Enabled {
-		for _, pf := range all.SRIOV.Ifaces {
+		for _, pf := range slices.Concat(all.SRIOV.Ifaces, all.SRIOV.Wished) {
 			if pf.VfCount > 0 {
 				needed[pf.IfName] = "is configured as an SR-IOV PF (deviceManagerConfigs.sriov.ifaces)"
 			}

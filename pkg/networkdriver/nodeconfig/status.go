@@ -346,6 +346,12 @@ func normalize(status, known v2alpha1.CiliumNetworkDriverNodeConfigStatus, now m
 		slices.Sort(pool.PFs)
 		pool.PFs = pool.PFs[:min(len(pool.PFs), v2alpha1.MaxPoolPFs)]
 	}
+	for i := range status.Wishes {
+		wish := &status.Wishes[i]
+		wish.Skipped = truncate.UTF8(wish.Skipped, v2alpha1.MaxReasonLength)
+		wish.Warning = truncate.UTF8(wish.Warning, v2alpha1.MaxReasonLength)
+		wish.PFs = wish.PFs[:min(len(wish.PFs), v2alpha1.MaxPoolPFs)]
+	}
 	status.PFs = status.PFs[:min(len(status.PFs), v2alpha1.MaxPFs)]
 	for i := range status.PFs {
 		status.PFs[i].Message = truncate.UTF8(status.PFs[i].Message, v2alpha1.MaxReasonLength)

@@ -39,7 +39,8 @@ func isSame(a, b *v2alpha1.CiliumNetworkDriverNodeConfig) bool {
 	}
 	// Without a write, only a foreign CRD changes the spec, and the agent must not apply that.
 	return a.UID == b.UID && a.Generation == b.Generation &&
-		(a.ResourceVersion == b.ResourceVersion || equality.Semantic.DeepEqual(a.Spec, b.Spec))
+		(a.ResourceVersion == b.ResourceVersion || equality.Semantic.DeepEqual(a.Spec, b.Spec) &&
+			equality.Semantic.DeepEqual(a.Wishes, b.Wishes))
 }
 
 // NewWatcher returns a watcher that does nothing until Run. The observers are called for every change of the object,

@@ -31,7 +31,7 @@ func (v *View) AddNetRawOnNodeNIC(configs []v2alpha1.CiliumNetworkDriverDevicePo
 	}
 	assignment, _ := pools.Assign(slices.Values(devices), slices.Values(v.Allocations), configs)
 	for _, pool := range configs {
-		if len(assignment[pool.PoolName]) > 0 && !(poolfilter.Port{Manager: devicekind.IPvlan}).RefusesNetRaw(&pool) {
+		if !pool.Wished && len(assignment[pool.PoolName]) > 0 && !(poolfilter.Port{Manager: devicekind.IPvlan}).RefusesNetRaw(&pool) {
 			v.Notices = append(v.Notices, Problem{Reason: ReasonNetRawOnNodeNIC, Pools: []string{pool.PoolName},
 				Message: problem.Sprintf("pool %s has ipvlan on the node's own NIC, where its pods can pose as the node "+
 					"with NET_RAW", pool.PoolName).Fix("unless you trust them, set podCapabilities: None in that pool")})

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
 	"github.com/cilium/networkdriver/pkg/networkdriver/health"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodeconfig"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
@@ -22,11 +23,15 @@ import (
 
 // problems returns all problems with their impact, the most severe first.
 func (v View) problems() (all []Problem) {
-	degraded, waiting := slices.Clone(v.Degraded), slices.Clone(v.Waiting)
+	degraded, waiting, notices := slices.Clone(v.Degraded), slices.Clone(v.Waiting), slices.Clone(v.Notices)
 	for _, r := range v.Reports {
 		manager := r.Manager.String()
 		for _, p := range r.Problems {
-			degraded = append(degraded, Problem{
+			list := &degraded
+			if v.merged.Owns(poolfilter.Port{Manager: manager, NIC: p.Interface}, p.Field) {
+				list = &notices
+			}
+			*list = append(*list, Problem{
 				Reason: ReasonConfigNotMet, Message: p.Message, Field: p.Field, Manager: manager, Interface: p.Interface,
 			})
 		}
@@ -55,7 +60,7 @@ func (v View) problems() (all []Problem) {
 	add(v2alpha1.ImpactNotReady, v.NotReady)
 	add(v2alpha1.ImpactDegraded, degraded)
 	add(v2alpha1.ImpactWaiting, waiting)
-	add(v2alpha1.ImpactNotice, v.Notices)
+	add(v2alpha1.ImpactNotice, notices)
 	return all
 }
 

@@ -44,10 +44,10 @@ func TestPoolRefusesRDMA(t *testing.T) {
 			config.Status = v.Status()
 
 			plain := &v2alpha1.CiliumNetworkDriverNetworkSpec{}
-			_, verdict := serving.Of(config).Network(plain)
+			_, verdict := serving.Of(config).Network(plain, nil)
 			require.Zero(t, verdict, "a network without RDMA works")
 			plain.DeviceClass = &v2alpha1.NetworkDeviceClass{RDMA: true}
-			_, verdict = serving.Of(config).Network(plain)
+			_, verdict = serving.Of(config).Network(plain, nil)
 			require.Equal(t, config.Status.Pools[0].Message, verdict.Detail)
 			if test.wantRefusal {
 				require.Regexp(t, "allowSharedRDMA: true.*netns_mode=0", verdict.Detail)

@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
@@ -95,6 +96,10 @@ type View struct {
 	Free map[string]int
 	// PFs lists the physical functions that each pool's devices come from.
 	PFs map[string][]string
+
+	// merged may be nil.
+	merged *wishes.Merged
+	wishes []v2alpha1.WishStatus
 }
 
 // AddFailedJob adds a job of the agent that has failed and is being restarted.
@@ -169,6 +174,21 @@ func (v *View) KeepPFs(before []v2alpha1.DevicePoolStatus) {
 	}
 }
 
+// AddWishes reports on each wish, and keeps a setting that only wishes ask for from making the node Degraded.
+func (v *View) AddWishes(merged *wishes.Merged, devices []*tables.DRADevice) {
+	if v.merged = merged; len(merged.Outcomes) > 0 {
+		assignment, _ := pools.Assign(slices.Values(devices), slices.Values(v.Allocations), merged.Spec.Pools)
+		v.wishes = assignment.Wishes(merged)
+	}
+}
+
+// KeepWishes is like [View.KeepPFs] for the wishes.
+func (v *View) KeepWishes(before []v2alpha1.WishStatus) {
+	if v.Advertised == nil {
+		v.wishes = before
+	}
+}
+
 // Status makes the node config's status. The writer sorts and bounds its lists.
 func (v View) Status() v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 	s := v2alpha1.CiliumNetworkDriverNodeConfigStatus{
@@ -176,6 +196,7 @@ func (v View) Status() v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 		DriverName:         v.DriverName,
 		RDMAMode:           v.RDMAMode,
 		AllocatedDevices:   int32(len(v.Allocations)),
+		Wishes:             v.wishes,
 	}
 	s.Features = slices.DeleteFunc(slices.Sorted(maps.Keys(v.Features)), func(name string) bool { return !v.Features[name] })
 	for _, r := range v.Reports {

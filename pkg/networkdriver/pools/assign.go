@@ -68,13 +68,13 @@ func Of(d *tables.DRADevice, allocations iter.Seq[*tables.DRAAllocation],
 // Assign assigns each device to at most one pool. A prepared device stays in the pool that it was allocated from, even
 // if the configuration has changed; it is in no pool if it was prepared from several. Any other device goes to the
 // alphabetically first pool whose filter selects it. A pool without a filter selects nothing, and an empty filter
-// selects everything.
+// selects everything. A pool for wishes gets only the devices that no other selects.
 //
 // The conflicts are sorted by device name.
 func Assign(devices iter.Seq[*tables.DRADevice], allocations iter.Seq[*tables.DRAAllocation],
 	configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig) (Assignment, []Conflict) {
 	configs = slices.SortedStableFunc(slices.Values(configs), func(a, b v2alpha1.CiliumNetworkDriverDevicePoolConfig) int {
-		return cmp.Compare(a.PoolName, b.PoolName)
+		return device.ComparePools(&a, &b)
 	})
 	recorded := map[string][]string{}
 	for a := range allocations {
@@ -94,7 +94,7 @@ func Assign(devices iter.Seq[*tables.DRADevice], allocations iter.Seq[*tables.DR
 		}
 		matching = matching[:0]
 		for _, c := range configs {
-			if device.IsSelected(d.Dev, &c) && !slices.Contains(matching, c.PoolName) {
+			if (!c.Wished || len(matching) == 0) && device.IsSelected(d.Dev, &c) && !slices.Contains(matching, c.PoolName) {
 				matching = append(matching, c.PoolName)
 			}
 		}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/scheduling"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -89,6 +90,8 @@ type Describer struct {
 	// Shares is true if the API server supports devices with multiple allocations. Otherwise, each share is published
 	// as a separate device.
 	Shares bool
+	// Wishes gives devices the attributes of the wishes that they serve. It may be nil.
+	Wishes *wishes.Merged
 
 	node string
 	// known caches the descriptions from the last call.
@@ -128,11 +131,12 @@ func (d *Describer) Slices(assignment Assignment, own map[string]Attributes, tai
 				tainted = taints(pool, row.Name)
 			}
 			described, ok := d.known[row]
-			if !ok || described.pool != pool || !maps.Equal(described.own, own[pool]) || !slices.Equal(described.taints, tainted) ||
+			custom := withMarks(own[pool], d.Wishes, pool, row.Dev)
+			if !ok || described.pool != pool || !maps.Equal(described.own, custom) || !slices.Equal(described.taints, tainted) ||
 				described.shares != d.Shares {
-				attrs, omitted := attributes(pool, own[pool], row)
+				attrs, omitted := attributes(pool, custom, row)
 				entry := resourceapi.Device{Name: row.Name, Attributes: attrs, Taints: slices.Clone(tainted)}
-				described = description{pool, own[pool], tainted, d.Shares, d.published(row, entry), omitted}
+				described = description{pool, custom, tainted, d.Shares, d.published(row, entry), omitted}
 			}
 			known[row] = described
 			devices = append(devices, described.devices...)

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -77,8 +76,7 @@ func (p *provisioner) provision(ctx context.Context) (pfs []v2alpha1.PFStatus, p
 				status.State = f.state
 			}
 			if f.state == v2alpha1.PFFailed {
-				field := strings.TrimSuffix(t.entry+"."+f.field, ".")
-				problems = append(problems, types.Problem{Field: field, Message: f.message, Interface: t.name})
+				problems = append(problems, types.Problem{Field: t.pathOf(f.field), Message: f.message, Interface: t.name})
 			}
 		}
 		if status.Message = problem.Join(messages); found != nil {
@@ -165,6 +163,9 @@ func (p *provisioner) applyVFCount(ctx context.Context, pf *pfState, t target) (
 		return t.failed("vfCount", "read the limit of VFs: %v", err), false
 	}
 	have, err := nicsysfs.Number(p.sysfs.path(t.addr, "sriov_numvfs"))
+	if t.want.grow {
+		want = max(want, have)
+	}
 	present := application{p, t.index}
 	pf.history.observe(present, have == want || time.Now().Before(p.work.bootEnds))
 	switch {
@@ -175,7 +176,7 @@ func (p *provisioner) applyVFCount(ctx context.Context, pf *pfState, t target) (
 	case have == want:
 		pf.applied, pf.created, pf.resized = present, attempt{}, attempt{}
 		return finding{}, false
-	case have != 0 && t.want.resize:
+	case have != 0 && (t.want.resize || t.want.grow):
 		return p.resize(ctx, pf, t, have)
 	case have != 0:
 		return t.failed("vfCount", "%d VFs are wanted and it has %d, which are left as they are", want, have).

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
@@ -28,6 +29,10 @@ type pfConfig struct {
 	waitForDrain bool
 	// bySelector is true for an entry of pfSelectors that names no PF.
 	bySelector bool
+	// grow allows a resize to more VFs, and accepts a PF that has more than vfCount.
+	grow bool
+	// wishedCount and wishedMTU are true for the settings that come from wishes.
+	wishedCount, wishedMTU bool
 }
 
 // target is an entry of the configuration with one PF that it applies to.
@@ -63,6 +68,45 @@ func (t target) in(state v2alpha1.PFState, format string, args ...any) finding {
 
 // targets resolves the configuration to the node's PFs. It reads nothing that blocks while a PF's driver is busy.
 func (p *provisioner) targets() []target {
+	targets := p.writtenTargets()
+	for _, pf := range p.config.Wished {
+		t := target{entry: wishes.PFEntry, name: pf.IfName}
+		if err := p.findByName(&t); err != nil {
+			t.unusable = t.failed("ifName", "%v %s", err, device.Candidates(p.sysfs.pfNames()))
+		}
+		i := slices.IndexFunc(targets, func(other target) bool {
+			return t.unusable == finding{} && other.unusable == finding{} && other.addr == t.addr
+		})
+		if i < 0 {
+			i, targets = len(targets), append(targets, t)
+		}
+		targets[i].want.fill(pf)
+	}
+	return targets
+}
+
+// fill sets from a wish what is still unset.
+func (c *pfConfig) fill(wish v2alpha1.SRIOVDeviceConfig) {
+	if c.vfCount == 0 && wish.VfCount > 0 {
+		c.vfCount, c.wishedCount, c.waitForDrain = int(wish.VfCount), true, true
+		c.resize, c.grow = wish.Resize == v2alpha1.ResizeWhenFree, wish.Resize == ""
+	}
+	if c.mtu == 0 && wish.MTU > 0 {
+		c.mtu, c.wishedMTU, c.waitForDrain = int(wish.MTU), true, true
+	}
+}
+
+// pathOf returns the path of one of the entry's fields, or of the entry itself if the field is empty.
+func (t target) pathOf(field string) string {
+	entry := t.entry
+	if t.want.wishedMTU && field == "mtu" || t.want.wishedCount && (field == "vfCount" || field == "resize") {
+		entry = wishes.PFEntry
+	}
+	return strings.TrimSuffix(entry+"."+field, ".")
+}
+
+// writtenTargets returns the targets of ifaces and pfSelectors.
+func (p *provisioner) writtenTargets() []target {
 	var targets []target
 	entryOf := map[string]string{} // keyed by PCI address
 	for i, iface := range p.config.Ifaces {

@@ -49,6 +49,10 @@ type Network struct {
 	Policy *v2alpha1.PolicyEnforcement `json:"policy,omitempty"`
 	// AllowSpoofing exempts the pod from the check of its VLAN tags and source addresses.
 	AllowSpoofing bool `json:"allowSpoofing,omitempty"`
+	// PodCapabilities is the network's device.podCapabilities.
+	PodCapabilities string `json:"podCapabilities,omitempty"`
+	// Wish is set if the network names its device. It is not stored.
+	Wish *v2alpha1.Wish `json:"-"`
 	// DHCP is set if the IPv4 address comes from a DHCP server.
 	DHCP *v2alpha1.NetworkDHCP `json:"dhcp,omitempty"`
 	// Lease is the address from that server, or nil. [DeviceConfig.InPod] lists it among the addresses.

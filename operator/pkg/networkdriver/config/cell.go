@@ -2,7 +2,7 @@
 // Copyright Authors of Cilium
 
 // Package config creates CiliumNetworkDriverNodeConfigs from CiliumNetworkDriverClusterConfigs and the labels of
-// CiliumNodes.
+// CiliumNodes. It also gives each node config the wishes of the networks that name their device.
 //
 // Data flows one way. Informers put the latest state of each object into an inbox. Events that arrive while one batch
 // is being processed form the next batch, so a burst of events causes little work. The tracker applies each batch: it

@@ -82,7 +82,7 @@ func changedRows[Row any](db *statedb.DB, table statedb.Table[Row], key func(Row
 
 // pendingNode leaves out a failed write, which the controller retries with back-off.
 func pendingNode(row *NodeConfig) string {
-	if row.State != StatePending {
+	if row.State != StatePending && !row.WishesPending {
 		return ""
 	}
 	return row.Node

@@ -32,6 +32,7 @@ type batch struct {
 	nodes          map[string]event[*metav1.PartialObjectMetadata]
 	clusterConfigs map[string]event[*clusterConfig]
 	nodeConfigs    map[string]event[*nodeConfig]
+	networks       map[string]event[*network]
 	listing        *listing
 }
 
@@ -40,6 +41,7 @@ func newBatch() *batch {
 		nodes:          map[string]event[*metav1.PartialObjectMetadata]{},
 		clusterConfigs: map[string]event[*clusterConfig]{},
 		nodeConfigs:    map[string]event[*nodeConfig]{},
+		networks:       map[string]event[*network]{},
 	}
 }
 

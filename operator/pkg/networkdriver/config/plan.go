@@ -6,9 +6,11 @@ package config
 import (
 	"encoding/json"
 
+	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/nodegroup"
 )
@@ -32,7 +34,10 @@ type change struct {
 	// frozenBy is set if no cluster config manages the node but its node config must be kept. It names the cluster
 	// config from which the node config was created.
 	frozenBy string
+	// writesSpec is false for a change of only the wishes. Without a cluster config, the spec becomes empty.
+	writesSpec bool
 	nodeSpec
+	wishes []v2alpha1.Wish
 	// actual is the object to update or delete.
 	actual *nodeConfig
 }
@@ -46,23 +51,36 @@ func (l *tracker) plan(node string) change {
 
 func (l *tracker) diff(node string) change {
 	c := change{node: node, clusterConfig: l.assignment.Owner(node), actual: l.actual[node]}
-	if c.clusterConfig == "" {
-		if c.actual != nil && c.actual.Generated() && c.actual.DeletionTimestamp == nil {
-			if c.frozenBy = l.frozenBy(node, c.actual); c.frozenBy == "" {
-				c.operation = opDelete
-			}
+	set, exists := l.assignment.Labels(node)
+	switch {
+	case exists:
+		c.wishes = l.wishes.forNode(set, c.actual)
+	case c.actual != nil && l.mayReturn(node, c.actual):
+		c.wishes = c.actual.Wishes
+	}
+	if g := l.configs[c.clusterConfig]; g != nil {
+		c.nodeSpec, c.clusterConfigUID = g.specFor(set), g.object.UID
+	}
+	isManaged := c.clusterConfig != ""
+	if c.actual == nil {
+		if isManaged || len(c.wishes) > 0 {
+			c.operation, c.writesSpec = opCreate, true
 		}
 		return c
 	}
-	g := l.configs[c.clusterConfig]
-	set, _ := l.assignment.Labels(node)
-	c.nodeSpec, c.clusterConfigUID = g.specFor(set), g.object.UID
+	if c.actual.DeletionTimestamp != nil {
+		return c // The node config is recreated once the deletion has finished.
+	}
+	if isManaged {
+		c.writesSpec = !c.actual.Is(c.clusterConfig, c.digest)
+	} else if c.actual.Generated() {
+		c.frozenBy = l.frozenBy(node, c.actual)
+		c.writesSpec = c.frozenBy == ""
+	}
 	switch {
-	case c.actual == nil:
-		c.operation = opCreate
-	case c.actual.DeletionTimestamp != nil:
-		// The node config is recreated once the deletion has finished.
-	case !c.actual.Is(c.clusterConfig, c.digest):
+	case !isManaged && len(c.wishes) == 0 && (c.writesSpec || c.actual.IsOnlyForNetworks()):
+		c.operation = opDelete
+	case c.writesSpec || !equality.Semantic.DeepEqual(c.wishes, c.actual.Wishes):
 		c.operation = opUpdate
 	}
 	return c
@@ -118,9 +136,14 @@ func (l *tracker) frozenBy(node string, actual *nodeConfig) string {
 		}
 		return ""
 	}
-	// Keep the node config if the CiliumNode CRD was recreated and this node's object has not returned yet.
-	if _, deleted := l.nodeDeleted[node]; !deleted && !actual.CreationTimestamp.After(l.definitions.nodes.created) {
+	if l.mayReturn(node, actual) {
 		return origin
 	}
 	return ""
+}
+
+// mayReturn reports whether a node may lack its CiliumNode only because that CRD was recreated.
+func (l *tracker) mayReturn(node string, actual *nodeConfig) bool {
+	_, deleted := l.nodeDeleted[node]
+	return !deleted && !actual.CreationTimestamp.After(l.definitions.nodes.created)
 }

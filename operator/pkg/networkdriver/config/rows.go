@@ -22,34 +22,41 @@ func (l *tracker) updateNodeRow(txn statedb.WriteTxn, node string, drift bool) {
 	if !had {
 		old = nil
 	}
-	if c.frozenBy != "" {
-		if row := (NodeConfig{Node: node, ClusterConfig: c.frozenBy, Spec: c.actual.Digest.String(), State: StateFrozen}); !had || *old != row {
-			l.put(txn, old, &row)
+	row := &NodeConfig{Node: node, ClusterConfig: c.clusterConfig, State: StateInSync}
+	switch {
+	case c.frozenBy != "":
+		row.ClusterConfig, row.Spec, row.State = c.frozenBy, c.actual.Digest.String(), StateFrozen
+	case c.clusterConfig != "":
+		row.Spec = c.digest.String()
+		if c.writesSpec || c.actual.DeletionTimestamp != nil {
+			row.State = StatePending
 		}
-		return
-	}
-	if c.operation == opNone && c.clusterConfig == "" {
+	case c.operation == opNone:
 		l.put(txn, old, nil)
 		return
-	}
-	row := &NodeConfig{Node: node, ClusterConfig: c.clusterConfig, State: StateInSync}
-	if c.clusterConfig != "" {
-		row.Spec = c.digest.String()
-	}
-	if c.operation != opNone || c.actual.DeletionTimestamp != nil {
+	default:
 		row.State = StatePending
 	}
-	if drift && had && old.State == StateInSync && row.State != StateInSync && old.ClusterConfig == row.ClusterConfig {
+	// A cluster config's status does not depend on the wishes.
+	row.WishesPending = c.operation != opNone && row.State != StatePending
+	wasInSync := had && old.State == StateInSync && old.ClusterConfig == row.ClusterConfig
+	if drift && wasInSync && row.State != StateInSync && row.State != StateFrozen {
 		l.drifts++
 		l.log.Warn("Node config was changed by someone else; restoring it", "nodeConfig", node, "clusterConfig",
 			row.ClusterConfig)
 	}
+	verdict, wasJudged := l.verdicts[row.ClusterConfig][node]
 	if !had || *old != *row || c.operation != opNone {
 		l.put(txn, old, row)
 	}
-	if row.State == StateInSync {
-		l.setVerdict(row, c.actual.Verdicts.Config)
+	if row.State != StateInSync {
+		return
 	}
+	// New wishes make the agent's status stale for a moment, which says nothing about a spec that it has applied.
+	if now := c.actual.Verdicts.Config; !wasInSync || !wasJudged || now.Cause != serving.Unreported {
+		verdict = now
+	}
+	l.setVerdict(row, verdict)
 }
 
 // setVerdict records the verdict of a node that is in sync. [tracker.put] drops it with the node's row.
@@ -82,6 +89,9 @@ func (l *tracker) put(txn statedb.WriteTxn, old, row *NodeConfig) {
 		case StateFrozen:
 			l.frozen += side.by
 		case StatePending, StateFailed:
+			l.pending += side.by
+		}
+		if side.row.WishesPending {
 			l.pending += side.by
 		}
 		g := l.configs[side.row.ClusterConfig]

@@ -39,11 +39,13 @@ type NodeConfig struct {
 	// Node is the name of the node and of its node config.
 	Node string
 	// ClusterConfig is the config that manages the node, or from which a frozen node config was created. It is empty if
-	// the node config must be deleted.
+	// the node config must be deleted, or is written only for networks.
 	ClusterConfig string
 	// Spec is the digest of the desired spec, or of the actual spec if the node config is frozen.
 	Spec  string
 	State State
+	// WishesPending is true if only the wishes must be written.
+	WishesPending bool `json:",omitempty"`
 	// Error explains the state Failed.
 	Error string `json:",omitempty"`
 }

@@ -103,6 +103,7 @@ func (t *term) watch(ctx context.Context) error {
 	}{
 		{&clusterConfig{}, handler(t.inbox, func(b *batch) map[string]event[*clusterConfig] { return b.clusterConfigs }, always)},
 		{&nodeConfig{}, handler(t.inbox, func(b *batch) map[string]event[*nodeConfig] { return b.nodeConfigs }, always)},
+		{&network{}, handler(t.inbox, func(b *batch) map[string]event[*network] { return b.networks }, wishMayDiffer)},
 		{ciliumNodeMetadata(), handler(t.inbox,
 			func(b *batch) map[string]event[*metav1.PartialObjectMetadata] { return b.nodes }, labelsChanged)},
 	} {

@@ -30,6 +30,7 @@ type tracker struct {
 	mu         sync.Mutex
 	assignment *assignment.Assignment
 	configs    map[string]*trackedConfig
+	wishes     wishList
 	// actual holds the existing node configs, trimmed.
 	actual map[string]*nodeConfig
 	// deleted holds the node configs that the operator deleted, until the watch reports the deletion.
@@ -128,6 +129,11 @@ func (l *tracker) apply(b *batch) {
 			l.assignment.SetNode(name, event.object.Labels)
 		}
 		recheck[name] = false
+	}
+	if l.wishes.apply(b.networks) {
+		for node := range l.assignment.All() {
+			recheck[node] = false
+		}
 	}
 	changes := l.assignment.Resolve()
 	for _, name := range changes.Nodes {
@@ -284,12 +290,14 @@ func (l *tracker) wrote(c change, answer *nodeConfig) {
 			l.deleted[c.node] = c.actual.UID
 		}
 	} else {
-		answer.WrittenDigest = c.digest
+		if answer.WrittenDigest = c.digest; !c.writesSpec {
+			answer.WrittenDigest = c.actual.WrittenDigest
+		}
 		// The node or the cluster config may have been deleted while the request was in flight.
 		if _, exists := l.assignment.Labels(c.node); !exists {
 			l.nodeDeleted[c.node] = struct{}{}
 		}
-		if l.configs[c.clusterConfig] == nil {
+		if c.clusterConfig != "" && l.configs[c.clusterConfig] == nil {
 			l.configDeleted[c.node] = c.clusterConfig
 		}
 		// The watch may already have reported this state or a later one.

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -55,7 +56,7 @@ func (w *writer) Reconcile(ctx context.Context, node string) (reconcile.Result, 
 		return reconcile.Result{}, nil
 	case err == nil, c.operation == opDelete && apierrors.IsNotFound(err):
 		w.log.Debug("Node config is written", "nodeConfig", node, "operation", c.operation, "clusterConfig", c.clusterConfig)
-		if c.operation == opUpdate && !c.actual.Generated() {
+		if c.operation == opUpdate && c.writesSpec && !c.actual.Generated() && !c.actual.IsOnlyForNetworks() {
 			w.reportTakeover(c)
 		}
 		w.tracker.wrote(c, answer)
@@ -107,9 +108,8 @@ func (w *writer) write(ctx context.Context, c change) (*nodeConfig, error) {
 	var err error
 	switch c.operation {
 	case opCreate:
-		object.Labels = map[string]string{v2alpha1.LabelManagedBy: v2alpha1.ManagedByOperator}
-		object.Annotations = map[string]string{v2alpha1.AnnotationClusterConfig: c.clusterConfig}
-		object.Spec = c.spec
+		object.Spec, object.Labels, object.Annotations = c.owned()
+		object.Wishes = c.wishes
 		err = w.client.Create(ctx, object, client.FieldOwner(fieldManager))
 	case opUpdate:
 		var patch []byte
@@ -117,7 +117,11 @@ func (w *writer) write(ctx context.Context, c change) (*nodeConfig, error) {
 			err = w.client.Patch(ctx, object, client.RawPatch(types.JSONPatchType, patch), client.FieldOwner(fieldManager))
 		}
 	case opDelete:
-		return nil, w.client.Delete(ctx, object, client.Preconditions{UID: &c.actual.UID})
+		unchanged := client.Preconditions{UID: &c.actual.UID}
+		if !c.actual.Generated() {
+			unchanged.ResourceVersion = &c.actual.ResourceVersion // Someone may have written a spec meanwhile.
+		}
+		return nil, w.client.Delete(ctx, object, unchanged)
 	}
 	if err != nil {
 		return nil, err
@@ -146,34 +150,59 @@ func (w *writer) reportTakeover(c change) {
 type patchOperation struct {
 	Op    string `json:"op"`
 	Path  string `json:"path"`
-	Value any    `json:"value"`
+	Value any    `json:"value,omitzero"`
 }
 
-// updatePatch returns a JSON patch that replaces the spec and sets the operator's label and annotation, keeping all
-// other labels and annotations. The patch fails unless the object has the UID and generation that the change was
-// planned for.
+// owned returns the spec, the labels and the annotations of a node config that the operator writes. One that exists only
+// for its wishes lacks the label, so that anyone may give it a spec.
+func (c change) owned() (spec json.RawMessage, labels, annotations map[string]string) {
+	if c.clusterConfig == "" {
+		return json.RawMessage("{}"), nil, map[string]string{v2alpha1.AnnotationForNetworks: "true"}
+	}
+	return c.spec, map[string]string{v2alpha1.LabelManagedBy: v2alpha1.ManagedByOperator},
+		map[string]string{v2alpha1.AnnotationClusterConfig: c.clusterConfig}
+}
+
+// updatePatch returns a JSON patch that replaces the wishes, and if the change says so, the spec and the operator's
+// labels and annotations. It keeps all others. The patch fails unless the object has the UID and generation that the
+// change was planned for.
 func updatePatch(c change) ([]byte, error) {
 	patch := []patchOperation{
 		{"test", "/metadata/uid", c.actual.UID},
 		{"test", "/metadata/generation", c.actual.Generation},
 	}
-	if c.actual.Labels == nil || c.actual.Annotations == nil {
-		// The patch creates a map, which must not replace a map that was added in the meantime. Metadata changes do not
-		// increment the generation, so test the resource version.
-		patch = append(patch, patchOperation{"test", "/metadata/resourceVersion", c.actual.ResourceVersion})
+	if c.writesSpec {
+		if c.actual.Labels == nil || c.actual.Annotations == nil || c.clusterConfig == "" {
+			// The patch creates a map, which must not replace a map that was added in the meantime, or it removes keys.
+			// Metadata changes do not increment the generation, so test the resource version.
+			patch = append(patch, patchOperation{"test", "/metadata/resourceVersion", c.actual.ResourceVersion})
+		}
+		spec, labels, annotations := c.owned()
+		patch = slices.Concat(patch, []patchOperation{{"add", "/spec", spec}},
+			setKeys("/metadata/labels", c.actual.Labels, labels, v2alpha1.LabelManagedBy),
+			setKeys("/metadata/annotations", c.actual.Annotations, annotations,
+				v2alpha1.AnnotationClusterConfig, v2alpha1.AnnotationForNetworks))
 	}
-	return json.Marshal(append(patch,
-		patchOperation{"add", "/spec", c.spec},
-		setKey("/metadata/labels", c.actual.Labels, v2alpha1.LabelManagedBy, v2alpha1.ManagedByOperator),
-		setKey("/metadata/annotations", c.actual.Annotations, v2alpha1.AnnotationClusterConfig, c.clusterConfig),
-	))
+	if len(c.wishes) > 0 {
+		patch = append(patch, patchOperation{"add", "/wishes", c.wishes})
+	} else if len(c.actual.Wishes) > 0 {
+		patch = append(patch, patchOperation{Op: "remove", Path: "/wishes"})
+	}
+	return json.Marshal(patch)
 }
 
-// setKey returns the operation that sets a key in a map, creating the map if necessary.
-func setKey(path string, existing map[string]string, key, value string) patchOperation {
-	if existing == nil {
-		return patchOperation{"add", path, map[string]string{key: value}}
+// setKeys returns the operations that make these keys of a map as they are in wanted, creating the map if necessary.
+func setKeys(path string, existing, wanted map[string]string, keys ...string) (patch []patchOperation) {
+	if existing == nil && wanted != nil {
+		return []patchOperation{{"add", path, wanted}}
 	}
-	escaped := strings.NewReplacer("~", "~0", "/", "~1").Replace(key)
-	return patchOperation{"add", path + "/" + escaped, value}
+	for _, key := range keys {
+		at := path + "/" + strings.NewReplacer("~", "~0", "/", "~1").Replace(key)
+		if value, isWanted := wanted[key]; isWanted {
+			patch = append(patch, patchOperation{"add", at, value})
+		} else if _, exists := existing[key]; exists {
+			patch = append(patch, patchOperation{Op: "remove", Path: at})
+		}
+	}
+	return patch
 }

@@ -4,6 +4,7 @@
 package networks
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -154,7 +155,7 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	setConditions(network, neighbors, r.index.ofNetworks(func(name string) bool { return name != network.Name }),
 		r.segments.Between)
 	r.classes.SetCondition(network)
-	result := reconcile.Result{RequeueAfter: r.reportNodes(network)}
+	result := reconcile.Result{RequeueAfter: r.reportNodes(ctx, network)}
 	r.metrics.set(network)
 	if meta.IsStatusConditionTrue(network.Status.Conditions, v2alpha1.ConditionNetworkConflicting) {
 		result.RequeueAfter = conflictDelay // No event reports the release of another network's address.
@@ -187,7 +188,7 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 
 // reportNodes counts the nodes that serve a network whose condition Ready is set. It returns the time after which the
 // conditions change by themselves, or 0.
-func (r *statusReconciler) reportNodes(network *v2alpha1.CiliumNetworkDriverNetwork) (changesIn time.Duration) {
+func (r *statusReconciler) reportNodes(ctx context.Context, network *v2alpha1.CiliumNetworkDriverNetwork) (changesIn time.Duration) {
 	status := serving.Status{Conditions: &network.Status.Conditions, Generation: network.Generation, Now: time.Now()}
 	var nodes int32
 	switch ready := *meta.FindStatusCondition(network.Status.Conditions, v2alpha1.ConditionReady); ready.Reason {
@@ -196,10 +197,27 @@ func (r *statusReconciler) reportNodes(network *v2alpha1.CiliumNetworkDriverNetw
 	case reasonConflicting:
 		status.ReportConflict(ready.Reason, ready.Message)
 	default:
-		nodes, changesIn = status.Report(r.pools.Tally(&network.Spec))
+		tally := r.pools.Tally(&network.Spec)
+		if tally.Nodes() == 0 && r.selectsNode(ctx, network.Spec.Device) {
+			tally.Pending = fmt.Sprintf("No NodeConfig has its device yet; each needs a CiliumNode, and takes at most %d "+
+				"different devices", v2alpha1.MaxWishes)
+		}
+		nodes, changesIn = status.Report(tally)
 	}
 	network.Status.ServingNodes = &nodes
 	return changesIn
+}
+
+// selectsNode reports whether a network's device, which may be nil, is for an existing node.
+func (r *statusReconciler) selectsNode(ctx context.Context, device *v2alpha1.NetworkDevice) bool {
+	if device == nil {
+		return false
+	}
+	nodes := &metav1.PartialObjectMetadataList{}
+	nodes.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("NodeList"))
+	selector, err := metav1.LabelSelectorAsSelector(cmp.Or(device.NodeSelector, &v2alpha1.LabelSelector{}).AsLabelSelector())
+	return err == nil && r.client.List(ctx, nodes, client.MatchingLabelsSelector{Selector: selector}, client.Limit(1),
+		client.UnsafeDisableDeepCopy) == nil && len(nodes.Items) > 0
 }
 
 // reportPrefixes sets the condition PrefixesAssigned, and returns the addresses of the nodes' prefixes or nil.

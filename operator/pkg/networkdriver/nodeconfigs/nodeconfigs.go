@@ -11,13 +11,16 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 
+	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/addresscheck"
 )
 
@@ -26,9 +29,15 @@ type NodeConfig struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 	// Spec is empty after Trim.
-	Spec   json.RawMessage `json:"spec,omitempty"`
+	Spec json.RawMessage `json:"spec,omitempty"`
+	// Wishes are shared by copies.
+	Wishes []v2alpha1.Wish `json:"wishes,omitempty"`
 	Status Status          `json:"status,omitzero"`
 
+	// SpecPools are the names of the spec's pools, and HasDefaults is true if the spec has nothing but defaults. Trim
+	// sets both.
+	SpecPools   []string `json:"-"`
+	HasDefaults bool     `json:"-"`
 	// Digest is the digest of the spec. Trim sets it.
 	Digest Digest `json:"-"`
 	// WrittenDigest is the digest of the spec that the operator sent when the API server returned this object. It
@@ -64,7 +73,8 @@ func AddToScheme(scheme *runtime.Scheme) error {
 // DeepCopyObject implements [runtime.Object].
 func (n *NodeConfig) DeepCopyObject() runtime.Object {
 	out := &NodeConfig{TypeMeta: n.TypeMeta, Spec: slices.Clone(n.Spec), Digest: n.Digest,
-		WrittenDigest: n.WrittenDigest, Verdicts: n.Verdicts, RestrictedPools: n.RestrictedPools}
+		WrittenDigest: n.WrittenDigest, Verdicts: n.Verdicts, RestrictedPools: n.RestrictedPools,
+		Wishes: n.Wishes, SpecPools: n.SpecPools, HasDefaults: n.HasDefaults}
 	n.ObjectMeta.DeepCopyInto(&out.ObjectMeta)
 	n.Status.DeepCopyInto(&out.Status)
 	return out
@@ -112,10 +122,13 @@ func (n *NodeConfig) Trim() error {
 	if n.Digest, err = DigestOf(n.Spec); err != nil {
 		return fmt.Errorf("spec of %s %s: %w", v2alpha1.NodeConfigKind, n.Name, err)
 	}
-	typed := &v2alpha1.CiliumNetworkDriverNodeConfig{ObjectMeta: n.ObjectMeta, Status: n.Status}
+	typed := &v2alpha1.CiliumNetworkDriverNodeConfig{ObjectMeta: n.ObjectMeta, Wishes: n.Wishes, Status: n.Status}
 	_ = json.Unmarshal(n.Spec, &typed.Spec) // The CRD has checked the types, and the agent reports an invalid spec.
-	n.Verdicts, n.Spec = serving.Of(typed), nil
+	n.Verdicts, n.HasDefaults, n.Spec = serving.Of(typed), hasOnlyDefaults(n.Spec), nil
 	for _, pool := range typed.Spec.Pools {
+		n.SpecPools = append(n.SpecPools, pool.PoolName)
+	}
+	for _, pool := range wishes.Pools(typed) {
 		if pool.Claims == v2alpha1.ClaimsNetworkOnly {
 			n.RestrictedPools = append(n.RestrictedPools, pool.PoolName)
 		}
@@ -124,16 +137,29 @@ func (n *NodeConfig) Trim() error {
 		Conditions: n.Status.Conditions, AddressDigest: n.Status.AddressDigest,
 		DuplicateAddresses: n.Status.DuplicateAddresses,
 	}
-	for _, pool := range typed.Status.Pools {
-		n.Status.Pools = append(n.Status.Pools, Pool{Name: pool.Name, PFs: pool.PFs})
+	pfs := wishes.PFs(typed)
+	for _, pool := range slices.Sorted(maps.Keys(pfs)) {
+		n.Status.Pools = append(n.Status.Pools, Pool{Name: pool, PFs: pfs[pool]})
 	}
 	n.ObjectMeta = metav1.ObjectMeta{
 		Name: n.Name, UID: n.UID, ResourceVersion: n.ResourceVersion, Generation: n.Generation,
 		CreationTimestamp: n.CreationTimestamp, DeletionTimestamp: n.DeletionTimestamp,
-		Labels:      only(n.Labels, v2alpha1.LabelManagedBy),
-		Annotations: only(n.Annotations, v2alpha1.AnnotationClusterConfig, addresscheck.DuplicatesAnnotation),
+		Labels: only(n.Labels, v2alpha1.LabelManagedBy),
+		Annotations: only(n.Annotations, v2alpha1.AnnotationClusterConfig, v2alpha1.AnnotationForNetworks,
+			addresscheck.DuplicatesAnnotation),
 	}
 	return nil
+}
+
+// hasOnlyDefaults is false for a spec with a field that the operator does not know.
+func hasOnlyDefaults(encoded json.RawMessage) bool {
+	var spec, defaults v2alpha1.CiliumNetworkDriverNodeConfigSpec
+	decoder := json.NewDecoder(bytes.NewReader(encoded))
+	decoder.DisallowUnknownFields()
+	err := decoder.Decode(&spec)
+	spec.Default()
+	defaults.Default()
+	return err == nil && equality.Semantic.DeepEqual(spec, defaults)
 }
 
 // only returns a copy of m that contains at most the given keys. The result is nil only if m is nil.
@@ -153,6 +179,11 @@ func only(m map[string]string, keys ...string) map[string]string {
 // Generated reports whether the operator created or took over the node config.
 func (n *NodeConfig) Generated() bool {
 	return n.Labels[v2alpha1.LabelManagedBy] == v2alpha1.ManagedByOperator
+}
+
+// IsOnlyForNetworks reports whether the operator has created the node config for wishes, and nobody has given it a spec.
+func (n *NodeConfig) IsOnlyForNetworks() bool {
+	return n.Annotations[v2alpha1.AnnotationForNetworks] != "" && n.HasDefaults
 }
 
 // ClusterConfig returns the name of the cluster config from which the node config was created.

@@ -68,7 +68,8 @@ func Watch(mgr manager.Manager, b *builder.Builder) (*Index, error) {
 	return x, nil
 }
 
-// handler calls set with each object, or with nil after its deletion. set returns the pools that have changed.
+// handler calls set with each object, or with nil after its deletion. set returns the pools that have changed,
+// and the keys of such wishes.
 func (x *Index) handler(mgr manager.Manager, set func(name string, o client.Object) []string) handler.EventHandler {
 	enqueue := func(ctx context.Context, pools []string, q queue) {
 		if len(pools) == 0 {
@@ -79,7 +80,7 @@ func (x *Index) handler(mgr manager.Manager, set func(name string, o client.Obje
 			mgr.GetLogger().Error(err, "Cannot list networks")
 		}
 		affected := slices.DeleteFunc(networks.Items, func(n v2alpha1.CiliumNetworkDriverNetwork) bool {
-			return !slices.ContainsFunc(pools, allowedBy(&n.Spec))
+			return !slices.ContainsFunc(pools, concerns(&n.Spec))
 		})
 		x.mu.RLock()
 		delay := serving.BatchDelay(len(x.nodes)) + time.Duration(len(affected))*delayPerNetwork
@@ -111,6 +112,14 @@ func allowedBy(spec *networkSpec) func(pool string) bool {
 	return func(pool string) bool { return len(allowed) == 0 || slices.Contains(allowed, pool) }
 }
 
+// concerns returns a test for the results of a handler's function set.
+func concerns(spec *networkSpec) func(string) bool {
+	if wish := spec.Wish(); wish != nil {
+		return func(key string) bool { return key == wish.Key }
+	}
+	return allowedBy(spec)
+}
+
 func (x *Index) setNode(name string, o client.Object) (changed []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -126,6 +135,11 @@ func (x *Index) setNode(name string, o client.Object) (changed []string) {
 			!reflect.DeepEqual(before.VLANs[pool], now.VLANs[pool]) ||
 			slices.Contains(before.VFPools, pool) != slices.Contains(now.VFPools, pool) {
 			changed = append(changed, pool)
+		}
+	}
+	for _, key := range slices.AppendSeq(slices.Collect(maps.Keys(before.Wishes)), maps.Keys(now.Wishes)) {
+		if before.Driver != now.Driver || !reflect.DeepEqual(before.Wishes[key], now.Wishes[key]) {
+			changed = append(changed, key)
 		}
 	}
 	return changed
@@ -173,11 +187,14 @@ func summarize(o client.Object) *clusterConfig {
 func (x *Index) Tally(spec *networkSpec) *serving.Tally {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	tally, isAllowed := &serving.Tally{}, allowedBy(spec)
+	tally, isAllowed, wish := &serving.Tally{}, allowedBy(spec), spec.Wish()
 	for name, node := range x.nodes {
-		if pool, verdict := node.Network(spec); pool != "" {
+		if pool, verdict := node.Network(spec, wish); pool != "" {
 			tally.Add(name, verdict)
 		}
+	}
+	if wish != nil {
+		return tally
 	}
 	for _, name := range slices.Sorted(maps.Keys(x.configs)) {
 		c := x.configs[name]
@@ -221,7 +238,16 @@ func (x *Index) VFPools(spec *networkSpec) (pools []string) {
 func (x *Index) Driver(spec *networkSpec) string {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	return cmp.Or(x.driverOf(allowedBy(spec)), v2alpha1.DefaultDriverName)
+	wish, first := spec.Wish(), ""
+	if wish == nil {
+		return cmp.Or(x.driverOf(allowedBy(spec)), v2alpha1.DefaultDriverName)
+	}
+	for _, n := range x.nodes {
+		if _, found := n.Wishes[wish.Key]; found && (first == "" || n.Driver < first) {
+			first = n.Driver
+		}
+	}
+	return cmp.Or(first, v2alpha1.DefaultDriverName)
 }
 
 // driverOf returns the alphabetically first driver that has a matching pool, or "". It prefers ClusterConfigs, which

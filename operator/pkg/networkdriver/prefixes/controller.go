@@ -148,10 +148,14 @@ func (c *Controller) load(ctx context.Context, s *state) error {
 }
 
 // poolsOf includes the pools that the agent has not reported yet, or PrefixesAssigned would be True without that node.
+// The attribute of a wish stands for the devices of a network that names its NIC.
 func poolsOf(config *nodeconfigs.NodeConfig) []string {
 	pools := slices.Collect(maps.Keys(config.Verdicts.Pools))
 	for _, pool := range config.Status.Pools {
 		pools = append(pools, pool.Name)
+	}
+	for _, wish := range config.Wishes {
+		pools = append(pools, wish.Attribute)
 	}
 	slices.Sort(pools)
 	return slices.Compact(pools)

@@ -164,6 +164,9 @@ func (p *planner) planNode(name string) []fault {
 // needsOf returns the node's subnets, grouped by rail and IP family. The node needs one prefix in each group.
 func (p *planner) needsOf(n node) (needs [][]*subnet) {
 	allowed := p.network.Spec.Pools
+	if wish := p.network.Spec.Wish(); wish != nil {
+		allowed = []string{wish.Attribute}
+	}
 	for _, s := range p.subnets {
 		if !s.Selects(n.labels) || !slices.ContainsFunc(n.pools, func(pool string) bool {
 			return pool == s.Pool || s.Pool == "" && (len(allowed) == 0 || slices.Contains(allowed, pool))

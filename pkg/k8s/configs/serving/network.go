@@ -11,6 +11,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 )
 
 // Node has all verdicts of a NodeConfig. It is small enough to keep for each node, and is not changed.
@@ -23,6 +24,8 @@ type Node struct {
 	WithoutRDMA map[string]Verdict
 	// VFPools are the pools that publish each of their VFs, but could publish PFs.
 	VFPools []string
+	// Wishes has the node's wishes by their keys.
+	Wishes map[string]Wish
 	// Driver is the name of the node's driver.
 	Driver string
 }
@@ -33,7 +36,13 @@ func Of(config *nodeConfig) Node {
 		Config: Config(config), Pools: make(map[string]Verdict, len(config.Spec.Pools)),
 		Driver: cmp.Or(config.Spec.DriverName, v2alpha1.DefaultDriverName),
 	}
-	for _, pool := range config.Spec.Pools {
+	for i := range config.Wishes {
+		if n.Wishes == nil {
+			n.Wishes = map[string]Wish{}
+		}
+		n.Wishes[config.Wishes[i].Key] = WishOf(config, &config.Wishes[i])
+	}
+	for _, pool := range wishes.Pools(config) {
 		n.Pools[pool.PoolName] = Pool(config, pool)
 		if problems := VLANsOf(config, Draws(pool)); problems != nil {
 			if n.VLANs == nil {
@@ -65,9 +74,13 @@ func mayHaveVFs(pool poolConfig) bool {
 }
 
 // Network calls [Network] for the node's pools, and takes into account what happens to the network's VLAN and
-// RDMA on each.
-func (n Node) Network(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (pool string, v Verdict) {
+// RDMA on each. wish is the network's wish, or nil if it has none.
+func (n Node) Network(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, wish *v2alpha1.Wish) (pool string, v Verdict) {
 	needsRDMA := spec.DeviceClass != nil && spec.DeviceClass.RDMA
+	if wish != nil {
+		w := n.Wishes[wish.Key]
+		return w.Pool, w.Judge(spec.Vlan, needsRDMA)
+	}
 	if n.VLANs == nil && !needsRDMA {
 		return Network(spec, n.Pools)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -58,6 +59,8 @@ const (
 	Unhealthy
 	// NoRail means that the node has only some of a network's rails.
 	NoRail
+	// Skipped means that the agent has skipped the network's wish.
+	Skipped
 	// VLANBlocked means that the network's VLAN cannot work beside the node's Cilium.
 	VLANBlocked
 )
@@ -207,11 +210,13 @@ func Config(config *nodeConfig) Verdict {
 	if v := cmp.Or(Agent(config), Applied(config)); v.State != Serves {
 		return v
 	}
-	if i := slices.IndexFunc(config.Status.PFs, isChanging); i >= 0 {
+	if i := slices.IndexFunc(config.Status.PFs, func(pf v2alpha1.PFStatus) bool {
+		return isChanging(pf) && pf.Entry != wishes.PFEntry
+	}); i >= 0 {
 		return Verdict{State: Waiting, Cause: Unmet, Detail: config.Status.PFs[i].Message}
 	}
 	for _, p := range config.Status.Problems {
-		if p.Reason == problem.ReasonConfigNotMet || p.Reason == problem.ReasonRestartRequired {
+		if p.Reason == problem.ReasonConfigNotMet && p.Impact != v2alpha1.ImpactNotice || p.Reason == problem.ReasonRestartRequired {
 			return Verdict{State: Failed, Cause: Unmet, Subject: p.Field, Detail: p.Message}
 		}
 	}

@@ -105,7 +105,7 @@ status:
 	} {
 		parsed := &v2alpha1.CiliumNetworkDriverNetworkSpec{}
 		require.NoError(t, yaml.UnmarshalStrict([]byte(spec), parsed))
-		_, verdict := Of(config).Network(parsed)
+		_, verdict := Of(config).Network(parsed, nil)
 		require.Equal(t, want, verdict, spec)
 	}
 }

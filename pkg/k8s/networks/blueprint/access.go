@@ -44,6 +44,10 @@ func AccessOf(network *v2alpha1.CiliumNetworkDriverNetwork, driver string) Acces
 		IfName: network.ClassIfName(), VFIO: spec.DeviceClass.Driver != "", RDMA: spec.DeviceClass.RDMA,
 		Clock: spec.DeviceClass.Clock,
 	}
+	if wish := spec.Wish(); wish != nil {
+		// Each node decides which pool has the NIC.
+		a.Pools, a.Conditions = nil, []string{Equals(wish.Attribute, "true")}
+	}
 	if !a.Rails {
 		slices.Sort(a.Pools)
 	}

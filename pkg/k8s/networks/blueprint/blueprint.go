@@ -22,9 +22,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 )
 
-// LinksPerParent is kubelet's default limit of pods, so that every pod of a node can have a subinterface.
-const LinksPerParent = 110
-
 // Enable adds an enabled device manager to the configuration, unless the configuration has that manager.
 func Enable(m *v2alpha1.CiliumNetworkDriverDeviceManagerConfig, manager string) {
 	switch manager {
@@ -55,16 +52,16 @@ func AddParent(m *v2alpha1.CiliumNetworkDriverDeviceManagerConfig, manager strin
 	switch manager {
 	case devicekind.Macvlan:
 		m.Macvlan.Parents = append(m.Macvlan.Parents,
-			v2alpha1.MacvlanParent{IfName: p.IfName, Mode: p.Mode, Links: LinksPerParent, RDMA: p.RDMA})
+			v2alpha1.MacvlanParent{IfName: p.IfName, Mode: p.Mode, Links: v2alpha1.NetworkLinks, RDMA: p.RDMA})
 	case devicekind.Bridge:
 		m.Bridge.Parents = append(m.Bridge.Parents,
-			v2alpha1.BridgeParent{IfName: p.IfName, Create: p.Create, Links: LinksPerParent})
+			v2alpha1.BridgeParent{IfName: p.IfName, Create: p.Create, Links: v2alpha1.NetworkLinks})
 	case devicekind.IPoIB:
 		m.IPoIB.Parents = append(m.IPoIB.Parents,
-			v2alpha1.IPoIBParent{IfName: p.IfName, Mode: p.Mode, Links: LinksPerParent, RDMA: p.RDMA})
+			v2alpha1.IPoIBParent{IfName: p.IfName, Mode: p.Mode, Links: v2alpha1.NetworkLinks, RDMA: p.RDMA})
 	case devicekind.IPvlan:
 		m.IPvlan.Parents = append(m.IPvlan.Parents,
-			v2alpha1.IPvlanParent{IfName: p.IfName, Mode: p.Mode, Links: LinksPerParent, RDMA: p.RDMA})
+			v2alpha1.IPvlanParent{IfName: p.IfName, Mode: p.Mode, Links: v2alpha1.NetworkLinks, RDMA: p.RDMA})
 	}
 }
 
@@ -88,10 +85,13 @@ func Namespaces(names []v2alpha1.LabelValue) *v2alpha1.LabelSelector {
 func ClassName(name string) string { return name + "." + v2alpha1.DefaultDriverName }
 
 // DeviceClass returns a class for the driver's devices that are in one of the pools and meet all conditions. A
-// condition is CEL that starts with the name of an attribute.
+// condition is CEL that starts with the name of an attribute. Without pools, only the conditions count.
 func DeviceClass(name, driver string, pools []string, conditions ...string) *resourceapi.DeviceClass {
 	terms := []string{fmt.Sprintf("device.driver == %q", driver)}
-	for _, condition := range append([]string{"pool in " + CELList(pools)}, conditions...) {
+	if len(pools) > 0 || len(conditions) == 0 {
+		conditions = append([]string{"pool in " + CELList(pools)}, conditions...)
+	}
+	for _, condition := range conditions {
 		terms = append(terms, fmt.Sprintf("device.attributes[%q].%s", driver, condition))
 	}
 	return &resourceapi.DeviceClass{

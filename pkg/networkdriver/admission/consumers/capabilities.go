@@ -4,6 +4,7 @@
 package consumers
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -88,11 +89,43 @@ func names(list []corev1.Capability, spellings ...string) bool {
 	return slices.ContainsFunc(list, func(c corev1.Capability) bool { return slices.Contains(spellings, strings.ToUpper(string(c))) })
 }
 
-// allowed returns the highest capability that the device's pod may have, and the reason for that limit, if any.
-func (g *Guard) allowed(row *tables.DRAAllocation) (most capability, why string) {
+// ofNetwork returns the podCapabilities with which the device has joined its network, or "".
+func ofNetwork(row *tables.DRAAllocation) string {
+	return cmp.Or(row.Config.Joined, &types.Network{}).PodCapabilities
+}
+
+// PoolOf returns the device's pool. Networks share a pool that the agent has added, so its podCapabilities are those
+// of the device's own network.
+func (g *Guard) PoolOf(row *tables.DRAAllocation) v2alpha1.CiliumNetworkDriverDevicePoolConfig {
 	pool := g.Pool(row.Pool)
+	switch own := ofNetwork(row); {
+	case own != "" && (pool.Wished || pool.PoolName == ""):
+		pool.PodCapabilities = own
+	case pool.Wished && device.IsOnNodeNIC(row.PreparedDevice):
+		pool.PodCapabilities = v2alpha1.CapabilitiesNone
+	}
+	return pool
+}
+
+// allowed returns the highest capability that the device's pod may have, and the reason for that limit, if any. A
+// network can lower the limit of a pool that someone has written.
+func (g *Guard) allowed(row *tables.DRAAllocation) (most capability, why string) {
+	most, why = allowedBy(g.PoolOf(row), row)
+	for lower := range most {
+		if lower.String() == ofNetwork(row) {
+			return lower, "the network's device.podCapabilities is " + lower.String()
+		}
+	}
+	return most, why
+}
+
+func allowedBy(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig, row *tables.DRAAllocation) (most capability, why string) {
 	for most := range netAdmin + 1 {
-		if pool.PodCapabilities == most.String() {
+		switch {
+		case pool.PodCapabilities != most.String():
+		case pool.Wished:
+			return most, "the network's device.podCapabilities is " + pool.PodCapabilities
+		default:
 			return most, "its podCapabilities field is " + pool.PodCapabilities
 		}
 	}
@@ -123,9 +156,13 @@ func (g *Guard) check(c container, row *tables.DRAAllocation) error {
 	if c.has == netRaw {
 		name, remedy = "NET_RAW", "name it in the container's securityContext.capabilities.drop"
 	}
+	setting := "the pool's podCapabilities"
+	if g.Pool(row.Pool).Wished || ofNetwork(row) == most.String() {
+		setting = "the network's device.podCapabilities"
+	}
 	return problem.CapabilityRefused.Wrap(
 		problem.Errorf("container %s has %s, which pods with devices of pool %s may not have (%s)", c.name, name, row.Pool, why).
-			Fix("%s, or set the pool's podCapabilities: %s", remedy, c.has))
+			Fix("%s, or set %s: %s", remedy, setting, c.has))
 }
 
 // Permit returns an error if a container of the pod has a capability that the device's pool does not allow. It asks the

@@ -55,7 +55,7 @@ spec:
       name: Message
       priority: 1
       type: string
-    - description: Pools whose devices can join, empty for all
+    - description: Pools whose devices can join
       jsonPath: .spec.pools
       name: Pools
       priority: 1
@@ -150,11 +150,325 @@ spec:
                   allowSpoofing lets every pod send any VLAN tag and any source address, and advertise itself as a router. Pods that
                   are privileged or have NET_ADMIN can do that anyway.
                 type: boolean
+              device:
+                description: |-
+                  device names the network's NIC, for which the nodes then configure themselves. Other devices are refused. An empty
+                  object means macvlan on the NIC of the default route. It requires deviceClass.
+                properties:
+                  allowSharedRDMA:
+                    description: allowSharedRDMA is as in a pool, but only for this
+                      network.
+                    type: boolean
+                  bridge:
+                    description: bridge gives each pod a port of a Linux bridge.
+                    properties:
+                      create:
+                        description: |-
+                          create makes the agent create a missing bridge for its first pod, and delete it after the last. Such a bridge
+                          connects only the pods of one node.
+                        type: boolean
+                      ifName:
+                        description: ifName names the bridge.
+                        maxLength: 15
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'must be an interface name: 1 to 15 printable ASCII
+                            characters without space, ''/'' and '':'', not ''.'' or
+                            ''..'''
+                          rule: self.matches('^[!-.0-9;-~]+$') && self != '.' && self
+                            != '..'
+                      links:
+                        description: links is the maximum number of ports for pods.
+                          The default is 32 in a config, and 110 in a network.
+                        format: int32
+                        maximum: 256
+                        minimum: 1
+                        type: integer
+                    required:
+                    - ifName
+                    type: object
+                  ipvlan:
+                    description: ipvlan gives each pod an ipvlan subinterface.
+                    properties:
+                      ifName:
+                        description: |-
+                          ifName names a physical NIC, bond, bridge or VLAN interface. It may have VFs, but must not be a VF or a port of
+                          a bond or bridge. default is the NIC of the default route. The node's own NIC needs the mode L2, and a pool that
+                          restricts claims and refuses NET_ADMIN.
+                        maxLength: 15
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'must be an interface name: 1 to 15 printable ASCII
+                            characters without space, ''/'' and '':'', not ''.'' or
+                            ''..'''
+                          rule: self.matches('^[!-.0-9;-~]+$') && self != '.' && self
+                            != '..'
+                      links:
+                        description: links is the maximum number of subinterfaces.
+                          The default is 32 in a config, and 110 in a network.
+                        format: int32
+                        maximum: 256
+                        minimum: 1
+                        type: integer
+                      mode:
+                        default: L2
+                        description: |-
+                          mode is L2 to put subinterfaces on the parent's network, or L3 to route to them, without broadcast or multicast.
+                          They never reach the host through the parent.
+                        enum:
+                        - L2
+                        - L3
+                        type: string
+                      rdma:
+                        description: rdma lets claims use the parent's RDMA device.
+                          It does not isolate tenants.
+                        type: boolean
+                    required:
+                    - ifName
+                    type: object
+                  macvlan:
+                    description: macvlan gives each pod a macvlan subinterface.
+                    properties:
+                      ifName:
+                        description: |-
+                          ifName names a physical NIC, bond, bridge or VLAN interface. It may have VFs and the node's addresses. It must
+                          not be a VF or a port of a bond or bridge. The name default stands for the NIC of the node's default route.
+                        maxLength: 15
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'must be an interface name: 1 to 15 printable ASCII
+                            characters without space, ''/'' and '':'', not ''.'' or
+                            ''..'''
+                          rule: self.matches('^[!-.0-9;-~]+$') && self != '.' && self
+                            != '..'
+                      links:
+                        description: links is the maximum number of subinterfaces.
+                          The default is 32 in a config, and 110 in a network.
+                        format: int32
+                        maximum: 256
+                        minimum: 1
+                        type: integer
+                      mode:
+                        default: bridge
+                        description: |-
+                          mode is how subinterfaces reach each other: directly (bridge), through a hairpin switch (vepa), or not at all
+                          (private). They never reach the host through the parent.
+                        enum:
+                        - bridge
+                        - private
+                        - vepa
+                        type: string
+                      rdma:
+                        description: rdma lets claims use the parent's RDMA device.
+                          It does not isolate tenants.
+                        type: boolean
+                    required:
+                    - ifName
+                    type: object
+                  nic:
+                    description: nic moves a physical NIC into the pod.
+                    properties:
+                      ifName:
+                        description: ifName is the NIC's interface name.
+                        maxLength: 127
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'must be an interface name or alternative name:
+                            printable ASCII characters without space, ''/'' and '':'',
+                            not ''.'' or ''..'''
+                          rule: self.matches('^[!-.0-9;-~]+$') && self != '.' && self
+                            != '..'
+                    required:
+                    - ifName
+                    type: object
+                  nodeSelector:
+                    description: nodeSelector selects the nodes by their labels. If
+                      it is unset, it selects all.
+                    properties:
+                      matchExpressions:
+                        description: matchExpressions are further requirements.
+                        items:
+                          description: LabelSelectorRequirement is a requirement for
+                            one label.
+                          properties:
+                            key:
+                              description: key is the label's key.
+                              maxLength: 317
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'must be a label key: a name of at most 63
+                                  letters, digits, ''-'', ''_'' and ''.'', beginning
+                                  and ending with a letter or digit, with or without
+                                  a DNS subdomain and ''/'' before it'
+                                rule: self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+                            operator:
+                              description: operator relates the key to the values.
+                                An object without the label matches NotIn.
+                              enum:
+                              - In
+                              - NotIn
+                              - Exists
+                              - DoesNotExist
+                              type: string
+                            values:
+                              description: values are required for In and NotIn, and
+                                forbidden otherwise.
+                              items:
+                                description: LabelValue is the value of a label.
+                                maxLength: 63
+                                type: string
+                                x-kubernetes-validations:
+                                - message: 'must be a label value: empty, or letters,
+                                    digits, ''-'', ''_'' and ''.'', beginning and
+                                    ending with a letter or digit'
+                                  rule: self.matches('^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$')
+                              maxItems: 1024
+                              type: array
+                              x-kubernetes-list-type: atomic
+                          required:
+                          - key
+                          - operator
+                          type: object
+                          x-kubernetes-validations:
+                          - fieldPath: .values
+                            message: must have at least one value for the operators
+                              In and NotIn
+                            rule: '!(self.operator in [''In'', ''NotIn'']) || (has(self.values)
+                              && self.values.size() > 0)'
+                          - fieldPath: .values
+                            message: must be left out for the operators Exists and
+                              DoesNotExist
+                            rule: '!(self.operator in [''Exists'', ''DoesNotExist''])
+                              || !has(self.values) || self.values.size() == 0'
+                        maxItems: 16
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      matchLabels:
+                        additionalProperties:
+                          description: LabelValue is the value of a label.
+                          maxLength: 63
+                          type: string
+                          x-kubernetes-validations:
+                          - message: 'must be a label value: empty, or letters, digits,
+                              ''-'', ''_'' and ''.'', beginning and ending with a
+                              letter or digit'
+                            rule: self.matches('^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$')
+                        description: matchLabels are labels that an object must have,
+                          with these values.
+                        maxProperties: 64
+                        type: object
+                        x-kubernetes-validations:
+                        - message: a label key must have 1 to 317 characters
+                          rule: self.all(key, key.size() > 0 && key.size() <= 317)
+                    type: object
+                    x-kubernetes-map-type: atomic
+                  podCapabilities:
+                    description: |-
+                      podCapabilities is as in a pool, but only for this network. The default is NetAdmin for sriov and nic, None for
+                      ipvlan on the node's own NIC, and otherwise NetRaw.
+                    enum:
+                    - None
+                    - NetRaw
+                    - NetAdmin
+                    type: string
+                  policyRouted:
+                    description: policyRouted is as in a pool's filter.
+                    type: boolean
+                  pool:
+                    description: |-
+                      pool names the NIC's pool, unless a config or an older network has given it one. The default is the kind and the
+                      NIC, such as macvlan-eth0.
+                    maxLength: 63
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'must be a DNS subdomain: lower case letters, digits,
+                        ''-'' and ''.'', each part beginning and ending with a letter
+                        or digit'
+                      rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                  publish:
+                    description: publish is as in a pool.
+                    enum:
+                    - VFs
+                    - PFs
+                    type: string
+                  sriov:
+                    description: |-
+                      sriov gives each pod a VF. The PF gets the largest vfCount and mtu of its networks, once no pod uses it. mtu
+                      defaults to the network's. Without resize, the number of VFs only grows.
+                    properties:
+                      ifName:
+                        description: ifName is the PF's interface name.
+                        maxLength: 127
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'must be an interface name or alternative name:
+                            printable ASCII characters without space, ''/'' and '':'',
+                            not ''.'' or ''..'''
+                          rule: self.matches('^[!-.0-9;-~]+$') && self != '.' && self
+                            != '..'
+                      mtu:
+                        description: mtu raises the PF's MTU. It never lowers it.
+                        format: int32
+                        maximum: 65535
+                        minimum: 68
+                        type: integer
+                      resize:
+                        description: resize is when to recreate VFs whose number is
+                          not vfCount. The default is Never.
+                        enum:
+                        - Never
+                        - WhenFree
+                        type: string
+                      vfCount:
+                        default: 0
+                        description: vfCount is the number of VFs, at most the PF's
+                          sriov_totalvfs. If it is 0 or unset, the VFs stay as they
+                          are.
+                        format: int32
+                        maximum: 4096
+                        minimum: 0
+                        type: integer
+                      waitForDrain:
+                        description: |-
+                          waitForDrain delays a resize or a higher MTU until the node is cordoned or no VF of the PF is in use. The PF keeps
+                          serving new pods until then.
+                        type: boolean
+                    required:
+                    - ifName
+                    type: object
+                    x-kubernetes-validations:
+                    - fieldPath: .resize
+                      message: 'resize: WhenFree needs a vfCount of 1 or more'
+                      rule: '!has(self.resize) || self.resize != ''WhenFree'' || has(self.vfCount)
+                        && self.vfCount > 0'
+                type: object
+                x-kubernetes-validations:
+                - message: set only one of macvlan, ipvlan, bridge, sriov and nic
+                  rule: '[has(self.macvlan), has(self.ipvlan), has(self.bridge), has(self.sriov),
+                    has(self.nic)].filter(x, x).size() <= 1'
+                - fieldPath: .publish
+                  message: applies only to sriov
+                  rule: '!has(self.publish) || has(self.sriov)'
+                - fieldPath: .policyRouted
+                  message: applies only to sriov and nic
+                  rule: '!self.?policyRouted.orValue(false) || has(self.sriov) ||
+                    has(self.nic)'
+                - fieldPath: .allowSharedRDMA
+                  message: applies only to sriov and nic
+                  rule: '!self.?allowSharedRDMA.orValue(false) || has(self.sriov)
+                    || has(self.nic)'
+                - message: 'only macvlan and ipvlan can use the NIC of the default
+                    route: name an interface'
+                  rule: '![self.?bridge.?ifName, self.?sriov.?ifName, self.?nic.?ifName].exists(n,
+                    n.orValue(”) == ''default'')'
+                - fieldPath: .sriov.ifName
+                  message: must name a PF, without a list of VFs
+                  rule: '!has(self.sriov) || !self.sriov.ifName.contains(''#'')'
               deviceClass:
                 description: |-
                   deviceClass makes the operator keep the DeviceClass NAME.networkdriver.cilium.io with the limit
                   networkdriver.cilium.io/NAME, and the claim template NAME in each namespace that may join. An empty object
-                  enables it. It requires pools or rails. With rails, the template requests one device of each.
+                  enables it. It requires device, pools or rails. With rails, the template requests one device of each.
                 properties:
                   clock:
                     description: |-
@@ -627,8 +941,8 @@ spec:
                 type: object
               pools:
                 description: |-
-                  pools lists the pools whose devices are connected to this network. Devices from other pools are refused. If
-                  unset, all pools are allowed.
+                  pools lists the pools whose devices are connected to this network. Devices from other pools are refused. Without
+                  device, pools and rails, all pools are allowed.
                 items:
                   maxLength: 63
                   type: string
@@ -1161,9 +1475,31 @@ spec:
               rule: '!has(self.subnets) || self.subnets.all(s, !has(s.pool) || has(self.rails)
                 && self.rails.exists(r, r.pool == s.pool))'
             - fieldPath: .deviceClass
-              message: deviceClass requires pools or rails
-              rule: '!has(self.deviceClass) || has(self.pools) && self.pools.size()
-                > 0 || has(self.rails) && self.rails.size() > 0'
+              message: deviceClass requires device, pools or rails
+              rule: '!has(self.deviceClass) || has(self.device) || has(self.pools)
+                && self.pools.size() > 0 || has(self.rails) && self.rails.size() >
+                0'
+            - fieldPath: .device
+              message: 'device requires deviceClass: add deviceClass: {}'
+              rule: '!has(self.device) || has(self.deviceClass)'
+            - fieldPath: .device
+              message: 'device replaces pools and rails: remove one of them'
+              rule: '!has(self.device) || self.?pools.orValue([]).size() + self.?rails.orValue([]).size()
+                == 0'
+            - fieldPath: .vlan
+              message: 'the driver cannot confine a physical NIC to a VLAN: set it
+                on the switch port'
+              rule: '!self.?device.?nic.hasValue() || self.?vlan.orValue(0) == 0'
+            - fieldPath: .deviceClass.driver
+              message: applies only to sriov and nic
+              rule: '!has(self.device) || !self.?deviceClass.?driver.hasValue() ||
+                has(self.device.sriov) || has(self.device.nic)'
+            - fieldPath: .deviceClass.rdma
+              message: 'needs sriov, nic, or a macvlan or ipvlan parent with rdma:
+                true'
+              rule: '!has(self.device) || !self.?deviceClass.?rdma.orValue(false)
+                || has(self.device.sriov) || has(self.device.nic) || self.device.?macvlan.?rdma.orValue(false)
+                || self.device.?ipvlan.?rdma.orValue(false)'
             - fieldPath: .deviceClass.podIfName
               message: 'rails name their own interfaces: remove podIfName'
               rule: '!has(self.rails) || !self.?deviceClass.?podIfName.hasValue()'

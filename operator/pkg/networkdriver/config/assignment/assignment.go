@@ -18,6 +18,7 @@ package assignment
 import (
 	"cmp"
 	"encoding/binary"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -339,6 +340,9 @@ func (a *Assignment) Labels(name string) (labels.Set, bool) {
 
 // Len returns the number of nodes.
 func (a *Assignment) Len() int { return len(a.nodes) }
+
+// All returns the names of all nodes.
+func (a *Assignment) All() iter.Seq[string] { return maps.Keys(a.nodes) }
 
 // Owner returns the config that manages a node, or "".
 func (a *Assignment) Owner(name string) string {

@@ -197,7 +197,7 @@ func (p *placer) formFor(r *request, n *network) *convert.Definition {
 		return nil
 	}
 	for _, d := range r.forms {
-		hasPools := len(n.Spec.Pools) == 0 || sets.New(n.Spec.Pools...).HasAll(d.Network.Pools...)
+		hasPools := n.Spec.Device == nil && (len(n.Spec.Pools) == 0 || sets.New(n.Spec.Pools...).HasAll(d.Network.Pools...))
 		wanted, e := ownership.KeepBesideNAD(*d.Network, n.Spec), enforcementOf(&n.Spec)
 		if lists(n, r.key) {
 			wanted = d.Over(n.Spec)

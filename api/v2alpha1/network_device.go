@@ -1,0 +1,256 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package v2alpha1
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+)
+
+// NetworkLinks is kubelet's default limit of pods, so that every pod of a node can have a subinterface.
+const NetworkLinks = 110
+
+// NetworkDevice names the NIC of a network, and the nodes that have it.
+//
+// +kubebuilder:validation:XValidation:rule="[has(self.macvlan), has(self.ipvlan), has(self.bridge), has(self.sriov), has(self.nic)].filter(x, x).size() <= 1",message="set only one of macvlan, ipvlan, bridge, sriov and nic"
+// +kubebuilder:validation:XValidation:rule="!has(self.publish) || has(self.sriov)",message="applies only to sriov",fieldPath=".publish"
+// +kubebuilder:validation:XValidation:rule="!self.?policyRouted.orValue(false) || has(self.sriov) || has(self.nic)",message="applies only to sriov and nic",fieldPath=".policyRouted"
+// +kubebuilder:validation:XValidation:rule="!self.?allowSharedRDMA.orValue(false) || has(self.sriov) || has(self.nic)",message="applies only to sriov and nic",fieldPath=".allowSharedRDMA"
+// +kubebuilder:validation:XValidation:rule="![self.?bridge.?ifName, self.?sriov.?ifName, self.?nic.?ifName].exists(n, n.orValue(”) == 'default')",message="only macvlan and ipvlan can use the NIC of the default route: name an interface"
+// +kubebuilder:validation:XValidation:rule="!has(self.sriov) || !self.sriov.ifName.contains('#')",message="must name a PF, without a list of VFs",fieldPath=".sriov.ifName"
+type NetworkDevice struct {
+	DeviceChoice `json:",inline"`
+
+	// nodeSelector selects the nodes by their labels. If it is unset, it selects all.
+	//
+	// +optional
+	NodeSelector *LabelSelector `json:"nodeSelector,omitempty"`
+}
+
+// DeviceChoice is a NIC, with the way in which pods use it.
+type DeviceChoice struct {
+	// macvlan gives each pod a macvlan subinterface.
+	//
+	// +optional
+	Macvlan *MacvlanParent `json:"macvlan,omitempty"`
+
+	// ipvlan gives each pod an ipvlan subinterface.
+	//
+	// +optional
+	IPvlan *IPvlanParent `json:"ipvlan,omitempty"`
+
+	// bridge gives each pod a port of a Linux bridge.
+	//
+	// +optional
+	Bridge *BridgeParent `json:"bridge,omitempty"`
+
+	// sriov gives each pod a VF. The PF gets the largest vfCount and mtu of its networks, once no pod uses it. mtu
+	// defaults to the network's. Without resize, the number of VFs only grows.
+	//
+	// +optional
+	SRIOV *SRIOVDeviceConfig `json:"sriov,omitempty"`
+
+	// nic moves a physical NIC into the pod.
+	//
+	// +optional
+	NIC *PhysicalNIC `json:"nic,omitempty"`
+
+	// pool names the NIC's pool, unless a config or an older network has given it one. The default is the kind and the
+	// NIC, such as macvlan-eth0.
+	//
+	// +optional
+	// +kubebuilder:validation:MaxLength=63
+	// +kubebuilder:validation:XValidation:rule="self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')",message="must be a DNS subdomain: lower case letters, digits, '-' and '.', each part beginning and ending with a letter or digit"
+	Pool string `json:"pool,omitempty"`
+
+	// publish is as in a pool.
+	//
+	// +optional
+	// +kubebuilder:validation:Enum=VFs;PFs
+	Publish string `json:"publish,omitempty"`
+
+	// policyRouted is as in a pool's filter.
+	//
+	// +optional
+	PolicyRouted bool `json:"policyRouted,omitempty"`
+
+	// allowSharedRDMA is as in a pool, but only for this network.
+	//
+	// +optional
+	AllowSharedRDMA bool `json:"allowSharedRDMA,omitempty"`
+
+	// podCapabilities is as in a pool, but only for this network. The default is NetAdmin for sriov and nic, None for
+	// ipvlan on the node's own NIC, and otherwise NetRaw.
+	//
+	// +optional
+	// +kubebuilder:validation:Enum=None;NetRaw;NetAdmin
+	PodCapabilities string `json:"podCapabilities,omitempty"`
+}
+
+// PhysicalNIC is a NIC that one pod gets as a whole.
+type PhysicalNIC struct {
+	// ifName is the NIC's interface name.
+	//
+	// +required
+	// +kubebuilder:validation:MaxLength=127
+	// +kubebuilder:validation:XValidation:rule="self.matches('^[!-.0-9;-~]+$') && self != '.' && self != '..'",message="must be an interface name or alternative name: printable ASCII characters without space, '/' and ':', not '.' or '..'"
+	IfName string `json:"ifName"`
+}
+
+// Kind returns the name of the field that is set, the name of its device manager, and the NIC.
+func (d *DeviceChoice) Kind() (name, manager, nic string) {
+	switch {
+	case d.Macvlan != nil:
+		return "macvlan", "macvlan", d.Macvlan.IfName
+	case d.IPvlan != nil:
+		return "ipvlan", "ipvlan", d.IPvlan.IfName
+	case d.Bridge != nil:
+		return "bridge", "bridge", d.Bridge.IfName
+	case d.SRIOV != nil:
+		return "sriov", "sr-iov", d.SRIOV.IfName
+	case d.NIC != nil:
+		return "nic", "netdev", d.NIC.IfName
+	}
+	return "macvlan", "macvlan", DefaultParent
+}
+
+// PoolName returns the field pool or its default.
+func (d *DeviceChoice) PoolName() string {
+	if d.Pool != "" {
+		return d.Pool
+	}
+	kind, _, nic := d.Kind()
+	name := strings.TrimRight(kind+"-"+strings.Map(func(r rune) rune {
+		if 'a' <= r && r <= 'z' || '0' <= r && r <= '9' {
+			return r
+		}
+		return '-'
+	}, strings.ToLower(nic)), "-")
+	if hash := hashOf(name); len(name) > maxDomainLength {
+		return name[:maxDomainLength-len(hash)] + hash
+	}
+	return name
+}
+
+func hashOf(value any) string {
+	encoded, _ := json.Marshal(value) // The callers' types have no value that JSON lacks.
+	sum := sha256.Sum256(encoded)
+	return fmt.Sprintf("%x", sum[:6])
+}
+
+// Wish returns what the network asks of its nodes, with all defaults, or nil if it names no device.
+func (s *CiliumNetworkDriverNetworkSpec) Wish() *Wish {
+	if s.Device == nil {
+		return nil
+	}
+	w := &Wish{DeviceChoice: *s.Device.DeviceChoice.DeepCopy()}
+	kind, _, nic := w.Kind()
+	w.Pool = w.PoolName()
+	switch {
+	case w.IPvlan != nil:
+		w.IPvlan.Mode, w.IPvlan.Links = cmp.Or(w.IPvlan.Mode, ipvlanModes[0]), cmp.Or(w.IPvlan.Links, NetworkLinks)
+	case w.Bridge != nil:
+		w.Bridge.Links = cmp.Or(w.Bridge.Links, NetworkLinks)
+	case w.SRIOV != nil:
+		w.SRIOV.MTU, w.SRIOV.WaitForDrain = cmp.Or(w.SRIOV.MTU, s.MTU), true
+	case w.NIC != nil:
+		w.AllowVFIO = s.DeviceClass != nil && s.DeviceClass.Driver != ""
+	default:
+		w.Macvlan = cmp.Or(w.Macvlan, &MacvlanParent{IfName: DefaultParent})
+		w.Macvlan.Mode, w.Macvlan.Links = cmp.Or(w.Macvlan.Mode, macvlanModes[0]), cmp.Or(w.Macvlan.Links, NetworkLinks)
+	}
+	w.Attribute = "wish_" + hashOf([]any{kind, nic, s.Device.NodeSelector.terms()})
+	w.Key = hashOf(w)
+	return w
+}
+
+// terms returns the requirements in a form that does not depend on how they are written.
+func (s *LabelSelector) terms() (terms []string) {
+	selector := cmp.Or(s.AsLabelSelector(), &metav1.LabelSelector{})
+	for key, value := range selector.MatchLabels {
+		terms = append(terms, fmt.Sprint(key, " ", metav1.LabelSelectorOpIn, []string{value}))
+	}
+	for _, r := range selector.MatchExpressions {
+		terms = append(terms, fmt.Sprint(r.Key, " ", r.Operator, slices.Compact(slices.Sorted(slices.Values(r.Values)))))
+	}
+	slices.Sort(terms)
+	return slices.Compact(terms)
+}
+
+func (s *CiliumNetworkDriverNetworkSpec) validateDevice(spec *field.Path) (errs field.ErrorList) {
+	if s.Device == nil {
+		return nil
+	}
+	path := spec.Child("device")
+	forbid := func(isWrong bool, path *field.Path, message string) {
+		if isWrong {
+			errs = append(errs, field.Forbidden(path, message))
+		}
+	}
+	d, class := s.Wish(), cmp.Or(s.DeviceClass, &NetworkDeviceClass{})
+	isHardware := d.SRIOV != nil || d.NIC != nil
+	forbid(s.DeviceClass == nil, path, "device requires deviceClass: add deviceClass: {}")
+	forbid(len(s.Pools)+len(s.Rails) > 0, path, "device replaces pools and rails: remove one of them")
+	forbid(d.NIC != nil && s.Vlan != 0, spec.Child("vlan"),
+		"the driver cannot confine a physical NIC to a VLAN: set it on the switch port")
+	forbid(class.Driver != "" && !isHardware, spec.Child("deviceClass", "driver"), "applies only to sriov and nic")
+	forbid(class.RDMA && !isHardware && !d.SharesParentRDMA(), spec.Child("deviceClass", "rdma"),
+		"needs sriov, nic, or a macvlan or ipvlan parent with rdma: true")
+	if s.Device.NodeSelector != nil {
+		errs = append(errs, s.Device.NodeSelector.validate(path.Child("nodeSelector"))...)
+	}
+	return append(errs, d.DeviceChoice.Validate(path)...)
+}
+
+// SharesParentRDMA reports whether claims may use the RDMA device of a parent.
+func (d *DeviceChoice) SharesParentRDMA() bool {
+	return d.Macvlan != nil && d.Macvlan.RDMA || d.IPvlan != nil && d.IPvlan.RDMA
+}
+
+// Validate returns one error for each invalid field of a choice that has its defaults.
+func (d *DeviceChoice) Validate(path *field.Path) (errs field.ErrorList) {
+	forbid := func(isWrong bool, path *field.Path, message string) {
+		if isWrong {
+			errs = append(errs, field.Forbidden(path, message))
+		}
+	}
+	kind, _, nic := d.Kind()
+	isSet := []bool{d.Macvlan != nil, d.IPvlan != nil, d.Bridge != nil, d.SRIOV != nil, d.NIC != nil}
+	isHardware, own := d.SRIOV != nil || d.NIC != nil, path.Child(kind)
+	forbid(len(slices.DeleteFunc(isSet, func(set bool) bool { return !set })) != 1, path,
+		"set only one of macvlan, ipvlan, bridge, sriov and nic")
+	forbid(d.Publish != "" && d.SRIOV == nil, path.Child("publish"), "applies only to sriov")
+	forbid(d.PolicyRouted && !isHardware, path.Child("policyRouted"), "applies only to sriov and nic")
+	forbid(d.AllowSharedRDMA && !isHardware, path.Child("allowSharedRDMA"), "applies only to sriov and nic")
+	forbid(nic == DefaultParent && (isHardware || d.Bridge != nil), path,
+		"only macvlan and ipvlan can use the NIC of the default route: name an interface")
+	switch {
+	case d.Macvlan != nil:
+		errs = append(errs, validateParent(own, nic, d.Macvlan.Mode, d.Macvlan.Links, macvlanModes, map[string]bool{})...)
+	case d.IPvlan != nil:
+		errs = append(errs, validateParent(own, nic, d.IPvlan.Mode, d.IPvlan.Links, ipvlanModes, map[string]bool{})...)
+	case d.Bridge != nil:
+		errs = append(errs, validateParent(own, nic, "", d.Bridge.Links, nil, map[string]bool{})...)
+	case d.SRIOV != nil:
+		forbid(strings.Contains(nic, "#"), own.Child("ifName"), "must name a PF, without a list of VFs")
+		errs = append(errs, validatePFSettings(own, d.SRIOV.VfCount, d.SRIOV.MTU, d.SRIOV.Resize)...)
+	}
+	if isHardware {
+		errs = append(errs, altNameFormat.validate(own.Child("ifName"), nic)...)
+	}
+	if d.Publish != "" && !slices.Contains(publications, d.Publish) {
+		errs = append(errs, field.NotSupported(path.Child("publish"), d.Publish, publications))
+	}
+	if d.PodCapabilities != "" && !slices.Contains(podCapabilities, d.PodCapabilities) {
+		errs = append(errs, field.NotSupported(path.Child("podCapabilities"), d.PodCapabilities, podCapabilities))
+	}
+	return append(errs, domainFormat.validate(path.Child("pool"), d.PoolName())...)
+}

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package serving
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
+)
+
+// Wish has the verdicts of one node on the networks that have one wish.
+type Wish struct {
+	// Pool is the pool that has the NIC's devices, or would have them.
+	Pool    string
+	Verdict Verdict
+	// VLANs may be nil.
+	VLANs       *VLANProblems
+	WithoutRDMA Verdict
+}
+
+// WishOf judges one of a node's wishes.
+func WishOf(config *nodeConfig, wish *v2alpha1.Wish) Wish {
+	pool, s := wishes.Pool(wish), wishes.StatusOf(config, wish.Key)
+	switch {
+	case s == nil:
+		return Wish{Pool: pool.PoolName, Verdict: cmp.Or(Agent(config),
+			Verdict{State: Waiting, Cause: Unreported, Subject: "the agent has not applied the network's device"})}
+	case s.Skipped != "":
+		return Wish{Pool: pool.PoolName, Verdict: cmp.Or(Agent(config), Applied(config),
+			Verdict{State: Failed, Cause: Skipped, Detail: s.Skipped})}
+	}
+	pool.PoolName = s.Pool
+	port := wishes.PortOf(wish)
+	isPort := func(p poolfilter.Port) bool { return p == port }
+	w := Wish{Pool: s.Pool, Verdict: Pool(config, pool), VLANs: VLANsOf(config, isPort)}
+	nic := NICs(config, isPort)
+	switch {
+	case w.Verdict.State == Serves && !s.HasDevices: // The pool has only the devices of other NICs.
+		w.Verdict = cmp.Or(Applied(config), nic,
+			Verdict{State: Failed, Cause: Empty, Subject: "pool " + s.Pool + " has no device of " + port.NIC})
+	case w.Verdict.State == Serves && nic.State == Waiting:
+		w.Verdict.Warning = "a change of " + port.NIC + " is under way or waits for its pods; the NodeConfig has the details"
+	case w.Verdict.State == Serves:
+		w.Verdict.Warning = cmp.Or(nic.Detail, s.Warning)
+	}
+	isWritten := slices.ContainsFunc(config.Spec.Pools, func(p poolConfig) bool { return p.PoolName == s.Pool })
+	if isWritten || !wish.AllowSharedRDMA {
+		w.WithoutRDMA = RDMA(config, s.Pool)
+	}
+	return w
+}
+
+// Judge returns the verdict for a network in the VLAN.
+func (w Wish) Judge(vlan int32, needsRDMA bool) Verdict {
+	switch onVLAN := w.VLANs.Judge(vlan); {
+	case w.Verdict.State != Serves:
+		return w.Verdict
+	case needsRDMA && w.WithoutRDMA.State != Serves:
+		return w.WithoutRDMA
+	default:
+		return cmp.Or(onVLAN, w.Verdict)
+	}
+}

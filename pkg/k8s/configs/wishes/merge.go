@@ -1,0 +1,172 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package wishes
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+// maxAttributes is the limit for the attributes of a pool, which leaves a device room for the driver's own.
+const maxAttributes = 8
+
+// Node is what only the agent knows. The zero value takes each name as it is written.
+type Node struct {
+	// NICs maps alternative names and the name default to the kernel's names.
+	NICs map[string]string
+	// PoolsInUse has the pool from which pods have got a parent. The parent stays in it while they run.
+	PoolsInUse map[poolfilter.Port]string
+}
+
+// sameNIC reports whether two ports are on one NIC.
+func (n Node) sameNIC(a, b poolfilter.Port) bool {
+	return cmp.Or(n.NICs[a.NIC], a.NIC) == cmp.Or(n.NICs[b.NIC], b.NIC)
+}
+
+// samePort reports whether two ports have the same devices. The parent default is a device of its own.
+func (n Node) samePort(a, b poolfilter.Port) bool {
+	return a.Manager == b.Manager && n.sameNIC(a, b) && (a.NIC == v2alpha1.DefaultParent) == (b.NIC == v2alpha1.DefaultParent)
+}
+
+// Outcome is what has become of a wish.
+type Outcome struct {
+	Wish v2alpha1.Wish
+	// Devices selects the devices of the wish's NIC.
+	Devices *filter
+	// Pool is the pool that is expected to get them. A pool that selects by hardware can take them instead.
+	Pool string
+	// Skipped is why the wish does not hold. Warning names a setting that the spec overrides.
+	Skipped, Warning string
+}
+
+// Merged is a spec with its wishes. It is not changed after [Merge].
+type Merged struct {
+	Spec     *v2alpha1.CiliumNetworkDriverNodeConfigSpec
+	Outcomes []Outcome
+
+	written *v2alpha1.CiliumNetworkDriverNodeConfigSpec
+	node    Node
+}
+
+// Merge adds the wishes to a config that is valid and has its defaults.
+func Merge(config *nodeConfig, node Node) *Merged {
+	m := &Merged{Spec: &config.Spec, written: &config.Spec, node: node}
+	for _, wish := range config.Wishes {
+		o, next := Outcome{Wish: wish, Devices: Devices(&wish)}, &nodeConfig{Spec: *m.Spec.DeepCopy()}
+		next.Name = config.Name
+		if err := m.add(&o, next); err != nil {
+			o.Pool, o.Warning, o.Skipped = "", "", err.Error()
+		} else {
+			m.Spec = &next.Spec
+		}
+		m.Outcomes = append(m.Outcomes, o)
+	}
+	return m
+}
+
+func (m *Merged) add(o *Outcome, next *nodeConfig) error {
+	if err := o.Wish.Validate(field.NewPath("device")).ToAggregate(); err != nil {
+		return err
+	}
+	// The entries for a NIC have the name under which it came first.
+	port, ports := PortOf(&o.Wish), portsOf(m.Spec)
+	if i := slices.IndexFunc(ports, func(p poolfilter.Port) bool { return m.node.samePort(p, port) }); i >= 0 {
+		port = ports[i]
+	}
+	if err := m.checkRivals(port, ports); err != nil {
+		return err
+	}
+	if err := m.addPool(o, port, &next.Spec); err != nil {
+		return err
+	}
+	if err := m.addNIC(o, port, &next.Spec); err != nil {
+		return err
+	}
+	if err := next.Validate(); err != nil {
+		return fmt.Errorf("the node's config would be invalid with it: %w", err)
+	}
+	return m.checkAttributes(o, port, &next.Spec)
+}
+
+// checkRivals refuses a NIC that is used in a way that excludes the port's.
+func (m *Merged) checkRivals(port poolfilter.Port, ports []poolfilter.Port) error {
+	isSubinterface := func(p poolfilter.Port) bool { return p.Manager == devicekind.Macvlan || p.Manager == devicekind.IPvlan }
+	for _, other := range ports {
+		if other.Manager != port.Manager && m.node.sameNIC(port, other) &&
+			(isSubinterface(port) && isSubinterface(other) || port.Manager == devicekind.Netdev || other.Manager == devicekind.Netdev) {
+			return problem.Errorf("%s uses %s for %s, which excludes %s", m.authorOf(other), cmp.Or(m.node.NICs[other.NIC], other.NIC),
+				useOf(other), useOf(port)).Fix("use the NIC in the same way, or choose another")
+		}
+	}
+	return nil
+}
+
+func useOf(p poolfilter.Port) string {
+	return cmp.Or(map[string]string{devicekind.Netdev: "a pod's physical NIC", devicekind.SRIOV: "VFs"}[p.Manager], p.Manager)
+}
+
+func (m *Merged) isWritten(p poolfilter.Port) bool { return slices.Contains(portsOf(m.written), p) }
+
+func (m *Merged) authorOf(p poolfilter.Port) string {
+	if m.isWritten(p) {
+		return "the node's config"
+	}
+	return "an older network"
+}
+
+// checkAttributes refuses a wish for whose attribute the port's devices have no room.
+func (m *Merged) checkAttributes(o *Outcome, port poolfilter.Port, spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) error {
+	attributes, ofPool := sets.New(o.Wish.Attribute), 0
+	for _, older := range m.Outcomes {
+		if older.Skipped == "" && m.node.samePort(PortOf(&older.Wish), port) {
+			attributes.Insert(older.Wish.Attribute)
+		}
+	}
+	for _, pool := range spec.Pools {
+		if m.coverage(port, pool) >= poolfilter.MayInclude {
+			ofPool = max(ofPool, len(pool.Attributes))
+		}
+	}
+	if len(attributes)+ofPool <= maxAttributes {
+		return nil
+	}
+	return problem.Errorf("each node selector takes one of a device's %d custom attributes, and those of %s are taken "+
+		"(%d by older networks, %d by the pool)", maxAttributes, port.NIC, len(attributes)-1, ofPool).
+		Fix("use the same nodeSelector as another network on this NIC")
+}
+
+// Of returns the outcome of the wish with the key, or nil if the node does not have that wish. m may be nil.
+func (m *Merged) Of(key string) *Outcome {
+	if m == nil {
+		return nil
+	}
+	if i := slices.IndexFunc(m.Outcomes, func(o Outcome) bool { return o.Wish.Key == key }); i >= 0 {
+		return &m.Outcomes[i]
+	}
+	return nil
+}
+
+// Owns reports whether only wishes have asked for a setting that a device manager cannot apply. The field is the
+// setting's path. The NIC is empty if the setting concerns none. m may be nil.
+func (m *Merged) Owns(port poolfilter.Port, field string) bool {
+	switch {
+	case m == nil:
+		return false
+	case sectionOf(m.written, port.Manager) == nil:
+		return sectionOf(m.Spec, port.Manager) != nil
+	case port.Manager == devicekind.SRIOV:
+		return field == PFEntry || strings.HasPrefix(field, PFEntry+".")
+	}
+	return port.IsParent() && !m.isWritten(port) && slices.Contains(portsOf(m.Spec), port)
+}

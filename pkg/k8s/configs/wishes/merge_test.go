@@ -1,0 +1,138 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package wishes
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"sigs.k8s.io/yaml"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
+)
+
+// configOf returns a node config with a spec and the wishes of networks, which are given as YAML.
+func configOf(t *testing.T, spec string, networks ...string) *nodeConfig {
+	t.Helper()
+	config := &nodeConfig{}
+	require.NoError(t, yaml.UnmarshalStrict([]byte(spec), &config.Spec))
+	config.Spec.Default()
+	require.NoError(t, config.Spec.Validate())
+	for _, text := range networks {
+		var network v2alpha1.CiliumNetworkDriverNetworkSpec
+		require.NoError(t, yaml.UnmarshalStrict([]byte(text), &network))
+		config.Wishes = append(config.Wishes, *network.Wish())
+	}
+	return config
+}
+
+const (
+	onEth0    = "device: {macvlan: {ifName: eth0}}"
+	ipvlanOn0 = "device: {ipvlan: {ifName: eth0}}"
+	allNodes  = `{deviceManagerConfigs: {macvlan: {enabled: true, parents: [{ifName: eth0, mode: vepa}]}},
+ pools: [{name: lan, filter: {deviceManagers: [macvlan], parentIfNames: [eth0]}}]}`
+)
+
+func TestMerge(t *testing.T) {
+	aliases := Node{NICs: map[string]string{"default": "eth0", "uplink": "eth0", "eth0": "eth0"}}
+	for name, c := range map[string]struct {
+		spec     string
+		networks []string
+		// outcomes has each wish's pool, or a part of the cause for which it is skipped after "!".
+		outcomes []string
+		pools    int
+		warning  string
+	}{
+		"the default":           {"{}", []string{"device: {}"}, []string{"macvlan-default"}, 1, ""},
+		"one NIC, one pool":     {"{}", []string{"device: {macvlan: {ifName: eth0}, pool: a}", onEth0}, []string{"a", "a"}, 1, ""},
+		"an alternative name":   {"{}", []string{onEth0, "device: {macvlan: {ifName: uplink}}"}, []string{"macvlan-eth0", "macvlan-eth0"}, 1, ""},
+		"default is its own":    {"{}", []string{onEth0, "device: {}"}, []string{"macvlan-eth0", "macvlan-default"}, 2, ""},
+		"macvlan, then ipvlan":  {"{}", []string{onEth0, ipvlanOn0}, []string{"macvlan-eth0", "!an older network uses eth0 for macvlan"}, 1, ""},
+		"ipvlan, then default":  {"{}", []string{ipvlanOn0, "device: {}"}, []string{"ipvlan-eth0", "!uses eth0 for ipvlan"}, 1, ""},
+		"ipvlan on another NIC": {"{}", []string{onEth0, "device: {ipvlan: {ifName: eth1}}"}, []string{"macvlan-eth0", "ipvlan-eth1"}, 2, ""},
+		"VFs beside macvlan":    {"{}", []string{onEth0, "device: {sriov: {ifName: eth0}}"}, []string{"macvlan-eth0", "sriov-eth0"}, 2, ""},
+		"a parent as a NIC":     {"{}", []string{onEth0, "device: {nic: {ifName: eth0}}"}, []string{"macvlan-eth0", "!excludes a pod's physical NIC"}, 1, ""},
+		"a NIC as a parent":     {"{}", []string{"device: {nic: {ifName: eth0}}", onEth0}, []string{"nic-eth0", "!which excludes macvlan"}, 1, ""},
+		"two modes":             {"{}", []string{"device: {macvlan: {ifName: eth0, mode: private}}", onEth0}, []string{"macvlan-eth0", `!mode "private"`}, 1, ""},
+		"one name, two NICs": {"{}", []string{"device: {macvlan: {ifName: eth0}, pool: a}", "device: {macvlan: {ifName: eth1}, pool: a}"},
+			[]string{"a", "!a pool a for other devices"}, 1, ""},
+		"two ways to publish": {"{}", []string{"device: {sriov: {ifName: eth1}}", "device: {sriov: {ifName: eth1}, publish: PFs}"},
+			[]string{"sriov-eth1", "!publishes VFs"}, 1, ""},
+
+		"a written pool wins":    {allNodes, []string{onEth0}, []string{"lan"}, 1, `the mode "vepa"`},
+		"and is not widened":     {allNodes, []string{"device: {macvlan: {ifName: eth0}, podCapabilities: NetAdmin}"}, []string{"lan"}, 1, "podCapabilities has no effect"},
+		"nor is its parent":      {allNodes, []string{"device: {macvlan: {ifName: eth0, rdma: true}}"}, []string{"!does not share its RDMA"}, 1, ""},
+		"a written parent wins":  {allNodes, []string{ipvlanOn0}, []string{"!the node's config uses eth0 for macvlan"}, 1, ""},
+		"beside a written pool":  {allNodes, []string{"device: {macvlan: {ifName: eth1}}"}, []string{"macvlan-eth1"}, 2, ""},
+		"a manager that is off":  {"deviceManagerConfigs: {macvlan: {}}", []string{onEth0}, []string{"!turns the device manager macvlan off"}, 0, ""},
+		"a pool for everything":  {"pools: [{name: all, filter: {}}]", []string{"device: {nic: {ifName: eth1}}"}, []string{"!the pool all would also get"}, 1, ""},
+		"and a wish that agrees": {"pools: [{name: all, filter: {}}]", []string{"device: {nic: {ifName: eth1}, pool: all}"}, []string{"all"}, 1, ""},
+		"a pool without VFIO": {"pools: [{name: p, filter: {ifNames: [eth1]}}]",
+			[]string{"{device: {nic: {ifName: eth1}}, deviceClass: {driver: vfio-pci}}"}, []string{"!does not allow vfio-pci"}, 1, ""},
+		"a pool for Multus": {"pools: [{name: p, mode: AllocateOnly, filter: {pfNames: [eth1]}}]",
+			[]string{"device: {sriov: {ifName: eth1}}"}, []string{"!leaves the NIC's devices to a CNI plugin"}, 1, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			config := configOf(t, c.spec, c.networks...)
+			written := config.Spec.DeepCopy()
+			m := Merge(config, aliases)
+			for i, want := range c.outcomes {
+				if o := m.Outcomes[i]; want[0] == '!' {
+					require.Contains(t, o.Skipped, want[1:])
+				} else {
+					require.Equal(t, [2]string{want, ""}, [2]string{o.Pool, o.Skipped})
+				}
+			}
+			require.Contains(t, m.Outcomes[0].Warning, c.warning)
+			require.Equal(t, c.warning == "", m.Outcomes[0].Warning == "")
+			require.Len(t, m.Spec.Pools, c.pools)
+			require.Equal(t, written, &config.Spec, "the input is not changed")
+			for i, pool := range written.Pools {
+				require.Equal(t, pool, m.Spec.Pools[i], "a written pool stays as it is")
+			}
+		})
+	}
+}
+
+func TestPFGetsTheLargestSettings(t *testing.T) {
+	m := Merge(configOf(t, "{}", "device: {sriov: {ifName: eth1, vfCount: 6}}",
+		"{mtu: 9000, device: {sriov: {ifName: eth1, vfCount: 2}}}"), Node{})
+	require.Equal(t, []v2alpha1.SRIOVDeviceConfig{{IfName: "eth1", VfCount: 6, MTU: 9000, WaitForDrain: true}},
+		m.Spec.DeviceManagerConfigs.SRIOV.Wished)
+}
+
+func TestSelectorsShareAttributes(t *testing.T) {
+	on := func(selector string) string { return "device: {nodeSelector: " + selector + "}" }
+	networks := []string{on("{matchLabels: {rack: r0}}"), on("{matchExpressions: [{key: rack, operator: In, values: [r0]}]}")}
+	for i := 1; i <= maxAttributes; i++ {
+		networks = append(networks, on(fmt.Sprintf("{matchLabels: {rack: r%d}}", i)))
+	}
+	m := Merge(configOf(t, "{}", networks...), Node{})
+	require.Equal(t, m.Outcomes[0].Wish, m.Outcomes[1].Wish, "two spellings of one selector")
+	last := len(networks) - 1
+	require.Empty(t, m.Outcomes[last-1].Skipped)
+	require.Contains(t, m.Outcomes[last].Skipped, "8 by older networks")
+}
+
+// A parent stays in the pool of its running pods, so that pool must outlast the network that has named it.
+func TestPoolKeepsItsNameWhileInUse(t *testing.T) {
+	inUse := Node{PoolsInUse: map[poolfilter.Port]string{{Manager: "macvlan", NIC: "eth0"}: "storage"}}
+	require.Equal(t, "storage", Merge(configOf(t, "{}", onEth0), inUse).Outcomes[0].Pool)
+}
+
+func TestOwns(t *testing.T) {
+	macvlan := func(nic string) poolfilter.Port { return poolfilter.Port{Manager: "macvlan", NIC: nic} }
+	m := Merge(configOf(t, allNodes, onEth0, "device: {macvlan: {ifName: typo}}", "device: {bridge: {ifName: br0}}"), Node{})
+	require.True(t, m.Owns(macvlan("typo"), "macvlan.parents[1].ifName"))
+	require.True(t, m.Owns(poolfilter.Port{Manager: "bridge"}, ""))
+	require.False(t, m.Owns(macvlan("eth0"), "macvlan.parents[0].ifName"))
+	require.False(t, m.Owns(poolfilter.Port{Manager: "dummy"}, "dummy.count"))
+
+	m = Merge(configOf(t, "deviceManagerConfigs: {sriov: {enabled: true, ifaces: [{ifName: eth1}]}}",
+		"device: {sriov: {ifName: eth1, vfCount: 99}}"), Node{})
+	require.True(t, m.Owns(poolfilter.Port{Manager: "sr-iov", NIC: "eth1"}, "wishes.vfCount"))
+	require.False(t, m.Owns(poolfilter.Port{Manager: "sr-iov", NIC: "eth1"}, "sriov.ifaces[0].ifName"))
+}

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package pools
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// Serves reports whether the networks with a wish can use a device of the pool.
+func Serves(m *wishes.Merged, o *wishes.Outcome, pool string, d types.Device) bool {
+	return o.Skipped == "" && d.Match(o.Devices) &&
+		!slices.ContainsFunc(m.Spec.Pools, func(p v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
+			return p.PoolName == pool && p.Mode == v2alpha1.ModeAllocateOnly
+		})
+}
+
+// withMarks returns a pool's attributes with those of the wishes that a device serves. m may be nil.
+func withMarks(own Attributes, m *wishes.Merged, pool string, d types.Device) Attributes {
+	if m == nil || len(m.Outcomes) == 0 {
+		return own
+	}
+	all := make(Attributes, len(own)+1)
+	maps.Copy(all, own)
+	for i := range m.Outcomes {
+		if o := &m.Outcomes[i]; Serves(m, o, pool, d) {
+			all[o.Wish.Attribute] = wishes.Marked
+		}
+	}
+	return all
+}
+
+// Wishes returns the status of each wish. m may be nil.
+func (a Assignment) Wishes(m *wishes.Merged) (all []v2alpha1.WishStatus) {
+	if m == nil {
+		return nil
+	}
+	for i := range m.Outcomes {
+		o, own := &m.Outcomes[i], Assignment{}
+		s := v2alpha1.WishStatus{Key: o.Wish.Key, Pool: o.Pool, Skipped: o.Skipped, Warning: o.Warning}
+		for _, pool := range slices.Backward(slices.Sorted(maps.Keys(a))) {
+			for _, d := range a[pool] {
+				if Serves(m, o, pool, d.Dev) {
+					s.Pool, s.HasDevices, own[""] = pool, true, append(own[""], d)
+				}
+			}
+		}
+		s.PFs = own.PFs()[""]
+		all = append(all, s)
+	}
+	return all
+}
+
+// PFsWithWishes is [Assignment.PFs] with the additions of [wishes.PFs]. m may be nil.
+func (a Assignment) PFsWithWishes(m *wishes.Merged) map[string][]string {
+	config := &v2alpha1.CiliumNetworkDriverNodeConfig{}
+	for pool, pfs := range a.PFs() {
+		config.Status.Pools = append(config.Status.Pools, v2alpha1.DevicePoolStatus{Name: pool, PFs: pfs})
+	}
+	config.Status.Wishes = a.Wishes(m)
+	for i := range config.Status.Wishes {
+		config.Wishes = append(config.Wishes, m.Outcomes[i].Wish)
+	}
+	return wishes.PFs(config)
+}
