@@ -49,6 +49,12 @@ func TestInsideCilium(t *testing.T) {
 	e.runSteps([]step{
 		{"SwitchIn", (*T).switchIntoCilium},
 		{"Tools", (*T).useToolsInsideCilium},
+		{"TwoTeams", func(e *T) {
+			macvlan := teams{e, "macvlan", "", 91}
+			macvlan.apply()
+			macvlan.deleteOlder()
+			macvlan.deleteRest()
+		}},
 		{"Restart", func(e *T) {
 			e.mustShell("kubectl -n kube-system rollout restart daemonset/cilium" + ciliumRolledOut)
 			e.requireClaimWorks("restarted")

@@ -258,13 +258,7 @@ func (e fixedSite) drain() {
 
 // reboot also gives the node's NIC its first name again.
 func (e fixedSite) reboot() {
-	agent := e.agentPods()["node2"]
-	require.NoError(e, e.nodes[1].Reboot(e.ctx))
-
-	wait := "kubectl -n kube-system wait --timeout=5m pod/" + agent.Name
-	e.mustShell(fmt.Sprintf("%s --for=jsonpath='{.status.containerStatuses[0].restartCount}'=%d",
-		wait, agent.Status.ContainerStatuses[0].RestartCount+1))
-	e.mustShell(wait + " --for=condition=Ready")
+	e.rebootWithChart(e.nodes[1])
 	e.pingFromLAN(staticAddress)
 	e.pingFromLAN(reservedAddress)
 	e.requireReachableOn("node2")

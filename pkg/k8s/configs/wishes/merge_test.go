@@ -121,6 +121,7 @@ func TestSelectorsShareAttributes(t *testing.T) {
 func TestPoolKeepsItsNameWhileInUse(t *testing.T) {
 	inUse := Node{PoolsInUse: map[poolfilter.Port]string{{Manager: "macvlan", NIC: "eth0"}: "storage"}}
 	require.Equal(t, "storage", Merge(configOf(t, "{}", onEth0), inUse).Outcomes[0].Pool)
+	require.Contains(t, Merge(configOf(t, "{}", onEth0), inUse).Outcomes[0].Warning, "set device.pool: storage")
 }
 
 func TestOwns(t *testing.T) {

@@ -58,6 +58,11 @@ func (m *Merged) addPool(o *Outcome, port poolfilter.Port, spec *v2alpha1.Cilium
 		}
 	}
 	if o.Pool = pool.PoolName; pool.Wished {
+		if o.Pool != o.Wish.Pool {
+			// After a reboot, a pod's device must be in the pool from which it was allocated.
+			o.warnf("%s", problem.Sprintf("its pods outlast a reboot only while another network names their pool").
+				Fix("set device.pool: %s", o.Pool))
+		}
 		return share(pool, &o.Wish)
 	}
 	return useWritten(o, pool)

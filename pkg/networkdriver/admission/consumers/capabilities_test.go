@@ -159,3 +159,41 @@ func TestNoLateNetAdminOnNodeNIC(t *testing.T) {
 		}
 	}
 }
+
+func TestEachNetworkHasItsOwnCapabilities(t *testing.T) {
+	const unset, netRawName, netAdminName = "", v2alpha1.CapabilitiesNetRaw, v2alpha1.CapabilitiesNetAdmin
+	wished := poolConfig{PoolName: "p", Wished: true, Claims: v2alpha1.ClaimsNetworkOnly, PodCapabilities: netRawName}
+	written := wished
+	written.Wished = false
+	for _, c := range []struct {
+		pool      poolConfig
+		ofNetwork string
+		onNodeNIC bool
+		most      capability
+	}{
+		{wished, unset, false, netRaw},
+		{wished, netAdminName, false, netAdmin},
+		{wished, v2alpha1.CapabilitiesNone, false, none},
+		{wished, unset, true, none},
+		{wished, netRawName, true, netRaw},
+		{written, netAdminName, false, netRaw},
+		{written, v2alpha1.CapabilitiesNone, false, none},
+		{poolConfig{}, netAdminName, false, netAdmin},
+	} {
+		g := &Guard{Pool: func(string) poolConfig { return c.pool }}
+		most, _ := g.allowed(&tables.DRAAllocation{
+			PreparedDevice: ipvlanShare{share{inventorytest.VF(0)}, c.onNodeNIC},
+			Config:         types.DeviceConfig{Joined: &types.Network{PodCapabilities: c.ofNetwork}},
+		})
+		require.Equal(t, c.most, most, "%+v", c)
+	}
+}
+
+type ipvlanShare struct {
+	share
+	isOnNodeNIC bool
+}
+
+func (s ipvlanShare) Info() device.Info {
+	return device.Info{ShareOf: "ipvlan-eth0", IsOnNodeNIC: func() bool { return s.isOnNodeNIC }}
+}
