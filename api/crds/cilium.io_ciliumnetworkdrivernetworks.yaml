@@ -460,7 +460,7 @@ spec:
                 - message: 'only macvlan and ipvlan can use the NIC of the default
                     route: name an interface'
                   rule: '![self.?bridge.?ifName, self.?sriov.?ifName, self.?nic.?ifName].exists(n,
-                    n.orValue(”) == ''default'')'
+                    n.orValue(''none'') == ''default'')'
                 - fieldPath: .sriov.ifName
                   message: must name a PF, without a list of VFs
                   rule: '!has(self.sriov) || !self.sriov.ifName.contains(''#'')'

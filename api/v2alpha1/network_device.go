@@ -24,7 +24,7 @@ const NetworkLinks = 110
 // +kubebuilder:validation:XValidation:rule="!has(self.publish) || has(self.sriov)",message="applies only to sriov",fieldPath=".publish"
 // +kubebuilder:validation:XValidation:rule="!self.?policyRouted.orValue(false) || has(self.sriov) || has(self.nic)",message="applies only to sriov and nic",fieldPath=".policyRouted"
 // +kubebuilder:validation:XValidation:rule="!self.?allowSharedRDMA.orValue(false) || has(self.sriov) || has(self.nic)",message="applies only to sriov and nic",fieldPath=".allowSharedRDMA"
-// +kubebuilder:validation:XValidation:rule="![self.?bridge.?ifName, self.?sriov.?ifName, self.?nic.?ifName].exists(n, n.orValue(”) == 'default')",message="only macvlan and ipvlan can use the NIC of the default route: name an interface"
+// +kubebuilder:validation:XValidation:rule="![self.?bridge.?ifName, self.?sriov.?ifName, self.?nic.?ifName].exists(n, n.orValue('none') == 'default')",message="only macvlan and ipvlan can use the NIC of the default route: name an interface"
 // +kubebuilder:validation:XValidation:rule="!has(self.sriov) || !self.sriov.ifName.contains('#')",message="must name a PF, without a list of VFs",fieldPath=".sriov.ifName"
 type NetworkDevice struct {
 	DeviceChoice `json:",inline"`

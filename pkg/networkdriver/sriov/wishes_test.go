@@ -51,7 +51,7 @@ func TestWrittenEntriesWinOverWishes(t *testing.T) {
 		config.Wished = append(config.Wished, v2alpha1.SRIOVDeviceConfig{IfName: name, VfCount: 5})
 	}
 	var fields []string
-	for _, p := range provision(t, node.manager(Params{Config: config})) {
+	for _, p := range provision(t, node.manager(Params{Config: config, NodeIPs: knownNodeIPs})) {
 		fields = append(fields, p.Field)
 	}
 	require.ElementsMatch(t, []string{"wishes.vfCount", "wishes.ifName"}, fields, "no written entry is blamed")
