@@ -7,7 +7,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -40,13 +39,18 @@ func (c *Checker) checkVLANs(ctx context.Context, namespace string, devices []*w
 	var queries []ipam.VLANQuery
 	for _, w := range devices {
 		// A prepared device may be in a running pod. In the other cases, the claim decides no VLAN.
-		rule, _ := c.Pools.ClaimParameters(w.pool)
-		if w.row != nil || w.manager == types.DeviceManagerTypeDummy || w.config.AllocateOnly || rule == v2alpha1.ClaimsNone {
+		gets := chosenVLANs(w.asked)
+		if gets == nil || w.row != nil || w.manager == types.DeviceManagerTypeDummy || w.config.AllocateOnly {
 			continue
 		}
-		if gets := chosenVLANs(w.asked); gets != nil {
-			queries = append(queries, ipam.VLANQuery{Request: w.request, Pool: w.pool, Gets: gets})
+		q := ipam.VLANQuery{Request: w.request, Pool: w.pool, Gets: gets}
+		if w.manager == types.DeviceManagerTypeBridge { // A bridge puts untagged frames into VLAN 1.
+			q.Gets = func(vlan int) bool { return gets(vlan) || vlan <= 1 && gets(1-vlan) }
 		}
+		if own := w.asked.ByClaim.WithAllAddresses(); w.asked.Network == "" {
+			q.ChoosesMAC, q.Addresses = own.MAC != "", own.Addresses
+		}
+		queries = append(queries, q)
 	}
 	if len(queries) == 0 {
 		return nil

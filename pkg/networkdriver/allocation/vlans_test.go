@@ -9,6 +9,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -51,5 +53,26 @@ func TestPreparedDeviceKeepsItsVLAN(t *testing.T) {
 	for _, f.Networks.ClosedVLANs = range [][]int{nil, {304}} {
 		_, err := f.Prepare(t.Context(), claim)
 		require.NoError(t, err)
+	}
+}
+
+func TestNoOtherWayIntoAnUntaggedNetwork(t *testing.T) {
+	for _, test := range []struct {
+		manager              types.DeviceManagerType
+		rule, claim, refusal string
+	}{
+		{types.DeviceManagerTypeSRIOV, v2alpha1.ClaimsNone, "{}", "VLAN 0 is closed"},
+		{types.DeviceManagerTypeBridge, v2alpha1.ClaimsAny, `{"vlan":1}`, "VLAN 0 is closed"},
+		{types.DeviceManagerTypeSRIOV, v2alpha1.ClaimsAny, `{"vlan":1}`, ""},
+	} {
+		f := newFixture(t)
+		f.AddDeviceOf(test.manager, &claimtest.Device{Name: "a"})
+		f.Networks.Rules["pool"], f.Networks.ClosedVLANs = test.rule, []int{0}
+		request, err := f.Admission.Admit(t.Context(), newClaim("c", with("net", "a"), fromClaim(test.claim)), nil)
+		if test.refusal != "" {
+			assert.ErrorContains(t, err, test.refusal, test)
+		} else if assert.NoError(t, err, test) {
+			request.Done()
+		}
 	}
 }

@@ -97,11 +97,14 @@ func (n *Node) NewComponents(log *slog.Logger) (*executor.Executor, *admission.C
 }
 
 // AddDevice adds a device to the inventory.
-func (n *Node) AddDevice(d *Device) {
+func (n *Node) AddDevice(d *Device) { n.AddDeviceOf(types.DeviceManagerTypeSRIOV, d) }
+
+// AddDeviceOf is [Node.AddDevice] for any device manager.
+func (n *Node) AddDeviceOf(manager types.DeviceManagerType, d *Device) {
 	n.T.Helper()
 	d.Host = n.Host
 	txn := n.DB.WriteTxn(n.Devices)
-	_, _, err := n.Devices.Insert(txn, &tables.DRADevice{Name: d.Name, Manager: types.DeviceManagerTypeSRIOV, Dev: d})
+	_, _, err := n.Devices.Insert(txn, &tables.DRADevice{Name: d.Name, Manager: manager, Dev: d})
 	require.NoError(n.T, err)
 	txn.Commit()
 }

@@ -6,6 +6,7 @@ package ipam
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"slices"
 	"testing"
 
@@ -85,6 +86,10 @@ func TestResolve(t *testing.T) {
 		{"storage", "team-a", "fast", ""}, {"plain", "team-a", "slow", ""}, {"storage", "team-a", "faster", ""}, {"open", "team-a", "fast", ""},
 	})
 	require.NoError(t, err)
+	for _, n := range found {
+		require.True(t, n.FirstProbe.Covers(netip.MustParsePrefix("192.0.2.1/24")), "an address that a pod brings")
+		n.FirstProbe = nil
+	}
 	storage := &types.Network{VLAN: 7, VLANPriority: 3, VLANProtocol: "802.1ad", MTU: 9000,
 		VF:        types.VFRights{Trust: ptr.To(true), SpoofCheck: ptr.To(false), LinkState: "Auto", MaxTxRate: ptr.To(100)},
 		Interface: types.InterfaceSettings{ARPIgnore: ptr.To(1), Forwarding: ptr.To(true)}}

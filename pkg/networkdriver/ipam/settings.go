@@ -107,10 +107,10 @@ func settings(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) *types.Network {
 	return n
 }
 
-// firstProbe returns nil if the network gives no addresses, or if the stored mode decides by itself.
+// firstProbe returns nil if the stored mode decides by itself.
 func firstProbe(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) *types.FirstProbe {
 	switch mode := spec.DuplicateAddressDetection; {
-	case len(spec.Subnets) == 0 && spec.DHCP == nil, mode != "" && mode != v2alpha1.DetectionReport:
+	case mode != "" && mode != v2alpha1.DetectionReport:
 		return nil
 	case mode == v2alpha1.DetectionReport:
 		return &types.FirstProbe{Never: true}

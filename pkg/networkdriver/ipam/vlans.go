@@ -15,6 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 	"github.com/cilium/networkdriver/pkg/problem/confidential"
 )
@@ -27,10 +28,13 @@ type VLANQuery struct {
 	Pool string
 	// Gets reports whether the device gets the VLAN. 0 stands for untagged frames.
 	Gets func(vlan int) bool
+	// ChoosesMAC and Addresses are what a claim that names no network sets itself.
+	ChoosesMAC bool
+	Addresses  []types.Address
 }
 
-// CheckVLANs refuses a VLAN that has networks on the device's L2 segment, unless one of them admits the namespace. Only
-// the error's [confidential.Detail] names a network.
+// CheckVLANs refuses a VLAN that has networks on the device's L2 segment, unless one of them admits the namespace. The
+// claim must then keep to that network's rules. Only the error's [confidential.Detail] names any other network.
 func (r *Resolver) CheckVLANs(ctx context.Context, namespace string, queries []VLANQuery) error {
 	all, err := r.reader.ListNetworks(ctx)
 	if err != nil && !apierrors.IsNotFound(err) { // Without the CRD, there is no network.
@@ -40,10 +44,14 @@ func (r *Resolver) CheckVLANs(ctx context.Context, namespace string, queries []V
 	for _, q := range queries {
 		byVLAN := r.networksByVLAN(all, q)
 		for _, vlan := range slices.Sorted(maps.Keys(byVLAN)) {
-			if admitted, err := r.anyAdmits(ctx, byVLAN[vlan], namespace, namespaces); err != nil {
+			admitting, err := r.admitting(ctx, byVLAN[vlan], namespace, namespaces)
+			if err != nil {
 				return fmt.Errorf("request %q: %w", q.Request, err)
-			} else if !admitted {
+			} else if len(admitting) == 0 {
 				return confidential.With(errForeignVLAN(q, vlan, namespace), "it is the network "+byVLAN[vlan][0].Name)
+			}
+			if err := checkBeside(q, byVLAN[vlan], admitting); err != nil {
+				return problem.InvalidClaim.Wrap(fmt.Errorf("request %q: parameters: %w", q.Request, err))
 			}
 		}
 	}
@@ -64,17 +72,36 @@ func (r *Resolver) networksByVLAN(all []v2alpha1.CiliumNetworkDriverNetwork, q V
 	return found
 }
 
-func (r *Resolver) anyAdmits(ctx context.Context, networks []*v2alpha1.CiliumNetworkDriverNetwork, namespace string,
-	namespaces map[string]labels.Set) (bool, error) {
+// admitting returns the networks that admit the namespace.
+func (r *Resolver) admitting(ctx context.Context, networks []*v2alpha1.CiliumNetworkDriverNetwork, namespace string,
+	namespaces map[string]labels.Set) (found []*v2alpha1.CiliumNetworkDriverNetwork, unread error) {
 	for _, network := range networks {
 		switch err := r.checkNamespace(ctx, network, namespace, namespaces); {
 		case err == nil:
-			return true, nil
+			found = append(found, network)
 		case errors.Is(err, errUnreadNamespace):
-			return false, err
+			return nil, err
 		}
 	}
-	return false, nil
+	return found, nil
+}
+
+// checkBeside keeps a claim from evading the rules of a VLAN's networks by naming none of them.
+func checkBeside(q VLANQuery, all, admitting []*v2alpha1.CiliumNetworkDriverNetwork) error {
+	name := admitting[0].Name
+	if q.ChoosesMAC && !slices.ContainsFunc(admitting, func(n *v2alpha1.CiliumNetworkDriverNetwork) bool { return n.Spec.AllowChosenMAC }) {
+		return problem.Errorf("mac: the device is on the L2 segment of network %s, which does not let pods choose a MAC address", name).
+			Fix("ask an administrator to set its allowChosenMAC with \"kubectl ndev set %s --allow-mac\"", name)
+	}
+	for _, n := range all {
+		for _, a := range q.Addresses {
+			if slices.ContainsFunc(n.Spec.Subnets, func(s v2alpha1.NetworkSubnet) bool { return s.Prefix().Contains(a.Addr) }) {
+				return problem.Errorf("addresses: %s is in the subnet of a network on the device's L2 segment", a.Addr).
+					Fix("request the address from a network, such as %s, instead of choosing the VLAN", name)
+			}
+		}
+	}
+	return nil
 }
 
 func errForeignVLAN(q VLANQuery, vlan int, namespace string) error {

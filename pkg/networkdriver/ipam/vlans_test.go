@@ -5,6 +5,7 @@ package ipam
 
 import (
 	"errors"
+	"net/netip"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -49,4 +51,23 @@ func TestOnlyItsNamespacesGetANetworksVLAN(t *testing.T) {
 	require.ErrorContains(t, check("unreadable", "fast", 5), "read the labels of namespace unreadable")
 	reader.err = errors.New("unreachable")
 	require.ErrorIs(t, check("team-a", "fast", 305), reader.err)
+}
+
+func TestClaimInANetworksVLANKeepsToItsRules(t *testing.T) {
+	lan := &v2alpha1.CiliumNetworkDriverNetworkSpec{
+		NamespaceSelector: &v2alpha1.LabelSelector{}, Vlan: 304, Subnets: []v2alpha1.NetworkSubnet{{CIDR: "192.0.2.0/24"}},
+	}
+	check := func(vlan int, choosesMAC bool, address string) error {
+		reader := &fakeReader{networks: map[string]*v2alpha1.CiliumNetworkDriverNetworkSpec{"lan": lan}}
+		return newResolverOf(reader, l2segment.NewTable()).CheckVLANs(t.Context(), "team", []VLANQuery{{
+			Pool: "fast", Gets: func(v int) bool { return v == vlan }, ChoosesMAC: choosesMAC,
+			Addresses: []types.Address{{Addr: netip.MustParseAddr(address), Bits: 24}},
+		}})
+	}
+	require.NoError(t, check(304, false, "198.51.100.1"))
+	require.ErrorContains(t, check(304, false, "192.0.2.1"), "192.0.2.1 is in the subnet of a network")
+	require.ErrorContains(t, check(304, true, "198.51.100.1"), "does not let pods choose a MAC address")
+	require.NoError(t, check(305, true, "192.0.2.1"), "no network has that VLAN")
+	lan.AllowChosenMAC = true
+	require.NoError(t, check(304, true, "198.51.100.1"))
 }

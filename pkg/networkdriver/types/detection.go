@@ -31,14 +31,32 @@ func (c DeviceConfig) ProbesFirst() bool {
 	if mode := c.Detection(); mode != v2alpha1.DetectionReport {
 		return mode == v2alpha1.DetectionPrevent
 	}
-	first, vm := c.Joined.FirstProbe, c.VirtualMachine()
+	first, vm, addresses := c.Joined.FirstProbe, c.VirtualMachine(), c.onNetwork()
 	switch {
-	case vm != nil && vm.Target: // The running guest has the addresses.
+	case vm != nil && vm.Target && c.guestMayHaveAddresses():
 		return false
 	case first == nil: // A pod that waits for another host's address must not get it when the agent restarts.
-		return slices.ContainsFunc(c.Joined.Addresses, c.Requests)
+		return slices.ContainsFunc(addresses, c.Requests)
 	}
-	return c.UsesDHCP() && !first.Never || slices.ContainsFunc(c.Joined.Addresses, first.Covers)
+	return c.UsesDHCP() && !first.Never || slices.ContainsFunc(addresses, first.Covers)
+}
+
+// onNetwork returns the addresses, except a lease, of a device that has joined a network.
+func (c DeviceConfig) onNetwork() (addresses []netip.Prefix) {
+	if !c.BringsAddresses() {
+		return c.Joined.Addresses
+	}
+	for _, a := range c.Addresses {
+		addresses = append(addresses, a.Prefix())
+	}
+	return addresses
+}
+
+// guestMayHaveAddresses reports whether the target of a migration must not probe. Any pod can say that it is one, so
+// that does not hold for an address that it requests from a subnet and has not inherited.
+func (c DeviceConfig) guestMayHaveAddresses() bool {
+	vm := c.VirtualMachine()
+	return vm != nil && vm.Inherited || !slices.ContainsFunc(c.Joined.Addresses, c.Requests)
 }
 
 // Requests reports whether the pod, its claim or its class has asked for the address.
@@ -46,10 +64,10 @@ func (c DeviceConfig) Requests(address netip.Prefix) bool {
 	return slices.ContainsFunc(c.Addresses, func(a Address) bool { return a.Addr == address.Addr() })
 }
 
-// Detection returns the mode of duplicate address detection for the device. It is Off if no network gives the device an
-// address, and for a silent interface. It is Report for a network without a mode, which adds a [FirstProbe].
+// Detection returns the mode of duplicate address detection for the device. It is Off if the device has no address on a
+// network, and for a silent interface. It is Report for a network without a mode, which adds a [FirstProbe].
 func (c DeviceConfig) Detection() v2alpha1.DuplicateAddressDetection {
-	if c.Silent || c.Joined == nil || len(c.Joined.Addresses) == 0 && !c.UsesDHCP() {
+	if c.Joined == nil || c.Silent && c.guestMayHaveAddresses() || len(c.onNetwork()) == 0 && !c.UsesDHCP() {
 		return v2alpha1.DetectionOff
 	}
 	return cmp.Or(c.Joined.Detection, v2alpha1.DetectionReport)

@@ -98,3 +98,17 @@ func TestRequestedAddressWaitsForAConclusiveProbe(t *testing.T) {
 	n.err = nil
 	require.NoError(t, n.attach(t))
 }
+
+func TestPodCannotEvadeTheProbe(t *testing.T) {
+	n := withoutMode(taken[:1]).request(taken[0])
+	n.row.Config.Silent, n.row.Config.Joined.VirtualMachine = true, &types.VirtualMachine{Target: true}
+	require.ErrorContains(t, n.attach(t), "the claim requests that address", "it only says that it is a migration's target")
+	n.row.Config.Joined.VirtualMachine.Inherited = true
+	require.NoError(t, n.attach(t))
+
+	n = withoutMode(nil)
+	n.row.Config.CNI, n.row.Config.Addresses = &types.CNIConfig{}, []types.Address{{Addr: taken[0].Addr(), Bits: taken[0].Bits()}}
+	require.ErrorContains(t, n.attach(t), "the claim requests that address", "it brings its own address")
+	n.row.Config.Joined.FirstProbe.Never = true
+	require.NoError(t, n.attach(t))
+}
