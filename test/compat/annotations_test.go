@@ -21,7 +21,7 @@ func decodeAnnotations(t *testing.T, s sample) (annotations map[string]string) {
 
 func TestAddressAnnotations(t *testing.T) {
 	eachSample(t, "pod-annotations/addresses.json", func(t *testing.T, s sample) {
-		choice := podaddress.Parse(decodeAnnotations(t, s))["lan"]
+		choice := podaddress.Parse(&metav1.ObjectMeta{Annotations: decodeAnnotations(t, s)})["lan"]
 		require.NoError(t, choice.Err, unreadable)
 		require.Len(t, choice.Addresses, 2, unreadable)
 		require.NotEmpty(t, choice.MAC, unreadable)

@@ -36,7 +36,7 @@ func (t *diagnoser) checkMultusAnnotation() {
 // an agent sees one claim at a time.
 func (t *diagnoser) checkStrayAddresses() {
 	joined, known := t.joinedNetworks()
-	choices := podaddress.Parse(t.pod.Annotations)
+	choices := podaddress.Parse(t.pod)
 	for _, network := range slices.Sorted(maps.Keys(choices)) {
 		if !known || slices.Contains(joined, network) {
 			continue
@@ -72,7 +72,7 @@ func (t *diagnoser) joinedNetworks() (names []string, known bool) {
 
 // checkEditedAddresses quotes the agent's event about an edited annotation, unless the edit has been undone.
 func (t *diagnoser) checkEditedAddresses() {
-	e, choices := t.latest("AnnotationNotApplied"), podaddress.Parse(t.pod.Annotations)
+	e, choices := t.latest("AnnotationNotApplied"), podaddress.Parse(t.pod)
 	for _, d := range t.devices {
 		if len(d.Use.Addresses) == 0 {
 			continue // Another member of its bond has the addresses, or a guest has them.

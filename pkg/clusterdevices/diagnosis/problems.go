@@ -65,7 +65,7 @@ func (t *diagnoser) expectedFixes(state *ClaimState, p problem.Problem) (fixes [
 		fixes = append(fixes, t.commandsForNIC(&state.Devices[i])...)
 	}
 	for _, n := range t.networks {
-		if podaddress.Parse(t.pod.Annotations)[n.Name].MAC != "" {
+		if podaddress.Parse(t.pod)[n.Name].MAC != "" {
 			fixes = append(fixes,
 				`ask an administrator to set its allowChosenMAC with "kubectl ndev set `+n.Name+` --allow-mac"`)
 		}

@@ -32,7 +32,7 @@ func (t *diagnoser) checkRequest() {
 		return
 	}
 	t.checkMultusAnnotation()
-	if len(t.Missing) == 0 && len(podaddress.Parse(t.pod.Annotations)) == 0 {
+	if len(t.Missing) == 0 && len(podaddress.Parse(t.pod)) == 0 {
 		t.missing(seePod, `choose a network from "kubectl ndev list", and recreate the pod with the lines that `+
 			`"kubectl ndev describe NETWORK" prints`, "the pod requests no device: it has no claim and no limit for one")
 	}

@@ -16,6 +16,7 @@ import (
 	"go4.org/netipx"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/podaddress"
@@ -37,7 +38,9 @@ func (f *fixture) annotate(address, mac string) {
 		Subnets: []types.Subnet{{Prefix: netip.MustParsePrefix("192.0.2.0/24"), Addresses: set}},
 	}}
 	f.Admission.ChoicesOf = func(context.Context, *tables.DRAAllocation) (map[string]podaddress.Choice, error) {
-		return podaddress.Parse(map[string]string{podaddress.AddressKey("lan"): address, podaddress.MACKey("lan"): mac}), nil
+		return podaddress.Parse(&metav1.ObjectMeta{
+			Annotations: map[string]string{podaddress.AddressKey("lan"): address, podaddress.MACKey("lan"): mac},
+		}), nil
 	}
 }
 

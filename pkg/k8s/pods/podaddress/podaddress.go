@@ -13,7 +13,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"unicode"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -21,8 +22,8 @@ import (
 
 const (
 	infix = ".networkdriver.cilium.io/"
-	// maxValue is enough for one address of each family in any spelling.
-	maxValue = 128
+	// maxValue is enough for a list of a hundred addresses. A range has no such limit.
+	maxValue = 4096
 )
 
 // AddressKey returns the annotation for the IP addresses on a network.
@@ -50,7 +51,8 @@ type Choice struct {
 
 // Parse returns a pod's choices by the name of the network. An empty value chooses nothing, because Helm charts write
 // one for an unset value.
-func Parse(annotations map[string]string) (choices map[string]Choice) {
+func Parse(pod metav1.Object) (choices map[string]Choice) {
+	annotations := pod.GetAnnotations()
 	for _, key := range slices.Sorted(maps.Keys(annotations)) {
 		// The API server accepts upper case in the key of an annotation.
 		network, name, isOurs := strings.Cut(strings.ToLower(key), infix)
@@ -62,7 +64,7 @@ func Parse(annotations map[string]string) (choices map[string]Choice) {
 			choices = map[string]Choice{}
 		}
 		c := choices[network]
-		if err := c.read(name, value); err != nil && c.Err == nil {
+		if err := c.read(name, value, pod.GetLabels()); err != nil && c.Err == nil {
 			c.Err = fmt.Errorf("annotation %s: %w", key, err)
 		}
 		c.Keys = append(c.Keys, key)
@@ -71,12 +73,15 @@ func Parse(annotations map[string]string) (choices map[string]Choice) {
 	return choices
 }
 
-func (c *Choice) read(name, value string) (err error) {
+func (c *Choice) read(name, value string, labels map[string]string) (err error) {
 	switch {
 	case len(value) > maxValue:
-		return problem.Errorf("is longer than %d characters", maxValue).Fix("write only the address")
+		return problem.Errorf("is longer than %d characters", maxValue).Fix("write only the address, or a range")
+	case name == "address" && c.Addresses == nil:
+		c.Addresses, err = chooseAddresses(value, labels)
+		return err
 	case name == "address":
-		return c.readAddresses(value)
+		return problem.Errorf("is given twice").Fix("remove one")
 	case name != "mac":
 		return problem.Errorf("is unknown").Fix("end its name with /address or /mac")
 	case c.MAC != "":
@@ -84,22 +89,4 @@ func (c *Choice) read(name, value string) (err error) {
 	}
 	c.MAC, err = ipspec.CanonicalMAC(value)
 	return err
-}
-
-// readAddresses accepts commas, spaces and the JSON list of a Multus annotation.
-func (c *Choice) readAddresses(value string) error {
-	isSeparator := func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`,[]"`, r) }
-	for text := range strings.FieldsFuncSeq(value, isSeparator) {
-		addr, bits, err := ipspec.ParseInterfaceAddress(text)
-		switch {
-		case err != nil:
-			return fmt.Errorf("%.64q %w", text, err)
-		case !addr.IsGlobalUnicast():
-			return problem.Errorf("%s cannot be assigned", addr).Fix("choose an address of the network's subnet")
-		case slices.ContainsFunc(c.Addresses, func(a Address) bool { return a.Addr.Is4() == addr.Is4() }):
-			return problem.Errorf("has two addresses of one IP family").Fix("remove one")
-		}
-		c.Addresses = append(c.Addresses, Address{addr, bits})
-	}
-	return nil
 }

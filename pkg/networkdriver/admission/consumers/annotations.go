@@ -38,7 +38,7 @@ func (a Annotations) Read(ctx context.Context, row *tables.DRAAllocation) (map[s
 		return nil, err
 	}
 	a.guard.pods.anticipate(pod) // The later checks of this Prepare then need no request.
-	return podaddress.Parse(pod.Annotations), nil
+	return podaddress.Parse(pod), nil
 }
 
 // Has reports whether a device's configuration has all values of a valid choice.

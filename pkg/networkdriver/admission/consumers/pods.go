@@ -65,7 +65,7 @@ func specOf(pod *corev1.Pod) spec {
 	}
 	return spec{
 		uses: uses, containers: containersOf(pod), policy: netpolicy.PodOf(pod), hostname: hostnameOf(pod),
-		restarts: restartsAll(pod), launcher: launcherOf(pod), choices: podaddress.Parse(pod.Annotations),
+		restarts: restartsAll(pod), launcher: launcherOf(pod), choices: podaddress.Parse(pod),
 	}
 }
 
