@@ -239,3 +239,8 @@ func keepLeases(s *sim) {
 		s.fail("the leases were not released: %v", s.dhcp.bindings[:4])
 	}
 }
+
+// RemoveFormerRoutes only finds the link, because the simulation has no routes.
+func (w *simNode) RemoveFormerRoutes(a *types.Attachment, _, _ types.DeviceConfig) error {
+	return w.changeAttached("remove the former routes", a, func(*vf) {})
+}

@@ -21,6 +21,8 @@ import (
 type Interfaces interface {
 	// RemoveAddress removes an address and what depends on it. A missing address is not an error.
 	RemoveAddress(a *types.Attachment, address netip.Prefix) error
+	// RemoveFormerRoutes removes the routes that only the former configuration has.
+	RemoveFormerRoutes(a *types.Attachment, former, config types.DeviceConfig) error
 	// ApplyLease adds the address and the routes of the configuration's lease, until the lease expires.
 	ApplyLease(a *types.Attachment, config types.DeviceConfig) error
 	// SteerBond makes a bond use its working members and not its failed ones. It reports whether it changed anything.
@@ -57,9 +59,14 @@ func (e *Executor) apply(ctx context.Context, i podinterface.Interface, former t
 	lease := config.Lease()
 	steerErr := e.steer(i)
 	err := e.removeFormerAddresses(link, former, config)
+	if err == nil && lease != nil && former.Lease() != nil && !lease.SameAddressing(former.Lease()) {
+		err = e.deps.Interfaces.RemoveFormerRoutes(link, former, config)
+	}
 	if err == nil && lease != nil && lease != former.Lease() {
 		if err = e.deps.Interfaces.ApplyLease(link, config); err != nil {
 			err = addressStepError{err}
+		} else if had := former.Lease(); lease.NotApplied != "" && (had == nil || had.NotApplied != lease.NotApplied) {
+			e.warnOfLease(i, lease.NotApplied)
 		}
 	}
 	described := withLeasedAddress(link, former.Lease(), config)

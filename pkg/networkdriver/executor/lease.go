@@ -13,6 +13,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // Leases talks to DHCP servers through a row's attachment.
@@ -31,10 +32,17 @@ type Leases interface {
 // MaintainLease makes one attempt to renew or replace the interface's lease. It holds no lock while it waits.
 func (e *Executor) MaintainLease(ctx context.Context, i podinterface.Interface) error {
 	lease, err := e.deps.Leases.Successor(ctx, i.Row())
+	if errors.Is(err, types.ErrUnusableRenewal) {
+		e.warnOfLease(i, problem.Report(err).Error())
+	}
 	if err != nil {
 		return err
 	}
 	return e.setLease(ctx, i, lease)
+}
+
+func (e *Executor) warnOfLease(i podinterface.Interface, message string) {
+	e.deps.Events.Warn(podOf(i.Stored()), types.ReasonLeaseNotApplied, "network "+i.Config().Network+": "+message)
 }
 
 func (e *Executor) setLease(ctx context.Context, seen podinterface.Interface, lease *types.Lease) error {
@@ -59,7 +67,7 @@ func (e *Executor) recordLease(i podinterface.Interface, former *types.Lease) {
 		e.deps.Links.Announce(i.Link(), i.Config())
 	}
 	err := e.deps.Journal.Save(row, !row.Releasing)
-	if former == nil || lease == nil {
+	if !lease.SameAddressing(former) {
 		err = errors.Join(err, e.updateMetadata([]kubetypes.UID{row.ClaimUID}, nil))
 	}
 	if err != nil {

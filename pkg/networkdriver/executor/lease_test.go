@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -24,6 +25,10 @@ func (w *fakeNode) RemoveAddress(_ *types.Attachment, address netip.Prefix) erro
 
 func (w *fakeNode) ApplyLease(a *types.Attachment, config types.DeviceConfig) error {
 	return w.enter("apply " + config.Lease().Address.String() + " to " + a.IfName)
+}
+
+func (w *fakeNode) RemoveFormerRoutes(*types.Attachment, types.DeviceConfig, types.DeviceConfig) error {
+	return w.enter("remove former routes")
 }
 
 type fakeLeases struct{ *fakeNode }
@@ -148,4 +153,21 @@ func TestLeaseOfChosenMACIsNeverReleased(t *testing.T) {
 		require.Contains(t, calls, "remove 192.0.2.50/24")
 		require.NotContains(t, calls, "release 192.0.2.50/24")
 	}
+}
+
+func TestRenewalIsApplied(t *testing.T) {
+	f := newLeaseFixture(t)
+	require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}))
+	renew := func(lease *types.Lease) []string {
+		f.node.takeCalls()
+		require.NoError(t, f.setLease(t.Context(), podinterface.Of([]*tables.DRAAllocation{f.row("a")})[0], lease))
+		return f.node.takeCalls()
+	}
+	require.NotContains(t, renew(leaseOf("192.0.2.50/24")), "remove former routes")
+	wider := leaseOf("192.0.2.50/23")
+	wider.NotApplied = "the MTU is too large"
+	require.Subset(t, renew(wider), []string{"remove 192.0.2.50/24", "remove former routes", "apply 192.0.2.50/23 to net1"})
+	require.Equal(t, []string{"192.0.2.50/23"}, f.row("a").Attachment.IPs)
+	renew(new(*wider))
+	require.Equal(t, 1, strings.Count(strings.Join(f.node.events, "\n"), types.ReasonLeaseNotApplied))
 }

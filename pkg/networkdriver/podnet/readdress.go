@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -24,6 +25,28 @@ func (m *Mover) RemoveAddress(a *types.Attachment, address netip.Prefix) error {
 			return fmt.Errorf("remove address %s: %w", address, err)
 		}
 		return removeRules(pod, []netip.Addr{address.Addr()})
+	})
+}
+
+// RemoveFormerRoutes removes those routes of an attached interface that only the former configuration has. The routes
+// that the pod has added stay.
+func (m *Mover) RemoveFormerRoutes(a *types.Attachment, former, config types.DeviceConfig) error {
+	return m.changeAttached(a, func(_, pod *nic.Place, link netlink.Link) error {
+		before, errBefore := planFor(*link.Attrs(), former, primary{}, m.cfg.ClusterCIDRs)
+		after, errAfter := planFor(*link.Attrs(), config, primary{}, m.cfg.ClusterCIDRs)
+		if err := errors.Join(errBefore, errAfter); err != nil {
+			return err
+		}
+		for _, c := range before.routes {
+			stays := func(o routeChange) bool { return o.route.Equal(*c.route) }
+			if c.action == remove || c.route.LinkIndex != link.Attrs().Index || slices.ContainsFunc(after.routes, stays) {
+				continue
+			}
+			if err := pod.DeleteRoute(c.route); err != nil {
+				return fmt.Errorf("remove the route to %s: %w", c.route.Dst, err)
+			}
+		}
+		return nil
 	})
 }
 

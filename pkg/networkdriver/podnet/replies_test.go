@@ -196,3 +196,33 @@ func TestUnusableNextHopIsThePodsProblem(t *testing.T) {
 	f.attachNIC(withAddresses(false))
 	require.Equal(t, "eth0", f.pod.interfaceFor(lan6.neighbor, lan6.podEth0))
 }
+
+func TestRenewalReplacesTheRoutesOfALease(t *testing.T) {
+	for name, cni := range map[string]*types.CNIConfig{"network": nil, "converted": {Plugin: "macvlan"}} {
+		t.Run(name, func(t *testing.T) {
+			f := setupLAN(t)
+			config := types.DeviceConfig{PodIfName: "net1", Network: "lan", CNI: cni,
+				Joined: &types.Network{DHCP: &v2alpha1.NetworkDHCP{UseRoutes: true}}}
+			f.attachNIC(config)
+			through := func(router string) types.DeviceConfig {
+				via := netip.MustParseAddr(router)
+				return config.WithLease(&types.Lease{
+					Address: netip.MustParsePrefix("192.0.2.50/24"), Router: via, Expires: time.Now().Add(time.Hour),
+					Routes: []types.Route{
+						{To: netip.MustParsePrefix("0.0.0.0/0"), Via: via, Metric: 1003},
+						{To: netip.MustParsePrefix("203.0.113.0/24"), Via: via, Metric: 1003},
+					},
+				})
+			}
+			before, after := through("192.0.2.1"), through("192.0.2.254")
+			require.NoError(t, f.ApplyLease(f.attached, before))
+			f.pod.ip("route add 198.51.100.0/24 via 192.0.2.7")
+			require.NoError(t, f.RemoveFormerRoutes(f.attached, before, after))
+			require.NoError(t, f.ApplyLease(f.attached, after))
+			routes := f.pod.ip("route show table all dev net1")
+			require.NotContains(t, routes, "via 192.0.2.1 ")
+			require.Contains(t, routes, "203.0.113.0/24 via 192.0.2.254")
+			require.Contains(t, routes, "198.51.100.0/24 via 192.0.2.7", "the pod's own route stays")
+		})
+	}
+}

@@ -32,6 +32,16 @@ type Lease struct {
 	// Router is the next hop for packets from the address, or zero. Each reply names it, and the pod keeps the route
 	// while the agent restarts. It is not stored, because release 0.5.0 would refuse the journal entry.
 	Router netip.Addr `json:"-"`
+	// NotApplied explains a part of the server's reply without which the pod loses traffic, or is empty.
+	NotApplied string `json:"-"`
+}
+
+// ErrUnusableRenewal means that a server has renewed a lease with values that a new pod would refuse.
+var ErrUnusableRenewal = errors.New("the renewal is unusable")
+
+// SameAddressing reports whether both leases exist and give a pod the same address and routes.
+func (l *Lease) SameAddressing(other *Lease) bool {
+	return l != nil && other != nil && l.Address == other.Address && slices.Equal(l.Routes, other.Routes)
 }
 
 func (l *Lease) check() error {

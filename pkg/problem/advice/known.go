@@ -38,6 +38,10 @@ var knownFixes = []string{
 	"exclude such addresses from the network, and recreate the pod",
 	"check spec.subnets[].nodeSelector",
 	"check that one serves this L2 segment and VLAN, and that it has a free address",
+	"check that one serves this L2 segment and VLAN, and that it has a free address; a server on the pod's " +
+		"own node must listen on a macvlan interface, because the parent NIC does not hear its subinterfaces",
+	"add addresses in the StatefulSet's pod template and delete this pod, or run fewer replicas",
+	"write one address of each family, or use a StatefulSet",
 	"recreate one of the two pods",
 	"check the DHCP server",
 	"check the server's log",

@@ -20,9 +20,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// FixTooFew is the fix for a replica whose ordinal is past the end of its list. A StatefulSet does not replace a pod
+// fixTooFew is the fix for a replica whose ordinal is past the end of its list. A StatefulSet does not replace a pod
 // that is not ready.
-const FixTooFew = "add addresses in the StatefulSet's pod template and delete this pod, or run fewer replicas"
+const fixTooFew = "add addresses in the StatefulSet's pod template and delete this pod, or run fewer replicas"
 
 // entry is an address or a range of an annotation. bits is as in [Address].
 type entry struct {
@@ -112,5 +112,5 @@ func (l list) at(ordinal uint64) (Address, error) {
 		left.Sub(wanted, number(e.To())).Sub(left, big.NewInt(1))
 	}
 	return Address{}, problem.Errorf("ends with %s for replica %d, so it has no address for replica %d",
-		l[len(l)-1].To(), ordinal-left.Uint64()-1, ordinal).Fix(FixTooFew)
+		l[len(l)-1].To(), ordinal-left.Uint64()-1, ordinal).Fix(fixTooFew)
 }

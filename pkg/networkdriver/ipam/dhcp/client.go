@@ -51,6 +51,9 @@ var (
 
 	errNoAnswer = problem.Errorf("no DHCP server answered").
 			Fix("check that one serves this L2 segment and VLAN, and that it has a free address")
+	errNoAnswerBehindParent = problem.Errorf("no DHCP server answered").
+				Fix("check that one serves this L2 segment and VLAN, and that it has a free address; a server on the pod's " +
+			"own node must listen on a macvlan interface, because the parent NIC does not hear its subinterfaces")
 )
 
 // Client implements [Servers] on the real kernel.
@@ -111,9 +114,13 @@ func (c *Client) beginAcquisition(row *tables.DRAAllocation) (*acquisition, erro
 	// identifier, the MAC address identifies the client (RFC 2131, 4.2).
 	t.byMAC = row.Config.MAC != ""
 	t.hostname = c.hostname(row)
+	silence := errNoAnswer
+	if row.Manager == types.DeviceManagerTypeMacvlan || row.Manager == types.DeviceManagerTypeIPvlan {
+		silence = errNoAnswerBehindParent
+	}
 	return &acquisition{
 		transaction: t, config: row.Config, own: own, cluster: c.clusterCIDRs, checkIPvlan: checkIPvlan,
-		problem: errNoAnswer,
+		problem: silence, silence: silence,
 	}, nil
 }
 
@@ -128,19 +135,34 @@ func (c *Client) Acquire(ctx context.Context, row *tables.DRAAllocation) (*types
 		lease, err := c.tryInTurn(ctx, row, a)
 		switch {
 		case lease != nil:
-			lease.ByMAC, lease.Hostname, lease.Routes = a.byMAC, a.hostname, c.outsideCluster(row, lease.Routes)
-			if ranges := a.rangesTakenBy(lease); len(ranges) > 0 {
-				c.log.Warn("A DHCP subnet is inside clusterCIDRs, so the pod cannot reach pods, Services or nodes in that "+
-					"subnet through eth0; leave the subnet out of clusterCIDRs", "address", lease.Address,
-					"clusterCIDRs", ranges, "network", row.Config.Network, "pod", row.Pod())
-			}
-			return lease, nil
+			return c.complete(row, a, lease), nil
 		case err != nil && ctx.Err() == nil:
 			return nil, err
 		case !pause.For(ctx, delay):
 			return nil, a.problem
 		}
 	}
+}
+
+// complete turns an acknowledged lease into what the pod gets.
+func (c *Client) complete(row *tables.DRAAllocation, a *acquisition, lease *types.Lease) *types.Lease {
+	sent := lease.Routes
+	lease.ByMAC, lease.Hostname, lease.Routes = a.byMAC, a.hostname, c.outsideCluster(row, sent)
+	if lease.SameAddressing(row.Config.Lease()) { // The first lease has had the warnings.
+		return lease
+	}
+	log := c.log.With("network", row.Config.Network, "pod", row.Pod())
+	for _, route := range sent {
+		if !slices.Contains(lease.Routes, route) {
+			log.Warn("A DHCP route overlaps the cluster's ranges, which stay on eth0; narrow the route or clusterCIDRs",
+				"route", route.To)
+		}
+	}
+	if ranges := a.rangesTakenBy(lease); len(ranges) > 0 {
+		log.Warn("A DHCP subnet is inside clusterCIDRs, so the pod cannot reach pods, Services or nodes in that "+
+			"subnet through eth0; leave the subnet out of clusterCIDRs", "address", lease.Address, "clusterCIDRs", ranges)
+	}
+	return lease
 }
 
 func (c *Client) tryInTurn(ctx context.Context, row *tables.DRAAllocation, a *acquisition) (*types.Lease, error) {
@@ -169,15 +191,15 @@ func (c *Client) AwaitCarrier(ctx context.Context, a *types.Attachment) error {
 	return err
 }
 
-// acquisition is the state of one call of [Client.Acquire].
+// acquisition is the state of one call of [Client.Acquire] or [Client.Renew].
 type acquisition struct {
 	*transaction
 	config types.DeviceConfig
 	// own are the node's addresses, with their prefix lengths. cluster are the cluster's ranges.
 	own, cluster []netip.Prefix
 	checkIPvlan  func(*types.Lease) error
-	// problem is the best known reason why there is no lease.
-	problem error
+	// problem is the best known reason why there is no lease. It is silence until a server answers.
+	problem, silence error
 }
 
 // discover returns the first usable offer.
@@ -198,7 +220,7 @@ func (a *acquisition) try(ctx context.Context) (lease *types.Lease, err error) {
 		return nil, err
 	}
 	// An earlier reply explains more than this attempt, which the deadline may cut short.
-	if errors.Is(a.problem, errNoAnswer) {
+	if errors.Is(a.problem, a.silence) {
 		a.problem = problem.Errorf("DHCP server %s offered %s but did not confirm it", offer.Server, offer.Address).
 			Fix("check the server's log")
 	}
@@ -239,7 +261,27 @@ func (a *acquisition) usable(r *reply, sent time.Time) *types.Lease {
 		a.problem = problem.Errorf("%w", err).Fix(fixServer)
 		return nil
 	}
+	lease.NotApplied = a.notApplied(r, lease)
 	return lease
+}
+
+// notApplied explains the first part of a reply that the pod does not get, and without which it loses traffic.
+func (a *acquisition) notApplied(r *reply, lease *types.Lease) string {
+	useRoutes := a.config.Joined.DHCP.UseRoutes
+	mtu, _ := dhcpv4.GetUint16(dhcpv4.OptionInterfaceMTU, r.Options)
+	sent, usable := len(r.ClasslessStaticRoute()), len(r.routes(lease.Address, a.index))
+	switch {
+	case mtu != 0 && int(mtu) < a.mtu:
+		return problem.Sprintf("server %s announces the MTU %d, but the interface has %d, so large packets may be lost",
+			lease.Server, mtu, a.mtu).Fix("set the network's mtu to %d, and recreate the pod", mtu)
+	case useRoutes && usable < sent:
+		return problem.Sprintf("the pod gets only %d of the %d routes of server %s, because the limit is %d and each "+
+			"needs a destination of its own and a valid router", usable, sent, lease.Server, maxRoutes).Fix(fixServer)
+	case !useRoutes && lease.Address.IsSingleIP() && len(lease.Routes) == 0:
+		return problem.Sprintf("the lease %s has no subnet, so the pod has no route through its interface",
+			lease.Address).Fix("set the network's dhcp.useRoutes, and recreate the pod")
+	}
+	return ""
 }
 
 // checkOverlap refuses a lease that would take traffic from the node, or cluster traffic from the pod's eth0.
@@ -284,29 +326,45 @@ func subnetInMainTable(config types.DeviceConfig) bool {
 	return config.LinkSettings().VRF.Name == "" && (sbr == nil || sbr.Table != 0 || sbr.KeepSubnetRoutes)
 }
 
-// Renew implements [Servers]. The lease keeps its subnet and routes, so that a renewal never disturbs the pod.
+// Renew implements [Servers]. It checks the reply like a first lease, so the subnet and the routes can change.
 func (c *Client) Renew(ctx context.Context, row *tables.DRAAllocation) (*types.Lease, error) {
-	t, err := c.begin(row)
+	a, err := c.beginAcquisition(row)
 	if err != nil {
 		return nil, err
 	}
-	defer t.Close()
-	t.hostname = c.hostname(row)
-	// The first failure is not final if the server may know the client in another way.
-	if deadline, ok := ctx.Deadline(); ok && identityUnknown(row) {
-		firstHalf, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
-		defer cancel()
-		lease, first := t.renew(firstHalf, row.Config.Lease())
-		if first == nil {
-			return lease, nil
-		}
-		t.byMAC = true
-		if lease, err = t.renew(ctx, row.Config.Lease()); errors.Is(err, ErrRefused) {
-			err = first // the lease has ended only if both identities are refused
-		}
+	defer a.Close()
+	held := row.Config.Lease()
+	lease, err := a.renewAsEither(ctx, held, identityUnknown(row))
+	if err != nil {
+		return nil, err
+	}
+	if lease = c.complete(row, a, lease); a.forGuest && !lease.SameAddressing(held) {
+		// KubeVirt has copied the address and the routes when the guest started.
+		lease.NotApplied = problem.Sprintf("server %s has changed the subnet or the routes, but the guest keeps those "+
+			"of its start", lease.Server).Fix("restart the virtual machine")
+		lease.Address, lease.Routes = held.Address, held.Routes
+	}
+	return lease, nil
+}
+
+// renewAsEither renews the lease. The first failure is not final if the server may know the client in another way.
+func (a *acquisition) renewAsEither(ctx context.Context, held *types.Lease, mayBeByMAC bool) (*types.Lease, error) {
+	a.byMAC = held.ByMAC
+	deadline, ok := ctx.Deadline()
+	if !ok || !mayBeByMAC {
+		return a.renew(ctx, held)
+	}
+	firstHalf, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
+	defer cancel()
+	lease, first := a.renew(firstHalf, held)
+	if first == nil {
+		return lease, nil
+	}
+	a.byMAC = true
+	if lease, err := a.renew(ctx, held); !errors.Is(err, ErrRefused) {
 		return lease, err
 	}
-	return t.renew(ctx, row.Config.Lease())
+	return nil, first // the lease has ended only if both identities are refused
 }
 
 // identityUnknown reports whether the row's lease may have been obtained with or without a client identifier. That is
@@ -315,33 +373,34 @@ func identityUnknown(row *tables.DRAAllocation) bool {
 	return row.Config.MAC != "" && !row.Config.Lease().ByMAC
 }
 
-func (t *transaction) renew(ctx context.Context, held *types.Lease) (*types.Lease, error) {
+func (a *acquisition) renew(ctx context.Context, held *types.Lease) (*types.Lease, error) {
 	sent := time.Now()
 	r := request{kind: dhcpv4.MessageTypeRequest, from: held.Address.Addr()}
 	if sent.Before(held.Rebind) {
 		r.to = held
 	}
 	var lease *types.Lease
-	problem := errNoAnswer
-	err := t.ask(ctx, r, func(answer *reply) bool {
+	failure := a.silence
+	err := a.ask(ctx, r, func(answer *reply) bool {
 		switch {
 		case r.to != nil && ipv4(answer.ServerIdentifier()) != held.Server:
 		case answer.MessageType() == dhcpv4.MessageTypeNak:
-			problem = refusal(answer, held)
+			failure = refusal(answer, held)
 			return true
 		case answer.MessageType() == dhcpv4.MessageTypeAck && ipv4(answer.YourIPAddr) == r.from:
-			lease, problem = answer.lease(sent)
+			if lease = a.usable(answer, sent); lease == nil {
+				failure = fmt.Errorf("%w: %w", types.ErrUnusableRenewal, a.problem)
+			}
 		}
 		return lease != nil
 	})
 	switch {
 	case lease != nil:
-		lease.Address, lease.Routes, lease.ByMAC, lease.Hostname = held.Address, held.Routes, t.byMAC, t.hostname
 		return lease, nil
 	case err != nil && ctx.Err() == nil:
 		return nil, err
 	}
-	return nil, problem
+	return nil, failure
 }
 
 // Release implements [Servers].

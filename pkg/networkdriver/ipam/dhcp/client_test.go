@@ -92,7 +92,7 @@ func (s *server) client() *Client {
 	return &Client{
 		log: slog.New(slog.DiscardHandler),
 		begin: func(*tables.DRAAllocation) (*transaction, error) {
-			return &transaction{conn: s, index: 3, client: "pod/vf", began: time.Now()}, nil
+			return &transaction{conn: s, index: 3, mtu: 1500, client: "pod/vf", began: time.Now()}, nil
 		},
 		nodeAddresses: func() ([]netip.Prefix, error) { return []netip.Prefix{netip.PrefixFrom(nodeAddress, 24)}, nil },
 	}
@@ -202,9 +202,9 @@ func TestSuccessors(t *testing.T) {
 		changes     []string
 		lastRequest string
 	}{
-		"a renewal keeps the subnet": {
+		"a renewal changes the subnet": {
 			func(_ time.Duration, r *dhcpv4.DHCPv4) bool { dhcpv4.WithNetmask(net.CIDRMask(16, 32))(r); return true },
-			[]string{first, "1m0s 192.0.2.50/24", "2m0s 192.0.2.50/24"}, unicast,
+			[]string{first, "1m0s 192.0.2.50/16", "2m0s 192.0.2.50/16"}, unicast,
 		},
 		"another server takes over": {
 			func(_ time.Duration, r *dhcpv4.DHCPv4) bool {
@@ -343,5 +343,45 @@ func FuzzReply(f *testing.F) {
 			require.True(t, !route.Via.IsValid() || route.OnLink != lease.Address.Contains(route.Via), route)
 		}
 		require.NoError(t, newRow(true).Config.WithLease(lease).Check())
+	})
+}
+
+func TestRenewalIsCheckedLikeAFirstLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		row := newRow(true)
+		held, err := acquire(t.Context(), answerWith().client(), row)
+		require.NoError(t, err)
+		row.Config = row.Config.WithLease(held)
+		renewed, err := Step{answerWith(dhcpv4.WithRouter(net.IP{192, 0, 2, 254})).client()}.Successor(t.Context(), row)
+		require.NoError(t, err)
+		require.Equal(t, "192.0.2.254", renewed.Routes[0].Via.String())
+
+		wide := answerWith(dhcpv4.WithNetmask(net.CIDRMask(8, 32))).client()
+		wide.clusterCIDRs = []netip.Prefix{netip.MustParsePrefix("192.168.0.0/16")}
+		_, err = Step{wide}.Successor(t.Context(), row)
+		require.ErrorIs(t, err, types.ErrUnusableRenewal)
+		require.ErrorContains(t, err, "overlaps the cluster's range")
+	})
+}
+
+func TestLeaseSaysWhatThePodLacks(t *testing.T) {
+	lacks := func(useRoutes bool, change dhcpv4.Modifier) string {
+		lease, err := answerWith(change).client().Acquire(t.Context(), newRow(useRoutes))
+		require.NoError(t, err)
+		return lease.NotApplied
+	}
+	require.Empty(t, lacks(false, dhcpv4.WithGeneric(dhcpv4.OptionInterfaceMTU, []byte{5, 220})))
+	require.Contains(t, lacks(false, dhcpv4.WithGeneric(dhcpv4.OptionInterfaceMTU, []byte{5, 120})), "mtu to 1400")
+	require.Empty(t, lacks(true, dhcpv4.WithNetmask(net.CIDRMask(32, 32))))
+	require.Contains(t, lacks(false, dhcpv4.WithNetmask(net.CIDRMask(32, 32))), "dhcp.useRoutes")
+	require.Contains(t, lacks(true, dhcpv4.WithGeneric(dhcpv4.OptionClasslessStaticRoute, []byte{8, 11, 192, 0, 2, 255})),
+		"only 0 of the 1 routes")
+}
+
+func TestSilenceNamesAServerOnTheParent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		row, s := newRow(false), &server{answer: func(*dhcpv4.DHCPv4) bool { return false }}
+		row.Manager = types.DeviceManagerTypeMacvlan
+		require.ErrorContains(t, Step{s.client()}.Run(t.Context(), row, nil), "must listen on a macvlan interface")
 	})
 }

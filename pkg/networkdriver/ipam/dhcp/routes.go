@@ -101,8 +101,6 @@ func (c *Client) outsideCluster(row *tables.DRAAllocation, routes []types.Route)
 			kept = append(kept, route)
 			continue
 		}
-		c.log.Warn("A DHCP route overlaps the cluster's ranges, which stay on eth0; narrow the route or clusterCIDRs",
-			"route", route.To, "network", row.Config.Network, "pod", row.Pod())
 		var builder netipx.IPSetBuilder
 		builder.AddPrefix(route.To)
 		for _, cidr := range c.clusterCIDRs {

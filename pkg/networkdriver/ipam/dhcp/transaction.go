@@ -44,6 +44,7 @@ type transaction struct {
 	conn
 	id    dhcpv4.TransactionID
 	index int
+	mtu   int
 	mac   net.HardwareAddr
 	// forGuest is true if KubeVirt has bridged the link. The guest behind it has the MAC address and the leased address.
 	forGuest bool
@@ -75,7 +76,7 @@ func begin(log *slog.Logger, row *tables.DRAAllocation) (*transaction, error) {
 		return nil, packet.ErrNoBroadcast
 	}
 	t := &transaction{
-		index: link.Attrs().Index, mac: link.Attrs().HardwareAddr, began: time.Now(),
+		index: link.Attrs().Index, mtu: link.Attrs().MTU, mac: link.Attrs().HardwareAddr, began: time.Now(),
 		client: fmt.Sprintf("\x00%s/%s", row.PodUID, row.DeviceName), // type 0 means "not a hardware address"
 		byMAC:  row.Config.Lease() != nil && row.Config.Lease().ByMAC,
 	}
@@ -129,7 +130,7 @@ func (t *transaction) send(r request) error {
 	asks := r.kind == dhcpv4.MessageTypeDiscover || r.kind == dhcpv4.MessageTypeRequest
 	if asks {
 		message.UpdateOption(dhcpv4.OptParameterRequestList(
-			dhcpv4.OptionSubnetMask, dhcpv4.OptionClasslessStaticRoute, dhcpv4.OptionRouter))
+			dhcpv4.OptionSubnetMask, dhcpv4.OptionClasslessStaticRoute, dhcpv4.OptionRouter, dhcpv4.OptionInterfaceMTU))
 	}
 	if t.hostname != "" {
 		message.UpdateOption(dhcpv4.OptHostName(t.hostname))
