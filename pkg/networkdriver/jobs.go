@@ -101,6 +101,12 @@ func (a *agent) jobs() []job.Job {
 		a.repairJob("udev-rules", a.repairUdevRules),
 		a.job("journal-repair", a.repairJournal),
 	}
+	if traffic := a.metrics.traffic; traffic != nil {
+		jobs = append(jobs, a.job("counter-baselines", func(ctx context.Context, _ cell.Health) error {
+			traffic.Run(ctx)
+			return nil
+		}))
+	}
 	for _, r := range sessionJobs(a.kinds) {
 		jobs = append(jobs, a.job(r.name, func(ctx context.Context, health cell.Health) error {
 			if !wait(ctx, a.started) {

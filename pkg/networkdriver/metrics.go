@@ -31,6 +31,8 @@ type metrics struct {
 	ipam   *ipam.Metrics
 	health *health.Metrics
 	node   *nodestatus.Metrics
+	// traffic is nil unless metrics may name pods.
+	traffic *counters.Collector
 }
 
 // registerMetrics creates and registers all metrics. silent receives the PFs that report no VF counters.
@@ -55,7 +57,7 @@ func registerMetrics(p Params, silent *watchable.Value[[]string]) (*metrics, err
 	drops := &policy.Drops{DB: p.DB, Allocations: p.Allocations}
 	var naming []prometheus.Collector
 	if p.Config.NetworkDriverNamesInMetrics {
-		naming = []prometheus.Collector{traffic, drops}
+		m.traffic, naming = traffic, []prometheus.Collector{traffic, drops}
 	}
 	for _, c := range slices.Concat(m.claims.Collectors(), m.dra.Collectors(), m.ipam.Collectors(),
 		m.health.Collectors(), m.node.Collectors(), naming) {

@@ -21,6 +21,8 @@ import (
 type Counters struct {
 	RxBytes, RxPackets, RxDropped uint64
 	TxBytes, TxPackets, TxDropped uint64
+	// A PF reports no errors for its VFs.
+	RxErrors, TxErrors uint64
 }
 
 // These are the attributes in IFLA_VF_STATS according to linux/if_link.h. The library's constants are wrong, because
@@ -80,7 +82,9 @@ func (c *Conn) Counters(namespaceID, index int) (netlink.Link, Counters, error) 
 		return nil, Counters{}, fmt.Errorf("read the counters of link %d in namespace %d: the kernel reports none",
 			index, namespaceID)
 	}
-	return link, Counters{s.RxBytes, s.RxPackets, s.RxDropped, s.TxBytes, s.TxPackets, s.TxDropped}, nil
+	return link, Counters{
+		s.RxBytes, s.RxPackets, s.RxDropped, s.TxBytes, s.TxPackets, s.TxDropped, s.RxErrors, s.TxErrors,
+	}, nil
 }
 
 // LinkMessage returns the raw message of a link in the namespace with the given ID, without its counters.

@@ -248,7 +248,7 @@ func remove(row *tables.DRAAllocation) change {
 func (e *Executor) update(changes ...change) error {
 	txn := e.db.WriteTxn(e.table)
 	defer txn.Abort()
-	changed := false
+	var changed [][2]*tables.DRAAllocation
 	for _, c := range changes {
 		var present *tables.DRAAllocation
 		holder, _, found := e.table.Get(txn, tables.AllocationByKey(tables.AllocationKey(c.row.Pool, c.row.DeviceName)))
@@ -270,10 +270,13 @@ func (e *Executor) update(changes ...change) error {
 		if err != nil {
 			return fmt.Errorf("row of device %s in table %s: %w", c.row.DeviceName, e.table.Name(), err)
 		}
-		changed = true
+		changed = append(changed, [2]*tables.DRAAllocation{present, next})
 	}
-	if changed {
+	if changed != nil {
 		txn.Commit()
+	}
+	for _, rows := range changed {
+		e.logAddresses(rows[0], rows[1])
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ package executor
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/netip"
 	"strings"
 	"testing"
@@ -170,4 +171,16 @@ func TestRenewalIsApplied(t *testing.T) {
 	require.Equal(t, []string{"192.0.2.50/23"}, f.row("a").Attachment.IPs)
 	renew(new(*wider))
 	require.Equal(t, 1, strings.Count(strings.Join(f.node.events, "\n"), types.ReasonLeaseNotApplied))
+}
+
+func TestLogHasATrailOfAddresses(t *testing.T) {
+	f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
+	var log strings.Builder
+	f.log = slog.New(slog.NewTextHandler(&log, nil))
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
+	require.NoError(t, f.MaintainLease(t.Context(), podinterface.Of([]*tables.DRAAllocation{f.row("a")})[0]))
+	require.NoError(t, f.Detach(t.Context(), pod))
+	require.Regexp(t, `"Pod has addresses" pod=\S+ .*network=.* ips=192.0.2.50/24 mac=`, log.String())
+	require.Regexp(t, `"Pod has other addresses" .* ips=192.0.2.60/24 .*formerIPs=192.0.2.50/24`, log.String())
+	require.Regexp(t, `"Pod has released its addresses" .* ips=192.0.2.60/24`, log.String())
 }

@@ -87,7 +87,8 @@ func (c *Claim) free(ctx context.Context, row *tables.DRAAllocation) error {
 	if err := c.exec.freeAndForget(ctx, row); err != nil {
 		return c.fail(row, stage.In("free", fmt.Errorf("free device %s: %w", row.DeviceName, err)))
 	}
-	c.exec.log.Info("Device freed", "device", row.DeviceName, "claim", row.Claim(), "pod", row.Pod())
+	c.exec.log.Info("Device freed", "device", row.DeviceName, "claim", row.Claim(), "pod", row.Pod(),
+		"network", row.Config.Network, "ips", configuredIPs(row))
 	return c.exec.update(remove(row))
 }
 

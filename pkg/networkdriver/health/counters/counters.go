@@ -2,7 +2,9 @@
 // Copyright Authors of Cilium
 
 // Package counters exports the traffic counters of prepared devices to Prometheus. It queries the kernel only during a
-// scrape. It reads the counters of an interface in a pod without entering the pod's network namespace. For a VF with a
+// scrape, and once when a pod gets a device.
+//
+// It reads the counters of an interface in a pod without entering the pod's network namespace. For a VF with a
 // userspace driver, which has no interface, it asks the PF.
 package counters
 
@@ -70,17 +72,20 @@ type Collector struct {
 	// than no support.
 	reportsTraffic map[string]bool
 	silent         []string
+	baselines      map[use]baseline
 	failed         logonce.Problems[string]
 }
 
 // New returns a collector.
 func New(p Params) *Collector {
-	return &Collector{Params: p, turn: make(chan struct{}, 1), reportsTraffic: map[string]bool{}}
+	return &Collector{
+		Params: p, turn: make(chan struct{}, 1), reportsTraffic: map[string]bool{}, baselines: map[use]baseline{},
+	}
 }
 
 // Describe implements [prometheus.Collector].
 func (c *Collector) Describe(out chan<- *prometheus.Desc) {
-	for _, f := range families {
+	for _, f := range linkFamilies {
 		out <- f.desc
 	}
 	out <- rdmaCounter
@@ -120,8 +125,13 @@ func (c *Collector) refresh() {
 	if kernel, err := c.Open(); err != nil {
 		problems = []string{err.Error()}
 	} else {
-		metrics, problems = c.collect(kernel)
+		var silent []string
+		metrics, silent, problems = c.collect(kernel, statedb.Collect(c.Allocations.All(c.DB.ReadTxn())))
 		kernel.Close()
+		if !slices.Equal(silent, c.silent) {
+			c.silent = silent
+			c.Silent(silent)
+		}
 	}
 	for _, problem := range c.failed.Replace(problems...) {
 		c.Logger.Warn("Cannot read a device's counters, so it has no traffic metrics", "error", problem)
@@ -130,10 +140,16 @@ func (c *Collector) refresh() {
 	c.read = c.Now()
 }
 
-func (c *Collector) collect(kernel Kernel) (metrics []prometheus.Metric, problems []string) {
+// collect reads the rows' counters. silentPFs are sorted.
+func (c *Collector) collect(kernel Kernel, rows []*tables.DRAAllocation,
+) (metrics []prometheus.Metric, silentPFs, problems []string) {
 	pfs := map[string]map[int]rtlink.Counters{}
 	silent := map[string]bool{}
-	for row := range c.Allocations.All(c.DB.ReadTxn()) {
+	for _, row := range rows {
+		if c.baselines[useOf(row)] == nil {
+			c.baselines[useOf(row)] = baseline{}
+		}
+		base, exported := c.baselines[useOf(row)], families
 		info := device.InfoOf(row.PreparedDevice)
 		pf, vf := info.VF.PFName, info.VF.Index
 		values := []string{row.DeviceName, pf, row.Pool, row.Config.Network, row.ClaimNamespace, row.PodName, row.ClaimName}
@@ -142,10 +158,11 @@ func (c *Collector) collect(kernel Kernel) (metrics []prometheus.Metric, problem
 			problems = append(problems, rdmaErr.Error())
 		}
 		var counters rtlink.Counters
-		found, err := false, error(nil)
+		found, isSilent, err := false, false, error(nil)
 		switch {
 		case isInPod(row):
 			counters, found, err = link(kernel, row)
+			exported = linkFamilies
 		case needsPFCounters(row) && pf != "":
 			if _, asked := pfs[pf]; !asked {
 				if pfs[pf], err = kernel.VFs(pf); err != nil {
@@ -154,8 +171,8 @@ func (c *Collector) collect(kernel Kernel) (metrics []prometheus.Metric, problem
 				c.reportsTraffic[pf] = c.reportsTraffic[pf] || slices.ContainsFunc(slices.Collect(maps.Values(pfs[pf])), func(c rtlink.Counters) bool { return c != rtlink.Counters{} })
 			}
 			counters, found = pfs[pf][vf]
-			if found = found && c.reportsTraffic[pf]; !found {
-				silent[pf] = true
+			if !found || !c.reportsTraffic[pf] {
+				silent[pf], isSilent = true, true
 			}
 		}
 		if err != nil {
@@ -164,16 +181,13 @@ func (c *Collector) collect(kernel Kernel) (metrics []prometheus.Metric, problem
 		if !found {
 			continue
 		}
-		for _, f := range families {
-			metrics = append(metrics, prometheus.MustNewConstMetric(f.desc, prometheus.CounterValue, float64(f.value(counters)),
-				values...))
+		for _, f := range exported {
+			if value := base.since(series{desc: f.desc}, f.value(counters)); !isSilent {
+				metrics = append(metrics, prometheus.MustNewConstMetric(f.desc, prometheus.CounterValue, value, values...))
+			}
 		}
 	}
-	if now := slices.Sorted(maps.Keys(silent)); !slices.Equal(now, c.silent) {
-		c.silent = now
-		c.Silent(now)
-	}
-	return metrics, problems
+	return metrics, slices.Sorted(maps.Keys(silent)), problems
 }
 
 // isInPod reports whether the device's interface is still in the pod's network namespace.

@@ -79,6 +79,12 @@ func newFixture(t *testing.T, rows ...*tables.DRAAllocation) *fixture {
 		Logger: slog.New(slog.NewTextHandler(&f.log, nil)), DB: db, Allocations: table, Open: func() (Kernel, error) { return f.fakeKernel, nil },
 		Silent: func(pfs []string) { f.silenced = append(f.silenced, pfs) }, Now: func() time.Time { return f.now },
 	})
+	for _, row := range rows { // The devices had not counted anything before these pods.
+		f.baselines[useOf(row)] = baseline{}
+		for _, family := range linkFamilies {
+			f.baselines[useOf(row)][series{desc: family.desc}] = 0
+		}
+	}
 	f.registry = prometheus.NewPedanticRegistry()
 	f.registry.MustRegister(f.Collector)
 	return f
@@ -121,7 +127,7 @@ func TestCountersOfLinks(t *testing.T) {
 	f.links["/run/netns/b"] = rtlink.Counters{RxBytes: 77} // the kernel reports another PCI address, so this is another device
 	series := bytesReceived + `{claim="c",device="0000-03-00-1",namespace="default",network="storage",pf="ens1f0",pod="p",pool="fast"} `
 	f.expect(t, series+"5\n")
-	require.Equal(t, 6, testutil.CollectAndCount(f.Collector))
+	require.Equal(t, 8, testutil.CollectAndCount(f.Collector))
 	require.Equal(t, []string{"link /run/netns/a", "link /run/netns/b"}, f.calls, "the kernel is asked once")
 
 	f.links["/run/netns/a"] = rtlink.Counters{RxBytes: 6}
@@ -168,7 +174,7 @@ func TestHungNIC(t *testing.T) {
 	require.Zero(t, testutil.CollectAndCount(f.Collector))
 	require.Zero(t, testutil.CollectAndCount(f.Collector))
 	close(f.block)
-	require.Eventually(t, func() bool { return testutil.CollectAndCount(f.Collector) == 6 }, time.Minute, time.Millisecond)
+	require.Eventually(t, func() bool { return testutil.CollectAndCount(f.Collector) == 8 }, time.Minute, time.Millisecond)
 	require.Equal(t, []string{"link /a"}, f.calls)
 }
 
@@ -206,4 +212,18 @@ func TestHost(t *testing.T) {
 	vfs, err := kernel.VFs("lo")
 	require.NoError(t, err)
 	require.Empty(t, vfs)
+}
+
+func TestPodInheritsNoCounters(t *testing.T) {
+	f := newFixture(t, vf("0000:03:00.1", "ens1f0", 0, attached("/a")))
+	f.baselines = map[use]baseline{{device: "0000-03-00-1", pod: "former"}: {}}
+	f.links["/a"] = rtlink.Counters{RxBytes: 1000}
+	f.takeBaselines()
+	require.Len(t, f.baselines, 1, "the former pod is forgotten")
+	line := bytesReceived + `{claim="c",device="0000-03-00-1",namespace="default",network="",pf="ens1f0",pod="p",pool="fast"} `
+	f.links["/a"] = rtlink.Counters{RxBytes: 1005}
+	f.expect(t, line+"5\n")
+	f.later()
+	f.links["/a"] = rtlink.Counters{RxBytes: 7} // the driver was reset
+	f.expect(t, line+"7\n")
 }

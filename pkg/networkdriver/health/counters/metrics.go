@@ -14,11 +14,21 @@ import (
 // labels are the labels of every series. Series exist only for devices that are in use by a pod.
 var labels = []string{"device", "pf", "pool", "network", "namespace", "pod", "claim"}
 
-// families pairs each metric with the counter that it exports.
-var families = []struct {
+// family pairs a metric with the counter that it exports.
+type family struct {
 	desc  *prometheus.Desc
 	value func(rtlink.Counters) uint64
-}{
+}
+
+// linkFamilies adds the counters that only an interface has.
+var linkFamilies = slices.Concat(families, []family{
+	{counter("device_receive_errors_total", "Packets for a device that had errors."),
+		func(c rtlink.Counters) uint64 { return c.RxErrors }},
+	{counter("device_transmit_errors_total", "Packets that a device failed to send."),
+		func(c rtlink.Counters) uint64 { return c.TxErrors }},
+})
+
+var families = []family{
 	{counter("device_receive_bytes_total", "Bytes that the pod has received through a device."), func(c rtlink.Counters) uint64 { return c.RxBytes }},
 	{counter("device_receive_packets_total", "Packets that the pod has received through a device."), func(c rtlink.Counters) uint64 { return c.RxPackets }},
 	{counter("device_receive_dropped_total", "Packets for a device that were dropped."), func(c rtlink.Counters) uint64 { return c.RxDropped }},

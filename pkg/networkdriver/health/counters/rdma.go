@@ -33,8 +33,8 @@ func (c *Collector) collectRDMA(row *tables.DRAAllocation, values []string) (met
 		return nil, fmt.Errorf("RDMA counters of device %s in pod %s: %w", row.DeviceName, row.Pod(), err)
 	}
 	for name, value := range counters {
-		metrics = append(metrics, prometheus.MustNewConstMetric(rdmaCounter, prometheus.CounterValue, float64(value),
-			slices.Concat(values, []string{name})...))
+		metrics = append(metrics, prometheus.MustNewConstMetric(rdmaCounter, prometheus.CounterValue,
+			c.baselines[useOf(row)].since(series{rdmaCounter, name}, value), slices.Concat(values, []string{name})...))
 	}
 	return metrics, nil
 }
