@@ -22,7 +22,7 @@ import (
 
 // TestAlerts gives promtool the chart's rules, and the series that the real programs export in each situation.
 func TestAlerts(t *testing.T) {
-	e := chartOnNamespaces(t, 2)
+	e := chartOnNamespaces(t, 2, "namesInMetrics=true")
 	worker, spare := e.nodes[0].Name(), e.nodes[1].Name()
 	m := e.startMonitor()
 	m.expect("no node has a config")

@@ -88,6 +88,7 @@ func TestRequestsOfPod(t *testing.T) {
 	// A pod of the same namespace must not make the agent read the claim.
 	e.createPod(e.podObject("bystander", e.node.Name()))
 	e.waitRunning("bystander")
+	e.mustShell("kubectl get ndnet") // The API server answers the first list of a new kind with a request to try again.
 	time.Sleep(quiet)
 
 	for i := range 3 {
