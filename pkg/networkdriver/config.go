@@ -37,6 +37,7 @@ type Config struct {
 	RenewInterfaces             string
 	JournalBackupDir            string
 	RefusedRuntimeHandlers      string
+	TalosDefaultDHCPOff         bool
 	CiliumVLANBypass            bool
 	ClusterCIDRs                string
 	NetworkDriverNamesInMetrics bool

@@ -9,10 +9,13 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/cilium/hive/cell"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
@@ -35,7 +38,7 @@ func (a *agent) newManagers(log *slog.Logger, state nodeState, devices *inventor
 				Addresses: a.node.addresses, Prepared: state.prepared, Shared: state.shared, Pools: state.pools.get,
 				PreparedShares: state.preparedShares, ReserveGUIDs: a.guids.Reserve,
 				Cordoned: a.node.cordoned.Get, Pods: state.pods, JournalDir: a.Config.JournalDir,
-				LastChange: a.survey.LastChange,
+				LastChange: a.survey.LastChange, TalosLeasesVFs: runsTalos() && !a.Config.TalosDefaultDHCPOff,
 			}),
 		}
 		runners, managers = append(runners, runner), append(managers, runner.make(nil))
@@ -193,4 +196,10 @@ func withoutQuarantined(s types.Snapshot, reasons map[string]string) types.Snaps
 		return why != ""
 	})
 	return s
+}
+
+// runsTalos asks the kernel, because VFs may be created before the agent has read its Node.
+func runsTalos() bool {
+	var name unix.Utsname
+	return unix.Uname(&name) == nil && strings.HasSuffix(unix.ByteSliceToString(name.Release[:]), "-talos")
 }

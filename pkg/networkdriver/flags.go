@@ -24,6 +24,8 @@ func (c Config) Flags(flags *pflag.FlagSet) {
 	flags.String("journal-backup-dir", c.JournalBackupDir, "Directory on the node for a second copy of the journal (default /run/cilium-network-driver if --journal-dir is in /run/cilium, else none)")
 	flags.String("refused-runtime-handlers", c.RefusedRuntimeHandlers, "Comma-separated shell patterns of the runtime handlers whose pods get no devices, because they do not use the pod's network namespace")
 	flags.Bool("cilium-vlan-bypass", c.CiliumVLANBypass, "Assume that Cilium passes all VLANs if the agent cannot read Cilium's settings")
+	flags.Bool("talos-default-dhcp-off", c.TalosDefaultDHCPOff,
+		"Confirm that Talos does not run DHCP on new interfaces, so that the agent may create VFs there")
 	flags.String("cluster-cidrs", c.ClusterCIDRs, "Comma-separated node, pod and Service ranges, which stay reachable by eth0 in a pod with a preferred route")
 	flags.Bool("network-driver-names-in-metrics", c.NetworkDriverNamesInMetrics,
 		"Export metrics that name pods, claims, namespaces and networks; whoever reaches the port can read them")

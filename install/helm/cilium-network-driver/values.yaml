@@ -96,6 +96,8 @@ agent:
   refusedRuntimeHandlers: [runsc*, gvisor*, kata*]
   # Assume `bpf.vlanBypass={0}` where the agent cannot read Cilium's settings. Helm also detects that value.
   ciliumVLANBypass: false
+  # Confirm that Talos runs no DHCP on new interfaces. Until then, the agent creates no VFs on Talos.
+  talosDefaultDHCPOff: false
   # Two digits that set the agent's order among the runtime's NRI plugins.
   nriPluginIndex: "10"
   # Directory in which the container runtime mounts the pods' network namespaces.

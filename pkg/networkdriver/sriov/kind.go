@@ -27,7 +27,7 @@ func Kind(managers *netmanager.Host, bindings *vfio.Node) device.Kind {
 			p := Params{
 				Logger: node.Logger, SysfsPath: node.SysfsPath, NodeIPs: node.Addresses, Prepared: node.Prepared, Selected: node.Selected,
 				Shared: node.Shared, ReserveGUIDs: node.ReserveGUIDs, cordoned: node.Cordoned, pods: node.Pods,
-				managers: managers, pools: node.Pools, sysctls: node.NetSysctls, bindings: bindings,
+				managers: managers, pools: node.Pools, sysctls: node.NetSysctls, bindings: bindings, talosLeasesVFs: node.TalosLeasesVFs,
 				PFs: &PFLocks{}, Drivers: &Drivers{}, Speeds: &nic.Speeds{}, Work: newPFWorkAfter(uptime()), Owners: ownership.NICs{Dir: nicowner.Default},
 			}
 			return func(config *v2alpha1.SRIOVDeviceManagerConfig) device.Manager {

@@ -62,6 +62,8 @@ type Params struct {
 	// ReserveGUIDs is [types.Node.ReserveGUIDs]. It may be nil if Config has no range of GUIDs.
 	ReserveGUIDs func(ctx context.Context, from v2alpha1.GUIDRange, pfAddr string, firstVF int) (uint64, error)
 
+	// talosLeasesVFs is [types.Node.TalosLeasesVFs].
+	talosLeasesVFs bool
 	// cordoned and pods are [types.Node.Cordoned] and [types.Node.Pods]. They may be nil.
 	cordoned func() (bool, <-chan struct{})
 	pods     func(name string) []string
@@ -135,6 +137,7 @@ func newManager(p Params, k kernel) *Manager {
 	}
 	m.provisioner = &provisioner{Manager: m, write: nicsysfs.SetAttribute, work: p.Work, shared: p.Shared}
 	m.provisioner.reserveGUIDs, m.provisioner.cordoned, m.provisioner.pods = p.ReserveGUIDs, p.cordoned, p.pods
+	m.provisioner.talosLeasesVFs = p.talosLeasesVFs
 	if p.cordoned == nil {
 		m.provisioner.cordoned = func() (bool, <-chan struct{}) { return false, nil }
 	}

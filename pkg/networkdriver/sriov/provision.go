@@ -53,6 +53,8 @@ type provisioner struct {
 	// cordoned and pods are those of [Params], and never nil.
 	cordoned func() (bool, <-chan struct{})
 	pods     func(name string) []string
+	// talosLeasesVFs is that of [Params].
+	talosLeasesVFs bool
 	// write writes a sysfs attribute.
 	write func(path, value string) error
 }
@@ -176,6 +178,10 @@ func (p *provisioner) applyVFCount(ctx context.Context, pf *pfState, t target) (
 	case have == want:
 		pf.applied, pf.created, pf.resized = present, attempt{}, attempt{}
 		return finding{}, false
+	case p.talosLeasesVFs:
+		return t.failed("vfCount", "no VFs are created, because Talos runs DHCP on each, which can change the node's address").
+			withFix("give the node's own NICs a DHCPv4Config or LinkConfig, and then set the Helm value " +
+				"agent.talosDefaultDHCPOff=true"), false
 	case have != 0 && (t.want.resize || t.want.grow):
 		return p.resize(ctx, pf, t, have)
 	case have != 0:

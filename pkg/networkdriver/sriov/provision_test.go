@@ -6,7 +6,9 @@ package sriov
 import (
 	"fmt"
 	"net/netip"
+	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -208,4 +210,22 @@ func TestFiltersAsPeopleTypeThem(t *testing.T) {
 		require.True(t, inPod.Info().Match(&f), "%+v", f)
 	}
 	require.False(t, second.Info().Match(&v2alpha1.CiliumNetworkDriverDeviceFilter{PfDeviceIDs: []string{"10ca"}}))
+}
+
+func TestNoVFsWhereTalosRunsDHCPOnThem(t *testing.T) {
+	for leases, want := range map[bool]string{true: "0", false: "2"} {
+		synctest.Test(t, func(t *testing.T) {
+			node := newTree(t)
+			node.pf(pfAddr, pfName, 7)
+			m := node.manager(Params{NodeIPs: knownNodeIPs, talosLeasesVFs: leases,
+				Config: sriovConfig(v2alpha1.SRIOVDeviceConfig{IfName: pfName, VfCount: 2})})
+			r := run(t, m)
+			after(rescan.PollInterval)
+			count, err := os.ReadFile(m.sysfs.path(pfAddr, "sriov_numvfs"))
+			require.NoError(t, err)
+			require.Equal(t, want, strings.TrimSpace(string(count)))
+			problems := fmt.Sprintf("%+v", r.last().Problems)
+			require.Equal(t, leases, strings.Contains(problems, "agent.talosDefaultDHCPOff=true"), problems)
+		})
+	}
 }

@@ -24,6 +24,8 @@ type Node struct {
 	// Addresses returns the Node's current addresses and a channel that is closed when they change. A NIC with one of
 	// these addresses is not published.
 	Addresses func() ([]netip.Addr, <-chan struct{})
+	// TalosLeasesVFs is true if the node runs Talos, and no administrator has confirmed that its default DHCP is off.
+	TalosLeasesVFs bool
 	// Cordoned reports whether the Node is unschedulable, and returns a channel that is closed when that changes.
 	Cordoned func() (bool, <-chan struct{})
 	// Pods returns the sorted namespaces and names of the pods that have the named device, or a share of it.

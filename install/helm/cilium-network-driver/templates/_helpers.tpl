@@ -189,6 +189,9 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ .Values.agent.serviceAccount.n
 {{- if kindIs "slice" .Values.agent.refusedRuntimeHandlers -}}
 {{- $_ := set $config "refused-runtime-handlers" (join "," .Values.agent.refusedRuntimeHandlers) -}}
 {{- end -}}
+{{- if .Values.agent.talosDefaultDHCPOff -}}
+{{- $_ := set $config "talos-default-dhcp-off" "true" -}}
+{{- end -}}
 {{- if or .Values.agent.ciliumVLANBypass (and (not .Cilium) (include "network-driver.ciliumPassesVLANs" .)) -}}
 {{- $_ := set $config "cilium-vlan-bypass" "true" -}}
 {{- end -}}

@@ -33,3 +33,4 @@
 - renew-interfaces
 - report-unenforced-policies
 - sysfs-path
+- talos-default-dhcp-off
