@@ -345,6 +345,9 @@ func TestExcludeAStaticIPUnderARunningPod(t *testing.T) {
 	api.runsPod(network.with(t, nil, inSubnet(otherRanges+`, exclude: [10.0.0.10]`)), class, config)
 	pod, _ = api.ask(t)
 	require.Contains(t, pod, "its address 10.0.0.10/24 is outside the network's ranges now")
+	api.runsPod(network.with(t, nil, `subnets: [{cidr: 10.0.0.0/16}]`), class, config)
+	pod, _ = api.ask(t)
+	require.Contains(t, pod, "10.0.0.10/24 has another prefix length than the subnet 10.0.0.0/16")
 }
 
 func TestEditUnderARunningPod(t *testing.T) {

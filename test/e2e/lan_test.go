@@ -234,7 +234,7 @@ func (e fixedSite) rollToOtherNode() {
 	old := e.onlyPod("reserved", "node2")
 	e.mustShell("kubectl rollout restart deployment static reserved")
 	waiting := e.onlyPod("static", "node1")
-	e.waitForEvent(waiting, "give Deployment static the strategy Recreate")
+	e.waitForEvent(waiting, "give the Deployment the strategy Recreate")
 	e.Log(e.events(waiting))
 	e.waitPodsGone(old)
 	answer, _ := e.inPod(e.onlyPod("reserved", "node1"),

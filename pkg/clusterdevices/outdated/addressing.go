@@ -103,6 +103,11 @@ func (a addressing) subnetOf(address netip.Prefix) (_ *v2alpha1.NetworkSubnet, p
 		}
 		return &subnet, problem
 	}
+	for _, s := range a.own.Subnets {
+		if s.PerNode == nil && a.selectsNode(&s, true) && s.Prefix().Contains(address.Addr()) {
+			return nil, fmt.Sprintf("has another prefix length than the subnet %s, so it may not reach new pods", s.Prefix())
+		}
+	}
 	return nil, "is in none of the subnets that the network now has for its node"
 }
 

@@ -41,7 +41,7 @@ func NeedsExclusiveRDMA(d rdma.Device, pool v2alpha1.CiliumNetworkDriverDevicePo
 func SharedModeError(pool string) error {
 	return problem.Errorf("the node shares RDMA devices among all pods, so pool %s refuses claims for RDMA", pool).
 		Fix("set allowSharedRDMA: true in the pool, as kubectl ndev create --allow-shared-rdma does; or, to isolate " +
-			"the pods, boot the node with the option netns_mode=0 of ib_core")
+			"the pods, boot the node with the option netns_mode=0 of ib_core, also in its initramfs")
 }
 
 // CurrentRDMADevice rereads the RDMA device that a PCI function had at the scan. A hardware device's name can change when

@@ -90,8 +90,8 @@ func explainRivals(own, holder *corev1.Pod) string {
 		return problem.Sprintf("both pods are replicas of one workload").
 			Fix("run one replica, or remove the fixed address")
 	case name != "" && name == deploymentOf(holder):
-		return problem.Sprintf("a rolling update keeps that pod until this one is ready").
-			Fix("give Deployment %s the strategy Recreate, and remove its rollingUpdate", name)
+		return problem.Sprintf("the rolling update of Deployment %s keeps that pod until this one is ready", name).
+			Fix("give the Deployment the strategy Recreate, and remove its rollingUpdate")
 	}
 	return problem.Sprintf("that pod still uses it").Fix("request another address, or delete that pod")
 }

@@ -31,7 +31,7 @@ func replicaOf(row *tables.DRAAllocation, hash string) *corev1.Pod {
 
 func TestTakenAddressNamesTheWayOut(t *testing.T) {
 	for want, change := range map[string]func(holder *corev1.Pod, node *corev1.Node){
-		"give Deployment dns the strategy Recreate": func(*corev1.Pod, *corev1.Node) {},
+		"Deployment dns keeps that pod until this one is ready; to fix it: give the Deployment the strategy Recreate": func(*corev1.Pod, *corev1.Node) {},
 		"run one replica":       func(p *corev1.Pod, _ *corev1.Node) { p.OwnerReferences[0].UID = "new" },
 		"or delete that pod":    func(p *corev1.Pod, _ *corev1.Node) { p.OwnerReferences = nil },
 		"is terminating":        func(p *corev1.Pod, _ *corev1.Node) { p.DeletionTimestamp = new(metav1.Now()) },

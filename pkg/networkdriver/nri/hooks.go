@@ -247,7 +247,9 @@ func (h *Hooks) CreateContainer(ctx context.Context, pod *api.PodSandbox, ctr *a
 		})
 	}
 	if locksMemory {
-		adjustment.AddRlimit(memlock, unix.RLIM_INFINITY, unix.RLIM_INFINITY)
+		if !slices.ContainsFunc(ctr.GetRlimits(), isUnlimitedMemlock) { // NRI refuses a second plugin's equal value.
+			adjustment.AddRlimit(memlock, unix.RLIM_INFINITY, unix.RLIM_INFINITY)
+		}
 		if h.Environment != nil {
 			addDefaults(adjustment, ctr, h.Environment(s.PodUID, devices))
 		}
@@ -382,3 +384,7 @@ func (h *Hooks) Wait() { h.running.Wait() }
 // Stuck describes work that has been running for longer than limit, or returns "". Such work is blocked in the kernel,
 // and only a restart of the agent can help.
 func (h *Hooks) Stuck(limit time.Duration) string { return h.running.OlderThan(limit) }
+
+func isUnlimitedMemlock(limit *api.POSIXRlimit) bool {
+	return limit.GetType() == memlock && limit.GetSoft() == unix.RLIM_INFINITY
+}

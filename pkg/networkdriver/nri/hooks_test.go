@@ -79,8 +79,13 @@ func TestLocksMemory(t *testing.T) {
 		require.Nil(t, updates)
 		require.Equal(t, tt.want, adjustment)
 	}
+	adjustment, _, err := f.hooks.CreateContainer(t.Context(), newSandbox("pod", "s1"), &api.Container{
+		Env: []string{"DPDK=yes"}, Rlimits: []*api.POSIXRlimit{{Type: "RLIMIT_MEMLOCK", Hard: 1<<64 - 1, Soft: 1<<64 - 1}},
+	})
+	require.NoError(t, err)
+	require.Empty(t, adjustment.GetRlimits(), "another plugin has lifted the limit")
 	f.pods.admit = errors.New("claim is in use")
-	adjustment, _, err := f.hooks.CreateContainer(t.Context(), newSandbox("pod", "s1"), &api.Container{Env: []string{"DPDK=yes"}})
+	adjustment, _, err = f.hooks.CreateContainer(t.Context(), newSandbox("pod", "s1"), &api.Container{Env: []string{"DPDK=yes"}})
 	require.Error(t, err)
 	require.Nil(t, adjustment)
 }

@@ -245,7 +245,8 @@ func (d *Device) checkConfig(cfg types.DeviceConfig) error {
 	case d.hasLink():
 		return nil
 	case cfg.PodIfName != "":
-		return fmt.Errorf("podIfName: %s has no interface to name, because it is bound to the driver %s", d.name(), d.Driver)
+		return problem.Errorf("podIfName: %s has no interface to name, because it is bound to the driver %s",
+			d.name(), d.Driver).Fix("ask an administrator to bind the VF to its kernel driver, or to reboot the node")
 	}
 	return cfg.CheckUserspace()
 }

@@ -34,6 +34,8 @@ var knownFixes = []string{
 	"request another address, or ask an administrator to check the agent's log",
 	"request another one, or remove it from that host",
 	"recreate the pod with another one, or remove it from that host",
+	"give the Deployment the strategy Recreate, and remove its rollingUpdate",
+	"reserve such addresses for their hosts on the DHCP server, and recreate the pod",
 	"run one replica, or remove the fixed address",
 	"exclude such addresses from the network, and recreate the pod",
 	"check spec.subnets[].nodeSelector",
@@ -53,6 +55,7 @@ var knownFixes = []string{
 	"restore that in the pod, or recreate the pod",
 	"set it up there, or recreate the pod",
 	// NICs
+	"ask an administrator to bind the VF to its kernel driver, or to reboot the node",
 	"remove vlan from the claim or its network",
 	"check the cable and the switch",
 	"give the bridge an uplink again; it counts as private only after its last pod is gone",

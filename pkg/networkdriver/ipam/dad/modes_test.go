@@ -165,6 +165,14 @@ func (n *node) report(ctx context.Context) (final bool) {
 	return final
 }
 
+func TestLeasedConflictIsTheServersToFix(t *testing.T) {
+	n := newNode("", taken[:1])
+	n.row.Config.Joined.Addresses = nil
+	n.row.Config = n.row.Config.WithLease(&types.Lease{Address: netip.MustParsePrefix("192.0.2.5/24")})
+	n.report(t.Context())
+	require.Contains(t, n.row.Probe.Conflicts, "on the DHCP server")
+}
+
 func TestReportUntilConflictEnds(t *testing.T) {
 	n := newNode("", taken[:1])
 	conflict := "network lan: the host with MAC address " + peerMAC + " has 192.0.2.5 too; to fix it: " +

@@ -51,7 +51,11 @@ func (r Reporter) probe(ctx context.Context, row *tables.DRAAllocation) (result 
 	for _, c := range conflicts {
 		texts = append(texts, c.String()+" too")
 	}
-	result.Conflicts = problem.Sprintf("network %s: %s", row.Config.Network, strings.Join(texts, ", and ")).
-		Fix("exclude such addresses from the network, and recreate the pod")
+	cause := problem.Sprintf("network %s: %s", row.Config.Network, strings.Join(texts, ", and "))
+	if lease := row.Config.Lease(); lease != nil && conflicts[0].Address == lease.Address.Addr() {
+		result.Conflicts = cause.Fix("reserve such addresses for their hosts on the DHCP server, and recreate the pod")
+	} else {
+		result.Conflicts = cause.Fix("exclude such addresses from the network, and recreate the pod")
+	}
 	return result, false
 }
