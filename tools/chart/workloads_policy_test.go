@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
@@ -27,6 +28,7 @@ func (c *cluster) testWorkloadPolicies(t *testing.T) {
 		object(t, "{apiVersion: v1, kind: ServiceAccount, metadata: {namespace: networking, name: default}}")))
 	t.Run("NodeName", c.testNodeNamePolicy)
 	t.Run("FixedAddresses", c.testFixedAddressesPolicy)
+	t.Run("NetworkChanges", c.testNetworkChangesPolicy)
 }
 
 func (c *cluster) testNodeNamePolicy(t *testing.T) {
@@ -107,4 +109,35 @@ func (c *cluster) testFixedAddressesPolicy(t *testing.T) {
 	assert.Empty(t, warnings(address, "strategy: {rollingUpdate: {maxSurge: 0, maxUnavailable: 1}}"))
 	assert.Empty(t, warnings("", "replicas: 2"))
 	assert.Empty(t, warnings(`a: b, lan.networkdriver.cilium.io/address: ""`, ""))
+}
+
+func (c *cluster) testNetworkChangesPolicy(t *testing.T) {
+	var out strings.Builder
+	config := rest.CopyConfig(c.config)
+	config.WarningHandler = rest.NewWarningWriter(&out, rest.WarningWriterOptions{})
+	network := object(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork, metadata: {name: live},
+  spec: {namespaceSelector: {}, deviceClass: {}, device: {macvlan: {ifName: eth1}}, vlan: 7,
+  subnets: [{cidr: 10.9.0.0/29}]}}`)
+	require.NoError(t, c.apply(t, "", metav1.PatchOptions{}, network))
+	networks := c.resource(t, dynamic.NewForConfigOrDie(config), network)
+	warnings := func(spec string) string {
+		out.Reset()
+		_, err := networks.Patch(t.Context(), "live", kubetypes.MergePatchType, []byte(`{"spec": {`+spec+`}}`),
+			metav1.PatchOptions{DryRun: dryRun})
+		assert.NoError(t, err)
+		return out.String()
+	}
+	setClaims := func(n int) {
+		_, err := networks.Patch(t.Context(), "live", kubetypes.MergePatchType,
+			fmt.Appendf(nil, `{"status": {"claims": %d}}`, n), metav1.PatchOptions{}, "status")
+		require.NoError(t, err)
+	}
+	setClaims(1)
+	require.Eventually(t, func() bool { return strings.Contains(warnings(`"vlan": 8`), "keep their VLAN,") },
+		testTimeout, 50*time.Millisecond)
+	assert.Contains(t, warnings(`"mtu": 9000, "subnets": [{"cidr": "10.9.0.0/24"}]`), "keep their MTU and subnet,")
+	assert.Contains(t, warnings(`"device": {"macvlan": {"ifName": "eth2"}}`), "keep their device,")
+	assert.Empty(t, warnings(`"subnets": [{"cidr": "10.9.0.0/29"}, {"cidr": "10.9.1.0/24"}]`))
+	setClaims(0)
+	require.Eventually(t, func() bool { return warnings(`"vlan": 8`) == "" }, testTimeout, 50*time.Millisecond)
 }

@@ -57,6 +57,7 @@ admissionPolicies:
   operator: true
   # Reject writes to ClusterConfigs and NodeConfigs while a foreign CRD would drop their restrictions, and warn of two
   # pools with equal filters.
+  # Also warn of a change that can split a network in use.
   configs: true
   # Warn of a Deployment that would run two pods with the same fixed address.
   fixedAddresses: true

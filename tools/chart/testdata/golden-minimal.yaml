@@ -501,6 +501,50 @@ spec:
       --set crds.networkDriver=true --take-ownership --server-side=true --force-conflicts
       (with Helm 3, omit the last two flags)
 ---
+# Running pods keep their settings and stay ready, so nothing else shows that a change has split their network.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cilium-network-driver-network-changes
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [cilium.io]
+      apiVersions: [v2alpha1]
+      operations: [UPDATE]
+      resources: [ciliumnetworkdrivernetworks]
+  matchConditions:
+  - name: is-in-use
+    expression: oldObject.?status.?claims.orValue(0) > 0 || oldObject.?status.?usedAddresses.orValue(0) > 0
+  variables:
+  - name: old
+    expression: dyn(oldObject.spec)
+  - name: next
+    expression: dyn(object.spec)
+  - name: changed
+    expression: >-
+      (variables.old.?vlan.orValue(0) == variables.next.?vlan.orValue(0) ? [] : ['VLAN']) +
+      (variables.old.?mtu.orValue(0) == variables.next.?mtu.orValue(0) ? [] : ['MTU']) +
+      (variables.old.?subnets.orValue([]).all(a, variables.next.?subnets.orValue([]).exists(b, a.cidr == b.cidr)) ?
+      [] : ['subnet']) +
+      (variables.old.?pools.orValue([]).all(p, p in variables.next.?pools.orValue([])) ? [] : ['pool']) +
+      (['macvlan', 'ipvlan', 'bridge', 'sriov', 'nic'].all(kind, !variables.old.?device[?kind].hasValue() ||
+      variables.old.device[kind].?ifName.orValue('') == variables.next.?device[?kind].?ifName.orValue('')) ?
+      [] : ['device'])
+  validations:
+  - expression: size(variables.changed) == 0
+    messageExpression: >-
+      'running pods keep their ' + variables.changed.join(' and ') + ', so they may not reach new pods; ' +
+      'recreate the pods that "kubectl ndev describe ' + object.metadata.name + ' -A" lists'
+---
 # A device is in one pool only, so the second of two pools with equal filters stays empty. That is easy to write when
 # merging two printed configs.
 apiVersion: admissionregistration.k8s.io/v1
@@ -760,6 +804,21 @@ metadata:
 spec:
   policyName: cilium-network-driver-configs
   validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cilium-network-driver-network-changes
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.11.0-dev
+spec:
+  policyName: cilium-network-driver-network-changes
+  validationActions: [Warn]
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -1,0 +1,53 @@
+{{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
+{{- /* Copyright Authors of Cilium */ -}}
+{{- if and (include "network-driver.enabled" .) (dig "configs" true .Values.admissionPolicies) }}
+---
+# Running pods keep their settings and stay ready, so nothing else shows that a change has split their network.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cilium-network-driver-network-changes
+  labels:
+    {{- include "network-driver.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [cilium.io]
+      apiVersions: [v2alpha1]
+      operations: [UPDATE]
+      resources: [ciliumnetworkdrivernetworks]
+  matchConditions:
+  - name: is-in-use
+    expression: oldObject.?status.?claims.orValue(0) > 0 || oldObject.?status.?usedAddresses.orValue(0) > 0
+  variables:
+  - name: old
+    expression: dyn(oldObject.spec)
+  - name: next
+    expression: dyn(object.spec)
+  - name: changed
+    expression: >-
+      (variables.old.?vlan.orValue(0) == variables.next.?vlan.orValue(0) ? [] : ['VLAN']) +
+      (variables.old.?mtu.orValue(0) == variables.next.?mtu.orValue(0) ? [] : ['MTU']) +
+      (variables.old.?subnets.orValue([]).all(a, variables.next.?subnets.orValue([]).exists(b, a.cidr == b.cidr)) ?
+      [] : ['subnet']) +
+      (variables.old.?pools.orValue([]).all(p, p in variables.next.?pools.orValue([])) ? [] : ['pool']) +
+      (['macvlan', 'ipvlan', 'bridge', 'sriov', 'nic'].all(kind, !variables.old.?device[?kind].hasValue() ||
+      variables.old.device[kind].?ifName.orValue('') == variables.next.?device[?kind].?ifName.orValue('')) ?
+      [] : ['device'])
+  validations:
+  - expression: size(variables.changed) == 0
+    messageExpression: >-
+      'running pods keep their ' + variables.changed.join(' and ') + ', so they may not reach new pods; ' +
+      'recreate the pods that "kubectl ndev describe ' + object.metadata.name + ' -A" lists'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cilium-network-driver-network-changes
+  labels:
+    {{- include "network-driver.labels" . | nindent 4 }}
+spec:
+  policyName: cilium-network-driver-network-changes
+  validationActions: [Warn]
+{{- end }}
