@@ -67,7 +67,8 @@ spec:
   resourceClaims: [{name: devices, resourceClaimTemplateName: whole-node}]
   containers:
   - name: trainer
-    image: example.com/trainer
+    image: docker.io/library/busybox:1.37
+    command: [sleep, "1000000"]
     env: [{name: NCCL_SOCKET_IFNAME, value: eth0}]   # NCCL must not bootstrap over a rail
     volumeMounts: [{name: shm, mountPath: /dev/shm}]
     resources: {claims: [{name: devices}]}

@@ -15,8 +15,7 @@ import (
 
 // The guide's complete example fits on one page, and passes the checks that the API server leaves to the driver.
 func TestEightRails(t *testing.T) {
-	_, section, _ := strings.Cut(readFile(t, "Documentation/devices/gpus-rdma.md"), "## GPUs with RDMA")
-	example := strings.TrimPrefix(strings.Split(section, "```")[1], "yaml\n")
+	_, example, _ := strings.Cut(readFile(t, "examples/gpu-rails.yaml"), "never run.\n")
 	require.LessOrEqual(t, strings.Count(example, "\n"), 80)
 	var network v2alpha1.CiliumNetworkDriverNetwork
 	require.NoError(t, yaml.UnmarshalStrict([]byte(strings.Split(example, "---\n")[1]), &network))

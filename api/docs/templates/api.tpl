@@ -46,6 +46,7 @@ Validation: {{ .Message | replace "<" "&lt;" }}.
 {{- else if not $ours }}{{ regexReplaceAll `^\[(\w+)\].*` (trimSuffix " array" $rendered) "${1}" }}
 {{- else if ne $kind .Type.Name }}[NodeConfig spec](#{{ lower $kind }}-spec)
 {{- else if eq .Name "namespaceSelector" }}[label selector](#ciliumnetworkdriverclusterconfig-spec)
+{{- else if and (eq $path "device.") (has .Name (list "macvlan" "ipvlan" "bridge" "sriov")) }}[an entry of the NodeConfig](#ciliumnetworkdrivernodeconfig-spec)
 {{- else if has .Type.Name (list "Sysctls" "Features") }}map
 {{- else if eq .Type.Name "AddressRange" }}{`from`, `to`}
 {{- else if and (not $byUser) (has .Name (list "claim" "pod")) .Type.Members }}{`name`, `uid`}
