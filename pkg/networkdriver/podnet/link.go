@@ -76,7 +76,7 @@ func blameParameters(err error, config types.DeviceConfig) error {
 			Fix("use another kind of device")}
 	case config.PodMTU != 0 && isAny(err, unix.EINVAL, unix.ERANGE):
 		return podConflict{problem.Errorf("mtu: the NIC's driver refuses %d: %w", config.PodMTU, err).
-			Fix("choose another MTU")}
+			Fix("lower the MTU or, for a VF, ask an administrator to raise that of its PF")}
 	}
 	return err
 }

@@ -53,6 +53,7 @@ func TestRefusedMACAndMTU(t *testing.T) {
 	for words, config := range map[string]types.DeviceConfig{
 		"is in use on the parent NIC":        {MAC: parent.host.MAC},
 		"mtu: the NIC's driver refuses 9000": {PodMTU: 9000},
+		"raise that of its PF":               {PodMTU: 9000},
 	} {
 		_, err := f.Attach(f.ctx, f.pod.path, dev, config)
 		require.ErrorContains(t, err, words)

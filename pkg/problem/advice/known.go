@@ -55,6 +55,7 @@ var knownFixes = []string{
 	"restore that in the pod, or recreate the pod",
 	"set it up there, or recreate the pod",
 	// NICs
+	"lower the MTU or, for a VF, ask an administrator to raise that of its PF",
 	"ask an administrator to bind the VF to its kernel driver, or to reboot the node",
 	"remove vlan from the claim or its network",
 	"check the cable and the switch",
