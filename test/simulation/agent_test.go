@@ -16,7 +16,6 @@ import (
 
 	"github.com/cilium/statedb"
 	"github.com/prometheus/client_golang/prometheus"
-	"golang.org/x/sync/semaphore"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	kubetypes "k8s.io/apimachinery/pkg/types"
@@ -46,7 +45,6 @@ const (
 	ensureInterval  = 10 * time.Second
 	runtimePatience = 30 * time.Second
 	maxReconnect    = 500 * time.Millisecond
-	maxClaims       = 8
 )
 
 // agentRun is one run of the agent: its real components and their simulated dependencies.
@@ -127,7 +125,7 @@ func (s *sim) startAgent() {
 			p := s.api.pods[sb.PodUID]
 			return p == nil || slices.ContainsFunc(p.claims, func(c *claim) bool { return c.name == name })
 		},
-		PrepareSlots: slots{a, semaphore.NewWeighted(maxClaims)}, UnprepareSlots: slots{a, semaphore.NewWeighted(maxClaims)},
+		PrepareSlots: slots{a, allocation.NewSlots()}, UnprepareSlots: slots{a, allocation.NewSlots()},
 		MoveMetrics: must(executor.NewMetrics(prometheus.NewRegistry())),
 		BeforeWork: func(ctx context.Context, key allocation.Key) context.Context {
 			actor := "queue, " + key.String()
@@ -382,14 +380,14 @@ func each[C any](batch []C, results map[kubetypes.UID]error, uid func(C) kubetyp
 // slots make the wait for a slot a simulation step, so that the seed decides which claim goes first.
 type slots struct {
 	agent *agentRun
-	*semaphore.Weighted
+	allocation.Slots
 }
 
-func (s slots) Acquire(ctx context.Context, n int64) error {
+func (s slots) Take(ctx context.Context, namespace string) (free func(), _ error) {
 	if err := s.agent.sim.doUntil(ctx, &call{process: s.agent.process, key: actorOf(ctx) + ": slot"}); err != nil {
-		return err
+		return nil, err
 	}
-	return s.Weighted.Acquire(ctx, n)
+	return s.Slots.Take(ctx, namespace)
 }
 
 func (a *agentRun) isQuarantined(device string) bool {

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/semaphore"
 	resourceapi "k8s.io/api/resource/v1"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -87,8 +86,8 @@ func New(p Params) *Manager {
 	if p.Now == nil {
 		p.Now = time.Now
 	}
-	p.PrepareSlots = cmp.Or[Slots](p.PrepareSlots, semaphore.NewWeighted(maxClaims))
-	p.UnprepareSlots = cmp.Or[Slots](p.UnprepareSlots, semaphore.NewWeighted(maxClaims))
+	p.PrepareSlots = cmp.Or(p.PrepareSlots, NewSlots())
+	p.UnprepareSlots = cmp.Or(p.UnprepareSlots, NewSlots())
 	return &Manager{Params: p, tracked: map[Key]tracked{}, unpreparedAt: map[kubetypes.UID]time.Time{}}
 }
 

@@ -55,7 +55,7 @@ func (m *Manager) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim)
 func (m *Manager) prepareWithRetries(ctx context.Context, claim *resourceapi.ResourceClaim) (admission.Result, error) {
 	first, delays := time.Now(), backoff.New(firstAddressWait, lastAddressWait)
 	for {
-		freeSlot, err := takeSlot(ctx, m.PrepareSlots)
+		freeSlot, err := m.PrepareSlots.Take(ctx, claim.Namespace)
 		if err != nil {
 			return admission.Result{}, err
 		}

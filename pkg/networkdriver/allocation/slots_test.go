@@ -83,6 +83,16 @@ func TestSlotsLimitPrepareButNotUnprepare(t *testing.T) {
 	})
 }
 
+func TestBusyNamespaceLeavesSlotForAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		proceed := make(chan struct{})
+		f := crowdedFixture(t, func(context.Context) error { <-proceed; return nil })
+		defer f.prepareCrowd("c", func(c *resourceapi.ResourceClaim) { c.Namespace = "busy" })()
+		defer close(proceed)
+		require.NoError(t, f.prepareOther())
+	})
+}
+
 func TestWaitingForAddressTakesNoSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()

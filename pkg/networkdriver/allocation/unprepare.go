@@ -25,7 +25,11 @@ import (
 // Unprepare fails until such a pod's sandbox has stopped, so that no container starts without its device, and kubelet
 // then calls again.
 func (m *Manager) Unprepare(ctx context.Context, claim kubetypes.UID) (err error) {
-	freeSlot, err := takeSlot(ctx, m.UnprepareSlots)
+	namespace := ""
+	if rows := m.Executor.RowsOfClaim(claim); len(rows) > 0 {
+		namespace = rows[0].ClaimNamespace
+	}
+	freeSlot, err := m.UnprepareSlots.Take(ctx, namespace)
 	if err != nil {
 		return err
 	}

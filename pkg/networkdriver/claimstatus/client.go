@@ -21,6 +21,7 @@ import (
 	resourceclient "k8s.io/client-go/kubernetes/typed/resource/v1"
 	"k8s.io/client-go/util/retry"
 
+	apiclient "github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 )
 
@@ -57,6 +58,7 @@ func (c client) GetClaim(ctx context.Context, namespace, name string) (*resource
 }
 
 func (c client) ApplyClaimStatus(ctx context.Context, config *resourceapply.ResourceClaimApplyConfiguration, owner Owner) error {
+	ctx = apiclient.OnBehalfOf(ctx, *config.Namespace)
 	wanted, err := configured(config)
 	if err != nil {
 		return err

@@ -22,6 +22,7 @@ import (
 	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/kernel/mounts"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -144,6 +145,9 @@ func (d *Driver) startServer(ctx context.Context) (*server, error) {
 // intercept observes kubelet's registration result, and completes the responses of kubeletplugin.
 func (s *server) intercept(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	defer panics.Contain()
+	if prepare, ok := req.(*drapb.NodePrepareResourcesRequest); ok && len(prepare.Claims) > 0 {
+		ctx = client.OnBehalfOf(ctx, prepare.Claims[0].Namespace) // A call has the claims of one pod.
+	}
 	resp, err := handler(ctx, req)
 	switch req := req.(type) {
 	case *registerapi.RegistrationStatus:

@@ -56,7 +56,7 @@ func NewClient(config *rest.Config, core coreclient.CoreV1Interface) (*Client, e
 		return nil, fmt.Errorf("create the client for the names of addresses: %w", err)
 	}
 	return &Client{
-		core: core, custom: custom, params: params, gets: flowcontrol.NewTokenBucketRateLimiter(getQPS, getBurst),
+		core: core, custom: custom, params: params, gets: client.NewFairLimiter(getQPS, getBurst),
 		names: partial.Resource(v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.AddressResource)),
 	}, nil
 }

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package client
+
+import (
+	"context"
+	"maps"
+	"sync"
+
+	"golang.org/x/time/rate"
+	"k8s.io/client-go/util/flowcontrol"
+
+	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
+)
+
+type namespaceKey struct{}
+
+// OnBehalfOf returns a context whose requests a [FairLimiter] counts against the namespace.
+func OnBehalfOf(ctx context.Context, namespace string) context.Context {
+	return context.WithValue(ctx, namespaceKey{}, namespace)
+}
+
+// FairLimiter is a rate limit that no namespace can use up. Each namespace has a small allowance, which comes from a
+// reserve of the same size as the limit. Beyond their allowances, namespaces take turns at the limit itself.
+type FairLimiter struct {
+	flowcontrol.RateLimiter
+	reserve *rate.Limiter
+	turns   keylock.Locks[string]
+
+	mu         sync.Mutex // guards allowances
+	allowances map[string]*rate.Limiter
+}
+
+// NewFairLimiter returns a limiter that admits at most twice the rate, for all namespaces together.
+func NewFairLimiter(qps float32, burst int) *FairLimiter {
+	return &FairLimiter{
+		RateLimiter: flowcontrol.NewTokenBucketRateLimiter(qps, burst),
+		reserve:     rate.NewLimiter(rate.Limit(qps), burst), allowances: map[string]*rate.Limiter{},
+	}
+}
+
+// Wait implements [flowcontrol.RateLimiter].
+func (l *FairLimiter) Wait(ctx context.Context) error {
+	namespace, _ := ctx.Value(namespaceKey{}).(string)
+	if l.allowance(namespace).Allow() && l.reserve.Allow() {
+		return nil
+	}
+	endTurn, err := l.turns.Lock(ctx, namespace)
+	if err != nil {
+		return err
+	}
+	defer endTurn()
+	return l.RateLimiter.Wait(ctx)
+}
+
+func (l *FairLimiter) allowance(namespace string) *rate.Limiter {
+	// shares is how many busy namespaces it takes to empty the reserve.
+	const shares = 5
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.allowances[namespace] == nil {
+		maps.DeleteFunc(l.allowances, func(_ string, a *rate.Limiter) bool { return a.Tokens() >= float64(a.Burst()) })
+		l.allowances[namespace] = rate.NewLimiter(l.reserve.Limit()/shares, l.reserve.Burst()/shares)
+	}
+	return l.allowances[namespace]
+}

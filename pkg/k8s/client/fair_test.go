@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package client
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestBusyNamespacesDelayNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limiter, began := NewFairLimiter(50, 100), time.Now()
+		var busy sync.WaitGroup
+		for i := range 900 {
+			busy.Go(func() { assert.NoError(t, limiter.Wait(OnBehalfOf(t.Context(), fmt.Sprint(i%3)))) })
+		}
+		synctest.Wait()
+		other := OnBehalfOf(t.Context(), "other")
+		for range 20 {
+			require.NoError(t, limiter.Wait(other))
+		}
+		require.Zero(t, time.Since(began), "within the allowance")
+		require.NoError(t, limiter.Wait(other))
+		require.Less(t, time.Since(began), 100*time.Millisecond, "beyond it, after one turn of each namespace")
+		busy.Wait()
+		require.Greater(t, time.Since(began), 14*time.Second, "the limit holds for the busy namespaces")
+	})
+}
