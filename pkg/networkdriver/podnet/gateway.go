@@ -44,8 +44,8 @@ func joinGatewayGroup(pod *nic.Place, link netlink.LinkAttrs, config types.Devic
 		return nil
 	}
 	if resuming {
-		all, err := pod.Rules(netlink.FAMILY_ALL)
-		if err != nil || slices.ContainsFunc(all, func(r netlink.Rule) bool { return isTableOf(link.Index, r.Table) }) {
+		own, err := listOwnRules(pod, netlink.FAMILY_ALL)
+		if err != nil || slices.ContainsFunc(own, func(r ownRule) bool { return isTableOf(link.Index, r.Table) }) {
 			return err
 		}
 	}

@@ -160,3 +160,18 @@ func TestForgedRulesBeyondTheLimitAreLeftAlone(t *testing.T) {
 	forge(maxOwnRules)
 	require.NoError(t, f.examine().Drift)
 }
+
+func TestWorkloadRulesAreNotDecoded(t *testing.T) {
+	f := setupLAN(t)
+	f.attachNIC(withGateway("net1", "192.0.2.10"))
+	work := func() float64 {
+		return testing.AllocsPerRun(1, func() { require.NoError(t, f.Mover.RouteDrift(f.dev, f.attached)) })
+	}
+	const rules = 2000
+	before, script := work(), []string(nil)
+	for i := range rules {
+		script = append(script, fmt.Sprintf("rule add priority 100 to 11.0.%d.%d lookup 7", i/256, i%256))
+	}
+	f.pod.ip(script...)
+	require.Less(t, work()-before, float64(rules/2))
+}

@@ -70,11 +70,11 @@ func removePreferredRules(pod *nic.Place, family int) error {
 	if err != nil || len(routes) > 0 {
 		return err
 	}
-	rules, err := pod.Rules(family)
+	rules, err := listOwnRules(pod, family)
 	if err != nil {
 		return err
 	}
-	for _, rule := range slices.Backward(ownRules(rules)) {
+	for _, rule := range slices.Backward(rules) {
 		if rule.stage != exceptionStage && rule.stage != preferredStage {
 			continue
 		}

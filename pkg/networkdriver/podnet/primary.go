@@ -147,11 +147,10 @@ func (m *Mover) planPrimary(host, pod *nic.Place, kind string, index int) (u upd
 	lister := m.routesOf(pod.NS)
 	defer lister.close()
 	eth0, eth0Err := readPrimary(pod, lister)
-	all, err := pod.Rules(netlink.FAMILY_ALL)
+	present, err := listOwnRules(pod, netlink.FAMILY_ALL)
 	if err := errors.Join(eth0Err, err); err != nil {
 		return u, err
 	}
-	present := ownRules(all)
 	if len(present) > maxOwnRules {
 		return u, nil
 	}

@@ -27,6 +27,17 @@ type ownRule struct {
 // for each change, so the agent does not update a longer list.
 const maxOwnRules = 4 * maxGatewayRules
 
+func isOwnRule(protocol uint8, priority int) bool {
+	return protocol == formerProtocol || protocol == formerReplyProtocol ||
+		stage(protocol) >= lengthStage && stage(protocol) <= addedLeaseStage && priority == rulePriority
+}
+
+// listOwnRules is [ownRules] for a pod.
+func listOwnRules(pod *nic.Place, family int) ([]ownRule, error) {
+	rules, err := pod.SomeRules(family, maxOwnRules+1, isOwnRule)
+	return ownRules(rules), err
+}
+
 // ownRules returns this package's rules, in the kernel's order. It stops after one more than maxOwnRules.
 func ownRules(all []netlink.Rule) (own []ownRule) {
 	jumps := map[string]bool{}
@@ -44,7 +55,7 @@ func ownRules(all []netlink.Rule) (own []ownRule) {
 			} else if s == lastStage && jumps[from] {
 				s = leaseStage
 			}
-		case s < lengthStage || s > addedLeaseStage || r.Priority != rulePriority:
+		case !isOwnRule(r.Protocol, r.Priority):
 			continue
 		}
 		if own = append(own, ownRule{&r, s}); len(own) > maxOwnRules {

@@ -104,7 +104,7 @@ func ruleSources(dev types.Device, config types.DeviceConfig) (addrs []netip.Add
 // after the link has left.
 func removeRules(pod *nic.Place, from []netip.Addr) error {
 	for _, a := range from {
-		all, err := pod.Rules(familyOf(a))
+		own, err := listOwnRules(pod, familyOf(a))
 		if lacksFamily(err) {
 			continue
 		}
@@ -112,7 +112,7 @@ func removeRules(pod *nic.Place, from []netip.Addr) error {
 			return err
 		}
 		tables := map[int]bool{}
-		for _, rule := range ownRules(all) {
+		for _, rule := range own {
 			isFrom := rule.Src.String() == netipx.AddrIPNet(a).String()
 			tables[rule.Table] = tables[rule.Table] || isFrom && rule.stage == sourceStage
 			if !isFrom && (rule.stage != boundStage || !tables[rule.Table]) {
