@@ -1,25 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Adapt: the nodes' NIC (eth0, twice). If your nodes have a config already, merge the ClusterConfig into it.
+# Adapt: the nodes' NIC (eth0).
 #
 # A pod with an address from the LAN's DHCP server.
-apiVersion: cilium.io/v2alpha1
-kind: CiliumNetworkDriverClusterConfig
-metadata:
-  name: all-nodes
-spec:
-  spec:
-    deviceManagerConfigs:
-      macvlan:
-        enabled: true
-        parents: [{ifName: eth0, links: 110}]
-    pools:
-    - name: macvlan-eth0
-      filter: {deviceManagers: [macvlan], parentIfNames: [eth0]}
-      claims: NetworkOnly
-      podCapabilities: NetRaw
----
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNetwork
 metadata:
@@ -27,7 +11,7 @@ metadata:
 spec:
   namespaceSelector:
     matchLabels: {kubernetes.io/metadata.name: default}
-  pools: [macvlan-eth0]
+  device: {macvlan: {ifName: eth0}}
   deviceClass: {}
   dhcp: {sendHostname: true}
 ---

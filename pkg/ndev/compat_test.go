@@ -19,6 +19,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"sigs.k8s.io/yaml"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
 var (
@@ -136,6 +138,11 @@ func TestCompatCommands(t *testing.T) {
 		if c.WrongResult != "" && c.Lost == nil {
 			assert.Error(t, err, "kubectl ndev %s works, so remove its wrongResult.", c.Args)
 		} else if assert.NoError(t, err, "The releases %v accept: kubectl ndev %s", was.Releases, c.Args) {
+			if list := was.Fields["List"]; list != nil && strings.HasPrefix(c.Args, "create ") {
+				// The nodes and the operator now derive the other objects and the pools from the network.
+				maps.DeleteFunc(list["items"], func(kind string, _ shape) bool { return kind != v2alpha1.NetworkKind })
+				delete(list["items"][v2alpha1.NetworkKind]["spec"], "pools")
+			}
 			assert.Equal(t, c.Lost, was.Fields.lostIn(now), "The JSON has lost fields: kubectl ndev %s", c.Args)
 			assert.Equal(t, c.Lost != nil, c.WrongResult != "", "A lost field needs a wrongResult: %s", c.Args)
 		}

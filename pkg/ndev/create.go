@@ -16,7 +16,6 @@ import (
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
-	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/ndev/provision"
 )
 
@@ -35,13 +34,10 @@ func createCommand(config *genericclioptions.ConfigFlags, print *printing, strea
 	cmd := &cobra.Command{
 		Use:   "create NAME [--dhcp|--subnet CIDR] [(--macvlan|--ipvlan|--bridge|--sriov|--nic) INTERFACE]",
 		Short: "Create a network for pods on an interface of the nodes",
-		Long: `Creates a network, a DeviceClass and a claim template, and adds a pool to the configs that manage the nodes.
+		Long: `Creates one object, a network that names its NIC. The nodes configure themselves for it.
 Without an interface, each node uses macvlan on the NIC of its default route. If a hypervisor or Wi-Fi allows
 only one MAC address, use --ipvlan default.
-Waits for the nodes, and prints what to add to a pod. If the network works on no node, the command undoes its changes.
-
-Running the command again adds only what is missing. If Helm, Argo CD or Flux manages a config, the command prints
-the change instead of making it.`,
+Waits for the nodes, and prints what to add to a pod. If the network works on no node, the command deletes it again.`,
 		Example: `  kubectl ndev create lan --dhcp
   kubectl ndev create lan --macvlan eth0 --subnet 192.168.1.0/24 --range 192.168.1.200-192.168.1.249
   kubectl ndev create storage --sriov ens1f0 --vfs 4 --vlan 100 --subnet 10.1.0.0/24
@@ -59,14 +55,14 @@ the change instead of making it.`,
 				_, err := c.run(cmd, streams.Out)
 				return err
 			}
-			objects, err := c.run(cmd, streams.ErrOut)
+			object, err := c.run(cmd, streams.ErrOut)
 			if err != nil {
 				return err
 			}
 			if print.output == "yaml" {
-				print.output = "" // Separate documents suit a repository better than a List.
+				print.output = "" // A plain document suits a repository better than a List.
 			}
-			return print.manifests(streams.Out, objects)
+			return print.manifests(streams.Out, []*unstructured.Unstructured{object})
 		},
 	}
 	flags := cmd.Flags()
@@ -95,10 +91,10 @@ the change instead of making it.`,
 	flags.StringVarP(config.Namespace, "namespace", "n", "", "The current namespace; for several, use --namespaces")
 	flags.StringVar(&c.Interface, "interface", "", "The name of the interface in pods (default: NAME)")
 	flags.StringVarP(&c.Selector, "selector", "l", "", "Use only the nodes with these labels")
-	flags.StringVar(&c.Pool, "pool", "", "The pool to use if the NIC has several, or the name of a new pool")
-	flags.StringVar(&c.Driver, "driver", "", "The DRA driver's name, if it is not "+v2alpha1.DefaultDriverName)
+	flags.StringVar(&c.Pool, "pool", "", "The name of the NIC's pool, unless it has one")
+	flags.StringVar(&c.Driver, "driver", "", "Refuse nodes whose DRA driver has another name")
 	flags.StringVar(&c.dryRun, "dry-run", "none",
-		`Only print the objects: "client" assumes a cluster without a config, and "server" reads the cluster`)
+		`Only print the network: "client" needs no cluster, and "server" also checks it there`)
 	flags.Lookup("dry-run").NoOptDefVal = "client"
 	flags.BoolVar(&c.wait, "wait", true, "Wait for the nodes")
 	flags.DurationVar(&c.timeout, "timeout", 3*time.Minute, "How long to wait for the nodes")
@@ -139,14 +135,9 @@ func (c *creation) complete(cmd *cobra.Command) error {
 	return err
 }
 
-func (c *creation) run(cmd *cobra.Command, progress io.Writer) ([]*unstructured.Unstructured, error) {
+func (c *creation) run(cmd *cobra.Command, progress io.Writer) (*unstructured.Unstructured, error) {
 	if c.dryRun == "client" {
-		objects, err := provision.Objects(c.Request, progress)
-		if err == nil {
-			fmt.Fprintln(progress, "A node has only one config. If your nodes have one, merge this ClusterConfig into it. "+
-				"If that has a pool for the NIC, add no second one: name it with --pool.")
-		}
-		return objects, err
+		return provision.Manifest(c.Request, progress)
 	}
 	cluster, err := connectToProvision(c.config, progress)
 	if err != nil {
@@ -158,8 +149,8 @@ func (c *creation) run(cmd *cobra.Command, progress io.Writer) ([]*unstructured.
 	}
 	ctx, stop := untilSignal(cmd.Context())
 	defer stop()
-	objects, err := cluster.Create(ctx, c.Request, options)
-	return objects, safe(err)
+	object, err := cluster.Create(ctx, c.Request, options)
+	return object, safe(err)
 }
 
 func deleteCommand(config *genericclioptions.ConfigFlags, streams genericiooptions.IOStreams) *cobra.Command {
@@ -168,11 +159,10 @@ func deleteCommand(config *genericclioptions.ConfigFlags, streams genericiooptio
 	cmd := &cobra.Command{
 		Use:        "delete NAME",
 		SuggestFor: []string{"rm", "remove"},
-		Short:      `Delete a network that "create" has made`,
-		Long: `Removes what "kubectl ndev create" has added for the network, except what another network still needs.
-Refuses while pods use the network. VFs stay on the nodes.`,
-		Example: `  kubectl ndev delete lan`,
-		Args:    oneNetwork,
+		Short:      "Delete a network that no pod uses",
+		Long:       `Deletes the network with its class and its templates. Refuses while pods use it. VFs stay on the nodes.`,
+		Example:    `  kubectl ndev delete lan`,
+		Args:       oneNetwork,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkDryRun(dryRun); err != nil {
 				return err

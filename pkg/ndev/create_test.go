@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -18,7 +17,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
-	"k8s.io/dynamic-resource-allocation/cel"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -60,22 +58,22 @@ func TestCreateRefusesBadInput(t *testing.T) {
 		"lan --macvlan --dhcp":                             "is not the name of an interface",
 		"lan --multicast":                                  "add --dhcp or --subnet",
 		"lan --dhcp --keep-on-eth0 10.0.0.9-10.0.0.1":      "write 10.0.0.1-10.0.0.9",
-		"lan --publish-pfs":                                "applies only to --sriov",
+		"lan --publish-pfs":                                "--publish-pfs: Forbidden: applies only to sriov",
 		"lan --sriov eth0 --driver vfio-pci":               "use --dpdk",
 		"lan --sriov ens1f0,ens2f0":                        "takes one interface",
-		"lan --policy-routed":                              "--policy-routed applies only to --sriov and --nic",
-		"lan --dpdk":                                       "--dpdk applies only to --sriov",
-		"lan --rdma":                                       "--rdma applies only to --sriov and --nic",
-		"lan --sriov eth0 --dpdk --dhcp":                   "without a kernel interface",
+		"lan --policy-routed":                              "--policy-routed: Forbidden: applies only to sriov and nic",
+		"lan --dpdk":                                       "--dpdk: Forbidden: applies only to sriov",
+		"lan --bridge br0 --rdma":                          "--rdma: Forbidden: needs sriov",
+		"lan --sriov eth0 --dpdk --dhcp":                   "cannot get a lease",
 		"lan --bridge default":                             "only macvlan and ipvlan",
 		"lan --dhcp --static-range 10.0.0.1-10.0.0.9":      "reserve any fixed address on that server",
 		"lan --macvlan eth0 --sriov eth0":                  "name the nodes' interface with one of",
 		"LAN --macvlan eth0":                               "is not the name of a network",
-		"default --macvlan eth0":                           "choose one with --interface",
+		"default --macvlan eth0":                           "set --interface",
 		"lan --macvlan eth0 --interface eth0":              "--interface",
 		"lan --macvlan=":                                   "must be an interface name",
 		"lan --macvlan a/b":                                "must be an interface name",
-		"lan --sriov eth0#1":                               "is not the name of an interface",
+		"lan --sriov eth0#1":                               "without a list of VFs",
 		"lan --macvlan eth0 --vfs 2":                       "--vfs applies only to --sriov",
 		"lan --sriov eth0 --vfs -2":                        "vfCount",
 		"lan --nic eth1 --vlan 7":                          "set it on the switch port",
@@ -131,7 +129,7 @@ func TestCreateAdmitsTheCurrentNamespace(t *testing.T) {
 	for _, line := range []string{"-n home create lan", "create lan --namespace home -n home"} {
 		out, err := runNdev(t.Context(), os.DevNull, line+" --dry-run -o yaml")
 		require.NoError(t, err)
-		require.Contains(t, out, "namespace: home")
+		require.Contains(t, out, "- home")
 	}
 }
 
@@ -154,45 +152,28 @@ func TestAPICreate(t *testing.T) {
 	s := startSite(t, "")
 	s.startOperator(t)
 	s.startAgents(t)
-	for name, test := range map[string]struct{ configs, want []string }{
-		"NoConfig":   {nil, []string{"ClusterConfig/all-nodes"}},
-		"NodeConfig": {[]string{nodeConfigOf("node1", ownSpec)}, []string{"NodeConfig/node1", "NodeConfig/node2"}},
-		"ClusterConfig": {
-			[]string{clusterConfigOf("name: own, annotations: {a: b}", "", ownSpec)}, []string{"ClusterConfig/own"},
-		},
-		"EmptyConfigs": {
-			[]string{clusterConfigOf("name: own", `rack: "1"`, "{}"), nodeConfigOf("node2", "{}")},
-			[]string{"ClusterConfig/own", "NodeConfig/node2"},
-		},
+	for name, configs := range map[string][]string{
+		"NoConfig":      nil,
+		"NodeConfig":    {nodeConfigOf("node1", ownSpec)},
+		"ClusterConfig": {clusterConfigOf("name: own, annotations: {meta.helm.sh/release-name: a}", "", ownSpec)},
 	} {
 		s.scenario(t, name, func(t *testing.T) {
-			s.apply(t, test.configs...)
-			s.testTwoNetworks(t, test.want)
+			s.apply(t, configs...)
+			s.testTwoNetworks(t)
 		})
 	}
+	s.scenario(t, "EarlierRelease", s.testEarlierRelease)
 	s.scenario(t, "QuickStart", s.testQuickStart)
 	s.scenario(t, "SharedPool", s.testSharedPool)
 	s.scenario(t, "UsersPool", s.testUsersPool)
-	s.scenario(t, "UsersAdditions", s.testUsersAdditions)
 	s.scenario(t, "LANRoutes", s.testLANRoutes)
 	s.scenario(t, "Selectors", s.testSelectors)
-	s.scenario(t, "NodeGroups", s.testNodeGroups)
-	s.scenario(t, "GroupsOfOthers", s.testGroupsOfOthers)
-	s.scenario(t, "SelectorFirst", s.testSelectorFirst)
 	s.scenario(t, "Set", s.testSet)
 	s.scenario(t, "SetBesideConflict", s.testSetBesideConflict)
-	s.scenario(t, "PoolsInGroups", s.testPoolsInGroups)
-	s.scenario(t, "ManagerInFilterOfGroup",
-		s.testManagerOfGroup(`{pools: [{name: own, filter: {deviceManagers: [sr-iov], pfNames: [ens2f0]}}]}`))
-	s.scenario(t, "ManagerInSectionOfGroup",
-		s.testManagerOfGroup(`{deviceManagerConfigs: {sriov: {ifaces: [{ifName: ens2f0, vfCount: 2}]}}}`))
-	s.scenario(t, "VFsOfKeptPool", s.testVFsOfKeptPool)
 	s.scenario(t, "MACWarnings", s.testMACWarnings)
 	s.scenario(t, "OpenPool", s.testOpenPool)
-	s.scenario(t, "PoolOfOthers", s.testPoolOfOthers)
 	s.scenario(t, "OtherHosts", s.testOtherHosts)
 	s.scenario(t, "Resets", s.testResets)
-	s.scenario(t, "GitOps", s.testGitOps)
 	s.scenario(t, "NetworksInFiles", s.testNetworksInFiles)
 	s.scenario(t, "InterruptedDelete", s.testInterruptedDelete)
 	s.scenario(t, "Finalizer", s.testFinalizer)
@@ -206,13 +187,7 @@ func TestAPICreate(t *testing.T) {
 	s.scenario(t, "Concurrent", s.testConcurrent)
 }
 
-func (s *site) configs(t *testing.T) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.snapshot(t))), func(key string) bool {
-		return !strings.Contains(key, "Config/")
-	})
-}
-
-func (s *site) testTwoNetworks(t *testing.T, configs []string) {
+func (s *site) testTwoNetworks(t *testing.T) {
 	before := s.snapshot(t)
 	out := s.must(t, createLAN)
 	require.Contains(t, out, "node2: ready: eth0 is in the pool macvlan-eth0\n")
@@ -220,12 +195,15 @@ func (s *site) testTwoNetworks(t *testing.T, configs []string) {
 	require.NotContains(t, out, "waiting")
 	require.Contains(t, out, "networkdriver.cilium.io/lan: 1\n")
 	require.Contains(t, s.must(t, createStorage), "node2: ready: ens1f0 has 4 VFs, which all its networks share\n")
-	require.Equal(t, configs, s.configs(t))
 
 	both := s.snapshot(t)
+	others := maps.Clone(both)
+	delete(others, "Network/lan")
+	delete(others, "Network/storage")
+	require.Equal(t, before, others, "the command writes only the networks")
 	require.NotRegexp(t, "Created|Updated", s.must(t, createLAN)+s.must(t, createStorage))
 	require.Equal(t, both, s.snapshot(t), "a second run changes nothing")
-	require.Contains(t, s.must(t, "delete lan --dry-run"), "Would delete DeviceClass")
+	require.Contains(t, s.must(t, "delete lan --dry-run"), "Would delete Network lan")
 	require.Equal(t, both, s.snapshot(t), "a dry run changes nothing")
 
 	s.must(t, "delete lan")
@@ -235,103 +213,26 @@ func (s *site) testTwoNetworks(t *testing.T, configs []string) {
 	require.NotRegexp(t, "Created|Updated", s.must(t, createStorage), "the other network has all its parts")
 	out = s.must(t, "delete storage")
 	require.Contains(t, out, "VFs of ens1f0 stay")
-	after := s.snapshot(t)
-	require.ElementsMatch(t, slices.Collect(maps.Keys(before)), slices.Collect(maps.Keys(after)))
-	for key, config := range after {
-		if !strings.Contains(before[key], "name: own") {
-			require.Equal(t, before[key], config)
-			continue
-		}
-		require.Contains(t, out, "It still has the device manager sr-iov, the entry for ens1f0, the vfCount of ens1f0,")
-		require.Contains(t, config, "name: own")
-		require.NotRegexp(t, "macvlan-eth0|sriov-ens1f0|ndev", config)
-	}
+	require.Equal(t, before, s.snapshot(t))
 }
 
 func (s *site) testSharedPool(t *testing.T) {
-	s.must(t, createStorage+" --wait=false")
-	s.refuses(t, "create b --sriov ens1f0 --vfs 2", "omit --vfs to share them")
+	s.must(t, createStorage+" --pool vfs --wait=false")
 	s.refuses(t, "create b --sriov ens1f0 --vlan 100 --subnet 10.1.0.0/25", "the older network storage has addresses")
-	s.must(t, "create b --sriov ens1f0 --vlan 200 --subnet 10.1.0.0/24 --mtu 9000 --wait=false")
+	const further = "create b --sriov ens1f0 --vlan 200 --subnet 10.1.0.0/24 --mtu 9000 --wait=false"
+	s.must(t, further)
+	require.Equal(t, s.network(t, "storage").Device, s.network(t, "b").Device, "it has the count and the pool's name")
 	s.must(t, "delete storage")
-	var config v2alpha1.CiliumNetworkDriverClusterConfig
-	require.NoError(t, s.Get(t.Context(), client.ObjectKey{Name: "all-nodes"}, &config))
-	require.Len(t, config.Spec.Spec.Pools, 1)
-	require.Equal(t, v2alpha1.ClaimsNetworkOnly, config.Spec.Spec.Pools[0].Claims)
-	require.Equal(t, []v2alpha1.SRIOVDeviceConfig{{IfName: "ens1f0", VfCount: 4, MTU: 9000}},
-		config.Spec.Spec.DeviceManagerConfigs.SRIOV.Ifaces)
-	s.must(t, "delete b")
-	require.Empty(t, s.snapshot(t))
-}
-
-// selects evaluates a network's class for a device with these attributes, given as names and values.
-func (s *site) selects(t *testing.T, network string, attributes ...string) bool {
-	var class resourceapi.DeviceClass
-	require.NoError(t, s.Get(t.Context(), client.ObjectKey{Name: network + ".networkdriver.cilium.io"}, &class))
-	device := cel.Device{
-		Driver: v2alpha1.DefaultDriverName, Attributes: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{},
-	}
-	for pair := range slices.Chunk(attributes, 2) {
-		value := resourceapi.DeviceAttribute{StringValue: &pair[1]}
-		if pair[0] == "allowVFIO" {
-			value = resourceapi.DeviceAttribute{BoolValue: new(pair[1] == "true")}
-		}
-		device.Attributes[resourceapi.QualifiedName(pair[0])] = value
-	}
-	program := cel.GetCompiler(cel.Features{}).CompileCELExpression(class.Spec.Selectors[0].CEL.Expression, cel.Options{})
-	require.Nil(t, program.Error)
-	matches, _, err := program.DeviceMatches(t.Context(), device)
-	require.NoError(t, err)
-	return matches
+	require.Contains(t, s.must(t, further), "Kept Network b.")
 }
 
 func (s *site) testSelectors(t *testing.T) {
-	s.refuses(t, createLAN+" -l rack=9", "no node has the labels rack=9")
-	require.Contains(t, s.must(t, createLAN+" -l rack=1"), "ready on 1 of 1 nodes")
-	s.must(t, "create b --macvlan eth0 -l rack=2")
-	require.Len(t, s.configs(t), 2)
-	require.NotContains(t, s.configs(t), "NodeConfig/node2", "disjoint selectors get ClusterConfigs")
-	var second v2alpha1.CiliumNetworkDriverNodeConfig
-	require.NoError(t, s.Get(t.Context(), client.ObjectKey{Name: "node2"}, &second))
-	require.Equal(t, map[string]v2alpha1.PoolAttribute{"network_b": "true"}, second.Spec.Pools[0].Attributes)
-	require.True(t, s.selects(t, "b", "pool", "macvlan-eth0", "network_b", "true"))
-	require.False(t, s.selects(t, "lan", "pool", "macvlan-eth0", "network_b", "true"), "node2 is not selected")
-	s.must(t, "delete b")
-
-	s.must(t, "create b --macvlan eth0 -l rack!=3,rack!=1,!gpu --wait=false")
-	require.NotContains(t, s.configs(t), "NodeConfig/node2")
-	s.must(t, "delete b")
-	// A ClusterConfig with this selector would also select node1.
-	require.Contains(t, s.must(t, "create b --macvlan eth0 -l !gpu --wait=false"), "Created ClusterConfig")
-	s.must(t, "delete b")
-	s.must(t, "delete lan")
-	require.Empty(t, s.snapshot(t))
-
-	s.apply(t, clusterConfigOf("name: own", "", ownSpec))
-	s.apply(t, clusterConfigOf("name: second", `rack: "2"`, ownSpec))
-	s.refuses(t, createLAN, "both select node2")
-}
-
-func (s *site) testGitOps(t *testing.T) {
-	for owner, metadata := range map[string]string{
-		"Helm":    "annotations: {meta.helm.sh/release-name: a}",
-		"Argo CD": "annotations: {argocd.argoproj.io/tracking-id: a}",
-		"Flux":    "labels: {kustomize.toolkit.fluxcd.io/name: a}",
-	} {
-		s.apply(t, clusterConfigOf("name: own, "+metadata, "", ownSpec))
-		out := s.refuses(t, createLAN, "nothing was changed")
-		require.Contains(t, out, "# "+owner+" manages ClusterConfig own.")
-		_, change, _ := strings.Cut(out, "\n")
-		requireGolden(t, "create-change.yaml", change)
-	}
-	require.Contains(t, s.refuses(t, createStorage+" -l rack=1", "nothing was changed"), "  nodeGroups:\n")
-
-	// The source has the pool of eth1 already.
-	before := s.snapshot(t)
-	s.must(t, "create lan --macvlan eth1 --dhcp")
-	require.Equal(t, before["ClusterConfig/own"], s.snapshot(t)["ClusterConfig/own"])
-	s.must(t, "delete lan")
-	require.Equal(t, before, s.snapshot(t))
+	s.refuses(t, createLAN+" -l rack=9", "no node has the labels rack in (9)")
+	s.refuses(t, createLAN+" --driver other.example", "node1 has the driver networkdriver.cilium.io")
+	require.Contains(t, s.must(t, createStorage+" -l rack!=2,!gpu"), "ready on 1 of 1 nodes")
+	s.refuses(t, createStorage+" -l rack=2", "exists with other settings")
+	s.must(t, "create b --sriov ens1f0 --wait=false")
+	require.Zero(t, s.network(t, "b").Device.SRIOV.VfCount, "node2 must not get VFs that nobody has asked for")
 }
 
 func (s *site) testRefusals(t *testing.T) {
@@ -339,21 +240,19 @@ func (s *site) testRefusals(t *testing.T) {
 	s.refuses(t, createLAN+" --namespaces default,missing", `namespaces "missing" not found`)
 	s.refuses(t, createLAN+" --as nobody", "forbidden")
 	printed := s.must(t, createLAN+" --dry-run=server")
-	require.Contains(t, printed, "kind: "+v2alpha1.ClusterConfigKind)
+	require.Contains(t, printed, "kind: "+v2alpha1.NetworkKind)
 	require.NotRegexp(t, `(?m)^ *(uid|generation|creationTimestamp|managedFields|annotations|status):`, printed)
 	require.Empty(t, s.snapshot(t))
 	s.must(t, createLAN+" --wait=false")
 	s.refuses(t, createLAN+" --vlan 7", "exists with other settings (--macvlan eth0 --dhcp --namespaces default)")
-	s.refuses(t, "create b --ipvlan eth0", "cannot be both a macvlan parent and an ipvlan parent")
+	s.refuses(t, "create b --ipvlan eth0", "first delete the network lan (kubectl ndev delete lan)")
 	s.must(t, "create b --nic eth1 --wait=false")
-	s.refuses(t, "create c --macvlan eth1", "gives eth1 to pods as a physical NIC")
+	s.refuses(t, "create c --macvlan eth1", "uses eth1 for a pod's physical NIC")
 	s.must(t, "delete b")
 	s.must(t, "delete lan")
-	s.apply(t, nodeConfigOf("node2", `{deviceManagerConfigs: {bridge: {enabled: false},
-  macvlan: {enabled: true, ifaces: [{parentIfName: eth0}]}, ipvlan: {enabled: true, parents: [{ifName: eth1, mode: L3}]}}}`))
-	s.refuses(t, createLAN, "allows no subinterface of eth0")
-	s.refuses(t, "create b --ipvlan eth1 --dhcp", "in mode L3")
-	s.refuses(t, "create b --bridge br0", "turns the device manager bridge off")
+	s.apply(t, nodeConfigOf("node2", `{deviceManagerConfigs: {bridge: {enabled: false}}}`))
+	s.refuses(t, "create b --bridge br0 -l rack=2", "turns the device manager bridge off")
+	require.Contains(t, s.refuses(t, "create b --bridge br0 --timeout 3s", "undone"), "node2: failed: the node's config turns")
 }
 
 func (s *site) testWrongNIC(t *testing.T) {
@@ -365,17 +264,19 @@ func (s *site) testWrongNIC(t *testing.T) {
 	}
 	require.Contains(t, s.refuses(t, "create lan --sriov ens1f0", "undone"), "has no VFs; create some with --vfs")
 	s.refuses(t, "create lan --bridge br9 --timeout 1ms", "undone")
-	s.apply(t, `{apiVersion: resource.k8s.io/v1, kind: DeviceClass, metadata: {name: early},
-  spec: {selectors: [{cel: {expression: 'device.attributes["networkdriver.cilium.io"].pool == "planned"'}}]}}`)
-	s.refuses(t, "create lan --macvlan eth9 --pool planned", "undone")
-	s.must(t, "create old --macvlan eth8 --pool planned --wait=false")
-	require.NoError(t, s.Delete(t.Context(), &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "old"}}))
-	config := s.snapshot(t)["ClusterConfig/all-nodes"] + s.snapshot(t)["NodeConfig/node1"]
-	_, err := runNdev(t.Context(), s.kubeconfig, "create old --macvlan eth8 --pool planned")
-	require.ErrorContains(t, err, "undone")
-	require.Contains(t, config, "planned")
-	require.Equal(t, config, s.snapshot(t)["ClusterConfig/all-nodes"]+s.snapshot(t)["NodeConfig/node1"],
-		"the pool is older than that run")
+	s.must(t, "create old --macvlan eth8 --wait=false")
+	s.refuses(t, "create old --macvlan eth8", "no node can provide") // The network is older than that run, and stays.
+	require.Regexp(t, `0/2\s+node1, node2: .*eth8 is not an interface.*\s+Fix: .*spec.device of network old`,
+		s.must(t, "describe old"))
+	eventually(t, func(c *assert.CollectT) {
+		require.NoError(c, s.Get(t.Context(), client.ObjectKey{Name: "old.networkdriver.cilium.io"}, &resourceapi.DeviceClass{}))
+	})
+	s.add(t, `{apiVersion: v1, kind: Node, metadata: {name: node1}}`)
+	s.apply(t, `{apiVersion: v1, kind: ServiceAccount, metadata: {name: default, namespace: default}}`)
+	s.add(t, `{apiVersion: v1, kind: Pod, metadata: {name: app, namespace: default}, spec: {
+  tolerations: [{operator: Exists}], containers: [{name: a, image: a, resources: {limits: {networkdriver.cilium.io/old: 1}}}]}}`)
+	require.Regexp(t, `eth8 is not an interface.*spec.device of network old`,
+		strings.Join(strings.Fields(s.must(t, "pod default/app")), " "))
 
 	out := s.must(t, "create lan --macvlan eth2 --dhcp")
 	require.Contains(t, out, "ready on 1 of 2 nodes")

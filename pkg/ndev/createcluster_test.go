@@ -20,6 +20,7 @@ import (
 	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	resourceapi "k8s.io/api/resource/v1"
 	apiextensionsclient "k8s.io/apiextensions-apiserver/pkg/client/clientset/clientset/typed/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -37,6 +38,7 @@ import (
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/health"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/metrics"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 	"github.com/cilium/networkdriver/test/lab"
@@ -147,7 +149,15 @@ func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkD
 		return slices.Contains([]string{"eth0", "eth1", "ens1f0", "default"}, nic) || nic == "eth2" && n.Name == "node1"
 	}
 	status := v2alpha1.CiliumNetworkDriverNodeConfigStatus{ObservedGeneration: n.Generation, DriverName: n.Spec.DriverName}
-	if m := n.Spec.DeviceManagerConfigs; m != nil && m.Macvlan != nil {
+	merged := wishes.Merge(n, wishes.Node{NICs: map[string]string{v2alpha1.DefaultParent: "eth0"}})
+	for _, o := range merged.Outcomes {
+		s, nic := v2alpha1.WishStatus{Key: o.Wish.Key, Pool: o.Pool, Skipped: o.Skipped}, wishes.PortOf(&o.Wish).NIC
+		if s.HasDevices = has(nic) && o.Skipped == "" && (o.Wish.SRIOV == nil || o.Wish.SRIOV.VfCount > 0); s.HasDevices {
+			s.PFs = []string{strings.Replace(nic, v2alpha1.DefaultParent, "eth0", 1)}
+		}
+		status.Wishes = append(status.Wishes, s)
+	}
+	if m := merged.Spec.DeviceManagerConfigs; m != nil && m.Macvlan != nil {
 		for i, p := range m.Macvlan.Parents {
 			for first, reason := range map[int32]string{3000: "VLANFiltered", 3010: "VLANMaybeFiltered"} {
 				if p.IfName == "eth1" && len(m.Macvlan.Parents) == 1 {
@@ -166,12 +176,12 @@ func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkD
 			}
 		}
 	}
-	if m := n.Spec.DeviceManagerConfigs; m != nil && m.SRIOV != nil {
-		for _, pf := range m.SRIOV.Ifaces {
+	if m := merged.Spec.DeviceManagerConfigs; m != nil && m.SRIOV != nil {
+		for _, pf := range slices.Concat(m.SRIOV.Ifaces, m.SRIOV.Wished) {
 			status.PFs = append(status.PFs, v2alpha1.PFStatus{Name: pf.IfName, VFs: pf.VfCount, State: v2alpha1.PFConfigured})
 		}
 	}
-	for _, pool := range n.Spec.Pools {
+	for _, pool := range merged.Spec.Pools {
 		p := v2alpha1.DevicePoolStatus{Name: pool.PoolName}
 		if slices.ContainsFunc(slices.Concat(pool.Filter.ParentIfNames, pool.Filter.PfNames, pool.Filter.IfNames), has) {
 			p.Devices, p.PFs = 1, pool.Filter.ParentIfNames
@@ -226,11 +236,17 @@ func (s *site) each(t *testing.T, visit func(*unstructured.Unstructured)) {
 		list := &unstructured.UnstructuredList{Object: map[string]any{"apiVersion": kind[0], "kind": kind[1] + "List"}}
 		require.NoError(t, s.List(t.Context(), list))
 		for _, object := range list.Items {
-			if object.GetLabels()[v2alpha1.LabelManagedBy] == "" {
+			if object.GetLabels()[v2alpha1.LabelManagedBy] == "" && object.GetAnnotations()[v2alpha1.AnnotationForNetworks] == "" &&
+				!isOwnedByNetwork(&object) {
 				visit(&object)
 			}
 		}
 	}
+}
+
+func isOwnedByNetwork(o metav1.Object) bool {
+	owner := metav1.GetControllerOf(o)
+	return owner != nil && owner.Kind == v2alpha1.NetworkKind
 }
 
 // snapshot returns the UID, labels, annotations and spec of those objects as YAML, by keys such as "NodeConfig/node1".
@@ -253,5 +269,10 @@ func (s *site) scenario(t *testing.T, name string, run func(*testing.T)) {
 		var generated v2alpha1.CiliumNetworkDriverNodeConfigList
 		require.NoError(c, s.List(t.Context(), &generated))
 		require.Empty(c, generated.Items)
+		// The API server has no garbage collector.
+		require.NoError(c, s.DeleteAllOf(t.Context(), &resourceapi.DeviceClass{}))
+		for _, namespace := range []string{"default", "red"} {
+			require.NoError(c, s.DeleteAllOf(t.Context(), &resourceapi.ResourceClaimTemplate{}, client.InNamespace(namespace)))
+		}
 	})
 }

@@ -17,12 +17,11 @@ func (s *site) testGPUNodes(t *testing.T) {
 
 	require.Contains(t, s.must(t, "create roce --nic eth1 --rdma"),
 		"unavailable: "+refusal+". Before you create the network with that flag, run kubectl ndev delete roce")
-	s.refuses(t, "create roce --nic eth1 --allow-shared-rdma", "set allowSharedRDMA: true in that pool, or first delete")
-	s.refuses(t, "create roce --nic eth1 --rdma --policy-routed", "set policyRouted: true")
+	s.refuses(t, "create roce --nic eth1 --allow-shared-rdma", "exists with other settings")
 	s.must(t, "delete roce")
 
 	written := s.must(t, "create roce --nic eth1 --allow-shared-rdma --policy-routed --wait=false -o yaml")
-	for _, want := range []string{"allowSharedRDMA: true", "policyRouted: true", "rdma: true", "claims: NetworkOnly"} {
+	for _, want := range []string{"allowSharedRDMA: true", "policyRouted: true", "rdma: true"} {
 		require.Contains(t, written, want)
 	}
 	s.must(t, "delete roce")

@@ -7,9 +7,7 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
 	"os"
-	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -35,63 +33,51 @@ func (s *site) testUsersPool(t *testing.T) {
     macvlan: {enabled: true, parents: [{ifName: eth0}, {ifName: eth1}]}},
   pools: [{name: parents, filter: {deviceManagers: [macvlan], parentIfNames: [eth0, eth1]}},
     {name: dpdk, filter: {deviceManagers: [sr-iov], pfNames: ["ens1f0#0"]}},
-    {name: rest, filter: {deviceManagers: [sr-iov], pfNames: ["ens1f0#1-3"]}}]}`), `
-apiVersion: resource.k8s.io/v1
-kind: ResourceSlice
-metadata: {name: parents}
-spec:
-  driver: networkdriver.cilium.io
-  nodeName: node1
-  pool: {name: node1/parents, generation: 1, resourceSliceCount: 1}
-  devices: [{name: a, attributes: {pool: {string: parents}, kernelIfName: {string: eth0}, mtu: {int: 1500},
-    deviceManager: {string: macvlan}}}]`)
-	s.refuses(t, createStorage, "in these pools: dpdk, rest; choose one with --pool")
-	s.must(t, createStorage+" --pool rest")
-	require.True(t, s.selects(t, "storage", "pool", "rest"))
-	require.False(t, s.selects(t, "storage", "pool", "dpdk"))
-	require.Contains(t, s.must(t, "delete storage"), "the vfCount of ens1f0", "the user's pools have its VFs now")
-
-	before := s.snapshot(t)
-	s.must(t, createLAN+" --wait=false")
-	require.Equal(t, before["ClusterConfig/own"], s.snapshot(t)["ClusterConfig/own"])
-	require.True(t, s.selects(t, "lan", "pool", "parents", "deviceManager", "macvlan", "kernelIfName", "eth0"))
-	require.False(t, s.selects(t, "lan", "pool", "parents", "deviceManager", "macvlan", "kernelIfName", "eth1"))
+    {name: rest, filter: {deviceManagers: [sr-iov], pfNames: ["ens1f0#1-3"]}}]}`))
+	s.awaitConfigs(t)
+	s.refuses(t, createStorage, "in these pools: dpdk, rest; to use only one")
+	require.Contains(t, s.must(t, createLAN), "eth0 is in the pool parents")
 	s.must(t, "delete lan")
-	require.Equal(t, before, s.snapshot(t))
-
-	require.NoError(t, s.Delete(t.Context(), &v2alpha1.CiliumNetworkDriverClusterConfig{ObjectMeta: metav1.ObjectMeta{Name: "own"}}))
-	s.apply(t, clusterConfigOf("name: one", `rack: "1"`,
-		`{pools: [{name: parents, filter: {deviceManagers: [macvlan], parentIfNames: [eth0]}}]}`))
-	out := s.refuses(t, createLAN+" -l rack=1 --mtu 9000", "undone")
-	require.Contains(t, out, "node1: failed: eth0 has the MTU 1500")
+	s.publishParent(t, "macvlan", "eth0", false)
+	require.Contains(t, s.refuses(t, createLAN+" --mtu 9000", "undone"), "failed: eth0 has the MTU 1500")
 }
 
-// testUsersAdditions deletes a network after a user has built on its objects.
-func (s *site) testUsersAdditions(t *testing.T) {
-	s.must(t, createLAN+" --wait=false")
-	s.must(t, "create b --ipvlan eth1 --wait=false")
-	var template resourceapi.ResourceClaimTemplate
-	require.NoError(t, s.Get(t.Context(), client.ObjectKey{Namespace: "default", Name: "lan"}, &template))
-	template.Namespace, template.ResourceVersion = "red", ""
-	require.NoError(t, s.Create(t.Context(), &template))
-	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork, metadata: {name: own},
-  spec: {namespaceSelector: {}, pools: [macvlan-eth0]}}`)
-	require.NoError(t, s.Delete(t.Context(), &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "b"}}))
+// applyEarlier applies what "create lan --macvlan eth0 --dhcp" has written in release 0.10.0.
+func (s *site) applyEarlier(t *testing.T) {
+	s.apply(t, clusterConfigOf("name: all-nodes", "", `{deviceManagerConfigs: {macvlan: {enabled: true,
+  parents: [{ifName: eth0, links: 110}]}}, pools: [{name: macvlan-eth0, claims: NetworkOnly, podCapabilities: NetRaw,
+  filter: {deviceManagers: [macvlan], parentIfNames: [eth0]}}]}`),
+		`{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork, metadata: {name: lan, annotations: {
+  networkdriver.cilium.io/ndev-created: lan,
+  networkdriver.cilium.io/ndev-settings: --macvlan eth0 --dhcp --namespaces default}},
+  spec: {pools: [macvlan-eth0], dhcp: {sendHostname: true},
+  namespaceSelector: {matchExpressions: [{key: kubernetes.io/metadata.name, operator: In, values: [default]}]}}}`,
+		`{apiVersion: resource.k8s.io/v1, kind: DeviceClass, metadata: {name: lan.networkdriver.cilium.io,
+  annotations: {networkdriver.cilium.io/ndev-created: lan.networkdriver.cilium.io}}, spec: {}}`,
+		`{apiVersion: resource.k8s.io/v1, kind: ResourceClaimTemplate, metadata: {name: lan, namespace: default,
+  annotations: {networkdriver.cilium.io/ndev-created: default/lan}}, spec: {spec: {}}}`)
+	s.awaitConfigs(t)
+}
 
-	require.Contains(t, s.must(t, "delete lan"), "because the network own uses it")
-	require.Contains(t, s.must(t, "delete b"), "It still has the device manager ipvlan, the entry for eth1,")
-	left := s.snapshot(t)
-	require.Equal(t, []string{"ClusterConfig/all-nodes", "Network/own", "ResourceClaimTemplate/red/lan"},
-		slices.Sorted(maps.Keys(left)))
-	require.Contains(t, left["ClusterConfig/all-nodes"], "ifName: eth0")
-	require.NotRegexp(t, "ipvlan-eth1|ndev", left["ClusterConfig/all-nodes"])
-	s.refuses(t, "delete own", "has not created the network own")
-	s.refuses(t, "create own --macvlan eth0", "Network own exists, and this command has not created it")
+func (s *site) testEarlierRelease(t *testing.T) {
+	s.applyEarlier(t)
+	before := s.snapshot(t)
+	require.Contains(t, s.must(t, createLAN), "Kept Network lan.")
+	s.refuses(t, "create lan --macvlan eth1 --dhcp", "exists with other settings")
+	require.Contains(t, s.must(t, "create b --macvlan eth0 --vlan 7"), "eth0 is in the pool macvlan-eth0")
+	s.must(t, "delete b")
+	require.Equal(t, before, s.snapshot(t))
+
+	s.must(t, "set lan --namespaces red")
+	require.Contains(t, s.snapshot(t), "ResourceClaimTemplate/red/lan")
+	require.NotContains(t, s.snapshot(t), "ResourceClaimTemplate/default/lan")
+	s.must(t, createLAN+" -n red")
+	require.Contains(t, s.must(t, "delete lan"), "The pool macvlan-eth0 stays in its config")
+	require.Equal(t, map[string]string{"ClusterConfig/all-nodes": before["ClusterConfig/all-nodes"]}, s.snapshot(t))
 }
 
 func (s *site) testInUse(t *testing.T) {
 	s.must(t, createLAN+" -A --wait=false")
-	require.Contains(t, s.must(t, createLAN+" -A -n red --wait=false"), "Created ResourceClaimTemplate red/lan")
 	for _, devices := range []string{
 		`{requests: [{name: a, exactly: {deviceClassName: lan.networkdriver.cilium.io}}]}`,
 		`{requests: [{name: a, exactly: {deviceClassName: own}}],
@@ -138,14 +124,11 @@ func (f afterEachLine) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// testInterruptedDelete stops the command after each of its steps. The operator would replace the class and the
-// template of this network.
+// testInterruptedDelete stops the command after each of its steps.
 func (s *site) testInterruptedDelete(t *testing.T) {
-	s.must(t, createLAN+" --wait=false")
-	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork, metadata: {name: lan},
-  spec: {deviceClass: {}}}`)
+	s.applyEarlier(t)
 	var deleted []string
-	for left := 4; left > 0; left-- {
+	for left := 3; left > 0; left-- {
 		ctx, interrupt := context.WithCancel(t.Context())
 		cmd := Command(genericiooptions.IOStreams{ErrOut: io.Discard, Out: afterEachLine(func(line string) {
 			deleted = append(deleted, line)
@@ -154,9 +137,9 @@ func (s *site) testInterruptedDelete(t *testing.T) {
 		cmd.SetArgs([]string{"delete", "lan", "--kubeconfig", s.kubeconfig})
 		require.Equal(t, left == 1, cmd.ExecuteContext(ctx) == nil)
 		interrupt()
-		require.Len(t, s.snapshot(t), left-1, deleted)
+		require.Len(t, s.snapshot(t), left, deleted)
 	}
-	require.Equal(t, "Deleted Network lan.\n", deleted[1], "the network goes before its class and its template")
+	require.Equal(t, "Deleted Network lan.\n", deleted[0], "the network goes before its class and its template")
 }
 
 func (s *site) testFinalizer(t *testing.T) {

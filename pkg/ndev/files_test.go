@@ -20,7 +20,7 @@ func (s *site) testNetworksInFiles(t *testing.T) {
 	require.NotContains(t, s.must(t, "set lan --multicast"), "file")
 	require.NotContains(t, s.must(t, "delete lan --dry-run"), "manages")
 	s.apply(t, fmt.Sprintf(network, "name: lan"+flux, "deviceClass: {}"))
-	require.Contains(t, s.must(t, "delete lan"), "Warning: Flux manages the network lan")
+	s.refuses(t, "delete lan", "Flux manages the network lan")
 
 	s.apply(t, fmt.Sprintf(network, "name: b", "namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: default}}"))
 	_, field, warns := strings.Cut(s.must(t, "set b --namespaces red"), "lock all namespaces out. The file needs ")

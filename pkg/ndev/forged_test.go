@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"maps"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -158,6 +160,9 @@ func TestNoCommandRepeatsForgedText(t *testing.T) {
 					config.Object["spec"].(map[string]any)["driverName"] = v2alpha1.DefaultDriverName
 				}
 				maps.Copy(api.objects, tenants)
+				media := &unstructured.Unstructured{Object: map[string]any{"apiVersion": "v1", "kind": "Namespace"}}
+				media.SetName("media")
+				api.objects["namespaces"] = append(slices.Clone(api.objects["namespaces"]), media)
 				var read sync.Map
 				api.onRequest = func(resource string) { read.Store(resource, true) }
 				require.Contains(t, api.textOf(line), want)

@@ -73,3 +73,10 @@ func TestTroubleshootShowsTheDiagnosis(t *testing.T) {
 	require.Empty(t, errOut)
 	requireShown(t, troubleshoot, out)
 }
+
+func TestDryRunPrintsTheNetworkOfTheManual(t *testing.T) {
+	printed, _ := warningsOf(t, "create lan --dhcp")
+	taught := blocksOf(t, "Documentation/networks.md", "yaml")[0]
+	require.YAMLEq(t, taught, printed)
+	require.LessOrEqual(t, strings.Count(taught, "\n"), 10)
+}

@@ -7,6 +7,7 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"reflect"
 	"regexp"
 	"strconv"
 	"strings"
@@ -189,7 +190,7 @@ func (p *printing) devices(streams genericiooptions.IOStreams, list *inventory.D
 		return p.table(streams.Out, list.Items)
 	case filter.Unhealthy:
 		fmt.Fprintln(streams.ErrOut, "No unhealthy devices found.")
-	case filter != inventory.Options{}:
+	case !reflect.ValueOf(filter).IsZero():
 		fmt.Fprintln(streams.ErrOut, "No devices match the flags.")
 	default:
 		fmt.Fprintln(streams.ErrOut, `No devices found. Create a network with "kubectl ndev create", `+

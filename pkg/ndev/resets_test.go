@@ -27,13 +27,6 @@ func (s *site) testResets(t *testing.T) {
 		require.NoError(t, cmd.ExecuteContext(t.Context()))
 		return errOut.String()
 	}
-	configure := func(waitForDrain bool) {
-		s.apply(t, fmt.Sprintf(`{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverClusterConfig,
-  metadata: {name: all}, spec: {spec: {
-  deviceManagerConfigs: {sriov: {enabled: true, ifaces: [{ifName: ens1f0, vfCount: 4, waitForDrain: %t}]}},
-  pools: [{name: vfs, claims: NetworkOnly, filter: {deviceManagers: [sr-iov], pfNames: [ens1f0]}}]}}}`, waitForDrain))
-	}
-	configure(false)
 	require.NotContains(t, warnings(" --mtu 9000"), "these pods")
 	t.Run("in use", func(t *testing.T) {
 		for _, device := range []string{"vf", "parent", "other"} {
@@ -43,11 +36,9 @@ func (s *site) testResets(t *testing.T) {
   {results: [{request: a, driver: networkdriver.cilium.io, pool: node1/vfs, device: %[1]s}]}}}}`, device))
 		}
 		require.NotContains(t, warnings(""), "these pods")
-		out := warnings(" --mtu 9000")
-		require.Contains(t, out, "the change can interrupt these pods: pod red/vf. To delay that")
-		require.Contains(t, out, "the change waits until these pods stop: pod red/parent.")
-		configure(true)
-		require.Contains(t, warnings(" --mtu 9000"), "the change waits for a drain of these pods: pod red/vf.")
+		for _, change := range []string{" --mtu 9000", " --vfs 6"} {
+			require.Contains(t, warnings(change), "the change waits until these pods stop: pod red/parent, pod red/vf.")
+		}
 	})
 }
 

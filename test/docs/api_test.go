@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -88,19 +87,5 @@ func TestAPIDocs(t *testing.T) {
 			continue // this CRD belongs to Multus
 		}
 		require.NoError(t, check(string(objects)), file)
-	}
-
-	// An edit has only the lines that change, so the other entries and fields of the config must stay.
-	recipes := yamlBlocks(t, "")
-	config := recipes[slices.IndexFunc(recipes, func(b Block) bool {
-		return b.File == "Documentation/networks.md" && strings.Contains(b.Text, "vfCount")
-	})]
-	for _, b := range yamlBlocks(t, Edit) {
-		require.NoError(t, kubectl(config.Text, "create", "-f", "-"))
-		require.NoError(t, kubectl(b.EditedConfig(), "apply", "--server-side", "--force-conflicts", "-f", "-"), b)
-		for _, kept := range []string{"pools[0].unmanaged}=true", "deviceManagerConfigs.sriov.ifaces[0].ifName}=ens1f0"} {
-			require.NoError(t, kubectl("", "wait", "--timeout=0", "--for=jsonpath={.spec.spec."+kept, "ndcc/all-nodes"), b)
-		}
-		require.NoError(t, kubectl("", "delete", "ndcc/all-nodes"))
 	}
 }

@@ -36,9 +36,6 @@ const (
 const (
 	// Apply marks complete objects that the text asks the reader to apply. The end-to-end tests do that.
 	Apply = "apply"
-	// Edit marks fields that the text asks the reader to merge into spec.spec of the ClusterConfig all-nodes. The
-	// end-to-end tests do that, and undo it after the page.
-	Edit = "edit"
 	// Values marks values of the Helm chart.
 	Values = "values"
 	// Part marks a fragment of an object, or an object whose CRD belongs to another project.
@@ -48,7 +45,7 @@ const (
 // marks lists the allowed marks for each allowed language.
 var marks = map[string][]string{
 	Shell:  {"", OnNode, OnServer, OnRepository, OwnCluster},
-	YAML:   {"", Apply, Edit, Values, Part},
+	YAML:   {"", Apply, Values, Part},
 	"json": {""},
 	"toml": {""},
 	"text": {""},
@@ -71,21 +68,6 @@ type Block struct {
 
 // String returns the file and line of the block.
 func (b Block) String() string { return fmt.Sprintf("%s:%d", b.File, b.Line) }
-
-// EditedConfig returns an [Edit] block as a ClusterConfig. A server-side apply merges its lists by their keys.
-func (b Block) EditedConfig() string {
-	const head = `apiVersion: cilium.io/v2alpha1
-kind: CiliumNetworkDriverClusterConfig
-metadata: {name: all-nodes}
-spec:
-  spec:
-`
-	var indented strings.Builder
-	for line := range strings.Lines(b.Text) {
-		indented.WriteString("    " + line)
-	}
-	return head + indented.String()
-}
 
 // Blocks returns the fenced blocks of all pages in a repository, page by page and from top to bottom. It returns an
 // error for an indented code block and for a block without a closing fence.

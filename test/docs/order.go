@@ -17,7 +17,7 @@ var linkedPage = regexp.MustCompile(`\]\(([^)#\s]+\.md)`)
 
 // Runs reports whether the end-to-end tests run the block.
 func (b Block) Runs() bool {
-	return b.Lang == Shell && (b.Mark == "" || b.Mark == OnNode) || b.Lang == YAML && (b.Mark == Apply || b.Mark == Edit)
+	return b.Lang == Shell && (b.Mark == "" || b.Mark == OnNode) || b.Lang == YAML && b.Mark == Apply
 }
 
 // Walk returns the blocks that run, with one slice for each page that has some. The pages are in the order in which

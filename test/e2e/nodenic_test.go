@@ -227,13 +227,15 @@ func (e *T) leaseOnNodeNIC() {
 
 func (e *T) openPoolOnNodeNIC() {
 	set := func(field, value string) {
-		e.mustShell(fmt.Sprintf(`kubectl patch ndcc all-nodes --type=json `+
-			`-p '[{"op": "add", "path": "/spec/spec/pools/0/%s", "value": %q}]'`, field, value))
+		e.mustShell(applying(fmt.Sprintf(`{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverClusterConfig,
+  metadata: {name: own}, spec: {spec: {deviceManagerConfigs: {ipvlan: {enabled: true, parents: [{ifName: default}]}},
+  pools: [{name: ipvlan-default, filter: {deviceManagers: [ipvlan], parentIfNames: [default]}, %s: %s}]}}}
+`, field, value)))
 	}
 	set("claims", "Any")
 	e.waitDegraded(e.node.Name(), "its claims may choose any address")
 	e.requireReachedFromLAN(ipvlanAddress)
 	set("claims", "NetworkOnly")
 	e.waitForOutput("kubectl get ndnc "+e.node.Name()+" -o yaml", "all of the configuration is applied")
-	e.mustShell("kubectl delete service web")
+	e.mustShell("kubectl delete service/web ndcc/own")
 }

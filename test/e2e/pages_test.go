@@ -45,12 +45,6 @@ const listObjects = `kubectl get -A -o name namespaces,deployments,deviceclasses
 kubectl get pods -o name
 kubectl get ndcc,ndnet -o json | jq '.items[] | {name: .metadata.name, spec}'`
 
-// printUndo prints a patch that reverts a page's edits. It also restores the field managers, because the plugin takes a
-// server-side apply, unlike the reader's "kubectl edit", for a sign that the config comes from a file.
-const printUndo = `kubectl get ndcc all-nodes -o json --show-managed-fields | jq -c '[
-  {op: "replace", path: "/spec", value: .spec},
-  {op: "replace", path: "/metadata/managedFields", value: .metadata.managedFields}]'`
-
 // TestPages reads the manual as a user would: it runs the blocks of all pages in one order on one cluster, and cleans up
 // nothing between them. A page that fails does not stop the later ones.
 func TestPages(t *testing.T) {
@@ -87,10 +81,6 @@ func (e *T) runPage(blocks []docs.Block) {
 			assert.Empty(e, cmp.Diff(before, e.mustShell(listObjects)), "the page must remove its examples")
 		}()
 	}
-	if slices.ContainsFunc(blocks, func(b docs.Block) bool { return b.Mark == docs.Edit }) {
-		undo := e.mustShell(printUndo)
-		defer e.mustShell("kubectl patch ndcc all-nodes --type=json -p '" + undo + "'")
-	}
 	for _, b := range blocks {
 		out, ok := e.checkBlock(b)
 		if !ok {
@@ -124,8 +114,6 @@ func (e *T) runBlock(b docs.Block) (out string, err error) {
 	switch b.Mark {
 	case docs.Apply:
 		script = applying(script)
-	case docs.Edit:
-		script = "kubectl apply --server-side --force-conflicts -f - <<'END'\n" + b.EditedConfig() + "END"
 	case docs.OnNode:
 		for _, n := range e.nodes {
 			if out, err = n.Run(e.ctx, "set -e\n"+script); err != nil {

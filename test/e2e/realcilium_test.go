@@ -117,9 +117,10 @@ func (e *T) followCreate() {
 }
 
 func (e *T) reachCiliumsLimit() {
-	e.mustShell(`kubectl patch ndcc all-nodes --type=json -p '[
-{"op": "add", "path": "/spec/spec/deviceManagerConfigs/netdev", "value": {"enabled": true}},
-{"op": "add", "path": "/spec/spec/pools/-", "value": {"name": "nics", "filter": {"ifNames": ["` + lab.Uplink2 + `"]}}}]'`)
+	e.mustShell(applying(`{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverClusterConfig, metadata: {name: nics},
+  spec: {spec: {deviceManagerConfigs: {netdev: {enabled: true}},
+  pools: [{name: nics, filter: {ifNames: [` + lab.Uplink2 + `]}}]}}}
+`))
 	e.waitForOutput("kubectl get ndnc -o jsonpath='{..skippedDevices}'", "one of Cilium's devices", restartCilium)
 	e.setCilium("bpf.vlanBypass={20}", "devices={mgmt0,"+lab.Uplink+","+lab.Uplink+".3+}")
 	e.setValues("agent.ciliumVLANBypass=false") // The value would silence the guesses.

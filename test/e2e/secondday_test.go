@@ -92,9 +92,7 @@ END`, kind, role, limited("app", "data: 1", sleeps)))
 	e.runningWith("daemon", first)
 	e.runningWith("daemon", second)
 
-	e.mustShell(`kubectl patch ndcc all-nodes --type=json -p '[{"op": "replace",
-  "path": "/spec/spec/deviceManagerConfigs/sriov/ifaces/0",
-  "value": {"ifName": "ens1f0", "vfCount": 6, "resize": "WhenFree", "waitForDrain": true}}]'`)
+	e.mustShell(`kubectl patch ndnet data --type=merge -p '{"spec": {"device": {"sriov": {"vfCount": 6, "resize": "WhenFree"}}}}'`)
 	for _, n := range e.nodes {
 		e.waitPFMessage(n, "waits for a drain.*pod default/"+e.runningWith("daemon", n))
 	}

@@ -250,9 +250,10 @@ case $properties in *CILIUM*) exit 1; esac`)
 }
 
 func (e servers) setUnmanaged(value bool) {
-	e.mustShell(fmt.Sprintf(`kubectl get ndcc all-nodes -o json |
-jq 'del(.metadata.resourceVersion) | (.spec.spec.pools[] | select(.name == "sriov-pool")).unmanaged = %t' |
-kubectl apply --server-side --force-conflicts -f -`, value))
+	e.mustShell(applying(fmt.Sprintf(`{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverClusterConfig,
+  metadata: {name: own}, spec: {spec: {deviceManagerConfigs: {sriov: {enabled: true}},
+  pools: [{name: sriov-pool, claims: NetworkOnly, unmanaged: %t, filter: {pfNames: [ens1f0]}}]}}}
+`, value)))
 }
 
 func (e servers) deleteWithoutField() {

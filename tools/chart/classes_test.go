@@ -5,7 +5,6 @@ package chart
 
 import (
 	"encoding/json"
-	"io"
 	"strings"
 	"testing"
 	"time"
@@ -23,9 +22,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
-	"github.com/cilium/networkdriver/pkg/ndev/provision"
 )
 
 // testClasses follows the manual's DPDK network through edits and obstacles.
@@ -110,17 +107,20 @@ func (g *gitOps) testClasses() {
 	})
 }
 
-// testUnowned moves a network of "kubectl ndev create" into Git. A restore leaves the same objects without an owner.
+// testUnowned moves a network of release 0.10.0 into Git. A restore leaves the same objects without an owner.
 func (g *gitOps) testUnowned() {
 	const name, kind = "moved", v2alpha1.NetworkKind
 	t, ctx := g.t, g.t.Context()
 	classes, templates := g.ResourceV1().DeviceClasses(), g.ResourceV1().ResourceClaimTemplates("default")
-	var request provision.Request
-	request.Name, request.Manager, request.NIC, request.Pool = name, devicekind.SRIOV, "ens1f0", "works"
-	request.VFs, request.Namespaces = 4, []string{"default"}
-	created, err := provision.Objects(request, io.Discard)
-	require.NoError(t, err)
-	g.write(created[1:]...)
+	access := blueprint.Access{Network: name, Driver: v2alpha1.DefaultDriverName, Pools: []string{"works"}, IfName: name}
+	for _, typed := range []runtime.Object{access.Class(), access.Template("default"), blueprint.Network(name,
+		v2alpha1.CiliumNetworkDriverNetworkSpec{
+			Pools: access.Pools, NamespaceSelector: blueprint.Namespaces([]v2alpha1.LabelValue{"default"}),
+		})} {
+		created, err := blueprint.Manifest(typed)
+		require.NoError(t, err)
+		g.write(created)
+	}
 	g.patch(kind, name, `{"spec": {"deviceClass": {}}}`)
 	g.expectOf(kind, name, healthy, healthy, "or the claim template moved. The class will not follow")
 	class, err := classes.Get(ctx, blueprint.ClassName(name), metav1.GetOptions{})

@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
@@ -31,13 +32,16 @@ func (t *diagnoser) absence(d *demand, node *corev1.Node) (advice.Advice, distan
 		mismatch.Fix += ", or check the driver that it names"
 		return mismatch, noSuchPool
 	}
+	if a, lack := t.unmetWish(d, node); a.Cause != "" {
+		return a, lack
+	}
 	agent, _ := supply.AgentTrouble(config)
 	if config == nil {
 		return cmp.Or(t.unappliedConfig(d, node), t.otherGroup(d, node), agent), noConfig
 	}
-	if !slices.ContainsFunc(config.Spec.Pools, d.Selector.MayUse) {
+	if !slices.ContainsFunc(wishes.Pools(config), d.Selector.MayUse) {
 		var pools []string
-		for _, pool := range config.Spec.Pools {
+		for _, pool := range wishes.Pools(config) {
 			pools = append(pools, pool.PoolName)
 		}
 		mismatch.Cause += "; the node's pools are: " + cmp.Or(advice.Some(pools), "none")
@@ -55,10 +59,41 @@ func (t *diagnoser) absence(d *demand, node *corev1.Node) (advice.Advice, distan
 	return cmp.Or(t.otherGroup(d, node), t.unmetField(d, config), mismatch), noSuchPool
 }
 
+// unmetWish explains why a node has no device for the class of a network that names its NIC. It returns the zero value
+// for another class, and for a node that serves the network.
+func (t *diagnoser) unmetWish(d *demand, node *corev1.Node) (advice.Advice, distance) {
+	n, config := t.generating(networkInClassName(d.Class)), t.configs[node.Name]
+	if n == nil || n.Spec.Device == nil {
+		return advice.Advice{}, noSuchPool
+	}
+	wish, selector := n.Spec.Wish(), n.Spec.Device.NodeSelector.AsLabelSelector()
+	switch {
+	case excludes(selector, node):
+		return advice.Advice{
+			Cause: "network " + n.Name + " is only for the nodes with the labels " + metav1.FormatLabelSelector(selector),
+			Fix:   "give those labels to a node that has the NIC, or correct spec.device.nodeSelector" + supply.EditNetwork(n),
+		}, noSuchPool
+	case config == nil || !wishes.Has(config, wish):
+		return supply.NotConfigured(n), poolEmpty
+	}
+	return supply.AdviseFor(n, config, serving.WishOf(config, wish).Verdict), poolEmpty
+}
+
+// editDevices says where to give a node more devices for a demand.
+func (t *diagnoser) editDevices(d *demand, config *v2alpha1.CiliumNetworkDriverNodeConfig) string {
+	if n := t.generating(networkInClassName(d.Class)); n != nil && n.Spec.Device != nil &&
+		!slices.ContainsFunc(config.Spec.Pools, func(p v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
+			return serving.Draws(p)(wishes.PortOf(n.Spec.Wish()))
+		}) {
+		return " in spec.device of network " + n.Name + supply.EditNetwork(n)
+	}
+	return ": " + supply.EditConfig(config)
+}
+
 // emptyPool explains an empty pool that the selector names. Any other pool counts only if none has devices.
 func emptyPool(selector supply.Selector, config *v2alpha1.CiliumNetworkDriverNodeConfig) (first advice.Advice) {
 	allEmpty := true
-	for _, pool := range config.Spec.Pools {
+	for _, pool := range wishes.Pools(config) {
 		verdict := serving.Devices(config, pool)
 		switch a, empty := supply.Advise(config, verdict), serving.PoolStatus(config, pool.PoolName).Devices == 0; {
 		case !selector.MayUse(pool):

@@ -20,6 +20,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
@@ -315,11 +316,18 @@ func (t *diagnoser) readNetworks(ctx context.Context) {
 	if len(names)+len(implied) == 0 {
 		return
 	}
-	err := t.read.Networks(ctx, func(n *v2alpha1.CiliumNetworkDriverNetwork) {
-		if names[n.Name] || slices.Contains(implied, n.Name) {
-			t.networks[n.Name] = n.DeepCopy()
+	var err error
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(implied, maps.Keys(names))))) {
+		var n *v2alpha1.CiliumNetworkDriverNetwork
+		if name == "" {
+			continue
 		}
-	})
+		if n, err = t.read.Network(ctx, name); err != nil {
+			break
+		} else if n != nil {
+			t.networks[name] = n
+		}
+	}
 	t.networksRead = t.wasRead("the networks that the claims name", err)
 	namespace, err := t.read.Kube.CoreV1().Namespaces().Get(ctx, t.pod.Namespace, metav1.GetOptions{})
 	t.wasRead("the labels of the pod's namespace", err)
@@ -339,6 +347,9 @@ func (t *diagnoser) readNetworks(ctx context.Context) {
 		state := NetworkState{Name: name, Addresses: held[name]}
 		if n := t.networks[name]; n != nil {
 			state.Found, state.VLAN, state.Pools = true, n.Spec.Vlan, n.Spec.AllowedPools()
+			if config := t.configs[t.pod.Spec.NodeName]; config != nil && n.Spec.Device != nil {
+				state.Pools = []string{serving.WishOf(config, n.Spec.Wish()).Pool}
+			}
 			state.Used, state.Free, state.Conditions = n.Status.UsedAddresses, n.Status.FreeAddresses, n.Status.Conditions
 			state.FreeByFamily, state.DHCP = n.Status.Free, n.Spec.DHCP != nil
 		}

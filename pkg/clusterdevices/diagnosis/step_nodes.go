@@ -14,7 +14,6 @@ import (
 	schedulinghelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
-	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
@@ -188,7 +187,7 @@ func (t *diagnoser) shortage(d *demand, node *corev1.Node) (advice.Advice, dista
 		}
 		a.Fix = "delete a pod that has one"
 		if config != nil && !d.Selector.IsForOtherDriver() {
-			a.Fix += ` ("kubectl ndev" lists them), or ` + more + ": " + supply.EditConfig(config)
+			a.Fix += ` ("kubectl ndev" lists them), or ` + more + t.editDevices(d, config)
 		}
 		a = t.blameRefused(a, s)
 	}

@@ -37,10 +37,13 @@ func (a agents) drivers() []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-func readNodes(ctx context.Context, read *reader.Reader, node string) (agents, error) {
+func readNodes(ctx context.Context, read *reader.Reader, o Options) (agents, error) {
 	nodes := agents{}
-	err := read.NodeConfigs(ctx, node, func(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
+	err := read.NodeConfigs(ctx, o.Node, func(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
 		nodes[config.Name] = AgentOf(config)
+		if o.OnConfig != nil {
+			o.OnConfig(config)
+		}
 	})
 	return nodes, err
 }

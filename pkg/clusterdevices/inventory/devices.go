@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
 )
 
@@ -47,6 +48,9 @@ type Options struct {
 	Driver string
 	// Unhealthy selects only devices that have a problem.
 	Unhealthy bool
+	// OnConfig and OnSlice see each object that is read, so that a caller need not read it again. They may be nil.
+	OnConfig func(*v2alpha1.CiliumNetworkDriverNodeConfig)
+	OnSlice  func(*resourceapi.ResourceSlice)
 }
 
 // DeviceList lists the devices of the nodes.
@@ -185,7 +189,7 @@ func (k Key) Node() string {
 // List joins slices, claims and node configs.
 func List(ctx context.Context, read *reader.Reader, o Options) (*DeviceList, error) {
 	list := &DeviceList{TypeMeta: metav1.TypeMeta{APIVersion: APIVersion, Kind: "DeviceList"}, Items: []Device{}}
-	nodes, err := readNodes(ctx, read, o.Node)
+	nodes, err := readNodes(ctx, read, o)
 	if err != nil {
 		list.Unread = append(list.Unread, "the agents' state and unpublished devices: "+err.Error())
 	}
@@ -210,6 +214,9 @@ func List(ctx context.Context, read *reader.Reader, o Options) (*DeviceList, err
 	shares, published := SharesOf(uses), map[Key]bool{}
 	for _, driver := range drivers {
 		if err := read.Slices(ctx, driver, o.Node, func(slice *resourceapi.ResourceSlice) {
+			if o.OnSlice != nil {
+				o.OnSlice(slice)
+			}
 			for _, device := range PublishedDevices(slice) {
 				published[device.Key()] = true
 				device.Visit(uses, shares, add)

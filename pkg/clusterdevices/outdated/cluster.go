@@ -6,7 +6,6 @@ package outdated
 import (
 	"context"
 
-	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -21,8 +20,8 @@ import (
 type Cluster struct {
 	// OfNamespace and OfNode return labels.
 	OfNamespace, OfNode func(name string) labels.Set
-	// PoolRules returns the claims field of each of a node's pools.
-	PoolRules func(node string) map[string]string
+	// Config returns nil for a node whose config is unknown.
+	Config func(node string) *v2alpha1.CiliumNetworkDriverNodeConfig
 	// Class returns nil for a class that does not exist.
 	Class func(name string) (_ *resourceapi.DeviceClass, wasRead bool)
 }
@@ -48,17 +47,14 @@ func ReadCluster(ctx context.Context, read *reader.Reader, failed func(what stri
 			return labels.Merge(namespace.Labels, nil), nil
 		}),
 		OfNode: cached("the labels of the pod's node", failed, func(name string) (set labels.Set, _ error) {
-			err := read.Nodes(ctx, name, func(node *corev1.Node) { set = labels.Merge(node.Labels, nil) })
+			err := read.NodeLabels(ctx, name, func(_ string, found labels.Set) { set = found })
 			return set, err
 		}),
-		PoolRules: cached("the driver on the pod's node", failed, func(node string) (map[string]string, error) {
-			rules := map[string]string{}
-			return rules, read.NodeConfigs(ctx, node, func(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
-				for _, pool := range config.Spec.Pools {
-					rules[pool.PoolName] = pool.Claims
-				}
-			})
-		}),
+		Config: cached("the driver on the pod's node", failed,
+			func(node string) (config *v2alpha1.CiliumNetworkDriverNodeConfig, _ error) {
+				err := read.NodeConfigs(ctx, node, func(found *v2alpha1.CiliumNetworkDriverNodeConfig) { config = found })
+				return config, err
+			}),
 		Class: func(name string) (*resourceapi.DeviceClass, bool) {
 			class, wasRead := classes(name)[name]
 			return class, wasRead

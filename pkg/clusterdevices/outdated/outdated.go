@@ -65,7 +65,7 @@ func Differences(d Device, network *v2alpha1.CiliumNetworkDriverNetwork, known C
 	had.DeviceClass, now.DeviceClass = d.classSettings(request, network)
 	addresses := addressing{r, &network.Spec, spec, func() labels.Set { return known.OfNode(node) }}
 	return slices.Concat(found, compare(had, now), addresses.differences(), ClassRefusal(d, known),
-		d.refusals(r, request, spec), addresses.refusals(func() string { return d.rule(known) }))
+		d.deviceRefusal(spec, known), d.refusals(r, request, spec), addresses.refusals(func() string { return d.rule(known) }))
 }
 
 // isNamedAfter reports whether an interface has the rail's name, which a claim's further devices get with a number.

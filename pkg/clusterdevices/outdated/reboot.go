@@ -10,10 +10,13 @@ import (
 	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/classchange"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 )
 
 // The agent prepares each claim again after a reboot. This file predicts the edits for which it then refuses one.
@@ -48,7 +51,46 @@ func ClassRefusal(d Device, known Cluster) []string {
 // rule returns the claims field of the device's pool, or "" if it is unknown.
 func (d Device) rule(known Cluster) string {
 	node, pool, _ := strings.Cut(d.Pool, "/")
-	return known.PoolRules(node)[pool]
+	if config := known.Config(node); config != nil {
+		for _, p := range wishes.Pools(config) {
+			if p.PoolName == pool {
+				return p.Claims
+			}
+		}
+	}
+	return ""
+}
+
+// deviceRefusal returns a sentence if the network's field device no longer covers the device. A record does not name
+// its NIC, so a change between two NICs of one pool goes unnoticed.
+func (d Device) deviceRefusal(spec *networkSpec, known Cluster) []string {
+	if spec.Device == nil {
+		return nil
+	}
+	node, pool, _ := strings.Cut(d.Pool, "/")
+	if s := spec.Device.NodeSelector; s != nil {
+		selector, err := metav1.LabelSelectorAsSelector(s.AsLabelSelector())
+		if set := known.OfNode(node); err == nil && set != nil && !selector.Matches(set) {
+			return []string{because("the network's device.nodeSelector no longer selects that node")}
+		}
+	}
+	config, wish := known.Config(node), spec.Wish()
+	if config == nil {
+		return nil
+	}
+	port := wishes.PortOf(wish)
+	mayHaveNIC := func(p v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
+		return p.PoolName == pool && port.In(p.Filter) >= poolfilter.MayInclude
+	}
+	switch status := wishes.StatusOf(config, wish.Key); {
+	case status == nil:
+	case status.Skipped != "":
+		return []string{because("that node has skipped the network's device: %s", status.Skipped)}
+	case status.Pool != pool && !slices.ContainsFunc(config.Spec.Pools, mayHaveNIC):
+		return []string{because("its device is of the pool %s, but the network's device is now %s in the pool %s",
+			pool, port.NIC, status.Pool)}
+	}
+	return nil
 }
 
 func (d Device) className(request string) string {

@@ -34,6 +34,9 @@ type settings struct {
 	PartitionKey string                    `json:"partitionKey,omitempty"`
 	Interface    v2alpha1.NetworkInterface `json:"interface"`
 
+	AllowSpoofing   bool   `json:"allowSpoofing,omitempty"`
+	PodCapabilities string `json:"device.podCapabilities,omitempty"`
+
 	// Policy, DHCP and PolicyRouting have the value "set" if the network has that object, which can be empty.
 	Policy        string   `json:"policy,omitempty"`
 	PolicyMode    string   `json:"policy.mode,omitempty"`
@@ -68,8 +71,9 @@ func (r record) settings() *settings {
 	s := settingsOf(&networkSpec{
 		VlanPriority: j.VLANPriority, VlanProtocol: j.VLANProtocol, MTU: j.MTU, PartitionKey: j.PartitionKey, VF: &j.VF,
 		RDMA: &v2alpha1.NetworkRDMA{TrafficClass: j.TrafficClass}, Interface: &link, Policy: j.Policy, DHCP: j.DHCP,
-		DuplicateAddressDetection: j.DuplicateAddressDetection,
+		DuplicateAddressDetection: j.DuplicateAddressDetection, AllowSpoofing: j.AllowSpoofing,
 	})
+	s.PodCapabilities = j.PodCapabilities
 	s.PolicyRouting, s.KeepOnEth0 = setIf(j.PolicyRouting), j.KeepOnEth0
 	if d := j.Derive; d != nil {
 		s.Derive = &v2alpha1.DerivedRoutes{NexthopNetAddrOffset: d.NexthopOffset, RouteDstPrefixLen: int32(d.DstPrefixLen)}
@@ -89,7 +93,10 @@ func settingsOf(spec *networkSpec) *settings {
 		VF: ptr.Deref(spec.VF, v2alpha1.NetworkVF{}), Interface: ptr.Deref(spec.Interface, v2alpha1.NetworkInterface{}),
 		Detection:    cmp.Or(spec.DuplicateAddressDetection, v2alpha1.DetectionReport),
 		AddressReuse: v2alpha1.AddressReuseNone, AddressOwner: cmp.Or(spec.AddressOwner, v2alpha1.AddressOwnerPod),
-		KeepOnEth0: ipspec.ValidRanges(spec.KeepOnEth0), policy: spec.Policy,
+		KeepOnEth0: ipspec.ValidRanges(spec.KeepOnEth0), policy: spec.Policy, AllowSpoofing: spec.AllowSpoofing,
+	}
+	if spec.Device != nil {
+		s.PodCapabilities = spec.Device.PodCapabilities
 	}
 	if spec.RDMA != nil {
 		s.TrafficClass = spec.RDMA.TrafficClass

@@ -16,9 +16,12 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/pager"
 
@@ -40,6 +43,7 @@ type Reader struct {
 	Kube       kubernetes.Interface
 	custom     rest.Interface
 	parameters runtime.ParameterCodec
+	metadata   metadata.Interface
 }
 
 // Connect returns a reader that identifies itself as userAgent. It does not modify config.
@@ -52,13 +56,17 @@ func Connect(config *rest.Config, userAgent string) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
+	partial, err := metadata.NewForConfig(config)
+	if err != nil {
+		return nil, err
+	}
 	config.ContentType = runtime.ContentTypeProtobuf
 	config.AcceptContentTypes = runtime.ContentTypeProtobuf + "," + runtime.ContentTypeJSON
 	kube, err := kubernetes.NewForConfig(config)
 	if err != nil {
 		return nil, err
 	}
-	return &Reader{Kube: kube, custom: custom, parameters: parameters}, nil
+	return &Reader{Kube: kube, custom: custom, parameters: parameters, metadata: partial}, nil
 }
 
 // each visits the objects that have the fields which are not empty in where. It has at most two pages in memory.
@@ -124,6 +132,23 @@ func (r *Reader) Networks(ctx context.Context, visit func(*v2alpha1.CiliumNetwor
 	return each(ctx, "Networks", nil, list, visit)
 }
 
+// Network returns nil if the network does not exist. It lists, because [ViewerRole] may not permit more.
+func (r *Reader) Network(ctx context.Context, name string) (found *v2alpha1.CiliumNetworkDriverNetwork, _ error) {
+	list := r.customList(v2alpha1.NetworkResource, &v2alpha1.CiliumNetworkDriverNetworkList{})
+	err := each(ctx, "Networks", named(name), list, func(n *v2alpha1.CiliumNetworkDriverNetwork) { found = n })
+	return found, err
+}
+
+// AddressesOf visits the addresses of a network.
+func (r *Reader) AddressesOf(ctx context.Context, network string, visit func(*v2alpha1.CiliumNetworkDriverAddress),
+) error {
+	list := r.customList(v2alpha1.AddressResource, &v2alpha1.CiliumNetworkDriverAddressList{})
+	return each(ctx, "Addresses", nil, func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
+		o.LabelSelector = v2alpha1.LabelNetwork + "=" + network
+		return list(ctx, o)
+	}, visit)
+}
+
 // Addresses visits the addresses of a node.
 func (r *Reader) Addresses(ctx context.Context, node string, visit func(*v2alpha1.CiliumNetworkDriverAddress)) error {
 	list := r.customList(v2alpha1.AddressResource, &v2alpha1.CiliumNetworkDriverAddressList{})
@@ -172,6 +197,29 @@ func (r *Reader) TaintRules(ctx context.Context) (rules []resourceapi.DeviceTain
 // Nodes visits the Node with that name.
 func (r *Reader) Nodes(ctx context.Context, name string, visit func(*corev1.Node)) error {
 	return each(ctx, "Nodes", named(name), r.Kube.CoreV1().Nodes().List, visit)
+}
+
+// NodeLabels visits the labels of the Node with that name, without its large status.
+func (r *Reader) NodeLabels(ctx context.Context, name string, visit func(name string, _ labels.Set)) error {
+	return r.labels(ctx, "Nodes", corev1.SchemeGroupVersion.WithResource("nodes"), name, visit)
+}
+
+// CiliumNodeLabels visits the labels by which the operator selects nodes.
+func (r *Reader) CiliumNodeLabels(ctx context.Context, visit func(name string, _ labels.Set)) error {
+	return r.labels(ctx, "CiliumNodes", v2alpha1.CiliumNodeGroupVersion.WithResource("ciliumnodes"), "", visit)
+}
+
+func (r *Reader) labels(ctx context.Context, what string, resource schema.GroupVersionResource, name string,
+	visit func(string, labels.Set),
+) error {
+	return each(ctx, what, named(name), r.metadata.Resource(resource).List,
+		func(o *metav1.PartialObjectMetadata) { visit(o.Name, labels.Merge(o.Labels, nil)) })
+}
+
+// LoadBalancers visits the Services of that type. [ViewerRole] does not permit that.
+func (r *Reader) LoadBalancers(ctx context.Context, visit func(*corev1.Service)) error {
+	where := fields.Set{"spec.type": string(corev1.ServiceTypeLoadBalancer)}
+	return each(ctx, "Services", where, r.Kube.CoreV1().Services("").List, visit)
 }
 
 // Pods visits the pods of a namespace. [ViewerRole] does not permit that.

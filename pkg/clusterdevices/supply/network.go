@@ -13,6 +13,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/ownership"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
@@ -72,9 +73,13 @@ func UnmetField(n *v2alpha1.CiliumNetworkDriverNetwork, configs ...*v2alpha1.Cil
 	if trouble, reason := ClassTrouble(n); reason == blueprint.ReasonClassBlocked {
 		return trouble // The class does not follow the fields.
 	}
+	wish := n.Spec.Wish()
+	if wish != nil && !slices.ContainsFunc(configs, func(c *v2alpha1.CiliumNetworkDriverNodeConfig) bool { return wishes.Has(c, wish) }) {
+		return NotConfigured(n)
+	}
 	var pools []string
 	for _, config := range configs {
-		for _, pool := range config.Spec.Pools {
+		for _, pool := range wishes.Pools(config) {
 			pools = append(pools, pool.PoolName)
 		}
 	}
@@ -85,7 +90,7 @@ func UnmetField(n *v2alpha1.CiliumNetworkDriverNetwork, configs ...*v2alpha1.Cil
 		field = "spec.rails"
 	}
 	absent := slices.DeleteFunc(slices.Clone(listed), func(pool string) bool { return slices.Contains(pools, pool) })
-	if len(absent) > 0 && (hasRails || len(absent) == len(listed)) {
+	if wish == nil && len(absent) > 0 && (hasRails || len(absent) == len(listed)) {
 		return advice.Advice{
 			Cause: fmt.Sprintf("network %s needs the pool %s, but the pools in effect are: %s", n.Name,
 				advice.Some(absent), cmp.Or(advice.Similar(absent[0], pools), "none")),
@@ -106,6 +111,12 @@ func UnmetField(n *v2alpha1.CiliumNetworkDriverNetwork, configs ...*v2alpha1.Cil
 		return advice.Advice{}
 	}
 	need := strings.Join(needs, " and ")
+	if wish != nil {
+		return advice.Advice{
+			Cause: fmt.Sprintf("no device of %s supports %s of network %s", wishes.PortOf(wish).NIC, need, n.Name),
+			Fix:   "name another NIC in spec.device, or remove " + need + " from the network" + EditNetwork(n),
+		}
+	}
 	return advice.Advice{
 		Cause: fmt.Sprintf("no device of the pool %s supports %s of network %s", advice.Some(listed), need, n.Name),
 		Fix: "name a pool with " + suitable + " in " + field + ", or remove " + need + " from the network" +

@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/problem"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
@@ -104,7 +105,7 @@ func (s Selector) Resize(config *v2alpha1.CiliumNetworkDriverNodeConfig, cordone
 		if !cordoned && waitsForDrain(config, pf) {
 			continue
 		}
-		for _, pool := range config.Spec.Pools {
+		for _, pool := range wishes.Pools(config) {
 			port := poolfilter.Port{Manager: devicekind.SRIOV, NIC: pf.Name}
 			if pf.State == v2alpha1.PFWaiting && serving.Draws(pool)(port) && s.MayUse(pool) {
 				// A fix that the message has already belongs to another wait of the PF, such as its MTU's.
@@ -117,6 +118,7 @@ func (s Selector) Resize(config *v2alpha1.CiliumNetworkDriverNodeConfig, cordone
 }
 
 func waitsForDrain(config *v2alpha1.CiliumNetworkDriverNodeConfig, pf v2alpha1.PFStatus) (waits bool) {
+	waits = pf.Entry == wishes.PFEntry
 	if m := config.Spec.DeviceManagerConfigs; m != nil && m.SRIOV != nil {
 		for i, entry := range m.SRIOV.Ifaces {
 			waits = waits || entry.WaitForDrain && pf.Entry == fmt.Sprintf("sriov.ifaces[%d]", i)

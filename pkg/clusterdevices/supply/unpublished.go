@@ -4,13 +4,11 @@
 package supply
 
 import (
-	"context"
 	"slices"
 
 	"github.com/google/cel-go/common/types"
 	"github.com/google/cel-go/common/types/ref"
 	"github.com/google/cel-go/common/types/traits"
-	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/dynamic-resource-allocation/cel"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -97,20 +95,4 @@ func (s Selector) asksForNIC(port poolfilter.Port) bool {
 	name, value := port.Attribute()
 	return port.NIC != "" && s.mayMatch(sketch{"deviceManager": port.Manager, name: value}) &&
 		!s.mayMatch(sketch{"deviceManager": port.Manager, name: unused})
-}
-
-// Needs reports whether the selector depends on a pool, which has published these slices.
-func (s Selector) Needs(ctx context.Context, pool v2alpha1.CiliumNetworkDriverDevicePoolConfig,
-	published []*resourceapi.ResourceSlice,
-) bool {
-	isTooNew := func(e cel.CompilationResult) bool { return e.Error != nil }
-	if len(published) == 0 || slices.ContainsFunc(s.expressions, isTooNew) {
-		return s.MayUse(pool)
-	}
-	return s.AsksFor(pool) || slices.ContainsFunc(published, func(slice *resourceapi.ResourceSlice) bool {
-		return slices.ContainsFunc(slice.Spec.Devices, func(d resourceapi.Device) bool {
-			matches, _ := s.Matches(ctx, slice, &d)
-			return matches
-		})
-	})
 }

@@ -6,15 +6,12 @@ package connectivity
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/client-go/tools/pager"
 	"k8s.io/dynamic-resource-allocation/cel"
-	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
 )
 
 // deviceClass is a DeviceClass that a probe's claim can use.
@@ -64,49 +61,35 @@ func (c *deviceClass) selects(ctx context.Context, driver string, d *resourceapi
 	})
 }
 
-// chooseClasses gives each port its first candidate that an existing class selects. A class of the test's own would
-// bypass the quotas of all tenants.
-func (c *cluster) chooseClasses(ctx context.Context, ports []*port) error {
-	list, err := c.kube.ResourceV1().DeviceClasses().List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return fmt.Errorf("list the DeviceClasses: %w", err)
-	}
-	var classes []*deviceClass
-	for i := range list.Items {
-		if class := classFor(&list.Items[i], c.Network); class != nil {
-			classes = append(classes, class)
+// readClasses returns the existing classes that a probe can use. A class of the test's own would bypass the quotas of
+// all tenants.
+func (c *cluster) readClasses(ctx context.Context, read *reader.Reader) (classes []*deviceClass, _ error) {
+	all, err := read.Classes(ctx)
+	for _, class := range all {
+		if usable := classFor(class, c.Network); usable != nil {
+			classes = append(classes, usable)
 		}
 	}
-	type key struct{ driver, node, device string }
-	classOf := map[key]*deviceClass{}
+	return classes, err
+}
+
+// chooseClass prefers a class that names the network. It returns nil if none selects the device.
+func chooseClass(ctx context.Context, classes []*deviceClass, driver string, d *resourceapi.Device) (chosen *deviceClass) {
+	for _, class := range classes {
+		if (chosen == nil || class.namesNetwork) && class.selects(ctx, driver, d) {
+			chosen = class
+		}
+	}
+	return chosen
+}
+
+type deviceKey struct{ driver, node, device string }
+
+// assignClasses gives each port its first candidate that has a class.
+func assignClasses(ports []*port, classOf map[deviceKey]*deviceClass) {
 	for _, p := range ports {
 		for _, d := range p.candidates {
-			classOf[key{d.Driver, p.Node, d.Device}] = nil
-		}
-	}
-	pages := pager.New(func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
-		return c.kube.ResourceV1().ResourceSlices().List(ctx, o)
-	})
-	pages.PageSize, pages.PageBufferSize = 100, 1
-	err = pages.EachListItem(ctx, metav1.ListOptions{}, func(object runtime.Object) error {
-		slice := &object.(*resourceapi.ResourceSlice).Spec
-		for _, d := range slice.Devices {
-			k := key{slice.Driver, ptr.Deref(slice.NodeName, ""), d.Name}
-			_, isCandidate := classOf[k]
-			for _, class := range classes {
-				if isCandidate && (classOf[k] == nil || class.namesNetwork) && class.selects(ctx, slice.Driver, &d) {
-					classOf[k] = class
-				}
-			}
-		}
-		return nil
-	})
-	if err != nil {
-		return fmt.Errorf("list the ResourceSlices: %w", err)
-	}
-	for _, p := range ports {
-		for _, d := range p.candidates {
-			if class := classOf[key{d.Driver, p.Node, d.Device}]; class != nil {
+			if class := classOf[deviceKey{d.Driver, p.Node, d.Device}]; class != nil {
 				p.device, p.class, p.Pool = d, class, d.Pool
 				break
 			}
@@ -115,5 +98,4 @@ func (c *cluster) chooseClasses(ctx context.Context, ports []*port) error {
 			p.skip("no suitable DeviceClass; create one without parameters for the pool")
 		}
 	}
-	return nil
 }

@@ -25,6 +25,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
 )
 
 func decode[T any](t *testing.T, text string) *T {
@@ -71,9 +72,10 @@ func TestPortsOf(t *testing.T) {
 }
 
 func TestChooseClasses(t *testing.T) {
-	client := fake.NewSimpleClientset(decode[resourceapi.ResourceSlice](t,
+	slice := decode[resourceapi.ResourceSlice](t,
 		`spec: {driver: d, nodeName: n1, devices: [
-  {name: first, attributes: {pool: {string: userspace}}}, {name: vf, attributes: {pool: {string: a}}}]}`))
+  {name: first, attributes: {pool: {string: userspace}}}, {name: vf, attributes: {pool: {string: a}}}]}`)
+	client := fake.NewSimpleClientset()
 	c := &cluster{kube: client, Options: Options{Network: "storage"}}
 	add := func(name, pool, parameters string) *port {
 		require.NoError(t, client.Tracker().Add(decode[resourceapi.DeviceClass](t, fmt.Sprintf(`{metadata: {name: %s}, spec: {
@@ -83,7 +85,13 @@ func TestChooseClasses(t *testing.T) {
 			{Driver: "d", Device: "first", Pool: "userspace"}, {Driver: "d", Device: "vf", Pool: "a"},
 		}}
 		p.Node = "n1"
-		require.NoError(t, c.chooseClasses(t.Context(), []*port{p}))
+		classes, err := c.readClasses(t.Context(), &reader.Reader{Kube: client})
+		require.NoError(t, err)
+		classOf := map[deviceKey]*deviceClass{}
+		for _, d := range slice.Spec.Devices {
+			classOf[deviceKey{"d", "n1", d.Name}] = chooseClass(t.Context(), classes, "d", &d)
+		}
+		assignClasses([]*port{p}, classOf)
 		return p
 	}
 	require.Equal(t, Skipped, add("other-pool", "b", "{}").Result)

@@ -14,16 +14,21 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
@@ -82,29 +87,69 @@ func (c *cluster) findPorts(ctx context.Context, network *v2alpha1.CiliumNetwork
 	if err != nil {
 		return nil, err
 	}
-	devices, err := inventory.List(ctx, read, inventory.Options{Pool: c.Pool, Driver: c.Driver})
+	classes, err := c.readClasses(ctx, read)
 	if err != nil {
 		return nil, err
 	}
-	ports := portsOf(segments, nodes.Items, devices.Items)
-	c.judgeVLANs(ctx, read, usable(ports))
-	return ports, c.chooseClasses(ctx, usable(ports))
+	selected, configs := sets.New[string](), map[string]*v2alpha1.CiliumNetworkDriverNodeConfig{}
+	for _, node := range nodes.Items {
+		selected.Insert(node.Name)
+	}
+	wish, classOf := network.Wish(), map[deviceKey]*deviceClass{}
+	o := inventory.Options{Pool: c.Pool, Driver: c.Driver}
+	if len(nodes.Items) == 1 {
+		o.Node = nodes.Items[0].Name
+	}
+	o.OnConfig = func(config *v2alpha1.CiliumNetworkDriverNodeConfig) { configs[config.Name] = config }
+	o.OnSlice = func(slice *resourceapi.ResourceSlice) {
+		node := ptr.Deref(slice.Spec.NodeName, "")
+		for _, d := range slice.Spec.Devices {
+			if selected.Has(node) && isFor(&d, wish, segments) {
+				classOf[deviceKey{slice.Spec.Driver, node, d.Name}] = chooseClass(ctx, classes, slice.Spec.Driver, &d)
+			}
+		}
+	}
+	devices, err := inventory.List(ctx, read, o)
+	if err != nil {
+		return nil, err
+	}
+	ports := portsOf(segments, nodes.Items, filter(devices.Items, func(d inventory.Device) bool {
+		_, isMarked := classOf[deviceKey{d.Driver, d.Node, d.Device}]
+		return wish == nil || isMarked
+	}))
+	for _, p := range ports {
+		if config := configs[p.Node]; wish != nil && p.Interface == "" && config != nil && wishes.Has(config, wish) {
+			if v := serving.WishOf(config, wish).Verdict; v.State != serving.Serves {
+				p.skip(advice.Safe(v.String()))
+			}
+		}
+	}
+	c.judgeVLANs(configs, usable(ports))
+	assignClasses(usable(ports), classOf)
+	return ports, nil
+}
+
+// isFor reports whether a device may be the network's. wish is nil unless the network names its device.
+func isFor(d *resourceapi.Device, wish *v2alpha1.Wish, segments []*v2alpha1.CiliumNetworkDriverNetworkSpec) bool {
+	if wish != nil {
+		return supply.IsFor(d, wish)
+	}
+	pool := supply.Attribute(d, "pool")
+	return pool == "" ||
+		slices.ContainsFunc(segments, func(s *v2alpha1.CiliumNetworkDriverNetworkSpec) bool { return allowsPool(s, pool) })
 }
 
 // judgeVLANs finds the ports whose VLAN Cilium drops. Those get no pod, unless the agent only guesses.
-func (c *cluster) judgeVLANs(ctx context.Context, read *reader.Reader, ports []*port) {
-	byNode, warned := map[string][]*port{}, map[string][]*port{}
+func (c *cluster) judgeVLANs(configs map[string]*v2alpha1.CiliumNetworkDriverNodeConfig, ports []*port) {
+	warned := map[string][]*port{}
 	for _, p := range ports {
-		byNode[p.Node] = append(byNode[p.Node], p)
-	}
-	// A user who may not read the NodeConfigs still gets the probes' results.
-	_ = read.NodeConfigs(ctx, "", func(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
-		for _, p := range byNode[config.Name] {
+		// A user who may not read the NodeConfigs still gets the probes' results.
+		if config := configs[p.Node]; config != nil {
 			if p.cilium = serving.VLANsOf(config, p.isOn).Judge(p.segment.Vlan); p.cilium.Warning != "" {
 				warned[p.cilium.Warning] = append(warned[p.cilium.Warning], p)
 			}
 		}
-	})
+	}
 	for _, warning := range slices.Sorted(maps.Keys(warned)) {
 		fmt.Fprintln(c.Progress, advice.Safe("Warning: "+namesOf(warned[warning])+": "+warning))
 	}
@@ -119,8 +164,9 @@ func (p *port) isOn(parent poolfilter.Port) bool {
 	})
 }
 
+// allowsPool accepts any pool for a network that names its device, because each node decides which pool has that.
 func allowsPool(segment *v2alpha1.CiliumNetworkDriverNetworkSpec, pool string) bool {
-	return len(segment.Pools) == 0 || slices.Contains(segment.Pools, pool)
+	return segment.Device != nil || len(segment.Pools) == 0 || slices.Contains(segment.Pools, pool)
 }
 
 // portsOf returns at least one port for each node and segment.
@@ -184,7 +230,7 @@ func (p *port) findCandidates(devices []inventory.Device) {
 		p.Pool = devices[0].Pool
 		p.skip("no free device")
 	default:
-		if len(p.segment.Pools) == 1 {
+		if len(p.segment.Pools) == 1 && p.segment.Device == nil {
 			p.Pool = p.segment.Pools[0]
 		}
 		p.skip("no device for this network")

@@ -61,6 +61,9 @@ func New(objects []runtime.Object) *Cluster {
 		case *v2alpha1.CiliumNetworkDriverNetwork:
 			c.networkAt[o.Name] = len(c.networks)
 			c.networks = append(c.networks, onAnyNode(o))
+			if d := o.Spec.Device; d != nil && c.pools[d.PoolName()] == "" {
+				c.pools[d.PoolName()] = v2alpha1.ClaimsNetworkOnly
+			}
 		}
 	}
 	c.blocks = blocksOf(c.networks)
@@ -160,7 +163,7 @@ func (c *Cluster) prepare(template *resourceapi.ResourceClaimTemplate, earlier [
 func (c *Cluster) join(d Device, namespace string, earlier []Device) (types.DeviceConfig, error) {
 	config := d.Config
 	query := ipam.Query{Network: config.Network, Namespace: namespace}
-	if pools := c.network(config.Network).Spec.Pools; len(pools) > 0 {
+	if pools := c.network(config.Network).Spec.Segments()[0].Pools; len(pools) > 0 {
 		query.Pool = pools[0]
 	}
 	resolver := ipam.NewResolver(neighborhood{c, c.networkAt[config.Network]},

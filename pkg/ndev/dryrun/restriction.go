@@ -7,10 +7,12 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -28,7 +30,11 @@ func (p pools) ClaimParameters(pool string) (string, bool) {
 
 // restrictedPool returns a pool of the class that restricts claims, or "".
 func (c *Cluster) restrictedPool(class string) string {
-	for _, name := range multus.SplitList(c.classes[class].Annotations[multus.ClassPoolsAnnotation]) {
+	names := multus.SplitList(c.classes[class].Annotations[multus.ClassPoolsAnnotation])
+	if n := c.network(strings.TrimSuffix(class, blueprint.ClassName(""))); n != nil && n.Spec.Device != nil {
+		names = n.Spec.AllowedPools()
+	}
+	for _, name := range names {
 		if c.pools[name] == v2alpha1.ClaimsNetworkOnly {
 			return name
 		}

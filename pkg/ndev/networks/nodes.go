@@ -19,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/claims/scheduling"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
@@ -93,7 +94,11 @@ func (e *entry) addNodes(configs []*v2alpha1.CiliumNetworkDriverNodeConfig) {
 	segments := e.spec.Segments()
 	for _, config := range configs {
 		var pools []poolState
-		for _, pool := range config.Spec.Pools {
+		candidates := wishes.Pools(config)
+		if e.wish != nil {
+			candidates, pools = nil, e.poolOfWish(config)
+		}
+		for _, pool := range candidates {
 			i := slices.IndexFunc(segments, func(s *v2alpha1.CiliumNetworkDriverNetworkSpec) bool {
 				return len(s.Pools) == 0 || slices.Contains(s.Pools, pool.PoolName)
 			})
@@ -117,6 +122,22 @@ func (e *entry) addNodes(configs []*v2alpha1.CiliumNetworkDriverNodeConfig) {
 			e.driver = cmp.Or(e.driver, config.Status.DriverName)
 		}
 	}
+}
+
+// poolOfWish returns the node's pool for the network's device, as far as it concerns that NIC.
+func (e *entry) poolOfWish(config *v2alpha1.CiliumNetworkDriverNodeConfig) []poolState {
+	if !wishes.Has(config, e.wish) {
+		return nil
+	}
+	w, pool := serving.WishOf(config, e.wish), wishes.Pool(e.wish)
+	pool.PoolName = w.Pool
+	for _, written := range config.Spec.Pools {
+		if written.PoolName == w.Pool {
+			pool.Claims, pool.PodCapabilities = written.Claims, written.PodCapabilities
+		}
+	}
+	verdict := w.Judge(e.spec.Vlan, e.spec.DeviceClass != nil && e.spec.DeviceClass.RDMA)
+	return []poolState{{config: pool, verdict: verdict, vlan: e.spec.Vlan, nics: poolfilter.NICs(pool.Filter)}}
 }
 
 // readLabels finds the nodes that no subnet of a network selects. Most clusters have no such network.
@@ -164,6 +185,9 @@ func (s *survey) readDevices(ctx context.Context) (complete bool) {
 func (e *entry) addDevices(ctx context.Context, p *poolState, slice *resourceapi.ResourceSlice) {
 	for i := range slice.Spec.Devices {
 		d := &slice.Spec.Devices[i]
+		if e.wish != nil && !supply.IsFor(d, e.wish) {
+			continue
+		}
 		nic := supply.NICOf(d)
 		if p.published = true; nic == p.workingNIC {
 			continue // One VF stands for its PF, which saves most evaluations of the selectors.
@@ -174,7 +198,8 @@ func (e *entry) addDevices(ctx context.Context, p *poolState, slice *resourceapi
 		p.selected = true
 		port := poolfilter.Port{Manager: supply.Attribute(d, "deviceManager")}
 		insert(&e.Managers, port.Manager)
-		e.refusesNetRaw = e.refusesNetRaw || port.RefusesNetRaw(&p.config)
+		e.refusesNetRaw = e.refusesNetRaw || port.RefusesNetRaw(&p.config) ||
+			e.wish != nil && supply.RefusesNetRaw(d, e.wish)
 		if len(p.nics) == 1 { // Such a name, as "default" does, can stand for another NIC on each node.
 			insert(&e.NICs, p.nics[0])
 		} else {
@@ -200,7 +225,7 @@ func (e *entry) judgeNodes() {
 		verdicts, troubles := map[string]serving.Verdict{}, map[string]advice.Advice{}
 		var full []bool
 		for _, p := range n.pools {
-			verdicts[p.config.PoolName], troubles[p.config.PoolName] = p.judge(n.config)
+			verdicts[p.config.PoolName], troubles[p.config.PoolName] = p.judge(e.object, n.config)
 			if node.NIC = cmp.Or(node.NIC, p.workingNIC); p.workingNIC != "" {
 				full = append(full, supply.IsFull(serving.PoolStatus(n.config, p.config.PoolName)))
 			}
@@ -214,7 +239,7 @@ func (e *entry) judgeNodes() {
 			}
 		}
 		pool, verdict := serving.Network(e.withUsableRails(n), verdicts)
-		node.Trouble = cmp.Or(n.trouble, troubles[pool], supply.Advise(n.config, verdict))
+		node.Trouble = cmp.Or(n.trouble, troubles[pool], supply.AdviseFor(e.object, n.config, verdict))
 		if node.Warning = verdict.Warning; node.Trouble.Cause == "" {
 			node.IsFull = !slices.Contains(full, false) || len(e.spec.Rails) > 0 && slices.Contains(full, true)
 			if !e.blocked {
@@ -227,11 +252,12 @@ func (e *entry) judgeNodes() {
 }
 
 // judge fails a pool whose NodeConfig looks right, but whose devices are missing or do not suit the network.
-func (p poolState) judge(config *v2alpha1.CiliumNetworkDriverNodeConfig) (serving.Verdict, advice.Advice) {
+func (p poolState) judge(n *v2alpha1.CiliumNetworkDriverNetwork, config *v2alpha1.CiliumNetworkDriverNodeConfig,
+) (serving.Verdict, advice.Advice) {
 	hasDevices := p.verdict.State == serving.Serves || p.verdict.Cause == serving.Unhealthy
 	if !hasDevices || p.workingNIC != "" {
 		verdict := cmp.Or(p.verdict, serving.VLANsOf(config, serving.Draws(p.config)).Judge(p.vlan))
-		return verdict, supply.Advise(config, verdict)
+		return verdict, supply.AdviseFor(n, config, verdict)
 	}
 	return serving.Verdict{State: serving.Failed}, cmp.Or(p.trouble, supply.NoSlices())
 }
@@ -239,11 +265,12 @@ func (p poolState) judge(config *v2alpha1.CiliumNetworkDriverNodeConfig) (servin
 // withUsableRails returns the network without the rails that its classes exclude on a node.
 func (e *entry) withUsableRails(n *nodeState) *v2alpha1.CiliumNetworkDriverNetworkSpec {
 	spec := e.spec
+	spec.Device = nil // The node has only the pool of that device, under any name.
 	spec.Rails = slices.DeleteFunc(slices.Clone(spec.Rails), func(rail v2alpha1.NetworkRail) bool {
 		isOfRail := func(p v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
 			return p.PoolName == rail.Pool && p.Filter != nil
 		}
-		if slices.ContainsFunc(n.config.Spec.Pools, isOfRail) {
+		if slices.ContainsFunc(wishes.Pools(n.config), isOfRail) {
 			return !slices.ContainsFunc(n.pools, func(p poolState) bool { return isOfRail(p.config) })
 		}
 		missing := v2alpha1.CiliumNetworkDriverDevicePoolConfig{PoolName: rail.Pool}

@@ -34,7 +34,7 @@ func TestNodeNeedsAllRails(t *testing.T) {
 	require.NoError(t, yaml.UnmarshalStrict([]byte(`
 spec: {selectors: [{cel: {expression: 'device.attributes["networkdriver.cilium.io"].deviceManager == "sr-iov"'}}]}`), class))
 	drivers := []string{v2alpha1.DefaultDriverName}
-	e := &entry{nodes: map[string]*nodeState{}, selectors: []supply.Selector{supply.NewSelector(drivers, class)}}
+	e := &entry{object: &v2alpha1.CiliumNetworkDriverNetwork{}, nodes: map[string]*nodeState{}, selectors: []supply.Selector{supply.NewSelector(drivers, class)}}
 	e.spec.Rails = []v2alpha1.NetworkRail{{Pool: "r0"}, {Pool: "r1"}}
 	e.addNodes(configs)
 	for _, node := range e.nodes {
@@ -61,7 +61,7 @@ status:
 	for parameters, want := range map[string]string{"{rdma: true}": "it shares RDMA devices", "{}": ""} {
 		class := &resourceapi.DeviceClass{}
 		require.NoError(t, yaml.UnmarshalStrict([]byte("spec: {config: [{opaque: {driver: d, parameters: "+parameters+"}}]}"), class))
-		e := &entry{nodes: map[string]*nodeState{}, selectors: []supply.Selector{supply.NewSelector([]string{"d"}, class)}}
+		e := &entry{object: &v2alpha1.CiliumNetworkDriverNetwork{}, nodes: map[string]*nodeState{}, selectors: []supply.Selector{supply.NewSelector([]string{"d"}, class)}}
 		e.addNodes([]*v2alpha1.CiliumNetworkDriverNodeConfig{config})
 		e.nodes[""].pools[0].workingNIC = "eth0"
 		e.judgeNodes()

@@ -118,7 +118,7 @@ func (d *Description) Print(w io.Writer, wide bool) error {
 	p.row()
 	p.row("Ready nodes: " + nodes)
 	p.nodes(d.Nodes)
-	if d.NodeCount != nil && d.NodeCount.All == 0 {
+	if d.NodeCount != nil && d.NodeCount.All == 0 && d.Trouble.Cause == "" {
 		p.row(`  No node has a pool for the network. Compare its pools and its class with "kubectl get ndnc -o wide".`)
 	}
 	p.row()

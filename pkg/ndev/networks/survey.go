@@ -59,6 +59,8 @@ type survey struct {
 type entry struct {
 	Description
 	spec v2alpha1.CiliumNetworkDriverNetworkSpec
+	// wish is nil unless the network names its device.
+	wish *v2alpha1.Wish
 	// object is nil if the caller may not read it.
 	object *v2alpha1.CiliumNetworkDriverNetwork
 	// refusesNetRaw is true if the network or one of its pools refuses pods with that capability.
@@ -182,6 +184,7 @@ func (e *entry) fill(n *v2alpha1.CiliumNetworkDriverNetwork) {
 		e.Ranges, e.StaticRanges = appendRanges(e.Ranges, subnet.Ranges), appendRanges(e.StaticRanges, subnet.StaticRanges)
 	}
 	e.object, e.refusesNetRaw = n, n.Spec.Policy != nil && n.Spec.Policy.Mode == v2alpha1.PolicyStrict
+	e.wish = n.Spec.Wish()
 	e.Trouble, _ = supply.ClassTrouble(n)
 	switch c := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionLoadBalancerConflict); {
 	case c == nil:

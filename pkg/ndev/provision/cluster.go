@@ -11,6 +11,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -19,44 +20,40 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/rest"
-	"k8s.io/client-go/tools/pager"
-	"k8s.io/client-go/util/retry"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
 const (
-	// createdAnnotation marks an object that [Cluster.Create] has created. Its value is the object's namespace and name,
-	// so that it does not mark a user's copy.
-	createdAnnotation = "networkdriver.cilium.io/ndev-created"
-	// settingsAnnotation holds the [request.settings] of a network.
+	// Up to release 0.10.0, create wrote a class and templates itself, and marked its objects. createdAnnotation has the
+	// object's namespace and name, so that it does not mark a user's copy. settingsAnnotation has a network's flags.
+	createdAnnotation  = "networkdriver.cilium.io/ndev-created"
 	settingsAnnotation = "networkdriver.cilium.io/ndev-settings"
 	fieldManager       = "kubectl-ndev"
 )
 
+type (
+	network    = v2alpha1.CiliumNetworkDriverNetwork
+	nodeConfig = v2alpha1.CiliumNetworkDriverNodeConfig
+)
+
 var (
-	nodeConfigKind    = v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.NodeConfigKind)
-	clusterConfigKind = v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.ClusterConfigKind)
-	networkKind       = v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.NetworkKind)
-	ciliumNodeKind    = v2alpha1.CiliumNodeGroupVersion.WithKind(v2alpha1.CiliumNodeKind)
-	addressKind       = v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.AddressKind)
-	nodeKind          = corev1.SchemeGroupVersion.WithKind("Node")
-	classKind         = resourceapi.SchemeGroupVersion.WithKind("DeviceClass")
-	templateKind      = resourceapi.SchemeGroupVersion.WithKind("ResourceClaimTemplate")
-	claimKind         = resourceapi.SchemeGroupVersion.WithKind("ResourceClaim")
-	sliceKind         = resourceapi.SchemeGroupVersion.WithKind("ResourceSlice")
+	networkKind  = v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.NetworkKind)
+	classKind    = resourceapi.SchemeGroupVersion.WithKind("DeviceClass")
+	templateKind = resourceapi.SchemeGroupVersion.WithKind("ResourceClaimTemplate")
 )
 
 // Cluster creates, changes and deletes networks.
 type Cluster struct {
 	api      dynamic.Interface
+	read     *reader.Reader
 	progress io.Writer
 }
 
@@ -65,7 +62,11 @@ func Connect(config *rest.Config, progress io.Writer) (*Cluster, error) {
 	config = rest.CopyConfig(config)
 	config.QPS = -1 // Requests are sent one after another.
 	api, err := dynamic.NewForConfig(config)
-	return &Cluster{api, progress}, err
+	if err != nil {
+		return nil, err
+	}
+	read, err := reader.Connect(config, fieldManager)
+	return &Cluster{api, read, progress}, err
 }
 
 // report prints a line of progress, which may quote the cluster.
@@ -84,39 +85,21 @@ func (c *Cluster) client(kind schema.GroupVersionKind, namespace string) dynamic
 	return c.api.Resource(resource).Namespace(namespace)
 }
 
-// each visits the objects of a kind in all namespaces.
-func (c *Cluster) each(ctx context.Context, kind schema.GroupVersionKind, fieldSelector string,
-	visit func(*unstructured.Unstructured) error,
-) error {
-	pages := pager.New(func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
-		return c.client(kind, "").List(ctx, options)
-	})
-	err := pages.EachListItem(ctx, metav1.ListOptions{FieldSelector: fieldSelector}, func(object runtime.Object) error {
-		return visit(object.(*unstructured.Unstructured))
-	})
-	switch {
-	case apierrors.IsNotFound(err):
-		return fmt.Errorf("the cluster does not have the kind %s; install the network driver first", kind.Kind)
-	case err != nil:
-		return fmt.Errorf("list the objects of kind %s: %w", kind.Kind, err)
+// named returns the objects with a name in all namespaces.
+func (c *Cluster) named(ctx context.Context, kind schema.GroupVersionKind, name string,
+) (objects []*unstructured.Unstructured, _ error) {
+	list, err := c.client(kind, "").List(ctx, metav1.ListOptions{FieldSelector: metav1.ObjectNameField + "=" + name})
+	if err != nil {
+		return nil, fmt.Errorf("list the objects of kind %s: %w", kind.Kind, err)
 	}
-	return nil
+	for i := range list.Items {
+		objects = append(objects, &list.Items[i])
+	}
+	return objects, nil
 }
 
-// eachAs is [Cluster.each] for objects of type T.
-func eachAs[T any](ctx context.Context, c *Cluster, kind schema.GroupVersionKind, fieldSelector string, visit func(*T),
-) error {
-	return c.each(ctx, kind, fieldSelector, func(object *unstructured.Unstructured) error {
-		typed, err := decode[T](object)
-		if err == nil {
-			visit(typed)
-		}
-		return err
-	})
-}
-
-func decode[T any](object *unstructured.Unstructured) (*T, error) {
-	typed := new(T)
+func decode(object *unstructured.Unstructured) (*network, error) {
+	typed := &network{}
 	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(object.Object, typed); err != nil {
 		return nil, fmt.Errorf("read %s: %w", describe(object), err)
 	}
@@ -157,9 +140,9 @@ func (c *Cluster) write(ctx context.Context, object *unstructured.Unstructured, 
 	return written, nil
 }
 
-// delete deletes an object, unless it has changed since it was read.
+// delete deletes an object, unless another has taken its name.
 func (c *Cluster) delete(ctx context.Context, object *unstructured.Unstructured, dryRun bool) error {
-	options := metav1.NewRVDeletionPrecondition(object.GetResourceVersion())
+	options := metav1.NewPreconditionDeleteOptions(string(object.GetUID()))
 	verb := "Deleted"
 	if dryRun {
 		verb, options.DryRun = "Would delete", []string{metav1.DryRunAll}
@@ -194,78 +177,52 @@ func (c *Cluster) awaitFinalizers(ctx context.Context, object *unstructured.Unst
 	}
 }
 
-// modify passes the current version of an object to change, or nil if it does not exist. It repeats that if change loses
-// a race with another writer, such as an agent that writes its status.
-func (c *Cluster) modify(ctx context.Context, object *unstructured.Unstructured,
-	change func(current *unstructured.Unstructured) error,
-) error {
-	lostRace := func(err error) bool { return apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err) }
-	return retry.OnError(retry.DefaultBackoff, lostRace, func() error {
-		current, err := c.get(ctx, object.GroupVersionKind(), object.GetNamespace(), object.GetName())
-		if err != nil {
-			return fmt.Errorf("read %s: %w", describe(object), err)
-		}
-		return change(current)
-	})
+// state reads each kind of object at most once, and only if a check needs it.
+type state struct {
+	// networks has the oldest first.
+	networks func() ([]network, error)
+	configs  func() (map[string]*nodeConfig, error)
+	// addresses maps each address of a Node to its name.
+	addresses func() map[netip.Addr]string
 }
 
-// readConfigs returns a state without nodes.
-func (c *Cluster) readConfigs(ctx context.Context) (*state, error) {
-	s := &state{nodes: map[string]labels.Set{}, reported: map[string]*nodeConfig{}}
-	for _, kind := range []schema.GroupVersionKind{clusterConfigKind, nodeConfigKind} {
-		err := c.each(ctx, kind, "", func(object *unstructured.Unstructured) (err error) {
-			if config := decodeConfig(object); !config.isGenerated() {
-				s.configs = append(s.configs, config)
+func (c *Cluster) newState(ctx context.Context) *state {
+	return &state{
+		networks: sync.OnceValues(func() (all []network, _ error) {
+			err := c.read.Networks(ctx, func(n *network) { all = append(all, *n) })
+			slices.SortStableFunc(all, func(a, b network) int { return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) })
+			return all, err
+		}),
+		configs: sync.OnceValues(func() (map[string]*nodeConfig, error) { return c.readConfigs(ctx) }),
+		addresses: sync.OnceValue(func() map[netip.Addr]string {
+			names := map[netip.Addr]string{}
+			err := c.read.Nodes(ctx, "", func(node *corev1.Node) {
+				for _, a := range node.Status.Addresses {
+					if addr, err := netip.ParseAddr(a.Address); err == nil {
+						names[addr] = node.Name
+					}
+				}
+			})
+			if err != nil {
+				c.report("The command cannot compare subnets with the addresses of the nodes: %v.", err)
 			}
-			if kind == nodeConfigKind {
-				s.reported[object.GetName()], err = decode[nodeConfig](object)
-			}
-			return err
-		})
-		if err != nil {
-			return nil, err
-		}
+			return names
+		}),
 	}
-	return s, eachAs(ctx, c, networkKind, "", func(n *v2alpha1.CiliumNetworkDriverNetwork) {
-		s.networks = append(s.networks, *n)
-	})
 }
 
-func (c *Cluster) readState(ctx context.Context) (*state, error) {
-	s, err := c.readConfigs(ctx)
-	if err != nil {
-		return nil, err
-	}
-	s.addresses = map[netip.Addr]string{}
-	err = eachAs(ctx, c, nodeKind, "", func(node *corev1.Node) {
-		for _, a := range node.Status.Addresses {
-			if addr, err := netip.ParseAddr(a.Address); err == nil {
-				s.addresses[addr] = node.Name
-			}
-		}
-	})
-	if apierrors.IsForbidden(err) {
-		c.report("You may not list Nodes, so the command cannot compare subnets with their addresses.")
-	} else if err != nil {
-		return nil, err
-	}
-	return s, c.each(ctx, ciliumNodeKind, "", func(node *unstructured.Unstructured) error {
-		s.nodes[node.GetName()] = node.GetLabels()
-		return nil
-	})
+func (c *Cluster) readConfigs(ctx context.Context) (map[string]*nodeConfig, error) {
+	configs := map[string]*nodeConfig{}
+	return configs, c.read.NodeConfigs(ctx, "", func(n *nodeConfig) { configs[n.Name] = n })
 }
 
-// describe names an object as the manual does, such as "NodeConfig node1".
+// describe names an object as the manual does, such as "Network lan".
 func describe(object *unstructured.Unstructured) string {
 	return strings.TrimPrefix(object.GetKind(), "CiliumNetworkDriver") + " " + keyOf(object)
 }
 
 func keyOf(object metav1.Object) string { return path.Join(object.GetNamespace(), object.GetName()) }
 
-func wasCreatedHere(object metav1.Object) bool {
+func isOfEarlierRelease(object metav1.Object) bool {
 	return object.GetAnnotations()[createdAnnotation] == keyOf(object)
-}
-
-func annotate(object *unstructured.Unstructured, key, value string) {
-	object.SetAnnotations(labels.Merge(object.GetAnnotations(), labels.Set{key: value}))
 }

@@ -4,22 +4,25 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
-	"path"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
-	resourceapi "k8s.io/api/resource/v1"
-	"k8s.io/apimachinery/pkg/api/equality"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/utils/ptr"
-	"sigs.k8s.io/yaml"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/podaddress"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
@@ -27,305 +30,181 @@ import (
 
 // Options say how far [Cluster.Create] goes.
 type Options struct {
-	// DryRun makes the API server check the changes without storing them.
+	// DryRun makes the API server check the network without storing it.
 	DryRun bool
 	// Wait limits the wait for the nodes. If it is 0, Create does not wait.
 	Wait time.Duration
 }
 
-// Create creates a network, or completes one that an earlier run with the same request has created. It removes a new
-// network again if that works on no node. It returns the configs and the other objects as the API server has them,
-// or after a dry run as manifests.
-func (c *Cluster) Create(ctx context.Context, r Request, o Options) ([]*unstructured.Unstructured, error) {
-	p, err := c.plan(ctx, r, o)
+// plan is a network with what the command has learned about its nodes.
+type plan struct {
+	*network
+	wish *v2alpha1.Wish
+	port poolfilter.Port
+	// nodes are the names of the selected nodes.
+	nodes    []string
+	driver   string
+	warnings []string
+	// refusesNetRaw is true if a node refuses the pods that have that capability.
+	refusesNetRaw bool
+}
+
+func newPlan(r Request) (*plan, error) {
+	n, err := r.network()
 	if err != nil {
 		return nil, err
 	}
-	if err := c.checkOwners(p); err != nil {
+	p := &plan{network: n, wish: n.Spec.Wish(), driver: r.Driver}
+	p.port = wishes.PortOf(p.wish)
+	p.refusesNetRaw = p.port == poolfilter.Port{Manager: devicekind.IPvlan, NIC: v2alpha1.DefaultParent}
+	for i, text := range r.Subnets {
+		if cidr, _ := netip.ParsePrefix(text); cidr != cidr.Masked() {
+			p.warnf("%s means the whole subnet %s.", text, n.Spec.Subnets[i].CIDR)
+		}
+	}
+	return p, nil
+}
+
+func (p *plan) warnf(format string, args ...any) {
+	p.warnings = append(p.warnings, fmt.Sprintf(format, args...))
+}
+
+// Manifest returns the network without reading a cluster. It prints warnings to progress.
+func Manifest(r Request, progress io.Writer) (*unstructured.Unstructured, error) {
+	p, err := newPlan(r)
+	if err != nil {
 		return nil, err
 	}
-	// The dry run finds missing permissions and namespaces, and what admission policies refuse.
-	objects, err := c.apply(ctx, p, true)
+	if p.refusesNetRaw {
+		p.warnf("Pods must drop the capability NET_RAW, because on the node's own NIC they could pose as the node.")
+	}
+	if r.Driver != "" {
+		p.warnf("--driver changes nothing here: the network gets the driverName of its nodes' configs.")
+	}
+	warn(progress, append(p.warnings, protectHosts(p.network, nil)...))
+	return manifest(p.network)
+}
+
+// Create creates a network, or keeps one that has the same settings. It deletes a new network again if that works on no
+// node. It returns the network as the API server has it, or after a dry run as a manifest.
+func (c *Cluster) Create(ctx context.Context, r Request, o Options) (*unstructured.Unstructured, error) {
+	p, err := newPlan(r)
+	if err != nil {
+		return nil, err
+	}
+	s := c.newState(ctx)
+	existing, err := c.get(ctx, networkKind, "", r.Name)
+	if err == nil && existing != nil {
+		err = p.adopt(existing, r)
+	}
+	if err == nil && p.wish != nil {
+		err = c.check(ctx, s, p, existing == nil)
+	}
+	if err != nil {
+		return nil, err
+	}
+	object, err := manifest(blueprint.Network(p.Name, p.Spec))
 	if err != nil {
 		return nil, err
 	}
 	warn(c.progress, p.warnings)
-	if o.DryRun {
-		for _, object := range objects {
-			stripForGit(object)
-		}
-		return objects, nil
+	stored, verb := existing, "Kept"
+	if existing == nil {
+		verb = "Created"
+		// An interruption must not hide that the network exists.
+		stored, err = c.write(context.WithoutCancel(ctx), object, o.DryRun)
 	}
-	if objects, err = c.apply(ctx, p, false); err == nil && o.Wait > 0 {
+	if err != nil || o.DryRun {
+		return object, err
+	}
+	c.report("%s %s.", verb, describe(stored))
+	if o.Wait > 0 && p.wish != nil {
 		err = c.wait(ctx, p, o.Wait)
 	}
 	if err != nil && ctx.Err() != nil {
 		err = errors.New("the command was interrupted")
 	}
-	if err != nil && p.isNew {
-		err = c.undo(ctx, p, err)
+	if err != nil && existing == nil {
+		err = c.undo(ctx, stored, err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	c.advise(p, objects)
-	return objects, nil
+	c.advise(ctx, p)
+	return stored, nil
 }
 
-// stripForGit removes what the API server, kubectl and this command have recorded in an object, which now belongs to
-// whoever applies it.
-func stripForGit(object *unstructured.Unstructured) {
-	delete(object.Object, "status")
-	for _, field := range []string{"uid", "resourceVersion", "generation", "creationTimestamp", "managedFields"} {
-		unstructured.RemoveNestedField(object.Object, "metadata", field)
-	}
-	unstructured.RemoveNestedField(object.Object, "spec", "metadata")
-	annotations := object.GetAnnotations()
-	maps.DeleteFunc(annotations, func(key, _ string) bool {
-		return key == corev1.LastAppliedConfigAnnotation || strings.HasPrefix(key, path.Dir(createdAnnotation)+"/")
-	})
-	object.SetAnnotations(annotations)
-	if len(annotations) == 0 {
-		object.SetAnnotations(nil)
-	}
-}
-
-func (c *Cluster) plan(ctx context.Context, r Request, o Options) (*plan, error) {
-	parsed, err := r.parse()
+// adopt continues with an existing network, which keeps the edits that no flag can make.
+func (p *plan) adopt(object *unstructured.Unstructured, r Request) error {
+	existing, err := decode(object)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	s, err := c.readState(ctx)
-	if err != nil {
-		return nil, err
+	if existing.Spec.Device == nil && !isOfEarlierRelease(existing) {
+		return fmt.Errorf("%s exists, and names no device; choose another name", describe(object))
 	}
-	existing := s.network(r.Name)
-	if existing != nil && wasCreatedHere(existing) {
-		have := existing.Annotations[settingsAnnotation]
-		if allows := existing.Spec.AllowChosenMAC; ptr.Deref(r.AllowMAC, allows) != allows {
-			have += fmt.Sprint(" --allow-mac=", allows)
-		}
-		if have != parsed.settings() {
-			return nil, errOtherSettings(r.Name, have, parsed.settings())
-		}
+	have, want := fixedFlagsOf(existing), fixedFlagsOf(p.network)
+	for _, flag := range []string{"pool", "vfs"} { // An earlier run may have copied them.
+		want[flag] = cmp.Or(want[flag], have[flag])
 	}
-	err = eachAs(ctx, c, classKind, "", func(class *resourceapi.DeviceClass) {
-		if needsNoNetwork(class) {
-			s.openClass = class.Name
-		}
-	})
-	if err != nil {
-		return nil, err
+	if existing.Spec.Device == nil { // Its config has these settings.
+		maps.DeleteFunc(want, func(flag, _ string) bool { return slices.Contains(poolFlags, flag) })
 	}
-	targets, err := parsed.targets(s)
-	if err != nil {
-		return nil, err
+	has, wants := describeSettings(have, &existing.Spec), describeSettings(want, &p.Spec)
+	if allows := existing.Spec.AllowChosenMAC; ptr.Deref(r.AllowMAC, allows) != allows {
+		has += fmt.Sprint(" --allow-mac=", allows)
 	}
-	p, err := parsed.plan(s, targets)
-	if err != nil {
-		return nil, err
+	if has != wants {
+		return errOtherSettings(p.Name, has, wants)
 	}
-	parents, known, err := c.readParents(ctx, p)
-	if err == nil {
-		err = p.checkOneKind(parents)
-	}
-	if err != nil {
-		return nil, err
-	}
-	p.readsParents = known && o.Wait > 0 && !o.DryRun
-	p.chooseNetRaw(s)
-	p.warnings = append(p.warnings, c.checkLoadBalancers(ctx, s, r.Name, &p.spec)...)
-	p.warnings = append(p.warnings, c.checkResets(ctx, p)...)
-	return p, nil
-}
-
-// checkOwners prints the changes to configs that another program would revert, and returns an error if there are any.
-func (c *Cluster) checkOwners(p *plan) error {
-	var owned []string
-	for _, t := range p.targets {
-		parts, err := t.addition.missing(t.seen)
-		if err != nil || len(parts) == 0 || t.owner() == "" {
-			continue // The dry run reports the error.
-		}
-		patch := newConfig(t.object.GetKind(), t.object.GetName(), "")
-		if g := t.addition.groupIn(t.config); g != nil {
-			patch.groups = []*group{{g.NodeGroup, newLayer(nil), g.selector}}
-		}
-		if err := t.addition.add(patch, parts); err != nil {
-			return err
-		}
-		object, err := patch.marshal()
-		if err != nil {
-			return err
-		}
-		text, err := yaml.Marshal(map[string]any{"spec": object.Object["spec"]})
-		if err != nil {
-			return err
-		}
-		c.report("# %s manages %s. Merge this into its source, and keep the entries that its lists have:", t.owner(), t)
-		fmt.Fprintf(c.progress, "%s\n", text)
-		owned = append(owned, t.String())
-	}
-	if len(owned) > 0 {
-		return fmt.Errorf("nothing was changed; add the lines above to %s, and then run this command again",
-			advice.Some(owned))
-	}
+	p.network, p.wish = existing, existing.Spec.Wish()
 	return nil
 }
 
-// apply writes what is missing. The network comes first, so that [Cluster.Delete] can follow a run that was killed.
-func (c *Cluster) apply(ctx context.Context, p *plan, dryRun bool) (written []*unstructured.Unstructured, err error) {
-	objects, err := p.objects()
-	if err != nil {
-		return nil, err
+// undo deletes a new network after a failure, even if the user has interrupted the command.
+func (c *Cluster) undo(ctx context.Context, object *unstructured.Unstructured, cause error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	defer cancel()
+	if err := c.Delete(ctx, object.GetName(), DeleteOptions{IgnoreNotFound: true}); err != nil {
+		return fmt.Errorf("%w; undo the changes with \"kubectl ndev delete %s\", which has failed: %w",
+			cause, object.GetName(), err)
 	}
-	annotate(objects[0], settingsAnnotation, p.settings())
-	for _, object := range objects {
-		annotate(object, createdAnnotation, keyOf(object))
-		if object, err = c.applyObject(ctx, object, dryRun); err != nil {
-			return nil, err
-		}
-		written = append(written, object)
-	}
-	for _, t := range p.targets {
-		made, err := c.applyConfig(ctx, t, dryRun)
-		if err != nil {
-			return nil, err
-		}
-		if written = append(written, made.after); !dryRun {
-			p.changes = append(p.changes, made)
-		}
-	}
-	return written, nil
-}
-
-// applyObject creates an object. In one that an earlier run has created, it updates only what depends on the pools, and
-// keeps the user's other edits.
-func (c *Cluster) applyObject(ctx context.Context, wanted *unstructured.Unstructured, dryRun bool,
-) (written *unstructured.Unstructured, err error) {
-	verb := "Created"
-	err = c.modify(ctx, wanted, func(current *unstructured.Unstructured) (err error) {
-		switch {
-		case current == nil:
-			written, err = c.write(ctx, wanted, dryRun)
-			return err
-		case !wasCreatedHere(current) ||
-			current.GetAnnotations()[settingsAnnotation] != wanted.GetAnnotations()[settingsAnnotation]:
-			return fmt.Errorf("%s exists, and this command has not created it; choose another name", describe(current))
-		}
-		updated := current.DeepCopy()
-		for _, field := range []string{"pools", "selectors", "extendedResourceName"} {
-			if value, found, _ := unstructured.NestedFieldNoCopy(wanted.Object, "spec", field); found {
-				if err := unstructured.SetNestedField(updated.Object, value, "spec", field); err != nil {
-					return err
-				}
-			}
-		}
-		if written, verb = current, "Kept"; equality.Semantic.DeepEqual(updated, current) {
-			return nil
-		}
-		if written, err = c.write(ctx, updated, dryRun); err == nil && written.GetGeneration() != current.GetGeneration() {
-			verb = "Updated"
-		}
-		return err
-	})
-	if err == nil && !dryRun {
-		c.report("%s %s.", verb, describe(written))
-	}
-	return written, err
-}
-
-func (c *Cluster) applyConfig(ctx context.Context, t *target, dryRun bool) (made change, err error) {
-	var verb string
-	err = c.modify(ctx, t.object, func(current *unstructured.Unstructured) error {
-		made.before = current
-		var config *config
-		switch {
-		case current != nil:
-			config, verb = decodeConfig(current), "Updated"
-		case t.isNew():
-			config, verb = newConfig(t.object.GetKind(), t.object.GetName(), t.spec.DriverName), "Created"
-			config.object = t.object
-		default:
-			return fmt.Errorf("%s was deleted meanwhile; try again", t)
-		}
-		if config.isGenerated() || t.isNew() && current != nil && !sameSelector(t.object, current) {
-			return fmt.Errorf("%s exists, and is not for these nodes; if it is being deleted, try again", t)
-		}
-		changed, err := t.addition.applyTo(config)
-		if err != nil || !changed {
-			made.after, verb = current, "Kept"
-			return err
-		}
-		object, err := config.encode()
-		if err == nil {
-			made.after, err = c.write(ctx, object, dryRun)
-		}
-		return err
-	})
-	if err != nil || dryRun {
-		return made, err
-	}
-	c.report("%s %s, which makes %s available to pods as the device pool %s.",
-		verb, t, t.addition.port().label(), t.addition.pool)
-	if t.addition.inGroup && !t.predatesGroups() {
-		c.report("  Its nodeGroups limit that to the nodes with the labels %s.", t.addition.selector)
-	}
-	if verb == "Updated" && made.after.GetAnnotations()[corev1.LastAppliedConfigAnnotation] != "" {
-		c.report("  Copy the change to its file, or the next \"kubectl apply\" removes it.")
-	}
-	return made, nil
-}
-
-func sameSelector(a, b *unstructured.Unstructured) bool {
-	first, _, _ := unstructured.NestedFieldNoCopy(a.Object, "spec", "nodeSelector")
-	second, _, _ := unstructured.NestedFieldNoCopy(b.Object, "spec", "nodeSelector")
-	return equality.Semantic.DeepEqual(first, second)
+	return fmt.Errorf("%w; the changes were undone", cause)
 }
 
 // advise says what the user may not expect, and what to add to a pod.
-func (c *Cluster) advise(p *plan, written []*unstructured.Unstructured) {
-	if !p.DHCP && len(p.Subnets) == 0 {
+func (c *Cluster) advise(ctx context.Context, p *plan) {
+	if p.Spec.DHCP == nil && len(p.Spec.Subnets) == 0 {
 		c.report("The network gives pods no IP address, because it has neither --dhcp nor --subnet.")
 	}
-	if slices.ContainsFunc(p.targets, func(t *target) bool { return t.isNew() && !t.isClusterConfig() }) {
-		c.report("Run this command again after you add a node. A new ClusterConfig could conflict with your configs.")
+	if p.port.Manager == devicekind.IPvlan {
+		c.report("If a cloud or a hypervisor filters IP addresses, each node's port must allow the pods' range.")
 	}
-	c.adviseOnIPvlan(p)
 	var drop string
-	if slices.ContainsFunc(p.targets, (*target).refusesNetRaw) {
+	if p.refusesNetRaw {
 		drop = advice.DropNetRawLines
-		c.report("Pods must drop the capability NET_RAW, unless you set podCapabilities: NetRaw in the pool.")
-		if p.isOnNodeNIC {
-			c.report("  On the node's own NIC, %s.", posesAsNode)
+		c.report("Pods must drop the capability NET_RAW, unless the network or its pool has podCapabilities: NetRaw.")
+		if p.port.Manager == devicekind.IPvlan {
+			c.report("  On the node's own NIC, a pod with NET_RAW can pose as its node.")
 		}
 	}
-	if ranges := p.StaticRanges; len(ranges) > 0 {
-		c.report("A pod chooses an address of %s with the annotation %s.", ranges[0], podaddress.AddressKey(p.Name))
+	if i := slices.IndexFunc(p.Spec.Subnets, func(s v2alpha1.NetworkSubnet) bool { return len(s.StaticRanges) > 0 }); i >= 0 {
+		r := p.Spec.Subnets[i].StaticRanges[0]
+		c.report("A pod chooses an address of %s-%s with the annotation %s.", r.From, r.To, podaddress.AddressKey(p.Name))
 	}
-	where := "the namespace " + strings.Join(p.Namespaces, " or ")
-	// An API server without the feature DRAExtendedResource drops the field.
-	_, hasResource, _ := unstructured.NestedString(written[1].Object, "spec", "extendedResourceName")
-	if hasResource && p.AllNamespaces {
-		where = "any namespace"
+	where, flags := "any namespace", fixedFlagsOf(p.network)
+	if names, all := namespacesOf(&p.Spec); !all {
+		where = "the namespace " + strings.Join(names, " or ")
 	}
-	device := "the interface " + p.Interface
-	if p.DPDK {
+	device := "the interface " + cmp.Or(flags["interface"], p.Name)
+	if _, isSet := flags["dpdk"]; isSet {
 		device = "a device for DPDK"
 	}
-	fmt.Fprintf(c.progress, "\nA pod in %s gets %s ", where, device)
-	if hasResource {
-		fmt.Fprint(c.progress, advice.LimitLines(blueprint.ResourceName(p.Name)), drop)
-		return
+	// An API server without the feature DRAExtendedResource drops the field. A template works everywhere.
+	lines := advice.TemplateLines(p.Name)
+	class, err := c.read.Kube.ResourceV1().DeviceClasses().Get(ctx, blueprint.ClassName(p.Name), metav1.GetOptions{})
+	if err == nil && class.Spec.ExtendedResourceName != nil {
+		lines = advice.LimitLines(blueprint.ResourceName(p.Name))
 	}
-	fmt.Fprint(c.progress, advice.TemplateLines(p.Name), drop)
-	if p.AllNamespaces {
-		fmt.Fprintln(c.progress, "\nTo give another namespace the template, run this command again with --namespace.")
-	}
-}
-
-// refusesNetRaw reports whether the target's pool refuses ordinary pods.
-func (t *target) refusesNetRaw() bool {
-	pool := findPool(t.seen, t.addition.pool)
-	return t.addition.netRaw.isRefused() || pool != nil && t.addition.port().RefusesNetRaw(pool)
+	fmt.Fprintf(c.progress, "\nA pod in %s gets %s %s%s", where, device, lines, drop)
 }

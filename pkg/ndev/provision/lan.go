@@ -87,11 +87,10 @@ func (b balancer) String() string { return fmt.Sprintf("%s (%s)", b.addr, b.serv
 func (c *Cluster) checkLoadBalancers(ctx context.Context, s *state, name string, spec *networkSpec) []string {
 	kept := ipspec.ValidSet(spec.KeepOnEth0)
 	var found []balancer
-	kind := corev1.SchemeGroupVersion.WithKind("Service")
-	err := eachAs(ctx, c, kind, "spec.type=LoadBalancer", func(service *corev1.Service) {
+	err := c.read.LoadBalancers(ctx, func(service *corev1.Service) {
 		for _, ingress := range service.Status.LoadBalancer.Ingress {
 			// The agent keeps a node's own address reachable without being asked, and protectHosts warns of those.
-			if a, _ := netip.ParseAddr(ingress.IP); s.mayBeOn(spec, a) && s.addresses[a] == "" && !kept.Contains(a) {
+			if a, _ := netip.ParseAddr(ingress.IP); s.mayBeOn(spec, a) && s.addresses()[a] == "" && !kept.Contains(a) {
 				found = append(found, balancer{a, keyOf(service)})
 			}
 		}
@@ -142,7 +141,7 @@ func warnOfPath(name string, kept *netipx.IPSet, found []balancer) string {
 // an untagged network counts the addresses in the /16 of a node.
 func (s *state) mayBeOn(spec *networkSpec, a netip.Addr) bool {
 	if spec.DHCP != nil && spec.Vlan == 0 && a.Is4() {
-		for node := range s.addresses {
+		for node := range s.addresses() {
 			if netip.PrefixFrom(a, 16).Contains(node) {
 				return true
 			}

@@ -3,21 +3,24 @@
 
 // Package provision implements the commands create, set and delete of "kubectl ndev".
 //
-// A request becomes a network, a DeviceClass, a claim template, and an addition to each config that manages one of the
-// selected nodes. The first three have an annotation that marks them as created here. A config is shared with its
-// author and with other networks, so its annotation records each part that was added.
+// A request becomes one network that names its device. The operator and the agents do the rest.
 //
 // It must not import the agent's packages, which build only on Linux.
 package provision
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
-	"slices"
 	"strings"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/selection"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -31,14 +34,14 @@ type Request struct {
 	// Manager is the device manager that provides the devices, and NIC is its parent, PF or physical NIC. If both are
 	// empty, the network uses macvlan on the NIC of each node's default route.
 	Manager, NIC string
-	// Pool chooses one of several pools on the NIC, or names a new pool. It may be empty.
+	// Pool names the NIC's pool, unless it has one. It may be empty.
 	Pool           string
 	VFs, VLAN, MTU int32
 	// PublishPFs makes the pool publish its PF instead of each VF.
 	PublishPFs bool
 	// DPDK binds each VF or physical NIC to vfio-pci, and RDMA gives containers the device's RDMA files.
 	DPDK, RDMA bool
-	// AllowSharedRDMA and PolicyRouted set the fields of the same name in a new pool. AllowSharedRDMA implies RDMA.
+	// AllowSharedRDMA and PolicyRouted set the fields of the same name. AllowSharedRDMA implies RDMA.
 	AllowSharedRDMA, PolicyRouted bool
 
 	DHCP    bool
@@ -49,105 +52,8 @@ type Request struct {
 
 	// Selector selects the nodes by their labels. If it is empty, it selects all.
 	Selector string
-	// Driver defaults to the driver name of the existing configs.
+	// Driver is the name that the driver must have on those nodes. It may be empty.
 	Driver string
-}
-
-// request is a valid [Request], with its parsed values.
-type request struct {
-	Request
-	spec     v2alpha1.CiliumNetworkDriverNetworkSpec
-	selector labels.Selector
-}
-
-// maxIfName is the kernel's limit for the length of an interface name.
-const maxIfName = 15
-
-// parse checks all that can be checked without a cluster, except what the configs' own validation finds.
-func (r Request) parse() (*request, error) {
-	if err := checkName(r.Name); err != nil {
-		return nil, err
-	}
-	if r.Manager == "" {
-		r.Manager, r.NIC = devicekind.Macvlan, v2alpha1.DefaultParent
-	}
-	r.RDMA = r.RDMA || r.AllowSharedRDMA
-	if err := r.checkUserspace(); err != nil {
-		return nil, err
-	}
-	switch {
-	case strings.Contains(r.NIC, ","):
-		return nil, fmt.Errorf("--%s takes one interface; for several, list them in one pool of a ClusterConfig, "+
-			"and write a network with that pool and deviceClass: {}", DeviceFlags()[r.Manager])
-	case r.NIC == v2alpha1.DefaultParent && !devicekind.Of(r.Manager).IsSubinterface:
-		return nil, fmt.Errorf("--%s: only macvlan and ipvlan can use the NIC of the default route; name an interface",
-			DeviceFlags()[r.Manager])
-	case r.VFs != 0 && r.Manager != devicekind.SRIOV:
-		return nil, errors.New("--vfs applies only to --sriov")
-	case r.PublishPFs && r.Manager != devicekind.SRIOV:
-		return nil, errors.New("--publish-pfs applies only to --sriov")
-	case r.PolicyRouted && !devicekind.Of(r.Manager).IsHardware:
-		return nil, errors.New("--policy-routed applies only to --sriov and --nic")
-	case r.VLAN != 0 && r.Manager == devicekind.Netdev:
-		return nil, errors.New("--vlan: the driver cannot confine a physical NIC to a VLAN; set it on the switch port")
-	case strings.Contains(r.NIC, "#"), strings.HasPrefix(r.NIC, "--"):
-		return nil, fmt.Errorf("%q is not the name of an interface", r.NIC)
-	case r.DPDK: // The device has no interface.
-	case r.Interface == "" && !isPodIfName(r.Name):
-		return nil, fmt.Errorf("%s cannot be the name of the pods' interface; choose one with --interface", r.Name)
-	case r.Interface == "":
-		r.Interface = r.Name
-	case !isPodIfName(r.Interface):
-		return nil, fmt.Errorf("--interface: %q is reserved, or is not 1 to %d letters, digits, '-', '_' and '.'",
-			r.Interface, maxIfName)
-	}
-	r.Namespaces = sorted(r.Namespaces)
-	parsed := &request{Request: r}
-	var err error
-	if parsed.selector, err = labels.Parse(r.Selector); err != nil {
-		return nil, fmt.Errorf("--selector: %w", err)
-	}
-	if _, err := labelSelectorOf(parsed.selector); err != nil {
-		return nil, err
-	}
-	if parsed.spec, err = r.networkSpec(); err != nil {
-		return nil, err
-	}
-	if err := blueprint.Network(r.Name, parsed.spec).Validate(); err != nil {
-		return nil, fmt.Errorf("the network would be invalid: %w", err)
-	}
-	return parsed, nil
-}
-
-func (r Request) checkUserspace() error {
-	switch {
-	case r.Driver == v2alpha1.DriverVFIO:
-		return errors.New("--driver names the DRA driver; to bind the devices to vfio-pci, use --dpdk")
-	case r.DPDK && !devicekind.Of(r.Manager).IsHardware:
-		return errors.New("--dpdk applies only to --sriov and --nic")
-	case r.DPDK && (r.RDMA || r.DHCP || r.Interface != ""):
-		return errors.New("--dpdk leaves the device without a kernel interface; remove --rdma, --dhcp and --interface")
-	case r.RDMA && !devicekind.Of(r.Manager).IsHardware:
-		return errors.New("--rdma applies only to --sriov and --nic; on a shared NIC, set rdma: true in the config's " +
-			"parent and in a network's deviceClass")
-	}
-	return nil
-}
-
-// bindsNICs reports whether the pool needs allowVFIO.
-func (r Request) bindsNICs() bool { return r.DPDK && r.Manager == devicekind.Netdev }
-
-func checkName(name string) error {
-	if len(validation.IsDNS1123Label(name)) > 0 {
-		return fmt.Errorf("%q is not the name of a network: use up to 63 lower case letters, digits and '-'", name)
-	}
-	return nil
-}
-
-// isPodIfName accepts the usual interface names, except those that every pod has or that the kernel reserves.
-func isPodIfName(name string) bool {
-	return name != "" && len(name) <= maxIfName && len(validation.IsValidLabelValue(name)) == 0 &&
-		!slices.Contains([]string{"lo", "eth0", "all", "default"}, name)
 }
 
 // DeviceFlags maps each device manager that a request can name to its flag.
@@ -156,6 +62,104 @@ func DeviceFlags() map[string]string {
 		devicekind.Macvlan: "macvlan", devicekind.IPvlan: "ipvlan", devicekind.Bridge: "bridge",
 		devicekind.SRIOV: "sriov", devicekind.Netdev: "nic",
 	}
+}
+
+func checkName(name string) error {
+	if len(validation.IsDNS1123Label(name)) > 0 {
+		return fmt.Errorf("%q is not the name of a network: use up to 63 lower case letters, digits and '-'", name)
+	}
+	return nil
+}
+
+// network returns the network that the request describes, once the API's validation has accepted it.
+func (r Request) network() (*network, error) {
+	if err := checkName(r.Name); err != nil {
+		return nil, err
+	}
+	spec, err := r.networkSpec()
+	if err == nil {
+		spec.Device, err = r.device()
+	}
+	if err != nil {
+		return nil, err
+	}
+	spec.DeviceClass = &v2alpha1.NetworkDeviceClass{RDMA: r.RDMA || r.AllowSharedRDMA}
+	if r.Interface != r.Name {
+		spec.DeviceClass.PodIfName = r.Interface
+	}
+	if r.DPDK {
+		spec.DeviceClass.Driver = v2alpha1.DriverVFIO
+	}
+	n := blueprint.Network(r.Name, spec)
+	if err := n.Validate(); err != nil {
+		return nil, fmt.Errorf("the network would be invalid: %s", flagsOfFields.Replace(err.Error()))
+	}
+	return n, nil
+}
+
+// flagsOfFields names the flags that are not named after their fields.
+var flagsOfFields = strings.NewReplacer("spec.deviceClass.podIfName", "--interface", "set podIfName", "set --interface",
+	"spec.deviceClass.driver", "--dpdk", "spec.deviceClass.rdma", "--rdma", "spec.device.publish", "--publish-pfs",
+	"spec.device.policyRouted", "--policy-routed", "spec.device.allowSharedRDMA", "--allow-shared-rdma")
+
+func (r Request) device() (*v2alpha1.NetworkDevice, error) {
+	switch {
+	case r.Driver == v2alpha1.DriverVFIO:
+		return nil, errors.New("--driver names the DRA driver; to bind the devices to vfio-pci, use --dpdk")
+	case r.VFs != 0 && r.Manager != devicekind.SRIOV:
+		return nil, errors.New("--vfs applies only to --sriov")
+	case strings.HasPrefix(r.NIC, "--"): // The flag has taken the next one as its value.
+		return nil, fmt.Errorf("%q is not the name of an interface", r.NIC)
+	case strings.Contains(r.NIC, ","):
+		return nil, fmt.Errorf("--%s takes one interface; for several, list them in one pool of a ClusterConfig, "+
+			"and write a network with that pool and deviceClass: {}", DeviceFlags()[r.Manager])
+	}
+	d := &v2alpha1.NetworkDevice{}
+	d.Pool, d.PolicyRouted, d.AllowSharedRDMA = r.Pool, r.PolicyRouted, r.AllowSharedRDMA
+	if r.PublishPFs {
+		d.Publish = v2alpha1.PublishPFs
+	}
+	switch r.Manager {
+	case devicekind.Macvlan:
+		d.Macvlan = &v2alpha1.MacvlanParent{IfName: r.NIC, RDMA: r.RDMA}
+	case devicekind.IPvlan:
+		d.IPvlan = &v2alpha1.IPvlanParent{IfName: r.NIC, RDMA: r.RDMA}
+	case devicekind.Bridge:
+		d.Bridge = &v2alpha1.BridgeParent{IfName: r.NIC}
+	case devicekind.SRIOV:
+		d.SRIOV = &v2alpha1.SRIOVDeviceConfig{IfName: r.NIC, VfCount: r.VFs}
+	case devicekind.Netdev:
+		d.NIC = &v2alpha1.PhysicalNIC{IfName: r.NIC}
+	}
+	var err error
+	if d.NodeSelector, err = parseSelector(r.Selector); err != nil {
+		return nil, fmt.Errorf("--selector: %w", err)
+	}
+	return d, nil
+}
+
+// parseSelector returns nil for an empty text.
+func parseSelector(text string) (selector *v2alpha1.LabelSelector, _ error) {
+	requirements, err := labels.ParseToRequirements(text)
+	for _, r := range requirements {
+		term := v2alpha1.LabelSelectorRequirement{Key: r.Key(), Operator: metav1.LabelSelectorOpIn}
+		switch r.Operator() {
+		case selection.NotEquals, selection.NotIn:
+			term.Operator = metav1.LabelSelectorOpNotIn
+		case selection.Exists:
+			term.Operator = metav1.LabelSelectorOpExists
+		case selection.DoesNotExist:
+			term.Operator = metav1.LabelSelectorOpDoesNotExist
+		case selection.GreaterThan, selection.LessThan:
+			return nil, fmt.Errorf("a network cannot compare numbers, as in %s", &r)
+		}
+		for _, value := range r.Values().List() {
+			term.Values = append(term.Values, v2alpha1.LabelValue(value))
+		}
+		selector = cmp.Or(selector, &v2alpha1.LabelSelector{})
+		selector.MatchExpressions = append(selector.MatchExpressions, term)
+	}
+	return selector, err
 }
 
 func (r Request) networkSpec() (spec networkSpec, err error) {
@@ -177,24 +181,23 @@ func (r Request) networkSpec() (spec networkSpec, err error) {
 	return spec, err
 }
 
-func (r *request) fixedFlags() fixedFlags {
-	flags := fixedFlags{DeviceFlags()[r.Manager]: r.NIC, "pool": r.Pool}
-	if r.VFs != 0 {
-		flags["vfs"] = fmt.Sprint(r.VFs)
+// manifest returns a new object without the values that the API server fills in.
+func manifest(typed runtime.Object) (*unstructured.Unstructured, error) {
+	object, err := blueprint.Manifest(typed)
+	if err == nil {
+		omitZeros(object.Object)
 	}
-	if r.DPDK {
-		flags["dpdk"] = ""
-	}
-	if r.RDMA {
-		flags["rdma"] = ""
-	}
-	if r.Interface != r.Name {
-		flags["interface"] = r.Interface
-	}
-	if !r.selector.Empty() {
-		flags["selector"] = "'" + r.selector.String() + "'"
-	}
-	return flags
+	return object, err
 }
 
-func (r *request) settings() string { return describeSettings(r.fixedFlags(), &r.spec) }
+// omitZeros removes the numbers that are 0 from decoded JSON, at any depth. The API server fills in their defaults.
+func omitZeros(value any) {
+	switch value := value.(type) {
+	case map[string]any:
+		maps.DeleteFunc(value, func(_ string, child any) bool { omitZeros(child); return child == int64(0) })
+	case []any:
+		for _, child := range value {
+			omitZeros(child)
+		}
+	}
+}

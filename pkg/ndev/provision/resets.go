@@ -6,72 +6,61 @@ package provision
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
-	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
-// checkResets warns of the pods that a change of a PF can interrupt, or that it waits for. Many drivers reset a PF when
-// its MTU or its number of VFs changes.
-func (c *Cluster) checkResets(ctx context.Context, p *plan) (warnings []string) {
-	for _, t := range p.targets {
-		parts, _ := t.addition.missing(t.seen) // The dry run reports the error.
-		raisesMTU, createsVFs := slices.Contains(parts, partMTU), slices.Contains(parts, partVFCount)
-		if p.Manager != devicekind.SRIOV || !raisesMTU && !createsVFs {
-			continue
-		}
-		ofVFs, ofSubinterfaces, err := c.podsOnPF(ctx, p.Driver, p.NIC, t.nodes)
-		if err != nil {
-			return []string{fmt.Sprintf("The change can reset %s, and the pods that use it are unknown: %v.", p.NIC, err)}
-		}
-		warn := func(applies bool, pods []string, format string) {
-			if applies && len(pods) > 0 {
-				warnings = append(warnings, fmt.Sprintf(format, p.NIC, advice.Some(pods)))
-			}
-		}
-		fix := fmt.Sprintf(" To delay that until a node is drained, first give the PF an entry with waitForDrain: true in %s.", t)
-		const later = " With --wait=false, the command leaves the change pending."
-		pf := findPF(t.seen, p.NIC)
-		waits := pf != nil && pf.WaitForDrain
-		warn(raisesMTU, ofSubinterfaces, "If %s has a lower MTU, the change waits until these pods stop: %s."+later)
-		warn(raisesMTU && waits, ofVFs, "If %s has a lower MTU, the change waits for a drain of these pods: %s."+later)
-		warn(raisesMTU && !waits, ofVFs, "If %s has a lower MTU, the change can interrupt these pods: %s."+fix)
-		warn(createsVFs && waits, ofSubinterfaces, "If %s has no VFs, they wait for a drain of these pods: %s."+later)
-		warn(createsVFs && !waits, ofSubinterfaces, "If %s has no VFs, creating them can interrupt these pods: %s."+fix)
+// checkResets warns of the pods for which a change of a PF waits. Many drivers reset a PF when its MTU or its number of
+// VFs changes.
+func (c *Cluster) checkResets(ctx context.Context, p *plan, configs map[string]*nodeConfig) []string {
+	pf := p.wish.SRIOV
+	if pf == nil {
+		return nil
 	}
-	return warnings
+	nodes := sets.New[string]()
+	for _, node := range p.nodes {
+		if pf.MTU != 0 || pfStatus(configs[node], pf.IfName).VFs < pf.VfCount {
+			nodes.Insert(node)
+		}
+	}
+	if len(nodes) == 0 {
+		return nil
+	}
+	switch pods, err := c.podsOnPF(ctx, p.driver, pf.IfName, nodes); {
+	case err != nil:
+		return []string{fmt.Sprintf("A change of %s waits for the pods that use it, which are unknown: %v.", pf.IfName, err)}
+	case len(pods) > 0:
+		return []string{fmt.Sprintf("If %s has a lower MTU or fewer VFs, the change waits until these pods stop: %s. "+
+			"With --wait=false, the command leaves the change pending.", pf.IfName, advice.Some(pods))}
+	}
+	return nil
 }
 
-// podsOnPF names the pods on the nodes that have a VF of the PF, and those that have a subinterface of it.
-func (c *Cluster) podsOnPF(ctx context.Context, driver, pf string, nodes []string,
-) (ofVFs, ofSubinterfaces []string, _ error) {
-	lists := map[inventory.Key]*[]string{}
-	err := eachAs(ctx, c, sliceKind, resourceapi.ResourceSliceSelectorDriver+"="+driver, func(s *resourceapi.ResourceSlice) {
+// podsOnPF names the pods on the nodes that have a VF or a subinterface of the PF.
+func (c *Cluster) podsOnPF(ctx context.Context, driver, pf string, nodes sets.Set[string]) (pods []string, _ error) {
+	devices := sets.New[inventory.Key]()
+	err := c.read.Slices(ctx, driver, "", func(s *resourceapi.ResourceSlice) {
 		for _, d := range s.Spec.Devices {
 			key := inventory.Key{Driver: driver, Pool: s.Spec.Pool.Name, Device: d.Name}
-			switch manager := supply.Attribute(&d, "deviceManager"); {
-			case supply.NICOf(&d) != pf || !slices.Contains(nodes, key.Node()):
-			case manager == devicekind.SRIOV:
-				lists[key] = &ofVFs
-			case devicekind.Of(manager).IsSubinterface:
-				lists[key] = &ofSubinterfaces
+			if supply.NICOf(&d) == pf && nodes.Has(key.Node()) {
+				devices.Insert(key)
 			}
 		}
 	})
-	if err != nil || len(lists) == 0 {
-		return nil, nil, err
+	if err != nil || len(devices) == 0 {
+		return nil, err
 	}
-	err = eachAs(ctx, c, claimKind, "", func(claim *resourceapi.ResourceClaim) {
+	err = c.read.Claims(ctx, "", func(claim *resourceapi.ResourceClaim) {
 		for key, use := range inventory.UsesOf(claim) {
-			if list := lists[key.Whole()]; list != nil && use.Pod != "" {
-				*list = append(*list, "pod "+use.Namespace+"/"+use.Pod)
+			if devices.Has(key.Whole()) && use.Pod != "" {
+				pods = append(pods, "pod "+use.Namespace+"/"+use.Pod)
 			}
 		}
 	})
-	return sorted(ofVFs), sorted(ofSubinterfaces), err
+	return sorted(pods), err
 }

@@ -15,29 +15,31 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"go4.org/netipx"
 	"k8s.io/apimachinery/pkg/api/equality"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/client-go/util/retry"
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/ownership"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
 // update is a checked change of a network.
 type update struct {
+	before *network
 	// network is the object to write, or nil if it stays as it is.
 	network *unstructured.Unstructured
 	// templates are to be created, and obsolete ones to be deleted.
 	templates, obsolete []*unstructured.Unstructured
 	warnings            []string
-	// pods is the number of pods on the network.
-	pods int
 }
 
 // Set changes the settings of a network, and says what that means for its pods. It checks all changes before it makes
@@ -49,25 +51,29 @@ func (c *Cluster) Set(ctx context.Context, name string, to Settings, dryRun bool
 	if reflect.ValueOf(to).IsZero() {
 		return errors.New("name what to change, such as --namespaces or --range; see --help")
 	}
-	s, err := c.readState(ctx)
-	if err != nil {
-		return err
-	}
-	key := &unstructured.Unstructured{}
-	key.SetGroupVersionKind(networkKind)
-	key.SetName(name)
+	s := c.newState(ctx)
 	var u *update
-	err = c.modify(ctx, key, func(current *unstructured.Unstructured) (err error) {
-		if current == nil {
-			return errNoNetwork(name)
+	var pods []string
+	var readPods sync.Once
+	// The operator's write of the status can win the race.
+	err := retry.RetryOnConflict(retry.DefaultBackoff, func() error {
+		current, err := c.get(ctx, networkKind, "", name)
+		if err != nil || current == nil {
+			return cmp.Or(err, errNoNetwork(name))
 		}
 		if u, err = c.planUpdate(ctx, s, current, to); err != nil {
+			return err
+		}
+		if u.network != nil {
+			readPods.Do(func() { pods, err = c.usersOf(ctx, name, u.before) })
+		}
+		if err != nil {
 			return err
 		}
 		if dryRun {
 			return c.applyUpdate(ctx, u, true)
 		}
-		silent := Cluster{c.api, io.Discard}
+		silent := Cluster{c.api, c.read, io.Discard}
 		if err := silent.applyUpdate(ctx, u, true); err != nil {
 			return err
 		}
@@ -83,15 +89,15 @@ func (c *Cluster) Set(ctx context.Context, name string, to Settings, dryRun bool
 	case u.network == nil:
 		c.report("The network %s has these settings already.", name)
 	case dryRun:
-		c.report("Would update %s.", describe(key))
+		c.report("Would update %s.", describe(u.network))
 	default:
-		c.report("Updated %s.", describe(key))
+		c.report("Updated %s.", describe(u.network))
 	}
-	if u.network != nil && u.pods > 0 {
+	if u.network != nil && len(pods) > 0 {
 		c.report(`Its running pods (%d) keep their addresses and routes until they are recreated. "kubectl ndev `+
-			`describe %s" names those that differ.`, u.pods, name)
+			`describe %s" names those that differ.`, len(pods), name)
 	}
-	warn(c.progress, u.warnings)
+	warn(c.progress, append(u.warnings, to.warnOfAccess(u.before, pods)...))
 	return nil
 }
 
@@ -118,7 +124,7 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 	if err != nil {
 		return nil, err
 	}
-	u, after := &update{}, before.DeepCopy()
+	u, after := &update{before: before}, before.DeepCopy()
 	if err := to.applyTo(&after.Spec); err != nil {
 		return nil, err
 	}
@@ -128,7 +134,6 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 	if err := after.Validate(); err != nil {
 		return nil, fmt.Errorf("the network would be invalid: %w", err)
 	}
-	flags := parseFlags(before.Annotations[settingsAnnotation])
 	if !equality.Semantic.DeepEqual(before.Spec.Subnets, after.Spec.Subnets) || to.KeepOnEth0 != nil {
 		had := before.Spec.ManagedAddresses()
 		isNew := func(r netipx.IPRange) bool { return !had.ContainsRange(r) }
@@ -136,18 +141,17 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 		// An existing conflict must not block a change that adds neither an address nor a gateway.
 		noNewGateway := func(a, b v2alpha1.NetworkSubnet) bool { return b.Gateway == "" || a.Gateway == b.Gateway }
 		adds := grows || !slices.EqualFunc(before.Spec.Subnets, after.Spec.Subnets, noNewGateway)
-		if conflict := s.conflictOf(after, nil); conflict != "" && (adds || s.conflictOf(before, nil) == "") {
-			return nil, fmt.Errorf("%s; keep the ranges and the gateway out of that network's ranges", conflict)
+		if err := s.checkConflicts(before, after, adds); err != nil {
+			return nil, err
 		}
 		if grows {
-			u.warnings = s.protectHosts(&after.Spec, flags)
-			u.warnings = append(u.warnings, c.checkLoadBalancers(ctx, s, after.Name, &after.Spec)...)
+			u.warnings = c.checkAddresses(ctx, s, after)
 		}
 		if err := c.checkHeldAddresses(ctx, u, before, after); err != nil {
 			return nil, err
 		}
 	}
-	if err := c.checkAccess(ctx, u, before, after, to); err != nil {
+	if err := c.checkNamespaces(ctx, to.Namespaces); err != nil {
 		return nil, err
 	}
 	if !equality.Semantic.DeepEqual(before.Spec, after.Spec) {
@@ -158,14 +162,29 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 		if u.network.Object["spec"], err = runtime.DefaultUnstructuredConverter.ToUnstructured(&after.Spec); err != nil {
 			return nil, err
 		}
-		if wasCreatedHere(current) {
-			annotate(u.network, settingsAnnotation, describeSettings(flags, &after.Spec))
-		}
 	}
-	if !wasCreatedHere(current) || to.Namespaces == nil {
+	if !isOfEarlierRelease(current) || after.Spec.DeviceClass != nil || to.Namespaces == nil {
 		return u, nil
 	}
 	return u, c.planTemplates(ctx, u, after.Name, to)
+}
+
+// checkConflicts reads the NodeConfigs only if another network has overlapping subnets in the same VLAN.
+func (s *state) checkConflicts(before, after *network, adds bool) error {
+	networks, err := s.networks()
+	if err != nil {
+		return err
+	}
+	segments := sync.OnceValue(func() *l2segment.Table {
+		var configs map[string]*nodeConfig
+		configs, err = s.configs()
+		return segmentsOf(configs, nil)
+	})
+	between := func(a, b []string) string { return segments().Between(a, b) }
+	if conflict := conflictOf(after, networks, between); conflict != "" && (adds || conflictOf(before, networks, between) == "") {
+		return fmt.Errorf("%s; keep the ranges and the gateway out of that network's ranges", conflict)
+	}
+	return err
 }
 
 // fileWarning is for a network that someone has applied. Another apply merges the two forms of a selector.
@@ -207,11 +226,11 @@ func (c *Cluster) checkHeldAddresses(ctx context.Context, u *update, before, aft
 	was, is := before.Spec.ManagedAddresses(), after.Spec.ManagedAddresses()
 	var outside []string
 	var refusal error
-	err := eachAs(ctx, c, addressKind, "", func(held *v2alpha1.CiliumNetworkDriverAddress) {
+	err := c.read.AddressesOf(ctx, after.Name, func(held *v2alpha1.CiliumNetworkDriverAddress) {
 		a := held.Spec
 		addr, _ := netip.ParseAddr(a.Address)
 		switch {
-		case a.Network != after.Name || a.State == v2alpha1.AddressReleased:
+		case a.State == v2alpha1.AddressReleased:
 		case slices.ContainsFunc(after.Spec.Subnets, func(s v2alpha1.NetworkSubnet) bool { return s.Gateway == a.Address }):
 			refusal = fmt.Errorf("--gateway: pod %s/%s has the address %s; delete that pod first", a.Namespace, a.Pod.Name, addr)
 		case was.Contains(addr) && !is.Contains(addr):
@@ -225,23 +244,20 @@ func (c *Cluster) checkHeldAddresses(ctx context.Context, u *update, before, aft
 	return cmp.Or(err, refusal)
 }
 
-// checkAccess warns of the pods that lose a permission, and of the namespaces that gain a dangerous one.
-func (c *Cluster) checkAccess(ctx context.Context, u *update, before, after *v2alpha1.CiliumNetworkDriverNetwork,
-	to Settings) error {
-	pods, err := c.usersOf(ctx, after.Name, before)
-	u.pods = len(pods)
-	excluded := slices.DeleteFunc(pods, func(pod string) bool {
+// warnOfAccess warns of the pods that lose a permission.
+func (s Settings) warnOfAccess(before *network, pods []string) (warnings []string) {
+	excluded := slices.DeleteFunc(slices.Clone(pods), func(pod string) bool {
 		namespace, _, _ := strings.Cut(strings.TrimPrefix(pod, "pod "), "/")
-		return to.admits(namespace)
+		return s.admits(namespace)
 	})
 	if len(excluded) > 0 {
-		u.warnings = append(u.warnings, "These pods stay on the network, but their namespaces may no longer join it, so "+
+		warnings = append(warnings, "These pods stay on the network, but their namespaces may no longer join it, so "+
 			"they cannot start again: "+advice.Some(excluded)+".")
 	}
-	if before.Spec.AllowChosenMAC && !after.Spec.AllowChosenMAC && u.pods > 0 {
-		u.warnings = append(u.warnings, "A pod with a chosen MAC address keeps it, but cannot start again.")
+	if before.Spec.AllowChosenMAC && !ptr.Deref(s.AllowMAC, true) && len(pods) > 0 {
+		warnings = append(warnings, "A pod with a chosen MAC address keeps it, but cannot start again.")
 	}
-	return err
+	return warnings
 }
 
 // admits is false if the settings exclude the namespace.
@@ -249,19 +265,24 @@ func (s Settings) admits(namespace string) bool {
 	return s.Namespaces == nil || s.AllNamespaces || slices.Contains(s.Namespaces, namespace)
 }
 
-// planTemplates leaves alone the templates that users have written.
-func (c *Cluster) planTemplates(ctx context.Context, u *update, network string, to Settings) error {
+// planTemplates is for a network of an earlier release, whose templates the operator does not keep. It leaves alone the
+// templates that users have written.
+func (c *Cluster) planTemplates(ctx context.Context, u *update, name string, to Settings) error {
 	missing := sorted(to.Namespaces)
-	selector := fields.OneTermEqualSelector(metav1.ObjectNameField, network).String()
-	err := c.each(ctx, templateKind, selector, func(template *unstructured.Unstructured) error {
+	templates, err := c.named(ctx, templateKind, name)
+	for _, template := range templates {
 		missing = slices.DeleteFunc(missing, func(namespace string) bool { return namespace == template.GetNamespace() })
-		if wasCreatedHere(template) && !to.admits(template.GetNamespace()) {
+		if isOfEarlierRelease(template) && !to.admits(template.GetNamespace()) {
 			u.obsolete = append(u.obsolete, template)
 		}
-		return nil
-	})
-	if err == nil {
-		u.templates, err = manifests(templatesOf(network, missing))
+	}
+	for _, namespace := range missing {
+		template, err := manifest(blueprint.Access{Network: name}.Template(namespace))
+		if err != nil {
+			return err
+		}
+		template.SetAnnotations(map[string]string{createdAnnotation: keyOf(template)})
+		u.templates = append(u.templates, template)
 	}
 	return err
 }
@@ -269,9 +290,11 @@ func (c *Cluster) planTemplates(ctx context.Context, u *update, network string, 
 // applyUpdate goes in an order in which each namespace that may join has its template, wherever it fails.
 func (c *Cluster) applyUpdate(ctx context.Context, u *update, dryRun bool) error {
 	for _, template := range u.templates {
-		annotate(template, createdAnnotation, keyOf(template))
-		if _, err := c.applyObject(ctx, template, dryRun); err != nil {
+		if _, err := c.write(ctx, template, dryRun); err != nil {
 			return err
+		}
+		if !dryRun {
+			c.report("Created %s.", describe(template))
 		}
 	}
 	if u.network != nil {

@@ -223,18 +223,42 @@ func subnetOf(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, address netip.Addr)
 // fixedFlags has the values of the flags that only create has, by name.
 type fixedFlags map[string]string
 
-// parseFlags reads a result of [describeSettings].
-func parseFlags(text string) fixedFlags {
-	flags := fixedFlags{}
-	for _, flag := range strings.Split(" "+text, " --")[1:] {
-		name, value, _ := strings.Cut(flag, " ")
-		flags[name] = value
+// poolFlags are the flags without a value that describe the pool.
+var poolFlags = []string{"publish-pfs", "policy-routed", "allow-shared-rdma"}
+
+func fixedFlagsOf(n *network) fixedFlags {
+	flags, d := fixedFlags{}, n.Spec.Device
+	if d == nil {
+		for _, flag := range strings.Split(" "+n.Annotations[settingsAnnotation], " --")[1:] {
+			name, value, _ := strings.Cut(flag, " ")
+			flags[name] = value
+		}
+		if selector, err := parseSelector(strings.Trim(flags["selector"], "'")); err == nil && selector != nil {
+			flags["selector"] = "'" + metav1.FormatLabelSelector(selector.AsLabelSelector()) + "'"
+		}
+		return flags
+	}
+	kind, _, nic := d.Kind()
+	class := cmp.Or(n.Spec.DeviceClass, &v2alpha1.NetworkDeviceClass{})
+	flags[kind], flags["pool"], flags["interface"] = nic, d.Pool, class.PodIfName
+	if d.SRIOV != nil && d.SRIOV.VfCount != 0 {
+		flags["vfs"] = fmt.Sprint(d.SRIOV.VfCount)
+	}
+	if d.NodeSelector != nil {
+		flags["selector"] = "'" + nodesOf(n).String() + "'"
+	}
+	for name, isSet := range map[string]bool{
+		"dpdk": class.Driver != "", "rdma": class.RDMA, "publish-pfs": d.Publish == v2alpha1.PublishPFs,
+		"policy-routed": d.PolicyRouted, "allow-shared-rdma": d.AllowSharedRDMA,
+	} {
+		if isSet {
+			flags[name] = ""
+		}
 	}
 	return flags
 }
 
-// describeSettings returns the flags of create in one spelling, so that a second run can recognize its network. The
-// result is stored, so the flags of earlier releases must keep their spelling and their order.
+// describeSettings returns the flags of create in one spelling, so that a second run can recognize its network.
 func describeSettings(fixed fixedFlags, spec *networkSpec) string {
 	var words []string
 	add := func(flag string, isSet bool, value ...string) {
@@ -249,7 +273,7 @@ func describeSettings(fixed fixedFlags, spec *networkSpec) string {
 	}
 	addFixed(slices.Collect(maps.Values(DeviceFlags()))...)
 	addFixed("pool", "vfs")
-	for _, name := range []string{"dpdk", "rdma"} {
+	for _, name := range append([]string{"dpdk", "rdma"}, poolFlags...) {
 		_, isSet := fixed[name]
 		add("--"+name, isSet)
 	}

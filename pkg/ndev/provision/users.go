@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -24,15 +25,22 @@ import (
 func (c *Cluster) usersOf(ctx context.Context, name string, network *v2alpha1.CiliumNetworkDriverNetwork,
 ) (users []string, err error) {
 	waiting := map[string][]string{}
-	err = eachAs(ctx, c, claimKind, "", func(claim *resourceapi.ResourceClaim) {
+	err = c.read.Claims(ctx, "", func(claim *resourceapi.ResourceClaim) {
 		if isPreparedFor(claim, name) {
 			users = append(users, podsOf(claim)...)
 		} else if network != nil && joins(claim, name) {
 			waiting[claim.Namespace] = append(waiting[claim.Namespace], podsOf(claim)...)
 		}
 	})
+	// A caller who may not read the labels of the namespaces has to assume that they match.
+	excluded := sync.OnceValue(func() map[string]bool {
+		names := map[string]bool{}
+		_ = c.read.Namespaces(ctx, func(n *corev1.Namespace) { names[n.Name] = !netpolicy.Selects(network, n.Labels) })
+		return names
+	})
 	for namespace, pods := range waiting {
-		if c.mayJoin(ctx, namespace, network) {
+		names, all := namespacesOf(&network.Spec)
+		if all || (names == nil || slices.Contains(names, namespace)) && !excluded()[namespace] {
 			users = append(users, pods...)
 		}
 	}
@@ -56,15 +64,6 @@ func isPreparedFor(claim *resourceapi.ResourceClaim, network string) bool {
 		}
 	}
 	return false
-}
-
-// mayJoin is also true if the caller cannot read the labels that would decide.
-func (c *Cluster) mayJoin(ctx context.Context, namespace string, network *v2alpha1.CiliumNetworkDriverNetwork) bool {
-	if names, all := namespacesOf(&network.Spec); all || names != nil && !slices.Contains(names, namespace) {
-		return all
-	}
-	object, err := c.get(ctx, corev1.SchemeGroupVersion.WithKind("Namespace"), "", namespace)
-	return err != nil || object != nil && netpolicy.Selects(network, object.GetLabels())
 }
 
 // joins reports whether a claim requests the network's class, or has parameters that name the network.

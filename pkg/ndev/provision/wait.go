@@ -6,11 +6,9 @@ package provision
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -18,18 +16,15 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/scheduling"
-	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
-	"github.com/cilium/networkdriver/pkg/k8s/configs/ownership"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
-	"github.com/cilium/networkdriver/pkg/problem"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
@@ -50,8 +45,6 @@ const (
 	unavailable phase = "unavailable"
 	// blocked means that the settings are right, but the network's VLAN cannot work beside the node's Cilium.
 	blocked phase = "blocked"
-	// conflicting means that the new pool competes with another for devices.
-	conflicting phase = "conflicting"
 )
 
 // result is the state of the network on one node.
@@ -61,7 +54,7 @@ type result struct {
 }
 
 // wait returns when all nodes have a result. It returns an error unless the network works on at least
-// one node, because the nodes of one config may have different NICs.
+// one node, because its nodes may have different NICs.
 func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) error {
 	start, results, shown := time.Now(), map[string]result{}, map[string]result{}
 	for confirmed := false; ; {
@@ -70,7 +63,7 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 			return err
 		}
 		waited := time.Since(start)
-		c.reportNodes(results, shown, failed, conflicting)
+		c.reportNodes(results, shown, failed)
 		if waited >= min(quietTime, timeout) {
 			c.reportNodes(results, shown, waiting)
 		}
@@ -79,8 +72,6 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 			nodes[results[node].phase] = append(nodes[results[node].phase], node)
 		}
 		switch {
-		case len(nodes[conflicting]) > 0:
-			return errors.New("an existing pool selects the same devices; add the NIC's name to that pool's filter")
 		case len(nodes[failed]) == len(results):
 			return fmt.Errorf("no node can provide the network %s: see each node's cause above", p.Name)
 		case problem.phase == failed:
@@ -100,12 +91,6 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 			clear(results)
 			continue
 		}
-		if changed, err := c.learnFromParents(ctx, p); err != nil {
-			return err
-		} else if changed {
-			clear(results)
-			continue
-		}
 		c.reportNodes(results, shown, ready, unavailable, blocked)
 		c.summarize(p, nodes, len(results))
 		return nil
@@ -116,7 +101,7 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 // faulty parent at once.
 func (c *Cluster) awaitTaints(ctx context.Context, p *plan) bool {
 	const healthDelay = 3 * time.Second // A health condition takes effect after 1.5 seconds.
-	if p.port().IsParent() {
+	if p.port.IsParent() {
 		return false
 	}
 	published, err := c.judgeDevices(ctx, p)
@@ -149,7 +134,7 @@ func (c *Cluster) summarize(p *plan, nodes map[phase][]string, all int) {
 		return
 	}
 	condition := ""
-	if p.DHCP { // Only a pod's device can ask the server.
+	if p.Spec.DHCP != nil { // Only a pod's device can ask the server.
 		condition = ", provided that a DHCP server answers there"
 	}
 	c.report("The network %s is ready on %d of %d nodes%s.", p.Name, len(nodes[ready]), all, condition)
@@ -163,77 +148,70 @@ func (c *Cluster) summarize(p *plan, nodes map[phase][]string, all int) {
 
 // poll updates the result of each node, and returns the result of the network itself.
 func (c *Cluster) poll(ctx context.Context, p *plan, results map[string]result) (result, error) {
-	reported := map[string]*nodeConfig{}
-	if err := eachAs(ctx, c, nodeConfigKind, "", func(n *nodeConfig) { reported[n.Name] = n }); err != nil {
+	configs, err := c.readConfigs(ctx)
+	if err != nil {
 		return result{}, err
 	}
 	devices := sync.OnceValues(func() (map[string]result, error) { return c.judgeDevices(ctx, p) })
-	for _, t := range p.targets {
-		for _, node := range t.nodes {
-			if config := reported[node]; config != nil {
-				ownership.NoteSource(&config.ObjectMeta, t.object)
+	for _, node := range p.nodes {
+		r := p.judge(cmp.Or(configs[node], &nodeConfig{}))
+		if r.phase == ready && results[node].phase != ready { // The slices are large, so read them only for news.
+			published, err := devices()
+			switch device, found := published[node]; {
+			case err != nil:
+				return result{}, err
+			case found && device.phase != ready:
+				r = device
+			case !found && p.needsDevices():
+				r = result{waiting, "its agent has not published a device of " + p.port.NIC}
 			}
-			r := t.addition.judge(reported[node])
-			if r.phase == ready && results[node].phase != ready { // The slices are large, so read them only for news.
-				published, err := devices()
-				switch device, found := published[node]; {
-				case err != nil:
-					return result{}, err
-				case found && device.phase != ready:
-					r = device
-				case !found && p.needsDevices():
-					r = result{waiting, "its agent has not published a device of " + p.NIC}
-				}
-			}
-			if r.phase == ready {
-				r = t.addition.withVLAN(r, reported[node], p.VLAN)
-			}
-			results[node] = r
+		}
+		results[node] = r
+	}
+	n, err := c.read.Network(ctx, p.Name)
+	if err != nil || n == nil {
+		return result{failed, "it was deleted"}, err
+	}
+	for _, kind := range []string{v2alpha1.ConditionReady, v2alpha1.ConditionNetworkClassReady} {
+		switch condition := meta.FindStatusCondition(n.Status.Conditions, kind); {
+		case condition == nil || condition.ObservedGeneration != n.Generation:
+			return result{waiting, "the operator has not checked the network; make sure that it runs"}, nil
+		case condition.Status == metav1.ConditionFalse:
+			return result{failed, condition.Message}, nil
+		case condition.Status != metav1.ConditionTrue:
+			return result{waiting, condition.Message}, nil
 		}
 	}
-	network := result{failed, "it was deleted"}
-	selector := fields.OneTermEqualSelector(metav1.ObjectNameField, p.Name).String()
-	err := eachAs(ctx, c, networkKind, selector, func(n *v2alpha1.CiliumNetworkDriverNetwork) {
-		switch condition := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionReady); {
-		case condition == nil || n.Status.ObservedGeneration != n.Generation:
-			network = result{waiting, "the operator has not checked the network; make sure that it runs"}
-		case condition.Status == metav1.ConditionTrue:
-			network = result{phase: ready}
-		default:
-			network = result{failed, condition.Message}
-		}
-	})
-	return network, err
+	return result{phase: ready}, nil
 }
 
-// judge derives a node's result from its NodeConfig, which may be nil.
+// judge derives a node's result from its NodeConfig.
 //
 // An agent publishes a pool shortly after it has applied the config. An empty pool is therefore a failure only if the
 // status has a cause that concerns this NIC.
-func (a addition) judge(n *nodeConfig) result {
-	n = cmp.Or(n, &nodeConfig{})
-	if parts, err := a.missing(&n.Spec); err != nil || len(parts) > 0 {
-		return result{waiting, "the config has not reached the node yet"}
-	}
+func (p *plan) judge(n *nodeConfig) result {
+	status := wishes.StatusOf(n, p.wish.Key)
 	switch agent := serving.Agent(n); {
+	case !wishes.Has(n, p.wish):
+		return result{waiting, "the operator has not given the network to the node yet"}
 	case agent.State == serving.Gone:
 		return result{failed, agent.Detail}
 	case agent.Cause == serving.Unreported || serving.Applied(n).State != serving.Serves:
-		return result{waiting, "its agent has not applied the config yet"}
+		return result{waiting, "its agent has not applied the network yet"}
 	case agent.State != serving.Serves:
 		return result{waiting, agent.Detail}
+	case status == nil:
+		return result{waiting, "its agent ignores the network's device; upgrade the agent"}
+	case status.Skipped != "":
+		return result{failed, status.Skipped}
 	}
-	for _, p := range n.Status.Problems {
-		if p.Reason == problem.ReasonPoolConflict && slices.Contains(p.Pools, a.pool) && a.pool == a.newPoolName() {
-			return result{conflicting, p.Message}
-		}
-	}
-	pool, pf := serving.PoolStatus(n, a.pool), pfStatus(n, a.NIC)
-	nic := serving.NICs(n, func(p poolfilter.Port) bool { return p == a.port().Port })
-	managed := serving.Managed(n, a.pool)
-	switch cause := a.whyNoDevices(n); {
+	name, pool, pf := p.port.NIC, serving.PoolStatus(n, status.Pool), pfStatus(n, p.port.NIC)
+	nic, managed := serving.NICs(n, func(port poolfilter.Port) bool { return port == p.port }), serving.Managed(n, status.Pool)
+	wish := serving.WishOf(n, p.wish)
+	vlan := wish.VLANs.Judge(p.Spec.Vlan)
+	switch cause := p.whyNoDevices(n, status); {
 	// A skipped PF keeps the VFs that it has, and a parent that exists is published despite its other settings.
-	case nic.State == serving.Failed && (pf.State == v2alpha1.PFFailed || strings.HasSuffix(nic.Field, ".ifName")):
+	case nic.State == serving.Failed && (pf.State == v2alpha1.PFFailed || !status.HasDevices):
 		return result{failed, nic.Detail}
 	case cause != "":
 		return result{failed, cause}
@@ -241,56 +219,46 @@ func (a addition) judge(n *nodeConfig) result {
 		return result{waiting, nic.Detail}
 	case managed.State == serving.Waiting:
 		return result{waiting, managed.Detail}
-	case managed.State == serving.Failed && pool.Devices == 0: // The network stays, so that the fix can be applied.
+	case managed.State == serving.Failed && !status.HasDevices: // The network stays, so that the fix can be applied.
 		return result{unavailable, managed.Detail}
-	case pool.Devices == 0, a.VFs != 0 && pf.Name != "" && pf.VFs != a.VFs:
+	case !status.HasDevices, p.wish.SRIOV != nil && pf.Entry == wishes.PFEntry && pf.VFs < p.wish.SRIOV.VfCount:
 		return result{waiting, "its agent has not published the devices yet"}
-	case a.RDMA && serving.RDMA(n, a.pool).State != serving.Serves:
+	case p.Spec.DeviceClass.RDMA && wish.WithoutRDMA.State != serving.Serves:
 		return result{unavailable, fmt.Sprintf("%s. Before you create the network with that flag, run kubectl ndev delete %s",
-			serving.RDMA(n, a.pool).Detail, a.Name)}
+			wish.WithoutRDMA.Detail, p.Name)}
 	case supply.IsFull(pool):
-		return result{unavailable, "other pods have all devices of " + a.NIC + "; delete one of them, or add devices"}
-	case managed.State == serving.Failed:
-		return result{ready, fmt.Sprintf("%s is in the pool %s, but %s", a.NIC, a.pool, managed.Detail)}
-	case a.NIC == v2alpha1.DefaultParent && a.pool == a.port().poolName() && len(pool.PFs) == 1:
-		return result{ready, fmt.Sprintf("%s has the default route, and is in the pool %s", pool.PFs[0], a.pool)}
-	case a.Manager == devicekind.SRIOV && pf.VFs > 0:
-		return result{ready, fmt.Sprintf("%s has %d VFs, which all its networks share", a.NIC, pf.VFs)}
+		return result{unavailable, "other pods have all devices of " + name + "; delete one of them, or add devices"}
+	case vlan.State != serving.Serves:
+		return result{blocked, vlan.Detail}
 	}
-	return result{ready, fmt.Sprintf("%s is in the pool %s", a.port().label(), a.pool)}
-}
-
-// withVLAN adds what the agent reports about the network's VLAN to the result of a node that is otherwise ready.
-func (a addition) withVLAN(r result, n *nodeConfig, vlan int32) result {
-	switch v := serving.VLANsOf(n, func(p poolfilter.Port) bool { return p == a.port().Port }).Judge(vlan); {
-	case v.State != serving.Serves:
-		return result{blocked, v.Detail}
-	case v.Warning != "":
-		r.message += ", but " + v.Warning
+	r := result{ready, fmt.Sprintf("%s is in the pool %s", p.label(), status.Pool)}
+	if name == v2alpha1.DefaultParent && len(status.PFs) == 1 {
+		r.message = fmt.Sprintf("%s has the default route, and is in the pool %s", status.PFs[0], status.Pool)
+	} else if p.wish.SRIOV != nil && pf.VFs > 0 {
+		r.message = fmt.Sprintf("%s has %d VFs, which all its networks share", name, pf.VFs)
+	}
+	if warning := cmp.Or(managed.Detail, vlan.Warning, status.Warning); warning != "" {
+		r.message += ", but " + warning
 	}
 	return r
 }
 
 // whyNoDevices returns why a NIC whose settings are applied has no devices, or "".
-func (a addition) whyNoDevices(n *nodeConfig) string {
-	pool := serving.PoolStatus(n, a.pool)
-	switch a.Manager {
-	case devicekind.SRIOV:
-		pf, entry := pfStatus(n, a.NIC), findPF(&n.Spec, a.NIC)
-		if pf.State == v2alpha1.PFConfigured && pf.VFs == 0 && entry != nil && entry.VfCount == 0 {
-			return a.NIC + " has no VFs; create some with --vfs"
+func (p *plan) whyNoDevices(n *nodeConfig, status *v2alpha1.WishStatus) string {
+	switch pf := pfStatus(n, p.port.NIC); {
+	case status.HasDevices:
+	case p.wish.SRIOV != nil:
+		if pf.State == v2alpha1.PFConfigured && pf.VFs == 0 && p.wish.SRIOV.VfCount == 0 {
+			return p.port.NIC + " has no VFs; create some with --vfs"
 		}
-	case devicekind.Netdev:
+	case p.wish.NIC != nil:
 		// This manager finds all NICs, whatever its configuration is.
-		hasScanned := slices.ContainsFunc(n.Status.Managers, func(m v2alpha1.DeviceManagerStatus) bool {
-			return m.Manager == a.Manager
-		})
-		if hasScanned && pool.Devices == 0 {
-			return pool.Message
+		if slices.ContainsFunc(n.Status.Managers, func(m v2alpha1.DeviceManagerStatus) bool { return m.Manager == p.port.Manager }) {
+			return serving.PoolStatus(n, status.Pool).Message
 		}
 	default:
 		for _, skipped := range n.Status.SkippedDevices {
-			if skipped.Device == a.port().ParentDevice() {
+			if skipped.Device == p.port.ParentDevice() {
 				return skipped.Device + ": " + skipped.Reason
 			}
 		}
@@ -310,25 +278,21 @@ func pfStatus(n *nodeConfig, name string) v2alpha1.PFStatus {
 
 // needsDevices reports whether only a published device can show that the network works, and a NodeConfig cannot.
 func (p *plan) needsDevices() bool {
-	return p.readsParents || p.selectsNIC || p.RDMA ||
-		p.MTU != 0 && p.port().IsParent() || p.VLAN != 0 && p.Manager == devicekind.Bridge
+	return p.wish.IPvlan != nil || p.Spec.DeviceClass.RDMA && !p.port.IsParent() ||
+		p.Spec.MTU != 0 && p.port.IsParent() || p.Spec.Vlan != 0 && p.wish.Bridge != nil
 }
 
 // judgeDevices returns the result of the NIC's best device, for each node that publishes one.
 func (c *Cluster) judgeDevices(ctx context.Context, p *plan) (map[string]result, error) {
 	results := map[string]result{}
-	var rules []resourceapi.DeviceTaintRule // Kubernetes before 1.37 does not serve them, so an error is no failure.
-	_ = eachAs(ctx, c, resourceapi.SchemeGroupVersion.WithKind("DeviceTaintRule"), "",
-		func(rule *resourceapi.DeviceTaintRule) { rules = append(rules, *rule) })
-	attribute, value := p.port().Attribute()
-	selector := fields.OneTermEqualSelector(resourceapi.ResourceSliceSelectorDriver, p.Driver).String()
-	err := eachAs(ctx, c, sliceKind, selector, func(slice *resourceapi.ResourceSlice) {
+	rules, _ := c.read.TaintRules(ctx) // Only the wording of a result depends on them.
+	err := c.read.Slices(ctx, p.driver, "", func(slice *resourceapi.ResourceSlice) {
 		scheduling.ApplyTaints(&slice.Spec, rules)
 		node := ptr.Deref(slice.Spec.NodeName, "")
 		for _, d := range slice.Spec.Devices {
-			if results[node].phase != ready && slices.Contains(p.pools, supply.Attribute(&d, "pool")) &&
-				(!p.selectsNIC || supply.Attribute(&d, resourceapi.QualifiedName(attribute)) == value) {
+			if results[node].phase != ready && supply.IsFor(&d, p.wish) {
 				results[node] = p.judgeDevice(&d)
+				p.refusesNetRaw = p.refusesNetRaw || supply.RefusesNetRaw(&d, p.wish)
 			}
 		}
 	})
@@ -339,11 +303,11 @@ func (c *Cluster) judgeDevices(ctx context.Context, p *plan) (map[string]result,
 }
 
 func (p *plan) judgeDevice(d *resourceapi.Device) result {
-	if trouble, found := supply.Misfit(d, p.VLAN, &p.spec); found {
+	if trouble, found := supply.Misfit(d, p.Spec.Vlan, &p.Spec); found {
 		return result{failed, trouble.String()}
 	}
-	if p.RDMA && !ptr.Deref(d.Attributes["rdma"].BoolValue, false) {
-		return result{failed, p.NIC + " has no RDMA device; load the RDMA module of its driver, or leave out --rdma"}
+	if p.Spec.DeviceClass.RDMA && !ptr.Deref(d.Attributes["rdma"].BoolValue, false) {
+		return result{failed, p.port.NIC + " has no RDMA device; load the RDMA module of its driver, or leave out --rdma"}
 	}
 	if taint, found := supply.TaintTrouble(d, nil); found {
 		return result{unavailable, taint.String()}

@@ -61,6 +61,8 @@ type Network struct {
 	Addresses                    []netip.Prefix
 	Routes                       []Route
 	OutsideRanges, PolicyRouting bool
+	AllowSpoofing                bool
+	PodCapabilities              string
 	KeepOnEth0                   []netipx.IPRange
 	Derive                       *policyroute.Config
 	Reservation                  *struct{}

@@ -16,11 +16,8 @@ import (
 
 type filter = v2alpha1.CiliumNetworkDriverDeviceFilter
 
-// Port is a NIC as one device manager uses it. The annotations of "kubectl ndev create" store it.
-type Port struct {
-	Manager string `json:"manager"`
-	NIC     string `json:"nic"`
-}
+// Port is a NIC as one device manager uses it.
+type Port struct{ Manager, NIC string }
 
 // IsParent reports whether pods get subinterfaces or bridge ports of the NIC.
 func (p Port) IsParent() bool { return devicekind.Of(p.Manager).HasParent }

@@ -54,6 +54,16 @@ func Pool(w *v2alpha1.Wish) poolConfig {
 	return pool
 }
 
+// Has reports whether the operator has given the wish to the node.
+func Has(config *nodeConfig, w *v2alpha1.Wish) bool {
+	for i := range config.Wishes {
+		if config.Wishes[i].Key == w.Key {
+			return true
+		}
+	}
+	return false
+}
+
 // StatusOf returns what the agent reports on the wish with the key, or nil.
 func StatusOf(config *nodeConfig, key string) *v2alpha1.WishStatus {
 	if i := slices.IndexFunc(config.Status.Wishes, func(s v2alpha1.WishStatus) bool { return s.Key == key }); i >= 0 {

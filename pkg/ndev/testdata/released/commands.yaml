@@ -79,6 +79,8 @@
 - args: create lan --macvlan eth0 --dhcp -n home -n media --dry-run=client -o json
   wrongResult: The first value of the repeated flag had no effect.
 - args: create lan --macvlan eth0 --dhcp -l rack=1 --namespaces red,blue --dry-run=client -o json
+  wrongResult: A pod could take the host name of another namespace's pod.
+  lost: [List.items.CiliumNetworkDriverNetwork.spec.dhcp.sendHostname]
 - args: convert --exclude-allocated --help
 - args: convert -f testdata/released/nad-macvlan.yaml -f testdata/released/pod-annotated.yaml -o json
 - args: convert -f testdata/released/multus.yaml -o json

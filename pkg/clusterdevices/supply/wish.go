@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package supply
+
+import (
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
+	"github.com/cilium/networkdriver/pkg/problem/advice"
+)
+
+// This file is about networks that name their device. The fix for those is in the network, and not in a config.
+
+// IsFor reports whether an agent publishes a device for the wish.
+func IsFor(d *resourceapi.Device, wish *v2alpha1.Wish) bool {
+	return Attribute(d, resourceapi.QualifiedName(wish.Attribute)) == wishes.Marked
+}
+
+// RefusesNetRaw reports whether the wish gives a device only to pods that drop NET_RAW.
+func RefusesNetRaw(d *resourceapi.Device, wish *v2alpha1.Wish) bool {
+	return wish.PodCapabilities == v2alpha1.CapabilitiesNone ||
+		wish.PodCapabilities == "" && wish.IPvlan != nil && ptr.Deref(d.Attributes["nodeNIC"].BoolValue, false)
+}
+
+// AdviseFor is [Advise] for a verdict on a network.
+func AdviseFor(n *v2alpha1.CiliumNetworkDriverNetwork, config *v2alpha1.CiliumNetworkDriverNodeConfig, v serving.Verdict,
+) advice.Advice {
+	switch {
+	case n.Spec.Device == nil || v.Cause != serving.Skipped && v.Cause != serving.Unmet && v.Cause != serving.Empty:
+		return Advise(config, v)
+	case v.State == serving.Waiting:
+		return advice.Split(v.String(), "wait for the change, or restore spec.device of network "+n.Name+EditNetwork(n))
+	}
+	return advice.Split(v.String(), "correct the NIC or the nodeSelector in spec.device of network "+n.Name+EditNetwork(n))
+}
+
+// NotConfigured is the trouble of a network whose wish is missing on a node that it may select.
+func NotConfigured(n *v2alpha1.CiliumNetworkDriverNetwork) advice.Advice {
+	return advice.Advice{
+		Cause: "the operator has not configured a node for network " + n.Name,
+		Fix: `check that the operator runs, and that "kubectl get ciliumnodes --show-labels" has a node that ` +
+			"spec.device.nodeSelector selects",
+	}
+}

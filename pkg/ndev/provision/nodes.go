@@ -1,0 +1,163 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package provision
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
+	"github.com/cilium/networkdriver/pkg/problem/advice"
+)
+
+// This file predicts what the agents make of a network's device.
+
+// nodesOf selects no node for a network that names no device, or has an invalid selector.
+func nodesOf(n *network) labels.Selector {
+	if d := n.Spec.Device; d != nil {
+		selector, err := metav1.LabelSelectorAsSelector(cmp.Or(d.NodeSelector, &v2alpha1.LabelSelector{}).AsLabelSelector())
+		if err == nil {
+			return selector
+		}
+	}
+	return labels.Nothing()
+}
+
+// copyFrom takes the pool's name and the number of VFs from the networks that have the NIC on all of the plan's nodes,
+// so that the new network does not depend on them.
+func (p *plan) copyFrom(networks []network, nodes map[string]labels.Set) {
+	d := p.Spec.Device
+	hasCount := d.SRIOV == nil || d.SRIOV.VfCount != 0
+	for _, n := range networks {
+		wish, selector := n.Spec.Wish(), nodesOf(&n)
+		if wish == nil || wishes.PortOf(wish) != p.port ||
+			slices.ContainsFunc(p.nodes, func(node string) bool { return !selector.Matches(nodes[node]) }) {
+			continue
+		}
+		if d.Pool = cmp.Or(d.Pool, n.Spec.Device.Pool); !hasCount {
+			d.SRIOV.VfCount = max(d.SRIOV.VfCount, wish.SRIOV.VfCount)
+		}
+	}
+	p.wish = p.Spec.Wish()
+}
+
+// checkNodes refuses a new network that every node would skip, or that would share devices unintentionally. It takes
+// the older wishes from the networks, because a NodeConfig keeps that of a deleted one for a moment.
+func (p *plan) checkNodes(networks []network, nodes map[string]labels.Set, configs map[string]*nodeConfig, isNew bool,
+) error {
+	older, selectors := make([]*v2alpha1.Wish, len(networks)), make([]labels.Selector, len(networks))
+	for i := range networks {
+		older[i], selectors[i] = networks[i].Spec.Wish(), nodesOf(&networks[i])
+	}
+	outcomes, refusal, serves := map[string]*wishes.Outcome{}, error(nil), !isNew
+	for _, node := range p.nodes {
+		reported := cmp.Or(configs[node], &nodeConfig{})
+		config, nic := &nodeConfig{Spec: *reported.Spec.DeepCopy()}, defaultNIC(reported)
+		config.Name = node
+		config.Spec.Default()
+		if p.driver = cmp.Or(p.driver, config.Spec.DriverName); p.driver != config.Spec.DriverName {
+			return fmt.Errorf("%s has the driver %s, not %s; choose the nodes of one driver with --selector, or set "+
+				"driverName in their config", node, config.Spec.DriverName, p.driver)
+		}
+		keys, rivals := []string{nic}, []string(nil)
+		add := func(w *v2alpha1.Wish) {
+			if !slices.Contains(keys, w.Key) {
+				keys, config.Wishes = append(keys, w.Key), append(config.Wishes, *w)
+			}
+		}
+		for i, w := range older {
+			if selectors[i].Matches(nodes[node]) {
+				add(w)
+				if other := wishes.PortOf(w); other.Manager != p.port.Manager && resolve(other, nic) == resolve(p.port, nic) {
+					rivals = append(rivals, networks[i].Name)
+				}
+			}
+		}
+		add(p.wish)
+		alike, _ := json.Marshal([]any{config.Spec, keys}) // Marshaling cannot fail for these field types.
+		o := outcomes[string(alike)]
+		if o == nil {
+			o = wishes.Merge(config, wishes.Node{NICs: map[string]string{v2alpha1.DefaultParent: nic}}).Of(p.wish.Key)
+			outcomes[string(alike)] = o
+		}
+		switch {
+		case o.Skipped == "":
+			if err := p.checkWritten(reported, o.Pool, isNew); err != nil {
+				return err
+			}
+			serves = true
+		case refusal == nil && len(rivals) > 0:
+			refusal = fmt.Errorf("%s: %s; or first delete the network %s (kubectl ndev delete %s)",
+				node, o.Skipped, advice.Some(rivals), rivals[0])
+		case refusal == nil:
+			refusal = fmt.Errorf("%s: %s", node, o.Skipped)
+		}
+	}
+	if serves {
+		return nil
+	}
+	return fmt.Errorf("no node can provide the network %s; %w", p.Name, refusal)
+}
+
+// checkWritten looks at the pool of the network's devices, if someone has written it in the node's config.
+func (p *plan) checkWritten(config *nodeConfig, name string, isNew bool) error {
+	var all []string
+	var pool *v2alpha1.CiliumNetworkDriverDevicePoolConfig
+	for i, written := range config.Spec.Pools {
+		if p.port.In(written.Filter) >= poolfilter.Includes {
+			all = append(all, written.PoolName)
+		}
+		if written.PoolName == name {
+			pool = &config.Spec.Pools[i]
+		}
+	}
+	if pool == nil {
+		return nil
+	}
+	p.refusesNetRaw = p.refusesNetRaw || p.port.RefusesNetRaw(pool)
+	addsDevices := (p.port.IsParent() || p.wish.SRIOV != nil && p.wish.SRIOV.VfCount > 0) &&
+		!slices.Contains(serving.PoolStatus(config, name).PFs, resolve(p.port, defaultNIC(config)))
+	switch {
+	case !isNew:
+	case len(all) > 1:
+		return fmt.Errorf("%s has the devices of %s in these pools: %s; to use only one, write a network with that pool "+
+			"and deviceClass: {}", config.Name, p.label(), strings.Join(all, ", "))
+	case addsDevices && len(*p.port.Names(pool.Filter)) == 0 && p.wish.Pool != name:
+		return fmt.Errorf("the pool %s of %s would also offer %s to its other users; first narrow that pool's filter "+
+			"to its NICs, or accept that with --pool %[1]s", name, config.Name, p.label())
+	case addsDevices && pool.Claims != v2alpha1.ClaimsNetworkOnly:
+		p.warnf("The pool %s offers %s to the claims of every namespace.", name, p.label())
+	}
+	return nil
+}
+
+// defaultNIC returns the NIC of a node's default route if a pool shows it, and otherwise its placeholder.
+func defaultNIC(config *nodeConfig) string {
+	for _, pool := range wishes.Pools(config) {
+		if pfs := serving.PoolStatus(config, pool.PoolName).PFs; len(pfs) == 1 && pool.Filter != nil &&
+			slices.Equal(pool.Filter.ParentIfNames, []string{v2alpha1.DefaultParent}) {
+			return pfs[0]
+		}
+	}
+	return v2alpha1.DefaultParent
+}
+
+func resolve(port poolfilter.Port, defaultNIC string) string {
+	if port.NIC == v2alpha1.DefaultParent {
+		return defaultNIC
+	}
+	return port.NIC
+}
+
+// label names the NIC in a sentence.
+func (p *plan) label() string { return resolve(p.port, "the NIC of the default route") }
