@@ -36,14 +36,18 @@ type Selector struct {
 
 // NewSelector compiles the selectors of a class, and those that a request adds.
 func NewSelector(drivers []string, class *resourceapi.DeviceClass, more ...string) Selector {
-	s, compiler := Selector{drivers: drivers}, cel.GetCompiler(celFeatures())
-	for _, config := range class.Spec.Config {
-		s.AsksForRDMA = s.AsksForRDMA || parametersIn(config.Opaque, drivers).RDMA
-	}
+	s, compiler := Selector{drivers: drivers, AsksForRDMA: AsksForRDMA(class, drivers)}, cel.GetCompiler(celFeatures())
 	for _, text := range append(Expressions(class.Spec.Selectors), more...) {
 		s.expressions = append(s.expressions, compiler.CompileCELExpression(text, cel.Options{DisableCostEstimation: true}))
 	}
 	return s
+}
+
+// AsksForRDMA reports whether the class gives containers the RDMA device.
+func AsksForRDMA(class *resourceapi.DeviceClass, drivers []string) bool {
+	return slices.ContainsFunc(class.Spec.Config, func(config resourceapi.DeviceClassConfiguration) bool {
+		return parametersIn(config.Opaque, drivers).RDMA
+	})
 }
 
 // Expressions returns the text of selectors.

@@ -6,12 +6,13 @@ package networks
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
 
-	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -48,30 +49,77 @@ type poolState struct {
 // readNodes finds each network's nodes, and whether pods can start there.
 func (s *survey) readNodes(ctx context.Context) {
 	var configs []*v2alpha1.CiliumNetworkDriverNodeConfig
+	byName := map[string]*v2alpha1.CiliumNetworkDriverNodeConfig{}
 	s.drivers = []string{cmp.Or(s.Driver, v2alpha1.DefaultDriverName)}
 	complete := s.wasRead("the nodes", s.read.NodeConfigs(ctx, "", func(c *v2alpha1.CiliumNetworkDriverNodeConfig) {
-		c.ManagedFields, configs = nil, append(configs, c)
+		c.ManagedFields, c.Status.SkippedDevices = nil, nil // These are most of its size.
+		configs, byName[c.Name] = append(configs, c), c
 		insert(&s.drivers, cmp.Or(s.Driver, c.Status.DriverName))
 	}))
-	s.readClasses(ctx)
-	for _, e := range s.networks {
-		e.addNodes(configs)
+	if complete {
+		s.cluster.Config = func(node string) *v2alpha1.CiliumNetworkDriverNodeConfig { return byName[node] }
 	}
-	s.readLabels(ctx)
-	for _, e := range s.networks {
-		for _, n := range e.nodes {
-			n.trouble = cmp.Or(s.outage, n.trouble)
+	s.readClasses(ctx)
+	judged, judgeOf := s.groupAlike(configs)
+	for _, e := range judged {
+		for _, class := range e.classes {
+			e.selectors = append(e.selectors, supply.NewSelector(s.drivers, class))
+		}
+		e.addNodes(configs)
+		for name, n := range e.nodes {
+			if n.trouble = s.outage; n.trouble.Cause == "" && !e.hasSubnetFor(nil) {
+				if set := s.cluster.OfNode(name); set != nil && !e.hasSubnetFor(set) {
+					n.trouble = advice.Advice{Cause: "no subnet selects the node", Fix: "label the node, or add a subnet"}
+				}
+			}
 		}
 	}
-	if !complete || !s.readDevices(ctx) {
+	if !complete || !s.readDevices(ctx, judged) {
 		return
 	}
-	for _, e := range s.networks {
+	for _, e := range judged {
 		e.judgeNodes()
-		if len(e.Nodes) == 0 && e.spec.DeviceClass != nil && !e.blocked {
+	}
+	for e, judge := range judgeOf {
+		e.Managers, e.NICs, e.NodeCount = judge.Managers, judge.NICs, judge.NodeCount
+		if e.NodeCount.All == 0 && e.spec.DeviceClass != nil && !e.blocked {
 			e.Trouble = cmp.Or(supply.UnmetField(e.object, configs...), e.Trouble)
 		}
 	}
+}
+
+// groupAlike chooses one of the networks that get the same verdict from every node. Most networks of a large cluster
+// differ only in their addresses and their VLANs, and judging each would cost networks times nodes.
+func (s *survey) groupAlike(configs []*v2alpha1.CiliumNetworkDriverNodeConfig) (judged []*entry, judgeOf map[*entry]*entry) {
+	reported := sets.New[v2alpha1.VLANRange]()
+	for _, config := range configs {
+		for _, p := range config.Status.Problems {
+			reported.Insert(p.VLANs...)
+		}
+	}
+	ranges, first := reported.UnsortedList(), map[string]*entry{}
+	judgeOf = map[*entry]*entry{}
+	for _, e := range s.networks {
+		class := ptr.Deref(e.spec.DeviceClass, v2alpha1.NetworkDeviceClass{})
+		class.PodIfName = ""
+		traits := []any{e.blocked, e.wish, e.spec.MTU, e.spec.Interface, class, len(e.spec.Rails)}
+		for _, segment := range e.spec.Segments() {
+			traits = append(traits, segment.Pools, segment.Vlan == 0, slices.DeleteFunc(slices.Clone(ranges),
+				func(r v2alpha1.VLANRange) bool { return segment.Vlan < r.From || r.To < segment.Vlan }))
+		}
+		for _, subnet := range e.spec.Subnets {
+			traits = append(traits, subnet.NodeSelector)
+		}
+		for _, class := range e.classes {
+			traits = append(traits, class.Spec.Selectors, supply.AsksForRDMA(class, s.drivers))
+		}
+		key, _ := json.Marshal(traits) // Marshaling cannot fail for these field types.
+		if first[string(key)] == nil {
+			first[string(key)], judged = e, append(judged, e)
+		}
+		judgeOf[e] = first[string(key)]
+	}
+	return judged, judgeOf
 }
 
 func (s *survey) readClasses(ctx context.Context) {
@@ -80,7 +128,7 @@ func (s *survey) readClasses(ctx context.Context) {
 	s.wasRead("the device classes", err)
 	for _, class := range s.classes {
 		if e := s.networks[supply.NetworkOfClass(class, s.drivers)]; e != nil {
-			e.selectors = append(e.selectors, supply.NewSelector(s.drivers, class))
+			e.classes = append(e.classes, class)
 		}
 	}
 }
@@ -94,9 +142,11 @@ func (e *entry) addNodes(configs []*v2alpha1.CiliumNetworkDriverNodeConfig) {
 	segments := e.spec.Segments()
 	for _, config := range configs {
 		var pools []poolState
-		candidates := wishes.Pools(config)
+		var candidates []v2alpha1.CiliumNetworkDriverDevicePoolConfig
 		if e.wish != nil {
-			candidates, pools = nil, e.poolOfWish(config)
+			pools = e.poolOfWish(config)
+		} else {
+			candidates = wishes.Pools(config)
 		}
 		for _, pool := range candidates {
 			i := slices.IndexFunc(segments, func(s *v2alpha1.CiliumNetworkDriverNetworkSpec) bool {
@@ -140,27 +190,12 @@ func (e *entry) poolOfWish(config *v2alpha1.CiliumNetworkDriverNodeConfig) []poo
 	return []poolState{{config: pool, verdict: verdict, vlan: e.spec.Vlan, nics: poolfilter.NICs(pool.Filter)}}
 }
 
-// readLabels finds the nodes that no subnet of a network selects. Most clusters have no such network.
-func (s *survey) readLabels(ctx context.Context) {
-	selective := slices.DeleteFunc(slices.Collect(maps.Values(s.networks)), func(e *entry) bool { return e.hasSubnetFor(nil) })
-	if len(selective) == 0 {
-		return
-	}
-	s.wasRead("the labels of the nodes", s.read.Nodes(ctx, "", func(node *corev1.Node) {
-		for _, e := range selective {
-			if n := e.nodes[node.Name]; n != nil && !e.hasSubnetFor(node.Labels) {
-				n.trouble = advice.Advice{Cause: "no subnet selects the node", Fix: "label the node, or add a subnet"}
-			}
-		}
-	}))
-}
-
 func (e *entry) hasSubnetFor(labels map[string]string) bool {
 	return len(e.spec.Subnets) == 0 ||
 		slices.ContainsFunc(e.spec.Subnets, func(subnet v2alpha1.NetworkSubnet) bool { return subnet.Selects(labels) })
 }
 
-func (s *survey) readDevices(ctx context.Context) (complete bool) {
+func (s *survey) readDevices(ctx context.Context, judged []*entry) (complete bool) {
 	rules, err := s.read.TaintRules(ctx)
 	s.wasRead("the rules that taint devices", err)
 	for _, driver := range s.drivers {
@@ -168,7 +203,7 @@ func (s *survey) readDevices(ctx context.Context) (complete bool) {
 			scheduling.ApplyTaints(&slice.Spec, rules)
 			node := ptr.Deref(slice.Spec.NodeName, "")
 			pool := strings.TrimPrefix(slice.Spec.Pool.Name, node+"/")
-			for _, e := range s.networks {
+			for _, e := range judged {
 				pools := ptr.Deref(e.nodes[node], nodeState{}).pools
 				if i := slices.IndexFunc(pools, func(p poolState) bool { return p.config.PoolName == pool }); i >= 0 {
 					e.addDevices(ctx, &pools[i], slice)

@@ -10,11 +10,14 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -69,7 +72,8 @@ type entry struct {
 	driver string
 	// blocked is true if no claim can join.
 	blocked bool
-	// selectors are those of the classes that name the network.
+	// classes are those that name the network. Only a network whose nodes are judged has their selectors.
+	classes   []*resourceapi.DeviceClass
 	selectors []supply.Selector
 	nodes     map[string]*nodeState
 }
@@ -109,6 +113,7 @@ func typeMeta(kind string) metav1.TypeMeta {
 func (s *survey) run(ctx context.Context) error {
 	s.networks = map[string]*entry{}
 	s.cluster = outdated.ReadCluster(ctx, s.read, func(what string, err error) { s.wasRead(what, err) })
+	s.readLabelsOnce(ctx)
 	s.cluster.Class = func(name string) (*resourceapi.DeviceClass, bool) { // The survey lists the classes anyway.
 		class, _ := scheduling.Classes(s.classes).Get(name)
 		return class, s.classes != nil
@@ -145,6 +150,30 @@ func (s *survey) run(ctx context.Context) error {
 		return s.hidden
 	}
 	return nil
+}
+
+// readLabelsOnce replaces a request for each pod's node and namespace with one list of each kind, if one is needed.
+func (s *survey) readLabelsOnce(ctx context.Context) {
+	nodes := sync.OnceValue(func() map[string]labels.Set {
+		all := map[string]labels.Set{}
+		s.wasRead("the labels of the nodes", s.read.NodeLabels(ctx, "", func(name string, set labels.Set) { all[name] = set }))
+		return all
+	})
+	namespaces := sync.OnceValue(func() map[string]labels.Set {
+		all := map[string]labels.Set{}
+		if s.AllNamespaces { // A caller who may not list them can still get each.
+			_ = s.read.Namespaces(ctx, func(n *corev1.Namespace) { all[n.Name] = n.Labels })
+		}
+		return all
+	})
+	getNamespace := s.cluster.OfNamespace
+	s.cluster.OfNode = func(name string) labels.Set { return nodes()[name] }
+	s.cluster.OfNamespace = func(name string) labels.Set {
+		if set := namespaces()[name]; set != nil {
+			return set
+		}
+		return getNamespace(name)
+	}
 }
 
 func (s *survey) wants(network string) bool {
