@@ -51,9 +51,10 @@ func (s *site) testIPvlan(t *testing.T) {
 		s.must(t, "delete lan")
 	}
 	s.must(t, "create lan --macvlan eth0")
-	s.refuses(t, "create b --ipvlan default", "undone") // Only the agents know the NIC of the default route.
-	s.must(t, "create b --ipvlan default --wait=false")
+	// Only the agents know the NIC of the default route. Within one second, the first name counts as the older network.
+	require.Contains(t, s.refuses(t, "create next --ipvlan default", "undone"), "failed: an older network uses eth0")
+	s.must(t, "create next --ipvlan default --wait=false")
 	eventually(t, func(c *assert.CollectT) {
-		require.Regexp(c, `0/2\s+node1, node2: an older network uses eth0 for macvlan`, s.must(t, "describe b"))
+		require.Regexp(c, `0/2\s+node1, node2: an older network uses eth0 for macvlan`, s.must(t, "describe next"))
 	})
 }
