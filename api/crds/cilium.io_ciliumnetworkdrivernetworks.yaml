@@ -1100,7 +1100,9 @@ spec:
                         - message: must be an address, FIRST-LAST or a CIDR without
                             host bits
                           messageExpression: '''must be an address, FIRST-LAST or
-                            a CIDR without host bits; write %s''.format([self.matches(''^[0-9.]+[
+                            a CIDR without host bits; write %s''.format([isCIDR(self)
+                            ? ''%s for one address, or %s for all''.format([self.find(''[^/]+''),
+                            string(cidr(self).masked())]) : self.matches(''^[0-9.]+[
                             /](255[.]){1,3}(255|254|252|248|240|224|192|128|0)([.]0){0,2}$'')
                             ? ''%s/%d''.format([self.find(''[0-9.]+''), self.find(''[0-9.]+$'').split(''.'',
                             4).map(n, [0, 128, 192, 224, 240, 248, 252, 254, 255].indexOf(int(n))).sum()])

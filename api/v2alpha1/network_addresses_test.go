@@ -33,7 +33,7 @@ func TestMessagesCorrectTheValue(t *testing.T) {
 		"subnets: [{cidr: ' FD00::5/64'}]":                                            "fd00::/64",
 		"subnets: [{cidr: 10.0.0.0/24, gateway: 10.0.0.1/24}]":                        "10.0.0.1",
 		"subnets: [{cidr: 'fd00::/64', gateway: 'fe80::1%eth0'}]":                     "fe80::1",
-		"subnets: [{cidr: 10.0.0.0/24, exclude: [10.0.0.9/29]}]":                      "10.0.0.8/29",
+		"subnets: [{cidr: 10.0.0.0/24, exclude: [10.0.0.9/29]}]":                      "10.0.0.9 for one address, or 10.0.0.8/29 for all",
 		"subnets: [{cidr: 10.0.0.0/24, ranges: [{from: 10.0.0.5/24, to: 10.0.0.9}]}]": "10.0.0.5",
 		subnet + "routes: [{to: 10.1.2.3/16}]":                                        "10.1.0.0/16",
 		subnet + "routes: [{to: default}]":                                            "0.0.0.0/0 or ::/0",

@@ -329,7 +329,7 @@ type NetworkSubnet struct {
 	// +listType=set
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:MaxLength=81
-	// +kubebuilder:validation:items:XValidation:rule="isIP(self) || isCIDR(self) && cidr(self) == cidr(self).masked() || self.matches('^[^ -]+ *- *[^ -]+$') && isIP(self.find('^[^ -]+')) && isIP(self.find('[^ -]+$'))",message="must be an address, FIRST-LAST or a CIDR without host bits",messageExpression="'must be an address, FIRST-LAST or a CIDR without host bits; write %s'.format([self.matches('^[0-9.]+[ /](255[.]){1,3}(255|254|252|248|240|224|192|128|0)([.]0){0,2}$') ? '%s/%d'.format([self.find('[0-9.]+'), self.find('[0-9.]+$').split('.', 4).map(n, [0, 128, 192, 224, 240, 248, 252, 254, 255].indexOf(int(n))).sum()]) : string(cidr(self.find('[0-9A-Fa-f:./]+')).masked())])"
+	// +kubebuilder:validation:items:XValidation:rule="isIP(self) || isCIDR(self) && cidr(self) == cidr(self).masked() || self.matches('^[^ -]+ *- *[^ -]+$') && isIP(self.find('^[^ -]+')) && isIP(self.find('[^ -]+$'))",message="must be an address, FIRST-LAST or a CIDR without host bits",messageExpression="'must be an address, FIRST-LAST or a CIDR without host bits; write %s'.format([isCIDR(self) ? '%s for one address, or %s for all'.format([self.find('[^/]+'), string(cidr(self).masked())]) : self.matches('^[0-9.]+[ /](255[.]){1,3}(255|254|252|248|240|224|192|128|0)([.]0){0,2}$') ? '%s/%d'.format([self.find('[0-9.]+'), self.find('[0-9.]+$').split('.', 4).map(n, [0, 128, 192, 224, 240, 248, 252, 254, 255].indexOf(int(n))).sum()]) : string(cidr(self.find('[0-9A-Fa-f:./]+')).masked())])"
 	Exclude []string `json:"exclude,omitempty"`
 
 	// gateway is the subnet's router and the next hop of routes without via. It does not add a default route.

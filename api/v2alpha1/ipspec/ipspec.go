@@ -110,6 +110,9 @@ func ParseRange(text string) (netipx.IPRange, error) {
 		return netipx.IPRangeFrom(addr, addr), nil
 	}
 	first, last, isRange := strings.Cut(text, "-")
+	if prefix, ok := plainPrefix(text); ok && prefix != prefix.Masked() {
+		return netipx.IPRange{}, fmt.Errorf("%w; write %s for one address, or %s for all", errRange, prefix.Addr(), prefix.Masked())
+	}
 	if !isRange {
 		prefix, err := parseSubnet(text, errRange)
 		return netipx.RangeOfPrefix(prefix), err
