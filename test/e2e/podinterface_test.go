@@ -56,9 +56,10 @@ func TestPodInterface(t *testing.T) {
 	}
 }
 
-// applyOpeningExample applies the first manifest of a page of the manual, with pairs of texts replaced.
-func (e *T) applyOpeningExample(page string, replacements ...string) {
-	e.mustShell(applying(strings.NewReplacer(replacements...).Replace(e.pageBlock("Documentation/"+page, "apiVersion:"))))
+// applyBondedNetwork applies the network and the template of the page about bonds, with pairs of texts replaced.
+func (e *T) applyBondedNetwork(replacements ...string) {
+	block := e.pageBlock("Documentation/devices/bonds.md", "metadata: {name: bonded}")
+	e.mustShell(applying(strings.NewReplacer(replacements...).Replace(block)))
 }
 
 func (e *T) requireNoWarning(pod string) {
@@ -152,7 +153,7 @@ func (e *T) unplugMember(pod, member string) (plug func()) {
 
 func (e *T) testBondLosesMember() {
 	const pod, readActive = "bonded", "cat /sys/class/net/bond0/bonding/active_slave"
-	e.applyOpeningExample("devices/bonds.md")
+	e.applyBondedNetwork()
 	e.customPod(pod, e.node.Name(), "bonded", func(pod *corev1.Pod) {
 		withRestarts(pod)
 		pod.Spec.Containers[0].Command = []string{"sh", "-c", "until [ -e /tmp/exit ]; do sleep 2; done"}
@@ -187,7 +188,7 @@ func (e *T) testBondLosesMember() {
 
 func (e *T) testBalanceXOR() {
 	const pod = "balanced"
-	e.applyOpeningExample("devices/bonds.md", "ActiveBackup, fixedMAC: true", "balance-xor")
+	e.applyBondedNetwork("ActiveBackup, fixedMAC: true", "balance-xor")
 	e.customPod(pod, e.node.Name(), "bonded", withRestarts)
 	e.waitRunning(pod)
 	require.Contains(e, e.mustInPod(pod, "cat /sys/class/net/bond0/bonding/mode"), "balance-xor")

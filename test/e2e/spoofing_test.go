@@ -131,7 +131,14 @@ func (e *T) forgeOn(manager string) {
 		return all
 	}
 	allowed := marks(honest, forge.Packet, forge.Bypass)
-	require.ElementsMatch(e, allowed, sets.List(seen(pods[0]+"/app", 4)), manager)
+	// Some kernels hide the header from the rules if a socket bypasses the qdisc and names a protocol. All such frames
+	// are then dropped.
+	requireOnlyHonest := func(when string) {
+		sent := sets.List(seen(pods[0]+"/app", 4))
+		require.Subset(e, allowed, sent, "%s, while the agent is %s", manager, when)
+		require.Subset(e, sent, marks(honest, forge.Packet), "%s, while the agent is %s", manager, when)
+	}
+	requireOnlyHonest("up")
 	require.Subset(e, allowed, sets.List(seen(pods[0]+"/first", 0)), manager)
 	control := sets.List(seen(pods[1]+"/app", 4))
 	require.Subset(e, control, marks(forged, forge.Packet, forge.Bypass, forge.XDP), manager)
@@ -143,7 +150,7 @@ func (e *T) forgeOn(manager string) {
 	capture, err = e.CaptureUplinks()
 	require.NoError(e, err)
 	defer capture.Close()
-	require.ElementsMatch(e, allowed, sets.List(seen(pods[0]+"/app", 4)), "%s, while the agent is down", manager)
+	requireOnlyHonest("down")
 	e.startAgent(e.node)
 	e.deletePods(pods...)
 	e.waitNoAllocations(e.node)

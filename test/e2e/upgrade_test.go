@@ -86,8 +86,8 @@ func TestUpgrade(t *testing.T) {
 	e.mustShell("helm install network-driver " + filepath.Join(lastRelease, chartDir) + commonValues +
 		" --set image.tag=released,operator.replicas=2" + rolledOut)
 	e.publishExamplesOf(lastRelease)
-	e.mustShell("kubectl ndev create tagged --macvlan " + lab.Virtio + " --vlan 1003 --subnet 198.51.100.0/24 " +
-		"--selector node-role=sriov-worker")
+	e.mustShell(lastRelease + "/_out/images/linux-amd64/kubectl-ndev create tagged --macvlan " + lab.Virtio +
+		" --vlan 1003 --subnet 198.51.100.0/24 --selector node-role=sriov-worker")
 	e.mustShell(applyExampleClasses)
 	idle := e.networks()
 	first, second := e.nodes[0], e.nodes[1]
@@ -98,7 +98,7 @@ func TestUpgrade(t *testing.T) {
 	server, err := e.StartDHCPServer(t.TempDir(), "--no-ping", "--dhcp-option=option:T1,15", "--dhcp-host=*:*:*:*:*:*,10m")
 	require.NoError(e, err)
 	e.stopAtEnd(server)
-	e.applyOpeningExample("devices/bonds.md", "fixedMAC: true", "allowSamePF: true", "distinctAttribute", "matchAttribute")
+	e.applyBondedNetwork("fixedMAC: true", "allowSamePF: true", "distinctAttribute", "matchAttribute")
 	e.startBondedPod("old-bond", first)
 	e.startMacvlanPods("old-host", "old-macvlan")
 	e.waitRunning("pinged", "pinger", "old")
