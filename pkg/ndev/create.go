@@ -178,6 +178,8 @@ func deleteCommand(config *genericclioptions.ConfigFlags, streams genericiooptio
 	flags := cmd.Flags()
 	flags.StringVar(&dryRun, "dry-run", "none", `With "client" or "server", only print what the command would remove`)
 	flags.Lookup("dry-run").NoOptDefVal = "server"
+	flags.BoolVar(&options.FreeAddresses, "free-addresses", false,
+		"Also free the addresses that it retains for pods, which a new network of this name would otherwise give back")
 	flags.BoolVar(&options.IgnoreNotFound, "ignore-not-found", false, "Succeed if the network does not exist")
 	refuseRepeats(flags)
 	return cmd

@@ -169,6 +169,7 @@ func TestAPICreate(t *testing.T) {
 	s.scenario(t, "LANRoutes", s.testLANRoutes)
 	s.scenario(t, "Selectors", s.testSelectors)
 	s.scenario(t, "Set", s.testSet)
+	s.scenario(t, "SetSplits", s.testSetSplits)
 	s.scenario(t, "SetBesideConflict", s.testSetBesideConflict)
 	s.scenario(t, "MACWarnings", s.testMACWarnings)
 	s.scenario(t, "OpenPool", s.testOpenPool)
@@ -253,6 +254,8 @@ func (s *site) testRefusals(t *testing.T) {
 	s.apply(t, nodeConfigOf("node2", `{deviceManagerConfigs: {bridge: {enabled: false}}}`))
 	s.refuses(t, "create b --bridge br0 -l rack=2", "turns the device manager bridge off")
 	require.Contains(t, s.refuses(t, "create b --bridge br0 --timeout 3s", "undone"), "node2: failed: the node's config turns")
+	// The operator may have created this config, which now has a spec and therefore stays.
+	require.NoError(t, s.Delete(t.Context(), &v2alpha1.CiliumNetworkDriverNodeConfig{ObjectMeta: metav1.ObjectMeta{Name: "node2"}}))
 }
 
 func (s *site) testWrongNIC(t *testing.T) {

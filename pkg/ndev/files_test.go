@@ -15,7 +15,7 @@ func (s *site) testNetworksInFiles(t *testing.T) {
 	const network = "{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork, metadata: {%s}, spec: {%s}}"
 	const flux = ", labels: {kustomize.toolkit.fluxcd.io/name: a}"
 	s.must(t, "create lan --dhcp")
-	s.refuses(t, "create lan --dhcp --vlan 200", `); remove it with "kubectl ndev delete lan"`)
+	s.refuses(t, "create lan --dhcp --interface other", `); remove it with "kubectl ndev delete lan"`)
 	s.refuses(t, "create lan --dhcp --multicast", `); change it with "kubectl ndev set lan"`)
 	require.NotContains(t, s.must(t, "set lan --multicast"), "file")
 	require.NotContains(t, s.must(t, "delete lan --dry-run"), "manages")

@@ -160,7 +160,7 @@ var edits = append([]edit{
 	{"rails.podIfName", strings.Replace(railed, "{pool: a}", "{pool: a, podIfName: a-east}", 1),
 		`rails: [{pool: a}, {pool: b}]`, "its rails.podIfName is a-east"},
 
-	{"subnets.cidr", reused, `subnets: [{cidr: 10.0.0.0/23, gateway: 10.0.0.1}]`, "10.0.0.2/24 is in none of the subnets"},
+	{"subnets.cidr", reused, `subnets: [{cidr: 10.0.0.0/23, gateway: 10.0.0.1}]`, "10.0.0.2/24 has another prefix length"},
 	{"subnets.cidr", reused, `subnets: [{` + subnet + `}, {cidr: "2001:db8::/64"}]`, "it has no IPv6 address"},
 	{"subnets.cidr", reused, `subnets: [{` + subnet + `}, {cidr: 10.0.1.0/24}]`, doesNotConcernIt},
 	{"subnets.gateway", routed, `subnets: [{cidr: 10.0.0.0/24, gateway: 10.0.0.254, ` + ranges + `}]`,

@@ -17,13 +17,15 @@ import (
 )
 
 func setCommand(config *genericclioptions.ConfigFlags, streams genericiooptions.IOStreams) *cobra.Command {
-	var settings provision.Settings
+	var settings provision.Change
+	var vlan, mtu int32
 	var dryRun string
 	cmd := &cobra.Command{
 		Use:   "set NAME",
-		Short: "Change the namespaces, ranges or routes of a network",
+		Short: "Change the namespaces, addresses, VLAN, MTU or routes of a network",
 		Long: `Changes only what the flags name. A list replaces the present one, and an empty value such as --gateway=""
-removes it. Running pods keep their addresses and routes; the command names those that could not start again.`,
+removes it. Running pods keep their settings; the command names those that will differ from new pods, or could not start
+again.`,
 		Example: `  kubectl ndev set lan --namespaces home,media
   kubectl ndev set lan --static-range 192.168.1.50-192.168.1.59 --dry-run`,
 		Args: oneNetwork,
@@ -46,7 +48,12 @@ removes it. Running pods keep their addresses and routes; the command names thos
 	}
 	flags := cmd.Flags()
 	flags.SortFlags = false
-	addSettingsFlags(flags, &settings)
+	flags.StringSliceVar(&settings.Subnets, "subnet", nil, "Allocate addresses from these subnets; one that grows keeps its ranges")
+	flags.Int32Var(&vlan, "vlan", 0, "The VLAN ID, or 0 for untagged")
+	afterSet(flags.Lookup("vlan"), func() error { settings.VLAN = &vlan; return nil })
+	flags.Int32Var(&mtu, "mtu", 0, "The MTU in pods, or 0 for that of the NIC")
+	afterSet(flags.Lookup("mtu"), func() error { settings.MTU = &mtu; return nil })
+	addSettingsFlags(flags, &settings.Settings)
 	flags.StringVar(&dryRun, "dry-run", "none", "Only check the change against the cluster, and print its effects")
 	flags.Lookup("dry-run").NoOptDefVal = "server"
 	refuseRepeats(flags)

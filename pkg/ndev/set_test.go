@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/yaml"
@@ -95,6 +96,41 @@ func (s *site) testSet(t *testing.T) {
 	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork,
   metadata: {name: nad-0123456789abcdef, labels: {networkdriver.cilium.io/live-nad: "true"}}, spec: {namespaceSelector: {}}}`)
 	s.refuses(t, "set nad-0123456789abcdef --allow-mac", "NetworkAttachmentDefinition manages")
+}
+
+func (s *site) testSetSplits(t *testing.T) {
+	s.must(t, "create lan --subnet 10.1.0.0/28 --range 10.1.0.10-10.1.0.12 --gateway 10.1.0.1 --wait=false")
+	s.must(t, "create other --subnet 10.1.0.0/28 --vlan 9 --wait=false")
+	require.NotContains(t, s.must(t, "set lan --vlan 7 --mtu 1400 --dry-run"), "pod", "no pod runs yet")
+	s.add(t, `{apiVersion: resource.k8s.io/v1, kind: ResourceClaim, metadata: {namespace: default, name: a,
+  ownerReferences: [{apiVersion: v1, kind: Pod, name: app, uid: a, controller: true}]},
+  spec: {devices: {requests: [{name: a, exactly: {deviceClassName: lan.networkdriver.cilium.io}}]}}}`)
+	for host, state := range map[string]string{"11": "", "12": `state: Released, releasedAt: "2030-01-01T00:00:00Z",
+  reservation: {claim: a, request: a, ordinal: 0},`} {
+		s.add(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverAddress,
+  metadata: {name: lan.10.1.0.`+host+`, labels: {networkdriver.cilium.io/network: lan}},
+  spec: {`+state+` network: lan, address: 10.1.0.`+host+`, node: node1, namespace: default, request: a, device: a,
+    pool: macvlan-default, claim: {name: a, uid: a}, pod: {name: app, uid: a}}}`)
+	}
+	s.refuses(t, "set lan --vlan 9", "network other has addresses")
+	s.refuses(t, "set lan --subnet 10.2.0.0/24", "would lose its gateway")
+	require.Regexp(t, `outside the new subnets.*10.1.0.11 \(pod default/app\)`,
+		s.must(t, "set lan --subnet 10.2.0.0/24 --gateway 10.2.0.1 --dry-run"))
+	want := s.network(t, "lan")
+	out := s.must(t, "set lan --subnet 10.1.0.0/24 --vlan 7 --mtu 1400")
+	for _, warning := range []string{"smaller subnet.*10.1.0.11", "former VLAN.*pod default/app", "former MTU.*pod default/app"} {
+		require.Regexp(t, warning, out)
+	}
+	require.NotContains(t, out, "10.1.0.12")
+	want.Subnets[0].CIDR, want.Vlan, want.MTU = "10.1.0.0/24", 7, 1400
+	require.Equal(t, want, s.network(t, "lan"))
+
+	require.NoError(t, s.DeleteAllOf(t.Context(), &resourceapi.ResourceClaim{}, client.InNamespace("default")))
+	require.NotContains(t, s.must(t, "delete lan"), "Address")
+	out = s.must(t, "delete lan --free-addresses")
+	require.Contains(t, out, "Deleted Address lan.10.1.0.12")
+	require.NotContains(t, out, "10.1.0.11", "only its node's agent releases an address in use")
+	require.NoError(t, s.DeleteAllOf(t.Context(), &v2alpha1.CiliumNetworkDriverAddress{}))
 }
 
 func (s *site) testSetBesideConflict(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/ownership"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
@@ -23,6 +24,8 @@ type DeleteOptions struct {
 	// DryRun makes the API server check the changes without storing them.
 	DryRun         bool
 	IgnoreNotFound bool
+	// FreeAddresses also deletes the addresses that the network retains.
+	FreeAddresses bool
 }
 
 // Delete deletes a network, with the class and the templates that an earlier release has created for it. It refuses
@@ -32,6 +35,9 @@ func (c *Cluster) Delete(ctx context.Context, name string, o DeleteOptions) erro
 		return err
 	}
 	objects, n, err := c.objectsOf(ctx, name)
+	if err == nil && o.FreeAddresses {
+		objects, err = c.withRetained(ctx, objects, name)
+	}
 	switch {
 	case err != nil, len(objects) == 0 && o.IgnoreNotFound:
 		return err
@@ -56,6 +62,9 @@ func (c *Cluster) Delete(ctx context.Context, name string, o DeleteOptions) erro
 	if pools := n.Spec.AllowedPools(); n.Spec.Device == nil && len(pools) > 0 {
 		c.report(`The pool %s stays in its config ("kubectl get ndcc,ndnc"). Remove it there if nothing else uses it.`,
 			advice.Some(pools))
+	}
+	if n.Spec.KeepFor() > 0 && !o.FreeAddresses {
+		c.report(`Its retained addresses stay for now. To free them, run "kubectl ndev delete %s --free-addresses".`, name)
 	}
 	if pf := fixedFlagsOf(n)["sriov"]; pf != "" {
 		c.report("Any VFs of %s stay on the nodes.", pf)
@@ -85,4 +94,19 @@ func (c *Cluster) objectsOf(ctx context.Context, name string) (objects []*unstru
 		}
 	}
 	return objects, n, err
+}
+
+// withRetained adds the addresses that no pod has. They come after the network, so that no pod can take one meanwhile.
+func (c *Cluster) withRetained(ctx context.Context, objects []*unstructured.Unstructured, network string,
+) ([]*unstructured.Unstructured, error) {
+	err := c.read.AddressesOf(ctx, network, func(a *v2alpha1.CiliumNetworkDriverAddress) {
+		if a.Spec.State == v2alpha1.AddressReleased {
+			object := &unstructured.Unstructured{}
+			object.SetGroupVersionKind(v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.AddressKind))
+			object.SetName(a.Name)
+			object.SetUID(a.UID)
+			objects = append(objects, object)
+		}
+	})
+	return objects, err
 }

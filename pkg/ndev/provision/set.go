@@ -44,7 +44,7 @@ type update struct {
 
 // Set changes the settings of a network, and says what that means for its pods. It checks all changes before it makes
 // one. With dryRun, it only checks.
-func (c *Cluster) Set(ctx context.Context, name string, to Settings, dryRun bool) error {
+func (c *Cluster) Set(ctx context.Context, name string, to Change, dryRun bool) error {
 	if err := checkName(name); err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (c *Cluster) Set(ctx context.Context, name string, to Settings, dryRun bool
 		c.report(`Its running pods (%d) keep their addresses and routes until they are recreated. "kubectl ndev `+
 			`describe %s" names those that differ.`, len(pods), name)
 	}
-	warn(c.progress, append(u.warnings, to.warnOfAccess(u.before, pods)...))
+	warn(c.progress, slices.Concat(u.warnings, to.warnOfSplit(u.before, pods), to.warnOfAccess(u.before, pods)))
 	return nil
 }
 
@@ -107,7 +107,7 @@ func errNoNetwork(name string) error {
 
 // settable matches the flags of [describeSettings] that set can change, with their values.
 var settable = regexp.MustCompile(
-	` --((range|static-range|gateway|keep-on-eth0|namespaces) \S+|multicast|all-namespaces|allow-mac=\w+)`)
+	` --((subnet|vlan|mtu|range|static-range|gateway|keep-on-eth0|namespaces) \S+|multicast|all-namespaces|allow-mac=\w+)`)
 
 // errOtherSettings recommends set only if that command can make the change.
 func errOtherSettings(name, have, want string) error {
@@ -118,7 +118,7 @@ func errOtherSettings(name, have, want string) error {
 	return fmt.Errorf("the network %s exists with other settings (%s); %s", name, have, fix)
 }
 
-func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructured.Unstructured, to Settings,
+func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructured.Unstructured, to Change,
 ) (*update, error) {
 	before, err := decodeForUpdate(current)
 	if err != nil {
@@ -134,13 +134,14 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 	if err := after.Validate(); err != nil {
 		return nil, fmt.Errorf("the network would be invalid: %w", err)
 	}
-	if !equality.Semantic.DeepEqual(before.Spec.Subnets, after.Spec.Subnets) || to.KeepOnEth0 != nil {
+	moves := before.Spec.Vlan != after.Spec.Vlan
+	if moves || !equality.Semantic.DeepEqual(before.Spec.Subnets, after.Spec.Subnets) || to.KeepOnEth0 != nil {
 		had := before.Spec.ManagedAddresses()
 		isNew := func(r netipx.IPRange) bool { return !had.ContainsRange(r) }
 		grows := slices.ContainsFunc(after.Spec.ManagedAddresses().Ranges(), isNew)
 		// An existing conflict must not block a change that adds neither an address nor a gateway.
 		noNewGateway := func(a, b v2alpha1.NetworkSubnet) bool { return b.Gateway == "" || a.Gateway == b.Gateway }
-		adds := grows || !slices.EqualFunc(before.Spec.Subnets, after.Spec.Subnets, noNewGateway)
+		adds := moves || grows || !slices.EqualFunc(before.Spec.Subnets, after.Spec.Subnets, noNewGateway)
 		if err := s.checkConflicts(before, after, adds); err != nil {
 			return nil, err
 		}
@@ -166,7 +167,7 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 	if !isOfEarlierRelease(current) || after.Spec.DeviceClass != nil || to.Namespaces == nil {
 		return u, nil
 	}
-	return u, c.planTemplates(ctx, u, after.Name, to)
+	return u, c.planTemplates(ctx, u, after.Name, to.Settings)
 }
 
 // checkConflicts reads the NodeConfigs only if another network has overlapping subnets in the same VLAN.
@@ -220,23 +221,37 @@ func decodeForUpdate(object *unstructured.Unstructured) (*v2alpha1.CiliumNetwork
 	return network, nil
 }
 
-// checkHeldAddresses refuses a gateway that a pod has, and warns of the addresses that leave the ranges.
+// checkHeldAddresses refuses a gateway that a pod has, and warns of the addresses that leave the ranges or whose subnet
+// changes.
 func (c *Cluster) checkHeldAddresses(ctx context.Context, u *update, before, after *v2alpha1.CiliumNetworkDriverNetwork,
 ) error {
 	was, is := before.Spec.ManagedAddresses(), after.Spec.ManagedAddresses()
-	var outside []string
+	var outside, cutOff, resized []string
 	var refusal error
 	err := c.read.AddressesOf(ctx, after.Name, func(held *v2alpha1.CiliumNetworkDriverAddress) {
 		a := held.Spec
 		addr, _ := netip.ParseAddr(a.Address)
-		switch {
+		holder := fmt.Sprintf("%s (pod %s/%s)", addr, a.Namespace, a.Pod.Name)
+		switch had, has := subnetAround(&before.Spec, addr), subnetAround(&after.Spec, addr); {
 		case a.State == v2alpha1.AddressReleased:
 		case slices.ContainsFunc(after.Spec.Subnets, func(s v2alpha1.NetworkSubnet) bool { return s.Gateway == a.Address }):
 			refusal = fmt.Errorf("--gateway: pod %s/%s has the address %s; delete that pod first", a.Namespace, a.Pod.Name, addr)
+		case had.IsValid() && !has.IsValid():
+			cutOff = append(cutOff, holder)
+		case had.Bits() > has.Bits():
+			resized = append(resized, holder)
 		case was.Contains(addr) && !is.Contains(addr):
-			outside = append(outside, fmt.Sprintf("%s (pod %s/%s)", addr, a.Namespace, a.Pod.Name))
+			outside = append(outside, holder)
 		}
 	})
+	if len(cutOff) > 0 {
+		u.warnings = append(u.warnings, "These addresses are outside the new subnets, so their pods and new ones cannot "+
+			"reach each other until you recreate them: "+advice.Some(cutOff)+".")
+	}
+	if len(resized) > 0 {
+		u.warnings = append(u.warnings, "These addresses keep their smaller subnet, so their pods cannot reach new pods "+
+			"outside it until you recreate them: "+advice.Some(resized)+".")
+	}
 	if len(outside) > 0 {
 		u.warnings = append(u.warnings, "These addresses stay in use, but are outside the new ranges, so no new pod "+
 			"gets them: "+advice.Some(outside)+".")
