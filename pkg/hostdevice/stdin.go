@@ -10,6 +10,8 @@ import (
 
 	"github.com/containernetworking/cni/pkg/skel"
 	"github.com/containernetworking/cni/pkg/types"
+
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 )
 
 // maxInput is far more than the largest NetworkAttachmentDefinition that the API server stores.
@@ -41,9 +43,9 @@ func limitStdin() *types.Error {
 		return types.NewError(types.ErrIOFailure, "copy the network configuration: "+err.Error(), "")
 	}
 	os.Stdin = reader
-	go func() {
+	go panics.Guard(func() {
 		_, _ = writer.Write(data) // The library reports a configuration that is incomplete.
 		_ = writer.Close()
-	}()
+	})()
 	return nil
 }
