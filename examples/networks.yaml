@@ -32,4 +32,4 @@ spec:
       networks.example.com/tenant: a
   pools: [sriov-pool]
   deviceClass: {}
-  vlan: 1002
+  vlan: 1003

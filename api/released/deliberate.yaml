@@ -500,3 +500,87 @@
   what: >-
     the validation rule "!has(self.driver) || !has(self.clock)" is new or changed
   reason: The rule applies only to clock, which 0.7.0 does not have. No object becomes invalid.
+- from: v0.10.0
+  crd: ciliumnetworkdriverclusterconfigs.cilium.io
+  version: v2alpha1
+  field: spec.spec.deviceManagerConfigs.bridge.parents[].links
+  what: >-
+    the default was 32 and is none
+  reason: The agent applies the same default to a config. A network, which shares the type, has another.
+- from: v0.10.0
+  crd: ciliumnetworkdriverclusterconfigs.cilium.io
+  version: v2alpha1
+  field: spec.spec.deviceManagerConfigs.ipvlan.parents[].links
+  what: >-
+    the default was 32 and is none
+  reason: The agent applies the same default to a config. A network, which shares the type, has another.
+- from: v0.10.0
+  crd: ciliumnetworkdriverclusterconfigs.cilium.io
+  version: v2alpha1
+  field: spec.spec.deviceManagerConfigs.macvlan.parents[].links
+  what: >-
+    the default was 32 and is none
+  reason: The agent applies the same default to a config. A network, which shares the type, has another.
+- from: v0.10.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.deviceClass) || has(self.device) || has(self.pools) && self.pools.size() > 0 || has(self.rails) && self.rails.size() > 0" is new or changed
+  reason: The rule only accepts more, namely device. No object becomes invalid.
+- from: v0.10.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.device) || has(self.deviceClass)" is new or changed
+  reason: The rule applies only to device, which 0.10.0 does not have. No object becomes invalid.
+- from: v0.10.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.device) || self.?pools.orValue([]).size() + self.?rails.orValue([]).size() == 0" is new or changed
+  reason: The rule applies only to device, which 0.10.0 does not have. No object becomes invalid.
+- from: v0.10.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!self.?device.?nic.hasValue() || self.?vlan.orValue(0) == 0" is new or changed
+  reason: The rule applies only to device, which 0.10.0 does not have. No object becomes invalid.
+- from: v0.10.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.device) || !self.?deviceClass.?driver.hasValue() || has(self.device.sriov) || has(self.device.nic)" is new or changed
+  reason: The rule applies only to device, which 0.10.0 does not have. No object becomes invalid.
+- from: v0.10.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.device) || !self.?deviceClass.?rdma.orValue(false) || has(self.device.sriov) || has(self.device.nic) || self.device.?macvlan.?rdma.orValue(false) || self.device.?ipvlan.?rdma.orValue(false)" is new or changed
+  reason: The rule applies only to device, which 0.10.0 does not have. No object becomes invalid.
+- from: v0.10.0
+  crd: ciliumnetworkdrivernodeconfigs.cilium.io
+  version: v2alpha1
+  field: spec.deviceManagerConfigs.bridge.parents[].links
+  what: >-
+    the default was 32 and is none
+  reason: The agent applies the same default to a config. A network, which shares the type, has another.
+- from: v0.10.0
+  crd: ciliumnetworkdrivernodeconfigs.cilium.io
+  version: v2alpha1
+  field: spec.deviceManagerConfigs.ipvlan.parents[].links
+  what: >-
+    the default was 32 and is none
+  reason: The agent applies the same default to a config. A network, which shares the type, has another.
+- from: v0.10.0
+  crd: ciliumnetworkdrivernodeconfigs.cilium.io
+  version: v2alpha1
+  field: spec.deviceManagerConfigs.macvlan.parents[].links
+  what: >-
+    the default was 32 and is none
+  reason: The agent applies the same default to a config. A network, which shares the type, has another.

@@ -27,6 +27,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/scheduling"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
 	"github.com/cilium/networkdriver/pkg/multus/convert"
 	"github.com/cilium/networkdriver/pkg/multus/manifest"
@@ -76,6 +77,11 @@ func (o *objects) add(tb testing.TB, content map[string]any) {
 		addPools(&decode[v2alpha1.CiliumNetworkDriverNodeConfig](tb, content).Spec)
 	case v2alpha1.NetworkKind:
 		network := decode[v2alpha1.CiliumNetworkDriverNetwork](tb, content)
+		if wish := network.Spec.Wish(); wish != nil {
+			spec := &v2alpha1.CiliumNetworkDriverNodeConfigSpec{Pools: []v2alpha1.CiliumNetworkDriverDevicePoolConfig{wishes.Pool(wish)}}
+			spec.Pools[0].Attributes = map[string]v2alpha1.PoolAttribute{wish.Attribute: wishes.Marked}
+			addPools(spec)
+		}
 		if o.all = append(o.all, network); network.Spec.DeviceClass != nil {
 			access := blueprint.AccessOf(network, driver)
 			o.classes = append(o.classes, access.Class())

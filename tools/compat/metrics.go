@@ -56,6 +56,7 @@ func metricNames() ([]string, error) {
 			cell.Invoke(func(provided *statedb.DB) { db = provided }))
 		h.Viper().Set("k8s-kubeconfig-path", kubeconfig)
 		h.Viper().Set("enable-network-driver", true)
+		h.Viper().Set("network-driver-names-in-metrics", true)
 		if program == "cilium-operator" {
 			h.Viper().Set("network-driver-map-port", 1)
 		}

@@ -17,9 +17,16 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata: {name: cilium-network-driver-multus}
 webhooks:
-- name: multus-annotations.networkdriver.cilium.io
+- name: multus-claims.networkdriver.cilium.io
   admissionReviewVersions: [v1]
   sideEffects: NoneOnDryRun
+  failurePolicy: Ignore
+  objectSelector: {matchLabels: {webhook: enabled}}
+  rules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}]
+  clientConfig: {service: {name: cilium-network-driver-multus, namespace: kube-system, port: 9443}}
+- name: multus-annotations.networkdriver.cilium.io
+  admissionReviewVersions: [v1]
+  sideEffects: None
   objectSelector: {matchLabels: {webhook: enabled}}
   rules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}]
   clientConfig: {service: {name: cilium-network-driver-multus, namespace: kube-system, path: /pods, port: 9443}}

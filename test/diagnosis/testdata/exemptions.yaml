@@ -60,8 +60,8 @@
   reasons: [NUMAMisaligned]
 - because: This needs a card that rounds a value, and stops no pod. TestTunedVF causes it.
   reasons: [TuningAdjusted]
-- because: A lease of dnsmasq lasts at least two minutes. The diagnosis quotes the claim's condition.
-  reasons: [LeaseLost]
+- because: A lease of dnsmasq lasts at least two minutes. The diagnosis quotes the claim's condition or the event.
+  reasons: [LeaseLost, LeaseNotApplied]
 - because: The diagnosis quotes the condition PolicyEnforced, which the end-to-end tests of policy check.
   reasons: [NotEnforced, BridgeNotFiltered, BridgeBlocked, AddressHeld, RulesOutdated, PolicyRefused]
 - because: >-

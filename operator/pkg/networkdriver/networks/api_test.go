@@ -48,6 +48,7 @@ func TestAPINetworks(t *testing.T) {
 
 	m, err := newMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
+	m.showsNames = true
 	var p Params
 	p.Logger, p.RESTConfig = slog.New(slog.DiscardHandler), restConfig
 	p.Config = config.Config{K8sNamespace: "kube-system", LeaderElectionLeaseDuration: 3 * time.Second, LeaderElectionRenewDeadline: 2 * time.Second, LeaderElectionRetryPeriod: 500 * time.Millisecond,

@@ -6,6 +6,7 @@ package podnetworks
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/stretchr/testify/require"
@@ -69,7 +70,13 @@ func (m *model) checkClasses() []error {
 		return fmt.Sprintf("%s of %s: %s", client.ObjectKeyFromObject(o), owner, text)
 	}
 	var want, got []string
-	for _, n := range m.inGit {
+	networks := slices.Collect(maps.Values(m.inGit))
+	for _, name := range commandNetworks {
+		if n := (&network{}); m.mirror.Get(m.t.Context(), client.ObjectKey{Name: name}, n) == nil && m.inGit[name] == nil {
+			networks = append(networks, n)
+		}
+	}
+	for _, n := range networks {
 		if n.Spec.DeviceClass == nil {
 			continue
 		}
