@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"net/netip"
@@ -131,19 +132,25 @@ func nth(n int) netip.Addr {
 // fill stores the addresses at the indexes directly in etcd, which takes seconds instead of many minutes. Call it
 // before the CRDs are installed, so that the API server reads them all at once.
 func (c *cluster) fill(indexes []int) map[netip.Addr]bool {
-	const maxOperations = 128 // etcd's limit for a transaction
 	prefix := path.Join("/registry", v2alpha1.GroupName, v2alpha1.AddressResource)
-	used := map[netip.Addr]bool{}
-	for chunk := range slices.Chunk(indexes, maxOperations) {
+	used, values := map[netip.Addr]bool{}, map[string][]byte{}
+	for _, i := range indexes {
+		address := addressObject(nth(i))
+		value, err := json.Marshal(address)
+		require.NoError(c.tb, err)
+		used[nth(i)], values[path.Join(prefix, address.Name)] = true, value
+	}
+	c.store(values)
+	return used
+}
+
+// store writes values directly to etcd.
+func (c *cluster) store(values map[string][]byte) {
+	const maxOperations = 128 // etcd's limit for a transaction
+	for keys := range slices.Chunk(slices.Collect(maps.Keys(values)), maxOperations) {
 		var puts []any
-		for _, i := range chunk {
-			used[nth(i)] = true
-			address := addressObject(nth(i))
-			value, err := json.Marshal(address)
-			require.NoError(c.tb, err)
-			puts = append(puts, map[string]map[string][]byte{
-				"requestPut": {"key": []byte(path.Join(prefix, address.Name)), "value": value},
-			})
+		for _, key := range keys {
+			puts = append(puts, map[string]map[string][]byte{"requestPut": {"key": []byte(key), "value": values[key]}})
 		}
 		body, err := json.Marshal(map[string]any{"success": puts})
 		require.NoError(c.tb, err)
@@ -154,7 +161,6 @@ func (c *cluster) fill(indexes []int) map[netip.Addr]bool {
 		require.NoError(c.tb, response.Body.Close())
 		require.Equal(c.tb, http.StatusOK, response.StatusCode, "%s", answer)
 	}
-	return used
 }
 
 func addressObject(addr netip.Addr) *v2alpha1.CiliumNetworkDriverAddress {

@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/procfs"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 	"k8s.io/apimachinery/pkg/util/uuid"
@@ -101,11 +100,7 @@ func BenchmarkBurstAfterReboot(b *testing.B) {
 		after := driver.startAgent(node, afterReboot(b, program))
 		each(b, sandboxes, pods, driver.start)
 		b.ReportMetric(time.Since(began).Seconds(), name+"-s")
-		process, err := procfs.NewProc(after.pid)
-		require.NoError(b, err)
-		status, err := process.NewStatus()
-		require.NoError(b, err)
-		b.ReportMetric(float64(status.VmHWM)/(1<<20), name+"-peak-MiB")
+		b.ReportMetric(c.peakMiB(after.pid), name+"-peak-MiB")
 		b.ReportMetric(runTime(b, after.pid).Seconds(), name+"-cpu-s")
 		require.NoError(b, unix.Kill(after.pid, unix.SIGKILL))
 	}

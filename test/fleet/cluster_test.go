@@ -127,10 +127,13 @@ func (c *cluster) addNode(name string) error {
 		fmt.Sprintf(`{apiVersion: cilium.io/v2, kind: CiliumNode, metadata: {name: %s}, spec: {}}`, name))
 }
 
-// startOperator builds and runs the operator, as a process of its own so that its memory can be read.
+// startOperator runs the operator, as a process of its own so that its memory can be read.
 func (c *cluster) startOperator() {
-	dir := hostnode.SocketDir(c.tb)
-	c.operatorPID = hostnode.StartDaemon(c.tb, exec.CommandContext(c.tb.Context(), build(c.tb, repository, "./cmd/cilium-operator"),
+	dir, program := hostnode.SocketDir(c.tb), filepath.Join(filepath.Dir(*agentProgram), "cilium-operator")
+	if *agentProgram == "" {
+		program = build(c.tb, repository, "./cmd/cilium-operator")
+	}
+	c.operatorPID = hostnode.StartDaemon(c.tb, exec.CommandContext(c.tb.Context(), program,
 		"--enable-network-driver", "--k8s-kubeconfig-path="+c.plane.Kubeconfig(),
 		"--socket-path="+filepath.Join(dir, "dbg.sock"), "--shell-sock-path="+filepath.Join(dir, "shell.sock"),
 		"--network-driver-agent-selector=")) // the agents have no pods

@@ -63,8 +63,8 @@ func (c *cluster) schedule(agents []*agent, perNode int, prefix string) (pods []
 }
 
 func (c *cluster) createClaims(pods []*pod) {
-	claims := c.admin.ResourceV1().ResourceClaims(metav1.NamespaceDefault)
 	each(c.tb, pods, 8, func(p *pod) error {
+		claims := c.admin.ResourceV1().ResourceClaims(p.claim.Namespace)
 		created, err := claims.Create(c.tb.Context(), p.claim, metav1.CreateOptions{})
 		if err != nil {
 			return err

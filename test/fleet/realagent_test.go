@@ -174,7 +174,6 @@ func (d *realDriver) fill(taken []netip.Addr) {
 
 // schedule does the work of the claim controller and the scheduler.
 func (d *realDriver) schedule(sandboxes []*sandbox) {
-	ctx, pods := d.tb.Context(), d.admin.CoreV1().Pods(metav1.NamespaceDefault)
 	d.deleteAll("/api/v1/namespaces/default/pods")
 	d.deleteAll("/apis/resource.k8s.io/v1/namespaces/default/resourceclaims")
 	var claims []*pod
@@ -182,21 +181,30 @@ func (d *realDriver) schedule(sandboxes []*sandbox) {
 		d.pods[s] = &realPod{}
 		claims = append(claims, &d.pods[s].pod)
 	}
-	each(d.tb, sandboxes, 8, func(s *sandbox) (err error) {
-		p, name := d.pods[s], string(uuid.NewUUID())
-		if p.object, err = pods.Create(ctx, newPod(name, s.node.name+d.suffix), metav1.CreateOptions{}); err != nil {
-			return err
-		}
-		p.claim = d.agents[s.node].newClaim(p.object)
-		p.sandbox = &api.PodSandbox{
-			Id: name, Name: name, Namespace: p.object.Namespace, Uid: string(p.object.UID),
-			Linux: &api.LinuxPodSandbox{Namespaces: []*api.LinuxNamespace{{Type: "network", Path: s.path}}},
-		}
-		p.object.Status.ResourceClaimStatuses = []corev1.PodResourceClaimStatus{{Name: "net", ResourceClaimName: &name}}
-		_, err = pods.UpdateStatus(ctx, p.object, metav1.UpdateOptions{})
-		return err
-	})
+	each(d.tb, sandboxes, 8, func(s *sandbox) error { return d.createPod(s, metav1.NamespaceDefault, network, 1) })
 	d.createClaims(claims)
+}
+
+// place schedules one more pod.
+func (d *realDriver) place(s *sandbox, namespace, network string, interfaces int) {
+	d.pods[s] = &realPod{}
+	require.NoError(d.tb, d.createPod(s, namespace, network, interfaces))
+	d.createClaims([]*pod{&d.pods[s].pod})
+}
+
+func (d *realDriver) createPod(s *sandbox, namespace, network string, interfaces int) (err error) {
+	ctx, pods, p, name := d.tb.Context(), d.admin.CoreV1().Pods(namespace), d.pods[s], string(uuid.NewUUID())
+	if p.object, err = pods.Create(ctx, newPod(name, s.node.name+d.suffix), metav1.CreateOptions{}); err != nil {
+		return err
+	}
+	p.claim = d.agents[s.node].newClaim(p.object, network, interfaces)
+	p.sandbox = &api.PodSandbox{
+		Id: name, Name: name, Namespace: namespace, Uid: string(p.object.UID),
+		Linux: &api.LinuxPodSandbox{Namespaces: []*api.LinuxNamespace{{Type: "network", Path: s.path}}},
+	}
+	p.object.Status.ResourceClaimStatuses = []corev1.PodResourceClaimStatus{{Name: "net", ResourceClaimName: &name}}
+	_, err = pods.UpdateStatus(ctx, p.object, metav1.UpdateOptions{})
+	return err
 }
 
 func newPod(name, node string) *corev1.Pod {
@@ -209,18 +217,22 @@ func newPod(name, node string) *corev1.Pod {
 	}}
 }
 
-// newClaim returns the pod's generated claim, with a share of the node's NIC.
-func (a *realAgent) newClaim(owner *corev1.Pod) *resourceapi.ResourceClaim {
-	nic := a.parent.Devices[0]
-	claim := claimtest.NewClaim(owner.Name, claimtest.With("net", nic.Name),
-		claimtest.FromClaim(fmt.Sprintf(`{"network":%q,"podIfName":%q}`, network, podIfName)))
+// newClaim returns the pod's generated claim, with a share of the node's NIC for each interface.
+func (a *realAgent) newClaim(owner *corev1.Pod, network string, interfaces int) *resourceapi.ResourceClaim {
+	nic, claim := a.parent.Devices[0], claimtest.NewClaim(owner.Name)
+	links := slices.Collect(maps.Keys(nic.Capacity))[0]
+	for i := range interfaces {
+		name := fmt.Sprint("net", i+1)
+		claimtest.With(name, nic.Name)(claim)
+		claimtest.FromClaim(fmt.Sprintf(`{"network":%q,"podIfName":%q}`, network, name), name)(claim)
+		result := &claim.Status.Allocation.Devices.Results[i]
+		result.Pool, result.ShareID = a.parent.Pool.Name, new(uuid.NewUUID())
+		result.ConsumedCapacity = map[resourceapi.QualifiedName]resource.Quantity{links: resource.MustParse("1")}
+	}
+	claim.Namespace = owner.Namespace
 	claim.UID, claim.Annotations = "", map[string]string{"resource.kubernetes.io/pod-claim-name": "net"}
 	claim.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(owner, corev1.SchemeGroupVersion.WithKind("Pod"))}
 	claim.Status.ReservedFor = []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: owner.Name, UID: owner.UID}}
-	result := &claim.Status.Allocation.Devices.Results[0]
-	result.Pool, result.ShareID = a.parent.Pool.Name, new(uuid.NewUUID())
-	links := slices.Collect(maps.Keys(nic.Capacity))[0]
-	result.ConsumedCapacity = map[resourceapi.QualifiedName]resource.Quantity{links: resource.MustParse("1")}
 	return claim
 }
 
@@ -243,11 +255,15 @@ func (d *realDriver) terminate(sandboxes []*sandbox) {
 	})
 }
 
+func (d *realDriver) stop(s *sandbox) error {
+	a, p := d.agents[s.node], d.pods[s]
+	a.running.Delete(p.sandbox)
+	return a.runtime.StopPodSandbox(d.tb.Context(), &api.StopPodSandboxRequest{Pod: p.sandbox})
+}
+
 func (d *realDriver) release(s *sandbox) error {
 	ctx, a, p := d.tb.Context(), d.agents[s.node], d.pods[s]
-	a.running.Delete(p.sandbox)
-	return errors.Join(a.runtime.StopPodSandbox(ctx, &api.StopPodSandboxRequest{Pod: p.sandbox}),
-		a.kubelet.unprepare(ctx, &p.pod),
+	return errors.Join(d.stop(s), a.kubelet.unprepare(ctx, &p.pod),
 		a.runtime.RemovePodSandbox(ctx, &api.RemovePodSandboxRequest{Pod: p.sandbox}))
 }
 
