@@ -531,6 +531,11 @@ bench-burst: build $(LAB) ## On this kernel: 1,000 pods that take the last addre
 	$(LAB) build --control-plane
 	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkBurst' -benchtime 1x -timeout 30m ./test/fleet -agent $(CURDIR)/bin/cilium-agent $(BENCH_FLAGS)
 
+.PHONY: bench-scale
+bench-scale: build $(LAB) ## On this kernel: the plugin, the operator and the agent at 100 and 1,000 nodes, and beside busy tenants; see test/fleet/README.md. Needs root.
+	$(LAB) build --control-plane
+	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkScale$$' -benchtime 1x -timeout 30m ./test/fleet -agent $(CURDIR)/bin/cilium-agent $(BENCH_FLAGS)
+
 .PHONY: bench-node
 bench-node: ## On an emulated node: time to bind vfio-pci and to attach a physical NIC and a macvlan device, beside the kernel's share, and throughput under a policy.
 	$(MAKE) test-e2e AREA=kernel E2E_FLAGS='-test.run NONE -test.bench OnNode -test.benchtime 1x'
