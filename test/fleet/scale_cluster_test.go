@@ -258,7 +258,7 @@ func (c *copies) copyObjects(count int, replacements func(i int) []string, kinds
 	for from, dir := range kinds {
 		object := &unstructured.Unstructured{}
 		c.get(from, &object.Object)
-		if list, err := object.ToList(); err == nil {
+		if list, err := object.ToList(); err == nil && object.IsList() {
 			require.Len(c.tb, list.Items, 1, from)
 			object = &list.Items[0]
 			object.SetAPIVersion(list.GetAPIVersion())
