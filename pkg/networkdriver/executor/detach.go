@@ -17,7 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem/stage"
 )
 
-// Detach cancels any attach to the sandbox, and returns the sandbox's devices to the host network namespace,
+// Detach cancels any attach to a sandbox that is ending, and returns its devices to the host network namespace,
 // concurrently. It leaves the devices in a newer sandbox of the pod alone. A device that fails to return keeps its
 // attachment, and its row records the error.
 func (e *Executor) Detach(ctx context.Context, s types.Sandbox) error {
@@ -47,7 +47,10 @@ func (e *Executor) Detach(ctx context.Context, s types.Sandbox) error {
 			from = m.row.Attachment.NetNS
 		}
 		e.leaveVLAN(ctx, from, m.now)
-		m.err = e.moveOut(ctx, m, from)
+		// The rules and bonds end with the sandbox. Its pod decides how long their removal would hold up the runtime.
+		if m.err = e.takeLink(ctx, from, m.now); m.err == nil {
+			m.recordReturn()
+		}
 	})
 	concurrently(unreleased, func(i podinterface.Interface) {
 		e.logUnreleased(i, e.releaseWithoutPod(ctx, i, moveOf(i.Present()[0], moves)))
@@ -91,28 +94,44 @@ func (e *Executor) moveOut(ctx context.Context, m *move, netns string) error {
 	if err := e.returnLink(ctx, netns, m.now); err != nil {
 		return err
 	}
-	m.now.Probe, m.now.Progress, m.now.Spoofing = tables.ProbeResult{}, tables.Progress{}, tables.SpoofingState{}
-	m.now.Attachment, m.now.Returned = nil, !m.now.Config.AllocateOnly
+	m.recordReturn()
 	return nil
 }
 
-// returnLink returns a row's link to the host network namespace and restores its state. It skips a virtual link that
-// was deleted with its namespace, and a link that a CNI plugin has to return.
-func (e *Executor) returnLink(ctx context.Context, netns string, row *tables.DRAAllocation) (err error) {
-	dev := row.PreparedDevice
-	if dev.Link().IsZero() && !row.Config.RDMA || row.Config.AllocateOnly {
+func (m *move) recordReturn() {
+	m.now.Probe, m.now.Progress, m.now.Spoofing = tables.ProbeResult{}, tables.Progress{}, tables.SpoofingState{}
+	m.now.Attachment, m.now.Returned = nil, !m.now.Config.AllocateOnly
+}
+
+// movesLink is false for a device without a link, and for one whose link a CNI plugin has to return.
+func movesLink(row *tables.DRAAllocation) bool {
+	return (!row.PreparedDevice.Link().IsZero() || row.Config.RDMA) && !row.Config.AllocateOnly
+}
+
+// takeLink returns a row's link to the host network namespace and restores its state. It skips a virtual link that
+// was deleted with its namespace.
+func (e *Executor) takeLink(ctx context.Context, netns string, row *tables.DRAAllocation) (err error) {
+	if !movesLink(row) {
 		return nil
 	}
 	start := e.deps.Clock.Now()
 	defer func() { e.metrics.observe("detach", e.deps.Clock.Now().Sub(start), err) }()
-	if err := e.deps.Links.Detach(ctx, netns, dev); err != nil && !errors.Is(err, podnet.ErrLinkGone) {
+	if err := e.deps.Links.Detach(ctx, netns, row.PreparedDevice); err != nil && !errors.Is(err, podnet.ErrLinkGone) {
 		return stage.In("move", err)
+	}
+	return nil
+}
+
+// returnLink is [Executor.takeLink] for a sandbox that may go on. It also removes what the link leaves behind there.
+func (e *Executor) returnLink(ctx context.Context, netns string, row *tables.DRAAllocation) error {
+	if err := e.takeLink(ctx, netns, row); err != nil || !movesLink(row) {
+		return err
 	}
 	config := row.Config
 	if i, found := podinterface.Find(row.DeviceName, e.rowsOf(row.ClaimUID, nil)); found && i.IsBond() {
 		config = i.Config()
 	}
-	if err := e.deps.Links.RemoveRules(netns, dev, config); err != nil {
+	if err := e.deps.Links.RemoveRules(netns, row.PreparedDevice, config); err != nil {
 		// Such a rule selects an empty table, so a failure to remove it need not keep the device from its next pod.
 		e.log.Warn("Cannot remove a device's routing rules from the pod that it has left",
 			"device", row.DeviceName, "pod", row.Pod(), "error", err)

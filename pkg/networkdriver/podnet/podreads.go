@@ -5,75 +5,97 @@ package podnet
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 )
 
 const (
-	// readHeadStart is how long a read runs alone. Most end sooner, so a scan needs few threads.
+	// readHeadStart is how long a pod's reads run alone. Most end sooner, so a scan needs few threads.
 	readHeadStart = 10 * time.Millisecond
-	// readPatience is how long a scan waits for all slower reads together.
+	// readBudget is the time after which a scan begins no further read in a pod. The pod's other links follow in later
+	// scans, so that their number does not multiply the cost of a crowded pod.
+	readBudget = 500 * time.Millisecond
+	// readPatience is how long a scan waits for all slower pods together.
 	readPatience = 2 * time.Second
-	// restFactor limits each link of a pod to a fifth of one CPU, as readPatience does for the quicker reads.
+	// restFactor limits each pod to a fifth of one CPU, as readPatience does for the quicker reads.
 	restFactor = 4
 )
 
 // podReads runs the reads of a periodic scan so that no pod holds up the others. A pod decides how long a read takes,
 // because the kernel walks all of its routes even for a filtered dump. The zero value is ready to use, and is not safe
-// for concurrent use.
+// for concurrent use. Its maps are keyed by the path of the pod's network namespace.
 type podReads[T any] struct {
 	// late has the reads that outlasted the previous scan.
-	late map[linkInPod]chan timed[T]
-	// resting has the time of the next read of each link whose read was late.
-	resting map[linkInPod]time.Time
+	late map[string]chan timed[T]
+	// resting has the time of the next read of each pod whose reads were late.
+	resting map[string]time.Time
 }
 
 type timed[T any] struct {
-	value      T
+	values     map[linkInPod]T
 	began, end time.Time
 }
 
-// run returns the results of the reads that end in time. A late read continues, and stands for its link's next one.
-// The link then rests.
-func (r *podReads[T]) run(reads map[linkInPod]func() T) map[linkInPod]T {
-	results, late, resting := map[linkInPod]T{}, map[linkInPod]chan timed[T]{}, map[linkInPod]time.Time{}
-	collect := func(link linkInPod, read timed[T]) {
-		results[link] = read.value
+// run returns the results of the reads that end in time. A pod's late reads continue, and stand for its next ones. The
+// pod then rests. A pod is skipped if isReadable, which counts as a part of its reads, returns false.
+func (r *podReads[T]) run(reads map[linkInPod]func() T, isReadable func(netns string) bool) map[linkInPod]T {
+	pods := map[string][]linkInPod{}
+	for link := range reads { // The order is random, so each link of a slow pod gets its turn.
+		pods[link.netns] = append(pods[link.netns], link)
+	}
+	readPod := func(pod string) timed[T] {
+		read := timed[T]{values: map[linkInPod]T{}, began: time.Now()}
+		if isReadable(pod) {
+			for _, link := range pods[pod] {
+				if read.values[link] = reads[link](); time.Since(read.began) > readBudget {
+					break
+				}
+			}
+		}
+		read.end = time.Now()
+		return read
+	}
+	results, late, resting := map[linkInPod]T{}, map[string]chan timed[T]{}, map[string]time.Time{}
+	collect := func(pod string, read timed[T]) {
+		maps.Copy(results, read.values)
 		if took := read.end.Sub(read.began); took > readPatience {
-			resting[link] = read.end.Add(restFactor * took)
+			resting[pod] = read.end.Add(restFactor * took)
 		}
 	}
-	for link, read := range reads {
-		if until := r.resting[link]; time.Now().Before(until) {
-			resting[link] = until
+	for pod := range pods {
+		if until := r.resting[pod]; time.Now().Before(until) {
+			resting[pod] = until
 			continue
 		}
-		result := r.late[link]
+		result := r.late[pod]
 		if result == nil {
 			result = make(chan timed[T], 1)
-			go panics.Guard(func(began time.Time) { result <- timed[T]{read(), began, time.Now()} })(time.Now())
+			go panics.Guard(func(pod string) { result <- readPod(pod) })(pod)
 		}
 		select {
 		case value := <-result:
-			collect(link, value)
+			collect(pod, value)
 		case <-time.After(readHeadStart):
-			late[link] = result
+			late[pod] = result
 		}
 	}
 	patience, cancel := context.WithTimeout(context.Background(), readPatience)
 	defer cancel()
-	for link, result := range late {
+	for pod, result := range late {
 		select {
 		case value := <-result:
 			result <- value
 		case <-patience.Done():
 		}
 		if len(result) > 0 { // Once patience has ended, the select can pass over a result.
-			collect(link, <-result)
-			delete(late, link)
+			collect(pod, <-result)
+			delete(late, pod)
 		}
 	}
 	r.late, r.resting = late, resting
+	// A late result can be of a link that has left since.
+	maps.DeleteFunc(results, func(link linkInPod, _ T) bool { return reads[link] == nil })
 	return results
 }

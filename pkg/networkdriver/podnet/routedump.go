@@ -103,7 +103,7 @@ func (l *routeLister) hasRejectRoute() (bool, error) {
 	return false, nil
 }
 
-var errEnough = errors.New("the limit of routes is reached")
+var errEnough = errors.New("the limit of the dump is reached")
 
 // decodeRoute keeps what a copy of the route needs, such as the MTU of an overlay.
 func decodeRoute(msg []byte) (netlink.Route, error) {

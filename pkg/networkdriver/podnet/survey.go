@@ -143,7 +143,7 @@ func (s *Survey) Examine(m *Mover, devices []Subject) []Finding {
 	if host != nil {
 		host.Close()
 	}
-	for link, v := range s.reads.run(reads) {
+	for link, v := range s.reads.run(reads, func(netns string) bool { return !m.isCrowded(netns) }) {
 		found := &findings[places[link]]
 		found.Drift, found.NeedsRestore, found.IsOutdated = v.drift, v.needsRestore, v.isOutdated
 		if v.pass != nil && v.pass.inPod {

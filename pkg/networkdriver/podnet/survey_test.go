@@ -121,3 +121,16 @@ func TestSurveyMissesALinkThatLeft(t *testing.T) {
 		require.False(t, f.examine().InPod, command)
 	}
 }
+
+func TestSurveySkipsACrowdedPod(t *testing.T) {
+	f := setupLAN(t)
+	f.attach("macvlan", withAddresses(false))
+	f.host.ip("address add 192.0.2.77/24 dev nic")
+	require.Error(t, f.examine().Drift)
+	var script []string
+	for i := range maxPodObjects {
+		script = append(script, fmt.Sprintf("rule add priority 5 to 100.64.%d.%d lookup 5", i/256, i%256))
+	}
+	f.pod.ip(script...)
+	require.Equal(t, Finding{InPod: true}, f.examine())
+}

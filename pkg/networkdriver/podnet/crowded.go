@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"errors"
+
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
+)
+
+// maxPodObjects is the number of links, addresses and rules, taken together, up to which a scan reads a pod. The kernel
+// cannot filter their dumps, and a pod with NET_ADMIN can add any number.
+const maxPodObjects = 10_000
+
+// isCrowded reports whether the pod has more than maxPodObjects. It reads no more than that, and decodes none.
+func (m *Mover) isCrowded(netns string) bool {
+	conn, err := rtlink.DialPath(m.log, netns)
+	if err != nil {
+		return false // The read reports this.
+	}
+	defer conn.Close()
+	count := 0
+	for _, dump := range []struct {
+		request, answer uint16
+		header          nl.NetlinkRequestData
+	}{
+		{unix.RTM_GETRULE, unix.RTM_NEWRULE, &nl.RtMsg{}},
+		{unix.RTM_GETADDR, unix.RTM_NEWADDR, nl.NewIfAddrmsg(unix.AF_UNSPEC)},
+		{unix.RTM_GETLINK, unix.RTM_NEWLINK, nl.NewIfInfomsg(unix.AF_UNSPEC)},
+	} {
+		_, err := rtlink.Dump(conn, dump.request, dump.answer, func([]byte) ([]struct{}, error) {
+			if count++; count > maxPodObjects {
+				conn.Close() // Nothing else ends a dump early.
+				return nil, errEnough
+			}
+			return nil, nil
+		}, dump.header)
+		if errors.Is(err, errEnough) {
+			m.log.Debug("Skipping the routes of a pod with too many links, addresses and rules", "netns", netns)
+			return true
+		}
+	}
+	return false
+}
