@@ -87,7 +87,7 @@ func (l *tracker) judge(v *summary) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for node, verdict := range l.verdicts[v.object.Name] {
-		v.tally.Add(node, verdict)
+		v.tally.Add(verdict, node)
 	}
 }
 

@@ -270,8 +270,8 @@ func setConditions(network *v2alpha1.CiliumNetworkDriverNetwork, all []v2alpha1.
 	isUntagged := func(s *v2alpha1.CiliumNetworkDriverNetworkSpec) bool { return s.Vlan == 0 }
 	if slices.ContainsFunc(network.Spec.Segments(), isUntagged) {
 		untagged.Status, untagged.Reason = metav1.ConditionTrue, reasonNoVLAN
-		untagged.Message = "The network has no VLAN, so a pod can add VLAN tags and reach every VLAN " +
-			"that the NIC's switch port carries"
+		untagged.Message = "The network has no VLAN, so a pod that is allowed to forge frames can add VLAN tags " +
+			"and reach every VLAN that the NIC's switch port carries"
 	}
 	for _, c := range []metav1.Condition{ready, conflicting, untagged} {
 		c.ObservedGeneration = network.Generation

@@ -42,7 +42,7 @@ type (
 // Index belongs to one controller of networks. It is complete when that controller starts.
 type Index struct {
 	mu      sync.RWMutex // guards the maps
-	nodes   map[string]serving.Node
+	nodes   nodeGroups
 	configs map[string]*clusterConfig
 }
 
@@ -62,7 +62,7 @@ func Watch(mgr manager.Manager, b *builder.Builder) (*Index, error) {
 	if err != nil {
 		return nil, err
 	}
-	x := &Index{nodes: map[string]serving.Node{}, configs: map[string]*clusterConfig{}}
+	x := &Index{nodes: newNodeGroups(), configs: map[string]*clusterConfig{}}
 	b.Watches(&nodeconfigs.NodeConfig{}, x.handler(mgr, x.setNode))
 	b.Watches(kind.(client.Object), x.handler(mgr, x.setConfig))
 	return x, nil
@@ -83,7 +83,7 @@ func (x *Index) handler(mgr manager.Manager, set func(name string, o client.Obje
 			return !slices.ContainsFunc(pools, concerns(&n.Spec))
 		})
 		x.mu.RLock()
-		delay := serving.BatchDelay(len(x.nodes)) + time.Duration(len(affected))*delayPerNetwork
+		delay := serving.BatchDelay(len(x.nodes.byName)) + time.Duration(len(affected))*delayPerNetwork
 		x.mu.RUnlock()
 		for i := range affected {
 			request := reconcile.Request{NamespacedName: client.ObjectKeyFromObject(&affected[i])}
@@ -123,11 +123,10 @@ func concerns(spec *networkSpec) func(string) bool {
 func (x *Index) setNode(name string, o client.Object) (changed []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	before, now := x.nodes[name], serving.Node{}
-	delete(x.nodes, name)
+	before, now := x.nodes.remove(name), serving.Node{}
 	if o != nil {
 		now = o.(*nodeconfigs.NodeConfig).Verdicts
-		x.nodes[name] = now
+		x.nodes.add(name, now)
 	}
 	for _, pool := range slices.AppendSeq(slices.Collect(maps.Keys(before.Pools)), maps.Keys(now.Pools)) {
 		was, had := before.Pools[pool]
@@ -188,9 +187,9 @@ func (x *Index) Tally(spec *networkSpec) *serving.Tally {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	tally, isAllowed, wish := &serving.Tally{}, allowedBy(spec), spec.Wish()
-	for name, node := range x.nodes {
-		if pool, verdict := node.Network(spec, wish); pool != "" {
-			tally.Add(name, verdict)
+	for _, g := range x.nodes.groups {
+		if pool, verdict := g.Network(spec, wish); pool != "" {
+			tally.Add(verdict, g.names...)
 		}
 	}
 	if wish != nil {
@@ -224,7 +223,7 @@ func (x *Index) VFPools(spec *networkSpec) (pools []string) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	for _, rail := range spec.Rails {
-		for _, node := range x.nodes {
+		for _, node := range x.nodes.groups {
 			if slices.Contains(node.VFPools, rail.Pool) {
 				pools = append(pools, rail.Pool)
 				break
@@ -242,7 +241,7 @@ func (x *Index) Driver(spec *networkSpec) string {
 	if wish == nil {
 		return cmp.Or(x.driverOf(allowedBy(spec)), v2alpha1.DefaultDriverName)
 	}
-	for _, n := range x.nodes {
+	for _, n := range x.nodes.groups {
 		if _, found := n.Wishes[wish.Key]; found && (first == "" || n.Driver < first) {
 			first = n.Driver
 		}
@@ -266,7 +265,7 @@ func (x *Index) driverOf(matches func(pool string) bool) (first string) {
 	if first != "" {
 		return first
 	}
-	for _, n := range x.nodes {
+	for _, n := range x.nodes.groups {
 		for pool := range n.Pools {
 			consider(n.Driver, pool)
 		}

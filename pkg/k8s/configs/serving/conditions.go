@@ -52,12 +52,13 @@ type nodeVerdict struct {
 	Verdict
 }
 
-// Add counts a node.
-func (t *Tally) Add(node string, v Verdict) {
-	t.counts[v.State]++
-	if t.counts[v.State] == 1 || node < t.first[v.State].node {
+// Add counts one or more nodes with the same verdict. They must be sorted.
+func (t *Tally) Add(v Verdict, nodes ...string) {
+	node := nodes[0]
+	if t.counts[v.State] == 0 || node < t.first[v.State].node {
 		t.first[v.State] = nodeVerdict{node, v}
 	}
+	t.counts[v.State] += int32(len(nodes))
 	if v.Warning != "" && (t.warned.node == "" || node < t.warned.node) {
 		t.warned = nodeVerdict{node, v}
 	}

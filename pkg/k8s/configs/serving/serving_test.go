@@ -116,7 +116,7 @@ func TestFailureMustLast(t *testing.T) {
 	after := func(d time.Duration, generation int64, v Verdict) string {
 		now = now.Add(d)
 		tally := &Tally{}
-		tally.Add("n", v)
+		tally.Add(v, "n")
 		Status{&conditions, generation, now}.Report(tally)
 		require.Len(t, conditions, 2)
 		return conditions[1].Type

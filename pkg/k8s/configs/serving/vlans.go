@@ -18,9 +18,9 @@ import (
 
 // VLANProblems are the problems of a node that concern only some VLANs.
 type VLANProblems struct {
-	problems []v2alpha1.Problem
-	// ports is the number of parents and PFs from which a pod may get its device.
-	ports int
+	Problems []v2alpha1.Problem
+	// Ports is the number of parents and PFs from which a pod may get its device.
+	Ports int
 }
 
 // VLANsOf returns what the agent reports about the VLANs on the ports that matter, or nil.
@@ -29,15 +29,15 @@ func VLANsOf(config *nodeConfig, matters func(poolfilter.Port) bool) *VLANProble
 	for _, p := range config.Status.Problems {
 		port := poolfilter.Port{Manager: p.Manager, NIC: p.Interface}
 		if len(p.VLANs) > 0 && matters(port) {
-			found.problems = append(found.problems, p)
+			found.Problems = append(found.Problems, p)
 		} else if p.Reason == problem.ReasonConfigNotMet && strings.HasSuffix(p.Field, ".ifName") {
 			ports = slices.DeleteFunc(ports, func(other poolfilter.Port) bool { return other == port })
 		}
 	}
-	if found.problems == nil {
+	if found.Problems == nil {
 		return nil
 	}
-	found.ports = len(slices.DeleteFunc(ports, func(p poolfilter.Port) bool { return !matters(p) }))
+	found.Ports = len(slices.DeleteFunc(ports, func(p poolfilter.Port) bool { return !matters(p) }))
 	return found
 }
 
@@ -74,7 +74,7 @@ func (found *VLANProblems) Judge(vlan int32) (v Verdict) {
 		return v
 	}
 	var blocked []string
-	for _, p := range found.problems {
+	for _, p := range found.Problems {
 		switch {
 		case !slices.ContainsFunc(p.VLANs, func(r v2alpha1.VLANRange) bool { return r.From <= vlan && vlan <= r.To }):
 		case p.Reason == problem.ReasonVLANFiltered, p.Reason == problem.ReasonVLANLimit:
@@ -86,7 +86,7 @@ func (found *VLANProblems) Judge(vlan int32) (v Verdict) {
 	switch {
 	case len(blocked) == 0:
 		return v
-	case len(blocked) < found.ports:
+	case len(blocked) < found.Ports:
 		return Verdict{Warning: blocked[0]}
 	}
 	return Verdict{State: Failed, Cause: VLANBlocked, Detail: blocked[0]}

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package poolindex
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"slices"
+
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
+)
+
+// group is the nodes that have the same verdicts. A cluster has few groups, so judging each network on each of them
+// does not cost networks times nodes.
+type group struct {
+	serving.Node
+	key [sha256.Size]byte
+	// names is sorted, and never empty.
+	names []string
+}
+
+// nodeGroups has each node in one group.
+type nodeGroups struct {
+	byName map[string]*group
+	groups map[[sha256.Size]byte]*group
+}
+
+func newNodeGroups() nodeGroups {
+	return nodeGroups{map[string]*group{}, map[[sha256.Size]byte]*group{}}
+}
+
+// add adds a node that has no group.
+func (s nodeGroups) add(name string, node serving.Node) {
+	encoded, _ := json.Marshal(node) // Marshaling cannot fail for these field types.
+	key := sha256.Sum256(encoded)
+	if s.groups[key] == nil {
+		s.groups[key] = &group{Node: node, key: key}
+	}
+	g := s.groups[key]
+	i, _ := slices.BinarySearch(g.names, name)
+	g.names, s.byName[name] = slices.Insert(g.names, i, name), g
+}
+
+// remove returns the verdicts that the node had, or the zero value.
+func (s nodeGroups) remove(name string) serving.Node {
+	g := s.byName[name]
+	if g == nil {
+		return serving.Node{}
+	}
+	delete(s.byName, name)
+	i, _ := slices.BinarySearch(g.names, name)
+	if g.names = slices.Delete(g.names, i, i+1); len(g.names) == 0 {
+		delete(s.groups, g.key)
+	}
+	return g.Node
+}
