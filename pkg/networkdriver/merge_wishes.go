@@ -5,10 +5,11 @@ package networkdriver
 
 import (
 	"log/slog"
-	"maps"
+	"path"
 	"reflect"
 
 	"github.com/cilium/statedb"
+	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
@@ -16,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 )
 
 // merger keeps the wishes of the applied node config merged while the node changes.
@@ -44,13 +46,13 @@ func (a *agent) newMerger(config *v2alpha1.CiliumNetworkDriverNodeConfig) (*merg
 func (a *agent) refresh(m *merger) bool {
 	var now wishes.Node
 	if txn := a.DB.ReadTxn(); len(m.config.Wishes) > 0 {
-		now = wishes.Node{NICs: m.node.NICs, PoolsInUse: map[poolfilter.Port]string{}}
+		now = wishes.Node{NICs: m.node.NICs, Hardware: m.node.Hardware, PoolsInUse: map[poolfilter.Port]string{}}
 		if scanned := a.Reports.Revision(txn); m.merged == nil || scanned != m.scanned {
-			names, err := kernelNames(a.Logger, wishes.Names(m.config))
+			read, err := readNICs(a.Logger, wishes.Names(m.config))
 			if err != nil {
 				a.Logger.Warn("Cannot resolve the names of the NICs that networks ask for", "error", err)
 			} else {
-				now.NICs, m.scanned = names, scanned
+				now.NICs, now.Hardware, m.scanned = read.NICs, read.Hardware, scanned
 			}
 		}
 		for i := range m.config.Wishes {
@@ -62,7 +64,7 @@ func (a *agent) refresh(m *merger) bool {
 			}
 		}
 	}
-	if m.merged != nil && maps.Equal(now.NICs, m.node.NICs) && maps.Equal(now.PoolsInUse, m.node.PoolsInUse) {
+	if m.merged != nil && reflect.DeepEqual(now, m.node) {
 		return false
 	}
 	before := m.merged
@@ -70,14 +72,14 @@ func (a *agent) refresh(m *merger) bool {
 	return before == nil || !reflect.DeepEqual(before.Outcomes, m.merged.Outcomes) || !reflect.DeepEqual(before.Spec, m.merged.Spec)
 }
 
-// kernelNames returns the kernel's name for each name of an existing NIC.
-func kernelNames(log *slog.Logger, names []string) (map[string]string, error) {
+// readNICs describes each existing NIC that has one of the names.
+func readNICs(log *slog.Logger, names []string) (wishes.Node, error) {
 	conn, err := rtlink.DialPath(log, "")
 	if err != nil {
-		return nil, err
+		return wishes.Node{}, err
 	}
 	defer conn.Close()
-	found := map[string]string{}
+	found := wishes.Node{NICs: map[string]string{}, Hardware: map[string]wishes.Hardware{}}
 	for _, name := range names {
 		link, err := conn.ByName(name)
 		if link == nil && err == nil && name == v2alpha1.DefaultParent {
@@ -87,10 +89,20 @@ func kernelNames(log *slog.Logger, names []string) (map[string]string, error) {
 			}
 		}
 		if err != nil {
-			return nil, err
+			return wishes.Node{}, err
 		} else if link != nil {
-			found[name] = link.Attrs().Name
+			found.NICs[name], found.Hardware[link.Attrs().Name] = link.Attrs().Name, hardwareOf(conn, link.Attrs())
 		}
 	}
 	return found, nil
+}
+
+// hardwareOf leaves a limit zero if it cannot be read. The device manager then reports a setting that exceeds it.
+func hardwareOf(conn *rtlink.Conn, link *netlink.LinkAttrs) (h wishes.Hardware) {
+	h.MaxMTU, _ = conn.MaxMTU(link.Index)
+	if link.ParentDevBus == "pci" {
+		limit, _ := nicsysfs.Number(path.Join("/sys/bus/pci/devices", link.ParentDev, "sriov_totalvfs"))
+		h.PCIAddress, h.MaxVFs = link.ParentDev, int32(limit)
+	}
+	return h
 }

@@ -15,6 +15,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"sync"
 
@@ -272,6 +273,20 @@ func Links[T any](c *Conn, decode func(msg []byte) (T, error)) ([]T, error) {
 		return nil, fmt.Errorf("list links of %s: %w", c.netns, err)
 	}
 	return links, nil
+}
+
+// MaxMTU returns the largest MTU that a link accepts, or 0 if it has no limit.
+func (c *Conn) MaxMTU(index int) (int32, error) {
+	msg, err := c.linkMessage(index, extSkipStats)
+	if err != nil {
+		return 0, fmt.Errorf("read the largest MTU of link %d: %w", index, err)
+	}
+	for kind, value := range Walk(msg[unix.SizeofIfInfomsg:]) {
+		if kind == unix.IFLA_MAX_MTU {
+			return int32(min(nl.NativeEndian().Uint32(value), math.MaxInt32)), nil
+		}
+	}
+	return 0, nil
 }
 
 // VFTable returns the raw link message of a PF, including its VF table (IFLA_VFINFO_LIST).

@@ -52,7 +52,7 @@ func (c *Cluster) check(ctx context.Context, s *state, p *plan, isNew bool) erro
 		return err
 	}
 	if isNew {
-		p.copyFrom(networks, nodes)
+		p.copyFrom(networks, nodes, configs)
 	}
 	if err := p.checkNodes(networks, nodes, configs, isNew); err != nil || !isNew {
 		return err

@@ -33,11 +33,16 @@ func nodesOf(n *network) labels.Selector {
 	return labels.Nothing()
 }
 
-// copyFrom takes the pool's name and the number of VFs from the networks that have the NIC on all of the plan's nodes,
-// so that the new network does not depend on them.
-func (p *plan) copyFrom(networks []network, nodes map[string]labels.Set) {
+// copyFrom takes the pool's name and the number of VFs from the configs and the networks that have the NIC on all of the
+// plan's nodes, so that the new network does not depend on them.
+func (p *plan) copyFrom(networks []network, nodes map[string]labels.Set, configs map[string]*nodeConfig) {
 	d := p.Spec.Device
 	hasCount := d.SRIOV == nil || d.SRIOV.VfCount != 0
+	if pool, vfs := p.writtenEverywhere(configs); pool != "" {
+		if d.Pool = cmp.Or(d.Pool, pool); !hasCount {
+			d.SRIOV.VfCount = vfs
+		}
+	}
 	for _, n := range networks {
 		wish, selector := n.Spec.Wish(), nodesOf(&n)
 		if wish == nil || wishes.PortOf(wish) != p.port ||
@@ -49,6 +54,36 @@ func (p *plan) copyFrom(networks []network, nodes map[string]labels.Set) {
 		}
 	}
 	p.wish = p.Spec.Wish()
+}
+
+// writtenEverywhere returns the written pool that has only the NIC's devices on each of the plan's nodes, or "". It also
+// returns the smallest number of VFs that their configs give the NIC.
+func (p *plan) writtenEverywhere(configs map[string]*nodeConfig) (pool string, vfs int32) {
+	for i, node := range p.nodes {
+		config := cmp.Or(configs[node], &nodeConfig{})
+		at := slices.IndexFunc(config.Spec.Pools, func(written v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
+			return p.port.In(written.Filter) == poolfilter.Equals
+		})
+		if at < 0 || i > 0 && config.Spec.Pools[at].PoolName != pool {
+			return "", 0
+		}
+		if count := writtenVFs(config, p.port.NIC); i == 0 || count < vfs {
+			vfs = count
+		}
+		pool = config.Spec.Pools[at].PoolName
+	}
+	return pool, vfs
+}
+
+func writtenVFs(config *nodeConfig, nic string) int32 {
+	if managers := config.Spec.DeviceManagerConfigs; managers != nil && managers.SRIOV != nil {
+		for _, pf := range managers.SRIOV.Ifaces {
+			if pf.IfName == nic {
+				return pf.VfCount
+			}
+		}
+	}
+	return 0
 }
 
 // checkNodes refuses a new network that every node would skip, or that would share devices unintentionally. It takes
@@ -132,9 +167,6 @@ func (p *plan) checkWritten(config *nodeConfig, name string, isNew bool) error {
 	case len(all) > 1:
 		return fmt.Errorf("%s has the devices of %s in these pools: %s; to use only one, write a network with that pool "+
 			"and deviceClass: {}", config.Name, p.label(), strings.Join(all, ", "))
-	case addsDevices && len(*p.port.Names(pool.Filter)) == 0 && p.wish.Pool != name:
-		return fmt.Errorf("the pool %s of %s would also offer %s to its other users; first narrow that pool's filter "+
-			"to its NICs, or accept that with --pool %[1]s", name, config.Name, p.label())
 	case addsDevices && pool.Claims != v2alpha1.ClaimsNetworkOnly:
 		p.warnf("The pool %s offers %s to the claims of every namespace.", name, p.label())
 	}

@@ -78,7 +78,7 @@ func wishOf(n *network) networkWish {
 // forNode returns the wishes of a node with these labels. actual may be nil.
 //
 // A network that lists a pool keeps it after the last network that has asked for it is gone. The wish then stays in the
-// node configs that have it, and stays the oldest.
+// node configs that have it, at its place among the others.
 func (w *wishList) forNode(node labels.Set, actual *nodeConfig) (wishes []v2alpha1.Wish) {
 	for _, n := range w.distinct {
 		if n.nodes.Matches(node) {
@@ -90,7 +90,14 @@ func (w *wishList) forNode(node labels.Set, actual *nodeConfig) (wishes []v2alph
 			return !w.listed.Has(old.Pool) || slices.Contains(actual.SpecPools, old.Pool) ||
 				slices.ContainsFunc(wishes, func(now v2alpha1.Wish) bool { return now.Pool == old.Pool })
 		})
-		wishes = append(kept, wishes...)
+		next := 0
+		for _, old := range actual.Wishes {
+			isOld := func(other v2alpha1.Wish) bool { return other.Key == old.Key }
+			if slices.ContainsFunc(kept, isOld) {
+				wishes = slices.Insert(wishes, next, old)
+			}
+			next = max(next, slices.IndexFunc(wishes, isOld)+1)
+		}
 	}
 	return wishes[:min(len(wishes), v2alpha1.MaxWishes)]
 }

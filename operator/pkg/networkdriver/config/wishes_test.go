@@ -18,8 +18,10 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
@@ -227,4 +229,13 @@ func TestAPIEqualWishWritesNothing(t *testing.T) {
 	c.await(want)
 	require.LessOrEqual(t, c.operator.traffic.count("PATCH", v2alpha1.NodeConfigResource), 1, "only the control's")
 	require.Equal(t, 1, c.operator.traffic.count("POST", v2alpha1.NodeConfigResource))
+}
+
+func TestKeptWishKeepsItsPlace(t *testing.T) {
+	older, kept, newer := v2alpha1.Wish{Key: "a", Pool: "a"}, v2alpha1.Wish{Key: "b", Pool: "b"}, v2alpha1.Wish{Key: "c", Pool: "c"}
+	w := wishList{listed: sets.New("b"), distinct: []networkWish{
+		{wish: &older, nodes: labels.Everything()}, {wish: &newer, nodes: labels.Everything()},
+	}}
+	require.Equal(t, []v2alpha1.Wish{older, kept, newer}, w.forNode(nil, &nodeConfig{Wishes: []v2alpha1.Wish{older, kept}}))
+	require.Equal(t, []v2alpha1.Wish{kept, older, newer}, w.forNode(nil, &nodeConfig{Wishes: []v2alpha1.Wish{kept, older}}))
 }

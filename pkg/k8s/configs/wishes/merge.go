@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/api/v2alpha1/devicematch"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -25,13 +26,38 @@ const maxAttributes = 8
 type Node struct {
 	// NICs maps alternative names and the name default to the kernel's names.
 	NICs map[string]string
+	// Hardware is keyed by the kernel's names.
+	Hardware map[string]Hardware
 	// PoolsInUse has the pool from which pods have got a parent. The parent stays in it while they run.
 	PoolsInUse map[poolfilter.Port]string
 }
 
+// Hardware describes a NIC. A field is zero if it is unknown.
+type Hardware struct {
+	PCIAddress     string
+	MaxVFs, MaxMTU int32
+}
+
+func (n Node) kernelName(p poolfilter.Port) string { return cmp.Or(n.NICs[p.NIC], p.NIC) }
+
 // sameNIC reports whether two ports are on one NIC.
-func (n Node) sameNIC(a, b poolfilter.Port) bool {
-	return cmp.Or(n.NICs[a.NIC], a.NIC) == cmp.Or(n.NICs[b.NIC], b.NIC)
+func (n Node) sameNIC(a, b poolfilter.Port) bool { return n.kernelName(a) == n.kernelName(b) }
+
+// check refuses what the wish's NIC can never do. Merging such a wish would keep the NIC from serving the others.
+func (n Node) check(w *v2alpha1.Wish) error {
+	name := n.kernelName(PortOf(w))
+	switch nic := n.Hardware[name]; {
+	case PortOf(w).Manager == devicekind.Netdev && name == n.NICs[v2alpha1.DefaultParent]:
+		return problem.Errorf("%s is part of the node's own network: it carries the default route", name).
+			Fix("choose another NIC, or share this one with macvlan")
+	case w.SRIOV == nil:
+	case nic.MaxVFs != 0 && w.SRIOV.VfCount > nic.MaxVFs:
+		return problem.Errorf("%d VFs are wanted, and %s supports at most %d (sriov_totalvfs)", w.SRIOV.VfCount, name, nic.MaxVFs).
+			Fix("lower vfCount")
+	case nic.MaxMTU != 0 && w.SRIOV.MTU > nic.MaxMTU:
+		return problem.Errorf("%s supports at most the MTU %d", name, nic.MaxMTU).Fix("lower the network's MTU")
+	}
+	return nil
 }
 
 // samePort reports whether two ports have the same devices. The parent default is a device of its own.
@@ -72,11 +98,17 @@ func Merge(config *nodeConfig, node Node) *Merged {
 		}
 		m.Outcomes = append(m.Outcomes, o)
 	}
+	for i := range m.Outcomes {
+		m.warnOfBorrowedVFs(&m.Outcomes[i])
+	}
 	return m
 }
 
 func (m *Merged) add(o *Outcome, next *nodeConfig) error {
 	if err := o.Wish.Validate(field.NewPath("device")).ToAggregate(); err != nil {
+		return err
+	}
+	if err := m.node.check(&o.Wish); err != nil {
 		return err
 	}
 	// The entries for a NIC have the name under which it came first.
@@ -102,10 +134,13 @@ func (m *Merged) add(o *Outcome, next *nodeConfig) error {
 // checkRivals refuses a NIC that is used in a way that excludes the port's.
 func (m *Merged) checkRivals(port poolfilter.Port, ports []poolfilter.Port) error {
 	isSubinterface := func(p poolfilter.Port) bool { return p.Manager == devicekind.Macvlan || p.Manager == devicekind.IPvlan }
+	if nic := (poolfilter.Port{Manager: devicekind.Netdev, NIC: port.NIC}); m.isListedByAddress(nic) {
+		ports = append(slices.Clip(ports), nic)
+	}
 	for _, other := range ports {
 		if other.Manager != port.Manager && m.node.sameNIC(port, other) &&
 			(isSubinterface(port) && isSubinterface(other) || port.Manager == devicekind.Netdev || other.Manager == devicekind.Netdev) {
-			return problem.Errorf("%s uses %s for %s, which excludes %s", m.authorOf(other), cmp.Or(m.node.NICs[other.NIC], other.NIC),
+			return problem.Errorf("%s uses %s for %s, which excludes %s", m.authorOf(other), m.node.kernelName(other),
 				useOf(other), useOf(port)).Fix("use the NIC in the same way, or choose another")
 		}
 	}
@@ -116,7 +151,18 @@ func useOf(p poolfilter.Port) string {
 	return cmp.Or(map[string]string{devicekind.Netdev: "a pod's physical NIC", devicekind.SRIOV: "VFs"}[p.Manager], p.Manager)
 }
 
-func (m *Merged) isWritten(p poolfilter.Port) bool { return slices.Contains(portsOf(m.written), p) }
+func (m *Merged) isWritten(p poolfilter.Port) bool {
+	return slices.Contains(portsOf(m.written), p) || m.isListedByAddress(p)
+}
+
+// isListedByAddress reports whether a written pool has the port as a physical NIC, by its PCI address.
+func (m *Merged) isListedByAddress(p poolfilter.Port) bool {
+	s, address := sectionOf(m.written, devicekind.Netdev), m.node.Hardware[m.node.kernelName(p)].PCIAddress
+	return p.Manager == devicekind.Netdev && s != nil && s.enabled && address != "" &&
+		slices.ContainsFunc(m.written.Pools, func(pool poolConfig) bool {
+			return p.In(pool.Filter) >= poolfilter.MayInclude && devicematch.HasPCIAddress(pool.Filter.PciAddrs, address)
+		})
+}
 
 func (m *Merged) authorOf(p poolfilter.Port) string {
 	if m.isWritten(p) {

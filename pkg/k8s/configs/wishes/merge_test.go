@@ -37,7 +37,15 @@ const (
 )
 
 func TestMerge(t *testing.T) {
-	aliases := Node{NICs: map[string]string{"default": "eth0", "uplink": "eth0", "eth0": "eth0"}}
+	aliases := Node{
+		NICs:     map[string]string{"default": "eth0", "uplink": "eth0", "eth0": "eth0"},
+		Hardware: map[string]Hardware{"eth1": {PCIAddress: "0000:01:00.0", MaxVFs: 7, MaxMTU: 9000}},
+	}
+	const onEth1, anyMacvlan = "device: {macvlan: {ifName: eth1}}",
+		"{deviceManagerConfigs: {macvlan: {enabled: true, parents: [{ifName: eth0}]}}, pools: [{name: p, filter: {deviceManagers: [macvlan]}}]}"
+	physical := func(filter string) string {
+		return "{deviceManagerConfigs: {netdev: {enabled: true}}, pools: [{name: p, filter: " + filter + "}]}"
+	}
 	for name, c := range map[string]struct {
 		spec     string
 		networks []string
@@ -54,9 +62,22 @@ func TestMerge(t *testing.T) {
 		"ipvlan, then default":  {"{}", []string{ipvlanOn0, "device: {}"}, []string{"ipvlan-eth0", "!uses eth0 for ipvlan"}, 1, ""},
 		"ipvlan on another NIC": {"{}", []string{onEth0, "device: {ipvlan: {ifName: eth1}}"}, []string{"macvlan-eth0", "ipvlan-eth1"}, 2, ""},
 		"VFs beside macvlan":    {"{}", []string{onEth0, "device: {sriov: {ifName: eth0}}"}, []string{"macvlan-eth0", "sriov-eth0"}, 2, ""},
-		"a parent as a NIC":     {"{}", []string{onEth0, "device: {nic: {ifName: eth0}}"}, []string{"macvlan-eth0", "!excludes a pod's physical NIC"}, 1, ""},
-		"a NIC as a parent":     {"{}", []string{"device: {nic: {ifName: eth0}}", onEth0}, []string{"nic-eth0", "!which excludes macvlan"}, 1, ""},
-		"two modes":             {"{}", []string{"device: {macvlan: {ifName: eth0, mode: private}}", onEth0}, []string{"macvlan-eth0", `!mode "private"`}, 1, ""},
+		"a parent as a NIC":     {"{}", []string{onEth1, "device: {nic: {ifName: eth1}}"}, []string{"macvlan-eth1", "!excludes a pod's physical NIC"}, 1, ""},
+		"a NIC as a parent":     {"{}", []string{"device: {nic: {ifName: eth1}}", onEth1}, []string{"nic-eth1", "!which excludes macvlan"}, 1, ""},
+		"the node's own NIC":    {"{}", []string{"device: {nic: {ifName: eth0}}", onEth0}, []string{"!the node's own network", "macvlan-eth0"}, 1, ""},
+		"too many VFs": {"{}", []string{"device: {sriov: {ifName: eth1, vfCount: 7}}", "device: {sriov: {ifName: eth1, vfCount: 8}}"},
+			[]string{"sriov-eth1", "!supports at most 7"}, 1, ""},
+		"too large an MTU": {"{}", []string{"{mtu: 9000, device: {sriov: {ifName: eth1}}}", "{mtu: 9001, device: {sriov: {ifName: eth1}}}"},
+			[]string{"sriov-eth1", "!at most the MTU 9000"}, 1, ""},
+		"borrowed VFs": {"{}", []string{"device: {sriov: {ifName: eth1, vfCount: 2}}", "device: {sriov: {ifName: eth1, vfCount: 7}}"},
+			[]string{"sriov-eth1", "sriov-eth1"}, 1, "vfCount: 7"},
+		"a pool's own parent":        {anyMacvlan, []string{onEth0}, []string{"p"}, 1, ""},
+		"a pool for any parent":      {anyMacvlan, []string{onEth1}, []string{"!would also offer eth1 to its other users"}, 1, ""},
+		"and a wish that accepts it": {anyMacvlan, []string{"device: {macvlan: {ifName: eth1}, pool: p}"}, []string{"p"}, 1, ""},
+		"a written NIC by name":      {physical("{ifNames: [eth1]}"), []string{onEth1}, []string{"!the node's config uses eth1"}, 1, ""},
+		"a written NIC by address": {physical("{pciAddrs: ['0000:01:00.0']}"), []string{onEth1, onEth0},
+			[]string{"!the node's config uses eth1", "macvlan-eth0"}, 2, ""},
+		"two modes": {"{}", []string{"device: {macvlan: {ifName: eth0, mode: private}}", onEth0}, []string{"macvlan-eth0", `!mode "private"`}, 1, ""},
 		"one name, two NICs": {"{}", []string{"device: {macvlan: {ifName: eth0}, pool: a}", "device: {macvlan: {ifName: eth1}, pool: a}"},
 			[]string{"a", "!a pool a for other devices"}, 1, ""},
 		"two ways to publish": {"{}", []string{"device: {sriov: {ifName: eth1}}", "device: {sriov: {ifName: eth1}, publish: PFs}"},

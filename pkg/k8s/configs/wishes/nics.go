@@ -39,7 +39,7 @@ func sectionOf(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, manager string)
 	case manager == devicekind.Netdev && m.Netdev != nil:
 		s := &section{enabled: m.Netdev.Enabled}
 		for _, pool := range spec.Pools {
-			if pool.Filter != nil && slices.Contains(pool.Filter.DeviceManagers, devicekind.Netdev) {
+			if (poolfilter.Port{Manager: devicekind.Netdev}).In(pool.Filter) != poolfilter.Excludes {
 				s.nics = append(s.nics, pool.Filter.IfNames...)
 			}
 		}
@@ -69,7 +69,8 @@ func portsOf(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) (ports []poolfilt
 }
 
 // Names returns the names of NICs that [Node.NICs] should have for the config.
-func Names(config *nodeConfig) (names []string) {
+func Names(config *nodeConfig) []string {
+	names := []string{v2alpha1.DefaultParent}
 	for _, port := range portsOf(&config.Spec) {
 		names = append(names, port.NIC)
 	}
@@ -190,4 +191,18 @@ func addPF(o *Outcome, sriov *v2alpha1.SRIOVDeviceManagerConfig, wants v2alpha1.
 	has.VfCount, has.MTU = max(has.VfCount, wants.VfCount), max(has.MTU, wants.MTU)
 	has.Resize = cmp.Or(has.Resize, wants.Resize)
 	return nil
+}
+
+// warnOfBorrowedVFs warns a wish whose pods can get VFs that exist only for another. They would be missing after a reboot.
+func (m *Merged) warnOfBorrowedVFs(o *Outcome) {
+	if o.Skipped != "" || o.Wish.SRIOV == nil {
+		return
+	}
+	for _, pf := range m.Spec.DeviceManagerConfigs.SRIOV.Wished {
+		port := poolfilter.Port{Manager: devicekind.SRIOV, NIC: pf.IfName}
+		if m.node.samePort(port, PortOf(&o.Wish)) && !m.isWritten(port) && pf.VfCount > o.Wish.SRIOV.VfCount {
+			o.warnf("%s", problem.Sprintf("its pods outlast a reboot only while another network asks for their VFs").
+				Fix("set device.sriov.vfCount: %d", pf.VfCount))
+		}
+	}
 }

@@ -68,16 +68,19 @@ func (m *Merged) addPool(o *Outcome, port poolfilter.Port, spec *v2alpha1.Cilium
 	return useWritten(o, pool)
 }
 
-// checkCapture refuses to enable a device manager whose devices would all enter a pool that was written for others.
+// checkCapture refuses a wish whose new devices would enter a pool that was written for others, and so reach its users.
 func (m *Merged) checkCapture(o *Outcome, port poolfilter.Port) error {
-	if sectionOf(m.written, port.Manager) != nil {
-		return nil
-	}
+	isNewManager := sectionOf(m.written, port.Manager) == nil
+	addsDevices := (port.IsParent() || o.Wish.SRIOV != nil && o.Wish.SRIOV.VfCount > 0) && !m.isWritten(port)
 	for _, pool := range m.written.Pools {
-		if port.In(pool.Filter) >= poolfilter.MayInclude && len(pool.Filter.DeviceManagers) == 0 &&
-			len(*port.Names(pool.Filter)) == 0 && pool.PoolName != o.Wish.Pool {
+		switch {
+		case port.In(pool.Filter) < poolfilter.MayInclude, len(*port.Names(pool.Filter)) > 0, pool.PoolName == o.Wish.Pool:
+		case isNewManager && len(pool.Filter.DeviceManagers) == 0:
 			return problem.Errorf("the pool %s would also get the devices of the manager %s", pool.PoolName, port.Manager).
 				Fix("list deviceManagers in that pool's filter, or accept that with device.pool: %s", pool.PoolName)
+		case addsDevices && len(pool.Filter.PciAddrs)+len(pool.Filter.PfPciAddrs)+len(pool.Filter.IfNames) == 0:
+			return problem.Errorf("the pool %s would also offer %s to its other users", pool.PoolName, port.NIC).
+				Fix("first narrow that pool's filter to its NICs, or accept that with device.pool: %s (--pool)", pool.PoolName)
 		}
 	}
 	return nil

@@ -33,7 +33,7 @@ func PortOf(w *v2alpha1.Wish) poolfilter.Port {
 // Devices returns a filter for the devices of the wish's NIC, whichever pool has them.
 func Devices(w *v2alpha1.Wish) *filter {
 	port := PortOf(w)
-	f := &filter{DeviceManagers: []string{port.Manager}, PolicyRouted: true}
+	f := &filter{DeviceManagers: []string{port.Manager}, PolicyRouted: w.PolicyRouted}
 	*port.Names(f) = []string{port.NIC}
 	return f
 }
@@ -45,7 +45,6 @@ func Pool(w *v2alpha1.Wish) poolConfig {
 		Claims: v2alpha1.ClaimsNetworkOnly, FaultEffect: v2alpha1.FaultEffectNoSchedule,
 		AllowVFIO: w.AllowVFIO, AllowSharedRDMA: w.AllowSharedRDMA,
 	}
-	pool.Filter.PolicyRouted = w.PolicyRouted
 	if devicekind.Of(PortOf(w).Manager).HasParent {
 		// By default, a pool that restricts claims refuses a parent to a pod with NET_RAW. Containers have that
 		// capability unless they drop it, so ordinary pods would not start.
