@@ -29,6 +29,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/claims/scheduling"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/multus/convert"
 	"github.com/cilium/networkdriver/pkg/multus/manifest"
 	"github.com/cilium/networkdriver/pkg/multus/plan"
@@ -281,7 +282,7 @@ func converted(tb testing.TB) (all []recipe) {
 			o.add(tb, object.Object)
 		}
 		pod := decode[corev1.Pod](tb, parsed[len(parsed)-1].Content)
-		selections, err := plan.Selections(pod, pod.Namespace)
+		selections, err := multus.Selections(pod, pod.Namespace)
 		require.NoError(tb, err)
 		planned, err := plan.Claims(tb.Context(), dryrun.New(o.all), selections, pod.Namespace)
 		require.NoError(tb, err)

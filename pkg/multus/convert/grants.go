@@ -23,7 +23,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimparams"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
-	"github.com/cilium/networkdriver/pkg/multus/plan"
 )
 
 // poolGrants are what the pools of a resource allow beyond networks and NET_RAW.
@@ -92,7 +91,7 @@ func (c *converter) grantToDefinition(a *attachment) {
 
 func (c *converter) grantToWorkload(w *workload) {
 	report := c.newSource(w.name)
-	selections, err := plan.Selections(w.pod, w.pod.Namespace)
+	selections, err := multus.Selections(w.pod, w.pod.Namespace)
 	if err != nil {
 		return // The summary has the reason.
 	}

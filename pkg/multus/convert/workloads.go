@@ -19,7 +19,6 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/multus/manifest"
-	"github.com/cilium/networkdriver/pkg/multus/plan"
 )
 
 // workload is a pod or a pod template that uses a network or a resource of the input.
@@ -71,7 +70,7 @@ func (c *converter) readWorkloads(o manifest.Object) (found bool) {
 			w.failf("the driver cannot replace its primary network; remove default: true from the network %.320q, "+
 				"which the guest then gets as an additional one", name)
 		} else if name != "" {
-			w.failf("%v", plan.ErrDefaultNetwork)
+			w.failf("%v", multus.ErrDefaultNetwork)
 		}
 		c.checkBindingPlugins(w)
 		isOurs := func(limit string) bool { return c.definedBy[cmp.Or(c.findResource(limit), limit)] != nil }

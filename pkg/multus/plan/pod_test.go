@@ -31,7 +31,7 @@ func TestPodSysctlsMoveIntoTheClaim(t *testing.T) {
 		}}},
 	}
 	for range 2 { // The operator plans again for the changed pod.
-		selections, err := plan.Selections(pod, "red")
+		selections, err := multus.Selections(pod, "red")
 		require.NoError(t, err)
 		p, err := plan.Claims(t.Context(), cluster, selections, "red")
 		require.NoError(t, err)
@@ -40,7 +40,7 @@ func TestPodSysctlsMoveIntoTheClaim(t *testing.T) {
 		require.JSONEq(t, `{"podIfName":"n.1","interfaceSysctlIPv4":{"rp_filter":"0"},"interfaceSysctlIPv6":{"accept_ra":"2"}}`,
 			string(p.Claims[0].Template.Spec.Spec.Devices.Config[0].Opaque.Parameters.Raw))
 	}
-	pod.Annotations[plan.SysctlsAnnotation] = "null"
-	_, err := plan.Selections(pod, "red")
+	pod.Annotations[multus.SysctlsAnnotation] = "null"
+	_, err := multus.Selections(pod, "red")
 	require.ErrorContains(t, err, "remove it")
 }

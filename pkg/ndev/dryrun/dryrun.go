@@ -22,6 +22,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/multus/plan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
@@ -109,7 +110,7 @@ func (c *Cluster) Check(pod *corev1.Pod) (warnings []string, err error) {
 // Admit returns the devices that the pod would get if it were the only one, and the webhook's warnings.
 func (c *Cluster) Admit(pod *corev1.Pod) (devices []Device, warnings []string, err error) {
 	var p plan.Plan
-	selections, err := plan.Selections(pod, pod.Namespace)
+	selections, err := multus.Selections(pod, pod.Namespace)
 	if err == nil {
 		p, err = plan.Claims(context.Background(), c, selections, pod.Namespace)
 	}

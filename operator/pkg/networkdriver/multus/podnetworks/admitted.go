@@ -41,7 +41,7 @@ func removeCopied(pod *corev1.Pod) (warnings []string) {
 		func(gate corev1.PodReadinessGate) bool { return gate == readinessGate })
 	delete(pod.Labels, multus.GeneratedLabel)
 	for _, key := range []string{
-		multus.AdmittedAnnotation, plan.SysctlsAnnotation, multus.AllocatedAnnotation, multus.ResourceDevicesAnnotation,
+		multus.AdmittedAnnotation, multus.SysctlsAnnotation, multus.AllocatedAnnotation, multus.ResourceDevicesAnnotation,
 		multus.NetworkStatusAnnotation, kubevirt.GuestAnnotation,
 	} {
 		delete(pod.Annotations, key)

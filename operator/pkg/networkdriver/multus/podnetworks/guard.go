@@ -51,7 +51,7 @@ func (g guard) isComplete(ctx context.Context, pod *corev1.Pod, namespace string
 	if pod.Spec.HostNetwork || strings.TrimSpace(networks) == "" && g.runsMultus(ctx) {
 		return len(claims) == 0
 	}
-	if selections, err := plan.Selections(pod, namespace); err != nil || len(selections) == 0 {
+	if selections, err := multus.Selections(pod, namespace); err != nil || len(selections) == 0 {
 		return err == nil && len(claims) == 0
 	}
 	for _, c := range plan.Containers(pod) {

@@ -67,7 +67,7 @@ func isReplaceable(pod *corev1.Pod) bool {
 }
 
 func (r *outdatedReconciler) isOutdated(ctx context.Context, pod *corev1.Pod) bool {
-	selections, err := plan.AdmittedSelections(pod)
+	selections, err := multus.AdmittedSelections(pod)
 	// Only a template that is about as new as the pod counts, so that a disagreement between the operator's replicas
 	// cannot replace pods indefinitely.
 	if err != nil || !slices.ContainsFunc(selections, func(s multus.Selection) bool {

@@ -135,7 +135,7 @@ func (r *templateReconciler) create(ctx context.Context, name string, pod *corev
 
 // planOf plans the claims of a stored pod again.
 func planOf(ctx context.Context, objects client.Reader, pod *corev1.Pod) (plan.Plan, error) {
-	selections, err := plan.AdmittedSelections(pod)
+	selections, err := multus.AdmittedSelections(pod)
 	if err != nil {
 		return plan.Plan{}, fmt.Errorf("annotation %s: %w", multus.NetworksAnnotation, err)
 	}

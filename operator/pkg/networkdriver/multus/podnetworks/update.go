@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 
+	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/multus/plan"
 )
 
@@ -30,7 +31,7 @@ func (m mutator) reapply(ctx context.Context, pod, stored *corev1.Pod) {
 		pod.Spec.NodeName, pod.Spec.Tolerations = stored.Spec.NodeName, again.Spec.Tolerations
 	}
 	keepStored(&pod.Spec.Affinity, again.Spec.Affinity, stored.Spec.Affinity)
-	if again.Annotations[plan.SysctlsAnnotation] == stored.Annotations[plan.SysctlsAnnotation] {
+	if again.Annotations[multus.SysctlsAnnotation] == stored.Annotations[multus.SysctlsAnnotation] {
 		keepStored(&pod.Spec.SecurityContext, again.Spec.SecurityContext, stored.Spec.SecurityContext)
 	}
 	keepStored(&pod.Spec.ReadinessGates, again.Spec.ReadinessGates, stored.Spec.ReadinessGates)

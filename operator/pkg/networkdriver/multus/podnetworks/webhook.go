@@ -62,7 +62,7 @@ func (m mutator) Handle(ctx context.Context, request admission.Request) admissio
 		}
 		p.Warnings = keepAdmitted(pod, stored)
 		m.reapply(ctx, pod, stored)
-	} else if p, err = m.mutate(ctx, pod, request.Namespace); errors.Is(err, plan.ErrDefaultNetwork) {
+	} else if p, err = m.mutate(ctx, pod, request.Namespace); errors.Is(err, multus.ErrDefaultNetwork) {
 		return admission.Denied(err.Error())
 	} else if err != nil {
 		return admission.Denied(fmt.Sprintf("annotation %s: %v", multus.NetworksAnnotation, err))
@@ -88,7 +88,7 @@ func (m mutator) mutate(ctx context.Context, pod *corev1.Pod, namespace string) 
 	if err := m.describeGuest(ctx, pod, namespace); err != nil {
 		return plan.Plan{}, err
 	}
-	selections, err := plan.Selections(pod, namespace)
+	selections, err := multus.Selections(pod, namespace)
 	switch {
 	case err != nil:
 		return plan.Plan{}, err
