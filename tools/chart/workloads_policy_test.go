@@ -140,4 +140,10 @@ func (c *cluster) testNetworkChangesPolicy(t *testing.T) {
 	assert.Empty(t, warnings(`"subnets": [{"cidr": "10.9.0.0/29"}, {"cidr": "10.9.1.0/24"}]`))
 	setClaims(0)
 	require.Eventually(t, func() bool { return warnings(`"vlan": 8`) == "" }, testTimeout, 50*time.Millisecond)
+
+	require.NoError(t, c.apply(t, "", metav1.PatchOptions{}, object(t, `{apiVersion: cilium.io/v2alpha1,
+  kind: CiliumNetworkDriverNetwork, metadata: {name: live}, spec: {namespaceSelector: {}, deviceClass: {}, device: {}, dhcp: {}}}`)))
+	assert.Contains(t, warnings(`"vlan": 8`), "keep their VLAN,", "the status counts no leases")
+	assert.Contains(t, warnings(`"device": {"macvlan": {"ifName": "eth2"}}`), "keep their device,")
+	assert.Empty(t, warnings(`"device": {"macvlan": {"ifName": "default"}}`))
 }
