@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	resourceapi "k8s.io/api/resource/v1"
@@ -34,7 +37,7 @@ func (s *site) add(t *testing.T, document string) {
 	if object.Object["status"] = status; status != nil {
 		require.NoError(t, s.Status().Update(t.Context(), object))
 	}
-	t.Cleanup(func() { require.NoError(t, s.Delete(context.Background(), object)) })
+	t.Cleanup(func() { require.NoError(t, client.IgnoreNotFound(s.Delete(context.Background(), object))) })
 }
 
 func (s *site) testSet(t *testing.T) {
@@ -100,6 +103,9 @@ func (s *site) testSet(t *testing.T) {
 
 func (s *site) testSetSplits(t *testing.T) {
 	s.must(t, "create lan --subnet 10.1.0.0/28 --range 10.1.0.10-10.1.0.12 --gateway 10.1.0.1 --wait=false")
+	require.NoError(t, s.Patch(t.Context(), &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "lan"}},
+		client.RawPatch(kubetypes.MergePatchType, []byte(`{"spec": {"addressReuse": {"mode": "PodName"}}}`))))
+	require.Regexp(t, `Address reuse: +by pod name`, s.must(t, "describe lan"))
 	s.must(t, "create other --subnet 10.1.0.0/28 --vlan 9 --wait=false")
 	require.NotContains(t, s.must(t, "set lan --vlan 7 --mtu 1400 --dry-run"), "pod", "no pod runs yet")
 	s.add(t, `{apiVersion: resource.k8s.io/v1, kind: ResourceClaim, metadata: {namespace: default, name: a,
@@ -113,9 +119,11 @@ func (s *site) testSetSplits(t *testing.T) {
     pool: macvlan-default, claim: {name: a, uid: a}, pod: {name: app, uid: a}}}`)
 	}
 	s.refuses(t, "set lan --vlan 9", "network other has addresses")
-	s.refuses(t, "set lan --subnet 10.2.0.0/24", "would lose its gateway")
+	s.refuses(t, "set lan --subnet 10.2.0.0/24", "ranges of 10.1.0.0/28 would be lost")
+	s.refuses(t, "set lan --subnet 10.2.0.0/24 --range=", "would lose its gateway")
+	s.refuses(t, "set lan --mtu 9000", "has the MTU 1500")
 	require.Regexp(t, `outside the new subnets.*10.1.0.11 \(pod default/app\)`,
-		s.must(t, "set lan --subnet 10.2.0.0/24 --gateway 10.2.0.1 --dry-run"))
+		s.must(t, "set lan --subnet 10.2.0.0/24 --range= --gateway 10.2.0.1 --dry-run"))
 	want := s.network(t, "lan")
 	out := s.must(t, "set lan --subnet 10.1.0.0/24 --vlan 7 --mtu 1400")
 	for _, warning := range []string{"smaller subnet.*10.1.0.11", "former VLAN.*pod default/app", "former MTU.*pod default/app"} {
@@ -124,6 +132,7 @@ func (s *site) testSetSplits(t *testing.T) {
 	require.NotContains(t, out, "10.1.0.12")
 	want.Subnets[0].CIDR, want.Vlan, want.MTU = "10.1.0.0/24", 7, 1400
 	require.Equal(t, want, s.network(t, "lan"))
+	require.Regexp(t, `MTU: +1400`, s.must(t, "describe lan"))
 
 	require.NoError(t, s.DeleteAllOf(t.Context(), &resourceapi.ResourceClaim{}, client.InNamespace("default")))
 	require.NotContains(t, s.must(t, "delete lan"), "Address")

@@ -169,6 +169,17 @@ func ExplainTaint(key, nic string) advice.Advice {
 	return advice.Advice{Cause: nic + " " + cause, Fix: fix}
 }
 
+// MaxMTU returns the largest MTU that a device's parent or PF lets it have on a network, or 0 if no limit is known.
+func MaxMTU(d *resourceapi.Device, spec *v2alpha1.CiliumNetworkDriverNetworkSpec) int64 {
+	switch {
+	case devicekind.Of(Attribute(d, "deviceManager")).ParentLimitsMTU:
+		return ptr.Deref(d.Attributes["mtu"].IntValue, 0)
+	case spec.Device == nil: // Otherwise, the agent raises the PF's MTU, and reports if it cannot.
+		return ptr.Deref(d.Attributes["pfMTU"].IntValue, 0)
+	}
+	return 0
+}
+
 // Misfit returns why a published device does not suit a network.
 // vlan is that of the device's rail, or the network's.
 func Misfit(
@@ -178,8 +189,8 @@ func Misfit(
 	isSoftware := kind.IsBuiltIn() && !kind.IsHardware
 	class := ptr.Deref(spec.DeviceClass, v2alpha1.NetworkDeviceClass{})
 	isTuned := spec.Interface != nil && spec.Interface.NetworkTuning != (v2alpha1.NetworkTuning{})
-	switch nic, limit := NICOf(d), ptr.Deref(d.Attributes["mtu"].IntValue, 0); {
-	case kind.ParentLimitsMTU && limit != 0 && limit < int64(spec.MTU):
+	switch nic, limit := NICOf(d), MaxMTU(d, spec); {
+	case limit != 0 && limit < int64(spec.MTU):
 		return advice.Advice{
 			Cause: fmt.Sprintf("%s has the MTU %d", nic, limit), Fix: "raise it on the node, or lower the network's MTU",
 		}, true

@@ -46,13 +46,19 @@ func TestMisfitOfTuningAndClock(t *testing.T) {
 		{"tap", "", "{interface: {rings: {rx: 8}}, deviceClass: {clock: Read}}", ""}, // an application's own kind
 		{"macvlan", "", "{mtu: 9000}", "MTU"},
 		{"ipoib", "", "{mtu: 9000}", ""},
+		{"sr-iov", "pf0", "{mtu: 9000}", "MTU"},
+		{"sr-iov", "pf0", "{mtu: 9000, device: {sriov: {ifName: pf0}}}", ""},
 	} {
 		var spec v2alpha1.CiliumNetworkDriverNetworkSpec
 		require.NoError(t, yaml.UnmarshalStrict([]byte(c.spec), &spec))
-		misfit, found := Misfit(&resourceapi.Device{Attributes: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{
+		d := &resourceapi.Device{Attributes: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{
 			"deviceManager": {StringValue: &c.manager}, "pfName": {StringValue: &c.pf},
 			"mtu": {IntValue: new(int64(1500))},
-		}}, 0, &spec)
+		}}
+		if c.pf != "" {
+			d.Attributes["pfMTU"] = d.Attributes["mtu"]
+		}
+		misfit, found := Misfit(d, 0, &spec)
 		assert.Equal(t, c.fix != "", found, c)
 		assert.Contains(t, misfit.Fix, c.fix)
 	}

@@ -62,8 +62,12 @@ type Description struct {
 	Namespaces   string   `json:"namespaces,omitempty"`
 	Ranges       []string `json:"ranges,omitempty"`
 	StaticRanges []string `json:"staticRanges,omitempty"`
-	Pods         []Pod    `json:"pods"`
-	Nodes        []Node   `json:"nodes"`
+	// MTU is 0 if pods have that of their NIC.
+	MTU int32 `json:"mtu,omitempty"`
+	// Retain is how long an address stays reserved for its pod's name. It is empty without addressReuse.
+	Retain string `json:"retain,omitempty"`
+	Pods   []Pod  `json:"pods"`
+	Nodes  []Node `json:"nodes"`
 	// Usage tells what a pod needs to join, in several lines.
 	Usage  string   `json:"usage,omitempty"`
 	Unread []string `json:"unread,omitempty"`

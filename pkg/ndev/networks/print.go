@@ -109,7 +109,13 @@ func (d *Description) Print(w io.Writer, wide bool) error {
 	field("Kind", d.Managers...)
 	field("NIC", d.NICs...)
 	field("VLAN", d.vlans()...)
+	if d.MTU != 0 {
+		field("MTU", fmt.Sprint(d.MTU))
+	}
 	field("Addresses", d.addresses()...)
+	if d.Retain != "" {
+		field("Address reuse", "by pod name, retained for "+d.Retain)
+	}
 	field("Ranges", d.Ranges...)
 	field("Static ranges", d.StaticRanges...)
 	field("Free", d.Free)

@@ -213,7 +213,10 @@ func (e *entry) fill(n *v2alpha1.CiliumNetworkDriverNetwork) {
 		e.Ranges, e.StaticRanges = appendRanges(e.Ranges, subnet.Ranges), appendRanges(e.StaticRanges, subnet.StaticRanges)
 	}
 	e.object, e.refusesNetRaw = n, n.Spec.Policy != nil && n.Spec.Policy.Mode == v2alpha1.PolicyStrict
-	e.wish = n.Spec.Wish()
+	e.wish, e.MTU = n.Spec.Wish(), n.Spec.MTU
+	if retain := n.Spec.KeepFor(); retain > 0 {
+		e.Retain = retain.String()
+	}
 	e.Trouble, _ = supply.ClassTrouble(n)
 	switch c := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionLoadBalancerConflict); {
 	case c == nil:

@@ -4,14 +4,19 @@
 package provision
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
@@ -35,7 +40,7 @@ func (c Change) applyTo(spec *networkSpec) error {
 		}
 		hadGateway = nil
 	}
-	if err := replaceSubnets(spec, c.Subnets); err != nil {
+	if err := c.replaceSubnets(spec); err != nil {
 		return fmt.Errorf("--subnet: %w", err)
 	}
 	if err := c.Settings.applyTo(spec); err != nil {
@@ -61,10 +66,10 @@ func hasGateways(spec *networkSpec) map[bool]bool {
 	return families
 }
 
-func replaceSubnets(spec *networkSpec, texts []string) error {
+func (c Change) replaceSubnets(spec *networkSpec) error {
 	present := spec.Subnets
 	spec.Subnets = nil
-	for _, text := range texts {
+	for _, text := range c.Subnets {
 		cidr, err := netip.ParsePrefix(text)
 		if err != nil {
 			return fmt.Errorf("%q is not a subnet such as 192.0.2.0/24", text)
@@ -77,11 +82,50 @@ func replaceSubnets(spec *networkSpec, texts []string) error {
 		spec.Subnets = append(spec.Subnets, subnet)
 	}
 	for _, s := range present {
-		if s.Pool != "" || s.NodeSelector != nil || s.PerNode != nil {
+		switch {
+		case s.Pool != "" || s.NodeSelector != nil || s.PerNode != nil:
 			return fmt.Errorf(`%s is only for some nodes or rails, which no flag can say; use "kubectl edit ndnet"`, s.CIDR)
+		case len(s.Exclude) > 0:
+			return fmt.Errorf(`the exclusions of %s would be lost; use "kubectl edit ndnet"`, s.CIDR)
+		case len(s.Ranges) > 0 && c.Ranges == nil:
+			return fmt.Errorf(`the ranges of %s would be lost; name the new ones with --range, or none with --range=""`, s.CIDR)
+		case len(s.StaticRanges) > 0 && c.StaticRanges == nil:
+			return fmt.Errorf(`the static ranges of %s would be lost; name the new ones with --static-range, or none `+
+				`with --static-range=""`, s.CIDR)
 		}
 	}
 	return nil
+}
+
+// checkMTU refuses an MTU that no device of the network can give, and warns of the nodes on which some cannot.
+func (c *Cluster) checkMTU(ctx context.Context, spec *networkSpec) (warnings []string, _ error) {
+	wish, pools := spec.Wish(), spec.AllowedPools()
+	if wish != nil && wish.SRIOV != nil {
+		return []string{"If " + wish.SRIOV.IfName + " has a lower MTU, a node raises it only once no pod uses that PF. " +
+			"Until then, new pods may not start there."}, nil
+	}
+	nodes, cause, fits := sets.New[string](), "", false
+	err := c.read.Slices(ctx, "", "", func(s *resourceapi.ResourceSlice) {
+		for _, d := range s.Spec.Devices {
+			switch limit := supply.MaxMTU(&d, spec); {
+			case wish != nil && !supply.IsFor(&d, wish), wish == nil && !slices.Contains(pools, supply.Attribute(&d, "pool")):
+			case limit == 0 || limit >= int64(spec.MTU):
+				fits = true
+			default:
+				nodes.Insert(ptr.Deref(s.Spec.NodeName, ""))
+				cause = fmt.Sprintf("%s has the MTU %d", supply.NICOf(&d), limit)
+			}
+		}
+	})
+	switch {
+	case err != nil:
+		return []string{fmt.Sprintf("The MTU of the network's NICs is unknown: %v.", err)}, nil
+	case len(nodes) == 0:
+		return nil, nil
+	case !fits:
+		return nil, fmt.Errorf("--mtu: no new pod could start, because %s; first raise it on the nodes", cause)
+	}
+	return []string{fmt.Sprintf("New pods may not start on %s, where %s.", advice.Some(sets.List(nodes)), cause)}, nil
 }
 
 // warnOfSplit names the running pods that will differ from new ones in their VLAN or MTU.

@@ -143,6 +143,9 @@ func (c *Cluster) write(ctx context.Context, object *unstructured.Unstructured, 
 // delete deletes an object, unless another has taken its name.
 func (c *Cluster) delete(ctx context.Context, object *unstructured.Unstructured, dryRun bool) error {
 	options := metav1.NewPreconditionDeleteOptions(string(object.GetUID()))
+	if object.GetKind() == v2alpha1.AddressKind { // A pod takes a retained address by updating it.
+		options.Preconditions.ResourceVersion = new(object.GetResourceVersion())
+	}
 	verb := "Deleted"
 	if dryRun {
 		verb, options.DryRun = "Would delete", []string{metav1.DryRunAll}

@@ -96,7 +96,7 @@ func (c *Cluster) objectsOf(ctx context.Context, name string) (objects []*unstru
 	return objects, n, err
 }
 
-// withRetained adds the addresses that no pod has. They come after the network, so that no pod can take one meanwhile.
+// withRetained adds the addresses that no pod has. Their versions keep one that a pod takes meanwhile from being deleted.
 func (c *Cluster) withRetained(ctx context.Context, objects []*unstructured.Unstructured, network string,
 ) ([]*unstructured.Unstructured, error) {
 	err := c.read.AddressesOf(ctx, network, func(a *v2alpha1.CiliumNetworkDriverAddress) {
@@ -105,6 +105,7 @@ func (c *Cluster) withRetained(ctx context.Context, objects []*unstructured.Unst
 			object.SetGroupVersionKind(v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.AddressKind))
 			object.SetName(a.Name)
 			object.SetUID(a.UID)
+			object.SetResourceVersion(a.ResourceVersion)
 			objects = append(objects, object)
 		}
 	})

@@ -152,6 +152,13 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 			return nil, err
 		}
 	}
+	if after.Spec.MTU > before.Spec.MTU {
+		warnings, err := c.checkMTU(ctx, &after.Spec)
+		if err != nil {
+			return nil, err
+		}
+		u.warnings = append(u.warnings, warnings...)
+	}
 	if err := c.checkNamespaces(ctx, to.Namespaces); err != nil {
 		return nil, err
 	}
@@ -246,7 +253,8 @@ func (c *Cluster) checkHeldAddresses(ctx context.Context, u *update, before, aft
 	})
 	if len(cutOff) > 0 {
 		u.warnings = append(u.warnings, "These addresses are outside the new subnets, so their pods and new ones cannot "+
-			"reach each other until you recreate them: "+advice.Some(cutOff)+".")
+			"reach each other until you recreate them: "+advice.Some(cutOff)+". First change any address that a pod's "+
+			"annotation chooses.")
 	}
 	if len(resized) > 0 {
 		u.warnings = append(u.warnings, "These addresses keep their smaller subnet, so their pods cannot reach new pods "+

@@ -45,6 +45,9 @@ func (i Info) Attributes() map[resourceapi.QualifiedName]resourceapi.DeviceAttri
 	if i.MTU != 0 {
 		setInt("mtu", int64(i.MTU))
 	}
+	if i.VF.PFMTU != 0 {
+		setInt("pfMTU", int64(i.VF.PFMTU))
+	}
 	if i.LinkSpeed != 0 {
 		setInt("linkSpeed", int64(i.LinkSpeed))
 	}

@@ -140,6 +140,8 @@ type VF struct {
 	// PFAltNames are that interface's alternative names, and PF identifies the physical function.
 	PFAltNames []string
 	PF         PCI
+	// PFMTU is the MTU of that interface, or 0 if unknown.
+	PFMTU int
 	// Index is the VF's number on the PF.
 	Index int
 	// Representor is the name of the VF's representor on the host. It is empty unless the PF is in switchdev mode.

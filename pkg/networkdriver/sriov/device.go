@@ -55,6 +55,8 @@ type Device struct {
 	Original *Original `json:"original,omitempty"`
 
 	manager *Manager
+	// pfMTU is read from the kernel and not stored.
+	pfMTU int
 	// rdma is the interface's RDMA device. A hardware RDMA device is read from the kernel and not stored. The journal
 	// stores the name of a software one (Soft-RoCE), because the kernel destroys that device when the interface moves
 	// into a pod.
@@ -153,6 +155,7 @@ func (d *Device) Info() device.Info {
 		},
 		VF: device.VF{
 			PFName: d.PFName, Index: d.VFID, Representor: d.representor, PFAltNames: facts.pfAltNames, PF: facts.pf,
+			PFMTU: d.pfMTU,
 		},
 		LinkType:       d.linkType(),
 		CheckConfig:    d.checkConfig,
@@ -261,7 +264,7 @@ func (d *Device) Merge(prepared types.Device) types.Device {
 	}
 	merged := *p
 	merged.Original, merged.Rates = nil, nil
-	merged.manager, merged.LinkSpeed = d.manager, d.LinkSpeed
+	merged.manager, merged.LinkSpeed, merged.pfMTU = d.manager, d.LinkSpeed, d.pfMTU
 	if d.facts != nil && p.Original != nil {
 		facts := *d.facts
 		facts.altNames = p.Original.Link.AltNames

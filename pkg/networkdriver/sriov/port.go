@@ -23,10 +23,10 @@ var vfRepresentorPort = regexp.MustCompile(`^pf\d+vf(\d+)$`)
 // physFn is a physical function.
 type physFn struct {
 	addr, driver string
-	// ifName, ifIndex and mac describe the PF's interface. They are zero if it has none in the host network namespace.
-	ifName  string
-	ifIndex int
-	mac     string
+	// These describe the PF's interface. They are zero if it has none in the host network namespace.
+	ifName       string
+	ifIndex, mtu int
+	mac          string
 	// infiniBand is true for an InfiniBand port. rdmaOnly is true if neither that port nor its VFs have interfaces,
 	// because the module ib_ipoib is not loaded.
 	infiniBand, rdmaOnly bool
@@ -55,7 +55,7 @@ func (s sysfs) physFn(addr string) (*physFn, error) {
 		return nil, err
 	}
 	if pf.representors = representors; dev != nil {
-		pf.ifName, pf.ifIndex, pf.mac = dev.name, dev.index, dev.mac
+		pf.ifName, pf.ifIndex, pf.mtu, pf.mac = dev.name, dev.index, dev.mtu, dev.mac
 	}
 	pf.speed = sync.OnceValue(func() int {
 		if pf.ifName == "" {

@@ -151,6 +151,9 @@ func (p *provisioner) applyMTU(ctx context.Context, pf *pfState, t target) (_ fi
 	return finding{}, false
 }
 
+const talosFix = "give the node's own NICs a DHCPv4Config or LinkConfig, and then set the Helm value " +
+	"agent.talosDefaultDHCPOff=true"
+
 // applyVFCount creates or recreates the PF's VFs if that is allowed. withdraw has the same meaning as in [result].
 func (p *provisioner) applyVFCount(ctx context.Context, pf *pfState, t target) (_ finding, withdraw bool) {
 	want := t.want.vfCount
@@ -180,8 +183,7 @@ func (p *provisioner) applyVFCount(ctx context.Context, pf *pfState, t target) (
 		return finding{}, false
 	case p.talosLeasesVFs:
 		return t.failed("vfCount", "no VFs are created, because Talos runs DHCP on each, which can change the node's address").
-			withFix("give the node's own NICs a DHCPv4Config or LinkConfig, and then set the Helm value " +
-				"agent.talosDefaultDHCPOff=true"), false
+			withFix(talosFix), false
 	case have != 0 && (t.want.resize || t.want.grow):
 		return p.resize(ctx, pf, t, have)
 	case have != 0:

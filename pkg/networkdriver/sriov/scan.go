@@ -168,6 +168,7 @@ func (m *Manager) deviceWith(v *virtFn, topology topology, linkSpeed int) *Devic
 		DeviceID: v.deviceID,
 		Driver:   v.driver,
 		manager:  m,
+		pfMTU:    v.pf.mtu,
 
 		infiniBand: v.pf.infiniBand, rdmaOnly: v.pf.rdmaOnly, representor: v.pf.representors[v.id],
 	}

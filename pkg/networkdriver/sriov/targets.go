@@ -225,7 +225,7 @@ func (p *provisioner) selectedTarget(t target, addr string) target {
 // describeNoMatch lists the node's PFs with the values that a selector compares.
 func describeNoMatch(pfs []device.PCI, entryOf map[string]string) string {
 	if len(pfs) == 0 {
-		return problem.Sprintf("the node has no PF").Fix("check that SR-IOV is turned on in the firmware")
+		return problem.Sprintf("the node has no PF").Fix("check that SR-IOV is turned on in the firmware; for ConnectX, that is SRIOV_EN and NUM_OF_VFS in mstconfig")
 	}
 	described := make([]string, len(pfs))
 	for i, pf := range pfs {

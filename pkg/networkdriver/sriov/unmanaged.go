@@ -98,6 +98,10 @@ func (h *hider) review(s *types.Snapshot, seen []seenVF, listed []string, view *
 		}
 		if p, found := h.examine(s, vf, view, pool, isCovered, isSpare); found {
 			problems = append(problems, p)
+		} else if h.provisioner.talosLeasesVFs && vf.netdev != nil {
+			problems = append(problems, v2alpha1.Problem{Impact: v2alpha1.ImpactNotice,
+				Message: problem.Sprintf("pool %s: Talos may run DHCP on its VFs, and unmanaged has no effect there", pool.PoolName).
+					Fix(talosFix)})
 		} else if hidesAll(pool) && !h.managers.Enabled() {
 			problems = append(problems, v2alpha1.Problem{Impact: v2alpha1.ImpactNotice,
 				Message: problem.Sprintf("pool %s: unmanaged has no effect, because the agent writes no udev rules", pool.PoolName).
