@@ -39,7 +39,7 @@ func (w owner) keepClass(ctx context.Context, access *blueprint.Access) (s class
 		existing = all.Items[i].DeepCopy()
 		isUsable := true
 		if s.isUnowned = ownerOf(existing, w.network.Name) == ""; s.isUnowned && access != nil {
-			isUsable = sameClass(existing, access.Class()) || sameClass(existing, access.OnlyVFs().Class())
+			isUsable = slices.ContainsFunc(access.Classes(), func(c *resourceapi.DeviceClass) bool { return sameClass(existing, c) })
 			s.isForeign = !namesNetwork(existing, access)
 		}
 		var kept bool

@@ -31,6 +31,8 @@ type Access struct {
 	// IfName is the name of the interface in pods. It may be empty.
 	IfName     string
 	VFIO, RDMA bool
+	// AvoidsVFIO excludes the VFs that someone has left on vfio-pci. They have no interface.
+	AvoidsVFIO bool
 	Clock      v2alpha1.ClockAccess
 	// Conditions narrow the pools' devices, as in [DeviceClass].
 	Conditions []string
@@ -42,7 +44,7 @@ func AccessOf(network *v2alpha1.CiliumNetworkDriverNetwork, driver string) Acces
 	a := Access{
 		Network: network.Name, Driver: driver, Pools: spec.AllowedPools(), Rails: len(spec.Rails) > 0,
 		IfName: network.ClassIfName(), VFIO: spec.DeviceClass.Driver != "", RDMA: spec.DeviceClass.RDMA,
-		Clock: spec.DeviceClass.Clock,
+		Clock: spec.DeviceClass.Clock, AvoidsVFIO: spec.Device == nil || spec.Device.SRIOV != nil,
 	}
 	if wish := spec.Wish(); wish != nil {
 		// Each node decides which pool has the NIC.
@@ -73,6 +75,8 @@ func (a Access) Class() *resourceapi.DeviceClass {
 		if !slices.Contains(conditions, isVF()) {
 			conditions = append(conditions, a.supportsVFIO())
 		}
+	} else if a.AvoidsVFIO {
+		conditions = append(conditions, fmt.Sprintf(`?driver.orValue("") != %q`, v2alpha1.DriverVFIO))
 	}
 	if a.Clock != "" {
 		parameters["clock"] = a.Clock
@@ -95,12 +99,16 @@ func (a Access) supportsVFIO() string {
 	return fmt.Sprintf("?allowVFIO.orValue(device.attributes[%q].%s)", a.Driver, isVF())
 }
 
-// OnlyVFs returns the access as release 0.7.0 has written it, which could bind only VFs to vfio-pci.
-func (a Access) OnlyVFs() Access {
-	if a.VFIO {
+// Classes returns the class, and the forms in which earlier releases have stored it.
+func (a Access) Classes() []*resourceapi.DeviceClass {
+	classes := []*resourceapi.DeviceClass{a.Class()}
+	a.AvoidsVFIO = false
+	classes = append(classes, a.Class())
+	if a.VFIO { // Release 0.7.0 could bind only VFs to vfio-pci.
 		a.Conditions = append(slices.Clone(a.Conditions), isVF())
+		classes = append(classes, a.Class())
 	}
-	return a
+	return classes
 }
 
 // Template returns the claim template for a namespace.
