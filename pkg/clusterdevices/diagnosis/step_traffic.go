@@ -72,7 +72,7 @@ func (t *diagnoser) checkRisks() {
 	}
 	// These last as the pod does.
 	for _, reason := range []string{
-		"NotBridgeable", "AddressNotKept", "RouteNotOffered", "NoHostAddress", "NUMAMisaligned",
+		"NotBridgeable", "AddressNotKept", "RouteNotOffered", "NoHostAddress", "NUMAMisaligned", "LeaseNotApplied",
 	} {
 		if e := t.latest(reason); e.Message != "" {
 			p := problem.Parse(e.Message)

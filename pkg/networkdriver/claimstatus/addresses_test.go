@@ -92,3 +92,11 @@ func TestSpoofingIsReportedOnlyWhileItIsPossible(t *testing.T) {
 		require.Equal(t, []deviceStatus{s}, read, "a restarted agent would write the claim again")
 	}
 }
+
+func TestHealthyDeviceSaysWhatItLacksOfItsLease(t *testing.T) {
+	healthy, partial := healthOf(nil), &types.Lease{NotApplied: "the router is not used"}
+	require.Equal(t, healthy, healthy.withLease(&types.Lease{}))
+	require.Equal(t, deviceHealth{"True", "LeaseNotApplied", partial.NotApplied}, healthy.withLease(partial))
+	down := deviceHealth{"False", "NoCarrier", ""}
+	require.Equal(t, down, down.withLease(partial))
+}

@@ -86,6 +86,15 @@ func healthOf(h *tables.DeviceHealth) deviceHealth {
 	return deviceHealth{metav1.ConditionFalse, h.Causes()[0], truncate.UTF8(h.Message(), maxMessageLen)}
 }
 
+// withLease says what a healthy device lacks of its lease, because the event expires long before many leases. The device
+// stays healthy, since its pod may not need that part.
+func (h deviceHealth) withLease(lease *types.Lease) deviceHealth {
+	if lease == nil || lease.NotApplied == "" || h.Reason != conditionHealthy {
+		return h
+	}
+	return deviceHealth{metav1.ConditionTrue, types.ReasonLeaseNotApplied, truncate.UTF8(lease.NotApplied, maxMessageLen)}
+}
+
 // withLoss adds what the interface has lost in its pod. A condition of the device that stops all traffic comes first.
 func (h deviceHealth) withLoss(a *types.Attachment) deviceHealth {
 	mayWork := slices.Contains([]types.Cause{types.CauseSlowLink, types.CauseMTUChanged, types.CauseVLANMaybeFiltered},

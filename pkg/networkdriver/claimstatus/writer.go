@@ -363,7 +363,8 @@ func (w *Writer) statusesOf(rows []*tables.DRAAllocation) ([]deviceStatus, error
 		s := &statuses[i]
 		row := byName[types.ShareName(s.Device, s.Share)]
 		if w.Faults != nil {
-			s.Health = healthOf(tables.HealthOf(w.DB.ReadTxn(), w.Faults, row)).withLoss(row.Attachment)
+			s.Health = healthOf(tables.HealthOf(w.DB.ReadTxn(), w.Faults, row)).withLoss(row.Attachment).
+				withLease(row.Config.Lease())
 		}
 		if describe := w.duplicates.Load(); describe != nil {
 			s.Conflicts = cmp.Or(truncate.UTF8((*describe)(row), maxMessageLen), s.Conflicts)

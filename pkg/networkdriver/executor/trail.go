@@ -20,7 +20,11 @@ func addressesInPod(row *tables.DRAAllocation) addresses {
 	}
 	ips := slices.Concat(row.Attachment.IPs, row.Attachment.Learned, configuredIPs(row))
 	slices.Sort(ips)
-	return addresses{strings.Join(slices.Compact(ips), ","), cmp.Or(row.Attachment.MAC, row.Config.MAC)}
+	mac := cmp.Or(row.Attachment.MAC, row.Config.MAC)
+	if mac == "" && row.Config.Userspace { // Such a device has no interface.
+		mac = row.NetworkData().HardwareAddress
+	}
+	return addresses{strings.Join(slices.Compact(ips), ","), mac}
 }
 
 // configuredIPs returns the addresses that the device has from its claim, its network or a DHCP server.
