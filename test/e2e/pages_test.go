@@ -32,6 +32,7 @@ var wantedOutput = map[string]string{
 	"ip address show lan":           `inet 10\.88\.0\.1\d\d/24`,
 	"ip address show net1":          `inet 10\.88\.0\.1\d\d/24`,
 	"ip address show bond0":         `inet 10\.77\.9\.\d+/24`,
+	"--net tcpdump":                 "listening on any",
 	"wget -qO-":                     "Hello from server",
 	"kubectl ndev --network":        `Attached +default/client +storage +10\.1\.0\.\d+/24 +ok`,
 	"kubectl ndev connectivity":     "2 passed, 0 failed",
@@ -68,6 +69,9 @@ func TestPages(t *testing.T) {
 	for _, blocks := range walk {
 		if page := blocks[0].File; page == dpdkGuide || page == rdmaGuide {
 			continue // They need NICs that the quick start has not taken, and have their own tests.
+		}
+		if blocks[0].File == "README.md" { // The page before it has removed the driver.
+			e.mustShell(installScript)
 		}
 		e.runSteps([]step{{path.Base(blocks[0].File), func(e *T) { e.runPage(blocks) }}})
 	}
@@ -116,11 +120,12 @@ func (e *T) runBlock(b docs.Block) (out string, err error) {
 		script = applying(script)
 	case docs.OnNode:
 		for _, n := range e.nodes {
-			if out, err = n.Run(e.ctx, "set -e\n"+script); err != nil {
-				break
+			ofNode, err := n.Run(e.ctx, "set -e\n"+script)
+			if out += ofNode; err != nil {
+				return out, err
 			}
 		}
-		return out, err
+		return out, nil
 	}
 	return e.Shell(e.ctx, repository, script, nil)
 }
