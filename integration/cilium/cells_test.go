@@ -38,7 +38,7 @@ import (
 )
 
 // The adaptation also covers the fake client of Cilium's own tests.
-var _ Clientset = (*testutils.FakeClientset)(nil)
+var _ hosted.Clientset = (*testutils.FakeClientset)(nil)
 
 // commandFlags are the flags that the driver shares with Cilium's packages daemon/cmd and operator/cmd. Those packages
 // import the complete programs.

@@ -232,7 +232,11 @@ func TestAPIEqualWishWritesNothing(t *testing.T) {
 }
 
 func TestKeptWishKeepsItsPlace(t *testing.T) {
-	older, kept, newer := v2alpha1.Wish{Key: "a", Pool: "a"}, v2alpha1.Wish{Key: "b", Pool: "b"}, v2alpha1.Wish{Key: "c", Pool: "c"}
+	wish := func(name string) (w v2alpha1.Wish) {
+		w.Key, w.Pool = name, name
+		return w
+	}
+	older, kept, newer := wish("a"), wish("b"), wish("c")
 	w := wishList{listed: sets.New("b"), distinct: []networkWish{
 		{wish: &older, nodes: labels.Everything()}, {wish: &newer, nodes: labels.Everything()},
 	}}
