@@ -121,6 +121,9 @@ func (s *site) testSetSplits(t *testing.T) {
 	s.refuses(t, "set lan --vlan 9", "network other has addresses")
 	s.refuses(t, "set lan --subnet 10.2.0.0/24", "ranges of 10.1.0.0/28 would be lost")
 	s.refuses(t, "set lan --subnet 10.2.0.0/24 --range=", "would lose its gateway")
+	s.add(t, `{apiVersion: resource.k8s.io/v1, kind: ResourceSlice, metadata: {name: lan}, spec: {nodeName: node1,
+  driver: networkdriver.cilium.io, pool: {name: node1/lan, generation: 1, resourceSliceCount: 1}, devices: [{name: a,
+  attributes: {deviceManager: {string: macvlan}, mtu: {int: 1500}, `+new(s.network(t, "lan")).Wish().Attribute+`: {string: "true"}}}]}}`)
 	s.refuses(t, "set lan --mtu 9000", "has the MTU 1500")
 	require.Regexp(t, `outside the new subnets.*10.1.0.11 \(pod default/app\)`,
 		s.must(t, "set lan --subnet 10.2.0.0/24 --range= --gateway 10.2.0.1 --dry-run"))

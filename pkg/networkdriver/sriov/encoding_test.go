@@ -175,7 +175,9 @@ func TestRestoreBelievesSysfs(t *testing.T) {
 	node.hideNetdev(pfAddr, pfName)
 	dev, err = devicetest.From(m.Decode([]byte(goodRecord), device.ClaimStatus))
 	require.NoError(t, err)
-	require.Equal(t, d.Info().Attributes(), dev.Info().Attributes())
+	stored := d.Info().Attributes()
+	delete(stored, "pfMTU")
+	require.Equal(t, stored, dev.Info().Attributes())
 }
 
 // If another program rebinds a prepared VF, the agent still returns the interface to the host network namespace and
