@@ -176,7 +176,7 @@ func tenantsOf(namespaces []metav1.PartialObjectMetadata, classes []resourceapi.
 }
 
 // convertAll returns the NADs of the tenants. It converts only those that have changed since the last call, and leaves
-// those beyond a namespace's ration to a later call.
+// those of a paused namespace, or beyond a namespace's ration, to a later call.
 func (r *reconciler) convertAll(
 	objects []unstructured.Unstructured, tenants map[string]*tenant, options convert.Options,
 ) (nads []*nad) {
@@ -204,7 +204,7 @@ func (r *reconciler) convertAll(
 	})
 	spent := conversions{}
 	for _, n := range nads {
-		if errors.Is(n.err, errWaiting) && spent.allow(n) {
+		if errors.Is(n.err, errWaiting) && time.Now().After(r.pausedUntil[n.key.Namespace]) && spent.allow(n) {
 			n.convert(options)
 		}
 		if err := n.omitNewerFields(r.crds); err != nil {

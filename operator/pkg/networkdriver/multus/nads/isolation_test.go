@@ -230,11 +230,11 @@ func (c *countedGets) Get(ctx context.Context, key client.ObjectKey, into client
 // A pass must not try each edit of a backlog whose NADs have been deleted meanwhile.
 func TestOutdatedBacklog(t *testing.T) {
 	f, cached := newFixture(t, false), &unstructured.UnstructuredList{}
-	for i := range 2 * backlogSize {
+	for i := range 2 * maxExchange {
 		f.put(fmt.Sprint("blue/a", i), `"mtu": 1400`, "")
 	}
 	f.converge()
-	for i := range 2 * backlogSize {
+	for i := range 2 * maxExchange {
 		edited := f.put(fmt.Sprint("blue/a", i), `"mtu": 1300`, "")
 		cached.Items = append(cached.Items, unstructured.Unstructured{Object: edited.Content})
 	}
@@ -243,7 +243,7 @@ func TestOutdatedBacklog(t *testing.T) {
 	f.reconciler.cache, f.reconciler.api = frozen{f, []client.ObjectList{cached}}, api
 	f.pass()
 	require.Positive(t, api.count)
-	require.Less(t, api.count, backlogSize)
+	require.Less(t, api.count, maxExchange)
 }
 
 func TestEditCarriesNoChosenMACIntoAnotherVLAN(t *testing.T) {
@@ -307,7 +307,7 @@ func (c countedWrites) Delete(ctx context.Context, o client.Object, options ...c
 
 // Edits that can only take effect together must not make a pass long, because other namespaces wait for its end.
 func TestEditsThatNeedEachOtherTakeTurns(t *testing.T) {
-	const nads, writesOfOneEdit = backlogSize + 8, 5
+	const nads, writesOfOneEdit = maxExchange + 8, 5
 	for name, cidrOf := range map[string]func(nad, version int) string{
 		"each takes the next range": func(i, version int) string { return fmt.Sprintf("10.1.%d.0/24", (i+version)%nads) },
 		"all share a range":         func(_, version int) string { return fmt.Sprintf("10.1.0.0/%d", 24-version) },
@@ -324,7 +324,7 @@ func TestEditsThatNeedEachOtherTakeTurns(t *testing.T) {
 				writes = 0
 				clear(f.reconciler.pausedUntil)
 				f.pass()
-				require.LessOrEqual(t, writes, (backlogSize+1)*writesOfOneEdit, name)
+				require.LessOrEqual(t, writes, (maxExchange+1)*writesOfOneEdit, name)
 			}
 			for i := range nads {
 				f.requireConverted(fmt.Sprint("blue/a", i), cidrOf(i, version))
@@ -356,13 +356,21 @@ func TestConversionsAreRationed(t *testing.T) {
 	require.Equal(t, 1, converted())
 	require.Empty(t, f.events["blue/n2"], "waiting is no refusal")
 	f.pass()
+	require.Equal(t, 1, converted(), "a paused namespace gets no conversion")
+	for range 2 {
+		clear(f.reconciler.pausedUntil)
+		f.pass()
+	}
 	require.Len(t, f.converge(), 4)
 
 	put(25)
 	f.pass()
 	require.Equal(t, 1, converted())
 	require.Equal(t, "10.2.0.0/24", f.networkOf("blue/n2").Spec.Subnets[0].CIDR, "the previous version stays")
-	f.pass()
+	for range 2 {
+		clear(f.reconciler.pausedUntil)
+		f.pass()
+	}
 	require.Len(t, f.converge(), 4)
 	f.requireConverted("blue/n2", "10.2.0.0/25")
 }

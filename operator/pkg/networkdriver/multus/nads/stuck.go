@@ -72,7 +72,7 @@ func (p *placer) firstToGiveWay(stuck sets.Set[string]) (first *request) {
 			first = r
 		}
 	}
-	if len(written) <= backlogSize {
+	if len(written) <= maxExchange {
 		return nil
 	}
 	return first

@@ -13,7 +13,10 @@ import (
 
 // A namespace with more than backlogSize pending changes gets one in a pass, and then pauses for backlogPause. That leaves
 // time, and a part of the operator's rate limit, to the others.
-const backlogSize, backlogPause = 16, 100 * time.Millisecond
+const backlogSize, backlogPause = 2, 100 * time.Millisecond
+
+// maxExchange is the number of networks that one pass writes for NADs that can only change together.
+const maxExchange = 16
 
 var errWaiting = errors.New("a later pass will convert it")
 
