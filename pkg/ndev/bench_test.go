@@ -6,7 +6,6 @@ package ndev
 import (
 	"bytes"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -29,8 +28,6 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
-	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
 // sliceOf returns a ResourceSlice of VFs with all attributes that the driver publishes.
@@ -164,25 +161,6 @@ func (l *large) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", runtime.ContentTypeJSON)
 		_ = json.NewEncoder(w).Encode(configs)
 		return
-	case strings.HasSuffix(r.URL.Path, "/"+v2alpha1.NetworkResource):
-		networks := &v2alpha1.CiliumNetworkDriverNetworkList{}
-		for _, name := range largeNetworks() {
-			networks.Items = append(networks.Items, *blueprint.Network(name, v2alpha1.CiliumNetworkDriverNetworkSpec{}))
-		}
-		w.Header().Set("Content-Type", runtime.ContentTypeJSON)
-		_ = json.NewEncoder(w).Encode(networks)
-		return
-	case strings.HasSuffix(r.URL.Path, "/deviceclasses"):
-		classes := &resourceapi.DeviceClassList{}
-		for _, name := range largeNetworks() {
-			class := blueprint.DeviceClass(name, v2alpha1.DefaultDriverName, []string{"pool"})
-			class.Spec.ExtendedResourceName = new(v2alpha1.DefaultDriverName + "/" + name)
-			class.Spec.Config = []resourceapi.DeviceClassConfiguration{{
-				DeviceConfiguration: blueprint.Parameters(v2alpha1.DefaultDriverName, fmt.Appendf(nil, `{"network":%q}`, name)),
-			}}
-			classes.Items = append(classes.Items, *class)
-		}
-		list = classes
 	default:
 		http.NotFound(w, r)
 		return
@@ -190,9 +168,6 @@ func (l *large) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", runtime.ContentTypeProtobuf)
 	_ = l.encoder.Encode(list, w)
 }
-
-// largeNetworks returns ten networks that all nodes have. All pods are on the first.
-func largeNetworks() []string { return strings.Fields("storage a b c d e f g h i") }
 
 func nodeName(i int) string { return fmt.Sprintf("worker-%05d.example.com", i) }
 
@@ -275,27 +250,3 @@ func BenchmarkNdev(b *testing.B) {
 		})
 	}
 }
-
-// BenchmarkNetworks compares list and describe with the list of devices, for 1,000 nodes and 10,000 pods.
-func BenchmarkNetworks(b *testing.B) {
-	url := newLarge(b, 1000, 10, 10000)
-	step := func(program, args, want string, count int) testenv.Step {
-		return func() func() {
-			args := args + " --server " + url + " --kubeconfig " + os.DevNull
-			cmd := exec.CommandContext(b.Context(), program, strings.Fields(args)...)
-			cmd.Env = append(os.Environ(), childEnv+"="+args)
-			out, err := cmd.Output()
-			return func() {
-				require.NoError(b, err)
-				require.Equal(b, count, bytes.Count(out, []byte(want)))
-			}
-		}
-	}
-	took := testenv.Medians(b, step(*baseline, "", "Attached", 10000),
-		step(os.Args[0], "list", "1000/1000", len(largeNetworks())), step(os.Args[0], "describe storage", "Attached", 10000))
-	b.ReportMetric(took[0], "devices-ms")
-	b.ReportMetric(took[1]/took[0], "list-ratio")
-	b.ReportMetric(took[2]/took[0], "describe-ratio")
-}
-
-var baseline = flag.String("baseline", os.Args[0], "The kubectl-ndev whose list of devices BenchmarkNetworks times")

@@ -56,7 +56,7 @@ var pluginRows = [][2]string{
 	{"create", "create spare --macvlan lan0 --subnet 192.0.2.0/24 -A --wait=false"},
 	{"set gateway", "set net-0 --gateway 10.0.0.1 --dry-run"}, {"set namespaces", "?set net-1 --namespaces team-1 --dry-run"},
 	{"delete", "delete spare"}, {"connectivity", "?connectivity net-0 -l name=node-1 --image probe --timeout 2s"},
-	{"convert", "convert"}, {"complete networks", "__complete describe n"}, {"complete nodes", "__complete --node n"},
+	{"convert", "?convert"}, {"complete networks", "__complete describe n"}, {"complete nodes", "__complete --node n"},
 	{"complete pods", "__complete pod team-0/"},
 }
 
@@ -216,6 +216,11 @@ func startCopies(b *testing.B, size int) *copies {
 		"/apis/resource.k8s.io/v1/resourceslices": "resourceslices",
 	})
 	c.addPods(5 * c.nodes)
+	for i := range c.networks {
+		c.mustCreate("/apis/k8s.cni.cncf.io/v1/namespaces/team-0/network-attachment-definitions", `{apiVersion: k8s.cni.cncf.io/v1,
+			kind: NetworkAttachmentDefinition, metadata: {name: old-%d}, spec: {config: '{"type": "macvlan", "master": "eth1",
+			"ipam": {"type": "whereabouts", "range": "172.20.%[1]d.0/24"}}'}}`, i)
+	}
 	waiting := newPod("waiting", "")
 	_, err = c.admin.CoreV1().Pods("team-0").Create(b.Context(), waiting, metav1.CreateOptions{})
 	require.NoError(b, err)

@@ -211,7 +211,7 @@ func (t *tenant) besideCrowdedPod(commands []string) cost {
 	return used
 }
 
-// besideNADs times a NAD until it has a template, right after ten NADs of another namespace with many unknown keys.
+// besideNADs times NADs until they have templates, each right after ten NADs of another namespace with many unknown keys.
 func (c *cluster) besideNADs(r release, number, size int) cost {
 	c.replaceOperator(r, "--network-driver-webhook-port=9443", "--network-driver-nad-namespaces=kubernetes.io/metadata.name")
 	tenant, created := "nads-"+r.name, 0
@@ -238,10 +238,12 @@ func (c *cluster) besideNADs(r release, number, size int) cost {
 	neighbor() // This waits for the operator's start.
 	idle, busy := median(idleTimeOfRow, neighbor), time.Duration(0)
 	used := c.measure(c.operatorPID, operatorUser, func() {
-		for range 10 {
-			create(tenant, strings.Join(numbered(600*size, `,"%xk%x":1`), ""))
-		}
-		busy = neighbor()
+		busy = median(idleTimeOfRow, func() time.Duration {
+			for range 10 {
+				create(tenant, strings.Join(numbered(600*size, `,"%xk%x":1`), ""))
+			}
+			return neighbor()
+		})
 		c.awaitQuiet(c.operatorPID)
 	})
 	c.deleteAll(pathOf(tenant))
