@@ -32,6 +32,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // Kind and Resource identify MultiNetworkPolicy in the API.
@@ -42,6 +44,9 @@ var (
 
 // ForAnnotation lists the networks of a policy, separated by commas.
 const ForAnnotation = "k8s.v1.cni.cncf.io/policy-for"
+
+// maxFor limits the entries of [ForAnnotation].
+const maxFor = 64
 
 // The condition of a device in its claim's status, and its reasons. Only ReasonEnforced makes it true.
 const (
@@ -104,10 +109,10 @@ type peer struct {
 func Parse(object *unstructured.Unstructured) *Policy {
 	p := &Policy{
 		Namespace: object.GetNamespace(), Name: object.GetName(),
-		For:  strings.Fields(strings.ReplaceAll(object.GetAnnotations()[ForAnnotation], ",", " ")),
 		pods: labels.Everything(), isolates: [Directions]bool{true, true}, size: 1,
 	}
-	p.forKey = digest(fmt.Sprintf("%q", slices.Compact(slices.Sorted(slices.Values(p.For)))))
+	forErr := p.readFor(object.GetAnnotations()[ForAnnotation])
+	p.forKey = digest(fmt.Sprintf("%q", slices.Sorted(slices.Values(p.For))))
 	var spec networkingv1.NetworkPolicySpec
 	raw, err := json.Marshal(object.Object["spec"])
 	if err == nil {
@@ -116,10 +121,28 @@ func Parse(object *unstructured.Unstructured) *Policy {
 	if err == nil {
 		err = p.read(spec)
 	}
-	if err != nil {
-		p.Invalid, p.rules = err, [Directions][]rule{}
+	if p.Invalid = cmp.Or(err, forErr); p.Invalid != nil || p.size > MaxSize {
+		p.rules = [Directions][]rule{} // It allows nothing, so its rules need no memory.
 	}
 	return p
+}
+
+// Size returns the policy's share of [MaxSize].
+func (p *Policy) Size() int { return p.size }
+
+// readFor keeps each entry once, and at most maxFor, because each pod is compared with each entry.
+func (p *Policy) readFor(annotation string) error {
+	for entry := range strings.FieldsSeq(strings.ReplaceAll(annotation, ",", " ")) {
+		switch {
+		case slices.Contains(p.For, entry):
+		case len(p.For) == maxFor:
+			return problem.Errorf("the annotation %s names more than %d networks, and the others have no effect", ForAnnotation, maxFor).
+				Fix("divide them among several policies")
+		default:
+			p.For = append(p.For, strings.Clone(entry))
+		}
+	}
+	return nil
 }
 
 func (p *Policy) read(spec networkingv1.NetworkPolicySpec) error {

@@ -82,6 +82,18 @@ func TestPolicyFor(t *testing.T) {
 	require.Equal(t, []string{"red"}, attachments.Networks(p, "blue"), "a listed definition hides a network's name")
 }
 
+func TestPolicyNamesFewNetworks(t *testing.T) {
+	parse := func(annotation string) *netpolicy.Policy {
+		return netpolicy.Parse(policytest.Object(t, "x", "p", annotation, ""))
+	}
+	p := parse(strings.Repeat("a,", 1000) + repeat(63, "n%d"))
+	require.NoError(t, p.Invalid)
+	require.Len(t, p.For, 64)
+	p = parse(repeat(65, "n%d"))
+	require.ErrorContains(t, p.Invalid, "more than 64 networks")
+	require.Len(t, p.For, 64)
+}
+
 func TestGap(t *testing.T) {
 	pod := policytest.Annotated(`[{"name": "a"}, {"name": "b", "namespace": "y", "interface": "bond0"}]`)
 	require.Equal(t, "x/a", netpolicy.AttachmentOf(pod, "x", "net1", ""))

@@ -15,7 +15,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
-// largeRules is the number of address and port ranges above which a transaction takes more than a few milliseconds.
+// largeRules is the number of entries and peers above which a transaction takes more than a few milliseconds.
 const largeRules = 1000
 
 // selection is the part of a namespace's policies and peer sets that decides the rules of an interface.
@@ -25,6 +25,8 @@ type selection struct {
 	scope netpolicy.Scope
 	pod   netpolicy.Pod
 	sets  []*peerSet
+	// size counts the entries of the policies and the peers of the sets.
+	size int
 }
 
 // selectFor returns the selection for a pod's device. The watch may be nil.
@@ -40,6 +42,7 @@ func (w *namespaceWatch) selectFor(row *tables.DRAAllocation, pod netpolicy.Pod)
 	var key []byte
 	for _, p := range policies {
 		key = fmt.Appendf(key, "%p ", p)
+		s.size += p.Size()
 	}
 	for _, set := range w.sets.all() {
 		if set.Network != row.Config.Network {
@@ -50,6 +53,7 @@ func (w *namespaceWatch) selectFor(row *tables.DRAAllocation, pod netpolicy.Pod)
 		}
 		if readsPeers {
 			s.sets, key = append(s.sets, set), fmt.Appendf(key, "%p ", set)
+			s.size += len(set.Peers)
 		}
 	}
 	if readsPorts {
@@ -67,17 +71,6 @@ type compiled struct {
 	netpolicy.Rules
 	// refusal explains why the rules allow less than the policies ask for.
 	refusal error
-}
-
-func (c *compiled) isLarge() bool {
-	size := 0
-	for _, filter := range c.Rules {
-		size += len(filter.Spans)
-		for _, ports := range filter.Classes {
-			size += len(ports)
-		}
-	}
-	return size > largeRules
 }
 
 // compiledRules compiles each selection once, and keeps the result for as long as an interface has it.

@@ -69,9 +69,9 @@ type Enforcer struct {
 	// Audits makes [Enforcer.Audit] report the policies that are meant for a device without a network.
 	Audits bool
 
-	// installing is keyed by network namespace, and turns by namespace.
-	installing, turns keylock.Locks[string]
-	compiled          compiledRules
+	// installing is keyed by network namespace, and the others by namespace.
+	installing, turns, listing keylock.Locks[string]
+	compiled                   compiledRules
 
 	mu         sync.Mutex // guards the fields below
 	crd        *crdWatch
@@ -212,12 +212,26 @@ func (e *Enforcer) catchUp(ctx context.Context, namespace string) error {
 	if w == nil {
 		return nil
 	}
-	before := w.policies.currentVersion()
+	// A tenant decides the size of the list, so its pods make one at a time, and share each that began after they asked.
+	asked := time.Now()
+	unlock, err := e.listing.Lock(ctx, namespace)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if w.currentAt.After(asked) {
+		return nil
+	}
+	before, began := w.policies.currentVersion(), time.Now()
 	current, err := e.API.Resource(netpolicy.Resource).Namespace(namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return client.Unanswered(err)
 	}
-	return await(ctx, func() bool { return w.listed() && w.policies.reflects(current, before) })
+	if err := await(ctx, func() bool { return w.listed() && w.policies.reflects(current, before) }); err != nil {
+		return err
+	}
+	w.currentAt = began
+	return nil
 }
 
 // Covers reports whether policies can apply to the device.
@@ -357,21 +371,18 @@ func (e *Enforcer) Outdated(i podinterface.Interface) bool {
 	return !last.isBare || e.crdState() == crdServed && last.heldSince.IsZero() && !last.hasCleared(i)
 }
 
-// AwaitTurn lets the interfaces of a namespace install large rules one at a time. One tenant's policy then takes at most
-// one CPU and the memory of one transaction. Call done after Enforce.
+// AwaitTurn lets the interfaces of a namespace compile and install large rules one at a time. One tenant's policy then
+// takes at most one CPU and the memory of one transaction. Call done after Enforce.
 func (e *Enforcer) AwaitTurn(ctx context.Context, i podinterface.Interface) (done func(), _ error) {
 	in, selected, complete := e.inputOf("", i)
-	if !complete || !in.isFiltered {
+	if !complete || !in.isFiltered || selected.size <= largeRules {
 		return func() {}, nil
-	}
-	rules := e.compiled.of(selected)
-	if !rules.isLarge() {
-		return func() { runtime.KeepAlive(rules) }, nil
 	}
 	unlock, err := e.turns.Lock(ctx, i.Stored().ClaimNamespace)
 	if err != nil {
 		return nil, fmt.Errorf("wait for the rules of the namespace's other pods: %w", err)
 	}
+	rules := e.compiled.of(selected) // Enforce then holds the claim's lock for less time.
 	return func() { unlock(); runtime.KeepAlive(rules) }, nil
 }
 

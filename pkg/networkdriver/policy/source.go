@@ -39,6 +39,8 @@ type namespaceWatch struct {
 	stop     func()
 	// usedAt is guarded by the enforcer's mutex.
 	usedAt time.Time
+	// currentAt is when the last list began that policies has caught up with. The lock listing guards it.
+	currentAt time.Time
 }
 
 func watchNamespace(log *slog.Logger, api dynamic.Interface, namespace string, changed func()) *namespaceWatch {
