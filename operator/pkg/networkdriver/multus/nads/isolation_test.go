@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	resourceapi "k8s.io/api/resource/v1"
@@ -389,4 +390,14 @@ func TestEditCannotMoveSpoofing(t *testing.T) {
 	f.converge()
 	require.Contains(t, f.events["red/a"], "remove spec.allowSpoofing")
 	require.Zero(t, f.networkOf("red/a").Spec.Vlan)
+}
+
+func TestWaitingNADKeepsBestEffort(t *testing.T) {
+	f := newFixture(t, true)
+	f.put("red/a", inRange("10.1.0.0/24"), v2alpha1.PolicyBestEffort)
+	f.converge()
+	clear(f.reconciler.converted) // as after a restart
+	f.reconciler.pausedUntil["red"] = time.Now().Add(time.Hour)
+	f.pass()
+	require.Equal(t, v2alpha1.PolicyBestEffort, f.networkOf("red/a").Spec.Policy.Mode)
 }

@@ -239,9 +239,11 @@ func (p *placer) complete(result *plan) {
 			r.slot = p.slotOf[r.current]
 		}
 		users[r.slot] = append(users[r.slot], r.key)
-		if len(r.forms) == 0 || !isBestEffort(r.forms[0].Network) {
-			wantsDefault[r.slot] = true
+		asks := len(r.forms) > 0 && isBestEffort(r.forms[0].Network)
+		if errors.Is(r.nad.err, errWaiting) && r.current != nil { // Its network stays as it is until it is converted.
+			asks = isBestEffort(&r.current.Spec)
 		}
+		wantsDefault[r.slot] = wantsDefault[r.slot] || !asks
 	}
 	for _, s := range p.slots {
 		if isOwn(s.wanted) && len(users[s]) == 0 {

@@ -160,7 +160,8 @@ func (r *reconciler) apply(ctx context.Context, c *cluster, p *plan) error {
 	var errs []error
 	pauseAfter := func(err error, namespace string) {
 		if err != nil {
-			errs, r.pausedUntil[namespace] = append(errs, err), time.Now().Add(firstRetry)
+			// Extending a pause would let the passes of a busy namespace keep this one's NADs from being converted.
+			errs, r.pausedUntil[namespace] = append(errs, err), cmp.Or(r.pausedUntil[namespace], time.Now().Add(firstRetry))
 		}
 	}
 	failed := map[*network]error{}
