@@ -8,9 +8,12 @@ import (
 	"fmt"
 	"iter"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 	"unique"
+
+	"go4.org/netipx"
 
 	"github.com/go-logr/logr"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -92,6 +95,8 @@ type addressIndex struct {
 	byNetwork, byNode map[string]map[string]*address
 	// claims counts the addresses in use, by network and claim UID.
 	claims map[string]map[string]int
+	// spans has a range in each IP family around all addresses that a network has had since it last had none.
+	spans map[string]map[bool]netipx.IPRange
 	// subscribers are called for each address that is added, changed or deleted.
 	subscribers []func(*address)
 }
@@ -105,6 +110,7 @@ func newAddressIndex() *addressIndex {
 }
 
 func (l *addressIndex) clear() {
+	l.spans = map[string]map[bool]netipx.IPRange{}
 	l.byName, l.byNetwork, l.byNode, l.claims = map[string]*address{}, map[string]map[string]*address{}, map[string]map[string]*address{}, map[string]map[string]int{}
 }
 
@@ -163,12 +169,17 @@ func (l *addressIndex) allocatedIn(network string) iter.Seq2[netip.Addr, bool] {
 	}
 }
 
-// ofNetworks iterates over the addresses of the selected networks, including deleted networks. The index is read-locked
-// during the iteration.
-func (l *addressIndex) ofNetworks(asked func(network string) bool) iter.Seq[*address] {
+// near iterates over the addresses of those other networks, including deleted ones, that may have one in the network's
+// subnets. The index is read-locked during the iteration.
+func (l *addressIndex) near(n *v2alpha1.CiliumNetworkDriverNetwork) iter.Seq[*address] {
+	var subnets []netipx.IPRange
+	for _, s := range n.Spec.Subnets {
+		subnets = append(subnets, netipx.RangeOfPrefix(s.Prefix()))
+	}
 	return l.read(func(yield func(*address) bool) {
 		for network, addresses := range l.byNetwork {
-			if !asked(network) {
+			overlaps := func(subnet netipx.IPRange) bool { return subnet.Overlaps(l.spans[network][subnet.From().Is6()]) }
+			if network == n.Name || !slices.ContainsFunc(subnets, overlaps) {
 				continue
 			}
 			for _, a := range addresses {
@@ -222,7 +233,9 @@ func (l *addressIndex) usedByNode(network string) (map[string][]netip.Addr, bool
 func (l *addressIndex) put(name string, a *address) {
 	if before := l.byName[name]; before != nil {
 		delete(l.byName, name)
-		drop(l.byNetwork, before.network, name)
+		if drop(l.byNetwork, before.network, name); l.byNetwork[before.network] == nil {
+			delete(l.spans, before.network)
+		}
 		drop(l.byNode, before.node, name)
 		drop(l.byNode, before.secondNode(), name)
 		if claims := l.claims[before.network]; before.inUse() {
@@ -238,6 +251,7 @@ func (l *addressIndex) put(name string, a *address) {
 	}
 	l.byName[name] = a
 	into(l.byNetwork, a.network)[name] = a
+	l.widenSpan(a)
 	into(l.byNode, a.node)[name] = a
 	if a.shared != nil {
 		into(l.byNode, a.secondNode())[name] = a
@@ -246,6 +260,19 @@ func (l *addressIndex) put(name string, a *address) {
 		into(l.claims, a.network)[a.claimUID]++
 	}
 	l.notify(a)
+}
+
+func (l *addressIndex) widenSpan(a *address) {
+	if l.spans[a.network] == nil {
+		l.spans[a.network] = map[bool]netipx.IPRange{}
+	}
+	ends := []netip.Addr{a.addr}
+	if span := l.spans[a.network][a.addr.Is6()]; span.IsValid() {
+		ends = append(ends, span.From(), span.To())
+	}
+	if a.addr.IsValid() {
+		l.spans[a.network][a.addr.Is6()] = netipx.IPRangeFrom(slices.MinFunc(ends, netip.Addr.Compare), slices.MaxFunc(ends, netip.Addr.Compare))
+	}
 }
 
 func (l *addressIndex) notify(a *address) {

@@ -5,6 +5,7 @@ package networks
 
 import (
 	"fmt"
+	"net/netip"
 	"runtime"
 	"slices"
 	"testing"
@@ -100,10 +101,25 @@ func BenchmarkAddressIndex(b *testing.B) {
 	n := network("storage", 0, 7, nil, "10.0.0.0/8")
 	for b.Loop() {
 		count(&n, l.ofNetwork("storage"), l.claimsOf("storage"), nil)
-		setConditions(&n, nil, l.ofNetworks(func(name string) bool { return name != "storage" }), apart)
+		setConditions(&n, nil, l.near(&n), apart)
 	}
 	if n.Status.UsedAddresses != hosts {
 		b.Fatal(n.Status.UsedAddresses)
 	}
 	b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc)/hosts, "heap-B/address")
+}
+
+func TestOnlyNearbyAddressesAreWalked(t *testing.T) {
+	l := newAddressIndex()
+	for name, network := range map[string]string{
+		"10.1.0.5": "own", "10.0.0.5": "around", "10.2.0.5": "around", "10.3.0.5": "far", "2001:db8::5": "far",
+	} {
+		l.put(name, &address{name: name, network: network, addr: netip.MustParseAddr(name)})
+	}
+	n := &v2alpha1.CiliumNetworkDriverNetwork{}
+	n.Name, n.Spec.Subnets = "own", []v2alpha1.NetworkSubnet{{CIDR: "10.1.0.0/24"}}
+	require.ElementsMatch(t, []*address{l.byName["10.0.0.5"], l.byName["10.2.0.5"]}, slices.Collect(l.near(n)))
+	l.put("10.3.0.5", nil)
+	l.put("2001:db8::5", nil)
+	require.NotContains(t, l.spans, "far")
 }

@@ -152,8 +152,7 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	network.Status.ObservedGeneration = network.Generation
 	moreEventsIn := r.balancers.Report(network, r.index.allocatedIn(network.Name))
 	count(network, r.index.ofNetwork(network.Name), r.index.claimsOf(network.Name), r.reportPrefixes(network))
-	setConditions(network, neighbors, r.index.ofNetworks(func(name string) bool { return name != network.Name }),
-		r.segments.Between)
+	setConditions(network, neighbors, r.index.near(network), r.segments.Between)
 	r.classes.SetCondition(network)
 	result := reconcile.Result{RequeueAfter: r.reportNodes(ctx, network)}
 	r.metrics.set(network)
@@ -240,7 +239,7 @@ func readyOf(n *v2alpha1.CiliumNetworkDriverNetwork) string {
 	return ""
 }
 
-// setConditions sets the network's conditions. addresses holds the addresses of all other networks. Newer networks
+// setConditions sets the network's conditions. addresses holds those of other networks. Newer networks
 // count too, because they may have allocated addresses before this network was changed to overlap them.
 func setConditions(network *v2alpha1.CiliumNetworkDriverNetwork, all []v2alpha1.CiliumNetworkDriverNetwork,
 	addresses iter.Seq[*address],
