@@ -9,7 +9,9 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
+	"github.com/cilium/networkdriver/pkg/nic"
 )
 
 // maxPodObjects is the number of links, addresses and rules, taken together, up to which a scan reads a pod. The kernel
@@ -45,4 +47,18 @@ func (m *Mover) isCrowded(netns string) bool {
 		}
 	}
 	return false
+}
+
+// glanceAt stands for the read of a link in a crowded pod. It notices only that the link has gone down or has come up.
+func (m *Mover) glanceAt(d Subject) (v verdict) {
+	if !d.IsConfigured {
+		return v
+	}
+	// The search for misplaced links deals with one that cannot be read.
+	_ = m.inPod(d.Attachment.NetNS, func(host, pod *nic.Place) error {
+		state, err := readLinkState(host, pod.NS, d.Attachment.IfIndex)
+		v.needsRestore = err == nil && state.up == (d.Attachment.Loss.Reason == claimdevices.ReasonInterfaceDown)
+		return err
+	})
+	return v
 }

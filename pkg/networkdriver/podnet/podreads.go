@@ -39,19 +39,17 @@ type timed[T any] struct {
 }
 
 // run returns the results of the reads that end in time. A pod's late reads continue, and stand for its next ones. The
-// pod then rests. A pod is skipped if isReadable, which counts as a part of its reads, returns false.
-func (r *podReads[T]) run(reads map[linkInPod]func() T, isReadable func(netns string) bool) map[linkInPod]T {
+// pod then rests.
+func (r *podReads[T]) run(reads map[linkInPod]func() T) map[linkInPod]T {
 	pods := map[string][]linkInPod{}
 	for link := range reads { // The order is random, so each link of a slow pod gets its turn.
 		pods[link.netns] = append(pods[link.netns], link)
 	}
 	readPod := func(pod string) timed[T] {
 		read := timed[T]{values: map[linkInPod]T{}, began: time.Now()}
-		if isReadable(pod) {
-			for _, link := range pods[pod] {
-				if read.values[link] = reads[link](); time.Since(read.began) > readBudget {
-					break
-				}
+		for _, link := range pods[pod] {
+			if read.values[link] = reads[link](); time.Since(read.began) > readBudget {
+				break
 			}
 		}
 		read.end = time.Now()

@@ -11,8 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func anyPod(string) bool { return true }
-
 func TestLinksShareTheirPodsBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := map[linkInPod]func() bool{}
@@ -21,8 +19,7 @@ func TestLinksShareTheirPodsBudget(t *testing.T) {
 			all[linkInPod{"slow", i}] = func() bool { time.Sleep(readBudget * 2 / 3); return true }
 		}
 		var reads podReads[bool]
-		require.Len(t, reads.run(all, anyPod), 32+2)
-		require.Len(t, reads.run(all, func(pod string) bool { return pod == "slow" }), 2)
+		require.Len(t, reads.run(all), 32+2)
 	})
 }
 
@@ -39,15 +36,15 @@ func TestSlowPodHoldsUpNoOther(t *testing.T) {
 		quick, busy, router := linkInPod{netns: "a"}, linkInPod{netns: "b"}, linkInPod{netns: "c"}
 		all := map[linkInPod]func() int{quick: counting(0), busy: counting(time.Second), router: counting(time.Minute)}
 		var reads podReads[int]
-		require.Equal(t, map[linkInPod]int{quick: 1, busy: 1}, reads.run(all, anyPod))
-		require.Equal(t, map[linkInPod]int{quick: 2, busy: 2}, reads.run(all, anyPod))
+		require.Equal(t, map[linkInPod]int{quick: 1, busy: 1}, reads.run(all))
+		require.Equal(t, map[linkInPod]int{quick: 2, busy: 2}, reads.run(all))
 		time.Sleep(time.Minute)
-		require.Equal(t, map[linkInPod]int{quick: 3, busy: 3, router: 1}, reads.run(all, anyPod))
+		require.Equal(t, map[linkInPod]int{quick: 3, busy: 3, router: 1}, reads.run(all))
 		time.Sleep(2 * time.Minute)
-		require.NotContains(t, reads.run(all, anyPod), router)
+		require.NotContains(t, reads.run(all), router)
 		require.Empty(t, reads.late, "the router rests")
 		time.Sleep(2 * time.Minute)
-		reads.run(all, anyPod)
+		reads.run(all)
 		require.Contains(t, reads.late, router.netns)
 		time.Sleep(time.Minute) // The last read must end before the test.
 	})

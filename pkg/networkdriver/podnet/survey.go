@@ -118,7 +118,7 @@ func (s *Survey) Examine(m *Mover, devices []Subject) []Finding {
 		}
 	}
 	reads, places := map[linkInPod]func() verdict{}, map[linkInPod]int{}
-	followed := map[string]int{}
+	followed, crowded := map[string]int{}, map[string]func() bool{}
 	for i := range devices {
 		d := &devices[i]
 		if d.Attachment == nil || d.Attachment.Moved {
@@ -138,12 +138,21 @@ func (s *Survey) Examine(m *Mover, devices []Subject) []Finding {
 		if current.inPod {
 			followed[link.netns] = current.namespace
 		}
-		places[link], reads[link] = i, func() verdict { return s.read(m, *d, current) }
+		if crowded[link.netns] == nil {
+			crowded[link.netns] = sync.OnceValue(func() bool { return m.isCrowded(link.netns) })
+		}
+		isCrowded := crowded[link.netns]
+		places[link], reads[link] = i, func() verdict {
+			if isCrowded() {
+				return m.glanceAt(*d)
+			}
+			return s.read(m, *d, current)
+		}
 	}
 	if host != nil {
 		host.Close()
 	}
-	for link, v := range s.reads.run(reads, func(netns string) bool { return !m.isCrowded(netns) }) {
+	for link, v := range s.reads.run(reads) {
 		found := &findings[places[link]]
 		found.Drift, found.NeedsRestore, found.IsOutdated = v.drift, v.needsRestore, v.isOutdated
 		if v.pass != nil && v.pass.inPod {

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/pkg/kernel/nsevents"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
@@ -133,4 +134,9 @@ func TestSurveySkipsACrowdedPod(t *testing.T) {
 	}
 	f.pod.ip(script...)
 	require.Equal(t, Finding{InPod: true}, f.examine())
+
+	configured := []Subject{{Prepared: types.Prepared{Device: f.dev, Attachment: f.attached}, IsConfigured: true}}
+	require.False(t, f.survey.Examine(f.Mover, configured)[0].NeedsRestore)
+	f.pod.ip("link set net1 down")
+	require.True(t, f.survey.Examine(f.Mover, configured)[0].NeedsRestore)
 }
