@@ -28,8 +28,9 @@ type FairLimiter struct {
 	reserve *rate.Limiter
 	turns   keylock.Locks[string]
 
-	mu         sync.Mutex // guards allowances
+	mu         sync.Mutex // guards the maps
 	allowances map[string]*rate.Limiter
+	waiting    map[string]int
 }
 
 // NewFairLimiter returns a limiter that admits at most twice the rate, for all namespaces together.
@@ -37,21 +38,40 @@ func NewFairLimiter(qps float32, burst int) *FairLimiter {
 	return &FairLimiter{
 		RateLimiter: flowcontrol.NewTokenBucketRateLimiter(qps, burst),
 		reserve:     rate.NewLimiter(rate.Limit(qps), burst), allowances: map[string]*rate.Limiter{},
+		waiting: map[string]int{},
 	}
 }
 
 // Wait implements [flowcontrol.RateLimiter].
 func (l *FairLimiter) Wait(ctx context.Context) error {
 	namespace, _ := ctx.Value(namespaceKey{}).(string)
-	if l.allowance(namespace).Allow() && l.reserve.Allow() {
+	if (l.allowance(namespace).Allow() || l.maySpare(namespace)) && l.reserve.Allow() {
 		return nil
 	}
+	l.countWaiting(namespace, 1)
+	defer l.countWaiting(namespace, -1)
 	endTurn, err := l.turns.Lock(ctx, namespace)
 	if err != nil {
 		return err
 	}
 	defer endTurn()
 	return l.RateLimiter.Wait(ctx)
+}
+
+// maySpare lets a namespace without waiting requests use the upper half of the reserve. It then need not take turns with
+// one whose requests never stop.
+func (l *FairLimiter) maySpare(namespace string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.waiting[namespace] == 0 && l.reserve.Tokens() > float64(l.reserve.Burst())/2
+}
+
+func (l *FairLimiter) countWaiting(namespace string, change int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.waiting[namespace] += change; l.waiting[namespace] == 0 {
+		delete(l.waiting, namespace)
+	}
 }
 
 func (l *FairLimiter) allowance(namespace string) *rate.Limiter {

@@ -33,3 +33,20 @@ func TestBusyNamespacesDelayNoOther(t *testing.T) {
 		require.Greater(t, time.Since(began), 14*time.Second, "the limit holds for the busy namespaces")
 	})
 }
+
+func TestSteadyNamespaceWaitsForNoBacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limiter := NewFairLimiter(50, 100)
+		var busy sync.WaitGroup
+		for range 900 {
+			busy.Go(func() { assert.NoError(t, limiter.Wait(OnBehalfOf(t.Context(), "busy"))) })
+		}
+		for range 200 { // This is twice the allowance.
+			time.Sleep(50 * time.Millisecond)
+			began := time.Now()
+			require.NoError(t, limiter.Wait(OnBehalfOf(t.Context(), "other")))
+			require.Zero(t, time.Since(began))
+		}
+		busy.Wait()
+	})
+}
