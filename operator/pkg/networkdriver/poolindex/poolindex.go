@@ -17,6 +17,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/util/workqueue"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -27,6 +28,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -44,6 +46,8 @@ type Index struct {
 	mu      sync.RWMutex // guards the maps
 	nodes   nodeGroups
 	configs map[string]*clusterConfig
+	// changed has the pools and wishes whose networks have yet to be enqueued.
+	changed sets.Set[string]
 }
 
 // clusterConfig is what a ClusterConfig means for networks.
@@ -62,7 +66,7 @@ func Watch(mgr manager.Manager, b *builder.Builder) (*Index, error) {
 	if err != nil {
 		return nil, err
 	}
-	x := &Index{nodes: newNodeGroups(), configs: map[string]*clusterConfig{}}
+	x := &Index{nodes: newNodeGroups(), configs: map[string]*clusterConfig{}, changed: sets.New[string]()}
 	b.Watches(&nodeconfigs.NodeConfig{}, x.handler(mgr, x.setNode))
 	b.Watches(kind.(client.Object), x.handler(mgr, x.setConfig))
 	return x, nil
@@ -71,10 +75,8 @@ func Watch(mgr manager.Manager, b *builder.Builder) (*Index, error) {
 // handler calls set with each object, or with nil after its deletion. set returns the pools that have changed,
 // and the keys of such wishes.
 func (x *Index) handler(mgr manager.Manager, set func(name string, o client.Object) []string) handler.EventHandler {
-	enqueue := func(ctx context.Context, pools []string, q queue) {
-		if len(pools) == 0 {
-			return
-		}
+	flush := func(ctx context.Context, q queue) {
+		pools := x.takeChanged()
 		networks := &v2alpha1.CiliumNetworkDriverNetworkList{}
 		if err := mgr.GetClient().List(ctx, networks, client.UnsafeDisableDeepCopy); err != nil {
 			mgr.GetLogger().Error(err, "Cannot list networks")
@@ -94,6 +96,12 @@ func (x *Index) handler(mgr manager.Manager, set func(name string, o client.Obje
 			}
 		}
 	}
+	enqueue := func(ctx context.Context, pools []string, q queue) {
+		if delay, isFirst := x.addChanged(pools); isFirst {
+			// The context of an event ends with its handler.
+			time.AfterFunc(delay, panics.Guard(func() { flush(context.WithoutCancel(ctx), q) }))
+		}
+	}
 	return handler.Funcs{
 		CreateFunc: func(ctx context.Context, e event.CreateEvent, q queue) {
 			if pools := set(e.Object.GetName(), e.Object); !e.IsInInitialList { // Every network is reconciled at the start.
@@ -105,6 +113,23 @@ func (x *Index) handler(mgr manager.Manager, set func(name string, o client.Obje
 		},
 		DeleteFunc: func(ctx context.Context, e event.DeleteEvent, q queue) { enqueue(ctx, set(e.Object.GetName(), nil), q) },
 	}
+}
+
+// addChanged collects the changes of many nodes for one search among the networks, which is due after the delay. Each
+// node's own search would cost networks times nodes.
+func (x *Index) addChanged(pools []string) (delay time.Duration, isFirst bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	isFirst = len(x.changed) == 0 && len(pools) > 0
+	x.changed.Insert(pools...)
+	return time.Duration(len(x.nodes.byName)) * time.Millisecond, isFirst
+}
+
+func (x *Index) takeChanged() []string {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	defer clear(x.changed)
+	return x.changed.UnsortedList()
 }
 
 func allowedBy(spec *networkSpec) func(pool string) bool {

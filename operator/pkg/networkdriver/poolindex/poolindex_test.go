@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/util/workqueue"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
@@ -37,7 +38,7 @@ func TestStalledNetworkDoesNotWait(t *testing.T) {
 	config := &v2alpha1.CiliumNetworkDriverClusterConfig{}
 	config.Spec.Spec.Pools = []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{PoolName: "vfs"}}
 	synctest.Test(t, func(t *testing.T) {
-		x := &Index{configs: map[string]*clusterConfig{}}
+		x := &Index{configs: map[string]*clusterConfig{}, changed: sets.New[string]()}
 		q := workqueue.NewTypedRateLimitingQueue(workqueue.DefaultTypedControllerRateLimiter[reconcile.Request]())
 		defer q.ShutDown()
 		x.handler(managerOf{client: networks.Build()}, x.setConfig).
