@@ -7,7 +7,6 @@ package main
 import (
 	"os"
 	"runtime"
-	"runtime/debug"
 
 	"github.com/cilium/hive/cell"
 	"github.com/cilium/hive/job"
@@ -23,15 +22,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/program"
 )
 
-// gcPercent lets the heap grow by only half between collections. The heap is mostly long-lived caches, so this saves
-// memory on every node. With less, the collector runs several times per pod. The GOGC environment variable overrides it.
-const gcPercent = 50
-
 func main() {
 	disableHugePages()
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(gcPercent)
-	}
+	program.LimitHeapGrowth()
 	// Libraries link in the memory profiler, but the agent has no endpoint that serves its samples.
 	runtime.MemProfileRate = 0
 	cmd := program.Command("cilium-agent", "The network driver's agent, one on each node",

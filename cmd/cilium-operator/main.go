@@ -24,6 +24,7 @@ import (
 )
 
 func main() {
+	program.LimitHeapGrowth()
 	cmd := program.Command("cilium-operator", "The network driver's operator, for the whole cluster",
 		infrastructure,
 		networkdriver.Cell(config.DefaultConfig()),

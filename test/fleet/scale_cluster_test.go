@@ -27,6 +27,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/addresscheck"
 )
 
 const (
@@ -81,6 +82,9 @@ var operatorRows = []struct {
 	{"then 10 pods", func(c *copies) { c.addPods(10) }},
 }
 
+// checksBegin is the time after its start at which the operator is asking agents to check their addresses.
+const checksBegin = addresscheck.ReportDelay + 6*time.Second
+
 const restartRow, paddedRow = "operator/restart", "operator/padded claims"
 
 var deviceRows = []string{"device/networks name it", "device/list", "device/describe", "device/one agent stops"}
@@ -113,6 +117,7 @@ func runCluster(b *testing.B, results *table, size int) {
 	}
 	if this := releases()[len(releases())-1]; isSelected(deviceRows...) {
 		c.replaceOperator(this)
+		time.Sleep(checksBegin)
 		c.awaitQuiet(c.operatorPID)
 		for i, used := range []cost{
 			c.react((*copies).nameDevices), c.runPlugin(this, "list"), c.runPlugin(this, "describe net-0"),
@@ -157,7 +162,8 @@ func (c *copies) react(change func(*copies)) cost {
 
 func (c *copies) runOperatorRows(r release, add func(string, cost)) {
 	c.replaceOperator(r)
-	add(restartRow, c.react(func(*copies) {}))
+	// The row includes the requests to check the copied nodes' addresses, which would otherwise fall into later rows.
+	add(restartRow, c.react(func(*copies) { time.Sleep(checksBegin) }))
 	for _, row := range operatorRows {
 		if name := "operator/" + row.name; isSelected(name) {
 			add(name, c.react(row.change))

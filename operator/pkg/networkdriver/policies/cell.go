@@ -73,6 +73,7 @@ func register(p params) {
 			Cache: map[client.Object]cache.ByObject{
 				&corev1.Pod{}: {Transform: stripPod}, &resourceapi.ResourceClaim{}: {Transform: stripClaim},
 				newPolicy(): {Transform: stripPolicy}, &corev1.Namespace{}: {Transform: runner.StripTenantMetadata},
+				&peerSet{}: {Transform: packPeerSet},
 			},
 		})
 	}

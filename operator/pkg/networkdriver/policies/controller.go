@@ -105,10 +105,12 @@ func (c *controller) plan(in *cluster) plan {
 	recorded, listed := owners{}, sets.New[address]()
 	for _, set := range in.stored {
 		for _, peer := range set.Spec.Peers {
-			if a := (address{set.Spec.Network, peer.Address}); set.Spec.Namespace == "" {
-				recorded.add(a, peer.Pod)
-			} else {
-				listed.Insert(a)
+			for ip := range addressesOf(peer) {
+				if a := (address{set.Spec.Network, ip}); set.Spec.Namespace == "" {
+					recorded.add(a, peer.Pod)
+				} else {
+					listed.Insert(a)
+				}
 			}
 		}
 	}

@@ -66,10 +66,10 @@ func (w *writer) write(ctx context.Context, stored map[string]*peerSet, wanted s
 			switch {
 			case (set.Spec.Namespace == "") != owners:
 			case stored[name] == nil:
-				done(name, w.client.Create(ctx, set))
-			case !reflect.DeepEqual(stored[name].Spec, set.Spec) ||
+				done(name, w.client.Create(ctx, set.DeepCopy())) // The reply would stay in memory until the pass ends.
+			case !reflect.DeepEqual(packedSpec(stored[name]), packedSpec(set)) ||
 				stored[name].Annotations[netpolicy.AttachmentsAnnotation] != set.Annotations[netpolicy.AttachmentsAnnotation]:
-				done(name, w.client.Update(ctx, set))
+				done(name, w.client.Update(ctx, set.DeepCopy()))
 			}
 		}
 	}
