@@ -8,6 +8,7 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"reflect"
 	"slices"
 	"time"
 
@@ -162,6 +163,7 @@ func (c *controller) keepOwners(wanted, recorded owners, listed sets.Set[address
 // addPeers adds the sets for each network on which a namespace has a pod.
 func (p plan) addPeers(in *cluster, recorded owners) {
 	networks, holders := in.candidates(recorded)
+	latest := map[address]*peerSet{}
 	for namespace, policies := range in.policies {
 		filtered := sets.New[string]()
 		for _, m := range in.members[namespace] {
@@ -180,13 +182,21 @@ func (p plan) addPeers(in *cluster, recorded owners) {
 					p.refused[policy] = err
 				}
 			}
-			searched := scope.Networks(networks)
+			searched, own := scope.Networks(networks), specs{}
 			for _, peer := range peers {
-				p.sets.add(netpolicy.PeerSetName(network, namespace, peer.Address), network, namespace, peer)
+				own.add(netpolicy.PeerSetName(network, namespace, peer.Address), network, namespace, peer)
 				i := slices.IndexFunc(searched, func(name string) bool { return holders[address{name, peer.Address}] != nil })
 				origin := address{searched[i], peer.Address}
 				p.owners.add(origin, holders[origin]...)
 				p.owners.add(address{network, peer.Address}, holders[origin]...)
+			}
+			for name, set := range own {
+				// Namespaces with equal policies share their peers, or a pass would hold namespaces times pods.
+				first := address{network, set.Spec.Peers[0].Address}
+				if other := latest[first]; other != nil && reflect.DeepEqual(other.Spec.Peers, set.Spec.Peers) {
+					set.Spec.Peers = other.Spec.Peers
+				}
+				p.sets.get(name, network, namespace).Spec.Peers, latest[first] = set.Spec.Peers, set
 			}
 		}
 	}
