@@ -26,8 +26,10 @@ import (
 // TestSpoofing lets a pod with default capabilities forge frames on each kind of device, through each kind of raw
 // socket, and watches the node's cable. The control is the same pod on a network with allowSpoofing.
 func TestSpoofing(t *testing.T) {
-	e := start(t)
+	e := reserveNode(t)
 	n := e.node
+	e.removeVFs(n)
+	e.checkRestoredAtEnd()
 	build := exec.CommandContext(e.ctx, "go", "build", "-ldflags=-s -w", "-o", filepath.Join(e.ShareDir(), "forger"), "../forger")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOARCH="+e.Arch())
 	out, err := build.CombinedOutput()
@@ -39,7 +41,6 @@ func TestSpoofing(t *testing.T) {
 		e.networkTemplate(name, "any", name, `{"network": %q, "podIfName": "net0"}`)
 	}
 	e.class("any", "shared")
-	e.removeVFs(n)
 
 	type managers = v2alpha1.CiliumNetworkDriverDeviceManagerConfig
 	for _, kind := range []struct {
