@@ -92,7 +92,7 @@ func TestLANFromGit(t *testing.T) {
 // TestVFsFromGit applies the manual's files as they are.
 func TestVFsFromGit(t *testing.T) {
 	e := startOnRelease(t)
-	e.mustShell(applying(e.pageBlock(filesPage, "vfCount") + "---\n" + e.pageBlock(filesPage, "name: backup")))
+	e.mustShell(applying(e.pageBlock(filesPage, "name: all-nodes") + "---\n" + e.pageBlock(filesPage, "name: backup")))
 	e.atEnd(func() { e.mustShell("kubectl delete ndnet backup userplane --ignore-not-found") })
 	e.startPodsOfNetwork("backup")
 	require.Contains(e, e.onNode(e.nodes[0], "ip link show "+lab.Uplink), "vlan 300")

@@ -194,8 +194,9 @@ kubectl label nodes --all node-role-`)
 	}
 	e.deletePodsAndWaitForRelease()
 	e.mustShell(`kubectl delete multi-policy --all 2>/dev/null || true
-kubectl delete ndcc,ndnc,ndnet,ndaddr,ndprefix --all
+kubectl delete ndnet,ndcc,ndnc,ndaddr,ndprefix --all
 kubectl delete deviceclasses,resourceclaimtemplates --all`) // The operator has recreated those of networks.
+	e.waitForOutput("kubectl get ndnc 2>&1", "No resources found")
 	e.deleteEvents(e.ns)
 	e.waitNoSlices()
 }

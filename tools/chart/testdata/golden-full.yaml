@@ -2903,7 +2903,7 @@ spec:
   - expression: >-
       !variables.isClass || variables.selectors.size() == 1 && variables.selectors.all(s,
         ['networkdriver.cilium.io', 'nics.example.com'].exists(d, s.startsWith('device.driver == "' + d + '" &&\n')) &&
-        s.matches(r'^device\.driver == "[-.\w]+"( &&\ndevice\.attributes\["[-.\w]+"\]\.(pool in \[("[-.\w]+"(, )?)+\]|\?\w+\.orValue\((false|""|device\.attributes\["[-.\w]+"\]\.\?deviceManager\.orValue\(""\) == "sr-iov")\)( == "[-\w]+")?))+$'))
+        s.matches(r'^device\.driver == "[-.\w]+"( &&\ndevice\.attributes\["[-.\w]+"\]\.(pool in \[("[-.\w]+"(, )?)+\]|\?\w+\.orValue\((false|""|device\.attributes\["[-.\w]+"\]\.\?deviceManager\.orValue\(""\) == "sr-iov")\)( [!=]= "[-\w]+")?))+$'))
     message: the network driver's operator may let a class select only the devices of a driver in the Helm value driverNames
   - expression: >-
       variables.isClass || variables.spec.?metadata.orValue({}).all(field, field == 'creationTimestamp') &&
