@@ -241,11 +241,11 @@ operator:
   - key: node.kubernetes.io/not-ready
     operator: Exists
     effect: NoSchedule
-  # Resource requests and limits of the operator.
+  # Resource requests and limits of the operator. The memory is for 1,000 nodes, and 100 need half of it.
   resources:
     requests:
       cpu: 20m
-      memory: 64Mi
+      memory: 128Mi
   # Annotations of the operator pods.
   podAnnotations: {}
   # Labels of the operator pods.

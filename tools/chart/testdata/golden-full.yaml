@@ -2223,7 +2223,7 @@ spec:
         resources:
           requests:
             cpu: 20m
-            memory: 64Mi
+            memory: 128Mi
         volumeMounts:
         - name: kube-api-access
           mountPath: /var/run/secrets/kubernetes.io/serviceaccount
