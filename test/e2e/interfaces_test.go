@@ -27,7 +27,7 @@ const (
 
 // TestInterfaces tests the settings of a pod's interface with an agent that the chart has installed.
 func TestInterfaces(t *testing.T) {
-	e := startOnRelease(t)
+	e := startOnRelease(t, "namesInMetrics=true")
 	n, router := e.nodes[0], e.nodes[1]
 	e.atEnd(func() {
 		e.onNode(n, "rdma link delete rxe0 || true")
