@@ -141,8 +141,9 @@ func (c *cluster) testNetworkChangesPolicy(t *testing.T) {
 	setClaims(0)
 	require.Eventually(t, func() bool { return warnings(`"vlan": 8`) == "" }, testTimeout, 50*time.Millisecond)
 
-	require.NoError(t, c.apply(t, "", metav1.PatchOptions{}, object(t, `{apiVersion: cilium.io/v2alpha1,
-  kind: CiliumNetworkDriverNetwork, metadata: {name: live}, spec: {namespaceSelector: {}, deviceClass: {}, device: {}, dhcp: {}}}`)))
+	_, err := networks.Patch(t.Context(), "live", kubetypes.MergePatchType,
+		[]byte(`{"spec": {"device": {"macvlan": null}, "subnets": null, "dhcp": {}}}`), metav1.PatchOptions{})
+	require.NoError(t, err)
 	assert.Contains(t, warnings(`"vlan": 8`), "keep their VLAN,", "the status counts no leases")
 	assert.Contains(t, warnings(`"device": {"macvlan": {"ifName": "eth2"}}`), "keep their device,")
 	assert.Empty(t, warnings(`"device": {"macvlan": {"ifName": "default"}}`))
