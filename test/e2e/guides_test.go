@@ -294,7 +294,7 @@ kubectl get configmap/sriovdp-config -o jsonpath='{.data}'; kubectl get deployme
 	before := state()
 	dir := e.TempDir() + "/"
 	blocks := e.blocksOf(multusGuide, func(b docs.Block) bool {
-		return b.Lang == docs.Shell && !strings.Contains(b.Text, "helm upgrade")
+		return b.Lang == docs.Shell && !strings.Contains(b.Text, "helm ") // Those blocks are for the switch.
 	})
 	e.followGuide(e.changed(blocks, " saved.json", " "+dir+"saved.json", " converted.yaml", " "+dir+"converted.yaml",
 		" final.yaml", " "+dir+"final.yaml", " lan.yaml", " "+dir+"lan.yaml"), afterBlocks{
