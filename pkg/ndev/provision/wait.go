@@ -155,7 +155,8 @@ func (c *Cluster) poll(ctx context.Context, p *plan, results map[string]result) 
 	devices := sync.OnceValues(func() (map[string]result, error) { return c.judgeDevices(ctx, p) })
 	for _, node := range p.nodes {
 		r := p.judge(cmp.Or(configs[node], &nodeConfig{}))
-		if r.phase == ready && results[node].phase != ready { // The slices are large, so read them only for news.
+		// The slices are large, so read them only for news. Deleting a pod would not help if a full NIC is also broken.
+		if r.phase == ready && results[node].phase != ready || r == p.full() {
 			published, err := devices()
 			switch device, found := published[node]; {
 			case err != nil:
@@ -227,7 +228,7 @@ func (p *plan) judge(n *nodeConfig) result {
 		return result{unavailable, fmt.Sprintf("%s. Before you create the network with that flag, run kubectl ndev delete %s",
 			wish.WithoutRDMA.Detail, p.Name)}
 	case supply.IsFull(pool):
-		return result{unavailable, "other pods have all devices of " + name + "; delete one of them, or add devices"}
+		return p.full()
 	case vlan.State != serving.Serves:
 		return result{blocked, vlan.Detail}
 	}
@@ -241,6 +242,10 @@ func (p *plan) judge(n *nodeConfig) result {
 		r.message += ", but " + warning
 	}
 	return r
+}
+
+func (p *plan) full() result {
+	return result{unavailable, "other pods have all devices of " + p.port.NIC + "; delete one of them, or add devices"}
 }
 
 // whyNoDevices returns why a NIC whose settings are applied has no devices, or "".
