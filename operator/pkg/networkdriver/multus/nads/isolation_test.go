@@ -356,6 +356,8 @@ func TestConversionsAreRationed(t *testing.T) {
 	f.requireConverted("red/a", "10.9.0.0/24")
 	require.Equal(t, 1, converted())
 	require.Empty(t, f.events["blue/n2"], "waiting is no refusal")
+	require.Contains(t, f.reconciler.pausedUntil, "blue")
+	f.reconciler.pausedUntil["blue"] = time.Now().Add(time.Hour) // A slow machine can outlast the real pause.
 	f.pass()
 	require.Equal(t, 1, converted(), "a paused namespace gets no conversion")
 	for range 2 {
