@@ -103,8 +103,8 @@ func (a *agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 	s.managers, managers = a.newManagers(s.log, s.nodeState, s.inventory, s.configs)
 	s.guard = &consumers.Guard{
 		Driver: spec.DriverName, Node: s.node, Client: a.Clientset.CoreV1(), PriorityClient: a.PriorityClient.CoreV1(),
-		DB: a.DB, Allocations: a.Allocations, ClaimsToReprepare: s.journal.ClaimsToReprepare, Events: a.events, Pool: s.pools.named,
-		HostNetNS: a.hostNetNS,
+		DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, ClaimsToReprepare: s.journal.ClaimsToReprepare,
+		Events: a.events, Pool: s.pools.named, HostNetNS: a.hostNetNS,
 	}
 	s.clocks = ptp.New(s.log, a.Config.GateHookPath != "", a.Config.RenewInterfaces != rebindNever)
 	s.numa = &numa.Checker{Sysfs: a.Config.SysfsPath, DevicesOf: s.numaDevices, Events: a.events}

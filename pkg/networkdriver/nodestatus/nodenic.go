@@ -6,8 +6,6 @@ package nodestatus
 import (
 	"slices"
 
-	"k8s.io/utils/ptr"
-
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
@@ -22,10 +20,7 @@ const ReasonNetRawOnNodeNIC = "NetRawOnNodeNIC"
 // AddNetRawOnNodeNIC adds each pool that allows NET_RAW with ipvlan on the node's own NIC. The pool may be older than
 // the node or its route, so nobody may have chosen that.
 func (v *View) AddNetRawOnNodeNIC(configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig, devices []*tables.DRADevice) {
-	devices = slices.DeleteFunc(slices.Clone(devices), func(d *tables.DRADevice) bool {
-		return d.Manager.String() != devicekind.IPvlan ||
-			!ptr.Deref(d.Dev.Attrs()["nodeNIC"].BoolValue, false)
-	})
+	devices = slices.DeleteFunc(slices.Clone(devices), func(d *tables.DRADevice) bool { return !d.IsNodeNIC() })
 	if len(devices) == 0 {
 		return
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cilium/statedb"
 	"github.com/cilium/statedb/index"
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -28,6 +29,11 @@ type DRADevice struct {
 	Manager types.DeviceManagerType
 	// Dev is the device as its manager last scanned it.
 	Dev types.Device
+}
+
+// IsNodeNIC reports whether the device is an ipvlan parent on which a pod with NET_RAW can pose as the node.
+func (d *DRADevice) IsNodeNIC() bool {
+	return d.Manager == types.DeviceManagerTypeIPvlan && ptr.Deref(d.Dev.Attrs()["nodeNIC"].BoolValue, false)
 }
 
 // TableHeader implements [statedb.TableWritable].

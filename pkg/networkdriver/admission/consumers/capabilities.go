@@ -101,10 +101,17 @@ func (g *Guard) PoolOf(row *tables.DRAAllocation) v2alpha1.CiliumNetworkDriverDe
 	switch own := ofNetwork(row); {
 	case own != "" && (pool.Wished || pool.PoolName == ""):
 		pool.PodCapabilities = own
-	case pool.Wished && device.IsOnNodeNIC(row.PreparedDevice):
+	case pool.Wished && g.isOnNodeNIC(row):
 		pool.PodCapabilities = v2alpha1.CapabilitiesNone
 	}
 	return pool
+}
+
+// isOnNodeNIC reports whether the device's pod could pose as the node. The device itself knows that only once it is set
+// up, and its parent only while the inventory has it.
+func (g *Guard) isOnNodeNIC(row *tables.DRAAllocation) bool {
+	parent, _, found := g.Devices.Get(g.DB.ReadTxn(), tables.DeviceByName(row.Inventoried()))
+	return found && parent.IsNodeNIC() || device.IsOnNodeNIC(row.PreparedDevice)
 }
 
 // allowed returns the highest capability that the device's pod may have, and the reason for that limit, if any. A

@@ -6,6 +6,7 @@ package consumers
 import (
 	"testing"
 
+	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/kubernetes/fake"
@@ -180,13 +181,35 @@ func TestEachNetworkHasItsOwnCapabilities(t *testing.T) {
 		{written, v2alpha1.CapabilitiesNone, false, none},
 		{poolConfig{}, netAdminName, false, netAdmin},
 	} {
-		g := &Guard{Pool: func(string) poolConfig { return c.pool }}
-		most, _ := g.allowed(&tables.DRAAllocation{
-			PreparedDevice: ipvlanShare{share{inventorytest.VF(0)}, c.onNodeNIC},
-			Config:         types.DeviceConfig{Joined: &types.Network{PodCapabilities: c.ofNetwork}},
-		})
-		require.Equal(t, c.most, most, "%+v", c)
+		for _, isSetUp := range []bool{false, true} {
+			g := &Guard{DB: statedb.New(), Pool: func(string) poolConfig { return c.pool }}
+			devices, err := tables.NewDeviceTable(g.DB)
+			require.NoError(t, err)
+			g.Devices = devices
+			if !isSetUp {
+				txn := g.DB.WriteTxn(devices)
+				_, _, err = devices.Insert(txn, &tables.DRADevice{
+					Name: "ipvlan-eth0", Manager: types.DeviceManagerTypeIPvlan, Dev: ipvlanParent{isNodeNIC: c.onNodeNIC},
+				})
+				require.NoError(t, err)
+				txn.Commit()
+			}
+			most, _ := g.allowed(&tables.DRAAllocation{
+				PreparedDevice: ipvlanShare{share{inventorytest.VF(0)}, c.onNodeNIC && isSetUp},
+				Config:         types.DeviceConfig{Joined: &types.Network{PodCapabilities: c.ofNetwork}},
+			})
+			require.Equal(t, c.most, most, "%+v, set up: %t", c, isSetUp)
+		}
 	}
+}
+
+type ipvlanParent struct {
+	types.Device
+	isNodeNIC bool
+}
+
+func (p ipvlanParent) Attrs() types.Attributes {
+	return types.Attributes{"nodeNIC": {BoolValue: &p.isNodeNIC}}
 }
 
 type ipvlanShare struct {

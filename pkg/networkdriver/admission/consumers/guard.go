@@ -37,6 +37,7 @@ type Guard struct {
 	// Client watches the pods. PriorityClient is the priority client, which gets a single pod while kubelet waits.
 	Client, PriorityClient corev1client.PodsGetter
 	DB                     *statedb.DB
+	Devices                statedb.Table[*tables.DRADevice]
 	Allocations            statedb.Table[*tables.DRAAllocation]
 	// ClaimsToReprepare returns the claims that kubelet considers prepared although they may have no prepared devices.
 	ClaimsToReprepare func() []tables.ClaimRef
