@@ -39,7 +39,6 @@ const (
 
 // Events records the driver's Kubernetes events. It sends at most one a minute for each cause and object.
 type Events struct {
-	client      kubernetes.Interface
 	node        string
 	broadcaster record.EventBroadcaster
 	recorder    record.EventRecorder
@@ -51,11 +50,13 @@ var (
 	_ admission.Events = (*Events)(nil)
 )
 
-// NewEvents returns the event recorder of the node. It sends nothing before [Events.Run].
+// NewEvents returns the event recorder of the node. It sends from the start, because the broadcaster drops an event that
+// has no sink yet, and jobs start in any order.
 func NewEvents(client kubernetes.Interface, node string) *Events {
 	broadcaster := record.NewBroadcaster(record.WithCorrelatorOptions(record.CorrelatorOptions{BurstSize: 1, QPS: eventRate, SpamKeyFunc: causeOf}))
 	recorder := broadcaster.NewRecorder(scheme.Scheme, corev1.EventSource{Component: "cilium-network-driver", Host: node})
-	return &Events{client: client, node: node, broadcaster: broadcaster, recorder: recorder}
+	broadcaster.StartRecordingToSink(clusterevents.CoreSink{Next: &typedcorev1.EventSinkImpl{Interface: client.CoreV1().Events("")}})
+	return &Events{node: node, broadcaster: broadcaster, recorder: recorder}
 }
 
 // causeOf returns the rate-limiting key of an event, which identifies its object and cause.
@@ -68,13 +69,9 @@ func causeOf(event *corev1.Event) string {
 	return strings.Join([]string{object.Kind, object.Namespace, object.Name, string(object.UID), event.Reason, message}, "\x00")
 }
 
-// Run sends events until the context ends.
+// Run ends the sending of events when the context ends.
 func (e *Events) Run(ctx context.Context, _ cell.Health) error {
-	sending := e.broadcaster.StartRecordingToSink(clusterevents.CoreSink{
-		Next: &typedcorev1.EventSinkImpl{Interface: e.client.CoreV1().Events("")},
-	})
 	<-ctx.Done()
-	sending.Stop()
 	e.broadcaster.Shutdown()
 	return nil
 }

@@ -51,19 +51,17 @@ func TestCauseOf(t *testing.T) {
 func TestPodEvents(t *testing.T) {
 	client := fake.NewClientset()
 	events := NewEvents(client, testNode)
+	pod := types.Sandbox{PodNamespace: "default", PodName: "p", PodUID: "uid-p"}
+	events.Warn(pod, types.ReasonClaimInUse, strings.Repeat("x", 2000)) // Another job can start first.
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
 	go func() { done <- events.Run(ctx, nil) }()
-	pod := types.Sandbox{PodNamespace: "default", PodName: "p", PodUID: "uid-p"}
 	list := func() []corev1.Event {
 		list, err := client.CoreV1().Events("default").List(t.Context(), metav1.ListOptions{})
 		require.NoError(t, err)
 		return list.Items
 	}
-	require.Eventually(t, func() bool {
-		events.Warn(pod, types.ReasonClaimInUse, strings.Repeat("x", 2000))
-		return len(list()) > 0
-	}, 10*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return len(list()) > 0 }, 10*time.Second, 10*time.Millisecond)
 	event := list()[0]
 	require.Equal(t, "uid-p", string(event.InvolvedObject.UID))
 	require.Equal(t, "ClaimInUse", event.Reason)
