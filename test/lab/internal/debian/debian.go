@@ -212,14 +212,14 @@ func Unpack(ctx context.Context, dir, root string) error {
 		// dpkg-deb's own extraction would replace the links by directories.
 		unpack := exec.CommandContext(ctx, "dpkg-deb", "--fsys-tarfile", deb)
 		tar := exec.CommandContext(ctx, "tar", "--extract", "--keep-directory-symlink", "--directory", root)
-		var stderr bytes.Buffer
-		unpack.Stderr, tar.Stderr = &stderr, &stderr
+		var ofUnpack, ofTar bytes.Buffer
+		unpack.Stderr, tar.Stderr = &ofUnpack, &ofTar
 		if tar.Stdin, err = unpack.StdoutPipe(); err != nil {
 			return err
 		}
 		err := errors.Join(unpack.Start(), tar.Run(), unpack.Wait())
 		if err != nil {
-			return fmt.Errorf("unpacking %s: %w\n%s", filepath.Base(deb), err, stderr.String())
+			return fmt.Errorf("unpacking %s: %w\n%s%s", filepath.Base(deb), err, &ofUnpack, &ofTar)
 		}
 		if err := os.Remove(deb); err != nil {
 			return err
