@@ -122,8 +122,9 @@ func TestConnectivity(t *testing.T) {
 	run(lab.SwitchPort{}, command+" -o json", "status 1", `"cause": "NoGateway"`, `"peers": "Passed"`,
 		"node1 ens1f0, node2 ens1f0: gateway 10.79.0.1 does not answer", "gateway 2001:db8:79::1 does not answer")
 
-	e.template("router", e.one("vf"),
-		config(`{"vlan": 1001, "mtu": 9000, "addresses": ["10.79.0.1/24", "2001:db8:79::1/64"]}`))
+	// Only a class can give a pod the gateway's address.
+	e.class("router", "sriov-pool", `{"vlan": 1001, "mtu": 9000, "addresses": ["10.79.0.1/24", "2001:db8:79::1/64"]}`)
+	e.template("router", e.one("router"))
 	e.pod("router", e.nodes[0].Name(), "router")
 	e.waitRunning("router")
 
