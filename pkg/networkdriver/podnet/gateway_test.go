@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
+	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -162,6 +163,12 @@ func TestForgedRulesBeyondTheLimitAreLeftAlone(t *testing.T) {
 }
 
 func TestWorkloadRulesAreNotDecoded(t *testing.T) {
+	if testing.AllocsPerRun(1, func() {
+		for range rtlink.Walk(nil) {
+		}
+	}) > 0 {
+		t.Skip("this build does not inline, so it allocates for the rules that it skips too")
+	}
 	f := setupLAN(t)
 	f.attachNIC(withGateway("net1", "192.0.2.10"))
 	work := func() float64 {
