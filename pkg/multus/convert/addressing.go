@@ -25,13 +25,17 @@ const (
 	maxTxQueueLength = 100_000
 )
 
-// needsNetwork reports whether the attachment has settings that claim parameters cannot express.
+// needsNetwork reports whether the attachment has settings that claim parameters cannot express. Static addresses need
+// one for the probe, and to be in a subnet that another network has too. A live NAD's network would refuse its MAC address.
 func (a *attachment) needsNetwork() bool {
 	s, link := a.spec, a.spec.Interface
-	return a.isRestricted || a.policyMode != "" || a.forMachines || a.ipam != "" && a.ipam != ipamStatic ||
+	return a.isRestricted || a.policyMode != "" || a.forMachines ||
+		a.ipam != "" && (a.ipam != ipamStatic || !a.choosesMAC()) ||
 		s.PolicyRouting != nil || s.VF != nil || s.VlanPriority != 0 || s.VlanProtocol != "" || s.PartitionKey != 0 ||
 		link != nil && (link.Promiscuous || link.AllMulticast || link.VRF != nil)
 }
+
+func (a *attachment) choosesMAC() bool { return a.parameters.MAC != "" || a.offersMAC && !a.ignoresMAC }
 
 func (a *attachment) hasVRF() bool { return a.spec.Interface != nil && a.spec.Interface.VRF != nil }
 

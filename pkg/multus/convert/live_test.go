@@ -65,6 +65,10 @@ func TestDefinitionUsesPublishedClasses(t *testing.T) {
 		d, err = define("", plain+static+"}")
 		require.NoError(t, err)
 		require.Equal(t, isRestricted, strings.Contains(fmt.Sprint(d.Notes), "cannot set addresses"))
+		require.NotNil(t, d.Network, "the agent refuses such an address beside a network with its subnet")
+		d, err = define("", plain+static+`, "capabilities": {"mac": true}}`)
+		require.NoError(t, err)
+		require.Equal(t, isRestricted, d.Network != nil, "a network would refuse the MAC address")
 	}
 
 	for config, message := range map[string]string{
