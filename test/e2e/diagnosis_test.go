@@ -58,7 +58,7 @@ func (e *T) diagnoseWaitingPods() {
 	e.limitPod("host", "storage: 1", "hostNetwork: true", "")
 	e.waitForCause("typo", "no DeviceClass provides", `exists \(networkdriver.cilium.io/lan`)
 	e.waitForCause("five", "5 devices, but the node has only 4", "lower the number to 4")
-	e.waitForCause("admin", `: "container app has NET_ADMIN`, "podCapabilities")
+	e.waitForCause("admin", `: "container app has NET_ADMIN.*device.podCapabilities: NetAdmin`, "drop that capability")
 	e.waitForCause("host", "the pod runs on the host network", "remove hostNetwork")
 	e.waitForCause("app", "no DHCP server answered", "check that one serves")
 	e.deletePods("typo", "five", "admin", "host")

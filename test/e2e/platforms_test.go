@@ -144,6 +144,7 @@ func (e *T) restartWithoutWarnings() {
 		e.deleteEvents(namespaceOf(n))
 	}
 	e.deleteEvents(e.ns)
+	e.deleteEvents(metav1.NamespaceSystem)
 	e.deleteAgent(e.node)
 	e.mustShell("kubectl wait --for=condition=Ready --timeout=3m ndnc --all")
 	e.waitForOutput("kubectl -n kube-system get events", "Serving")
