@@ -34,28 +34,41 @@ func checkClassNetwork(asked Asked) error {
 	return nil
 }
 
-// checkVLANs refuses the VLAN of a network to a claim that may not join it. Call it once the devices are known.
+// checkVLANs refuses the VLAN of a network to a claim that may not join it, and its addresses to a claim of another
+// network. Call it once the devices are known.
 func (c *Checker) checkVLANs(ctx context.Context, namespace string, devices []*wanted) error {
 	var queries []ipam.VLANQuery
 	for _, w := range devices {
 		// A prepared device may be in a running pod. In the other cases, the claim decides no VLAN.
-		gets := chosenVLANs(w.asked)
-		if gets == nil || w.row != nil || w.manager == types.DeviceManagerTypeDummy || w.config.AllocateOnly {
+		if w.row != nil || w.manager == types.DeviceManagerTypeDummy || w.config.AllocateOnly {
 			continue
 		}
-		q := ipam.VLANQuery{Request: w.request, Pool: w.pool, Gets: gets}
-		if w.manager == types.DeviceManagerTypeBridge { // A bridge puts untagged frames into VLAN 1.
-			q.Gets = func(vlan int) bool { return gets(vlan) || vlan <= 1 && gets(1-vlan) }
+		own := w.asked.ByClaim.WithAllAddresses()
+		if gets := chosenVLANs(w.asked); gets != nil {
+			q := w.query(gets)
+			if w.asked.Network == "" {
+				q.ChoosesMAC, q.Addresses = own.MAC != "", own.Addresses
+			}
+			queries = append(queries, q)
 		}
-		if own := w.asked.ByClaim.WithAllAddresses(); w.asked.Network == "" {
-			q.ChoosesMAC, q.Addresses = own.MAC != "", own.Addresses
+		if w.config.BringsAddresses() && len(own.Addresses) > 0 {
+			q := w.query(func(vlan int) bool { return vlan == w.config.VLAN() })
+			q.IsJoined, q.Addresses = true, own.Addresses
+			queries = append(queries, q)
 		}
-		queries = append(queries, q)
 	}
 	if len(queries) == 0 {
 		return nil
 	}
 	return c.Networks.CheckVLANs(ctx, namespace, queries)
+}
+
+func (w *wanted) query(gets func(vlan int) bool) ipam.VLANQuery {
+	q := ipam.VLANQuery{Request: w.request, Pool: w.pool, Gets: gets}
+	if w.manager == types.DeviceManagerTypeBridge { // A bridge puts untagged frames into VLAN 1.
+		q.Gets = func(vlan int) bool { return gets(vlan) || vlan <= 1 && gets(1-vlan) }
+	}
+	return q
 }
 
 // chosenVLANs returns a test for the device's VLANs that neither its network nor its class gives it, or nil if there

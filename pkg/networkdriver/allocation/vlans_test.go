@@ -48,6 +48,20 @@ func TestNetworkIsTheOnlyWayIn(t *testing.T) {
 	}
 }
 
+func TestAddressesThatAClaimBringsAreCheckedInItsNetworksVLAN(t *testing.T) {
+	const address = `"addresses":["192.0.2.1/24"],"cni":{}`
+	admit := func(vlan int, class, claim string) error {
+		f := newFixture(t, "a")
+		f.Networks.ClosedVLANs, f.Networks.ByName["lan"] = []int{304}, &types.Network{VLAN: vlan}
+		_, err := f.Admission.Admit(t.Context(),
+			newClaim("c", with("net", "a"), fromClass("{"+class+"}"), fromClaim("{"+claim+"}")), nil)
+		return err
+	}
+	require.ErrorContains(t, admit(304, "", `"network":"lan",`+address), "VLAN 304 is closed")
+	require.NoError(t, admit(305, "", `"network":"lan",`+address))
+	require.NoError(t, admit(304, address, `"network":"lan"`), "an administrator has chosen the address")
+}
+
 func TestPreparedDeviceKeepsItsVLAN(t *testing.T) {
 	f, claim := newFixture(t, "a"), newClaim("c", with("net", "a"), fromClaim(`{"vlan":304}`))
 	for _, f.Networks.ClosedVLANs = range [][]int{nil, {304}} {

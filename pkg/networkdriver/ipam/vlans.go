@@ -15,12 +15,13 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 	"github.com/cilium/networkdriver/pkg/problem/confidential"
 )
 
-// VLANQuery describes a device that is to get VLANs without joining their networks.
+// VLANQuery describes a device that is to get VLANs without joining all of their networks.
 type VLANQuery struct {
 	// Request names the claim's request in an error.
 	Request string
@@ -28,9 +29,11 @@ type VLANQuery struct {
 	Pool string
 	// Gets reports whether the device gets the VLAN. 0 stands for untagged frames.
 	Gets func(vlan int) bool
-	// ChoosesMAC and Addresses are what a claim that names no network sets itself.
+	// ChoosesMAC and Addresses are what the claim sets itself.
 	ChoosesMAC bool
 	Addresses  []types.Address
+	// IsJoined is true if the VLAN is that of the claim's own network, which assigns no addresses.
+	IsJoined bool
 }
 
 // CheckVLANs refuses a VLAN that has networks on the device's L2 segment, unless one of them admits the namespace. The
@@ -44,6 +47,12 @@ func (r *Resolver) CheckVLANs(ctx context.Context, namespace string, queries []V
 	for _, q := range queries {
 		byVLAN := r.networksByVLAN(all, q)
 		for _, vlan := range slices.Sorted(maps.Keys(byVLAN)) {
+			if q.IsJoined {
+				if err := checkUnmanaged(q, byVLAN[vlan]); err != nil {
+					return err
+				}
+				continue
+			}
 			admitting, err := r.admitting(ctx, byVLAN[vlan], namespace, namespaces)
 			if err != nil {
 				return fmt.Errorf("request %q: %w", q.Request, err)
@@ -63,6 +72,9 @@ func (r *Resolver) networksByVLAN(all []v2alpha1.CiliumNetworkDriverNetwork, q V
 ) map[int][]*v2alpha1.CiliumNetworkDriverNetwork {
 	found := map[int][]*v2alpha1.CiliumNetworkDriverNetwork{}
 	for i := range all {
+		if ownsNoVLAN(&all[i]) {
+			continue
+		}
 		for _, s := range all[i].Spec.Segments() {
 			if vlan := int(s.Vlan); q.Gets(vlan) && s.Reaches(s.Vlan, []string{q.Pool}, r.sharedSegment) != "" {
 				found[vlan] = append(found[vlan], &all[i])
@@ -70,6 +82,27 @@ func (r *Resolver) networksByVLAN(all []v2alpha1.CiliumNetworkDriverNetwork, q V
 		}
 	}
 	return found
+}
+
+// ownsNoVLAN reports whether the network stands only for a live NAD without addresses to protect. A tenant's NAD would
+// otherwise lock out the NADs that have no network, and no administrator could admit them.
+func ownsNoVLAN(n *v2alpha1.CiliumNetworkDriverNetwork) bool {
+	return multus.IsLiveNetworkName(n.Name) && len(n.Spec.Subnets) == 0 && n.Spec.DHCP == nil && n.Spec.Policy == nil
+}
+
+// checkUnmanaged refuses an address that another network hands out. No Address object would record it as taken.
+func checkUnmanaged(q VLANQuery, networks []*v2alpha1.CiliumNetworkDriverNetwork) error {
+	for _, n := range networks {
+		managed := n.Spec.ManagedAddresses()
+		for _, a := range q.Addresses {
+			if managed.Contains(a.Addr) {
+				return confidential.With(problem.InvalidClaim.Wrap(problem.Errorf(
+					"request %q: parameters: addresses: another network on the device's L2 segment allocates %s", q.Request, a.Addr).
+					Fix("choose an address outside that network's ranges, or have it excluded there")), "it is the network "+n.Name)
+			}
+		}
+	}
+	return nil
 }
 
 // admitting returns the networks that admit the namespace.

@@ -71,3 +71,45 @@ func TestClaimInANetworksVLANKeepsToItsRules(t *testing.T) {
 	lan.AllowChosenMAC = true
 	require.NoError(t, check(304, true, "198.51.100.1"))
 }
+
+func TestClaimBringsNoAddressThatAnotherNetworkAllocates(t *testing.T) {
+	reader := &fakeReader{networks: map[string]*v2alpha1.CiliumNetworkDriverNetworkSpec{"secret": {
+		NamespaceSelector: selecting("a"), Vlan: 304, Subnets: []v2alpha1.NetworkSubnet{{
+			CIDR: "192.0.2.0/24", Ranges: []v2alpha1.AddressRange{{From: "192.0.2.10", To: "192.0.2.19"}},
+		}},
+	}}}
+	check := func(vlan int, address string) error {
+		return newResolverOf(reader, l2segment.NewTable()).CheckVLANs(t.Context(), "team-b", []VLANQuery{{
+			Pool: "fast", Gets: func(v int) bool { return v == vlan }, IsJoined: true,
+			Addresses: []types.Address{{Addr: netip.MustParseAddr(address), Bits: 24}},
+		}})
+	}
+	err := check(304, "192.0.2.10")
+	require.ErrorContains(t, err, "another network on the device's L2 segment allocates 192.0.2.10")
+	require.NotContains(t, err.Error(), "secret")
+	require.True(t, problem.IsRefusal(err))
+	require.NoError(t, check(304, "192.0.2.20"), "the probe decides outside the ranges")
+	require.NoError(t, check(305, "192.0.2.10"))
+}
+
+func TestLiveNADWithoutSubnetsLocksNobodyOut(t *testing.T) {
+	const live = "nad-0123456789abcdef"
+	check := func(name string, spec v2alpha1.CiliumNetworkDriverNetworkSpec) error {
+		spec.NamespaceSelector = selecting("a")
+		reader := &fakeReader{
+			namespaces: map[string]labels.Set{"team-b": {"team": "b"}},
+			networks:   map[string]*v2alpha1.CiliumNetworkDriverNetworkSpec{name: &spec},
+		}
+		return newResolverOf(reader, l2segment.NewTable()).CheckVLANs(t.Context(), "team-b",
+			[]VLANQuery{{Pool: "fast", Gets: func(v int) bool { return v == 0 }, ChoosesMAC: true}})
+	}
+	require.NoError(t, check(live, v2alpha1.CiliumNetworkDriverNetworkSpec{}))
+	require.ErrorContains(t, check("written", v2alpha1.CiliumNetworkDriverNetworkSpec{}), "may not join")
+	for _, spec := range []v2alpha1.CiliumNetworkDriverNetworkSpec{
+		{Subnets: []v2alpha1.NetworkSubnet{{CIDR: "192.0.2.0/24"}}},
+		{DHCP: &v2alpha1.NetworkDHCP{}},
+		{Policy: &v2alpha1.PolicyEnforcement{}},
+	} {
+		require.ErrorContains(t, check(live, spec), "may not join")
+	}
+}
