@@ -1326,27 +1326,36 @@ spec:
       operations: [UPDATE]
       resources: [ciliumnetworkdrivernetworks]
   matchConditions:
-  - name: is-in-use
-    expression: oldObject.?status.?claims.orValue(0) > 0 || oldObject.?status.?usedAddresses.orValue(0) > 0
+  # The status counts only the pods that have an address from a subnet.
+  - name: may-be-in-use
+    expression: >-
+      oldObject.?status.?claims.orValue(0) > 0 || oldObject.?status.?usedAddresses.orValue(0) > 0 ||
+      size(oldObject.spec.?subnets.orValue([])) == 0
   variables:
   - name: old
     expression: dyn(oldObject.spec)
   - name: next
     expression: dyn(object.spec)
+  - name: devices
+    expression: >-
+      [variables.old, variables.next].map(s, !has(s.device) ? '' :
+      (['macvlan', 'ipvlan', 'bridge', 'sriov', 'nic'].filter(kind, s.device[?kind].hasValue()).
+      map(kind, kind + ' ' + s.device[kind].?ifName.orValue('')) + ['macvlan default'])[0])
   - name: changed
     expression: >-
-      (variables.old.?vlan.orValue(0) == variables.next.?vlan.orValue(0) ? [] : ['VLAN']) +
+      (variables.old.?vlan.orValue(0) == variables.next.?vlan.orValue(0) &&
+      variables.old.?vlanProtocol.orValue('802.1Q') == variables.next.?vlanProtocol.orValue('802.1Q') ? [] : ['VLAN']) +
+      (variables.old.?rails.orValue([]).all(a, variables.next.?rails.orValue([]).exists(b, a.pool == b.pool &&
+      a.?vlan.orValue(0) == b.?vlan.orValue(0))) ? [] : ['rail']) +
       (variables.old.?mtu.orValue(0) == variables.next.?mtu.orValue(0) ? [] : ['MTU']) +
       (variables.old.?subnets.orValue([]).all(a, variables.next.?subnets.orValue([]).exists(b, a.cidr == b.cidr)) ?
       [] : ['subnet']) +
       (variables.old.?pools.orValue([]).all(p, p in variables.next.?pools.orValue([])) ? [] : ['pool']) +
-      (['macvlan', 'ipvlan', 'bridge', 'sriov', 'nic'].all(kind, !variables.old.?device[?kind].hasValue() ||
-      variables.old.device[kind].?ifName.orValue('') == variables.next.?device[?kind].?ifName.orValue('')) ?
-      [] : ['device'])
+      (variables.devices[0] in ['', variables.devices[1]] ? [] : ['device'])
   validations:
   - expression: size(variables.changed) == 0
     messageExpression: >-
-      'running pods keep their ' + variables.changed.join(' and ') + ', so they may not reach new pods; ' +
+      'any running pods keep their ' + variables.changed.join(' and ') + ', so they may not reach new pods; ' +
       'recreate the pods that "kubectl ndev describe ' + object.metadata.name + ' -A" lists'
 ---
 # RBAC grants the operator these resources in all namespaces. This policy limits it to the objects with its labels, and

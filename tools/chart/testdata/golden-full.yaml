@@ -419,7 +419,7 @@ data:
        "id": 7,
        "type": "timeseries",
        "title": "Received",
-       "description": "The 20 devices that receive the most traffic Needs the Helm value namesInMetrics.",
+       "description": "The 20 devices that receive the most traffic. Needs the Helm value namesInMetrics.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -453,7 +453,7 @@ data:
        "id": 8,
        "type": "timeseries",
        "title": "Sent",
-       "description": "The 20 devices that send the most traffic Needs the Helm value namesInMetrics.",
+       "description": "The 20 devices that send the most traffic. Needs the Helm value namesInMetrics.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -487,7 +487,7 @@ data:
        "id": 9,
        "type": "timeseries",
        "title": "Packets",
-       "description": "By network Needs the Helm value namesInMetrics.",
+       "description": "By network. Needs the Helm value namesInMetrics.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -847,7 +847,7 @@ data:
        "id": 18,
        "type": "timeseries",
        "title": "RDMA received by pod",
-       "description": "port_rcv_data counts four-byte words. On a shared NIC, the values cover the whole port Needs the Helm value namesInMetrics.",
+       "description": "port_rcv_data counts four-byte words. On a shared NIC, the values cover the whole port. Needs the Helm value namesInMetrics.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -881,7 +881,7 @@ data:
        "id": 19,
        "type": "timeseries",
        "title": "RDMA sent by pod",
-       "description": "port_xmit_data counts four-byte words. On a shared NIC, the values cover the whole port Needs the Helm value namesInMetrics.",
+       "description": "port_xmit_data counts four-byte words. On a shared NIC, the values cover the whole port. Needs the Helm value namesInMetrics.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -915,7 +915,7 @@ data:
        "id": 20,
        "type": "timeseries",
        "title": "RDMA congestion by pod",
-       "description": "ECN marks, congestion notifications, and ticks without credits to send Needs the Helm value namesInMetrics.",
+       "description": "ECN marks, congestion notifications, and ticks without credits to send. Needs the Helm value namesInMetrics.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -949,7 +949,7 @@ data:
        "id": 21,
        "type": "timeseries",
        "title": "RDMA errors by pod",
-       "description": "Errors, drops and retransmissions, under the names of the kernel driver Needs the Helm value namesInMetrics.",
+       "description": "Errors, drops and retransmissions, under the names of the kernel driver. Needs the Helm value namesInMetrics.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -983,7 +983,7 @@ data:
        "id": 22,
        "type": "timeseries",
        "title": "Packets dropped by network policy",
-       "description": "The 20 pods and directions with the most drops Needs the Helm value namesInMetrics.",
+       "description": "The 20 pods and directions with the most drops. Needs the Helm value namesInMetrics.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -2967,27 +2967,36 @@ spec:
       operations: [UPDATE]
       resources: [ciliumnetworkdrivernetworks]
   matchConditions:
-  - name: is-in-use
-    expression: oldObject.?status.?claims.orValue(0) > 0 || oldObject.?status.?usedAddresses.orValue(0) > 0
+  # The status counts only the pods that have an address from a subnet.
+  - name: may-be-in-use
+    expression: >-
+      oldObject.?status.?claims.orValue(0) > 0 || oldObject.?status.?usedAddresses.orValue(0) > 0 ||
+      size(oldObject.spec.?subnets.orValue([])) == 0
   variables:
   - name: old
     expression: dyn(oldObject.spec)
   - name: next
     expression: dyn(object.spec)
+  - name: devices
+    expression: >-
+      [variables.old, variables.next].map(s, !has(s.device) ? '' :
+      (['macvlan', 'ipvlan', 'bridge', 'sriov', 'nic'].filter(kind, s.device[?kind].hasValue()).
+      map(kind, kind + ' ' + s.device[kind].?ifName.orValue('')) + ['macvlan default'])[0])
   - name: changed
     expression: >-
-      (variables.old.?vlan.orValue(0) == variables.next.?vlan.orValue(0) ? [] : ['VLAN']) +
+      (variables.old.?vlan.orValue(0) == variables.next.?vlan.orValue(0) &&
+      variables.old.?vlanProtocol.orValue('802.1Q') == variables.next.?vlanProtocol.orValue('802.1Q') ? [] : ['VLAN']) +
+      (variables.old.?rails.orValue([]).all(a, variables.next.?rails.orValue([]).exists(b, a.pool == b.pool &&
+      a.?vlan.orValue(0) == b.?vlan.orValue(0))) ? [] : ['rail']) +
       (variables.old.?mtu.orValue(0) == variables.next.?mtu.orValue(0) ? [] : ['MTU']) +
       (variables.old.?subnets.orValue([]).all(a, variables.next.?subnets.orValue([]).exists(b, a.cidr == b.cidr)) ?
       [] : ['subnet']) +
       (variables.old.?pools.orValue([]).all(p, p in variables.next.?pools.orValue([])) ? [] : ['pool']) +
-      (['macvlan', 'ipvlan', 'bridge', 'sriov', 'nic'].all(kind, !variables.old.?device[?kind].hasValue() ||
-      variables.old.device[kind].?ifName.orValue('') == variables.next.?device[?kind].?ifName.orValue('')) ?
-      [] : ['device'])
+      (variables.devices[0] in ['', variables.devices[1]] ? [] : ['device'])
   validations:
   - expression: size(variables.changed) == 0
     messageExpression: >-
-      'running pods keep their ' + variables.changed.join(' and ') + ', so they may not reach new pods; ' +
+      'any running pods keep their ' + variables.changed.join(' and ') + ', so they may not reach new pods; ' +
       'recreate the pods that "kubectl ndev describe ' + object.metadata.name + ' -A" lists'
 ---
 # RBAC grants the operator these resources in all namespaces. This policy limits it to the objects with its labels, and
