@@ -25,7 +25,7 @@ func (e servers) followManual() {
 
 	e.onNode(e.node, "rm -f /etc/systemd/network/00-cilium-*") // The manual's own files must be enough.
 	e.runInlineCommands()
-	e.mustShell("kubectl delete ndcc --all")
+	e.mustShell("kubectl delete ciliumnetworkdrivernetworks,ndcc --all")
 	e.waitNoSlices()
 	blocks, err := docs.Blocks(repository)
 	require.NoError(e, err)
