@@ -208,9 +208,9 @@ func (e *T) attachCiliumPrograms() {
 {"op": "add", "path": "/spec/spec/pools/-",
  "value": {"name": "shared", "claims": "Any", "filter": {"deviceManagers": ["macvlan"]}}}]'`)
 	e.class("shared", "shared")
-	e.template("tagged", e.one("shared"), config(`{"vlan": 1003}`))
+	e.template("tagged", e.one("shared"), config(`{"vlan": 1777}`))
 	e.pod("tagged", e.node.Name(), "tagged")
-	e.waitForEvent("tagged", "DeviceUnhealthy", "VLAN 1003", "this is a guess", "bpf.vlanBypass={0}")
+	e.waitForEvent("tagged", "DeviceUnhealthy", "VLAN 1777", "this is a guess", "bpf.vlanBypass={0}")
 	e.waitForOutput("kubectl get resourceclaims -o jsonpath='{..conditions..reason}'", "VLANMaybeFiltered")
 
 	e.waitDevices(e.node.Name(), "sriov-pool", vfCount-1)
