@@ -42,8 +42,15 @@ func (k *Keeper) Allocate(ctx context.Context, row *tables.DRAAllocation, save f
 		return nil, problem.InNetwork(row.Config.Network, err)
 	}
 	a := &allocation{
-		Keeper: k, row: row, save: save, network: network, blocks: map[string][]v2alpha1.CiliumNetworkDriverAddress{},
-		usesSpares: k.mayUseSpares(row),
+		Keeper: k, row: row, network: network, blocks: map[string][]v2alpha1.CiliumNetworkDriverAddress{},
+		mayHaveObject: k.mayHaveObject(row),
+	}
+	// Two nodes must try the same addresses for an owner.
+	a.usesSpares = k.spares != nil && ownerLabel(row) == "" && !a.mayHaveObject
+	saved := false
+	a.save = func(row *tables.DRAAllocation) error {
+		saved = true
+		return save(row)
 	}
 	start := time.Now()
 	allocated, err := a.allocateAll(ctx)
@@ -55,9 +62,21 @@ func (k *Keeper) Allocate(ctx context.Context, row *tables.DRAAllocation, save f
 	k.logHolder(row, err)
 	a.rollBack(context.WithoutCancel(ctx))
 	// The API server may have created an object without answering, and the caller may fail to remove the journal entry.
-	k.setPendingRelease(row, true)
-	k.reconcileSoon()
+	if saved || a.mayHaveObject {
+		k.setPendingRelease(row, true)
+		k.reconcileSoon()
+	}
 	return nil, problem.InNetwork(row.Config.Network, err)
+}
+
+// mayHaveObject reports whether an earlier attempt for the row's device may have created an Address object.
+func (k *Keeper) mayHaveObject(row *tables.DRAAllocation) bool {
+	k.mu.Lock()
+	hasFailed := k.pendingRelease[claimDevice{row.ClaimUID, row.DeviceName}]
+	k.mu.Unlock()
+	return hasFailed || k.held != nil && slices.ContainsFunc(k.held(), func(held *tables.DRAAllocation) bool {
+		return held.ClaimUID == row.ClaimUID && held.DeviceName == row.DeviceName
+	})
 }
 
 // allocation holds the state of one call of [Keeper.Allocate].
@@ -71,7 +90,9 @@ type allocation struct {
 	// blocks caches the addresses of all networks by block. The addresses are read after the network itself, so they
 	// include every address that was allocated before the network last changed.
 	blocks map[string][]v2alpha1.CiliumNetworkDriverAddress
-	// usesSpares is the result of [Keeper.mayUseSpares]. gotSpare is true if the latest address was a spare.
+	// mayHaveObject is true if the allocation must search for itself, to meet the object of an earlier attempt.
+	mayHaveObject bool
+	// usesSpares is true if the order of the candidates is free, and gotSpare if the latest address was a spare.
 	usesSpares, gotSpare bool
 }
 
@@ -100,9 +121,8 @@ func (a *allocation) allocateAll(ctx context.Context) (*tables.DRAAllocation, er
 			a.gotSpare = false
 			err := a.allocateInSubnet(ctx, subnet)
 			if err == nil && a.usesSpares && !subnet.Certain {
-				network := a.row.Config.Network
-				a.spares.allocated(networkSubnet{network, subnet.Prefix}, withoutBalancers(a.network.Offer, subnet),
-					!a.gotSpare && a.crowded.has(network, subnet.Prefix))
+				key := networkSubnet{a.row.Config.Network, subnet.Prefix}
+				a.spares.allocated(key, withoutBalancers(a.network.Offer, subnet), !a.gotSpare && a.crowded.has(key))
 			}
 			if err == nil {
 				full = nil
@@ -114,7 +134,7 @@ func (a *allocation) allocateAll(ctx context.Context) (*tables.DRAAllocation, er
 			full = append(full, subnet)
 		}
 		if len(full) > 0 {
-			return nil, a.fullError(full)
+			return nil, FullError{a.fullError(full), a.row.Config.Network}
 		}
 	}
 	return a.with(a.addrs, a.subnets), nil
@@ -131,7 +151,8 @@ func (a *allocation) allocateInSubnet(ctx context.Context, subnet types.Subnet) 
 	if subnet.Certain {
 		return a.allocateStatic(ctx, subnet, subnet.Addresses.Ranges()[0].From())
 	}
-	if isEmpty(subnet.Addresses) {
+	key := networkSubnet{a.row.Config.Network, subnet.Prefix}
+	if isEmpty(subnet.Addresses) || !a.mayHaveObject && a.full.justSearched(key, a.choices(subnet)) {
 		return errFull
 	}
 	seed := fmt.Sprintf("%s/%s/%s/%s", a.row.ClaimUID, a.row.Request, a.row.DeviceName, subnet.Prefix)
@@ -168,7 +189,7 @@ func (a *allocation) allocateInSubnet(ctx context.Context, subnet types.Subnet) 
 			return err
 		}
 	}
-	a.full.add(a.row.Config.Network, subnet.Prefix)
+	a.full.add(key, a.choices(subnet))
 	return errFull
 }
 

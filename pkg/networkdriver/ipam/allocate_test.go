@@ -264,8 +264,9 @@ func TestMetrics(t *testing.T) {
 		return err
 	}
 	require.NoError(t, allocate("a"))
-	require.Error(t, allocate("b"))
 	objects.answer = func(string, bool) error { return errors.New("unreachable") }
+	require.Error(t, allocate("b"))
+	objects.answer = nil
 	require.Error(t, allocate("c"))
 	_, err := n.Allocate(t.Context(), &tables.DRAAllocation{}, n.save)
 	require.NoError(t, err)

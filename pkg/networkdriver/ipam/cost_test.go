@@ -19,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // takeVerbs returns how often each kind of call was made, and forgets the calls.
@@ -86,6 +87,52 @@ func TestStaleProbesGiveNoAddressTwice(t *testing.T) {
 	require.NotZero(t, cache.reads)
 }
 
+func TestWaitingClaimsShareOneSearch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		objects, s := newObjects(), subnet(t, "192.0.2.0/30", "")
+		n, other := newNode(objects, "node1"), newNode(objects, "node2")
+		allocate := func(n *node, claim string, s types.Subnet) (*tables.DRAAllocation, error) {
+			return n.Allocate(t.Context(), rowFor(claim, s), n.save)
+		}
+		local, err := allocate(n, "local", s)
+		require.NoError(t, err)
+		remote, err := allocate(other, "remote", s)
+		require.NoError(t, err)
+		refuse := func(claim string) map[string]int {
+			objects.takeVerbs()
+			_, err := allocate(n, claim, s)
+			require.ErrorIs(t, err, errFull)
+			require.ErrorAs(t, err, &FullError{})
+			return objects.takeVerbs()
+		}
+		require.NotEmpty(t, refuse("first"))
+		for range 2 {
+			require.Empty(t, refuse("second"))
+		}
+		require.NotEmpty(t, refuse("first"), "its own attempt may have created an object")
+
+		n.Release(t.Context(), local)
+		_, err = allocate(n, "second", s)
+		require.NoError(t, err, "the node's own release counts at once")
+
+		require.NotEmpty(t, refuse("third"))
+		other.Release(t.Context(), remote)
+		time.Sleep(sharedSearch)
+		_, err = allocate(n, "fourth", s)
+		require.NoError(t, err, "another node's release counts for the next search")
+
+		wide := subnet(t, "198.51.100.0/29", "")
+		narrow := wide
+		narrow.Addresses = subnet(t, "198.51.100.0/30", "").Addresses
+		for i, want := range []error{nil, nil, errFull} {
+			_, err = allocate(n, fmt.Sprint("narrow", i), narrow)
+			require.ErrorIs(t, err, want)
+		}
+		_, err = allocate(n, "wide", wide)
+		require.NoError(t, err, "a claim with other addresses to choose from searches for itself")
+	})
+}
+
 func TestFullSubnetIsNotProbedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		objects, s := newObjects(), subnet(t, "192.0.2.0/26", "")
@@ -102,6 +149,7 @@ func TestFullSubnetIsNotProbedAgain(t *testing.T) {
 		}
 		first := attempt()
 		require.Greater(t, first["get"], 20)
+		time.Sleep(sharedSearch)
 		require.Equal(t, map[string]int{"get": 1, "list": 1}, attempt())
 		time.Sleep(fullMemory)
 		first["create"] = 1 // the subnet no longer counts as crowded either

@@ -6,10 +6,7 @@ package ipam
 import (
 	"context"
 	"fmt"
-	"maps"
 	"net/netip"
-	"sync"
-	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -23,16 +20,13 @@ const (
 	maxProbes = 64
 	// crowdedAfter is how many taken candidates in a row show that most of a subnet is in use.
 	crowdedAfter = 3
-	// fullMemory is how long a subnet that had no free address is searched only by listing blocks. Otherwise, each pod
-	// that waits for an address would repeat all probes every few seconds.
-	fullMemory = time.Minute
 )
 
 // probe tries the seed's candidates one by one, and adds the unavailable ones to the set taken. The API server finds an
 // object by name at a constant cost, whereas any list makes the API server scan all addresses of the cluster.
 func (a *allocation) probe(ctx context.Context, subnet types.Subnet, seed string, taken map[netip.Addr]bool) (bool, error) {
 	left, key := maxProbes, networkSubnet{a.row.Config.Network, subnet.Prefix}
-	if a.full.has(a.row.Config.Network, subnet.Prefix) {
+	if a.full.has(key) {
 		left = 1
 	}
 	for addr := range draws(subnet.Addresses, seed) {
@@ -43,7 +37,7 @@ func (a *allocation) probe(ctx context.Context, subnet types.Subnet, seed string
 		if !taken[addr] {
 			// The first choice is created without a prior read, so that a free address costs one request. In a crowded
 			// subnet that create would usually fail, after a journal write and at several times the cost of a read.
-			readFirst := len(taken) > 0 || a.crowded.has(a.row.Config.Network, subnet.Prefix)
+			readFirst := len(taken) > 0 || a.crowded.has(key)
 			ok, err := a.tryCandidate(ctx, subnet, addr, readFirst)
 			if a.usesSpares && err == nil {
 				a.spares.noteRead(key, ok)
@@ -52,7 +46,7 @@ func (a *allocation) probe(ctx context.Context, subnet types.Subnet, seed string
 				return ok, err
 			}
 			if taken[addr] = true; len(taken) == crowdedAfter {
-				a.crowded.add(a.row.Config.Network, subnet.Prefix)
+				a.crowded.add(key, nil)
 			}
 		}
 		left--
@@ -109,32 +103,4 @@ func (a *allocation) readWith(ctx context.Context, get getFunc, addr netip.Addr,
 		return nil, fmt.Errorf("read the owner of address %s: %w", addr, err)
 	}
 	return present, nil
-}
-
-// fullSubnets remembers the subnets that recently had few or no free addresses. The zero value is empty.
-type fullSubnets struct {
-	mu    sync.Mutex // guards until
-	until map[networkSubnet]time.Time
-}
-
-type networkSubnet struct {
-	network string
-	prefix  netip.Prefix
-}
-
-func (f *fullSubnets) add(network string, prefix netip.Prefix) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	now := time.Now()
-	maps.DeleteFunc(f.until, func(_ networkSubnet, until time.Time) bool { return now.After(until) })
-	if f.until == nil {
-		f.until = map[networkSubnet]time.Time{}
-	}
-	f.until[networkSubnet{network, prefix}] = now.Add(fullMemory)
-}
-
-func (f *fullSubnets) has(network string, prefix netip.Prefix) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return time.Now().Before(f.until[networkSubnet{network, prefix}])
 }

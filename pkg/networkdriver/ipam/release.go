@@ -87,6 +87,7 @@ func (k *Keeper) Release(ctx context.Context, row *tables.DRAAllocation) {
 			crashpoint.Here(crashpoint.AddressReturned)
 		}
 		if err == nil {
+			k.full.released(row.Config.Network, a.Addr())
 			k.log.Debug("Released address", "network", row.Config.Network, "address", a.Addr(), "claim", row.Claim())
 			continue
 		}

@@ -16,7 +16,6 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
-	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -26,20 +25,6 @@ const (
 	// maxStaleSpares is how many spares an allocation finds taken before it drops the others.
 	maxStaleSpares = 2
 )
-
-// mayUseSpares reports whether the order of the row's candidates is free. Two nodes must try the same addresses for an
-// owner, and a retry must meet the object that an earlier attempt may have created.
-func (k *Keeper) mayUseSpares(row *tables.DRAAllocation) bool {
-	if k.spares == nil || ownerLabel(row) != "" {
-		return false
-	}
-	k.mu.Lock()
-	hasFailed := k.pendingRelease[claimDevice{row.ClaimUID, row.DeviceName}]
-	k.mu.Unlock()
-	return !hasFailed && (k.held == nil || !slices.ContainsFunc(k.held(), func(held *tables.DRAAllocation) bool {
-		return held.ClaimUID == row.ClaimUID && held.DeviceName == row.DeviceName
-	}))
-}
 
 // trySpares allocates one of the subnet's spares, if the allocation may.
 func (a *allocation) trySpares(ctx context.Context, subnet types.Subnet) (bool, error) {
