@@ -16,6 +16,7 @@ import (
 	"k8s.io/client-go/util/workqueue"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/inflight"
+	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -68,6 +69,7 @@ type Params struct {
 type Manager struct {
 	Params
 	running inflight.Tracker
+	lines   keylock.Locks[line]
 
 	mu sync.Mutex // guards the fields below
 	// tracked has the interfaces in pods, and the other keys that have a step scheduled or an observation pending.

@@ -12,8 +12,6 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/crashpoint"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claiminfo"
@@ -23,13 +21,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 	"github.com/cilium/networkdriver/pkg/problem/confidential"
 	"github.com/cilium/networkdriver/pkg/problem/stage"
-)
-
-const (
-	// addressPatience is how long kubelet's call waits for an IP address to become free.
-	addressPatience = 30 * time.Second
-	// firstAddressWait and lastAddressWait bound the pauses between the attempts.
-	firstAddressWait, lastAddressWait = time.Second, 4 * time.Second
 )
 
 // Prepare sets up all devices of this driver that are allocated to the claim. It checks everything before it changes
@@ -53,7 +44,8 @@ func (m *Manager) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim)
 // prepareWithRetries tries again while the claim's network is full or its static IP is taken. The metrics count only
 // the last attempt.
 func (m *Manager) prepareWithRetries(ctx context.Context, claim *resourceapi.ResourceClaim) (admission.Result, error) {
-	first, delays := time.Now(), backoff.New(firstAddressWait, lastAddressWait)
+	first, wait := time.Now(), m.newAddressWait(claim.Namespace)
+	defer wait.leave()
 	for {
 		freeSlot, err := m.PrepareSlots.Take(ctx, claim.Namespace)
 		if err != nil {
@@ -62,7 +54,7 @@ func (m *Manager) prepareWithRetries(ctx context.Context, claim *resourceapi.Res
 		start := time.Now()
 		result, err := m.prepareOnce(ctx, claim, freeSlot)
 		if errors.Is(err, ipam.ErrUnavailable) {
-			if delay := delays.Next(); time.Since(first)+delay <= addressPatience && pause.For(ctx, delay) {
+			if wait.next(ctx, err) {
 				continue
 			}
 			start = first
