@@ -238,6 +238,7 @@ func TestTenantsCannotPadTheCache(t *testing.T) {
 	padding := strings.Repeat("x", 250_000)
 	claim.Annotations, claim.Finalizers = map[string]string{"pad": padding}, []string{padding}
 	claim.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Name: padding}}
+	claim.Status.Devices[0].Conditions = []metav1.Condition{{Type: "Healthy", Message: padding}}
 	kept, err := stripClaim(claim)
 	require.NoError(t, err)
 	require.Less(t, kept.(*resourceapi.ResourceClaim).Size(), 2000)

@@ -4,6 +4,8 @@
 package policies
 
 import (
+	"slices"
+
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -42,7 +44,7 @@ func stripPod(object any) (any, error) {
 	return kept, nil
 }
 
-// stripClaim keeps what claimdevices reads. None of it is for a tenant to write.
+// stripClaim keeps what claimdevices reads, except the conditions. None of it is for a tenant to write.
 func stripClaim(object any) (any, error) {
 	claim, ok := object.(*resourceapi.ResourceClaim)
 	if !ok {
@@ -55,7 +57,11 @@ func stripClaim(object any) (any, error) {
 		return kept, nil
 	}
 	kept.Status = resourceapi.ResourceClaimStatus{
-		Allocation: &resourceapi.AllocationResult{}, ReservedFor: claim.Status.ReservedFor, Devices: claim.Status.Devices,
+		Allocation: &resourceapi.AllocationResult{}, ReservedFor: claim.Status.ReservedFor,
+		Devices: slices.Clone(claim.Status.Devices),
+	}
+	for i := range kept.Status.Devices {
+		kept.Status.Devices[i].Conditions = nil
 	}
 	for _, r := range claim.Status.Allocation.Devices.Results {
 		kept.Status.Allocation.Devices.Results = append(kept.Status.Allocation.Devices.Results,
