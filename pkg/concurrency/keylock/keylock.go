@@ -13,13 +13,16 @@ import (
 // Locks are locks by key. Holders of different keys do not wait for each other, and a key that nobody holds costs
 // nothing. The zero value is ready to use.
 type Locks[K comparable] struct {
+	// Holders is how many callers may hold a key at once, if more than one.
+	Holders int
+
 	mu    sync.Mutex // guards locks and the user counts in it
 	locks map[K]*lock
 }
 
 type lock struct {
-	held  chan struct{} // holds a token while the key is locked
-	users int           // holder and waiters
+	held  chan struct{} // has a token for each holder
+	users int           // holders and waiters
 }
 
 // Lock waits until the key is free. If the context ends first, or has already ended, Lock returns the context's cause.
@@ -33,7 +36,7 @@ func (l *Locks[K]) Lock(ctx context.Context, key K) (unlock func(), err error) {
 	}
 	k := l.locks[key]
 	if k == nil {
-		k = &lock{held: make(chan struct{}, 1)}
+		k = &lock{held: make(chan struct{}, max(l.Holders, 1))}
 		l.locks[key] = k
 	}
 	k.users++

@@ -5,13 +5,11 @@ package allocation
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
 	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
-	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 )
 
 const (
@@ -21,52 +19,46 @@ const (
 	firstAddressWait, lastAddressWait = time.Second, 4 * time.Second
 )
 
-// line names the claims of a namespace that wait for the same full network. Only the first of them tries again. Each
-// attempt lists networks and policies, and the API server delays a list by up to 100 ms if it has just served another.
-type line struct{ namespace, network string }
-
 // addressWait paces the attempts of one call of kubelet.
+//
+// A retry needs one of its namespace's [maxClaims] turns, and one that fails keeps the turn for lastAddressWait. More
+// waiting pods therefore cause no more retries. Those would delay all pods: each lists networks and policies, and the
+// API server delays a list by up to 100 ms if it has just served another.
 type addressWait struct {
-	lines     *keylock.Locks[line]
+	turns     *keylock.Locks[string]
 	namespace string
 	until     time.Time
 	delays    *backoff.Backoff
-	// endTurn is set while the claim is the first in the line for network.
+	// endTurn is nil except during a retry.
 	endTurn func()
-	network string
 }
 
 func (m *Manager) newAddressWait(namespace string) *addressWait {
 	return &addressWait{
-		lines: &m.lines, namespace: namespace, until: time.Now().Add(addressPatience),
+		turns: &m.retryTurns, namespace: namespace, until: time.Now().Add(addressPatience),
 		delays: backoff.New(firstAddressWait, lastAddressWait),
 	}
 }
 
-// next waits until another attempt is due after the failure. It returns false if there is none.
-func (w *addressWait) next(ctx context.Context, failure error) bool {
-	due := time.Now().Add(w.delays.Next())
-	if due.After(w.until) {
+// next waits after an attempt that got no address. It returns false if there is no time for another.
+func (w *addressWait) next(ctx context.Context) bool {
+	if w.endTurn != nil {
+		time.AfterFunc(lastAddressWait, w.endTurn)
+		w.endTurn = nil
+	}
+	if delay := w.delays.Next(); delay > time.Until(w.until) || !pause.For(ctx, delay) {
 		return false
 	}
-	full, isFull := errors.AsType[ipam.FullError](failure)
-	if full.Network != w.network {
-		w.leave()
-	}
-	if isFull && w.endTurn == nil {
-		patient, cancel := context.WithDeadline(ctx, w.until)
-		defer cancel()
-		// A claim whose turn never comes still makes a last attempt, because it may have other addresses to choose from.
-		w.endTurn, _ = w.lines.Lock(patient, line{w.namespace, full.Network})
-		w.network = full.Network
-	}
-	return pause.For(ctx, time.Until(due))
+	ctx, cancel := context.WithDeadline(ctx, w.until)
+	defer cancel()
+	var err error
+	w.endTurn, err = w.turns.Lock(ctx, w.namespace)
+	return err == nil
 }
 
-// leave lets the next claim in the line try at once.
-func (w *addressWait) leave() {
+// end follows the last attempt.
+func (w *addressWait) end() {
 	if w.endTurn != nil {
 		w.endTurn()
 	}
-	w.endTurn, w.network = nil, ""
 }

@@ -5,8 +5,6 @@ package allocation
 
 import (
 	"context"
-	"fmt"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -17,53 +15,36 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 )
 
-func TestOnlyOneWaitingClaimTriesAgain(t *testing.T) {
+func TestWaitingClaimsShareTheirRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const freeAfter = 10 * time.Second
+		const freeAfter, setUp = 12 * time.Second, 100 * time.Millisecond
 		var failures atomic.Int32
 		start := time.Now()
 		f := crowdedFixture(t, func(context.Context) error {
 			if time.Since(start) >= freeAfter {
+				time.Sleep(setUp)
 				return nil
 			}
 			failures.Add(1)
-			return ipam.FullError{Cause: ipam.ErrUnavailable, Network: "n"}
+			return ipam.ErrUnavailable
 		})
 		f.prepareCrowd("c")()
-		require.EqualValues(t, 2*maxClaims+3, failures.Load(), "each claim's first attempt, and those after 1, 3 and 7 seconds")
-		require.Equal(t, 11*time.Second, time.Since(start), "the others follow the first at once")
+		require.EqualValues(t, 2*maxClaims+3*maxClaims, failures.Load(), "all first attempts, and those after 1, 5 and 9 seconds")
+		require.Less(t, time.Since(start), 13*time.Second+4*setUp, "claims that get an address are prepared side by side")
 	})
 }
 
-func TestLineHoldsUpNobodyElse(t *testing.T) {
-	full := func(network string) error { return ipam.FullError{Cause: ipam.ErrUnavailable, Network: network} }
-	for name, c := range map[string]struct {
-		namespace string
-		failure   error
-		// thenFirst is the second failure of the first claim in the line, if it has one.
-		thenFirst error
-		want      time.Duration
-	}{
-		"the same line has a last attempt": {"a", full("n"), nil, addressPatience},
-		"another namespace":                {"b", full("n"), nil, firstAddressWait},
-		"another network":                  {"a", full("other"), nil, firstAddressWait},
-		"a static address":                 {"a", fmt.Errorf("taken: %w", ipam.ErrUnavailable), nil, firstAddressWait},
-		"the first waits for another":      {"a", full("n"), full("other"), firstAddressWait},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				m := &Manager{}
-				first := m.newAddressWait("a")
-				require.True(t, first.next(t.Context(), full("n")))
-				var running sync.WaitGroup
-				defer running.Wait()
-				if c.thenFirst != nil {
-					running.Go(func() { first.next(t.Context(), c.thenFirst) })
-				}
-				start := time.Now()
-				require.True(t, m.newAddressWait(c.namespace).next(t.Context(), c.failure))
-				require.Equal(t, c.want, time.Since(start))
-			})
-		})
-	}
+func TestRetriesOfOneNamespaceDelayNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := New(Params{})
+		for range maxClaims {
+			wait := m.newAddressWait("busy")
+			require.True(t, wait.next(t.Context()))
+		}
+		start := time.Now()
+		require.True(t, m.newAddressWait("other").next(t.Context()))
+		require.Equal(t, firstAddressWait, time.Since(start))
+		require.False(t, m.newAddressWait("busy").next(t.Context()), "no turn ends")
+		require.Equal(t, firstAddressWait+addressPatience, time.Since(start))
+	})
 }

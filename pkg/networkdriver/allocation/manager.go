@@ -69,7 +69,8 @@ type Params struct {
 type Manager struct {
 	Params
 	running inflight.Tracker
-	lines   keylock.Locks[line]
+	// retryTurns are those of [addressWait], by namespace.
+	retryTurns keylock.Locks[string]
 
 	mu sync.Mutex // guards the fields below
 	// tracked has the interfaces in pods, and the other keys that have a step scheduled or an observation pending.
@@ -90,7 +91,10 @@ func New(p Params) *Manager {
 	}
 	p.PrepareSlots = cmp.Or(p.PrepareSlots, NewSlots())
 	p.UnprepareSlots = cmp.Or(p.UnprepareSlots, NewSlots())
-	return &Manager{Params: p, tracked: map[Key]tracked{}, unpreparedAt: map[kubetypes.UID]time.Time{}}
+	return &Manager{
+		Params: p, retryTurns: keylock.Locks[string]{Holders: maxClaims},
+		tracked: map[Key]tracked{}, unpreparedAt: map[kubetypes.UID]time.Time{},
+	}
 }
 
 // Stuck describes a background step or scan that has been running for longer than limit. It returns "" if there is none.

@@ -45,7 +45,7 @@ func (m *Manager) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim)
 // the last attempt.
 func (m *Manager) prepareWithRetries(ctx context.Context, claim *resourceapi.ResourceClaim) (admission.Result, error) {
 	first, wait := time.Now(), m.newAddressWait(claim.Namespace)
-	defer wait.leave()
+	defer wait.end()
 	for {
 		freeSlot, err := m.PrepareSlots.Take(ctx, claim.Namespace)
 		if err != nil {
@@ -54,7 +54,7 @@ func (m *Manager) prepareWithRetries(ctx context.Context, claim *resourceapi.Res
 		start := time.Now()
 		result, err := m.prepareOnce(ctx, claim, freeSlot)
 		if errors.Is(err, ipam.ErrUnavailable) {
-			if wait.next(ctx, err) {
+			if wait.next(ctx) {
 				continue
 			}
 			start = first

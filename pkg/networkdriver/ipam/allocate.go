@@ -134,7 +134,7 @@ func (a *allocation) allocateAll(ctx context.Context) (*tables.DRAAllocation, er
 			full = append(full, subnet)
 		}
 		if len(full) > 0 {
-			return nil, FullError{a.fullError(full), a.row.Config.Network}
+			return nil, a.fullError(full)
 		}
 	}
 	return a.with(a.addrs, a.subnets), nil
@@ -195,7 +195,7 @@ func (a *allocation) allocateInSubnet(ctx context.Context, subnet types.Subnet) 
 
 // allocateInBlock allocates an address in the block, and skips those that are known to be taken.
 func (a *allocation) allocateInBlock(ctx context.Context, subnet types.Subnet, block netip.Prefix, seed string, taken map[netip.Addr]bool) (bool, error) {
-	if a.usesSpares { // The names are enough, because a retry finds any object that this device had before a reboot.
+	if a.usesSpares { // The names are enough, because Run releases any object that this device had before a reboot.
 		if err := a.markTaken(ctx, a.row.Config.Network, block, taken); err != nil {
 			return false, err
 		}

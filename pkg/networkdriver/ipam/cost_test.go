@@ -102,7 +102,6 @@ func TestWaitingClaimsShareOneSearch(t *testing.T) {
 			objects.takeVerbs()
 			_, err := allocate(n, claim, s)
 			require.ErrorIs(t, err, errFull)
-			require.ErrorAs(t, err, &FullError{})
 			return objects.takeVerbs()
 		}
 		require.NotEmpty(t, refuse("first"))

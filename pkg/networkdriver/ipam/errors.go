@@ -31,15 +31,6 @@ const (
 	errHeld unavailableError = "is not released yet"
 )
 
-// FullError reports that a network has no free address for a claim that would take any.
-type FullError struct {
-	Cause   error
-	Network string
-}
-
-func (e FullError) Error() string { return e.Cause.Error() }
-func (e FullError) Unwrap() error { return e.Cause }
-
 // errUsed means that a device got the same address from another network.
 var errUsed = errors.New("address is in use in another network")
 

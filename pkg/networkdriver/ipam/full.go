@@ -74,12 +74,12 @@ func (f *fullSubnets) justSearched(key networkSubnet, addresses *netipx.IPSet) b
 	return time.Since(s.at) < sharedSearch && s.addresses != nil && addresses != nil && s.addresses.Equal(addresses)
 }
 
-// released makes the next claim search again.
-func (f *fullSubnets) released(network string, addr netip.Addr) {
+// released makes the network's next claim search again.
+func (f *fullSubnets) released(network string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for key, s := range f.searches {
-		if key.network == network && key.prefix.Contains(addr) {
+		if key.network == network {
 			f.searches[key] = search{at: s.at}
 		}
 	}

@@ -87,7 +87,6 @@ func (k *Keeper) Release(ctx context.Context, row *tables.DRAAllocation) {
 			crashpoint.Here(crashpoint.AddressReturned)
 		}
 		if err == nil {
-			k.full.released(row.Config.Network, a.Addr())
 			k.log.Debug("Released address", "network", row.Config.Network, "address", a.Addr(), "claim", row.Claim())
 			continue
 		}
@@ -122,6 +121,7 @@ func (k *Keeper) releaseObject(ctx context.Context, present *v2alpha1.CiliumNetw
 		return k.leave(ctx, present, user)
 	}
 	if !present.Spec.IsReserved() {
+		defer k.full.released(present.Spec.Network)
 		return k.objects.Delete(ctx, present)
 	}
 	released := present.DeepCopy()
