@@ -106,8 +106,8 @@ func (s *CiliumNetworkDriverNetworkSpec) overlap(
 ) string {
 	own, theirs := s.ManagedAddresses(), other.ManagedAddresses()
 	var common netipx.IPSetBuilder
-	common.AddSet(ipspec.Without(own, ipspec.Without(own, theirs, ipspec.Without(other.routers(), ownPods))))
-	common.AddSet(ipspec.Without(theirs, ipspec.Without(theirs, s.routers()), theirPods))
+	common.AddSet(ipspec.Without(own, ipspec.Without(own, theirs, ipspec.Without(other.Routers(), ownPods))))
+	common.AddSet(ipspec.Without(theirs, ipspec.Without(theirs, s.Routers()), theirPods))
 	prefixes := s.prefixes()
 	if i := slices.IndexFunc(prefixes, build(&common).OverlapsPrefix); i >= 0 {
 		return prefixes[i].String()
@@ -150,7 +150,7 @@ func (n *CiliumNetworkDriverNetwork) SpareAddresses(
 		}
 		for pair := range n.Spec.neighbors(&other.Spec, segment) {
 			spare.RemoveSet(pair.other.ManagedAddresses())
-			spare.RemoveSet(pair.other.routers())
+			spare.RemoveSet(pair.other.Routers())
 			if other.OlderThan(n) {
 				for _, cidr := range pair.other.prefixes() {
 					spare.RemovePrefix(cidr)

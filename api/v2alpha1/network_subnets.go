@@ -20,7 +20,7 @@ func (s *CiliumNetworkDriverNetworkSpec) Addresses(i int) (*netipx.IPSet, error)
 	if err != nil {
 		return nil, err
 	}
-	return ipspec.Without(subnet, s.routers(), s.keptOnEth0()), nil
+	return ipspec.Without(subnet, s.Routers(), s.keptOnEth0()), nil
 }
 
 // ManagedAddresses returns the addresses that the network allocates, dynamically or from its staticRanges. A subnet
@@ -37,7 +37,7 @@ func (s *CiliumNetworkDriverNetworkSpec) collect(pick func(subnetSets) *netipx.I
 			union.AddSet(pick(sets))
 		}
 	}
-	return ipspec.Without(build(&union), s.routers(), s.keptOnEth0())
+	return ipspec.Without(build(&union), s.Routers(), s.keptOnEth0())
 }
 
 // keptOnEth0 returns the addresses of keepOnEth0. They are never allocated, because no other pod would reach them.
@@ -45,9 +45,9 @@ func (s *CiliumNetworkDriverNetworkSpec) keptOnEth0() *netipx.IPSet {
 	return ipspec.ValidSet(s.KeepOnEth0)
 }
 
-// routers returns the gateways and next hops. They are never allocated, because a pod with a router's address would
+// Routers returns the gateways and next hops. They are never allocated, because a pod with a router's address would
 // cut off all other pods.
-func (s *CiliumNetworkDriverNetworkSpec) routers() *netipx.IPSet {
+func (s *CiliumNetworkDriverNetworkSpec) Routers() *netipx.IPSet {
 	var routers netipx.IPSetBuilder
 	add := func(text string) {
 		if addr, err := netip.ParseAddr(text); err == nil {

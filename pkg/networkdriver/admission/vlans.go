@@ -53,7 +53,7 @@ func (c *Checker) checkVLANs(ctx context.Context, namespace string, devices []*w
 		}
 		if w.config.BringsAddresses() && len(own.Addresses) > 0 {
 			q := w.query(func(vlan int) bool { return vlan == w.config.VLAN() })
-			q.IsJoined, q.Addresses = true, own.Addresses
+			q.Joined, q.Addresses = w.config.Network, own.Addresses
 			queries = append(queries, q)
 		}
 	}

@@ -32,8 +32,9 @@ type VLANQuery struct {
 	// ChoosesMAC and Addresses are what the claim sets itself.
 	ChoosesMAC bool
 	Addresses  []types.Address
-	// IsJoined is true if the VLAN is that of the claim's own network, which assigns no addresses.
-	IsJoined bool
+	// Joined names the claim's own network, if the VLAN is that network's and the claim brings its addresses. The
+	// namespace is then admitted already, and only the addresses are checked.
+	Joined string
 }
 
 // CheckVLANs refuses a VLAN that has networks on the device's L2 segment, unless one of them admits the namespace. The
@@ -47,7 +48,7 @@ func (r *Resolver) CheckVLANs(ctx context.Context, namespace string, queries []V
 	for _, q := range queries {
 		byVLAN := r.networksByVLAN(all, q)
 		for _, vlan := range slices.Sorted(maps.Keys(byVLAN)) {
-			if q.IsJoined {
+			if q.Joined != "" {
 				if err := checkUnmanaged(q, byVLAN[vlan]); err != nil {
 					return err
 				}
@@ -85,21 +86,32 @@ func (r *Resolver) networksByVLAN(all []v2alpha1.CiliumNetworkDriverNetwork, q V
 }
 
 // ownsNoVLAN reports whether the network stands only for a live NAD without addresses to protect. A tenant's NAD would
-// otherwise lock out the NADs that have no network, and no administrator could admit them.
+// otherwise lock out the NADs that have no network, and no administrator could admit them. A policy counts only if it
+// is strict, because the operator gives all of these networks one.
 func ownsNoVLAN(n *v2alpha1.CiliumNetworkDriverNetwork) bool {
-	return multus.IsLiveNetworkName(n.Name) && len(n.Spec.Subnets) == 0 && n.Spec.DHCP == nil && n.Spec.Policy == nil
+	return multus.IsLiveNetworkName(n.Name) && len(n.Spec.Subnets) == 0 && n.Spec.DHCP == nil &&
+		(n.Spec.Policy == nil || n.Spec.Policy.Mode != v2alpha1.PolicyStrict)
 }
 
-// checkUnmanaged refuses an address that another network hands out. No Address object would record it as taken.
+// checkUnmanaged refuses an address that another network hands out. No Address object would record it as taken. Only an
+// administrator's network may make a pod the gateway of another.
 func checkUnmanaged(q VLANQuery, networks []*v2alpha1.CiliumNetworkDriverNetwork) error {
 	for _, n := range networks {
 		managed := n.Spec.ManagedAddresses()
 		for _, a := range q.Addresses {
-			if managed.Contains(a.Addr) {
-				return confidential.With(problem.InvalidClaim.Wrap(problem.Errorf(
-					"request %q: parameters: addresses: another network on the device's L2 segment allocates %s", q.Request, a.Addr).
-					Fix("choose an address outside that network's ranges, or have it excluded there")), "it is the network "+n.Name)
+			var err error
+			switch {
+			case managed.Contains(a.Addr):
+				err = problem.Errorf("another network on the device's L2 segment allocates %s", a.Addr).
+					Fix("choose an address outside that network's ranges, or have it excluded there")
+			case multus.IsLiveNetworkName(q.Joined) && n.Name != q.Joined && n.Spec.Routers().Contains(a.Addr):
+				err = problem.Errorf("%s is a gateway of another network on the device's L2 segment", a.Addr).
+					Fix("choose another address, or ask an administrator to convert the NetworkAttachmentDefinition")
+			default:
+				continue
 			}
+			err = fmt.Errorf("request %q: parameters: addresses: %w", q.Request, err)
+			return confidential.With(problem.InvalidClaim.Wrap(err), "it is the network "+n.Name)
 		}
 	}
 	return nil

@@ -75,12 +75,13 @@ func TestClaimInANetworksVLANKeepsToItsRules(t *testing.T) {
 func TestClaimBringsNoAddressThatAnotherNetworkAllocates(t *testing.T) {
 	reader := &fakeReader{networks: map[string]*v2alpha1.CiliumNetworkDriverNetworkSpec{"secret": {
 		NamespaceSelector: selecting("a"), Vlan: 304, Subnets: []v2alpha1.NetworkSubnet{{
-			CIDR: "192.0.2.0/24", Ranges: []v2alpha1.AddressRange{{From: "192.0.2.10", To: "192.0.2.19"}},
+			CIDR: "192.0.2.0/24", Gateway: "192.0.2.1", Ranges: []v2alpha1.AddressRange{{From: "192.0.2.10", To: "192.0.2.19"}},
 		}},
 	}}}
+	joined := "written"
 	check := func(vlan int, address string) error {
 		return newResolverOf(reader, l2segment.NewTable()).CheckVLANs(t.Context(), "team-b", []VLANQuery{{
-			Pool: "fast", Gets: func(v int) bool { return v == vlan }, IsJoined: true,
+			Pool: "fast", Gets: func(v int) bool { return v == vlan }, Joined: joined,
 			Addresses: []types.Address{{Addr: netip.MustParseAddr(address), Bits: 24}},
 		}})
 	}
@@ -90,6 +91,10 @@ func TestClaimBringsNoAddressThatAnotherNetworkAllocates(t *testing.T) {
 	require.True(t, problem.IsRefusal(err))
 	require.NoError(t, check(304, "192.0.2.20"), "the probe decides outside the ranges")
 	require.NoError(t, check(305, "192.0.2.10"))
+	require.NoError(t, check(304, "192.0.2.1"), "an administrator may make a pod the gateway")
+	joined = "nad-0123456789abcdef"
+	require.ErrorContains(t, check(304, "192.0.2.1"), "192.0.2.1 is a gateway of another network")
+	require.NoError(t, check(304, "192.0.2.20"))
 }
 
 func TestLiveNADWithoutSubnetsLocksNobodyOut(t *testing.T) {
@@ -104,11 +109,12 @@ func TestLiveNADWithoutSubnetsLocksNobodyOut(t *testing.T) {
 			[]VLANQuery{{Pool: "fast", Gets: func(v int) bool { return v == 0 }, ChoosesMAC: true}})
 	}
 	require.NoError(t, check(live, v2alpha1.CiliumNetworkDriverNetworkSpec{}))
+	require.NoError(t, check(live, v2alpha1.CiliumNetworkDriverNetworkSpec{Policy: &v2alpha1.PolicyEnforcement{}}))
 	require.ErrorContains(t, check("written", v2alpha1.CiliumNetworkDriverNetworkSpec{}), "may not join")
 	for _, spec := range []v2alpha1.CiliumNetworkDriverNetworkSpec{
 		{Subnets: []v2alpha1.NetworkSubnet{{CIDR: "192.0.2.0/24"}}},
 		{DHCP: &v2alpha1.NetworkDHCP{}},
-		{Policy: &v2alpha1.PolicyEnforcement{}},
+		{Policy: &v2alpha1.PolicyEnforcement{Mode: v2alpha1.PolicyStrict}},
 	} {
 		require.ErrorContains(t, check(live, spec), "may not join")
 	}
