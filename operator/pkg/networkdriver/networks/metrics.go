@@ -78,15 +78,26 @@ func (m *metrics) set(network *v2alpha1.CiliumNetworkDriverNetwork) {
 	m.servingNodes.WithLabelValues(label).Set(float64(ptr.Deref(network.Status.ServingNodes, 0)))
 	m.stalled.WithLabelValues(label).Set(number[meta.IsStatusConditionTrue(conditions, v2alpha1.ConditionStalled)])
 	m.down.WithLabelValues(label).Set(number[serving.IsDown(conditions)])
-	m.addresses.DeletePartialMatch(prometheus.Labels{"network": label})
+	type series struct{ family, state string }
+	sums := map[series]float64{}
 	for _, s := range network.Status.Subnets {
 		family := "ipv6"
 		if prefix, err := netip.ParsePrefix(s.CIDR); err == nil && prefix.Addr().Is4() {
 			family = "ipv4"
 		}
-		m.addresses.WithLabelValues(label, family, "used").Add(float64(s.Used))
-		m.addresses.WithLabelValues(label, family, "reserved").Add(float64(s.Reserved))
-		m.addresses.WithLabelValues(label, family, "free").Add(float64(s.Free))
+		sums[series{family, "used"}] += float64(s.Used)
+		sums[series{family, "reserved"}] += float64(s.Reserved)
+		sums[series{family, "free"}] += float64(s.Free)
+	}
+	// A partial match would visit the series of all networks.
+	for _, family := range []string{"ipv4", "ipv6"} {
+		for _, state := range []string{"used", "reserved", "free"} {
+			if sum, found := sums[series{family, state}]; found {
+				m.addresses.WithLabelValues(label, family, state).Set(sum)
+			} else {
+				m.addresses.DeleteLabelValues(label, family, state)
+			}
+		}
 	}
 }
 
