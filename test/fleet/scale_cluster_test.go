@@ -27,7 +27,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/k8s/networks/addresscheck"
 )
 
 const (
@@ -82,8 +81,8 @@ var operatorRows = []struct {
 	{"then 10 pods", func(c *copies) { c.addPods(10) }},
 }
 
-// checksBegin is the time after its start at which the operator is asking agents to check their addresses.
-const checksBegin = addresscheck.ReportDelay + 6*time.Second
+// operatorStart is a time after which a new operator is the leader, and either busy or done.
+const operatorStart = 5 * time.Second
 
 const restartRow, paddedRow = "operator/restart", "operator/padded claims"
 
@@ -117,7 +116,7 @@ func runCluster(b *testing.B, results *table, size int) {
 	}
 	if this := releases()[len(releases())-1]; isSelected(deviceRows...) {
 		c.replaceOperator(this)
-		time.Sleep(checksBegin)
+		time.Sleep(operatorStart)
 		c.awaitQuiet(c.operatorPID)
 		for i, used := range []cost{
 			c.react((*copies).nameDevices), c.runPlugin(this, "list"), c.runPlugin(this, "describe net-0"),
@@ -162,8 +161,7 @@ func (c *copies) react(change func(*copies)) cost {
 
 func (c *copies) runOperatorRows(r release, add func(string, cost)) {
 	c.replaceOperator(r)
-	// The row includes the requests to check the copied nodes' addresses, which would otherwise fall into later rows.
-	add(restartRow, c.react(func(*copies) { time.Sleep(checksBegin) }))
+	add(restartRow, c.react(func(*copies) { time.Sleep(operatorStart) }))
 	for _, row := range operatorRows {
 		if name := "operator/" + row.name; isSelected(name) {
 			add(name, c.react(row.change))
@@ -216,7 +214,12 @@ func startCopies(b *testing.B, size int) *copies {
 		c.addNetwork(fmt.Sprint("net-", i),
 			fmt.Sprintf(`namespaceSelector: {}, policy: {}, pools: [pool], subnets: [{cidr: 10.%d.0.0/16}]`, i))
 	}
-	c.copyObjects(c.nodes, func(i int) []string { return []string{model, fmt.Sprint("node-", i)} }, map[string]string{
+	// The real node's digest is wrong for a copy, so the operator would ask all copies to check, in any later row.
+	var config v2alpha1.CiliumNetworkDriverNodeConfig
+	c.get(path.Join(nodeConfigsPath, model), &config)
+	digest := config.Status.AddressDigest
+	require.NotEmpty(b, digest)
+	c.copyObjects(c.nodes, func(i int) []string { return []string{model, fmt.Sprint("node-", i), digest, ""} }, map[string]string{
 		"/api/v1/nodes": "minions", customAPI + "/v2/ciliumnodes": "cilium.io/ciliumnodes",
 		nodeConfigsPath: "cilium.io/" + v2alpha1.NodeConfigResource,
 		"/apis/resource.k8s.io/v1/resourceslices": "resourceslices",
