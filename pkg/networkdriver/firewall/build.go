@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"iter"
 	"math"
 	"net/netip"
 	"slices"
@@ -180,22 +181,28 @@ func (b *builder) peerMaps(d netpolicy.Direction, filter netpolicy.Filter) (sets
 		verdicts[i] = b.class(d, fmt.Sprintf("%s-ports%d", d, i), ports)
 	}
 	for _, f := range families {
-		var elements []nftables.SetElement
+		sets = append(sets, b.set(&nftables.Set{
+			Name: fmt.Sprintf("%s-%s", d, f.name), KeyType: f.key, IsMap: true, DataType: nftables.TypeVerdict,
+		}, peerElements(filter, f, verdicts)))
+	}
+	return sets
+}
+
+// peerElements is a sequence because a list would take megabytes for each pod of a large policy.
+func peerElements(filter netpolicy.Filter, f family, verdicts []*expr.Verdict) iter.Seq[nftables.SetElement] {
+	return func(yield func(nftables.SetElement) bool) {
 		for _, span := range filter.Spans {
 			if familyOf(span.From()) != f {
 				continue
 			}
-			start := nftables.SetElement{Key: span.From().AsSlice(), VerdictData: verdicts[span.Class]}
-			elements = append(elements, start)
-			if end := span.To().Next(); end.IsValid() {
-				elements = append(elements, nftables.SetElement{Key: end.AsSlice(), IntervalEnd: true})
+			if !yield(nftables.SetElement{Key: span.From().AsSlice(), VerdictData: verdicts[span.Class]}) {
+				return
+			}
+			if end := span.To().Next(); end.IsValid() && !yield(nftables.SetElement{Key: end.AsSlice(), IntervalEnd: true}) {
+				return
 			}
 		}
-		sets = append(sets, b.set(&nftables.Set{
-			Name: fmt.Sprintf("%s-%s", d, f.name), KeyType: f.key, IsMap: true, DataType: nftables.TypeVerdict,
-		}, elements))
 	}
-	return sets
 }
 
 // class returns the verdict that accepts the packets to the ports, and those from the ports that travel the other way.
@@ -229,7 +236,7 @@ func (b *builder) amongPorts(name string, ranges []netpolicy.PortRange) part {
 			elements = append(elements, nftables.SetElement{Key: bigEndian(r.Last + 1), IntervalEnd: true})
 		}
 	}
-	return lookup(b.set(&nftables.Set{Name: name, KeyType: nftables.TypeInetService}, elements))
+	return lookup(b.set(&nftables.Set{Name: name, KeyType: nftables.TypeInetService}, slices.Values(elements)))
 }
 
 // acceptOwnSources begins a chain that keeps the pod from posing as a peer. With IP_FREEBIND, posing needs no
@@ -261,11 +268,17 @@ func (b *builder) rule(chain *nftables.Chain, parts ...part) {
 }
 
 // set adds a set of intervals. It chooses the ID itself, because the library's counter is not safe for concurrent use.
-func (b *builder) set(set *nftables.Set, elements []nftables.SetElement) *nftables.Set {
+func (b *builder) set(set *nftables.Set, elements iter.Seq[nftables.SetElement]) *nftables.Set {
 	b.sets++
 	set.Table, set.ID, set.Name, set.Interval = b.table, b.sets, set.Name+b.suffix, true
 	b.err = cmp.Or(b.err, b.AddSet(set, nil))
-	for chunk := range slices.Chunk(elements, elementsPerMessage) {
+	var chunk []nftables.SetElement
+	for element := range elements {
+		if chunk = append(chunk, element); len(chunk) == elementsPerMessage {
+			b.err, chunk = cmp.Or(b.err, b.SetAddElements(set, chunk)), chunk[:0] // The library has encoded them.
+		}
+	}
+	if len(chunk) > 0 {
 		b.err = cmp.Or(b.err, b.SetAddElements(set, chunk))
 	}
 	return set
