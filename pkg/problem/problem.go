@@ -72,7 +72,22 @@ func Join(messages []string) string {
 }
 
 // InNetwork names the network that an error is about.
-func InNetwork(name string, err error) error { return fmt.Errorf("network %s: %w", name, err) }
+func InNetwork(name string, err error) error {
+	return inNetwork{fmt.Errorf("network %s: %w", name, err), name}
+}
+
+// NetworkOf returns the name that [InNetwork] has given the error, or "".
+func NetworkOf(err error) string {
+	found, _ := errors.AsType[inNetwork](err)
+	return found.name
+}
+
+type inNetwork struct {
+	error
+	name string
+}
+
+func (e inNetwork) Unwrap() error { return e.error }
 
 // InClaim names the claim that the agent has not prepared, as NAMESPACE/NAME.
 func InClaim(claim string, err error) error { return fmt.Errorf(beforeClaim+"%s: %w", claim, err) }

@@ -21,17 +21,20 @@ const (
 
 // addressWait paces the attempts of one call of kubelet.
 //
-// A retry needs one of its namespace's [maxClaims] turns, and one that fails keeps the turn for lastAddressWait. More
-// waiting pods therefore cause no more retries. Those would delay all pods: each lists networks and policies, and the
-// API server delays a list by up to 100 ms if it has just served another.
+// A retry needs one of the [maxClaims] turns that its namespace has in the network, and one that fails keeps the turn
+// for lastAddressWait. More waiting pods therefore cause no more retries. Those would delay all pods: each lists
+// networks and policies, and the API server delays a list by up to 100 ms if it has just served another.
 type addressWait struct {
-	turns     *keylock.Locks[string]
+	turns     *keylock.Locks[waiters]
 	namespace string
 	until     time.Time
 	delays    *backoff.Backoff
 	// endTurn is nil except during a retry.
 	endTurn func()
 }
+
+// waiters names the claims that share turns.
+type waiters struct{ namespace, network string }
 
 func (m *Manager) newAddressWait(namespace string) *addressWait {
 	return &addressWait{
@@ -40,8 +43,8 @@ func (m *Manager) newAddressWait(namespace string) *addressWait {
 	}
 }
 
-// next waits after an attempt that got no address. It returns false if there is no time for another.
-func (w *addressWait) next(ctx context.Context) bool {
+// next waits after an attempt that got no address from the network. It returns false if there is no time for another.
+func (w *addressWait) next(ctx context.Context, network string) bool {
 	if w.endTurn != nil {
 		time.AfterFunc(lastAddressWait, w.endTurn)
 		w.endTurn = nil
@@ -52,7 +55,7 @@ func (w *addressWait) next(ctx context.Context) bool {
 	ctx, cancel := context.WithDeadline(ctx, w.until)
 	defer cancel()
 	var err error
-	w.endTurn, err = w.turns.Lock(ctx, w.namespace)
+	w.endTurn, err = w.turns.Lock(ctx, waiters{w.namespace, network})
 	return err == nil
 }
 

@@ -5,14 +5,20 @@ package allocation
 
 import (
 	"context"
+	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 func TestWaitingClaimsShareTheirRetries(t *testing.T) {
@@ -34,17 +40,49 @@ func TestWaitingClaimsShareTheirRetries(t *testing.T) {
 	})
 }
 
-func TestRetriesOfOneNamespaceDelayNoOther(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := New(Params{})
-		for range maxClaims {
-			wait := m.newAddressWait("busy")
-			require.True(t, wait.next(t.Context()))
-		}
-		start := time.Now()
-		require.True(t, m.newAddressWait("other").next(t.Context()))
-		require.Equal(t, firstAddressWait, time.Since(start))
-		require.False(t, m.newAddressWait("busy").next(t.Context()), "no turn ends")
-		require.Equal(t, firstAddressWait+addressPatience, time.Since(start))
-	})
+// failsOnce makes the claim "other" wait once for an address of a network. All other claims always wait for "full".
+type failsOnce struct {
+	executor.Addresses
+	network   string
+	hasFailed *bool
+}
+
+func (a failsOnce) Allocate(_ context.Context, row *tables.DRAAllocation, _ func(*tables.DRAAllocation) error,
+) (*tables.DRAAllocation, error) {
+	switch {
+	case row.ClaimName != "other":
+		return nil, problem.InNetwork("full", ipam.ErrUnavailable)
+	case *a.hasFailed:
+		return row, nil
+	}
+	*a.hasFailed = true
+	return nil, problem.InNetwork(a.network, ipam.ErrUnavailable)
+}
+
+func TestRetriesDelayOnlyTheirNamespaceAndNetwork(t *testing.T) {
+	for _, c := range []struct {
+		namespace, network string
+		isDelayed          bool
+	}{{"busy", "full", true}, {"busy", "another", false}, {"another", "full", false}} {
+		synctest.Test(t, func(t *testing.T) {
+			f := crowdedFixture(t, nil)
+			f.Dependencies.Addresses = failsOnce{f.Dependencies.Addresses, c.network, new(false)}
+			var calls sync.WaitGroup
+			defer calls.Wait()
+			for i := range 2 * maxClaims {
+				claim := newClaim(fmt.Sprint("c", i), with("net", fmt.Sprint("d", i)))
+				claim.Namespace = "busy"
+				calls.Go(func() {
+					_, err := f.Prepare(t.Context(), claim)
+					assert.ErrorIs(t, err, ipam.ErrUnavailable)
+				})
+			}
+			time.Sleep(firstAddressWait / 2)
+			claim, start := newClaim("other", with("net", "other")), time.Now()
+			claim.Namespace = c.namespace
+			_, err := f.Prepare(t.Context(), claim)
+			require.NoError(t, err)
+			require.Equal(t, c.isDelayed, time.Since(start) > firstAddressWait, "%+v", c)
+		})
+	}
 }

@@ -69,8 +69,8 @@ type Params struct {
 type Manager struct {
 	Params
 	running inflight.Tracker
-	// retryTurns are those of [addressWait], by namespace.
-	retryTurns keylock.Locks[string]
+	// retryTurns are those of [addressWait].
+	retryTurns keylock.Locks[waiters]
 
 	mu sync.Mutex // guards the fields below
 	// tracked has the interfaces in pods, and the other keys that have a step scheduled or an observation pending.
@@ -92,7 +92,7 @@ func New(p Params) *Manager {
 	p.PrepareSlots = cmp.Or(p.PrepareSlots, NewSlots())
 	p.UnprepareSlots = cmp.Or(p.UnprepareSlots, NewSlots())
 	return &Manager{
-		Params: p, retryTurns: keylock.Locks[string]{Holders: maxClaims},
+		Params: p, retryTurns: keylock.Locks[waiters]{Holders: maxClaims},
 		tracked: map[Key]tracked{}, unpreparedAt: map[kubetypes.UID]time.Time{},
 	}
 }

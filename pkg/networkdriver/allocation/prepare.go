@@ -54,7 +54,7 @@ func (m *Manager) prepareWithRetries(ctx context.Context, claim *resourceapi.Res
 		start := time.Now()
 		result, err := m.prepareOnce(ctx, claim, freeSlot)
 		if errors.Is(err, ipam.ErrUnavailable) {
-			if wait.next(ctx) {
+			if wait.next(ctx, problem.NetworkOf(err)) {
 				continue
 			}
 			start = first
