@@ -11,6 +11,7 @@ import (
 
 	"go4.org/netipx"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -74,12 +75,13 @@ func (f *fullSubnets) justSearched(key networkSubnet, addresses *netipx.IPSet) b
 	return time.Since(s.at) < sharedSearch && s.addresses != nil && addresses != nil && s.addresses.Equal(addresses)
 }
 
-// released makes the network's next claim search again.
-func (f *fullSubnets) released(network string) {
+// released makes the next claim search the address's subnet again.
+func (f *fullSubnets) released(address *v2alpha1.CiliumNetworkDriverAddressSpec) {
+	addr, _ := netip.ParseAddr(address.Address) // The CRD's schema rejects an invalid one.
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for key, s := range f.searches {
-		if key.network == network {
+		if key.network == address.Network && key.prefix.Contains(addr) {
 			f.searches[key] = search{at: s.at}
 		}
 	}

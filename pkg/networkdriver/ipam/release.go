@@ -121,7 +121,7 @@ func (k *Keeper) releaseObject(ctx context.Context, present *v2alpha1.CiliumNetw
 		return k.leave(ctx, present, user)
 	}
 	if !present.Spec.IsReserved() {
-		defer k.full.released(present.Spec.Network)
+		defer k.full.released(&present.Spec)
 		return k.objects.Delete(ctx, present)
 	}
 	released := present.DeepCopy()
