@@ -25,8 +25,10 @@ type fakeReader struct {
 	namespaces map[string]labels.Set
 	// generation is the generation of every network. The operator has observed none of them.
 	generation int64
-	err        error
-	reads      []string
+	// annotations are those of every network.
+	annotations map[string]string
+	err         error
+	reads       []string
 }
 
 func (r *fakeReader) ListNetworks(context.Context) ([]v2alpha1.CiliumNetworkDriverNetwork, error) {
@@ -34,7 +36,7 @@ func (r *fakeReader) ListNetworks(context.Context) ([]v2alpha1.CiliumNetworkDriv
 	var all []v2alpha1.CiliumNetworkDriverNetwork
 	for name, spec := range r.networks {
 		network := v2alpha1.CiliumNetworkDriverNetwork{Spec: *spec}
-		network.Name, network.Generation = name, r.generation
+		network.Name, network.Generation, network.Annotations = name, r.generation, r.annotations
 		all = append(all, network)
 	}
 	return all, r.err

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/labels"
@@ -49,7 +50,7 @@ func (r *Resolver) CheckVLANs(ctx context.Context, namespace string, queries []V
 		byVLAN := r.networksByVLAN(all, q)
 		for _, vlan := range slices.Sorted(maps.Keys(byVLAN)) {
 			if q.Joined != "" {
-				if err := checkUnmanaged(q, byVLAN[vlan]); err != nil {
+				if err := checkUnmanaged(q, namespace, byVLAN[vlan]); err != nil {
 					return err
 				}
 				continue
@@ -94,8 +95,8 @@ func ownsNoVLAN(n *v2alpha1.CiliumNetworkDriverNetwork) bool {
 }
 
 // checkUnmanaged refuses an address that another network hands out. No Address object would record it as taken. Only an
-// administrator's network may make a pod the gateway of another.
-func checkUnmanaged(q VLANQuery, networks []*v2alpha1.CiliumNetworkDriverNetwork) error {
+// administrator's network may make a pod the gateway of another tenant.
+func checkUnmanaged(q VLANQuery, namespace string, networks []*v2alpha1.CiliumNetworkDriverNetwork) error {
 	for _, n := range networks {
 		managed := n.Spec.ManagedAddresses()
 		for _, a := range q.Addresses {
@@ -104,7 +105,7 @@ func checkUnmanaged(q VLANQuery, networks []*v2alpha1.CiliumNetworkDriverNetwork
 			case managed.Contains(a.Addr):
 				err = problem.Errorf("another network on the device's L2 segment allocates %s", a.Addr).
 					Fix("choose an address outside that network's ranges, or have it excluded there")
-			case multus.IsLiveNetworkName(q.Joined) && n.Name != q.Joined && n.Spec.Routers().Contains(a.Addr):
+			case multus.IsLiveNetworkName(q.Joined) && n.Name != q.Joined && !isLiveIn(n, namespace) && n.Spec.Routers().Contains(a.Addr):
 				err = problem.Errorf("%s is a gateway of another network on the device's L2 segment", a.Addr).
 					Fix("choose another address, or ask an administrator to convert the NetworkAttachmentDefinition")
 			default:
@@ -115,6 +116,13 @@ func checkUnmanaged(q VLANQuery, networks []*v2alpha1.CiliumNetworkDriverNetwork
 		}
 	}
 	return nil
+}
+
+// isLiveIn reports whether the network stands only for live NADs of the namespace.
+func isLiveIn(n *v2alpha1.CiliumNetworkDriverNetwork, namespace string) bool {
+	nads := multus.SplitList(n.Annotations[multus.DefinitionsAnnotation])
+	return multus.IsLiveNetworkName(n.Name) && len(nads) > 0 &&
+		!slices.ContainsFunc(nads, func(nad string) bool { return !strings.HasPrefix(nad, namespace+"/") })
 }
 
 // admitting returns the networks that admit the namespace.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -95,6 +96,13 @@ func TestClaimBringsNoAddressThatAnotherNetworkAllocates(t *testing.T) {
 	joined = "nad-0123456789abcdef"
 	require.ErrorContains(t, check(304, "192.0.2.1"), "192.0.2.1 is a gateway of another network")
 	require.NoError(t, check(304, "192.0.2.20"))
+
+	reader.annotations = map[string]string{multus.DefinitionsAnnotation: "team-b/clients"}
+	require.Error(t, check(304, "192.0.2.1"), "an applied network may admit other namespaces")
+	reader.networks = map[string]*v2alpha1.CiliumNetworkDriverNetworkSpec{"nad-fedcba9876543210": reader.networks["secret"]}
+	require.NoError(t, check(304, "192.0.2.1"), "a tenant may route its own pods")
+	reader.annotations[multus.DefinitionsAnnotation] += ",team-bb/clients"
+	require.Error(t, check(304, "192.0.2.1"))
 }
 
 func TestLiveNADWithoutSubnetsLocksNobodyOut(t *testing.T) {
