@@ -9,6 +9,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
 	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 )
 
@@ -46,7 +47,7 @@ func (m *Manager) newAddressWait(namespace string) *addressWait {
 // next waits after an attempt that got no address from the network. It returns false if there is no time for another.
 func (w *addressWait) next(ctx context.Context, network string) bool {
 	if w.endTurn != nil {
-		time.AfterFunc(lastAddressWait, w.endTurn)
+		time.AfterFunc(lastAddressWait, panics.Guard(w.endTurn))
 		w.endTurn = nil
 	}
 	if delay := w.delays.Next(); delay > time.Until(w.until) || !pause.For(ctx, delay) {
