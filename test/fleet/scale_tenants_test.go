@@ -5,6 +5,7 @@ package fleet
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -190,16 +191,19 @@ func (t *tenant) besidePolicy() cost {
 }
 
 // besideCrowdedPod has a pod with 32 interfaces that runs the commands of ip(8). The cost covers one scan and the pod's
-// stop. The runtime starts no pod during a hook, so the result compares that of the stop with that of an empty pod.
+// stop. The runtime starts no pod during a hook, so the result is the time of the stop hook and then a neighbor's start,
+// compared with the same after an empty pod.
 func (t *tenant) besideCrowdedPod(commands []string) cost {
 	t.addOwnNetwork("{}", "250")
 	empty, crowded := t.addPod(t.name, t.name, 32), t.addPod(t.name, t.name, 32)
 	each(t.tb, []*sandbox{empty, crowded}, 1, t.start)
+	t.startNeighbor() // The first pod of a network takes longer.
 	t.awaitQuiet(t.pid)
 	stop := func(s *sandbox) time.Duration {
-		hook := timed(t.tb, func() error { return t.stop(s) })
+		neighbor := t.addPod(metav1.NamespaceDefault, network, 1)
+		wait := timed(t.tb, func() error { return errors.Join(t.stop(s), t.start(neighbor)) })
 		require.NoError(t.tb, t.agents[t.node].kubelet.unprepare(t.tb.Context(), &t.pods[s].pod))
-		return hook
+		return wait
 	}
 	idle, busy := stop(empty), time.Duration(0)
 	testenv.IP(t.tb, crowded.path, commands...)

@@ -142,6 +142,9 @@ func (w *simNode) Locate(ctx context.Context, netns string, dev types.Device) (s
 	return seen, err
 }
 
+// HoldNetNS holds nothing, so that a namespace ends before, during or after the detach.
+func (w *simNode) HoldNetNS(netns string) (string, func()) { return netns, func() {} }
+
 func (w *simNode) CheckNetNS(netns string) (err error) {
 	if netns == "" {
 		return errors.New("the pod runs on the host network")

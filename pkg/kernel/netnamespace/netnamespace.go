@@ -7,6 +7,7 @@ package netnamespace
 import (
 	"errors"
 	"fmt"
+	"strconv"
 
 	"golang.org/x/sys/unix"
 )
@@ -72,6 +73,11 @@ func (ns *Namespace) Owner() (ID, error) {
 	}
 	return ID{Dev: st.Dev, Ino: st.Ino}, nil
 }
+
+// OwnPath returns a path to the namespace that is valid in this process until Close, whatever happens to Path.
+func (ns *Namespace) OwnPath() string { return descriptorPath(ns.FD) }
+
+func descriptorPath(fd int) string { return "/proc/self/fd/" + strconv.Itoa(fd) }
 
 // Close releases the namespace.
 func (ns *Namespace) Close() { _ = unix.Close(ns.FD) }

@@ -242,7 +242,7 @@ func openUntrusted(path string) (*Namespace, error) {
 	if unix.Mkdev(st.Dev_major, st.Dev_minor) != own.Dev {
 		return nil, nil
 	}
-	ns, err := Open("/proc/self/fd/" + strconv.Itoa(fd))
+	ns, err := Open(descriptorPath(fd))
 	if err != nil {
 		return nil, shortage(fmt.Errorf("%s: %w", path, err))
 	}

@@ -27,5 +27,5 @@ func With(use func(netns string) error) error {
 		return fmt.Errorf("create a temporary network namespace: %w", err)
 	}
 	defer ns.Close()
-	return use(fmt.Sprint("/proc/self/fd/", ns.FD))
+	return use(ns.OwnPath())
 }

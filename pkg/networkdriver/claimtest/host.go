@@ -104,6 +104,8 @@ func (h *Host) Attach(ctx context.Context, netns string, dev types.Device, _ int
 func (h *Host) Locate(context.Context, string, types.Device) (podnet.Location, error) {
 	return podnet.Location{}, errors.New("not expected")
 }
+func (h *Host) HoldNetNS(netns string) (string, func()) { return netns, func() {} }
+
 func (h *Host) CheckNetNS(netns string) error {
 	if netns == "" {
 		return errors.New("gone")

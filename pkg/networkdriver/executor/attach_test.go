@@ -151,6 +151,25 @@ func TestStopWithoutNamespace(t *testing.T) {
 	f.at(a, "", "")
 }
 
+// The runtime removes its path during the detach. The held path ends with the detach, so no row may keep it.
+func TestStopUsesTheHeldNamespace(t *testing.T) {
+	f := newFixture(t)
+	a := f.prepare("pod", "a", 1)
+	pod := newSandbox("pod", "s1")
+	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
+	held, release := f.HoldNetNS(pod)
+	defer release()
+
+	f.node.fail["detach a"] = errors.New("busy")
+	require.Error(t, f.Detach(t.Context(), held))
+	require.Equal(t, pod.NetNS, f.row("a").Attachment.NetNS)
+
+	clear(f.node.fail)
+	require.NoError(t, f.Detach(t.Context(), held))
+	require.Equal(t, "held "+pod.NetNS, f.node.detachedFrom)
+	f.at(a, "", "")
+}
+
 // A restored device has no recorded attachment, so its link has to be located.
 func TestStopLocatesRestoredDevice(t *testing.T) {
 	f := newFixture(t)

@@ -125,16 +125,18 @@ func (agentRun) Listen() (stop func())                                          
 func (agentRun) RestoreLoss(types.Prepared) types.Loss                          { return types.Loss{} }
 func (agentRun) LeaveVLAN(context.Context, string, *tables.DRAAllocation) error { return nil }
 
-func (l agentRun) OpenGate(cdi.Gate) error                         { return nil }
-func (l agentRun) CloseGate(kubetypes.UID)                         {}
-func (l agentRun) WasOpened(kubetypes.UID, string) bool            { return false }
-func (l agentRun) Update([]*tables.DRAAllocation) error            { return nil }
-func (l agentRun) RemoveMetadata(tables.ClaimRef)                  {}
-func (l agentRun) RestoreSpecs()                                   {}
-func (l agentRun) RemoveOtherMetadata([]tables.ClaimRef)           {}
-func (l agentRun) CloseOtherGates([]kubetypes.UID)                 {}
-func (l agentRun) ReadMarkers(_, _ []string) []cdi.Marker          { return nil }
-func (l agentRun) Warn(types.Sandbox, string, string)              {}
+func (l agentRun) OpenGate(cdi.Gate) error                 { return nil }
+func (l agentRun) CloseGate(kubetypes.UID)                 {}
+func (l agentRun) WasOpened(kubetypes.UID, string) bool    { return false }
+func (l agentRun) Update([]*tables.DRAAllocation) error    { return nil }
+func (l agentRun) RemoveMetadata(tables.ClaimRef)          {}
+func (l agentRun) RestoreSpecs()                           {}
+func (l agentRun) RemoveOtherMetadata([]tables.ClaimRef)   {}
+func (l agentRun) CloseOtherGates([]kubetypes.UID)         {}
+func (l agentRun) ReadMarkers(_, _ []string) []cdi.Marker  { return nil }
+func (l agentRun) Warn(types.Sandbox, string, string)      {}
+func (l agentRun) HoldNetNS(netns string) (string, func()) { return netns, func() {} }
+
 func (l agentRun) CheckNetNS(string) error                         { return nil }
 func (l agentRun) Validate(types.Device, types.DeviceConfig) error { return nil }
 

@@ -95,6 +95,9 @@ type Links interface {
 	Locate(ctx context.Context, netns string, dev types.Device) (podnet.Location, error)
 	// CheckNetNS returns an error if the path is empty, no longer exists or is the host network namespace.
 	CheckNetNS(netns string) error
+	// HoldNetNS returns a path to the same namespace that stays valid until release is called. It returns the given path
+	// if it cannot open the namespace.
+	HoldNetNS(netns string) (held string, release func())
 }
 
 // Devices changes and restores the settings of devices. [Host] implements it.

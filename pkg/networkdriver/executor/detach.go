@@ -33,7 +33,11 @@ func (e *Executor) Detach(ctx context.Context, s types.Sandbox) error {
 	var moves []*move
 	for _, row := range rows {
 		if e.isIn(ctx, row, s) {
-			moves = append(moves, begin(row))
+			m := begin(row)
+			if row.Attachment != nil && s.NetNS != "" { // The runtime is about to remove the path that the row has.
+				m.now.Attachment = inSandbox(s, row.Attachment)
+			}
+			moves = append(moves, m)
 		} else if (row.Returned || row.Attachment == nil && row.Error != "") && !row.Releasing {
 			// A failed attach has returned it.
 			e.leaveVLAN(ctx, "", row)
@@ -43,13 +47,15 @@ func (e *Executor) Detach(ctx context.Context, s types.Sandbox) error {
 	unreleased := e.releaseLeases(ctx, moves)
 	concurrently(moves, func(m *move) {
 		from := s.NetNS
-		if m.row.Attachment != nil {
-			from = m.row.Attachment.NetNS
+		if m.now.Attachment != nil {
+			from = m.now.Attachment.NetNS
 		}
 		e.leaveVLAN(ctx, from, m.now)
-		// The rules and bonds end with the sandbox. Its pod decides how long their removal would hold up the runtime.
+		// The rules and bonds end with the sandbox, and its pod decides what their removal would cost.
 		if m.err = e.takeLink(ctx, from, m.now); m.err == nil {
 			m.recordReturn()
+		} else {
+			m.now.Attachment = m.row.Attachment
 		}
 	})
 	concurrently(unreleased, func(i podinterface.Interface) {

@@ -73,6 +73,9 @@ func (d fakeDevice) Free(context.Context, types.DeviceConfig) error {
 // fakeNode is a kernel with one link for each device. The path of the host network namespace is "". It also stores the
 // claims' status.
 type fakeNode struct {
+	// detachedFrom is the path that the last successful Detach got.
+	detachedFrom string
+
 	write func() statedb.WriteTxn
 	// claims lists the claims with prepared devices.
 	claims func() []kubetypes.UID
@@ -198,12 +201,13 @@ func (w *fakeNode) Attach(_ context.Context, netns string, dev types.Device, lin
 	return &types.Attachment{IfName: config.PodIfName, IfIndex: 2, MAC: "02:00:00:00:00:01"}, nil
 }
 
-func (w *fakeNode) Detach(_ context.Context, _ string, dev types.Device) error {
+func (w *fakeNode) Detach(_ context.Context, netns string, dev types.Device) error {
 	if err := w.enter("detach " + dev.IfName()); err != nil {
 		return err
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.detachedFrom = netns
 	if _, ok := w.place[dev.Link()]; !ok {
 		return podnet.ErrLinkGone
 	}
@@ -227,6 +231,8 @@ func (w *fakeNode) Locate(_ context.Context, netns string, dev types.Device) (po
 	}
 	return podnet.Location{Place: podnet.Elsewhere}, nil
 }
+
+func (w *fakeNode) HoldNetNS(netns string) (string, func()) { return "held " + netns, func() {} }
 
 func (w *fakeNode) CheckNetNS(netns string) error {
 	w.mu.Lock()

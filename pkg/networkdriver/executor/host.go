@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
@@ -87,6 +88,15 @@ func (h *Host) CheckNetNS(path string) error {
 		return errHostNetwork
 	}
 	return nil
+}
+
+// HoldNetNS implements [Links].
+func (h *Host) HoldNetNS(path string) (held string, release func()) {
+	ns, err := netnamespace.Open(path)
+	if err != nil {
+		return path, func() {}
+	}
+	return ns.OwnPath(), ns.Close
 }
 
 // Validate implements [Devices].

@@ -7,10 +7,13 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
@@ -54,6 +57,26 @@ func TestNewAddressOfParentIsDrift(t *testing.T) {
 	require.NoError(t, drift.Repair(t.Context()))
 	require.Contains(t, testenv.IP(t, pod, "route get 192.0.2.2"), "via 10.244.1.1 dev eth0")
 	require.NoError(t, host.Check(t.Context(), rows)[0])
+}
+
+func TestHeldNetNSOutlastsItsPath(t *testing.T) {
+	node, pod := testenv.NetNS(t), testenv.NetNS(t)
+	testenv.IP(t, node, "link add name lxc type veth peer name eth0 netns "+pod)
+	host := NewHost(HostParams{})
+	held, release := host.HoldNetNS(pod)
+	require.NoError(t, unix.Unmount(pod, unix.MNT_DETACH))
+	place, err := nic.Open(slog.New(slog.DiscardHandler), held, "")
+	require.NoError(t, err)
+	_, err = place.RequireName("eth0")
+	place.Close()
+	require.NoError(t, err)
+
+	release()
+	require.Eventually(t, func() bool { return !strings.Contains(testenv.IP(t, node, "link show"), "lxc") },
+		time.Minute, 10*time.Millisecond, "the kernel destroys the namespace")
+	gone, release := host.HoldNetNS(pod)
+	release()
+	require.Equal(t, pod, gone)
 }
 
 // rebindSpy is a device that records the options of its rebind.

@@ -13,6 +13,12 @@ import (
 // Alive reports whether the sandbox has a network namespace that devices can be attached to.
 func (e *Executor) Alive(s types.Sandbox) bool { return e.deps.Links.CheckNetNS(s.NetNS) == nil }
 
+// HoldNetNS keeps the sandbox's network namespace until release is called. Pass the sandbox held to [Executor.Detach].
+func (e *Executor) HoldNetNS(s types.Sandbox) (held types.Sandbox, release func()) {
+	s.NetNS, release = e.deps.Links.HoldNetNS(s.NetNS)
+	return s, release
+}
+
 // inSandbox adds the sandbox's identity to a link's attachment.
 func inSandbox(s types.Sandbox, found *types.Attachment) *types.Attachment {
 	a := *found

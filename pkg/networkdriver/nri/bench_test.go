@@ -187,6 +187,7 @@ func (l *lending) use(b *testing.B, pod *api.PodSandbox, sum *times) {
 	if err := l.hooks.StopPodSandbox(b.Context(), pod); err != nil {
 		b.Fatal(err)
 	}
+	l.hooks.Wait()
 	sum.run, sum.ensure, sum.stop = sum.run+ran.Sub(start), sum.ensure+ensured.Sub(ran), sum.stop+time.Since(ensured)
 }
 
@@ -196,7 +197,7 @@ func (t times) report(b *testing.B, suffix string) {
 	b.ReportMetric(float64(t.stop.Nanoseconds())/float64(b.N), "stop"+suffix+"-ns/op")
 }
 
-// BenchmarkHooks measures how long the runtime waits when a pod with one device starts and stops. That covers checking,
+// BenchmarkHooks measures the attach and the detach of a pod with one device, through the hooks. That covers checking,
 // moving and recording the device, updating its metadata, and writing and removing the CDI spec. Most of the time is
 // the kernel moving the link.
 func BenchmarkHooks(b *testing.B) {

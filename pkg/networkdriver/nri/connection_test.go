@@ -156,6 +156,7 @@ func TestConnection(t *testing.T) {
 		return f.pods.where("pod") == "s1"
 	}, 5*time.Second, 5*time.Millisecond)
 	require.NoError(t, r.StopPodSandbox(ctx, &api.StopPodSandboxRequest{Pod: pod}))
+	f.hooks.Wait()
 	require.Empty(t, f.pods.where("pod"))
 
 	f.pods.failWith("attach s1", errors.New("device a: name net-a is taken in the pod"))

@@ -123,7 +123,7 @@ func TestCRIOContainerOfUnknownSandbox(t *testing.T) {
 	require.NoError(t, m.StopPodSandbox(t.Context(), &api.StopPodSandboxRequest{Pod: pod}))
 	f.hooks.Wait()
 	require.Empty(t, f.pods.where("pod"))
-	require.Equal(t, "/run/netns/s1", f.pods.seen[0].NetNS, "the detach must know which namespace is gone")
+	require.Equal(t, "held /run/netns/s1", f.pods.seen[0].NetNS, "the detach must know which namespace is gone")
 }
 
 // CRI-O gives a host-network pod a path to the host's namespace. Such a pod may restore the way to the API server.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/containerd/nri/pkg/api"
@@ -24,6 +25,8 @@ import (
 
 // fakePods are pods whose devices are in one sandbox or in none.
 type fakePods struct {
+	heldNetNS atomic.Int32
+
 	attaching sync.Map // by pod
 
 	mu    sync.Mutex               // guards the fields below
@@ -150,7 +153,11 @@ func (p *fakePods) Attaching(pod kubetypes.UID) bool {
 	return running
 }
 
-func (p *fakePods) Alive(types.Sandbox) bool { return true }
+func (p *fakePods) HoldNetNS(s types.Sandbox) (types.Sandbox, func()) {
+	p.heldNetNS.Add(1)
+	s.NetNS = "held " + s.NetNS
+	return s, func() { p.heldNetNS.Add(-1) }
+}
 
 func (p *fakePods) HoldContainer(s types.Sandbox, _ []string) ([]*specs.Hook, error) {
 	if !p.InPlace(s.PodUID, s.ID) {

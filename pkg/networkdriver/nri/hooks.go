@@ -20,6 +20,7 @@ import (
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/inflight"
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/crashpoint"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -55,8 +56,9 @@ type Devices interface {
 	Attaching(pod kubetypes.UID) bool
 	// HoldContainer returns the OCI hooks in which a container waits for the attach, or why it cannot wait.
 	HoldContainer(s types.Sandbox, environment []string) ([]*specs.Hook, error)
-	// Alive reports whether the sandbox has a network namespace.
-	Alive(s types.Sandbox) bool
+	// HoldNetNS keeps the sandbox's network namespace until release is called. The sandbox held has a path to the
+	// namespace that stays valid after the runtime has removed its own.
+	HoldNetNS(s types.Sandbox) (held types.Sandbox, release func())
 	// Detach returns the devices in this sandbox to the host network namespace, and cancels a running Attach to that
 	// sandbox.
 	Detach(ctx context.Context, s types.Sandbox) error
@@ -146,7 +148,7 @@ func (h *Hooks) RunPodSandbox(ctx context.Context, pod *api.PodSandbox) error {
 	if err != nil && h.sandboxes.refuse(s.ID, order) {
 		// The runtime may not report the end of a refused sandbox, and the work queue may have attached devices to that
 		// sandbox.
-		h.detach(ctx, s, 0)
+		h.detach(ctx, s)
 	}
 	return problem.Report(err)
 }
@@ -291,9 +293,9 @@ func (h *Hooks) admit(pod *api.PodSandbox, s types.Sandbox, ctr *api.Container) 
 	return devices, cmp.Or(err, h.Devices.Admit(s, ctr.GetEnv(), devices))
 }
 
-// StopPodSandbox returns the devices in this sandbox to the host network namespace, but not those in a newer sandbox of
-// the same pod. It never fails, so it does not block the pod's deletion. A device that fails to return stays in the
-// table with its error, and is retried when the sandbox is removed and when the claim is unprepared.
+// StopPodSandbox begins to return the devices in this sandbox to the host network namespace, but not those in a newer
+// sandbox of the same pod. It never fails, so it does not block the pod's deletion. A device that fails to return stays
+// in the table with its error, and is retried when the sandbox is removed and when the claim is unprepared.
 func (h *Hooks) StopPodSandbox(ctx context.Context, pod *api.PodSandbox) error {
 	h.release(ctx, pod)
 	return nil
@@ -308,30 +310,26 @@ func (h *Hooks) RemovePodSandbox(ctx context.Context, pod *api.PodSandbox) error
 
 func (h *Hooks) release(ctx context.Context, pod *api.PodSandbox) {
 	if s := h.sandboxes.remove(sandboxOf(pod)); h.Devices.HasDevices(s.PodUID) {
-		// Waiting only keeps the network namespace until the devices have left it, so most of the time is for attaches.
-		var patience time.Duration
-		if h.Devices.Alive(s) {
-			patience = h.patience() / 2
-		}
-		h.detach(ctx, s, patience)
+		h.detach(ctx, s)
 	}
 }
 
-// detach returns the sandbox's devices to the host, and waits for at most the duration patience.
-func (h *Hooks) detach(ctx context.Context, s types.Sandbox, patience time.Duration) {
-	logFailure := func(err error) {
-		if err != nil {
-			h.Logger.Error("A device did not return from a pod to the host network namespace; "+
-				"it is tried again when its claim is unprepared", "pod", s.Pod(), "sandbox", s.ID, "error", err)
-		}
-	}
-	_, err := h.await(ctx, "detach for pod "+s.Pod(), patience, func() error {
+// detach returns the sandbox's devices to the host in the background. The hook must not wait, because the pod's links,
+// routes and rules decide how long that takes.
+func (h *Hooks) detach(ctx context.Context, s types.Sandbox) {
+	held, release := h.Devices.HoldNetNS(s)
+	end := h.running.Begin("detach for pod " + s.Pod())
+	go panics.Guard(func() {
+		defer end()
+		defer release()
 		ctx, cancel := moveContext(ctx)
 		defer cancel()
 		defer crashpoint.Here(crashpoint.SandboxStopped)
-		return h.Devices.Detach(ctx, s)
-	}, logFailure)
-	logFailure(err)
+		if err := h.Devices.Detach(ctx, held); err != nil {
+			h.Logger.Error("A device did not return from a pod to the host network namespace; "+
+				"it is tried again when its claim is unprepared", "pod", s.Pod(), "sandbox", s.ID, "error", err)
+		}
+	})()
 }
 
 // Synchronize makes up for the events that the agent missed while it was down. Work that takes longer than the hook's

@@ -61,6 +61,7 @@ func TestHooks(t *testing.T) {
 	f.pods.failWith("detach s1", errors.New("busy"))
 	require.NoError(t, f.hooks.StopPodSandbox(ctx, pod), "a pod must be able to end")
 	require.NoError(t, f.hooks.RemovePodSandbox(ctx, pod))
+	f.hooks.Wait()
 	require.Equal(t, []string{"detach s1", "detach s1"}, f.pods.takeCalls())
 }
 
@@ -115,7 +116,8 @@ func TestSandboxesAreRemembered(t *testing.T) {
 	bare := newSandbox("q", "s5")
 	bare.Linux = nil
 	require.NoError(t, f.hooks.StopPodSandbox(ctx, bare))
-	require.Equal(t, "/run/netns/s5", f.pods.seen[0].NetNS)
+	f.hooks.Wait()
+	require.Equal(t, "held /run/netns/s5", f.pods.seen[0].NetNS)
 	require.Equal(t, []string{"s4"}, f.hooks.known())
 }
 
@@ -211,19 +213,25 @@ func TestAttachFailure(t *testing.T) {
 	}
 }
 
-// The detach continues after the hook times out, because the sandbox is destroyed anyway.
-func TestSlowDetachGoesOn(t *testing.T) {
-	f := newFixture(t)
-	f.hooks.timeout.Store(int64(20 * time.Millisecond))
-	f.pods.prepare("pod")
-	pod := newSandbox("pod", "s1")
-	require.NoError(t, f.hooks.RunPodSandbox(t.Context(), pod))
-	release := f.pods.hold("detach s1")
-	require.NoError(t, f.hooks.StopPodSandbox(t.Context(), pod))
-	require.Equal(t, "s1", f.pods.where("pod"))
-	release()
-	f.hooks.Wait()
-	require.Empty(t, f.pods.where("pod"))
+// A pod decides how long its detach takes, so the stop hook holds its network namespace and does not wait.
+func TestStopDoesNotWaitForTheDetach(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, start := newFixture(t), time.Now()
+		f.pods.prepare("pod")
+		pod := newSandbox("pod", "s1")
+		require.NoError(t, f.hooks.RunPodSandbox(t.Context(), pod))
+		release := f.pods.hold("detach s1")
+		require.NoError(t, f.hooks.StopPodSandbox(t.Context(), pod))
+		synctest.Wait()
+		waited, place, held := time.Since(start), f.pods.where("pod"), f.pods.heldNetNS.Load()
+		release()
+		f.hooks.Wait()
+		require.Zero(t, waited)
+		require.Equal(t, "s1", place)
+		require.EqualValues(t, 1, held)
+		require.Empty(t, f.pods.where("pod"))
+		require.Zero(t, f.pods.heldNetNS.Load())
+	})
 }
 
 func TestSlowSynchronizeContinuesInBackground(t *testing.T) {

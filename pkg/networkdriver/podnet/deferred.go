@@ -17,6 +17,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
+// origin is where a link was created: the host's ID of the pod's namespace, and the link's index there.
+type origin struct{ namespace, index int }
+
 // createAndConfigure creates the link of a deferred device in the pod. It returns [ErrLinkGone] if the device has to be
 // prepared again first. After any other failure, the link is deleted.
 func (m *Mover) createAndConfigure(host, pod *nic.Place, dev types.Device, config types.DeviceConfig,
@@ -34,7 +37,7 @@ func (m *Mover) createAndConfigure(host, pod *nic.Place, dev types.Device, confi
 	att, err := m.moveAndConfigure(pod, pod, link, cmp.Or(config.LinkName(), link.Attrs().Name), dev, config)
 	if err == nil {
 		if namespace, err := host.NamespaceID(pod.NS); err == nil {
-			m.createdIn.Store(dev.Link(), namespace)
+			m.createdIn.Store(dev.Link(), origin{namespace, link.Attrs().Index})
 		}
 		return att, nil
 	}
@@ -57,14 +60,17 @@ func (m *Mover) deleteDeferred(ctx context.Context, host *nic.Place, netnsPath s
 	crashpoint.Here(crashpoint.DetachBefore)
 	defer crashpoint.Here(crashpoint.DetachRestored)
 	defer crashpoint.Here(crashpoint.DetachMoved)
-	namespace, isKnown := m.createdIn.LoadAndDelete(to.id)
+	stored, _ := m.createdIn.LoadAndDelete(to.id)
+	created, isKnown := stored.(origin)
+	inPod := to.id
+	inPod.Index = created.index // This saves a list of the pod's links, of which it can have any number.
 	// Fetch deals with a namespace that cannot be opened or searched.
 	if pod, err := m.openPod(netnsPath, host.NS.ID); err == nil {
 		defer pod.Close()
-		if link, _ := pod.Find(to.id, nil); link != nil {
+		if link, _ := pod.Find(inPod, nil); link != nil {
 			return pod.Delete(link.Attrs().Index)
 		}
-	} else if isKnown && isDestroyed(host, namespace.(int)) {
+	} else if isKnown && isDestroyed(host, created.namespace) {
 		return nil // CRI-O removes the namespace before it reports the pod's stop.
 	}
 	link, err := host.Fetch(ctx, nic.Search{ID: to.id, Want: to.want, Named: []string{netnsPath}})

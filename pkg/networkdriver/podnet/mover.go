@@ -77,7 +77,7 @@ type Mover struct {
 
 	// podLocks serializes the changes that affect several interfaces of a pod.
 	podLocks keylock.Locks[netnamespace.ID]
-	// createdIn maps the identity of a link that was created in its pod to the host's ID of that namespace.
+	// createdIn maps the identity of a link that was created in its pod to its [origin].
 	createdIn sync.Map
 	// deviations maps the name of a tuned device to the values that its card has not kept.
 	deviations sync.Map

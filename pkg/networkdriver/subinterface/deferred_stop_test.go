@@ -6,6 +6,7 @@ package subinterface
 import (
 	"fmt"
 	"os"
+	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -49,4 +50,23 @@ func TestStopSearchesOnlyIfTheNamespaceSurvives(t *testing.T) {
 			require.NoError(t, mover.Detach(t.Context(), toHold, p.Device))
 		})
 	}
+}
+
+// A pod with NET_ADMIN can add any number of links.
+func TestStopDoesNotReadThePodsOtherLinks(t *testing.T) {
+	p := deferredPod(t, network(0, 0))
+	mover := p.h.mover()
+	allocations := func(pairs int) uint64 {
+		netns := testenv.NetNS(t)
+		_, err := mover.Attach(t.Context(), netns, p.Device, 0, p.Config)
+		require.NoError(t, err)
+		testenv.IP(t, netns, slices.Repeat([]string{"link add type veth"}, pairs)...)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		require.NoError(t, mover.Detach(t.Context(), netns, p.Device))
+		runtime.ReadMemStats(&after)
+		require.Equal(t, podnet.Gone, p.place(netns))
+		return after.Mallocs - before.Mallocs
+	}
+	require.Less(t, allocations(100), 2*allocations(1))
 }
