@@ -154,15 +154,17 @@ func checkRangeSets(f *fields, key string, subnets []*subnet) {
 	}
 }
 
+// MaxStaticAddresses is the most addresses that a definition with the IPAM plugin static can have.
+const MaxStaticAddresses = 16
+
 func (a *attachment) readStatic(f *fields) {
-	const maxAddresses = 16
 	for _, item := range f.children("addresses") {
 		address := item.parsePrefix("address", item.text("address"))
 		if slices.ContainsFunc(a.static, func(other netip.Prefix) bool { return other.Addr() == address.Addr() }) {
 			item.fail("address", "%s is repeated", address.Addr())
 		}
-		if a.static = append(a.static, address); len(a.static) > maxAddresses {
-			f.fail("addresses", "has more than %d items", maxAddresses)
+		if a.static = append(a.static, address); len(a.static) > MaxStaticAddresses {
+			f.fail("addresses", "has more than %d items", MaxStaticAddresses)
 			return
 		}
 		if address.Bits() == 0 || !address.Addr().IsGlobalUnicast() || !ipspec.IsHost(address.Addr(), address) {

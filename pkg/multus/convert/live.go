@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strconv"
@@ -112,6 +113,9 @@ func (d *Definition) Over(s v2alpha1.CiliumNetworkDriverNetworkSpec) v2alpha1.Ci
 	}
 	return s
 }
+
+// StaticAddresses returns the addresses that the template gives to every pod.
+func (d *Definition) StaticAddresses() []netip.Prefix { return d.attachment.static }
 
 // NamesAddressOwner reports whether the NAD has [multus.AddressOwnerAnnotation].
 func (d *Definition) NamesAddressOwner() bool {

@@ -25,10 +25,10 @@ type fakeReader struct {
 	namespaces map[string]labels.Set
 	// generation is the generation of every network. The operator has observed none of them.
 	generation int64
-	// annotations are those of every network.
-	annotations map[string]string
-	err         error
-	reads       []string
+	// annotations and networkLabels are those of every network.
+	annotations, networkLabels map[string]string
+	err                        error
+	reads                      []string
 }
 
 func (r *fakeReader) ListNetworks(context.Context) ([]v2alpha1.CiliumNetworkDriverNetwork, error) {
@@ -37,6 +37,7 @@ func (r *fakeReader) ListNetworks(context.Context) ([]v2alpha1.CiliumNetworkDriv
 	for name, spec := range r.networks {
 		network := v2alpha1.CiliumNetworkDriverNetwork{Spec: *spec}
 		network.Name, network.Generation, network.Annotations = name, r.generation, r.annotations
+		network.Labels = r.networkLabels
 		all = append(all, network)
 	}
 	return all, r.err

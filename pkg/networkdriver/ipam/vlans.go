@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/labels"
@@ -50,7 +49,7 @@ func (r *Resolver) CheckVLANs(ctx context.Context, namespace string, queries []V
 		byVLAN := r.networksByVLAN(all, q)
 		for _, vlan := range slices.Sorted(maps.Keys(byVLAN)) {
 			if q.Joined != "" {
-				if err := checkUnmanaged(q, namespace, byVLAN[vlan]); err != nil {
+				if err := checkUnmanaged(q, namespace, isAdministrators(all, q.Joined), byVLAN[vlan]); err != nil {
 					return err
 				}
 				continue
@@ -94,18 +93,24 @@ func ownsNoVLAN(n *v2alpha1.CiliumNetworkDriverNetwork) bool {
 		(n.Spec.Policy == nil || n.Spec.Policy.Mode != v2alpha1.PolicyStrict)
 }
 
-// checkUnmanaged refuses an address that another network hands out. No Address object would record it as taken. Only an
-// administrator's network may make a pod the gateway of another tenant.
-func checkUnmanaged(q VLANQuery, namespace string, networks []*v2alpha1.CiliumNetworkDriverNetwork) error {
+// isAdministrators reports whether the named network exists, and has no settings from a tenant's live NAD.
+func isAdministrators(all []v2alpha1.CiliumNetworkDriverNetwork, name string) bool {
+	return slices.ContainsFunc(all, func(n v2alpha1.CiliumNetworkDriverNetwork) bool {
+		return n.Name == name && n.Labels[v2alpha1.LiveNADLabel] != "true"
+	})
+}
+
+// checkUnmanaged refuses an address that another network reserves.
+func checkUnmanaged(q VLANQuery, namespace string, mayRoute bool, networks []*v2alpha1.CiliumNetworkDriverNetwork) error {
 	for _, n := range networks {
-		managed := n.Spec.ManagedAddresses()
+		reserved := multus.ReservedBy(n)
 		for _, a := range q.Addresses {
 			var err error
-			switch {
-			case managed.Contains(a.Addr):
+			switch s := (multus.Static{Addr: a.Addr, Namespace: namespace, Network: q.Joined, MayRoute: mayRoute}); {
+			case reserved.Allocates(s):
 				err = problem.Errorf("another network on the device's L2 segment allocates %s", a.Addr).
 					Fix("choose an address outside that network's ranges, or have it excluded there")
-			case multus.IsLiveNetworkName(q.Joined) && n.Name != q.Joined && !isLiveIn(n, namespace) && n.Spec.Routers().Contains(a.Addr):
+			case reserved.IsForeignGateway(s):
 				err = problem.Errorf("%s is a gateway of another network on the device's L2 segment", a.Addr).
 					Fix("choose another address, or ask an administrator to convert the NetworkAttachmentDefinition")
 			default:
@@ -116,13 +121,6 @@ func checkUnmanaged(q VLANQuery, namespace string, networks []*v2alpha1.CiliumNe
 		}
 	}
 	return nil
-}
-
-// isLiveIn reports whether the network stands only for live NADs of the namespace.
-func isLiveIn(n *v2alpha1.CiliumNetworkDriverNetwork, namespace string) bool {
-	nads := multus.SplitList(n.Annotations[multus.DefinitionsAnnotation])
-	return multus.IsLiveNetworkName(n.Name) && len(nads) > 0 &&
-		!slices.ContainsFunc(nads, func(nad string) bool { return !strings.HasPrefix(nad, namespace+"/") })
 }
 
 // admitting returns the networks that admit the namespace.

@@ -79,7 +79,8 @@ func TestClaimBringsNoAddressThatAnotherNetworkAllocates(t *testing.T) {
 			CIDR: "192.0.2.0/24", Gateway: "192.0.2.1", Ranges: []v2alpha1.AddressRange{{From: "192.0.2.10", To: "192.0.2.19"}},
 		}},
 	}}}
-	joined := "written"
+	const joined = "written"
+	reader.networks[joined] = &v2alpha1.CiliumNetworkDriverNetworkSpec{Vlan: 304}
 	check := func(vlan int, address string) error {
 		return newResolverOf(reader, l2segment.NewTable()).CheckVLANs(t.Context(), "team-b", []VLANQuery{{
 			Pool: "fast", Gets: func(v int) bool { return v == vlan }, Joined: joined,
@@ -93,7 +94,7 @@ func TestClaimBringsNoAddressThatAnotherNetworkAllocates(t *testing.T) {
 	require.NoError(t, check(304, "192.0.2.20"), "the probe decides outside the ranges")
 	require.NoError(t, check(305, "192.0.2.10"))
 	require.NoError(t, check(304, "192.0.2.1"), "an administrator may make a pod the gateway")
-	joined = "nad-0123456789abcdef"
+	reader.networkLabels = map[string]string{v2alpha1.LiveNADLabel: "true"} // as after a tenant's edit of the NAD
 	require.ErrorContains(t, check(304, "192.0.2.1"), "192.0.2.1 is a gateway of another network")
 	require.NoError(t, check(304, "192.0.2.20"))
 

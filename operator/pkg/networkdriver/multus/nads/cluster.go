@@ -40,6 +40,7 @@ type cluster struct {
 	nads      []*nad
 	networks  []*network
 	templates map[client.ObjectKey]*template
+	classes   []resourceapi.DeviceClass
 	segments  v2alpha1.SharedSegment
 	parents   convert.Parents
 	// stored has the networks by name.
@@ -93,7 +94,7 @@ func (r *reconciler) read(ctx context.Context) (*cluster, error) {
 		templates: make(map[client.ObjectKey]*template, len(templates.Items)),
 		stored:    make(map[client.ObjectKey]*network, len(networks.Items)),
 		segments:  segmentsOf(nodes.Items), hasAddresses: r.addressLookup(ctx), memos: &r.memos,
-		parents: convert.ParentsOf(classes.Items),
+		classes: classes.Items, parents: convert.ParentsOf(classes.Items),
 	}
 	for i := range templates.Items {
 		c.templates[client.ObjectKeyFromObject(&templates.Items[i])] = &templates.Items[i]
@@ -259,19 +260,6 @@ func (n *nad) mayUseClasses(t *template) bool {
 		}
 	}
 	return len(n.classes) > 0
-}
-
-// networkOf returns the network that a template names, or "". A tenant can write any name there.
-func networkOf(t *template) string {
-	var parameters struct{ Network string }
-	if t != nil {
-		for _, config := range t.Spec.Spec.Devices.Config {
-			if config.Opaque != nil {
-				_ = json.Unmarshal(config.Opaque.Parameters.Raw, &parameters) // Invalid parameters name no network.
-			}
-		}
-	}
-	return parameters.Network
 }
 
 // liveTemplate returns a template whose digest covers the whole result of the conversion.

@@ -6,8 +6,10 @@ package nads
 import (
 	"net/netip"
 
+	resourceapi "k8s.io/api/resource/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/multus/convert"
 )
 
@@ -69,11 +71,14 @@ type fitting struct {
 // memos make a pass cheap for the NADs that have not changed, so that a tenant with many NADs does not delay the
 // others.
 type memos struct {
-	fits      memo[fitting, *convert.Definition]
-	overlaps  memo[pairing, bool]
-	templates memo[pairing, *template]
-	named     memo[version, string]
-	facts     memo[version, *facts]
+	fits       memo[fitting, *convert.Definition]
+	overlaps   memo[pairing, bool]
+	templates  memo[pairing, *template]
+	parameters memo[version, parameters]
+	// reserved is for forms, and reservedBy for networks.
+	reserved   memo[*convert.Definition, multus.Reserved]
+	reservedBy memo[version, multus.Reserved]
+	facts      memo[version, *facts]
 	// obstacle has the name of the last network that was in the way of a form.
 	obstacle memo[*convert.Definition, *string]
 }
@@ -82,7 +87,9 @@ func (m *memos) sweep() {
 	m.fits.sweep()
 	m.overlaps.sweep()
 	m.templates.sweep()
-	m.named.sweep()
+	m.parameters.sweep()
+	m.reserved.sweep()
+	m.reservedBy.sweep()
 	m.facts.sweep()
 	m.obstacle.sweep()
 }
@@ -104,9 +111,15 @@ func (m *memos) liveTemplate(d *convert.Definition, network string) *template {
 	return m.templates.get(key, func() *template { return liveTemplate(d, network) })
 }
 
-func (m *memos) networkOf(t *template) string {
+func (m *memos) parametersOf(t *template) parameters {
 	if t == nil {
-		return ""
+		return parameters{}
 	}
-	return m.named.get(versionOf(t), func() string { return networkOf(t) })
+	return m.parameters.get(versionOf(t), func() parameters { return parametersOf(t) })
+}
+
+func (m *memos) networkOf(t *template) string { return m.parametersOf(t).network }
+
+func (m *memos) classParametersOf(class *resourceapi.DeviceClass) parameters {
+	return m.parameters.get(versionOf(class), func() parameters { return classParametersOf(class) })
 }

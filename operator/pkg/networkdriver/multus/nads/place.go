@@ -43,6 +43,9 @@ type placer struct {
 	// byName has the networks that can stay. ownOf maps the name of a NAD to the operator's network that lists it.
 	byName, ownOf map[string]*network
 	requests      []*request
+	// statics has the result of [placer.findStatics], and reserving returns that of [cluster.findReserving].
+	statics   map[int32][]*static
+	reserving func() []reservingNetwork
 
 	turns
 	// hasWaited has the namespaces in which an edit has had to wait for its turn.

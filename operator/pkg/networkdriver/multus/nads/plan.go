@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -71,6 +72,7 @@ func newPlan(s Settings, c *cluster, blocked map[client.ObjectKey]error, t turns
 			}
 		}
 	}
+	p.statics, p.reserving = p.findStatics(), sync.OnceValue(c.findReserving)
 	result := &plan{waiting: sets.New[string]()}
 	for _, nad := range c.nads {
 		// The output of kubectl ndev convert stays until its NAD changes, because that command had more input.
@@ -151,7 +153,7 @@ type promises struct {
 // request is a NAD that the operator has to convert.
 type request struct {
 	*nad
-	// invalid is the reason why it is refused whatever the other NADs ask for.
+	// invalid is the reason why it is refused whatever the other NADs ask for in this pass.
 	invalid error
 	// previous is the present template, if pods may go on using it.
 	previous *template
@@ -206,6 +208,9 @@ func (p *placer) newRequest(nad *nad, blocked error) *request {
 	}
 	if t != nil && (!isLive(t) || nad.mayUseClasses(t) && (name == "" || n != nil && r.current == n)) {
 		r.previous, r.previousNetwork = t, name
+	}
+	if r.invalid == nil {
+		r.invalid = p.checkStatics(r)
 	}
 	r.holds = r.invalid != nil && r.needsCurrent()
 	return r

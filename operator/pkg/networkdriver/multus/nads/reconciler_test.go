@@ -110,12 +110,13 @@ func (f *fixture) put(name, fields, policy string) manifest.Object {
 	return manifest.Object{Content: nad.Object}
 }
 
-// migrate applies the networks and templates that kubectl ndev convert prints.
+// migrate applies the networks, the templates and the definitions' own classes that kubectl ndev convert prints.
 func (f *fixture) migrate(isolation bool, nads ...manifest.Object) {
 	result, err := convert.Convert(nads, convert.Options{DriverName: v2alpha1.DefaultDriverName, NamespaceIsolation: isolation})
 	require.NoError(f, err)
 	for _, object := range result.Objects {
-		if kind := object.GetKind(); kind == v2alpha1.NetworkKind || kind == "ResourceClaimTemplate" {
+		if kind := object.GetKind(); kind == v2alpha1.NetworkKind || kind == "ResourceClaimTemplate" ||
+			kind == "DeviceClass" && object.GetAnnotations()[multus.ClassDeviceAnnotation] == "" {
 			f.create(object)
 		}
 	}
