@@ -22,11 +22,11 @@ const (
 
 // addressWait paces the attempts of one call of kubelet.
 //
-// A retry needs one of the [maxClaims] turns that its namespace has in the network, and one that fails keeps the turn
-// for lastAddressWait. More waiting pods therefore cause no more retries. Those would delay all pods: each lists
-// networks and policies, and the API server delays a list by up to 100 ms if it has just served another.
+// A retry needs one of the [retryTurns], and one that fails keeps the turn for lastAddressWait. More waiting pods
+// therefore cause no more retries. Those would delay all pods: each lists networks and policies, and the API server
+// delays a list by up to 100 ms if it has just served another.
 type addressWait struct {
-	turns     *keylock.Locks[waiters]
+	turns     *retryTurns
 	namespace string
 	until     time.Time
 	delays    *backoff.Backoff
@@ -37,9 +37,33 @@ type addressWait struct {
 // waiters names the claims that share turns.
 type waiters struct{ namespace, network string }
 
+// retryTurns gives a namespace [maxClaims] turns in each network, so that a full network leaves turns for its others.
+// It gets twice as many in all, because a tenant with live NADs can have any number of networks.
+type retryTurns struct {
+	inNetwork   keylock.Locks[waiters]
+	inNamespace keylock.Locks[string]
+}
+
+func newRetryTurns() *retryTurns {
+	return &retryTurns{keylock.Locks[waiters]{Holders: maxClaims}, keylock.Locks[string]{Holders: 2 * maxClaims}}
+}
+
+func (t *retryTurns) take(ctx context.Context, w waiters) (end func(), err error) {
+	endInNetwork, err := t.inNetwork.Lock(ctx, w)
+	if err != nil {
+		return nil, err
+	}
+	endInNamespace, err := t.inNamespace.Lock(ctx, w.namespace)
+	if err != nil {
+		endInNetwork()
+		return nil, err
+	}
+	return func() { endInNamespace(); endInNetwork() }, nil
+}
+
 func (m *Manager) newAddressWait(namespace string) *addressWait {
 	return &addressWait{
-		turns: &m.retryTurns, namespace: namespace, until: time.Now().Add(addressPatience),
+		turns: m.retryTurns, namespace: namespace, until: time.Now().Add(addressPatience),
 		delays: backoff.New(firstAddressWait, lastAddressWait),
 	}
 }
@@ -56,7 +80,7 @@ func (w *addressWait) next(ctx context.Context, network string) bool {
 	ctx, cancel := context.WithDeadline(ctx, w.until)
 	defer cancel()
 	var err error
-	w.endTurn, err = w.turns.Lock(ctx, waiters{w.namespace, network})
+	w.endTurn, err = w.turns.take(ctx, waiters{w.namespace, network})
 	return err == nil
 }
 

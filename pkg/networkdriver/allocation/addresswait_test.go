@@ -86,3 +86,14 @@ func TestRetriesDelayOnlyTheirNamespaceAndNetwork(t *testing.T) {
 		})
 	}
 }
+
+func TestMoreNetworksGiveANamespaceNoMoreTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := New(Params{})
+		for i := range 2 * maxClaims {
+			require.True(t, m.newAddressWait("busy").next(t.Context(), fmt.Sprint("network", i)))
+		}
+		require.False(t, m.newAddressWait("busy").next(t.Context(), "another"), "no turn ends")
+		require.True(t, m.newAddressWait("other").next(t.Context(), "another"))
+	})
+}

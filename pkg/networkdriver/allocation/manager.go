@@ -16,7 +16,6 @@ import (
 	"k8s.io/client-go/util/workqueue"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/inflight"
-	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -70,7 +69,7 @@ type Manager struct {
 	Params
 	running inflight.Tracker
 	// retryTurns are those of [addressWait].
-	retryTurns keylock.Locks[waiters]
+	retryTurns *retryTurns
 
 	mu sync.Mutex // guards the fields below
 	// tracked has the interfaces in pods, and the other keys that have a step scheduled or an observation pending.
@@ -92,7 +91,7 @@ func New(p Params) *Manager {
 	p.PrepareSlots = cmp.Or(p.PrepareSlots, NewSlots())
 	p.UnprepareSlots = cmp.Or(p.UnprepareSlots, NewSlots())
 	return &Manager{
-		Params: p, retryTurns: keylock.Locks[waiters]{Holders: maxClaims},
+		Params: p, retryTurns: newRetryTurns(),
 		tracked: map[Key]tracked{}, unpreparedAt: map[kubetypes.UID]time.Time{},
 	}
 }
