@@ -90,6 +90,18 @@ func (o *Tracker) Wait() {
 	<-idle
 }
 
+// Has reports whether an operation with this description is running.
+func (o *Tracker) Has(what string) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, op := range o.current {
+		if op.what == what {
+			return true
+		}
+	}
+	return false
+}
+
 // OlderThan describes an operation that has been running for longer than limit. It returns "" if there is none.
 func (o *Tracker) OlderThan(limit time.Duration) string {
 	o.mu.Lock()

@@ -156,6 +156,9 @@ func (h *Hooks) RunPodSandbox(ctx context.Context, pod *api.PodSandbox) error {
 // attach waits for the attach of the pod's devices for at most the duration patience. It reports a later failure in an
 // event, because the runtime can no longer report it.
 func (h *Hooks) attach(ctx context.Context, s types.Sandbox, patience time.Duration) (finished bool, err error) {
+	if h.running.Has(detachOf(s)) { // The attach follows the detach from the pod's former sandbox.
+		patience = 0
+	}
 	ctx, stopWaiting := context.WithCancel(ctx)
 	defer stopWaiting()
 	caller := executor.Caller{
@@ -318,7 +321,7 @@ func (h *Hooks) release(ctx context.Context, pod *api.PodSandbox) {
 // routes and rules decide how long that takes.
 func (h *Hooks) detach(ctx context.Context, s types.Sandbox) {
 	held, release := h.Devices.HoldNetNS(s)
-	end := h.running.Begin("detach for pod " + s.Pod())
+	end := h.running.Begin(detachOf(s))
 	go panics.Guard(func() {
 		defer end()
 		defer release()
@@ -330,6 +333,10 @@ func (h *Hooks) detach(ctx context.Context, s types.Sandbox) {
 				"it is tried again when its claim is unprepared", "pod", s.Pod(), "sandbox", s.ID, "error", err)
 		}
 	})()
+}
+
+func detachOf(s types.Sandbox) string {
+	return fmt.Sprintf("detach for pod %s (%s)", s.Pod(), s.PodUID)
 }
 
 // Synchronize makes up for the events that the agent missed while it was down. Work that takes longer than the hook's

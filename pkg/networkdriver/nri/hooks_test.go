@@ -234,6 +234,21 @@ func TestStopDoesNotWaitForTheDetach(t *testing.T) {
 	})
 }
 
+func TestNextSandboxDoesNotWaitForTheDetach(t *testing.T) {
+	for pod, want := range map[string]time.Duration{"pod": 0, "other": HookTimeout} {
+		synctest.Test(t, func(t *testing.T) {
+			f, start := newFixture(t), time.Now()
+			f.pods.prepare("pod")
+			f.pods.prepare("other")
+			defer f.pods.hold("detach s1")()
+			defer f.pods.hold("attach s2")()
+			require.NoError(t, f.hooks.StopPodSandbox(t.Context(), newSandbox("pod", "s1")))
+			require.NoError(t, f.hooks.RunPodSandbox(t.Context(), newSandbox(pod, "s2")))
+			require.Equal(t, want, time.Since(start))
+		})
+	}
+}
+
 func TestSlowSynchronizeContinuesInBackground(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, start := newFixture(t), time.Now()
