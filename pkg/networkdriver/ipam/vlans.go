@@ -112,7 +112,8 @@ func checkUnmanaged(q VLANQuery, namespace string, mayRoute bool, networks []*v2
 					Fix("choose an address outside that network's ranges, or have it excluded there")
 			case reserved.IsForeignGateway(s):
 				err = problem.Errorf("%s is a gateway of another network on the device's L2 segment", a.Addr).
-					Fix("choose another address, or ask an administrator to convert the NetworkAttachmentDefinition")
+					Fix("choose another address, or ask an administrator to convert the NetworkAttachmentDefinition, and "+
+						"to remove any label %s from the converted network", v2alpha1.LiveNADLabel)
 			default:
 				continue
 			}

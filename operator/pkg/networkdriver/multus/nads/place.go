@@ -165,11 +165,16 @@ func (p *placer) join(r *request, s *slot) bool {
 	if len(s.subnets) == 0 && (!slices.Contains(s.listed, r.name) || isOwn(s.wanted) && s.isFixed) {
 		return false
 	}
-	fit := func() *convert.Definition { return p.formFor(r, s.wanted) }
 	if s.wanted != s.present {
-		return r.take(s, fit())
+		return r.take(s, p.formFor(r, s.wanted))
 	}
-	return r.take(s, p.memos.fits.get(fitting{pairing{r.forms[0], versionOf(s.present)}, r.promises}, fit))
+	return r.take(s, p.storedFormFor(r, s.present))
+}
+
+// storedFormFor is [placer.formFor] for a stored network.
+func (p *placer) storedFormFor(r *request, n *network) *convert.Definition {
+	key := fitting{pairing{r.forms[0], versionOf(n)}, r.promises}
+	return p.memos.fits.get(key, func() *convert.Definition { return p.formFor(r, n) })
 }
 
 // mayEnter keeps a NAD from bringing the policies of its namesake to the running pods of another network.

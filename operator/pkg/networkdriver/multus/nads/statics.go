@@ -8,8 +8,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"go4.org/netipx"
-
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/multus/convert"
 )
@@ -21,6 +19,8 @@ import (
 type static struct {
 	multus.Static
 	segment *networkSpec
+	// followers counts the next addresses in its VLAN that have the same namespace.
+	followers int
 	// isTaken is nil until it is known whether a present network reserves the address.
 	isTaken *bool
 }
@@ -28,7 +28,7 @@ type static struct {
 // findStatics returns the static addresses by VLAN, sorted.
 func (p *placer) findStatics() map[int32][]*static {
 	byVLAN := map[int32][]*static{}
-	add := func(from parameters, namespace string, isTrusted func(*network) bool) {
+	add := func(from parameters, namespace string, fromLiveNAD bool, isTrusted func(*network) bool) {
 		n := p.byName[from.network]
 		if len(from.addresses) == 0 || n == nil || len(n.Spec.Subnets) > 0 || !isTrusted(n) {
 			return
@@ -36,45 +36,57 @@ func (p *placer) findStatics() map[int32][]*static {
 		segment := n.Spec.Segments()[0]
 		for _, address := range from.addresses {
 			byVLAN[segment.Vlan] = append(byVLAN[segment.Vlan], &static{segment: segment, Static: multus.Static{
-				Addr: address.Addr(), Namespace: namespace, Network: n.Name, MayRoute: namespace == "" || !isLive(n),
+				Addr: address.Addr(), Namespace: namespace, Network: n.Name, MayRoute: namespace == "" || !fromLiveNAD && !isLive(n),
 			}})
 		}
 	}
 	for key, t := range p.templates { // Tenants can write templates, so the network has to confirm each.
-		add(p.memos.parametersOf(t), key.Namespace, func(n *network) bool {
+		add(p.memos.parametersOf(t), key.Namespace, isLive(t), func(n *network) bool {
 			return slices.Contains(p.memos.factsOf(n).listed, key.String())
 		})
 	}
 	for i := range p.classes { // In a restricted pool, the converter puts a static address into a class.
-		add(p.memos.classParametersOf(&p.classes[i]), "", func(*network) bool { return true })
+		add(p.memos.classParametersOf(&p.classes[i]), "", false, func(*network) bool { return true })
 	}
 	for _, statics := range byVLAN {
 		slices.SortFunc(statics, func(a, b *static) int { return a.Addr.Compare(b.Addr) })
+		for i := len(statics) - 2; i >= 0; i-- {
+			if statics[i].Namespace == statics[i+1].Namespace {
+				statics[i].followers = statics[i+1].followers + 1
+			}
+		}
 	}
 	return byVLAN
 }
 
-// checkStatics refuses a NAD that would stop the pods of another namespace, or would make its own pods their gateway.
-// The errors name no other NAD.
+// checkStatics refuses a NAD that would stop the pods of another namespace, or whose own static address is reserved. The
+// errors name no other NAD.
 func (p *placer) checkStatics(r *request) error {
 	d := r.forms[0]
 	if d.Network == nil {
 		return nil
 	}
 	own := multus.Static{Namespace: r.key.Namespace}
-	if r.current != nil {
+	if r.current != nil && slices.Equal(p.memos.factsOf(r.current).listed, []string{r.name}) {
 		own.Network = r.current.Name
 	}
-	if s := p.stoppedBy(d, own); s != nil {
-		return fmt.Errorf("%s is the static address of another NetworkAttachmentDefinition on the same L2 segment; "+
-			"exclude it from the range, or if its pod is to be the gateway, ask an administrator to convert that "+
-			"definition", s.Addr)
+	if len(p.statics[d.Network.Vlan]) > 0 && !p.keepsNetwork(r) {
+		if s := p.stoppedBy(d, own); s != nil {
+			return fmt.Errorf("%s is the static address of another NetworkAttachmentDefinition on the same L2 segment; "+
+				"exclude it from the range, or if its pod is to be the gateway, ask an administrator to convert that "+
+				"definition", s.Addr)
+		}
 	}
 	if !r.hasChanged {
 		return nil
 	}
 	for _, address := range d.StaticAddresses() {
-		if own.Addr = address.Addr(); p.isReserved(own, d.Network, multus.Reserved.IsForeignGateway) {
+		own.Addr = address.Addr()
+		if p.isReserved(own, d.Network, multus.Reserved.Allocates) {
+			return fmt.Errorf("another network on the same L2 segment allocates %s; choose an address outside that "+
+				"network's ranges, or have it excluded there", own.Addr)
+		}
+		if p.isReserved(own, d.Network, multus.Reserved.IsForeignGateway) {
 			return fmt.Errorf("%s is a gateway of another network on the same L2 segment; choose another address, or "+
 				"ask an administrator to convert this version", own.Addr)
 		}
@@ -82,18 +94,23 @@ func (p *placer) checkStatics(r *request) error {
 	return nil
 }
 
+// keepsNetwork reports whether the NAD fits the network that it is on, and therefore reserves nothing new.
+func (p *placer) keepsNetwork(r *request) bool {
+	return r.current != nil && p.storedFormFor(r, r.current) != nil
+}
+
 // stoppedBy returns a static address that a form reserves, and no present network does. It skips those of the NAD's own
 // namespace and network.
 func (p *placer) stoppedBy(d *convert.Definition, own multus.Static) *static {
 	statics := p.statics[d.Network.Vlan]
-	if len(statics) == 0 {
-		return nil
-	}
 	reserved := p.memos.reserved.get(d, func() multus.Reserved { return multus.ReservedBy(liveNetwork("", d)) })
 	for _, r := range slices.Concat(reserved.Managed.Ranges(), reserved.Routers.Ranges()) {
-		for _, s := range within(r, statics) {
-			isRelated := s.Namespace == own.Namespace || s.Network == own.Network
-			if !isRelated && refuses(reserved, s.Static) && p.isBeside(d.Network, s.segment) && !p.isTaken(s) {
+		i, _ := slices.BinarySearchFunc(statics, r.From(), func(s *static, a netip.Addr) int { return s.Addr.Compare(a) })
+		for ; i < len(statics) && r.Contains(statics[i].Addr); i++ {
+			switch s := statics[i]; {
+			case s.Namespace == own.Namespace:
+				i += s.followers // A tenant can have any number of both ranges and addresses.
+			case s.Network != own.Network && refuses(reserved, s.Static) && p.isBeside(d.Network, s.segment) && !p.isTaken(s):
 				return s
 			}
 		}
@@ -103,17 +120,7 @@ func (p *placer) stoppedBy(d *convert.Definition, own multus.Static) *static {
 
 func refuses(r multus.Reserved, s multus.Static) bool { return r.Allocates(s) || r.IsForeignGateway(s) }
 
-func within(r netipx.IPRange, sorted []*static) []*static {
-	compare := func(s *static, addr netip.Addr) int { return s.Addr.Compare(addr) }
-	first, _ := slices.BinarySearchFunc(sorted, r.From(), compare)
-	end := first
-	for end < len(sorted) && r.Contains(sorted[end].Addr) {
-		end++
-	}
-	return sorted[first:end]
-}
-
-// isTaken keeps a static address that came later from blocking the NADs in whose range it is.
+// isTaken keeps an address that a tenant has written into a template from blocking the NADs in whose range it is.
 func (p *placer) isTaken(s *static) bool {
 	if s.isTaken == nil {
 		s.isTaken = new(p.isReserved(s.Static, s.segment, refuses))
@@ -121,15 +128,16 @@ func (p *placer) isTaken(s *static) bool {
 	return *s.isTaken
 }
 
-// isReserved reports whether a rule applies to the address and a present network on its L2 segment.
+// isReserved reports whether a rule applies to the address and another present network on its L2 segment.
 func (p *placer) isReserved(s multus.Static, segment *networkSpec, rule func(multus.Reserved, multus.Static) bool) bool {
 	return slices.ContainsFunc(p.reserving(), func(n reservingNetwork) bool {
-		return rule(n.Reserved, s) && p.isBeside(n.spec, segment)
+		return n.name != s.Network && rule(n.Reserved, s) && p.isBeside(n.spec, segment)
 	})
 }
 
 type reservingNetwork struct {
 	multus.Reserved
+	name string
 	spec *networkSpec
 }
 
@@ -138,7 +146,7 @@ func (c *cluster) findReserving() (found []reservingNetwork) {
 	for _, n := range c.networks {
 		if len(n.Spec.Subnets)+len(n.Spec.Routes)+len(n.Spec.Rails) > 0 {
 			reserved := c.memos.reservedBy.get(versionOf(n), func() multus.Reserved { return multus.ReservedBy(n) })
-			found = append(found, reservingNetwork{reserved, &n.Spec})
+			found = append(found, reservingNetwork{reserved, n.Name, &n.Spec})
 		}
 	}
 	return found

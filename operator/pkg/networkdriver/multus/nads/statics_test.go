@@ -9,6 +9,13 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 )
 
 func withStatic(address string) string {
@@ -80,16 +87,60 @@ func TestStaticAddressIsKeptUntilItsNADGoes(t *testing.T) {
 	f.requireConverted("blue/copy", "10.5.0.0/24")
 }
 
-func TestLaterStaticAddressBlocksNoEdit(t *testing.T) {
+// forge writes a tenant's own template in place of the operator's.
+func (f *fixture) forge(name, parameters string) {
+	t := &template{ObjectMeta: metav1.ObjectMeta{
+		Namespace: keyOf(name).Namespace, Name: keyOf(name).Name,
+		Labels: map[string]string{multus.AttachmentLabel: "true"}, Annotations: map[string]string{multus.DigestAnnotation: "a"},
+	}}
+	t.Spec.Spec.Devices.Config = []resourceapi.DeviceClaimConfiguration{{
+		DeviceConfiguration: blueprint.Parameters(v2alpha1.DefaultDriverName, []byte(parameters)),
+	}}
+	require.NoError(f, client.IgnoreNotFound(f.Delete(f.Context(), t)))
+	f.create(t)
+}
+
+func TestLaterStaticAddressBlocksNoRange(t *testing.T) {
 	f := newFixture(t, false)
 	f.put("blue/b", inRange("10.5.0.0/24"), "")
+	f.migrate(true, f.put("red/written", anyClaim+withStatic("10.6.0.1"), ""))
 	f.converge()
 	f.put("red/a", withStatic("10.5.0.200"), "")
 	f.converge()
-	f.requireStatic("red/a", "10.5.0.200")
-	f.put("blue/b", inRange("10.5.0.0/23"), "")
+	require.Contains(t, f.events["red/a"], "allocates 10.5.0.200")
+	require.NoError(t, f.Delete(t.Context(), f.networkOf("blue/b")))
 	f.converge()
+	f.requireConverted("blue/b", "10.5.0.0/24")
+
+	f.forge("red/written", `{"network": "red-written", "addresses": ["10.5.0.201/24"]}`)
+	f.put("blue/b", inRange("10.5.0.0/23"), "")
+	f.pass()
 	f.requireConverted("blue/b", "10.5.0.0/23")
+
+	t.Log("A NAD's own range is not in the way of its static address.")
+	f.put("blue/b", withStatic("10.5.0.7"), "")
+	f.converge()
+	f.requireStatic("blue/b", "10.5.0.7")
+}
+
+func TestForgedTemplateTakesNoStaticAddress(t *testing.T) {
+	f := newFixture(t, false)
+	f.migrate(false, f.put("red/a", withStatic("10.5.0.200"), ""))
+	f.forge("blue/b", `{"network": "red-a"}`)
+	f.put("blue/b", inRange("10.5.0.0/24"), "")
+	require.Len(t, f.converge(), 1)
+	require.Contains(t, f.events["blue/b"], "10.5.0.200 is the static address")
+}
+
+func TestOwnStaticAddressesHideNoOther(t *testing.T) {
+	f := newFixture(t, false)
+	for i, namespace := range []string{"blue", "blue", "red", "blue"} {
+		f.put(fmt.Sprint(namespace, "/s", i), withStatic(fmt.Sprint("10.5.0.", 10+i)), "")
+	}
+	f.converge()
+	f.put("blue/b", inRange("10.5.0.0/24"), "")
+	f.converge()
+	require.Contains(t, f.events["blue/b"], "10.5.0.12 is the static address")
 }
 
 func TestEditOfConvertedNADTakesNoGateway(t *testing.T) {
@@ -105,4 +156,7 @@ func TestEditOfConvertedNADTakesNoGateway(t *testing.T) {
 	f.put("red/a", withStatic("10.5.0.201"), "")
 	f.converge()
 	f.requireStatic("red/a", "10.5.0.201")
+	f.put("blue/b", withGateway("10.5.0.201"), "")
+	f.converge()
+	require.Contains(t, f.events["blue/b"], "10.5.0.201 is the static address", "no administrator has made it a gateway")
 }
