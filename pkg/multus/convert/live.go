@@ -114,8 +114,10 @@ func (d *Definition) Over(s v2alpha1.CiliumNetworkDriverNetworkSpec) v2alpha1.Ci
 	return s
 }
 
-// StaticAddresses returns the addresses that the template gives to every pod.
-func (d *Definition) StaticAddresses() []netip.Prefix { return d.attachment.static }
+// StaticAddresses returns the addresses in the template. areDefaults is true if a pod's ips replace them.
+func (d *Definition) StaticAddresses() (addresses []netip.Prefix, areDefaults bool) {
+	return d.attachment.static, d.attachment.replacesIPs
+}
 
 // NamesAddressOwner reports whether the NAD has [multus.AddressOwnerAnnotation].
 func (d *Definition) NamesAddressOwner() bool {

@@ -111,6 +111,10 @@ func (m *memos) liveTemplate(d *convert.Definition, network string) *template {
 	return m.templates.get(key, func() *template { return liveTemplate(d, network) })
 }
 
+func (m *memos) reservedByForm(d *convert.Definition) multus.Reserved {
+	return m.reserved.get(d, func() multus.Reserved { return multus.ReservedBy(liveNetwork("", d)) })
+}
+
 func (m *memos) parametersOf(t *template) parameters {
 	if t == nil {
 		return parameters{}

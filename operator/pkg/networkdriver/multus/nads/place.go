@@ -43,9 +43,10 @@ type placer struct {
 	// byName has the networks that can stay. ownOf maps the name of a NAD to the operator's network that lists it.
 	byName, ownOf map[string]*network
 	requests      []*request
-	// statics has the result of [placer.findStatics], and reserving returns that of [cluster.findReserving].
-	statics   map[int32][]*static
-	reserving func() []reservingNetwork
+	// These serve [placer.checkStatics]. Most passes call neither function.
+	statics    map[int32][]*static
+	reserving  func() []reservingNetwork
+	nadsByName func() map[string]*nad
 
 	turns
 	// hasWaited has the namespaces in which an edit has had to wait for its turn.

@@ -72,7 +72,7 @@ func newPlan(s Settings, c *cluster, blocked map[client.ObjectKey]error, t turns
 			}
 		}
 	}
-	p.statics, p.reserving = p.findStatics(), sync.OnceValue(c.findReserving)
+	p.statics, p.reserving, p.nadsByName = p.findStatics(), sync.OnceValue(c.findReserving), sync.OnceValue(c.indexNADs)
 	result := &plan{waiting: sets.New[string]()}
 	for _, nad := range c.nads {
 		// The output of kubectl ndev convert stays until its NAD changes, because that command had more input.

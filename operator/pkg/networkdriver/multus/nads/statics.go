@@ -80,13 +80,14 @@ func (p *placer) checkStatics(r *request) error {
 	if !r.hasChanged {
 		return nil
 	}
-	for _, address := range d.StaticAddresses() {
+	addresses, areDefaults := d.StaticAddresses()
+	for _, address := range addresses {
 		own.Addr = address.Addr()
-		if p.isReserved(own, d.Network, multus.Reserved.Allocates) {
+		if !areDefaults && p.isReserved(own, d.Network, p.goesOnAllocating) {
 			return fmt.Errorf("another network on the same L2 segment allocates %s; choose an address outside that "+
 				"network's ranges, or have it excluded there", own.Addr)
 		}
-		if p.isReserved(own, d.Network, multus.Reserved.IsForeignGateway) {
+		if p.isReserved(own, d.Network, reservingNetwork.IsForeignGateway) {
 			return fmt.Errorf("%s is a gateway of another network on the same L2 segment; choose another address, or "+
 				"ask an administrator to convert this version", own.Addr)
 		}
@@ -103,7 +104,7 @@ func (p *placer) keepsNetwork(r *request) bool {
 // namespace and network.
 func (p *placer) stoppedBy(d *convert.Definition, own multus.Static) *static {
 	statics := p.statics[d.Network.Vlan]
-	reserved := p.memos.reserved.get(d, func() multus.Reserved { return multus.ReservedBy(liveNetwork("", d)) })
+	reserved := p.memos.reservedByForm(d)
 	for _, r := range slices.Concat(reserved.Managed.Ranges(), reserved.Routers.Ranges()) {
 		i, _ := slices.BinarySearchFunc(statics, r.From(), func(s *static, a netip.Addr) int { return s.Addr.Compare(a) })
 		for ; i < len(statics) && r.Contains(statics[i].Addr); i++ {
@@ -123,22 +124,44 @@ func refuses(r multus.Reserved, s multus.Static) bool { return r.Allocates(s) ||
 // isTaken keeps an address that a tenant has written into a template from blocking the NADs in whose range it is.
 func (p *placer) isTaken(s *static) bool {
 	if s.isTaken == nil {
-		s.isTaken = new(p.isReserved(s.Static, s.segment, refuses))
+		s.isTaken = new(p.isReserved(s.Static, s.segment, func(n reservingNetwork, s multus.Static) bool {
+			return refuses(n.Reserved, s)
+		}))
 	}
 	return *s.isTaken
 }
 
+// goesOnAllocating is false for an address that all NADs of a network are giving up. Edits that need each other would
+// otherwise refuse each other forever.
+func (p *placer) goesOnAllocating(n reservingNetwork, s multus.Static) bool {
+	if !n.Allocates(s) {
+		return false
+	}
+	names := p.memos.factsOf(n.network).listed
+	return len(names) == 0 || slices.ContainsFunc(names, func(name string) bool {
+		nad := p.nadsByName()[name]
+		return nad == nil || nad.err != nil || nad.forms[0].Network != nil && p.memos.reservedByForm(nad.forms[0]).Allocates(s)
+	})
+}
+
+func (c *cluster) indexNADs() map[string]*nad {
+	byName := make(map[string]*nad, len(c.nads))
+	for _, nad := range c.nads {
+		byName[nad.name] = nad
+	}
+	return byName
+}
+
 // isReserved reports whether a rule applies to the address and another present network on its L2 segment.
-func (p *placer) isReserved(s multus.Static, segment *networkSpec, rule func(multus.Reserved, multus.Static) bool) bool {
+func (p *placer) isReserved(s multus.Static, segment *networkSpec, rule func(reservingNetwork, multus.Static) bool) bool {
 	return slices.ContainsFunc(p.reserving(), func(n reservingNetwork) bool {
-		return n.name != s.Network && rule(n.Reserved, s) && p.isBeside(n.spec, segment)
+		return n.Name != s.Network && rule(n, s) && p.isBeside(&n.Spec, segment)
 	})
 }
 
 type reservingNetwork struct {
 	multus.Reserved
-	name string
-	spec *networkSpec
+	*network
 }
 
 // findReserving returns the present networks that reserve any address.
@@ -146,7 +169,7 @@ func (c *cluster) findReserving() (found []reservingNetwork) {
 	for _, n := range c.networks {
 		if len(n.Spec.Subnets)+len(n.Spec.Routes)+len(n.Spec.Rails) > 0 {
 			reserved := c.memos.reservedBy.get(versionOf(n), func() multus.Reserved { return multus.ReservedBy(n) })
-			found = append(found, reservingNetwork{reserved, n.Name, &n.Spec})
+			found = append(found, reservingNetwork{reserved, n})
 		}
 	}
 	return found

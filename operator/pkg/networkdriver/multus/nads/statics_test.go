@@ -160,3 +160,34 @@ func TestEditOfConvertedNADTakesNoGateway(t *testing.T) {
 	f.converge()
 	require.Contains(t, f.events["blue/b"], "10.5.0.201 is the static address", "no administrator has made it a gateway")
 }
+
+func TestStaticAddressesAndRangesChangeTogether(t *testing.T) {
+	f := newFixture(t, false)
+	f.put("red/a", inRange("10.5.0.0/24"), "")
+	f.put("blue/b", inRange("10.5.0.0/24"), "")
+	f.converge()
+	f.put("red/a", withStatic("10.5.0.7"), "")
+	f.converge()
+	require.Contains(t, f.events["red/a"], "allocates 10.5.0.7")
+	f.put("blue/b", withStatic("10.5.0.200"), "")
+	f.converge()
+	f.requireStatic("red/a", "10.5.0.7")
+	f.requireStatic("blue/b", "10.5.0.200")
+
+	f.put("red/a", inRange("10.5.0.0/25"), "")
+	f.converge()
+	f.put("red/a", inRange("10.5.0.128/25"), "")
+	f.put("blue/b", withStatic("10.5.0.50"), "")
+	f.converge()
+	f.requireConverted("red/a", "10.5.0.128/25")
+	f.requireStatic("blue/b", "10.5.0.50")
+}
+
+func TestAddressThatPodsReplaceMayBeInARange(t *testing.T) {
+	f := newFixture(t, false)
+	f.put("blue/b", withGateway("10.5.0.1"), "")
+	f.converge()
+	f.put("red/a", anyClaim+withStatic("10.5.0.10"), "")
+	f.converge()
+	f.requireStatic("red/a", "10.5.0.10")
+}
