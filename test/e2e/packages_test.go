@@ -59,8 +59,8 @@ func packagesOnNode(t *testing.T, choose func(t *testing.T, pkg string) []string
 	e := reserveNode(t)
 	n := e.node
 	e.removeVFs(n)
-	// Load the ifb module now. It creates links of its own when it is loaded, which would look like a leak later.
-	e.onNode(n, "ip link add e2e-ifb type ifb && ip link del e2e-ifb")
+	// By default, the ifb module creates links of its own. They would look like a leak, and a later reboot would lose them.
+	e.onNode(n, "modprobe ifb numifbs=0")
 	var failures []string
 	// Print the failures last, after the long dump of the node's state, so that they are easy to find.
 	t.Cleanup(func() {
