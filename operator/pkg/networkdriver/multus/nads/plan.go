@@ -153,7 +153,7 @@ type promises struct {
 // request is a NAD that the operator has to convert.
 type request struct {
 	*nad
-	// invalid is the reason why it is refused whatever the other NADs ask for in this pass.
+	// invalid is the reason why it is refused before the placement.
 	invalid error
 	// previous is the present template, if pods may go on using it.
 	previous *template

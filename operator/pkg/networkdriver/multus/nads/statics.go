@@ -13,13 +13,13 @@ import (
 )
 
 // Agents refuse a pod whose static address another network reserves, however old either is. This file lets the NAD that
-// was in effect first stay in effect. It compares a NAD only with stored objects, because these outlast the operator.
+// was in effect first stay in effect. Only a stored object can block a NAD, because a restart of the operator keeps those.
 
 // static is an address in a present template or class. That of a class has no namespace.
 type static struct {
 	multus.Static
 	segment *networkSpec
-	// followers counts the next addresses in its VLAN that have the same namespace.
+	// followers counts the addresses of the same namespace that directly follow this one in the sorted list.
 	followers int
 	// isTaken is nil until it is known whether a present network reserves the address.
 	isTaken *bool
@@ -121,7 +121,8 @@ func (p *placer) stoppedBy(d *convert.Definition, own multus.Static) *static {
 
 func refuses(r multus.Reserved, s multus.Static) bool { return r.Allocates(s) || r.IsForeignGateway(s) }
 
-// isTaken keeps an address that a tenant has written into a template from blocking the NADs in whose range it is.
+// isTaken reports whether a present network reserves the address already. Such an address blocks no NAD, or a tenant
+// could stop the edits of a range by writing one of its addresses into a template.
 func (p *placer) isTaken(s *static) bool {
 	if s.isTaken == nil {
 		s.isTaken = new(p.isReserved(s.Static, s.segment, func(n reservingNetwork, s multus.Static) bool {

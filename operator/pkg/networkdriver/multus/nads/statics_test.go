@@ -70,7 +70,7 @@ func TestLaterNADStopsNoStaticPod(t *testing.T) {
 	}
 }
 
-func TestStaticAddressIsKeptUntilItsNADGoes(t *testing.T) {
+func TestStaticAddressIsKeptUntilItsNADChanges(t *testing.T) {
 	f := newFixture(t, false)
 	f.put("red/a", withStatic("10.5.0.200"), "")
 	f.put("red/clients", withGateway("10.5.0.200"), "")
@@ -190,4 +190,15 @@ func TestAddressThatPodsReplaceMayBeInARange(t *testing.T) {
 	f.put("red/a", anyClaim+withStatic("10.5.0.10"), "")
 	f.converge()
 	f.requireStatic("red/a", "10.5.0.10")
+}
+
+func TestConvertedTemplateMayBeAGatewayButNotInARange(t *testing.T) {
+	f := newFixture(t, false)
+	f.migrate(true, f.put("red/a", anyClaim+withStatic("10.5.0.200"), ""))
+	f.put("blue/b", inRange("10.5.0.0/24"), "")
+	f.converge()
+	require.Contains(t, f.events["blue/b"], "10.5.0.200 is the static address")
+	f.put("blue/b", withGateway("10.5.0.200"), "")
+	f.converge()
+	f.requireConverted("blue/b", "10.5.0.0/24")
 }
