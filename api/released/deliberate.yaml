@@ -584,3 +584,59 @@
   what: >-
     the default was 32 and is none
   reason: The agent applies the same default to a config. A network, which shares the type, has another.
+- from: v0.11.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!(has(self.device) && !has(self.device.sriov) && has(self.vf) && (has(self.vf.trust) || has(self.vf.spoofCheck) || has(self.vf.linkState) || has(self.vf.minTxRate) || has(self.vf.maxTxRate))) || oldSelf.hasValue() && has(oldSelf.value().device) && !has(oldSelf.value().device.sriov) && has(oldSelf.value().vf) && (has(oldSelf.value().vf.trust) || has(oldSelf.value().vf.spoofCheck) || has(oldSelf.value().vf.linkState) || has(oldSelf.value().vf.minTxRate) || has(oldSelf.value().vf.maxTxRate))" is new or changed
+  reason: No pod can start on such a network. A stored one reports that, and the rule lets it be edited.
+- from: v0.11.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!(has(self.device) && !has(self.device.sriov) && (self.?vlanPriority.orValue(0) != 0 || self.?vlanProtocol.orValue('802.1Q') != '802.1Q')) || oldSelf.hasValue() && has(oldSelf.value().device) && !has(oldSelf.value().device.sriov) && (oldSelf.value().?vlanPriority.orValue(0) != 0 || oldSelf.value().?vlanProtocol.orValue('802.1Q') != '802.1Q')" is new or changed
+  reason: No pod can start on such a network. A stored one reports that, and the rule lets it be edited.
+- from: v0.11.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!(has(self.device) && has(self.partitionKey)) || oldSelf.hasValue() && has(oldSelf.value().device) && has(oldSelf.value().partitionKey)" is new or changed
+  reason: No pod can start on such a network. A stored one reports that, and the rule lets it be edited.
+- from: v0.11.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!(has(self.device) && !has(self.device.sriov) && !has(self.device.nic) && has(self.interface) && (has(self.interface.rings) || has(self.interface.channels) || has(self.interface.coalescing) || has(self.interface.napiDeferHardIRQs) || has(self.interface.groFlushTimeout))) || oldSelf.hasValue() && has(oldSelf.value().device) && !has(oldSelf.value().device.sriov) && !has(oldSelf.value().device.nic) && has(oldSelf.value().interface) && (has(oldSelf.value().interface.rings) || has(oldSelf.value().interface.channels) || has(oldSelf.value().interface.coalescing) || has(oldSelf.value().interface.napiDeferHardIRQs) || has(oldSelf.value().interface.groFlushTimeout))" is new or changed
+  reason: No pod can start on such a network. A stored one reports that, and the rule lets it be edited.
+- from: v0.11.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!(has(self.device) && !has(self.device.sriov) && !has(self.device.nic) && self.?deviceClass.?clock.hasValue()) || oldSelf.hasValue() && has(oldSelf.value().device) && !has(oldSelf.value().device.sriov) && !has(oldSelf.value().device.nic) && oldSelf.value().?deviceClass.?clock.hasValue()" is new or changed
+  reason: No pod can start on such a network. A stored one reports that, and the rule lets it be edited.
+- from: v0.11.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!(self.?device.?ipvlan.?mode.orValue('L2') == 'L3' && (has(self.dhcp) || self.?vlan.orValue(0) != 0)) || oldSelf.hasValue() && oldSelf.value().?device.?ipvlan.?mode.orValue('L2') == 'L3' && (has(oldSelf.value().dhcp) || oldSelf.value().?vlan.orValue(0) != 0)" is new or changed
+  reason: No pod can start on such a network. A stored one reports that, and the rule lets it be edited.
+- from: v0.11.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.device
+  what: >-
+    the validation rule "!has(self.otherIfNames) || !('default' in self.otherIfNames)" is new or changed
+  reason: The rule applies only to otherIfNames, which 0.11.0 does not have. No object becomes invalid.
+- from: v0.11.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.device
+  what: >-
+    the validation rule "!has(self.otherIfNames) || has(self.sriov) || has(self.nic) || self.otherIfNames.all(n, n.size() <= 15)" is new or changed
+  reason: The rule applies only to otherIfNames, which 0.11.0 does not have. No object becomes invalid.
