@@ -102,6 +102,9 @@ var interfaceSysctl = regexp.MustCompile(`^net[./](ipv[46])[./]conf[./]([\w-]+)[
 
 func (a *attachment) readSysctl(f *fields, key string) {
 	value, match := f.rawText(key), interfaceSysctl.FindStringSubmatch(key)
+	if strings.ReplaceAll(key, "/", ".") == "net.ipv4.ip_forward" { // Linux has two names for this switch.
+		match = interfaceSysctl.FindStringSubmatch("net.ipv4.conf.all.forwarding")
+	}
 	if match == nil || slices.Contains([]string{"default", "lo", "eth0"}, match[2]) {
 		f.dropped(key, "the driver sets only sysctls in the conf directory of IFNAME; "+
 			"set others in the pod's securityContext.sysctls, or in an init container if they name the interface")

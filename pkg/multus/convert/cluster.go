@@ -166,7 +166,8 @@ func (seen distinctPods) keep(o *unstructured.Unstructured) bool {
 	if controller := metav1.GetControllerOf(o); controller != nil {
 		owner = controller.UID
 	}
-	key := fmt.Sprint(owner, pods[0].pod.Annotations, pods[0].limits, pods[0].hasNetAdmin)
+	w := pods[0]
+	key := fmt.Sprint(owner, w.pod.Annotations, w.limits, w.hasNetAdmin, w.pod.Spec.SecurityContext.Sysctls)
 	isNew := !seen[key]
 	seen[key] = true
 	return isNew

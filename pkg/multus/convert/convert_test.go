@@ -147,9 +147,11 @@ func pluginConfig(resources string) string {
 		resources + "]}'}}\n"
 }
 
+const recreate = "strategy: {type: Recreate}, "
+
 func deployment(networks string) string {
-	return "---\n{kind: Deployment, metadata: {name: d, namespace: red}, spec: {template: {metadata: {annotations: " +
-		"{k8s.v1.cni.cncf.io/networks: '" + networks + "'}}, spec: {containers: [{name: c}]}}}}\n"
+	return "---\n{kind: Deployment, metadata: {name: d, namespace: red}, spec: {" + recreate +
+		"template: {metadata: {annotations: {k8s.v1.cni.cncf.io/networks: '" + networks + "'}}, spec: {containers: [{name: c}]}}}}\n"
 }
 
 // object returns the object red/a. Its type is an API version and a kind.

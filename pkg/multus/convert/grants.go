@@ -9,7 +9,6 @@ package convert
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -33,7 +32,7 @@ type poolGrants struct {
 }
 
 // networkGrants are what an attachment needs its network to allow. A live NAD has none, because tenants write it.
-type networkGrants struct{ chosenMAC, spoofing bool }
+type networkGrants struct{ chosenMAC, spoofing, forwarding bool }
 
 // grant decides what the pools and networks allow.
 func (c *converter) grant(attachments []*attachment) {
@@ -46,6 +45,7 @@ func (c *converter) grant(attachments []*attachment) {
 	for _, w := range c.workloads {
 		c.grantToWorkload(w)
 	}
+	c.grantForwarding(attachments)
 	for _, a := range attachments {
 		if a.plugin == pluginBond {
 			c.grantToBond(a, attachments)
@@ -65,7 +65,8 @@ func (c *converter) grant(attachments []*attachment) {
 	for _, p := range c.pools {
 		p.poolGrants = c.resources[p.resourceKey].poolGrants
 		c.general["Pools and networks allow only what the input needs. If it lacks a workload that chooses addresses, "+
-			"a MAC address, sysctls or its default route, or that has NET_ADMIN, include that workload."] = true
+			"a MAC address, sysctls or its default route, that forwards, or that has NET_ADMIN, "+
+			"include that workload."] = true
 	}
 	for _, a := range attachments {
 		c.chooseOwnClass(a)
@@ -73,7 +74,7 @@ func (c *converter) grant(attachments []*attachment) {
 }
 
 func (c *converter) grantToDefinition(a *attachment) {
-	if a.ipam == ipamStatic && (len(a.static) == 0 || a.replacesIPs) {
+	if a.ipam == ipamStatic && len(a.static) == 0 {
 		c.allowAnyClaim(a.source, a.resource, "its pods bring their own addresses")
 	}
 	if a.parameters.MAC != "" {
@@ -209,16 +210,20 @@ func (a *attachment) reservedParameters() (names []string) {
 // them only with these values, and only on the attachment's network.
 func (c *converter) chooseOwnClass(a *attachment) {
 	r := a.resource
-	if r == nil || r.owner().anyClaim {
+	if r == nil {
 		return
 	}
-	if r.driver == "" {
+	isRestricted := !r.owner().anyClaim
+	if isRestricted && r.driver == "" {
 		r.plugin = cmp.Or(r.plugin, a.plugin)
 	}
-	if len(a.reservedParameters()) > 0 {
+	if isRestricted && len(a.reservedParameters()) > 0 || a.needsRDMAGrant() && !r.rdma {
 		a.ownClass = blueprint.ClassName(c.resourceNames.take(r.name+"-"+a.name.String(), a.name.String()))
 	}
 }
+
+// needsRDMAGrant reports whether the attachment asks for RDMA that, on a network, every pool leaves to the class.
+func (a *attachment) needsRDMAGrant() bool { return a.parameters.RDMA && a.parent() == "" }
 
 func (a *attachment) className() string { return cmp.Or(a.ownClass, a.resource.className()) }
 
@@ -262,8 +267,6 @@ func hasNetAdmin(spec any) bool {
 		if isPrivileged(container) {
 			return strings.EqualFold(textsAt(spec)["hostUsers"], "false")
 		}
-		return slices.ContainsFunc(listAt(container, "securityContext", "capabilities", "add"), func(name any) bool {
-			return slices.Contains([]string{"ALL", "NET_ADMIN"}, strings.TrimPrefix(strings.ToUpper(fmt.Sprint(name)), "CAP_"))
-		})
+		return addsCapability(container, "NET_ADMIN")
 	})
 }

@@ -127,9 +127,120 @@ func (a *attachment) allowOutsideRanges(report *source, s multus.Selection) {
 	}
 }
 
-// setAside gives the networks the staticRanges of their attachments. It skips the addresses of other networks in the
-// same VLAN, with which a network would conflict.
-func setAside(networks []*network) {
+// setAside keeps the addresses that the input fixes out of all dynamic ranges. Those that pods choose become the
+// staticRanges of their networks, and every other network excludes them.
+func (c *converter) setAside(networks []*network) {
+	chosen, fixed := map[string]*netipx.IPSetBuilder{}, c.definedAddresses()
+	for _, n := range networks {
+		chosen[n.name] = &netipx.IPSetBuilder{}
+	}
+	for _, w := range c.workloads {
+		for i, a := range w.attachments {
+			addresses := parseAddresses(w.selections[i].IPs)
+			fixed = append(fixed, w.selections[i].Gateways...)
+			if a != nil && (a.ipam == "" || a.ipam == ipamDHCP) && !a.source.failed() {
+				continue // The addresses have no effect.
+			}
+			fixed = append(fixed, addresses...)
+			for _, address := range addresses {
+				if a != nil && chosen[a.parameters.Network] != nil {
+					chosen[a.parameters.Network].Add(address)
+				}
+			}
+		}
+	}
+	slices.SortFunc(fixed, netip.Addr.Compare)
+	fixed = slices.Compact(fixed)
+	for _, n := range networks {
+		n.setAsideInside(setOf(chosen[n.name]))
+		n.exclude(fixed)
+	}
+	setAsideOutside(networks)
+	for _, n := range networks {
+		for _, a := range n.attachments[1:] {
+			a.spec.Subnets = n.attachments[0].spec.Subnets
+		}
+	}
+}
+
+// definedAddresses returns the static addresses and the routers of all definitions, converted or not.
+func (c *converter) definedAddresses() (addresses []netip.Addr) {
+	for _, a := range c.attachments {
+		addresses = append(addresses, a.cni.Gateways...)
+		for _, static := range a.static {
+			addresses = append(addresses, static.Addr())
+		}
+		for _, s := range a.subnets {
+			addresses = append(addresses, s.gateway)
+		}
+		for _, r := range a.routes {
+			addresses = append(addresses, r.via)
+		}
+	}
+	return addresses
+}
+
+// setAsideInside turns the chosen addresses of the network's ranges into staticRanges.
+func (n *network) setAsideInside(chosen *netipx.IPSet) {
+	if len(chosen.Ranges()) == 0 {
+		return
+	}
+	a := n.attachments[0]
+	limit := max(1, maxStaticRanges-len(n.outsideRanges().Ranges()))
+	for i := range a.spec.Subnets {
+		dynamic, _ := a.spec.Addresses(i) // The spec is valid.
+		var inside netipx.IPSetBuilder
+		inside.AddSet(chosen)
+		inside.Intersect(dynamic)
+		s, ranges := &a.spec.Subnets[i], rangesOf(&inside)
+		if len(ranges) == 0 || s.PerNode != nil {
+			continue
+		}
+		for _, r := range joinClosest(ranges, limit) {
+			s.StaticRanges = append(s.StaticRanges, v2alpha1.AddressRange{From: r.From().String(), To: r.To().String()})
+		}
+		a.source.remarkf("changed: the subnet %s keeps the addresses that pods choose in its staticRanges, such as %s",
+			s.CIDR, ranges[0].From())
+	}
+}
+
+// exclude removes the sorted addresses from the network's dynamic ranges. A subnet with only one address is meant for
+// the pod that has it, such as a gateway.
+func (n *network) exclude(fixed []netip.Addr) {
+	a := n.attachments[0]
+	for i := range a.spec.Subnets {
+		s := &a.spec.Subnets[i]
+		candidates := within(s.Prefix(), fixed)
+		if len(candidates) == 0 {
+			continue
+		}
+		dynamic, _ := a.spec.Addresses(i) // The spec is valid.
+		for _, address := range candidates {
+			switch {
+			case !dynamic.Contains(address) || v2alpha1.CountAddresses(dynamic) == 1:
+			case len(s.Exclude) >= maxExcluded:
+				a.source.notef("changed: the subnet %s has too many exclusions, so any pod can get %s, which the input "+
+					"uses elsewhere; narrow its range", s.CIDR, address)
+			default:
+				s.Exclude = append(s.Exclude, address.String())
+				a.source.notef("changed: the subnet %s excludes %s, which the input uses as a router or a fixed "+
+					"address; if this network's pod is to have it, make it the whole range", s.CIDR, address)
+			}
+		}
+	}
+}
+
+func (n *network) outsideRanges() *netipx.IPSet {
+	var all netipx.IPSetBuilder
+	for _, a := range n.attachments {
+		all.AddSet(setOf(&a.outsideRanges))
+	}
+	return setOf(&all)
+}
+
+// setAsideOutside adds the chosen addresses outside the ranges to the staticRanges. It skips the addresses of other
+// networks in the same VLAN, with which a network would conflict.
+func setAsideOutside(networks []*network) {
 	managed := map[int32]*netipx.IPSetBuilder{}
 	for _, n := range networks {
 		spec := &n.attachments[0].spec
@@ -140,9 +251,7 @@ func setAside(networks []*network) {
 	}
 	for _, n := range networks {
 		var wanted netipx.IPSetBuilder
-		for _, a := range n.attachments {
-			wanted.AddSet(setOf(&a.outsideRanges))
-		}
+		wanted.AddSet(n.outsideRanges())
 		if len(rangesOf(&wanted)) == 0 {
 			continue
 		}

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
@@ -40,6 +41,8 @@ type Definition struct {
 	converter  *converter
 	attachment *attachment
 	className  string
+	// classHasRDMA is true if that class grants RDMA.
+	classHasRDMA bool
 }
 
 // NewDefinition converts a NAD, which gets devices only from the given classes. The classes also name the driver.
@@ -71,6 +74,11 @@ func newDefinition(
 		return nil, errors.New(a.source.failure)
 	}
 	if a.needsNetwork() {
+		if a.needsRDMAGrant() && !d.classHasRDMA {
+			a.parameters.RDMA = false
+			a.source.notef("not carried: the plugin rdma; ask an administrator to set rdma: true in the DeviceClass %s",
+				d.className)
+		}
 		d.Network = c.networkObject(&network{attachments: []*attachment{a}}).Spec.DeepCopy()
 		d.Network.Pools = pools
 	}
@@ -93,14 +101,20 @@ func (a *attachment) noteUngranted() {
 	if why := a.whySpoofs(); why != "" {
 		a.source.notef("changed: %s, but only a network with allowSpoofing lets pods send for other hosts; %s", why, fix)
 	}
+	if a.needsNetwork() && a.forwardsByClaim() {
+		a.source.notef("changed: the agent drops forwarded packets unless the network has interface.forwarding; %s", fix)
+	}
 }
 
 // Over returns the spec of a network after the NAD has changed it. What no NAD can express stays as it is.
 func (d *Definition) Over(s v2alpha1.CiliumNetworkDriverNetworkSpec) v2alpha1.CiliumNetworkDriverNetworkSpec {
-	own, before := d.Network, s.Subnets
+	own, before, link := d.Network, s.Subnets, ptr.Deref(s.Interface, v2alpha1.NetworkInterface{})
 	s.Pools, s.Vlan, s.VlanPriority, s.VlanProtocol = own.Pools, own.Vlan, own.VlanPriority, own.VlanProtocol
 	s.MTU, s.VF, s.PartitionKey, s.Interface = own.MTU, own.VF, own.PartitionKey, own.Interface
 	s.Subnets, s.DHCP, s.Routes, s.PolicyRouting = slices.Clone(own.Subnets), own.DHCP, own.Routes, own.PolicyRouting
+	if ptr.Deref(link.Forwarding, false) {
+		s.Interface = withForwarding(s.Interface)
+	}
 	if d.NamesAddressOwner() {
 		s.AddressOwner = own.AddressOwner
 	}
@@ -155,6 +169,7 @@ func (d *Definition) chooseClass(classes []resourceapi.DeviceClass) (pools []str
 	}
 	class := &classes[0]
 	d.className, d.converter.DriverName = class.Name, driverOf(class)
+	d.classHasRDMA = parametersOf(class).RDMA
 	if a.ownPool == nil && a.resourceName != "" {
 		d.converter.addPublishedResource(a.resourceName, class)
 	}
@@ -190,12 +205,22 @@ func (c *converter) addPublishedResource(name string, class *resourceapi.DeviceC
 	if mtu, err := strconv.ParseUint(class.Annotations[multus.ClassMTUAnnotation], 10, 16); err == nil {
 		r.mtu = int32(mtu)
 	}
+	r.driver = cmp.Or(parametersOf(class).Driver, r.driver)
+}
+
+// classParameters are the parameters of a published class that change the result.
+type classParameters struct {
+	Driver string
+	RDMA   bool
+}
+
+func parametersOf(class *resourceapi.DeviceClass) (p classParameters) {
 	for _, config := range class.Spec.Config {
-		var p struct{ Driver string }
-		if config.Opaque != nil && json.Unmarshal(config.Opaque.Parameters.Raw, &p) == nil {
-			r.driver = cmp.Or(p.Driver, r.driver)
+		if config.Opaque != nil {
+			_ = json.Unmarshal(config.Opaque.Parameters.Raw, &p) // The agent reports invalid parameters.
 		}
 	}
+	return p
 }
 
 var driverSelector = regexp.MustCompile(`device\.driver\s*==\s*["']([^"']+)`)

@@ -21,6 +21,9 @@ func TestDefinitionUsesPublishedClasses(t *testing.T) {
 	require.NoError(t, yaml.Unmarshal([]byte(strings.ReplaceAll(`
 - metadata: {name: tagged, annotations: {NAD-device: macvlan eth1.10 bridge, NAD-pools: ten}}
 - metadata: {name: no-pools, annotations: {NAD-device: macvlan eth2 bridge}}
+- metadata: {name: plain, annotations: {NAD-device: example.com/plain, NAD-pools: c}}
+- metadata: {name: verbs, annotations: {NAD-device: example.com/verbs, NAD-pools: c}}
+  spec: {config: [{opaque: {driver: nics.example.com, parameters: {rdma: true}}}]}
 - metadata: {name: dpdk, annotations: {NAD-device: example.com/vf, NAD-pools: "b, a", NAD-mtu: "9000"}}
   spec:
     selectors: [{cel: {expression: device.driver == "nics.example.com"}}]
@@ -54,6 +57,14 @@ func TestDefinitionUsesPublishedClasses(t *testing.T) {
 	require.NoError(t, err)
 	require.False(t, d.Network.AllowSpoofing || d.Network.AllowChosenMAC, "a tenant writes the NAD")
 	require.Contains(t, fmt.Sprint(d.Notes), "allowSpoofing")
+
+	for resource, isGranted := range map[string]bool{"example.com/plain": false, "example.com/verbs": true} {
+		d, err = define(resource, `{"plugins": [{"type": "sriov", "trust": "on"}, {"type": "rdma"}]}`)
+		require.NoError(t, err)
+		parameters := string(d.Template("n").Spec.Spec.Devices.Config[0].Opaque.Parameters.Raw)
+		require.Equal(t, isGranted, strings.Contains(parameters, "rdma"), "the agent would refuse the claim")
+		require.Equal(t, !isGranted, strings.Contains(fmt.Sprint(d.Notes), "not carried: the plugin rdma"))
+	}
 
 	const plain = `{"type": "macvlan", "master": "eth1.10"`
 	const static = `, "ipam": {"type": "static", "addresses": [{"address": "10.0.0.5/24"}]}`

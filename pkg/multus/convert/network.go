@@ -6,8 +6,6 @@ package convert
 import (
 	"cmp"
 	"encoding/json"
-	"maps"
-	"net/netip"
 	"slices"
 
 	"go4.org/netipx"
@@ -47,15 +45,21 @@ func (c *converter) networks(attachments []*attachment) []runtime.Object {
 		}
 		n.attachments, a.parameters.Network = append(n.attachments, a), n.name
 	}
-	setAside(all)
+	c.setAside(all)
 	noteOverlaps(all)
-	noteRouters(all)
 	var objects []runtime.Object
 	for _, n := range all {
-		objects = append(append(objects, n.prefixSets()...), c.networkObject(n))
+		object := c.networkObject(n)
+		// Without a mode, pods would not probe the addresses of ranges, which the pods of Multus still use.
+		if slices.ContainsFunc(object.Spec.Subnets, hasRanges) {
+			object.Spec.DuplicateAddressDetection = v2alpha1.DetectionPrevent
+		}
+		objects = append(append(objects, n.prefixSets()...), object)
 	}
 	return objects
 }
+
+func hasRanges(s v2alpha1.NetworkSubnet) bool { return len(s.Ranges)+len(s.StaticRanges) > 0 }
 
 func (c *converter) networkObject(n *network) *v2alpha1.CiliumNetworkDriverNetwork {
 	object := blueprint.Network(n.name, n.attachments[0].spec)
@@ -67,6 +71,9 @@ func (c *converter) networkObject(n *network) *v2alpha1.CiliumNetworkDriverNetwo
 	for _, a := range n.attachments {
 		object.Spec.AllowChosenMAC = object.Spec.AllowChosenMAC || a.grants.chosenMAC
 		object.Spec.AllowSpoofing = object.Spec.AllowSpoofing || a.grants.spoofing
+		if a.grants.forwarding {
+			object.Spec.Interface = withForwarding(object.Spec.Interface)
+		}
 		namespaces = append(namespaces, v2alpha1.LabelValue(a.name.Namespace))
 		// A pod chooses the members of a bond, and a resource outside the input can have any number of pools.
 		if anyPool = anyPool || a.resource == nil || a.resource.poolCount == 0; !anyPool {
@@ -112,44 +119,6 @@ func noteOverlaps(networks []*network) {
 		}
 		if s.vlan != furthest.vlan || furthest.To().Less(s.To()) {
 			furthest = s
-		}
-	}
-}
-
-// noteRouters reports a network that can give any of its pods the address of another network's gateway. A subnet with
-// only that address is meant for the gateway's pod.
-func noteRouters(networks []*network) {
-	type segment struct {
-		resource *resource
-		vlan     int32
-	}
-	gateways := map[segment]map[netip.Addr]*network{}
-	gatewaysOf := func(a *attachment) map[netip.Addr]*network {
-		on := segment{a.resource, a.spec.Vlan}
-		if gateways[on] == nil {
-			gateways[on] = map[netip.Addr]*network{}
-		}
-		return gateways[on]
-	}
-	for _, n := range networks {
-		for _, s := range n.attachments[0].subnets {
-			gatewaysOf(n.attachments[0])[s.gateway] = n
-		}
-	}
-	sorted := map[segment][]netip.Addr{}
-	for on, byAddress := range gateways {
-		sorted[on] = slices.SortedFunc(maps.Keys(byAddress), netip.Addr.Compare)
-	}
-	for _, n := range networks {
-		a := n.attachments[0]
-		for i := range a.spec.Subnets {
-			addresses, _ := a.spec.Addresses(i) // The spec is valid.
-			for _, gateway := range within(a.spec.Subnets[i].Prefix(), sorted[segment{a.resource, a.spec.Vlan}]) {
-				if addresses.Contains(gateway) && v2alpha1.CountAddresses(addresses) > 1 {
-					a.source.notef("changed: it conflicts with network %s, whose gateway %s is in its range; exclude "+
-						"that address, or make it the whole range if a pod is the gateway", gatewaysOf(a)[gateway].name, gateway)
-				}
-			}
 		}
 	}
 }

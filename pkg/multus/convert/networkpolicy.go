@@ -56,9 +56,15 @@ func (c *converter) notePolicyNames(objects []runtime.Object) {
 			attachments.Add(n.Name, ptr.Deref(n.Spec.Policy, v2alpha1.PolicyEnforcement{}).Attachments...)
 		}
 	}
+	isRefused := map[string]bool{}
+	for _, a := range c.attachments {
+		isRefused[a.policyName()] = isRefused[a.policyName()] || a.source.failed()
+	}
 	for _, p := range c.networkPolicies {
 		for _, entry := range p.For {
 			switch definition := p.Attachment(entry); {
+			case len(attachments[definition]) == 0 && isRefused[definition]:
+				p.source.notef("not carried: its definition %s is not converted", definition)
 			case len(attachments[definition]) == 0 && isNetwork[entry]:
 				p.source.notef("changed: %s means the network of that name, because the input does not define %q; "+
 					"convert both together", entry, definition)

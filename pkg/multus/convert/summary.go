@@ -40,8 +40,9 @@ func (c *converter) summarize(result *Result, checker PodChecker) {
 		return
 	}
 	var unchanged, changed, doubtful, stopped verdict
+	demand := c.countDemand()
 	for _, w := range c.workloads {
-		c.judge(w)
+		c.judge(w, demand)
 		if w.failure == "" && checker != nil {
 			warnings, err := checker.Check(w.pod)
 			if err != nil {
@@ -75,7 +76,7 @@ func (c *converter) summarize(result *Result, checker PodChecker) {
 }
 
 // judge applies what the converter knows about a workload's networks.
-func (c *converter) judge(w *workload) {
+func (c *converter) judge(w *workload, demand map[string]int64) {
 	for i, a := range w.attachments {
 		s := w.selections[i]
 		if a == nil {
@@ -97,6 +98,10 @@ func (c *converter) judge(w *workload) {
 		c.addResourceChanges(w, a.resourceName)
 		if w.isMachine {
 			w.judgeMachine(a, w.coreBindings[i])
+		}
+		if !a.source.failed() {
+			w.judgeRules(a)
+			c.judgeReplicas(w, i, demand[a.parameters.Network])
 		}
 		if s.DefaultRoute {
 			w.changes = append(w.changes,

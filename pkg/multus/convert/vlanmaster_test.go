@@ -58,12 +58,12 @@ func TestPodAsGateway(t *testing.T) {
 		return definition("red/vpn", "", bridge+"range_start: "+first+", range_end: 10.5.0.254}}") +
 			definition("red/a", "", bridge+"range_start: 10.5.0.1, range_end: 10.5.0.100, gateway: 10.5.0.254}}")
 	}
-	elsewhere := definition("red/z", "", "{type: bridge, bridge: br1, ipam: {type: whereabouts, range: 10.5.0.0/24, "+
-		"range_start: 10.5.0.101, range_end: 10.5.0.110, gateway: 10.5.0.254}}")
 	requireOutcomes(t, map[string]outcome{
-		"the gateway":    has(input("10.5.0.254")+deployment("vpn"), "will start: ", "!conflict"),
-		"a client":       has(input("10.5.0.254")+deployment("a"), "will start: "),
-		"a larger range": has(input("10.5.0.250")+deployment("vpn"), "will not start: ", "make it the whole range"),
-		"another bridge": has(input("10.5.0.250")+elsewhere, "conflicts with network red-a,"),
+		"the gateway": has(input("10.5.0.254")+deployment("vpn"), "will start: ", "!conflict"),
+		"a client":    has(input("10.5.0.254")+deployment("a"), "will start: "),
+		"a larger range": has(input("10.5.0.250")+deployment("vpn"), "will change: ", "make it the whole range",
+			`"exclude":["10.5.0.254"]`),
+		"a chosen gateway": has(input("10.5.0.254")+deployment(`[{"name": "vpn", "ips": ["10.5.0.254/24"]}]`)+deployment("a"),
+			"2 will start,"),
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -44,13 +45,17 @@ type workload struct {
 	choosesMAC map[int]bool
 	// isMachine is true for a KubeVirt machine.
 	isMachine bool
+	controller
 	// These are the results of the functions with the same names.
-	hasExclusiveCPUs, mayBindDrivers, mayBypassPolicy, hasNetAdmin bool
+	hasExclusiveCPUs, mayBindDrivers, mayBypassPolicy, hasNetAdmin, isExempt, addsNetRaw, servesDHCP bool
 }
 
 func (w *workload) failf(format string, args ...any) {
 	w.failure = cmp.Or(w.failure, fmt.Sprintf(format, args...))
 }
+
+// templateParameter matches a parameter of an OpenShift Template or of envsubst.
+var templateParameter = regexp.MustCompile(`\$\{\w{1,64}\}`)
 
 // readWorkloads reports whether an object has workloads.
 func (c *converter) readWorkloads(o manifest.Object) (found bool) {
@@ -63,7 +68,10 @@ func (c *converter) readWorkloads(o manifest.Object) (found bool) {
 		}
 		var err error
 		w.selections, err = multus.ParseNetworks(pod.Annotations[multus.NetworksAnnotation], pod.Namespace)
-		if err != nil {
+		if name := templateParameter.FindString(pod.Annotations[multus.NetworksAnnotation]); name != "" {
+			field := map[bool]string{true: "networkName", false: "annotation"}[w.isMachine]
+			w.failf("its %s has the unresolved parameter %s; convert the processed template", field, name)
+		} else if err != nil {
 			w.failf("the webhook will refuse its annotation: %v", err)
 		}
 		if name := pod.Annotations[multus.DefaultNetworkAnnotation]; name != "" && w.isMachine {
@@ -112,6 +120,9 @@ func (c *converter) findAttachment(name types.NamespacedName, user manifest.Obje
 // what distinguishes it within the object.
 func findPods(content map[string]any) (pods []*workload) {
 	otherSysctls := sync.OnceValue(func() map[string]any { return sysctlsIn(content) })
+	// creator is that of the next pod, because walk reaches a controller before its template.
+	single := readController(nil)
+	creator := single
 	add := func(annotations map[string]string, spec any) *workload {
 		maps.DeleteFunc(annotations, func(key, _ string) bool {
 			return key != multus.NetworksAnnotation && key != multus.DefaultNetworkAnnotation
@@ -119,12 +130,17 @@ func findPods(content map[string]any) (pods []*workload) {
 		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Annotations: annotations}, Spec: podSpec(spec)}
 		pods = append(pods, &workload{
 			pod: pod, limits: limitsOf(pod), hasExclusiveCPUs: hasExclusiveCPUs(spec), mayBindDrivers: mayBindDrivers(spec),
-			mayBypassPolicy: mayBypassPolicy(spec), hasNetAdmin: hasNetAdmin(spec),
+			mayBypassPolicy: mayBypassPolicy(spec), hasNetAdmin: hasNetAdmin(spec), isExempt: isExempt(spec),
+			addsNetRaw: addsNetRaw(spec), servesDHCP: servesDHCP(spec), controller: creator,
 		})
+		creator = single
 		return pods[len(pods)-1]
 	}
 	walk(content, func(m map[string]any) bool {
 		_, isAnnotations := m[multus.NetworksAnnotation].(string)
+		if m["kind"] == "Pod" || len(listAt(m, "spec", "template", "spec", "containers")) > 0 {
+			creator = readController(m)
+		}
 		switch {
 		case len(listAt(m, "spec", "containers")) > 0, m["kind"] == "Pod" && m["metadata"] != nil:
 			add(textsAt(m, "metadata", "annotations"), m["spec"])

@@ -378,20 +378,28 @@ func TestConversionsAreRationed(t *testing.T) {
 	f.requireConverted("blue/n2", "10.2.0.0/25")
 }
 
-func TestEditCannotMoveSpoofing(t *testing.T) {
-	f := newFixture(t, false)
-	f.migrate(true, f.put("red/a", inRange("10.1.0.0/24"), ""))
-	n := f.networkOf("red/a")
-	n.Spec.AllowSpoofing = true
-	require.NoError(t, f.Update(t.Context(), n))
-	f.put("red/a", inRange("10.1.0.0/23"), "")
-	f.converge()
-	f.requireConverted("red/a", "10.1.0.0/23")
+func TestEditKeepsButCannotMoveLiftedCheck(t *testing.T) {
+	for field, lifted := range map[string]networkSpec{
+		"allowSpoofing":        {AllowSpoofing: true},
+		"allowInfrastructure":  {AllowInfrastructure: true},
+		"interface.forwarding": {Interface: &v2alpha1.NetworkInterface{Forwarding: new(true)}},
+	} {
+		f := newFixture(t, false)
+		f.migrate(true, f.put("red/a", inRange("10.1.0.0/24"), ""))
+		n := f.networkOf("red/a")
+		n.Spec.AllowSpoofing, n.Spec.Interface = lifted.AllowSpoofing, lifted.Interface
+		n.Spec.AllowInfrastructure = lifted.AllowInfrastructure
+		require.NoError(t, f.Update(t.Context(), n))
+		f.put("red/a", inRange("10.1.0.0/23"), "")
+		f.converge()
+		f.requireConverted("red/a", "10.1.0.0/23")
+		require.Equal(t, field, liftedCheck(&f.networkOf("red/a").Spec))
 
-	f.put("red/a", inRange("10.1.0.0/23")+`, "master": "eth1.20"`, "")
-	f.converge()
-	require.Contains(t, f.events["red/a"], "remove spec.allowSpoofing")
-	require.Zero(t, f.networkOf("red/a").Spec.Vlan)
+		f.put("red/a", inRange("10.1.0.0/23")+`, "master": "eth1.20"`, "")
+		f.converge()
+		require.Contains(t, f.events["red/a"], "remove spec."+field)
+		require.Zero(t, f.networkOf("red/a").Spec.Vlan)
+	}
 }
 
 func TestWaitingNADKeepsBestEffort(t *testing.T) {

@@ -235,8 +235,8 @@ func (p *placer) provide(r *request) error {
 		return fmt.Errorf("its network lets pods choose MAC addresses, so it cannot move to another VLAN or parent; ask "+
 			"an administrator to run \"kubectl ndev set %s --allow-mac=false\"", n.Name)
 	default:
-		return fmt.Errorf("its network lets pods forge addresses, so it cannot move to another VLAN or parent; ask an "+
-			"administrator to remove spec.allowSpoofing from network %s", n.Name)
+		return fmt.Errorf("its network lets pods send for other hosts, so it cannot move to another VLAN or parent; "+
+			"ask an administrator to remove spec.%s from network %s", liftedCheck(&n.Spec), n.Name)
 	}
 	if p.hasOtherForm(r) {
 		return errOtherForm
@@ -373,8 +373,21 @@ func (p *placer) hasOtherForm(r *request) bool {
 // movesPermission reports whether a form would take the administrator's permission to another L2 segment.
 func movesPermission(n *network, d *convert.Definition) bool {
 	from, to := &n.Spec, d.Network
-	return (from.AllowChosenMAC || from.AllowSpoofing) && (from.Vlan != to.Vlan || from.VlanProtocol != to.VlanProtocol ||
-		len(from.Pools) > 0 && !sets.New(from.Pools...).HasAll(to.Pools...))
+	return (from.AllowChosenMAC || liftedCheck(from) != "") && (from.Vlan != to.Vlan ||
+		from.VlanProtocol != to.VlanProtocol || len(from.Pools) > 0 && !sets.New(from.Pools...).HasAll(to.Pools...))
+}
+
+// liftedCheck returns a field with which the administrator has lifted a check of the pods' frames, or "".
+func liftedCheck(spec *networkSpec) string {
+	switch link := spec.Interface; {
+	case spec.AllowSpoofing:
+		return "allowSpoofing"
+	case spec.AllowInfrastructure:
+		return "allowInfrastructure"
+	case link != nil && link.Forwarding != nil && *link.Forwarding:
+		return "interface.forwarding"
+	}
+	return ""
 }
 
 // mayChange reports whether the administrator has converted a network from the NAD, and the NAD has changed since. A

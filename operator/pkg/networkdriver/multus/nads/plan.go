@@ -82,6 +82,7 @@ func newPlan(s Settings, c *cluster, blocked map[client.ObjectKey]error, t turns
 			p.requests = append(p.requests, p.newRequest(nad, blocked[nad.key]))
 		}
 	}
+	p.checkNewStatics()
 	p.placeAll()
 	p.resolveStuck()
 	p.complete(result)

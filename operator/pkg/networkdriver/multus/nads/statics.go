@@ -13,7 +13,8 @@ import (
 )
 
 // Agents refuse a pod whose static address another network reserves, however old either is. This file lets the NAD that
-// was in effect first stay in effect. Only a stored object can block a NAD, because a restart of the operator keeps those.
+// was in effect first stay in effect. Only an object that is stored, or is about to be, can block a NAD, because a
+// restart of the operator keeps those.
 
 // static is an address in a present template or class. That of a class has no namespace.
 type static struct {
@@ -49,14 +50,46 @@ func (p *placer) findStatics() map[int32][]*static {
 		add(p.memos.classParametersOf(&p.classes[i]), "", false, func(*network) bool { return true })
 	}
 	for _, statics := range byVLAN {
-		slices.SortFunc(statics, func(a, b *static) int { return a.Addr.Compare(b.Addr) })
-		for i := len(statics) - 2; i >= 0; i-- {
-			if statics[i].Namespace == statics[i+1].Namespace {
-				statics[i].followers = statics[i+1].followers + 1
-			}
-		}
+		sortStatics(statics)
 	}
 	return byVLAN
+}
+
+func sortStatics(statics []*static) {
+	slices.SortFunc(statics, func(a, b *static) int { return a.Addr.Compare(b.Addr) })
+	for i, s := range slices.Backward(statics) {
+		if s.followers = 0; i+1 < len(statics) && s.Namespace == statics[i+1].Namespace {
+			s.followers = statics[i+1].followers + 1
+		}
+	}
+}
+
+// checkNewStatics decides between a static address and a range that the operator first sees in the same pass. The static
+// address wins, because a range can exclude it.
+func (p *placer) checkNewStatics() {
+	changed := map[int32]bool{}
+	for _, r := range p.requests {
+		if r.invalid != nil || !r.hasChanged || r.forms[0].Network == nil || len(r.forms[0].Network.Subnets) > 0 {
+			continue
+		}
+		segment := r.forms[0].Network
+		addresses, _ := r.forms[0].StaticAddresses()
+		for _, address := range addresses {
+			changed[segment.Vlan] = true
+			p.statics[segment.Vlan] = append(p.statics[segment.Vlan], &static{
+				segment: segment, Static: multus.Static{Addr: address.Addr(), Namespace: r.key.Namespace, Network: r.name},
+			})
+		}
+	}
+	for vlan := range changed {
+		sortStatics(p.statics[vlan])
+	}
+	for _, r := range p.requests {
+		if r.invalid == nil && r.hasChanged && r.forms[0].Network != nil && changed[r.forms[0].Network.Vlan] {
+			r.invalid = p.checkStatics(r)
+			r.holds = r.invalid != nil && r.needsCurrent()
+		}
+	}
 }
 
 // checkStatics refuses a NAD that would stop the pods of another namespace, or whose own static address is reserved. The

@@ -22,8 +22,14 @@ func withStatic(address string) string {
 	return fmt.Sprintf(`"ipam": {"type": "static", "addresses": [{"address": "%s/24"}]}`, address)
 }
 
-// anyClaim makes the converter loosen the pool, and put a static address into the template instead of a class.
-const anyClaim = `"capabilities": {"ips": true}, `
+// podsMayReplace lets a pod's ips replace the static addresses.
+const podsMayReplace = `"capabilities": {"ips": true}, `
+
+// migrateToOpenPool converts a static NAD beside one that loosens the pool. Its address is then in the template instead
+// of a class.
+func (f *fixture) migrateToOpenPool(name, address string) {
+	f.migrate(true, f.put(name, withStatic(address), ""), f.put("red/open", `"ipam": {"type": "static"}`, ""))
+}
 
 // withGateway has the range from 10.5.0.10 to 10.5.0.99.
 func withGateway(gateway string) string {
@@ -70,6 +76,21 @@ func TestLaterNADStopsNoStaticPod(t *testing.T) {
 	}
 }
 
+func TestStaticAddressAndRangeInOnePass(t *testing.T) {
+	for subnet, isRefused := range map[string]bool{"10.5.0.0/24": true, "10.6.0.0/24": false} {
+		f := newFixture(t, false)
+		f.put("blue/b", inRange(subnet), "")
+		f.put("red/a", withStatic("10.5.0.200"), "")
+		f.converge()
+		f.requireStatic("red/a", "10.5.0.200")
+		if isRefused {
+			require.Contains(t, f.events["blue/b"], "10.5.0.200 is the static address")
+		} else {
+			f.requireConverted("blue/b", subnet)
+		}
+	}
+}
+
 func TestStaticAddressIsKeptUntilItsNADChanges(t *testing.T) {
 	f := newFixture(t, false)
 	f.put("red/a", withStatic("10.5.0.200"), "")
@@ -103,7 +124,7 @@ func (f *fixture) forge(name, parameters string) {
 func TestLaterStaticAddressBlocksNoRange(t *testing.T) {
 	f := newFixture(t, false)
 	f.put("blue/b", inRange("10.5.0.0/24"), "")
-	f.migrate(true, f.put("red/written", anyClaim+withStatic("10.6.0.1"), ""))
+	f.migrateToOpenPool("red/written", "10.6.0.1")
 	f.converge()
 	f.put("red/a", withStatic("10.5.0.200"), "")
 	f.converge()
@@ -145,7 +166,7 @@ func TestOwnStaticAddressesHideNoOther(t *testing.T) {
 
 func TestEditOfConvertedNADTakesNoGateway(t *testing.T) {
 	f := newFixture(t, false)
-	f.migrate(true, f.put("red/a", anyClaim+withStatic("10.5.0.200"), ""))
+	f.migrateToOpenPool("red/a", "10.5.0.200")
 	f.put("blue/b", withGateway("10.5.0.1"), "")
 	f.converge()
 	f.put("red/a", withStatic("10.5.0.1"), "")
@@ -187,14 +208,14 @@ func TestAddressThatPodsReplaceMayBeInARange(t *testing.T) {
 	f := newFixture(t, false)
 	f.put("blue/b", withGateway("10.5.0.1"), "")
 	f.converge()
-	f.put("red/a", anyClaim+withStatic("10.5.0.10"), "")
+	f.put("red/a", podsMayReplace+withStatic("10.5.0.10"), "")
 	f.converge()
 	f.requireStatic("red/a", "10.5.0.10")
 }
 
 func TestConvertedTemplateMayBeAGatewayButNotInARange(t *testing.T) {
 	f := newFixture(t, false)
-	f.migrate(true, f.put("red/a", anyClaim+withStatic("10.5.0.200"), ""))
+	f.migrateToOpenPool("red/a", "10.5.0.200")
 	f.put("blue/b", inRange("10.5.0.0/24"), "")
 	f.converge()
 	require.Contains(t, f.events["blue/b"], "10.5.0.200 is the static address")
