@@ -18,6 +18,8 @@ import (
 // NetworkLinks is kubelet's default limit of pods, so that every pod of a node can have a subinterface.
 const NetworkLinks = 110
 
+const maxOtherIfNames = 8
+
 // NetworkDevice names the NIC of a network, and the nodes that have it.
 //
 // +kubebuilder:validation:XValidation:rule="[has(self.macvlan), has(self.ipvlan), has(self.bridge), has(self.sriov), has(self.nic)].filter(x, x).size() <= 1",message="set only one of macvlan, ipvlan, bridge, sriov and nic"
@@ -26,6 +28,8 @@ const NetworkLinks = 110
 // +kubebuilder:validation:XValidation:rule="!self.?allowSharedRDMA.orValue(false) || has(self.sriov) || has(self.nic)",message="applies only to sriov and nic",fieldPath=".allowSharedRDMA"
 // +kubebuilder:validation:XValidation:rule="![self.?bridge.?ifName, self.?sriov.?ifName, self.?nic.?ifName].exists(n, n.orValue('none') == 'default')",message="only macvlan and ipvlan can use the NIC of the default route: name an interface"
 // +kubebuilder:validation:XValidation:rule="!has(self.sriov) || !self.sriov.ifName.contains('#')",message="must name a PF, without a list of VFs",fieldPath=".sriov.ifName"
+// +kubebuilder:validation:XValidation:rule="!has(self.otherIfNames) || !('default' in self.otherIfNames)",message="must name interfaces, and default is none",fieldPath=".otherIfNames"
+// +kubebuilder:validation:XValidation:rule="!has(self.otherIfNames) || has(self.sriov) || has(self.nic) || self.otherIfNames.all(n, n.size() <= 15)",message="must be an interface name: 1 to 15 printable ASCII characters without space, '/' and ':', not '.' or '..'",fieldPath=".otherIfNames"
 type NetworkDevice struct {
 	DeviceChoice `json:",inline"`
 
@@ -63,8 +67,18 @@ type DeviceChoice struct {
 	// +optional
 	NIC *PhysicalNIC `json:"nic,omitempty"`
 
-	// pool names the NIC's pool, unless a config or an older network has given it one. The default is the kind and the
-	// NIC, such as macvlan-eth0.
+	// otherIfNames are further names for nodes whose NICs differ. A node that lacks ifName takes the first of these that
+	// it has, and keeps its choice while the network has pods there.
+	//
+	// +optional
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=8
+	// +kubebuilder:validation:items:MaxLength=127
+	// +kubebuilder:validation:items:Pattern=`^[!-"$-.0-9;-~]+$`
+	OtherIfNames []string `json:"otherIfNames,omitempty"`
+
+	// pool names the NIC's pool for classes and networks that list it, unless a config or another network has named it.
+	// The network's own pods do not depend on it. The default is the kind and the NIC, such as macvlan-eth0.
 	//
 	// +optional
 	// +kubebuilder:validation:MaxLength=63
@@ -167,7 +181,11 @@ func (s *CiliumNetworkDriverNetworkSpec) Wish() *Wish {
 		w.Macvlan = cmp.Or(w.Macvlan, &MacvlanParent{IfName: DefaultParent})
 		w.Macvlan.Mode, w.Macvlan.Links = cmp.Or(w.Macvlan.Mode, macvlanModes[0]), cmp.Or(w.Macvlan.Links, NetworkLinks)
 	}
-	w.Attribute = "wish_" + hashOf([]any{kind, nic, s.Device.NodeSelector.terms()})
+	identity := []any{kind, nic, s.Device.NodeSelector.terms()}
+	if len(w.OtherIfNames) > 0 {
+		identity = append(identity, w.OtherIfNames)
+	}
+	w.Attribute = "wish_" + hashOf(identity)
 	w.Key = hashOf(w)
 	return w
 }
@@ -245,6 +263,16 @@ func (d *DeviceChoice) Validate(path *field.Path) (errs field.ErrorList) {
 	}
 	if isHardware {
 		errs = append(errs, altNameFormat.validate(own.Child("ifName"), nic)...)
+	}
+	errs = append(errs, validateLength(path.Child("otherIfNames"), len(d.OtherIfNames), maxOtherIfNames)...)
+	for i, name := range d.OtherIfNames {
+		at, format := path.Child("otherIfNames").Index(i), ifNameFormat
+		if isHardware {
+			format = altNameFormat
+		}
+		errs = append(errs, format.validate(at, name)...)
+		forbid(name == DefaultParent, at, "must name interfaces, and default is none")
+		forbid(strings.Contains(name, "#"), at, "must name a NIC, without a list of VFs")
 	}
 	if d.Publish != "" && !slices.Contains(publications, d.Publish) {
 		errs = append(errs, field.NotSupported(path.Child("publish"), d.Publish, publications))

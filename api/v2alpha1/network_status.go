@@ -52,7 +52,7 @@ type CiliumNetworkDriverNetworkStatus struct {
 	// +kubebuilder:validation:MaxItems=16
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 
-	// servingNodes is the number of nodes that have healthy devices in the network's pools, whether free or in use.
+	// servingNodes is the number of nodes that have healthy devices which suit the network, whether free or in use.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0

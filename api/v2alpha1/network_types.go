@@ -82,6 +82,12 @@ type CiliumNetworkDriverNetworkList struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.device) || !self.?deviceClass.?rdma.orValue(false) || has(self.device.sriov) || has(self.device.nic) || self.device.?macvlan.?rdma.orValue(false) || self.device.?ipvlan.?rdma.orValue(false)",message="needs sriov, nic, or a macvlan or ipvlan parent with rdma: true",fieldPath=".deviceClass.rdma"
 // +kubebuilder:validation:XValidation:rule="!has(self.rails) || !self.?deviceClass.?podIfName.hasValue()",message="rails name their own interfaces: remove podIfName",fieldPath=".deviceClass.podIfName"
 // +kubebuilder:validation:XValidation:rule="!has(self.dhcp) || !self.?deviceClass.?driver.hasValue()",message="a VF with vfio-pci cannot get a lease: replace dhcp with subnets",fieldPath=".deviceClass.driver"
+// +kubebuilder:validation:XValidation:rule="!(has(self.device) && !has(self.device.sriov) && has(self.vf) && (has(self.vf.trust) || has(self.vf.spoofCheck) || has(self.vf.linkState) || has(self.vf.minTxRate) || has(self.vf.maxTxRate))) || oldSelf.hasValue() && has(oldSelf.value().device) && !has(oldSelf.value().device.sriov) && has(oldSelf.value().vf) && (has(oldSelf.value().vf.trust) || has(oldSelf.value().vf.spoofCheck) || has(oldSelf.value().vf.linkState) || has(oldSelf.value().vf.minTxRate) || has(oldSelf.value().vf.maxTxRate))",optionalOldSelf=true,message="applies only to device.sriov",fieldPath=".vf"
+// +kubebuilder:validation:XValidation:rule="!(has(self.device) && !has(self.device.sriov) && (self.?vlanPriority.orValue(0) != 0 || self.?vlanProtocol.orValue('802.1Q') != '802.1Q')) || oldSelf.hasValue() && has(oldSelf.value().device) && !has(oldSelf.value().device.sriov) && (oldSelf.value().?vlanPriority.orValue(0) != 0 || oldSelf.value().?vlanProtocol.orValue('802.1Q') != '802.1Q')",optionalOldSelf=true,message="vlanPriority and vlanProtocol apply only to device.sriov",fieldPath=".device"
+// +kubebuilder:validation:XValidation:rule="!(has(self.device) && has(self.partitionKey)) || oldSelf.hasValue() && has(oldSelf.value().device) && has(oldSelf.value().partitionKey)",optionalOldSelf=true,message="applies only to pools of IPoIB children",fieldPath=".partitionKey"
+// +kubebuilder:validation:XValidation:rule="!(has(self.device) && !has(self.device.sriov) && !has(self.device.nic) && has(self.interface) && (has(self.interface.rings) || has(self.interface.channels) || has(self.interface.coalescing) || has(self.interface.napiDeferHardIRQs) || has(self.interface.groFlushTimeout))) || oldSelf.hasValue() && has(oldSelf.value().device) && !has(oldSelf.value().device.sriov) && !has(oldSelf.value().device.nic) && has(oldSelf.value().interface) && (has(oldSelf.value().interface.rings) || has(oldSelf.value().interface.channels) || has(oldSelf.value().interface.coalescing) || has(oldSelf.value().interface.napiDeferHardIRQs) || has(oldSelf.value().interface.groFlushTimeout))",optionalOldSelf=true,message="rings, channels, coalescing and busy polling apply only to device.sriov and device.nic",fieldPath=".interface"
+// +kubebuilder:validation:XValidation:rule="!(has(self.device) && !has(self.device.sriov) && !has(self.device.nic) && self.?deviceClass.?clock.hasValue()) || oldSelf.hasValue() && has(oldSelf.value().device) && !has(oldSelf.value().device.sriov) && !has(oldSelf.value().device.nic) && oldSelf.value().?deviceClass.?clock.hasValue()",optionalOldSelf=true,message="applies only to sriov and nic",fieldPath=".deviceClass.clock"
+// +kubebuilder:validation:XValidation:rule="!(self.?device.?ipvlan.?mode.orValue('L2') == 'L3' && (has(self.dhcp) || self.?vlan.orValue(0) != 0)) || oldSelf.hasValue() && oldSelf.value().?device.?ipvlan.?mode.orValue('L2') == 'L3' && (has(oldSelf.value().dhcp) || oldSelf.value().?vlan.orValue(0) != 0)",optionalOldSelf=true,message="the mode L3 excludes dhcp and vlan: use L2",fieldPath=".device.ipvlan.mode"
 type CiliumNetworkDriverNetworkSpec struct {
 	// namespaceSelector selects the namespaces whose claims may join. An empty selector matches all. Anyone who can
 	// label a namespace can grant it access.
@@ -191,8 +197,14 @@ type CiliumNetworkDriverNetworkSpec struct {
 	// +optional
 	AllowChosenMAC bool `json:"allowChosenMAC,omitempty"`
 
-	// allowSpoofing lets every pod send any VLAN tag and any source address, and advertise itself as a router. Pods that
-	// are privileged or have NET_ADMIN can do that anyway.
+	// allowInfrastructure lets pods serve or relay DHCP and DHCPv6, advertise routes, and send multicast queries. Their
+	// VLAN tags and source addresses are still checked.
+	//
+	// +optional
+	AllowInfrastructure bool `json:"allowInfrastructure,omitempty"`
+
+	// allowSpoofing lets every pod send any frame, with any VLAN tag and any source address. Pods that are privileged or
+	// have NET_ADMIN can do that anyway.
 	//
 	// +optional
 	AllowSpoofing bool `json:"allowSpoofing,omitempty"`

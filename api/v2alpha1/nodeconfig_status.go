@@ -217,11 +217,56 @@ type DevicePoolStatus struct {
 	// +kubebuilder:validation:items:MaxLength=15
 	PFs []string `json:"pfs,omitempty"`
 
+	// nics describes the first 64 NICs of the pool's devices, which decides whether they suit a network.
+	//
+	// +optional
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=64
+	NICs []NICStatus `json:"nics,omitempty"`
+
 	// message explains why the pool is empty, and names settings without effect.
 	//
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	Message string `json:"message,omitempty"`
+}
+
+// NICStatus describes the devices that one device manager has on one NIC.
+type NICStatus struct {
+	// manager is the device manager.
+	//
+	// +required
+	Manager string `json:"manager"`
+
+	// name is the name of the parent, the PF or the physical NIC.
+	//
+	// +required
+	Name string `json:"name"`
+
+	// maxMTU is the MTU of a parent or a PF, which its devices cannot exceed.
+	//
+	// +optional
+	MaxMTU int32 `json:"maxMTU,omitempty"`
+
+	// noRDMA is true if the free devices have no RDMA device.
+	//
+	// +optional
+	NoRDMA bool `json:"noRDMA,omitempty"`
+
+	// noVLANFiltering is true for a bridge that does not separate VLANs.
+	//
+	// +optional
+	NoVLANFiltering bool `json:"noVLANFiltering,omitempty"`
+
+	// nodeNIC is true for an ipvlan parent that carries the node's own traffic.
+	//
+	// +optional
+	NodeNIC bool `json:"nodeNIC,omitempty"`
+
+	// fault is set if none of the devices is healthy.
+	//
+	// +optional
+	Fault string `json:"fault,omitempty"`
 }
 
 // PFStatus reports on one configured physical function, or on an entry of the configuration that matches none.

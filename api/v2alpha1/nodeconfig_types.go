@@ -151,6 +151,10 @@ type CiliumNetworkDriverDeviceManagerConfig struct {
 	//
 	// +optional
 	Bridge *BridgeDeviceManagerConfig `json:"bridge,omitempty"`
+
+	// HeldNames has the names of a parent's NIC under which claims hold it, by the parent's device name. An agent sets
+	// it if they differ from the configured name.
+	HeldNames map[string][]string `json:"-"`
 }
 
 // DummyDeviceManagerConfig configures the manager of dummy links.
@@ -321,6 +325,8 @@ type CiliumNetworkDriverDevicePoolConfig struct {
 
 	// Wished is true for a pool that an agent has added for wishes. It gets only the devices that no other pool selects.
 	Wished bool `json:"-"`
+	// WishedDevices selects the devices that wishes ask for. An agent sets it in each pool that can serve them.
+	WishedDevices []CiliumNetworkDriverDeviceFilter `json:"-"`
 }
 
 // PoolAttribute is the value of an attribute of a pool's devices.

@@ -51,6 +51,12 @@ type WishStatus struct {
 	// +kubebuilder:validation:MaxLength=63
 	Pool string `json:"pool,omitempty"`
 
+	// ifName is the name under which the rest of the status has the NIC. It is set if the wish has another name first.
+	//
+	// +optional
+	// +kubebuilder:validation:MaxLength=127
+	IfName string `json:"ifName,omitempty"`
+
 	// hasDevices is true if the node has devices for the wish.
 	//
 	// +optional
@@ -63,6 +69,13 @@ type WishStatus struct {
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:MaxLength=15
 	PFs []string `json:"pfs,omitempty"`
+
+	// nics describes the first 64 NICs of those devices, which decides whether they suit a network.
+	//
+	// +optional
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=64
+	NICs []NICStatus `json:"nics,omitempty"`
 
 	// warning names a setting that has no effect, because the spec has another value.
 	//

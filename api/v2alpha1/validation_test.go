@@ -282,7 +282,9 @@ func TestMessages(t *testing.T) {
 func ruleMessages(s *schema.Structural) []string {
 	var messages []string
 	for _, rule := range s.XValidations {
-		messages = append(messages, rule.Message)
+		if rule.OptionalOldSelf == nil { // Such a rule spares stored objects, so Validate must not have it.
+			messages = append(messages, rule.Message)
+		}
 	}
 	if s.Items != nil {
 		messages = append(messages, ruleMessages(s.Items)...)

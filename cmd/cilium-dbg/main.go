@@ -94,7 +94,7 @@ func devicesCommand(program func() debug.Client) *cobra.Command {
 		},
 	}
 	cmd.PersistentFlags().StringVarP((*string)(&output), "output", "o", "table", "Format: table or json")
-	cmd.AddCommand(checkCommand(program, &output), interfacesCommand(program, &output))
+	cmd.AddCommand(checkCommand(program, &output), interfacesCommand(program, &output), tapCommand(program))
 	return cmd
 }
 

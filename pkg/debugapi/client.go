@@ -78,13 +78,20 @@ func Get[T any](ctx context.Context, c *Client, path string) (T, error) {
 
 // Post sends a request as JSON, and returns the response. It has no timeout, because the program limits the work.
 func Post[T any](ctx context.Context, c *Client, path string, request any) (T, error) {
+	var body bytes.Buffer
+	err := c.Stream(ctx, path, request, &body)
+	return decode[T](body.Bytes(), err)
+}
+
+// Stream is [Post] for a response that the program writes for as long as the caller reads it.
+func (c *Client) Stream(ctx context.Context, path string, request any, to io.Writer) error {
 	body, err := json.Marshal(request)
-	if err == nil {
-		patient := *c
-		patient.http.Timeout = 0
-		body, err = patient.do(ctx, http.MethodPost, path, bytes.NewReader(body), http.StatusOK)
+	if err != nil {
+		return err
 	}
-	return decode[T](body, err)
+	patient := *c
+	patient.http.Timeout = 0
+	return patient.copy(ctx, to, http.MethodPost, path, bytes.NewReader(body), http.StatusOK)
 }
 
 func decode[T any](body []byte, err error) (response T, _ error) {
@@ -98,31 +105,33 @@ func decode[T any](body []byte, err error) (response T, _ error) {
 }
 
 func (c *Client) get(ctx context.Context, path string, want ...int) ([]byte, error) {
-	return c.do(ctx, http.MethodGet, path, nil, want...)
+	var body bytes.Buffer
+	err := c.copy(ctx, &body, http.MethodGet, path, nil, want...)
+	return body.Bytes(), err
 }
 
-func (c *Client) do(ctx context.Context, method, path string, content io.Reader, want ...int) ([]byte, error) {
+// copy writes the body of a response that has one of the wanted status codes.
+func (c *Client) copy(ctx context.Context, to io.Writer, method, path string, content io.Reader, want ...int) error {
 	request, err := http.NewRequestWithContext(ctx, method, "http://local"+path, content)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	response, err := c.http.Do(request)
 	if err != nil {
-		return nil, c.explain(err)
+		return c.explain(err)
 	}
 	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
-	if err != nil {
-		return nil, fmt.Errorf("read the response from %s: %w", c.socketPath, err)
-	}
 	if slices.Contains(want, response.StatusCode) {
-		return body, nil
+		if _, err := io.Copy(to, response.Body); err != nil {
+			return fmt.Errorf("read the response from %s: %w", c.socketPath, err)
+		}
+		return nil
 	}
 	var answer Error
-	if json.Unmarshal(body, &answer) == nil && answer.Message != "" {
-		return nil, errors.New(answer.Message)
+	if json.NewDecoder(response.Body).Decode(&answer) == nil && answer.Message != "" {
+		return errors.New(answer.Message)
 	}
-	return nil, fmt.Errorf("%s returned %s for %s", c.socketPath, response.Status, path)
+	return fmt.Errorf("%s returned %s for %s", c.socketPath, response.Status, path)
 }
 
 func (c *Client) explain(err error) error {

@@ -84,9 +84,9 @@ func (a *AgentRoutes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case a.Handler != nil:
 		a.Handler.ServeHTTP(w, r)
-	case r.URL.Path == "/networkdriver/check":
+	case r.URL.Path == "/networkdriver/check", r.URL.Path == "/networkdriver/tap":
 		WriteJSON(w, http.StatusNotFound, Error{
-			"this program does not run the network driver: run the check in the container of an enabled agent"})
+			"this program does not run the network driver: run the command in the container of an enabled agent"})
 	default:
 		WriteJSON(w, http.StatusOK, []any{})
 	}
@@ -106,7 +106,7 @@ func NewHandler(p Params) http.Handler {
 		}
 		db.HTTPHandler().ServeHTTP(w, r)
 	})
-	for _, path := range []string{"/networkdriver", "/networkdriver/interfaces", "/networkdriver/check"} {
+	for _, path := range []string{"/networkdriver", "/networkdriver/interfaces", "/networkdriver/check", "/networkdriver/tap"} {
 		mux.Handle(path, p.Agent)
 	}
 	mux.HandleFunc("GET /config", func(w http.ResponseWriter, r *http.Request) {

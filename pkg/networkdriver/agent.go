@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,6 +24,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/guids"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
@@ -76,6 +78,8 @@ type agent struct {
 	guids      guids.Blocks
 	policyAPI  dynamic.Interface
 	metrics    *metrics
+	// rules probes the kernel when it is first called.
+	rules func() firewall.Kernel
 	// silent lists the PFs that report no counters for VFs with a userspace driver.
 	silent *watchable.Value[[]string]
 	// annotations are those of the NodeConfig.
@@ -178,9 +182,18 @@ func newAgent(p Params) (*agent, error) {
 		waiting:    &nodestatus.Problem{Reason: nodestatus.ReasonStarting, Message: "waiting for the Kubernetes API"},
 	}
 	a.configs = nodeconfig.NewWatcher(p.Logger, configClient, p.Config.NodeName, statuses.Observe, a.observeAnnotations)
+	a.rules = sync.OnceValue(a.probeRules)
 	a.lock = newNodeLock(a.newJournal(""))
 	a.notReady.Store(a.waiting)
 	return a, nil
+}
+
+func (a *agent) probeRules() firewall.Kernel {
+	kernel, err := firewall.Probe()
+	if err != nil {
+		a.Logger.Warn("The kernel can count dropped packets, but cannot show all of them", "error", err)
+	}
+	return kernel
 }
 
 // newJournal returns the node's journal. Before the session exists, the agent uses a journal without a driver name,
@@ -240,8 +253,8 @@ func (a *agent) run(ctx context.Context, health cell.Health) error {
 		if events != nil && a.tooOld == nil {
 			a.followCRDs(ctx, watch)
 		}
-		if a.active != nil && a.refresh(a.active) {
-			a.session.configure(a.active.merged)
+		if a.active != nil && a.refresh(a.active, watch) {
+			a.session.configure(a.active.merged, a.active.isRestored)
 		}
 		a.report(watch, health)
 		waiting, cancel := context.WithCancel(ctx)

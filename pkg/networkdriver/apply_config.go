@@ -36,7 +36,7 @@ func (a *agent) apply(ctx context.Context) {
 			a.forgetLast()
 			a.serveExisting(ctx, v2alpha1.DefaultDriverName)
 		} else {
-			a.session.configure(nil)
+			a.session.configure(nil, false)
 		}
 		a.applied.Set(&applied{})
 		return
@@ -55,7 +55,7 @@ func (a *agent) apply(ctx context.Context) {
 	if a.session == nil {
 		a.startSession(spec, active.merged)
 	} else {
-		a.session.configure(active.merged)
+		a.session.configure(active.merged, active.isRestored)
 	}
 	if s := a.session; !s.registersAs(spec) {
 		message := fmt.Sprintf("driverName and draRegistration settings are read when the agent starts: it is registered as %s, restart it to change them", s.spec.DriverName)
@@ -108,8 +108,7 @@ func (a *agent) forgetLast() {
 func (a *agent) startSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, config *wishes.Merged) {
 	a.removeStaleSocket(spec.DriverName)
 	a.session = a.newSession(spec)
-	a.session.configure(config)
-	a.session.expectManagers()
+	a.session.configure(config, false)
 	close(a.started)
 }
 
@@ -188,14 +187,22 @@ func (s *session) registersAs(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) 
 		spec.DraRegistrationMaxAttempts == s.spec.DraRegistrationMaxAttempts
 }
 
-// configure gives the session the pools and device managers of the config, or none of them if it is nil.
-func (s *session) configure(config *wishes.Merged) {
+// configure gives the session the pools and device managers of the config, or none of them if it is nil. What
+// wishes mean depends on the allocations of the node's pods, so they reach the devices only once those are restored.
+func (s *session) configure(config *wishes.Merged, isRestored bool) {
 	if config == nil {
 		config = &wishes.Merged{Spec: &v2alpha1.CiliumNetworkDriverNodeConfigSpec{}}
 	}
 	s.pools.merged.Store(config)
+	if len(config.Outcomes) > 0 && !isRestored {
+		return
+	}
 	s.kubelet.SetPools(config.Spec.Pools)
 	s.configs.Set(config.Spec.DeviceManagerConfigs)
+	if !isClosed(s.configured) {
+		s.expectManagers()
+		close(s.configured)
+	}
 }
 
 // expectManagers registers the enabled device managers with the inventory. The inventory is complete once all of them

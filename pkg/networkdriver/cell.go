@@ -18,6 +18,8 @@
 //	containerfiles  writes CDI specs and metadata files
 //	policy          enforces network policy in pods      antispoof    keeps pods from forging frames
 //	dhcp            obtains and renews DHCP leases       dad          detects duplicate addresses
+//	xdpguard        refuses AF_XDP in pods with rules    drops        reports what the rules drop
+//	tap             streams a pod's frames to a client
 //
 // The agent follows the NodeConfig. Once it knows the driver's name, it builds a session, which holds every component
 // that depends on that name. jobs.go lists the session's jobs and what each one waits for.

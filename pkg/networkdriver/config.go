@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/xdpguard"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -107,6 +108,18 @@ func (c Config) clusterCIDRs() (*netipx.IPSet, error) {
 	return set.IPSet()
 }
 
+// hostSysfs is where the chart mounts parts of the node's sysfs.
+const hostSysfs = "/host/sys"
+
+// bpffsPaths returns where the agent may find the node's BPF file system. Cilium's container has it at the usual path.
+func (c Config) bpffsPaths() []string {
+	paths := []string{filepath.Join(c.SysfsPath, "fs/bpf")}
+	if c.SysfsPath == hostSysfs {
+		paths = append(paths, xdpguard.NodeBPFFS, "/sys/fs/bpf")
+	}
+	return paths
+}
+
 // isCiliums reports whether Cilium's cleanup deletes the directory.
 func isCiliums(dir string) bool {
 	return strings.HasPrefix(strings.TrimPrefix(filepath.Clean(dir), "/var"), "/run/cilium/")
@@ -142,8 +155,8 @@ func (c Config) complete() (Config, error) {
 	}
 	if c.SysfsPath == "" {
 		c.SysfsPath = "/sys"
-		if _, err := os.Stat("/host/sys/bus/pci"); err == nil {
-			c.SysfsPath = "/host/sys"
+		if _, err := os.Stat(hostSysfs + "/bus/pci"); err == nil {
+			c.SysfsPath = hostSysfs
 		}
 	}
 	if c.NetSysctlPath == "" {

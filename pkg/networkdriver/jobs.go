@@ -13,12 +13,14 @@ import (
 
 	"github.com/cilium/hive/cell"
 	"github.com/cilium/hive/job"
+	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/logging/logonce"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
 // driftScanInterval is how often the agent looks for changes that others made to prepared devices.
@@ -61,6 +63,7 @@ func sessionJobs(kinds []device.Kind) []sessionJob {
 		{"device-metadata", func(s *session, ctx context.Context, _ cell.Health) error {
 			return s.metadata.Run(ctx)
 		}, true},
+		{"xdp-guard", (*session).keepXDPGuard, false},
 		{"claim-queue", (*session).runClaimQueue, false},
 		{"release", (*session).enableRelease, false},
 		{"quarantine", (*session).watchQuarantine, false},
@@ -73,6 +76,7 @@ func sessionJobs(kinds []device.Kind) []sessionJob {
 		{"nri", (*session).connectRuntime, false},
 		{"reassign", enableWhenConnected(allocation.StepReassign, allocation.StepForget), false},
 		{"repair-drift", (*session).scanForDrift, false},
+		{"drops", (*session).reportDrops, false},
 		{"device-check", (*session).serveChecks, false},
 		{"kubelet", (*session).serveKubelet, true},
 	})
@@ -181,6 +185,14 @@ func (s *session) watchQuarantine(ctx context.Context, _ cell.Health) error {
 	return nil
 }
 
+// reportDrops starts when the prepared devices are restored, because their counters are the baseline.
+func (s *session) reportDrops(ctx context.Context, _ cell.Health) error {
+	if _, restored := s.allocations.Initialized(s.db.ReadTxn()); wait(ctx, restored) {
+		s.drops.Run(ctx)
+	}
+	return nil
+}
+
 // scanForDrift periodically compares the prepared devices with the kernel, from the moment that they are restored.
 func (s *session) scanForDrift(ctx context.Context, _ cell.Health) error {
 	_, restored := s.allocations.Initialized(s.db.ReadTxn())
@@ -191,8 +203,34 @@ func (s *session) scanForDrift(ctx context.Context, _ cell.Health) error {
 		s.enforcer.Scan(rows)
 		s.guard.Review(s.Hooks.Running())
 		s.numa.Review()
-		s.spoofing.Forget()
 	}
+	return nil
+}
+
+// keepXDPGuard removes the BPF program with the last pod that needs it, and lets the claims follow its gaps. It first
+// waits until all devices are known.
+func (s *session) keepXDPGuard(ctx context.Context, _ cell.Health) error {
+	defer s.xdp.Close()
+	if !wait(ctx, s.compared) {
+		return nil
+	}
+	var rows []*tables.DRAAllocation
+	needed := func() []kubetypes.UID {
+		rows, _ = s.Manager.Executor.Rows()
+		return s.spoofing.FilteredPods(rows)
+	}
+	for pause.For(ctx, driftScanInterval) {
+		if s.xdp.Sweep(needed) {
+			namespaces := map[string]bool{}
+			for _, row := range rows {
+				namespaces[row.ClaimNamespace] = true
+			}
+			for namespace := range namespaces {
+				s.Manager.PodsChanged(namespace)
+			}
+		}
+	}
+	s.xdp.Sweep(needed) // This agent may be the node's last.
 	return nil
 }
 
@@ -208,7 +246,7 @@ func (s *session) keepAddresses(ctx context.Context, _ cell.Health) error {
 // manage runs a device manager once the prepared devices are restored, because discovery needs to know them.
 func (s *session) manage(ctx context.Context, health cell.Health, r *managerRunner) error {
 	_, restored := s.allocations.Initialized(s.db.ReadTxn())
-	if wait(ctx, restored) {
+	if wait(ctx, restored) && wait(ctx, s.configured) {
 		r.run(ctx, health)
 	}
 	return nil

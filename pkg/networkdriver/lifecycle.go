@@ -8,6 +8,7 @@ import (
 	"log/slog"
 
 	"github.com/cilium/statedb"
+	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
@@ -37,6 +38,8 @@ type LifecycleParams struct {
 	Node executor.Dependencies
 	// Containers has what the runtime's hooks do for each container. [NewLifecycle] sets the other fields.
 	Containers nri.Params
+	// Returning gets each claim that the agent reads at its start. It may be nil.
+	Returning func(context.Context, *resourceapi.ResourceClaim) error
 	// DHCP talks to the DHCP servers on the pods' networks.
 	DHCP dhcp.Servers
 	// The remaining fields are passed on to the fields of the same name in packages admission and allocation.
@@ -86,10 +89,13 @@ func NewLifecycle(p LifecycleParams) *Lifecycle {
 	p.Containers.Logger, p.Containers.Events = p.Logger, p.Node.Events
 	p.Containers.Devices, p.Containers.PreparedPods = exec, exec.PreparedPods
 	hooks := nri.New(p.Containers)
-	promises := &pools.Promises{}
+	promises, claims := &pools.Promises{}, p.Claims
+	if p.Returning != nil {
+		claims = notingClaims{claims, p.Returning}
+	}
 	restorer := allocation.NewRestorer(allocation.RestorerParams{
 		Promises: promises,
-		Logger:   p.Logger, Executor: exec, Claims: p.Claims, Managers: p.Managers, Observer: p.Observer,
+		Logger:   p.Logger, Executor: exec, Claims: claims, Managers: p.Managers, Observer: p.Observer,
 		Journal: p.Journal, DriverName: p.DriverName, NodeName: p.Config.NodeName, BootID: p.BootID,
 		Networks: p.Networks, Pools: p.Pools, Classes: p.Classes, Addresses: p.Addresses, Restored: p.Restored,
 	})
@@ -109,4 +115,18 @@ func NewLifecycle(p LifecycleParams) *Lifecycle {
 	})
 	manager.Enable(allocation.StepLease, allocation.StepProbe)
 	return &Lifecycle{Manager: manager, Restorer: restorer, Hooks: hooks, Promises: promises}
+}
+
+// notingClaims passes each claim that it gets to note.
+type notingClaims struct {
+	allocation.ClaimGetter
+	note func(context.Context, *resourceapi.ResourceClaim) error
+}
+
+func (c notingClaims) GetClaim(ctx context.Context, namespace, name string) (*resourceapi.ResourceClaim, error) {
+	claim, err := c.ClaimGetter.GetClaim(ctx, namespace, name)
+	if err != nil {
+		return nil, err
+	}
+	return claim, c.note(ctx, claim)
 }

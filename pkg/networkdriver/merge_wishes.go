@@ -4,21 +4,33 @@
 package networkdriver
 
 import (
+	"context"
 	"log/slog"
 	"path"
 	"reflect"
+	"slices"
+	"time"
 
 	"github.com/cilium/statedb"
 	"github.com/vishvananda/netlink"
+	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	apiclient "github.com/cilium/networkdriver/pkg/k8s/client"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
+	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 )
+
+// rereadDelay is how often the agent looks for a NIC that may appear under a name which no device manager watches.
+const rereadDelay = 5 * time.Second
 
 // merger keeps the wishes of the applied node config merged while the node changes.
 type merger struct {
@@ -27,7 +39,11 @@ type merger struct {
 	node   wishes.Node
 	// scanned is the revision of the device managers' reports at which the names were resolved.
 	scanned statedb.Revision
-	merged  *wishes.Merged
+	// reread is closed when the names must be resolved again. It may be nil.
+	reread chan struct{}
+	// isRestored is true if the merge has the allocations of the node's pods.
+	isRestored bool
+	merged     *wishes.Merged
 }
 
 // newMerger returns an error if the config is invalid.
@@ -38,60 +54,93 @@ func (a *agent) newMerger(config *v2alpha1.CiliumNetworkDriverNodeConfig) (*merg
 	if err := m.config.Spec.Validate(); err != nil {
 		return nil, err
 	}
-	a.refresh(m)
+	a.refresh(m, statedb.NewWatchSet())
 	return m, nil
 }
 
-// refresh merges the wishes again if what they depend on has changed, and reports whether it has.
-func (a *agent) refresh(m *merger) bool {
+// refresh merges the wishes again if what they depend on has changed, and reports whether it has. It adds the channels
+// that signal a change of the allocations to the watch set.
+func (a *agent) refresh(m *merger, watch *statedb.WatchSet) bool {
 	var now wishes.Node
-	if txn := a.DB.ReadTxn(); len(m.config.Wishes) > 0 {
-		now = wishes.Node{NICs: m.node.NICs, Hardware: m.node.Hardware, PoolsInUse: map[poolfilter.Port]string{}}
-		if scanned := a.Reports.Revision(txn); m.merged == nil || scanned != m.scanned {
-			read, err := readNICs(a.Logger, wishes.Names(m.config))
-			if err != nil {
+	wasRestored := m.isRestored
+	var restored <-chan struct{}
+	if m.isRestored, restored = a.Allocations.Initialized(a.DB.ReadTxn()); !m.isRestored {
+		watch.Add(restored)
+	}
+	if len(m.config.Wishes) > 0 && a.session != nil {
+		waiting, changed := a.session.Promises.Waiting()
+		watch.Add(changed)
+		txn := a.DB.ReadTxn()
+		use := pools.Use{Waiting: waiting, Prepared: statedb.Collect(a.Allocations.All(txn))}
+		now = m.node
+		if scanned := a.Reports.Revision(txn); now.NICs == nil || scanned != m.scanned || m.isRestored != wasRestored ||
+			isClosed(m.reread) {
+			if read, err := readNICs(a.Logger, wishes.Names(m.config), use.Prepared); err != nil {
 				a.Logger.Warn("Cannot resolve the names of the NICs that networks ask for", "error", err)
 			} else {
-				now.NICs, now.Hardware, m.scanned = read.NICs, read.Hardware, scanned
+				now, m.scanned = read, scanned
+			}
+			if m.reread = nil; slices.ContainsFunc(m.config.Wishes, now.LacksAllOf) {
+				reread := make(chan struct{})
+				m.reread = reread
+				time.AfterFunc(rereadDelay, panics.Guard(func() { close(reread) }))
 			}
 		}
-		for i := range m.config.Wishes {
-			if port := wishes.PortOf(&m.config.Wishes[i]); port.IsParent() {
-				for row := range a.Allocations.List(txn, tables.AllocationsOf(port.ParentDevice())) {
-					now.PoolsInUse[port] = row.Pool
-					break
-				}
-			}
+		if m.reread != nil {
+			watch.Add(m.reread)
 		}
+		now = now.With(a.session.Promises.Holds(use))
 	}
-	if m.merged != nil && reflect.DeepEqual(now, m.node) {
+	if m.merged != nil && m.isRestored == wasRestored && reflect.DeepEqual(now, m.node) {
 		return false
 	}
 	before := m.merged
 	m.node, m.merged = now, wishes.Merge(m.config, now)
-	return before == nil || !reflect.DeepEqual(before.Outcomes, m.merged.Outcomes) || !reflect.DeepEqual(before.Spec, m.merged.Spec)
+	return before == nil || m.isRestored != wasRestored ||
+		!reflect.DeepEqual(before.Outcomes, m.merged.Outcomes) || !reflect.DeepEqual(before.Spec, m.merged.Spec)
 }
 
-// readNICs describes each existing NIC that has one of the names.
-func readNICs(log *slog.Logger, names []string) (wishes.Node, error) {
+// readNICs describes each existing NIC that has one of the names, and the physical NICs that are in pods.
+func readNICs(log *slog.Logger, names []string, prepared []*tables.DRAAllocation) (wishes.Node, error) {
 	conn, err := rtlink.DialPath(log, "")
 	if err != nil {
 		return wishes.Node{}, err
 	}
 	defer conn.Close()
+	links, err := conn.List()
+	if err != nil {
+		return wishes.Node{}, err
+	}
+	routed, _, err := hostnet.DefaultLinks(conn)
+	if err != nil {
+		return wishes.Node{}, err
+	}
 	found := wishes.Node{NICs: map[string]string{}, Hardware: map[string]wishes.Hardware{}}
-	for _, name := range names {
-		link, err := conn.ByName(name)
-		if link == nil && err == nil && name == v2alpha1.DefaultParent {
-			var indexes []int
-			if indexes, _, err = hostnet.DefaultLinks(conn); len(indexes) == 1 {
-				link, err = conn.ByIndex(indexes[0])
-			}
+	add := func(name string, others []string, hardware wishes.Hardware) {
+		found.Hardware[name], found.NICs[name] = hardware, name
+		for _, other := range others {
+			found.NICs[other] = name
 		}
-		if err != nil {
-			return wishes.Node{}, err
-		} else if link != nil {
-			found.NICs[name], found.Hardware[link.Attrs().Name] = link.Attrs().Name, hardwareOf(conn, link.Attrs())
+	}
+	for _, row := range prepared {
+		if row.Manager.String() == devicekind.Netdev {
+			info := device.InfoOf(row.PreparedDevice)
+			add(info.KernelIfName, info.AltNames, wishes.Hardware{PCIAddress: info.PCI.Address})
+		}
+	}
+	isWanted := func(name string) bool { return slices.Contains(names, name) }
+	for _, l := range links {
+		link := l.Attrs()
+		isDefault := slices.Equal(routed, []int{link.Index})
+		if isDefault || isWanted(link.Name) || isWanted(link.Alias) || slices.ContainsFunc(link.AltNames, isWanted) {
+			add(link.Name, link.AltNames, hardwareOf(conn, link))
+			// These yield to a name that the kernel knows.
+			if link.Alias != "" && found.NICs[link.Alias] == "" {
+				found.NICs[link.Alias] = link.Name
+			}
+			if isDefault && found.NICs[v2alpha1.DefaultParent] == "" {
+				found.NICs[v2alpha1.DefaultParent] = link.Name
+			}
 		}
 	}
 	return found, nil
@@ -101,8 +150,30 @@ func readNICs(log *slog.Logger, names []string) (wishes.Node, error) {
 func hardwareOf(conn *rtlink.Conn, link *netlink.LinkAttrs) (h wishes.Hardware) {
 	h.MaxMTU, _ = conn.MaxMTU(link.Index)
 	if link.ParentDevBus == "pci" {
-		limit, _ := nicsysfs.Number(path.Join("/sys/bus/pci/devices", link.ParentDev, "sriov_totalvfs"))
-		h.PCIAddress, h.MaxVFs = link.ParentDev, int32(limit)
+		read := func(file string) int32 {
+			number, _ := nicsysfs.Number(path.Join("/sys/bus/pci/devices", link.ParentDev, file))
+			return int32(number)
+		}
+		h.PCIAddress, h.MaxVFs = link.ParentDev, read("sriov_totalvfs")
+		h.VFOffset, h.VFStride = read("sriov_offset"), read("sriov_stride")
 	}
 	return h
+}
+
+// noteReturning notes a claim that the agent reads at its start, with the wishes of its networks. It fails if the API
+// server gives no answer about a network, whose pods would otherwise lose the node's choice of a NIC.
+func (s *session) noteReturning(ctx context.Context, claim *resourceapi.ResourceClaim) error {
+	allocations := admission.AllocationsOf(claim, s.spec.DriverName, s.node)
+	for _, a := range allocations {
+		if _, isKnown := s.Promises.WishOf(a.Network); isKnown || a.Network == "" || len(s.pools.merged.Load().Outcomes) == 0 {
+			continue
+		}
+		if found, err := s.agent.networks.ListNetwork(ctx, a.Network); apiclient.IsUnanswered(err) {
+			return err
+		} else if len(found) == 1 {
+			s.Promises.NoteWish(a.Network, found[0].Spec.Wish())
+		}
+	}
+	s.Promises.Await(claim.UID, pools.Waiting{Allocations: allocations, IsReturning: true})
+	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
+	"github.com/cilium/networkdriver/pkg/networkdriver/drops"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/health"
 	"github.com/cilium/networkdriver/pkg/networkdriver/health/counters"
@@ -31,6 +32,7 @@ type metrics struct {
 	ipam   *ipam.Metrics
 	health *health.Metrics
 	node   *nodestatus.Metrics
+	drops  *prometheus.CounterVec
 	// traffic is nil unless metrics may name pods.
 	traffic *counters.Collector
 }
@@ -47,20 +49,20 @@ func registerMetrics(p Params, silent *watchable.Value[[]string]) (*metrics, err
 	}
 	m := &metrics{
 		nri: nriMetrics, moves: moves, claims: allocation.NewMetrics(), dra: dra.NewMetrics(), ipam: ipam.NewMetrics(),
-		health: health.NewMetrics(), node: nodestatus.NewMetrics(),
+		health: health.NewMetrics(), node: nodestatus.NewMetrics(), drops: drops.NewMetric(),
 	}
-	traffic := counters.New(counters.Params{
+	reading := counters.Params{
 		Logger: p.Logger, DB: p.DB, Allocations: p.Allocations, Silent: silent.Set, Now: time.Now,
 		RDMA: counters.ReadRDMA,
 		Open: func() (counters.Kernel, error) { return counters.OpenHost(p.Logger) },
-	})
-	drops := &policy.Drops{DB: p.DB, Allocations: p.Allocations}
-	var naming []prometheus.Collector
+	}
+	traffic := []prometheus.Collector{m.drops, counters.NewTotals(reading)}
 	if p.Config.NetworkDriverNamesInMetrics {
-		m.traffic, naming = traffic, []prometheus.Collector{traffic, drops}
+		m.traffic = counters.New(reading)
+		traffic = append(traffic, m.traffic, &policy.Drops{DB: p.DB, Allocations: p.Allocations})
 	}
 	for _, c := range slices.Concat(m.claims.Collectors(), m.dra.Collectors(), m.ipam.Collectors(),
-		m.health.Collectors(), m.node.Collectors(), naming) {
+		m.health.Collectors(), m.node.Collectors(), traffic) {
 		if err := p.Metrics.Register(c); err != nil {
 			return nil, err
 		}

@@ -58,10 +58,19 @@ func (s nodeState) held() []*tables.DRAAllocation {
 // sharedSegment reports whether two sets of pools share an L2 segment, based on the node's devices.
 func (s nodeState) sharedSegment(some, others []string) string {
 	txn := s.db.ReadTxn()
-	assignment, _ := pools.Assign(statedb.ToSeq(s.devices.All(txn)), statedb.ToSeq(s.allocations.All(txn)), s.pools.get())
+	rows := statedb.Collect(s.allocations.All(txn))
+	assignment, _ := pools.Assign(statedb.ToSeq(s.devices.All(txn)), slices.Values(rows), s.pools.get())
 	table := l2segment.NewTable()
-	table.Set(s.node, assignment.PFsWithWishes(s.pools.merged.Load()))
+	table.Set(s.node, assignment.PFsWithWishes(s.pools.merged.Load(), rows...))
 	return table.Between(some, others)
+}
+
+// governing is [pools.Governing] for a device that is prepared, or about to be.
+func (s nodeState) governing(row *tables.DRAAllocation) string {
+	if d, _, found := s.devices.Get(s.db.ReadTxn(), tables.DeviceByName(row.Inventoried())); found {
+		return pools.Governing(s.pools.get(), row.Pool, d.Dev)
+	}
+	return row.Pool
 }
 
 // prepared reports whether a device is prepared for a claim.

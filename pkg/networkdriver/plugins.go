@@ -19,6 +19,8 @@ func (s *session) connectRuntime(ctx context.Context, _ cell.Health) error {
 	if !wait(ctx, restored) || !wait(ctx, discovered) {
 		return nil
 	}
+	rows, _ := s.Manager.Executor.Rows()
+	s.spoofing.Prepare(rows) // The runtime would wait for this in its first request.
 	return s.nri.Run(ctx)
 }
 

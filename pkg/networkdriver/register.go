@@ -25,6 +25,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodeconfig/ciliumnode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface/ciliumvlan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tap"
 )
 
 // Params are what the driver takes from the application. Another Hive application provides these and adds [Cell].
@@ -85,7 +86,9 @@ func addAgent(p Params) (err error) {
 	p.Health.AddLiveness("network-driver", a.alive)
 	p.Jobs.Add(a.jobs()...)
 	if p.LocalAPI != nil {
-		p.LocalAPI.Handler = debug.NewHandler(p.DB, a)
+		routes := debug.NewHandler(p.DB, a)
+		routes.ServeTaps(&tap.Taps{DB: p.DB, Allocations: p.Allocations, Rules: a.rules})
+		p.LocalAPI.Handler = routes
 	}
 	if p.Config.AutoCreateCiliumNodeResource {
 		publisher, err := ciliumnode.NewPublisher(p.Logger, p.RESTConfig, p.Config.NodeName)

@@ -74,10 +74,10 @@ func (a *agent) report(watch *statedb.WatchSet, health cell.Health) {
 		watch.Add(faultsChanged)
 		rows := statedb.Collect(devices)
 		v.ExplainPools(configs, rows)
-		v.AddWishes(a.active.merged, rows)
 		v.AddRefusedRDMA(configs, rows, a.Config.AllowSharedRDMA)
 		v.AddNetRawOnNodeNIC(configs, rows)
 		v.AddUnhealthyPools(configs, rows, statedb.Collect(faults))
+		v.AddWishes(a.active.merged, rows)
 	}
 	a.checks.view.Store(new(v))
 	a.metrics.node.CountDevices(v.Allocations, v.PoolStatus())

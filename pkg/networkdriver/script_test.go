@@ -49,13 +49,18 @@ func TestLifeCycle(t *testing.T) {
 	})
 }
 
-// TestExampleManager moves a real interface, so it runs again in network and mount namespaces of its own.
-func TestExampleManager(t *testing.T) {
+func TestExampleManager(t *testing.T) { runOnKernel(t, "testdata/example.txtar") }
+
+func TestAllocationsKeepTheirNames(t *testing.T) { runOnKernel(t, "testdata/holds.txtar") }
+
+// runOnKernel runs a script that moves real interfaces, so it runs the test again in network and mount namespaces of its
+// own.
+func runOnKernel(t *testing.T, file string) {
 	testenv.Privileged(t)
 	t.Parallel()
 	const isolated = "NETWORKDRIVER_TEST_ISOLATED"
 	if os.Getenv(isolated) == "" {
-		again := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestExampleManager$")
+		again := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
 		again.Env = append(os.Environ(), isolated+"=1")
 		again.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS}
 		out, err := again.CombinedOutput()
@@ -64,7 +69,7 @@ func TestExampleManager(t *testing.T) {
 	}
 	require.NoError(t, syscall.Mount("run", "/run", "tmpfs", 0, ""))
 	require.NoError(t, exec.CommandContext(t.Context(), "ip", "link", "set", "lo", "up").Run())
-	runScript(t, "testdata/example.txtar", func(tb testing.TB) (cell.Cell, []string) {
+	runScript(t, file, func(tb testing.TB) (cell.Cell, []string) {
 		return cell.Provide(tap.Kind), []string{"NETNS=" + testenv.NetNS(tb), "PATH=" + os.Getenv("PATH")}
 	})
 }

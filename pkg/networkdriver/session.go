@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/cilium/statedb"
+
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
@@ -21,8 +23,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
+	"github.com/cilium/networkdriver/pkg/networkdriver/drops"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
-	"github.com/cilium/networkdriver/pkg/networkdriver/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/health"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
@@ -38,6 +40,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/networkdriver/xdpguard"
 	"github.com/cilium/networkdriver/pkg/nic/nicowner"
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
 	"github.com/cilium/networkdriver/pkg/nic/rdma/rdmaport"
@@ -68,6 +71,8 @@ type session struct {
 	guard     *consumers.Guard
 	enforcer  *policy.Enforcer
 	spoofing  *antispoof.Filter
+	xdp       *xdpguard.Guard
+	drops     *drops.Monitor
 	health    *health.Monitor
 	nri       *nri.Plugin
 	kubelet   *dra.Driver
@@ -85,6 +90,8 @@ type session struct {
 	journalOnly watchable.Value[string]
 	// compared is closed once the restored devices have been compared with the claims.
 	compared chan struct{}
+	// configured is closed once the device managers have their first configuration.
+	configured chan struct{}
 }
 
 // newSession builds a session without starting it. The session publishes no devices before [session.configure]. Each
@@ -98,13 +105,14 @@ func (a *agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		},
 		inventory: inventory.New(a.Logger, a.DB, a.Devices, a.Reports, a.Allocations),
 		configs:   &managerConfigs{}, fromLast: a.last != nil, compared: make(chan struct{}),
+		configured: make(chan struct{}),
 	}
 	var managers []device.Manager
 	s.managers, managers = a.newManagers(s.log, s.nodeState, s.inventory, s.configs)
 	s.guard = &consumers.Guard{
 		Driver: spec.DriverName, Node: s.node, Client: a.Clientset.CoreV1(), PriorityClient: a.PriorityClient.CoreV1(),
 		DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, ClaimsToReprepare: s.journal.ClaimsToReprepare,
-		Events: a.events, Pool: s.pools.named, HostNetNS: a.hostNetNS,
+		Events: a.events, Pool: s.pools.named, Governing: s.governing, HostNetNS: a.hostNetNS,
 	}
 	s.clocks = ptp.New(s.log, a.Config.GateHookPath != "", a.Config.RenewInterfaces != rebindNever)
 	s.numa = &numa.Checker{Sysfs: a.Config.SysfsPath, DevicesOf: s.numaDevices, Events: a.events}
@@ -191,26 +199,39 @@ func (s *session) buildHost(managers []device.Manager) *executor.Host {
 func (s *session) buildLifecycle(managers []device.Manager, addresses addressing) {
 	a, host, cache := s.agent, s.buildHost(managers), claimstatus.NewCache()
 	claims := cache.Client(a.PriorityClient.ResourceV1())
+	rules := a.rules()
+	s.drops = &drops.Monitor{
+		Logger: s.log, Rules: rules, Metric: a.metrics.drops, Events: a.events,
+		Rows: func() []*tables.DRAAllocation { return statedb.Collect(a.Allocations.All(a.DB.ReadTxn())) },
+	}
 	s.writer = claimstatus.NewWriter(claimstatus.WriterParams{
 		Logger: s.log, DB: a.DB, Allocations: a.Allocations, Faults: a.Faults,
 		Client: claims, Background: cache.Client(a.Clientset.ResourceV1()), Cache: cache,
-		DriverName: s.spec.DriverName, NodeName: s.node, BootID: a.bootID, JournalID: s.journal.ID,
+		DriverName: s.spec.DriverName, NodeName: s.node, BootID: a.bootID, JournalID: s.journal.ID, Drops: s.drops.Describe,
 	})
 	s.enforcer = &policy.Enforcer{
-		Logger: s.log, API: a.policyAPI, Firewall: firewall.Kernel{}, Pod: s.guard.PolicyPod,
+		Logger: s.log, API: a.policyAPI, Firewall: rules, Pod: s.guard.PolicyPod,
 		Audits: a.Config.ReportUnenforcedPolicies,
 	}
-	s.spoofing = &antispoof.Filter{Logger: s.log, Rules: firewall.Kernel{}, Pods: s.guard}
-	vms := consumers.VMs{Guard: s.guard}
+	s.xdp = xdpguard.New(s.log, a.Config.bpffsPaths()...)
+	s.spoofing = &antispoof.Filter{Logger: s.log, Rules: rules, XDP: s.xdp, Pods: s.guard}
+	vms, annotations := consumers.VMs{Guard: s.guard}, s.guard.WatchAnnotations()
+	mayChangeMAC := func(ctx context.Context, row *tables.DRAAllocation) bool {
+		_, err := annotations.Read(ctx, row) // It fetches a pod that the watch has not delivered yet.
+		cause, _ := s.guard.MaySpoof(row.PodUID)
+		return err == nil && cause != ""
+	}
 	s.Lifecycle = NewLifecycle(LifecycleParams{
 		Logger: s.log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Faults: a.Faults, Config: a.Config,
 		DriverName: s.spec.DriverName, BootID: a.bootID,
 		Node: executor.Dependencies{
 			Links: host, Devices: host, Interfaces: host, Journal: s.journal, Status: s.writer, Claims: s.writer,
 			Addresses: s.keeper, AddressSteps: []executor.AddressStep{addresses.preventer}, Prober: addresses.reporter,
-			Gate: s.gate, EarlyGate: s.gate, Metadata: s.metadata, HookGivesUp: s.hookBlocks,
-			Policies: s.enforcer, AuditPolicy: s.enforcer.Audit, Restarts: s.guard.Restarts, VM: vms.Of,
-			Events: a.events, Clock: executor.SystemClock{}, Tune: s.tune, FindPTPClock: s.clocks.Find,
+			Gate: s.gate, EarlyGate: s.gate, Metadata: s.metadata,
+			HookGivesUp: func() bool { return a.Config.GateHookPath == "" || s.hookBlocks() },
+			Policies:    s.enforcer, AuditPolicy: s.enforcer.Audit, Restarts: s.guard.Restarts, VM: vms.Of,
+			MayChangeMAC: mayChangeMAC,
+			Events:       a.events, Clock: executor.SystemClock{}, Tune: s.tune, FindPTPClock: s.clocks.Find,
 			RDMAFiles: s.rdmaFiles, Spoofing: s.spoofing,
 		},
 		DHCP: addresses.dhcp, Networks: addresses.resolver, Addresses: s.keeper, Pools: s.pools, Managers: managers,
@@ -218,13 +239,18 @@ func (s *session) buildLifecycle(managers []device.Manager, addresses addressing
 		Journal: s.journal, Events: a.events,
 		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: a.crds.before(s.permit),
 		MayUse: s.guard.MayUse, VirtualMachineOf: vms.Read,
-		ChoicesOf:    s.guard.WatchAnnotations().Read,
-		Restored:     func(rows []*tables.DRAAllocation) { s.reclaimNICs(s.log, host.Owners, rows) },
+		ChoicesOf: annotations.Read,
+		Restored: func(rows []*tables.DRAAllocation) {
+			s.reclaimNICs(s.log, host.Owners, rows)
+			for _, row := range rows {
+				s.Promises.EndWait(row.ClaimUID)
+			}
+		},
 		ClaimMetrics: a.metrics.claims, MoveMetrics: a.metrics.moves,
-		Pool: s.pools.named, Wishes: s.pools.merged.Load,
+		Pool: s.pools.named, Wishes: s.pools.merged.Load, Returning: s.noteReturning,
 		Containers: nri.Params{
 			AdmitBySpec: s.guard.Admit, Created: s.numa.Note, MergedVariables: s.gate.MergedVariables,
-			Environment: s.metadata.Environment, PCIAddresses: s.pciAddresses, Seccomp: s.spoofing,
+			Environment: s.metadata.Environment, PCIAddresses: s.pciAddresses,
 		},
 	})
 }
@@ -258,9 +284,9 @@ func (s *session) buildPlugins(managers []device.Manager) {
 
 // connect connects the components that need each other.
 func (s *session) connect() {
+	s.drops.Changed = s.writer.DropsChanged
 	// A change of a policy or of a pod's labels updates the rules of running pods.
 	s.enforcer.Changed = s.Manager.PolicyChanged
-	s.spoofing.RowsOf, s.spoofing.Changed = s.Manager.Executor.RowsOfPod, s.Manager.PodsChanged
 	s.guard.OnPodChange(func(namespace string) {
 		s.Manager.PolicyChanged(namespace)
 		s.Manager.PodsChanged(namespace)

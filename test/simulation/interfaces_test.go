@@ -20,8 +20,8 @@ import (
 type interfaceMutant struct {
 	// hooksWait: a hook waits for its pod's attach. hookPasses: the gate hook does not hold a container back.
 	hooksWait, hookPasses bool
-	// noServerWait: Prepare does not wait for a DHCP server.
-	noServerWait bool
+	// noConfirmation: Prepare leaves leases and probes to the attach.
+	noConfirmation bool
 	// noFailOver: a bond keeps its active member.
 	noFailOver bool
 	// noRenewal: leases are not renewed. keepLeased: a released address stays on its link.
@@ -42,7 +42,7 @@ func TestInterfaces(t *testing.T) {
 		mutants  []interfaceMutant
 	}{
 		"the runtime's lock": {startBesideWaitingPods, []interfaceMutant{{hooksWait: true}}},
-		"no DHCP server":     {waitWithoutSandbox, []interfaceMutant{{noServerWait: true}}},
+		"no DHCP server":     {waitWithoutSandbox, []interfaceMutant{{noConfirmation: true}}},
 		"a slow attach":      {startAfterSlowAttach, []interfaceMutant{{hookPasses: true}}},
 		"probes":             {probeTwice, nil},
 		"a bond":             {loseBondMembers, []interfaceMutant{{noFailOver: true}}},

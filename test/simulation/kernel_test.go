@@ -73,6 +73,8 @@ type vf struct {
 	upset, retagged, entered time.Time
 	// probed is true if its addresses were probed since it last entered a pod.
 	probed bool
+	// foundFree has the addresses that it has probed without an answer when it last was in a temporary namespace.
+	foundFree []netip.Prefix
 	// checked is when each component of the driver last checked the device.
 	checked map[string]time.Time
 }
@@ -259,6 +261,9 @@ func (k *kernel) attach(actor, netns string, dev types.Device, link int, config 
 	if entered {
 		v.own, v.probed, v.bond, v.leased = nil, false, "", leased{}
 		v.entered = time.Now()
+	}
+	if entered && netns == temporary {
+		v.foundFree = nil
 	}
 	if entered && ns != nil {
 		if v.idle {

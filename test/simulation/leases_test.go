@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/dhcp"
+	"github.com/cilium/networkdriver/pkg/networkdriver/packet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -28,8 +29,8 @@ func (s *sim) usesDHCP() bool { return s.seed%5 == 2 && s.mutant == (mutant{}) }
 type dhcpServer struct {
 	bindings [256]binding // by the last byte of the address
 	down     bool
-	// stillOffers lets a server that is down make offers, so that pods wait in their sandboxes.
-	stillOffers bool
+	// spanningTree makes pods wait for the server in their sandboxes.
+	spanningTree bool
 }
 
 type binding struct {
@@ -128,13 +129,11 @@ func (c dhcpClient) Decline(ctx context.Context, row *tables.DRAAllocation) erro
 	return c.Release(ctx, row)
 }
 
-func (dhcpClient) AwaitCarrier(context.Context, *types.Attachment) error { return nil }
-
-func (c dhcpClient) AwaitOffer(ctx context.Context, row *tables.DRAAllocation) error {
-	if c.sim.dhcp.stillOffers || c.sim.interfaceMutant.noServerWait {
-		return nil
+func (c dhcpClient) AwaitCarrier(_ context.Context, a *types.Attachment) error {
+	if a.NetNS == temporary && (c.sim.dhcp.spanningTree || c.sim.interfaceMutant.noConfirmation) {
+		return packet.ErrSpanningTree
 	}
-	return c.exchange(ctx, "discover", row, c.answerTime(), func() error { return nil })
+	return nil
 }
 
 // temporary stands for all temporary namespaces, each of which has one link and no bond. They end with the agent.

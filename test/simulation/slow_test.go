@@ -63,8 +63,10 @@ func (w *simNode) Probe(ctx context.Context, a *types.Attachment, addresses []ne
 				err = errors.New("injected: the probe fails")
 			default:
 				for _, address := range addresses {
-					if s.mutant == (mutant{}) && s.chance(s.faults.foreign) {
+					if s.mutant == (mutant{}) && s.chance(s.faults.foreign) || address.Addr() == s.router {
 						conflicts = append(conflicts, dad.Conflict{Address: address.Addr()})
+					} else if a.NetNS == temporary {
+						v.foundFree = append(v.foundFree, address)
 					}
 				}
 				v.probed = len(conflicts) == 0
@@ -104,7 +106,8 @@ func (w *simNode) DuplicateAddress(row *tables.DRAAllocation, message string) {
 
 // checkProbed checks that a link in a pod has no address that is yet to be probed.
 func (s *sim) checkProbed(v *vf, c *claim) {
-	if s.probesAddresses() && c.network != "" && len(v.addresses) > 0 && !v.probed {
+	isUnprobed := func(address netip.Prefix) bool { return !v.probed && !slices.Contains(v.foundFree, address) }
+	if s.probesAddresses() && c.network != "" && slices.ContainsFunc(v.addresses, isUnprobed) {
 		s.fail("%s has addresses that were not probed", v)
 	}
 }

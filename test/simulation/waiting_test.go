@@ -127,7 +127,7 @@ func waitWithoutSandbox(s *sim) {
 
 // startBesideWaitingPods starts pods without a claim beside 20 pods that wait for DHCP, and then beside running ones.
 func startBesideWaitingPods(s *sim) {
-	s.dhcp.stillOffers = true
+	s.dhcp.spanningTree = true
 	s.createWaitingPods()
 	waiting := s.startTime(60) // spans the first attempts and their retries
 	if n := len(s.runtime.sandboxes); n < 20 {

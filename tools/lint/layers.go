@@ -16,7 +16,7 @@ const module = "github.com/cilium/networkdriver/"
 
 // base may be imported by every layer but the API.
 const base = `pkg/concurrency pkg/crashpoint pkg/health pkg/httpserver pkg/logging pkg/metrics pkg/policyroute
-	pkg/problem pkg/program pkg/statedir pkg/strictjson pkg/version `
+	pkg/problem pkg/program pkg/statedir pkg/strictjson pkg/traffic pkg/version `
 
 const (
 	agent    = "pkg/networkdriver"
@@ -73,7 +73,7 @@ func rulesFor(pkg string) depguard.LinterSettings {
 		}
 		rules["agent"] = &depguard.List{Deny: denied}
 	}
-	if slices.Contains([]string{"pkg/k8s", "pkg/problem", "pkg/concurrency", "pkg/logging", "pkg/clusterdevices"}, layer) {
+	if slices.Contains([]string{"pkg/k8s", "pkg/problem", "pkg/concurrency", "pkg/logging", "pkg/clusterdevices", "pkg/traffic"}, layer) {
 		const why = "the kubectl plugin must also build for macOS"
 		rules["portable"] = &depguard.List{
 			Deny: map[string]string{"golang.org/x/sys/unix": why, "github.com/vishvananda/netlink": why},

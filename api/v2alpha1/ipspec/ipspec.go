@@ -15,6 +15,7 @@ import (
 	"net/netip"
 	"regexp"
 	"strings"
+	"unicode"
 
 	"go4.org/netipx"
 )
@@ -113,6 +114,12 @@ func ParseRange(text string) (netipx.IPRange, error) {
 	if prefix, ok := plainPrefix(text); ok && prefix != prefix.Masked() {
 		return netipx.IPRange{}, fmt.Errorf("%w; write %s for one address, or %s for all", errRange, prefix.Addr(), prefix.Masked())
 	}
+	if plain := WithHyphens(text); plain != text {
+		if r, err := ParseRange(plain); err == nil {
+			return netipx.IPRange{}, fmt.Errorf("%w; write %s, with a plain hyphen", errRange, r)
+		}
+		return netipx.IPRange{}, errRange
+	}
 	if !isRange {
 		prefix, err := parseSubnet(text, errRange)
 		return netipx.RangeOfPrefix(prefix), err
@@ -126,6 +133,16 @@ func ParseRange(text string) (netipx.IPRange, error) {
 		return netipx.IPRange{}, fmt.Errorf("%w; write %s-%s", errRange, to, from)
 	}
 	return netipx.IPRangeFrom(from, to), nil
+}
+
+// WithHyphens replaces the dashes that word processors make of a hyphen.
+func WithHyphens(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.Is(unicode.Dash, r) {
+			return '-'
+		}
+		return r
+	}, text)
 }
 
 // ValidRanges returns the ranges of those texts that [ParseRange] accepts.

@@ -7,7 +7,7 @@ import "github.com/cilium/networkdriver/api/v2alpha1"
 
 // previousRelease is the release under whose CRDs the programs keep serving. A cluster has them during a rollback, and
 // during an upgrade in which something else applies the CRDs later.
-const previousRelease = "0.10.0"
+const previousRelease = "0.11.0"
 
 // onWrite is what happens to a request that sets a field which the cluster's CRD lacks.
 type onWrite int
@@ -31,10 +31,12 @@ type newerField struct {
 // restriction. A CRD that lacks any other field is not usable. The API server erases the stored value with the
 // object's next write, so the changelog must name the field under "Upgrading".
 var newerFields = []newerField{
-	{v2alpha1.NetworkKind, "spec.allowSpoofing", refuse},
-	{v2alpha1.NetworkKind, "spec.device", refuse},
-	{v2alpha1.NodeConfigKind, "wishes", refuse},
-	{v2alpha1.NodeConfigKind, "status.wishes", omit},
+	{v2alpha1.NetworkKind, "spec.device.otherIfNames", refuse},
+	{v2alpha1.NodeConfigKind, "wishes.otherIfNames", refuse},
+	{v2alpha1.NodeConfigKind, "status.wishes.ifName", omit},
+	{v2alpha1.NodeConfigKind, "status.wishes.nics", omit},
+	{v2alpha1.NodeConfigKind, "status.pools.nics", omit},
+	{v2alpha1.NetworkKind, "spec.allowInfrastructure", refuse},
 }
 
 // absentField is a newer field that the cluster's CRD lacks.

@@ -62,6 +62,9 @@ const (
 	ReasonBridgeBlocked     = "BridgeBlocked"
 )
 
+// IsolatedBy precedes the names of the policies that select the pod, in the message of the condition.
+const IsolatedBy = "the pod is isolated by "
+
 // Direction is the direction of a connection, as seen from the selected pod.
 type Direction int
 

@@ -48,9 +48,27 @@ type Span struct {
 
 // Allows reports whether the filter passes a connection with the peer.
 func (f Filter) Allows(peer netip.Addr, protocol corev1.Protocol, port uint16) bool {
-	i := slices.IndexFunc(f.Spans, func(s Span) bool { return s.Contains(peer) })
-	return !f.Isolated || i >= 0 && slices.ContainsFunc(f.Classes[f.Spans[i].Class], func(r PortRange) bool {
+	return !f.Isolated || hasPort(f.PortsFor(peer), protocol, port)
+}
+
+// PortsFor returns the ports that an isolated direction allows with the peer.
+func (f Filter) PortsFor(peer netip.Addr) []PortRange {
+	if i := slices.IndexFunc(f.Spans, func(s Span) bool { return s.Contains(peer) }); i >= 0 {
+		return f.Classes[f.Spans[i].Class]
+	}
+	return nil
+}
+
+func hasPort(ports []PortRange, protocol corev1.Protocol, port uint16) bool {
+	return slices.ContainsFunc(ports, func(r PortRange) bool {
 		return r.Protocol == AnyProtocol || r.Protocol == protocol && r.First <= port && port <= r.Last
+	})
+}
+
+// HasPort reports whether a rule of the direction has a port of the server, for whichever peers.
+func (p *Policy) HasPort(d Direction, server Pod, protocol corev1.Protocol, port uint16) bool {
+	return slices.ContainsFunc(p.rules[d], func(r rule) bool {
+		return hasPort(slices.Concat(r.ports, server.Ports.resolve(r.named)), protocol, port)
 	})
 }
 

@@ -142,6 +142,19 @@ func (s Scope) Each() []Scope {
 	return each
 }
 
+// EachRule divides a scope from [Scope.Each] into one for each rule of the direction, in the order of the policy's spec.
+func (s Scope) EachRule(d Direction) (each []Scope) {
+	for _, r := range s.Policies[0].rules[d] {
+		single := *s.Policies[0]
+		single.rules = [Directions][]rule{}
+		single.rules[d] = []rule{r}
+		if s.Refused == nil {
+			each = append(each, NewScope([]*Policy{&single}, s.network, s.attachments))
+		}
+	}
+	return each
+}
+
 // Selecting returns the policies that select a pod, and what else [Scope.Rules] reads for it.
 func (s Scope) Selecting(pod Pod) (policies []*Policy, readsPeers, readsPorts bool) {
 	for _, p := range s.Policies {

@@ -43,3 +43,16 @@ func Walk(b []byte) iter.Seq2[uint16, []byte] {
 		}
 	}
 }
+
+// Nested returns the value at a path of attribute types, or nil.
+func Nested(attributes []byte, path ...uint16) []byte {
+	if len(path) == 0 {
+		return attributes
+	}
+	for kind, value := range Walk(attributes) {
+		if kind == path[0] {
+			return Nested(value, path[1:]...)
+		}
+	}
+	return nil
+}

@@ -143,7 +143,8 @@ func IsPermanent(err error) bool {
 type wanted struct {
 	request   string
 	ordinal   int32  // the device's index within its request, ignoring subrequests
-	pool      string // the pool's name in the configuration
+	pool      string // the configured pool whose rules apply
+	heldPool  string // the pool's name in the allocation, without the node
 	published string // the device's name in ResourceSlices
 	share     kubetypes.UID
 	name      string // the device's name on the node; for a share of a PF, it is that of the VF once that is known
@@ -230,6 +231,9 @@ func (c *Checker) plan(ctx context.Context, claim *resourceapi.ResourceClaim,
 	if err := c.checkStale(pod, stale); err != nil {
 		return nil, stage.In("device", err)
 	}
+	if err := c.checkGrants(ctx, devices); err != nil {
+		return nil, stage.In("parameters", err)
+	}
 	if err := c.checkVLANs(ctx, claim.Namespace, devices); err != nil {
 		return nil, stage.In("network", err)
 	}
@@ -279,7 +283,8 @@ func (c *Checker) wantedDevices(claim *resourceapi.ResourceClaim) ([]*wanted, er
 				result.Request, result.Device)}
 		}
 		request := resourceclaim.BaseRequestRef(result.Request)
-		devices = append(devices, &wanted{request: result.Request, ordinal: ordinals[request], pool: pool,
+		devices = append(devices, &wanted{request: result.Request, ordinal: ordinals[request],
+			pool: c.governingOf(c.DB.ReadTxn(), claim, pool, result), heldPool: pool,
 			published: result.Device, share: ptr.Deref(result.ShareID, ""), name: claiminfo.DeviceName(result),
 			pfShare: pools.IsPFShare(result), recorded: claiminfo.RecordedVFOf(claim, result)})
 		ordinals[request]++
@@ -300,7 +305,7 @@ func (c *Checker) wantedDevices(claim *resourceapi.ResourceClaim) ([]*wanted, er
 func matchRows(rows []*tables.DRAAllocation, pod resourceapi.ResourceClaimConsumerReference, devices []*wanted) (stale []*tables.DRAAllocation) {
 	for _, row := range rows {
 		i := slices.IndexFunc(devices, func(w *wanted) bool {
-			return row.PodUID == pod.UID && row.Pool == w.pool && row.Allocated() == types.ShareName(w.published, w.share)
+			return row.PodUID == pod.UID && row.Pool == w.heldPool && row.Allocated() == types.ShareName(w.published, w.share)
 		})
 		if i < 0 {
 			stale = append(stale, row)
@@ -336,7 +341,7 @@ func newRow(claim tables.ClaimRef, pod resourceapi.ResourceClaimConsumerReferenc
 		ShareID:        w.share,
 		Manager:        w.manager,
 		PreparedDevice: w.device,
-		Pool:           w.pool,
+		Pool:           w.heldPool,
 		PodUID:         pod.UID,
 		ClaimUID:       claim.UID,
 		Config:         w.config,
@@ -374,7 +379,7 @@ func (c *Checker) resultOf(devices []*wanted) Result {
 	var result Result
 	for _, w := range devices {
 		result.Devices = append(result.Devices, PreparedDevice{
-			Request: w.request, Pool: pools.Name(c.NodeName, w.pool), Device: w.published, ShareID: w.share,
+			Request: w.request, Pool: pools.Name(c.NodeName, w.heldPool), Device: w.published, ShareID: w.share,
 		})
 	}
 	return result

@@ -30,9 +30,12 @@ const prepareTime = 7 * time.Second
 // renamed. A force-deleted pod releases its claim to the scheduler immediately, before kubelet has stopped the pod and
 // unprepared the claim. If the agent refused the claim in these cases, kubelet would retry only after a minute or more.
 //
+// It also notes the claim as waiting, which brings back the names and the devices that its allocation needs.
+//
 // The wait lasts a few seconds. For a device that has left its former pod, it lasts for as long as kubelet allows,
 // because the release can include slow driver rebinds.
 func (c *Checker) AwaitDevices(ctx context.Context, claim *resourceapi.ResourceClaim) {
+	c.Promises.Await(claim.UID, pools.Waiting{Allocations: AllocationsOf(claim, c.DriverName, c.NodeName)})
 	patient, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	patience := time.AfterFunc(c.HolderPatience, panics.Guard(giveUp))
@@ -90,7 +93,7 @@ func (c *Checker) obstacleOf(claim kubetypes.UID, pool string, result resourceap
 		return &obstacle{"Waiting for a device that another claim still holds", holder}
 	case prepared:
 		return nil
-	case !found || c.poolOf(txn, device) != pool:
+	case !found || c.poolOf(txn, device) != c.governing(pool, device):
 		return &obstacle{message: "Waiting for a device that is not in its pool yet"}
 	}
 	if full, shareFreed := c.sharesTaken(txn, device, claim); full {
@@ -131,8 +134,9 @@ func (c *Checker) obstacleOfPF(claim *resourceapi.ResourceClaim, pool string,
 			shares++
 		}
 	}
+	w := &wanted{pool: c.governingOf(txn, claim, pool, result), published: result.Device}
 	if c.awaitsVF(txn, result.Device, claiminfo.RecordedVFOf(claim, result)) ||
-		len(c.candidates(txn, claim.UID, &wanted{pool: pool, published: result.Device})) < shares {
+		len(c.candidates(txn, claim.UID, w)) < shares {
 		return o
 	}
 	return nil

@@ -180,13 +180,9 @@ func (p *permission) check(ctx context.Context, pool string, asked Asked) error 
 	if classchange.Refused(rule, p.driver, asked.FromClass, nil) == nil {
 		return nil // The parameters need no class to vouch for them.
 	}
-	class := p.read[asked.Class]
-	if class == nil {
-		var err error
-		if class, err = p.classes.GetClass(ctx, asked.Class); err != nil {
-			return fmt.Errorf("parameters from the device class: %w", apiclient.Unanswered(err))
-		}
-		p.read[asked.Class] = class
+	class, err := p.class(ctx, asked.Class)
+	if err != nil {
+		return err
 	}
 	if raw := classchange.Refused(rule, p.driver, asked.FromClass, class); raw != nil {
 		return problem.Errorf("parameters from the device class: %.64q is in the claim's allocation, and device "+
@@ -195,6 +191,17 @@ func (p *permission) check(ctx context.Context, pool string, asked Asked) error 
 			Fix("delete the pods that use the claim, so that it is allocated again")
 	}
 	return nil
+}
+
+func (p *permission) class(ctx context.Context, name string) (*resourceapi.DeviceClass, error) {
+	if p.read[name] == nil {
+		class, err := p.classes.GetClass(ctx, name)
+		if err != nil {
+			return nil, fmt.Errorf("parameters from the device class: %w", apiclient.Unanswered(err))
+		}
+		p.read[name] = class
+	}
+	return p.read[name], nil
 }
 
 // resolveNetworks adds the settings of the named networks to the devices' configurations. A prepared device keeps the
@@ -237,6 +244,7 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 	for i, network := range found {
 		w := places[i]
 		w.wish, network.Wish = network.Wish, nil
+		c.Promises.NoteWish(w.config.Network, w.wish)
 		if err := w.addChoice(network); err != nil {
 			return w.annotationError(err)
 		}

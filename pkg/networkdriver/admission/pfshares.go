@@ -131,7 +131,7 @@ func (c *Checker) isFreeFor(txn statedb.ReadTxn, claim kubetypes.UID, pool strin
 		return false
 	}
 	promised, _ := c.Promises.Get()
-	if promise, found := promised.Of(vf, pool); found && !own {
+	if promise, found := promised.Of(vf, promised[vf.Name].Pool); found && !own && c.governing(promise.Pool, vf) == pool {
 		return promise.Claim == claim
 	}
 	if own || c.Faults == nil {

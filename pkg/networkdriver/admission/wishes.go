@@ -23,15 +23,15 @@ func checkDevice(merged *wishes.Merged, wish *v2alpha1.Wish, pool string, d type
 		return nil
 	}
 	var err error
-	switch o, port := merged.Of(wish.Key), wishes.PortOf(wish); {
+	switch o := merged.Of(wish.Key); {
 	case o == nil:
 		err = problem.Errorf("this node has not been configured for the network's device").
 			Fix("check that device.nodeSelector selects the node, and that the operator runs")
 	case o.Skipped != "":
 		err = errors.New("this node has skipped the network's device; the network's status has the cause")
 	case !pools.Serves(merged, o, pool, d):
-		err = problem.Errorf("the device is from pool %s, but spec.device allows only %s devices of %s", pool, port.Manager, port.NIC).
-			Fix("request the network's own class")
+		err = problem.Errorf("spec.device allows only %s devices of %s, and the pod has got another", o.Port.Manager, o.Port.NIC).
+			Fix("if the network has changed, delete the pod; otherwise, request the network's own class")
 	default:
 		return nil
 	}

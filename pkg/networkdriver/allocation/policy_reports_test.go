@@ -35,7 +35,7 @@ func TestBridgedFramesOnEachKernel(t *testing.T) {
 		table           firewall.Layer
 		reason, message string
 	}{
-		"complete":                 {strict, nil, firewall.Bridge, netpolicy.ReasonEnforced, "egress is open$"},
+		"complete":                 {strict, nil, firewall.Bridge, netpolicy.ReasonEnforced, "egress is open; the pod is isolated by closed$"},
 		"Strict, no conntrack":     {strict, noConntrack, firewall.ClosedBridge, netpolicy.ReasonBridgeBlocked, "dropped: .*nf_conntrack_bridge"},
 		"BestEffort, no conntrack": {bestEffort, noConntrack, firewall.IP, netpolicy.ReasonBridgeNotFiltered, "not filtered: .*nf_conntrack_bridge"},
 		"Strict, no family":        {strict, noFamily, firewall.IP, netpolicy.ReasonBridgeNotFiltered, "not filtered: .*bridge family"},

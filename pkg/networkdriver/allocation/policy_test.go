@@ -203,7 +203,7 @@ func TestRulesPrecedeTheLink(t *testing.T) {
 		require.True(t, f.accepts("eth1", 80))
 		require.False(t, f.accepts("eth1", 81), "an unresolved selector allows nothing")
 		require.True(t, f.accepts("eth2", 81), "no policy selects the pod")
-		require.Equal(t, "ingress is isolated, egress is open", f.Row("a").Policy.Message)
+		require.Equal(t, "ingress is isolated, egress is open; the pod is isolated by p", f.Row("a").Policy.Message)
 	})
 }
 

@@ -27,15 +27,15 @@ import (
 // anything, and it releases the devices that it has set up if a later step fails. A claim that is already prepared gets
 // the same result and is not changed.
 //
-// Prepare waits for the devices' former holders, for a free IP address and for the DHCP servers. It holds no slot while
-// it waits, so that a waiting claim does not delay other claims.
+// Prepare waits for the devices' former holders, for a free IP address, for DHCP leases and for some probes. It holds no
+// slot while it waits, so that a waiting claim does not delay other claims.
 func (m *Manager) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim) (admission.Result, error) {
 	m.Admission.AwaitDevices(ctx, claim)
 	result, err := m.prepareWithRetries(ctx, claim)
 	if err != nil {
 		return admission.Result{}, err
 	}
-	if err := m.Executor.AwaitServers(ctx, claim.UID, m.SandboxesOf); err != nil {
+	if err := m.Executor.ConfirmAddresses(ctx, claim.UID, m.SandboxesOf); err != nil {
 		return admission.Result{}, problem.InClaim(claiminfo.Ref(claim).String(), err)
 	}
 	return result, nil

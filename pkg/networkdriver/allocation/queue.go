@@ -85,6 +85,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	m.queue = queue
 	m.mu.Unlock()
 	var running sync.WaitGroup
+	defer m.Executor.EndConfirmations()
 	defer m.running.Wait()
 	defer running.Wait()
 	defer queue.ShutDown()

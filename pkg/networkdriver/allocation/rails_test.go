@@ -16,6 +16,7 @@ func TestInterfaceNamesOnRail(t *testing.T) {
 	f.Networks.ByName["fabric"] = &types.Network{RailIfName: "rail0"}
 	claim := newClaim("c", with("named", "a"), with("dpdk", "b"), with("net", "c"), with("net", "d"), with("more", "e"),
 		fromClaim(`{"network":"fabric"}`), fromClaim(`{"podIfName":"own"}`, "named"), fromClaim(`{"driver":"vfio-pci"}`, "dpdk"))
+	f.Networks.Classes["class"] = []string{`{"driver":"vfio-pci"}`}
 	for range 2 {
 		_, err := f.Prepare(t.Context(), claim)
 		require.NoError(t, err)

@@ -104,6 +104,7 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 			if configErr == nil {
 				byClaim = configs[i].ByClaim
 			}
+			pool := r.governing(row)
 			asked := retryWithBackoff(ctx, func() (again bool) {
 				switch rule, limited := r.Pools.ClaimParameters(pool); {
 				case row.Config.Clock == "" && (!limited || rule == v2alpha1.ClaimsAny):
@@ -139,6 +140,12 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 		log.Warn("Claim status data of a device that is not allocated is ignored", "device", entry.Device, "pool", entry.Pool)
 	}
 	return rows, upToDate, nil
+}
+
+// governing returns the pool whose rules apply to a row. The pool of its allocation may no longer exist.
+func (r *Restorer) governing(row *tables.DRAAllocation) string {
+	d := &tables.DRADevice{Name: row.Inventoried(), Manager: row.Manager, Dev: row.PreparedDevice}
+	return cmp.Or(r.Pools.Of(d, slices.Values([]*tables.DRAAllocation{row})), row.Pool)
 }
 
 // publishedIPs returns the addresses that a claim's status has for a row.
@@ -192,12 +199,13 @@ func (r *Restorer) namesJournal(entry *resourceapi.AllocatedDeviceStatus) bool {
 // proveNetwork returns an error if the record's network settings cannot be trusted. The check is needed only if the
 // device's journal entry has been removed, because a journal entry is always trusted.
 func (r *Restorer) proveNetwork(ctx context.Context, row *tables.DRAAllocation, byClaim types.DeviceConfig) error {
-	found, err := r.Networks.Resolve(ctx, []ipam.Query{{Network: row.Config.Network, Namespace: row.ClaimNamespace, Pool: row.Pool}})
+	pool := r.governing(row)
+	found, err := r.Networks.Resolve(ctx, []ipam.Query{{Network: row.Config.Network, Namespace: row.ClaimNamespace, Pool: pool}})
 	if err != nil {
 		return fmt.Errorf("the record's network cannot be compared: %w", err)
 	}
-	if _, isConfigured := r.Pools.ClaimParameters(row.Pool); isConfigured {
-		if err := admission.CheckChosen(r.Pools, row.Pool, byClaim, row.Config, found[0]); err != nil {
+	if _, isConfigured := r.Pools.ClaimParameters(pool); isConfigured {
+		if err := admission.CheckChosen(r.Pools, pool, byClaim, row.Config, found[0]); err != nil {
 			return err
 		}
 	}

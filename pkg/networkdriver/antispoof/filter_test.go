@@ -33,13 +33,35 @@ var (
 	other  = forge.Host{MAC: net.HardwareAddr{2, 0, 0, 0, 0, 6}, IPv4: ip("192.0.2.6"), IPv6: ip("2001:db8::6")}
 )
 
+// recording is a kernel with all modules.
+var recording = firewall.Kernel{KeepsExamples: true, Logs: true}
+
 // from returns the pod's MAC address with another IP address.
 func from(addr string) forge.Host { return forge.Host{MAC: own.MAC, IPv4: ip(addr), IPv6: ip(addr)} }
 
 type fakePods struct{ exempt, unknown, withoutNetRaw bool }
 
-func (p *fakePods) MaySpoof(kubetypes.UID) (may, known bool) { return p.exempt, !p.unknown }
-func (p *fakePods) LacksNetRaw(kubetypes.UID, string) bool   { return p.withoutNetRaw }
+func (p *fakePods) MayHaveNetRaw(kubetypes.UID) bool { return !p.withoutNetRaw }
+
+func (p *fakePods) MaySpoof(kubetypes.UID) (cause string, known bool) {
+	if p.exempt {
+		cause = "container app has NET_ADMIN"
+	}
+	return cause, !p.unknown
+}
+
+// fakeXDP has the namespace in which the fixture's pod is denied.
+type fakeXDP struct {
+	deniedIn string
+	loads    int
+	gap      error
+}
+
+func (x *fakeXDP) Load()                              { x.loads++ }
+func (x *fakeXDP) Deny(_ kubetypes.UID, netns string) { x.deniedIn = netns }
+func (x *fakeXDP) Allow(kubetypes.UID)                { x.deniedIn = "" }
+func (x *fakeXDP) Denies(kubetypes.UID) bool          { return x.deniedIn != "" }
+func (x *fakeXDP) Gap(kubetypes.UID) error            { return x.gap }
 
 type linked struct{ types.Device }
 
@@ -53,7 +75,7 @@ type fixture struct {
 	row       *tables.DRAAllocation
 	siblings  []*tables.DRAAllocation
 	pod, peer string
-	changes   int
+	xdp       fakeXDP
 }
 
 func newFixture(t testing.TB) *fixture {
@@ -64,13 +86,13 @@ func newFixture(t testing.TB) *fixture {
 			Addresses: []netip.Prefix{prefix("192.0.2.5/24"), prefix("2001:db8::5/64")},
 		}},
 	}}
-	f.Filter = &Filter{
-		Logger: slog.New(slog.DiscardHandler), Rules: firewall.Kernel{}, Pods: &f.fakePods, Changed: func(string) { f.changes++ },
-		RowsOf: func(pod kubetypes.UID) []*tables.DRAAllocation {
-			return slices.DeleteFunc(append(f.siblings, f.row), func(r *tables.DRAAllocation) bool { return r.PodUID != pod })
-		},
-	}
+	f.Filter = &Filter{Logger: slog.New(slog.DiscardHandler), Rules: recording, XDP: &f.xdp, Pods: &f.fakePods}
 	return f
+}
+
+// RowsOf returns the devices of a pod.
+func (f *fixture) RowsOf(pod kubetypes.UID) []*tables.DRAAllocation {
+	return slices.DeleteFunc(append(slices.Clone(f.siblings), f.row), func(r *tables.DRAAllocation) bool { return r.PodUID != pod })
 }
 
 func onSegment(t testing.TB) *fixture {
@@ -167,17 +189,17 @@ func TestForgedFramesAreDropped(t *testing.T) {
 	delete(forged, "link-local")
 	f.require(honest, forged)
 	require.Equal(t, []string{"tag4"}, f.arriving(forge.XDP, f.pod, "net1", frames{"tag4": forged["tag4"]}),
-		"only seccomp can stop AF_XDP")
+		"the rules alone cannot stop AF_XDP")
 }
 
-func TestFamilyWithoutAddressesProtectsOnlyRouters(t *testing.T) {
+func TestNetworkWithoutAddressesProtectsOnlyRouters(t *testing.T) {
 	f := onSegment(t)
-	f.row.Config.Joined.Addresses = f.row.Config.Joined.Addresses[:1]
+	f.row.Config.Joined.Addresses = nil
 	f.apply(true)
 	asRouter := frames{
 		"source": from("fe80::1").UDP6(), "advertisement": own.Discovery(forge.NeighborAdvertisement, ip("fe80::1")),
 	}
-	f.require(asRouter, frames{"ra": own.Discovery(forge.RouterAdvertisement, own.IPv6), "ipv4": from("192.0.2.6").UDP4()})
+	f.require(asRouter, frames{"ra": own.Discovery(forge.RouterAdvertisement, own.IPv6)})
 
 	testenv.IP(t, f.pod, "route add ::/0 via fe80::1 dev net1 proto ra")
 	f.row.Attachment.Learned = []string{"fd00::77/64"}
@@ -237,11 +259,22 @@ func TestTrunkAllowsOnlyItsTags(t *testing.T) {
 	})
 }
 
+// requireExempt requires that an update reports the exemption, as nothing to fix, and lets the pod use AF_XDP.
+func (f *fixture) requireExempt(reason string) {
+	f.t.Helper()
+	require.True(f.t, f.outdated())
+	state := f.apply(false)
+	require.Equal(f.t, reason, state.Reason)
+	require.True(f.t, state.Exempt && !state.NeedsFix, "%+v", state)
+	require.Empty(f.t, f.xdp.deniedIn)
+	require.Empty(f.t, f.FilteredPods([]*tables.DRAAllocation{f.row}))
+}
+
 func TestExemptions(t *testing.T) {
 	_, forged := forge.Cases(own, other)
 	for name, exempt := range map[string]func(*fixture, bool){
-		"pod":     func(f *fixture, on bool) { f.exempt = on },
-		"network": func(f *fixture, on bool) { f.row.Config.Joined.AllowSpoofing = on },
+		reasonPodCapabilities: func(f *fixture, on bool) { f.exempt = on },
+		reasonAllowSpoofing:   func(f *fixture, on bool) { f.row.Config.Joined.AllowSpoofing = on },
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := onSegment(t)
@@ -250,10 +283,11 @@ func TestExemptions(t *testing.T) {
 			f.require(nil, forged)
 			f.unknown = false
 			exempt(f, true)
-			require.True(t, f.apply(false).Exempt)
+			f.requireExempt(name)
 			f.require(forged, nil)
 			exempt(f, false)
-			f.apply(false)
+			require.Empty(t, f.apply(false).Reason)
+			require.Equal(t, f.pod, f.xdp.deniedIn)
 			f.require(nil, forged)
 		})
 	}
@@ -271,7 +305,7 @@ func TestGuestIsExemptOnceBridged(t *testing.T) {
 	f.require(nil, asGuest)
 
 	f.row.Spoofing = tables.SpoofingState{}
-	require.True(t, f.apply(false).Exempt)
+	f.requireExempt(reasonBridgedGuest)
 	f.require(asGuest, nil)
 }
 
@@ -290,8 +324,8 @@ func TestRestartKeepsRulesAndSparesOlderPods(t *testing.T) {
 
 type oldKernel struct{ firewall.Kernel }
 
-func (oldKernel) InstallSources(string, string, firewall.Sources) error {
-	return firewall.ErrNoEgressHook
+func (oldKernel) InstallSources(string, string, firewall.Sources) (bool, error) {
+	return false, firewall.ErrNoEgressHook
 }
 
 func (oldKernel) HasSources(string, string) (bool, error) { return false, firewall.ErrNoEgressHook }
@@ -301,6 +335,8 @@ func TestKernelWithoutTheHookStartsThePod(t *testing.T) {
 	f.Rules = oldKernel{}
 	state := f.apply(true)
 	require.Equal(t, reasonNoEgressHook, state.Reason)
+	require.True(t, state.NeedsFix)
+	require.Empty(t, f.xdp.deniedIn)
 	require.Contains(t, state.Message, "the pod can forge VLAN tags and source addresses")
 	f.row.Attachment.MAC = other.MAC.String()
 	require.Equal(t, reasonNoEgressHook, f.apply(false).Reason)

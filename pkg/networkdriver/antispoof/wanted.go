@@ -5,16 +5,11 @@ package antispoof
 
 import (
 	"cmp"
-	"errors"
-	"log/slog"
-	"net"
 	"net/netip"
 	"slices"
 
-	"github.com/vishvananda/netlink"
 	"k8s.io/utils/ptr"
 
-	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -27,28 +22,52 @@ type wanted struct {
 	links   []link
 	// learned are the interface's addresses from SLAAC.
 	learned []string
+	others  []sibling
+	// hasChosenSources is true if the interface may send from an address that a claim has chosen for another one.
+	hasChosenSources bool
+	// overhears says how the pod can receive frames for others, or is empty.
+	overhears string
 }
 
-// link has the MAC address only so that its change outdates the rules.
+// overhearer is a prepared device that cannot always keep the frames of other hosts or VLANs from its pod.
+type overhearer interface {
+	// Overhears returns from memory how a pod with NET_RAW can get such frames, with the fix, or "".
+	Overhears(types.DeviceConfig) string
+}
+
+// sibling is another interface of the pod.
+type sibling struct {
+	link
+	kind    string
+	learned []string
+	// hasGivenMAC is false if the tenant may have chosen the MAC address, and with it the addresses from SLAAC.
+	hasGivenMAC bool
+}
+
+// link has the MAC address so that its change outdates the rules.
 type link struct {
 	index int
 	mac   string
 }
 
 func wantedOf(i podinterface.Interface, pod []*tables.DRAAllocation) wanted {
-	config, own := i.Config(), addressesOf(i)
+	config, own := i.Config(), prefixesOf(i)
 	w := wanted{learned: i.Link().Learned, sources: firewall.Sources{
-		Addresses: own, Routers: config.Routers(), Tags: tagsOf(config),
+		Addresses: addressesIn(own), Routers: config.Routers(), Tags: tagsOf(config),
+		Infrastructure: config.Joined != nil && config.Joined.AllowInfrastructure,
 	}}
 	for _, member := range i.Present() {
 		w.links = append(w.links, link{member.Attachment.DeviceIndex(), member.Attachment.MAC})
-	}
-	// Linux sends from any of its addresses through the first interface that has a route.
-	for _, other := range podinterface.Of(pod) {
-		if other.ID() != i.ID() && sharesSegment(other.Stored(), i.Stored()) {
-			w.sources.Addresses = append(w.sources.Addresses, addressesOf(other)...)
+		if device, ok := member.PreparedDevice.(overhearer); ok {
+			w.overhears = cmp.Or(w.overhears, device.Overhears(member.Config))
 		}
 	}
+	s := &w.sources
+	s.Elsewhere.Except = subnetsOf(config, slices.Concat(own, parse(w.learned)))
+	s.IPv4.Assigned = slices.ContainsFunc(s.Addresses, netip.Addr.Is4) || config.UsesDHCP()
+	s.IPv6.Assigned = slices.ContainsFunc(s.Addresses, func(a netip.Addr) bool { return a.Is6() && !a.IsLinkLocalUnicast() })
+	s.IPv4.OnlyOwn = s.IPv4.Assigned || s.IPv6.Assigned
+	s.IPv6.OnlyOwn = s.IPv4.OnlyOwn
 
 	// A claim's own sysctls count only without a network, or a tenant could lift the network's check.
 	forwards, v4, v6 := false, config.InterfaceSysctlIPv4, config.InterfaceSysctlIPv6
@@ -57,38 +76,97 @@ func wantedOf(i podinterface.Interface, pod []*tables.DRAAllocation) wanted {
 		forwards, v4, v6 = ptr.Deref(n.Interface.Forwarding, false), settings.SysctlIPv4, settings.SysctlIPv6
 	}
 	isOn := func(value string) bool { return value != "" && value != "0" && value != "-1" }
-	// The kernel would use such a random address before the agent knows it.
-	isRandom := isOn(v6["use_tempaddr"]) || isOn(v6["addr_gen_mode"]) && v6["addr_gen_mode"] != "1"
-	w.sources.IPv4 = firewall.FamilyCheck{
-		OnlyOwn: slices.ContainsFunc(own, netip.Addr.Is4) || config.UsesDHCP(), Forwards: forwards || isOn(v4["forwarding"]),
-	}
-	w.sources.IPv6 = firewall.FamilyCheck{
-		OnlyOwn: slices.ContainsFunc(own, netip.Addr.Is6) && !isRandom, Forwards: forwards || isOn(v6["forwarding"]),
+	s.IPv4.Forwards, s.IPv6.Forwards = forwards || isOn(v4["forwarding"]), forwards || isOn(v6["forwarding"])
+
+	for _, other := range podinterface.Of(pod) {
+		if other.ID() != i.ID() {
+			w.addOther(other, i)
+		}
 	}
 	return w
 }
 
-// addressesOf returns the addresses that the driver has given the interface.
-func addressesOf(i podinterface.Interface) []netip.Addr {
+// addOther allows the addresses of another interface of the pod, because Linux sends from any of its addresses through
+// the interface that has the route.
+func (w *wanted) addOther(i, own podinterface.Interface) {
+	s, config := &w.sources, i.Config()
+	addrs := slices.DeleteFunc(addressesIn(prefixesOf(i)), netip.Addr.IsLinkLocalUnicast)
+	if config.Network == own.Config().Network {
+		s.Former = append(s.Former, addrs...)
+	}
+	switch isChosen := config.Joined == nil || config.BringsAddresses(); {
+	case sharesSegment(own, i):
+		s.Addresses = append(s.Addresses, addrs...)
+	case isChosen:
+		// Without a subnet of its family, an address that a tenant has chosen could be that of a neighbor.
+		addrs = slices.DeleteFunc(addrs, func(a netip.Addr) bool { return a.Is4() && !s.IPv4.Assigned || a.Is6() && !s.IPv6.Assigned })
+		w.hasChosenSources = w.hasChosenSources || len(addrs) > 0 && !config.KeepAddresses
+		fallthrough
+	default:
+		s.Elsewhere.Addresses = append(s.Elsewhere.Addresses, addrs...)
+	}
+	if a := i.Link(); a != nil && a.IfIndex != 0 {
+		w.others = append(w.others, sibling{
+			link: link{a.IfIndex, a.MAC}, kind: i.Stored().PreparedDevice.Link().Kind, learned: a.Learned,
+			hasGivenMAC: config.Joined != nil && (config.MAC == "" || config.MACIsDerived),
+		})
+	}
+}
+
+// prefixesOf returns the addresses that the driver has given the interface.
+func prefixesOf(i podinterface.Interface) []netip.Prefix {
 	texts := i.Addresses()
 	if i.Config().KeepAddresses && i.Link() != nil {
 		texts = append(texts, i.Link().IPs...)
 	}
-	return slices.DeleteFunc(parse(texts), netip.Addr.IsLinkLocalUnicast)
+	return parse(texts)
 }
 
-func parse(prefixes []string) (addrs []netip.Addr) {
-	for _, text := range prefixes {
+func parse(texts []string) (prefixes []netip.Prefix) {
+	for _, text := range texts {
 		if prefix, err := netip.ParsePrefix(text); err == nil {
-			addrs = append(addrs, prefix.Addr())
+			prefixes = append(prefixes, prefix)
 		}
+	}
+	return prefixes
+}
+
+func addressesIn(prefixes []netip.Prefix) (addrs []netip.Addr) {
+	for _, prefix := range prefixes {
+		addrs = append(addrs, prefix.Addr())
 	}
 	return addrs
 }
 
-// sharesSegment reports whether the pod could as well send through either device.
-func sharesSegment(a, b *tables.DRAAllocation) bool {
-	return a.Config.Network == b.Config.Network || a.Pool == b.Pool && a.Config.VLAN() == b.Config.VLAN()
+// subnetsOf returns the subnets that are known to be on the interface's segment.
+func subnetsOf(config types.DeviceConfig, own []netip.Prefix) []netip.Prefix {
+	subnets := []netip.Prefix{netip.MustParsePrefix("fe80::/10")}
+	for _, prefix := range own {
+		subnets = append(subnets, prefix.Masked())
+	}
+	for _, r := range ptr.Deref(config.InPod(), types.Network{}).Routes {
+		if !r.Via.IsValid() && r.To.Addr().IsGlobalUnicast() {
+			subnets = append(subnets, r.To)
+		}
+	}
+	return subnets
+}
+
+// sharesSegment reports whether the pod could as well send through the other interface.
+func sharesSegment(own, other podinterface.Interface) bool {
+	a, b := own.Stored(), other.Stored()
+	switch {
+	case a.Pool == b.Pool && a.Config.VLAN() == b.Config.VLAN():
+		return true
+	case a.Config.Network != "" || b.Config.Network != "":
+		return a.Config.Network == b.Config.Network
+	case a.Config.KeepAddresses && !b.Config.KeepAddresses:
+		return false // The claim could not have chosen that address for this interface.
+	}
+	// Without networks, only equal subnets show it.
+	return b.PreparedDevice.Link().Kind != "dummy" && slices.ContainsFunc(prefixesOf(own), func(p netip.Prefix) bool {
+		return slices.ContainsFunc(prefixesOf(other), func(q netip.Prefix) bool { return p.Masked() == q.Masked() })
+	})
 }
 
 // tagsOf leaves out the VLAN of a trunk's untagged frames, whose tag would evade the check of their addresses.
@@ -107,84 +185,4 @@ func tagsOf(config types.DeviceConfig) (tags []types.VLANRange) {
 		}
 	}
 	return tags
-}
-
-var (
-	errNotEthernet = errors.New("the agent checks only Ethernet frames")
-	errBridged     = errors.New("the interface is a port of a bridge in its pod")
-)
-
-// read completes the sources from the pod's kernel, in which an ordinary pod can change nothing.
-func (w wanted) read(log *slog.Logger, netns string) (firewall.Sources, error) {
-	s := w.sources
-	c, err := rtlink.DialPath(log, netns)
-	if err != nil {
-		return s, err
-	}
-	defer c.Close()
-	var upper netlink.Link
-	for _, l := range w.links {
-		if upper, err = c.RequireIndex(l.index); err != nil {
-			return s, err
-		}
-		attrs := upper.Attrs()
-		if attrs.EncapType != "ether" {
-			return s, errNotEthernet
-		}
-		s.Links, s.MACs = append(s.Links, attrs.Name), append(s.MACs, attrs.HardwareAddr)
-		// LACP and some bond modes send from a member's own MAC address.
-		if member, isMember := attrs.Slave.(*netlink.BondSlave); isMember {
-			if upper, err = c.RequireIndex(attrs.MasterIndex); err != nil {
-				return s, err
-			}
-			s.MACs = append(s.MACs, member.PermHardwareAddr, upper.Attrs().HardwareAddr)
-		}
-	}
-	if master := upper.Attrs().MasterIndex; master != 0 {
-		if l, err := c.RequireIndex(master); err != nil || l.Type() == "bridge" {
-			return s, cmp.Or(err, errBridged)
-		}
-	}
-	s.MACs = slices.DeleteFunc(s.MACs, func(mac net.HardwareAddr) bool { return len(mac) != 6 })
-	slices.SortFunc(s.MACs, slices.Compare)
-	s.MACs = slices.CompactFunc(s.MACs, slices.Equal)
-	s.Addresses = slices.Concat(s.Addresses, parse(w.learned))
-	if s.IPv6.OnlyOwn {
-		s.InterfaceIDs, err = interfaceIDs(c, upper)
-	}
-	if err == nil && len(w.learned) > 0 {
-		var advertising []netip.Addr
-		advertising, err = ipv6Routers(c, upper)
-		s.Routers = slices.Concat(s.Routers, advertising)
-	}
-	return s, err
-}
-
-// interfaceIDs returns the IDs with which the kernel makes link-local and SLAAC addresses. A link without a carrier has
-// no address yet, so the ID also follows from its MAC address, unless ipvlan shares that with the node.
-func interfaceIDs(c *rtlink.Conn, l netlink.Link) (ids [][8]byte, _ error) {
-	if m := l.Attrs().HardwareAddr; l.Type() != "ipvlan" && len(m) == 6 {
-		ids = append(ids, [8]byte{m[0] ^ 2, m[1], m[2], 0xff, 0xfe, m[3], m[4], m[5]})
-	}
-	addrs, err := c.Addrs(l.Attrs().Index)
-	for _, a := range addrs {
-		if a.IP.To4() == nil && a.IP.IsLinkLocalUnicast() && !slices.Contains(ids, [8]byte(a.IP[8:])) {
-			ids = append(ids, [8]byte(a.IP[8:]))
-		}
-	}
-	return ids, err
-}
-
-// maxRouters bounds the rules that router advertisements can cause.
-const maxRouters = 16
-
-func ipv6Routers(c *rtlink.Conn, l netlink.Link) (routers []netip.Addr, _ error) {
-	routes, err := c.Routes(netlink.FAMILY_V6, &netlink.Route{LinkIndex: l.Attrs().Index},
-		netlink.RT_FILTER_OIF|netlink.RT_FILTER_TABLE)
-	for _, r := range routes {
-		if via, ok := netip.AddrFromSlice(r.Gw); ok && !slices.Contains(routers, via) && len(routers) < maxRouters {
-			routers = append(routers, via)
-		}
-	}
-	return routers, err
 }

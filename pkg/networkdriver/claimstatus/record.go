@@ -39,8 +39,6 @@ const (
 	conditionHealthy = "Healthy"
 	// reasonBondDegraded is the reason of a bond member that has failed while another member works.
 	reasonBondDegraded = "BondDegraded"
-	// conditionSpoofing is present, and true, while an ordinary pod can forge the sources of its frames.
-	conditionSpoofing = "SpoofingPossible"
 	// reasonAdvertised is the only reason of the condition LearnedAddresses.
 	reasonAdvertised = "RouterAdvertisement"
 	// maxMessageLen keeps a condition's message readable; the API allows 32 KiB.
@@ -60,6 +58,7 @@ type deviceStatus struct {
 	Health   deviceHealth
 	Policy   deviceHealth
 	Spoofing deviceHealth
+	Drops    deviceHealth
 	// Conflicts is the message of the condition UniqueAddresses, or empty if the entry has no such condition.
 	Conflicts string
 	// Learned is the message of the condition LearnedAddresses, or empty if the entry has no such condition.
@@ -186,7 +185,7 @@ func statusOf(row *tables.DRAAllocation, nodeName, bootID, journal string) (devi
 	s.Message += unprobed(row)
 	s.Policy = policyOf(row)
 	if row.Attachment != nil && row.Spoofing.Reason != "" {
-		s.Spoofing = deviceHealth{metav1.ConditionTrue, row.Spoofing.Reason, row.Spoofing.Message}
+		s.Spoofing = deviceHealth{metav1.ConditionTrue, row.Spoofing.Reason, truncate.UTF8(row.Spoofing.Message, maxMessageLen)}
 	}
 	s.Conflicts = truncate.UTF8(row.Probe.Conflicts, maxMessageLen)
 	if row.Error != "" {
@@ -234,8 +233,10 @@ func statusesIn(entries []resourceapi.AllocatedDeviceStatus, owner Owner) ([]dev
 				s.Health = deviceHealth{c.Status, c.Reason, c.Message}
 			case netpolicy.ConditionPolicyEnforced:
 				s.Policy = deviceHealth{c.Status, c.Reason, c.Message}
-			case conditionSpoofing:
+			case claimdevices.ConditionSpoofingPossible:
 				s.Spoofing = deviceHealth{c.Status, c.Reason, c.Message}
+			case claimdevices.ConditionFramesDropped:
+				s.Drops = deviceHealth{c.Status, c.Reason, c.Message}
 			case conditionUniqueAddresses:
 				s.Conflicts = c.Message
 			case claimdevices.ConditionLearnedAddresses:
@@ -279,7 +280,8 @@ func (s *deviceStatus) conditions() []namedCondition {
 	add(s.Conflicts != "", conditionUniqueAddresses,
 		deviceHealth{metav1.ConditionFalse, reasonDuplicateAddress, s.Conflicts})
 	add(s.Policy.Status != "", netpolicy.ConditionPolicyEnforced, s.Policy)
-	add(s.Spoofing.Status != "", conditionSpoofing, s.Spoofing)
+	add(s.Spoofing.Status != "", claimdevices.ConditionSpoofingPossible, s.Spoofing)
+	add(s.Drops.Status != "", claimdevices.ConditionFramesDropped, s.Drops)
 	add(s.Learned != "", claimdevices.ConditionLearnedAddresses,
 		deviceHealth{metav1.ConditionTrue, reasonAdvertised, s.Learned})
 	return all

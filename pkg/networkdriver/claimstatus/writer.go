@@ -27,6 +27,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claiminfo"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem/truncate"
@@ -69,6 +70,8 @@ type WriterParams struct {
 	BootID string
 	// JournalID returns the ID of the node's journal, which is also stored there. It is nil if there is no journal.
 	JournalID func() string
+	// Drops describes from memory what the rules have dropped of an interface's frames. It may be nil.
+	Drops func(podinterface.Interface) (reason, message string)
 }
 
 // Writer maintains the entries for this node's devices in the status of claims. Apply writes synchronously, and Run
@@ -366,6 +369,7 @@ func (w *Writer) statusesOf(rows []*tables.DRAAllocation) ([]deviceStatus, error
 			s.Health = healthOf(tables.HealthOf(w.DB.ReadTxn(), w.Faults, row)).withLoss(row.Attachment).
 				withLease(row.Config.Lease())
 		}
+		s.Drops = w.dropsOf(row, rows)
 		if describe := w.duplicates.Load(); describe != nil {
 			s.Conflicts = cmp.Or(truncate.UTF8((*describe)(row), maxMessageLen), s.Conflicts)
 		}

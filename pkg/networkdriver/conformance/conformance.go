@@ -38,6 +38,9 @@ type Node interface {
 	// Send sends a frame from an attached device to its attached peer, which may be nil. It returns [ErrCannotSend]
 	// if it has no way to try.
 	Send(ctx context.Context, from device.Device, cfg types.DeviceConfig, peer device.Device) error
+	// Overhears adds a MAC filter for an unused address to an attached device, as a pod with NET_RAW can, and reports
+	// whether the peer's frames for that address then arrive.
+	Overhears(ctx context.Context, d, peer device.Device) (bool, error)
 	// State returns everything about a device on the host that a claim must restore, by property.
 	State(ctx context.Context, d device.Device) (map[string]string, error)
 }
@@ -123,6 +126,9 @@ func (s Suite) test(ctx context.Context, f feature) Result {
 			if r.FramePassed = err == nil; errors.Is(err, ErrCannotSend) {
 				return nil
 			}
+			if err == nil && f.config.KeepsMAC {
+				return s.checkMACFilter(ctx, d, peer)
+			}
 			return err
 		}
 		var err error
@@ -141,6 +147,20 @@ func (s Suite) test(ctx context.Context, f feature) Result {
 	return r
 }
 
+// overhearer is a device that knows whether its pod can get other hosts' frames, and then returns the cause.
+type overhearer interface {
+	Overhears(types.DeviceConfig) string
+}
+
+// checkMACFilter returns an error if a device gets the frames for another address, although its claim would not say so.
+func (s Suite) checkMACFilter(ctx context.Context, d, peer device.Device) error {
+	heard, err := s.Node.Overhears(ctx, d, peer)
+	if heard {
+		return errors.New("the device has received a frame for another MAC address")
+	}
+	return err
+}
+
 // refusal is an error from before a device was prepared.
 type refusal struct{ error }
 
@@ -157,6 +177,9 @@ func (s Suite) claim(
 	if info := free.Info(); f.rebind && (!info.Rebindable || free.Link().IsZero()) {
 		return refusal{fmt.Errorf("%s has no interface that a driver rebind would recreate", info.Name)}
 	}
+	if f.config.KeepsMAC && free.Info().VF.PFName == "" {
+		return refusal{fmt.Errorf("%s is not a VF", free.Info().Name)}
+	}
 	before, err := s.Node.State(ctx, free)
 	if err != nil {
 		return fmt.Errorf("read the state of %s: %w", free.Info().Name, err)
@@ -165,6 +188,9 @@ func (s Suite) claim(
 	found, err := free.Remember(ctx, f.config)
 	if err != nil {
 		return refusal{err}
+	}
+	if o, ok := found.(overhearer); ok && f.config.KeepsMAC && o.Overhears(f.config) != "" {
+		return refusal{errors.New(o.Overhears(f.config))}
 	}
 	d := device.From(found)
 	forget := func() error { return nil }

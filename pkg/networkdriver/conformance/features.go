@@ -31,6 +31,7 @@ func features(vlan int) []feature {
 		{name: "linkState", config: withVF(types.VFRights{LinkState: v2alpha1.LinkStateEnable})},
 		{name: "maxTxRate", config: withVF(types.VFRights{MaxTxRate: new(testRate)})},
 		{name: "minTxRate", config: withVF(types.VFRights{MinTxRate: new(testRate)})},
+		{name: "macFilter", config: types.DeviceConfig{KeepsMAC: true}},
 		{name: "rdma", config: types.DeviceConfig{RDMA: true}},
 		{name: "vfio-pci", config: types.DeviceConfig{Driver: v2alpha1.DriverVFIO}},
 	}

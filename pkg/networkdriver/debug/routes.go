@@ -7,6 +7,7 @@
 //	GET /networkdriver/interfaces  the pods' interfaces, see [Interface]
 //	GET /networkdriver/check       what would keep the driver from working on the node
 //	POST /networkdriver/check      tests a free device; the only route that changes the node
+//	POST /networkdriver/tap        streams the frames of pods, see package traffic
 package debug
 
 import (
@@ -23,8 +24,8 @@ import (
 
 const checkPath = "/networkdriver/check"
 
-// maxCheckRequest limits a request's size in bytes. A valid request is much smaller.
-const maxCheckRequest = 4 << 10
+// maxRequest limits a request's size in bytes. A valid request is much smaller.
+const maxRequest = 4 << 10
 
 // Handler serves the routes of an agent.
 type Handler struct {
@@ -49,16 +50,23 @@ func NewHandler(db *statedb.DB, agent nodecheck.Agent) *Handler {
 	handle("GET /networkdriver/interfaces", func(*http.Request) (any, error) { return Interfaces(db), nil })
 	handle("GET "+checkPath, func(*http.Request) (any, error) { return h.Agent.CheckNode(), nil })
 	handle("POST "+checkPath, func(r *http.Request) (any, error) {
-		// The server notices that a client has disconnected only after the whole body was read.
 		var request nodecheck.DeviceRequest
-		body, err := io.ReadAll(io.LimitReader(r.Body, maxCheckRequest))
-		if err == nil {
-			err = strictjson.Unmarshal(body, &request)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("decode the request: %w", err)
+		if err := decodeRequest(r, &request); err != nil {
+			return nil, err
 		}
 		return h.Agent.CheckDevice(r.Context(), request)
 	})
 	return h
+}
+
+// decodeRequest reads the whole body, because only then does the server notice that a client has disconnected.
+func decodeRequest(r *http.Request, request any) error {
+	body, err := io.ReadAll(io.LimitReader(r.Body, maxRequest))
+	if err == nil {
+		err = strictjson.Unmarshal(body, request)
+	}
+	if err != nil {
+		return fmt.Errorf("decode the request: %w", err)
+	}
+	return nil
 }

@@ -88,32 +88,24 @@ func (i Info) Validate(cfg types.DeviceConfig) error {
 
 // validateNetwork refuses the settings of the claim's network that the kind cannot enforce.
 func (i Info) validateNetwork(cfg types.DeviceConfig) error {
-	switch tag := cfg.Tag(); {
-	case tag.VLAN != 0 && !i.Supports("vlan"):
-		return problem.Errorf("network: %s is VLAN %d, but %s cannot be confined to a VLAN",
-			cfg.Network, tag.VLAN, i.Noun).
-			Fix("request a VF or use an untagged network")
-	case cfg.Joined != nil && cfg.Joined.PartitionKey != 0 && i.Manager != types.DeviceManagerTypeIPoIB:
-		return problem.Errorf("network: %s has a partitionKey, which the driver cannot give to %s",
-			cfg.Network, i.Noun).
-			Fix("request an IPoIB child, or remove the key and let the subnet manager assign the partition")
-	case tag.VLAN < 0 || tag.VLAN > types.MaxVLAN:
+	tag := cfg.Tag()
+	// An application's own kind is not in the table.
+	kind := devicekind.Kind{Name: i.Manager.String(), HasVLANs: i.Supports("vlan"), IsHardware: IsHardware(i.Traits)}
+	if i.isVF() {
+		kind.Name = devicekind.SRIOV
+	} else if kind.Name == devicekind.SRIOV {
+		kind.Name = ""
+	}
+	if misfit := kind.Check(devicekind.Needs{
+		VLAN: tag.VLAN, HasVLANDetails: tag.Priority != 0 || tag.Protocol != "" && tag.Protocol != v2alpha1.VlanProtocol8021Q,
+		HasPartitionKey: cfg.Joined != nil && cfg.Joined.PartitionKey != 0, HasVFSettings: !cfg.Rights().IsZero(),
+		IsTuned:                   cfg.IsTuned(),
+		IsPromiscuousWithoutTrust: cfg.LinkSettings().Promiscuous && !ptr.Deref(cfg.Rights().Trust, false),
+	}, i.Noun); misfit != nil {
+		return problem.Errorf("network: %s %s", cfg.Network, misfit.Cause).Fix("%s", misfit.ForClaim)
+	}
+	if tag.VLAN < 0 || tag.VLAN > types.MaxVLAN {
 		return fmt.Errorf("vlan: %d is not in 0..%d", tag.VLAN, types.MaxVLAN)
-	case cfg.IsTuned() && !IsHardware(i.Traits):
-		return problem.Errorf("network: %s sets rings, channels, coalescing or busy polling, but %s has no hardware "+
-			"queues of its own", cfg.Network, i.Noun).
-			Fix("request a VF or a physical NIC, or use another network")
-	case i.isVF() && cfg.LinkSettings().Promiscuous && !ptr.Deref(cfg.Rights().Trust, false):
-		return problem.Errorf("network: %s sets interface.promiscuous, which a PF ignores for an untrusted VF",
-			cfg.Network).
-			Fix("set vf.trust in the network")
-	case i.isVF():
-	case !cfg.Rights().IsZero():
-		return problem.Errorf("network: %s has settings for VFs (spec.vf), but the device is %s", cfg.Network, i.Noun).
-			Fix("request a VF or use another network")
-	case tag.Priority != 0 || tag.Protocol != "" && tag.Protocol != v2alpha1.VlanProtocol8021Q:
-		return problem.Errorf("network: %s sets a VLAN priority or protocol, which only VFs support", cfg.Network).
-			Fix("request a VF or use another network")
 	}
 	return nil
 }

@@ -49,6 +49,10 @@ func (c *card) Attach(_ context.Context, d device.Device, _ types.DeviceConfig) 
 	return c.step("attach", d.Info().Name)
 }
 
+func (*card) Overhears(context.Context, device.Device, device.Device) (bool, error) {
+	return false, nil
+}
+
 func (*card) Send(context.Context, device.Device, types.DeviceConfig, device.Device) error {
 	return nil
 }

@@ -87,7 +87,7 @@ func (n pfNode) start(t *testing.T) *fixture {
 }
 
 func (f *fixture) built() (devices []resourceapi.Device) {
-	resources, _, _ := f.publisher.build(f.db.ReadTxn(), statedb.NewWatchSet())
+	resources, _, _ := f.publisher.build(f.db.ReadTxn(), nil, statedb.NewWatchSet())
 	for _, s := range resources.Pools[testNode+"/fast"].Slices {
 		devices = append(devices, s.Devices...)
 	}

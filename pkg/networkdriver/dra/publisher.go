@@ -4,6 +4,7 @@
 package dra
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"reflect"
@@ -14,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/dynamic-resource-allocation/resourceslice"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -103,9 +105,13 @@ func (p *publisher) run(ctx context.Context) error {
 	watch := statedb.NewWatchSet()
 	var last *resourceslice.DriverResources
 	for {
-		txn := p.db.ReadTxn()
 		watch.Clear()
-		resources, publication, published := p.build(txn, watch)
+		waiting, waitingChanged := p.promises.Waiting()
+		if waitingChanged != nil {
+			watch.Add(waitingChanged)
+		}
+		txn := p.db.ReadTxn()
+		resources, publication, published := p.build(txn, waiting, watch)
 		p.record(publication)
 		if err := p.updatePoolTable(published); err != nil {
 			return err
@@ -158,7 +164,7 @@ func (p *publisher) waitForInput(ctx context.Context) error {
 
 // build computes the desired slices, their summary and the rows of the pool table. It adds the channels that signal a
 // change of its inputs to the watch set.
-func (p *publisher) build(txn statedb.ReadTxn, watch *statedb.WatchSet,
+func (p *publisher) build(txn statedb.ReadTxn, waiting map[kubetypes.UID]*pools.Waiting, watch *statedb.WatchSet,
 ) (resourceslice.DriverResources, *Publication, []*tables.Pool) {
 	devices, devicesChanged := p.devices.AllWatch(txn)
 	allocations, allocationsChanged := p.allocations.AllWatch(txn)
@@ -167,7 +173,8 @@ func (p *publisher) build(txn statedb.ReadTxn, watch *statedb.WatchSet,
 	watch.Add(devicesChanged, allocationsChanged, configsChanged)
 
 	assignment, conflicts := pools.Assign(statedb.ToSeq(devices), statedb.ToSeq(allocations), configs)
-	pfs := assignment.PFs()
+	prepared := statedb.Collect(allocations)
+	pfs := assignment.PFs(prepared...)
 	if p.pfsOf == configsChanged {
 		keepMissingPFs(pfs, p.pfs)
 	}
@@ -180,7 +187,7 @@ func (p *publisher) build(txn statedb.ReadTxn, watch *statedb.WatchSet,
 		unpublishUnusable(assignment, faults)
 	default:
 		watch.Add(p.taintless)
-		p.addVanished(txn, assignment, faults, effects)
+		p.addVanished(txn, assignment, faults, effects, configs)
 	}
 	var grouped []string
 	if p.describer.Shares {
@@ -190,13 +197,20 @@ func (p *publisher) build(txn statedb.ReadTxn, watch *statedb.WatchSet,
 	if promisesChanged != nil {
 		watch.Add(promisesChanged)
 	}
-	use := pools.Use{Prepared: statedb.Collect(allocations), Promised: promised, Faults: faults}
-	offered, healthOf := use.GroupVFs(assignment, grouped)
+	use := pools.Use{Prepared: prepared, Promised: promised, Waiting: waiting, Faults: faults}
+	held := use.UnderHeldNames(assignment, configs)
+	offered, healthOf := use.GroupVFs(held, grouped)
+	governing := map[string]string{}
+	for pool, devices := range assignment {
+		for _, d := range devices {
+			governing[d.Name] = pool
+		}
+	}
 	var taints func(pool, device string) []resourceapi.DeviceTaint
 	if hasTaints {
 		now, added := metav1.NewTime(time.Now().Truncate(time.Second)), taintTimes{}
 		taints = func(pool, device string) []resourceapi.DeviceTaint {
-			taints := health.Taints(healthOf(pool, device), effects[pool])
+			taints := health.Taints(healthOf(pool, device), effects[cmp.Or(governing[device], pool)])
 			for i := range taints {
 				taints[i].TimeAdded = added.carry(p.taintTimes, pools.Name(p.node, pool), device, taints[i], &now)
 			}
@@ -213,7 +227,7 @@ func (p *publisher) build(txn statedb.ReadTxn, watch *statedb.WatchSet,
 	}
 	var published []*tables.Pool
 	for name, devs := range assignment {
-		if _, ok := resources.Pools[pools.Name(p.node, name)]; !ok {
+		if _, ok := resources.Pools[pools.Name(p.node, name)]; !ok && len(held[name]) == len(devs) {
 			continue
 		}
 		pool := &tables.Pool{Name: name}

@@ -13,6 +13,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/health"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
@@ -81,7 +82,7 @@ func (p *publisher) faultsToPublish(txn statedb.ReadTxn, watch *statedb.WatchSet
 // addVanished adds prepared devices that have disappeared from the node, if their taint evicts pods. A taint has an
 // effect only while its device is in a slice.
 func (p *publisher) addVanished(txn statedb.ReadTxn, assignment pools.Assignment,
-	faults map[string]*tables.DeviceHealth, effects map[string]string,
+	faults map[string]*tables.DeviceHealth, effects map[string]string, configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig,
 ) {
 	for _, name := range slices.Sorted(maps.Keys(faults)) {
 		row, _, prepared := p.allocations.Get(txn, tables.AllocationsByDevice(name))
@@ -89,12 +90,13 @@ func (p *publisher) addVanished(txn statedb.ReadTxn, assignment pools.Assignment
 		if !prepared || there || row.Inventoried() != name || row.ShareID != "" {
 			continue
 		}
-		if slices.ContainsFunc(health.Taints(faults[name], effects[row.Pool]), func(t resourceapi.DeviceTaint) bool {
+		pool := pools.Governing(configs, row.Pool, row.PreparedDevice)
+		if slices.ContainsFunc(health.Taints(faults[name], effects[pool]), func(t resourceapi.DeviceTaint) bool {
 			return t.Effect == resourceapi.DeviceTaintEffectNoExecute
 		}) {
 			vanished := &tables.DRADevice{Name: name, Manager: row.Manager, Dev: row.PreparedDevice}
-			assignment[row.Pool] = append(assignment[row.Pool], vanished)
-			slices.SortFunc(assignment[row.Pool], func(a, b *tables.DRADevice) int { return cmp.Compare(a.Name, b.Name) })
+			assignment[pool] = append(assignment[pool], vanished)
+			slices.SortFunc(assignment[pool], func(a, b *tables.DRADevice) int { return cmp.Compare(a.Name, b.Name) })
 		}
 	}
 }

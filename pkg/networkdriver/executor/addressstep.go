@@ -16,7 +16,8 @@ import (
 )
 
 // AddressStep checks or obtains the IP addresses of an interface on its L2 segment, as an address probe or a DHCP
-// client does. It runs after all of a pod's interfaces have moved and before the pod's containers may start.
+// client does. It runs before the pod's containers may start: in a temporary network namespace while the pod has no
+// sandbox ([Executor.ConfirmAddresses]), or else after all of the pod's interfaces have moved.
 type AddressStep interface {
 	// Applies reports whether the step runs for the device. The executor calls it only for a device that has an
 	// interface and joins a network. It must not block, and its answer must not depend on what Run changes.
@@ -31,7 +32,7 @@ type AddressStep interface {
 	// happens when the sandbox stops, another device of the pod fails, or [MoveTimeout] has passed. After an error, all
 	// of the pod's devices return to the host and the attach is retried. The error does not mark the node as Degraded.
 	//
-	// Run is called for every attach of the interface. If the agent was killed before it opened the gate, the
+	// Every attach of the interface needs a call of its own. If the agent was killed before it opened the gate, the
 	// interface may already have the saved addresses.
 	Run(ctx context.Context, row *tables.DRAAllocation, save func(*types.Network) error) error
 }
@@ -53,13 +54,14 @@ func (e *Executor) addressSteps(row *tables.DRAAllocation) []AddressStep {
 
 // waitsForNetwork reports whether the attach of the row's device has to wait for an answer from the network.
 func (e *Executor) waitsForNetwork(row *tables.DRAAllocation) bool {
-	return len(e.addressSteps(row)) > 0
+	return len(e.addressSteps(row)) > 0 && !e.isConfirmed(row)
 }
 
 // configuresAfterMove reports whether the row's link enters a pod without its network's addresses and routes. A pod must
-// not answer for an address that a step has yet to confirm, and a bond's addresses belong to none of its members.
+// not answer for an address that a step has yet to confirm, and a bond's addresses belong to none of its members. A
+// confirmed lease has yet to be applied.
 func (e *Executor) configuresAfterMove(row *tables.DRAAllocation) bool {
-	return row.Config.Bond != nil || e.waitsForNetwork(row)
+	return row.Config.Bond != nil || e.waitsForNetwork(row) || row.Config.Lease() != nil && e.isConfirmed(row)
 }
 
 func withoutAddresses(config types.DeviceConfig) types.DeviceConfig {
@@ -113,8 +115,16 @@ func (e *Executor) complete(ctx context.Context, i podinterface.Interface, moves
 		}
 		return saveErr
 	}
-	for _, step := range e.addressSteps(i.Stored()) {
-		switch err := step.Run(ctx, i.Row(), save); {
+	var runs []func(context.Context, *tables.DRAAllocation, func(*types.Network) error) error
+	if m := moveOf(i.Stored(), moves); m == nil || !m.confirmed {
+		for _, step := range e.addressSteps(i.Stored()) {
+			runs = append(runs, step.Run)
+		}
+	} else if i.Config().Lease() != nil {
+		runs = append(runs, e.deps.Leases.Adopt)
+	}
+	for _, run := range runs {
+		switch err := run(ctx, i.Row(), save); {
 		case saveErr != nil:
 			return fmt.Errorf("change the device's addresses: %w", saveErr)
 		case err != nil:

@@ -25,7 +25,12 @@ func (e *Executor) AttachFor(ctx context.Context, s types.Sandbox, caller Caller
 		return err
 	}
 	return e.attempts.run(ctx, s, func(ctx context.Context) error {
-		rows, unlock, err := e.lockPod(ctx, s.PodUID)
+		var confirming []*attempt
+		rows, unlock, err := e.lockPodWith(ctx, s.PodUID, func(ctx context.Context, claims []kubetypes.UID) (func(), error) {
+			unlock, err := e.takeLocks(ctx, claims)
+			confirming = e.attempts.confirming(claims...)
+			return unlock, err
+		})
 		if err != nil {
 			return fmt.Errorf("pod %s: %w", s.Pod(), err)
 		}
@@ -36,15 +41,18 @@ func (e *Executor) AttachFor(ctx context.Context, s types.Sandbox, caller Caller
 		if err := e.deps.Links.CheckNetNS(s.NetNS); err != nil {
 			return fmt.Errorf("pod %s: %s: %w", s.Pod(), rows[0].Describe(), err)
 		}
-		return e.attachRows(ctx, rows, s, caller)
+		return e.attachRows(ctx, rows, s, caller, confirming)
 	})
 }
 
-// Attaching reports whether an attach to a sandbox of the pod is running.
+// Attaching reports whether an attach to a sandbox of the pod is running, or the confirmation that precedes it.
 func (e *Executor) Attaching(pod kubetypes.UID) bool { return e.attempts.running(pod) }
 
-// attachRows attaches the rows' devices. The caller must hold the locks of the rows' claims.
-func (e *Executor) attachRows(ctx context.Context, rows []*tables.DRAAllocation, s types.Sandbox, caller Caller) error {
+// attachRows attaches the rows' devices. The caller must hold the locks of the rows' claims, and name their
+// running confirmations.
+func (e *Executor) attachRows(ctx context.Context, rows []*tables.DRAAllocation, s types.Sandbox, caller Caller,
+	confirming []*attempt,
+) error {
 	var moves []*move
 	for _, row := range rows {
 		switch {
@@ -57,7 +65,7 @@ func (e *Executor) attachRows(ctx context.Context, rows []*tables.DRAAllocation,
 			moves = append(moves, e.forGuest(begin(row)))
 		}
 	}
-	if err := e.enter(ctx, claimsOf(rows), moves, s, caller); err != nil {
+	if err := e.enter(ctx, claimsOf(rows), moves, s, caller, confirming); err != nil {
 		if errors.Is(context.Cause(ctx), errSandboxStopped) {
 			err = errSandboxStopped
 			for _, m := range moves {
@@ -92,11 +100,15 @@ func (e *Executor) attachRows(ctx context.Context, rows []*tables.DRAAllocation,
 
 // enter brings the devices into the sandbox and opens their gates. The caller undoes a failure.
 func (e *Executor) enter(ctx context.Context, claims []kubetypes.UID, moves []*move, s types.Sandbox, caller Caller,
+	confirming []*attempt,
 ) error {
 	if err := e.checkRuntime(moves, s); err != nil {
+		cancelAll(confirming)
+		e.takeOver(ctx, confirming, moves)
 		return err
 	}
 	stopWatching := e.watchForDelay(claims, moves, s, caller)
+	e.takeOver(ctx, confirming, moves)
 	err := e.moveAll(ctx, moves, s)
 	openedEarly := stopWatching()
 	if err == nil {
@@ -127,7 +139,11 @@ func (e *Executor) moveAll(ctx context.Context, moves []*move, s types.Sandbox) 
 	if err := e.protect(moves, s); err != nil {
 		return err
 	}
-	concurrently(moves, func(m *move) { e.moveIn(ctx, m, s) })
+	concurrently(moves, func(m *move) {
+		start := e.deps.Clock.Now()
+		e.moveIn(ctx, m, s)
+		e.metrics.observe("attach", e.deps.Clock.Now().Sub(start), m.err)
+	})
 	if err := firstError(moves); err != nil {
 		return err
 	}
@@ -146,9 +162,6 @@ func (e *Executor) moveAll(ctx context.Context, moves []*move, s types.Sandbox) 
 
 // moveIn moves one device into the sandbox, from the host or from a former sandbox of the pod.
 func (e *Executor) moveIn(ctx context.Context, m *move, s types.Sandbox) {
-	start := e.deps.Clock.Now()
-	defer func() { e.metrics.observe("attach", e.deps.Clock.Now().Sub(start), m.err) }()
-
 	if former := m.now.Attachment; former != nil {
 		// The pod's sandbox was recreated and the old one has not been stopped yet.
 		if err := e.moveOut(ctx, m, former.NetNS); err != nil {
@@ -166,7 +179,11 @@ func (e *Executor) moveIn(ctx context.Context, m *move, s types.Sandbox) {
 		m.now.Attachment = inSandbox(s, &types.Attachment{})
 		return
 	}
+	m.confirmed = e.isConfirmed(m.now)
 	config, incomplete := configWithMAC(m.now), e.configuresAfterMove(m.now)
+	if s.ID == "" { // Nothing uses RDMA in a temporary namespace, and such a device is slow to move.
+		config.RDMA = false
+	}
 	if incomplete {
 		config = withoutAddresses(config)
 	}

@@ -19,6 +19,7 @@ var errSandboxStopped = errors.New("the sandbox stopped while its devices were b
 
 // attempts tracks the attaches that are running or waiting for their locks. An attach can take many seconds, so a
 // second caller shares its result instead of queueing another attach, and stopping the sandbox cancels the attach.
+// It also tracks the confirmations, which are the first part of an attach.
 type attempts struct {
 	mu   sync.Mutex // guards list
 	list []*attempt
@@ -26,7 +27,9 @@ type attempts struct {
 
 type attempt struct {
 	sandbox types.Sandbox
-	cancel  context.CancelCauseFunc
+	// confirms is the claim of a confirmation, whose sandbox names only the pod. It is empty for an attach.
+	confirms kubetypes.UID
+	cancel   context.CancelCauseFunc
 	// done is closed after err is set.
 	done chan struct{}
 	err  error
@@ -34,25 +37,32 @@ type attempt struct {
 
 // run calls attach with a context that [attempts.cancel] ends.
 func (l *attempts) run(ctx context.Context, s types.Sandbox, attach func(context.Context) error) error {
-	a := &attempt{sandbox: s, done: make(chan struct{})}
-	ctx, a.cancel = context.WithCancelCause(ctx)
-	l.mu.Lock()
-	l.list = append(l.list, a)
-	l.mu.Unlock()
-	defer func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.list = slices.DeleteFunc(l.list, func(other *attempt) bool { return other == a })
-		a.cancel(nil)
-		close(a.done)
-	}()
+	ctx, a := l.begin(ctx, s, "")
+	defer l.end(a)
 	a.err = attach(ctx)
 	return a.err
 }
 
+func (l *attempts) begin(ctx context.Context, s types.Sandbox, confirms kubetypes.UID) (context.Context, *attempt) {
+	a := &attempt{sandbox: s, confirms: confirms, done: make(chan struct{})}
+	ctx, a.cancel = context.WithCancelCause(ctx)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.list = append(l.list, a)
+	return ctx, a
+}
+
+func (l *attempts) end(a *attempt) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.list = slices.DeleteFunc(l.list, func(other *attempt) bool { return other == a })
+	a.cancel(nil)
+	close(a.done)
+}
+
 // join waits for a running attach to the sandbox and returns its error. It returns nil if there is none.
 func (l *attempts) join(ctx context.Context, s types.Sandbox) error {
-	running := l.find(func(other types.Sandbox) bool { return other.ID == s.ID })
+	running := l.find(func(a *attempt) bool { return a.sandbox.ID == s.ID })
 	if len(running) == 0 {
 		return nil
 	}
@@ -66,17 +76,30 @@ func (l *attempts) join(ctx context.Context, s types.Sandbox) error {
 
 // cancel ends the context of every attach to the sandbox.
 func (l *attempts) cancel(s types.Sandbox) {
-	for _, a := range l.find(func(other types.Sandbox) bool { return other.ID == s.ID }) {
+	cancelAll(l.find(func(a *attempt) bool { return a.sandbox.ID == s.ID }))
+}
+
+func cancelAll(running []*attempt) {
+	for _, a := range running {
 		a.cancel(errSandboxStopped)
 	}
 }
 
 func (l *attempts) running(pod kubetypes.UID) bool {
-	return len(l.find(func(s types.Sandbox) bool { return s.PodUID == pod })) > 0
+	return len(l.find(func(a *attempt) bool { return a.sandbox.PodUID == pod })) > 0
 }
 
-func (l *attempts) find(match func(types.Sandbox) bool) []*attempt {
+func (l *attempts) isConfirming(pod kubetypes.UID) bool {
+	return len(l.find(func(a *attempt) bool { return a.confirms != "" && a.sandbox.PodUID == pod })) > 0
+}
+
+// confirming returns the running confirmations of the claims.
+func (l *attempts) confirming(claims ...kubetypes.UID) []*attempt {
+	return l.find(func(a *attempt) bool { return a.confirms != "" && slices.Contains(claims, a.confirms) })
+}
+
+func (l *attempts) find(match func(*attempt) bool) []*attempt {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(l.list), func(a *attempt) bool { return !match(a.sandbox) })
+	return slices.DeleteFunc(slices.Clone(l.list), func(a *attempt) bool { return !match(a) })
 }

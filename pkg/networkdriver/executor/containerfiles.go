@@ -121,6 +121,9 @@ func (e *Executor) updateMetadata(claims []kubetypes.UID, moves []*move) error {
 
 // Redescribe rewrites a claim's metadata files after another writer may have replaced them.
 func (e *Executor) Redescribe(ctx context.Context, uid kubetypes.UID) error {
+	if len(e.attempts.confirming(uid)) > 0 {
+		return nil // the attach follows, and updates the files
+	}
 	claim, err := e.Lock(ctx, uid)
 	if err != nil {
 		return err

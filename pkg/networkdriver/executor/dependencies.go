@@ -41,7 +41,7 @@ type Dependencies struct {
 	// to restart each of the pod's containers after a failure.
 	EarlyGate EarlyGate
 	Restarts  func(pod kubetypes.UID) bool
-	// HookGivesUp reports whether the gate hook waits only briefly on this runtime. It may be nil.
+	// HookGivesUp reports whether the gate hook is disabled, or waits only briefly on this runtime. It may be nil.
 	HookGivesUp func() bool
 	// Policies is needed only for networks that enforce policy.
 	Policies Policies
@@ -49,6 +49,9 @@ type Dependencies struct {
 	AuditPolicy func(*tables.DRAAllocation) tables.PolicyState
 	// VM returns the virtual machine that a pod runs, if that is known. It must not block, and may be nil.
 	VM func(pod kubetypes.UID) kubevirt.VM
+	// MayChangeMAC reports whether the pod of a device that is about to be prepared may change the device's MAC address.
+	// If it is nil, every pod may.
+	MayChangeMAC func(context.Context, *tables.DRAAllocation) bool
 	// Tune applies a network's tuning ahead of the attach, and returns what the card has not kept. It may be nil.
 	Tune func(*tables.DRAAllocation) ([]tuning.Deviation, error)
 	// FindPTPClock is needed only for the parameter clock.

@@ -122,6 +122,10 @@ func (e *Executor) takeLink(ctx context.Context, netns string, row *tables.DRAAl
 	}
 	start := e.deps.Clock.Now()
 	defer func() { e.metrics.observe("detach", e.deps.Clock.Now().Sub(start), err) }()
+	return e.detachLink(ctx, netns, row)
+}
+
+func (e *Executor) detachLink(ctx context.Context, netns string, row *tables.DRAAllocation) error {
 	if err := e.deps.Links.Detach(ctx, netns, row.PreparedDevice); err != nil && !errors.Is(err, podnet.ErrLinkGone) {
 		return stage.In("move", err)
 	}

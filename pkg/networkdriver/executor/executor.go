@@ -8,7 +8,7 @@
 // The executor is the only writer of the allocation table, whose rows describe prepared devices. A row is added by
 // [Claim.Prepare] or, after a restart, by [Executor.Restore]. [Executor.AttachFor] and [Executor.Detach] move its link,
 // and [Claim.Release] deletes it. Every step holds the locks of its claims from its first read of a row to its last
-// change.
+// change, except for [Executor.ConfirmAddresses].
 // A device that is being released is never attached again, even if the release fails halfway.
 package executor
 
@@ -161,7 +161,7 @@ type Claim struct {
 
 // Lock waits until no other caller holds the claim's lock, or until the context ends. The claim need not have rows.
 func (e *Executor) Lock(ctx context.Context, claim kubetypes.UID) (*Claim, error) {
-	unlock, err := e.locks.Lock(ctx, claim)
+	unlock, err := e.lockAll(ctx, []kubetypes.UID{claim})
 	if err != nil {
 		return nil, fmt.Errorf("wait for an earlier call for the same claim: %w", err)
 	}
@@ -171,9 +171,15 @@ func (e *Executor) Lock(ctx context.Context, claim kubetypes.UID) (*Claim, error
 // lockPod takes the locks of all of the pod's claims, and returns the pod's current rows in the order of their keys.
 func (e *Executor) lockPod(ctx context.Context, pod kubetypes.UID,
 ) (rows []*tables.DRAAllocation, unlock func(), err error) {
+	return e.lockPodWith(ctx, pod, e.lockAll)
+}
+
+func (e *Executor) lockPodWith(ctx context.Context, pod kubetypes.UID,
+	lock func(context.Context, []kubetypes.UID) (unlock func(), _ error),
+) (rows []*tables.DRAAllocation, unlock func(), err error) {
 	for {
 		claims := claimsOf(e.RowsOfPod(pod))
-		if unlock, err = e.lockAll(ctx, claims); err != nil {
+		if unlock, err = lock(ctx, claims); err != nil {
 			return nil, nil, fmt.Errorf("%w: %w", errPodBusy, err)
 		}
 		rows = e.RowsOfPod(pod)
@@ -190,7 +196,26 @@ func (e *Executor) RowsOfPod(pod kubetypes.UID) []*tables.DRAAllocation {
 	return statedb.Collect(e.table.List(e.db.ReadTxn(), tables.AllocationsByPod(pod)))
 }
 
+// lockAll takes the claims' locks once none of the claims has a confirmation. It holds no lock while it waits for one.
 func (e *Executor) lockAll(ctx context.Context, claims []kubetypes.UID) (unlock func(), err error) {
+	for {
+		if unlock, err = e.takeLocks(ctx, claims); err != nil {
+			return nil, err
+		}
+		running := e.attempts.confirming(claims...)
+		if len(running) == 0 {
+			return unlock, nil
+		}
+		unlock()
+		select {
+		case <-running[0].done:
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+func (e *Executor) takeLocks(ctx context.Context, claims []kubetypes.UID) (unlock func(), err error) {
 	var held []func()
 	unlock = func() {
 		for _, unlock := range held {
@@ -291,6 +316,13 @@ func (e *Executor) edit(row *tables.DRAAllocation, edit func(*tables.DRAAllocati
 		return now
 	}})
 	return now, err
+}
+
+// editOrLog is [Executor.edit] for a caller that goes on after a failure.
+func (e *Executor) editOrLog(row *tables.DRAAllocation, edit func(*tables.DRAAllocation)) {
+	if _, err := e.edit(row, edit); err != nil {
+		e.log.Error("Cannot write a row of the allocation table", "error", err)
+	}
 }
 
 // setError records in the row why the last step failed.

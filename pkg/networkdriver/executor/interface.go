@@ -208,7 +208,7 @@ func (e *Executor) interfacesOf(moves []*move) (all []podinterface.Interface) {
 func (e *Executor) keep(i podinterface.Interface, moves []*move) {
 	if m := moveOf(i.Stored(), moves); m != nil {
 		m.now = i.Stored()
-	} else if _, err := e.edit(i.Stored(), func(r *tables.DRAAllocation) { r.Config = i.Config() }); err != nil {
-		e.log.Error("Cannot write a row of the allocation table", "error", err)
+	} else {
+		e.editOrLog(i.Stored(), func(r *tables.DRAAllocation) { r.Config = i.Config() })
 	}
 }

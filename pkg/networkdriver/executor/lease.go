@@ -21,8 +21,8 @@ type Leases interface {
 	// Successor makes one attempt to get what replaces the row's lease: the renewed lease, no lease once the lease has
 	// ended, or a new lease after that.
 	Successor(ctx context.Context, row *tables.DRAAllocation) (*types.Lease, error)
-	// FindServer returns an error if no server offers a usable lease. It requests none.
-	FindServer(ctx context.Context, row *tables.DRAAllocation) error
+	// Adopt is the [AddressStep.Run] of an interface that got its lease in another network namespace. It sends nothing.
+	Adopt(ctx context.Context, row *tables.DRAAllocation, save func(*types.Network) error) error
 	// Release tells the server that the row's lease is no longer in use. It does not wait for an answer.
 	Release(ctx context.Context, row *tables.DRAAllocation) error
 	// AwaitCarrier waits a few seconds at most until a link that was just brought up can send.
@@ -102,7 +102,7 @@ func snapshots(rows []*tables.DRAAllocation) (copies []*tables.DRAAllocation) {
 }
 
 // releaseLease takes the leased address, if any, from the pod and then returns it to the server. The journal keeps the
-// lease, which does no harm, because every attach asks a server.
+// lease, which does no harm, because a later run of the agent asks a server before each attach.
 func (e *Executor) releaseLease(ctx context.Context, i podinterface.Interface) error {
 	lease := i.Config().Lease()
 	if lease == nil || i.Link() == nil {
@@ -131,6 +131,27 @@ func (e *Executor) releaseWithoutPod(ctx context.Context, i podinterface.Interfa
 		}
 	})
 	return errors.Join(err, unsent)
+}
+
+// dropLease releases the lease of a device in a temporary network namespace, whose link does not have the address.
+func (e *Executor) dropLease(ctx context.Context, m *move) {
+	i := podinterface.Interface{Members: []*tables.DRAAllocation{m.now}}
+	if i.Config().Lease() != nil && mayRelease(i) {
+		e.logUnreleased(i, e.deps.Leases.Release(context.WithoutCancel(ctx), m.now))
+	}
+	m.now = m.now.With(func(r *tables.DRAAllocation) { r.Config = r.Config.WithLease(nil) })
+}
+
+// releaseUnusedLease releases a confirmed lease whose pod has had no sandbox. The caller must hold the claim's lock.
+func (e *Executor) releaseUnusedLease(ctx context.Context, row *tables.DRAAllocation) {
+	i := podinterface.Interface{Members: []*tables.DRAAllocation{row}}
+	if row.Progress.ConfirmedUntil.IsZero() || row.Config.Lease() == nil || !mayRelease(i) {
+		return
+	}
+	m := e.forGuest(begin(row))
+	e.logUnreleased(i, e.releaseWithoutPod(ctx, i, m))
+	m.now.Config, m.now.Progress = m.now.Config.WithLease(nil), tables.Progress{}
+	e.commit([]*move{m})
 }
 
 func (e *Executor) logUnreleased(i podinterface.Interface, err error) {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -42,8 +43,8 @@ func (l fakeLeases) Successor(context.Context, *tables.DRAAllocation) (*types.Le
 	return leaseOf("192.0.2.60/24"), nil
 }
 
-func (l fakeLeases) FindServer(_ context.Context, row *tables.DRAAllocation) error {
-	return l.enter("find a server in " + row.Attachment.NetNS)
+func (l fakeLeases) Adopt(_ context.Context, row *tables.DRAAllocation, _ func(*types.Network) error) error {
+	return l.enter("adopt the lease in " + row.Attachment.NetNS)
 }
 
 func (l fakeLeases) AwaitCarrier(_ context.Context, a *types.Attachment) error {
@@ -53,7 +54,7 @@ func (l fakeLeases) AwaitCarrier(_ context.Context, a *types.Attachment) error {
 func (w *fakeNode) InTemporaryNetNS(use func(string) error) error { return use("/temporary") }
 
 func leaseOf(address string) *types.Lease {
-	return &types.Lease{Address: netip.MustParsePrefix(address)}
+	return &types.Lease{Address: netip.MustParsePrefix(address), Renew: time.Now().Add(time.Minute)}
 }
 
 // newLeaseFixture prepares device a in a network with DHCP, whose server leases 192.0.2.50.

@@ -4,6 +4,7 @@
 package executor
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/cilium/networkdriver/pkg/k8s/pods/macseed"
@@ -35,6 +36,16 @@ func configWithMAC(row *tables.DRAAllocation) types.DeviceConfig {
 	config.MAC, config.MACIsDerived = macseed.Address(seed), config.Bond == nil
 	if info := device.InfoOf(row.PreparedDevice); !info.Supports("mac") || info.Validate(config) != nil {
 		return row.Config
+	}
+	return config
+}
+
+// configForSnapshot is [configWithMAC], and also tells a VF whether its PF may fix its address. KubeVirt gives the
+// address of a virtual machine's interface to the guest, and the interface another one.
+func (e *Executor) configForSnapshot(ctx context.Context, row *tables.DRAAllocation) types.DeviceConfig {
+	config := configWithMAC(row)
+	if e.deps.MayChangeMAC != nil && device.InfoOf(row.PreparedDevice).VF.PFName != "" {
+		config.KeepsMAC = !e.deps.MayChangeMAC(ctx, row) && e.guestOf(row) == types.NoGuest
 	}
 	return config
 }

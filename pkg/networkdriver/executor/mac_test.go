@@ -4,6 +4,7 @@
 package executor
 
 import (
+	"context"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -84,5 +85,21 @@ func TestTargetWithAnotherMACIsWarned(t *testing.T) {
 		}
 		f.warnIfNotInherited(row)
 		require.Regexp(t, want, events.message)
+	}
+}
+
+func TestOnlyOrdinaryPodKeepsMACOfVF(t *testing.T) {
+	e := &Executor{deps: Dependencies{
+		MayChangeMAC: func(_ context.Context, row *tables.DRAAllocation) bool { return row.PodUID == "router" },
+		VM: func(pod kubetypes.UID) kubevirt.VM {
+			var vm kubevirt.VM
+			vm.LacksPodNetwork = pod == "launcher"
+			return vm
+		},
+	}}
+	vf := devicetest.Device{Description: device.Info{VF: device.VF{PFName: "ens1f0"}}}
+	for pod, keeps := range map[kubetypes.UID]bool{"ordinary": true, "router": false, "launcher": false} {
+		row := &tables.DRAAllocation{PodUID: pod, PreparedDevice: vf}
+		require.Equal(t, keeps, e.configForSnapshot(t.Context(), row).KeepsMAC, pod)
 	}
 }

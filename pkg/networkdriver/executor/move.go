@@ -28,6 +28,8 @@ type move struct {
 	absent bool
 	// filteredAs is the interface name for which rules are installed, if any.
 	filteredAs string
+	// confirmed is true if the device has entered its pod with addresses that need no further address step.
+	confirmed bool
 	// setUpAgain is true if the device had to be set up again.
 	setUpAgain bool
 	// harm is why the device must leave its pod, after a drift that the agent could not correct.

@@ -38,6 +38,9 @@ func (c *Claim) Prepare(ctx context.Context, plan tables.Plan) error {
 	if err != nil && len(plan.Stale) > 0 {
 		c.exec.deps.Status.Withdraw(plan.Claim) // the status must not list the released devices
 	}
+	if err == nil {
+		c.exec.deps.Spoofing.Prepare(c.Rows())
+	}
 	return err
 }
 
@@ -156,7 +159,8 @@ func (e *Executor) setUpAll(ctx context.Context, rows []*tables.DRAAllocation) (
 // setUp writes the device's original state to the journal, allocates its addresses and sets it up. After a failure it
 // returns the row if the caller has to release the device, and nil if nothing is left behind.
 func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*tables.DRAAllocation, error) {
-	found, err := e.deps.Devices.Snapshot(ctx, row.PreparedDevice, configWithMAC(row))
+	config := e.configForSnapshot(ctx, row)
+	found, err := e.deps.Devices.Snapshot(ctx, row.PreparedDevice, config)
 	if err != nil {
 		return nil, stage.In("setup", err)
 	}
@@ -203,7 +207,7 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 		case committed:
 			return nil, errors.Join(err, checkpoint(existing))
 		case existing != nil:
-		case row.Config.Driver != "", row.Config.RDMA, row.Config.MAC != "":
+		case row.Config.Driver != "", row.Config.RDMA, row.Config.MAC != "", config.KeepsMAC && config.MAC != "":
 			return row, err // PrepareDevice may have unbound the driver, and only ReleaseDevice binds it again
 		default:
 			e.deps.Addresses.Release(context.WithoutCancel(ctx), row)

@@ -61,6 +61,7 @@ func (c *Claim) free(ctx context.Context, row *tables.DRAAllocation) error {
 			return c.Drop(ctx, row)
 		}
 	}
+	c.exec.releaseUnusedLease(ctx, row)
 	row, err := c.exec.edit(row, beginRelease)
 	if row == nil || err != nil {
 		return err

@@ -90,7 +90,7 @@ func (e *Executor) earlyGates(claims []kubetypes.UID, s types.Sandbox) (gates []
 	needsAddress := func(r *tables.DRAAllocation) bool {
 		return r.Config.RDMAEnv && r.Inventoried() != r.DeviceName && e.waitsForNetwork(r)
 	}
-	if e.deps.HookGivesUp != nil && e.deps.HookGivesUp() && slices.ContainsFunc(e.RowsOfPod(s.PodUID), e.waitsForNetwork) {
+	if e.hookGivesUp() && slices.ContainsFunc(e.RowsOfPod(s.PodUID), e.waitsForNetwork) {
 		return nil
 	}
 	for _, claim := range claims {
@@ -104,6 +104,15 @@ func (e *Executor) earlyGates(claims []kubetypes.UID, s types.Sandbox) (gates []
 	return gates
 }
 
+func (e *Executor) hookGivesUp() bool { return e.deps.HookGivesUp != nil && e.deps.HookGivesUp() }
+
+// canWaitForNetwork predicts whether [Executor.earlyGates] will let the pod's containers wait for an address step. The
+// files and variables for RDMA may be known only after the attach.
+func (e *Executor) canWaitForNetwork(pod kubetypes.UID) bool {
+	return e.deps.EarlyGate != nil && e.deps.Restarts(pod) && !e.hookGivesUp() &&
+		!slices.ContainsFunc(e.RowsOfPod(pod), func(r *tables.DRAAllocation) bool { return r.Config.RDMA || r.Error != "" })
+}
+
 func (e *Executor) markDelayed(gates []cdi.Gate, moves []*move, s types.Sandbox) {
 	hookWaits := len(gates) > 0
 	for _, gate := range gates {
@@ -115,12 +124,7 @@ func (e *Executor) markDelayed(gates []cdi.Gate, moves []*move, s types.Sandbox)
 		}
 	}
 	for _, m := range moves {
-		_, err := e.edit(m.row, func(r *tables.DRAAllocation) {
-			r.Progress.AttachingTo, r.Progress.HookWaits = s.ID, hookWaits
-		})
-		if err != nil {
-			e.log.Error("Cannot write a row of the allocation table", "error", err)
-		}
+		e.editOrLog(m.row, func(r *tables.DRAAllocation) { r.Progress.AttachingTo, r.Progress.HookWaits = s.ID, hookWaits })
 	}
 }
 

@@ -18,6 +18,10 @@ import (
 // SpoofFilter keeps pods from forging the sources of their frames. The parameter pod has all devices of the
 // interface's pod.
 type SpoofFilter interface {
+	// Prepare does the slow work for the devices' rules ahead of their attach.
+	Prepare(rows []*tables.DRAAllocation)
+	// Resume protects an interface that has entered its pod under an earlier agent, and returns its state.
+	Resume(i podinterface.Interface, pod []*tables.DRAAllocation) tables.SpoofingState
 	// Apply brings an interface's rules up to date. isNew is true if one of its links has just entered the pod.
 	Apply(i podinterface.Interface, pod []*tables.DRAAllocation, isNew bool) (tables.SpoofingState, error)
 	// Outdated reports from memory whether Apply has work to do.
@@ -25,6 +29,12 @@ type SpoofFilter interface {
 }
 
 type noSpoofFilter struct{}
+
+func (noSpoofFilter) Prepare([]*tables.DRAAllocation) {}
+
+func (noSpoofFilter) Resume(podinterface.Interface, []*tables.DRAAllocation) tables.SpoofingState {
+	return tables.SpoofingState{}
+}
 
 func (noSpoofFilter) Outdated(podinterface.Interface, []*tables.DRAAllocation) bool { return false }
 
@@ -43,8 +53,30 @@ func (e *Executor) filterSources(i podinterface.Interface) (podinterface.Interfa
 
 // filterMoves installs the rules of the moves' interfaces, which are those of one pod.
 func (e *Executor) filterMoves(moves []*move, areNew bool) error {
+	e.filterEach(moves, func(i podinterface.Interface, pod []*tables.DRAAllocation, members []*move) {
+		state, err := e.deps.Spoofing.Apply(i, pod, areNew)
+		for _, m := range members {
+			m.now.Spoofing, m.err = state, stage.In("policy", err)
+		}
+	})
+	return firstError(moves)
+}
+
+// resumeFilters is for the devices of one pod that the agent finds there after a start. It runs before their rows say
+// that they are in place, and so before the agent lets the runtime create another container.
+func (e *Executor) resumeFilters(moves []*move) {
+	e.filterEach(moves, func(i podinterface.Interface, pod []*tables.DRAAllocation, members []*move) {
+		state := e.deps.Spoofing.Resume(i, pod)
+		for _, m := range members {
+			m.now.Spoofing = state
+		}
+	})
+}
+
+// filterEach calls do for each interface of the moves, with the pod's devices as the moves leave them.
+func (e *Executor) filterEach(moves []*move, do func(i podinterface.Interface, pod []*tables.DRAAllocation, members []*move)) {
 	if len(moves) == 0 {
-		return nil
+		return
 	}
 	pod := e.RowsOfPod(moves[0].row.PodUID)
 	for n, row := range pod {
@@ -53,14 +85,14 @@ func (e *Executor) filterMoves(moves []*move, areNew bool) error {
 		}
 	}
 	for _, i := range e.interfacesOf(moves) {
-		state, err := e.deps.Spoofing.Apply(i, pod, areNew)
+		var members []*move
 		for _, member := range i.Members {
 			if m := moveOf(member, moves); m != nil {
-				m.now.Spoofing, m.err = state, stage.In("policy", err)
+				members = append(members, m)
 			}
 		}
+		do(i, pod, members)
 	}
-	return firstError(moves)
 }
 
 // SpoofFilterOutdated reports whether [Executor.UpdateSpoofFilter] has work to do for the rows of a claim.
@@ -87,7 +119,7 @@ func (e *Executor) UpdateSpoofFilter(ctx context.Context, uid kubetypes.UID) err
 		filtered, failure := e.filterSources(i)
 		err, changes = errors.Join(err, failure), append(changes, put(filtered.Stored()))
 		// The former rules have dropped the kernel's own announcement of a new MAC address.
-		if failure == nil && !i.Stored().Progress.DescribedAt.IsZero() {
+		if failure == nil && i.Link() != nil && !i.Stored().Progress.DescribedAt.IsZero() {
 			e.deps.Links.Announce(i.Link(), i.Config())
 		}
 	}

@@ -19,6 +19,15 @@ import (
 // fakeSpoofFilter has rules that depend on the addresses. Its state names them.
 type fakeSpoofFilter struct{ *fakeNode }
 
+func (s fakeSpoofFilter) Prepare(rows []*tables.DRAAllocation) {
+	_ = s.enter(fmt.Sprint("prepare rules for ", len(rows)))
+}
+
+func (s fakeSpoofFilter) Resume(podinterface.Interface, []*tables.DRAAllocation) tables.SpoofingState {
+	_ = s.enter("resume rules")
+	return tables.SpoofingState{Message: "resumed"}
+}
+
 func (fakeSpoofFilter) Outdated(i podinterface.Interface, _ []*tables.DRAAllocation) bool {
 	return i.Stored().Spoofing.Message != fmt.Sprint(i.Addresses())
 }
@@ -57,6 +66,17 @@ func TestRulesAgainstSpoofingPrecedeEachAddress(t *testing.T) {
 	require.Zero(t, f.row("a").Spoofing)
 }
 
+func TestPrepareReadiesTheRules(t *testing.T) {
+	f := newFixture(t)
+	f.deps.Spoofing = fakeSpoofFilter{f.node}
+	row, _ := f.newRow("pod", "a", 1)
+	claim, err := f.Lock(t.Context(), row.ClaimUID)
+	require.NoError(t, err)
+	defer claim.Unlock()
+	require.NoError(t, claim.Prepare(t.Context(), tables.Plan{Claim: row.ClaimRef(), SetUp: []*tables.DRAAllocation{row}}))
+	require.Contains(t, f.node.takeCalls(), "prepare rules for 1")
+}
+
 func TestRestartCreatesRulesOnlyBehindAClosedGate(t *testing.T) {
 	for _, wasOpened := range []bool{false, true} {
 		f, pod := newFixture(t), newSandbox("pod", "s1")
@@ -70,6 +90,8 @@ func TestRestartCreatesRulesOnlyBehindAClosedGate(t *testing.T) {
 		f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
 		require.Equal(t, !wasOpened, slices.Contains(f.node.takeCalls(), "create rules []"))
 		require.Equal(t, wasOpened, f.SpoofFilterOutdated(f.rows()))
+		require.True(t, f.InPlace("pod", pod.ID))
+		require.Equal(t, wasOpened, f.row("a").Spoofing.Message == "resumed", "as soon as containers may start")
 
 		require.NoError(t, f.UpdateSpoofFilter(t.Context(), f.row("a").ClaimUID))
 		require.Equal(t, wasOpened, slices.Contains(f.node.takeCalls(), "update rules []"))

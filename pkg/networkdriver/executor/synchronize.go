@@ -89,6 +89,10 @@ func (e *Executor) syncPod(ctx context.Context, uid kubetypes.UID, sandboxes []t
 	freeSlot, stopWaiting = sync.OnceFunc(freeSlot), sync.OnceFunc(stopWaiting)
 	defer stopWaiting()
 	defer freeSlot()
+	// The sandbox may appear while a confirmation holds the locks. This older list would then take its devices away.
+	if e.attempts.isConfirming(uid) && !slices.ContainsFunc(sandboxes, func(s types.Sandbox) bool { return s.NetNS != "" }) {
+		return nil
+	}
 	if e.Attaching(uid) {
 		freeSlot()
 		stopWaiting()
@@ -121,7 +125,7 @@ func (e *Executor) attachMissing(ctx context.Context, rows []*tables.DRAAllocati
 		return nil
 	}
 	err := e.attempts.run(ctx, target,
-		func(ctx context.Context) error { return e.attachRows(ctx, rows, target, Caller{}) })
+		func(ctx context.Context) error { return e.attachRows(ctx, rows, target, Caller{}, nil) })
 	if err == nil || errors.Is(err, errSandboxStopped) {
 		return nil
 	}
@@ -159,6 +163,9 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 			m.now.Attachment.Loss = loss
 		}
 	}
+	e.resumeFilters(filter(moves, func(m *move) bool {
+		return inPlace[m] && m.row.Attachment == nil && m.now.Spoofing == (tables.SpoofingState{})
+	}))
 	// A gate closes even if the device cannot be attached again.
 	e.closeGates(filter(moves, func(m *move) bool { return m.absent }), moves...)
 	var (
@@ -211,9 +218,7 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 // fail records in the rows why their pod's containers are blocked. The periodic drift check tries to fix the cause.
 func (e *Executor) fail(rows []*tables.DRAAllocation, failure error) {
 	for _, row := range rows {
-		if _, err := e.edit(row, func(now *tables.DRAAllocation) { setError(now, failure) }); err != nil {
-			e.log.Error("Cannot write a row of the allocation table", "error", err)
-		}
+		e.editOrLog(row, func(now *tables.DRAAllocation) { setError(now, failure) })
 	}
 }
 

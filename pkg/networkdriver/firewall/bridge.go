@@ -12,8 +12,8 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
+	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
 // Master is the bond, bridge or VRF that an interface belongs to. It is zero if there is none.
@@ -101,9 +101,8 @@ func laterFragment(f family) part {
 // checkGuestSource keeps a guest from posing as a peer or as a router. Unlike a pod without NET_RAW, a guest can also
 // forge ARP and neighbor discovery.
 func (b *builder) checkGuestSource(chain *nftables.Chain) {
-	const routerAdvertisement, neighborAdvertisement, redirect = 134, 136, 137
-	b.rule(chain, icmpv6(routerAdvertisement, routerAdvertisement), drop(netpolicy.Egress))
-	b.rule(chain, icmpv6(redirect, redirect), drop(netpolicy.Egress))
+	b.rule(chain, icmpv6(routerAdvertisement, routerAdvertisement), b.drop(traffic.StrictSource))
+	b.rule(chain, icmpv6(redirect, redirect), b.drop(traffic.StrictSource))
 	if len(b.t.Addresses) == 0 {
 		return
 	}
@@ -111,7 +110,7 @@ func (b *builder) checkGuestSource(chain *nftables.Chain) {
 	advertised := append(icmpv6(neighborAdvertisement, neighborAdvertisement), header(8, 16)...)
 	targets := b.chain("advertised")
 	for _, router := range b.t.Routers {
-		b.rule(targets, advertised, equals(router.AsSlice()...), drop(netpolicy.Egress))
+		b.rule(targets, advertised, equals(router.AsSlice()...), b.drop(traffic.StrictSource))
 	}
 	b.rule(targets, advertised, linkLocal(), leave())
 	for _, addr := range append([]netip.Addr{netip.IPv4Unspecified()}, b.t.Addresses...) {
@@ -121,7 +120,7 @@ func (b *builder) checkGuestSource(chain *nftables.Chain) {
 			b.rule(targets, advertised, equals(addr.AsSlice()...), leave())
 		}
 	}
-	b.rule(targets, drop(netpolicy.Egress))
+	b.rule(targets, b.drop(traffic.StrictSource))
 	if b.t.hasAddress(ipv6) {
 		b.rule(chain, icmpv6(neighborAdvertisement, neighborAdvertisement), jumpTo(targets))
 	} else {
@@ -132,10 +131,10 @@ func (b *builder) checkGuestSource(chain *nftables.Chain) {
 		b.rule(chain, etherType(unix.ETH_P_ARP), accept())
 	}
 	for _, router := range b.t.Routers {
-		b.rule(chain, b.source(ipv6), equals(router.AsSlice()...), drop(netpolicy.Egress))
+		b.rule(chain, b.source(ipv6), equals(router.AsSlice()...), b.drop(traffic.StrictSource))
 	}
 	b.acceptOwnSources(chain)
 	b.acceptDHCPRequests(chain)
 	b.rule(chain, etherType(unix.ETH_P_RARP), accept())
-	b.rule(chain, drop(netpolicy.Egress))
+	b.rule(chain, b.drop(traffic.StrictSource))
 }

@@ -18,6 +18,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
 // hooks are the base chains. Prerouting and postrouting see forwarded packets too, and the real interface in a VRF.
@@ -40,24 +41,23 @@ const elementsPerMessage = 400
 // builder queues the changes to one table.
 type builder struct {
 	*conn
-	t Table
+	kernel Kernel
+	t      Table
 	// suffix distinguishes the chains and sets from those that they replace.
 	suffix string
 	sets   uint32
 	// inbound and outbound apply the rules to the packets of the interface.
 	inbound, outbound *nftables.Chain
-	err               error
+	// dropped records dropped packets, and counted lists the counters. [builder.drop] adds both.
+	dropped *nftables.Chain
+	counted []traffic.Cause
+	err     error
 }
 
-func counterName(d netpolicy.Direction) string { return d.String() + "-drops" }
-
 // prepare queues the table with its sets and the policy's chains. No packet reaches them before [builder.activate].
-func (c *conn) prepare(t Table, before Generation) *builder {
-	b := &builder{conn: c, t: t, suffix: fmt.Sprintf("-g%d", before+1)}
+func (c *conn) prepare(k Kernel, t Table, before Generation) *builder {
+	b := &builder{conn: c, kernel: k, t: t, suffix: fmt.Sprintf("-g%d", before+1)}
 	b.AddTable(b.table)
-	for d := range netpolicy.Directions {
-		b.AddObj(&nftables.CounterObj{Table: b.table, Name: counterName(d)})
-	}
 	if t.Layer == IP || t.Layer == Bridge {
 		b.policy()
 	}
@@ -74,8 +74,8 @@ func (b *builder) activate() error {
 	case Raw:
 		b.buildRaw()
 	case ClosedBridge:
-		b.rule(b.hook("receive"), indexed(expr.MetaKeyIIF, b.t.Index), drop(netpolicy.Ingress))
-		b.rule(b.hook("send"), indexed(expr.MetaKeyOIF, b.t.Index), drop(netpolicy.Egress))
+		b.rule(b.hook("receive"), indexed(expr.MetaKeyIIF, b.t.Index), b.drop(traffic.PolicyBridgeIngress))
+		b.rule(b.hook("send"), indexed(expr.MetaKeyOIF, b.t.Index), b.drop(traffic.PolicyBridgeEgress))
 	}
 	return b.commit()
 }
@@ -103,7 +103,7 @@ func (b *builder) buildIP() {
 		b.rule(send, out, goTo(b.outbound))
 		for _, f := range families {
 			if t.CheckSource && t.hasAddress(f) {
-				b.rule(source, out, b.only(f), drop(netpolicy.Egress))
+				b.rule(source, out, b.only(f), b.drop(traffic.StrictSource))
 			}
 		}
 	}
@@ -112,8 +112,8 @@ func (b *builder) buildIP() {
 		match(indexed(expr.MetaKeyIIF, t.Index), indexed(expr.MetaKeyOIF, t.Index))
 	}
 	for _, member := range t.Members {
-		b.rule(receive, named(expr.MetaKeyIIFNAME, member), drop(netpolicy.Ingress))
-		b.rule(send, named(expr.MetaKeyOIFNAME, member), drop(netpolicy.Egress))
+		b.rule(receive, named(expr.MetaKeyIIFNAME, member), b.deny(netpolicy.Ingress))
+		b.rule(send, named(expr.MetaKeyOIFNAME, member), b.deny(netpolicy.Egress))
 	}
 	if !t.InVRF {
 		b.rule(receive, named(expr.MetaKeyIIFNAME, "lo"), accept())
@@ -164,10 +164,10 @@ func (b *builder) packets(name string, forward, reverse netpolicy.Direction, pee
 	b.rule(chain, transport(unix.IPPROTO_IGMP), accept())
 	acceptAllowed(chain, forward)
 	b.rule(chain, isReply(), jumpTo(replies))
-	b.rule(chain, isReply(), drop(reverse))
+	b.rule(chain, isReply(), b.deny(reverse))
 	// With one UDP port at both ends, as in GTP or SIP, the kernel takes whoever happened to send first for the client.
 	b.rule(chain, transport(unix.IPPROTO_UDP), inState(expr.CtStateBitESTABLISHED), equalPorts(), jumpTo(replies))
-	b.rule(chain, drop(forward))
+	b.rule(chain, b.deny(forward))
 	return chain
 }
 

@@ -66,15 +66,15 @@ func (h *host) portIndex(tb testing.TB) int {
 }
 
 func (h *host) install() error {
-	_, err := Kernel{}.Install(h.podNetNS, h.table)
+	_, err := recording.Install(h.podNetNS, h.table)
 	if err != nil || h.port == "" || h.closed {
 		return err
 	}
 	bridged := h.table
 	bridged.Layer = Bridge
-	if _, err = (Kernel{}).Install(h.podNetNS, bridged); errors.Is(err, ErrNoBridgeConntrack) {
+	if _, err = recording.Install(h.podNetNS, bridged); errors.Is(err, ErrNoBridgeConntrack) {
 		h.closed, bridged.Layer = true, ClosedBridge
-		_, err = Kernel{}.Install(h.podNetNS, bridged)
+		_, err = recording.Install(h.podNetNS, bridged)
 	}
 	return err
 }

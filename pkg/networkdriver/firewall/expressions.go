@@ -13,8 +13,6 @@ import (
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
-
-	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 )
 
 // part is a part of a rule. Parts load a value into the register, test that value, or both.
@@ -180,8 +178,4 @@ func goTo(chain *nftables.Chain) part {
 
 func jumpTo(chain *nftables.Chain) part {
 	return part{&expr.Verdict{Kind: expr.VerdictJump, Chain: chain.Name}}
-}
-
-func drop(d netpolicy.Direction) part {
-	return part{&expr.Objref{Type: unix.NFT_OBJECT_COUNTER, Name: counterName(d)}, &expr.Verdict{Kind: expr.VerdictDrop}}
 }

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/google/nftables"
 	"github.com/mdlayher/netlink"
@@ -22,6 +23,9 @@ import (
 
 // socketBuffer holds the largest transaction and the kernel's echo of it. It is a limit, and reserves no memory.
 const socketBuffer = 128 << 20
+
+// The names of tables start with these.
+const policyPrefix, sourcesPrefix = "cilium-policy-", "cilium-sources-"
 
 // Layer selects the traffic that a table sees.
 type Layer int
@@ -62,7 +66,7 @@ type Table struct {
 
 // id returns the table's family and name.
 func (t Table) id() *nftables.Table {
-	id := &nftables.Table{Family: nftables.TableFamilyBridge, Name: "cilium-policy-" + cmp.Or(t.Name, t.Interface)}
+	id := &nftables.Table{Family: nftables.TableFamilyBridge, Name: policyPrefix + cmp.Or(t.Name, t.Interface)}
 	switch t.Layer {
 	case IP:
 		id.Family = nftables.TableFamilyINet
@@ -96,33 +100,28 @@ func missingFeature(layer Layer, err error) error {
 // Generation changes with every nftables transaction in a network namespace.
 type Generation uint32
 
-// Drops counts dropped packets by the direction of their connection.
-type Drops [netpolicy.Directions]uint64
-
-// Kernel reads and changes the tables in network namespaces.
-type Kernel struct{}
+// Kernel reads and changes the tables in network namespaces. The rules always count their drops. [Probe] finds out what
+// else the kernel lets them do.
+type Kernel struct {
+	// KeepsExamples is for [Kernel.Examples], and Logs is for [LogGroup].
+	KeepsExamples, Logs bool
+}
 
 // Install replaces the rules of an interface in one transaction. They are intact for as long as [Kernel.Generation]
 // equals the result.
-func (Kernel) Install(netns string, t Table) (Generation, error) {
-	c, err := dial(netns, t.id())
-	if err != nil {
-		return 0, err
+func (k Kernel) Install(netns string, t Table) (Generation, error) {
+	installed, err := k.update(netns, t)
+	if err != nil && !errors.Is(err, unix.EPROTO) {
+		// Someone may have changed the table in a way that an update cannot undo. Only an update adds the examples.
+		if installed, err = recreate(netns, t); err == nil && k != (Kernel{}) {
+			installed, err = k.update(netns, t)
+		}
 	}
-	defer c.close()
-	var installed Generation
-	if t.Layer != Raw { // An update cannot move a hook to another interface.
-		installed, err = c.update(t)
-	}
-	if t.Layer == Raw || err != nil && !errors.Is(err, unix.EPROTO) {
-		// Someone may have changed the table in a way that an update cannot undo. A new socket has no unread replies.
-		installed, err = recreate(netns, t)
-	}
-	if missing := missingFeature(t.Layer, err); missing != nil {
+	if missing := missingFeature(t.Layer, err); missing != nil && !errors.Is(err, netnamespace.ErrNone) {
 		return 0, missing
 	}
 	if err != nil {
-		return 0, fmt.Errorf("install nftables table %s: %w", c.table.Name, err)
+		return 0, fmt.Errorf("install nftables table %s: %w", t.id().Name, err)
 	}
 	return installed, nil
 }
@@ -151,16 +150,34 @@ func (Kernel) Remove(netns string, t Table) error {
 
 // update keeps the table's hooks and counters. A packet that is passing the former rules during the transaction still
 // needs their sets, so the new ones get other names, and a later transaction deletes what is no longer used.
-func (c *conn) update(t Table) (Generation, error) {
+func (k Kernel) update(netns string, t Table) (Generation, error) {
+	c, err := dial(netns, t.id())
+	if err != nil {
+		return 0, err
+	}
+	defer c.close()
+	if k.KeepsExamples {
+		if err := c.addExamplesSet(); err != nil {
+			return 0, err
+		}
+	}
 	before, err := c.generation()
 	if err != nil {
 		return 0, err
+	}
+	if t.Layer == Raw { // A hook cannot move to another interface.
+		chains, err := c.chains()
+		if err != nil {
+			return 0, err
+		}
+		c.deleteChains(chains)
+		return before + 1, c.prepare(k, t, before).activate()
 	}
 	chains, sets, err := c.contents()
 	if err != nil {
 		return 0, err
 	}
-	b := c.prepare(t, before)
+	b := c.prepare(k, t, before)
 	// Newer kernels fill a set of intervals only after the rules of its transaction have taken effect. Those rules
 	// would drop allowed packets meanwhile.
 	if b.sets > 0 {
@@ -197,14 +214,29 @@ func recreate(netns string, t Table) (Generation, error) {
 	if _, err := c.ListTableOfFamily(c.table.Name, c.table.Family); err == nil {
 		c.DelTable(c.table)
 	}
-	return before + 1, c.prepare(t, before).activate()
+	return before + 1, c.prepare(Kernel{}, t, before).activate()
 }
 
-// contents returns the table's named sets, and its chains except for the hooks.
-func (c *conn) contents() (chains []*nftables.Chain, sets []*nftables.Set, err error) {
+func (c *conn) chains() ([]*nftables.Chain, error) {
 	all, err := c.ListChainsOfTableFamily(c.table.Family)
+	return slices.DeleteFunc(all, func(chain *nftables.Chain) bool { return chain.Table.Name != c.table.Name }), err
+}
+
+// deleteChains queues the deletion of all of the table's chains. Its counters and examples stay.
+func (c *conn) deleteChains(all []*nftables.Chain) {
+	if len(all) > 0 {
+		c.FlushTable(c.table)
+	}
 	for _, chain := range all {
-		if _, hook := hooks[chain.Name]; chain.Table.Name == c.table.Name && !hook {
+		c.DelChain(&nftables.Chain{Table: c.table, Name: chain.Name})
+	}
+}
+
+// contents returns the table's named sets except for the examples, and its chains except for the hooks.
+func (c *conn) contents() (chains []*nftables.Chain, sets []*nftables.Set, err error) {
+	all, err := c.chains()
+	for _, chain := range all {
+		if _, hook := hooks[chain.Name]; !hook {
 			chains = append(chains, chain)
 		}
 	}
@@ -213,7 +245,7 @@ func (c *conn) contents() (chains []*nftables.Chain, sets []*nftables.Set, err e
 	}
 	found, err := c.GetSets(c.table)
 	for _, set := range found {
-		if !set.Anonymous {
+		if !set.Anonymous && set.Name != examplesSet {
 			sets = append(sets, set)
 		}
 	}
@@ -228,29 +260,6 @@ func (Kernel) Generation(netns string) (Generation, error) {
 	}
 	defer c.close()
 	return c.generation()
-}
-
-// Drops returns the counters of the tables with a [Table.Name].
-func (Kernel) Drops(netns, name string) (drops Drops, err error) {
-	c, err := dial(netns, nil)
-	if err != nil {
-		return drops, err
-	}
-	defer c.close()
-	for _, layer := range []Layer{IP, Bridge, Raw} {
-		objects, err := c.GetObjects(Table{Layer: layer, Name: name}.id()) // a missing table has no objects
-		if err != nil {
-			return drops, err
-		}
-		for _, object := range objects {
-			for d := range netpolicy.Directions {
-				if counter, ok := object.(*nftables.CounterObj); ok && counter.Name == counterName(d) {
-					drops[d] += counter.Packets
-				}
-			}
-		}
-	}
-	return drops, nil
 }
 
 // conn is a connection for one table.

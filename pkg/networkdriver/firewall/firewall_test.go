@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -104,12 +105,12 @@ func TestInstallRepairsAndKeepsOtherTables(t *testing.T) {
 	foreign := nft(t, pod, "list table inet mesh")
 	s.enforce(onlyPort80)
 	const table = " inet cilium-policy-net1"
-	lines := strings.Count(nft(t, pod, "list table"+table), "\n")
+	lines := linesOf(nft(t, pod, "list table"+table))
 	for _, damage := range []string{
 		"delete table" + table, "flush table" + table, "insert rule" + table + " receive accept",
 		"add table" + table + " { flags dormant; }", "delete chain" + table + " send; add chain" + table + " send",
 	} {
-		installed, err := Kernel{}.Install(pod.netns, pod.table)
+		installed, err := recording.Install(pod.netns, pod.table)
 		require.NoError(t, err)
 		current, err := Kernel{}.Generation(pod.netns)
 		require.NoError(t, err)
@@ -121,7 +122,7 @@ func TestInstallRepairsAndKeepsOtherTables(t *testing.T) {
 		require.NotEqual(t, installed, current, damage)
 		s.enforce(onlyPort80)
 		s.requireAll(outcome("-*, +* * TCP/80"))
-		require.Equal(t, lines, strings.Count(nft(t, pod, "list table"+table), "\n"), damage)
+		require.Equal(t, lines, linesOf(nft(t, pod, "list table"+table)), damage)
 	}
 	require.Equal(t, foreign, nft(t, pod, "list table inet mesh"))
 	counted := s.drops()
@@ -132,7 +133,7 @@ func TestInstallRepairsAndKeepsOtherTables(t *testing.T) {
 func TestCrashDuringAnUpdateKeepsThePolicy(t *testing.T) {
 	s := newSegment(t, "x/a /outside")
 	pod := s.hosts[0]
-	lines := func() int { return strings.Count(nft(t, pod, "list ruleset"), "\n") }
+	lines := func() int { return linesOf(nft(t, pod, "list ruleset")) }
 	s.enforce(strings.ReplaceAll(onlyPort80, "80", "81"))
 	next := pod.table
 	s.enforce(onlyPort80)
@@ -143,11 +144,11 @@ func TestCrashDuringAnUpdateKeepsThePolicy(t *testing.T) {
 	defer c.close()
 	generation, err := c.generation()
 	require.NoError(t, err)
-	require.NoError(t, c.prepare(next, generation).commit())
+	require.NoError(t, c.prepare(recording, next, generation).commit())
 	require.Greater(t, lines(), clean)
 	s.requireAll(outcome("-*, +* * TCP/80"))
 
-	_, err = Kernel{}.Install(pod.netns, next)
+	_, err = recording.Install(pod.netns, next)
 	require.NoError(t, err)
 	s.requireAll(outcome("-*, +* * TCP/81"))
 	require.Equal(t, clean, lines(), "the next update deletes what the crash has left")
@@ -318,4 +319,9 @@ func benchmarkThroughput(b *testing.B, receiver string) {
 	took := testenv.Medians(b, transfer(0), transfer(1), transfer(1000))
 	b.ReportMetric(took[1]/took[2], "1000-rules/1-rule")
 	b.ReportMetric(took[0]/took[1], "1-rule/no-table")
+}
+
+// linesOf counts the lines of nft's output, without the examples.
+func linesOf(listed string) int {
+	return strings.Count(regexp.MustCompile(`(?s)set examples \{.*?\n\t\}`).ReplaceAllString(listed, ""), "\n")
 }

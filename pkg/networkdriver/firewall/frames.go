@@ -5,12 +5,16 @@ package firewall
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
 // Offsets in an Ethernet frame.
@@ -20,13 +24,23 @@ const (
 	taggedPayload   = 18
 )
 
-// frames builds the rules of [Sources]. They read only fixed offsets of the frame itself, because a packet socket also
+// frames builds the rules of [Sources]. They read fixed offsets of the frame itself, because a packet socket also
 // chooses the protocol that the kernel records for its frames. A frame passes unless a rule drops it.
 type frames struct {
 	*builder
 	Sources
 	// payload is the offset of what follows the EtherType.
 	payload uint32
+	// former is true for a pod that has started with the rules of release 0.11.0.
+	former bool
+}
+
+// withFormerRules leaves out the checks that a running pod has not had. Its network could not allow what they drop when
+// the pod joined it.
+func (f frames) withFormerRules() frames {
+	f.former, f.Addresses = true, slices.Concat(f.Addresses, f.Former)
+	f.IPv4.OnlyOwn, f.IPv6.OnlyOwn = f.IPv4.OnlyOwn && f.IPv4.Assigned, f.IPv6.OnlyOwn && f.IPv6.Assigned
+	return f
 }
 
 func frameBytes(offset, length uint32) part {
@@ -39,11 +53,12 @@ func masked(mask ...byte) part {
 	}}
 }
 
-func discard() part { return part{&expr.Verdict{Kind: expr.VerdictDrop}} }
+// at loads the bytes at an offset in the payload.
+func (f frames) at(offset, length uint32) part { return frameBytes(f.payload+offset, length) }
 
 // has tests the bytes at an offset in the payload.
 func (f frames) has(offset uint32, value ...byte) part {
-	return append(frameBytes(f.payload+offset, uint32(len(value))), equals(value...)...)
+	return append(f.at(offset, uint32(len(value))), equals(value...)...)
 }
 
 func (f frames) etherType() part { return frameBytes(f.payload-2, 2) }
@@ -74,123 +89,150 @@ func (f frames) hookLinks() {
 		for _, mac := range f.MACs {
 			f.rule(hook, frameBytes(sourceMAC, 6), equals(mac...), goTo(content))
 		}
-		f.rule(hook, discard())
+		f.rule(hook, f.drop(traffic.ForeignMAC))
 	}
 }
 
 // content checks what follows the MAC addresses.
 func (f frames) content() *nftables.Chain {
 	chain := f.chain("content")
+	var forSwitch *nftables.Chain
+	if !f.former {
+		forSwitch = f.forSwitch()
+		// IEEE 802 reserves these destinations for bridges: spanning tree, LLDP, the registration of VLANs, and more.
+		f.rule(chain, frameBytes(0, 5), equals(0x01, 0x80, 0xc2, 0, 0), goTo(forSwitch))
+	}
 	f.rule(chain, f.isType(unix.ETH_P_IP), goTo(f.ipv4()))
 	f.rule(chain, f.isType(unix.ETH_P_IPV6), goTo(f.ipv6()))
 	f.rule(chain, f.isType(unix.ETH_P_ARP), goTo(f.arp()))
 	tag := f.tag()
 	f.rule(chain, f.isType(unix.ETH_P_8021Q), goTo(tag))
 	f.rule(chain, f.isType(unix.ETH_P_8021AD), goTo(tag))
-	f.rule(chain, f.etherType(), between(bigEndian(unix.ETH_P_QINQ1), bigEndian(unix.ETH_P_QINQ3)), discard())
-	// Some hosts accept IP and ARP in SNAP frames, which have a length in place of the EtherType.
+	f.rule(chain, f.etherType(), between(bigEndian(unix.ETH_P_QINQ1), bigEndian(unix.ETH_P_QINQ3)), f.drop(traffic.Uncheckable))
+	// Some hosts accept IP and ARP in SNAP frames, which have a length in place of the EtherType. This also matches
+	// Cisco's protocols between switches.
 	f.rule(chain, f.etherType(), between(bigEndian(0), bigEndian(unix.ETH_P_802_3_MIN-1)), f.has(0, 0xaa, 0xaa, 3, 0, 0),
-		discard())
+		f.drop(traffic.Uncheckable))
+	if !f.former { // A switch also accepts these at its own address.
+		f.rule(chain, f.etherType(), between(bigEndian(unix.ETH_P_PAUSE), bigEndian(unix.ETH_P_SLOW)), goTo(forSwitch))
+		f.rule(chain, f.isType(unix.ETH_P_PAE), goTo(forSwitch))
+	}
+	return chain
+}
+
+// switchChain is the name of the untagged [frames.forSwitch]. The former rules lack it.
+const switchChain = "switch-at-14"
+
+// forSwitch checks the frames that the switch itself acts on. One of them can make it turn off the node's port.
+func (f frames) forSwitch() *nftables.Chain {
+	const lacp, marker = 1, 2
+	chain := f.chain("switch")
+	f.rule(chain, f.isType(unix.ETH_P_1588), accept())
+	if f.LACP {
+		f.rule(chain, f.isType(unix.ETH_P_SLOW), f.at(0, 1), between([]byte{lacp}, []byte{marker}), accept())
+	}
+	f.rule(chain, f.drop(traffic.SwitchProtocol))
 	return chain
 }
 
 func (f frames) tag() *nftables.Chain {
-	chain := f.chain("tag")
+	chain, cause := f.chain("tag"), traffic.VLANTag
+	if f.payload == taggedPayload { // No trunk allows a second tag.
+		cause = traffic.Uncheckable
+	}
 	if len(f.Tags) > 0 {
-		inner := frames{f.builder, Sources{MACs: f.MACs}, taggedPayload}.content()
+		inner := frames{f.builder, Sources{MACs: f.MACs, Infrastructure: f.Infrastructure}, taggedPayload, f.former}.content()
 		for _, r := range f.Tags {
-			f.rule(chain, frameBytes(f.payload, 2), masked(0x0f, 0xff),
+			f.rule(chain, f.at(0, 2), masked(0x0f, 0xff),
 				between(bigEndian(uint16(r.First)), bigEndian(uint16(r.Last))), goTo(inner))
 		}
 	}
-	f.rule(chain, discard())
+	f.rule(chain, f.drop(cause))
 	return chain
 }
 
-// requireOwn ends a chain with the check of the address at an offset. The unspecified address is nobody's, and probes
-// and DHCP need it.
-func (f frames) requireOwn(chain *nftables.Chain, of family, offset uint32) *nftables.Chain {
-	for _, addr := range f.Addresses {
-		if familyOf(addr) == of {
-			f.rule(chain, f.has(offset, addr.AsSlice()...), leave())
+// requireOwn ends a chain with the check of the address at an offset, which may also be one of the others. The
+// unspecified address is nobody's, and probes and DHCP need it.
+func (f frames) requireOwn(chain *nftables.Chain, of family, offset uint32, others Elsewhere,
+	cause traffic.Cause) *nftables.Chain {
+	each := func(addrs []netip.Addr, verdict part) {
+		for _, addr := range addrs {
+			if familyOf(addr) == of {
+				f.rule(chain, f.has(offset, addr.AsSlice()...), verdict)
+			}
 		}
 	}
-	for _, addr := range f.Routers {
-		if familyOf(addr) == of {
-			f.rule(chain, f.has(offset, addr.AsSlice()...), discard())
+	eachSubnet := func(subnets []netip.Prefix, verdict part) {
+		for _, subnet := range subnets {
+			if r := netipx.RangeOfPrefix(subnet); familyOf(subnet.Addr()) == of {
+				f.rule(chain, f.at(offset, of.key.Bytes), between(r.From().AsSlice(), r.To().AsSlice()), verdict)
+			}
 		}
 	}
+	eachID := func(ids [][8]byte) {
+		for _, id := range ids {
+			if of == ipv6 {
+				f.rule(chain, f.has(offset+8, id[:]...), leave())
+			}
+		}
+	}
+	each(f.Addresses, leave())
+	each(f.Routers, f.drop(cause))
 	if of == ipv4 && !f.IPv4.OnlyOwn || of == ipv6 && !f.IPv6.OnlyOwn {
 		return chain
 	}
-	if of == ipv6 {
-		for _, id := range f.InterfaceIDs {
-			f.rule(chain, f.has(offset+8, id[:]...), leave())
-		}
-	}
+	eachID(f.InterfaceIDs)
 	f.rule(chain, f.has(offset, make([]byte, of.key.Bytes)...), leave())
-	f.rule(chain, discard())
+	eachSubnet(others.Except, f.drop(cause))
+	eachSubnet(others.Subnets, leave())
+	each(others.Addresses, leave())
+	eachID(others.InterfaceIDs)
+	f.rule(chain, f.drop(cause))
 	return chain
 }
 
 func (f frames) arp() *nftables.Chain {
 	const senderMAC, senderIP = 8, 14
-	chain, sender := f.chain("arp"), f.requireOwn(f.chain("arp-sender"), ipv4, senderIP)
+	chain, sender := f.chain("arp"), f.requireOwn(f.chain("arp-sender"), ipv4, senderIP, Elsewhere{}, traffic.ForeignNeighbor)
 	for _, mac := range f.MACs { // Only the lengths of Ethernet and IPv4 give these offsets.
 		f.rule(chain, f.has(4, 6, 4), f.has(senderMAC, mac...), goTo(sender))
 	}
-	f.rule(chain, discard())
+	f.rule(chain, f.drop(traffic.ForeignNeighbor))
 	return chain
 }
 
 func (f frames) ipv4() *nftables.Chain {
-	const (
-		fragmentOffset, protocol, icmpType = 6, 9, 20
-		withoutOptions                     = 0x45
-		redirect, routerAdvertisement      = 5, 9
-	)
-	chain, icmp := f.chain("ipv4"), f.chain("icmp")
-	f.rule(icmp, frameBytes(f.payload+fragmentOffset, 2), anyBit(0x1f, 0xff), leave())
-	f.rule(icmp, frameBytes(f.payload, 1), differs(withoutOptions), discard()) // Options would hide the type.
-	f.rule(icmp, f.has(icmpType, redirect), discard())
-	f.rule(icmp, f.has(icmpType, routerAdvertisement), discard())
-	f.rule(chain, f.has(protocol, unix.IPPROTO_ICMP), jumpTo(icmp))
+	chain := f.chain("ipv4")
+	f.rule(chain, f.at(ipv4Protocol, 1), differs(unix.IPPROTO_TCP), jumpTo(f.rolesIPv4()))
 	if f.IPv4.Forwards {
 		return chain
 	}
-	return f.requireOwn(chain, ipv4, ipv4.sourceOffset)
+	return f.requireOwn(chain, ipv4, ipv4.sourceOffset, f.Elsewhere, traffic.ForeignSource)
 }
-
-// Offsets in an IPv6 packet without extension headers.
-const nextHeader, hopLimit, afterIPv6, ndTarget = 6, 7, 40, 48
 
 func (f frames) ipv6() *nftables.Chain {
-	chain, source := f.chain("ipv6"), f.requireOwn(f.chain("ipv6-source"), ipv6, ipv6.sourceOffset)
-	// Hosts accept neighbor discovery only with the highest hop limit.
-	f.rule(chain, f.has(hopLimit, 255), jumpTo(f.neighborDiscovery(source)))
-	if !f.IPv6.Forwards {
-		f.rule(chain, goTo(source))
+	chain := f.chain("ipv6")
+	f.rule(chain, f.at(nextHeader, 1), differs(unix.IPPROTO_TCP), jumpTo(f.rolesIPv6()))
+	if f.IPv6.Forwards {
+		return chain
 	}
-	return chain
+	return f.requireOwn(chain, ipv6, ipv6.sourceOffset, f.Elsewhere, traffic.ForeignSource)
 }
 
-func (f frames) neighborDiscovery(source *nftables.Chain) *nftables.Chain {
-	const routerSolicitation, routerAdvertisement, neighborAdvertisement, redirect = 133, 134, 136, 137
-	chain, target := f.chain("discovery"), f.requireOwn(f.chain("advertised"), ipv6, ndTarget)
-	isICMP := func(first, last byte) part {
-		return slices.Concat(f.has(nextHeader, unix.IPPROTO_ICMPV6), frameBytes(f.payload+afterIPv6, 1),
-			between([]byte{first}, []byte{last}))
+// neighborDiscovery checks an ICMPv6 message with the highest hop limit. Hosts accept neighbor discovery only with it.
+func (f frames) neighborDiscovery() *nftables.Chain {
+	const target = afterIPv6 + 8
+	chain := f.chain("discovery")
+	isType := func(first, last byte) part {
+		return slices.Concat(f.at(afterIPv6, 1), between([]byte{first}, []byte{last}))
 	}
-	f.rule(chain, isICMP(routerAdvertisement, routerAdvertisement), discard())
-	f.rule(chain, isICMP(redirect, redirect), discard())
-	f.rule(chain, isICMP(neighborAdvertisement, neighborAdvertisement), jumpTo(target))
-	f.rule(chain, isICMP(routerSolicitation, neighborAdvertisement), goTo(source))
-	// An extension header would hide the type. mDNS has this hop limit too, and sends fragments.
-	f.rule(chain, f.has(nextHeader, unix.IPPROTO_FRAGMENT), f.has(afterIPv6, unix.IPPROTO_UDP), leave())
-	for _, extension := range []byte{
-		unix.IPPROTO_HOPOPTS, unix.IPPROTO_ROUTING, unix.IPPROTO_FRAGMENT, unix.IPPROTO_AH, unix.IPPROTO_DSTOPTS,
-	} {
-		f.rule(chain, f.has(nextHeader, extension), discard())
+	if !f.Infrastructure {
+		f.rule(chain, isType(routerAdvertisement, routerAdvertisement), f.drop(traffic.RouterRole))
 	}
+	f.rule(chain, isType(redirect, redirect), f.drop(traffic.Redirect))
+	f.rule(chain, isType(neighborAdvertisement, neighborAdvertisement),
+		jumpTo(f.requireOwn(f.chain("advertised"), ipv6, target, Elsewhere{}, traffic.ForeignNeighbor)))
+	f.rule(chain, isType(routerSolicitation, neighborAdvertisement),
+		goTo(f.requireOwn(f.chain("discovery-source"), ipv6, ipv6.sourceOffset, Elsewhere{}, traffic.ForeignNeighbor)))
 	return chain
 }

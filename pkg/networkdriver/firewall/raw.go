@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 	"k8s.io/utils/ptr"
 
-	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
 // ErrNoRawFilter is the error of [Kernel.Install] for a kernel that cannot filter the layer [Raw].
@@ -32,27 +32,28 @@ func (b *builder) buildRaw() {
 	b.rule(hook, part{&expr.Meta{Key: expr.MetaKeyPKTTYPE, Register: register}}, differs(unix.PACKET_HOST), accept())
 
 	// Every policy allows these, and the agent's probes, announcements and DHCP come from packet sockets.
-	const fragment, protocol, afterIPv4, withoutOptions, afterHopByHop = 6, 9, 20, 0x45, afterIPv6 + 8
+	const afterHopByHop = afterIPv6 + 8
 	isIPv4, isIPv6 := f.isType(unix.ETH_P_IP), f.isType(unix.ETH_P_IPV6)
 	isICMPType := func(offset uint32, first, last byte) part {
-		return append(frameBytes(f.payload+offset, 1), between([]byte{first}, []byte{last})...)
+		return append(f.at(offset, 1), between([]byte{first}, []byte{last})...)
 	}
-	b.rule(hook, isIPv4, f.has(protocol, unix.IPPROTO_IGMP), accept())
+	b.rule(hook, isIPv4, f.has(ipv4Protocol, unix.IPPROTO_IGMP), accept())
 	b.rule(hook, isIPv6, f.has(nextHeader, unix.IPPROTO_ICMPV6), isICMPType(afterIPv6, 130, 136), accept())
 	for _, mld := range []part{isICMPType(afterHopByHop, 130, 132), isICMPType(afterHopByHop, 143, 143)} {
 		b.rule(hook, isIPv6, f.has(nextHeader, unix.IPPROTO_HOPOPTS), f.has(afterIPv6, unix.IPPROTO_ICMPV6, 0), mld, accept())
 	}
 	if b.t.UsesDHCP {
-		b.rule(hook, isIPv4, f.has(0, withoutOptions), f.has(protocol, unix.IPPROTO_UDP),
-			frameBytes(f.payload+fragment, 2), masked(0x3f, 0xff), equals(0, 0),
+		b.rule(hook, isIPv4, f.has(0, ipv4WithoutOptions), f.has(ipv4Protocol, unix.IPPROTO_UDP),
+			f.at(ipv4Fragment, 2), masked(0x3f, 0xff), equals(0, 0),
 			f.has(afterIPv4, 0, dhcpClient, 0, dhcpServer), accept())
 	}
 
 	// Tags and SNAP headers can hide IP.
+	refuse := b.drop(traffic.PolicyPacketSocket)
 	for _, number := range []uint16{unix.ETH_P_IP, unix.ETH_P_IPV6, unix.ETH_P_8021Q, unix.ETH_P_8021AD} {
-		b.rule(hook, f.isType(number), drop(netpolicy.Egress))
+		b.rule(hook, f.isType(number), refuse)
 	}
-	b.rule(hook, f.etherType(), between(bigEndian(unix.ETH_P_QINQ1), bigEndian(unix.ETH_P_QINQ3)), drop(netpolicy.Egress))
+	b.rule(hook, f.etherType(), between(bigEndian(unix.ETH_P_QINQ1), bigEndian(unix.ETH_P_QINQ3)), refuse)
 	b.rule(hook, f.etherType(), between(bigEndian(0), bigEndian(unix.ETH_P_802_3_MIN-1)), f.has(0, 0xaa, 0xaa, 3, 0, 0),
-		drop(netpolicy.Egress))
+		refuse)
 }

@@ -86,7 +86,7 @@ func TestPacketSocketsSendNoIP(t *testing.T) {
 	table := Table{Layer: Raw, Interface: "net1"}
 	for _, want := range [][]string{{"arp", "na", "ptp"}, {"arp", "na", "ptp", "dhcp"}} {
 		table.UsesDHCP = len(want) > 3
-		generation, err := Kernel{}.Install(pod.netns, table)
+		generation, err := recording.Install(pod.netns, table)
 		require.NoError(t, err)
 		now, err := Kernel{}.Generation(pod.netns)
 		require.NoError(t, err)
@@ -96,7 +96,7 @@ func TestPacketSocketsSendNoIP(t *testing.T) {
 	}
 	drops, err := Kernel{}.Drops(pod.netns, "net1")
 	require.NoError(t, err)
-	require.EqualValues(t, 6, drops[netpolicy.Egress])
+	require.EqualValues(t, 8+6, drops[netpolicy.Egress], "the update keeps the counters")
 
 	requireEcho() // The IP stack still sends, also in fragments.
 

@@ -92,7 +92,7 @@ func settings(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) *types.Network {
 	}
 	n.DHCP, n.Routes = spec.DHCP, routesBesideLease(spec)
 	n.KeepOnEth0 = ipspec.ValidRanges(spec.KeepOnEth0)
-	n.Policy, n.AllowSpoofing = spec.Policy, spec.AllowSpoofing
+	n.Policy, n.AllowSpoofing, n.AllowInfrastructure = spec.Policy, spec.AllowSpoofing, spec.AllowInfrastructure
 	n.AllowsChosenMAC = spec.AllowChosenMAC
 	n.ForVirtualMachines = spec.AddressOwner == v2alpha1.AddressOwnerVirtualMachine
 	if spec.DuplicateAddressDetection != v2alpha1.DetectionReport {

@@ -125,7 +125,7 @@ func (v *View) AddUnhealthyPools(configs []v2alpha1.CiliumNetworkDriverDevicePoo
 			}
 		}
 	}
-	if len(causes) == 0 {
+	if v.faults = causes; len(causes) == 0 {
 		return
 	}
 	assignment, _ := pools.Assign(slices.Values(devices), slices.Values(v.Allocations), configs)

@@ -11,11 +11,13 @@ import (
 // ReasonSpoofingPossible is a cause for which pods of the node can forge the sources of their frames.
 const ReasonSpoofingPossible = "SpoofingPossible"
 
-// AddSpoofing adds one notice for each such cause. A tenant's pod can have one, so none makes the node Degraded.
+// AddSpoofing adds one notice for each such cause that no administrator has chosen. A tenant's pod can have one, so none
+// makes the node Degraded.
 func (v *View) AddSpoofing() {
 	pools := map[string][]string{}
 	for _, row := range v.Allocations {
-		if message := row.Spoofing.Message; row.Attachment != nil && message != "" && !slices.Contains(pools[message], row.Pool) {
+		message := row.Spoofing.Message
+		if row.Attachment != nil && row.Spoofing.NeedsFix && !slices.Contains(pools[message], row.Pool) {
 			pools[message] = append(pools[message], row.Pool)
 		}
 	}

@@ -14,9 +14,10 @@ import (
 
 func TestSpoofingIsOneNoticeForEachCause(t *testing.T) {
 	row := func(pool, message string) *tables.DRAAllocation {
-		return &tables.DRAAllocation{Pool: pool, Attachment: &types.Attachment{}, Spoofing: tables.SpoofingState{Message: message}}
+		state := tables.SpoofingState{Message: message, NeedsFix: message != "chosen"}
+		return &tables.DRAAllocation{Pool: pool, Attachment: &types.Attachment{}, Spoofing: state}
 	}
-	v := View{Allocations: []*tables.DRAAllocation{row("b", "it can"), row("a", "it can"), row("b", "it can"), row("c", "")}}
+	v := View{Allocations: []*tables.DRAAllocation{row("b", "it can"), row("a", "it can"), row("b", "it can"), row("c", "chosen")}}
 	v.AddSpoofing()
 	require.Equal(t, []Problem{{Reason: ReasonSpoofingPossible, Pools: []string{"a", "b"}, Message: "a claim reports that it can"}},
 		v.Notices)

@@ -15,6 +15,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
@@ -100,6 +102,9 @@ type View struct {
 	// merged may be nil.
 	merged *wishes.Merged
 	wishes []v2alpha1.WishStatus
+	// nics is keyed by pool, and faults has the cause for each unhealthy device.
+	nics   map[string][]v2alpha1.NICStatus
+	faults map[string]string
 }
 
 // AddFailedJob adds a job of the agent that has failed and is being restarted.
@@ -174,12 +179,39 @@ func (v *View) KeepPFs(before []v2alpha1.DevicePoolStatus) {
 	}
 }
 
-// AddWishes reports on each wish, and keeps a setting that only wishes ask for from making the node Degraded.
+// AddWishes reports on each wish and on the NICs of each pool, and keeps a setting that only wishes ask for from making
+// the node Degraded. Call it after [View.AddUnhealthyPools].
 func (v *View) AddWishes(merged *wishes.Merged, devices []*tables.DRADevice) {
-	if v.merged = merged; len(merged.Outcomes) > 0 {
-		assignment, _ := pools.Assign(slices.Values(devices), slices.Values(v.Allocations), merged.Spec.Pools)
-		v.wishes = assignment.Wishes(merged)
+	assignment, _ := pools.Assign(slices.Values(devices), slices.Values(v.Allocations), merged.Spec.Pools)
+	v.merged, v.wishes, v.nics = merged, assignment.Wishes(merged, v.nicsOf), map[string][]v2alpha1.NICStatus{}
+	for pool, members := range assignment {
+		v.nics[pool] = v.nicsOf(members)
 	}
+}
+
+// nicsOf describes each NIC by its best device, so that a pod's start changes nothing.
+func (v *View) nicsOf(devices []*tables.DRADevice) (nics []v2alpha1.NICStatus) {
+	hidden := map[string]bool{}
+	for _, row := range v.Allocations {
+		hidden[row.DeviceName] = row.Config.RDMA || row.Config.Driver != ""
+	}
+	for _, d := range devices {
+		nic := serving.NICOf(d.Manager.String(), d.Dev.Attrs())
+		nic.NoRDMA = nic.NoRDMA && !hidden[d.Name] // Such a pod may hide its RDMA device.
+		nic.Fault = truncate.UTF8(v.faults[d.Name], v2alpha1.MaxReasonLength)
+		switch i := slices.IndexFunc(nics, func(n v2alpha1.NICStatus) bool { return n.Manager == nic.Manager && n.Name == nic.Name }); {
+		case !devicekind.Of(nic.Manager).HasParent && nic.Manager != devicekind.SRIOV && nic.Manager != devicekind.Netdev:
+			return nil // Such a device has no NIC, and only Prepare can judge it.
+		case i >= 0:
+			nics[i].NoRDMA = nics[i].NoRDMA && nic.NoRDMA
+			if nic.Fault == "" {
+				nics[i].Fault = ""
+			}
+		case len(nics) < v2alpha1.MaxPoolPFs:
+			nics = append(nics, nic)
+		}
+	}
+	return nics
 }
 
 // KeepWishes is like [View.KeepPFs] for the wishes.
@@ -289,6 +321,7 @@ func (v View) PoolStatus() []v2alpha1.DevicePoolStatus {
 	}
 	list := make([]v2alpha1.DevicePoolStatus, 0, len(counts))
 	for _, p := range counts {
+		p.NICs = v.nics[p.Name]
 		list = append(list, *p)
 	}
 	slices.SortFunc(list, func(a, b v2alpha1.DevicePoolStatus) int { return cmp.Compare(a.Name, b.Name) })

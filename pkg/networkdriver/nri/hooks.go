@@ -88,16 +88,6 @@ type Params struct {
 	Environment func(pod kubetypes.UID, cdiDevices []string) map[string]string
 	// PCIAddresses returns the addresses of a pod's devices by request.
 	PCIAddresses func(pod kubetypes.UID) map[string]string
-	// Seccomp restricts the containers of pods with devices.
-	Seccomp Seccomp
-}
-
-// Seccomp decides about seccomp policies, from memory.
-type Seccomp interface {
-	// Confine returns the policy that replaces that of a new container, or nil.
-	Confine(s types.Sandbox, ctr *api.Container) *api.LinuxSeccomp
-	// Found learns of a container that was running when the agent connected.
-	Found(s types.Sandbox, ctr *api.Container)
 }
 
 // Hooks handle the runtime's pod events.
@@ -230,17 +220,10 @@ func (h *Hooks) CreateContainer(ctx context.Context, pod *api.PodSandbox, ctr *a
 	if h.MergedVariables != nil {
 		merged = h.MergedVariables(devices)
 	}
-	var policy *api.LinuxSeccomp
-	if h.Seccomp != nil {
-		policy = h.Seccomp.Confine(s, ctr)
-	}
-	if !locksMemory && policy == nil && len(hooks)+len(variables)+len(merged) == 0 {
+	if !locksMemory && len(hooks)+len(variables)+len(merged) == 0 {
 		return nil, nil, nil
 	}
 	adjustment := &api.ContainerAdjustment{}
-	if policy != nil {
-		adjustment.SetLinuxSeccompPolicy(policy)
-	}
 	maps.DeleteFunc(variables, func(name, _ string) bool { return merged[name] != "" }) // NRI refuses a second value
 	addDefaults(adjustment, ctr, variables)
 	for _, name := range slices.Sorted(maps.Keys(merged)) {
@@ -354,7 +337,6 @@ func (h *Hooks) Synchronize(ctx context.Context, pods []*api.PodSandbox, contain
 		all[i].Ran, all[i].Populated = running[pod.GetId()]
 	}
 	h.sandboxes.replace(all)
-	h.reportRunning(all, containers)
 	h.synchronized.Store(true)
 
 	ctx, stopWaiting := context.WithCancel(ctx)
@@ -369,18 +351,6 @@ func (h *Hooks) Synchronize(ctx context.Context, pods []*api.PodSandbox, contain
 		h.Logger.Info("Synchronizing with the runtime continues in the background", "sandboxes", len(all))
 	}
 	return nil, nil
-}
-
-func (h *Hooks) reportRunning(sandboxes []types.Sandbox, containers []*api.Container) {
-	byID := make(map[string]types.Sandbox, len(sandboxes))
-	for _, s := range sandboxes {
-		byID[s.ID] = s
-	}
-	for _, c := range containers {
-		if h.Seccomp != nil && c.GetState() == api.ContainerState_CONTAINER_RUNNING {
-			h.Seccomp.Found(byID[c.GetPodSandboxId()], c)
-		}
-	}
 }
 
 // Wait returns when no hook has work running.

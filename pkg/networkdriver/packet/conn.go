@@ -34,18 +34,23 @@ func Broadcast() net.HardwareAddr { return net.HardwareAddr{0xff, 0xff, 0xff, 0x
 // other traffic costs the agent nothing.
 type Filter map[int][]byte
 
-// program compiles the filter to classic BPF.
-func (f Filter) program() []unix.SockFilter {
-	var program []unix.SockFilter
-	for offset, bytes := range f {
-		for i, b := range bytes {
-			program = append(program,
-				unix.SockFilter{Code: unix.BPF_LD | unix.BPF_B | unix.BPF_ABS, K: uint32(offset + i)},
-				unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: uint32(b), Jt: 1},
-				unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K})
+// program compiles filters to a classic BPF program that accepts what any of them selects.
+func program(filters []Filter) (all []unix.SockFilter) {
+	for _, f := range filters {
+		var part []unix.SockFilter
+		for offset, bytes := range f {
+			for i, b := range bytes {
+				part = append(part,
+					unix.SockFilter{Code: unix.BPF_LD | unix.BPF_B | unix.BPF_ABS, K: uint32(offset + i)},
+					unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: uint32(b)})
+			}
 		}
+		for i := 1; i < len(part); i += 2 {
+			part[i].Jf = uint8(len(part) - i) // to the next filter
+		}
+		all = append(append(all, part...), unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: maxPayload})
 	}
-	return append(program, unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: maxPayload})
+	return append(all, unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K})
 }
 
 // Conn is a packet socket for one EtherType on one interface. It keeps the network namespace alive until it is closed.
@@ -59,12 +64,14 @@ type Conn struct {
 
 func networkOrder(n uint16) uint16 { return n<<8 | n>>8 }
 
-// Open opens a socket on the interface with the given index. With a nil filter, the socket receives nothing.
-func Open(netns string, index int, etherType uint16, filter Filter) (*Conn, error) {
-	return open(netns, index, unix.SOCK_DGRAM, etherType, filter)
+// Open opens a socket on the interface with the given index. The socket receives what any filter selects. A nil
+// filter selects nothing.
+func Open(netns string, index int, etherType uint16, filters ...Filter) (*Conn, error) {
+	filters = slices.DeleteFunc(slices.Clone(filters), func(f Filter) bool { return f == nil })
+	return open(netns, index, unix.SOCK_DGRAM, etherType, filters...)
 }
 
-func open(netns string, index, kind int, etherType uint16, filter Filter) (*Conn, error) {
+func open(netns string, index, kind int, etherType uint16, filters ...Filter) (*Conn, error) {
 	ns, err := netnamespace.Open(netns)
 	if err != nil {
 		return nil, err
@@ -84,8 +91,8 @@ func open(netns string, index, kind int, etherType uint16, filter Filter) (*Conn
 		file:    os.NewFile(uintptr(fd), "packet socket"),
 		address: unix.SockaddrLinklayer{Ifindex: index, Protocol: networkOrder(etherType)},
 	}
-	if c.raw, err = c.file.SyscallConn(); err == nil && filter != nil {
-		program := filter.program()
+	if c.raw, err = c.file.SyscallConn(); err == nil && len(filters) > 0 {
+		program := program(filters)
 		err = unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER,
 			&unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
 		if err == nil {
@@ -97,6 +104,16 @@ func open(netns string, index, kind int, etherType uint16, filter Filter) (*Conn
 		return nil, fmt.Errorf("listen on interface %d in network namespace %q: %w", index, netns, err)
 	}
 	return c, nil
+}
+
+// Join makes the interface accept the frames for a multicast address until the socket is closed.
+func (c *Conn) Join(group net.HardwareAddr) (err error) {
+	request := unix.PacketMreq{Ifindex: int32(c.address.Ifindex), Type: unix.PACKET_MR_MULTICAST}
+	request.Alen = uint16(copy(request.Address[:], group))
+	closed := c.raw.Control(func(fd uintptr) {
+		err = unix.SetsockoptPacketMreq(int(fd), unix.SOL_PACKET, unix.PACKET_ADD_MEMBERSHIP, &request)
+	})
+	return errors.Join(closed, os.NewSyscallError("setsockopt", err))
 }
 
 // Close closes the socket.

@@ -95,7 +95,7 @@ func (u *update) planGateways(pod *nic.Place, lister *routeLister, given []*netl
 		if err != nil {
 			return nil, err
 		}
-		rules = slices.Concat(rules, routed, added,
+		rules = slices.Concat(rules, routed, added, all.pastOtherNetworks(link, inStages(own, leaseStage, lastStage)),
 			all.forAddedAddresses(link, inStages(own, leaseStage), given, addedLeaseStage))
 	}
 	return rules[:min(len(rules), maxGatewayRules)], nil
@@ -149,6 +149,29 @@ func (p podLinks) forAddedAddresses(link int, selecting, given []*netlink.Rule, 
 		model := slices.IndexFunc(selecting, func(r *netlink.Rule) bool { return r.Family == familyOf(a) })
 		if model >= 0 && len(covered) < maxSources && !slices.ContainsFunc(covered, from.Overlaps) {
 			repeat(selecting[model], from)
+		}
+	}
+	return rules
+}
+
+// pastOtherNetworks routes the packets from a leased address to the subnets of the pod's other networks through the
+// lease's router. Their requests have come that way, and a router that tracks connections must see the replies too.
+// selecting has the rule that selects the table of that router.
+func (p podLinks) pastOtherNetworks(link int, selecting []*netlink.Rule) (rules []*netlink.Rule) {
+	if len(selecting) == 0 {
+		return nil
+	}
+	own := p.subnets(link)
+	for _, l := range p.links {
+		if l.Attrs().Group != gatewayGroup || len(rules) >= maxLinks {
+			continue
+		}
+		for _, subnet := range p.subnets(l.Attrs().Index) {
+			if subnet.Addr().Is4() && !slices.ContainsFunc(own, subnet.Overlaps) {
+				rule := *selecting[0]
+				rule.Dst, rule.Protocol = netipx.PrefixIPNet(subnet), uint8(addedLeaseStage)
+				rules = append(rules, &rule)
+			}
 		}
 	}
 	return rules

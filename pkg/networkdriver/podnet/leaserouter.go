@@ -22,6 +22,7 @@ import (
 //	32765: from 192.168.1.50 lookup firstLeaseTable+index
 //
 // With policy routing, only the last rule is needed, because the link's own routes precede it; see gateway.go.
+// That file also keeps the main table from taking these replies to the pod's other networks.
 const firstLeaseTable = 1 << 28
 
 // routeThroughRouter adds those rules, and follows a change of the router. A converted network gets only what the dhcp

@@ -42,25 +42,12 @@ func readLinkState(host *nic.Place, pod *netnamespace.Namespace, index int) (s l
 	}
 	flags, attributes := nl.DeserializeIfInfomsg(message).Flags, message[unix.SizeofIfInfomsg:]
 	s.link, s.up, s.running = linkInNamespace{namespace, index}, flags&unix.IFF_UP != 0, flags&unix.IFF_RUNNING != 0
-	s.hasMaster = nested(attributes, unix.IFLA_MASTER) != nil
-	if count := nested(attributes, unix.IFLA_CARRIER_DOWN_COUNT); len(count) >= 4 {
+	s.hasMaster = rtlink.Nested(attributes, unix.IFLA_MASTER) != nil
+	if count := rtlink.Nested(attributes, unix.IFLA_CARRIER_DOWN_COUNT); len(count) >= 4 {
 		s.carrierLosses = nl.NativeEndian().Uint32(count)
 	}
-	if info := nested(attributes, unix.IFLA_AF_SPEC, unix.AF_INET6, unix.IFLA_INET6_CACHEINFO); len(info) >= 8 {
+	if info := rtlink.Nested(attributes, unix.IFLA_AF_SPEC, unix.AF_INET6, unix.IFLA_INET6_CACHEINFO); len(info) >= 8 {
 		s.stamp = nl.NativeEndian().Uint32(info[4:]) // tstamp of struct ifla_cacheinfo
 	}
 	return s, nil
-}
-
-// nested returns the value at a path of attribute types, or nil.
-func nested(attributes []byte, path ...uint16) []byte {
-	if len(path) == 0 {
-		return attributes
-	}
-	for kind, value := range rtlink.Walk(attributes) {
-		if kind == path[0] {
-			return nested(value, path[1:]...)
-		}
-	}
-	return nil
 }

@@ -128,6 +128,36 @@ func TestLeasedAddressAnswersThroughItsRouter(t *testing.T) {
 	require.Equal(t, before, f.pod.ip("rule"))
 }
 
+func TestLeasedAddressAnswersAnotherNetworkThroughItsRouter(t *testing.T) {
+	f := setupLAN(t)
+	before := f.pod.ip("rule")
+	var detach []func()
+	for n, subnet := range []string{"192.0.2.", "198.51.100."} {
+		config := types.DeviceConfig{PodIfName: numbered("net", n), Network: "lan", Joined: &types.Network{DHCP: &v2alpha1.NetworkDHCP{}}}
+		f.attachNIC(config)
+		config = config.WithLease(&types.Lease{
+			Address: netip.MustParsePrefix(subnet + "50/24"), Router: netip.MustParseAddr(subnet + "1"),
+			Expires: time.Now().Add(time.Hour),
+		})
+		require.NoError(t, f.ApplyLease(f.attached, config))
+		dev := f.dev
+		detach = append(detach, func() { f.detach(dev, config) })
+	}
+	f.pod.ip("link add docker0 up type bridge", "address add 172.17.0.1/16 dev docker0")
+	require.NoError(t, f.examine().Drift)
+	for lookUp, want := range map[string]string{
+		"192.0.2.9 from 198.51.100.50": "via 198.51.100.1 dev net1", "198.51.100.9 from 192.0.2.50": "via 192.0.2.1 dev net0",
+		"192.0.2.9 from 192.0.2.50": "192.0.2.50 dev net0", "198.51.100.9": "198.51.100.9 dev net1",
+		"172.17.0.9 from 192.0.2.50": "dev docker0",
+	} {
+		require.Contains(t, f.pod.ip("route get "+lookUp), want)
+	}
+	for _, detach := range detach {
+		detach()
+	}
+	require.Equal(t, before, f.pod.ip("rule"))
+}
+
 func TestListRoutesOfMissingObjects(t *testing.T) {
 	lister := newNS(t).routeLister()
 	for _, filter := range []routeFilter{{table: 77}, {link: 77}} {

@@ -52,7 +52,7 @@ const (
 	primaryStage
 	// lastStage has the router of a lease whose device also has a preferred route.
 	lastStage
-	// addedLeaseStage is leaseStage for the addresses that the workload adds.
+	// addedLeaseStage is leaseStage for the addresses that the workload adds, and for the subnets of other networks.
 	addedLeaseStage
 )
 

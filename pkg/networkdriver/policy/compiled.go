@@ -25,6 +25,8 @@ type selection struct {
 	scope netpolicy.Scope
 	pod   netpolicy.Pod
 	sets  []*peerSet
+	// policies names those that select the pod.
+	policies []string
 	// size counts the entries of the policies and the peers of the sets.
 	size int
 }
@@ -43,6 +45,7 @@ func (w *namespaceWatch) selectFor(row *tables.DRAAllocation, pod netpolicy.Pod)
 	for _, p := range policies {
 		key = fmt.Appendf(key, "%p ", p)
 		s.size += p.Size()
+		s.policies = append(s.policies, p.Name)
 	}
 	for _, set := range w.sets.all() {
 		if set.Network != row.Config.Network {

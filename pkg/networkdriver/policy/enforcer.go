@@ -335,7 +335,7 @@ func (e *Enforcer) inputOf(netns string, i podinterface.Interface) (in input, _ 
 	}
 	in.isFiltered, in.netns, in.link, in.rules, in.mode = true, netns, linkOf(i), selected.key, modeOf(row)
 	in.table = firewall.Table{
-		Name: tableName(i), Interface: i.Name(), Addresses: addressesOf(i), InVRF: row.Config.LinkSettings().VRF.Name != "",
+		Name: TableName(i), Interface: i.Name(), Addresses: addressesOf(i), InVRF: row.Config.LinkSettings().VRF.Name != "",
 		CheckSource: in.mode == v2alpha1.PolicyStrict, Routers: linkLocalRouters(i.Config()), UsesDHCP: i.Config().UsesDHCP(),
 	}
 	if i.IsBond() {
@@ -350,8 +350,9 @@ func (e *Enforcer) inputOf(netns string, i podinterface.Interface) (in input, _ 
 	return in, selected, known
 }
 
-// tableName stays the same if an interface is renamed in its pod, provided that the claim has named it.
-func tableName(i podinterface.Interface) string {
+// TableName names the interface's tables. It stays the same if an interface is renamed in its pod,
+// provided that the claim has named it.
+func TableName(i podinterface.Interface) string {
 	return cmp.Or(i.Config().BondName(), i.Config().LinkName(), i.Name())
 }
 
@@ -402,7 +403,7 @@ func (e *Enforcer) Enforce(netns string, i podinterface.Interface) (tables.Polic
 		return e.leaveOpen(netns, i, in)
 	}
 	table, rules := in.table, e.compiled.of(selected)
-	found := findings{input: in, table: &table, refusal: rules.refusal}
+	found := findings{input: in, table: &table, refusal: rules.refusal, policies: selected.policies}
 	if cause := deviceBypass(row); cause != "" {
 		found.bypass = netpolicy.Bypass{Cause: cause}
 	}
@@ -456,7 +457,7 @@ func (e *Enforcer) Enforce(netns string, i podinterface.Interface) (tables.Polic
 func (e *Enforcer) leaveOpen(netns string, i podinterface.Interface, in input) (tables.PolicyState, error) {
 	if !e.recall(i.Stored()).isBare {
 		for _, layer := range []firewall.Layer{firewall.Raw, firewall.Bridge, firewall.IP} {
-			if err := e.Firewall.Remove(netns, firewall.Table{Layer: layer, Name: tableName(i)}); err != nil {
+			if err := e.Firewall.Remove(netns, firewall.Table{Layer: layer, Name: TableName(i)}); err != nil {
 				e.remember(i.Stored(), func(m *memory) { m.generation = 0 })
 				return tables.PolicyState{}, err
 			}

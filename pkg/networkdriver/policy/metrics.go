@@ -54,7 +54,7 @@ func (c *Drops) read() (series []prometheus.Metric) {
 		if row.Config.Joined == nil || row.Policy.Reason == "" || i.Link() == nil {
 			continue
 		}
-		drops, err := firewall.Kernel{}.Drops(i.Link().NetNS, tableName(i))
+		drops, err := firewall.Kernel{}.Drops(i.Link().NetNS, TableName(i))
 		if err != nil {
 			continue // the sandbox has just stopped
 		}

@@ -54,5 +54,8 @@ func spoofingOf(row *tables.DRAAllocation) string {
 	if row.Spoofing.Exempt {
 		return "its source addresses are not checked"
 	}
+	if row.Spoofing.OnlyReceives {
+		return ""
+	}
 	return row.Spoofing.Message
 }

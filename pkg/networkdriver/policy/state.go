@@ -10,6 +10,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/problem"
+	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
 // findings are the facts behind the condition PolicyEnforced of an interface that has rules.
@@ -20,6 +21,8 @@ type findings struct {
 	bridge  bridgeState
 	raw     rawState
 	refusal error
+	// policies names those that select the pod. They are all in its own namespace.
+	policies []string
 }
 
 // state names all problems in the message, and gives the most urgent one as the reason.
@@ -42,6 +45,9 @@ func (f findings) state() tables.PolicyState {
 	default:
 		add(netpolicy.ReasonEnforced, fmt.Sprintf("ingress is %s, egress is %s",
 			word[f.table.Rules[netpolicy.Ingress].Isolated], word[f.table.Rules[netpolicy.Egress].Isolated]))
+	}
+	if len(f.policies) > 0 {
+		add(netpolicy.ReasonEnforced, netpolicy.IsolatedBy+advice.Some(f.policies))
 	}
 	if f.gap != "" {
 		add(netpolicy.ReasonNotEnforced, f.gap)

@@ -21,18 +21,22 @@ import (
 type Assignment map[string][]*tables.DRADevice
 
 // PFs returns the sorted names of the host interfaces, such as PFs, that carry each pool's traffic. It omits pools
-// without any.
-func (a Assignment) PFs() map[string][]string {
-	pfs := map[string][]string{}
-	for pool, devices := range a {
+// without any. A pool also has those of the devices that were prepared under its name, because their addresses name it.
+func (a Assignment) PFs(prepared ...*tables.DRAAllocation) map[string][]string {
+	pfs, held := map[string][]string{}, map[string][]string{}
+	for _, row := range prepared {
+		held[row.Inventoried()] = append(held[row.Inventoried()], row.Pool)
+	}
+	for own, devices := range a {
 		for _, d := range devices {
 			for _, name := range device.InfoOf(d.Dev).Uplinks() {
-				if name != "" && !slices.Contains(pfs[pool], name) {
-					pfs[pool] = append(pfs[pool], name)
+				for _, pool := range append(held[d.Name], own) {
+					if i, found := slices.BinarySearch(pfs[pool], name); name != "" && !found {
+						pfs[pool] = slices.Insert(pfs[pool], i, name)
+					}
 				}
 			}
 		}
-		slices.Sort(pfs[pool])
 	}
 	return pfs
 }
@@ -65,10 +69,10 @@ func Of(d *tables.DRADevice, allocations iter.Seq[*tables.DRAAllocation],
 	return ""
 }
 
-// Assign assigns each device to at most one pool. A prepared device stays in the pool that it was allocated from, even
-// if the configuration has changed; it is in no pool if it was prepared from several. Any other device goes to the
-// alphabetically first pool whose filter selects it. A pool without a filter selects nothing, and an empty filter
-// selects everything. A pool for wishes gets only the devices that no other selects.
+// Assign assigns each device to at most one pool. A prepared device that no wish asks for stays in the pool that it was
+// allocated from, even if the configuration has changed; it is in no pool if it was prepared from several. Any other
+// device goes to the alphabetically first pool whose filter selects it. A pool without a filter selects nothing, and an
+// empty filter selects everything. A pool for wishes gets only the devices that no other selects.
 //
 // The conflicts are sorted by device name.
 func Assign(devices iter.Seq[*tables.DRADevice], allocations iter.Seq[*tables.DRAAllocation],
@@ -87,7 +91,12 @@ func Assign(devices iter.Seq[*tables.DRADevice], allocations iter.Seq[*tables.DR
 	var conflicts []Conflict
 	var matching []string
 	for d := range devices {
-		pools := recorded[d.Name]
+		var pools []string
+		for _, held := range recorded[d.Name] {
+			if pool := Governing(configs, held, d.Dev); !slices.Contains(pools, pool) {
+				pools = append(pools, pool)
+			}
+		}
 		if len(pools) > 1 {
 			conflicts = append(conflicts, Conflict{Device: d.Name, Pools: slices.Sorted(slices.Values(pools)), Prepared: true})
 			continue

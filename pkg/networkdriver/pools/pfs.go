@@ -11,6 +11,7 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
+	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/dynamic-resource-allocation/deviceattribute"
 
@@ -110,6 +111,7 @@ func PublishingPFs(configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig) (name
 type Use struct {
 	Prepared []*tables.DRAAllocation
 	Promised Promised
+	Waiting  map[kubetypes.UID]*Waiting
 	// Faults has the health of the unhealthy devices by name.
 	Faults map[string]*tables.DeviceHealth
 }

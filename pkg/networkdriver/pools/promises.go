@@ -9,6 +9,7 @@ import (
 	"time"
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/lru"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
@@ -40,10 +41,13 @@ func (p Promised) Of(vf *tables.DRADevice, pool string) (Promise, bool) {
 	return promise, found && promise.Pool == pool && (promise.PF == "" || promise.PF == PFOf(vf.Dev))
 }
 
-// Promises holds the node's promises. The zero value has none, and so has a nil pointer.
+// Promises holds the node's promises and its waiting claims. The zero value has none, and so has a nil pointer.
 type Promises struct {
 	mu      sync.Mutex // serializes changes
 	current watchable.Value[Promised]
+	waiting watchable.Value[map[kubetypes.UID]*Waiting]
+	// wishOf is created on first use.
+	wishOf *lru.Cache
 }
 
 // Get returns the promises, and a channel that is closed when they change.
@@ -74,6 +78,7 @@ func (p *Promises) Make(vf string, promise Promise) {
 func (p *Promises) End(claim kubetypes.UID) {
 	if p != nil {
 		p.end(func(promise Promise) bool { return promise.Claim == claim })
+		p.EndWait(claim)
 	}
 }
 

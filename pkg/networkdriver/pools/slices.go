@@ -131,12 +131,16 @@ func (d *Describer) Slices(assignment Assignment, own map[string]Attributes, tai
 				tainted = taints(pool, row.Name)
 			}
 			described, ok := d.known[row]
-			custom := withMarks(own[pool], d.Wishes, pool, row.Dev)
-			if !ok || described.pool != pool || !maps.Equal(described.own, custom) || !slices.Equal(described.taints, tainted) ||
+			governing := pool
+			if d.Wishes != nil && len(d.Wishes.Outcomes) > 0 {
+				governing = Governing(d.Wishes.Spec.Pools, pool, row.Dev)
+			}
+			custom := withMarks(own[governing], d.Wishes, governing, row.Dev)
+			if !ok || described.pool != governing || !maps.Equal(described.own, custom) || !slices.Equal(described.taints, tainted) ||
 				described.shares != d.Shares {
-				attrs, omitted := attributes(pool, custom, row)
+				attrs, omitted := attributes(governing, custom, row)
 				entry := resourceapi.Device{Name: row.Name, Attributes: attrs, Taints: slices.Clone(tainted)}
-				described = description{pool, custom, tainted, d.Shares, d.published(row, entry), omitted}
+				described = description{governing, custom, tainted, d.Shares, d.published(row, entry), omitted}
 			}
 			known[row] = described
 			devices = append(devices, described.devices...)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -35,14 +36,18 @@ func withMarks(own Attributes, m *wishes.Merged, pool string, d types.Device) At
 	return all
 }
 
-// Wishes returns the status of each wish. m may be nil.
-func (a Assignment) Wishes(m *wishes.Merged) (all []v2alpha1.WishStatus) {
+// Wishes returns the status of each wish, whose devices nicsOf describes. m may be nil.
+func (a Assignment) Wishes(m *wishes.Merged, nicsOf func([]*tables.DRADevice) []v2alpha1.NICStatus,
+) (all []v2alpha1.WishStatus) {
 	if m == nil {
 		return nil
 	}
 	for i := range m.Outcomes {
 		o, own := &m.Outcomes[i], Assignment{}
 		s := v2alpha1.WishStatus{Key: o.Wish.Key, Pool: o.Pool, Skipped: o.Skipped, Warning: o.Warning}
+		if name := m.IfName(o); name != wishes.PortOf(&o.Wish).NIC {
+			s.IfName = name
+		}
 		for _, pool := range slices.Backward(slices.Sorted(maps.Keys(a))) {
 			for _, d := range a[pool] {
 				if Serves(m, o, pool, d.Dev) {
@@ -50,19 +55,19 @@ func (a Assignment) Wishes(m *wishes.Merged) (all []v2alpha1.WishStatus) {
 				}
 			}
 		}
-		s.PFs = own.PFs()[""]
+		s.PFs, s.NICs = own.PFs()[""], nicsOf(own[""])
 		all = append(all, s)
 	}
 	return all
 }
 
 // PFsWithWishes is [Assignment.PFs] with the additions of [wishes.PFs]. m may be nil.
-func (a Assignment) PFsWithWishes(m *wishes.Merged) map[string][]string {
+func (a Assignment) PFsWithWishes(m *wishes.Merged, prepared ...*tables.DRAAllocation) map[string][]string {
 	config := &v2alpha1.CiliumNetworkDriverNodeConfig{}
-	for pool, pfs := range a.PFs() {
+	for pool, pfs := range a.PFs(prepared...) {
 		config.Status.Pools = append(config.Status.Pools, v2alpha1.DevicePoolStatus{Name: pool, PFs: pfs})
 	}
-	config.Status.Wishes = a.Wishes(m)
+	config.Status.Wishes = a.Wishes(m, func([]*tables.DRADevice) []v2alpha1.NICStatus { return nil })
 	for i := range config.Status.Wishes {
 		config.Wishes = append(config.Wishes, m.Outcomes[i].Wish)
 	}

@@ -19,8 +19,8 @@ import (
 )
 
 // The administrative MAC address is the address in a VF's entry in the VF table. A VF's driver reads the address when
-// the driver is bound, so the agent changes the address while the VF has no driver. The exception is the spoof check,
-// for which the entry only has to match the address that the interface already has.
+// the driver is bound, so the agent changes the address while the VF has no driver. The exceptions are the spoof check
+// and the pin (macfilters.go), for which the entry only has to match the address that the interface already has.
 
 // macToAssign returns the value for [Original.AssignedMAC] of a device whose interface has just been read. found is the
 // VF's entry.
@@ -28,6 +28,8 @@ func (m *Manager) macToAssign(vf *virtFn, d *Device, cfg types.DeviceConfig, fou
 	switch {
 	case cfg.RDMA && !vf.pf.infiniBand && m.sysfs.lacksNodeGUID(vf.addr):
 		// mlx5 derives the node GUID, without which rdma_cm finds no device, from the administrative MAC address.
+		return cmp.Or(cfg.MAC, d.Original.Link.MAC)
+	case needsPin(vf, d, cfg, found):
 		return cmp.Or(cfg.MAC, d.Original.Link.MAC)
 	case cfg.MACIsDerived && cfg.Driver == "" && (vf.pf.mirrorsMAC() || found.MAC == "" && !checksSpoofing(cfg, found)):
 		// The interface can take the address when the interface enters the pod. Release 0.2.0 undoes that after a
@@ -47,6 +49,8 @@ func checksSpoofing(cfg types.DeviceConfig, now VFSettings) bool {
 func (d *Device) adminMAC(cfg types.DeviceConfig, pf *physFn, now VFSettings) string {
 	switch was := d.Original; {
 	case pf.infiniBand:
+		return ""
+	case d.onlyPinsMAC(): // A repair would reset the VF under its pod.
 		return ""
 	case was.AssignedMAC != "":
 		return was.AssignedMAC
@@ -68,7 +72,8 @@ func (m *Manager) setAdminMAC(ctx context.Context, vf *virtFn, mac string) error
 	return m.change(ctx, vf, macSetting, VFSettings{}, VFSettings{MAC: mac})
 }
 
-// pinAdminMAC sets the administrative MAC address of a VF that has no driver, so that an untrusted VF cannot change it.
+// pinAdminMAC sets the administrative MAC address, so that an untrusted VF cannot change it. The VF must have no
+// driver, or an interface with that address.
 func (m *Manager) pinAdminMAC(ctx context.Context, vf *virtFn, mac string) error {
 	table, err := m.awaitEntry(ctx, vf)
 	if err != nil || table == nil {

@@ -28,14 +28,14 @@ const conformanceVLAN = 1001
 // refusedFeatures lists what each card cannot do. Everything else must work.
 var refusedFeatures = map[string][]string{
 	"igb":            {"802.1ad", "linkState", "minTxRate", "rdma"},
-	"mlx5":           {"802.1ad"},
+	"mlx5":           {"802.1ad", "macFilter"},
 	"mlx5-switchdev": {"vlan", "vlanPriority", "802.1ad", "spoofCheck", "trust", "linkState"},
 	"mlx5-ib":        {"vlan", "vlanPriority", "802.1ad", "spoofCheck", "trust", "maxTxRate", "minTxRate"},
 	"ice":            {"rdma"},
 	"i40e":           {"802.1ad", "minTxRate", "rdma"},
 	"bnxt":           {"802.1ad"},
-	"ionic":          {"vlanPriority", "802.1ad", "minTxRate", "rdma"},
-	"sfc":            {"vlanPriority", "802.1ad", "spoofCheck", "trust", "maxTxRate", "minTxRate", "rdma"},
+	"ionic":          {"vlanPriority", "802.1ad", "minTxRate", "macFilter", "rdma"},
+	"sfc":            {"vlanPriority", "802.1ad", "spoofCheck", "trust", "maxTxRate", "minTxRate", "macFilter", "rdma"},
 }
 
 // conformanceOf runs the suite on a model whose VF is down or up on the host.

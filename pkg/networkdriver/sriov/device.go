@@ -55,8 +55,9 @@ type Device struct {
 	Original *Original `json:"original,omitempty"`
 
 	manager *Manager
-	// pfMTU is read from the kernel and not stored.
-	pfMTU int
+	// pfMTU and pfDriver are read from the kernel and not stored.
+	pfMTU    int
+	pfDriver string
 	// rdma is the interface's RDMA device. A hardware RDMA device is read from the kernel and not stored. The journal
 	// stores the name of a software one (Soft-RoCE), because the kernel destroys that device when the interface moves
 	// into a pod.
@@ -95,7 +96,7 @@ type Original struct {
 	// LentMAC is the MAC address that the agent generated for a userspace driver, if the VF had none.
 	LentMAC string `json:"lentMAC,omitempty"`
 	// AssignedMAC is the MAC address that the PF assigns to the VF during the claim. The VF's driver is rebound to adopt
-	// the address, and again at release.
+	// the address, and again at release, unless the address is only pinned (see [Device.onlyPinsMAC]).
 	AssignedMAC string `json:"assignedMAC,omitempty"`
 	// VF is the VF's entry in the PF's VF table.
 	VF VFSettings `json:"vf"`
@@ -113,8 +114,11 @@ type Original struct {
 	ignoresRouters bool
 }
 
-// unbinds reports whether the claim unbinds the VF's original driver.
-func (o *Original) unbinds() bool { return o.Rebound || o.AssignedMAC != "" && o.Link.Name != "" }
+// unbinds reports whether the claim of a prepared VF unbinds its original driver.
+func (d *Device) unbinds() bool {
+	o := d.Original
+	return o.Rebound || o.AssignedMAC != "" && o.Link.Name != "" && !d.onlyPinsMAC()
+}
 
 // before returns the VF table entry to restore after a claim with the configuration, without the MAC address.
 func (o *Original) before(cfg types.DeviceConfig) VFSettings {

@@ -47,7 +47,7 @@ func (m *Manager) mustBind(vf *virtFn, d *Device, cfg types.DeviceConfig) bool {
 	switch {
 	case cfg.Driver != "":
 		return vf.driver != cfg.Driver
-	case !d.Original.unbinds():
+	case !d.unbinds():
 		return false
 	case vf.netdev == nil: // the VF has a driver, so its interface is in the pod
 		return vf.driver == ""
@@ -127,7 +127,7 @@ func (d *Device) hasLostDriver() bool {
 // [Device.leaveVLANUnbound].
 func (d *Device) restoreDriver(ctx context.Context, releasing *types.DeviceConfig) (*Device, error) {
 	d.manager.binder().DropMinors(d.Addr) // the claim's containers have exited
-	if d.Original == nil || !d.Original.unbinds() && !d.hasLostDriver() {
+	if d.Original == nil || !d.unbinds() && !d.hasLostDriver() {
 		return d, nil
 	}
 	restored, original := *d, *d.Original

@@ -131,6 +131,7 @@ func (m *Manager) decodeRecord(data []byte, from device.Store) (*Device, error) 
 		d.VFID, d.Vendor, d.DeviceID, d.PCIeRoot, d.NUMANode = seen.VFID, seen.Vendor, seen.DeviceID, seen.PCIeRoot, seen.NUMANode
 		d.IOMMUGroup, d.rdma = seen.IOMMUGroup, seen.rdma
 		d.infiniBand, d.rdmaOnly, d.representor, d.pfMTU = seen.infiniBand, seen.rdmaOnly, seen.representor, seen.pfMTU
+		d.pfDriver = seen.pfDriver
 		// If the VF has no driver or the PF has no interface now, use the values from Setup. Only the record knows
 		// the original driver of a rebound VF. That is safe, because only a driver that matches the VF can be bound
 		// again.

@@ -210,6 +210,10 @@ func (m *model) Send(_ context.Context, from device.Device, cfg types.DeviceConf
 	return m.Node.Send(id, peer.Info().VF.Index)
 }
 
+func (m *model) Overhears(_ context.Context, d, _ device.Device) (bool, error) {
+	return m.AcceptsMACFilter(d.Info().VF.Index), nil
+}
+
 func (m *model) State(_ context.Context, dev device.Device) (map[string]string, error) {
 	d := dev.Info()
 	return m.Node.State(d.VF.Index), nil

@@ -31,7 +31,7 @@ func (d *Device) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Devic
 	}
 	var prepared *Device
 	if err == nil {
-		prepared, err = d.manager.prepare(ctx, d, cfg)
+		prepared, err = d.manager.prepare(ctx, d, cfg, first)
 	}
 	if err != nil {
 		if first {
@@ -54,13 +54,13 @@ func (d *Device) settingsFor(cfg types.DeviceConfig, pf *physFn, now VFSettings)
 // distinguished from one that an earlier agent left behind.
 //
 // The node is changed last, first the VF table and then the driver, so that a failure of an earlier step needs no undo.
-// If a driver cannot be bound, Free cleans up.
-func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig) (*Device, error) {
+// If a driver cannot be bound, Free cleans up. first is false if the VF is already prepared.
+func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig, first bool) (*Device, error) {
 	prepared, err := m.snapshot(ctx, d, cfg)
 	if err != nil {
 		return nil, err
 	}
-	vf, err := m.findUsable(prepared, prepared.Original.unbinds())
+	vf, err := m.findUsable(prepared, prepared.unbinds())
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +116,21 @@ func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig
 	if err != nil {
 		return nil, err
 	}
-	return m.withRates(ctx, vf, prepared, want, func(now VFSettings) error { return m.changeAll(ctx, vf, now, found) })
+	back := found
+	back.Rights = found.Rights.Of(want.Rights)
+	if prepared.onlyPinsMAC() {
+		back.MAC = "" // Setting a copy of the interface's address would pin it.
+	}
+	undo := func(now VFSettings) error { return m.changeAll(ctx, vf, now, back) }
+	if prepared, err = m.withRates(ctx, vf, prepared, want, undo); err != nil {
+		return nil, err
+	}
+	if (first || recreated) && prepared.onlyPinsMAC() && vf.netdev != nil {
+		if err := m.pinAdminMAC(ctx, vf, prepared.Original.AssignedMAC); err != nil {
+			return nil, errors.Join(err, undo(want), m.unpinMAC(ctx, vf, prepared))
+		}
+	}
+	return prepared, nil
 }
 
 // whileDown runs the function change. If the VLAN is going to change, whileDown first sets the VF's interface down, so
@@ -223,6 +237,9 @@ func (m *Manager) adoptRecreated(ctx context.Context, vf *virtFn, d *Device) (pr
 		if original.Settings, err = m.kernel.Settings(l.index); err != nil {
 			return nil, false, err
 		}
+	}
+	if d.onlyPinsMAC() {
+		original.AssignedMAC = original.Link.MAC
 	}
 	if another.IOMMUGroup, err = m.binder().Group(vf.addr); err != nil {
 		return nil, false, err

@@ -174,6 +174,9 @@ func (m *Manager) restorePFSettings(ctx context.Context, d *Device, cfg types.De
 	if !inTable || d.wasRecreated() {
 		return nil // a new VF keeps its own MAC address
 	}
+	if d.onlyPinsMAC() {
+		return m.unpinMAC(ctx, vf, d)
+	}
 	return m.restoreAdminMAC(ctx, vf, now.MAC, d.Original)
 }
 

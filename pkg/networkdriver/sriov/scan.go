@@ -169,6 +169,7 @@ func (m *Manager) deviceWith(v *virtFn, topology topology, linkSpeed int) *Devic
 		Driver:   v.driver,
 		manager:  m,
 		pfMTU:    v.pf.mtu,
+		pfDriver: v.pf.driver,
 
 		infiniBand: v.pf.infiniBand, rdmaOnly: v.pf.rdmaOnly, representor: v.pf.representors[v.id],
 	}

@@ -26,6 +26,7 @@ func (m *Manager) Check(ctx context.Context, devices []types.Prepared) []error {
 	drift := make([]error, len(devices))
 	for i, o := range seen {
 		if o != nil {
+			o.recallVLANFilter()
 			drift[i] = o.checkInterception()
 		}
 		switch {

@@ -27,7 +27,7 @@ func IPoIB(managers *netmanager.Host) device.Kind {
 		}
 		parents := []Parent{}
 		for _, p := range all.IPoIB.Parents {
-			parents = append(parents, Parent{p.IfName, p.Mode, int(p.Links), p.RDMA})
+			parents = append(parents, Parent{IfName: p.IfName, Mode: p.Mode, Links: int(p.Links), RDMA: p.RDMA})
 		}
 		return &parents
 	})

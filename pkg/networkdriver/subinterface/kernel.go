@@ -26,6 +26,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/firewall/hostfilter"
 	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface/ciliumvlan"
+	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface/vlanfilter"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -89,6 +90,9 @@ type state struct {
 	// nodeNICs is the last result of [kernel.nodeNICs].
 	nodeNICs atomic.Pointer[map[int]string]
 	guard    guard
+	// overhears maps the name of an untagged subinterface to the result of [link.Overhears].
+	overhears   sync.Map
+	vlanFilters vlanfilter.Kernel
 }
 
 func (k kernel) open() (*rtlink.Conn, error) { return rtlink.DialPath(k.log, k.netns) }
@@ -166,6 +170,9 @@ func (k kernel) add(ctx context.Context, l *link, cfg types.DeviceConfig, create
 	}
 	if err == nil {
 		at, err = create(ctx, h, p)
+	}
+	if err == nil && l.needsVLANFilter(cfg) {
+		k.joinVLANFilter(h, l, p.parent)
 	}
 	if err != nil && cfg.VLAN() != 0 && !l.IsDeferred() { // a prepared claim stays in its VLAN until its release
 		err = errors.Join(err, k.leaveVLAN(context.WithoutCancel(ctx), h, l, cfg.VLAN()))
@@ -265,8 +272,8 @@ func (l *link) addMacvlan(h *rtlink.Conn, attrs netlink.LinkAttrs) (err error) {
 	return h.AddLink(&netlink.Macvlan{LinkAttrs: attrs, Mode: macvlanModes[l.placement.Mode]})
 }
 
-// remove deletes the subinterface under whatever name it has, and also its VLAN interface if that has no other users.
-// It is not an error if the subinterface is gone.
+// remove deletes the subinterface under whatever name it has, and also its VLAN interface or VLAN filter if that has no
+// other users. It is not an error if the subinterface is gone.
 func (k kernel) remove(ctx context.Context, l *link, vlan int) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -291,13 +298,13 @@ func (k kernel) remove(ctx context.Context, l *link, vlan int) error {
 	k.state.forcedMTUs.Delete(l.name)
 	k.state.remembered.Delete(l.name)
 	k.state.guard.forget(l.name)
-	if vlan == 0 {
-		return nil
-	}
 	unlock, err := k.state.locks.Lock(ctx, vlan)
 	if err != nil {
 		return err
 	}
 	defer unlock()
+	if vlan == 0 {
+		return k.leaveVLANFilter(h, l)
+	}
 	return k.leaveVLAN(ctx, h, l, vlan)
 }

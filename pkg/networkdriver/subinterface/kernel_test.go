@@ -173,8 +173,10 @@ func TestUnfinishedLink(t *testing.T) {
 
 func TestScan(t *testing.T) {
 	h := newHost(t, types.DeviceManagerTypeMacvlan)
-	m := newManager(types.DeviceManagerTypeMacvlan, Parent{"nic0", "bridge", 2, false}, Parent{"lo", "bridge", 2, false}, Parent{"none", "bridge", 2, false}, Parent{"port", "bridge", 2, false},
-		Parent{"mv", "bridge", 2, false}, Parent{"portpeer", "bridge", 2, false}, Parent{"dummy0", "bridge", 2, false})
+	m := newManager(types.DeviceManagerTypeMacvlan, Parent{IfName: "nic0", Mode: "bridge", Links: 2}, Parent{IfName: "lo", Mode: "bridge", Links: 2},
+		Parent{IfName: "none", Mode: "bridge", Links: 2}, Parent{IfName: "port", Mode: "bridge", Links: 2},
+		Parent{IfName: "mv", Mode: "bridge", Links: 2}, Parent{IfName: "portpeer", Mode: "bridge", Links: 2},
+		Parent{IfName: "dummy0", Mode: "bridge", Links: 2})
 	m.kernel = h.k
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = "br0"

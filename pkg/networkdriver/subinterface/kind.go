@@ -3,9 +3,10 @@
 
 // Package subinterface manages macvlan and ipvlan subinterfaces, through which several pods share one NIC of the node.
 //
-// The NIC, called the parent, stays on the host unchanged. Each claim gets a subinterface on it, which moves into the
+// The NIC, called the parent, stays on the host. Each claim gets a subinterface on it, which moves into the
 // pod or is created there (deferred.go), and is destroyed with the pod's network namespace. For a claim in a VLAN, the
-// parent also gets a VLAN interface on the host, which is deleted with its last subinterface.
+// parent also gets a VLAN interface on the host, which is deleted with its last subinterface. For untagged claims, it
+// gets a filter for tagged frames instead (othervlans.go).
 //
 // The package recognizes its interfaces by their alias, networkdriver:<device>, so it never attaches or deletes others.
 // It checks the interfaces below a subinterface at Setup, before the move into the pod, and while the pod runs. It
@@ -33,6 +34,28 @@ type Parent struct {
 	Links int
 	// RDMA lets claims use the parent's RDMA device.
 	RDMA bool
+	// listedAs is the name in the configuration, if IfName is one under which claims hold the parent.
+	listedAs string
+}
+
+// withHeldNames gives the parents, which may be nil, the names under which claims hold them. A further name gives a
+// further parent, after the configured ones.
+func withHeldNames(manager types.DeviceManagerType, parents *[]Parent, held map[string][]string) *[]Parent {
+	if parents == nil {
+		return nil
+	}
+	all := *parents
+	for i, p := range *parents {
+		for j, name := range held[nameOf(manager, p.IfName)] {
+			renamed := p
+			if renamed.IfName, renamed.listedAs = name, p.IfName; j == 0 {
+				all[i] = renamed
+			} else {
+				all = append(all, renamed)
+			}
+		}
+	}
+	return &all
 }
 
 // Macvlan returns the kind for macvlan subinterfaces.
@@ -43,7 +66,7 @@ func Macvlan(managers *netmanager.Host, cilium *ciliumvlan.Node) device.Kind {
 		}
 		parents := []Parent{}
 		for _, p := range all.Macvlan.AllParents() {
-			parents = append(parents, Parent{p.IfName, p.Mode, int(p.Links), p.RDMA})
+			parents = append(parents, Parent{IfName: p.IfName, Mode: p.Mode, Links: int(p.Links), RDMA: p.RDMA})
 		}
 		return &parents
 	})
@@ -57,7 +80,7 @@ func IPvlan(managers *netmanager.Host, cilium *ciliumvlan.Node) device.Kind {
 		}
 		parents := []Parent{}
 		for _, p := range all.IPvlan.Parents {
-			parents = append(parents, Parent{p.IfName, p.Mode, int(p.Links), p.RDMA})
+			parents = append(parents, Parent{IfName: p.IfName, Mode: p.Mode, Links: int(p.Links), RDMA: p.RDMA})
 		}
 		return &parents
 	})
@@ -66,7 +89,10 @@ func IPvlan(managers *netmanager.Host, cilium *ciliumvlan.Node) device.Kind {
 func kind(managers *netmanager.Host, cilium *ciliumvlan.Node, manager types.DeviceManagerType,
 	parentsOf func(v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent,
 ) device.Kind {
-	return device.NewKind(manager, parentsOf, func(node types.Node) func(*[]Parent) device.Manager {
+	named := func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
+		return withHeldNames(manager, parentsOf(all), all.HeldNames)
+	}
+	return device.NewKind(manager, named, func(node types.Node) func(*[]Parent) device.Manager {
 		k := kernel{
 			log: node.Logger, node: &node, kind: manager.String(), sysfs: node.SysfsPath, sysctls: node.NetSysctls,
 			state: &state{

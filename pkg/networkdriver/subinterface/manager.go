@@ -4,6 +4,7 @@
 package subinterface
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,10 +80,11 @@ func (m *Manager) scan() (types.Snapshot, error) {
 	var published []scannedParent
 	for i, p := range m.parents {
 		ifName, subject, isDefault := p.IfName, p.IfName, m.followsDefaultRoute(p, nics)
+		listed := cmp.Or(p.listedAs, p.IfName)
 		unmet := func(field, message string) {
 			s.Problems = append(s.Problems, types.Problem{
 				Field: fmt.Sprintf("%s.parents[%d].%s", m.kind, i, field), Message: subject + " " + message,
-				Interface: p.IfName,
+				Interface: listed,
 			})
 		}
 		skip := func(f types.Fault) {
@@ -126,13 +128,13 @@ func (m *Manager) scan() (types.Snapshot, error) {
 				Message: "its parent " + subject + " is not there"})
 			continue
 		}
-		if first := configured[found.attrs.Index]; first != "" && !isDefault {
+		if first := configured[found.attrs.Index]; first != "" && first != listed && !isDefault {
 			unmet("ifName", problem.Sprintf("is the same interface as %s", first).Fix("remove one of the two entries"))
 			skip(types.Fault{Message: fmt.Sprintf("its parent %s is the same interface as %s", p.IfName, first)})
 			continue
 		}
 		if !isDefault {
-			configured[found.attrs.Index] = p.IfName
+			configured[found.attrs.Index] = listed
 		}
 		if found.unsuitable != "" {
 			unmet("ifName", fmt.Sprintf("%s, so that it cannot have %s links %s", found.unsuitable, m.kind,
@@ -145,8 +147,8 @@ func (m *Manager) scan() (types.Snapshot, error) {
 			mtu: found.attrs.MTU, ports: found.ports, vlanFiltering: found.vlanFiltering, isDefault: isDefault,
 			isNodeNIC: found.isNodeNIC, isBelowNodeNIC: found.isBelowNodeNIC,
 		}
-		if p.IfName == found.attrs.Alias { // A pool's parentIfNames must match it too.
-			dev.altNames = append(slices.Clip(dev.altNames), p.IfName)
+		if listed == found.attrs.Alias { // A pool's parentIfNames must match it too.
+			dev.altNames = append(slices.Clip(dev.altNames), listed)
 		}
 		if refusal := dev.refusal(); refusal != "" {
 			unmet("ifName", refusal)
@@ -160,7 +162,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 			skip(fault)
 			continue
 		}
-		scanned := scannedParent{p.IfName, found.link, found.link}
+		scanned := scannedParent{listed, found.link, found.link}
 		if trunk := trunkAmong(nics, found); isDefault && trunk.attrs != found.attrs {
 			dev.ports = append([]string{trunk.attrs.Name}, trunk.ports...) // claims with a VLAN are on its L2 segments
 			scanned.trunk = trunk.link

@@ -111,7 +111,7 @@ func TestParentsMAC(t *testing.T) {
 func TestAlternativeNames(t *testing.T) {
 	h := newHost(t, macvlan)
 	require.NoError(t, h.LinkAddAltName(h.link("nic0"), "enp1s0"))
-	s, err := h.manager(Parent{"enp1s0", "bridge", 2, false}, Parent{"nic0", "bridge", 2, false}).scan()
+	s, err := h.manager(Parent{IfName: "enp1s0", Mode: "bridge", Links: 2}, Parent{IfName: "nic0", Mode: "bridge", Links: 2}).scan()
 	require.NoError(t, err)
 	require.Equal(t, []types.Problem{{
 		Field:   "macvlan.parents[1].ifName",

@@ -5,8 +5,11 @@ package tables
 
 import "time"
 
-// Progress is zero unless a device's attach is slow or incomplete, or the device is a bond member that has failed.
+// Progress is zero unless a device's attach is confirmed, slow or incomplete, or the device is a failed bond member.
 type Progress struct {
+	// ConfirmedUntil is set once the device has its lease and its addresses are probed, if that happens before its pod
+	// has a sandbox. The next attach relies on it until that time.
+	ConfirmedUntil time.Time `json:",omitzero"`
 	// AttachingTo is the sandbox of an attach that continues in the background.
 	AttachingTo string `json:",omitempty"`
 	// HookWaits is true if that sandbox's containers may be created already, because the gate hook holds them back.

@@ -8,12 +8,14 @@ package tables
 type SpoofingState struct {
 	// Digest identifies everything that the rules depend on.
 	Digest uint64 `json:"-"`
-	// AllowsXDP is true if a container can send past the rules.
-	AllowsXDP bool `json:"-"`
-	// Exempt is true if the pod or its network may forge.
+	// Exempt is true if the interface has no rules, because its pod may forge.
 	Exempt bool `json:",omitempty"`
-	// Reason and Message are those of the claim's condition SpoofingPossible. They are empty if nothing is open. They
-	// name no tenant, because the node's status has them too.
+	// Reason and Message are those of the claim's condition SpoofingPossible. They are empty if nothing is open.
 	Reason  string `json:",omitempty"`
 	Message string `json:",omitempty"`
+	// OnlyReceives is true if the pod can get the frames of others, but cannot forge any.
+	OnlyReceives bool `json:",omitempty"`
+	// NeedsFix is true if no administrator has chosen what is open. The node's status then has the message too, so such
+	// a message names no tenant.
+	NeedsFix bool `json:",omitempty"`
 }

@@ -56,6 +56,9 @@ type DeviceConfig struct {
 	// MACIsDerived is true if MAC comes from address reuse and not from a parameter. A device that refuses such an
 	// address keeps its own address. Neither field is stored in that case.
 	MACIsDerived bool `json:"-"`
+	// KeepsMAC is true if the pod has no right to another MAC address than the one that it starts with. It is set only
+	// for the snapshot of a VF. No parameter sets this field, and it is not stored.
+	KeepsMAC bool `json:"-"`
 	// Silent is true if the pod itself must send nothing on the interface, because the interface's guest still runs in
 	// another pod. No parameter sets this field, and it is not stored.
 	Silent bool `json:"-"`

@@ -35,8 +35,8 @@ func (c DeviceConfig) ProbesFirst() bool {
 	switch {
 	case vm != nil && vm.Target && c.guestMayHaveAddresses():
 		return false
-	case first == nil: // A pod that waits for another host's address must not get it when the agent restarts.
-		return slices.ContainsFunc(addresses, c.Requests)
+	case first == nil: // The agent has restarted, and only the network can tell that no probe is due.
+		return true
 	}
 	return c.UsesDHCP() && !first.Never || slices.ContainsFunc(addresses, first.Covers)
 }

@@ -49,6 +49,8 @@ type Network struct {
 	Policy *v2alpha1.PolicyEnforcement `json:"policy,omitempty"`
 	// AllowSpoofing exempts the pod from the check of its VLAN tags and source addresses.
 	AllowSpoofing bool `json:"allowSpoofing,omitempty"`
+	// AllowInfrastructure lets the pod act as a DHCP server or a router.
+	AllowInfrastructure bool `json:"allowInfrastructure,omitempty"`
 	// PodCapabilities is the network's device.podCapabilities.
 	PodCapabilities string `json:"podCapabilities,omitempty"`
 	// Wish is set if the network names its device. It is not stored.

@@ -42,7 +42,8 @@ var knownFixes = []string{
 	"check that one serves this L2 segment and VLAN, and that it has a free address",
 	"check that one serves this L2 segment and VLAN, and that it has a free address; a server on the pod's " +
 		"own node must listen on a macvlan interface, because the parent NIC does not hear its subinterfaces",
-	"add addresses in the StatefulSet's pod template and delete this pod, or run fewer replicas",
+	"add addresses in the StatefulSet's pod template and delete this pod; the first address is for " +
+		"replica 0, even if ordinals.start is higher",
 	"write one address of each family, or use a StatefulSet",
 	"recreate one of the two pods",
 	"check the DHCP server",

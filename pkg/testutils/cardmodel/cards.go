@@ -51,6 +51,11 @@ type Card struct {
 	// MirrorsMAC makes the VF table copy the address that a VF chooses, when the VF sets it or goes up. An address that
 	// the PF has set stops an untrusted VF from choosing another.
 	MirrorsMAC bool
+	// PinRefusesFilters makes the PF refuse further MAC filters of an untrusted VF whose address the PF has set. A card
+	// whose firmware decides is modeled without it.
+	PinRefusesFilters bool
+	// ClearDropsFilter makes a cleared address cut off the VF's interface until that sets an address or goes down.
+	ClearDropsFilter bool
 	// ForgetsMAC clears the address that MirrorsMAC has copied when the VF goes down.
 	ForgetsMAC bool
 	// IgnoresSameMAC makes the PF ignore a request to set the address that the VF table already shows.
@@ -94,13 +99,15 @@ func IGB() Card {
 			LinkState: unix.EOPNOTSUPP,      // igb_netdev_ops
 		},
 		MirrorsMAC:        true, // igb_set_vf_mac_addr
+		PinRefusesFilters: true, // igb_set_vf_mac_filter
+		ClearDropsFilter:  true, // igb_ndo_set_vf_mac, igbvf_open
 		InitialSpoofCheck: true, // igb_vf_configure
 		CreateTime:        50 * time.Millisecond, BindTime: 50 * time.Millisecond,
 	}
 }
 
 // MLX5 returns an NVIDIA ConnectX Ethernet port in legacy mode. Its spoof check compares frames with the VF table even
-// if the table has no address (esw_acl_ingress_lgcy_setup).
+// if the table has no address (esw_acl_ingress_lgcy_setup). It accepts every MAC filter (esw_add_uc_addr).
 func MLX5() Card {
 	return Card{
 		Name: "mlx5", PFDriver: "mlx5_core", VFDriver: "mlx5_core", Vendor: "0x15b3", VFDeviceID: "0x101e",
@@ -139,6 +146,7 @@ func ICE() Card {
 	return Card{
 		Name: "ice", PFDriver: "ice", VFDriver: "iavf", Vendor: "0x8086", VFDeviceID: "0x1889",
 		MirrorsMAC:        true,                                 // ice_vfhw_mac_add
+		PinRefusesFilters: true,                                 // ice_can_vf_change_mac
 		IgnoresSameMAC:    true,                                 // __ice_set_vf_mac
 		InitialSpoofCheck: true,                                 // ice_initialize_vf_entry
 		ResetTime:         time.Second, ResetError: unix.EINVAL, // ice_check_vf_ready_for_cfg
@@ -156,6 +164,7 @@ func I40E() Card {
 			MinRate: unix.EINVAL,          // i40e_ndo_set_vf_bw
 		},
 		MirrorsMAC:        true,                                            // i40e_update_vf_mac_addr
+		PinRefusesFilters: true,                                            // i40e_check_vf_permission
 		ForgetsMAC:        true,                                            // i40e_vc_del_mac_addr_msg
 		InitialSpoofCheck: true,                                            // i40e_alloc_vfs
 		ResetTime:         400 * time.Millisecond, ResetError: unix.EINVAL, // i40e_validate_vf
@@ -168,10 +177,11 @@ func I40E() Card {
 func BNXT() Card {
 	return Card{
 		Name: "bnxt", PFDriver: "bnxt_en", VFDriver: "bnxt_en", Vendor: "0x14e4", VFDeviceID: "0x1806",
-		Refuses:    map[Setting]unix.Errno{QinQ: unix.EPROTONOSUPPORT}, // bnxt_set_vf_vlan
-		MirrorsMAC: true,                                               // bnxt_vf_configure_mac
-		RDMAPrefix: "bnxt_re",
-		CreateTime: 100 * time.Millisecond, BindTime: 200 * time.Millisecond,
+		Refuses:           map[Setting]unix.Errno{QinQ: unix.EPROTONOSUPPORT}, // bnxt_set_vf_vlan
+		MirrorsMAC:        true,                                               // bnxt_vf_configure_mac
+		PinRefusesFilters: true,                                               // bnxt_vf_validate_set_mac
+		RDMAPrefix:        "bnxt_re",
+		CreateTime:        100 * time.Millisecond, BindTime: 200 * time.Millisecond,
 	}
 }
 

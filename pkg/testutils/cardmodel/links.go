@@ -61,7 +61,7 @@ func (n *Node) removeOwnLink(f *function) {
 	n.hide(f.link)
 	n.remove(f.path("net"))
 	delete(n.links, f.link.Index)
-	f.link = nil
+	f.link, f.lacksFilter = nil, false
 }
 
 // show adds an interface to sysfs if it is in the host's namespace, and hide removes it.
@@ -150,6 +150,9 @@ func (n *Node) setUp(l *Link, up bool) {
 			entry.MAC = ""
 		}
 	}
+	if l.Up && !up {
+		l.of.lacksFilter = false
+	}
 	l.Up = up
 }
 
@@ -160,7 +163,7 @@ func (n *Node) chooseMAC(f *function, mac string) error {
 	case f.entry.Pinned && !f.entry.Trust && f.entry.MAC != mac:
 		return unix.EACCES
 	default:
-		f.entry.MAC = mac
+		f.entry.MAC, f.lacksFilter = mac, false
 	}
 	return nil
 }

@@ -62,6 +62,8 @@ type function struct {
 	rdma             *rdmaDevice
 	entry            Entry
 	macWasSet        bool
+	// lacksFilter is true while the PF delivers no frames for the interface's own address.
+	lacksFilter bool
 	// The VF is missing from the VF table until resetUntil, and its interface is busy until busyUntil.
 	resetUntil, busyUntil time.Time
 }

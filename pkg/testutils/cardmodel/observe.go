@@ -25,10 +25,19 @@ func (n *Node) Send(from, to int) error {
 	switch a, b := sender.entry, receiver.entry; {
 	case a.SpoofCheck && source != a.MAC:
 		return fmt.Errorf("the spoof check drops frames from %s, because the VF table has %q", source, a.MAC)
+	case receiver.lacksFilter:
+		return fmt.Errorf("the PF has no filter for the address of VF %d", to)
 	case a.VLAN != b.VLAN || a.QinQ != b.QinQ:
 		return fmt.Errorf("the VFs are in VLANs %d and %d", a.VLAN, b.VLAN)
 	}
 	return nil
+}
+
+// AcceptsMACFilter reports whether the PF would give a VF the frames for another address than its own. In switchdev
+// mode, a VF's filters do not reach the switch.
+func (n *Node) AcceptsMACFilter(vf int) bool {
+	e := n.Entry(vf)
+	return !n.Card.InfiniBand && !n.Card.Switchdev && (!n.Card.PinRefusesFilters || !e.Pinned || e.Trust)
 }
 
 func (n *Node) checkLink(f *function) error {
@@ -53,6 +62,7 @@ func (n *Node) State(vf int) map[string]string {
 		entry.MAC = "" // a copy of the interface's address, which the PF keeps by itself
 	}
 	state := map[string]string{"driver": f.driver, "driver_override": f.override, "VF table": fmt.Sprintf("%+v", entry)}
+	state["lacks its MAC filter"] = fmt.Sprint(f.lacksFilter)
 	if l := f.link; l != nil {
 		mac := l.MAC
 		if n.Card.InfiniBand {

@@ -56,6 +56,9 @@ func (n *Node) set(vf int, kind Setting, uses map[Setting]bool, change func(*Ent
 		f.macWasSet = f.macWasSet || kind == MAC
 		before := f.entry
 		change(&f.entry)
+		if kind == MAC {
+			f.lacksFilter = n.Card.ClearDropsFilter && f.entry.MAC == "" && f.link != nil
+		}
 		if f.entry != before && slices.Contains(n.Card.Restarts, kind) {
 			f.busyUntil = time.Now().Add(n.Card.RestartTime)
 		}

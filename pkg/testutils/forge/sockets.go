@@ -27,6 +27,10 @@ const (
 
 // Send sends the frames through a link of the thread's network namespace. A dropped frame is no error.
 func (s Socket) Send(link string, frames ...Frame) error {
+	return s.repeat(link, frames, func() bool { return false })
+}
+
+func (s Socket) repeat(link string, frames []Frame, more func() bool) error {
 	found, err := net.InterfaceByName(link)
 	if err != nil {
 		return err
@@ -47,12 +51,19 @@ func (s Socket) Send(link string, frames ...Frame) error {
 			return err
 		}
 	}
-	for _, frame := range frames {
-		if err := unix.Sendto(fd, frame, 0, to); err != nil && !errors.Is(err, unix.ENOBUFS) {
-			return err
+	for again := true; again; again = more() {
+		for _, frame := range frames {
+			if err := unix.Sendto(fd, frame, 0, to); err != nil && !errors.Is(err, unix.ENOBUFS) {
+				return err
+			}
 		}
 	}
 	return nil
+}
+
+// Flood sends the frames through one packet socket, again and again until more returns false.
+func Flood(link string, frames []Frame, more func() bool) error {
+	return Packet.repeat(link, frames, more)
 }
 
 const ringSize, chunkSize = 32, 2048

@@ -29,6 +29,13 @@ const ReasonNotPrepared = "NotPrepared"
 // separated by spaces. They are not in networkData.ips, because a pod or a router can choose them.
 const ConditionLearnedAddresses = "LearnedAddresses"
 
+// ConditionSpoofingPossible is present, and true, while the pod can forge the sources of the device's frames.
+const ConditionSpoofingPossible = "SpoofingPossible"
+
+// ConditionFramesDropped is present, and true, while the rules against forged frames drop some of the pod's. Its reason
+// is the most frequent cause, and the pod gets an event with this name.
+const ConditionFramesDropped = "FramesDropped"
+
 // Reasons of the condition Healthy for what has changed inside the pod.
 const (
 	ReasonInterfaceDown = "InterfaceDown"
@@ -42,6 +49,8 @@ type Device struct {
 	Pod kubetypes.UID
 	// Request is the claim's request that the device satisfies.
 	Request string
+	// Pool is the published name of the device's pool, NODE/POOL.
+	Pool string
 	// Network is the network that the device has joined, if any.
 	Network string
 	// Interface is the name of the interface in the pod. A device with a userspace driver has none.
@@ -86,7 +95,7 @@ func newDevice(request string, record Record, status resourceapi.AllocatedDevice
 	joined := ptr.Deref(record.Config.Joined, Network{})
 	config, link := record.Config, ptr.Deref(status.NetworkData, resourceapi.NetworkDeviceData{})
 	d := Device{
-		Pod: record.PodUID, Request: request, Network: config.Network, PCIAddress: record.Device.PCIAddr,
+		Pod: record.PodUID, Request: request, Pool: status.Pool, Network: config.Network, PCIAddress: record.Device.PCIAddr,
 		Interface: link.InterfaceName, MAC: link.HardwareAddress, BondMember: config.BondMember,
 		Userspace: config.Driver != "",
 		Addresses: addresses(joined.Addresses, link.IPs),

@@ -62,6 +62,7 @@ type Network struct {
 	Routes                       []Route
 	OutsideRanges, PolicyRouting bool
 	AllowSpoofing                bool
+	AllowInfrastructure          bool
 	PodCapabilities              string
 	KeepOnEth0                   []netipx.IPRange
 	Derive                       *policyroute.Config

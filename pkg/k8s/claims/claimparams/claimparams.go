@@ -41,6 +41,8 @@ type Parameter struct {
 	Survives bool
 	// ClassOnly keeps the claims of every pool from setting the parameter.
 	ClassOnly bool
+	// LeavesNetwork does so on a network, whose rules and policies the pod could bypass with the parameter.
+	LeavesNetwork bool
 
 	// Userspace and Chooses word a refusal. The parameter gives access to device files, or chooses the named thing.
 	Userspace bool

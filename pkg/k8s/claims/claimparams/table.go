@@ -39,15 +39,16 @@ var table = []Parameter{{
 	Doc: "[Keeps the host's addresses](../devices/physical-nics.md#keep-the-nics-addresses). Only physical NICs. " +
 		"Not with `addresses` or `routes`.",
 }, {
-	Name: "driver", Type: String, Userspace: true,
+	Name: "driver", Type: String, Userspace: true, LeavesNetwork: true,
 	Doc: "`vfio-pci`, for [DPDK](../devices/dpdk-rdma.md#dpdk). VFs, and physical NICs with `allowVFIO`. Not with " +
-		"`podIfName`, sysctls or `rdma`.",
+		"`podIfName`, sysctls or `rdma`. On a network, only a class can grant it.",
 }, {
 	Name: "vhost", Type: Bool, Userspace: true,
 	Doc: "Adds `/dev/vhost-net` and `/dev/net/tun`. Only with `driver`, or with `rdma` on a VF.",
 }, {
-	Name: "rdma", Type: Bool, Userspace: true,
-	Doc: "Adds the [RDMA device files](../devices/dpdk-rdma.md#rdma). Only devices that have an RDMA device.",
+	Name: "rdma", Type: Bool, Userspace: true, LeavesNetwork: true,
+	Doc: "Adds the [RDMA device files](../devices/dpdk-rdma.md#rdma). Only devices that have an RDMA device. On " +
+		"a network, only a class or a parent's `rdma` can grant it.",
 }, {
 	Name: "rdmaEnv", Type: Bool, NetworkOnly: always, Survives: true,
 	Doc: "Sets the [variables of NCCL and UCX](../devices/dpdk-rdma.md#find-the-devices). Only with `rdma`.",
@@ -79,7 +80,7 @@ var table = []Parameter{{
 	Doc: "IPv4 sysctls and their values.",
 }, {
 	Name: "interfaceSysctlIPv6", Type: Object, Example: "{accept_ra: 0}", Sysctls: ifsysctl.IPv6(), WithCNI: useTuning,
-	Doc: "IPv6 sysctls and their values.",
+	Doc: "IPv6 sysctls and their values. On a network, only a class can make addresses random.",
 }, {
 	Name: "bridgePort", Type: Object, Example: "{isolated: true}", WithCNI: "use the CNI plugin bridge",
 	Doc: "[Settings of the port](../devices/bridge.md). Only bridges.",

@@ -25,14 +25,7 @@ type parameters = map[string]any
 // Refused returns the first of the allocation's class parameters that the claim may not keep, or nil. rule is the
 // pool's claims field. class is nil if it was deleted.
 func Refused(rule, driver string, allocated [][]byte, class *resourceapi.DeviceClass) []byte {
-	var present [][]byte
-	if class != nil {
-		for _, c := range class.Spec.Config {
-			if c.Opaque != nil && c.Opaque.Driver == driver {
-				present = append(present, c.Opaque.Parameters.Raw)
-			}
-		}
-	}
+	present := Parameters(driver, class)
 	gone := slices.IndexFunc(allocated, func(had []byte) bool {
 		return !slices.ContainsFunc(present, func(now []byte) bool { return reflect.DeepEqual(merge(had), merge(now)) })
 	})
@@ -44,6 +37,18 @@ func Refused(rule, driver string, allocated [][]byte, class *resourceapi.DeviceC
 		return nil
 	}
 	return allocated[gone]
+}
+
+// Parameters returns the driver's parameters in a class, which may be nil.
+func Parameters(driver string, class *resourceapi.DeviceClass) (present [][]byte) {
+	if class != nil {
+		for _, c := range class.Spec.Config {
+			if c.Opaque != nil && c.Opaque.Driver == driver {
+				present = append(present, c.Opaque.Parameters.Raw)
+			}
+		}
+	}
+	return present
 }
 
 // merge lets later parameters override earlier ones.
@@ -60,7 +65,9 @@ func merge(layers ...[]byte) parameters {
 // keepsClassOnly reports whether the class still has the allocated parameters that no pool lets a claim set.
 func keepsClassOnly(allocated, class parameters) bool {
 	for p := range claimparams.All() {
-		if had := allocated[p.Name]; p.ClassOnly && had != nil && !reflect.DeepEqual(had, class[p.Name]) {
+		had := allocated[p.Name]
+		isClassOnly := p.ClassOnly || p.LeavesNetwork && had != false && allocated["network"] != nil
+		if isClassOnly && had != nil && !reflect.DeepEqual(had, class[p.Name]) {
 			return false
 		}
 	}

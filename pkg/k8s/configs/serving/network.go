@@ -22,6 +22,8 @@ type Node struct {
 	VLANs map[string]*VLANProblems
 	// WithoutRDMA has the pools that refuse claims for RDMA.
 	WithoutRDMA map[string]Verdict
+	// NICs has the NICs of each pool.
+	NICs map[string][]v2alpha1.NICStatus
 	// VFPools are the pools that publish each of their VFs, but could publish PFs.
 	VFPools []string
 	// Wishes has the node's wishes by their keys.
@@ -44,6 +46,12 @@ func Of(config *nodeConfig) Node {
 	}
 	for _, pool := range wishes.Pools(config) {
 		n.Pools[pool.PoolName] = Pool(config, pool)
+		if nics := PoolStatus(config, pool.PoolName).NICs; nics != nil {
+			if n.NICs == nil {
+				n.NICs = map[string][]v2alpha1.NICStatus{}
+			}
+			n.NICs[pool.PoolName] = nics
+		}
 		if problems := VLANsOf(config, Draws(pool)); problems != nil {
 			if n.VLANs == nil {
 				n.VLANs = map[string]*VLANProblems{}
@@ -73,31 +81,24 @@ func mayHaveVFs(pool poolConfig) bool {
 	return poolfilter.Port{Manager: devicekind.SRIOV}.In(pool.Filter) != poolfilter.Excludes
 }
 
-// Network calls [Network] for the node's pools, and takes into account what happens to the network's VLAN and
-// RDMA on each. wish is the network's wish, or nil if it has none.
-func (n Node) Network(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, wish *v2alpha1.Wish) (pool string, v Verdict) {
-	needsRDMA := spec.DeviceClass != nil && spec.DeviceClass.RDMA
+// Network calls [Network] for the node's pools, and takes into account whether each suits the network. wish is the
+// network's wish, or nil if it has none.
+func (n Node) Network(spec *networkSpec, wish *v2alpha1.Wish) (pool string, v Verdict) {
 	if wish != nil {
 		w := n.Wishes[wish.Key]
-		return w.Pool, w.Judge(spec.Vlan, needsRDMA)
+		return w.Pool, w.Judge(spec)
 	}
-	if n.VLANs == nil && !needsRDMA {
-		return Network(spec, n.Pools)
-	}
-	pools := maps.Clone(n.Pools)
-	if needsRDMA {
-		for name, refusal := range n.WithoutRDMA {
-			pools[name] = cmp.Or(pools[name], refusal)
-		}
-	}
-	for name, problems := range n.VLANs {
-		vlan := spec.Vlan
-		for _, segment := range spec.Segments() {
-			if slices.Contains(segment.Pools, name) {
-				vlan = segment.Vlan
+	pools, segments := map[string]Verdict{}, spec.Segments()
+	for name, v := range n.Pools {
+		for _, segment := range segments {
+			if len(segment.Pools) > 0 && !slices.Contains(segment.Pools, name) {
+				continue
 			}
+			if v = cmp.Or(v, Fit(spec, segment.Vlan, n.NICs[name]...)); needsRDMA(spec) {
+				v = cmp.Or(v, n.WithoutRDMA[name])
+			}
+			pools[name] = cmp.Or(v, n.VLANs[name].Judge(segment.Vlan))
 		}
-		pools[name] = cmp.Or(pools[name], problems.Judge(vlan))
 	}
 	return Network(spec, pools)
 }

@@ -2,7 +2,7 @@
 // Copyright Authors of Cilium
 
 // Package serving judges from a NodeConfig whether its node can serve a pool, a network or its config. The operator
-// writes the result into the status of networks and ClusterConfigs, and the kubectl plugin adds what the devices show.
+// writes the result into the status of networks and ClusterConfigs, and the kubectl plugin shows it for each node.
 //
 // A full node serves, so a pod's start changes no verdict.
 package serving
@@ -63,6 +63,8 @@ const (
 	Skipped
 	// VLANBlocked means that the network's VLAN cannot work beside the node's Cilium.
 	VLANBlocked
+	// Misfit means that the node has devices, but none suits the network.
+	Misfit
 )
 
 // Verdict is the judgment of one node. The zero value means that it serves.

@@ -20,6 +20,9 @@ type Wish struct {
 	// VLANs may be nil.
 	VLANs       *VLANProblems
 	WithoutRDMA Verdict
+	NICs        []v2alpha1.NICStatus
+	// RaisesMTU is true if nothing keeps the agent from giving the PF the wish's MTU.
+	RaisesMTU bool
 }
 
 // WishOf judges one of a node's wishes.
@@ -33,11 +36,13 @@ func WishOf(config *nodeConfig, wish *v2alpha1.Wish) Wish {
 		return Wish{Pool: pool.PoolName, Verdict: cmp.Or(Agent(config), Applied(config),
 			Verdict{State: Failed, Cause: Skipped, Detail: s.Skipped})}
 	}
-	pool.PoolName = s.Pool
-	port := wishes.PortOf(wish)
+	port := wishes.PortOn(config, wish)
+	pool.PoolName, *port.Names(pool.Filter) = s.Pool, []string{port.NIC}
 	isPort := func(p poolfilter.Port) bool { return p == port }
-	w := Wish{Pool: s.Pool, Verdict: Pool(config, pool), VLANs: VLANsOf(config, isPort)}
+	w := Wish{Pool: s.Pool, Verdict: Pool(config, pool), VLANs: VLANsOf(config, isPort), NICs: s.NICs}
 	nic := NICs(config, isPort)
+	w.RaisesMTU = wish.SRIOV != nil && nic.State != Failed && s.Warning == "" &&
+		slices.ContainsFunc(s.NICs, func(pf v2alpha1.NICStatus) bool { return pf.MaxMTU != 0 && pf.MaxMTU < wish.SRIOV.MTU })
 	switch {
 	case w.Verdict.State == Serves && !s.HasDevices: // The pool has only the devices of other NICs.
 		w.Verdict = cmp.Or(Applied(config), nic,
@@ -54,14 +59,27 @@ func WishOf(config *nodeConfig, wish *v2alpha1.Wish) Wish {
 	return w
 }
 
-// Judge returns the verdict for a network in the VLAN.
-func (w Wish) Judge(vlan int32, needsRDMA bool) Verdict {
-	switch onVLAN := w.VLANs.Judge(vlan); {
+// Judge returns the verdict for a network with the wish.
+func (w Wish) Judge(spec *networkSpec) Verdict {
+	switch fit := Fit(spec, spec.Vlan, w.NICs...); {
 	case w.Verdict.State != Serves:
 		return w.Verdict
-	case needsRDMA && w.WithoutRDMA.State != Serves:
+	case w.RaisesMTU:
+		return Verdict{State: Waiting, Cause: Unmet, Detail: "the agent has not raised the MTU of " + w.NICs[0].Name + " yet"}
+	case fit.State != Serves:
+		return fit
+	case needsRDMA(spec) && w.WithoutRDMA.State != Serves:
 		return w.WithoutRDMA
-	default:
-		return cmp.Or(onVLAN, w.Verdict)
 	}
+	return cmp.Or(w.VLANs.Judge(spec.Vlan), w.Verdict)
+}
+
+func needsRDMA(spec *networkSpec) bool { return spec.DeviceClass != nil && spec.DeviceClass.RDMA }
+
+// NIC returns the kernel's name for the wish's port, if the agent reports it.
+func (w Wish) NIC(port poolfilter.Port) string {
+	if len(w.NICs) > 0 {
+		return w.NICs[0].Name
+	}
+	return port.NIC
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	utilerrors "k8s.io/apimachinery/pkg/util/errors"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
@@ -24,18 +25,22 @@ const maxAttributes = 8
 
 // Node is what only the agent knows. The zero value takes each name as it is written.
 type Node struct {
-	// NICs maps alternative names and the name default to the kernel's names.
+	// NICs maps all names of the NICs, and the name default, to the kernel's names.
 	NICs map[string]string
 	// Hardware is keyed by the kernel's names.
 	Hardware map[string]Hardware
-	// PoolsInUse has the pool from which pods have got a parent. The parent stays in it while they run.
-	PoolsInUse map[poolfilter.Port]string
+
+	// [Node.With] sets these.
+	uses  map[use]bool
+	needs map[poolfilter.Port]int32
 }
 
 // Hardware describes a NIC. A field is zero if it is unknown.
 type Hardware struct {
 	PCIAddress     string
 	MaxVFs, MaxMTU int32
+	// VFOffset and VFStride are the distances from the PF's address to the first VF's, and between those of VFs.
+	VFOffset, VFStride int32
 }
 
 func (n Node) kernelName(p poolfilter.Port) string { return cmp.Or(n.NICs[p.NIC], p.NIC) }
@@ -44,10 +49,10 @@ func (n Node) kernelName(p poolfilter.Port) string { return cmp.Or(n.NICs[p.NIC]
 func (n Node) sameNIC(a, b poolfilter.Port) bool { return n.kernelName(a) == n.kernelName(b) }
 
 // check refuses what the wish's NIC can never do. Merging such a wish would keep the NIC from serving the others.
-func (n Node) check(w *v2alpha1.Wish) error {
-	name := n.kernelName(PortOf(w))
+func (n Node) check(w *v2alpha1.Wish, port poolfilter.Port) error {
+	name := n.kernelName(port)
 	switch nic := n.Hardware[name]; {
-	case PortOf(w).Manager == devicekind.Netdev && name == n.NICs[v2alpha1.DefaultParent]:
+	case port.Manager == devicekind.Netdev && name == n.NICs[v2alpha1.DefaultParent]:
 		return problem.Errorf("%s is part of the node's own network: it carries the default route", name).
 			Fix("choose another NIC, or share this one with macvlan")
 	case w.SRIOV == nil:
@@ -68,6 +73,8 @@ func (n Node) samePort(a, b poolfilter.Port) bool {
 // Outcome is what has become of a wish.
 type Outcome struct {
 	Wish v2alpha1.Wish
+	// Port is the NIC that the node has chosen, under the name that it has in the merged spec.
+	Port poolfilter.Port
 	// Devices selects the devices of the wish's NIC.
 	Devices *filter
 	// Pool is the pool that is expected to get them. A pool that selects by hardware can take them instead.
@@ -87,9 +94,37 @@ type Merged struct {
 
 // Merge adds the wishes to a config that is valid and has its defaults.
 func Merge(config *nodeConfig, node Node) *Merged {
-	m := &Merged{Spec: &config.Spec, written: &config.Spec, node: node}
+	var order []Outcome
 	for _, wish := range config.Wishes {
-		o, next := Outcome{Wish: wish, Devices: Devices(&wish)}, &nodeConfig{Spec: *m.Spec.DeepCopy()}
+		order = append(order, Outcome{Wish: wish, Port: node.choose(&wish)})
+	}
+	m := mergeInOrder(config, node, order)
+	if slices.ContainsFunc(m.Outcomes, func(o Outcome) bool { return o.Skipped != "" && node.right(o) > 0 }) {
+		slices.SortStableFunc(order, func(a, b Outcome) int { return cmp.Compare(node.right(b), node.right(a)) })
+		m = mergeInOrder(config, node, order)
+	}
+	var wished []filter
+	for _, o := range m.Outcomes {
+		if o.Skipped == "" {
+			wished = append(wished, *o.Devices)
+		}
+	}
+	if wished == nil {
+		return m
+	}
+	m.Spec.DeviceManagerConfigs.HeldNames = node.heldNames(m.Outcomes)
+	for i, pool := range m.Spec.Pools {
+		if pool.Mode != v2alpha1.ModeAllocateOnly {
+			m.Spec.Pools[i].WishedDevices = wished
+		}
+	}
+	return m
+}
+
+func mergeInOrder(config *nodeConfig, node Node, order []Outcome) *Merged {
+	m := &Merged{Spec: &config.Spec, written: &config.Spec, node: node}
+	for _, o := range order {
+		next := &nodeConfig{Spec: *m.Spec.DeepCopy()}
 		next.Name = config.Name
 		if err := m.add(&o, next); err != nil {
 			o.Pool, o.Warning, o.Skipped = "", "", err.Error()
@@ -98,25 +133,21 @@ func Merge(config *nodeConfig, node Node) *Merged {
 		}
 		m.Outcomes = append(m.Outcomes, o)
 	}
-	for i := range m.Outcomes {
-		m.warnOfBorrowedVFs(&m.Outcomes[i])
-	}
 	return m
 }
 
 func (m *Merged) add(o *Outcome, next *nodeConfig) error {
+	// The entries for a NIC have the name under which it came first.
+	ports := portsOf(m.Spec)
+	if i := slices.IndexFunc(ports, func(p poolfilter.Port) bool { return m.node.samePort(p, o.Port) }); i >= 0 {
+		o.Port = ports[i]
+	}
+	port := o.Port
+	o.Devices = devicesOn(&o.Wish, port)
 	if err := o.Wish.Validate(field.NewPath("device")).ToAggregate(); err != nil {
 		return err
 	}
-	if err := m.node.check(&o.Wish); err != nil {
-		return err
-	}
-	// The entries for a NIC have the name under which it came first.
-	port, ports := PortOf(&o.Wish), portsOf(m.Spec)
-	if i := slices.IndexFunc(ports, func(p poolfilter.Port) bool { return m.node.samePort(p, port) }); i >= 0 {
-		port = ports[i]
-	}
-	if err := m.checkRivals(port, ports); err != nil {
+	if err := cmp.Or(m.node.check(&o.Wish, port), m.checkRivals(port, ports)); err != nil {
 		return err
 	}
 	if err := m.addPool(o, port, &next.Spec); err != nil {
@@ -125,10 +156,19 @@ func (m *Merged) add(o *Outcome, next *nodeConfig) error {
 	if err := m.addNIC(o, port, &next.Spec); err != nil {
 		return err
 	}
-	if err := next.Validate(); err != nil {
+	// The API limits the lengths of lists in what it stores. Here, they would let networks crowd each other out.
+	if err := utilerrors.FilterOut(next.Validate(), field.NewErrorTypeMatcher(field.ErrorTypeTooMany)); err != nil {
 		return fmt.Errorf("the node's config would be invalid with it: %w", err)
 	}
 	return m.checkAttributes(o, port, &next.Spec)
+}
+
+// IfName returns the name under which the node's status has the NIC of an outcome.
+func (m *Merged) IfName(o *Outcome) string {
+	if o.Port.Manager == devicekind.SRIOV {
+		return m.node.kernelName(o.Port)
+	}
+	return o.Port.NIC
 }
 
 // checkRivals refuses a NIC that is used in a way that excludes the port's.
@@ -136,6 +176,9 @@ func (m *Merged) checkRivals(port poolfilter.Port, ports []poolfilter.Port) erro
 	isSubinterface := func(p poolfilter.Port) bool { return p.Manager == devicekind.Macvlan || p.Manager == devicekind.IPvlan }
 	if nic := (poolfilter.Port{Manager: devicekind.Netdev, NIC: port.NIC}); m.isListedByAddress(nic) {
 		ports = append(slices.Clip(ports), nic)
+	}
+	if !m.node.isUsed(port, func(u use) bool { return u.stage == Prepared }) {
+		ports = slices.Concat(ports, m.node.preparedPorts())
 	}
 	for _, other := range ports {
 		if other.Manager != port.Manager && m.node.sameNIC(port, other) &&
@@ -165,17 +208,20 @@ func (m *Merged) isListedByAddress(p poolfilter.Port) bool {
 }
 
 func (m *Merged) authorOf(p poolfilter.Port) string {
-	if m.isWritten(p) {
+	switch {
+	case m.isWritten(p):
 		return "the node's config"
+	case slices.Contains(portsOf(m.Spec), p):
+		return "another network"
 	}
-	return "an older network"
+	return "a running pod"
 }
 
 // checkAttributes refuses a wish for whose attribute the port's devices have no room.
 func (m *Merged) checkAttributes(o *Outcome, port poolfilter.Port, spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) error {
 	attributes, ofPool := sets.New(o.Wish.Attribute), 0
 	for _, older := range m.Outcomes {
-		if older.Skipped == "" && m.node.samePort(PortOf(&older.Wish), port) {
+		if older.Skipped == "" && older.Port == port {
 			attributes.Insert(older.Wish.Attribute)
 		}
 	}
@@ -187,9 +233,9 @@ func (m *Merged) checkAttributes(o *Outcome, port poolfilter.Port, spec *v2alpha
 	if len(attributes)+ofPool <= maxAttributes {
 		return nil
 	}
-	return problem.Errorf("each node selector takes one of a device's %d custom attributes, and those of %s are taken "+
-		"(%d by older networks, %d by the pool)", maxAttributes, port.NIC, len(attributes)-1, ofPool).
-		Fix("use the same nodeSelector as another network on this NIC")
+	return problem.Errorf("each node selector, with each spelling of the NIC, takes one of a device's %d custom attributes, and those of %s are taken "+
+		"(%d by other networks, %d by the pool)", maxAttributes, port.NIC, len(attributes)-1, ofPool).
+		Fix("use the same nodeSelector, ifName and otherIfNames as another network on this NIC")
 }
 
 // Of returns the outcome of the wish with the key, or nil if the node does not have that wish. m may be nil.

@@ -5,6 +5,7 @@ package wishes
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -58,7 +59,7 @@ func TestMerge(t *testing.T) {
 		"one NIC, one pool":     {"{}", []string{"device: {macvlan: {ifName: eth0}, pool: a}", onEth0}, []string{"a", "a"}, 1, ""},
 		"an alternative name":   {"{}", []string{onEth0, "device: {macvlan: {ifName: uplink}}"}, []string{"macvlan-eth0", "macvlan-eth0"}, 1, ""},
 		"default is its own":    {"{}", []string{onEth0, "device: {}"}, []string{"macvlan-eth0", "macvlan-default"}, 2, ""},
-		"macvlan, then ipvlan":  {"{}", []string{onEth0, ipvlanOn0}, []string{"macvlan-eth0", "!an older network uses eth0 for macvlan"}, 1, ""},
+		"macvlan, then ipvlan":  {"{}", []string{onEth0, ipvlanOn0}, []string{"macvlan-eth0", "!another network uses eth0 for macvlan"}, 1, ""},
 		"ipvlan, then default":  {"{}", []string{ipvlanOn0, "device: {}"}, []string{"ipvlan-eth0", "!uses eth0 for ipvlan"}, 1, ""},
 		"ipvlan on another NIC": {"{}", []string{onEth0, "device: {ipvlan: {ifName: eth1}}"}, []string{"macvlan-eth0", "ipvlan-eth1"}, 2, ""},
 		"VFs beside macvlan":    {"{}", []string{onEth0, "device: {sriov: {ifName: eth0}}"}, []string{"macvlan-eth0", "sriov-eth0"}, 2, ""},
@@ -69,8 +70,6 @@ func TestMerge(t *testing.T) {
 			[]string{"sriov-eth1", "!supports at most 7"}, 1, ""},
 		"too large an MTU": {"{}", []string{"{mtu: 9000, device: {sriov: {ifName: eth1}}}", "{mtu: 9001, device: {sriov: {ifName: eth1}}}"},
 			[]string{"sriov-eth1", "!at most the MTU 9000"}, 1, ""},
-		"borrowed VFs": {"{}", []string{"device: {sriov: {ifName: eth1, vfCount: 2}}", "device: {sriov: {ifName: eth1, vfCount: 7}}"},
-			[]string{"sriov-eth1", "sriov-eth1"}, 1, "vfCount: 7"},
 		"a pool's own parent":        {anyMacvlan, []string{onEth0}, []string{"p"}, 1, ""},
 		"a pool for any parent":      {anyMacvlan, []string{onEth1}, []string{"!would also offer eth1 to its other users"}, 1, ""},
 		"and a wish that accepts it": {anyMacvlan, []string{"device: {macvlan: {ifName: eth1}, pool: p}"}, []string{"p"}, 1, ""},
@@ -79,9 +78,9 @@ func TestMerge(t *testing.T) {
 			[]string{"!the node's config uses eth1", "macvlan-eth0"}, 2, ""},
 		"two modes": {"{}", []string{"device: {macvlan: {ifName: eth0, mode: private}}", onEth0}, []string{"macvlan-eth0", `!mode "private"`}, 1, ""},
 		"one name, two NICs": {"{}", []string{"device: {macvlan: {ifName: eth0}, pool: a}", "device: {macvlan: {ifName: eth1}, pool: a}"},
-			[]string{"a", "!a pool a for other devices"}, 1, ""},
+			[]string{"a", "wish-"}, 2, ""},
 		"two ways to publish": {"{}", []string{"device: {sriov: {ifName: eth1}}", "device: {sriov: {ifName: eth1}, publish: PFs}"},
-			[]string{"sriov-eth1", "!publishes VFs"}, 1, ""},
+			[]string{"sriov-eth1", "sriov-eth1"}, 1, ""},
 
 		"a written pool wins":    {allNodes, []string{onEth0}, []string{"lan"}, 1, `the mode "vepa"`},
 		"and is not widened":     {allNodes, []string{"device: {macvlan: {ifName: eth0}, podCapabilities: NetAdmin}"}, []string{"lan"}, 1, "podCapabilities has no effect"},
@@ -104,7 +103,7 @@ func TestMerge(t *testing.T) {
 				if o := m.Outcomes[i]; want[0] == '!' {
 					require.Contains(t, o.Skipped, want[1:])
 				} else {
-					require.Equal(t, [2]string{want, ""}, [2]string{o.Pool, o.Skipped})
+					require.Equal(t, [2]string{want, ""}, [2]string{strings.TrimSuffix(o.Pool, o.Wish.Key), o.Skipped})
 				}
 			}
 			require.Contains(t, m.Outcomes[0].Warning, c.warning)
@@ -112,6 +111,7 @@ func TestMerge(t *testing.T) {
 			require.Len(t, m.Spec.Pools, c.pools)
 			require.Equal(t, written, &config.Spec, "the input is not changed")
 			for i, pool := range written.Pools {
+				pool.WishedDevices = m.Spec.Pools[i].WishedDevices
 				require.Equal(t, pool, m.Spec.Pools[i], "a written pool stays as it is")
 			}
 		})
@@ -135,14 +135,7 @@ func TestSelectorsShareAttributes(t *testing.T) {
 	require.Equal(t, m.Outcomes[0].Wish, m.Outcomes[1].Wish, "two spellings of one selector")
 	last := len(networks) - 1
 	require.Empty(t, m.Outcomes[last-1].Skipped)
-	require.Contains(t, m.Outcomes[last].Skipped, "8 by older networks")
-}
-
-// A parent stays in the pool of its running pods, so that pool must outlast the network that has named it.
-func TestPoolKeepsItsNameWhileInUse(t *testing.T) {
-	inUse := Node{PoolsInUse: map[poolfilter.Port]string{{Manager: "macvlan", NIC: "eth0"}: "storage"}}
-	require.Equal(t, "storage", Merge(configOf(t, "{}", onEth0), inUse).Outcomes[0].Pool)
-	require.Contains(t, Merge(configOf(t, "{}", onEth0), inUse).Outcomes[0].Warning, "set device.pool: storage")
+	require.Contains(t, m.Outcomes[last].Skipped, "8 by other networks")
 }
 
 func TestOwns(t *testing.T) {
@@ -157,4 +150,61 @@ func TestOwns(t *testing.T) {
 		"device: {sriov: {ifName: eth1, vfCount: 99}}"), Node{})
 	require.True(t, m.Owns(poolfilter.Port{Manager: "sr-iov", NIC: "eth1"}, "wishes.vfCount"))
 	require.False(t, m.Owns(poolfilter.Port{Manager: "sr-iov", NIC: "eth1"}, "sriov.ifaces[0].ifName"))
+}
+
+func TestNetworksOnMissingNICsCrowdOutNone(t *testing.T) {
+	var networks []string
+	for i := range 40 {
+		networks = append(networks, fmt.Sprintf("device: {macvlan: {ifName: nope%d}}", i))
+	}
+	m := Merge(configOf(t, "{}", append(networks, onEth0)...), Node{})
+	require.Empty(t, m.Outcomes[40].Skipped)
+	require.Len(t, m.Spec.DeviceManagerConfigs.Macvlan.Parents, 41)
+}
+
+func TestNodeChoosesAmongNames(t *testing.T) {
+	config := configOf(t, "{}", "device: {macvlan: {ifName: eth0}, otherIfNames: [eno1, eno2]}", "device: {macvlan: {ifName: eno2}}")
+	own, other := IDOf(&config.Wishes[0]), IDOf(&config.Wishes[1])
+	for _, c := range []struct {
+		name, want string
+		nics       []string
+		holds      []Hold
+	}{
+		{"its first name", "eth0", []string{"eno1", "eth0"}, nil},
+		{"the first that it has", "eno1", []string{"eno2", "eno1"}, nil},
+		{"none", "eth0", []string{"eth9"}, nil},
+		{"that of its pod", "eno2", []string{"eth0", "eno2"}, []Hold{{Device: "macvlan-eno2", Wish: own}}},
+		{"not that of a deleted network's pod", "eth0", []string{"eth0", "eno2"}, []Hold{{Device: "macvlan-eno2", Wish: ID{"old", "old"}}}},
+		{"not that of another's pod", "eth0", []string{"eth0", "eno2"}, []Hold{{Device: "macvlan-eno2", Wish: other}}},
+	} {
+		node := Node{NICs: map[string]string{}}
+		for _, name := range c.nics {
+			node.NICs[name] = name
+		}
+		o := Merge(config, node.With(c.holds)).Outcomes[0]
+		require.Equal(t, []string{c.want}, o.Devices.ParentIfNames, c.name)
+	}
+}
+
+func TestReturningPodsGetTheirDevices(t *testing.T) {
+	node := Node{
+		NICs:     map[string]string{"eth1": "eth1"},
+		Hardware: map[string]Hardware{"eth1": {PCIAddress: "0000:01:00.0", MaxVFs: 7, VFOffset: 128, VFStride: 2}},
+	}
+	config := configOf(t, "{}", "device: {sriov: {ifName: eth1}}", "device: {macvlan: {ifName: eth1, links: 2}}")
+	for devices, want := range map[string][2]int32{
+		"0000-01-10-6":                           {4, 2},
+		"0000-01-10-7 0000-01-11-6":              {0, 2}, // These are another PF's.
+		"pf-0000-01-00-0 0000-01-10-0":           {2, 2},
+		"0000-01-10-0 0000-01-10-0":              {1, 2},
+		"macvlan-eth1-57":                        {0, 58},
+		"macvlan-eth1 macvlan-eth1 macvlan-eth1": {0, 3},
+	} {
+		var holds []Hold
+		for device := range strings.FieldsSeq(devices) {
+			holds = append(holds, Hold{Device: device, IsReturning: true})
+		}
+		m := Merge(config, node.With(holds)).Spec.DeviceManagerConfigs
+		require.Equal(t, want, [2]int32{m.SRIOV.Wished[0].VfCount, m.Macvlan.Parents[0].Links}, devices)
+	}
 }

@@ -78,7 +78,7 @@ func Names(config *nodeConfig) []string {
 		names = append(names, poolfilter.NICs(cmp.Or(pool.Filter, &filter{}))...)
 	}
 	for i := range config.Wishes {
-		names = append(names, PortOf(&config.Wishes[i]).NIC)
+		names = append(append(names, PortOf(&config.Wishes[i]).NIC), config.Wishes[i].OtherIfNames...)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
@@ -92,11 +92,13 @@ func (m *Merged) addNIC(o *Outcome, port poolfilter.Port, spec *v2alpha1.CiliumN
 	spec.DeviceManagerConfigs = cmp.Or(spec.DeviceManagerConfigs, &managerConfigs{})
 	all, w := spec.DeviceManagerConfigs, o.Wish.DeviceChoice.DeepCopy()
 	blueprint.Enable(all, port.Manager)
+	need := m.node.need(port)
 	switch {
 	case w.SRIOV != nil:
 		w.SRIOV.IfName = port.NIC
-		return addPF(o, all.SRIOV, *w.SRIOV)
+		addPF(o, all.SRIOV, *w.SRIOV, need)
 	case w.Macvlan != nil:
+		w.Macvlan.IfName, w.Macvlan.Links = port.NIC, max(w.Macvlan.Links, need)
 		if i := slices.IndexFunc(all.Macvlan.Ifaces, func(p v2alpha1.MacvlanDeviceConfig) bool { return p.ParentIfName == port.NIC }); i >= 0 && all.Macvlan.Ifaces[i].Count > 0 {
 			return m.shareParent(o, port, parent{&all.Macvlan.Ifaces[i].Mode, &all.Macvlan.Ifaces[i].Count, new(false)}, macvlan(w.Macvlan))
 		}
@@ -105,11 +107,13 @@ func (m *Merged) addNIC(o *Outcome, port poolfilter.Port, spec *v2alpha1.CiliumN
 		}
 		all.Macvlan.Parents = append(all.Macvlan.Parents, *w.Macvlan)
 	case w.IPvlan != nil:
+		w.IPvlan.IfName, w.IPvlan.Links = port.NIC, max(w.IPvlan.Links, need)
 		if i := slices.IndexFunc(all.IPvlan.Parents, func(p v2alpha1.IPvlanParent) bool { return p.IfName == port.NIC }); i >= 0 {
 			return m.shareParent(o, port, ipvlan(&all.IPvlan.Parents[i]), ipvlan(w.IPvlan))
 		}
 		all.IPvlan.Parents = append(all.IPvlan.Parents, *w.IPvlan)
 	case w.Bridge != nil:
+		w.Bridge.IfName, w.Bridge.Links = port.NIC, max(w.Bridge.Links, need)
 		if i := slices.IndexFunc(all.Bridge.Parents, func(p v2alpha1.BridgeParent) bool { return p.IfName == port.NIC }); i >= 0 {
 			return m.shareParent(o, port, bridge(&all.Bridge.Parents[i]), bridge(w.Bridge))
 		}
@@ -168,7 +172,7 @@ func errRDMA(port poolfilter.Port) error {
 
 // addPF gives the PF the largest count and MTU of its wishes. The SR-IOV manager lets the written entries win, because
 // only it knows which PFs their selectors match.
-func addPF(o *Outcome, sriov *v2alpha1.SRIOVDeviceManagerConfig, wants v2alpha1.SRIOVDeviceConfig) error {
+func addPF(o *Outcome, sriov *v2alpha1.SRIOVDeviceManagerConfig, wants v2alpha1.SRIOVDeviceConfig, need int32) {
 	for _, written := range sriov.Ifaces {
 		switch {
 		case written.IfName != wants.IfName:
@@ -178,31 +182,16 @@ func addPF(o *Outcome, sriov *v2alpha1.SRIOVDeviceManagerConfig, wants v2alpha1.
 			o.warnf("the node's config gives %s only the MTU %d", wants.IfName, written.MTU)
 		}
 	}
+	wants.VfCount = max(wants.VfCount, need)
 	i := slices.IndexFunc(sriov.Wished, func(pf v2alpha1.SRIOVDeviceConfig) bool { return pf.IfName == wants.IfName })
 	if i < 0 {
 		sriov.Wished = append(sriov.Wished, wants)
-		return nil
+		return
 	}
 	has := &sriov.Wished[i]
 	if has.Resize != "" && wants.Resize != "" && has.Resize != wants.Resize {
-		return problem.Errorf("an older network sets resize: %s for %s", has.Resize, has.IfName).
-			Fix("remove resize, or use the same value")
+		o.warnf("resize has no effect, because another network sets %s for %s", has.Resize, has.IfName)
 	}
 	has.VfCount, has.MTU = max(has.VfCount, wants.VfCount), max(has.MTU, wants.MTU)
 	has.Resize = cmp.Or(has.Resize, wants.Resize)
-	return nil
-}
-
-// warnOfBorrowedVFs warns a wish whose pods can get VFs that exist only for another. They would be missing after a reboot.
-func (m *Merged) warnOfBorrowedVFs(o *Outcome) {
-	if o.Skipped != "" || o.Wish.SRIOV == nil {
-		return
-	}
-	for _, pf := range m.Spec.DeviceManagerConfigs.SRIOV.Wished {
-		port := poolfilter.Port{Manager: devicekind.SRIOV, NIC: pf.IfName}
-		if m.node.samePort(port, PortOf(&o.Wish)) && !m.isWritten(port) && pf.VfCount > o.Wish.SRIOV.VfCount {
-			o.warnf("%s", problem.Sprintf("its pods outlast a reboot only while another network asks for their VFs").
-				Fix("set device.sriov.vfCount: %d", pf.VfCount))
-		}
-	}
 }

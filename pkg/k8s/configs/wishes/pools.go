@@ -40,32 +40,24 @@ func (m *Merged) addPool(o *Outcome, port poolfilter.Port, spec *v2alpha1.Cilium
 	if pool == nil {
 		added := Pool(&o.Wish)
 		*port.Names(added.Filter) = []string{port.NIC}
-		isTaken := func(name string) int {
+		named := func(name string) int {
 			return slices.IndexFunc(spec.Pools, func(p poolConfig) bool { return p.PoolName == name })
 		}
-		if inUse := m.node.PoolsInUse[port]; inUse != "" && isTaken(inUse) < 0 {
-			added.PoolName = inUse
-		}
-		switch i := isTaken(added.PoolName); {
-		case i < 0:
+		if i := named(added.PoolName); i >= 0 && m.coverage(port, spec.Pools[i]) == poolfilter.MayInclude {
+			pool = &spec.Pools[i]
+		} else {
+			if i >= 0 {
+				added.PoolName = "wish-" + o.Wish.Key // The name belongs to the pool of other devices.
+			}
 			spec.Pools = append(spec.Pools, added)
 			pool = &spec.Pools[len(spec.Pools)-1]
-		case m.coverage(port, spec.Pools[i]) == poolfilter.MayInclude:
-			pool = &spec.Pools[i]
-		default:
-			return problem.Errorf("the node has a pool %s for other devices", added.PoolName).
-				Fix("choose another name with device.pool")
 		}
 	}
-	if o.Pool = pool.PoolName; pool.Wished {
-		if o.Pool != o.Wish.Pool {
-			// After a reboot, a pod's device must be in the pool from which it was allocated.
-			o.warnf("%s", problem.Sprintf("its pods outlast a reboot only while another network names their pool").
-				Fix("set device.pool: %s", o.Pool))
-		}
-		return share(pool, &o.Wish)
+	if o.Pool = pool.PoolName; !pool.Wished {
+		return useWritten(o, pool)
 	}
-	return useWritten(o, pool)
+	m.share(o, pool)
+	return nil
 }
 
 // checkCapture refuses a wish whose new devices would enter a pool that was written for others, and so reach its users.
@@ -88,18 +80,17 @@ func (m *Merged) checkCapture(o *Outcome, port poolfilter.Port) error {
 
 // share adds a wish to the pool of its NIC. The agent grants VFIO and shared RDMA by each claim's own network, so the
 // pool's fields only decide what it publishes and reports.
-func share(pool *poolConfig, w *v2alpha1.Wish) error {
+func (m *Merged) share(o *Outcome, pool *poolConfig) {
+	w := &o.Wish
 	if has := cmp.Or(pool.Publish, v2alpha1.PublishVFs); w.Publish != "" && w.Publish != has {
-		return problem.Errorf("the pool %s publishes %s for an older network", pool.PoolName, has).
-			Fix("remove device.publish, or set it in all networks of this NIC")
+		o.warnf("device.publish has no effect, because another network of %s publishes %s", o.Port.NIC, has)
 	}
 	pool.AllowVFIO = pool.AllowVFIO || w.AllowVFIO
 	pool.AllowSharedRDMA = pool.AllowSharedRDMA && w.AllowSharedRDMA
 	pool.Filter.PolicyRouted = pool.Filter.PolicyRouted || w.PolicyRouted
-	if w.SRIOV != nil && w.SRIOV.VfCount > 0 {
+	if w.SRIOV != nil && max(w.SRIOV.VfCount, m.node.need(o.Port)) > 0 {
 		pool.Unmanaged = new(true)
 	}
-	return nil
 }
 
 // useWritten checks that a pool which someone has written can serve the wish as it is.
@@ -120,7 +111,7 @@ func useWritten(o *Outcome, pool *poolConfig) error {
 		{"publish", w.Publish != "" && w.Publish != cmp.Or(pool.Publish, v2alpha1.PublishVFs)},
 		{"allowSharedRDMA", w.AllowSharedRDMA && !pool.AllowSharedRDMA},
 		{"policyRouted", w.PolicyRouted && !pool.Filter.PolicyRouted},
-		{"podCapabilities", rank(w.PodCapabilities) > rank(capabilitiesOf(pool, PortOf(w)))},
+		{"podCapabilities", rank(w.PodCapabilities) > rank(capabilitiesOf(pool, o.Port))},
 	} {
 		if setting.differs {
 			o.warnf("device.%s has no effect, because the pool %s of the node's config decides it", setting.name, pool.PoolName)

@@ -3,8 +3,9 @@
 
 // Package wishes adds what networks ask of a node to the spec of its NodeConfig.
 //
-// The wishes are merged one by one, the oldest first. What someone has written in the spec wins, and so does an older
-// wish. A wish that cannot hold is skipped as a whole, so it is a problem only for its own networks.
+// The wishes are merged one by one, the oldest first. What someone has written in the spec wins, then a wish that has
+// pods, and then an older one. A wish that cannot hold is skipped as a whole, so it is a problem only for its own
+// networks.
 package wishes
 
 import (
@@ -24,17 +25,37 @@ type (
 // PFEntry is the path under which an agent reports on what wishes ask of a PF.
 const PFEntry = "wishes"
 
-// PortOf returns the wish's NIC.
+// PortOf returns the NIC that the wish names first.
 func PortOf(w *v2alpha1.Wish) poolfilter.Port {
 	_, manager, nic := w.Kind()
 	return poolfilter.Port{Manager: manager, NIC: nic}
 }
 
-// Devices returns a filter for the devices of the wish's NIC, whichever pool has them.
-func Devices(w *v2alpha1.Wish) *filter {
+// PortOn returns the NIC that a node has chosen for the wish, under the name that the node's status has for it.
+func PortOn(config *nodeConfig, w *v2alpha1.Wish) poolfilter.Port {
 	port := PortOf(w)
-	f := &filter{DeviceManagers: []string{port.Manager}, PolicyRouted: w.PolicyRouted}
-	*port.Names(f) = []string{port.NIC}
+	if s := StatusOf(config, w.Key); s != nil && s.IfName != "" {
+		port.NIC = s.IfName
+	}
+	return port
+}
+
+func candidatesOf(w *v2alpha1.Wish) []poolfilter.Port {
+	ports := []poolfilter.Port{PortOf(w)}
+	for _, name := range w.OtherIfNames {
+		ports = append(ports, poolfilter.Port{Manager: ports[0].Manager, NIC: name})
+	}
+	return ports
+}
+
+// Devices returns a filter for the devices of the NICs that the wish names, whichever pool has them.
+func Devices(w *v2alpha1.Wish) *filter { return devicesOn(w, candidatesOf(w)...) }
+
+func devicesOn(w *v2alpha1.Wish, ports ...poolfilter.Port) *filter {
+	f := &filter{DeviceManagers: []string{ports[0].Manager}, PolicyRouted: w.PolicyRouted}
+	for _, port := range ports {
+		*port.Names(f) = append(*port.Names(f), port.NIC)
+	}
 	return f
 }
 
@@ -87,7 +108,7 @@ func Pools(config *nodeConfig) []poolConfig {
 		at := slices.IndexFunc(pools, func(p poolConfig) bool { return p.PoolName == s.Pool })
 		if at < 0 {
 			at, pools = len(pools), append(pools, Pool(w))
-			pools[at].PoolName = s.Pool
+			pools[at].PoolName, pools[at].Filter = s.Pool, devicesOn(w, PortOn(config, w))
 		}
 		if pools[at].Attributes == nil {
 			pools[at].Attributes = map[string]v2alpha1.PoolAttribute{}

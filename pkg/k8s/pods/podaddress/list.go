@@ -22,7 +22,8 @@ import (
 
 // fixTooFew is the fix for a replica whose ordinal is past the end of its list. A StatefulSet does not replace a pod
 // that is not ready.
-const fixTooFew = "add addresses in the StatefulSet's pod template and delete this pod, or run fewer replicas"
+const fixTooFew = "add addresses in the StatefulSet's pod template and delete this pod; the first address is for " +
+	"replica 0, even if ordinals.start is higher"
 
 // entry is an address or a range of an annotation. bits is as in [Address].
 type entry struct {
@@ -33,7 +34,7 @@ type entry struct {
 // list has the entries of one IP family, in the annotation's order.
 type list []entry
 
-var spacedHyphen = regexp.MustCompile(`\s*-\s*`)
+var spacedDash = regexp.MustCompile(`\s*(\p{Pd})\s*`)
 
 // chooseAddresses returns the pod's address in each family of the annotation. If a family has a list or a range, the
 // pod takes the address at its ordinal in every family.
@@ -63,7 +64,7 @@ func chooseAddresses(value string, labels map[string]string) (chosen []Address, 
 // a mistake shows with the first one.
 func parseLists(value string) (lists []list, _ error) {
 	isSeparator := func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`,[]"`, r) }
-	for text := range strings.FieldsFuncSeq(spacedHyphen.ReplaceAllString(value, "-"), isSeparator) {
+	for text := range strings.FieldsFuncSeq(spacedDash.ReplaceAllString(value, "$1"), isSeparator) {
 		e, err := parseEntry(text)
 		if err != nil {
 			return nil, fmt.Errorf("%.64q %w", text, err)
@@ -91,7 +92,7 @@ func parseLists(value string) (lists []list, _ error) {
 }
 
 func parseEntry(text string) (entry, error) {
-	if strings.Contains(text, "-") {
+	if strings.Contains(ipspec.WithHyphens(text), "-") {
 		r, err := ipspec.ParseRange(text)
 		return entry{r, -1}, err
 	}

@@ -65,6 +65,10 @@ func TestReplicaTakesTheEntryOfItsOrdinal(t *testing.T) {
 		assert.Equal(t, want, fmt.Sprint(replica(ordinal, value).Addresses))
 	}
 	assert.ErrorContains(t, replica(4, value).Err, "ends with 10.0.0.7 for replica 2, so it has no address for replica 4")
+	assert.ErrorContains(t, replica(4, value).Err, "even if ordinals.start is higher")
+	for _, dashed := range []string{"10.0.0.5–10.0.0.7", "10.0.0.5 — 10.0.0.7"} {
+		assert.ErrorContains(t, replica(0, dashed).Err, "write 10.0.0.5-10.0.0.7, with a plain hyphen")
+	}
 	assert.ErrorContains(t, replica(1, "10.0.0.1-10.0.0.9, 2001:db8::1").Err, "ends with 2001:db8::1 for replica 0")
 	assert.Equal(t, "[{10.0.0.1 -1}]", fmt.Sprint(replica(3, "10.0.0.1").Addresses), "one address is for any pod")
 }

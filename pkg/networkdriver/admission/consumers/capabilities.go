@@ -97,7 +97,7 @@ func ofNetwork(row *tables.DRAAllocation) string {
 // PoolOf returns the device's pool. Networks share a pool that the agent has added, so its podCapabilities are those
 // of the device's own network.
 func (g *Guard) PoolOf(row *tables.DRAAllocation) v2alpha1.CiliumNetworkDriverDevicePoolConfig {
-	pool := g.Pool(row.Pool)
+	pool := g.Pool(g.poolName(row))
 	switch own := ofNetwork(row); {
 	case own != "" && (pool.Wished || pool.PoolName == ""):
 		pool.PodCapabilities = own
@@ -105,6 +105,13 @@ func (g *Guard) PoolOf(row *tables.DRAAllocation) v2alpha1.CiliumNetworkDriverDe
 		pool.PodCapabilities = v2alpha1.CapabilitiesNone
 	}
 	return pool
+}
+
+func (g *Guard) poolName(row *tables.DRAAllocation) string {
+	if g.Governing == nil {
+		return row.Pool
+	}
+	return g.Governing(row)
 }
 
 // isOnNodeNIC reports whether the device's pod could pose as the node. The device itself knows that only once it is set
@@ -163,12 +170,12 @@ func (g *Guard) check(c container, row *tables.DRAAllocation) error {
 	if c.has == netRaw {
 		name, remedy = "NET_RAW", "name it in the container's securityContext.capabilities.drop"
 	}
-	setting := "the pool's podCapabilities"
-	if g.Pool(row.Pool).Wished || ofNetwork(row) == most.String() {
+	pool, setting := g.poolName(row), "the pool's podCapabilities"
+	if g.Pool(pool).Wished || ofNetwork(row) == most.String() {
 		setting = "the network's device.podCapabilities"
 	}
 	return problem.CapabilityRefused.Wrap(
-		problem.Errorf("container %s has %s, which pods with devices of pool %s may not have (%s)", c.name, name, row.Pool, why).
+		problem.Errorf("container %s has %s, which pods with devices of pool %s may not have (%s)", c.name, name, pool, why).
 			Fix("%s, or set %s: %s", remedy, setting, c.has))
 }
 

@@ -44,6 +44,8 @@ type Guard struct {
 	Events            types.Events
 	// Pool returns a pool's configuration, or the zero value if the pool is not configured.
 	Pool func(name string) v2alpha1.CiliumNetworkDriverDevicePoolConfig
+	// Governing returns the pool whose rules apply to a device. If it is nil, that is the pool of the allocation.
+	Governing func(*tables.DRAAllocation) string
 	// HostNetNS is the host network namespace. It may be nil.
 	HostNetNS os.FileInfo
 

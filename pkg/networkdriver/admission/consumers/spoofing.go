@@ -9,17 +9,26 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 )
 
-// MaySpoof reports whether a container of a pod with claims is privileged or has NET_ADMIN. [Guard.Permit] refuses the
-// pods whose pool does not allow that.
-func (g *Guard) MaySpoof(pod kubetypes.UID) (may, known bool) {
+// MaySpoof names a container of a pod with claims that is privileged or has NET_ADMIN, or returns no cause. An init
+// container counts after it has exited too. [Guard.Permit] refuses the pods whose pool does not allow that.
+func (g *Guard) MaySpoof(pod kubetypes.UID) (cause string, known bool) {
 	kept, _ := g.pods.of(pod)
-	return slices.ContainsFunc(kept.containers, func(c container) bool {
-		return !c.idle && (c.privileged || c.has == netAdmin)
-	}), len(kept.uses) > 0
+	known = len(kept.uses) > 0
+	for _, c := range kept.containers {
+		switch {
+		case c.idle:
+		case c.privileged:
+			return "container " + c.name + " is privileged", known
+		case c.has == netAdmin:
+			return "container " + c.name + " has NET_ADMIN", known
+		}
+	}
+	return "", known
 }
 
-// LacksNetRaw reports whether the container is known to have no NET_RAW, or so much more that nothing can confine it.
-func (g *Guard) LacksNetRaw(pod kubetypes.UID, name string) bool {
+// MayHaveNetRaw is false if the pod is known, and none of its containers can open a raw socket.
+func (g *Guard) MayHaveNetRaw(pod kubetypes.UID) bool {
 	kept, _ := g.pods.of(pod)
-	return slices.ContainsFunc(kept.containers, func(c container) bool { return c.name == name && c.has != netRaw })
+	return len(kept.containers) == 0 ||
+		slices.ContainsFunc(kept.containers, func(c container) bool { return !c.idle && (c.privileged || c.has != none) })
 }

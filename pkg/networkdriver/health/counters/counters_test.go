@@ -227,3 +227,22 @@ func TestPodInheritsNoCounters(t *testing.T) {
 	f.links["/a"] = rtlink.Counters{RxBytes: 7} // the driver was reset
 	f.expect(t, line+"7\n")
 }
+
+func TestTotalsOutlastPods(t *testing.T) {
+	f := newFixture(t, vf("0000:03:00.1", "pf0", 0, attached("a")))
+	totals := NewTotals(f.Params)
+	received := func(bytes uint64) float64 {
+		if f.links["a"] = (rtlink.Counters{RxBytes: bytes}); bytes == 0 {
+			delete(f.links, "a")
+		}
+		f.now = f.now.Add(totalsTTL)
+		require.Equal(t, 4, testutil.CollectAndCount(totals))
+		f.later()
+		testutil.CollectAndCount(totals)
+		return testutil.ToFloat64(totals.bytes.WithLabelValues("receive"))
+	}
+	require.Zero(t, received(1000), "the VF has counted that for a former pod")
+	require.EqualValues(t, 500, received(1500))
+	require.EqualValues(t, 500, received(0))
+	require.Len(t, f.calls, 3, "a scrape soon after another asks no pod")
+}

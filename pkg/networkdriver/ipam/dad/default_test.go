@@ -53,7 +53,7 @@ func TestDefaultSkipsRanges(t *testing.T) {
 	n.answers = func(netip.Addr) bool { return false }
 	require.NoError(t, n.attach(t))
 	require.Equal(t, []string{"2001:db8::6"}, n.probed)
-	require.Equal(t, brief, n.patience)
+	require.Equal(t, Patience{brief.Answers, brief.Carrier, true}, n.patience)
 
 	require.False(t, withoutMode(taken[:1], "192.0.2.0/24").request(taken[0]).row.Config.ProbesFirst())
 	n = withoutMode(taken)
@@ -67,7 +67,7 @@ func TestDefaultStartsAPodWithAnAllocatedAddress(t *testing.T) {
 	require.Len(t, n.probed, maxOfOneHost)
 
 	n = withoutMode(taken[:1])
-	n.errReplace = ipam.ErrUnavailable
+	n.errReplace, n.answers = ipam.ErrUnavailable, func(netip.Addr) bool { return true }
 	require.NoError(t, n.attach(t), "that host has used up a small subnet")
 	n.answers = func(a netip.Addr) bool { return a == taken[0].Addr() }
 	require.ErrorContains(t, n.attach(t), "cannot get another address", "a host really has the last address")
@@ -85,7 +85,7 @@ func TestDefaultStartsAPodWithAnAllocatedAddress(t *testing.T) {
 func TestRequestedAddressWaitsForAConclusiveProbe(t *testing.T) {
 	n := withoutMode(taken[:1]).request(taken[0])
 	require.ErrorContains(t, n.attach(t), "the claim requests that address")
-	require.Equal(t, Patience{brief.Answers, thorough.Carrier}, n.patience)
+	require.Equal(t, Patience{brief.Answers, thorough.Carrier, true}, n.patience)
 
 	n.row.Config.Joined.FirstProbe = nil // The agent has restarted.
 	require.ErrorContains(t, n.attach(t), "the claim requests that address")

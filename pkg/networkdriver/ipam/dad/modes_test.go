@@ -4,6 +4,7 @@
 package dad
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -29,14 +30,19 @@ type node struct {
 	err     error
 
 	probed, events []string
-	patience       Patience
+	patience       Patience // of the first probe
 	// firstProbe is what the network says now. errReplace fails the replacement of an address.
 	firstProbe types.FirstProbe
 	errReplace error
 }
 
+// isLow stands for a host with many addresses, but not all.
+func isLow(a netip.Addr) bool {
+	return a.Is4() && a.As4()[3] > 0 && a.As4()[3] < 128 || netip.MustParsePrefix("2001:db8::/112").Contains(a)
+}
+
 func newNode(mode v2alpha1.DuplicateAddressDetection, addresses []netip.Prefix) *node {
-	return &node{answers: func(netip.Addr) bool { return true }, row: &tables.DRAAllocation{
+	return &node{answers: isLow, row: &tables.DRAAllocation{
 		DeviceName: "vf",
 		Config:     types.DeviceConfig{Network: "lan", Joined: &types.Network{Detection: mode, Addresses: addresses}},
 	}}
@@ -44,7 +50,7 @@ func newNode(mode v2alpha1.DuplicateAddressDetection, addresses []netip.Prefix) 
 
 func (n *node) Probe(_ context.Context, _ *types.Attachment, addresses []netip.Prefix, patience Patience,
 ) (found []Conflict, _ error) {
-	n.patience = patience
+	n.patience = cmp.Or(n.patience, patience)
 	for _, a := range addresses {
 		if n.probed = append(n.probed, a.Addr().String()); n.answers(a.Addr()) {
 			found = append(found, Conflict{a.Addr(), net.HardwareAddr{2, 0, 0, 0, 0, 0x99}})
@@ -84,10 +90,10 @@ func (n *node) preventer() *Preventer {
 	return &Preventer{Probes: n, Networks: n, Allocated: n, Events: n}
 }
 
-// The executor runs only the steps that apply, so a restored device waits only in the mode Prevent.
-func TestOnlyPreventIsPartOfAttach(t *testing.T) {
+// A restored device has no FirstProbe, so its record cannot show that no probe is due.
+func TestRestoredDeviceIsProbedUnlessOff(t *testing.T) {
 	for _, mode := range []v2alpha1.DuplicateAddressDetection{"", v2alpha1.DetectionOff, v2alpha1.DetectionPrevent} {
-		require.Equal(t, mode == v2alpha1.DetectionPrevent, new(Preventer).Applies(newNode(mode, free).row), mode)
+		require.Equal(t, mode != v2alpha1.DetectionOff, new(Preventer).Applies(newNode(mode, free).row), mode)
 	}
 }
 
@@ -133,13 +139,13 @@ func TestPreventReplacesLease(t *testing.T) {
 	require.Equal(t, []string{"192.0.2.5", "2001:db8::6", "192.0.2.6"}, n.probed)
 }
 
-func TestHostThatAnswersEveryProbe(t *testing.T) {
+func TestLimitsForHostWithManyAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(v2alpha1.DetectionPrevent, taken[:1])
 		p := n.preventer()
 		attach := func() error { return p.Run(t.Context(), n.row, n.save) }
 		require.ErrorContains(t, attach(), "the 2 addresses tried before it were in use too")
-		require.Equal(t, []string{"192.0.2.5", "192.0.2.6", "192.0.2.7"}, n.probed)
+		require.Equal(t, []string{"192.0.2.5", "192.0.2.6", "192.0.2.7"}, n.probed[:3])
 		for range 2 * maxForeign {
 			require.Error(t, attach())
 		}

@@ -121,6 +121,7 @@ func (a *attempt) probe(ctx context.Context, addresses []netip.Prefix) ([]Confli
 	} else if mustConclude {
 		patience.Carrier = thorough.Carrier
 	}
+	patience.Yields = true
 	conflicts, err := a.Probes.Probe(ctx, a.row.Attachment, addresses, patience)
 	if errors.Is(err, packet.ErrNoBroadcast) || err != nil && !mustConclude {
 		return nil, ctx.Err()
@@ -135,6 +136,8 @@ func (a *attempt) replaceAll(ctx context.Context, conflicts []Conflict) (replace
 		err := a.replace(ctx, c)
 		if _, isLast := errors.AsType[lastAddressError](err); isLast && !a.isStrict {
 			continue
+		} else if err != nil && answersEveryProbe(ctx, a.Probes, a.row, c) {
+			return nil, proxyError(network, c)
 		} else if err != nil {
 			return nil, fmt.Errorf("network %s: %s, and %w", network, c, err)
 		}
@@ -163,8 +166,8 @@ func (a *attempt) replace(ctx context.Context, c Conflict) error {
 			Fix("request another one, or remove it from that host")
 	}
 	giveUp := func(format string, args ...any) error {
-		return lastAddressError{fmt.Errorf(format+"; exclude the addresses of other hosts from the network, or find "+
-			"the host that answers every probe", args...)}
+		return lastAddressError{problem.Errorf(format, args...).
+			Fix("exclude such addresses from the network, and recreate the pod")}
 	}
 	foreign, ok := a.foreign.add(config.Network, c)
 	a.conflictsByHost[c.MAC.String()]++
@@ -181,7 +184,9 @@ func (a *attempt) replace(ctx context.Context, c Conflict) error {
 		err = a.Leased.Replace(ctx, a.row, a.save)
 	default:
 		err = a.Allocated.Replace(ctx, a.row, c.Address, foreign, a.save)
-		if !a.isStrict && errors.Is(err, ipam.ErrUnavailable) && a.answersEveryProbe(ctx, c) {
+		// Other hosts can really have the last addresses of a small subnet.
+		if !a.isStrict && errors.Is(err, ipam.ErrUnavailable) &&
+			(a.foreign.countOf(config.Network, c.MAC) >= maxAddresses || answersEveryProbe(ctx, a.Probes, a.row, c)) {
 			err = lastAddressError{err}
 		}
 	}
@@ -189,19 +194,4 @@ func (a *attempt) replace(ctx context.Context, c Conflict) error {
 		return fmt.Errorf("the device cannot get another address: %w", err)
 	}
 	return nil
-}
-
-// answersEveryProbe tells such a host from those that really have the last addresses of a small subnet. It has answered
-// for several addresses, or answers for the address of the IPv4 subnet itself, which no host has.
-func (a *attempt) answersEveryProbe(ctx context.Context, c Conflict) bool {
-	if a.foreign.countOf(a.row.Config.Network, c.MAC) >= maxAddresses {
-		return true
-	}
-	for _, own := range a.row.Config.Joined.Addresses {
-		if own.Addr() == c.Address && own.Addr().Is4() && own.Bits() < 31 {
-			conflicts, _ := a.Probes.Probe(ctx, a.row.Attachment, []netip.Prefix{own.Masked()}, brief)
-			return len(conflicts) > 0
-		}
-	}
-	return false
 }

@@ -2,8 +2,8 @@
 // Copyright Authors of Cilium
 
 // Package dad detects that another host on the L2 segment has an address of a pod (duplicate address detection).
-// [Preventer] probes during the attach and replaces such an address. [Reporter] probes after the attach, so that no pod
-// waits for the probes. [Prober] sends the probes for both.
+// [Preventer] probes before a pod starts and replaces such an address. [Reporter] probes after the attach, so that no
+// pod waits for the probes. [Prober] sends the probes for both.
 package dad
 
 import (
@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/packet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -30,7 +31,12 @@ import (
 const probeCount = 3
 
 // Patience is how long a probe waits for answers, and before that for a carrier, without which no host can answer.
-type Patience struct{ Answers, Carrier time.Duration }
+type Patience struct {
+	Answers, Carrier time.Duration
+	// Yields lets another host that probes for the address take it first. That suits a pod that does not use the address
+	// yet, because the other host would get no answer either.
+	Yields bool
+}
 
 // thorough is for the mode Prevent and for reports. A bridge with spanning tree drops frames for 30 seconds.
 var thorough = Patience{Answers: 600 * time.Millisecond, Carrier: 35 * time.Second}
@@ -96,6 +102,7 @@ type origin struct {
 	own []netlink.Link
 	// interval is how long each probe waits for an answer.
 	interval time.Duration
+	yields   bool
 }
 
 // originOf waits until the attachment's interface can send.
@@ -110,7 +117,7 @@ func (p Prober) originOf(ctx context.Context, a *types.Attachment, patience Pati
 		return nil, err
 	}
 	o := &origin{netns: a.NetNS, index: link.Attrs().Index, mac: link.Attrs().HardwareAddr}
-	o.interval = patience.Answers / probeCount
+	o.interval, o.yields = patience.Answers/probeCount, patience.Yields
 	if link.Type() == "ipvlan" {
 		// ipvlan delivers by IP address. The answer to an ARP probe has no destination IP address, so only the parent
 		// receives the answer.
@@ -126,43 +133,65 @@ func (o *origin) probe(ctx context.Context, addr netip.Addr) (net.HardwareAddr, 
 	if addr.Is6() {
 		q = neighbourProbe(addr)
 	}
-	owner, err := o.ask(ctx, q)
+	owner, isRival, err := o.ask(ctx, q)
+	final := *o
+	final.yields = false
+	if isRival {
+		// Any pod can send a probe, so only an answer counts. The host with the lower MAC address gets time to take the
+		// address.
+		if slices.Compare(owner, o.mac) < 0 && !pause.For(ctx, 2*thorough.Answers) {
+			return nil, ctx.Err()
+		}
+		return final.probe(ctx, addr)
+	}
 	if owner == nil {
 		return nil, err
 	}
 	// A switch with ARP suppression answers broadcasts from its cache, which may be stale. Only the host itself answers
 	// a unicast probe.
 	q.to = owner
-	return o.ask(ctx, q)
+	owner, _, err = final.ask(ctx, q)
+	return owner, err
 }
 
-// ask sends the probes, and returns the MAC address in the first answer that is not from the pod itself.
-func (o *origin) ask(ctx context.Context, q question) (net.HardwareAddr, error) {
-	conn, err := packet.Open(o.netns, o.index, q.etherType, q.answers)
-	if err != nil {
-		return nil, err
+// ask sends the probes, and returns the MAC address in the first answer that is not from the pod itself. isRival is
+// true if that host only probes for the address too.
+func (o *origin) ask(ctx context.Context, q question) (mac net.HardwareAddr, isRival bool, _ error) {
+	filters := []packet.Filter{q.answers}
+	if o.yields {
+		filters = append(filters, q.rivals)
 	}
-	defer conn.Close()
+	conn, err := packet.Open(o.netns, o.index, q.etherType, filters...)
+	if err != nil {
+		return nil, false, err
+	}
+	// The kernel takes 10 ms or more to close a packet socket, which the pod need not wait for.
+	defer func() { go panics.Guard(conn.Close)() }()
+	if o.yields && q.group != nil {
+		if err := conn.Join(q.group); err != nil {
+			return nil, false, err
+		}
+	}
 	for range probeCount {
 		if err := conn.Send(q.to, q.payload); err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		for deadline := time.Now().Add(o.interval); ; {
 			answer, err := conn.Receive(ctx, deadline)
 			if err != nil {
-				return nil, err
+				return nil, false, err
 			}
 			if answer == nil {
 				break
 			}
-			mac := q.owner(answer)
+			mac, isRival = q.owner(answer)
 			hasMAC := func(l netlink.Link) bool { return slices.Equal(l.Attrs().HardwareAddr, mac) }
 			if !slices.ContainsFunc(o.own, hasMAC) {
-				return mac, nil
+				return mac, isRival, nil
 			}
 		}
 	}
-	return nil, nil
+	return nil, false, nil
 }
 
 // question is a probe, and how to recognize and read its answers.
@@ -170,20 +199,26 @@ type question struct {
 	etherType uint16
 	to        net.HardwareAddr
 	payload   []byte
-	answers   packet.Filter
-	// owner returns the MAC address that has the IP address. A switch may have answered on its behalf.
-	owner func(*packet.Frame) net.HardwareAddr
+	// rivals selects the probes of other hosts for the same address. They go to group, or are broadcasts if that is nil.
+	answers, rivals packet.Filter
+	group           net.HardwareAddr
+	// owner returns the MAC address that has or wants the IP address. A switch may have answered on its behalf.
+	owner func(*packet.Frame) (mac net.HardwareAddr, isRival bool)
 }
 
 // arpProbe has no sender address, so it changes no host's ARP cache. Any ARP packet from the address counts as an
 // answer.
 func arpProbe(mac net.HardwareAddr, addr netip.Addr) question {
-	const senderMAC, senderIP = 8, 14
+	const operation, senderMAC, senderIP, targetIP, request = 6, 8, 14, 24, 1
+	none := netip.IPv4Unspecified()
 	return question{
 		etherType: unix.ETH_P_ARP, to: packet.Broadcast(),
-		payload: packet.ARPRequest(mac, netip.IPv4Unspecified(), addr),
+		payload: packet.ARPRequest(mac, none, addr),
 		answers: packet.Filter{senderIP: addr.AsSlice()},
-		owner:   func(f *packet.Frame) net.HardwareAddr { return f.Payload[senderMAC:senderIP] },
+		rivals:  packet.Filter{operation: {0, request}, senderIP: none.AsSlice(), targetIP: addr.AsSlice()},
+		owner: func(f *packet.Frame) (net.HardwareAddr, bool) {
+			return f.Payload[senderMAC:senderIP], netip.AddrFrom4([4]byte(f.Payload[senderIP:])) == none
+		},
 	}
 }
 
@@ -191,23 +226,26 @@ func arpProbe(mac net.HardwareAddr, addr netip.Addr) question {
 func neighbourProbe(addr netip.Addr) question {
 	const (
 		solicitation, advertisement = 135, 136
-		nextHeader, target, option  = 6, packet.IPv6HeaderLen + 8, packet.IPv6HeaderLen + 24
+		nextHeader, source, kind    = 6, 8, packet.IPv6HeaderLen
+		target, option              = kind + 8, kind + 24
 		targetMAC                   = 2
 	)
-	group := [16]byte{0: 0xff, 1: 0x02, 11: 0x01, 12: 0xff}
+	none, group := netip.IPv6Unspecified(), [16]byte{0: 0xff, 1: 0x02, 11: 0x01, 12: 0xff}
 	copy(group[13:], addr.AsSlice()[13:])
-	to, payload := packet.NDP(netip.IPv6Unspecified(), netip.AddrFrom16(group),
+	to, payload := packet.NDP(none, netip.AddrFrom16(group),
 		append([]byte{solicitation, 0, 0, 0, 0, 0, 0, 0}, addr.AsSlice()...))
 	return question{
-		etherType: unix.ETH_P_IPV6, to: to, payload: payload,
-		answers: packet.Filter{
-			nextHeader: {unix.IPPROTO_ICMPV6}, packet.IPv6HeaderLen: {advertisement}, target: addr.AsSlice(),
+		etherType: unix.ETH_P_IPV6, to: to, group: to, payload: payload,
+		answers: packet.Filter{nextHeader: {unix.IPPROTO_ICMPV6}, kind: {advertisement}, target: addr.AsSlice()},
+		rivals: packet.Filter{
+			nextHeader: {unix.IPPROTO_ICMPV6}, source: none.AsSlice(), kind: {solicitation}, target: addr.AsSlice(),
 		},
-		owner: func(f *packet.Frame) net.HardwareAddr {
-			if len(f.Payload) >= option+8 && f.Payload[option] == targetMAC {
-				return f.Payload[option+2 : option+8]
+		owner: func(f *packet.Frame) (net.HardwareAddr, bool) {
+			isRival := f.Payload[kind] == solicitation
+			if !isRival && len(f.Payload) >= option+8 && f.Payload[option] == targetMAC {
+				return f.Payload[option+2 : option+8], false
 			}
-			return f.From
+			return f.From, isRival
 		},
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/packet"
@@ -99,7 +100,7 @@ func TestStaleSwitchEntryIsNoConflict(t *testing.T) {
 	require.NoError(t, err)
 	q := arpProbe(from.mac, taken[0].Addr())
 	ask := func() net.HardwareAddr {
-		owner, err := from.ask(t.Context(), q)
+		owner, _, err := from.ask(t.Context(), q)
 		require.NoError(t, err)
 		return owner
 	}
@@ -172,10 +173,12 @@ func TestInterfaceThatCannotProbe(t *testing.T) {
 // BenchmarkProbe measures what the mode Prevent adds to an attach.
 func BenchmarkProbe(b *testing.B) {
 	a, _ := newSegment(b)
-	for name, addresses := range map[string][]netip.Prefix{"free": free, "taken": taken} {
+	for name, addresses := range map[string][]netip.Prefix{"free": free, "free-report": free, "taken": taken} {
 		b.Run(name, func(b *testing.B) {
+			patience := thorough
+			patience.Yields = name != "free-report"
 			for b.Loop() {
-				_, err := prober.Probe(b.Context(), a, addresses, thorough)
+				_, err := prober.Probe(b.Context(), a, addresses, patience)
 				require.NoError(b, err)
 			}
 		})
@@ -192,4 +195,43 @@ func TestProbeWaitsForSpanningTree(t *testing.T) {
 	conflicts, err := prober.Probe(t.Context(), a, taken[:1], thorough)
 	require.NoError(t, err)
 	require.Len(t, conflicts, 1)
+}
+
+// A macvlan interface receives only the multicast groups that it has joined.
+func TestHostsThatProbeTogether(t *testing.T) {
+	parent, _ := newSegment(t)
+	var pods []*types.Attachment
+	for range 2 {
+		a := &types.Attachment{NetNS: testenv.NetNS(t), IfName: "sub"}
+		testenv.IP(t, parent.NetNS, "link add link net1 name sub netns "+a.NetNS+" type macvlan mode bridge")
+		testenv.IP(t, a.NetNS, "link set sub up")
+		pods = append(pods, a)
+	}
+	// passed counts the pods that find no conflict. Each probes for one address, and with takes, then uses it.
+	passed := func(takes bool, addresses ...netip.Prefix) (count int) {
+		patience, results := brief, make(chan bool)
+		patience.Yields = true
+		for i, a := range pods {
+			defer testenv.IP(t, a.NetNS, "address flush dev sub scope global")
+			go func() {
+				conflicts, err := prober.Probe(t.Context(), a, addresses[i:i+1], patience)
+				assert.NoError(t, err)
+				if takes && len(conflicts) == 0 {
+					testenv.IP(t, a.NetNS, fmt.Sprint("address add ", addresses[i], " dev sub nodad"))
+				}
+				results <- len(conflicts) == 0
+			}()
+		}
+		for range pods {
+			if <-results {
+				count++
+			}
+		}
+		return count
+	}
+	for _, address := range free {
+		require.Equal(t, 1, passed(true, address, address), address)
+		require.Equal(t, 2, passed(true, address, netip.PrefixFrom(address.Addr().Next(), address.Bits())))
+	}
+	require.Equal(t, 2, passed(false, free[0], free[0]), "a host that only probes keeps no pod from its address")
 }

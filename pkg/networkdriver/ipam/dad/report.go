@@ -47,6 +47,9 @@ func (r Reporter) probe(ctx context.Context, row *tables.DRAAllocation) (result 
 	if len(conflicts) == 0 {
 		return result, true
 	}
+	if answersEveryProbe(ctx, r.Probes, row, conflicts[0]) {
+		return tables.ProbeResult{Conflicts: proxyError(row.Config.Network, conflicts[0]).Error()}, false
+	}
 	var texts []string
 	for _, c := range conflicts {
 		texts = append(texts, c.String()+" too")

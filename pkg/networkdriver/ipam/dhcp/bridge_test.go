@@ -42,6 +42,6 @@ func TestLeaseBehindSpanningTree(t *testing.T) {
 		defer cancel()
 		_, err := acquire(ctx, step, row)
 		require.ErrorIs(t, err, packet.ErrSpanningTree)
-		require.NoError(t, step.FindServer(ctx, row), "only the attach waits for the forward delay")
+		require.ErrorIs(t, step.AwaitCarrier(ctx, row.Attachment), packet.ErrSpanningTree, "Prepare must not wait")
 	})
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package dhcp gets IPv4 addresses for pods' interfaces from DHCP servers (RFC 2131). [Step] obtains a lease during the
-// attach and renews it when the allocation manager asks. The executor releases it. [Client] sends the messages.
+// Package dhcp gets IPv4 addresses for pods' interfaces from DHCP servers (RFC 2131). [Step] obtains a lease before the
+// pod starts, and renews it when the allocation manager asks. The executor releases it. [Client] sends the messages.
 //
 // The package uses only the message format of its library. The library's client broadcasts every frame, reads all of
 // the pod's IPv4 traffic, and stops retransmitting while unsuitable replies arrive.
@@ -82,19 +82,6 @@ func NewClient(log *slog.Logger, clusterCIDRs []netip.Prefix) *Client {
 		begin:         func(row *tables.DRAAllocation) (*transaction, error) { return begin(log, row) },
 		nodeAddresses: hostnet.OwnPrefixes(log),
 	}
-}
-
-// AwaitOffer implements [Servers].
-func (c *Client) AwaitOffer(ctx context.Context, row *tables.DRAAllocation) error {
-	a, err := c.beginAcquisition(row)
-	if err != nil {
-		return err
-	}
-	defer a.Close()
-	if _, err = a.discover(ctx); err != nil && ctx.Err() != nil {
-		return a.problem
-	}
-	return err
 }
 
 func (c *Client) beginAcquisition(row *tables.DRAAllocation) (*acquisition, error) {

@@ -83,7 +83,8 @@ func (c *Client) ipvlanCheck(row *tables.DRAAllocation, own []netip.Prefix) (fun
 	return func(lease *types.Lease) error {
 		isHolder := func(other *tables.DRAAllocation) bool {
 			held := other.Config.Lease()
-			return held != nil && other.Attachment != nil && other.DeviceName != row.DeviceName &&
+			isInUse := other.Attachment != nil || !other.Progress.ConfirmedUntil.IsZero()
+			return held != nil && isInUse && other.DeviceName != row.DeviceName &&
 				grantOf(other, held) == grantOf(row, lease)
 		}
 		var owner string

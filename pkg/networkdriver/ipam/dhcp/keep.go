@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
@@ -31,8 +32,6 @@ const (
 type Servers interface {
 	// Acquire obtains a lease. It tries until the context ends, and then returns the reason why it got no lease.
 	Acquire(ctx context.Context, row *tables.DRAAllocation) (*types.Lease, error)
-	// AwaitOffer is like Acquire, but stops at the first usable offer.
-	AwaitOffer(ctx context.Context, row *tables.DRAAllocation) error
 	// Renew extends the row's lease and retries in the same way as Acquire. If the error wraps [ErrRefused], the lease
 	// has ended.
 	Renew(ctx context.Context, row *tables.DRAAllocation) (*types.Lease, error)
@@ -62,15 +61,19 @@ func (s Step) Run(ctx context.Context, row *tables.DRAAllocation, save func(*typ
 	return save(row.Config.WithLease(lease).Joined)
 }
 
-// FindServer returns an error if no server offers a usable lease. It does not ask behind a bridge with spanning tree,
-// where the attach would have to wait for the forward delay a second time.
-func (s Step) FindServer(ctx context.Context, row *tables.DRAAllocation) error {
-	if errors.Is(s.AwaitCarrier(ctx, row.Attachment), packet.ErrSpanningTree) {
+// Adopt fits a lease from another network namespace to the row's interface, whose index decides the routes' metric.
+func (Step) Adopt(_ context.Context, row *tables.DRAAllocation, save func(*types.Network) error) error {
+	lease := *row.Config.Lease()
+	lease.Routes = slices.Clone(lease.Routes)
+	for i, route := range lease.Routes {
+		if !route.Preferred {
+			lease.Routes[i].Metric = firstMetric + row.Attachment.IfIndex
+		}
+	}
+	if lease.SameAddressing(row.Config.Lease()) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, acquireTimeout)
-	defer cancel()
-	return s.AwaitOffer(ctx, row)
+	return save(row.Config.WithLease(&lease).Joined)
 }
 
 // Replace declines the row's lease, whose address another host has, and obtains another.

@@ -131,6 +131,7 @@ func (t *transaction) send(r request) error {
 	if asks {
 		message.UpdateOption(dhcpv4.OptParameterRequestList(
 			dhcpv4.OptionSubnetMask, dhcpv4.OptionClasslessStaticRoute, dhcpv4.OptionRouter, dhcpv4.OptionInterfaceMTU))
+		message.UpdateOption(dhcpv4.OptMaxMessageSize(t.maxReply()))
 	}
 	if t.hostname != "" {
 		message.UpdateOption(dhcpv4.OptHostName(t.hostname))
@@ -148,6 +149,14 @@ func (t *transaction) send(r request) error {
 	}
 	return t.Send(mac, packet.UDP(
 		netip.AddrPortFrom(from, dhcpv4.ClientPort), netip.AddrPortFrom(to, dhcpv4.ServerPort), message.ToBytes()))
+}
+
+// maxReply is the longest reply that needs no fragments, which a packet socket does not reassemble. Unless a request
+// names it, a server drops the options that exceed 576 bytes, such as a long list of routes. Servers disagree on whether
+// the size includes the headers.
+func (t *transaction) maxReply() uint16 {
+	const leastAllowed, ethernetMTU = 576, 1500
+	return uint16(max(leastAllowed, min(t.mtu, ethernetMTU)-messageOffset))
 }
 
 // ask repeats a request until accept returns true for a reply. If the context ends first, ask returns the context's

@@ -11,11 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
-	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
-	"github.com/cilium/networkdriver/pkg/kernel/osthread"
 	"github.com/cilium/networkdriver/pkg/nic/sysfs"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -32,23 +28,12 @@ const gidPoll = 10 * time.Millisecond
 // In calls read with the devices of the network namespace at the path. In exclusive mode, the host's sysfs does not
 // show them.
 func In(netns string, read func(Devices) error) error {
-	ns, err := netnamespace.Open(netns)
-	if err != nil {
-		return err
-	}
-	defer ns.Close()
-	var view mount
-	err = osthread.Run(func() (err error) {
-		if err = unix.Setns(ns.FD, unix.CLONE_NEWNET); err == nil {
-			view, err = newMount("sysfs", unix.MOUNT_ATTR_RDONLY)
-		}
-		return err
-	})
+	view, err := sysfs.OfNamespace(netns)
 	if err != nil {
 		return fmt.Errorf("read the RDMA devices of %s: %w", netns, err)
 	}
-	defer view.close()
-	return read(Devices(view.path("class/infiniband")))
+	defer view.Close()
+	return read(Devices(view.Path("class/infiniband")))
 }
 
 // attribute returns "" for a file that cannot be read, such as the type of an unused GID.

@@ -57,12 +57,12 @@ func (p Port) SetTrafficClass(class uint8) error {
 }
 
 func (p Port) withTrafficClass(use func(file string) error) error {
-	configfs, err := newMount("configfs", 0)
+	configfs, err := sysfs.NewMount("configfs", 0)
 	if err != nil {
 		return err
 	}
-	defer configfs.close()
-	devices := configfs.path("rdma_cm")
+	defer configfs.Close()
+	devices := configfs.Path("rdma_cm")
 	// The directory is only a view of the device's settings. While it exists, the module cannot be unloaded.
 	switch err := os.Mkdir(filepath.Join(devices, p.Device), 0o755); {
 	case err == nil:

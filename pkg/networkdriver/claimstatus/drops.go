@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package claimstatus
+
+import (
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/problem/truncate"
+)
+
+// DropsChanged writes the claim's status after [WriterParams.Drops] has changed its result.
+func (w *Writer) DropsChanged(claim tables.ClaimRef) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.enqueue(claim)
+}
+
+// dropsOf returns the content of the condition FramesDropped, which only the first member of a bond has.
+func (w *Writer) dropsOf(row *tables.DRAAllocation, rows []*tables.DRAAllocation) deviceHealth {
+	if i := podinterface.Containing(row, rows); w.Drops != nil && i.Stored() == row {
+		if reason, message := w.Drops(i); reason != "" {
+			return deviceHealth{metav1.ConditionTrue, reason, truncate.UTF8(message, maxMessageLen)}
+		}
+	}
+	return deviceHealth{}
+}

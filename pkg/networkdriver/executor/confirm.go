@@ -1,0 +1,228 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package executor
+
+// This file runs the address steps before the pod has a sandbox, so that its attach need not wait for the network.
+//
+// A confirmation begins under its claim's lock, and then has the claim's devices and rows to itself without the lock.
+// Whoever takes the lock waits for its end. Only the attach does not, because it must first let the runtime go on.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
+	"github.com/cilium/networkdriver/pkg/networkdriver/packet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+const (
+	// returnTime is the part of a caller's time that is kept for returning the devices and for the answer.
+	returnTime = 5 * time.Second
+	// confirmedTime is how long an attach relies on a confirmation. Kubelet waits as long for a sandbox.
+	confirmedTime = 4 * time.Minute
+	// forwardingTime is how long a bridge port may take to forward, unless spanning tree holds it back.
+	forwardingTime = time.Second
+)
+
+// ConfirmAddresses gets the leases of a prepared claim and probes its addresses, in a temporary network namespace. It
+// returns once the devices have their leases, and the probes go on while the runtime builds the sandbox. If the pod's
+// containers cannot wait in the gate hook, it waits for the probes too.
+//
+// It fails only if a device gets no lease, and the claim stays prepared. Kubelet then creates no sandbox, so the pod
+// costs the runtime nothing. After any other failure, the attach runs the steps again and reports the cause.
+func (e *Executor) ConfirmAddresses(ctx context.Context, claim kubetypes.UID, sandboxesOf SandboxesOf) error {
+	if !slices.ContainsFunc(e.rowsOf(claim, nil), e.confirmsAhead) {
+		return nil
+	}
+	held, err := e.Lock(ctx, claim)
+	if err != nil {
+		return err
+	}
+	answers := e.beginConfirmation(ctx, held, sandboxesOf)
+	held.Unlock()
+	for range cap(answers) {
+		select {
+		case answer := <-answers:
+			err = cmp.Or(err, answer)
+		case <-ctx.Done():
+			return cmp.Or(err, ctx.Err())
+		}
+	}
+	return err
+}
+
+// beginConfirmation returns a channel with room for one answer from each device that it works on.
+func (e *Executor) beginConfirmation(ctx context.Context, held *Claim, sandboxesOf SandboxesOf) <-chan error {
+	rows := held.Rows()
+	if len(rows) == 0 || e.mayHaveSandbox(rows[0].PodUID, sandboxesOf) {
+		return nil
+	}
+	var moves []*move
+	for _, row := range rows {
+		if e.confirmsAhead(row) {
+			moves = append(moves, e.forGuest(begin(row)))
+		}
+	}
+	if len(moves) == 0 {
+		return nil
+	}
+	podWaits := e.canWaitForNetwork(rows[0].PodUID)
+	limit := MoveTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)-returnTime)
+	}
+	ctx, cancel := e.deps.Clock.WithTimeout(context.WithoutCancel(ctx), limit)
+	ctx, running := e.attempts.begin(ctx, podOf(rows[0]), held.uid)
+	answers := make(chan error, len(moves))
+	go panics.Guard(func() {
+		defer cancel()
+		defer e.attempts.end(running)
+		concurrently(moves, func(m *move) {
+			var once sync.Once
+			answer := func(err error) { once.Do(func() { answers <- err }) }
+			answer(e.confirm(ctx, m, podWaits, func() { answer(nil) }))
+		})
+	})()
+	return answers
+}
+
+// confirmsAhead reports whether the device needs an answer from the network, and can be moved twice more without harm.
+// A physical NIC would lose its link, and a bond its LACP partner. Only the probe keeps two pods from bringing the same
+// address, so that probe must directly precede the address's use.
+func (e *Executor) confirmsAhead(row *tables.DRAAllocation) bool {
+	return e.waitsForNetwork(row) && row.Attachment == nil && !row.Releasing && !row.Config.AllocateOnly &&
+		row.Config.Bond == nil && !devicekind.Of(row.Manager).OwnsPort &&
+		(!row.Config.BringsAddresses() || row.Config.UsesDHCP())
+}
+
+func (e *Executor) isConfirmed(row *tables.DRAAllocation) bool {
+	return e.deps.Clock.Now().Before(row.Progress.ConfirmedUntil)
+}
+
+func (e *Executor) mayHaveSandbox(pod kubetypes.UID, sandboxesOf SandboxesOf) bool {
+	sandboxes, err := sandboxesOf(pod)
+	return err != nil || slices.ContainsFunc(sandboxes, e.Alive)
+}
+
+// confirm runs the steps of one device and records the result in its row. It calls letGo, perhaps several times, once
+// the pod may get its sandbox. It returns an error if the pod must not.
+func (e *Executor) confirm(ctx context.Context, m *move, podWaits bool, letGo func()) error {
+	var stepErr error
+	lacksLease := m.now.Config.UsesDHCP()
+	if podWaits && !lacksLease {
+		letGo()
+	}
+	save := func(network *types.Network) error {
+		next := m.now.With(func(r *tables.DRAAllocation) { r.Config.Joined = network })
+		if err := e.deps.Journal.Save(next, true); err != nil {
+			return err
+		}
+		m.now = next
+		e.editOrLog(m.row, func(r *tables.DRAAllocation) { r.Config.Joined = network })
+		if lacksLease = lacksLease && network.Lease == nil; podWaits && !lacksLease {
+			letGo()
+		}
+		return nil
+	}
+	err := e.outsidePod(ctx, m, func() {
+		if !e.canConfirm(ctx, m.now) {
+			return
+		}
+		for _, step := range e.addressSteps(m.now) {
+			if err := step.Run(ctx, m.now, save); err != nil {
+				stepErr = addressStepError{err}
+				e.dropLease(ctx, m)
+				return
+			}
+		}
+		until := e.deps.Clock.Now().Add(confirmedTime)
+		if lease := m.now.Config.Lease(); lease != nil && lease.Renew.Before(until) {
+			until = lease.Renew
+		}
+		e.editOrLog(m.row, func(r *tables.DRAAllocation) { setError(r, nil); r.Progress.ConfirmedUntil = until })
+		letGo()
+	})
+	if err != nil {
+		e.log.Info("Cannot confirm a device's addresses before the pod has a sandbox",
+			"device", m.row.DeviceName, "pod", m.row.Pod(), "error", err)
+	}
+	m.err = cmp.Or(m.err, stepErr)
+	e.editOrLog(m.row, func(r *tables.DRAAllocation) {
+		r.PreparedDevice, r.Config.Joined, r.Returned = m.now.PreparedDevice, m.now.Config.Joined, m.now.Returned
+		setError(r, m.err)
+		r.PodFault = isPodFault(m.err)
+	})
+	if lacksLease {
+		return firstError([]*move{m})
+	}
+	return nil
+}
+
+// canConfirm reports whether the steps can tell anything about the network. Behind spanning tree, the attach would wait
+// for the forward delay again. Without a carrier, a probe finds nobody, but a lease proves that the carrier has come.
+func (e *Executor) canConfirm(ctx context.Context, row *tables.DRAAllocation) bool {
+	ctx, cancel := e.deps.Clock.WithTimeout(ctx, forwardingTime)
+	defer cancel()
+	err := e.deps.Leases.AwaitCarrier(ctx, row.Attachment)
+	return !packet.IsNotReady(err) || errors.Is(err, packet.ErrNoCarrier) && row.Config.UsesDHCP()
+}
+
+// takeOver waits for the confirmations that were running when the moves began, and adopts their results. The end of
+// the context cancels them.
+func (e *Executor) takeOver(ctx context.Context, running []*attempt, moves []*move) {
+	if len(running) == 0 {
+		return
+	}
+	defer context.AfterFunc(ctx, panics.Guard(func() { cancelAll(running) }))()
+	for _, a := range running {
+		<-a.done
+	}
+	for _, m := range moves {
+		if row := e.existing(m.row); row != nil {
+			m.now.PreparedDevice, m.now.Config.Joined, m.now.Returned = row.PreparedDevice, row.Config.Joined, row.Returned
+			m.now.Progress.ConfirmedUntil = row.Progress.ConfirmedUntil
+		}
+	}
+}
+
+// EndConfirmations cancels what [Executor.ConfirmAddresses] has left running, and waits until the devices are back.
+func (e *Executor) EndConfirmations() {
+	running := e.attempts.find(func(a *attempt) bool { return a.confirms != "" })
+	cancelAll(running)
+	for _, a := range running {
+		<-a.done
+	}
+}
+
+// outsidePod calls use while a device from the host is in a temporary network namespace, because the host must not
+// receive the frames of a tenant's VLAN. It returns an error if the device did not get there, and sets m.err if the
+// device did not return. The kernel then returns it when it deletes the namespace.
+func (e *Executor) outsidePod(ctx context.Context, m *move, use func()) error {
+	return e.deps.Interfaces.InTemporaryNetNS(func(netns string) (err error) {
+		e.verifyBeforeMove(ctx, []*move{m})
+		if m.err == nil {
+			e.moveIn(ctx, m, types.Sandbox{NetNS: netns})
+		}
+		if err, m.err = m.err, nil; err != nil {
+			return err
+		}
+		use()
+		ctx, cancel := e.deps.Clock.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+		defer cancel()
+		e.leaveVLAN(ctx, netns, m.now)
+		m.err = e.detachLink(ctx, netns, m.now)
+		m.recordReturn()
+		m.now.Returned = m.err == nil
+		return nil
+	})
+}

@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package sriov
+
+// A packet socket can add any MAC address to its interface (PACKET_ADD_MEMBERSHIP), and the VF's driver then asks the PF
+// for that address's frames. The PFs that mirror a VF's address refuse this once they have set that address themselves,
+// unless the VF is trusted. This file calls that a pin. See igb_set_vf_mac_filter, ixgbe_set_vf_macvlan_msg,
+// i40e_check_vf_permission, ice_can_vf_change_mac and bnxt_vf_validate_set_mac. mlx5 checks neither the address nor
+// trust (esw_add_uc_addr).
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+// needsPin reports whether the claim is to pin the address of a VF whose interface has just been read.
+func needsPin(vf *virtFn, d *Device, cfg types.DeviceConfig, found VFSettings) bool {
+	isTrusted := ptr.Deref(cmp.Or(cfg.Rights().Trust, found.Rights.Trust), false)
+	return cfg.KeepsMAC && vf.pf.mirrorsMAC() && !isTrusted && d.ownsFilters(cfg)
+}
+
+// ownsFilters reports whether a pod's interface decides which frames the VF gets, although the administrator has not
+// chosen that. In switchdev mode, the switch behind the representor decides.
+func (d *Device) ownsFilters(cfg types.DeviceConfig) bool {
+	return d.hasLink() && !d.infiniBand && d.representor == "" && cfg.Driver == "" && !cfg.AllocateOnly &&
+		!cfg.AllowsSpoofing() && !ptr.Deref(cfg.Rights().Trust, false)
+}
+
+// onlyPinsMAC reports whether the PF assigns to a prepared VF the address that its interface had anyway, which needs no
+// driver rebind. Release 0.11.0 takes it for any assigned address, and so removes the pin with a rebind.
+func (d *Device) onlyPinsMAC() bool {
+	o := d.Original
+	return o.AssignedMAC != "" && o.AssignedMAC == o.Link.MAC && !o.Rebound && nicdriver.MirrorsVFAddress(d.pfDriver)
+}
+
+// unpinMAC lets the VF choose its address again.
+func (m *Manager) unpinMAC(ctx context.Context, vf *virtFn, d *Device) error {
+	mac, changed, err := m.macBeforeRebind(ctx, vf, d)
+	if err != nil || !changed {
+		return err
+	}
+	if err := m.setAdminMAC(ctx, vf, mac); err != nil || mac != "" || vf.pf.driver != "igb" || vf.netdev == nil {
+		return err
+	}
+	// igb has now dropped the filter for the interface's own address, and igbvf_open does not request it. Only a change
+	// of address does, and some kernels skip a change to the same address.
+	l, err := m.hostLink(ctx, vf.addr)
+	if err != nil {
+		return err
+	}
+	l.MAC = randomMAC()
+	_ = m.kernel.Restore(l.index, l.State) // A PF that refuses has been reset, and the VF then requests all filters again.
+	l.MAC = d.Original.Link.MAC
+	if err := m.kernel.Restore(l.index, l.State); err != nil {
+		return fmt.Errorf("restore the MAC address of its interface %s: %w", l.Name, err)
+	}
+	return nil
+}
+
+// Overhears returns how a pod with NET_RAW can get other hosts' frames through the prepared VF, and the fix. It returns
+// "" if the pod cannot, or if its network allows that. It makes no system call.
+func (d *Device) Overhears(cfg types.DeviceConfig) string {
+	const open = "with NET_RAW, the pod can receive the frames for other MAC addresses in its VLAN"
+	switch {
+	case d.Original == nil || !d.ownsFilters(cfg):
+		return ""
+	case !nicdriver.MirrorsVFAddress(d.pfDriver):
+		return problem.Sprintf("%s, because the agent cannot make the PF's driver %s refuse a VF's MAC filters",
+			open, d.pfDriver).Fix("drop NET_RAW, or give each tenant its own VLAN")
+	case d.Original.AssignedMAC == "":
+		return problem.Sprintf("%s, because the PF has not fixed the VF's address", open).
+			Fix("drop NET_RAW, or recreate the pod with a VF that is not trusted")
+	}
+	return ""
+}

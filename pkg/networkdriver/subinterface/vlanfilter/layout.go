@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package vlanfilter
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/cilium/ebpf/btf"
+)
+
+// The kernel's table of a device's VLAN interfaces is an array of pointers to parts, by protocol and by the high bits
+// of the VLAN ID. Each part is an array of pointers to interfaces (struct vlan_group in net/8021q/vlan.h).
+const (
+	pointerSize = 8
+	protocols   = 2
+	parts       = 8
+	partLen     = 512
+)
+
+// layout holds the offsets in bytes of the members that the program reads.
+type layout struct {
+	// skbDev is in sk_buff, and the others are in net_device.
+	skbDev, uppers, privFlags, rxHandler int32
+	// adjacentList and adjacentDev are in netdev_adjacent.
+	adjacentList, adjacentDev int32
+	// hasVLANs is false for a kernel that is built without VLAN interfaces.
+	hasVLANs bool
+	// vlanInfo is in net_device, and table is in vlan_info.
+	vlanInfo, table int32
+}
+
+func readLayout() (layout, error) {
+	spec, err := btf.LoadKernelSpec()
+	if err != nil {
+		return layout{}, fmt.Errorf("read the kernel's BTF: %w", err)
+	}
+	return layoutOf(spec)
+}
+
+func layoutOf(spec *btf.Spec) (l layout, _ error) {
+	r := reader{spec: spec}
+	l.skbDev = r.offset("sk_buff.dev", pointerSize)
+	l.uppers = r.offset("net_device.adj_list.upper.next", pointerSize)
+	l.privFlags = r.offset("net_device.priv_flags", anySize)
+	l.rxHandler = r.offset("net_device.rx_handler", pointerSize)
+	l.adjacentList = r.offset("netdev_adjacent.list.next", pointerSize)
+	l.adjacentDev = r.offset("netdev_adjacent.dev", pointerSize)
+	if r.err != nil {
+		return l, r.err
+	}
+	if _, err := spec.AnyTypesByName("vlan_info"); errors.Is(err, btf.ErrNotFound) {
+		return l, nil
+	}
+	l.hasVLANs = true
+	l.vlanInfo = r.offset("net_device.vlan_info", pointerSize)
+	l.table = r.offset("vlan_info.grp.vlan_devices_arrays", protocols*parts*pointerSize)
+	return l, r.err
+}
+
+// reader keeps its first error.
+type reader struct {
+	spec *btf.Spec
+	err  error
+}
+
+const anySize = 0
+
+// offset returns the offset of a member, which must have the size. path starts with the name of a struct.
+func (r *reader) offset(path string, size int) int32 {
+	names := strings.Split(path, ".")
+	candidates, _ := r.spec.AnyTypesByName(names[0])
+	for _, outer := range candidates {
+		member, found := find(outer, names[1:])
+		if !found {
+			continue
+		}
+		if actual, _ := btf.Sizeof(member.Type); member.Offset%8 == 0 && (size == anySize || size == actual) {
+			return int32(member.Offset.Bytes())
+		}
+	}
+	r.err = cmp.Or(r.err, fmt.Errorf("the kernel's BTF does not have %s as expected", path))
+	return 0
+}
+
+// find returns a nested member with its offset in outer. It also searches anonymous structs and unions.
+func find(outer btf.Type, path []string) (_ btf.Member, found bool) {
+	var members []btf.Member
+	switch t := btf.UnderlyingType(outer).(type) {
+	case *btf.Struct:
+		members = t.Members
+	case *btf.Union:
+		members = t.Members
+	}
+	for _, m := range members {
+		var inner btf.Member
+		switch {
+		case m.Name == "":
+			inner, found = find(m.Type, path)
+		case m.Name == path[0] && len(path) == 1:
+			return m, true
+		case m.Name == path[0]:
+			inner, found = find(m.Type, path[1:])
+		}
+		if found {
+			inner.Offset += m.Offset
+			return inner, true
+		}
+	}
+	return btf.Member{}, false
+}

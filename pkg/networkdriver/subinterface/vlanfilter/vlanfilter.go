@@ -1,0 +1,189 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package vlanfilter keeps the subinterfaces of a parent from receiving tagged frames.
+//
+// Linux gives a tagged frame to the parent's VLAN interface, and if there is none, to the subinterfaces. A packet
+// socket in a pod gets it before any hook of the pod. A BPF program on the parent's ingress therefore drops the frames
+// of each VLAN that has no interface. The program asks the kernel's own table for each frame, so it is right about an
+// interface in any namespace, and from the moment of its creation.
+//
+// The program is attached with tcx and without a BPF link, so it outlives the agent without a BPF file system. Its map
+// lists its users, and it is removed with the last one.
+package vlanfilter
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"sync"
+
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/link"
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel/osthread"
+)
+
+// maxUsers is far more than the subinterfaces that a parent may have.
+const maxUsers = 4096
+
+// Kernel has what the filters know about the running kernel. The zero value is ready to use.
+type Kernel struct {
+	once   sync.Once
+	layout layout
+	err    error
+}
+
+// Filter is the filter of one parent. The caller serializes the changes to it.
+type Filter struct {
+	Kernel *Kernel
+	// Name is the program's name, of at most 15 characters. Filters with different names are independent.
+	Name string
+	// NS and Index identify the parent.
+	NS    *netnamespace.Namespace
+	Index int
+}
+
+type userKey [sha256.Size]byte
+
+func keyOf(user string) userKey { return sha256.Sum256([]byte(user)) }
+
+// Join adds a user, and attaches the program for the first one.
+func (f Filter) Join(user string) error {
+	return f.with(func(a *attached) error {
+		if a != nil {
+			return a.users.Put(keyOf(user), true)
+		}
+		return f.attach(user)
+	})
+}
+
+// Leave removes a user, and the program with the last one.
+func (f Filter) Leave(user string) error {
+	return f.with(func(a *attached) error {
+		if a == nil {
+			return nil
+		}
+		if err := a.users.Delete(keyOf(user)); err != nil && !errors.Is(err, ebpf.ErrKeyNotExist) {
+			return err
+		}
+		if err := a.users.NextKey(nil, &userKey{}); !errors.Is(err, ebpf.ErrKeyNotExist) {
+			return err
+		}
+		return link.RawDetachProgram(link.RawDetachProgramOptions{
+			Target: f.Index, Program: a.program, Attach: ebpf.AttachTCXIngress,
+		})
+	})
+}
+
+// Has reports whether the program is attached for the user.
+func (f Filter) Has(user string) (has bool, _ error) {
+	err := f.with(func(a *attached) error {
+		if a == nil {
+			return nil
+		}
+		if err := a.users.Lookup(keyOf(user), &has); !errors.Is(err, ebpf.ErrKeyNotExist) {
+			return err
+		}
+		return nil
+	})
+	return has, err
+}
+
+// attach puts the program first, because Cilium's program ends the list for each frame that it passes.
+func (f Filter) attach(user string) error {
+	k := f.Kernel
+	k.once.Do(func() { k.layout, k.err = readLayout() })
+	if k.err != nil {
+		return k.err
+	}
+	users, err := ebpf.NewMap(&ebpf.MapSpec{
+		Name: f.Name, Type: ebpf.Hash, KeySize: sha256.Size, ValueSize: 1, MaxEntries: maxUsers,
+		Flags: unix.BPF_F_NO_PREALLOC,
+	})
+	if err != nil {
+		return err
+	}
+	defer users.Close()
+	if err := users.Put(keyOf(user), true); err != nil {
+		return err
+	}
+	program, err := ebpf.NewProgram(&ebpf.ProgramSpec{
+		Name: f.Name, Type: ebpf.SchedCLS, Instructions: k.layout.program(f.Name, users.FD()),
+		License: "Dual BSD/GPL", // The kernel lets no other program read its memory.
+	})
+	if err != nil {
+		return err
+	}
+	defer program.Close()
+	err = link.RawAttachProgram(link.RawAttachProgramOptions{
+		Target: f.Index, Program: program, Attach: ebpf.AttachTCXIngress, Anchor: link.Head(),
+	})
+	if err != nil {
+		return fmt.Errorf("attach a program with tcx: %w", err)
+	}
+	return nil
+}
+
+// attached is a filter in the kernel.
+type attached struct {
+	program *ebpf.Program
+	users   *ebpf.Map
+}
+
+// with calls use in the parent's namespace. The argument is nil if the parent has no filter.
+func (f Filter) with(use func(*attached) error) error {
+	return osthread.Run(func() error {
+		if err := unix.Setns(f.NS.FD, unix.CLONE_NEWNET); err != nil {
+			return fmt.Errorf("enter the parent's network namespace: %w", err)
+		}
+		found, err := link.QueryPrograms(link.QueryOptions{Target: f.Index, Attach: ebpf.AttachTCXIngress})
+		// The interface is gone, or this kernel or process cannot have attached a filter.
+		if isAny(err, unix.ENODEV, link.ErrNotSupported, errors.ErrUnsupported, unix.EINVAL, fs.ErrPermission) {
+			return use(nil)
+		} else if err != nil {
+			return err
+		}
+		for _, p := range found.Programs {
+			a, err := f.open(p.ID)
+			if err != nil && !isAny(err, fs.ErrNotExist, fs.ErrPermission) { // Those are others' programs.
+				return err
+			}
+			if a != nil {
+				defer a.program.Close()
+				defer a.users.Close()
+				return use(a)
+			}
+		}
+		return use(nil)
+	})
+}
+
+// open returns nil for a program that is not the filter's.
+func (f Filter) open(id ebpf.ProgramID) (*attached, error) {
+	program, err := ebpf.NewProgramFromID(id)
+	if err != nil {
+		return nil, err
+	}
+	info, err := program.Info()
+	if err != nil {
+		return nil, errors.Join(err, program.Close())
+	}
+	maps, _ := info.MapIDs()
+	if info.Name != f.Name || len(maps) != 1 {
+		return nil, program.Close()
+	}
+	users, err := ebpf.NewMapFromID(maps[0])
+	if err != nil {
+		return nil, errors.Join(err, program.Close())
+	}
+	return &attached{program, users}, nil
+}
+
+func isAny(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
+}

@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package tap
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cilium/networkdriver/pkg/traffic"
+)
+
+const (
+	// batchInterval is how long frames wait, so that those of different sockets can be sorted and matched.
+	batchInterval = 50 * time.Millisecond
+	// batchMemory bounds a batch, in which each frame also takes frameMemory. A stream has at most three.
+	batchMemory, frameMemory = 4 << 20, 64
+	// headersLength holds all usual headers.
+	headersLength = 256
+)
+
+// queue collects the frames of a stream's sockets. It never makes a socket wait for the client.
+type queue struct {
+	snapLength int
+
+	mu     sync.Mutex // guards the fields below
+	frames []queued
+	memory int
+	missed uint64
+}
+
+type queued struct {
+	traffic.Frame
+	// packet identifies an incoming packet, which a packet socket gets even if the rules then drop it.
+	packet packetID
+}
+
+func newQueue(snapLength int) *queue { return &queue{snapLength: snapLength} }
+
+// kernelSnapLength is how much of a frame the queue needs to see.
+func (q *queue) kernelSnapLength() int { return max(q.snapLength, headersLength) }
+
+// add copies what the client may have of the frame. netns tells apart the pods that get one broadcast.
+func (q *queue) add(f traffic.Frame, netns string) {
+	item, length := queued{Frame: f}, q.snapLength
+	if !f.Outgoing {
+		item.packet = identify(f.Data, netns)
+	}
+	if length == 0 {
+		length = headersOf(f.Data)
+	}
+	length = min(length, len(f.Data))
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.memory+length+frameMemory > batchMemory {
+		q.missed++
+		return
+	}
+	item.Data = slices.Clone(f.Data[:length])
+	q.frames, q.memory = append(q.frames, item), q.memory+length+frameMemory
+}
+
+func (q *queue) miss(frames uint64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.missed += frames
+}
+
+func (q *queue) take() (frames []queued, missed uint64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	frames, missed = q.frames, q.missed
+	q.frames, q.memory, q.missed = nil, 0, 0
+	return frames, missed
+}
+
+// forward sends the frames until the context ends, and then a last batch with its cause. It holds each frame back for
+// one interval, in which the rules' verdict arrives.
+func (q *queue) forward(ctx context.Context, send func(traffic.Batch) error) error {
+	ticker := time.NewTicker(batchInterval)
+	defer ticker.Stop()
+	for held := []queued(nil); ; {
+		var batch traffic.Batch
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			time.Sleep(batchInterval) // The sockets report their last frames and losses.
+			batch.End = context.Cause(ctx).Error()
+		}
+		fresh, missed := q.take()
+		all, haveWaited := append(held, fresh...), len(held)
+		held = nil
+		for n, f := range withoutDropped(all) {
+			switch {
+			case f.Data == nil:
+			case n < haveWaited || batch.End != "":
+				batch.Frames = append(batch.Frames, f.Frame)
+			default:
+				held = append(held, f)
+			}
+		}
+		if batch.Missed = missed; len(batch.Frames) == 0 && missed == 0 && batch.End == "" {
+			continue
+		}
+		slices.SortStableFunc(batch.Frames, func(a, b traffic.Frame) int { return cmp.Compare(a.UnixNano, b.UnixNano) })
+		if err := send(batch); err != nil || batch.End != "" {
+			return err
+		}
+	}
+}
+
+// withoutDropped clears the data of each incoming frame that the rules have also reported, so that it appears once.
+func withoutDropped(frames []queued) []queued {
+	dropped := map[packetID][]*queued{}
+	for n, f := range frames {
+		if f.Dropped != 0 && f.packet != (packetID{}) {
+			dropped[f.packet] = append(dropped[f.packet], &frames[n])
+		}
+	}
+	for n, f := range frames {
+		if twins := dropped[f.packet]; f.Dropped == 0 && len(twins) > 0 {
+			// The socket's frame has the real device and link layer. Neither is matched again.
+			frames[n].Dropped, frames[n].packet = twins[0].Dropped, packetID{}
+			twins[0].Data, dropped[f.packet] = nil, twins[1:]
+		}
+	}
+	return frames
+}

@@ -1,0 +1,188 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package xdpguard
+
+import (
+	"bytes"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/link"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/pkg/testutils/testenv"
+)
+
+func newGuard(t testing.TB) *Guard {
+	g := New(slog.New(slog.DiscardHandler), bpffs)
+	g.attach = attachHere
+	t.Cleanup(g.Close)
+	return g
+}
+
+func only(pods ...kubetypes.UID) func() []kubetypes.UID {
+	return func() []kubetypes.UID { return pods }
+}
+
+func socketIn(t testing.TB, netns string, family, kind int) int {
+	fd, err := testenv.InNetNS(netns, func() (int, error) { return unix.Socket(family, kind|unix.SOCK_CLOEXEC, 0) })
+	require.NoError(t, err)
+	return fd
+}
+
+func pinnedProgram(t *testing.T) ebpf.ProgramID {
+	pinned, err := link.LoadPinnedLink(filepath.Join(bpffs, pinDir, linkPin), nil)
+	require.NoError(t, err)
+	defer pinned.Close()
+	info, err := pinned.Info()
+	require.NoError(t, err)
+	return info.Program
+}
+
+func requireGone(t *testing.T, id ebpf.ProgramID) {
+	require.NoDirExists(t, filepath.Join(bpffs, pinDir))
+	require.Eventually(t, func() bool {
+		program, err := ebpf.NewProgramFromID(id)
+		if err == nil {
+			program.Close()
+		}
+		return errors.Is(err, os.ErrNotExist)
+	}, 30*time.Second, 10*time.Millisecond)
+}
+
+func TestOnlyTheListedNamespaceIsRefused(t *testing.T) {
+	mountBPFFS(t)
+	g, a, b, next := newGuard(t), testenv.NetNS(t), testenv.NetNS(t), testenv.NetNS(t)
+	g.Deny("a", a)
+	require.NoError(t, g.Gap("a"))
+	require.True(t, isRefused(t, a))
+	require.False(t, isRefused(t, b))
+
+	g.Deny("a", next)
+	require.True(t, isRefused(t, next))
+	require.False(t, isRefused(t, a), "the pod's former sandbox")
+	g.Allow("a")
+	require.False(t, isRefused(t, next) || g.Denies("a"))
+}
+
+func TestProgramGoesWithTheLastPod(t *testing.T) {
+	mountBPFFS(t)
+	g, a, b := newGuard(t), testenv.NetNS(t), testenv.NetNS(t)
+	for _, restarts := range []bool{false, true} {
+		g.Deny("a", a)
+		g.Deny("b", b)
+		attached := pinnedProgram(t)
+		for _, left := range [][]kubetypes.UID{{"b"}, nil} {
+			if restarts {
+				g.Close()
+				g = newGuard(t)
+			}
+			require.True(t, isRefused(t, b))
+			g.Sweep(only(left...))
+			require.False(t, isRefused(t, a))
+		}
+		requireGone(t, attached)
+		require.False(t, isRefused(t, b))
+	}
+}
+
+func TestRemovedPinsReturn(t *testing.T) {
+	mountBPFFS(t)
+	g, pod := newGuard(t), testenv.NetNS(t)
+	g.Deny("pod", pod)
+	attached := pinnedProgram(t)
+	require.NoError(t, os.RemoveAll(filepath.Join(bpffs, pinDir)))
+	require.False(t, g.Sweep(only("pod")))
+	require.Equal(t, attached, pinnedProgram(t))
+}
+
+func TestOnlyAnEarlierSocketIsAGap(t *testing.T) {
+	mountBPFFS(t)
+	g, early, late := newGuard(t), testenv.NetNS(t), testenv.NetNS(t)
+	fd := socketIn(t, early, unix.AF_XDP, unix.SOCK_RAW)
+	g.Deny("early", early)
+	g.Deny("late", late)
+	defer unix.Close(socketIn(t, late, unix.AF_XDP, unix.SOCK_RAW))
+	for range 2 {
+		require.ErrorContains(t, g.Gap("early"), "recreate the pod")
+		require.NoError(t, g.Gap("late"))
+		g.Close()
+		g = newGuard(t)
+		g.Deny("early", early)
+		g.Deny("late", late)
+	}
+	require.False(t, g.Sweep(only("early", "late")))
+	require.NoError(t, unix.Close(fd))
+	require.True(t, g.Sweep(only("early", "late")))
+	require.NoError(t, g.Gap("early"))
+}
+
+func TestFailuresAreGaps(t *testing.T) {
+	mountBPFFS(t)
+	for failure, isRetried := range map[error]bool{ebpf.ErrNotSupported: false, unix.ENOMEM: true} {
+		g, pod, attempts := newGuard(t), testenv.NetNS(t), 0
+		g.attach = func() (*program, error) {
+			if attempts++; attempts == 1 {
+				return nil, failure
+			}
+			return attachHere()
+		}
+		g.Load()
+		g.Deny("pod", pod)
+		require.ErrorIs(t, g.Gap("pod"), failure)
+		require.False(t, isRefused(t, pod))
+		require.Equal(t, isRetried, g.Sweep(only("pod")))
+		require.Equal(t, isRetried, isRefused(t, pod))
+		g.Deny("gone", filepath.Join(t.TempDir(), "netns"))
+		require.ErrorIs(t, g.Gap("gone"), os.ErrNotExist)
+		g.Sweep(only())
+	}
+}
+
+func TestKernelTypesAreNotKept(t *testing.T) {
+	onNode(t)
+	heap := func() int {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.GC() // The first cycle may only run finalizers.
+		runtime.ReadMemStats(&stats)
+		return int(stats.HeapAlloc)
+	}
+	g, before := newGuard(t), heap()
+	g.attach = attach
+	g.Load()
+	require.Equal(t, hasHook(), g.failure == nil, "%v", g.failure) // A refused attempt has read the types too.
+	require.Less(t, heap()-before, 256<<10)
+	require.Eventually(t, func() bool {
+		runtime.GC()
+		mapped, err := os.ReadFile("/proc/self/maps")
+		return err == nil && !bytes.Contains(mapped, []byte("btf/vmlinux"))
+	}, 30*time.Second, 10*time.Millisecond)
+}
+
+// BenchmarkDeny measures what the attach of a pod pays, and BenchmarkLoad what the first pod's Prepare pays.
+func BenchmarkDeny(b *testing.B) {
+	onNode(b)
+	g, pod := newGuard(b), testenv.NetNS(b)
+	g.Load()
+	for b.Loop() {
+		g.Deny("pod", pod)
+		g.Allow("pod")
+	}
+}
+
+func BenchmarkLoad(b *testing.B) {
+	requireHook(b)
+	for g := newGuard(b); b.Loop(); g.Close() {
+		g.Load()
+	}
+}

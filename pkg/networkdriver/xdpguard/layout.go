@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package xdpguard
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/cilium/ebpf/btf"
+)
+
+// layout has the offsets that the program reads, which differ between kernels.
+type layout struct {
+	sk          int16 // in struct socket
+	family, net int16 // in struct sock
+	cookie      int16 // in struct net
+}
+
+// layoutOf follows the types from the hook's first parameter, as the verifier does. A kernel's BTF can have several
+// structures of one name.
+func layoutOf(kernel *btf.Spec) (layout, error) {
+	var function *btf.Func
+	if err := kernel.TypeByName(hook, &function); err != nil {
+		return layout{}, fmt.Errorf("find %s in the kernel's BTF: %w", hook, err)
+	}
+	signature, ok := function.Type.(*btf.FuncProto)
+	if !ok || len(signature.Params) == 0 {
+		return layout{}, fmt.Errorf("the kernel's %s has no parameters", hook)
+	}
+	sk, skErr := follow(signature.Params[0].Type, "sk")
+	family, familyErr := follow(sk.Type, "__sk_common", "skc_family")
+	net, netErr := follow(sk.Type, "__sk_common", "skc_net", "net")
+	cookie, cookieErr := follow(net.Type, "net_cookie")
+	offset := func(m btf.Member) int16 { return int16(m.Offset.Bytes()) }
+	return layout{offset(sk), offset(family), offset(net), offset(cookie)}, cmp.Or(skErr, familyErr, netErr, cookieErr)
+}
+
+// follow returns a member of the structure that the pointer points to. The path leads through nested structures.
+func follow(pointer btf.Type, path ...string) (found btf.Member, _ error) {
+	p, ok := btf.UnderlyingType(pointer).(*btf.Pointer)
+	if !ok {
+		return found, errors.New("the kernel's BTF has no pointer to a structure with " + path[0])
+	}
+	found.Type = p.Target
+	for _, name := range path {
+		inner, ok := memberOf(found.Type, name)
+		if !ok {
+			return btf.Member{}, errors.New("the kernel's BTF lacks the member " + name)
+		}
+		found.Offset, found.Type = found.Offset+inner.Offset, inner.Type
+	}
+	return found, nil
+}
+
+// memberOf also searches unnamed members, in which a kernel with a randomized layout keeps its fields.
+func memberOf(within btf.Type, name string) (btf.Member, bool) {
+	var members []btf.Member
+	switch t := btf.UnderlyingType(within).(type) {
+	case *btf.Struct:
+		members = t.Members
+	case *btf.Union:
+		members = t.Members
+	}
+	for _, m := range members {
+		if m.Name == name {
+			return m, true
+		}
+		if m.Name != "" {
+			continue
+		}
+		if inner, found := memberOf(m.Type, name); found {
+			inner.Offset += m.Offset
+			return inner, true
+		}
+	}
+	return btf.Member{}, false
+}
