@@ -91,9 +91,15 @@ func sameClass(existing, wanted *resourceapi.DeviceClass) bool {
 }
 
 func namesNetwork(class *resourceapi.DeviceClass, access *blueprint.Access) bool {
-	configs := class.Spec.Config
-	return len(configs) == 1 && configs[0].Opaque != nil && configs[0].Opaque.Driver == access.Driver &&
-		parametersOf(configs[0].Opaque)["network"] == access.Network
+	return networkOf(class) == access.Network && class.Spec.Config[0].Opaque.Driver == access.Driver
+}
+
+// networkOf returns the network that a class names in its only configuration, or "".
+func networkOf(class *resourceapi.DeviceClass) (name string) {
+	if configs := class.Spec.Config; len(configs) == 1 && configs[0].Opaque != nil {
+		name, _ = parametersOf(configs[0].Opaque)["network"].(string)
+	}
+	return name
 }
 
 func parametersOf(opaque *resourceapi.OpaqueDeviceConfiguration) (parameters map[string]any) {

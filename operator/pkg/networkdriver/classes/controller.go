@@ -47,15 +47,16 @@ type Controller struct {
 	pools    *poolindex.Index
 	watches  *watches
 	ledger   *ledger
-	// due has the templates to reconcile, and reported has the networks whose condition has changed.
-	due, reported chan event.GenericEvent
+	// due has the templates to reconcile, and reported has the networks whose condition has changed. selected gets an
+	// event after each class.
+	due, reported, selected chan event.GenericEvent
 }
 
 // Add adds the controller to a manager.
 func Add(mgr manager.Manager) (*Controller, error) {
 	c := &Controller{
 		networks: mgr.GetClient(), ledger: &ledger{byNetwork: map[string]*progress{}},
-		due: make(chan event.GenericEvent), reported: make(chan event.GenericEvent),
+		due: make(chan event.GenericEvent), reported: make(chan event.GenericEvent), selected: make(chan event.GenericEvent),
 	}
 	b := builder.ControllerManagedBy(mgr).Named("network-classes").
 		For(&network{}, builder.WithPredicates(predicate.Funcs{UpdateFunc: concernsClass})).
@@ -75,6 +76,12 @@ func Add(mgr manager.Manager) (*Controller, error) {
 		WatchesRawSource(source.Channel(c.due, &handler.EnqueueRequestForObject{})).
 		WithOptions(controller.Options{MaxConcurrentReconciles: workers, NewQueue: inTurn}).
 		Build(reconcile.Func(c.reconcileTemplate))
+	if err != nil {
+		return nil, err
+	}
+	err = builder.ControllerManagedBy(mgr).Named("network-selectors").
+		WatchesRawSource(source.Channel(c.selected, &handler.EnqueueRequestForObject{})).
+		Complete(reconcile.Func(c.reconcileSelectors))
 	if err != nil {
 		return nil, err
 	}
@@ -153,6 +160,9 @@ func (c *Controller) reconcileClass(ctx context.Context, request reconcile.Reque
 		return retryAfter(ctx, class.err), nil
 	} else if p, err = c.pursue(ctx, n.Name, goalOf(n, access, class)); err != nil {
 		return reconcile.Result{}, err
+	}
+	if c.watches.hasStarted() {
+		send(ctx, c.selected, client.ObjectKey{Name: blueprint.SelectorsName})
 	}
 	if access != nil && p.setClass(class.condition(n, c.pools.VFPools(&n.Spec))) {
 		send(ctx, c.reported, request.NamespacedName)

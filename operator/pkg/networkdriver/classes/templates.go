@@ -106,6 +106,7 @@ func (c *Controller) reconcileTemplate(ctx context.Context, request reconcile.Re
 		return reconcile.Result{}, err
 	case err == nil && p != nil && p.goal.admits(namespace):
 		wanted = p.goal.access.Template(request.Namespace)
+		wanted.Annotations = map[string]string{blueprint.SummaryAnnotation: blueprint.SummaryOf(&n.Spec)}
 	}
 	err = c.ownerFor(n).keepTemplate(ctx, request.NamespacedName, wanted)
 	if p != nil && !isStale(err) && p.setTemplate(request.Namespace, wanted != nil, err) {
@@ -123,7 +124,7 @@ func (w owner) keepTemplate(ctx context.Context, key client.ObjectKey, wanted *r
 		if err != nil {
 			return err
 		}
-		wanted.Annotations = map[string]string{digestAnnotation: fmt.Sprintf("%.8x", sha256.Sum256(spec))}
+		metav1.SetMetaDataAnnotation(&wanted.ObjectMeta, digestAnnotation, fmt.Sprintf("%.8x", sha256.Sum256(spec)))
 	}
 	existing, kept := &resourceapi.ResourceClaimTemplate{}, false
 	err := w.client.Get(ctx, key, existing)
@@ -141,5 +142,6 @@ func sameTemplate(existing, wanted *resourceapi.ResourceClaimTemplate) bool {
 	if ownerOf(existing, existing.Name) == "" {
 		return equality.Semantic.DeepEqual(existing.Spec, blueprint.WithDefaults(wanted).Spec)
 	}
-	return existing.Annotations[digestAnnotation] == wanted.Annotations[digestAnnotation]
+	return existing.Annotations[digestAnnotation] == wanted.Annotations[digestAnnotation] &&
+		existing.Annotations[blueprint.SummaryAnnotation] == wanted.Annotations[blueprint.SummaryAnnotation]
 }

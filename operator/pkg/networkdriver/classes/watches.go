@@ -28,6 +28,7 @@ import (
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
 	"github.com/cilium/networkdriver/pkg/problem"
+	"github.com/cilium/networkdriver/pkg/problem/truncate"
 )
 
 // batchDelay is how long changes are collected. It also paces a tenant who keeps deleting a template.
@@ -75,7 +76,10 @@ func strip(object any) (any, error) {
 		o.ManagedFields, o.Annotations = nil, nil
 	case *resourceapi.ResourceClaimTemplate:
 		o.ManagedFields, o.Labels = nil, nil
-		o.Annotations = map[string]string{digestAnnotation: o.Annotations[digestAnnotation]}
+		o.Annotations = map[string]string{
+			digestAnnotation:            o.Annotations[digestAnnotation],
+			blueprint.SummaryAnnotation: strings.Clone(truncate.UTF8(o.Annotations[blueprint.SummaryAnnotation], blueprint.MaxSummarySize)),
+		}
 		hasClass := slices.ContainsFunc(o.Spec.Spec.Devices.Requests, func(r resourceapi.DeviceRequest) bool {
 			return r.Exactly != nil && r.Exactly.DeviceClassName == blueprint.ClassName(o.Name)
 		})
@@ -113,6 +117,12 @@ func (w *watches) start(ctx context.Context) error {
 		watch(w.templates, namespaceMetadata(), batched(w.ledger.templatesOf, keySet.SymmetricDifference)))
 	w.started = err == nil
 	return err
+}
+
+func (w *watches) hasStarted() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.started
 }
 
 // networksOfClass returns the networks whose class has this name or this limit.

@@ -124,7 +124,11 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 		classes: ownClasses, balancers: loadBalancers, events: mgr.GetEventRecorder("cilium-operator")}
 	status := builder.ControllerManagedBy(mgr).Named("network-status").
 		Watches(&v2alpha1.CiliumNetworkDriverNetwork{}, handler.EnqueueRequestsFromMapFunc(statuses.affected)).
+		Watches(&v2alpha1.CiliumNetworkDriverNetwork{}, handler.EnqueueRequestsFromMapFunc(statuses.inSameVLAN),
+			builder.WithPredicates(predicate.GenerationChangedPredicate{})).
 		Watches(&nodeconfigs.NodeConfig{}, statuses.nodeConfigs()).
+		WatchesMetadata(&corev1.Node{}, handler.EnqueueRequestsFromMapFunc(statuses.relabeled),
+			builder.WithPredicates(predicate.LabelChangedPredicate{})).
 		WatchesRawSource(addresses.source(network)).
 		WatchesRawSource(nodePrefixes.Reported()).
 		WatchesRawSource(loadBalancers.Changes()).

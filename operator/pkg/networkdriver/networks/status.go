@@ -46,6 +46,8 @@ const (
 	reasonConflicting = "Conflicting"
 	reasonNoVLAN      = "NoVLAN"
 	reasonVLAN        = "VLAN"
+
+	reasonOtherNamespaces = "OtherNamespaces"
 )
 
 // statusReconciler writes the status of networks.
@@ -154,6 +156,9 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	count(network, r.index.ofNetwork(network.Name), r.index.claimsOf(network.Name), r.reportPrefixes(network))
 	setConditions(network, neighbors, r.index.near(network), r.segments.Between)
 	r.classes.SetCondition(network)
+	if err := r.reportSharedVLAN(ctx, network); err != nil {
+		return reconcile.Result{}, err
+	}
 	result := reconcile.Result{RequeueAfter: r.reportNodes(ctx, network)}
 	r.metrics.set(network)
 	if meta.IsStatusConditionTrue(network.Status.Conditions, v2alpha1.ConditionNetworkConflicting) {
@@ -196,7 +201,7 @@ func (r *statusReconciler) reportNodes(ctx context.Context, network *v2alpha1.Ci
 	case reasonConflicting:
 		status.ReportConflict(ready.Reason, ready.Message)
 	default:
-		tally := r.pools.Tally(&network.Spec)
+		tally := r.pools.Tally(&network.Spec, r.withoutSubnet(ctx, network))
 		if tally.Nodes() == 0 && r.selectsNode(ctx, network.Spec.Device) {
 			tally.Pending = fmt.Sprintf("No NodeConfig has its device yet; each needs a CiliumNode, and takes at most %d "+
 				"different devices", v2alpha1.MaxWishes)

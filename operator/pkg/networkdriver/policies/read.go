@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
 )
 
 // cluster is the input of one pass.
@@ -100,7 +101,9 @@ func (r *reader) read(ctx context.Context) (*cluster, error) {
 		c.networks[networks.Items[i].Name] = &networks.Items[i]
 	}
 	for _, set := range peerSets.Items {
-		c.stored[set.Name] = &set
+		if set.Name != blueprint.SelectorsName { // Package classes keeps that one.
+			c.stored[set.Name] = &set
+		}
 	}
 	for _, namespace := range namespaces.Items {
 		c.labels[namespace.Name] = namespace.Labels

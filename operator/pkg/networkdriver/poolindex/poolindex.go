@@ -156,7 +156,7 @@ func (x *Index) setNode(name string, o client.Object) (changed []string) {
 	for _, pool := range slices.AppendSeq(slices.Collect(maps.Keys(before.Pools)), maps.Keys(now.Pools)) {
 		was, had := before.Pools[pool]
 		if is, has := now.Pools[pool]; had != has || was != is || before.Driver != now.Driver ||
-			!reflect.DeepEqual(before.VLANs[pool], now.VLANs[pool]) ||
+			!reflect.DeepEqual(before.VLANs[pool], now.VLANs[pool]) || !slices.Equal(before.NICs[pool], now.NICs[pool]) ||
 			slices.Contains(before.VFPools, pool) != slices.Contains(now.VFPools, pool) {
 			changed = append(changed, pool)
 		}
@@ -208,13 +208,24 @@ func summarize(o client.Object) *clusterConfig {
 }
 
 // Tally judges a network on all nodes. ClusterConfigs only tell a misspelled pool from one that has no nodes yet.
-func (x *Index) Tally(spec *networkSpec) *serving.Tally {
+// withoutSubnet has the nodes that none of the network's subnets selects.
+func (x *Index) Tally(spec *networkSpec, withoutSubnet sets.Set[string]) *serving.Tally {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	tally, isAllowed, wish := &serving.Tally{}, allowedBy(spec), spec.Wish()
 	for _, g := range x.nodes.groups {
-		if pool, verdict := g.Network(spec, wish); pool != "" {
+		switch pool, verdict := g.Network(spec, wish); {
+		case pool == "":
+		case len(withoutSubnet) == 0:
 			tally.Add(verdict, g.names...)
+		default:
+			for _, name := range g.names {
+				if withoutSubnet.Has(name) {
+					tally.Add(serving.NoSubnet(), name)
+				} else {
+					tally.Add(verdict, name)
+				}
+			}
 		}
 	}
 	if wish != nil {

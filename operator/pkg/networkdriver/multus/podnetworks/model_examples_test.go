@@ -197,10 +197,10 @@ func (m *model) runCommands() {
 	}
 	for _, namesParent := range []bool{false, true} {
 		m.writeSharedNode(namesParent)
-		require.Equal(m.t, namesParent, run("create", "--macvlan=eth0", "--subnet=10.30.0.0/24", "--wait=false") == nil)
+		require.NoError(m.t, run("create", "--macvlan=eth0", "--subnet=10.30.0.0/24", "--wait=false"))
+		require.NoError(m.t, run("set", "--namespaces=green"))
+		require.NoError(m.t, run("delete"))
 	}
-	require.NoError(m.t, run("set", "--namespaces=green"))
-	require.NoError(m.t, run("delete"))
 }
 
 func (m *model) nameNADAfterNetwork() {

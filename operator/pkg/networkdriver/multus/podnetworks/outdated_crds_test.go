@@ -51,7 +51,7 @@ func (c cluster) testOutdatedCRDs(t *testing.T) {
 	t.Log("The controllers' writes fail if the API server would drop a newer field.")
 	write := func(writer client.Client) error {
 		network := &unstructured.Unstructured{Object: map[string]any{
-			"spec": map[string]any{"namespaceSelector": map[string]any{}, "allowSpoofing": true},
+			"spec": map[string]any{"namespaceSelector": map[string]any{}, "allowInfrastructure": true},
 		}}
 		network.SetGroupVersionKind(v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.NetworkKind))
 		network.SetName("outdated")
@@ -60,5 +60,5 @@ func (c cluster) testOutdatedCRDs(t *testing.T) {
 	apitest.Eventually(t, func(collect *assert.CollectT) {
 		require.ErrorContains(collect, write(c.Client), "unknown field", "the control")
 	})
-	require.ErrorContains(t, write(<-clients), "is outdated and would drop the field spec.allowSpoofing")
+	require.ErrorContains(t, write(<-clients), "is outdated and would drop the field spec.allowInfrastructure")
 }
