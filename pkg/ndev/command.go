@@ -37,7 +37,7 @@ func command(streams genericiooptions.IOStreams, print *printing) *cobra.Command
 		Use:   "kubectl-ndev",
 		Short: "Create networks for pods, show their addresses and devices, and explain why a pod waits",
 		Long: `Creates and changes networks for pods, shows which pod has which address, and explains why a pod waits.
-Without a command, it lists the devices of all nodes. It needs no access to nodes or agents.`,
+Without a command, it lists the devices of all nodes. Only capture and observe need access to agents.`,
 		Example: `  kubectl ndev create lan --macvlan eth0 --dhcp    # give pods addresses on the nodes' LAN
   kubectl ndev list                                # all networks
   kubectl ndev describe lan                        # a network's pods, addresses and nodes
@@ -79,7 +79,7 @@ Without a command, it lists the devices of all nodes. It needs no access to node
 	root.AddCommand(podCommand(config, print, streams, &options))
 	root.AddCommand(convertCommand(config, print, streams))
 	root.AddCommand(connectivityCommand(config, print, streams, &options.Driver))
-	root.AddCommand(policyCommand(config, print))
+	root.AddCommand(policyCommand(config, print), captureCommand(config, streams), observeCommand(config, print, streams))
 	root.AddCommand(listCommand(config, print), describeCommand(config, print), versionCommand())
 	addCompletions(root, config)
 	// Cobra adds these only after it has looked for a mistyped command, and would take the next word as their value.
@@ -132,19 +132,9 @@ func podCommand(config *genericclioptions.ConfigFlags, print *printing, streams 
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			namespace, name, both := strings.Cut(args[0], "/")
-			if !both {
-				name = args[0]
-				var err error
-				if namespace, _, err = config.ToRawKubeConfigLoader().Namespace(); err != nil {
-					return err
-				}
-			}
-			if namespace == "" || name == "" || strings.Contains(name, "/") {
-				return fmt.Errorf("invalid pod %q: use NAME or NAMESPACE/NAME", args[0])
-			}
-			if flag := cmd.Flags().Lookup("namespace"); both && flag != nil && flag.Changed && *config.Namespace != namespace {
-				return errors.New("the pod's namespace differs from --namespace: remove one of them")
+			namespace, name, err := podNamed(cmd, config, args[0])
+			if err != nil {
+				return err
 			}
 			c, err := connect(config)
 			if err != nil {
@@ -157,4 +147,22 @@ func podCommand(config *genericclioptions.ConfigFlags, print *printing, streams 
 			return print.diagnosis(streams, diagnosis)
 		},
 	}
+}
+
+// podNamed reads the argument [NAMESPACE/]NAME.
+func podNamed(cmd *cobra.Command, config *genericclioptions.ConfigFlags, text string) (namespace, name string, err error) {
+	namespace, name, both := strings.Cut(text, "/")
+	if !both {
+		name = text
+		if namespace, _, err = config.ToRawKubeConfigLoader().Namespace(); err != nil {
+			return "", "", err
+		}
+	}
+	if namespace == "" || name == "" || strings.Contains(name, "/") {
+		return "", "", fmt.Errorf("invalid pod %q: use NAME or NAMESPACE/NAME", text)
+	}
+	if flag := cmd.Flags().Lookup("namespace"); both && flag != nil && flag.Changed && *config.Namespace != namespace {
+		return "", "", errors.New("the pod's namespace differs from --namespace: remove one of them")
+	}
+	return namespace, name, nil
 }

@@ -36,7 +36,7 @@ func addCompletions(root *cobra.Command, config *genericclioptions.ConfigFlags) 
 		switch cmd.Name() {
 		case "describe", "set", "delete", "connectivity":
 			cmd.ValidArgsFunction = complete(config, 1, networkNames)
-		case "pod":
+		case "pod", "capture", "observe":
 			cmd.ValidArgsFunction = complete(config, 1, podNames)
 		case "policy":
 			cmd.ValidArgsFunction = complete(config, 2, podNames)

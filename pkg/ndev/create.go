@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
+	"k8s.io/client-go/rest"
 
 	"github.com/cilium/networkdriver/pkg/ndev/provision"
 )
@@ -190,5 +191,6 @@ func connectToProvision(config *genericclioptions.ConfigFlags, progress io.Write
 	if err != nil {
 		return nil, err
 	}
+	restConfig.WarningHandler = plainWarnings{rest.NewWarningWriter(progress, rest.WarningWriterOptions{Deduplicate: true})}
 	return provision.Connect(restConfig, progress)
 }

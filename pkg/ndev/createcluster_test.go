@@ -154,6 +154,11 @@ func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkD
 		s, nic := v2alpha1.WishStatus{Key: o.Wish.Key, Pool: o.Pool, Skipped: o.Skipped}, wishes.PortOf(&o.Wish).NIC
 		if s.HasDevices = has(nic) && o.Skipped == "" && (o.Wish.SRIOV == nil || o.Wish.SRIOV.VfCount > 0); s.HasDevices {
 			s.PFs = []string{strings.Replace(nic, v2alpha1.DefaultParent, "eth0", 1)}
+			if port := wishes.PortOf(&o.Wish); port.IsParent() {
+				s.NICs = []v2alpha1.NICStatus{{
+					Manager: port.Manager, Name: s.PFs[0], MaxMTU: 1500, NodeNIC: o.Wish.IPvlan != nil && s.PFs[0] == "eth0",
+				}}
+			}
 		}
 		status.Wishes = append(status.Wishes, s)
 	}
@@ -184,7 +189,7 @@ func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkD
 	for _, pool := range merged.Spec.Pools {
 		p := v2alpha1.DevicePoolStatus{Name: pool.PoolName}
 		if slices.ContainsFunc(slices.Concat(pool.Filter.ParentIfNames, pool.Filter.PfNames, pool.Filter.IfNames), has) {
-			p.Devices, p.PFs = 1, pool.Filter.ParentIfNames
+			p.Devices, p.Free, p.PFs = 1, 1, pool.Filter.ParentIfNames
 			if slices.Equal(p.PFs, []string{v2alpha1.DefaultParent}) {
 				p.PFs = []string{"eth0"}
 			}

@@ -36,9 +36,8 @@ func (s *site) testUsersPool(t *testing.T) {
     {name: rest, filter: {deviceManagers: [sr-iov], pfNames: ["ens1f0#1-3"]}}]}`))
 	s.awaitConfigs(t)
 	s.refuses(t, createStorage, "in these pools: dpdk, rest; to use only one")
-	require.Contains(t, s.must(t, createLAN), "eth0 is in the pool parents")
+	require.Contains(t, s.must(t, createLAN), "eth0 works")
 	s.must(t, "delete lan")
-	s.publishParent(t, "macvlan", "eth0", false)
 	require.Contains(t, s.refuses(t, createLAN+" --mtu 9000", "undone"), "failed: eth0 has the MTU 1500")
 }
 
@@ -64,7 +63,7 @@ func (s *site) testEarlierRelease(t *testing.T) {
 	before := s.snapshot(t)
 	require.Contains(t, s.must(t, createLAN), "Kept Network lan.")
 	s.refuses(t, "create lan --macvlan eth1 --dhcp", "exists with other settings")
-	require.Contains(t, s.must(t, "create b --macvlan eth0 --vlan 7"), "eth0 is in the pool macvlan-eth0")
+	require.Contains(t, s.must(t, "create b --macvlan eth0 --vlan 7"), "eth0 works")
 	s.must(t, "delete b")
 	require.Equal(t, before, s.snapshot(t))
 

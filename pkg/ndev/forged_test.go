@@ -130,9 +130,12 @@ var commandLines = map[string]map[string]string{
 	"delete": {"delete lan": "first delete pod default/"},
 	// The package connectivity tests what follows the start of the pods.
 	"connectivity": {"connectivity lan": "create the probe pod"},
-	"convert":      {"convert": "Pod default/web"},
-	"version":      {"version": "version"},
-	"options":      {"options": "--kubeconfig"},
+	// The tests of cmd/cilium-dbg have an agent for these.
+	"capture": {"capture web": "has no running agent"},
+	"observe": {"observe web": "has no running agent", "observe --network lan": "has no running agent"},
+	"convert": {"convert": "Pod default/web"},
+	"version": {"version": "version"},
+	"options": {"options": "--kubeconfig"},
 }
 
 // textOf returns what a command shows to its user. The converter's standard output is a file.

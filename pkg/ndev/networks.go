@@ -43,6 +43,11 @@ func listCommand(config *genericclioptions.ConfigFlags, print *printing) *cobra.
 			if printed, err := print.object(cmd.OutOrStdout(), list); printed {
 				return err
 			}
+			for _, n := range list.Items {
+				if n.SharedVLAN != "" {
+					cmd.PrintErrf("Warning: network %s: %s\n", n.Name, advice.Safe(n.SharedVLAN))
+				}
+			}
 			if len(list.Items) == 0 {
 				cmd.PrintErrln(`No networks found. "kubectl ndev create --help" shows how to make one.`)
 				return nil

@@ -32,7 +32,7 @@ func TestNetworksShowWhatTheCallerMayRead(t *testing.T) {
 		"deviceclasses":                    "lan macvlan default - DHCP 2 - 2/2",
 		"resourceslices":                   "lan - - - DHCP 2 - ?",
 		"ciliumnetworkdrivernodeconfigs":   "lan - - - DHCP 2 - ?",
-		"ciliumnetworkdrivernetworks":      "lan ? ? ? ? 2 ? ?",
+		"ciliumnetworkdrivernetworks":      "lan ? ? 30 192.168.178.0/24 2 ? ?",
 	} {
 		api := newFakeAPI(t, "testdata/networks.yaml")
 		api.denied[denied] = true
@@ -53,6 +53,10 @@ func TestNetworksShowWhatTheCallerMayRead(t *testing.T) {
 	out, _, err = tenant.run("describe", "lan")
 	require.NoError(t, err)
 	require.Contains(t, out, "resourceClaimTemplateName: lan", "a tenant needs the lines before the first pod")
+	require.Regexp(t, `VLAN: +30\nMTU: +1400\nAddresses: +192.168.178.0/24`, out)
+	out, _, err = tenant.run("list")
+	require.NoError(t, err)
+	require.Regexp(t, `lan +\? +\? +30 +192.168.178.0/24`, out)
 	_, _, err = tenant.run("describe", "storage")
 	require.ErrorContains(t, err, "you need the ClusterRole")
 }

@@ -69,6 +69,7 @@ func deviceEdits() []edit {
 		{"device.nodeSelector.matchExpressions.operator", shared, term(`key: rack, operator: DoesNotExist`), "no longer selects"},
 		{"device.nodeSelector.matchExpressions.values", shared, term(`key: rack, operator: In, values: [x]`), "no longer selects"},
 		{"device.pool", shared, `device: {pool: b}`, doesNotConcernIt},
+		{"device.otherIfNames", shared, `device: {otherIfNames: [eth7]}`, doesNotConcernIt},
 		{"device.publish", vfs, `device: {publish: PFs}`, isNotRecorded},
 		{"device.policyRouted", vfs, `device: {policyRouted: true}`, isNotRecorded},
 		{"device.allowSharedRDMA", vfs, `device: {allowSharedRDMA: true}`, isNotRecorded},
@@ -79,7 +80,7 @@ func deviceEdits() []edit {
 		"sriov": {"vfCount: 4", "mtu: 9000", "resize: WhenFree, vfCount: 4", "waitForDrain: true"},
 	} {
 		network := onDevice(kind + `: {ifName: eth0}`)
-		all = append(all, edit{"device." + kind + ".ifName", network, `device: {` + kind + `: {ifName: eth1}}`, "is now eth1"})
+		all = append(all, edit{"device." + kind + ".ifName", network, `device: {` + kind + `: {ifName: eth1}}`, "is not on eth1"})
 		for _, setting := range settings {
 			name, _, _ := strings.Cut(setting, ":")
 			all = append(all, edit{"device." + kind + "." + name, network, `device: {` + kind + `: {` + setting + `}}`, isNotRecorded})
@@ -203,6 +204,7 @@ var edits = append([]edit{
 	{"policy.mode", routed, `policy: {}`, "its policy is unset"},
 	{"policy.mode", policed, `policy: {mode: BestEffort}`, "its policy.mode"},
 	{"policy.attachments", policed, `policy: {attachments: [shop/old]}`, "now [shop/old]"},
+	{"allowInfrastructure", routed, `allowInfrastructure: true`, "its allowInfrastructure is unset"},
 	{"allowSpoofing", routed, `allowSpoofing: true`, "its allowSpoofing is unset"},
 }, deviceEdits()...)
 
@@ -465,7 +467,8 @@ func TestWarningBeforeAReboot(t *testing.T) {
 		"new name, no claims": {rule: v2alpha1.ClaimsNone, now: renamed, want: "its device class"},
 		"RDMA added":          {now: withRDMA},
 		"RDMA removed":        {had: withRDMA, want: "its device class"},
-		"RDMA removed, open":  {rule: v2alpha1.ClaimsAny, had: withRDMA},
+		"RDMA removed, open":  {rule: v2alpha1.ClaimsAny, had: withRDMA, want: "its device class"},
+		"new name, open":      {rule: v2alpha1.ClaimsAny, now: renamed},
 		"no network":          {had: `{"vlan":5}`, chosen: `{"network":null,"joined":null}`, want: "its device class"},
 		"other ranges":        {edit: moved},
 		"fixed address":       {chosen: fixed},

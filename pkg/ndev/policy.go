@@ -84,7 +84,14 @@ func (p *printing) policyPaths(w io.Writer, paths []reach.Path) error {
 		if s.Note != "" {
 			text += "; the agent reports: " + strconv.Quote(s.Note)
 		}
-		return advice.Safe(text)
+		const nextLine = "\n           "
+		switch text = advice.Safe(text); {
+		case s.Rule != "":
+			text += nextLine + "rule: " + advice.Safe(s.Rule)
+		case s.NearestMiss != "":
+			text += nextLine + "nearest miss: " + advice.Safe(s.NearestMiss)
+		}
+		return text
 	}
 	end := func(address, pod string) string {
 		if pod == "" {

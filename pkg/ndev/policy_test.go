@@ -50,7 +50,8 @@ func policyCluster(t *testing.T) *fakeAPI {
 	green.Spec.NamespaceSelector = &v2alpha1.LabelSelector{}
 	add(v2alpha1.NetworkResource, v2alpha1.NetworkKind, green)
 	api.objects["multi-networkpolicies"] = []*unstructured.Unstructured{
-		policytest.Object(t, "db", "wide", "blue,green", "ingress: [{ports: [{port: 81}], from: [{namespaceSelector: {}}]}]"),
+		policytest.Object(t, "db", "wide", "blue,green", "ingress: [{ports: [{port: 81}], from: [{namespaceSelector: {}}]}, "+
+			"{ports: [{port: 82}], from: [{namespaceSelector: {}}]}]"),
 		policytest.Object(t, "far", "shadowed", "green", ""),
 		policytest.Object(t, "db", "closed", "blue", "policyTypes: [Ingress, Egress]"),
 		policytest.Object(t, "db", "other", "red", "ingress: [{}]"),
@@ -69,6 +70,10 @@ func TestPolicyCommand(t *testing.T) {
 		{"app/app", "db/db", "sql", "", "192.0.2.1 (app/app) -> 192.0.2.2 (db/db) on network blue: allowed\n" +
 			"  egress   allowed: no policy isolates the pod\n  ingress  allowed: a rule matches (db/sql)\n", true},
 		{"app/app", "db/db", "5432/udp", "", "no rule matches (db/closed, db/sql, db/wide)", false},
+		{"app/app", "db/db", "81", "", "rule: spec.ingress[0] of db/wide", true},
+		{"app/app", "db/db", "82", "", "rule: spec.ingress[1] of db/wide", true},
+		{"app/app", "db/db", "80", "", "nearest miss: spec.ingress[0] of db/sql allows this peer, but only on 5432/TCP", false},
+		{"192.0.2.9", "db/db", "5432", "", "nearest miss: spec.ingress[0] of db/sql allows this port, but only for other peers", false},
 		{"app/app", "192.0.2.2", "80", "", "192.0.2.2 (db/db) on network blue: denied", false},
 		{"192.0.2.1", "192.0.2.2", "sql", "", "a rule matches (db/sql)", true},
 		{"app/app", "192.0.2.9", "80", "", "no pod has the address", true},

@@ -79,6 +79,8 @@ func addSettingsFlags(flags *pflag.FlagSet, s *provision.Settings) {
 	flags.BoolVarP(&s.AllNamespaces, "all-namespaces", "A", false, "Let pods of every namespace join")
 	flags.Bool("allow-mac", false, "Let pods choose any MAC address, even that of another host")
 	bindOptional(flags.Lookup("allow-mac"), &s.AllowMAC)
+	flags.Bool("allow-infrastructure", false, "Let pods serve or relay DHCP, and advertise routes")
+	bindOptional(flags.Lookup("allow-infrastructure"), &s.AllowInfrastructure)
 }
 
 // bindOptional stores a Boolean flag in a variable that stays nil unless the flag is given.

@@ -101,6 +101,22 @@ func (s *site) testSet(t *testing.T) {
 	s.refuses(t, "set nad-0123456789abcdef --allow-mac", "NetworkAttachmentDefinition manages")
 }
 
+func (s *site) testTeams(t *testing.T) {
+	const other = "create b --macvlan eth0 --namespaces red --wait=false --vlan "
+	s.must(t, "create a --macvlan eth0 --vlan 7 --subnet 10.1.0.0/24 --range 10.1.0.10-10.1.0.19 --wait=false")
+	s.refuses(t, other+"7 --subnet 10.2.0.0/24", "the network a has VLAN 7 on the same NIC")
+	for _, flags := range []string{"8 --subnet 10.2.0.0/24", "7 --dhcp", "7 --subnet 10.1.0.0/24 --range 10.1.0.20-10.1.0.29"} {
+		s.must(t, other+flags+" --dry-run=server")
+	}
+
+	s.must(t, other+"8 --subnet 203.0.113.7/32 --gateway 198.51.100.1 --allow-infrastructure")
+	require.Equal(t, "198.51.100.1", s.network(t, "b").Subnets[0].Gateway)
+	require.True(t, s.network(t, "b").AllowInfrastructure)
+	s.must(t, "set b --gateway 198.51.100.2 --allow-infrastructure=false")
+	require.Equal(t, "198.51.100.2", s.network(t, "b").Subnets[0].Gateway)
+	require.False(t, s.network(t, "b").AllowInfrastructure)
+}
+
 func (s *site) testSetSplits(t *testing.T) {
 	s.must(t, "create lan --subnet 10.1.0.0/28 --range 10.1.0.10-10.1.0.12 --gateway 10.1.0.1 --wait=false")
 	require.NoError(t, s.Patch(t.Context(), &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "lan"}},
@@ -171,7 +187,7 @@ func (s *site) testOpenPool(t *testing.T) {
 	s.apply(t, clusterConfigOf("name: own", "", strings.Replace(ownSpec, ", parentIfNames: [eth1]", "", 1)))
 	s.awaitConfigs(t)
 	for _, line := range []string{createLAN, "create lan --dhcp", createLAN + " -l rack=1"} {
-		s.refuses(t, line, "narrow that pool's filter")
+		require.Contains(t, s.refuses(t, line, "undone"), "narrow that pool's filter")
 	}
 	require.Contains(t, s.must(t, "create b --pool own --wait=false"), "Warning: The pool own")
 	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork, metadata: {name: any},

@@ -76,7 +76,7 @@ func (t *diagnoser) unmetWish(d *demand, node *corev1.Node) (advice.Advice, dist
 	case config == nil || !wishes.Has(config, wish):
 		return supply.NotConfigured(n), poolEmpty
 	}
-	return supply.AdviseFor(n, config, serving.WishOf(config, wish).Verdict), poolEmpty
+	return supply.AdviseFor(n, config, serving.WishOf(config, wish).Judge(&n.Spec)), poolEmpty
 }
 
 // editDevices says where to give a node more devices for a demand.

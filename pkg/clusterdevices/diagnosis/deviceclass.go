@@ -30,10 +30,22 @@ func (t *diagnoser) impliedNetworks() (names []string) {
 	}
 	for _, state := range t.Claims {
 		if state.Name == "" {
-			names = append(names, state.Template)
+			names = append(append(names, state.Template), state.templateNetworks...)
 		}
 		for _, r := range state.Requests {
 			if name := networkInClassName(r.Class); name != "" && len(state.Devices) == 0 {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
+}
+
+// networksOf returns the networks whose classes a template requests.
+func networksOf(template *resourceapi.ResourceClaimTemplate) (names []string) {
+	for _, request := range template.Spec.Spec.Devices.Requests {
+		for _, r := range requestsOf(request) {
+			if name := networkInClassName(r.Class); name != "" {
 				names = append(names, name)
 			}
 		}

@@ -180,12 +180,14 @@ func (t *diagnoser) readClaims(ctx context.Context) error {
 
 func (t *diagnoser) readClaim(ctx context.Context, state *ClaimState) error {
 	if state.Name == "" {
-		_, err := t.read.Kube.ResourceV1().ResourceClaimTemplates(t.pod.Namespace).Get(ctx, state.Template, metav1.GetOptions{})
+		template, err := t.read.Kube.ResourceV1().ResourceClaimTemplates(t.pod.Namespace).Get(ctx, state.Template, metav1.GetOptions{})
 		if apierrors.IsNotFound(err) {
 			t.noTemplate[state.PodClaim] = true
 			return nil
 		}
-		t.wasRead("claim template "+state.Template, err)
+		if t.wasRead("claim template "+state.Template, err) {
+			state.templateNetworks = networksOf(template)
+		}
 		return nil
 	}
 	claim, err := t.read.Kube.ResourceV1().ResourceClaims(t.pod.Namespace).Get(ctx, state.Name, metav1.GetOptions{})

@@ -74,6 +74,8 @@ type ClaimState struct {
 	Devices []inventory.Device `json:"devices,omitempty"`
 	// ReservedFor are the pods that may use the claim.
 	ReservedFor []string `json:"reservedFor,omitempty"`
+	// templateNetworks are those whose classes the template requests, while there is no claim.
+	templateNetworks []string
 }
 
 // Request is a request or subrequest of a claim.

@@ -34,6 +34,7 @@ const (
 	seeGate         = "troubleshoot.md#the-container-gate"
 	seeHealth       = "troubleshoot.md#a-device-is-unhealthy"
 	seeTerminating  = "troubleshoot.md#pod-stays-in-terminating"
+	seeDrops        = "operate/no-traffic.md#the-driver-drops-the-pods-frames"
 	seePolicy       = "network-policy.md#check-the-result"
 	seeDuplicate    = "dhcp.md#duplicate-addresses"
 	seeMultus       = "multus-annotations.md#rules"

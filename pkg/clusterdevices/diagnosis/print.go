@@ -66,8 +66,8 @@ func (s *Diagnosis) Print(w io.Writer, wide bool, now time.Time) error {
 func (p page) summary(s *Diagnosis) {
 	const maxFindings = 2
 	p.findings(s.Missing[:min(len(s.Missing), maxFindings)])
+	p.interfaces(s.Claims, len(s.Missing) == 0)
 	if len(s.Missing) == 0 {
-		p.interfaces(s.Claims)
 		p.waiting(s.Pod)
 	}
 	var unread []string
@@ -112,13 +112,21 @@ func (p page) findings(findings []Finding) {
 	}
 }
 
-func (p page) interfaces(claims []ClaimState) {
+// interfaces prints all interfaces, or only those with notes.
+func (p page) interfaces(claims []ClaimState, all bool) {
 	for _, c := range claims {
 		for _, d := range c.Devices {
-			if u := d.Use; u.Message != "" {
+			if u := d.Use; u != nil && u.Message != "" && (all || len(u.Notes) > 0) {
 				p.line("  %s: %s", cmp.Or(addressesOf(u), d.Device), advice.Name(u.Message))
+				p.notes("    Note:", u)
 			}
 		}
+	}
+}
+
+func (p page) notes(label string, u *inventory.Use) {
+	for _, n := range u.Notes {
+		p.line("%s %s (%s): %s", label, advice.Name(n.Condition), advice.Name(n.Reason), advice.Name(n.Message))
 	}
 }
 
@@ -197,6 +205,7 @@ func (p page) device(d *inventory.Device) {
 		p.line("            settings %s", strings.Join(settings, " "))
 	}
 	p.line("  health    %s", d.Health())
+	p.notes("  note     ", d.Use)
 }
 
 func (p page) network(n *NetworkState) {

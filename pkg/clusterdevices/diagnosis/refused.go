@@ -20,7 +20,8 @@ import (
 )
 
 // The scheduler allocates a device before the agent checks the claim, so a pod that may not join a network holds its
-// device indefinitely. Only a quota prevents that. Only a caller who may read all claims gets this far.
+// device indefinitely. The chart's policy prevents that for generated classes, and a quota for the others. Only
+// a caller who may read all claims gets this far.
 
 // readRefused finds the holders of the wanted devices whose namespaces may not join the network that they name.
 func (t *diagnoser) readRefused(ctx context.Context) {

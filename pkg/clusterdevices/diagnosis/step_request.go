@@ -13,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 
+	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/podaddress"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
@@ -62,9 +63,25 @@ func (t *diagnoser) checkClaimExists(state *ClaimState) {
 		}
 		if e := t.latest("FailedResourceClaimCreation"); e.Message != "" {
 			a = explainRefusal(e.Message, "correct "+t.source(state)+", or the policy that refuses its claims")
+			if name := t.refusedNetwork(state); name != "" {
+				a = advice.Advice{
+					Cause: "namespace " + t.pod.Namespace + " may not join network " + name + t.selectorOf(name),
+					Fix:   t.admitNamespace(name),
+				}
+			}
 		}
 		t.advise(seePending, subject, a)
 	}
+}
+
+// refusedNetwork returns a network for which the chart's admission policy refuses the template's claims, or "".
+func (t *diagnoser) refusedNetwork(state *ClaimState) string {
+	for _, name := range state.templateNetworks {
+		if n := t.networks[name]; n != nil && t.namespace != nil && !netpolicy.Selects(n, t.namespace.Labels) {
+			return name
+		}
+	}
+	return ""
 }
 
 // explainRefusal explains why the API server has not created an object.
@@ -74,6 +91,9 @@ func explainRefusal(message, fallback string) advice.Advice {
 			Cause: fmt.Sprintf("the namespace has exceeded its quota %q", quota),
 			Fix:   "delete another pod that has such a device, or raise the ResourceQuota",
 		}
+	}
+	if _, denial, found := strings.Cut(message, "' denied request: "); found { // An admission policy has refused it.
+		message = denial
 	}
 	return advice.Quote(message, fallback)
 }

@@ -14,10 +14,12 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/problem"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
+	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
 const conditionHealthy = "Healthy"
@@ -47,6 +49,11 @@ func (t *diagnoser) reportCondition(d *inventory.Device, p inventory.Problem) {
 	switch p.Name {
 	case netpolicy.ConditionPolicyEnforced:
 		see, fix = seePolicy, "read the policies' events: kubectl describe multi-networkpolicies -n "+t.pod.Namespace
+	case claimdevices.ConditionFramesDropped:
+		if cause := traffic.ParseCause(p.Value); cause != 0 {
+			t.advise(seeDrops, deviceSubject(d)+" reports "+p.Value, quoteDrops(p.Message, cause))
+			return
+		}
 	case "UniqueAddresses":
 		see = seeDuplicate
 	case conditionHealthy:
@@ -58,6 +65,17 @@ func (t *diagnoser) reportCondition(d *inventory.Device, p inventory.Problem) {
 		}
 	}
 	t.advise(see, deviceSubject(d)+" reports "+p.Value, advice.Quote(p.Message, fix, t.commandsForNIC(d)...))
+}
+
+// quoteDrops trusts a suggestion that consists of the fixes of causes, because a message can describe several.
+func quoteDrops(message string, top traffic.Cause) advice.Advice {
+	_, suggestion := problem.Split(message)
+	for fix := range strings.SplitSeq(suggestion, "; ") {
+		if !slices.ContainsFunc(traffic.Causes(), func(c traffic.Cause) bool { return c.Fix() == fix }) {
+			return advice.Quote(message, top.Fix())
+		}
+	}
+	return advice.Quote(message, top.Fix(), suggestion)
 }
 
 // checkRisks reports what does not stop the pod, but is unlikely to be what its author wants.

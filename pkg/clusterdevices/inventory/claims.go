@@ -82,11 +82,14 @@ func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 		if c.Type == claimdevices.ConditionLearnedAddresses {
 			u.Learned = prefixesIn(c.Message)
 		}
-		if c.Status == metav1.ConditionTrue && c.Reason != reasonBondDegraded || c.Type == conditionReady && slices.Contains(transientReasons, c.Reason) {
+		if c.Type == claimdevices.ConditionSpoofingPossible || c.Reason == netpolicy.ReasonBypassable ||
+			c.Reason == netpolicy.ReasonEnforced && strings.Contains(c.Message, netpolicy.IsolatedBy) {
+			u.Notes = append(u.Notes, Note{intern(c.Type), intern(c.Reason), intern(c.Message)})
 			continue
 		}
-		if c.Reason == netpolicy.ReasonBypassable {
-			continue // The network has chosen to admit such pods, and the device works.
+		isWell := c.Status == metav1.ConditionTrue && c.Reason != reasonBondDegraded && c.Type != claimdevices.ConditionFramesDropped
+		if isWell || c.Type == conditionReady && slices.Contains(transientReasons, c.Reason) {
+			continue
 		}
 		u.problems = append(u.problems, Problem{
 			Kind: "condition", Name: c.Type, Value: c.Reason, Effect: string(c.Status), Message: c.Message, Since: c.LastTransitionTime,

@@ -50,3 +50,14 @@ func TestLearnedAddressesAreShownApart(t *testing.T) {
 	require.Equal(t, []string{"192.0.2.5/24", "2001:db8::5/64(SLAAC)"}, AllAddresses(use.Addresses, use.Learned))
 	require.Empty(t, use.problems)
 }
+
+func TestExemptionsAreNotesAndNoProblems(t *testing.T) {
+	var use Use
+	use.read(&resourceapi.AllocatedDeviceStatus{Conditions: []metav1.Condition{
+		{Type: "SpoofingPossible", Status: metav1.ConditionTrue, Reason: "AllowSpoofing"},
+		{Type: "PolicyEnforced", Status: metav1.ConditionFalse, Reason: "Bypassable"},
+		{Type: "Healthy", Status: metav1.ConditionFalse, Reason: "NoCarrier"},
+	}})
+	require.Equal(t, []Note{{"SpoofingPossible", "AllowSpoofing", ""}, {"PolicyEnforced", "Bypassable", ""}}, use.Notes)
+	require.Len(t, use.problems, 1)
+}

@@ -113,6 +113,8 @@ type Use struct {
 	Settings []string `json:"settings,omitempty"`
 	// Message is the message of the device's Ready condition.
 	Message string `json:"message,omitempty"`
+	// Notes say which policies isolate the pod, and what it can do beyond its network's checks. They are no problems.
+	Notes []Note `json:"notes,omitempty"`
 
 	// vf is the VF that the agent has chosen for a share of a PF.
 	vf       string
@@ -121,6 +123,13 @@ type Use struct {
 	// ready and since are the status of the Ready condition, and the time of its last change.
 	ready bool
 	since metav1.Time
+}
+
+// Note is a condition of a working device that its user should know.
+type Note struct {
+	Condition string `json:"condition"`
+	Reason    string `json:"reason"`
+	Message   string `json:"message,omitempty"`
 }
 
 // Problem is something that is wrong with a device.

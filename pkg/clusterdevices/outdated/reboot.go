@@ -16,6 +16,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/classchange"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 )
 
@@ -78,7 +79,7 @@ func (d Device) deviceRefusal(spec *networkSpec, known Cluster) []string {
 	if config == nil {
 		return nil
 	}
-	port := wishes.PortOf(wish)
+	port := wishes.PortOn(config, wish)
 	mayHaveNIC := func(p v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
 		return p.PoolName == pool && port.In(p.Filter) >= poolfilter.MayInclude
 	}
@@ -86,9 +87,9 @@ func (d Device) deviceRefusal(spec *networkSpec, known Cluster) []string {
 	case status == nil:
 	case status.Skipped != "":
 		return []string{because("that node has skipped the network's device: %s", status.Skipped)}
+	case slices.ContainsFunc(serving.PoolStatus(config, pool).PFs, func(pf string) bool { return slices.Contains(status.PFs, pf) }):
 	case status.Pool != pool && !slices.ContainsFunc(config.Spec.Pools, mayHaveNIC):
-		return []string{because("its device is of the pool %s, but the network's device is now %s in the pool %s",
-			pool, port.NIC, status.Pool)}
+		return []string{because("its device is not on %s, which the network names now", port.NIC)}
 	}
 	return nil
 }

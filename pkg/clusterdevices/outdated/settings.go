@@ -34,8 +34,9 @@ type settings struct {
 	PartitionKey string                    `json:"partitionKey,omitempty"`
 	Interface    v2alpha1.NetworkInterface `json:"interface"`
 
-	AllowSpoofing   bool   `json:"allowSpoofing,omitempty"`
-	PodCapabilities string `json:"device.podCapabilities,omitempty"`
+	AllowSpoofing       bool   `json:"allowSpoofing,omitempty"`
+	AllowInfrastructure bool   `json:"allowInfrastructure,omitempty"`
+	PodCapabilities     string `json:"device.podCapabilities,omitempty"`
 
 	// Policy, DHCP and PolicyRouting have the value "set" if the network has that object, which can be empty.
 	Policy        string   `json:"policy,omitempty"`
@@ -72,6 +73,7 @@ func (r record) settings() *settings {
 		VlanPriority: j.VLANPriority, VlanProtocol: j.VLANProtocol, MTU: j.MTU, PartitionKey: j.PartitionKey, VF: &j.VF,
 		RDMA: &v2alpha1.NetworkRDMA{TrafficClass: j.TrafficClass}, Interface: &link, Policy: j.Policy, DHCP: j.DHCP,
 		DuplicateAddressDetection: j.DuplicateAddressDetection, AllowSpoofing: j.AllowSpoofing,
+		AllowInfrastructure: j.AllowInfrastructure,
 	})
 	s.PodCapabilities = j.PodCapabilities
 	s.PolicyRouting, s.KeepOnEth0 = setIf(j.PolicyRouting), j.KeepOnEth0
@@ -94,6 +96,7 @@ func settingsOf(spec *networkSpec) *settings {
 		Detection:    cmp.Or(spec.DuplicateAddressDetection, v2alpha1.DetectionReport),
 		AddressReuse: v2alpha1.AddressReuseNone, AddressOwner: cmp.Or(spec.AddressOwner, v2alpha1.AddressOwnerPod),
 		KeepOnEth0: ipspec.ValidRanges(spec.KeepOnEth0), policy: spec.Policy, AllowSpoofing: spec.AllowSpoofing,
+		AllowInfrastructure: spec.AllowInfrastructure,
 	}
 	if spec.Device != nil {
 		s.PodCapabilities = spec.Device.PodCapabilities

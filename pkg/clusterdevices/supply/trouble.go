@@ -11,7 +11,6 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
-	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
@@ -90,7 +89,7 @@ func AgentOutage(config *v2alpha1.CiliumNetworkDriverNodeConfig) (_ advice.Advic
 
 // IsFull reports whether pods have all devices of a pool.
 func IsFull(pool v2alpha1.DevicePoolStatus) bool {
-	return pool.Free == 0 && pool.Allocated >= pool.Devices
+	return pool.Devices > 0 && pool.Free == 0 && pool.Allocated >= pool.Devices
 }
 
 // NamedNICTrouble returns what the agent reports against a NIC that the selector names.
@@ -167,48 +166,4 @@ func ExplainTaint(key, nic string) advice.Advice {
 		fix = `remove the cause that "kubectl describe ndnc" shows`
 	}
 	return advice.Advice{Cause: nic + " " + cause, Fix: fix}
-}
-
-// MaxMTU returns the largest MTU that a device's parent or PF lets it have on a network, or 0 if no limit is known.
-func MaxMTU(d *resourceapi.Device, spec *v2alpha1.CiliumNetworkDriverNetworkSpec) int64 {
-	switch {
-	case devicekind.Of(Attribute(d, "deviceManager")).ParentLimitsMTU:
-		return ptr.Deref(d.Attributes["mtu"].IntValue, 0)
-	case spec.Device == nil: // Otherwise, the agent raises the PF's MTU, and reports if it cannot.
-		return ptr.Deref(d.Attributes["pfMTU"].IntValue, 0)
-	}
-	return 0
-}
-
-// Misfit returns why a published device does not suit a network.
-// vlan is that of the device's rail, or the network's.
-func Misfit(
-	d *resourceapi.Device, vlan int32, spec *v2alpha1.CiliumNetworkDriverNetworkSpec,
-) (_ advice.Advice, found bool) {
-	kind := devicekind.Of(Attribute(d, "deviceManager"))
-	isSoftware := kind.IsBuiltIn() && !kind.IsHardware
-	class := ptr.Deref(spec.DeviceClass, v2alpha1.NetworkDeviceClass{})
-	isTuned := spec.Interface != nil && spec.Interface.NetworkTuning != (v2alpha1.NetworkTuning{})
-	switch nic, limit := NICOf(d), MaxMTU(d, spec); {
-	case limit != 0 && limit < int64(spec.MTU):
-		return advice.Advice{
-			Cause: fmt.Sprintf("%s has the MTU %d", nic, limit), Fix: "raise it on the node, or lower the network's MTU",
-		}, true
-	case isTuned && (isSoftware || class.Driver != ""):
-		return advice.Advice{
-			Cause: "the agent can tune only a VF or a physical NIC that keeps its kernel driver",
-			Fix:   "remove rings, channels, coalescing and busy polling from the network's spec.interface",
-		}, true
-	case class.Clock != "" && isSoftware, class.Clock == v2alpha1.ClockSteer && Attribute(d, "pfName") != "":
-		return advice.Advice{
-			Cause: "a device on " + nic + " has no clock of its own",
-			Fix:   "name a pool of physical NICs, or remove the network's spec.deviceClass.clock",
-		}, true
-	case vlan != 0 && !ptr.Deref(d.Attributes["vlanFiltering"].BoolValue, true):
-		return advice.Advice{
-			Cause: "the bridge " + nic + " does not separate VLANs",
-			Fix:   "on the node, run: ip link set " + nic + " type bridge vlan_filtering 1",
-		}, true
-	}
-	return advice.Advice{}, false
 }

@@ -5,7 +5,7 @@ package supply
 
 import (
 	resourceapi "k8s.io/api/resource/v1"
-	"k8s.io/utils/ptr"
+	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
@@ -20,10 +20,10 @@ func IsFor(d *resourceapi.Device, wish *v2alpha1.Wish) bool {
 	return Attribute(d, resourceapi.QualifiedName(wish.Attribute)) == wishes.Marked
 }
 
-// RefusesNetRaw reports whether the wish gives a device only to pods that drop NET_RAW.
-func RefusesNetRaw(d *resourceapi.Device, wish *v2alpha1.Wish) bool {
+// RefusesNetRaw reports whether the wish gives the devices of a node only to pods that drop NET_RAW.
+func RefusesNetRaw(wish *v2alpha1.Wish, on serving.Wish) bool {
 	return wish.PodCapabilities == v2alpha1.CapabilitiesNone ||
-		wish.PodCapabilities == "" && wish.IPvlan != nil && ptr.Deref(d.Attributes["nodeNIC"].BoolValue, false)
+		wish.PodCapabilities == "" && slices.ContainsFunc(on.NICs, func(nic v2alpha1.NICStatus) bool { return nic.NodeNIC })
 }
 
 // AdviseFor is [Advise] for a verdict on a network.

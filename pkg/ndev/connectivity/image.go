@@ -13,14 +13,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/cilium/networkdriver/pkg/k8s/client/hostapi"
-)
-
-const (
-	agentSelector  = "app.kubernetes.io/name=cilium-network-driver,app.kubernetes.io/component=agent"
-	ciliumSelector = "k8s-app=cilium"
-	// insideAnnotation is on the template of Cilium's pods while the driver runs inside them.
-	insideAnnotation = "networkdriver.cilium.io/config-checksum"
-	debugCommand     = "cilium-dbg"
+	"github.com/cilium/networkdriver/pkg/ndev/agents"
 )
 
 // ciliumImage matches a reference to the image of Cilium's agent, whose own cilium-dbg has no probe.
@@ -42,19 +35,19 @@ func findImage(ctx context.Context, kube kubernetes.Interface, named string) (pr
 	if ciliumImage.MatchString(named) {
 		return probeImage{name: named, program: hostapi.DebugCommand}, nil
 	} else if named != "" {
-		return probeImage{name: named, program: debugCommand}, nil
+		return probeImage{name: named, program: agents.DebugCommand}, nil
 	}
 	var found []probeImage
-	for _, selector := range []string{agentSelector, ciliumSelector} {
+	for _, selector := range []string{agents.Selector, agents.CiliumSelector} {
 		sets, err := kube.AppsV1().DaemonSets("").List(ctx, metav1.ListOptions{LabelSelector: selector})
 		if err != nil {
 			return probeImage{}, fmt.Errorf("find the agents' image: %w; pass --image", err)
 		}
 		for _, set := range sets.Items {
 			pod := set.Spec.Template
-			image := probeImage{pod.Spec.Containers[0].Image, debugCommand, pod.Spec.ImagePullSecrets}
-			if selector == ciliumSelector {
-				if !metav1.HasAnnotation(pod.ObjectMeta, insideAnnotation) {
+			image := probeImage{pod.Spec.Containers[0].Image, agents.DebugCommand, pod.Spec.ImagePullSecrets}
+			if selector == agents.CiliumSelector {
+				if !metav1.HasAnnotation(pod.ObjectMeta, agents.InsideAnnotation) {
 					continue
 				}
 				image.program = hostapi.DebugCommand
@@ -65,7 +58,7 @@ func findImage(ctx context.Context, kube kubernetes.Interface, named string) (pr
 	// A tenant can give a DaemonSet the same labels, and must not get to choose the image.
 	if len(found) != 1 {
 		return probeImage{}, fmt.Errorf("%d DaemonSets have the labels %s, or have %s and the driver inside; "+
-			"pass the agents' image as --image", len(found), agentSelector, ciliumSelector)
+			"pass the agents' image as --image", len(found), agents.Selector, agents.CiliumSelector)
 	}
 	return found[0], nil
 }

@@ -12,6 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes/fake"
+
+	"github.com/cilium/networkdriver/pkg/ndev/agents"
 )
 
 func TestFindImage(t *testing.T) {
@@ -22,8 +24,8 @@ func TestFindImage(t *testing.T) {
 		s.Spec.Template.Spec.Containers = []corev1.Container{{Image: image}}
 		return s
 	}
-	own, beside := set("own", agentSelector, nil), set("beside", ciliumSelector, nil)
-	inside := set("inside", ciliumSelector, map[string]string{insideAnnotation: "1"})
+	own, beside := set("own", agents.Selector, nil), set("beside", agents.CiliumSelector, nil)
+	inside := set("inside", agents.CiliumSelector, map[string]string{agents.InsideAnnotation: "1"})
 	for _, c := range []struct {
 		sets        []runtime.Object
 		named, want string

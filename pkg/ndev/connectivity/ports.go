@@ -59,8 +59,21 @@ func checkNetwork(network *v2alpha1.CiliumNetworkDriverNetwork, namespace *corev
 		return fmt.Errorf("it is not ready: %s", advice.Safe(ready.Message))
 	case len(spec.Subnets) == 0 && spec.DHCP == nil && !keepsAddresses(spec):
 		return errors.New("it gives pods no address to probe from; test a network with a subnet in the same VLAN")
+	case spec.DHCP == nil && isFull(network.Status.Subnets):
+		return fmt.Errorf("it has no free address for a probe pod; add a subnet or a range, or free an address of those that "+
+			"kubectl ndev describe %s lists", network.Name)
 	}
 	return nil
+}
+
+// isFull reports whether pods have taken all addresses of an IP family.
+func isFull(subnets []v2alpha1.NetworkSubnetStatus) bool {
+	hasFree, hasTaken := map[bool]bool{}, map[bool]bool{}
+	for _, s := range subnets {
+		isIPv6 := strings.Contains(s.CIDR, ":")
+		hasFree[isIPv6], hasTaken[isIPv6] = hasFree[isIPv6] || s.Free > 0, hasTaken[isIPv6] || s.Used+s.Reserved > 0
+	}
+	return hasTaken[false] && !hasFree[false] || hasTaken[true] && !hasFree[true]
 }
 
 // keepsAddresses reports whether the network's pods use the addresses that their NICs had on the host.

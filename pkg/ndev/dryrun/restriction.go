@@ -12,6 +12,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
@@ -66,7 +67,9 @@ func (c *Cluster) checkRequest(class string, opaque *resourceapi.OpaqueDeviceCon
 	for _, entry := range c.classes[class].Spec.Config {
 		asked.FromClass = append(asked.FromClass, entry.Opaque.Parameters.Raw)
 	}
-	return cmp.Or(admission.CheckPermission(context.Background(), c.pools, c, opaque.Driver, pool, asked),
+	ctx, hasParent := context.Background(), devicekind.OfPlugin(config.CNISettings().Plugin).HasParent
+	return cmp.Or(admission.CheckPermission(ctx, c.pools, c, opaque.Driver, pool, asked),
+		admission.CheckGrant(ctx, c.pools, c, opaque.Driver, pool, asked, hasParent),
 		admission.CheckChosen(c.pools, pool, config, config, joined))
 }
 

@@ -41,8 +41,10 @@ type Network struct {
 	// Trouble is what the operator reports against the network.
 	Trouble advice.Advice `json:"trouble,omitzero"`
 
-	// hidden is true if the caller may not read the network itself.
-	hidden bool
+	// SharedVLAN says which network of other namespaces has its VLAN.
+	SharedVLAN string `json:"sharedVLAN,omitempty"`
+	// hidden is true if the caller may not read the network itself. Its template may have a summary.
+	hidden, hasSummary bool
 }
 
 // NodeCount counts the nodes that are configured for a network, and those of them that have no trouble.

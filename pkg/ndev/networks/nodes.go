@@ -8,8 +8,8 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
+	"path"
 	"slices"
-	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -67,9 +67,9 @@ func (s *survey) readNodes(ctx context.Context) {
 		}
 		e.addNodes(configs)
 		for name, n := range e.nodes {
-			if n.trouble = s.outage; n.trouble.Cause == "" && !e.hasSubnetFor(nil) {
-				if set := s.cluster.OfNode(name); set != nil && !e.hasSubnetFor(set) {
-					n.trouble = advice.Advice{Cause: "no subnet selects the node", Fix: "label the node, or add a subnet"}
+			if n.trouble = s.outage; n.trouble.Cause == "" && !serving.HasSubnet(&e.spec, nil) {
+				if set := s.cluster.OfNode(name); set != nil && !serving.HasSubnet(&e.spec, set) {
+					n.trouble = supply.Advise(n.config, serving.NoSubnet())
 				}
 			}
 		}
@@ -102,7 +102,8 @@ func (s *survey) groupAlike(configs []*v2alpha1.CiliumNetworkDriverNodeConfig) (
 	for _, e := range s.networks {
 		class := ptr.Deref(e.spec.DeviceClass, v2alpha1.NetworkDeviceClass{})
 		class.PodIfName = ""
-		traits := []any{e.blocked, e.wish, e.spec.MTU, e.spec.Interface, class, len(e.spec.Rails)}
+		traits := []any{e.blocked, e.wish, e.spec.MTU, e.spec.Interface, class, len(e.spec.Rails), e.spec.VF,
+			e.spec.VlanPriority, e.spec.VlanProtocol, e.spec.PartitionKey, e.spec.DHCP == nil}
 		for _, segment := range e.spec.Segments() {
 			traits = append(traits, segment.Pools, segment.Vlan == 0, slices.DeleteFunc(slices.Clone(ranges),
 				func(r v2alpha1.VLANRange) bool { return segment.Vlan < r.From || r.To < segment.Vlan }))
@@ -174,7 +175,7 @@ func (e *entry) addNodes(configs []*v2alpha1.CiliumNetworkDriverNodeConfig) {
 	}
 }
 
-// poolOfWish returns the node's pool for the network's device, as far as it concerns that NIC.
+// poolOfWish returns the operator's verdict on a network that names its device.
 func (e *entry) poolOfWish(config *v2alpha1.CiliumNetworkDriverNodeConfig) []poolState {
 	if !wishes.Has(config, e.wish) {
 		return nil
@@ -186,26 +187,29 @@ func (e *entry) poolOfWish(config *v2alpha1.CiliumNetworkDriverNodeConfig) []poo
 			pool.Claims, pool.PodCapabilities = written.Claims, written.PodCapabilities
 		}
 	}
-	verdict := w.Judge(e.spec.Vlan, e.spec.DeviceClass != nil && e.spec.DeviceClass.RDMA)
-	return []poolState{{config: pool, verdict: verdict, vlan: e.spec.Vlan, nics: poolfilter.NICs(pool.Filter)}}
+	port := wishes.PortOn(config, e.wish)
+	e.refusesNetRaw = e.refusesNetRaw || port.RefusesNetRaw(&pool) || supply.RefusesNetRaw(e.wish, w)
+	p := poolState{config: pool, verdict: w.Judge(&e.spec), vlan: e.spec.Vlan, nics: []string{port.NIC}}
+	if p.verdict.State == serving.Serves {
+		p.workingNIC = w.NIC(port)
+	}
+	return []poolState{p}
 }
 
-func (e *entry) hasSubnetFor(labels map[string]string) bool {
-	return len(e.spec.Subnets) == 0 ||
-		slices.ContainsFunc(e.spec.Subnets, func(subnet v2alpha1.NetworkSubnet) bool { return subnet.Selects(labels) })
-}
-
+// readDevices applies the selectors of the classes that someone may have written for a network with pools.
 func (s *survey) readDevices(ctx context.Context, judged []*entry) (complete bool) {
+	if judged = slices.DeleteFunc(slices.Clone(judged), func(e *entry) bool { return e.wish != nil }); len(judged) == 0 {
+		return true
+	}
 	rules, err := s.read.TaintRules(ctx)
 	s.wasRead("the rules that taint devices", err)
 	for _, driver := range s.drivers {
 		err := s.read.Slices(ctx, driver, "", func(slice *resourceapi.ResourceSlice) {
 			scheduling.ApplyTaints(&slice.Spec, rules)
 			node := ptr.Deref(slice.Spec.NodeName, "")
-			pool := strings.TrimPrefix(slice.Spec.Pool.Name, node+"/")
 			for _, e := range judged {
 				pools := ptr.Deref(e.nodes[node], nodeState{}).pools
-				if i := slices.IndexFunc(pools, func(p poolState) bool { return p.config.PoolName == pool }); i >= 0 {
+				for i := range pools {
 					e.addDevices(ctx, &pools[i], slice)
 				}
 			}
@@ -220,7 +224,8 @@ func (s *survey) readDevices(ctx context.Context, judged []*entry) (complete boo
 func (e *entry) addDevices(ctx context.Context, p *poolState, slice *resourceapi.ResourceSlice) {
 	for i := range slice.Spec.Devices {
 		d := &slice.Spec.Devices[i]
-		if e.wish != nil && !supply.IsFor(d, e.wish) {
+		// A slice keeps the name under which claims hold its devices.
+		if cmp.Or(supply.Attribute(d, "pool"), path.Base(slice.Spec.Pool.Name)) != p.config.PoolName {
 			continue
 		}
 		nic := supply.NICOf(d)
@@ -233,14 +238,15 @@ func (e *entry) addDevices(ctx context.Context, p *poolState, slice *resourceapi
 		p.selected = true
 		port := poolfilter.Port{Manager: supply.Attribute(d, "deviceManager")}
 		insert(&e.Managers, port.Manager)
-		e.refusesNetRaw = e.refusesNetRaw || port.RefusesNetRaw(&p.config) ||
-			e.wish != nil && supply.RefusesNetRaw(d, e.wish)
+		e.refusesNetRaw = e.refusesNetRaw || port.RefusesNetRaw(&p.config)
 		if len(p.nics) == 1 { // Such a name, as "default" does, can stand for another NIC on each node.
 			insert(&e.NICs, p.nics[0])
 		} else {
 			insert(&e.NICs, nic)
 		}
-		misfit, _ := supply.Misfit(d, p.vlan, &e.spec)
+		described := serving.NICOf(port.Manager, d.Attributes)
+		described.Name = nic
+		misfit := supply.Advise(nil, serving.Fit(&e.spec, p.vlan, described))
 		taint, _ := supply.TaintTrouble(d, nil)
 		if p.trouble = cmp.Or(misfit, taint); p.trouble.Cause == "" {
 			p.workingNIC = nic
@@ -290,7 +296,7 @@ func (e *entry) judgeNodes() {
 func (p poolState) judge(n *v2alpha1.CiliumNetworkDriverNetwork, config *v2alpha1.CiliumNetworkDriverNodeConfig,
 ) (serving.Verdict, advice.Advice) {
 	hasDevices := p.verdict.State == serving.Serves || p.verdict.Cause == serving.Unhealthy
-	if !hasDevices || p.workingNIC != "" {
+	if !hasDevices || p.workingNIC != "" || n.Spec.Device != nil {
 		verdict := cmp.Or(p.verdict, serving.VLANsOf(config, serving.Draws(p.config)).Judge(p.vlan))
 		return verdict, supply.AdviseFor(n, config, verdict)
 	}

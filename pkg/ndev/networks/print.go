@@ -84,7 +84,11 @@ func (l *List) Print(w io.Writer, wide, headers bool) error {
 	for _, n := range l.Items {
 		pods, nodes := n.counts()
 		if n.hidden {
-			p.row(n.Name, unknown, unknown, unknown, unknown, pods, unknown, nodes)
+			vlans, addresses := unknown, unknown
+			if n.hasSummary {
+				vlans, addresses = p.cell(n.vlans()), p.cell(n.addresses())
+			}
+			p.row(n.Name, unknown, unknown, vlans, addresses, pods, unknown, nodes)
 			continue
 		}
 		p.row(n.Name, p.cell(n.Managers), p.cell(n.NICs), p.cell(n.vlans()), p.cell(n.addresses()), pods,
@@ -106,6 +110,7 @@ func (d *Description) Print(w io.Writer, wide bool) error {
 	field("Fix", d.Trouble.Fix)
 	field("Warning", d.Warning.Cause)
 	field("Fix", d.Warning.Fix)
+	field("Shared VLAN", d.SharedVLAN)
 	field("Kind", d.Managers...)
 	field("NIC", d.NICs...)
 	field("VLAN", d.vlans()...)

@@ -225,6 +225,9 @@ func (e *entry) fill(n *v2alpha1.CiliumNetworkDriverNetwork) {
 	case c.Status == metav1.ConditionUnknown && len(e.addresses()) > 0: // Other networks give their pods no address.
 		e.Warning = advice.Split(c.Message, "")
 	}
+	if c := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionNetworkSharedVLAN); c != nil {
+		e.SharedVLAN = c.Message
+	}
 	e.blocked = meta.IsStatusConditionFalse(n.Status.Conditions, v2alpha1.ConditionReady)
 	for _, kind := range []string{"PrefixesAssigned", v2alpha1.ConditionReady} {
 		if c := meta.FindStatusCondition(n.Status.Conditions, kind); c != nil && c.Status == metav1.ConditionFalse {

@@ -6,6 +6,7 @@ package networks
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -117,9 +118,20 @@ func (s *survey) addNetworksOfTemplates(ctx context.Context) {
 	// The caller has learned already that the list of networks is incomplete.
 	_ = s.read.Templates(ctx, s.Namespace, func(t *resourceapi.ResourceClaimTemplate) {
 		if name := cmp.Or(s.namedIn(t), t.Name); s.wants(name) && s.joins(t, name) {
-			s.add(name)
+			if s.networks[name] == nil {
+				s.add(name)
+			}
+			s.networks[name].summarize(t)
 		}
 	})
+}
+
+// summarize adds what the operator has written on the network's template. A tenant can change that for itself.
+func (e *entry) summarize(t *resourceapi.ResourceClaimTemplate) {
+	var s blueprint.Summary
+	if json.Unmarshal([]byte(t.Annotations[blueprint.SummaryAnnotation]), &s) == nil {
+		e.VLANs, e.Subnets, e.DHCP, e.MTU, e.hasSummary = s.VLANs, s.Subnets, s.DHCP, s.MTU, true
+	}
 }
 
 func (s *survey) namedIn(t *resourceapi.ResourceClaimTemplate) (network string) {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
@@ -107,9 +108,9 @@ func (c *Cluster) checkMTU(ctx context.Context, spec *networkSpec) (warnings []s
 	nodes, cause, fits := sets.New[string](), "", false
 	err := c.read.Slices(ctx, "", "", func(s *resourceapi.ResourceSlice) {
 		for _, d := range s.Spec.Devices {
-			switch limit := supply.MaxMTU(&d, spec); {
+			switch limit := serving.NICOf(supply.Attribute(&d, "deviceManager"), d.Attributes).MaxMTU; {
 			case wish != nil && !supply.IsFor(&d, wish), wish == nil && !slices.Contains(pools, supply.Attribute(&d, "pool")):
-			case limit == 0 || limit >= int64(spec.MTU):
+			case limit == 0 || limit >= spec.MTU:
 				fits = true
 			default:
 				nodes.Insert(ptr.Deref(s.Spec.NodeName, ""))

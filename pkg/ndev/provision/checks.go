@@ -54,12 +54,15 @@ func (c *Cluster) check(ctx context.Context, s *state, p *plan, isNew bool) erro
 	if isNew {
 		p.copyFrom(networks, nodes, configs)
 	}
-	if err := p.checkNodes(networks, nodes, configs, isNew); err != nil || !isNew {
+	if err := p.checkNodes(configs, isNew); err != nil || !isNew {
 		return err
 	}
 	segments := segmentsOf(configs, p)
 	if conflict := conflictOf(p.network, networks, segments.Between); conflict != "" {
 		return fmt.Errorf("%s; choose another --subnet, --range or --vlan", conflict)
+	}
+	if err := checkSharedVLAN(p.network, networks, segments.Between); err != nil {
+		return err
 	}
 	p.warnOfNeighbors(networks, segments)
 	p.warnings = slices.Concat(p.warnings, c.checkAddresses(ctx, s, p.network), c.checkResets(ctx, p, configs))
@@ -114,6 +117,26 @@ func protectHosts(n *network, addresses map[netip.Addr]string) (warnings []strin
 		warnings = append(warnings, risk+" Give it a --range that no other host uses.")
 	}
 	return warnings
+}
+
+// checkSharedVLAN refuses what looks like a mistyped VLAN: another team has it, with other subnets.
+func checkSharedVLAN(n *network, networks []network, segment v2alpha1.SharedSegment) error {
+	subnetsOf := func(n *network) (cidrs []string) {
+		for _, subnet := range n.Spec.Subnets {
+			cidrs = append(cidrs, subnet.Prefix().String())
+		}
+		return sorted(cidrs)
+	}
+	own := subnetsOf(n)
+	for _, other := range networks {
+		vlan, theirs := n.Spec.SharedVLAN(&other.Spec, segment), subnetsOf(&other)
+		if vlan != 0 && len(own) > 0 && len(theirs) > 0 && !slices.Equal(own, theirs) {
+			return fmt.Errorf("the network %s has VLAN %d on the same NIC, with other namespaces and other subnets, so "+
+				"the pods of both would reach each other; choose another --vlan, or if that is intended, apply the file that "+
+				"--dry-run=client prints", other.Name, vlan)
+		}
+	}
+	return nil
 }
 
 // warnOfNeighbors warns of the networks whose pods can get at the new one.

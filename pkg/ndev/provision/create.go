@@ -47,6 +47,8 @@ type plan struct {
 	warnings []string
 	// refusesNetRaw is true if a node refuses the pods that have that capability.
 	refusesNetRaw bool
+	// hasNewHardware is true once a node reports VFs or a physical NIC for the network.
+	hasNewHardware bool
 }
 
 func newPlan(r Request) (*plan, error) {
@@ -153,6 +155,9 @@ func (p *plan) adopt(object *unstructured.Unstructured, r Request) error {
 	has, wants := describeSettings(have, &existing.Spec), describeSettings(want, &p.Spec)
 	if allows := existing.Spec.AllowChosenMAC; ptr.Deref(r.AllowMAC, allows) != allows {
 		has += fmt.Sprint(" --allow-mac=", allows)
+	}
+	if allows := existing.Spec.AllowInfrastructure; ptr.Deref(r.AllowInfrastructure, allows) != allows {
+		has += fmt.Sprint(" --allow-infrastructure=", allows)
 	}
 	if has != wants {
 		return errOtherSettings(p.Name, has, wants)

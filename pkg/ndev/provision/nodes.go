@@ -5,7 +5,6 @@ package provision
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,10 +16,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
-	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
-// This file predicts what the agents make of a network's device.
+// This file compares a network's device with the configs of its nodes.
 
 // nodesOf selects no node for a network that names no device, or has an invalid selector.
 func nodesOf(n *network) labels.Selector {
@@ -86,79 +84,35 @@ func writtenVFs(config *nodeConfig, nic string) int32 {
 	return 0
 }
 
-// checkNodes refuses a new network that every node would skip, or that would share devices unintentionally. It takes
-// the older wishes from the networks, because a NodeConfig keeps that of a deleted one for a moment.
-func (p *plan) checkNodes(networks []network, nodes map[string]labels.Set, configs map[string]*nodeConfig, isNew bool,
-) error {
-	older, selectors := make([]*v2alpha1.Wish, len(networks)), make([]labels.Selector, len(networks))
-	for i := range networks {
-		older[i], selectors[i] = networks[i].Spec.Wish(), nodesOf(&networks[i])
-	}
-	outcomes, refusal, serves := map[string]*wishes.Outcome{}, error(nil), !isNew
+// checkNodes refuses a network for nodes with different drivers, and a new one that would share devices unintentionally.
+func (p *plan) checkNodes(configs map[string]*nodeConfig, isNew bool) error {
 	for _, node := range p.nodes {
-		reported := cmp.Or(configs[node], &nodeConfig{})
-		config, nic := &nodeConfig{Spec: *reported.Spec.DeepCopy()}, defaultNIC(reported)
-		config.Name = node
-		config.Spec.Default()
-		if p.driver = cmp.Or(p.driver, config.Spec.DriverName); p.driver != config.Spec.DriverName {
+		config := cmp.Or(configs[node], &nodeConfig{})
+		driver := cmp.Or(config.Spec.DriverName, v2alpha1.DefaultDriverName)
+		if p.driver = cmp.Or(p.driver, driver); p.driver != driver {
 			return fmt.Errorf("%s has the driver %s, not %s; choose the nodes of one driver with --selector, or set "+
-				"driverName in their config", node, config.Spec.DriverName, p.driver)
+				"driverName in their config", node, driver, p.driver)
 		}
-		keys, rivals := []string{nic}, []string(nil)
-		add := func(w *v2alpha1.Wish) {
-			if !slices.Contains(keys, w.Key) {
-				keys, config.Wishes = append(keys, w.Key), append(config.Wishes, *w)
-			}
-		}
-		for i, w := range older {
-			if selectors[i].Matches(nodes[node]) {
-				add(w)
-				if other := wishes.PortOf(w); other.Manager != p.port.Manager && resolve(other, nic) == resolve(p.port, nic) {
-					rivals = append(rivals, networks[i].Name)
-				}
-			}
-		}
-		add(p.wish)
-		alike, _ := json.Marshal([]any{config.Spec, keys}) // Marshaling cannot fail for these field types.
-		o := outcomes[string(alike)]
-		if o == nil {
-			o = wishes.Merge(config, wishes.Node{NICs: map[string]string{v2alpha1.DefaultParent: nic}}).Of(p.wish.Key)
-			outcomes[string(alike)] = o
-		}
-		switch {
-		case o.Skipped == "":
-			if err := p.checkWritten(reported, o.Pool, isNew); err != nil {
-				return err
-			}
-			serves = true
-		case refusal == nil && len(rivals) > 0:
-			refusal = fmt.Errorf("%s: %s; or first delete the network %s (kubectl ndev delete %s)",
-				node, o.Skipped, advice.Some(rivals), rivals[0])
-		case refusal == nil:
-			refusal = fmt.Errorf("%s: %s", node, o.Skipped)
+		if err := p.checkWritten(config, isNew); err != nil {
+			return err
 		}
 	}
-	if serves {
-		return nil
-	}
-	return fmt.Errorf("no node can provide the network %s; %w", p.Name, refusal)
+	return nil
 }
 
 // checkWritten looks at the pool of the network's devices, if someone has written it in the node's config.
-func (p *plan) checkWritten(config *nodeConfig, name string, isNew bool) error {
+func (p *plan) checkWritten(config *nodeConfig, isNew bool) error {
 	var all []string
 	var pool *v2alpha1.CiliumNetworkDriverDevicePoolConfig
 	for i, written := range config.Spec.Pools {
 		if p.port.In(written.Filter) >= poolfilter.Includes {
-			all = append(all, written.PoolName)
-		}
-		if written.PoolName == name {
-			pool = &config.Spec.Pools[i]
+			all, pool = append(all, written.PoolName), &config.Spec.Pools[i]
 		}
 	}
 	if pool == nil {
 		return nil
 	}
+	name := pool.PoolName
 	p.refusesNetRaw = p.refusesNetRaw || p.port.RefusesNetRaw(pool)
 	addsDevices := (p.port.IsParent() || p.wish.SRIOV != nil && p.wish.SRIOV.VfCount > 0) &&
 		!slices.Contains(serving.PoolStatus(config, name).PFs, resolve(p.port, defaultNIC(config)))
@@ -167,6 +121,7 @@ func (p *plan) checkWritten(config *nodeConfig, name string, isNew bool) error {
 	case len(all) > 1:
 		return fmt.Errorf("%s has the devices of %s in these pools: %s; to use only one, write a network with that pool "+
 			"and deviceClass: {}", config.Name, p.label(), strings.Join(all, ", "))
+	case len(*p.port.Names(pool.Filter)) == 0 && name != p.wish.Pool: // The agents refuse to widen such a pool.
 	case addsDevices && pool.Claims != v2alpha1.ClaimsNetworkOnly:
 		p.warnf("The pool %s offers %s to the claims of every namespace.", name, p.label())
 	}

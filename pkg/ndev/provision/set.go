@@ -107,7 +107,7 @@ func errNoNetwork(name string) error {
 
 // settable matches the flags of [describeSettings] that set can change, with their values.
 var settable = regexp.MustCompile(
-	` --((subnet|vlan|mtu|range|static-range|gateway|keep-on-eth0|namespaces) \S+|multicast|all-namespaces|allow-mac=\w+)`)
+	` --((subnet|vlan|mtu|range|static-range|gateway|keep-on-eth0|namespaces) \S+|multicast|all-namespaces|allow-\w+=\w+)`)
 
 // errOtherSettings recommends set only if that command can make the change.
 func errOtherSettings(name, have, want string) error {

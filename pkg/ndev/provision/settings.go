@@ -34,6 +34,8 @@ type Settings struct {
 	Gateways, Ranges, StaticRanges []string
 	// AllowMAC says whether pods may choose their MAC addresses.
 	AllowMAC *bool
+	// AllowInfrastructure says whether pods may act as DHCP servers and routers.
+	AllowInfrastructure *bool
 	// Multicast says whether multicasts and broadcasts use the network if their sender names no interface.
 	Multicast *bool
 	// KeepOnEth0 replaces the ranges that pods keep reaching through eth0.
@@ -67,6 +69,7 @@ func (s Settings) applyTo(spec *networkSpec) error {
 		return fmt.Errorf("--keep-on-eth0: %w", err)
 	}
 	spec.AllowChosenMAC = ptr.Deref(s.AllowMAC, spec.AllowChosenMAC)
+	spec.AllowInfrastructure = ptr.Deref(s.AllowInfrastructure, spec.AllowInfrastructure)
 	return nil
 }
 
@@ -151,7 +154,7 @@ func setGateways(spec *networkSpec, texts []string) error {
 		if err != nil {
 			return fmt.Errorf("%q is not an IP address", text)
 		}
-		subnet, err := subnetOf(spec, gateway)
+		subnet, err := subnetBehind(spec, gateway)
 		if err != nil {
 			return err
 		}
@@ -206,6 +209,16 @@ func defaultRouteOf(family netip.Addr) v2alpha1.NetworkRoute {
 }
 
 // subnetOf returns the subnet that contains the address. An IPv6 link-local address belongs to the first IPv6 subnet.
+// subnetBehind returns the subnet of a gateway. That may be outside of it, as for a /32, if no other subnet could be meant.
+func subnetBehind(spec *networkSpec, gateway netip.Addr) (*v2alpha1.NetworkSubnet, error) {
+	subnet, err := subnetOf(spec, gateway)
+	isOfFamily := func(s v2alpha1.NetworkSubnet) bool { return s.Prefix().Addr().Is4() == gateway.Is4() }
+	if i := slices.IndexFunc(spec.Subnets, isOfFamily); err != nil && i >= 0 && !slices.ContainsFunc(spec.Subnets[i+1:], isOfFamily) {
+		return &spec.Subnets[i], nil
+	}
+	return subnet, err
+}
+
 func subnetOf(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, address netip.Addr) (*v2alpha1.NetworkSubnet, error) {
 	for i := range spec.Subnets {
 		cidr := spec.Subnets[i].Prefix()

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
@@ -33,6 +32,10 @@ func pollInterval(nodes int) time.Duration { return time.Duration(200+5*nodes) *
 
 // quietTime is how long a node may take before the command says what it waits for.
 const quietTime = 20 * time.Second
+
+// healthDelay gives the agents time to report a faulty VF or NIC, which takes them 1.5 seconds. They report a faulty
+// parent at once.
+const healthDelay = 3 * time.Second
 
 // phase is how far a node has come.
 type phase string
@@ -86,7 +89,7 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 		case len(nodes[ready])+len(nodes[unavailable])+len(nodes[blocked]) == 0:
 			return fmt.Errorf("no node was ready after %s; check the agents, or raise --timeout", timeout)
 		}
-		if !confirmed && c.awaitTaints(ctx, p) {
+		if !confirmed && p.hasNewHardware && pause.For(ctx, healthDelay) {
 			confirmed = true
 			clear(results)
 			continue
@@ -95,17 +98,6 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 		c.summarize(p, nodes, len(results))
 		return nil
 	}
-}
-
-// awaitTaints gives the agents time to taint new VFs and NICs, and reports whether it has waited. An agent reports a
-// faulty parent at once.
-func (c *Cluster) awaitTaints(ctx context.Context, p *plan) bool {
-	const healthDelay = 3 * time.Second // A health condition takes effect after 1.5 seconds.
-	if p.port.IsParent() {
-		return false
-	}
-	published, err := c.judgeDevices(ctx, p)
-	return err == nil && len(published) > 0 && pause.For(ctx, healthDelay)
 }
 
 // reportNodes prints the results in these phases that it has not shown yet, with one line for nodes that are alike.
@@ -152,20 +144,12 @@ func (c *Cluster) poll(ctx context.Context, p *plan, results map[string]result) 
 	if err != nil {
 		return result{}, err
 	}
-	devices := sync.OnceValues(func() (map[string]result, error) { return c.judgeDevices(ctx, p) })
+	tainted := sync.OnceValue(func() map[string]string { return c.taintedByRules(ctx, p) })
 	for _, node := range p.nodes {
 		r := p.judge(cmp.Or(configs[node], &nodeConfig{}))
-		// The slices are large, so read them only for news. Deleting a pod would not help if a full NIC is also broken.
-		if r.phase == ready && results[node].phase != ready || r == p.full() {
-			published, err := devices()
-			switch device, found := published[node]; {
-			case err != nil:
-				return result{}, err
-			case found && device.phase != ready:
-				r = device
-			case !found && p.needsDevices():
-				r = result{waiting, "its agent has not published a device of " + p.port.NIC}
-			}
+		// The slices are large, so read them only for news.
+		if r.phase == ready && results[node].phase != ready && tainted()[node] != "" {
+			r = result{unavailable, tainted()[node]}
 		}
 		results[node] = r
 	}
@@ -184,6 +168,33 @@ func (c *Cluster) poll(ctx context.Context, p *plan, results map[string]result) 
 		}
 	}
 	return result{phase: ready}, nil
+}
+
+// taintedByRules returns a cause for each node on which all of the network's devices are tainted. No NodeConfig knows
+// the cluster's DeviceTaintRules. A user who cannot read them, or the slices, gets the nodes' own verdict.
+func (c *Cluster) taintedByRules(ctx context.Context, p *plan) map[string]string {
+	rules, _ := c.read.TaintRules(ctx)
+	if len(rules) == 0 {
+		return nil
+	}
+	causes := map[string]string{}
+	err := c.read.Slices(ctx, p.driver, "", func(slice *resourceapi.ResourceSlice) {
+		scheduling.ApplyTaints(&slice.Spec, rules)
+		node := ptr.Deref(slice.Spec.NodeName, "")
+		for _, d := range slice.Spec.Devices {
+			if cause, isSeen := causes[node]; isSeen && cause == "" || !supply.IsFor(&d, p.wish) {
+				continue
+			}
+			causes[node] = ""
+			if taint, found := supply.TaintTrouble(&d, nil); found {
+				causes[node] = taint.String()
+			}
+		}
+	})
+	if err != nil {
+		return nil
+	}
+	return causes
 }
 
 // judge derives a node's result from its NodeConfig.
@@ -206,10 +217,13 @@ func (p *plan) judge(n *nodeConfig) result {
 	case status.Skipped != "":
 		return result{failed, status.Skipped}
 	}
-	name, pool, pf := p.port.NIC, serving.PoolStatus(n, status.Pool), pfStatus(n, p.port.NIC)
-	nic, managed := serving.NICs(n, func(port poolfilter.Port) bool { return port == p.port }), serving.Managed(n, status.Pool)
+	own := wishes.PortOn(n, p.wish)
+	name, pool, pf := own.NIC, serving.PoolStatus(n, status.Pool), pfStatus(n, own.NIC)
+	nic, managed := serving.NICs(n, func(port poolfilter.Port) bool { return port == own }), serving.Managed(n, status.Pool)
 	wish := serving.WishOf(n, p.wish)
-	vlan := wish.VLANs.Judge(p.Spec.Vlan)
+	verdict := wish.Judge(&p.Spec)
+	p.refusesNetRaw = p.refusesNetRaw || supply.RefusesNetRaw(p.wish, wish)
+	p.hasNewHardware = p.hasNewHardware || !own.IsParent() && len(wish.NICs) > 0
 	switch cause := p.whyNoDevices(n, status); {
 	// A skipped PF keeps the VFs that it has, and a parent that exists is published despite its other settings.
 	case nic.State == serving.Failed && (pf.State == v2alpha1.PFFailed || !status.HasDevices):
@@ -224,28 +238,30 @@ func (p *plan) judge(n *nodeConfig) result {
 		return result{unavailable, managed.Detail}
 	case !status.HasDevices, p.wish.SRIOV != nil && pf.Entry == wishes.PFEntry && pf.VFs < p.wish.SRIOV.VfCount:
 		return result{waiting, "its agent has not published the devices yet"}
+	case verdict.Cause == serving.Misfit:
+		return result{failed, verdict.String()}
 	case p.Spec.DeviceClass.RDMA && wish.WithoutRDMA.State != serving.Serves:
 		return result{unavailable, fmt.Sprintf("%s. Before you create the network with that flag, run kubectl ndev delete %s",
 			wish.WithoutRDMA.Detail, p.Name)}
+	case verdict.Cause == serving.VLANBlocked:
+		return result{blocked, verdict.Detail}
+	case verdict.State == serving.Waiting:
+		return result{waiting, verdict.String()}
+	case verdict.State != serving.Serves:
+		return result{unavailable, supply.Advise(n, verdict).String()}
 	case supply.IsFull(pool):
-		return p.full()
-	case vlan.State != serving.Serves:
-		return result{blocked, vlan.Detail}
+		return result{unavailable, "other pods have all devices of " + name + "; delete one of them, or add devices"}
 	}
-	r := result{ready, fmt.Sprintf("%s is in the pool %s", p.label(), status.Pool)}
+	r := result{ready, wish.NIC(own) + " works"}
 	if name == v2alpha1.DefaultParent && len(status.PFs) == 1 {
-		r.message = fmt.Sprintf("%s has the default route, and is in the pool %s", status.PFs[0], status.Pool)
+		r.message = status.PFs[0] + " has the default route"
 	} else if p.wish.SRIOV != nil && pf.VFs > 0 {
 		r.message = fmt.Sprintf("%s has %d VFs, which all its networks share", name, pf.VFs)
 	}
-	if warning := cmp.Or(managed.Detail, vlan.Warning, status.Warning); warning != "" {
+	if warning := cmp.Or(managed.Detail, verdict.Warning); warning != "" {
 		r.message += ", but " + warning
 	}
 	return r
-}
-
-func (p *plan) full() result {
-	return result{unavailable, "other pods have all devices of " + p.port.NIC + "; delete one of them, or add devices"}
 }
 
 // whyNoDevices returns why a NIC whose settings are applied has no devices, or "".
@@ -279,43 +295,4 @@ func pfStatus(n *nodeConfig, name string) v2alpha1.PFStatus {
 		}
 	}
 	return v2alpha1.PFStatus{}
-}
-
-// needsDevices reports whether only a published device can show that the network works, and a NodeConfig cannot.
-func (p *plan) needsDevices() bool {
-	return p.wish.IPvlan != nil || p.Spec.DeviceClass.RDMA && !p.port.IsParent() ||
-		p.Spec.MTU != 0 && p.port.IsParent() || p.Spec.Vlan != 0 && p.wish.Bridge != nil
-}
-
-// judgeDevices returns the result of the NIC's best device, for each node that publishes one.
-func (c *Cluster) judgeDevices(ctx context.Context, p *plan) (map[string]result, error) {
-	results := map[string]result{}
-	rules, _ := c.read.TaintRules(ctx) // Only the wording of a result depends on them.
-	err := c.read.Slices(ctx, p.driver, "", func(slice *resourceapi.ResourceSlice) {
-		scheduling.ApplyTaints(&slice.Spec, rules)
-		node := ptr.Deref(slice.Spec.NodeName, "")
-		for _, d := range slice.Spec.Devices {
-			if results[node].phase != ready && supply.IsFor(&d, p.wish) {
-				results[node] = p.judgeDevice(&d)
-				p.refusesNetRaw = p.refusesNetRaw || supply.RefusesNetRaw(&d, p.wish)
-			}
-		}
-	})
-	if apierrors.IsForbidden(err) && !p.needsDevices() {
-		return results, nil
-	}
-	return results, err
-}
-
-func (p *plan) judgeDevice(d *resourceapi.Device) result {
-	if trouble, found := supply.Misfit(d, p.Spec.Vlan, &p.Spec); found {
-		return result{failed, trouble.String()}
-	}
-	if p.Spec.DeviceClass.RDMA && !ptr.Deref(d.Attributes["rdma"].BoolValue, false) {
-		return result{failed, p.port.NIC + " has no RDMA device; load the RDMA module of its driver, or leave out --rdma"}
-	}
-	if taint, found := supply.TaintTrouble(d, nil); found {
-		return result{unavailable, taint.String()}
-	}
-	return result{phase: ready}
 }

@@ -6,6 +6,7 @@
 package reach
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,6 +55,9 @@ type Side struct {
 	Reason  string  `json:"reason"`
 	// Policies allow the connection, or otherwise isolate the pod.
 	Policies []string `json:"policies,omitempty"`
+	// Rule names the first rule that allows the connection. NearestMiss describes one that almost allows it.
+	Rule        string `json:"rule,omitempty"`
+	NearestMiss string `json:"nearestMiss,omitempty"`
 	// Note is the message of the condition PolicyEnforced, if that is false.
 	Note string `json:"note,omitempty"`
 }
@@ -208,7 +212,7 @@ func (n names) byPolicies(d netpolicy.Direction, self, peer endpoint, to service
 			},
 		}
 	}
-	deciding := map[Verdict][]string{}
+	deciding, search := map[Verdict][]string{}, ruleSearch{direction: d, self: self, peer: peer, to: to}
 	for _, scope := range netpolicy.NewScope(self.policies, self.Network, n.attachments).Each() {
 		peers, _ := scope.Peers(members) // a refused scope has rules that allow nothing
 		rules, _ := scope.Rules(self.pod, peers)
@@ -224,6 +228,9 @@ func (n names) byPolicies(d netpolicy.Direction, self, peer endpoint, to service
 		case peer.claimsHidden && policy.SelectsPeers(d):
 			verdict = Unknown
 		}
+		if verdict != Unknown {
+			search.examine(scope, members)
+		}
 		deciding[verdict] = append(deciding[verdict], policy.Namespace+"/"+policy.Name)
 	}
 	hidden := "you may not read the labels of namespace " + peer.namespace
@@ -231,9 +238,9 @@ func (n names) byPolicies(d netpolicy.Direction, self, peer endpoint, to service
 		hidden = "a selector may match the other end"
 	}
 	for _, side := range []Side{
-		{Verdict: Allowed, Reason: "a rule matches"},
+		{Verdict: Allowed, Reason: "a rule matches", Rule: search.allowing},
 		{Verdict: Unknown, Reason: hidden},
-		{Verdict: Denied, Reason: "the pod is isolated and no rule matches"},
+		{Verdict: Denied, Reason: "the pod is isolated and no rule matches", NearestMiss: cmp.Or(search.forPeer, search.forPort)},
 	} {
 		if side.Policies = deciding[side.Verdict]; len(side.Policies) > 0 {
 			return side

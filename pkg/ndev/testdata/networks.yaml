@@ -39,7 +39,10 @@ spec:
 ---
 apiVersion: resource.k8s.io/v1
 kind: ResourceClaimTemplate
-metadata: {name: lan, namespace: default}
+metadata:
+  name: lan
+  namespace: default
+  annotations: {networkdriver.cilium.io/network: '{"vlans":[30],"subnets":["192.168.178.0/24"],"mtu":1400}'}
 spec: {spec: {devices: {requests: [{name: net, exactly: {deviceClassName: lan.networkdriver.cilium.io}}]}}}
 ---
 apiVersion: cilium.io/v2alpha1

@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package agents finds the driver's agents, whether they run alone or inside Cilium, and gets frames from them through
+// the API server's exec.
+package agents
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/go-logr/logr"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/kubernetes/scheme"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/remotecommand"
+
+	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/k8s/client/hostapi"
+	"github.com/cilium/networkdriver/pkg/problem"
+	"github.com/cilium/networkdriver/pkg/traffic"
+)
+
+const (
+	// Selector has the labels of the driver's own agents, and CiliumSelector those of Cilium's.
+	Selector       = "app.kubernetes.io/name=cilium-network-driver,app.kubernetes.io/component=agent"
+	CiliumSelector = "k8s-app=cilium"
+	// InsideAnnotation is on Cilium's pods and their template while the driver runs inside them.
+	InsideAnnotation = "networkdriver.cilium.io/config-checksum"
+	// DebugCommand is the debug program in the driver's own image.
+	DebugCommand = "cilium-dbg"
+
+	container = "cilium-agent"
+)
+
+// Cluster reaches the agents with the caller's permissions.
+type Cluster struct {
+	Config *rest.Config
+	Kube   kubernetes.Interface
+	// Namespace is that of the agents. If it is empty, all namespaces are searched.
+	Namespace string
+}
+
+type agent struct{ namespace, name, program string }
+
+func needsExec(err error) error {
+	return problem.Errorf("frames come from the node's agent, so you need the right to exec into its pod: %w", err).
+		Fix("get list on pods, and create and get on pods/exec, in the agents' namespace, and pass that as --agent-namespace")
+}
+
+func (c Cluster) find(ctx context.Context, node string) (agent, error) {
+	var found []agent
+	for selector, program := range map[string]string{Selector: DebugCommand, CiliumSelector: hostapi.DebugCommand} {
+		pods, err := c.Kube.CoreV1().Pods(c.Namespace).List(ctx,
+			metav1.ListOptions{LabelSelector: selector, FieldSelector: "spec.nodeName=" + node})
+		if apierrors.IsForbidden(err) {
+			return agent{}, needsExec(err)
+		} else if err != nil {
+			return agent{}, fmt.Errorf("find the agent of node %s: %w", node, err)
+		}
+		for _, pod := range pods.Items {
+			// A tenant can give a pod the same labels, but not the node's network.
+			if pod.Spec.HostNetwork && pod.Status.Phase == corev1.PodRunning && pod.DeletionTimestamp == nil &&
+				(selector == Selector || metav1.HasAnnotation(pod.ObjectMeta, InsideAnnotation)) {
+				found = append(found, agent{pod.Namespace, pod.Name, program})
+			}
+		}
+	}
+	switch len(found) {
+	case 0:
+		return agent{}, problem.Errorf("node %s has no running agent", node).Fix("check it with kubectl describe ndnc %s", node)
+	case 1:
+		return found[0], nil
+	}
+	return agent{}, problem.Errorf("%d pods on node %s have the labels of an agent", len(found), node).
+		Fix("pass --agent-namespace, or wait for the end of the agents' update")
+}
+
+// Tap passes the batches of a node's stream to visit, up to the last one, an error, or the end of the context.
+func (c Cluster) Tap(ctx context.Context, node string, request traffic.Request, visit func(traffic.Batch) error) error {
+	a, err := c.find(ctx, node)
+	if err != nil {
+		return err
+	}
+	argument, err := json.Marshal(request)
+	if err != nil {
+		return err
+	}
+	url := c.Kube.CoreV1().RESTClient().Get().Namespace(a.namespace).Resource("pods").Name(a.name).SubResource("exec").
+		VersionedParams(&corev1.PodExecOptions{
+			Container: container, Command: []string{a.program, "networkdriver", "tap", string(argument)},
+			Stdin: true, Stdout: true, Stderr: true,
+		}, scheme.ParameterCodec).URL()
+	executor, err := remotecommand.NewWebSocketExecutor(c.Config, http.MethodGet, url.String())
+	if err != nil {
+		return err
+	}
+	// The executor would log the end of a stream that the caller has stopped as three errors.
+	ctx, cancel := context.WithCancel(logr.NewContext(ctx, logr.Discard()))
+	defer cancel()
+	stream, stdout := io.Pipe()
+	defer stream.Close()
+	go func() {
+		var stderr bytes.Buffer
+		err := executor.StreamWithContext(ctx, remotecommand.StreamOptions{Stdin: heartbeats{ctx}, Stdout: stdout, Stderr: &stderr})
+		if ctx.Err() != nil { // The buffer may still be in use.
+			err = ctx.Err()
+		} else if err != nil {
+			err = a.explain(err, stderr.String())
+		}
+		stdout.CloseWithError(err)
+	}()
+	err = traffic.Read(stream, visit)
+	if errors.Is(err, traffic.ErrCutOff) {
+		return fmt.Errorf("pod %s/%s: %w", a.namespace, a.name, err)
+	}
+	return err
+}
+
+func (a agent) explain(err error, stderr string) error {
+	stderr = strings.TrimPrefix(strings.TrimSpace(stderr), "Error: ")
+	switch {
+	case strings.Contains(stderr, `unknown command "tap"`):
+		return problem.Errorf("the agent in pod %s/%s is too old to capture", a.namespace, a.name).Fix("upgrade the driver")
+	case stderr != "":
+		return errors.New(stderr)
+	case strings.Contains(strings.ToLower(err.Error()), "forbidden"): // A failed upgrade keeps only the status' text.
+		return needsExec(err)
+	}
+	return fmt.Errorf("run %s in pod %s/%s: %w", a.program, a.namespace, a.name, err)
+}
+
+// heartbeats is the standard input that tells the debug program that its client is still there.
+type heartbeats struct{ ctx context.Context }
+
+func (h heartbeats) Read(p []byte) (int, error) {
+	if !pause.For(h.ctx, traffic.HeartbeatInterval) {
+		return 0, io.EOF
+	}
+	return copy(p, "\n"), nil
+}

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package capture writes an agent's stream of frames as pcapng.
+package capture
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/gopacket/gopacket"
+	"github.com/gopacket/gopacket/layers"
+	"github.com/gopacket/gopacket/pcapgo"
+
+	"github.com/cilium/networkdriver/pkg/traffic"
+)
+
+// ErrEnough ends a capture that has its number of frames.
+var ErrEnough = errors.New("the capture has enough frames")
+
+// Writer writes one stream.
+type Writer struct {
+	// Open is called for the first batch, so that a refused capture overwrites no file.
+	Open       func() (io.Writer, error)
+	SnapLength int
+	// Limit is the number of frames to write, or 0.
+	Limit uint64
+
+	// Frames counts those that were written, of which the rules have dropped Dropped.
+	Frames, Dropped, Missed uint64
+
+	file *pcapgo.NgWriter
+}
+
+// Write flushes each batch, so that a reader at the end of a pipe shows it at once.
+func (w *Writer) Write(b traffic.Batch) error {
+	for _, i := range b.Interfaces {
+		if err := w.addInterface(i); err != nil {
+			return err
+		}
+	}
+	if w.file == nil {
+		return errors.New("the agent's stream has no interface")
+	}
+	w.Missed += b.Missed
+	for _, f := range b.Frames {
+		if err := w.writeFrame(f); err != nil {
+			return err
+		}
+		if w.Frames == w.Limit {
+			return cmp.Or(w.file.Flush(), ErrEnough)
+		}
+	}
+	return w.file.Flush()
+}
+
+func (w *Writer) addInterface(i traffic.Interface) error {
+	const nanoseconds = 9
+	description := pcapgo.NgInterface{
+		Name: i.Name, Description: i.Name + " of pod " + i.Pod, OS: "Linux",
+		LinkType: layers.LinkTypeEthernet, SnapLength: uint32(w.SnapLength), TimestampResolution: nanoseconds,
+	}
+	if w.file != nil {
+		_, err := w.file.AddInterface(description)
+		return err
+	}
+	out, err := w.Open()
+	if err == nil {
+		w.file, err = pcapgo.NewNgWriterInterface(out, description,
+			pcapgo.NgWriterOptions{SectionInfo: pcapgo.NgSectionInfo{Application: "kubectl ndev capture"}})
+	}
+	return err
+}
+
+func (w *Writer) writeFrame(f traffic.Frame) error {
+	options := pcapgo.NgPacketOptions{Flags: &pcapgo.NgEpbFlags{Direction: pcapgo.NgEpbFlagDirectionInbound}}
+	if f.Outgoing {
+		options.Flags.Direction = pcapgo.NgEpbFlagDirectionOutbound
+	}
+	if w.Frames++; f.Dropped != 0 {
+		w.Dropped++
+		options.Comments = []string{fmt.Sprintf("DROPPED %s, because %s", f.Dropped, f.Dropped.Why())}
+	}
+	return w.file.WritePacketWithOptions(gopacket.CaptureInfo{
+		Timestamp: time.Unix(0, f.UnixNano), CaptureLength: len(f.Data), Length: f.Length, InterfaceIndex: f.Interface,
+	}, f.Data, options)
+}

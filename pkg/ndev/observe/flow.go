@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package observe turns agents' streams of headers into flows, and into a table of peers.
+package observe
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gopacket/gopacket"
+	"github.com/gopacket/gopacket/layers"
+
+	"github.com/cilium/networkdriver/pkg/traffic"
+)
+
+// The verdicts of a [Flow].
+const Forwarded, Dropped = "FORWARDED", "DROPPED"
+
+// Flow is the first frame of a conversation, or a dropped frame.
+type Flow struct {
+	Time time.Time `json:"time"`
+	// Pod, Interface and Network say where the frame was seen.
+	Pod       string `json:"pod"`
+	Interface string `json:"interface"`
+	Network   string `json:"network,omitempty"`
+	Verdict   string `json:"verdict"`
+	// Cause, Why and Fix explain a drop.
+	Cause string `json:"cause,omitempty"`
+	Why   string `json:"why,omitempty"`
+	Fix   string `json:"fix,omitempty"`
+	// Earlier is true for an example that the kernel has kept from before the command began.
+	Earlier     bool   `json:"earlier,omitempty"`
+	Source      End    `json:"source"`
+	Destination End    `json:"destination"`
+	Protocol    string `json:"protocol"`
+	VLAN        uint16 `json:"vlan,omitempty"`
+	// Details are the flags of TCP, or the type of an ICMP or ARP message.
+	Details string `json:"details,omitempty"`
+}
+
+// End is one end of a [Flow].
+type End struct {
+	// Address is an IP address or a MAC address.
+	Address string `json:"address"`
+	Port    uint16 `json:"port,omitempty"`
+	Pod     string `json:"pod,omitempty"`
+}
+
+func (e End) String() string {
+	switch {
+	case e.Port == 0 && e.Pod != "":
+		return e.Pod
+	case e.Port == 0:
+		return e.Address
+	case e.Pod != "":
+		return e.Pod + ":" + strconv.Itoa(int(e.Port))
+	}
+	return net.JoinHostPort(e.Address, strconv.Itoa(int(e.Port)))
+}
+
+// String returns the flow as one line.
+func (f Flow) String() string {
+	summary, verdict := strings.TrimSpace(f.Protocol+" "+f.Details), strings.TrimSpace(f.Verdict+" "+f.Cause)
+	if f.VLAN != 0 {
+		summary += fmt.Sprint(", VLAN ", f.VLAN)
+	}
+	if f.Earlier {
+		summary += ", earlier"
+	}
+	return fmt.Sprintf("%s [%s %s] %s -> %s %s (%s)", f.Time.Format(time.StampMilli), f.Pod, f.Interface,
+		f.Source, f.Destination, verdict, summary)
+}
+
+func (f *Flow) setCause(cause traffic.Cause) {
+	if f.Verdict = Forwarded; cause != 0 {
+		f.Verdict, f.Cause, f.Why, f.Fix = Dropped, cause.String(), cause.Why(), cause.Fix()
+	}
+}
+
+func flowOfExample(e traffic.Example) Flow {
+	f := Flow{
+		Time: e.Last, Earlier: true, Source: End{Address: e.Source}, Destination: End{Address: e.Destination, Port: e.Port},
+		Protocol: etherTypeName(layers.EthernetType(e.EtherType)), VLAN: e.VLAN,
+	}
+	if e.Protocol != 0 {
+		f.Protocol = protocolName(layers.IPProtocol(e.Protocol))
+	}
+	f.setCause(e.Cause)
+	return f
+}
+
+func etherTypeName(t layers.EthernetType) string {
+	if name := t.String(); !strings.HasPrefix(name, "Unknown") {
+		return name
+	}
+	return fmt.Sprintf("EtherType 0x%04x", uint16(t))
+}
+
+func protocolName(p layers.IPProtocol) string {
+	if name := p.String(); !strings.HasPrefix(name, "Unknown") {
+		return name
+	}
+	return fmt.Sprint("IP protocol ", uint8(p))
+}
+
+// flowOfFrame decodes as many headers as are valid. The frame ends with them, so an error at its end is usual.
+func flowOfFrame(frame traffic.Frame) Flow {
+	f := Flow{Time: time.Unix(0, frame.UnixNano), Protocol: "Ethernet"}
+	f.setCause(frame.Dropped)
+	between := func(source, destination []byte) {
+		from, isIP := netip.AddrFromSlice(source)
+		if to, _ := netip.AddrFromSlice(destination); isIP && frame.Dropped != traffic.ForeignMAC {
+			f.Source.Address, f.Destination.Address = from.String(), to.String()
+		}
+	}
+	onPorts := func(protocol string, source, destination uint16) {
+		if f.Protocol = protocol; frame.Dropped != traffic.ForeignMAC {
+			f.Source.Port, f.Destination.Port = source, destination
+		}
+	}
+	for _, layer := range gopacket.NewPacket(frame.Data, layers.LayerTypeEthernet, gopacket.NoCopy).Layers() {
+		switch l := layer.(type) {
+		case *layers.Ethernet:
+			f.Source.Address, f.Destination.Address, f.Protocol = l.SrcMAC.String(), l.DstMAC.String(), etherTypeName(l.EthernetType)
+		case *layers.Dot1Q:
+			f.VLAN, f.Protocol = l.VLANIdentifier, etherTypeName(l.Type)
+		case *layers.ARP:
+			between(l.SourceProtAddress, l.DstProtAddress)
+			f.Details = map[uint16]string{layers.ARPRequest: "request", layers.ARPReply: "reply"}[l.Operation]
+		case *layers.IPv4:
+			between(l.SrcIP, l.DstIP)
+			f.Protocol = protocolName(l.Protocol)
+		case *layers.IPv6:
+			between(l.SrcIP, l.DstIP)
+			f.Protocol = protocolName(l.NextHeader)
+		case *layers.TCP:
+			onPorts("TCP", uint16(l.SrcPort), uint16(l.DstPort))
+			f.Details = flagsOf(l)
+		case *layers.UDP:
+			onPorts("UDP", uint16(l.SrcPort), uint16(l.DstPort))
+		case *layers.SCTP:
+			onPorts("SCTP", uint16(l.SrcPort), uint16(l.DstPort))
+		case *layers.ICMPv4:
+			f.Details = l.TypeCode.String()
+		case *layers.ICMPv6:
+			f.Protocol, f.Details = "ICMPv6", l.TypeCode.String()
+		}
+	}
+	return f
+}
+
+func flagsOf(tcp *layers.TCP) string {
+	var flags []string
+	for n, isSet := range []bool{tcp.SYN, tcp.ACK, tcp.FIN, tcp.RST, tcp.PSH} {
+		if isSet {
+			flags = append(flags, [...]string{"SYN", "ACK", "FIN", "RST", "PSH"}[n])
+		}
+	}
+	return "Flags: " + strings.Join(flags, ", ")
+}
