@@ -190,7 +190,7 @@ rules:
   verbs: [list, watch]
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdriverpeersets]
-  verbs: [list, watch, create, update, delete]
+  verbs: [get, list, watch, create, update, delete]
 - apiGroups: [""]
   resources: [pods, namespaces]
   verbs: [list, watch]

@@ -108,6 +108,7 @@ func TestAPIGitOps(t *testing.T) {
 	g.report("works-2", serves(1))
 
 	t.Run("Classes", func(t *testing.T) { (&gitOps{g.cluster, t, g.checks}).testClasses() })
+	t.Run("Teams", func(t *testing.T) { (&gitOps{g.cluster, t, g.checks}).testTeams() })
 	t.Run("Unowned", func(t *testing.T) { (&gitOps{g.cluster, t, g.checks}).testUnowned() })
 	t.Run("Rails", func(t *testing.T) { (&gitOps{g.cluster, t, g.checks}).testRails() })
 	t.Run("HelmWait", g.testHelmWait)

@@ -63,6 +63,8 @@ admissionPolicies:
   fixedAddresses: true
   # Reject a new pod that has both nodeName and the limit of a network, because it would run without that network.
   nodeName: true
+  # Reject a claim or a pod that requests a network which its namespace may not join, so that it holds no device.
+  namespaces: true
 
 # Create OpenShift's SecurityContextConstraints for the agent and the operator.
 securityContextConstraints: false
@@ -277,6 +279,8 @@ multusAnnotations:
 networkPolicy:
   # Bring the CRD of MultiNetworkPolicy. Policies are enforced wherever that CRD exists, also without this value.
   enabled: false
+  # Let the roles view, edit and admin read or manage the MultiNetworkPolicies of their namespace.
+  aggregateToDefaultRoles: false
   # With enabled, install that CRD unless the cluster has it. Argo CD and `helm template` cannot see an
   # existing CRD and would overwrite it, so set this to false there if something else installs that CRD.
   installCRD: true

@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 spec:
   maxUnavailable: 1
@@ -29,9 +29,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 ---
 apiVersion: v1
@@ -43,9 +43,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 ---
 # The agent's flags, one key per flag.
@@ -58,9 +58,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "false"
@@ -89,9 +89,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 data:
   debug: "false"
@@ -117,9 +117,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -195,9 +195,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -215,9 +215,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -225,7 +225,7 @@ rules:
   verbs: [list, watch]
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdriverpeersets]
-  verbs: [list, watch, create, update, delete]
+  verbs: [get, list, watch, create, update, delete]
 - apiGroups: [""]
   resources: [pods, namespaces]
   verbs: [list, watch]
@@ -245,9 +245,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [cilium.io]
@@ -314,9 +314,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -346,9 +346,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -393,9 +393,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -414,9 +414,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -435,9 +435,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -456,9 +456,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -477,9 +477,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -500,9 +500,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [events.k8s.io]
@@ -519,9 +519,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [coordination.k8s.io]
@@ -548,9 +548,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -570,9 +570,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -592,9 +592,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -645,7 +645,7 @@ spec:
           type: spc_t
       initContainers:
       - name: install-gate-hook
-        image: "localhost/cilium/network-driver-agent:0.11.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.12.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/install-cni]
         terminationMessagePolicy: FallbackToLogsOnError
@@ -664,7 +664,7 @@ spec:
           mountPath: /host/gate-hook
       containers:
       - name: cilium-agent
-        image: "localhost/cilium/network-driver-agent:0.11.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.12.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-agent]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -883,9 +883,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 spec:
   replicas: 2
@@ -940,7 +940,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: cilium-operator
-        image: "localhost/cilium/network-driver-operator:0.11.0-dev"
+        image: "localhost/cilium/network-driver-operator:0.12.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-operator]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -1028,9 +1028,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1069,9 +1069,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1107,9 +1107,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1157,9 +1157,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1212,9 +1212,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -1282,9 +1282,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1305,6 +1305,63 @@ spec:
       --set crds.networkDriver=true --take-ownership --server-side=true --force-conflicts
       (with Helm 3, omit the last two flags)
 ---
+# The scheduler allocates a device before the agent checks the claim, so a refused pod would hold that device. The
+# operator writes the networks' selectors into one parameter, because each parameter costs every request CPU time. The
+# agent still decides, so whatever this policy does not know passes.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cilium-network-driver-namespaces
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "nics"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
+spec:
+  failurePolicy: Ignore
+  paramKind: {apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverPeerSet}
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [resource.k8s.io]
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [resourceclaims]
+    - apiGroups: [""]
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [pods]
+  variables:
+  - name: spec
+    expression: dyn(object).spec
+  # These are lists of lists of class names. A limit stands for its class.
+  - name: classes
+    expression: >-
+      has(variables.spec.containers) ?
+      (variables.spec.containers + variables.spec.?initContainers.orValue([])).map(c, c.?resources.?limits.orValue({})).
+        map(limits, limits.filter(name, name.contains('networkdriver.cilium.io') && string(limits[name]) != '0').
+        map(name, name.startsWith('networkdriver.cilium.io/') ? name.split('/')[1] + '.networkdriver.cilium.io' :
+        name.replace('deviceclass.resource.kubernetes.io/', ''))) :
+      variables.spec.?devices.?requests.orValue([]).
+        map(r, (has(r.exactly) ? [r.exactly] : r.?firstAvailable.orValue([])).map(one, one.deviceClassName))
+  - name: labels
+    expression: namespaceObject.metadata.?labels.orValue({})
+  # The annotation CLASS/namespaces has terms of the form KEY:OPERATOR:VALUES, separated by spaces.
+  - name: refused
+    expression: >-
+      variables.classes.map(classes, classes.filter(class,
+        params.metadata.?annotations[?(class + '/namespaces')].orValue('').split(' ').exists(term, term != '' &&
+        [term.split(':')].exists(t, (t[1] in ['In', 'Exists']) != (t[0] in variables.labels &&
+        (t[1] in ['Exists', 'DoesNotExist'] || variables.labels[t[0]] in t[2].split(','))))))).
+        filter(classes, size(classes) > 0)
+  validations:
+  - expression: size(variables.refused) == 0
+    reason: Forbidden
+    messageExpression: >-
+      'namespace ' + namespaceObject.metadata.name + ' may not join network ' + variables.refused[0][0].split('.')[0] +
+      '; request another network, or ask an administrator to let its namespaceSelector select this namespace'
+---
 # Running pods keep their settings and stay ready, so nothing else shows that a change has split their network.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -1314,9 +1371,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1355,7 +1412,8 @@ spec:
   validations:
   - expression: size(variables.changed) == 0
     messageExpression: >-
-      'any running pods keep their ' + variables.changed.join(' and ') + ', so they may not reach new pods; ' +
+      'this is only a warning, and the change is accepted: any running pods keep their ' +
+      variables.changed.join(' and ') + ', so they may not reach new pods; ' +
       'recreate the pods that "kubectl ndev describe ' + object.metadata.name + ' -A" lists'
 ---
 # RBAC grants the operator these resources in all namespaces. This policy limits it to the objects with its labels, and
@@ -1368,9 +1426,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -1432,9 +1490,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1773,9 +1831,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1816,9 +1874,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1849,9 +1907,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1889,9 +1947,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -1938,9 +1996,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -1988,9 +2046,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -2016,9 +2074,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceslices
@@ -2032,9 +2090,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-nodes
@@ -2048,9 +2106,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-addresses
@@ -2064,9 +2122,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceclaims
@@ -2080,9 +2138,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-classes
@@ -2096,11 +2154,27 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-configs
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cilium-network-driver-namespaces
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "nics"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
+spec:
+  policyName: cilium-network-driver-namespaces
+  paramRef: {name: namespace-selectors, parameterNotFoundAction: Allow}
   validationActions: [Deny]
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -2111,9 +2185,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-network-changes
   validationActions: [Warn]
@@ -2126,9 +2200,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-operator
@@ -2142,9 +2216,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-parameters
   validationActions: [Deny]
@@ -2157,9 +2231,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-pools
   validationActions: [Warn]
@@ -2172,9 +2246,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-fixed-addresses
   validationActions: [Warn]
@@ -2187,9 +2261,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-node-name
   validationActions: [Deny]
@@ -2202,9 +2276,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-node-name-classes
   paramRef:
@@ -2221,9 +2295,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-node-name-converted
   paramRef:
@@ -2240,9 +2314,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "nics"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-node-name-skipped
   validationActions: [Warn]

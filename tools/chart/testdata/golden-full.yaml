@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 spec:
   maxUnavailable: 1
@@ -29,9 +29,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
   annotations:
     example.com/owner: net
@@ -45,9 +45,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
   annotations:
     example.com/owner: net
@@ -62,9 +62,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 type: Opaque
 ---
@@ -78,9 +78,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "true"
@@ -109,9 +109,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     grafana_dashboard: "1"
   annotations:
     grafana_folder: Network
@@ -1012,6 +1012,74 @@ data:
          }
         }
        ]
+      },
+      {
+       "id": 23,
+       "type": "timeseries",
+       "title": "Dropped packets by cause",
+       "description": "Packets that the driver's rules drop in pods. kubectl ndev pod and kubectl ndev observe show whose they are.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 12,
+        "x": 0,
+        "y": 80
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "pps",
+         "min": 0
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "sum by (cause) (rate(cilium_networkdriver_dropped_packets_total{node=~\"$node\"}[$__rate_interval]))",
+         "legendFormat": "{{cause}}",
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         }
+        }
+       ]
+      },
+      {
+       "id": 24,
+       "type": "timeseries",
+       "title": "Total traffic",
+       "description": "Bytes on the interfaces that the driver has given to pods.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 12,
+        "x": 12,
+        "y": 80
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "Bps",
+         "min": 0
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "sum by (direction) (rate(cilium_networkdriver_traffic_bytes_total{node=~\"$node\"}[$__rate_interval]))",
+         "legendFormat": "{{direction}}",
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         }
+        }
+       ]
       }
      ]
     }
@@ -1026,9 +1094,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 data:
   debug: "true"
@@ -1059,9 +1127,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -1141,9 +1209,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -1161,9 +1229,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -1171,7 +1239,7 @@ rules:
   verbs: [list, watch]
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdriverpeersets]
-  verbs: [list, watch, create, update, delete]
+  verbs: [get, list, watch, create, update, delete]
 - apiGroups: [""]
   resources: [pods, namespaces]
   verbs: [list, watch]
@@ -1191,9 +1259,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [resource.k8s.io]
@@ -1208,9 +1276,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1258,9 +1326,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [cilium.io]
@@ -1327,9 +1395,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1359,9 +1427,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -1406,9 +1474,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1427,9 +1495,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1448,9 +1516,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1470,9 +1538,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1491,9 +1559,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1512,9 +1580,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1533,9 +1601,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1554,9 +1622,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1576,9 +1644,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1600,9 +1668,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [events.k8s.io]
@@ -1619,9 +1687,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [coordination.k8s.io]
@@ -1648,9 +1716,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1670,9 +1738,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1692,9 +1760,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1714,9 +1782,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 spec:
   clusterIP: None
@@ -1739,9 +1807,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 spec:
   clusterIP: None
@@ -1764,9 +1832,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 spec:
   selector:
@@ -1787,9 +1855,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -2123,9 +2191,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 spec:
   replicas: 3
@@ -2270,9 +2338,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 webhooks:
 - name: multus-claims.networkdriver.cilium.io
@@ -2359,9 +2427,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
     release: prometheus
 spec:
@@ -2387,9 +2455,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
     release: prometheus
 spec:
@@ -2415,9 +2483,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     release: prometheus
 spec:
   groups:
@@ -2612,9 +2680,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
     release: prometheus
 spec:
@@ -2640,9 +2708,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
     release: prometheus
 spec:
@@ -2669,9 +2737,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2710,9 +2778,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2748,9 +2816,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2798,9 +2866,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2853,9 +2921,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -2923,9 +2991,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -2946,6 +3014,63 @@ spec:
       --set crds.networkDriver=true --take-ownership --server-side=true --force-conflicts
       (with Helm 3, omit the last two flags)
 ---
+# The scheduler allocates a device before the agent checks the claim, so a refused pod would hold that device. The
+# operator writes the networks' selectors into one parameter, because each parameter costs every request CPU time. The
+# agent still decides, so whatever this policy does not know passes.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cilium-network-driver-namespaces
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
+spec:
+  failurePolicy: Ignore
+  paramKind: {apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverPeerSet}
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [resource.k8s.io]
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [resourceclaims]
+    - apiGroups: [""]
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [pods]
+  variables:
+  - name: spec
+    expression: dyn(object).spec
+  # These are lists of lists of class names. A limit stands for its class.
+  - name: classes
+    expression: >-
+      has(variables.spec.containers) ?
+      (variables.spec.containers + variables.spec.?initContainers.orValue([])).map(c, c.?resources.?limits.orValue({})).
+        map(limits, limits.filter(name, name.contains('networkdriver.cilium.io') && string(limits[name]) != '0').
+        map(name, name.startsWith('networkdriver.cilium.io/') ? name.split('/')[1] + '.networkdriver.cilium.io' :
+        name.replace('deviceclass.resource.kubernetes.io/', ''))) :
+      variables.spec.?devices.?requests.orValue([]).
+        map(r, (has(r.exactly) ? [r.exactly] : r.?firstAvailable.orValue([])).map(one, one.deviceClassName))
+  - name: labels
+    expression: namespaceObject.metadata.?labels.orValue({})
+  # The annotation CLASS/namespaces has terms of the form KEY:OPERATOR:VALUES, separated by spaces.
+  - name: refused
+    expression: >-
+      variables.classes.map(classes, classes.filter(class,
+        params.metadata.?annotations[?(class + '/namespaces')].orValue('').split(' ').exists(term, term != '' &&
+        [term.split(':')].exists(t, (t[1] in ['In', 'Exists']) != (t[0] in variables.labels &&
+        (t[1] in ['Exists', 'DoesNotExist'] || variables.labels[t[0]] in t[2].split(','))))))).
+        filter(classes, size(classes) > 0)
+  validations:
+  - expression: size(variables.refused) == 0
+    reason: Forbidden
+    messageExpression: >-
+      'namespace ' + namespaceObject.metadata.name + ' may not join network ' + variables.refused[0][0].split('.')[0] +
+      '; request another network, or ask an administrator to let its namespaceSelector select this namespace'
+---
 # Running pods keep their settings and stay ready, so nothing else shows that a change has split their network.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -2955,9 +3080,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -2996,7 +3121,8 @@ spec:
   validations:
   - expression: size(variables.changed) == 0
     messageExpression: >-
-      'any running pods keep their ' + variables.changed.join(' and ') + ', so they may not reach new pods; ' +
+      'this is only a warning, and the change is accepted: any running pods keep their ' +
+      variables.changed.join(' and ') + ', so they may not reach new pods; ' +
       'recreate the pods that "kubectl ndev describe ' + object.metadata.name + ' -A" lists'
 ---
 # RBAC grants the operator these resources in all namespaces. This policy limits it to the objects with its labels, and
@@ -3009,9 +3135,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -3077,9 +3203,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -3418,9 +3544,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3461,9 +3587,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3494,9 +3620,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3534,9 +3660,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -3583,9 +3709,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -3633,9 +3759,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3661,9 +3787,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceslices
@@ -3677,9 +3803,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-nodes
@@ -3693,9 +3819,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-addresses
@@ -3709,9 +3835,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceclaims
@@ -3725,9 +3851,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-classes
@@ -3741,11 +3867,27 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-configs
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cilium-network-driver-namespaces
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
+spec:
+  policyName: cilium-network-driver-namespaces
+  paramRef: {name: namespace-selectors, parameterNotFoundAction: Allow}
   validationActions: [Deny]
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -3756,9 +3898,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-network-changes
   validationActions: [Warn]
@@ -3771,9 +3913,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-operator
@@ -3787,9 +3929,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-parameters
   validationActions: [Deny]
@@ -3802,9 +3944,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-pools
   validationActions: [Warn]
@@ -3817,9 +3959,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-fixed-addresses
   validationActions: [Warn]
@@ -3832,9 +3974,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-node-name
   validationActions: [Deny]
@@ -3847,9 +3989,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-node-name-classes
   paramRef:
@@ -3866,9 +4008,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-node-name-converted
   paramRef:
@@ -3885,9 +4027,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-node-name-skipped
   validationActions: [Warn]

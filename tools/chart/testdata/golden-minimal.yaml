@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "false"
@@ -38,9 +38,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -116,9 +116,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -138,9 +138,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -185,9 +185,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -206,9 +206,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -228,9 +228,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -274,7 +274,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: cilium-agent
-        image: "localhost/cilium/network-driver-agent:0.11.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.12.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-agent]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -371,6 +371,9 @@ spec:
         # accept_ra, which netlink cannot set.
         - name: proc-sys-net
           mountPath: /host/proc/sys/net
+        # The pins that keep the BPF program against AF_XDP attached while the agent is down.
+        - name: bpffs
+          mountPath: /host/sys/fs/bpf
         # The files that keep network managers off the driver's interfaces, and the managers' state of each interface.
         - name: udev-rules
           mountPath: /host/run/udev/rules.d
@@ -451,6 +454,10 @@ spec:
         hostPath:
           path: /proc/sys/net
           type: Directory
+      - name: bpffs
+        hostPath:
+          path: /sys/fs/bpf
+          type: Directory
       - name: udev-rules
         hostPath:
           path: /run/udev/rules.d
@@ -478,9 +485,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -510,9 +517,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -551,7 +558,8 @@ spec:
   validations:
   - expression: size(variables.changed) == 0
     messageExpression: >-
-      'any running pods keep their ' + variables.changed.join(' and ') + ', so they may not reach new pods; ' +
+      'this is only a warning, and the change is accepted: any running pods keep their ' +
+      variables.changed.join(' and ') + ', so they may not reach new pods; ' +
       'recreate the pods that "kubectl ndev describe ' + object.metadata.name + ' -A" lists'
 ---
 # A device is in one pool only, so the second of two pools with equal filters stays empty. That is easy to write when
@@ -564,9 +572,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -607,9 +615,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -640,9 +648,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -680,9 +688,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -729,9 +737,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -779,9 +787,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -807,9 +815,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-configs
   validationActions: [Deny]
@@ -822,9 +830,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-network-changes
   validationActions: [Warn]
@@ -837,9 +845,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-pools
   validationActions: [Warn]
@@ -852,9 +860,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-fixed-addresses
   validationActions: [Warn]
@@ -867,9 +875,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-node-name
   validationActions: [Deny]
@@ -882,9 +890,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-node-name-classes
   paramRef:
@@ -901,9 +909,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-node-name-converted
   paramRef:
@@ -920,9 +928,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.11.0-dev"
+    app.kubernetes.io/version: "0.12.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.11.0-dev
+    helm.sh/chart: cilium-network-driver-0.12.0-dev
 spec:
   policyName: cilium-network-driver-node-name-skipped
   validationActions: [Warn]

@@ -15,6 +15,23 @@
 {{ toYaml $crd }}
 {{- end }}
 {{- end }}
+{{- if (.Values.networkPolicy).aggregateToDefaultRoles }}
+{{- /* Kubernetes adds the rules of view to edit, and those of edit to admin. */}}
+{{- range $role, $verbs := dict "view" "get, list, watch" "edit" "create, update, patch, delete, deletecollection" }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: cilium-network-driver-policies-{{ $role }}
+  labels:
+    rbac.authorization.k8s.io/aggregate-to-{{ $role }}: "true"
+    {{- include "network-driver.labels" $ | nindent 4 }}
+rules:
+- apiGroups: [k8s.cni.cncf.io]
+  resources: [multi-networkpolicies]
+  verbs: [{{ $verbs }}]
+{{- end }}
+{{- end }}
 {{- range $component := ternary (list "agent" "operator") (list "agent") .Values.operator.enabled }}
 {{- $labels := include "network-driver.componentLabels" (dict "root" $ "component" $component) }}
 ---
@@ -33,7 +50,7 @@ rules:
 {{- if eq $component "agent" }}
   verbs: [get, list, watch]
 {{- else }}
-  verbs: [list, watch, create, update, delete]
+  verbs: [get, list, watch, create, update, delete]
 - apiGroups: [""]
   resources: [pods, namespaces]
   verbs: [list, watch]

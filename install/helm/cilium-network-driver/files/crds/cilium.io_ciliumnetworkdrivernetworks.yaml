@@ -145,10 +145,15 @@ spec:
                   allowChosenMAC lets claims and pod annotations choose a MAC address. A pod can then take the frames of another
                   host, such as the router.
                 type: boolean
+              allowInfrastructure:
+                description: |-
+                  allowInfrastructure lets pods serve or relay DHCP and DHCPv6, advertise routes, and send multicast queries. Their
+                  VLAN tags and source addresses are still checked.
+                type: boolean
               allowSpoofing:
                 description: |-
-                  allowSpoofing lets every pod send any VLAN tag and any source address, and advertise itself as a router. Pods that
-                  are privileged or have NET_ADMIN can do that anyway.
+                  allowSpoofing lets every pod send any frame, with any VLAN tag and any source address. Pods that are privileged or
+                  have NET_ADMIN can do that anyway.
                 type: boolean
               device:
                 description: |-
@@ -362,6 +367,17 @@ spec:
                           rule: self.all(key, key.size() > 0 && key.size() <= 317)
                     type: object
                     x-kubernetes-map-type: atomic
+                  otherIfNames:
+                    description: |-
+                      otherIfNames are further names for nodes whose NICs differ. A node that lacks ifName takes the first of these that
+                      it has, and keeps its choice while the network has pods there.
+                    items:
+                      maxLength: 127
+                      pattern: ^[!-"$-.0-9;-~]+$
+                      type: string
+                    maxItems: 8
+                    type: array
+                    x-kubernetes-list-type: atomic
                   podCapabilities:
                     description: |-
                       podCapabilities is as in a pool, but only for this network. The default is NetAdmin for sriov and nic, None for
@@ -376,8 +392,8 @@ spec:
                     type: boolean
                   pool:
                     description: |-
-                      pool names the NIC's pool, unless a config or an older network has given it one. The default is the kind and the
-                      NIC, such as macvlan-eth0.
+                      pool names the NIC's pool for classes and networks that list it, unless a config or another network has named it.
+                      The network's own pods do not depend on it. The default is the kind and the NIC, such as macvlan-eth0.
                     maxLength: 63
                     type: string
                     x-kubernetes-validations:
@@ -464,6 +480,14 @@ spec:
                 - fieldPath: .sriov.ifName
                   message: must name a PF, without a list of VFs
                   rule: '!has(self.sriov) || !self.sriov.ifName.contains(''#'')'
+                - fieldPath: .otherIfNames
+                  message: must name interfaces, and default is none
+                  rule: '!has(self.otherIfNames) || !(''default'' in self.otherIfNames)'
+                - fieldPath: .otherIfNames
+                  message: 'must be an interface name: 1 to 15 printable ASCII characters
+                    without space, ''/'' and '':'', not ''.'' or ''..'''
+                  rule: '!has(self.otherIfNames) || has(self.sriov) || has(self.nic)
+                    || self.otherIfNames.all(n, n.size() <= 15)'
               deviceClass:
                 description: |-
                   deviceClass makes the operator keep the DeviceClass NAME.networkdriver.cilium.io with the limit
@@ -1508,6 +1532,56 @@ spec:
             - fieldPath: .deviceClass.driver
               message: 'a VF with vfio-pci cannot get a lease: replace dhcp with subnets'
               rule: '!has(self.dhcp) || !self.?deviceClass.?driver.hasValue()'
+            - fieldPath: .vf
+              message: applies only to device.sriov
+              optionalOldSelf: true
+              rule: '!(has(self.device) && !has(self.device.sriov) && has(self.vf)
+                && (has(self.vf.trust) || has(self.vf.spoofCheck) || has(self.vf.linkState)
+                || has(self.vf.minTxRate) || has(self.vf.maxTxRate))) || oldSelf.hasValue()
+                && has(oldSelf.value().device) && !has(oldSelf.value().device.sriov)
+                && has(oldSelf.value().vf) && (has(oldSelf.value().vf.trust) || has(oldSelf.value().vf.spoofCheck)
+                || has(oldSelf.value().vf.linkState) || has(oldSelf.value().vf.minTxRate)
+                || has(oldSelf.value().vf.maxTxRate))'
+            - fieldPath: .device
+              message: vlanPriority and vlanProtocol apply only to device.sriov
+              optionalOldSelf: true
+              rule: '!(has(self.device) && !has(self.device.sriov) && (self.?vlanPriority.orValue(0)
+                != 0 || self.?vlanProtocol.orValue(''802.1Q'') != ''802.1Q'')) ||
+                oldSelf.hasValue() && has(oldSelf.value().device) && !has(oldSelf.value().device.sriov)
+                && (oldSelf.value().?vlanPriority.orValue(0) != 0 || oldSelf.value().?vlanProtocol.orValue(''802.1Q'')
+                != ''802.1Q'')'
+            - fieldPath: .partitionKey
+              message: applies only to pools of IPoIB children
+              optionalOldSelf: true
+              rule: '!(has(self.device) && has(self.partitionKey)) || oldSelf.hasValue()
+                && has(oldSelf.value().device) && has(oldSelf.value().partitionKey)'
+            - fieldPath: .interface
+              message: rings, channels, coalescing and busy polling apply only to
+                device.sriov and device.nic
+              optionalOldSelf: true
+              rule: '!(has(self.device) && !has(self.device.sriov) && !has(self.device.nic)
+                && has(self.interface) && (has(self.interface.rings) || has(self.interface.channels)
+                || has(self.interface.coalescing) || has(self.interface.napiDeferHardIRQs)
+                || has(self.interface.groFlushTimeout))) || oldSelf.hasValue() &&
+                has(oldSelf.value().device) && !has(oldSelf.value().device.sriov)
+                && !has(oldSelf.value().device.nic) && has(oldSelf.value().interface)
+                && (has(oldSelf.value().interface.rings) || has(oldSelf.value().interface.channels)
+                || has(oldSelf.value().interface.coalescing) || has(oldSelf.value().interface.napiDeferHardIRQs)
+                || has(oldSelf.value().interface.groFlushTimeout))'
+            - fieldPath: .deviceClass.clock
+              message: applies only to sriov and nic
+              optionalOldSelf: true
+              rule: '!(has(self.device) && !has(self.device.sriov) && !has(self.device.nic)
+                && self.?deviceClass.?clock.hasValue()) || oldSelf.hasValue() && has(oldSelf.value().device)
+                && !has(oldSelf.value().device.sriov) && !has(oldSelf.value().device.nic)
+                && oldSelf.value().?deviceClass.?clock.hasValue()'
+            - fieldPath: .device.ipvlan.mode
+              message: 'the mode L3 excludes dhcp and vlan: use L2'
+              optionalOldSelf: true
+              rule: '!(self.?device.?ipvlan.?mode.orValue(''L2'') == ''L3'' && (has(self.dhcp)
+                || self.?vlan.orValue(0) != 0)) || oldSelf.hasValue() && oldSelf.value().?device.?ipvlan.?mode.orValue(''L2'')
+                == ''L3'' && (has(oldSelf.value().dhcp) || oldSelf.value().?vlan.orValue(0)
+                != 0)'
           status:
             default:
               observedGeneration: -1
@@ -1617,7 +1691,7 @@ spec:
                 type: integer
               servingNodes:
                 description: servingNodes is the number of nodes that have healthy
-                  devices in the network's pools, whether free or in use.
+                  devices which suit the network, whether free or in use.
                 format: int32
                 minimum: 0
                 type: integer

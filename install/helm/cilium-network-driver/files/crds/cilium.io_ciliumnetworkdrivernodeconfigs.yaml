@@ -1108,6 +1108,47 @@ spec:
                       maxLength: 63
                       minLength: 1
                       type: string
+                    nics:
+                      description: nics describes the first 64 NICs of the pool's
+                        devices, which decides whether they suit a network.
+                      items:
+                        description: NICStatus describes the devices that one device
+                          manager has on one NIC.
+                        properties:
+                          fault:
+                            description: fault is set if none of the devices is healthy.
+                            type: string
+                          manager:
+                            description: manager is the device manager.
+                            type: string
+                          maxMTU:
+                            description: maxMTU is the MTU of a parent or a PF, which
+                              its devices cannot exceed.
+                            format: int32
+                            type: integer
+                          name:
+                            description: name is the name of the parent, the PF or
+                              the physical NIC.
+                            type: string
+                          noRDMA:
+                            description: noRDMA is true if the free devices have no
+                              RDMA device.
+                            type: boolean
+                          noVLANFiltering:
+                            description: noVLANFiltering is true for a bridge that
+                              does not separate VLANs.
+                            type: boolean
+                          nodeNIC:
+                            description: nodeNIC is true for an ipvlan parent that
+                              carries the node's own traffic.
+                            type: boolean
+                        required:
+                        - manager
+                        - name
+                        type: object
+                      maxItems: 64
+                      type: array
+                      x-kubernetes-list-type: atomic
                     pfs:
                       description: |-
                         pfs lists the first 64 PFs of the pool's devices. A PF whose devices disappear stays listed until the node config
@@ -1244,10 +1285,57 @@ spec:
                       description: hasDevices is true if the node has devices for
                         the wish.
                       type: boolean
+                    ifName:
+                      description: ifName is the name under which the rest of the
+                        status has the NIC. It is set if the wish has another name
+                        first.
+                      maxLength: 127
+                      type: string
                     key:
                       description: key is that of the wish.
                       maxLength: 63
                       type: string
+                    nics:
+                      description: nics describes the first 64 NICs of those devices,
+                        which decides whether they suit a network.
+                      items:
+                        description: NICStatus describes the devices that one device
+                          manager has on one NIC.
+                        properties:
+                          fault:
+                            description: fault is set if none of the devices is healthy.
+                            type: string
+                          manager:
+                            description: manager is the device manager.
+                            type: string
+                          maxMTU:
+                            description: maxMTU is the MTU of a parent or a PF, which
+                              its devices cannot exceed.
+                            format: int32
+                            type: integer
+                          name:
+                            description: name is the name of the parent, the PF or
+                              the physical NIC.
+                            type: string
+                          noRDMA:
+                            description: noRDMA is true if the free devices have no
+                              RDMA device.
+                            type: boolean
+                          noVLANFiltering:
+                            description: noVLANFiltering is true for a bridge that
+                              does not separate VLANs.
+                            type: boolean
+                          nodeNIC:
+                            description: nodeNIC is true for an ipvlan parent that
+                              carries the node's own traffic.
+                            type: boolean
+                        required:
+                        - manager
+                        - name
+                        type: object
+                      maxItems: 64
+                      type: array
+                      x-kubernetes-list-type: atomic
                     pfs:
                       description: pfs are the host interfaces that carry the traffic
                         of those devices.
@@ -1434,6 +1522,17 @@ spec:
                   required:
                   - ifName
                   type: object
+                otherIfNames:
+                  description: |-
+                    otherIfNames are further names for nodes whose NICs differ. A node that lacks ifName takes the first of these that
+                    it has, and keeps its choice while the network has pods there.
+                  items:
+                    maxLength: 127
+                    pattern: ^[!-"$-.0-9;-~]+$
+                    type: string
+                  maxItems: 8
+                  type: array
+                  x-kubernetes-list-type: atomic
                 podCapabilities:
                   description: |-
                     podCapabilities is as in a pool, but only for this network. The default is NetAdmin for sriov and nic, None for
@@ -1448,8 +1547,8 @@ spec:
                   type: boolean
                 pool:
                   description: |-
-                    pool names the NIC's pool, unless a config or an older network has given it one. The default is the kind and the
-                    NIC, such as macvlan-eth0.
+                    pool names the NIC's pool for classes and networks that list it, unless a config or another network has named it.
+                    The network's own pods do not depend on it. The default is the kind and the NIC, such as macvlan-eth0.
                   maxLength: 63
                   type: string
                   x-kubernetes-validations:

@@ -2,6 +2,8 @@
 {{- /* Copyright Authors of Cilium */ -}}
 {{- if include "network-driver.enabled" . }}
 {{- $pluginDirs := include "network-driver.pluginDirs" . | fromYaml }}
+{{- /* With these two, the agent reaches the node's BPF file system through /proc/1/root, also one that is mounted later. */}}
+{{- $mountsBPF := not (and .Values.agent.hostPID (has "SYS_PTRACE" .Values.agent.capabilities)) }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -208,6 +210,11 @@ spec:
         # accept_ra, which netlink cannot set.
         - name: proc-sys-net
           mountPath: /host/proc/sys/net
+        {{- if $mountsBPF }}
+        # The pins that keep the BPF program against AF_XDP attached while the agent is down.
+        - name: bpffs
+          mountPath: /host/sys/fs/bpf
+        {{- end }}
         {{- if (.Values.agent.networkManagers).enabled }}
         # The files that keep network managers off the driver's interfaces, and the managers' state of each interface.
         - name: udev-rules
@@ -282,6 +289,12 @@ spec:
         hostPath:
           path: /proc/sys/net
           type: Directory
+      {{- if $mountsBPF }}
+      - name: bpffs
+        hostPath:
+          path: /sys/fs/bpf
+          type: Directory
+      {{- end }}
       {{- if (.Values.agent.networkManagers).enabled }}
       - name: udev-rules
         hostPath:

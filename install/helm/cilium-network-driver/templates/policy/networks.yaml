@@ -47,7 +47,8 @@ spec:
   validations:
   - expression: size(variables.changed) == 0
     messageExpression: >-
-      'any running pods keep their ' + variables.changed.join(' and ') + ', so they may not reach new pods; ' +
+      'this is only a warning, and the change is accepted: any running pods keep their ' +
+      variables.changed.join(' and ') + ', so they may not reach new pods; ' +
       'recreate the pods that "kubectl ndev describe ' + object.metadata.name + ' -A" lists'
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -16,6 +16,7 @@
 
 {{/* The names of the driver's volumes that Cilium's pod has under other names. */}}
 {{- define "network-driver.inside.sharedVolumes" -}}
+- bpffs
 - config
 - kube-api-access
 - run
