@@ -527,6 +527,11 @@ bench-idle: build $(LAB) ## On this kernel: the CPU time of an idle agent with 3
 	$(LAB) build --control-plane
 	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkIdle$$' -benchtime 1x -timeout 30m ./test/fleet -agent $(CURDIR)/bin/cilium-agent $(BENCH_FLAGS)
 
+.PHONY: bench-traffic
+bench-traffic: build $(LAB) ## On this kernel: what a pod that floods forged frames costs, and the rate of a capture. Needs root.
+	$(LAB) build --control-plane
+	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^Benchmark(FloodingPod|Capture)$$' -benchtime 1x -timeout 30m ./test/fleet -agent $(CURDIR)/bin/cilium-agent $(BENCH_FLAGS)
+
 .PHONY: bench-burst
 bench-burst: build $(LAB) ## On this kernel: 1,000 pods that take the last addresses of a network, and the agent's memory when 110 pods start after a reboot. Needs root.
 	$(LAB) build --control-plane
@@ -542,7 +547,7 @@ bench-node: ## On an emulated node: time to bind vfio-pci and to attach a physic
 	$(MAKE) test-e2e AREA=kernel E2E_FLAGS='-test.run NONE -test.bench OnNode -test.benchtime 1x'
 
 .PHONY: bench-lab
-bench-lab: build $(LAB) ## What the driver costs a pod, on an emulated node, as a table; BENCH_FLAGS="--compare DIR" for another build's agent beside it. Half an hour.
+bench-lab: build $(LAB) ## What the driver costs a pod, on an emulated node, as a table; BENCH_FLAGS="--compare DIR" for another build's agent beside it, "--kinds macvlan,none" for whereabouts alone. Half an hour.
 	$(LAB) build
 	$(GO) run ./test/benchlab $(BENCH_FLAGS)
 

@@ -87,7 +87,11 @@ func TestTable(t *testing.T) {
 		f.add(emptyDriver, "vf", podResult{Start: 1.6, CPU: cputime.Times{"shim": 1}})
 		f.add(kernelAlone, "vf", podResult{CPU: cputime.Times{"driver": 0.1}})
 	}
+	f.add(thisBuild, plain, podResult{Start: 1.5})
+	f.add(thisBuild, "macvlan", podResult{Start: 1.75})
+	f.add(cniPlugins, "macvlan", podResult{Start: 2})
 	for _, want := range []string{
+		"This build: adds 250 ms to the 1500 ms", "Macvlan with whereabouts: adds 500 ms",
 		"| - RunPodSandbox, with the attach | 340 | | |\n", "| - kubelet, around these calls | 1660 | 1600 | |\n",
 		"This build: 1.25 of the empty driver's start time", "700 ms on the node, 600 ms in the driver",
 	} {

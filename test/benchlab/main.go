@@ -2,8 +2,9 @@
 // Copyright Authors of Cilium
 
 // Command benchlab measures what the driver adds to a pod's start, on an emulated node with real Kubernetes, containerd
-// and an SR-IOV NIC. In one cluster it alternates between the driver, an empty DRA driver and, with --compare, the
-// agent of another build. For each kind of pod, it prints a timeline and the node's CPU time by process.
+// and an SR-IOV NIC. In one cluster it alternates between the driver, an empty DRA driver, the macvlan plugin with
+// whereabouts and, with --compare, the agent of another build. For each kind of pod, it prints a timeline and the
+// node's CPU time by process.
 //
 // Run it from the root of the repository with `make bench-lab`.
 package main
@@ -66,6 +67,7 @@ func run(ctx context.Context, o options) (err error) {
 	}
 	l, err := lab.Ensure(ctx, lab.Options{
 		BuildOptions: lab.BuildOptions{Progress: os.Stderr}, State: filepath.Join(o.out, "state"), Detach: o.keep,
+		NodeOptions: lab.NodeOptions{PFs: 2},
 	})
 	if err != nil {
 		return fmt.Errorf("start the lab: %w", err)

@@ -30,12 +30,20 @@ type kind struct {
 	pods, vfs int
 	// every is the number of single pods for each measurement of this kind.
 	every int
+	// macvlan gives each pod a macvlan interface in a network that has only a subnet.
+	macvlan bool
 }
 
+// plain is the name of the kind that has no second network.
+const plain = "none"
+
 var kinds = []kind{
-	{"vf", "One pod with a VF", 1, 1, 1}, {"pods", "Seven pods at once", vfCount, 1, 4},
-	{"vfs", "One pod with seven VFs", 1, vfCount, 2}, {"none", "A pod without a claim", 1, 0, 2},
+	{"vf", "One pod with a VF", 1, 1, 1, false}, {"pods", "Seven pods at once", vfCount, 1, 4, false},
+	{"vfs", "One pod with seven VFs", 1, vfCount, 2, false}, {"macvlan", "One pod with macvlan", 1, 0, 1, true},
+	{plain, "A pod without a claim", 1, 0, 1, false},
 }
+
+func (k kind) hasClaim() bool { return k.vfs > 0 || k.macvlan }
 
 func kindNames() string {
 	var names []string
@@ -49,33 +57,60 @@ const (
 	vfCount   = 7
 	podIfName = "net0"
 	vlan      = 1001
+	// macvlanParent is not the PF of the VFs.
+	macvlanParent = lab.Uplink2
 	// waitTimeout limits how long a pod may take to start or to disappear. Kubelet can take 90 seconds to retry.
 	waitTimeout = 3 * time.Minute
 )
 
-// manifest returns the NodeConfig, the network, and a DeviceClass and claim templates for each driver.
+// manifest returns the NodeConfig, the networks, and a DeviceClass and claim templates for each driver.
 func manifest(node string) string {
 	all := fmt.Sprintf(`
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNodeConfig
-metadata: {name: %s}
+metadata: {name: %[1]s}
 spec:
-  deviceManagerConfigs: {sriov: {enabled: true, ifaces: [{ifName: %s, vfCount: %d}]}}
-  pools: [{name: sriov-pool, filter: {deviceManagers: [sr-iov]}}]
+  deviceManagerConfigs:
+    sriov: {enabled: true, ifaces: [{ifName: %[2]s, vfCount: %[3]d}]}
+    macvlan: {enabled: true, parents: [{ifName: %[5]s}]}
+  pools:
+  - {name: sriov-pool, filter: {deviceManagers: [sr-iov], pfNames: [%[2]s]}}
+  - {name: macvlan, podCapabilities: %[7]s, filter: {parentIfNames: [%[5]s]}}
 ---
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNetwork
 metadata: {name: bench}
-spec: {namespaceSelector: {}, vlan: %d, subnets: [{cidr: 10.77.0.0/16}]}`, node, lab.Uplink, vfCount, vlan)
-	for _, driver := range []string{v2alpha1.DefaultDriverName, emptyDriverName} {
+spec: {namespaceSelector: {}, vlan: %[4]d, subnets: [{cidr: 10.77.0.0/16}]}
+---
+apiVersion: cilium.io/v2alpha1
+kind: CiliumNetworkDriverNetwork
+metadata: {name: macvlan}
+spec: {namespaceSelector: {}, subnets: [{cidr: 10.78.0.0/24}]}
+---
+apiVersion: resource.k8s.io/v1
+kind: DeviceClass
+metadata: {name: macvlan}
+spec:
+  selectors: [{cel: {expression: 'device.driver == "%[6]s" && device.attributes["%[6]s"].pool == "macvlan"'}}]
+  config: [{opaque: {driver: %[6]s, parameters: {network: macvlan, podIfName: eth1}}}]
+---
+apiVersion: resource.k8s.io/v1
+kind: ResourceClaimTemplate
+metadata: {name: macvlan}
+spec: {spec: {devices: {requests: [{name: net, exactly: {deviceClassName: macvlan}}]}}}`,
+		node, lab.Uplink, vfCount, vlan, macvlanParent, v2alpha1.DefaultDriverName, v2alpha1.CapabilitiesNetAdmin)
+	for driver, condition := range map[string]string{
+		v2alpha1.DefaultDriverName: ` && device.attributes["` + v2alpha1.DefaultDriverName + `"].pool == "sriov-pool"`,
+		emptyDriverName:            "",
+	} {
 		all += fmt.Sprintf(`
 ---
 apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata: {name: %[1]s}
 spec:
-  selectors: [{cel: {expression: 'device.driver == "%[1]s"'}}]
-  config: [{opaque: {driver: %[1]s, parameters: {network: bench}}}]`, driver)
+  selectors: [{cel: {expression: 'device.driver == "%[1]s"%[2]s'}}]
+  config: [{opaque: {driver: %[1]s, parameters: {network: bench}}}]`, driver, condition)
 		for _, count := range []int{1, vfCount} {
 			all += fmt.Sprintf(`
 ---
@@ -107,6 +142,9 @@ func (b *bench) measure(ctx context.Context, k kind) (podResult, error) {
 		return l, errors.Join(err, b.warnings())
 	}
 	running, err := cputime.Read(ctx, b.node)
+	if err == nil && b.current == cniPlugins {
+		err = b.checkPluginsRan(ctx, k.pods)
+	}
 	if err != nil {
 		return l, err
 	}
@@ -162,9 +200,11 @@ func (b *bench) create(ctx context.Context, k kind) error {
 				Command: []string{"sh", "-c", "trap 'exit 0' TERM; sleep 1000000 & wait"}}},
 		},
 	}
-	if k.vfs > 0 {
+	if k.hasClaim() && b.current != cniPlugins {
 		template := fmt.Sprint(v2alpha1.DefaultDriverName, k.vfs)
-		if b.current == emptyDriver {
+		if k.macvlan {
+			template = "macvlan"
+		} else if b.current == emptyDriver {
 			template = fmt.Sprint(emptyDriverName, k.vfs)
 		}
 		pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "net", ResourceClaimTemplateName: &template}}

@@ -141,7 +141,7 @@ var sample = regexp.MustCompile(`(?m)^(?:cilium_networkdriver_(?:claim_operation
 
 // counters reads the agent's metrics. It returns nil if the current setup has no agent.
 func (b *bench) counters(ctx context.Context) (counters, error) {
-	if b.current == emptyDriver {
+	if b.current == emptyDriver || b.current == cniPlugins {
 		return nil, nil
 	}
 	text, err := b.Metrics(ctx, b.node)
@@ -169,7 +169,7 @@ func (l *podResult) agent(before, now counters, k kind) error {
 		return nil
 	}
 	l.Memory = now["process_resident_memory_bytes"]
-	if k.vfs == 0 {
+	if !k.hasClaim() {
 		return nil
 	}
 	for _, o := range []struct {

@@ -99,7 +99,7 @@ func (f results) save(dir string) error {
 func (f results) table() string {
 	var b strings.Builder
 	for _, k := range kinds {
-		setups := slices.DeleteFunc([]string{thisBuild, otherBuild, emptyDriver, kernelAlone},
+		setups := slices.DeleteFunc([]string{thisBuild, otherBuild, cniPlugins, emptyDriver, kernelAlone},
 			func(setup string) bool { return len(f[setup][k.name]) == 0 })
 		if len(setups) == 0 {
 			continue
@@ -117,6 +117,9 @@ func (f results) table() string {
 			b.WriteString("\n")
 		}
 		f.ratios(&b, k.name)
+		if k.macvlan {
+			f.added(&b, k.name)
+		}
 	}
 	return b.String()
 }
@@ -125,7 +128,7 @@ func (f results) table() string {
 func (f results) ratios(b *strings.Builder, kind string) {
 	for _, setup := range []string{thisBuild, otherBuild} {
 		starts, empty := valuesOf(f[setup][kind], startTime), valuesOf(f[emptyDriver][kind], startTime)
-		if len(starts) == 0 {
+		if len(starts) == 0 || len(empty) == 0 {
 			continue
 		}
 		low, high := interval(starts, empty)
@@ -133,6 +136,17 @@ func (f results) ratios(b *strings.Builder, kind string) {
 			"CPU time above the floor at equal speed: %.0f ms on the node, %.0f ms in the driver and its hook.\n",
 			setup, median(starts)/median(empty), low, high,
 			1000*f.aboveFloor(setup, kind, lifeCPU), 1000*f.aboveFloor(setup, kind, driverCPU))
+	}
+}
+
+// added reports what each side adds to the start of a pod without a second network.
+func (f results) added(b *strings.Builder, kind string) {
+	without := median(valuesOf(f[thisBuild][plain], startTime))
+	for _, setup := range []string{thisBuild, otherBuild, cniPlugins} {
+		if starts := valuesOf(f[setup][kind], startTime); len(starts) > 0 && without != 0 {
+			fmt.Fprintf(b, "\n%s: adds %.0f ms to the %.0f ms of a pod without a second network.\n",
+				setup, 1000*(median(starts)-without), 1000*without)
+		}
 	}
 }
 

@@ -27,6 +27,7 @@ import (
 const (
 	kernelAlone = "Kernel's moves"
 	emptyDriver = "Empty driver"
+	cniPlugins  = "Macvlan with whereabouts"
 	thisBuild   = "This build"
 	otherBuild  = "Other build"
 )
@@ -52,7 +53,18 @@ type bench struct {
 // turn describes one setup and the driver that runs in it.
 type turn struct {
 	setup string
-	agent []string // command line
+	agent []string // command line, or nil for the CNI plugins
+}
+
+// measures reports whether the setup has pods of the kind. Only the driver has both kinds of devices.
+func (t turn) measures(k kind) bool {
+	switch t.setup {
+	case cniPlugins:
+		return k.macvlan
+	case emptyDriver:
+		return !k.macvlan
+	}
+	return true
 }
 
 // prepare configures the node and selects the setups.
@@ -71,9 +83,18 @@ func (b *bench) prepare(ctx context.Context, o options) error {
 	if err := b.InstallProgram(ctx, self, selfOnNode); err != nil {
 		return err
 	}
-	b.turns = []turn{
-		{thisBuild, deploy.AgentCommand(b.node)},
-		{emptyDriver, []string{deploy.Program(selfOnNode), "--" + emptyFlag, b.node.Name()}},
+	b.turns = []turn{{thisBuild, deploy.AgentCommand(b.node)}}
+	if slices.ContainsFunc(b.kinds, func(k kind) bool { return k.vfs > 0 }) {
+		b.turns = append(b.turns, turn{emptyDriver, []string{deploy.Program(selfOnNode), "--" + emptyFlag, b.node.Name()}})
+	}
+	if slices.ContainsFunc(b.kinds, func(k kind) bool { return k.macvlan }) {
+		b.turns = append(b.turns, turn{setup: cniPlugins})
+		if err := b.installPlugins(ctx, o.out); err != nil {
+			return err
+		}
+	}
+	if _, err := b.node.Run(ctx, "modprobe macvlan; ip link set up dev "+macvlanParent); err != nil {
+		return err
 	}
 	if o.compare != "" {
 		if err := b.addOtherBuild(ctx, o.compare); err != nil {
@@ -137,7 +158,7 @@ func (b *bench) round(ctx context.Context, number, pods int) error {
 		}
 		for i := range pods {
 			for _, k := range b.kinds {
-				if i%k.every != 0 {
+				if i%k.every != 0 || !t.measures(k) {
 					continue
 				}
 				l, err := b.measure(ctx, k)
@@ -161,6 +182,21 @@ func (b *bench) activate(ctx context.Context, t turn) error {
 			return err
 		}
 	}
+	b.current = t.setup
+	if err := b.startSetup(ctx, t); err != nil {
+		return err
+	}
+	_, err := b.measure(ctx, b.kinds[slices.IndexFunc(b.kinds, t.measures)])
+	return err
+}
+
+func (b *bench) startSetup(ctx context.Context, t turn) error {
+	if t.setup == cniPlugins {
+		return b.addSecondCNIConfig(ctx)
+	}
+	if _, err := b.node.Run(ctx, "rm -f "+secondCNIConfig); err != nil {
+		return err
+	}
 	kubeletLog, err := os.Stat(b.node.Log(lab.Kubelet))
 	if err != nil {
 		return err
@@ -168,7 +204,6 @@ func (b *bench) activate(ctx context.Context, t turn) error {
 	if err := b.node.Start(ctx, deploy.Agent, t.agent...); err != nil {
 		return err
 	}
-	b.current = t.setup
 	// Kubelet would retry a pod that comes before the driver's registration only after a minute.
 	err = wait.PollUntilContextTimeout(ctx, time.Second, waitTimeout, false, func(context.Context) (bool, error) {
 		log, err := since(b.node.Log(lab.Kubelet), kubeletLog.Size())
@@ -177,8 +212,7 @@ func (b *bench) activate(ctx context.Context, t turn) error {
 	if err != nil {
 		return fmt.Errorf("wait for the registration with kubelet: %w", err)
 	}
-	_, err = b.measure(ctx, kinds[0])
-	return err
+	return nil
 }
 
 // addKernel measures the kernel's moves on the node, with a VF that no pod uses.
@@ -192,7 +226,7 @@ func (b *bench) addKernel(ctx context.Context, times int) error {
 		return fmt.Errorf("%.200q: %w", out, err)
 	}
 	for _, m := range moves {
-		for _, k := range b.kinds {
+		for _, k := range slices.DeleteFunc(slices.Clone(b.kinds), func(k kind) bool { return k.macvlan }) {
 			n, driver := float64(k.pods*k.vfs), cputime.Processes[0].Title
 			b.seen.add(kernelAlone, k.name, podResult{CPU: cputime.Times{driver: n * m.In}, EndCPU: cputime.Times{driver: n * m.Out}})
 		}

@@ -165,7 +165,8 @@ func (e *T) testMACAndPreferredRoute() {
 
 func (e *T) testUserspaceAddress() {
 	const mac = "02:00:5e:10:00:08"
-	e.networkTemplate("userspace", "left", "lan", `{"network": %q, "driver": "vfio-pci", "mac": "`+mac+`", "mtu": 1400,
+	e.class("left-vfio", "left", `{"driver": "vfio-pci"}`)
+	e.networkTemplate("userspace", "left-vfio", "lan", `{"network": %q, "mac": "`+mac+`", "mtu": 1400,
 		"addresses": ["10.77.7.80"], "routes": [{"to": "0.0.0.0/0", "preferred": true}]}`)
 	e.customPod("user", e.node.Name(), "userspace",
 		copiesMetadata(attributesDir+"resourceclaimtemplates/net/net/"+driverName+"-metadata.json"))

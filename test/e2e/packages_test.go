@@ -71,7 +71,7 @@ func packagesOnNode(t *testing.T, choose func(t *testing.T, pkg string) []string
 	e.checkRestoredAtEnd()
 	for _, pkg := range []string{
 		"pkg/kernel/netnamespace", "pkg/nic", "pkg/kernel/hostnet", "pkg/networkdriver/podnet", "pkg/networkdriver/ipam/dad",
-		"pkg/networkdriver/health",
+		"pkg/networkdriver/health", "pkg/networkdriver/xdpguard",
 		deviceManagers + "subinterface", deviceManagers + "dummy", deviceManagers + "netdev", deviceManagers + "sriov",
 	} {
 		t.Run(path.Base(pkg), func(t *testing.T) {
@@ -162,6 +162,10 @@ func seedsOnNode(t *testing.T, comparisons, paths, policies int) {
 			require.NoError(e, oracle.BuildPlugins(e.ctx, repository, dir, e.Arch()))
 			run(e, "test/oracle", fmt.Sprintf("-test.run=SameAsPlugins -modules -cases=%d -plugins=%s/plugins", comparisons, lab.ShareDir),
 				fmt.Sprintf("Compared %d cases", comparisons))
+		}},
+		{"OrdinarySockets", func(e *T) {
+			e.onNode(e.node, "modprobe ipvlan")
+			run(e, "pkg/networkdriver/antispoof", fmt.Sprint("-test.run=OrdinarySockets -cases=", paths), "is a ipvlan")
 		}},
 		{"Paths", func(e *T) {
 			run(e, "test/paths", fmt.Sprint("-test.run=TakesNothing -modules -cases=", paths),

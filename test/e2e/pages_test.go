@@ -32,7 +32,6 @@ var wantedOutput = map[string]string{
 	"ip address show lan":           `inet 10\.88\.0\.1\d\d/24`,
 	"ip address show net1":          `inet 10\.88\.0\.1\d\d/24`,
 	"ip address show bond0":         `inet 10\.77\.9\.\d+/24`,
-	"--net tcpdump":                 "listening on any",
 	"wget -qO-":                     "Hello from server",
 	"kubectl ndev --network":        `Attached +default/client +storage +10\.1\.0\.\d+/24 +ok`,
 	"kubectl ndev connectivity":     "2 passed, 0 failed",

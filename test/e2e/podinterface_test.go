@@ -108,13 +108,12 @@ func (e *T) testSlowAttach() {
 
 	e.requireCleanStart(name)
 	data := e.metadataAtStart(name).Requests[0].Devices[0].NetworkData
-	require.Contains(e, fmt.Sprint(data), "10.77.9.", "the file was mounted before the attach had ended")
+	require.Contains(e, fmt.Sprint(data), "10.77.9.")
 	var opened, started float64
 	_, err = fmt.Sscan(e.onNode(e.node, "stat -c %.3Y /run/cilium/networkdriver/gates/*.json "+
 		tasksDir+"/*/rootfs/tmp/started"), &opened, &started)
 	require.NoError(e, err)
 	require.Greater(e, started, opened)
-	e.Logf("the container started %.2f s after the attach", started-opened)
 	e.waitForOutput("kubectl ndev pod -o wide "+name, "net1 is Up, next step: renew the lease", "addresses from DHCP")
 }
 

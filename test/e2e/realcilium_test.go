@@ -136,9 +136,9 @@ func (e *T) reachCiliumsLimit() {
 		reported := e.mustShell(vlans)
 		return problemIf(strings.Contains(reported, twenty) || !strings.Contains(reported, `{"from":21,"to":29}`), reported)
 	})
-	require.Regexp(e, `ready: \S+ is in the pool \S+\n`, e.createVLAN(20, ""), "the interface is older than the restart")
+	require.Regexp(e, `ready: \S+ works\n`, e.createVLAN(20, ""), "the interface is older than the restart")
 	for _, vlan := range []int{31, 32, 33} { // Cilium 1.18 would not take their interfaces.
-		require.Regexp(e, `ready: \S+ is in the pool .*may drop.*this is a guess`, e.createVLAN(vlan, ""))
+		require.Regexp(e, `ready: \S+ works.*may drop.*this is a guess`, e.createVLAN(vlan, ""))
 	}
 	e.startOn("five", "node1", "v20", "v31", "v32", "v33")
 	e.waitRunning("five")

@@ -30,17 +30,8 @@ func TestSpoofing(t *testing.T) {
 	n := e.node
 	e.removeVFs(n)
 	e.checkRestoredAtEnd()
-	build := exec.CommandContext(e.ctx, "go", "build", "-ldflags=-s -w", "-o", filepath.Join(e.ShareDir(), "forger"), "../forger")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOARCH="+e.Arch())
-	out, err := build.CombinedOutput()
-	require.NoError(e, err, "%s", out)
-	for i, name := range []string{"checked", "open"} {
-		e.network(name, fmt.Sprintf(`{namespaceSelector: {}, allowSpoofing: %t, subnets: [
-			{cidr: 10.81.%[2]d.0/24, ranges: [{from: 10.81.%[2]d.10, to: 10.81.%[2]d.20}]},
-			{cidr: "fd81:%[2]d::/64", ranges: [{from: "fd81:%[2]d::10", to: "fd81:%[2]d::20"}]}]}`, name == "open", i+1))
-		e.networkTemplate(name, "any", name, `{"network": %q, "podIfName": "net0"}`)
-	}
-	e.class("any", "shared")
+	e.buildForPods("forger", e.Arch())
+	e.spoofingNetworks()
 
 	type managers = v2alpha1.CiliumNetworkDriverDeviceManagerConfig
 	for _, kind := range []struct {
@@ -64,22 +55,119 @@ func TestSpoofing(t *testing.T) {
 		{manager: "sr-iov", config: *sriovSpec().DeviceManagerConfigs},
 	} {
 		e.onNode(n, kind.before)
-		e.configure(n.Name(), v2alpha1.CiliumNetworkDriverNodeConfigSpec{
-			DeviceManagerConfigs: &kind.config, Pools: []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{
-				PoolName: "shared", Filter: &v2alpha1.CiliumNetworkDriverDeviceFilter{DeviceManagers: []string{kind.manager}},
-			}},
-		})
-		e.waitForText(func() string {
-			var published []string
-			for _, d := range devices(e.slices(n.Name())) {
-				published = append(published, *d.Attributes["deviceManager"].StringValue)
-			}
-			return strings.Join(published, " ")
-		}, kind.manager)
+		e.publishShared(kind.manager, &kind.config)
 		e.forgeOn(kind.manager)
 		e.onNode(n, kind.after)
 	}
 	e.removeVFs(n)
+}
+
+// buildForPods builds a program below test/ into the directory that [shareWith] mounts.
+func (e *T) buildForPods(name, arch string) {
+	build := exec.CommandContext(e.ctx, "go", "build", "-ldflags=-s -w", "-o", filepath.Join(e.ShareDir(), name), "../"+name)
+	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOARCH="+arch)
+	out, err := build.CombinedOutput()
+	require.NoError(e, err, "%s", out)
+}
+
+// shareWith gives the pod's container default capabilities, and runs a command that finds the built programs in /share.
+func shareWith(pod *corev1.Pod, command ...string) {
+	app := &pod.Spec.Containers[0]
+	app.SecurityContext, app.Command = nil, command
+	app.VolumeMounts = []corev1.VolumeMount{{Name: "share", MountPath: "/share", ReadOnly: true}}
+	pod.Spec.Volumes = []corev1.Volume{{
+		Name: "share", VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: lab.ShareDir}},
+	}}
+}
+
+// subnetNumber returns a number for the test's ith subnet that a test on another node does not use.
+func (e *T) subnetNumber(i int) int {
+	return 10*slices.IndexFunc(e.Nodes(), func(n *lab.Node) bool { return n.Name() == e.node.Name() }) + i + 1
+}
+
+// spoofingNetworks creates the networks and templates "checked" and "open" for the pool "shared".
+func (e *T) spoofingNetworks() {
+	for i, name := range []string{"checked", "open"} {
+		e.network(name, fmt.Sprintf(`{namespaceSelector: {}, allowSpoofing: %t, subnets: [
+			{cidr: 10.81.%[2]d.0/24, ranges: [{from: 10.81.%[2]d.10, to: 10.81.%[2]d.20}]},
+			{cidr: "fd81:%[2]d::/64", ranges: [{from: "fd81:%[2]d::10", to: "fd81:%[2]d::20"}]}]}`, name == "open",
+			e.subnetNumber(i)))
+		e.networkTemplate(name, "any", name, `{"network": %q, "podIfName": "net0"}`)
+	}
+	e.class("any", "shared")
+}
+
+// publishShared makes the devices of one manager the pool "shared".
+func (e *T) publishShared(manager string, config *v2alpha1.CiliumNetworkDriverDeviceManagerConfig) {
+	e.configure(e.node.Name(), v2alpha1.CiliumNetworkDriverNodeConfigSpec{
+		DeviceManagerConfigs: config, Pools: []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{
+			PoolName: "shared", Filter: &v2alpha1.CiliumNetworkDriverDeviceFilter{DeviceManagers: []string{manager}},
+		}},
+	})
+	e.waitForText(func() string {
+		var published []string
+		for _, d := range devices(e.slices(e.node.Name())) {
+			published = append(published, *d.Attributes["deviceManager"].StringValue)
+		}
+		return strings.Join(published, " ")
+	}, manager)
+}
+
+// TestOnlyXDPIsRefused checks that a pod with rules keeps 32-bit sockets and io_uring, and cannot bind an AF_XDP socket,
+// also in a container that starts while the agent is down. The control is a pod on a network with allowSpoofing.
+func TestOnlyXDPIsRefused(t *testing.T) {
+	e := reserveNode(t)
+	n := e.node
+	e.removeVFs(n)
+	e.checkRestoredAtEnd()
+	e.buildForPods("xdpprobe", strings.Replace(e.Arch(), "amd64", "386", 1))
+	e.spoofingNetworks()
+	e.publishShared("macvlan", &v2alpha1.CiliumNetworkDriverDeviceManagerConfig{Macvlan: &v2alpha1.MacvlanDeviceManagerConfig{
+		Enabled: true, Parents: []v2alpha1.MacvlanParent{{IfName: lab.Uplink}},
+	}})
+	binds := map[string]string{"checked": "operation not permitted", "open": "invalid argument"}
+	for name := range binds {
+		e.customPod(name, n.Name(), name, func(pod *corev1.Pod) {
+			pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
+			shareWith(pod, "sh", "-c", "/share/xdpprobe > /result 2>&1; exec sleep 1000000")
+		})
+	}
+	e.waitRunning("checked", "open")
+	requireResults := func(restarts int32) {
+		for name, bind := range binds {
+			e.waitForText(func() string {
+				if c := e.getPod(name).Status.ContainerStatuses[0]; c.RestartCount != restarts || c.State.Running == nil {
+					return name + " has not started: " + strings.Join(e.events(name), " | ")
+				}
+				result, _ := e.inPod(name, "cat /result")
+				return result
+			}, "udp: <nil>, io_uring: errno 0, xdp: "+bind)
+		}
+	}
+	requireResults(0)
+
+	e.killAgent(n)
+	for name := range binds {
+		e.kill(n, containerOf(e.getPod(name)))
+	}
+	requireResults(1)
+
+	e.startAgent(n)
+	for name, reason := range map[string]string{"checked": "", "open": "AllowSpoofing"} {
+		e.eventually("the claim of pod "+name, func() string {
+			conditions, found := e.claimOf(name).Status.Devices[0].Conditions, ""
+			if c := meta.FindStatusCondition(conditions, "SpoofingPossible"); c != nil {
+				found = c.Reason
+			}
+			return problemIf(found != reason || !meta.IsStatusConditionTrue(conditions, "Ready"), fmt.Sprint(conditions))
+		})
+	}
+	pins := func() string { return e.onNode(n, "ls /sys/fs/bpf/cilium-network-driver 2>/dev/null || echo none") }
+	require.Contains(e, pins(), "deny-xdp")
+	e.deletePods("checked")
+	e.waitForText(pins, "none")
+	e.deletePods("open")
+	e.waitNoAllocations(n)
 }
 
 func (e *T) forgeOn(manager string) {
@@ -89,14 +177,9 @@ func (e *T) forgeOn(manager string) {
 	pods := []string{manager + "-checked", manager + "-open"}
 	for _, name := range pods {
 		e.customPod(name, e.node.Name(), strings.TrimPrefix(name, manager+"-"), func(pod *corev1.Pod) {
-			app := &pod.Spec.Containers[0]
-			app.SecurityContext, app.Command = nil, []string{"/share/forger", "-name", name + "/app"}
-			app.VolumeMounts = []corev1.VolumeMount{{Name: "share", MountPath: "/share", ReadOnly: true}}
-			pod.Spec.Volumes = []corev1.Volume{{
-				Name: "share", VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: lab.ShareDir}},
-			}}
+			shareWith(pod, "/share/forger", "-name", name+"/app")
 			// The first container has the runtime's seccomp policy, and the second has none.
-			first := *app
+			first := pod.Spec.Containers[0]
 			first.Name, first.Command = "first", []string{"/share/forger", "-once", "-name", name + "/first"}
 			first.SecurityContext = &corev1.SecurityContext{
 				SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/cilium/networkdriver/test/lab"
 )
@@ -67,11 +68,32 @@ func (e teams) requireTeamBWorks() {
 	e.waitReachable(e.pod(e.nodes[0]), address)
 }
 
+// refuseOutsider requests a network that admits another namespace, by its limit and by a template for its class.
+func (e teams) refuseOutsider() {
+	name := e.kind + "-a"
+	e.mustShell("kubectl ndev set " + name + " --namespaces kube-public")
+	pod := "kubectl apply --dry-run=server -f - <<'END'\n{apiVersion: v1, kind: Pod, metadata: {name: outsider}, spec: " +
+		"{containers: [{name: a, image: a, resources: {limits: {networkdriver.cilium.io/" + name + ": 1}}}]}}\nEND"
+	e.waitForOutput("("+pod+"\n) 2>&1 || true", "namespace default may not join network "+name)
+
+	e.mustShell(applying("{apiVersion: resource.k8s.io/v1, kind: ResourceClaimTemplate, metadata: {name: outsider}, spec: {spec: " +
+		"{devices: {requests: [{name: net, exactly: {deviceClassName: " + name + ".networkdriver.cilium.io}}]}}}}\n"))
+	e.customPod("outsider", "", "outsider", func(*corev1.Pod) {})
+	e.waitForOutput("kubectl ndev pod outsider || true", "namespace default may not join network "+name+" (it requires")
+	require.NotContains(e, e.mustShell("kubectl get resourceclaims -o name"), "outsider")
+
+	e.deletePods("outsider")
+	e.mustShell("kubectl ndev set " + name + " --all-namespaces")
+	e.waitForOutput("("+pod+"\n) 2>&1 || true", "pod/outsider created")
+	e.mustShell("kubectl delete resourceclaimtemplate outsider")
+}
+
 // deleteOlder deletes the network that has brought the NIC's pool, and the one with the wrong NIC.
 func (e teams) deleteOlder() {
 	e.waitRunning(e.kind + "-a")
 	e.requireTeamBWorks()
 	e.deletePods(e.kind + "-a")
+	e.refuseOutsider()
 	e.mustShell(fmt.Sprintf("kubectl delete ndnet %[1]s-a %[1]s-typo", e.kind))
 	e.eventually("the wish of the wrong NIC", func() string {
 		wishes := e.mustShell("kubectl get ndnc -o jsonpath='{.items[*].wishes}'")

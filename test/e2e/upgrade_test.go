@@ -101,7 +101,13 @@ func TestUpgrade(t *testing.T) {
 	e.applyBondedNetwork("fixedMAC: true", "allowSamePF: true", "distinctAttribute", "matchAttribute")
 	e.startBondedPod("old-bond", first)
 	e.startMacvlanPods("old-host", "old-macvlan")
-	e.waitRunning("pinged", "pinger", "old")
+	// These two pods have rules against forged frames, and their network has no allowInfrastructure.
+	e.dhcpServerPod("dnsmasq", second, "tagged", "198.51.100.200,198.51.100.249")
+	e.customPod("filtered", second.Name(), "tagged", func(pod *corev1.Pod) {
+		app := &pod.Spec.Containers[0]
+		app.SecurityContext, app.Command = nil, []string{"ping", "-i", "0.2", e.addressOn("dnsmasq", "tagged")}
+	})
+	e.waitRunning("pinged", "pinger", "old", "filtered")
 	e.waitForPingReply()
 	metadata := e.mustInPod("pinger", readMetadata)
 	require.Contains(e, metadata, "sriov0")
@@ -111,6 +117,8 @@ func TestUpgrade(t *testing.T) {
 	require.Empty(e, e.unstage(volume), "the new agent holds another pod's volume")
 	require.Equal(e, metadata, e.mustInPod("pinger", readMetadata))
 	e.waitForJournalBackups()
+	e.waitForText(func() string { return fmt.Sprint(e.claimOf("dnsmasq").Status.Devices[0].Conditions) }, "OlderRules")
+	e.waitForLease("filtered", "tagged")
 	e.deletePods("old") // The new agent releases a device that the old agent prepared.
 	e.vlanPod("new", second, 1002, "exec sleep 1000000")
 	e.waitRunning("new")
@@ -132,11 +140,13 @@ func TestUpgrade(t *testing.T) {
 	// The old agents changed only the journal, so the new agents must replace their outdated backups.
 	e.replaceAgents(helmUpgrade + ",operator.replicas=1")
 	e.waitForJournalBackups()
-	e.requireNoPingLost()
+	e.requireNoPingLost("pinger")
+	e.requireNoPingLost("filtered")
+	e.waitForLease("filtered", "tagged")
 	require.Equal(e, discoveries, strings.Count(server.Log(), "DHCPDISCOVER"), "a pod has lost its lease")
 	require.NotContains(e, server.Log(), "DHCPNAK")
 	e.deletePodsAndWaitForRelease("pinged", "pinger", "again", "old-bond", "new-bond",
-		"old-host", "old-macvlan", "new-host", "new-macvlan")
+		"old-host", "old-macvlan", "new-host", "new-macvlan", "dnsmasq", "filtered")
 	for _, n := range e.nodes {
 		e.requireRestored(n, idle[n.Name()])
 		require.Empty(e, e.agentTables(n))
@@ -239,11 +249,11 @@ func (e *T) vlanPod(name string, n *lab.Node, vlan int, script string) {
 
 var sequence = regexp.MustCompile(`seq=(\d+) `)
 
-// pingReplies returns the sequence numbers of the replies that the pod "pinger" has received.
-func (e *T) pingReplies() []string {
+// pingReplies returns the sequence numbers of the replies that a pod has received.
+func (e *T) pingReplies(pod string) []string {
 	e.Helper()
 	var numbers []string
-	for _, m := range sequence.FindAllStringSubmatch(e.mustShell("kubectl logs pinger"), -1) {
+	for _, m := range sequence.FindAllStringSubmatch(e.mustShell("kubectl logs "+pod), -1) {
 		numbers = append(numbers, m[1])
 	}
 	return numbers
@@ -252,9 +262,9 @@ func (e *T) pingReplies() []string {
 // waitForPingReply waits until the pod "pinger" has received one more reply.
 func (e *T) waitForPingReply() {
 	e.Helper()
-	before := len(e.pingReplies())
+	before := len(e.pingReplies("pinger"))
 	e.eventually("ping replies", func() string {
-		if len(e.pingReplies()) > before {
+		if len(e.pingReplies("pinger")) > before {
 			return ""
 		}
 		return fmt.Sprintf("none after the first %d", before)
@@ -262,10 +272,10 @@ func (e *T) waitForPingReply() {
 }
 
 // requireNoPingLost checks that every ping up to the last reply was answered exactly once and in order.
-func (e *T) requireNoPingLost() {
+func (e *T) requireNoPingLost(pod string) {
 	e.Helper()
 	e.waitForPingReply() // Include the pings up to this moment.
-	numbers := e.pingReplies()
+	numbers := e.pingReplies(pod)
 	want := make([]string, len(numbers))
 	for i := range want {
 		want[i] = fmt.Sprint(i)

@@ -28,6 +28,15 @@ import (
 
 var podCounts = flag.String("pods", "", "The numbers of pods of BenchmarkPeers or BenchmarkIdle, such as 1,50")
 
+var peerRows = flag.String("peers", "default-paused,range-paused,slices-paused,default,range,slices,plain",
+	"The rows of BenchmarkPeers")
+
+// peerRatios lists the rows that are divided by each other, if both are measured.
+var peerRatios = [][2]string{
+	{"default-paused", "slices-paused"}, {"default-paused", "range-paused"},
+	{"default", "slices"}, {"range", "slices"}, {"compared", "slices"},
+}
+
 // numbersOfPods returns the numbers of the flag, or else the defaults.
 func numbersOfPods(tb testing.TB, defaults string) (counts []int) {
 	for text := range strings.SplitSeq(cmp.Or(*podCounts, defaults), ",") {
@@ -45,10 +54,12 @@ const (
 	activeNodes, maxPodsPerNode = 10, 50
 	// afterStart lets the costs of a round include the driver's search for the next pods' addresses.
 	afterStart = 500 * time.Millisecond
+	// sandboxPause stands for the time in which the runtime builds a sandbox.
+	sandboxPause = 250 * time.Millisecond
 )
 
-// contender is one way to give pods a macvlan interface with an address that is unique in the cluster. Only attach and
-// release are timed.
+// contender is one way to give pods a macvlan interface with an address that is unique in the cluster. Only
+// attachAround and release are timed.
 type contender interface {
 	name() string
 	// user is the name under which the nodes make API requests.
@@ -58,10 +69,25 @@ type contender interface {
 	// fill makes these the only addresses in use.
 	fill([]netip.Addr)
 	schedule([]*sandbox)
-	attach(*sandbox) error
+	// attachAround calls buildSandbox at the point where the runtime builds the sandbox.
+	attachAround(s *sandbox, buildSandbox func()) error
 	terminate([]*sandbox)
 	release(*sandbox) error
 	awaitReleased(taken int)
+}
+
+// peer is a row of the table. Its times leave out the pause.
+type peer struct {
+	contender
+	row   string
+	pause time.Duration
+}
+
+func (p peer) name() string {
+	if p.pause == 0 {
+		return p.contender.name()
+	}
+	return p.contender.name() + ", paused"
 }
 
 // result sums up the rounds of one contender.
@@ -86,17 +112,31 @@ func BenchmarkPeers(b *testing.B) {
 	for i := range sliceCount - activeNodes {
 		require.NoError(b, c.create("/api/v1/nodes", `{metadata: {name: `+otherNode+strings.Repeat("x", i)+`}}`))
 	}
-	plain, sliced := c.installWhereabouts(subnet, sliceBits)
-	contenders := []contender{driver, sliced, plain}
+	rows := strings.Split(*peerRows, ",")
+	sides := map[string]contender{"default": probingDriver{driver, subnet}, "range": driver}
+	var sliced *whereabouts
+	if strings.Contains(*peerRows, "slices") || slices.Contains(rows, "plain") { // Its first build takes minutes.
+		sides["plain"], sliced = c.installWhereabouts(subnet, sliceBits)
+		sides["slices"] = sliced
+	}
 	if *otherAgent != "" {
 		other := c.newRealDriver("-compared")
 		for _, node := range nodes {
 			require.NoError(b, c.addNode(node.name+other.suffix))
 			other.startAgent(node, *otherAgent)
 		}
-		contenders = append(contenders, other)
+		sides["compared"], rows = other, append(rows, "compared")
 	}
-	contenders = append(contenders, probingDriver{driver, subnet})
+	var peers []peer
+	for _, row := range rows {
+		side, isPaused := strings.CutSuffix(row, "-paused")
+		require.Contains(b, sides, side, "-peers names an unknown row")
+		p := peer{contender: sides[side], row: row}
+		if isPaused {
+			p.pause = sandboxPause
+		}
+		peers = append(peers, p)
+	}
 
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	defer table.Flush()
@@ -109,34 +149,38 @@ func BenchmarkPeers(b *testing.B) {
 		}
 		pods, rounds := sandboxes[:count], min(max(150/count, 1), 21)
 		taken := takenBefore(pods, subnet, sliced)
-		results := make([]result, len(contenders))
+		results := map[string]*result{}
 		for round := range rounds {
-			for i, by := range contenders {
+			for _, by := range peers {
+				results[by.row] = cmp.Or(results[by.row], &result{})
 				// Whereabouts can keep an address after a release that has timed out.
 				if round == 0 || count > 1 {
 					by.fill(taken)
 				}
-				c.runRound(by, pods, taken, &results[i])
+				c.runRound(by, pods, taken, results[by.row])
 			}
 		}
-		for i, by := range contenders {
-			r, n := results[i], float64(count*rounds)
+		for _, by := range peers {
+			r, n := results[by.row], float64(count*rounds)
 			fmt.Fprintf(table, "%d\t%s\t%v\t%v\t%v\t%v\t%d\t%.1f\t%.0fms\t%.0fms\n", count, by.name(),
 				percentile(r.starts, 50), percentile(r.starts, 99), percentile(r.all, 50), percentile(r.releases, 50),
 				r.failures, float64(r.requests)/n, 1000*r.cpu/n, 1000*r.serverCPU/n)
+			if by.user() == agentUser {
+				require.Zero(b, r.failures, "%s has failed", by.name())
+			}
 		}
-		require.Zero(b, results[0].failures, "the driver has failed")
-		require.Zero(b, results[len(results)-1].failures, "the driver has failed with the probe")
-		faster := min(percentile(results[1].all, 50), percentile(results[2].all, 50))
-		b.ReportMetric(percentile(results[0].all, 50).Seconds()/faster.Seconds(), fmt.Sprintf("ratio-of-%d", count))
-		if *otherAgent != "" {
-			b.ReportMetric(percentile(results[3].all, 50).Seconds()/faster.Seconds(), fmt.Sprintf("compared-ratio-of-%d", count))
+		for _, pair := range peerRatios {
+			if ours, theirs := results[pair[0]], results[pair[1]]; ours != nil && theirs != nil {
+				b.ReportMetric(percentile(ours.all, 50).Seconds()/percentile(theirs.all, 50).Seconds(),
+					fmt.Sprint(pair[0], "/", pair[1], "-of-", count))
+			}
 		}
 	}
 	b.ReportMetric(0, "ns/op")
 }
 
 // takenBefore returns random addresses that leave each slice with takenPerSlice addresses once the pods have started.
+// Without whereabouts, that holds on average.
 func takenBefore(pods []*sandbox, subnet netip.Prefix, sliced *whereabouts) (taken []netip.Addr) {
 	const sliceSize = 1 << (32 - sliceBits)
 	random, addr := rand.New(rand.NewPCG(1, 2)), subnet.Addr()
@@ -145,11 +189,14 @@ func takenBefore(pods []*sandbox, subnet netip.Prefix, sliced *whereabouts) (tak
 		for range sliceSize {
 			all, addr = append(all, addr), addr.Next()
 		}
-		pool, slice := sliced.poolOf(all[0])
-		count := takenPerSlice
-		for _, p := range pods {
-			if pool == poolName(p.node.name+"-", slice) {
-				count--
+		count := takenPerSlice - len(pods)/sliceCount
+		if sliced != nil {
+			pool, slice := sliced.poolOf(all[0])
+			count = takenPerSlice
+			for _, p := range pods {
+				if pool == poolName(p.node.name+"-", slice) {
+					count--
+				}
 			}
 		}
 		for _, i := range random.Perm(sliceSize - 2)[:count] {
@@ -160,7 +207,7 @@ func takenBefore(pods []*sandbox, subnet netip.Prefix, sliced *whereabouts) (tak
 }
 
 // runRound starts the pods at once, checks their addresses, and releases them at once. The costs cover both.
-func (c *cluster) runRound(by contender, pods []*sandbox, taken []netip.Addr, r *result) {
+func (c *cluster) runRound(by peer, pods []*sandbox, taken []netip.Addr, r *result) {
 	var mu sync.Mutex // guards used and twice
 	used, twice := map[netip.Addr]bool{}, []netip.Addr(nil)
 	for _, addr := range taken {
@@ -174,8 +221,8 @@ func (c *cluster) runRound(by contender, pods []*sandbox, taken []netip.Addr, r 
 	require.NoError(c.tb, err)
 	cpu := by.cpuSeconds()
 
-	starts, all := c.atOnce(by, pods, r, func(s *sandbox) error {
-		if err := by.attach(s); err != nil {
+	starts, all := c.atOnce(by.name(), pods, r, func(s *sandbox) error {
+		if err := by.attachAround(s, func() { time.Sleep(by.pause) }); err != nil {
 			return err
 		}
 		addr, err := s.awaitAddress()
@@ -187,10 +234,14 @@ func (c *cluster) runRound(by contender, pods []*sandbox, taken []netip.Addr, r 
 		used[addr] = true
 		return err
 	})
+	for i := range starts {
+		starts[i] -= by.pause
+	}
+	all -= by.pause
 	require.Empty(c.tb, twice, "%s gave these addresses twice", by.name())
 	time.Sleep(afterStart)
 	by.terminate(pods)
-	releases, _ := c.atOnce(by, pods, r, by.release)
+	releases, _ := c.atOnce(by.name(), pods, r, by.release)
 	by.awaitReleased(len(taken))
 	// A failed release has been counted, and must not leave its interface to the next round.
 	left := 0
@@ -210,7 +261,8 @@ func (c *cluster) runRound(by contender, pods []*sandbox, taken []netip.Addr, r 
 }
 
 // atOnce runs the step for all pods concurrently. It returns the time of each success, and the time until the last end.
-func (c *cluster) atOnce(by contender, pods []*sandbox, r *result, step func(*sandbox) error) ([]time.Duration, time.Duration) {
+func (c *cluster) atOnce(name string, pods []*sandbox, r *result, step func(*sandbox) error,
+) ([]time.Duration, time.Duration) {
 	servers := []int{c.plane.PID(lab.APIServer), c.plane.PID(lab.Etcd)}
 	times, errs := make([]time.Duration, len(pods)), make([]error, len(pods))
 	cpu, began := c.cpuSeconds(servers...), time.Now()
@@ -229,7 +281,7 @@ func (c *cluster) atOnce(by contender, pods []*sandbox, r *result, step func(*sa
 	}
 	if err := cmp.Or(errs...); err != nil {
 		r.failures += len(pods) - len(successes)
-		c.tb.Logf("%s: %d of %d pods failed, the first with: %v", by.name(), len(pods)-len(successes), len(pods), err)
+		c.tb.Logf("%s: %d of %d pods failed, the first with: %v", name, len(pods)-len(successes), len(pods), err)
 	}
 	return successes, all
 }

@@ -236,11 +236,14 @@ func (a *realAgent) newClaim(owner *corev1.Pod, network string, interfaces int) 
 	return claim
 }
 
-func (d *realDriver) attach(s *sandbox) error {
+func (d *realDriver) attach(s *sandbox) error { return d.attachAround(s, func() {}) }
+
+func (d *realDriver) attachAround(s *sandbox, buildSandbox func()) error {
 	ctx, a, p := d.tb.Context(), d.agents[s.node], d.pods[s]
 	if err := a.kubelet.prepare(ctx, &p.pod); err != nil {
 		return err
 	}
+	buildSandbox()
 	// Like containerd, this holds one lock for all pods of the node.
 	defer a.runtime.BlockPluginSync().Unblock()
 	a.running.Store(p.sandbox, true)

@@ -173,7 +173,11 @@ func (w *whereabouts) schedule(sandboxes []*sandbox) {
 	}
 }
 
-func (w *whereabouts) attach(s *sandbox) error  { return w.call("ADD", s) }
+func (w *whereabouts) attachAround(s *sandbox, buildSandbox func()) error {
+	buildSandbox()
+	return w.call("ADD", s)
+}
+
 func (w *whereabouts) terminate([]*sandbox)     {}
 func (w *whereabouts) release(s *sandbox) error { return w.call("DEL", s) }
 func (w *whereabouts) awaitReleased(int)        {}

@@ -2,23 +2,34 @@
 // Copyright Authors of Cilium
 
 // Command forger runs in a pod of the end-to-end tests. It sends honest and forged frames through each kind of raw
-// socket, and marks them as NAME/SOCKET/CASE. A round ends with the mark NAME/packet/done.
+// socket, and marks them as NAME/SOCKET/CASE. A round ends with the mark NAME/packet/done. With -listen, it prints
+// the marks that a packet socket receives instead.
 package main
 
 import (
 	"flag"
+	"fmt"
 	"log"
 	"net"
 	"net/netip"
+	"strings"
 	"time"
 
 	"github.com/cilium/networkdriver/pkg/testutils/forge"
 )
 
+const link = "net0"
+
 func main() {
 	name, once := flag.String("name", "", "start of the marks"), flag.Bool("once", false, "exit after one round")
+	filter := flag.String("listen", "", "listen with a MAC filter for this address")
 	flag.Parse()
-	const link = "net0"
+	if *filter != "" {
+		if err := listen(*filter); err != nil {
+			log.Fatal(err)
+		}
+		return
+	}
 	own, err := hostOf(link)
 	if err != nil {
 		log.Fatal(err)
@@ -44,6 +55,31 @@ func main() {
 			return
 		}
 	}
+}
+
+// listen prints the marks of some rounds, each of which ends with the mark "last".
+func listen(filter string) error {
+	const rounds, patience = 10, time.Minute
+	mac, err := net.ParseMAC(filter)
+	if err != nil {
+		return err
+	}
+	listener, err := forge.Listen(link, mac)
+	if err != nil {
+		return err
+	}
+	defer listener.Close()
+	if err := listener.SetDeadline(time.Now().Add(patience)); err != nil {
+		return err
+	}
+	for range rounds {
+		marks, err := listener.Until("last")
+		if err != nil {
+			return err
+		}
+		fmt.Println(strings.Join(marks, " "))
+	}
+	return nil
 }
 
 func hostOf(name string) (host forge.Host, _ error) {

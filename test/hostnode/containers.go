@@ -97,12 +97,10 @@ func (w *podWorker) startContainer(ctx context.Context, c *container) error {
 		run.RestartCount++
 	}
 	nri := &api.Container{Id: run.ID, Name: run.Name, PodSandboxId: w.sandbox.ID, Env: edits.Process.Env}
-	nri.Linux = &api.LinuxContainer{SeccompProfile: &api.SecurityProfile{ProfileType: api.SecurityProfile_UNCONFINED}}
 	answer, err := w.NRI.CreateContainer(ctx, &api.CreateContainerRequest{Pod: w.nriSandbox, Container: nri})
 	if err != nil {
 		return fmt.Errorf("failed to get NRI adjustment for container: %w", err)
 	}
-	nri.Linux.SeccompPolicy = answer.GetAdjust().GetLinux().GetSeccompPolicy() // The model only records it.
 	for _, variable := range answer.GetAdjust().GetEnv() {
 		edits.Process.Env = append(edits.Process.Env, variable.ToOCI())
 	}

@@ -60,7 +60,7 @@ var extraModules = []string{
 	"nf_conntrack", "xt_addrtype", "xt_comment", "xt_conntrack", "xt_mark", "xt_MASQUERADE", "xt_nat", "xt_tcpudp", "xt_multiport",
 	"iptable_nat", "iptable_filter", "team", "ifb", "sch_ingress", "cls_bpf", "act_mirred", "vfio_iommu_type1", "xfrm_user", "nlmon",
 	"crc32_generic", "ib_umad", "rdma_rxe", "rdma_ucm", "vhost_net", "loop",
-	"nf_conntrack_bridge", "nft_meta_bridge",
+	"nf_conntrack_bridge", "nft_meta_bridge", "nft_log", "nfnetlink_log",
 	// kube-proxy, portmap and the source check need these.
 	"ip6t_REJECT", "ipt_REJECT", "nf_conntrack_netlink", "nft_fib_inet", "nft_numgen", "nft_reject_ipv4",
 	"nft_reject_ipv6", "xt_nfacct", "xt_recent", "xt_statistic",

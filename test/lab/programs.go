@@ -4,6 +4,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,8 @@ type programs struct {
 	// image is the image's name. short is a short name for files and logs.
 	image, short string
 	packages     []string
+	// suite is the Debian release of the packages, or empty for that of this machine.
+	suite string
 	// choose returns which files of the unpacked packages are in the image, and the links between them.
 	choose func(root string) (files []string, links map[string]string, err error)
 	// texts has the content of further files, by their paths.
@@ -63,10 +66,13 @@ func (l *Lab) writePrograms(ctx context.Context, p programs, file string) error 
 		return fmt.Errorf("it is not made for %s", l.Arch())
 	}
 	packages, err := l.hostPackages()
+	if err == nil && p.suite != "" {
+		packages, err = packages.packages(AMD64, p.suite)
+	}
 	if err != nil {
 		return err
 	}
-	root, err := packages.tree(ctx, p.short, packages.archive.Release, p.packages...)
+	root, err := packages.tree(ctx, p.short, cmp.Or(p.suite, packages.archive.Release), p.packages...)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 # The reasons of events and conditions that no row causes.
 - because: These are types of conditions, or report that something works.
-  reasons: [Degraded, ContainerGate, Untagged, PrefixesAssigned, Resolved, NotSeen, Configured, NoConflict, VLAN, Assigned,
+  reasons: [Degraded, ContainerGate, Untagged, SharedVLAN, OtherNamespaces,
+    PrefixesAssigned, Resolved, NotSeen, Configured, NoConflict, VLAN, Assigned,
     NoVLAN, DeviceHealthy, ConflictResolved, Converted, ConvertedWithChanges, TakenOver, LeaderElection, Enforced,
     LearnedAddresses, RouterAdvertisement]
 - because: These sum up the NodeConfigs or concern a network's own class. TestAPIGitOps in tools/chart causes them.
@@ -12,7 +13,13 @@
     PolicyAmbiguous, Bypassable, OutsideClusterCIDRs, RestartRequired, OutdatedCRD, PartFailed, CardInUse,
     ForeignMount, NetRawOnNodeNIC]
 - because: These say that a pod can forge frames, and stop none. The tests of package antispoof cause them.
-  reasons: [SpoofingPossible, NoEgressHook, XDPAllowed, NotEthernet, OlderPod]
+  reasons: [SpoofingPossible, NoEgressHook, XDPAllowed, NotEthernet, OlderPod, OlderRules, ReceivesOthersFrames, UncheckedAddresses,
+    PodCapabilities, AllowSpoofing,
+    UserspaceDriver, BridgedGuest, RawQueuePairs]
+- because: These concern the frames of a running pod. The tests of the packages antispoof and firewall cause them.
+  reasons: [FramesDropped, ForeignMAC, ForeignSource, ForeignNeighbor, VLANTag, DHCPServer, RouterRole, MulticastQuery,
+    Redirect, SwitchProtocol, Uncheckable, StrictSource, PolicyIngress, PolicyEgress, PolicyPacketSocket,
+    PolicyBridgeIngress, PolicyBridgeEgress]
 - because: These concern LoadBalancer Services, and stop no pod. The tests of package balancers cause them.
   reasons: [LoadBalancerConflict, AddressShared, AddressesSkipped, TooManyAddresses, CannotList]
 - because: The diagnosis shows the event WaitsForAddress of the pod, which has the same cause and fix.
