@@ -130,9 +130,10 @@ func (s *CiliumNetworkDriverNetworkSpec) validateRoutes(path *field.Path) field.
 		case seen[k]:
 			errs = append(errs, field.Invalid(path.Index(i), r.To, "two routes to one destination need different metrics"))
 		case s.DHCP != nil && to.Addr().Is4() && ipspec.IsMulticastOrBroadcast(to) && (r.Via == "" || r.Via == "0.0.0.0"):
+		case s.SLAAC != nil && r.To == ipspec.MulticastIPv6 && r.Via == "":
 		case len(subnets) == 0:
-			errs = append(errs, field.Invalid(path, r.To,
-				"a route needs a subnet of its IP family; dhcp allows only multicast and 255.255.255.255, without via"))
+			errs = append(errs, field.Invalid(path, r.To, "a route needs a subnet of its IP family; dhcp allows only "+
+				"multicast and 255.255.255.255, and slaac ff00::/8, without via"))
 		case len(subnets) == 1 && ipspec.IsSubnetRoute(to, int(r.Metric), subnets[0]):
 			errs = append(errs, field.Invalid(path, r.To, "the subnet has a route already: remove the route to it"))
 		}

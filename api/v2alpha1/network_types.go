@@ -61,13 +61,13 @@ type CiliumNetworkDriverNetworkList struct {
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.vlanPriority) || self.vlanPriority == 0 || (has(self.vlan) && self.vlan > 0)",message="vlanPriority requires a VLAN: set vlan or remove vlanPriority",fieldPath=".vlanPriority"
 // +kubebuilder:validation:XValidation:rule="!has(self.subnets) || self.subnets.size() > 64 || self.subnets.all(i, a, self.subnets.all(j, b, i == j || !isCIDR(a.cidr) || !isCIDR(b.cidr) || !cidr(a.cidr).containsCIDR(b.cidr)))",message="two subnets of a network must not overlap",fieldPath=".subnets"
-// +kubebuilder:validation:XValidation:rule="!has(self.routes) || self.routes.all(r, has(self.subnets) && self.subnets.exists(s, s.cidr.contains(':') == r.to.contains(':')) || has(self.dhcp) && r.?via.orValue('0.0.0.0') == '0.0.0.0' && r.to.matches('^(22[4-9][.]|23[0-9][.]|(255[.]){3}255)') && !r.to.endsWith('/3'))",message="a route needs a subnet of its IP family; dhcp allows only multicast and 255.255.255.255, without via",fieldPath=".routes"
+// +kubebuilder:validation:XValidation:rule="!has(self.routes) || self.routes.all(r, has(self.subnets) && self.subnets.exists(s, s.cidr.contains(':') == r.to.contains(':')) || has(self.dhcp) && r.?via.orValue('0.0.0.0') == '0.0.0.0' && r.to.matches('^(22[4-9][.]|23[0-9][.]|(255[.]){3}255)') && !r.to.endsWith('/3') || has(self.slaac) && !has(r.via) && r.to == 'ff00::/8')",message="a route needs a subnet of its IP family; dhcp allows only multicast and 255.255.255.255, and slaac ff00::/8, without via",fieldPath=".routes"
 // +kubebuilder:validation:XValidation:rule="!has(self.keepOnEth0) || self.keepOnEth0.all(k, has(self.dhcp) && !k.contains(':') || has(self.subnets) && self.subnets.exists(s, s.cidr.contains(':') == k.contains(':')))",message="a range needs dhcp or a subnet of its IP family",fieldPath=".keepOnEth0"
 // +kubebuilder:validation:XValidation:rule="!has(self.routes) || !has(self.subnets) || self.subnets.size() > 64 || self.routes.all(r, !isCIDR(r.to) || r.metric != (r.to.contains(':') ? 256 : 0) || self.subnets.map(s, isCIDR(s.cidr) && s.cidr.contains(':') == r.to.contains(':'), cidr(s.cidr) == cidr(r.to)) != [true])",message="the subnet has a route already: remove the route to it",fieldPath=".routes"
 // +kubebuilder:validation:XValidation:rule="!has(self.routes) || !has(self.subnets) || self.subnets.size() > 64 || self.routes.all(r, !has(r.via) || self.subnets.all(s, r.via.contains(':') || !isIP(r.via) || !isCIDR(s.cidr) || cidr(s.cidr).prefixLength() > 30 || !cidr(s.cidr).containsIP(r.via) || !r.via.split('.', 4).all(i, n, cidr(s.cidr).prefixLength() >= 8 * i + 8 || (int(n) + 1) % [256, 128, 64, 32, 16, 8, 4, 2][cidr(s.cidr).prefixLength() > 8 * i ? cidr(s.cidr).prefixLength() - 8 * i : 0] == 0)))",message="via must not be a broadcast address",fieldPath=".routes"
 // +kubebuilder:validation:XValidation:rule="self.?interface.?sysctlIPv6.?disable_ipv6.orValue('0') == '0' || !has(self.subnets) || !self.subnets.exists(s, s.cidr.contains(':'))",message="disable_ipv6 excludes IPv6 subnets: remove one of them",fieldPath=".interface.sysctlIPv6"
 // +kubebuilder:validation:XValidation:rule="!has(self.policyRouting) || has(self.policyRouting.derive) || has(self.subnets)",message="policyRouting requires subnets or derive",fieldPath=".policyRouting"
-// +kubebuilder:validation:XValidation:rule="!has(self.addressReuse) || self.addressReuse.mode == 'None' || has(self.subnets)",message="addressReuse requires subnets",fieldPath=".addressReuse"
+// +kubebuilder:validation:XValidation:rule="!has(self.addressReuse) || self.addressReuse.mode == 'None' || has(self.subnets) || has(self.slaac)",message="addressReuse requires subnets or slaac",fieldPath=".addressReuse"
 // +kubebuilder:validation:XValidation:rule="!has(self.mtu) || self.mtu >= 1280 || !has(self.subnets) || self.subnets.all(s, !isCIDR(s.cidr) || cidr(s.cidr).ip().family() == 4)",message="must be at least 1280 in a network with IPv6",fieldPath=".mtu"
 // +kubebuilder:validation:XValidation:rule="!has(self.vlanProtocol) || self.vlanProtocol == '802.1Q' || (has(self.vlan) && self.vlan > 0)",message="vlanProtocol requires a VLAN: set vlan or remove vlanProtocol",fieldPath=".vlanProtocol"
 // +kubebuilder:validation:XValidation:rule="!has(self.dhcp) || !has(self.subnets) || self.subnets.all(s, s.cidr.contains(':'))",message="dhcp replaces IPv4 subnets: remove one of them",fieldPath=".dhcp"
@@ -88,6 +88,14 @@ type CiliumNetworkDriverNetworkList struct {
 // +kubebuilder:validation:XValidation:rule="!(has(self.device) && !has(self.device.sriov) && !has(self.device.nic) && has(self.interface) && (has(self.interface.rings) || has(self.interface.channels) || has(self.interface.coalescing) || has(self.interface.napiDeferHardIRQs) || has(self.interface.groFlushTimeout))) || oldSelf.hasValue() && has(oldSelf.value().device) && !has(oldSelf.value().device.sriov) && !has(oldSelf.value().device.nic) && has(oldSelf.value().interface) && (has(oldSelf.value().interface.rings) || has(oldSelf.value().interface.channels) || has(oldSelf.value().interface.coalescing) || has(oldSelf.value().interface.napiDeferHardIRQs) || has(oldSelf.value().interface.groFlushTimeout))",optionalOldSelf=true,message="rings, channels, coalescing and busy polling apply only to device.sriov and device.nic",fieldPath=".interface"
 // +kubebuilder:validation:XValidation:rule="!(has(self.device) && !has(self.device.sriov) && !has(self.device.nic) && self.?deviceClass.?clock.hasValue()) || oldSelf.hasValue() && has(oldSelf.value().device) && !has(oldSelf.value().device.sriov) && !has(oldSelf.value().device.nic) && oldSelf.value().?deviceClass.?clock.hasValue()",optionalOldSelf=true,message="applies only to sriov and nic",fieldPath=".deviceClass.clock"
 // +kubebuilder:validation:XValidation:rule="!(self.?device.?ipvlan.?mode.orValue('L2') == 'L3' && (has(self.dhcp) || self.?vlan.orValue(0) != 0)) || oldSelf.hasValue() && oldSelf.value().?device.?ipvlan.?mode.orValue('L2') == 'L3' && (has(oldSelf.value().dhcp) || oldSelf.value().?vlan.orValue(0) != 0)",optionalOldSelf=true,message="the mode L3 excludes dhcp and vlan: use L2",fieldPath=".device.ipvlan.mode"
+// +kubebuilder:validation:XValidation:rule="!has(self.bandwidth) || !self.?deviceClass.?driver.hasValue() && !self.?deviceClass.?rdma.orValue(false)",message="vfio-pci and RDMA bypass the limit: use vf.maxTxRate",fieldPath=".bandwidth"
+// +kubebuilder:validation:XValidation:rule="!has(self.slaac) || !has(self.subnets) || !self.subnets.exists(s, s.cidr.contains(':'))",message="slaac replaces IPv6 subnets: remove one of them",fieldPath=".slaac"
+// +kubebuilder:validation:XValidation:rule="!has(self.slaac) || self.?mtu.orValue(1280) >= 1280",message="must be at least 1280 in a network with IPv6",fieldPath=".mtu"
+// +kubebuilder:validation:XValidation:rule="!has(self.slaac) || !self.?interface.?acceptRA.hasValue() && (!self.?interface.?sysctlIPv6.hasValue() || !['accept_ra', 'accept_ra_pinfo', 'addr_gen_mode', 'autoconf', 'disable_ipv6', 'router_solicitations'].exists(k, k in self.interface.sysctlIPv6))",message="slaac sets acceptRA, accept_ra, accept_ra_pinfo, addr_gen_mode, autoconf, disable_ipv6 and router_solicitations itself: remove them from interface",fieldPath=".slaac"
+// +kubebuilder:validation:XValidation:rule="!has(self.slaac) || !self.?deviceClass.?driver.hasValue() && self.?addressOwner.orValue('Pod') == 'Pod'",message="a userspace driver or a virtual machine does its own SLAAC: remove slaac",fieldPath=".slaac"
+// +kubebuilder:validation:XValidation:rule="!has(self.slaac) || self.?device.?ipvlan.?mode.orValue('L2') != 'L3'",message="ipvlan in the mode L3 hears no router: use L2",fieldPath=".slaac"
+// +kubebuilder:validation:XValidation:rule="!self.?reachableFromNode.orValue(false) || !has(self.device) || !has(self.device.bridge) && !has(self.device.sriov) && !has(self.device.nic)",message="applies only to macvlan and ipvlan",fieldPath=".reachableFromNode"
+// +kubebuilder:validation:XValidation:rule="!self.?slaac.?defaultRoute.orValue(false) || !self.?interface.?vrf.hasValue()",message="a VRF has its own default route: remove defaultRoute",fieldPath=".slaac"
 type CiliumNetworkDriverNetworkSpec struct {
 	// namespaceSelector selects the namespaces whose claims may join. An empty selector matches all. Anyone who can
 	// label a namespace can grant it access.
@@ -171,6 +179,22 @@ type CiliumNetworkDriverNetworkSpec struct {
 	// +optional
 	DHCP *NetworkDHCP `json:"dhcp,omitempty"`
 
+	// slaac gets the IPv6 addresses from the routers' advertisements instead of subnets. An empty object enables it.
+	//
+	// +optional
+	SLAAC *NetworkSLAAC `json:"slaac,omitempty"`
+
+	// bandwidth limits the traffic of each pod's interface. A change also applies to running pods.
+	//
+	// +optional
+	Bandwidth *NetworkBandwidth `json:"bandwidth,omitempty"`
+
+	// reachableFromNode lets a node reach its own macvlan and ipvlan pods at their addresses in this network. The node
+	// needs an address in their subnet.
+	//
+	// +optional
+	ReachableFromNode bool `json:"reachableFromNode,omitempty"`
+
 	// duplicateAddressDetection probes for other hosts that have a pod's address. If it is unset, a pod probes for
 	// 200 ms before its containers start, unless its address is from ranges or staticRanges. Report only reports a
 	// conflict. Prevent probes every address first, and starts no pod without a conclusive probe.
@@ -210,7 +234,8 @@ type CiliumNetworkDriverNetworkSpec struct {
 	AllowSpoofing bool `json:"allowSpoofing,omitempty"`
 
 	// routes are added in the pod, besides the subnet routes. A route that the pod already has is refused. Routes of
-	// other interfaces are not changed. With dhcp, the IPv4 routes must be for multicast or 255.255.255.255.
+	// other interfaces are not changed. With dhcp, the IPv4 routes must be for multicast or 255.255.255.255. With
+	// slaac, the only IPv6 route is ff00::/8.
 	//
 	// +optional
 	// +listType=map

@@ -38,7 +38,7 @@ const (
 	protocolMessage    = "vlanProtocol requires a VLAN: set vlan or remove vlanProtocol"
 	rateMessage        = "must not be more than maxTxRate"
 	mtuMessage         = "must be at least 1280 in a network with IPv6"
-	noReuseMessage     = "addressReuse requires subnets"
+	noReuseMessage     = "addressReuse requires subnets or slaac"
 	noSubnetsMessage   = "policyRouting requires subnets or derive"
 )
 
@@ -96,6 +96,7 @@ func (s *CiliumNetworkDriverNetworkSpec) validate(path *field.Path) field.ErrorL
 		errs = append(errs, s.Interface.validate(path.Child("interface"))...)
 	}
 	errs = append(errs, s.validateCombinations(path)...)
+	errs = append(errs, s.validateLAN(path)...)
 	return append(errs, s.validateAddressing(path)...)
 }
 
@@ -123,7 +124,7 @@ func (s *CiliumNetworkDriverNetworkSpec) validateAddressing(path *field.Path) fi
 		reuse := path.Child("addressReuse")
 		if !slices.Contains(reuseModes, r.Mode) {
 			errs = append(errs, field.NotSupported(reuse.Child("mode"), r.Mode, reuseModes))
-		} else if r.Mode != AddressReuseNone && len(s.Subnets) == 0 {
+		} else if r.Mode != AddressReuseNone && len(s.Subnets) == 0 && s.SLAAC == nil {
 			errs = append(errs, field.Invalid(reuse, r.Mode, noReuseMessage))
 		}
 		if retain, err := time.ParseDuration(r.Retain); r.Retain != "" && (err != nil || retain < minRetain || retain > maxRetain) {

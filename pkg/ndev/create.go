@@ -76,8 +76,8 @@ Waits for the nodes, and prints what to add to a pod. If the network works on no
 	flags.Int32Var(&c.VFs, "vfs", 0, "The number of VFs to create on each node (default: use the existing VFs)")
 	flags.BoolVar(&c.PublishPFs, "publish-pfs", false,
 		"Publish the PF as one device instead of each VF, which keeps the scheduler fast for pods with several networks")
-	flags.BoolVar(&c.DPDK, "dpdk", false, "Bind each pod's VF or NIC to vfio-pci; every tenant of the pool can then do so")
-	flags.BoolVar(&c.RDMA, "rdma", false, "Give containers the RDMA files; every tenant of the pool can then get them")
+	flags.BoolVar(&c.DPDK, "dpdk", false, "Bind each pod's VF or NIC to vfio-pci, for DPDK")
+	flags.BoolVar(&c.RDMA, "rdma", false, "Give containers the RDMA device files")
 	flags.BoolVar(&c.AllowSharedRDMA, "allow-shared-rdma", false,
 		"Like --rdma, but also on nodes in the kernel's default RDMA mode, which isolates pods less")
 	flags.BoolVar(&c.PolicyRouted, "policy-routed", false,

@@ -56,7 +56,7 @@ func TestCreateRefusesBadInput(t *testing.T) {
 	for line, want := range map[string]string{
 		"--macvlan eth0":                                   "needs one name",
 		"lan --macvlan --dhcp":                             "is not the name of an interface",
-		"lan --multicast":                                  "add --dhcp or --subnet",
+		"lan --multicast":                                  "add --dhcp, --slaac or --subnet",
 		"lan --dhcp --keep-on-eth0 10.0.0.9-10.0.0.1":      "write 10.0.0.1-10.0.0.9",
 		"lan --publish-pfs":                                "--publish-pfs: Forbidden: applies only to sriov",
 		"lan --sriov eth0 --driver vfio-pci":               "use --dpdk",

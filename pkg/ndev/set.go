@@ -72,6 +72,12 @@ func addSettingsFlags(flags *pflag.FlagSet, s *provision.Settings) {
 	flags.StringSliceVar(&s.Ranges, "range", nil, "Allocate only the addresses FIRST-LAST of a subnet")
 	flags.StringSliceVar(&s.StaticRanges, "static-range", nil, "Keep the addresses FIRST-LAST for pods that choose one")
 	flags.StringSliceVar(&s.Gateways, "gateway", nil, "The router through which pods answer clients in other subnets")
+	flags.Bool("slaac", false, "Get IPv6 addresses from the router's advertisements")
+	bindOptional(flags.Lookup("slaac"), &s.SLAAC)
+	flags.Bool("reachable-from-node", false, "Let each node reach its own macvlan or ipvlan pods at their LAN addresses")
+	bindOptional(flags.Lookup("reachable-from-node"), &s.ReachableFromNode)
+	flags.StringSliceVar(&s.Bandwidth, "bandwidth", nil,
+		"Limit each pod to a RATE in bits per second, such as 100M, or to egress=RATE and ingress=RATE")
 	flags.Bool("multicast", false, "Send multicasts and broadcasts to this network, as mDNS and SSDP need")
 	bindOptional(flags.Lookup("multicast"), &s.Multicast)
 	flags.StringSliceVar(&s.KeepOnEth0, "keep-on-eth0", nil, "Reach the LoadBalancer addresses FIRST-LAST through eth0")

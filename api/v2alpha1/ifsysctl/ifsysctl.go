@@ -63,3 +63,15 @@ func isRefusedByKernel(name string, value int) bool {
 	return name == "hop_limit" && (value < 1 || value > 255) ||
 		name == "addr_gen_mode" && !slices.Contains([]int{0, 1, 3}, value)
 }
+
+// AgainstSLAAC returns the name of an IPv6 sysctl among the given ones that SLAAC needs to set itself, or "".
+func AgainstSLAAC(sysctls map[string]string) string {
+	for _, name := range []string{
+		"accept_ra", "accept_ra_pinfo", "addr_gen_mode", "autoconf", "disable_ipv6", "router_solicitations",
+	} {
+		if _, isSet := sysctls[name]; isSet {
+			return name
+		}
+	}
+	return ""
+}

@@ -5,6 +5,7 @@ package inventory
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -80,7 +81,10 @@ func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 			u.ready, u.since = c.Status == metav1.ConditionTrue, c.LastTransitionTime
 		}
 		if c.Type == claimdevices.ConditionLearnedAddresses {
-			u.Learned = prefixesIn(c.Message)
+			u.Learned = valuesIn(c.Message, netip.ParsePrefix)
+		}
+		if c.Type == claimdevices.ConditionDNSServers {
+			u.DNSServers = valuesIn(c.Message, netip.ParseAddr)
 		}
 		if c.Type == claimdevices.ConditionSpoofingPossible || c.Reason == netpolicy.ReasonBypassable ||
 			c.Reason == netpolicy.ReasonEnforced && strings.Contains(c.Message, netpolicy.IsolatedBy) {
@@ -107,14 +111,14 @@ func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 	return string(r.PodUID)
 }
 
-// prefixesIn returns the words of a message that are prefixes. Whoever may write a claim's status chooses the message.
-func prefixesIn(message string) (prefixes []string) {
+// valuesIn returns the words of a message that parse accepts. Whoever may write a claim's status chooses the message.
+func valuesIn[T fmt.Stringer](message string, parse func(string) (T, error)) (values []string) {
 	for word := range strings.FieldsSeq(message) {
-		if prefix, err := netip.ParsePrefix(word); err == nil {
-			prefixes = append(prefixes, prefix.String())
+		if value, err := parse(word); err == nil && !strings.Contains(word, "%") { // A zone can be any text.
+			values = append(values, value.String())
 		}
 	}
-	return prefixes
+	return values
 }
 
 // AllAddresses returns a device's addresses for display, followed by the learned ones with a mark.

@@ -106,6 +106,8 @@ type Use struct {
 	Addresses []string `json:"addresses,omitempty"`
 	// Learned are the interface's addresses from SLAAC, which are no endpoints.
 	Learned []string `json:"learned,omitempty"`
+	// DNSServers are those that the interface's DHCP lease offers.
+	DNSServers []string `json:"dnsServers,omitempty"`
 	// Network is the network that the device has joined.
 	Network string `json:"network,omitempty"`
 	VLAN    int    `json:"vlan,omitempty"`

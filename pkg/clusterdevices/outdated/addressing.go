@@ -31,7 +31,8 @@ type addressing struct {
 func (a addressing) differences() (found []string) {
 	var wanted []route
 	for _, r := range a.own.Routes {
-		if to, _ := ipspec.ParseDestination(r.To); a.own.DHCP != nil && to.Addr().Is4() {
+		if to, _ := ipspec.ParseDestination(r.To); a.own.DHCP != nil && to.Addr().Is4() ||
+			a.own.SLAAC != nil && to.Addr().Is6() {
 			wanted = append(wanted, route{To: to, Metric: int(r.Metric)})
 		}
 	}

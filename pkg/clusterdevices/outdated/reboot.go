@@ -139,6 +139,12 @@ func (d Device) refusals(r record, request string, spec *networkSpec) (found []s
 	if r.Driver != "" && spec.DHCP != nil {
 		found = append(found, because("a VF with %s cannot get a lease", r.Driver))
 	}
+	if r.Driver != "" && spec.SLAAC != nil {
+		found = append(found, because("a VF with %s cannot use SLAAC", r.Driver))
+	}
+	if (r.Driver != "" || r.RDMA) && spec.Bandwidth != nil {
+		found = append(found, because("VFIO and RDMA would bypass the bandwidth limit"))
+	}
 	isShared := d.Share != "" && r.PFShare.VF == ""
 	var none v2alpha1.NetworkTuning
 	gainsTuning := spec.Interface != nil && spec.Interface.NetworkTuning != none && r.Joined.Link.Tuning == none
@@ -157,7 +163,7 @@ func (a addressing) refusals(rule func() string) (found []string) {
 	for _, text := range a.Addresses {
 		addr, err := netip.ParseAddr(text)
 		_, notInline := netip.ParsePrefix(text)
-		if err == nil && !a.canAssign(addr, rule) || notInline == nil && (len(a.own.Subnets) > 0 || a.own.DHCP != nil) {
+		if err == nil && !a.canAssign(addr, rule) || notInline == nil && a.own.HasAddresses() {
 			found = append(found, because("the network can no longer give it its fixed address %s", text))
 		}
 	}

@@ -36,15 +36,18 @@ type settings struct {
 
 	AllowSpoofing       bool   `json:"allowSpoofing,omitempty"`
 	AllowInfrastructure bool   `json:"allowInfrastructure,omitempty"`
+	ReachableFromNode   bool   `json:"reachableFromNode,omitempty"`
 	PodCapabilities     string `json:"device.podCapabilities,omitempty"`
 
-	// Policy, DHCP and PolicyRouting have the value "set" if the network has that object, which can be empty.
+	// Policy, DHCP, SLAAC and PolicyRouting have the value "set" if the network has that object, which can be empty.
 	Policy        string   `json:"policy,omitempty"`
 	PolicyMode    string   `json:"policy.mode,omitempty"`
 	Attachments   []string `json:"policy.attachments,omitempty"`
 	DHCP          string   `json:"dhcp,omitempty"`
 	UseRoutes     bool     `json:"dhcp.useRoutes,omitempty"`
 	SendHostname  bool     `json:"dhcp.sendHostname,omitempty"`
+	SLAAC         string   `json:"slaac,omitempty"`
+	DefaultRoute  bool     `json:"slaac.defaultRoute,omitempty"`
 	PolicyRouting string   `json:"policyRouting,omitempty"`
 	// Derive is set only without subnets. With them, the routes show it.
 	Derive *v2alpha1.DerivedRoutes `json:"policyRouting.derive,omitempty"`
@@ -73,7 +76,7 @@ func (r record) settings() *settings {
 		VlanPriority: j.VLANPriority, VlanProtocol: j.VLANProtocol, MTU: j.MTU, PartitionKey: j.PartitionKey, VF: &j.VF,
 		RDMA: &v2alpha1.NetworkRDMA{TrafficClass: j.TrafficClass}, Interface: &link, Policy: j.Policy, DHCP: j.DHCP,
 		DuplicateAddressDetection: j.DuplicateAddressDetection, AllowSpoofing: j.AllowSpoofing,
-		AllowInfrastructure: j.AllowInfrastructure,
+		AllowInfrastructure: j.AllowInfrastructure, SLAAC: j.SLAAC, ReachableFromNode: j.ReachableFromNode,
 	})
 	s.PodCapabilities = j.PodCapabilities
 	s.PolicyRouting, s.KeepOnEth0 = setIf(j.PolicyRouting), j.KeepOnEth0
@@ -96,7 +99,7 @@ func settingsOf(spec *networkSpec) *settings {
 		Detection:    cmp.Or(spec.DuplicateAddressDetection, v2alpha1.DetectionReport),
 		AddressReuse: v2alpha1.AddressReuseNone, AddressOwner: cmp.Or(spec.AddressOwner, v2alpha1.AddressOwnerPod),
 		KeepOnEth0: ipspec.ValidRanges(spec.KeepOnEth0), policy: spec.Policy, AllowSpoofing: spec.AllowSpoofing,
-		AllowInfrastructure: spec.AllowInfrastructure,
+		AllowInfrastructure: spec.AllowInfrastructure, ReachableFromNode: spec.ReachableFromNode,
 	}
 	if spec.Device != nil {
 		s.PodCapabilities = spec.Device.PodCapabilities
@@ -113,11 +116,14 @@ func settingsOf(spec *networkSpec) *settings {
 	if spec.DHCP != nil {
 		s.DHCP, s.UseRoutes, s.SendHostname = setIf(true), spec.DHCP.UseRoutes, spec.DHCP.SendHostname
 	}
+	if spec.SLAAC != nil {
+		s.SLAAC, s.DefaultRoute = setIf(true), spec.SLAAC.DefaultRoute
+	}
 	if len(spec.Subnets) == 0 && spec.PolicyRouting != nil {
 		s.Derive = spec.PolicyRouting.Derive
 	}
 	s.PolicyRouting = setIf(len(spec.Subnets) > 0 && spec.PolicyRouting != nil)
-	if len(spec.Subnets) > 0 && spec.KeepFor() > 0 {
+	if spec.KeepFor() > 0 {
 		s.AddressReuse = v2alpha1.AddressReusePodName
 	}
 	return s

@@ -37,6 +37,9 @@ var newerFields = []newerField{
 	{v2alpha1.NodeConfigKind, "status.wishes.nics", omit},
 	{v2alpha1.NodeConfigKind, "status.pools.nics", omit},
 	{v2alpha1.NetworkKind, "spec.allowInfrastructure", refuse},
+	{v2alpha1.NetworkKind, "spec.bandwidth", refuse},
+	{v2alpha1.NetworkKind, "spec.slaac", refuse},
+	{v2alpha1.NetworkKind, "spec.reachableFromNode", refuse},
 }
 
 // absentField is a newer field that the cluster's CRD lacks.

@@ -57,7 +57,7 @@ func checkNetwork(network *v2alpha1.CiliumNetworkDriverNetwork, namespace *corev
 		return fmt.Errorf("namespace %s may not join it; pass --namespace with one that has %s", namespace.Name, selector)
 	case ready != nil && ready.Status == metav1.ConditionFalse:
 		return fmt.Errorf("it is not ready: %s", advice.Safe(ready.Message))
-	case len(spec.Subnets) == 0 && spec.DHCP == nil && !keepsAddresses(spec):
+	case !spec.HasAddresses() && !keepsAddresses(spec):
 		return errors.New("it gives pods no address to probe from; test a network with a subnet in the same VLAN")
 	case spec.DHCP == nil && isFull(network.Status.Subnets):
 		return fmt.Errorf("it has no free address for a probe pod; add a subnet or a range, or free an address of those that "+
@@ -78,7 +78,7 @@ func isFull(subnets []v2alpha1.NetworkSubnetStatus) bool {
 
 // keepsAddresses reports whether the network's pods use the addresses that their NICs had on the host.
 func keepsAddresses(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) bool {
-	return len(spec.Subnets) == 0 && spec.DHCP == nil && spec.PolicyRouting != nil && spec.PolicyRouting.Derive != nil
+	return !spec.HasAddresses() && spec.PolicyRouting != nil && spec.PolicyRouting.Derive != nil
 }
 
 // findPorts returns the ports of the selected nodes.

@@ -33,6 +33,7 @@ type Network struct {
 	VLANs   []int32  `json:"vlans,omitempty"`
 	Subnets []string `json:"subnets,omitempty"`
 	DHCP    bool     `json:"dhcp,omitempty"`
+	SLAAC   bool     `json:"slaac,omitempty"`
 	// Free is the operator's count of the subnets' free addresses.
 	Free string `json:"free,omitempty"`
 	// PodCount and NodeCount are nil if the caller may not read what they count.
@@ -66,6 +67,11 @@ type Description struct {
 	StaticRanges []string `json:"staticRanges,omitempty"`
 	// MTU is 0 if pods have that of their NIC.
 	MTU int32 `json:"mtu,omitempty"`
+	// DNSServers are those that the pods' DHCP leases offer.
+	DNSServers []string `json:"dnsServers,omitempty"`
+	// Bandwidth has the limits for each pod, as the flag --bandwidth takes them.
+	Bandwidth         string `json:"bandwidth,omitempty"`
+	ReachableFromNode bool   `json:"reachableFromNode,omitempty"`
 	// Retain is how long an address stays reserved for its pod's name. It is empty without addressReuse.
 	Retain string `json:"retain,omitempty"`
 	Pods   []Pod  `json:"pods"`

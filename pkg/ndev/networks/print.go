@@ -56,11 +56,14 @@ func (n *Network) vlans() (texts []string) {
 	return texts
 }
 
-func (n *Network) addresses() []string {
+func (n *Network) addresses() (sources []string) {
 	if n.DHCP {
-		return append([]string{"DHCP"}, n.Subnets...)
+		sources = append(sources, "DHCP")
 	}
-	return n.Subnets
+	if n.SLAAC {
+		sources = append(sources, "SLAAC")
+	}
+	return append(sources, n.Subnets...)
 }
 
 func (n *Network) counts() (pods, nodes string) {
@@ -118,6 +121,11 @@ func (d *Description) Print(w io.Writer, wide bool) error {
 		field("MTU", fmt.Sprint(d.MTU))
 	}
 	field("Addresses", d.addresses()...)
+	field("DNS servers", d.DNSServers...)
+	field("Bandwidth", d.Bandwidth)
+	if d.ReachableFromNode {
+		field("From the node", "each node reaches its own pods")
+	}
 	if d.Retain != "" {
 		field("Address reuse", "by pod name, retained for "+d.Retain)
 	}

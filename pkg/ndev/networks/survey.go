@@ -205,6 +205,7 @@ func insert[T cmp.Ordered](set *[]T, values ...T) {
 
 func (e *entry) fill(n *v2alpha1.CiliumNetworkDriverNetwork) {
 	e.spec, e.DHCP, e.Free, e.Namespaces = n.Spec, n.Spec.DHCP != nil, n.Status.Free, namespacesOf(n.Spec.NamespaceSelector)
+	e.SLAAC, e.Bandwidth, e.ReachableFromNode = n.Spec.SLAAC != nil, n.Spec.Bandwidth.String(), n.Spec.ReachableFromNode
 	for _, segment := range n.Spec.Segments() {
 		insert(&e.VLANs, segment.Vlan)
 	}
@@ -293,6 +294,7 @@ func (s *survey) addClaim(claim *resourceapi.ResourceClaim) {
 			s.add(name)
 		}
 		if e := s.networks[name]; e != nil {
+			insert(&e.DNSServers, use.DNSServers...)
 			e.Pods = append(e.Pods, Pod{
 				use.Namespace, use.Pod, key.Node(), use.Interface, use.Addresses, use.Learned, use.MAC,
 				stateOf(key, use), s.differences(claim, key, e),

@@ -131,6 +131,7 @@ func (e *entry) summarize(t *resourceapi.ResourceClaimTemplate) {
 	var s blueprint.Summary
 	if json.Unmarshal([]byte(t.Annotations[blueprint.SummaryAnnotation]), &s) == nil {
 		e.VLANs, e.Subnets, e.DHCP, e.MTU, e.hasSummary = s.VLANs, s.Subnets, s.DHCP, s.MTU, true
+		e.SLAAC = s.SLAAC
 	}
 }
 

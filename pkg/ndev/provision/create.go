@@ -179,8 +179,8 @@ func (c *Cluster) undo(ctx context.Context, object *unstructured.Unstructured, c
 
 // advise says what the user may not expect, and what to add to a pod.
 func (c *Cluster) advise(ctx context.Context, p *plan) {
-	if p.Spec.DHCP == nil && len(p.Spec.Subnets) == 0 {
-		c.report("The network gives pods no IP address, because it has neither --dhcp nor --subnet.")
+	if !p.Spec.HasAddresses() {
+		c.report("The network gives pods no IP address, because it has none of --dhcp, --slaac and --subnet.")
 	}
 	if p.port.Manager == devicekind.IPvlan {
 		c.report("If a cloud or a hypervisor filters IP addresses, each node's port must allow the pods' range.")

@@ -34,8 +34,8 @@ func setMulticast(spec *networkSpec, wanted *bool) error {
 	if spec.Routes = slices.DeleteFunc(spec.Routes, isDiscoveryRoute); !*wanted {
 		return nil
 	}
-	if spec.DHCP == nil && len(spec.Subnets) == 0 {
-		return errors.New("pods need an address to send from; add --dhcp or --subnet")
+	if !spec.HasAddresses() {
+		return errors.New("pods need an address to send from; add --dhcp, --slaac or --subnet")
 	}
 	hasSubnet := func(inFamily func(netip.Addr) bool) bool {
 		return slices.ContainsFunc(spec.Subnets, func(s v2alpha1.NetworkSubnet) bool { return inFamily(s.Prefix().Addr()) })
@@ -44,10 +44,23 @@ func setMulticast(spec *networkSpec, wanted *bool) error {
 		spec.Routes = append(spec.Routes, v2alpha1.NetworkRoute{To: ipspec.MulticastIPv4, Metric: spec.Vlan},
 			v2alpha1.NetworkRoute{To: ipspec.BroadcastIPv4, Metric: spec.Vlan})
 	}
-	if hasSubnet(netip.Addr.Is6) {
+	if spec.SLAAC != nil || hasSubnet(netip.Addr.Is6) {
 		spec.Routes = append(spec.Routes, v2alpha1.NetworkRoute{To: ipspec.MulticastIPv6})
 	}
 	return nil
+}
+
+// setSLAAC also keeps the routes of --multicast in line with the network's IP families.
+func setSLAAC(spec *networkSpec, wanted *bool) {
+	if wanted == nil || *wanted == (spec.SLAAC != nil) {
+		return
+	}
+	if spec.SLAAC = nil; *wanted {
+		spec.SLAAC = &v2alpha1.NetworkSLAAC{}
+	}
+	if slices.ContainsFunc(spec.Routes, isDiscoveryRoute) {
+		_ = setMulticast(spec, new(spec.HasAddresses())) // It fails only without addresses.
+	}
 }
 
 func setKeepOnEth0(spec *networkSpec, texts []string) error {

@@ -36,6 +36,10 @@ type Settings struct {
 	AllowMAC *bool
 	// AllowInfrastructure says whether pods may act as DHCP servers and routers.
 	AllowInfrastructure *bool
+	// SLAAC and ReachableFromNode turn the fields of these names on or off.
+	SLAAC, ReachableFromNode *bool
+	// Bandwidth replaces the limits. An item is RATE for both directions, egress=RATE or ingress=RATE.
+	Bandwidth []string
 	// Multicast says whether multicasts and broadcasts use the network if their sender names no interface.
 	Multicast *bool
 	// KeepOnEth0 replaces the ranges that pods keep reaching through eth0.
@@ -62,12 +66,17 @@ func (s Settings) applyTo(spec *networkSpec) error {
 	if err := setGateways(spec, s.Gateways); err != nil {
 		return fmt.Errorf("--gateway: %w", err)
 	}
+	setSLAAC(spec, s.SLAAC)
+	if err := setBandwidth(spec, s.Bandwidth); err != nil {
+		return fmt.Errorf("--bandwidth: %w", err)
+	}
 	if err := setMulticast(spec, s.Multicast); err != nil {
 		return fmt.Errorf("--multicast: %w", err)
 	}
 	if err := setKeepOnEth0(spec, s.KeepOnEth0); err != nil {
 		return fmt.Errorf("--keep-on-eth0: %w", err)
 	}
+	spec.ReachableFromNode = ptr.Deref(s.ReachableFromNode, spec.ReachableFromNode)
 	spec.AllowChosenMAC = ptr.Deref(s.AllowMAC, spec.AllowChosenMAC)
 	spec.AllowInfrastructure = ptr.Deref(s.AllowInfrastructure, spec.AllowInfrastructure)
 	return nil
@@ -303,6 +312,9 @@ func describeSettings(fixed fixedFlags, spec *networkSpec) string {
 			add("--static-range", true, addresses.From+"-"+addresses.To)
 		}
 	}
+	add("--slaac", spec.SLAAC != nil)
+	add("--reachable-from-node", spec.ReachableFromNode)
+	add("--bandwidth", spec.Bandwidth.String() != "", spec.Bandwidth.String())
 	add("--multicast", slices.ContainsFunc(spec.Routes, isDiscoveryRoute))
 	add("--keep-on-eth0", len(spec.KeepOnEth0) > 0, strings.Join(spec.KeepOnEth0, ","))
 	addFixed("interface", "selector")

@@ -42,10 +42,11 @@ func offeredRoute(written v2alpha1.NetworkRoute, subnets []v2alpha1.NetworkSubne
 	return route, nil
 }
 
-// routesBesideLease returns the IPv4 routes of a valid network with DHCP. They need neither a subnet nor a next hop.
-func routesBesideLease(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (routes []types.Route) {
+// routesWithoutSubnet returns the routes of a valid network in the families of DHCP and SLAAC. They have no next hop.
+func routesWithoutSubnet(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (routes []types.Route) {
 	for _, r := range spec.Routes {
-		if to, _ := ipspec.ParseDestination(r.To); spec.DHCP != nil && to.Addr().Is4() {
+		if to, _ := ipspec.ParseDestination(r.To); spec.DHCP != nil && to.Addr().Is4() ||
+			spec.SLAAC != nil && to.Addr().Is6() {
 			routes = append(routes, types.Route{To: to, Metric: int(r.Metric)})
 		}
 	}

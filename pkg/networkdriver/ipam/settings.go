@@ -90,7 +90,12 @@ func settings(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) *types.Network {
 		}
 		n.Link = linkSettings(i)
 	}
-	n.DHCP, n.Routes = spec.DHCP, routesBesideLease(spec)
+	n.DHCP, n.Routes = spec.DHCP, routesWithoutSubnet(spec)
+	if spec.SLAAC != nil {
+		n.SLAAC = &types.SLAAC{DefaultRoute: spec.SLAAC.DefaultRoute, Reuse: spec.KeepFor() > 0}
+	}
+	n.Bandwidth.Egress, n.Bandwidth.Ingress = spec.Bandwidth.Rates()
+	n.ReachableFromNode = spec.ReachableFromNode
 	n.KeepOnEth0 = ipspec.ValidRanges(spec.KeepOnEth0)
 	n.Policy, n.AllowSpoofing, n.AllowInfrastructure = spec.Policy, spec.AllowSpoofing, spec.AllowInfrastructure
 	n.AllowsChosenMAC = spec.AllowChosenMAC

@@ -89,7 +89,7 @@ func (r *Resolver) networksByVLAN(all []v2alpha1.CiliumNetworkDriverNetwork, q V
 // otherwise lock out the NADs that have no network, and no administrator could admit them. A policy counts only if it
 // is strict, because the operator gives all of these networks one.
 func ownsNoVLAN(n *v2alpha1.CiliumNetworkDriverNetwork) bool {
-	return multus.IsLiveNetworkName(n.Name) && len(n.Spec.Subnets) == 0 && n.Spec.DHCP == nil &&
+	return multus.IsLiveNetworkName(n.Name) && !n.Spec.HasAddresses() &&
 		(n.Spec.Policy == nil || n.Spec.Policy.Mode != v2alpha1.PolicyStrict)
 }
 

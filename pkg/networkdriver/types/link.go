@@ -98,7 +98,9 @@ func (c DeviceConfig) checkIPv6() error {
 	if !set {
 		disabled = c.LinkSettings().SysctlIPv6["disable_ipv6"]
 	}
-	switch {
+	switch against := ifsysctl.AgainstSLAAC(c.InterfaceSysctlIPv6); {
+	case c.SLAAC() != nil && against != "":
+		return fmt.Errorf("interfaceSysctlIPv6: network %s uses SLAAC, which sets %s itself; remove it", c.Network, against)
 	case !c.getsIPv6():
 	case c.PodMTU != 0 && c.PodMTU < minMTUWithIPv6:
 		return fmt.Errorf("mtu: %d is too low for the device's IPv6 address; use at least %d", c.PodMTU, minMTUWithIPv6)
@@ -117,6 +119,9 @@ func (c DeviceConfig) CheckUserspace() error {
 	case n != nil && (n.Interface != (InterfaceSettings{}) || n.Link != nil || n.DHCP != nil):
 		return fmt.Errorf("network: %s has interface settings or DHCP, but the device has no interface; "+
 			"use a network without them", c.Network)
+	case n != nil && (n.SLAAC != nil || n.Bandwidth != Bandwidth{}):
+		return fmt.Errorf("network: %s has slaac or bandwidth, but the device has no interface; "+
+			"use a network without them", c.Network)
 	}
 	return nil
 }
@@ -127,7 +132,8 @@ func (c DeviceConfig) getsIPv6() bool {
 		return true
 	}
 	n := c.Joined
-	return n != nil && (slices.ContainsFunc(n.Addresses, func(a netip.Prefix) bool { return a.Addr().Is6() }) ||
+	return n != nil && (n.SLAAC != nil ||
+		slices.ContainsFunc(n.Addresses, func(a netip.Prefix) bool { return a.Addr().Is6() }) ||
 		n.Offer != nil && slices.ContainsFunc(n.Offer.Subnets, func(s Subnet) bool { return s.Prefix.Addr().Is6() }))
 }
 

@@ -59,6 +59,12 @@ type Network struct {
 	DHCP *v2alpha1.NetworkDHCP `json:"dhcp,omitempty"`
 	// Lease is the address from that server, or nil. [DeviceConfig.InPod] lists it among the addresses.
 	Lease *Lease `json:"lease,omitempty"`
+	// SLAAC is set if the IPv6 addresses come from router advertisements.
+	SLAAC *SLAAC `json:"slaac,omitempty"`
+	// Bandwidth limits the traffic of the interface in the pod.
+	Bandwidth Bandwidth `json:"bandwidth,omitzero"`
+	// ReachableFromNode gives the node a path to the addresses of its own subinterface.
+	ReachableFromNode bool `json:"reachableFromNode,omitempty"`
 	// Detection is the mode of duplicate address detection. It is empty for the mode Report and for a network without
 	// a mode, so that earlier releases can read the record.
 	Detection v2alpha1.DuplicateAddressDetection `json:"duplicateAddressDetection,omitempty"`
@@ -94,6 +100,12 @@ type Network struct {
 	// Offer holds the candidates for the addresses. It is nil once they are allocated, or if the network has no
 	// subnets. It is not stored.
 	Offer *Offer `json:"-"`
+}
+
+// Bandwidth holds limits in bits per second. 0 means no limit.
+type Bandwidth struct {
+	Egress  uint64 `json:"egress,omitempty"`
+	Ingress uint64 `json:"ingress,omitempty"`
 }
 
 // Family is "IPv4" or "IPv6".

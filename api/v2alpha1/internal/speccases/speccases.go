@@ -82,6 +82,24 @@ interface: {sysctlIPv4: {arp_filter: "1"}, sysctlIPv6: {router_solicitations: "-
 	{Name: "DHCP with discovery", YAML: `
 {namespaceSelector: {}, dhcp: {}, routes: [{to: 224.0.0.0/4}, {to: 255.255.255.255, via: 0.0.0.0}]}`},
 	{Name: "DHCP with a unicast route", YAML: `{namespaceSelector: {}, dhcp: {}, routes: [{to: 224.0.0.0/3}]}`, Field: "spec.routes"},
+	{Name: "a pod on a LAN", YAML: `{namespaceSelector: {}, dhcp: {}, slaac: {defaultRoute: true}, reachableFromNode: true,
+  bandwidth: {egress: 1k, ingress: 1000000000000000}, addressReuse: {mode: PodName}, routes: [{to: "ff00::/8"}]}`},
+	{Name: "millibits", YAML: `{namespaceSelector: {}, bandwidth: {egress: 10m}}`, Field: "spec.bandwidth.egress"},
+	{Name: "rate too high", YAML: `{namespaceSelector: {}, bandwidth: {ingress: 2P}}`, Field: "spec.bandwidth.ingress"},
+	{Name: "bandwidth with RDMA", YAML: `
+{namespaceSelector: {}, pools: [a], deviceClass: {rdma: true}, bandwidth: {egress: 1G}}`, Field: "spec.bandwidth"},
+	{Name: "SLAAC with an IPv6 subnet", YAML: `
+{namespaceSelector: {}, slaac: {}, subnets: [{cidr: "2001:db8::/64"}]}`, Field: "spec.slaac"},
+	{Name: "SLAAC with a small MTU", YAML: `{namespaceSelector: {}, slaac: {}, mtu: 1279}`, Field: "spec.mtu"},
+	{Name: "SLAAC without autoconf", YAML: `
+{namespaceSelector: {}, slaac: {}, interface: {sysctlIPv6: {autoconf: "0"}}}`, Field: "spec.slaac"},
+	{Name: "SLAAC with acceptRA", YAML: `{namespaceSelector: {}, slaac: {}, interface: {acceptRA: 0}}`, Field: "spec.slaac"},
+	{Name: "SLAAC for guests", YAML: `{namespaceSelector: {}, slaac: {}, addressOwner: VirtualMachine}`, Field: "spec.slaac"},
+	{Name: "SLAAC in the mode L3", YAML: `
+{namespaceSelector: {}, slaac: {}, deviceClass: {}, device: {ipvlan: {ifName: eth1, mode: L3}}}`, Field: "spec.slaac"},
+	{Name: "SLAAC with a unicast route", YAML: `{namespaceSelector: {}, slaac: {}, routes: [{to: "::/0"}]}`, Field: "spec.routes"},
+	{Name: "path from the node to a VF", YAML: `
+{namespaceSelector: {}, reachableFromNode: true, deviceClass: {}, device: {sriov: {ifName: eth1}}}`, Field: "spec.reachableFromNode"},
 	{Name: "ranges on eth0", YAML: `
 {namespaceSelector: {}, dhcp: {}, keepOnEth0: [192.0.2.9, 192.0.2.16/28, 192.0.2.240 - 192.0.2.250]}`},
 	{Name: "bad range on eth0", YAML: `{namespaceSelector: {}, dhcp: {}, keepOnEth0: [lan]}`, Field: "spec.keepOnEth0[0]"},

@@ -25,9 +25,13 @@ import (
 // ReasonNotPrepared is the reason of the condition Ready for a device that its pod had, and that is not prepared now.
 const ReasonNotPrepared = "NotPrepared"
 
-// ConditionLearnedAddresses is present, and true, while an interface has addresses from SLAAC. Its message lists them,
-// separated by spaces. They are not in networkData.ips, because a pod or a router can choose them.
+// ConditionLearnedAddresses is present, and true, while an interface has addresses from SLAAC that are not in
+// networkData.ips, because they are deprecated or a pod could choose them. Its message lists them, separated by spaces.
 const ConditionLearnedAddresses = "LearnedAddresses"
+
+// ConditionDNSServers is present, and true, while an interface's DHCP lease offers DNS servers. Its message lists them,
+// separated by spaces.
+const ConditionDNSServers = "DNSServers"
 
 // ConditionSpoofingPossible is present, and true, while the pod can forge the sources of the device's frames.
 const ConditionSpoofingPossible = "SpoofingPossible"

@@ -57,6 +57,9 @@ type Network struct {
 	}
 	Policy                       *v2alpha1.PolicyEnforcement
 	DHCP                         *v2alpha1.NetworkDHCP
+	SLAAC                        *v2alpha1.NetworkSLAAC
+	Bandwidth                    struct{ Egress, Ingress uint64 }
+	ReachableFromNode            bool
 	DuplicateAddressDetection    v2alpha1.DuplicateAddressDetection
 	Addresses                    []netip.Prefix
 	Routes                       []Route

@@ -24,12 +24,13 @@ type Summary struct {
 	VLANs   []int32  `json:"vlans"`
 	Subnets []string `json:"subnets,omitempty"`
 	DHCP    bool     `json:"dhcp,omitempty"`
+	SLAAC   bool     `json:"slaac,omitempty"`
 	MTU     int32    `json:"mtu,omitempty"`
 }
 
 // SummaryOf returns the value of [SummaryAnnotation]. It lists at most 64 subnets.
 func SummaryOf(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) string {
-	s := Summary{DHCP: spec.DHCP != nil, MTU: spec.MTU}
+	s := Summary{DHCP: spec.DHCP != nil, SLAAC: spec.SLAAC != nil, MTU: spec.MTU}
 	for _, segment := range spec.Segments() {
 		s.VLANs = append(s.VLANs, segment.Vlan)
 	}
@@ -38,6 +39,6 @@ func SummaryOf(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) string {
 	for _, subnet := range spec.Subnets[:min(len(spec.Subnets), 64)] {
 		s.Subnets = append(s.Subnets, subnet.CIDR)
 	}
-	text, _ := json.Marshal(s) // It has only numbers, strings and a boolean.
+	text, _ := json.Marshal(s) // It has only numbers, strings and booleans.
 	return string(text)
 }

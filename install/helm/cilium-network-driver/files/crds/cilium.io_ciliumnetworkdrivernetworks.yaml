@@ -155,6 +155,35 @@ spec:
                   allowSpoofing lets every pod send any frame, with any VLAN tag and any source address. Pods that are privileged or
                   have NET_ADMIN can do that anyway.
                 type: boolean
+              bandwidth:
+                description: bandwidth limits the traffic of each pod's interface.
+                  A change also applies to running pods.
+                properties:
+                  egress:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    description: egress limits what the pod sends, in bits per second,
+                      such as 100M.
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: must be 1k to 1P bits per second, such as 100M
+                      rule: '!quantity(string(self)).isLessThan(quantity(''1k''))
+                        && !quantity(string(self)).isGreaterThan(quantity(''1P''))'
+                  ingress:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    description: ingress limits what the pod receives, in bits per
+                      second.
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: must be 1k to 1P bits per second, such as 100M
+                      rule: '!quantity(string(self)).isLessThan(quantity(''1k''))
+                        && !quantity(string(self)).isGreaterThan(quantity(''1P''))'
+                type: object
               device:
                 description: |-
                   device names the network's NIC, for which the nodes then configure themselves. Other devices are refused. An empty
@@ -1024,10 +1053,16 @@ spec:
                     minimum: 0
                     type: integer
                 type: object
+              reachableFromNode:
+                description: |-
+                  reachableFromNode lets a node reach its own macvlan and ipvlan pods at their addresses in this network. The node
+                  needs an address in their subnet.
+                type: boolean
               routes:
                 description: |-
                   routes are added in the pod, besides the subnet routes. A route that the pod already has is refused. Routes of
-                  other interfaces are not changed. With dhcp, the IPv4 routes must be for multicast or 255.255.255.255.
+                  other interfaces are not changed. With dhcp, the IPv4 routes must be for multicast or 255.255.255.255. With
+                  slaac, the only IPv6 route is ff00::/8.
                 items:
                   description: NetworkRoute is a route in the pod.
                   properties:
@@ -1093,6 +1128,16 @@ spec:
                     && !(a.metric + b.metric == 1024 && a.metric * b.metric == 0 &&
                     a.to.contains(':')) || !isCIDR(a.to) || !isCIDR(b.to) || !(cidr(a.to)
                     == cidr(b.to))))
+              slaac:
+                description: slaac gets the IPv6 addresses from the routers' advertisements
+                  instead of subnets. An empty object enables it.
+                properties:
+                  defaultRoute:
+                    description: |-
+                      defaultRoute sends all IPv6 traffic that leaves the cluster through the advertising router. Without it, only
+                      replies go there. It needs the Helm value clusterCIDRs.
+                    type: boolean
+                type: object
               subnets:
                 description: |-
                   subnets provide the addresses. A device gets one address per IP family, from the first subnet that selects its
@@ -1438,11 +1483,12 @@ spec:
                 || !cidr(a.cidr).containsCIDR(b.cidr)))'
             - fieldPath: .routes
               message: a route needs a subnet of its IP family; dhcp allows only multicast
-                and 255.255.255.255, without via
+                and 255.255.255.255, and slaac ff00::/8, without via
               rule: '!has(self.routes) || self.routes.all(r, has(self.subnets) &&
                 self.subnets.exists(s, s.cidr.contains('':'') == r.to.contains('':''))
                 || has(self.dhcp) && r.?via.orValue(''0.0.0.0'') == ''0.0.0.0'' &&
-                r.to.matches(''^(22[4-9][.]|23[0-9][.]|(255[.]){3}255)'') && !r.to.endsWith(''/3''))'
+                r.to.matches(''^(22[4-9][.]|23[0-9][.]|(255[.]){3}255)'') && !r.to.endsWith(''/3'')
+                || has(self.slaac) && !has(r.via) && r.to == ''ff00::/8'')'
             - fieldPath: .keepOnEth0
               message: a range needs dhcp or a subnet of its IP family
               rule: '!has(self.keepOnEth0) || self.keepOnEth0.all(k, has(self.dhcp)
@@ -1472,9 +1518,9 @@ spec:
               rule: '!has(self.policyRouting) || has(self.policyRouting.derive) ||
                 has(self.subnets)'
             - fieldPath: .addressReuse
-              message: addressReuse requires subnets
+              message: addressReuse requires subnets or slaac
               rule: '!has(self.addressReuse) || self.addressReuse.mode == ''None''
-                || has(self.subnets)'
+                || has(self.subnets) || has(self.slaac)'
             - fieldPath: .mtu
               message: must be at least 1280 in a network with IPv6
               rule: '!has(self.mtu) || self.mtu >= 1280 || !has(self.subnets) || self.subnets.all(s,
@@ -1582,6 +1628,41 @@ spec:
                 || self.?vlan.orValue(0) != 0)) || oldSelf.hasValue() && oldSelf.value().?device.?ipvlan.?mode.orValue(''L2'')
                 == ''L3'' && (has(oldSelf.value().dhcp) || oldSelf.value().?vlan.orValue(0)
                 != 0)'
+            - fieldPath: .bandwidth
+              message: 'vfio-pci and RDMA bypass the limit: use vf.maxTxRate'
+              rule: '!has(self.bandwidth) || !self.?deviceClass.?driver.hasValue()
+                && !self.?deviceClass.?rdma.orValue(false)'
+            - fieldPath: .slaac
+              message: 'slaac replaces IPv6 subnets: remove one of them'
+              rule: '!has(self.slaac) || !has(self.subnets) || !self.subnets.exists(s,
+                s.cidr.contains('':''))'
+            - fieldPath: .mtu
+              message: must be at least 1280 in a network with IPv6
+              rule: '!has(self.slaac) || self.?mtu.orValue(1280) >= 1280'
+            - fieldPath: .slaac
+              message: 'slaac sets acceptRA, accept_ra, accept_ra_pinfo, addr_gen_mode,
+                autoconf, disable_ipv6 and router_solicitations itself: remove them
+                from interface'
+              rule: '!has(self.slaac) || !self.?interface.?acceptRA.hasValue() &&
+                (!self.?interface.?sysctlIPv6.hasValue() || ![''accept_ra'', ''accept_ra_pinfo'',
+                ''addr_gen_mode'', ''autoconf'', ''disable_ipv6'', ''router_solicitations''].exists(k,
+                k in self.interface.sysctlIPv6))'
+            - fieldPath: .slaac
+              message: 'a userspace driver or a virtual machine does its own SLAAC:
+                remove slaac'
+              rule: '!has(self.slaac) || !self.?deviceClass.?driver.hasValue() &&
+                self.?addressOwner.orValue(''Pod'') == ''Pod'''
+            - fieldPath: .slaac
+              message: 'ipvlan in the mode L3 hears no router: use L2'
+              rule: '!has(self.slaac) || self.?device.?ipvlan.?mode.orValue(''L2'')
+                != ''L3'''
+            - fieldPath: .reachableFromNode
+              message: applies only to macvlan and ipvlan
+              rule: '!self.?reachableFromNode.orValue(false) || !has(self.device)
+                || !has(self.device.bridge) && !has(self.device.sriov) && !has(self.device.nic)'
+            - fieldPath: .slaac
+              message: 'a VRF has its own default route: remove defaultRoute'
+              rule: '!self.?slaac.?defaultRoute.orValue(false) || !self.?interface.?vrf.hasValue()'
           status:
             default:
               observedGeneration: -1

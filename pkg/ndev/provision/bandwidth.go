@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package provision
+
+import (
+	"fmt"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/api/resource"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+)
+
+// setBandwidth replaces the network's limits with those of [Settings.Bandwidth].
+func setBandwidth(spec *networkSpec, texts []string) error {
+	if texts == nil {
+		return nil
+	}
+	var limits v2alpha1.NetworkBandwidth
+	for _, text := range texts {
+		direction, value, isOneWay := strings.Cut(strings.TrimSpace(text), "=")
+		if !isOneWay {
+			value = direction
+		}
+		rate, err := resource.ParseQuantity(value)
+		isEgress, isIngress := !isOneWay || direction == "egress", !isOneWay || direction == "ingress"
+		switch {
+		case err != nil || !isEgress && !isIngress:
+			return fmt.Errorf("%q is not a rate in bits per second such as 100M, egress=100M or ingress=1G", text)
+		case isEgress && limits.Egress != nil || isIngress && limits.Ingress != nil:
+			return fmt.Errorf("%q is a second limit for one direction; give each only once", text)
+		}
+		if isEgress {
+			limits.Egress = &rate
+		}
+		if isIngress {
+			limits.Ingress = &rate
+		}
+	}
+	if spec.Bandwidth = nil; len(texts) > 0 {
+		spec.Bandwidth = &limits
+	}
+	return nil
+}
