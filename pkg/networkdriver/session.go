@@ -30,6 +30,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/dad"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/dhcp"
+	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/slaac"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
 	"github.com/cilium/networkdriver/pkg/networkdriver/numa"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
@@ -226,8 +227,9 @@ func (s *session) buildLifecycle(managers []device.Manager, addresses addressing
 		DriverName: s.spec.DriverName, BootID: a.bootID,
 		Node: executor.Dependencies{
 			Links: host, Devices: host, Interfaces: host, Journal: s.journal, Status: s.writer, Claims: s.writer,
-			Addresses: s.keeper, AddressSteps: []executor.AddressStep{addresses.preventer}, Prober: addresses.reporter,
-			Gate: s.gate, EarlyGate: s.gate, Metadata: s.metadata,
+			Addresses: s.keeper, AddressSteps: []executor.AddressStep{addresses.preventer, slaac.Step{Logger: s.log}},
+			Prober: addresses.reporter,
+			Gate:   s.gate, EarlyGate: s.gate, Metadata: s.metadata,
 			HookGivesUp: func() bool { return a.Config.GateHookPath == "" || s.hookBlocks() },
 			Policies:    s.enforcer, AuditPolicy: s.enforcer.Audit, Restarts: s.guard.Restarts, VM: vms.Of,
 			MayChangeMAC: mayChangeMAC,

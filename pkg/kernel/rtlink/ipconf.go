@@ -5,6 +5,7 @@ package rtlink
 
 import (
 	"fmt"
+	"net/netip"
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
@@ -17,6 +18,10 @@ type IPConf struct {
 	HasIPv6 bool
 	// RandomIPv6 is true if the kernel chooses IPv6 addresses that do not follow from the link's MAC address.
 	RandomIPv6 bool
+	// Token is the lower half of the addresses from SLAAC, or :: if the kernel chooses it.
+	Token netip.Addr
+	// HasHeardRouter is true once a router has answered the link's solicitation.
+	HasHeardRouter bool
 }
 
 // The numbers of sysctls in linux/ip.h, which counts from 1, and in linux/ipv6.h.
@@ -44,6 +49,9 @@ func (c *Conn) IPConf(index int) (conf IPConf, _ error) {
 		const modeNone = 1 // The modes above it hash a secret.
 		conf.RandomIPv6 = len(mode) > 0 && mode[0] > modeNone ||
 			value(v6, confUseTempaddr) > 0 && value(v6, confAcceptRA) != 0 && value(v6, confAutoconf) != 0
+		const raReceived = 0x20 // IF_RA_RCVD
+		conf.HasHeardRouter = value(Nested(spec, unix.AF_INET6, unix.IFLA_INET6_FLAGS), 0)&raReceived != 0
+		conf.Token, _ = netip.AddrFromSlice(Nested(spec, unix.AF_INET6, unix.IFLA_INET6_TOKEN))
 	}
 	return conf, nil
 }
@@ -57,6 +65,18 @@ func (c *Conn) SetARPAnnounce(index, mode int) error {
 	req.AddData(spec)
 	if _, err := c.execute(req, 0); err != nil {
 		return fmt.Errorf("set arp_announce of link %d: %w", index, err)
+	}
+	return nil
+}
+
+// SetToken sets [IPConf.Token]. The link must accept router advertisements.
+func (c *Conn) SetToken(index int, token netip.Addr) error {
+	req, _ := linkRequest(unix.RTM_SETLINK, unix.NLM_F_ACK, index)
+	spec := nl.NewRtAttr(unix.IFLA_AF_SPEC, nil)
+	spec.AddRtAttr(unix.AF_INET6, nil).AddRtAttr(unix.IFLA_INET6_TOKEN, token.AsSlice())
+	req.AddData(spec)
+	if _, err := c.execute(req, 0); err != nil {
+		return fmt.Errorf("set the IPv6 token of link %d: %w", index, err)
 	}
 	return nil
 }

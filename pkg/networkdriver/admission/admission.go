@@ -249,6 +249,7 @@ func (c *Checker) plan(ctx context.Context, claim *resourceapi.ResourceClaim,
 				return nil, stage.In("network", fmt.Errorf("request %q: %w", w.request, err))
 			}
 		}
+		row.Config = row.ConfigWithInterfaceID()
 		if w.row == nil && c.Permit != nil {
 			if err := c.Permit(ctx, row); err != nil {
 				return nil, stage.In("claim", fmt.Errorf("request %q: %w", w.request, err))

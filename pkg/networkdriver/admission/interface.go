@@ -105,7 +105,7 @@ func (c *Checker) checkInterface(w *wanted) error {
 		routes = n.Offer.Routes
 	}
 	routes = slices.Concat(routes, w.config.PreferredLeaseRoutes())
-	if slices.ContainsFunc(routes, func(r types.Route) bool { return r.Preferred }) {
+	if slices.ContainsFunc(routes, func(r types.Route) bool { return r.Preferred }) || n.SLAAC != nil && n.SLAAC.DefaultRoute {
 		return fmt.Errorf("request %q: routes: %w", w.request, podnet.ErrNoClusterCIDRs)
 	}
 	return nil

@@ -24,7 +24,7 @@ func Join(config types.DeviceConfig, network *types.Network) (_ types.DeviceConf
 
 func adaptNetwork(config types.DeviceConfig, network *types.Network) (*types.Network, error) {
 	if config.BringsAddresses() {
-		if network.Offer != nil || network.DHCP != nil {
+		if network.Offer != nil || network.DHCP != nil || network.SLAAC != nil {
 			return nil, problem.Errorf(
 				"addresses: %s has its own prefix length, but the network assigns the addresses", config.Addresses[0]).
 				Fix("choose an address of its subnets")

@@ -258,13 +258,13 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 			w.config.Joined = withoutAddresses(network)
 			continue
 		}
-		if network.Offer != nil && network.Offer.Reserve {
+		if network.Offer != nil && network.Offer.Reserve || network.SLAAC != nil && network.SLAAC.Reuse {
 			network.Reservation = new(w.position)
 		}
 		if rule, _ := c.Pools.ClaimParameters(w.pool); network.Offer != nil {
 			network.Offer.AllowSpare = rule == v2alpha1.ClaimsAny
 		}
-		if network.Interface.AcceptRA == nil && claimChoosesPlugin(c.Pools, w) {
+		if network.Interface.AcceptRA == nil && network.SLAAC == nil && claimChoosesPlugin(c.Pools, w) {
 			network.Interface.AcceptRA = new(0)
 		}
 		if w.config, err = Join(w.config, network); err != nil {

@@ -40,6 +40,10 @@ func (c *Checker) admitVirtualMachine(ctx context.Context, pod resourceapi.Resou
 	if !vm.Exists() {
 		return nil
 	}
+	if w.config.SLAAC() != nil {
+		return permanentError{problem.Errorf("network %s has slaac, but virtual machine %s makes its own IPv6 addresses",
+			w.config.Network, vm.Name).Fix("use a network without slaac")}
+	}
 	warn := func(reason, message string) {
 		if c.Events != nil {
 			c.Events.WarnClaim(row.ClaimRef(), pod, reason, fmt.Sprintf("request %q: %s", w.request, message))

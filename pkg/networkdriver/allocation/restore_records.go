@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"reflect"
 	"slices"
 	"strings"
@@ -209,7 +210,8 @@ func (r *Restorer) proveNetwork(ctx context.Context, row *tables.DRAAllocation, 
 			return err
 		}
 	}
-	now, recorded := *found[0], *row.Config.Joined
+	row.Config = row.ConfigWithInterfaceID() // The record's own could be that of another host.
+	now, recorded := *found[0], *row.Config.WithSLAAC(func(s *types.SLAAC) { s.InterfaceID = netip.Addr{} }).Joined
 	if now.Wish != nil && !row.PreparedDevice.Match(wishes.Devices(now.Wish)) && device.ShareOf(row.PreparedDevice) != wishes.PortOf(now.Wish).ParentDevice() {
 		return fmt.Errorf("the device is not of the NIC that network %s names", row.Config.Network)
 	}

@@ -74,21 +74,22 @@ func (w wanted) read(log *slog.Logger, netns string) (firewall.Sources, error) {
 	}
 	// The kernel would use a random address before the agent knows it.
 	s.IPv6.OnlyOwn = !conf.RandomIPv6
-	s.InterfaceIDs = interfaceIDs(upper.Type(), upper.Attrs().HardwareAddr, own)
-	if len(s.InterfaceIDs) == 0 && conf.HasIPv6 {
+	ids := interfaceIDs(upper.Type(), upper.Attrs().HardwareAddr, own)
+	if len(ids) == 0 && conf.HasIPv6 {
 		id, err := ipvlanID(netns, upper.Attrs())
 		if err != nil {
 			return s, err
 		}
-		s.InterfaceIDs = append(s.InterfaceIDs, id)
+		ids = append(ids, id)
 	}
+	s.InterfaceIDs = slices.Concat(s.InterfaceIDs, ids)
 	return s, nil
 }
 
 // addSLAAC adds the addresses that the kernel has made for the interface, and those that it will make.
 func (o sibling) addSLAAC(c *rtlink.Conn, addrs []netip.Addr, to *firewall.Elsewhere) {
 	if mac, _ := net.ParseMAC(o.mac); o.hasGivenMAC {
-		to.InterfaceIDs = append(to.InterfaceIDs, interfaceIDs(o.kind, mac, addrs)...)
+		to.InterfaceIDs = slices.Concat(to.InterfaceIDs, interfaceIDs(o.kind, mac, addrs))
 	}
 	if len(o.learned) == 0 {
 		return
@@ -181,7 +182,7 @@ func ipvlanID(netns string, link *netlink.LinkAttrs) (id [8]byte, _ error) {
 
 // readRouters adds the routers whose advertisements have given the interface an address.
 func (w wanted) readRouters(c *rtlink.Conn, l netlink.Link, s *firewall.Sources) error {
-	if len(w.learned) == 0 {
+	if len(w.learned) == 0 && !w.hasSLAAC {
 		return nil
 	}
 	routes, err := c.Routes(netlink.FAMILY_V6, &netlink.Route{LinkIndex: l.Attrs().Index},

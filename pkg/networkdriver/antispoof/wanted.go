@@ -21,8 +21,9 @@ type wanted struct {
 	sources firewall.Sources
 	links   []link
 	// learned are the interface's addresses from SLAAC.
-	learned []string
-	others  []sibling
+	learned  []string
+	hasSLAAC bool
+	others   []sibling
 	// hasChosenSources is true if the interface may send from an address that a claim has chosen for another one.
 	hasChosenSources bool
 	// overhears says how the pod can receive frames for others, or is empty.
@@ -52,7 +53,7 @@ type link struct {
 
 func wantedOf(i podinterface.Interface, pod []*tables.DRAAllocation) wanted {
 	config, own := i.Config(), prefixesOf(i)
-	w := wanted{learned: i.Link().Learned, sources: firewall.Sources{
+	w := wanted{learned: i.Link().Learned, hasSLAAC: config.SLAAC() != nil, sources: firewall.Sources{
 		Addresses: addressesIn(own), Routers: config.Routers(), Tags: tagsOf(config),
 		Infrastructure: config.Joined != nil && config.Joined.AllowInfrastructure,
 	}}
@@ -66,6 +67,9 @@ func wantedOf(i podinterface.Interface, pod []*tables.DRAAllocation) wanted {
 	s.Elsewhere.Except = subnetsOf(config, slices.Concat(own, parse(w.learned)))
 	s.IPv4.Assigned = slices.ContainsFunc(s.Addresses, netip.Addr.Is4) || config.UsesDHCP()
 	s.IPv6.Assigned = slices.ContainsFunc(s.Addresses, func(a netip.Addr) bool { return a.Is6() && !a.IsLinkLocalUnicast() })
+	if slaac := config.SLAAC(); slaac != nil {
+		s.IPv6.Assigned, s.InterfaceIDs = true, [][8]byte{slaac.ID()}
+	}
 	s.IPv4.OnlyOwn = s.IPv4.Assigned || s.IPv6.Assigned
 	s.IPv6.OnlyOwn = s.IPv4.OnlyOwn
 
@@ -104,6 +108,9 @@ func (w *wanted) addOther(i, own podinterface.Interface) {
 		fallthrough
 	default:
 		s.Elsewhere.Addresses = append(s.Elsewhere.Addresses, addrs...)
+	}
+	if slaac := config.SLAAC(); slaac != nil {
+		s.Elsewhere.InterfaceIDs = append(s.Elsewhere.InterfaceIDs, slaac.ID())
 	}
 	if a := i.Link(); a != nil && a.IfIndex != 0 {
 		w.others = append(w.others, sibling{
@@ -172,7 +179,7 @@ func sharesSegment(own, other podinterface.Interface) bool {
 // tagsOf leaves out the VLAN of a trunk's untagged frames, whose tag would evade the check of their addresses.
 func tagsOf(config types.DeviceConfig) (tags []types.VLANRange) {
 	port := ptr.Deref(config.BridgePort, types.BridgePort{})
-	if port.TaggedOnly || config.InPod() == nil || len(config.InPod().Addresses) == 0 && !config.UsesDHCP() {
+	if port.TaggedOnly || config.InPod() == nil || len(config.InPod().Addresses) == 0 && !config.UsesDHCP() && config.SLAAC() == nil {
 		return port.Trunk
 	}
 	own := cmp.Or(config.VLAN(), 1)

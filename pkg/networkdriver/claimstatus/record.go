@@ -41,6 +41,8 @@ const (
 	reasonBondDegraded = "BondDegraded"
 	// reasonAdvertised is the only reason of the condition LearnedAddresses.
 	reasonAdvertised = "RouterAdvertisement"
+	// reasonLeased is the only reason of the condition DNSServers.
+	reasonLeased = "DHCPLease"
 	// maxMessageLen keeps a condition's message readable; the API allows 32 KiB.
 	maxMessageLen = 1024
 )
@@ -63,9 +65,11 @@ type deviceStatus struct {
 	Conflicts string
 	// Learned is the message of the condition LearnedAddresses, or empty if the entry has no such condition.
 	Learned string
-	IfName  string
-	MAC     string
-	IPs     []string
+	// DNSServers is the same for the condition DNSServers.
+	DNSServers string
+	IfName     string
+	MAC        string
+	IPs        []string
 }
 
 // deviceHealth is the content of a condition such as Healthy. Without a Status, the entry has none.
@@ -171,6 +175,7 @@ func statusOf(row *tables.DRAAllocation, nodeName, bootID, journal string) (devi
 		}
 		if lease := row.Config.Lease(); lease != nil {
 			s.Message += fmt.Sprintf("; DHCP server %s has leased %s to it", lease.Server, lease.Address)
+			s.DNSServers = strings.Trim(fmt.Sprint(lease.DNSServers), "[]")
 		}
 	case row.PreparedDevice.Link().IsZero():
 		s.Ready = metav1.ConditionTrue
@@ -241,6 +246,8 @@ func statusesIn(entries []resourceapi.AllocatedDeviceStatus, owner Owner) ([]dev
 				s.Conflicts = c.Message
 			case claimdevices.ConditionLearnedAddresses:
 				s.Learned = c.Message
+			case claimdevices.ConditionDNSServers:
+				s.DNSServers = c.Message
 			default:
 				continue
 			}
@@ -284,6 +291,7 @@ func (s *deviceStatus) conditions() []namedCondition {
 	add(s.Drops.Status != "", claimdevices.ConditionFramesDropped, s.Drops)
 	add(s.Learned != "", claimdevices.ConditionLearnedAddresses,
 		deviceHealth{metav1.ConditionTrue, reasonAdvertised, s.Learned})
+	add(s.DNSServers != "", claimdevices.ConditionDNSServers, deviceHealth{metav1.ConditionTrue, reasonLeased, s.DNSServers})
 	return all
 }
 

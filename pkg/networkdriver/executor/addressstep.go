@@ -70,7 +70,7 @@ func withoutAddresses(config types.DeviceConfig) types.DeviceConfig {
 		network.Addresses, network.Routes, network.Lease = nil, nil, nil
 		config.Joined = &network
 	}
-	return config
+	return config.WithSLAAC(func(s *types.SLAAC) { s.Advertised = nil })
 }
 
 // completeInterfaces configures the interfaces whose devices have moved into the sandbox without their addresses. A

@@ -35,10 +35,10 @@ const (
 )
 
 // ConfirmAddresses gets the leases of a prepared claim and probes its addresses, in a temporary network namespace. It
-// returns once the devices have their leases, and the probes go on while the runtime builds the sandbox. If the pod's
+// returns once the devices have their addresses, and the probes go on while the runtime builds the sandbox. If the pod's
 // containers cannot wait in the gate hook, it waits for the probes too.
 //
-// It fails only if a device gets no lease, and the claim stays prepared. Kubelet then creates no sandbox, so the pod
+// It fails only if a device gets no lease or no router, and the claim stays prepared. Kubelet then creates no sandbox, so the pod
 // costs the runtime nothing. After any other failure, the attach runs the steps again and reports the cause.
 func (e *Executor) ConfirmAddresses(ctx context.Context, claim kubetypes.UID, sandboxesOf SandboxesOf) error {
 	if !slices.ContainsFunc(e.rowsOf(claim, nil), e.confirmsAhead) {
@@ -118,8 +118,8 @@ func (e *Executor) mayHaveSandbox(pod kubetypes.UID, sandboxesOf SandboxesOf) bo
 // the pod may get its sandbox. It returns an error if the pod must not.
 func (e *Executor) confirm(ctx context.Context, m *move, podWaits bool, letGo func()) error {
 	var stepErr error
-	lacksLease := m.now.Config.UsesDHCP()
-	if podWaits && !lacksLease {
+	lacksAddress := m.now.Config.UsesDHCP() || m.now.Config.SLAAC() != nil
+	if podWaits && !lacksAddress {
 		letGo()
 	}
 	save := func(network *types.Network) error {
@@ -129,7 +129,7 @@ func (e *Executor) confirm(ctx context.Context, m *move, podWaits bool, letGo fu
 		}
 		m.now = next
 		e.editOrLog(m.row, func(r *tables.DRAAllocation) { r.Config.Joined = network })
-		if lacksLease = lacksLease && network.Lease == nil; podWaits && !lacksLease {
+		if lacksAddress = lacksAddress && next.Config.LacksAddress(); podWaits && !lacksAddress {
 			letGo()
 		}
 		return nil
@@ -162,19 +162,19 @@ func (e *Executor) confirm(ctx context.Context, m *move, podWaits bool, letGo fu
 		setError(r, m.err)
 		r.PodFault = isPodFault(m.err)
 	})
-	if lacksLease {
+	if lacksAddress {
 		return firstError([]*move{m})
 	}
 	return nil
 }
 
 // canConfirm reports whether the steps can tell anything about the network. Behind spanning tree, the attach would wait
-// for the forward delay again. Without a carrier, a probe finds nobody, but a lease proves that the carrier has come.
+// for the forward delay again. Without a carrier, a probe finds nobody, but a lease or a router proves that it has come.
 func (e *Executor) canConfirm(ctx context.Context, row *tables.DRAAllocation) bool {
 	ctx, cancel := e.deps.Clock.WithTimeout(ctx, forwardingTime)
 	defer cancel()
 	err := e.deps.Leases.AwaitCarrier(ctx, row.Attachment)
-	return !packet.IsNotReady(err) || errors.Is(err, packet.ErrNoCarrier) && row.Config.UsesDHCP()
+	return !packet.IsNotReady(err) || errors.Is(err, packet.ErrNoCarrier) && (row.Config.UsesDHCP() || row.Config.SLAAC() != nil)
 }
 
 // takeOver waits for the confirmations that were running when the moves began, and adopts their results. The end of

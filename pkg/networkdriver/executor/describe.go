@@ -33,12 +33,12 @@ func (e *Executor) recordLink(m *move, s types.Sandbox, found *types.Attachment)
 		return
 	}
 	a.Again = m.row.Attachment.Again
-	switch {
-	case !podnet.LooksDifferent(a, m.row.Attachment):
+	switch described, differs := podnet.AsDescribed(a, m.row.Attachment, m.now.Config); {
+	case !differs:
 	case e.mayDescribe(m.row):
 		m.now.Progress.DescribedAt = e.deps.Clock.Now()
 	default:
-		a.MAC, a.Learned = m.row.Attachment.MAC, m.row.Attachment.Learned
+		m.now.Attachment = described
 	}
 }
 

@@ -30,8 +30,7 @@ func configWithMAC(row *tables.DRAAllocation) types.DeviceConfig {
 	case config.Bond != nil || config.Joined == nil || config.Joined.Reservation == nil:
 		return config
 	default:
-		r := config.Joined.Reservation
-		seed = fmt.Sprintf("%s/%s/%s/%s/%d", config.Network, row.Pod(), r.Claim, r.Request, r.Ordinal)
+		seed = row.ReservationSeed()
 	}
 	config.MAC, config.MACIsDerived = macseed.Address(seed), config.Bond == nil
 	if info := device.InfoOf(row.PreparedDevice); !info.Supports("mac") || info.Validate(config) != nil {

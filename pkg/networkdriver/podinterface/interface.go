@@ -131,10 +131,10 @@ func (i Interface) Link() *types.Attachment {
 	return &types.Attachment{SandboxID: a.SandboxID, NetNS: a.NetNS, IfName: i.Config().BondName(), IPs: i.Addresses()}
 }
 
-// Addresses returns the wanted addresses with their prefix lengths.
+// Addresses returns the wanted addresses with their prefix lengths, and those from SLAAC.
 func (i Interface) Addresses() (all []string) {
 	if n := i.Config().InPod(); n != nil {
-		for _, address := range n.Addresses {
+		for _, address := range slices.Concat(n.Addresses, i.Config().AdvertisedIn(i.Stored().Attachment)) {
 			all = append(all, address.String())
 		}
 	}

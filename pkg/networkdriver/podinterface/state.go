@@ -17,7 +17,7 @@ const (
 	Prepared State = "Prepared"
 	// Attaching means that the devices are slow to move into the sandbox.
 	Attaching State = "Attaching"
-	// WaitingForAddress means that the interface waits for a DHCP lease or for the probes of its addresses.
+	// WaitingForAddress means that the interface waits for a DHCP lease, for a router, or for the probes of its addresses.
 	WaitingForAddress State = "WaitingForAddress"
 	// Up means that containers can use the interface.
 	Up State = "Up"
@@ -45,6 +45,8 @@ func (i Interface) Status() (_ State, nextStep string) {
 		return Prepared, "attach it when the pod's sandbox starts"
 	case config.UsesDHCP() && (!inPlace || config.Lease() == nil):
 		return WaitingForAddress, "get a DHCP lease"
+	case !inPlace && config.SLAAC() != nil:
+		return WaitingForAddress, "wait for a router advertisement"
 	case !inPlace && config.ProbesFirst():
 		return WaitingForAddress, "probe its addresses"
 	case !inPlace:

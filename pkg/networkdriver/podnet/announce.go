@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
@@ -66,8 +67,8 @@ func NewAnnouncer(log *slog.Logger) *Announcer {
 
 // Announce queues the announcement of an attached link's addresses. It does not block.
 func (a *Announcer) Announce(attachment *types.Attachment, config types.DeviceConfig) {
-	n := config.InPod()
-	if n == nil || len(n.Addresses) == 0 || config.Silent {
+	addrs := slices.Concat(ptr.Deref(config.InPod(), types.Network{}).Addresses, config.AdvertisedIn(attachment))
+	if len(addrs) == 0 || config.Silent {
 		return
 	}
 	mac, err := net.ParseMAC(attachment.MAC)
@@ -77,7 +78,7 @@ func (a *Announcer) Announce(attachment *types.Attachment, config types.DeviceCo
 	now := time.Now()
 	select {
 	case a.queue <- &announcement{
-		netns: attachment.NetNS, index: attachment.IfIndex, mac: mac, addrs: n.Addresses,
+		netns: attachment.NetNS, index: attachment.IfIndex, mac: mac, addrs: addrs,
 		due: now, carrierDeadline: now.Add(carrierTimeout),
 	}:
 	default:

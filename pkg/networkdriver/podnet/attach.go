@@ -215,6 +215,9 @@ func (m *Mover) bringUp(
 	if err := m.setSysctls(pod, *attrs, dev, config); err != nil {
 		return err
 	}
+	if err := setInterfaceID(pod, *attrs, config.SLAAC()); err != nil {
+		return err
+	}
 	if err := pod.ChangeInPlace(attrs.Index, rtlink.Change{Flags: unix.IFF_UP, Mask: unix.IFF_UP}); err != nil {
 		return fmt.Errorf("bring link %q up in %s: %w", attrs.Name, pod.NS.Path, err)
 	}

@@ -6,6 +6,7 @@ package podnet
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -18,17 +19,23 @@ import (
 // maxLearned limits the learned addresses of an attachment. A router or a pod can cause any number.
 const maxLearned = 8
 
-// addresses returns the link's addresses with their prefix lengths, and those of them that SLAAC has configured. It
-// omits link-scope and temporary addresses, which the kernel generates by itself.
+// addresses returns the link's addresses with their prefix lengths, and those that SLAAC has configured. The first
+// list lacks the deprecated ones of the second. Both omit link-scope and temporary addresses, which the kernel generates
+// by itself, and those from SLAAC that it still probes.
 func addresses(pod *nic.Place, index int) (all, learned []string, _ error) {
 	addrs, err := pod.Addrs(index)
 	for _, a := range addrs {
-		if a.Scope == unix.RT_SCOPE_LINK || hasIPv6Flag(a, unix.IFA_F_TEMPORARY) {
+		// The kernel sets this flag on each address from a prefix option, whether or not it derives temporary ones.
+		isLearned := hasIPv6Flag(a, unix.IFA_F_MANAGETEMPADDR)
+		if a.Scope == unix.RT_SCOPE_LINK || hasIPv6Flag(a, unix.IFA_F_TEMPORARY) ||
+			isLearned && hasIPv6Flag(a, unix.IFA_F_TENTATIVE) {
 			continue
 		}
-		// The kernel sets this flag on each address from a prefix option, whether or not it derives temporary ones.
-		if all = append(all, a.IPNet.String()); hasIPv6Flag(a, unix.IFA_F_MANAGETEMPADDR) {
+		if isLearned {
 			learned = append(learned, a.IPNet.String())
+		}
+		if !isLearned || !hasIPv6Flag(a, unix.IFA_F_DEPRECATED) {
+			all = append(all, a.IPNet.String())
 		}
 	}
 	return all, learned, err
@@ -55,11 +62,16 @@ func WithGivenAddresses(found *types.Attachment, p types.Prepared) *types.Attach
 		given := givenAddresses(p.Config.InPod(), kept)
 		a.IPs = without(a.IPs, func(ip string) bool { return !slices.Contains(given, ip) })
 	}
+	if s := p.Config.SLAAC(); s != nil {
+		a.IPs = append(without(a.IPs, isIPv6), stableAddresses(found, s)...)
+	}
 	a.Learned = without(a.Learned, func(ip string) bool { return slices.Contains(a.IPs, ip) })
 	slices.Sort(a.Learned)
 	a.Learned = a.Learned[:min(len(a.Learned), maxLearned)]
 	return &a
 }
+
+func isIPv6(ip string) bool { return strings.Contains(ip, ":") }
 
 func lacksLease(config types.DeviceConfig) bool { return config.UsesDHCP() && config.Lease() == nil }
 
@@ -89,9 +101,15 @@ func without(ips []string, omit func(string) bool) (rest []string) {
 	return rest
 }
 
-// LooksDifferent reports whether two descriptions of a link differ in what can change without harm.
-func LooksDifferent(a, b *types.Attachment) bool {
-	return a.MAC != b.MAC || !slices.Equal(a.Learned, b.Learned)
+// AsDescribed returns a link with the MAC address and the addresses from SLAAC that an earlier description has. Those
+// can change without harm, and as often as a pod or a router likes.
+func AsDescribed(now, earlier *types.Attachment, config types.DeviceConfig) (_ *types.Attachment, differs bool) {
+	a := *now
+	a.MAC, a.Learned = earlier.MAC, earlier.Learned
+	if config.SLAAC() != nil {
+		a.IPs = append(without(now.IPs, isIPv6), without(earlier.IPs, func(ip string) bool { return !isIPv6(ip) })...)
+	}
+	return &a, a.MAC != now.MAC || !slices.Equal(a.Learned, now.Learned) || !slices.Equal(a.IPs, now.IPs)
 }
 
 // isOutdated reports whether a link in a pod looks different from its attachment. A guest's MAC address does not change
@@ -109,5 +127,6 @@ func (m *Mover) isOutdated(pod *nic.Place, p types.Prepared) (bool, error) {
 		return false, err
 	}
 	now := WithGivenAddresses(found, p)
-	return LooksDifferent(now, p.Attachment) || lacksLease(p.Config) && len(now.IPs) < len(p.Attachment.IPs), nil
+	_, differs := AsDescribed(now, p.Attachment, p.Config)
+	return differs || lacksLease(p.Config) && len(now.IPs) < len(p.Attachment.IPs), nil
 }

@@ -38,7 +38,7 @@ const gatewayGroup = 79
 // give it, and a VRF needs no rules.
 func joinGatewayGroup(pod *nic.Place, link netlink.LinkAttrs, config types.DeviceConfig, resuming bool) error {
 	n, cni := config.InPod(), config.CNISettings()
-	hasTable := n.PolicyRouting || config.CNI == nil && (n.DHCP != nil || config.KeepAddresses)
+	hasTable := n.PolicyRouting || n.SLAAC != nil || config.CNI == nil && (n.DHCP != nil || config.KeepAddresses)
 	if !hasTable || cni.SourceRouting != nil || cni.Plugin == types.PluginAMDHostDevice ||
 		config.LinkSettings().VRF.Name != "" {
 		return nil
@@ -95,8 +95,9 @@ func (u *update) planGateways(pod *nic.Place, lister *routeLister, given []*netl
 		if err != nil {
 			return nil, err
 		}
-		rules = slices.Concat(rules, routed, added, all.pastOtherNetworks(link, inStages(own, leaseStage, lastStage)),
-			all.forAddedAddresses(link, inStages(own, leaseStage), given, addedLeaseStage))
+		leased := all.forAddedAddresses(link, inStages(own, leaseStage), given, addedLeaseStage)
+		rules = slices.Concat(rules, routed, added,
+			all.pastOtherNetworks(link, append(inStages(own, leaseStage, lastStage), leased...)), leased)
 	}
 	return rules[:min(len(rules), maxGatewayRules)], nil
 }
@@ -154,10 +155,14 @@ func (p podLinks) forAddedAddresses(link int, selecting, given []*netlink.Rule, 
 	return rules
 }
 
-// pastOtherNetworks routes the packets from a leased address to the subnets of the pod's other networks through the
-// lease's router. Their requests have come that way, and a router that tracks connections must see the replies too.
-// selecting has the rule that selects the table of that router.
-func (p podLinks) pastOtherNetworks(link int, selecting []*netlink.Rule) (rules []*netlink.Rule) {
+// pastOtherNetworks routes the packets from a leased or advertised address to the subnets of the pod's other networks
+// through the link's router. Their requests have come that way, and a router that tracks connections must see the
+// replies too. candidates include the rules that select the table of that router.
+func (p podLinks) pastOtherNetworks(link int, candidates []*netlink.Rule) (rules []*netlink.Rule) {
+	// An IPv4 link has one lease, whose rule is given. In IPv6, the given rule matches no packet; see slaac.go.
+	selecting := slices.DeleteFunc(candidates, func(r *netlink.Rule) bool {
+		return !isTableOf(link, r.Table) || (r.Family == netlink.FAMILY_V6) != (stage(r.Protocol) == addedLeaseStage)
+	})
 	if len(selecting) == 0 {
 		return nil
 	}
@@ -167,10 +172,12 @@ func (p podLinks) pastOtherNetworks(link int, selecting []*netlink.Rule) (rules 
 			continue
 		}
 		for _, subnet := range p.subnets(l.Attrs().Index) {
-			if subnet.Addr().Is4() && !slices.ContainsFunc(own, subnet.Overlaps) {
-				rule := *selecting[0]
-				rule.Dst, rule.Protocol = netipx.PrefixIPNet(subnet), uint8(addedLeaseStage)
-				rules = append(rules, &rule)
+			for _, r := range selecting[:min(len(selecting), 1+maxAdvertised)] {
+				if familyOf(subnet.Addr()) == r.Family && !slices.ContainsFunc(own, subnet.Overlaps) {
+					rule := *r
+					rule.Dst, rule.Protocol = netipx.PrefixIPNet(subnet), uint8(addedLeaseStage)
+					rules = append(rules, &rule)
+				}
 			}
 		}
 	}

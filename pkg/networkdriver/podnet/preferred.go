@@ -41,6 +41,9 @@ func preferredFamilies(config types.DeviceConfig) (families []int) {
 			}
 		}
 	}
+	if s := config.SLAAC(); s != nil && s.DefaultRoute {
+		families = append(families, netlink.FAMILY_V6)
+	}
 	slices.Sort(families)
 	return slices.Compact(families)
 }

@@ -50,6 +50,9 @@ func (m *Mover) configure(pod *nic.Place, link netlink.LinkAttrs, config types.D
 	if err := p.apply(pod, resuming || config.CNI != nil); err != nil {
 		return err
 	}
+	if err := adoptAdvertised(pod, p, config.SLAAC()); err != nil {
+		return err
+	}
 	return restoreRouteOrder(pod, link.Index, cni.Before)
 }
 
@@ -75,6 +78,7 @@ func planFor(link netlink.LinkAttrs, config types.DeviceConfig, eth0 primary, cl
 			p.route(addIfMissing, p.kernelRoute(r, 0))
 		}
 	}
+	p.routeAdvertised(config)
 	p.shareMetric(eth0)
 	if config.LinkSettings().VRF.Name == "" { // a VRF takes nothing from eth0
 		p.keepOnEth0(n.KeepOnEth0, eth0)

@@ -94,6 +94,9 @@ func ruleSources(dev types.Device, config types.DeviceConfig) (addrs []netip.Add
 			addrs = append(addrs, a.Addr())
 		}
 	}
+	if s := config.SLAAC(); s != nil {
+		addrs = append(addrs, s.InterfaceID)
+	}
 	for _, a := range hostAddressing(dev, config).Addresses {
 		addrs = append(addrs, a.Local)
 	}

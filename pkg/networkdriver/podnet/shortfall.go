@@ -33,6 +33,8 @@ type shortfall struct {
 	// keepsIPv4 is true if the link has all its IPv4 addresses. The kernel drops none, so otherwise the pod has
 	// configured the link itself.
 	keepsIPv4 bool
+	// lacksSLAAC is true if the last address from a router has expired.
+	lacksSLAAC bool
 	// overwritten names the route that Cilium has removed, if any. See cilium.go.
 	overwritten string
 }
@@ -100,6 +102,10 @@ func (s shortfall) loss() types.Loss {
 				Fix("set it up there, or recreate the pod")}
 	case len(addresses) > 0:
 		return lost(claimdevices.ReasonAddressLost, "address", addresses)
+	case s.lacksSLAAC:
+		return types.Loss{Reason: claimdevices.ReasonAddressLost,
+			Message: problem.Sprintf("interface %s has lost its IPv6 address, because no router renews it", s.name).
+				Fix("check that a router sends advertisements on this network")}
 	case len(routes) > 0:
 		return lost(claimdevices.ReasonRouteLost, "route to", sets.List(routes))
 	}
@@ -126,6 +132,10 @@ func (m *Mover) findShortfall(pod *nic.Place, p types.Prepared) (s shortfall, _ 
 	if err != nil {
 		return s, err
 	}
+	s.lacksSLAAC = config.SLAAC() != nil && !slices.ContainsFunc(present, func(a netlink.Addr) bool {
+		prefix, _ := netipx.FromStdIPNet(a.IPNet)
+		return config.SLAAC().Gives(prefix)
+	})
 	links := map[netip.Addr][]int{}
 	for _, p := range present {
 		addr, _ := netipx.FromStdIP(p.IP)

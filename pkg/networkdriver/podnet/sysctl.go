@@ -32,6 +32,9 @@ func sysctls(name string, config types.DeviceConfig) map[string]string {
 	if config.CNISettings().Plugin != "" {
 		files = pluginSysctls(name, config)
 	}
+	if config.SLAAC() != nil {
+		maps.Copy(files, slaacSysctls(name))
+	}
 	set := func(file string, value *int) {
 		if value != nil {
 			files[file] = strconv.Itoa(*value)

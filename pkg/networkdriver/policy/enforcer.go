@@ -301,7 +301,7 @@ func (m memory) hasCleared(i podinterface.Interface) bool {
 
 func addressesOf(i podinterface.Interface) (addrs []netip.Addr) {
 	if network := i.Config().InPod(); network != nil {
-		for _, prefix := range network.Addresses {
+		for _, prefix := range slices.Concat(network.Addresses, i.Config().AdvertisedIn(i.Stored().Attachment)) {
 			addrs = append(addrs, prefix.Addr())
 		}
 	}

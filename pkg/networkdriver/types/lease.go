@@ -32,6 +32,8 @@ type Lease struct {
 	// Router is the next hop for packets from the address, or zero. Each reply names it, and the pod keeps the route
 	// while the agent restarts. It is not stored, because release 0.5.0 would refuse the journal entry.
 	Router netip.Addr `json:"-"`
+	// DNSServers are those that the server offers. Release 0.11.0 would refuse a journal entry that stored them.
+	DNSServers []netip.Addr `json:"-"`
 	// NotApplied explains a part of the server's reply without which the pod loses traffic, or is empty.
 	NotApplied string `json:"-"`
 }

@@ -64,8 +64,19 @@ func (r *reply) lease(sent time.Time) (*types.Lease, error) {
 	}
 	return &types.Lease{
 		Address: address, Server: server, ServerMAC: r.from.String(), Router: r.router(address, r.routes(address, 0)),
-		Renew: sent.Add(renew), Rebind: sent.Add(rebind), Expires: sent.Add(duration),
+		Renew: sent.Add(renew), Rebind: sent.Add(rebind), Expires: sent.Add(duration), DNSServers: r.dnsServers(),
 	}, nil
+}
+
+// dnsServers returns as many servers as a pod's dnsConfig takes.
+func (r *reply) dnsServers() (servers []netip.Addr) {
+	const maxServers = 3
+	for _, ip := range r.DNS() {
+		if addr := ipv4(ip); isRoutable(addr) && len(servers) < maxServers {
+			servers = append(servers, addr)
+		}
+	}
+	return servers
 }
 
 func isRoutable(addr netip.Addr) bool { return addr.IsGlobalUnicast() && addr.As4()[0] != 0 }

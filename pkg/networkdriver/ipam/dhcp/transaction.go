@@ -130,7 +130,8 @@ func (t *transaction) send(r request) error {
 	asks := r.kind == dhcpv4.MessageTypeDiscover || r.kind == dhcpv4.MessageTypeRequest
 	if asks {
 		message.UpdateOption(dhcpv4.OptParameterRequestList(
-			dhcpv4.OptionSubnetMask, dhcpv4.OptionClasslessStaticRoute, dhcpv4.OptionRouter, dhcpv4.OptionInterfaceMTU))
+			dhcpv4.OptionSubnetMask, dhcpv4.OptionClasslessStaticRoute, dhcpv4.OptionRouter, dhcpv4.OptionInterfaceMTU,
+			dhcpv4.OptionDomainNameServer))
 		message.UpdateOption(dhcpv4.OptMaxMessageSize(t.maxReply()))
 	}
 	if t.hostname != "" {

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package slaac waits until the kernel has made an interface's IPv6 addresses from router advertisements. Package
+// podnet turns that on, and the kernel keeps the addresses up to date, also while the agent is down.
+package slaac
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
+	"github.com/cilium/networkdriver/pkg/networkdriver/packet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+const (
+	// timeout is that of a DHCP lease, for the same reasons.
+	timeout      = 35 * time.Second
+	pollInterval = 50 * time.Millisecond
+)
+
+var (
+	errNoRouter = problem.Errorf("no IPv6 router has answered").
+			Fix("check that a router sends advertisements on this network")
+	errNoAddress = problem.Errorf("a router has answered, but it offers no /64 for SLAAC, or another host has the address").
+			Fix("check the router's prefixes, and that no earlier pod with this name still runs")
+)
+
+// Step is the executor's address step that keeps a pod's containers from starting without a usable address.
+type Step struct{ Logger *slog.Logger }
+
+// Applies reports whether the device's network has slaac.
+func (Step) Applies(row *tables.DRAAllocation) bool { return row.Config.SLAAC() != nil }
+
+// Run saves what the interface has learned, once a program can bind to its addresses.
+func (s Step) Run(ctx context.Context, row *tables.DRAAllocation, save func(*types.Network) error) error {
+	advertised, err := s.await(ctx, row)
+	if err != nil {
+		return fmt.Errorf("network %s: get an IPv6 address for interface %s: %w",
+			row.Config.Network, row.Attachment.IfName, err)
+	}
+	return save(row.Config.WithSLAAC(func(s *types.SLAAC) { s.Advertised = advertised }).Joined)
+}
+
+func (s Step) await(ctx context.Context, row *tables.DRAAllocation) (*types.Advertised, error) {
+	pod, err := rtlink.DialPath(s.Logger, row.Attachment.NetNS)
+	if err != nil {
+		return nil, err
+	}
+	defer pod.Close()
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	link, err := packet.AwaitCarrier(ctx, pod, row.Attachment, timeout)
+	if err != nil {
+		return nil, err
+	}
+	index := link.Attrs().Index
+	for ok := true; ok; ok = pause.For(ctx, pollInterval) {
+		addresses, err := usableAddresses(pod, index, row.Config.SLAAC())
+		if err != nil {
+			return nil, err
+		}
+		if len(addresses) > 0 {
+			routers, err := routersOf(pod, index)
+			return &types.Advertised{Addresses: addresses, Routers: routers}, err
+		}
+	}
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return nil, context.Cause(ctx)
+	}
+	if conf, _ := pod.IPConf(index); conf.HasHeardRouter {
+		return nil, errNoAddress
+	}
+	return nil, errNoRouter
+}
+
+// usableAddresses returns none while the kernel still probes one, so that a pod starts with all of a router's prefixes.
+func usableAddresses(pod *rtlink.Conn, index int, s *types.SLAAC) (usable []types.AdvertisedAddress, _ error) {
+	addrs, err := pod.Addrs(index)
+	after := func(seconds int) time.Time { return time.Now().Add(time.Duration(seconds) * time.Second) }
+	for _, a := range addrs {
+		switch prefix, _ := netipx.FromStdIPNet(a.IPNet); {
+		case !s.Gives(prefix):
+		case a.Flags&unix.IFA_F_TENTATIVE != 0:
+			return nil, err
+		default:
+			usable = append(usable, types.AdvertisedAddress{Prefix: prefix, Preferred: after(a.PreferedLft), Valid: after(a.ValidLft)})
+		}
+	}
+	return usable, err
+}
+
+func routersOf(pod *rtlink.Conn, index int) (routers []netip.Addr, _ error) {
+	routes, err := pod.Routes(netlink.FAMILY_V6, &netlink.Route{LinkIndex: index, Protocol: unix.RTPROT_RA},
+		netlink.RT_FILTER_OIF|netlink.RT_FILTER_PROTOCOL)
+	for _, r := range routes {
+		if via, ok := netip.AddrFromSlice(r.Gw); ok && r.Dst.IP.IsUnspecified() {
+			routers = append(routers, via)
+		}
+	}
+	return routers, err
+}

@@ -1,0 +1,182 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+// With SLAAC, the kernel makes a link's addresses and routes. Its default routes can only go to the main table, where a
+// throw route hides them. The periodic scan copies them to the table that a lease would have:
+//
+//	32765: from ::a:b:c:d lookup main suppress_prefixlength 0
+//	32765: from ::a:b:c:d lookup firstLeaseTable+index
+//	32765: from ::a:b:c:d lookup preferredTable (only with defaultRoute)
+//
+// No packet matches these rules, whose source is the interface ID without a prefix. They name the tables that get the
+// copies, and gateway.go repeats the first two for each address of the link.
+const (
+	// advertisedMetric is that of the kernel's default routes, behind any route that a pod would add.
+	advertisedMetric = 1 << 30
+	// maxRouters and maxAdvertised limit the routers and the addresses that count. A LAN can offer any number.
+	maxRouters, maxAdvertised = 4, 4
+)
+
+// slaacSysctls returns the sysctls for SLAAC, keyed like the result of [sysctls].
+func slaacSysctls(name string) map[string]string {
+	files := map[string]string{}
+	for sysctl, value := range map[string]int{
+		"accept_ra": 2, "accept_ra_pinfo": 1, "autoconf": 1, "disable_ipv6": 0, "use_tempaddr": 0,
+		"accept_ra_defrtr": 1, "ra_defrtr_metric": advertisedMetric,
+		// A Thread border router advertises a /64. A prefix shorter than a provider's would act as a default route.
+		"accept_ra_rt_info_min_plen": 32, "accept_ra_rt_info_max_plen": 64,
+		// The kernel would otherwise wait for up to a second before each probe.
+		"router_solicitation_delay": 0,
+	} {
+		files["ipv6/conf/"+name+"/"+sysctl] = strconv.Itoa(value)
+	}
+	return files
+}
+
+// setInterfaceID gives the kernel the lower half of the link's addresses. Setting it again would remove them.
+func setInterfaceID(pod *nic.Place, link netlink.LinkAttrs, s *types.SLAAC) error {
+	if s == nil {
+		return nil
+	}
+	conf, err := pod.IPConf(link.Index)
+	switch {
+	case err != nil || conf.Token == s.InterfaceID:
+		return err
+	case !conf.HasIPv6:
+		return podConflict{problem.Errorf("the network has slaac, but interface %s has no IPv6", link.Name).
+			Fix("turn IPv6 on in the node's kernel, and use an MTU of at least 1280")}
+	}
+	return pod.SetToken(link.Index, s.InterfaceID)
+}
+
+// routeAdvertised plans the rules and the routes of a link with SLAAC. A VRF keeps the kernel's routes to itself.
+func (p *plan) routeAdvertised(config types.DeviceConfig) {
+	s := config.SLAAC()
+	if s == nil || config.LinkSettings().VRF.Name != "" {
+		return
+	}
+	p.route(addIfMissing, &netlink.Route{
+		Family: netlink.FAMILY_V6, Dst: netipx.PrefixIPNet(defaultIPv6()), Type: unix.RTN_THROW, Priority: advertisedMetric - 1,
+	})
+	specific := ruleFrom(s.InterfaceID, leaseStage, unix.RT_TABLE_MAIN)
+	specific.SuppressPrefixlen = 0
+	p.rules = append(p.rules, specific, ruleFrom(s.InterfaceID, leaseStage, firstLeaseTable+p.link.Index))
+	if s.DefaultRoute {
+		p.rules = append(p.rules, ruleFrom(s.InterfaceID, lastStage, preferredTable))
+	}
+}
+
+func defaultIPv6() netip.Prefix { return netip.PrefixFrom(netip.IPv6Unspecified(), 0) }
+
+// adoptAdvertised gives a link what it has learned before it moved. The next advertisement renews or replaces that.
+func adoptAdvertised(pod *nic.Place, p *plan, s *types.SLAAC) error {
+	if s == nil || s.Advertised == nil {
+		return nil
+	}
+	left := func(end time.Time) int { return max(int(time.Until(end).Seconds()), 0) }
+	isAdopted := false
+	for _, a := range slices.Backward(s.Advertised.Addresses) { // The kernel lists the newest first.
+		if left(a.Valid) == 0 {
+			continue
+		}
+		err := pod.AddAddr(p.link.Index, &netlink.Addr{
+			IPNet: netipx.PrefixIPNet(a.Prefix), Flags: unix.IFA_F_NODAD | unix.IFA_F_MANAGETEMPADDR,
+			PreferedLft: left(a.Preferred), ValidLft: left(a.Valid),
+		})
+		if isAdopted = isAdopted || err == nil; err != nil && !errors.Is(err, unix.EEXIST) {
+			return fmt.Errorf("add address %s: %w", a.Prefix, err)
+		}
+	}
+	if !isAdopted {
+		return nil
+	}
+	var copies plan
+	for _, table := range tablesForRouters(p.rules, p.link.Index) {
+		copies.routes = append(copies.routes, changeRoutes(nil, routerCopies(s.Advertised.Routers, p.link.Index, table))...)
+	}
+	return copies.apply(pod, true)
+}
+
+// tablesForRouters returns the tables that the rules name for a link's advertised routers, or none without SLAAC.
+func tablesForRouters(rules []*netlink.Rule, link int) (tables []int) {
+	own := slices.IndexFunc(rules,
+		func(r *netlink.Rule) bool { return r.Family == netlink.FAMILY_V6 && r.Table == firstLeaseTable+link })
+	if own < 0 {
+		return nil
+	}
+	if slices.ContainsFunc(rules,
+		func(r *netlink.Rule) bool { return r.Table == preferredTable && sourceOf(r) == sourceOf(rules[own]) }) {
+		tables = []int{preferredTable}
+	}
+	return append(tables, firstLeaseTable+link)
+}
+
+// routerCopies gives each route its own metric, so that the kernel uses one router while that is reachable.
+func routerCopies(routers []netip.Addr, link, table int) (copies []netlink.Route) {
+	p := plan{link: netlink.LinkAttrs{Index: link}}
+	for n, via := range routers[:min(len(routers), maxRouters)] {
+		copies = append(copies, *p.kernelRoute(types.Route{To: defaultIPv6(), Via: via, Metric: firstTable + maxRouters*link + n}, table))
+	}
+	return copies
+}
+
+// planRouters lets the copies follow the routers of a link.
+func (u *update) planRouters(pod *nic.Place, lister *routeLister, given []*netlink.Rule, link int) error {
+	tables := tablesForRouters(given, link)
+	if len(tables) == 0 {
+		return nil
+	}
+	f := routeFilter{family: netlink.FAMILY_V6, table: unix.RT_TABLE_MAIN, link: link, protocol: unix.RTPROT_RA, limit: maxListedRoutes}
+	learned, err := lister.list(f)
+	var routers []netip.Addr
+	for _, r := range learned {
+		if via, ok := netip.AddrFromSlice(r.Gw); ok && isDefault(r) {
+			routers = append(routers, via)
+		}
+	}
+	if err == nil && len(routers) == 0 { // The copies from before the move stay until a router has answered.
+		if conf, err := pod.IPConf(link); err != nil || !conf.HasHeardRouter {
+			return err
+		}
+	}
+	for _, f.table = range tables {
+		f.protocol = 0
+		present, listErr := lister.list(f)
+		if err = errors.Join(err, listErr); err == nil {
+			u.routes = append(u.routes, changeRoutes(present, routerCopies(routers, link, f.table))...)
+		}
+	}
+	return err
+}
+
+// stableAddresses returns the addresses of a link that SLAAC has made from the agent's interface ID. Deprecated ones
+// count only while there is no other.
+func stableAddresses(found *types.Attachment, s *types.SLAAC) []string {
+	all := without(found.Learned, func(ip string) bool {
+		prefix, _ := netip.ParsePrefix(ip)
+		return !s.Gives(prefix)
+	})
+	if preferred := without(all, func(ip string) bool { return !slices.Contains(found.IPs, ip) }); preferred != nil {
+		all = preferred
+	}
+	return all[:min(len(all), maxAdvertised)]
+}
