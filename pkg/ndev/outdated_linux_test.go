@@ -185,6 +185,11 @@ var edits = append([]edit{
 	{"dhcp.useRoutes", leased, `dhcp: {useRoutes: true}`, "its dhcp.useRoutes"},
 	{"dhcp.sendHostname", leased, `dhcp: {sendHostname: true}`, "its dhcp.sendHostname"},
 	{"dhcp.useRoutes", leased, `dhcp: null`, "its dhcp is set, but the network's is now unset"},
+	{"slaac.defaultRoute", leased, `slaac: {}`, "its slaac is unset"},
+	{"slaac.defaultRoute", `{pools: [a], slaac: {}}`, `slaac: {defaultRoute: true}`, "its slaac.defaultRoute"},
+	{"reachableFromNode", leased, `reachableFromNode: true`, "its reachableFromNode is unset"},
+	{"bandwidth.egress", leased, `bandwidth: {egress: NUMBER(1,9)M}`, reachesThePod},
+	{"bandwidth.ingress", leased, `bandwidth: {ingress: NUMBER(1,9)M}`, reachesThePod},
 	{"addressOwner", guests, `addressOwner: Pod`, "its addressOwner is VirtualMachine"},
 	{"addressReuse.mode", routed, `addressReuse: {mode: PodName}`, "its addressReuse.mode is None"},
 	// The operator reads these two when it frees a released address.
@@ -220,10 +225,10 @@ func TestEveryFieldOfANetworkHasAnEdit(t *testing.T) {
 	var fields, edited []string
 	var walk func(path string, of reflect.Type)
 	walk = func(path string, of reflect.Type) {
-		switch of.Kind() {
-		case reflect.Pointer, reflect.Slice:
+		switch kind := of.Kind(); {
+		case kind == reflect.Pointer, kind == reflect.Slice:
 			walk(path, of.Elem())
-		case reflect.Struct:
+		case kind == reflect.Struct && of.Name() != "Quantity":
 			for field := range of.Fields() {
 				name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 				walk(strings.Trim(path+"."+name, "."), field.Type)

@@ -115,6 +115,18 @@ func (s *site) testTeams(t *testing.T) {
 	s.must(t, "set b --gateway 198.51.100.2 --allow-infrastructure=false")
 	require.Equal(t, "198.51.100.2", s.network(t, "b").Subnets[0].Gateway)
 	require.False(t, s.network(t, "b").AllowInfrastructure)
+
+	s.must(t, "set b --multicast --bandwidth 100M --reachable-from-node")
+	s.must(t, "set b --slaac")
+	require.Contains(t, s.network(t, "b").Routes, v2alpha1.NetworkRoute{To: "ff00::/8"})
+	require.Regexp(t, `(?s)Addresses: +SLAAC, 203.*Bandwidth: +egress=100M,ingress=100M\nFrom the node: `, s.must(t, "describe b"))
+	s.refuses(t, "set b --bandwidth 100Mbit", "not a rate in bits per second such as 100M")
+	s.refuses(t, "set b --bandwidth 100m", "must be 1k to 1P")
+	s.refuses(t, "set b --bandwidth 1G,egress=1M", "second limit")
+	s.must(t, "set b --slaac=false --reachable-from-node=false --bandwidth ingress=1G")
+	require.Equal(t, "ingress=1G", s.network(t, "b").Bandwidth.String())
+	s.must(t, "set b --bandwidth=")
+	require.NotRegexp(t, "SLAAC|Bandwidth|From the node", s.must(t, "describe b"))
 }
 
 func (s *site) testSetSplits(t *testing.T) {

@@ -55,7 +55,9 @@ func clusters() []cluster {
 			{name: "gitops", tests: []string{"TestNetworkFromGit", "TestLANFromGit", "TestTwoTeams", "TestIndependentNetworks"}},
 			{name: "operations", tests: []string{"TestBackup", "TestAlerts"}},
 			{name: "records", tests: []string{"TestRecovery", "TestBothWaysToJoin"}},
-			{name: "lan", tests: []string{"TestLAN", "TestLANBehindRouter", "TestFixedAddresses", "TestServicesWithIPTables"}},
+			{name: "lan", tests: []string{
+				"TestLAN", "TestLANBehindRouter", "TestFixedAddresses", "TestServicesWithIPTables", "TestSLAAC",
+			}},
 			{name: "bridges", tests: []string{"TestBridgeLinks", "TestPolicyCases", "TestMigration", "TestGuestLease"}},
 			{name: "cilium", tests: []string{"TestBesideCilium"}},
 		}},
@@ -94,6 +96,7 @@ func clusters() []cluster {
 			{name: "traffic", inChart: []string{"TestTrafficIsVisible"}},
 			{name: "interfaces", inChart: []string{"TestDHCP", "TestInterfaces", "TestPodInterface", "TestRails"}},
 			{name: "teams", inChart: []string{"TestTwoTeamsWithVFs", "TestIndependentNetworksWithVFs"}},
+			{name: "slaac", inChart: []string{"TestSLAACOnNode"}},
 			{name: "node-nic", inChart: []string{"TestIPvlanOnNodeNIC"}},
 			{name: "guides", inChart: []string{"TestLANGuide", "TestDPDKGuide"}},
 			{name: "changes", inChart: []string{"TestRollingResize", "TestLimitsOfVFs"}},

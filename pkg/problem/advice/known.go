@@ -47,6 +47,9 @@ var knownFixes = []string{
 	"write one address of each family, or use a StatefulSet",
 	"recreate one of the two pods",
 	"check the DHCP server",
+	"check that a router sends advertisements on this network",
+	"check the router's prefixes, and that no earlier pod with this name still runs",
+	"use a network without slaac",
 	"check the server's log",
 	// Routes
 	"write preferred: true to use this route instead, or metric: 2000 to add it as a fallback",
