@@ -20,6 +20,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/logging/logonce"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodepath"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -64,6 +65,7 @@ func sessionJobs(kinds []device.Kind) []sessionJob {
 			return s.metadata.Run(ctx)
 		}, true},
 		{"xdp-guard", (*session).keepXDPGuard, false},
+		{"node-paths", (*session).keepNodePaths, false},
 		{"claim-queue", (*session).runClaimQueue, false},
 		{"release", (*session).enableRelease, false},
 		{"quarantine", (*session).watchQuarantine, false},
@@ -231,6 +233,20 @@ func (s *session) keepXDPGuard(ctx context.Context, _ cell.Health) error {
 		}
 	}
 	s.xdp.Sweep(needed) // This agent may be the node's last.
+	return nil
+}
+
+// keepNodePaths lets the node reach its own pods. It first waits until the runtime has listed them, so that a restart
+// removes no path.
+func (s *session) keepNodePaths(ctx context.Context, _ cell.Health) error {
+	if err := (comparedRuntime{s.nri, s.compared}).WaitConnected(ctx); err != nil {
+		return err
+	}
+	paths := nodepath.Keeper{
+		Logger: s.log, DB: s.db, Allocations: s.allocations, Events: s.agent.events,
+		Sysctls: s.agent.Config.NetSysctlPath,
+	}
+	paths.Run(ctx)
 	return nil
 }
 

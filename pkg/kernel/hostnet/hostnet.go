@@ -11,6 +11,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/cilium/networkdriver/pkg/kernel/linkmark"
 )
 
 // Link holds the properties of a network interface that this package needs.
@@ -126,7 +128,7 @@ func Scan(src Source, nodeIPs []netip.Addr) (*View, error) {
 			}
 			v.Add(l.Index, "has the upper device "+upper)
 		}
-		if l.Lower != 0 {
+		if l.Lower != 0 && !linkmark.IsNodeLink(l.Name) { // That link exists only for pods.
 			v.Add(l.Lower, "has the upper device "+l.Name)
 		}
 	}

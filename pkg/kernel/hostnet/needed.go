@@ -14,6 +14,7 @@ import (
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/kernel/linkmark"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 )
 
@@ -71,7 +72,7 @@ func neededOf(addrs []Address, routes []netlink.Route, segment []int) Needed {
 		if r.Type == unix.RTN_LOCAL && isSpecific {
 			own = append(own, need{to, isOwn})
 		}
-		if r.Type != unix.RTN_UNICAST {
+		if r.Type != unix.RTN_UNICAST || r.Table == linkmark.NodeTable { // That table follows the pods' addresses.
 			continue
 		}
 		hops := r.MultiPath

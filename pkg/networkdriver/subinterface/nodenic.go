@@ -93,6 +93,9 @@ func (p *parent) refusal() string {
 // Permit returns an error if a device must not be prepared from the pool. The scan cannot decide that alone: a parent
 // stays in the pool of its running pods, and a claim's VLAN interface can be the node's own.
 func Permit(dev types.Device, cfg types.DeviceConfig, pool poolConfig) error {
+	if err := checkReachable(dev, cfg); err != nil {
+		return err
+	}
 	l, ok := dev.(*link)
 	if !ok {
 		return nil
