@@ -21,7 +21,7 @@ import (
 
 const (
 	dropNetRaw = "securityContext: {capabilities: {drop: [NET_RAW]}},"
-	// The network has one address for allocation, which the node's own ipvlan of the manual covers.
+	// The network has one address for allocation, which the route of [T.giveNodeAnIPvlan] covers.
 	ipvlanAddress = "10.88.0.50"
 	onNodesLAN    = " --subnet 10.88.0.0/24 --range " + ipvlanAddress + "-" + ipvlanAddress
 	nodesGateway  = "10.88.0.1"
@@ -127,8 +127,9 @@ func (e *T) requireServices() {
 
 func (e *T) giveNodeAnIPvlan() {
 	defer func() { e.onNode(e.node, "ip link del pods") }()
-	e.onNode(e.node, strings.NewReplacer("eth0", "mgmt0", "192.168.1", "10.88.0", "macvlan mode bridge", "ipvlan mode l2").
-		Replace(e.pageBlock("Documentation/devices/macvlan-ipvlan.md", "ip link add pods")))
+	e.onNode(e.node, `ip link add pods link mgmt0 up type ipvlan mode l2
+ip address add 10.88.0.47/32 dev pods
+ip route add 10.88.0.48/28 dev pods`)
 	e.deletePods("app")
 	e.startLANPod("app", "lan", "", dropNetRaw)
 	e.waitRunning("app")

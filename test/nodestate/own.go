@@ -74,14 +74,22 @@ func (o *OwnNetwork) withPresentNames(log string) string {
 	return out.String()
 }
 
-// read labels its lines as ip monitor does.
+// showRouting labels its lines as ip monitor does.
+const showRouting = `ip -o address | sed 's/^/[ADDR]/'; ip -o route show table all | sed 's/^/[ROUTE]/'
+(ip rule; ip -6 rule) | sed 's/^/[RULE]/'; `
+
+// ReadRouting lists the addresses, routes and rules that [OwnNetwork] compares. The node need not be a server.
+func ReadRouting(ctx context.Context, n *lab.Node) ([]string, error) {
+	out, err := n.Run(ctx, showRouting)
+	return sets.List(parseOwn(out)), err
+}
+
 func (o *OwnNetwork) read(ctx context.Context) (sets.Set[string], error) {
 	managed := `networkctl list --no-legend | awk '$5 ~ /^configur/ {print "[NIC]" $2}'`
 	if o.node.Manager() == lab.NetworkManager {
 		managed = `nmcli -g DEVICE,STATE device | awk -F: '$2 != "unmanaged" {print "[NIC]" $1}'`
 	}
-	out, err := o.node.Run(ctx, `ip -o address | sed 's/^/[ADDR]/'; ip -o route show table all | sed 's/^/[ROUTE]/'
-(ip rule; ip -6 rule) | sed 's/^/[RULE]/'; `+managed)
+	out, err := o.node.Run(ctx, showRouting+managed)
 	return parseOwn(out), err
 }
 
