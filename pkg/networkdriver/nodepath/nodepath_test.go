@@ -177,7 +177,7 @@ func TestForeignAddressesAreNotRouted(t *testing.T) {
 	lease.Attachment.Learned = []string{"2001:db8::22/64"}
 	s.mustPass(lease)
 	require.Equal(t, []string{"192.0.2.20"}, s.routed(), "the network has not given the others")
-	lease.Config.Joined.SLAAC = new(types.SLAAC)
+	lease.Config.Joined.SLAAC = &types.SLAAC{InterfaceID: netip.MustParseAddr("::21")}
 	s.mustPass(lease)
 	require.Equal(t, []string{"192.0.2.20", "2001:db8::21"}, s.routed())
 

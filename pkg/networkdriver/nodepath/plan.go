@@ -4,6 +4,7 @@
 package nodepath
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
@@ -59,21 +61,16 @@ func wantsPath(row *tables.DRAAllocation) bool {
 		(row.Attachment != nil || len(row.FormerIPs) > 0)
 }
 
-// addresses returns those that the network has given the pod. The list in the row is not enough, because it can come
-// from the claim's status while the pod has no lease.
+// addresses returns those that the network has given the pod, and that the pod has. The list in the row is not enough,
+// because it can come from the claim's status while the pod has no lease.
 func (p *pod) addresses() (addrs []netip.Prefix) {
-	listed, network := p.FormerIPs, p.Config.InPod()
-	if p.Attachment != nil {
-		listed = p.Attachment.IPs
-	}
-	for _, text := range listed {
-		a, err := netip.ParsePrefix(text)
-		if err == nil && network != nil && a.Addr().IsGlobalUnicast() &&
-			(slices.Contains(network.Addresses, a) || a.Addr().Is6() && network.SLAAC != nil) {
+	found := cmp.Or(p.Attachment, &types.Attachment{IPs: p.FormerIPs})
+	for _, a := range ptr.Deref(p.Config.InPod(), types.Network{}).Addresses {
+		if a.Addr().IsGlobalUnicast() && slices.Contains(found.IPs, a.String()) {
 			addrs = append(addrs, a)
 		}
 	}
-	return addrs
+	return append(addrs, p.Config.AdvertisedIn(found)...)
 }
 
 // plan decides on the pods' paths, and returns their segments by the index of the lower interface.
