@@ -69,27 +69,33 @@ func (present routes) keep(h *rtlink.Conn, p path, link int) error {
 
 // keepRules selects the table for the node's own packets, in the families that have a path. Forwarded packets keep
 // their route through the parent, where the CNI plugin masquerades them.
-func keepRules(h *rtlink.Conn, segments map[int]*segment) (err error) {
+func keepRules(h *rtlink.Conn, segments map[int]*segment) error {
 	wanted := map[int]bool{}
 	for _, s := range segments {
 		wanted[netlink.FAMILY_V4] = wanted[netlink.FAMILY_V4] || s.routesTo(netip.Addr.Is4)
 		wanted[netlink.FAMILY_V6] = wanted[netlink.FAMILY_V6] || s.routesTo(netip.Addr.Is6)
 	}
+	// A node without such pods gets no request that could fail.
+	present, err := h.Rules(netlink.FAMILY_ALL)
+	for _, rule := range present {
+		if rule.Table == linkmark.NodeTable && !wanted[rule.Family] {
+			err = errors.Join(err, h.DeleteRule(newRule(rule.Family)))
+		}
+	}
 	own4, own6, marked := newRule(netlink.FAMILY_V4), newRule(netlink.FAMILY_V6), newRule(netlink.FAMILY_V4)
 	own4.IifName, own6.IifName, marked.Mark, marked.Mask = "lo", "lo", receivedMark, new(uint32(receivedMask))
 	for _, rule := range []*netlink.Rule{own4, own6, marked} {
-		change := h.DeleteRule
-		if wanted[rule.Family] {
-			change = h.AddRule
+		if !wanted[rule.Family] {
+			continue
 		}
-		switch failure := change(rule); {
-		case failure == nil, errors.Is(failure, unix.EEXIST):
-		case !wanted[rule.Family] && (errors.Is(failure, unix.EAFNOSUPPORT) || errors.Is(failure, unix.EOPNOTSUPP)):
-		default:
-			err = fmt.Errorf("the agent cannot change the node's rules for table %d: %w", linkmark.NodeTable, failure)
+		if failure := h.AddRule(rule); !errors.Is(failure, unix.EEXIST) {
+			err = errors.Join(err, failure)
 		}
 	}
-	return err
+	if err != nil {
+		return fmt.Errorf("the agent cannot change the node's rules for table %d: %w", linkmark.NodeTable, err)
+	}
+	return nil
 }
 
 // newRule uses the kernel's protocol, as Cilium does, because systemd-networkd deletes all other foreign rules.
