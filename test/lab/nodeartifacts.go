@@ -42,8 +42,8 @@ type NodeArtifacts struct {
 // kubelet, containerd and the CNI plugins call, and what people and tests use.
 var nodePackages = []string{
 	"bash", "ca-certificates", "coreutils", "dash", "e2fsprogs", "ethtool", "findutils", "grep", "gzip", "hostname",
-	"iproute2", "iptables", "iputils-arping", "iputils-ping", "jq", "kmod", "less", "libc-bin", "mawk", "mount",
-	"nftables", "pciutils", "procps", "runc", "sed", "tar", "tcpdump", "util-linux",
+	"iperf3", "iproute2", "iptables", "iputils-arping", "iputils-ping", "jq", "kmod", "less", "libc-bin", "mawk",
+	"mount", "nftables", "pciutils", "procps", "runc", "sed", "tar", "tcpdump", "util-linux",
 	"pigz", // containerd prefers it to Go's gzip, which unpacks images slowly in emulation
 }
 
@@ -61,6 +61,7 @@ var extraModules = []string{
 	"iptable_nat", "iptable_filter", "team", "ifb", "sch_ingress", "cls_bpf", "act_mirred", "vfio_iommu_type1", "xfrm_user", "nlmon",
 	"crc32_generic", "ib_umad", "rdma_rxe", "rdma_ucm", "vhost_net", "loop",
 	"nf_conntrack_bridge", "nft_meta_bridge", "nft_log", "nfnetlink_log",
+	"sch_tbf", "cls_u32", "nft_limit", // for bandwidth limits
 	// kube-proxy, portmap and the source check need these.
 	"ip6t_REJECT", "ipt_REJECT", "nf_conntrack_netlink", "nft_fib_inet", "nft_numgen", "nft_reject_ipv4",
 	"nft_reject_ipv6", "xt_nfacct", "xt_recent", "xt_statistic",
