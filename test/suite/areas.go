@@ -56,7 +56,7 @@ func clusters() []cluster {
 			{name: "operations", tests: []string{"TestBackup", "TestAlerts"}},
 			{name: "records", tests: []string{"TestRecovery", "TestBothWaysToJoin"}},
 			{name: "lan", tests: []string{
-				"TestLAN", "TestLANBehindRouter", "TestFixedAddresses", "TestServicesWithIPTables", "TestSLAAC",
+				"TestLAN", "TestLANBehindRouter", "TestFixedAddresses", "TestServicesWithIPTables", "TestSLAAC", "TestNodePath",
 			}},
 			{name: "bridges", tests: []string{"TestBridgeLinks", "TestPolicyCases", "TestMigration", "TestGuestLease"}},
 			{name: "cilium", tests: []string{"TestBesideCilium"}},
@@ -97,7 +97,7 @@ func clusters() []cluster {
 			{name: "interfaces", inChart: []string{"TestDHCP", "TestInterfaces", "TestPodInterface", "TestRails"}},
 			{name: "teams", inChart: []string{"TestTwoTeamsWithVFs", "TestIndependentNetworksWithVFs"}},
 			{name: "slaac", inChart: []string{"TestSLAACOnNode"}},
-			{name: "node-nic", inChart: []string{"TestIPvlanOnNodeNIC"}},
+			{name: "node-nic", inChart: []string{"TestIPvlanOnNodeNIC", "TestNodePathOnEmulatedNode"}},
 			{name: "guides", inChart: []string{"TestLANGuide", "TestDPDKGuide"}},
 			{name: "changes", inChart: []string{"TestRollingResize", "TestLimitsOfVFs"}},
 			{name: "ndev", inChart: []string{"TestConnectivity", "TestDiagnosis"}},
@@ -116,7 +116,7 @@ func clusters() []cluster {
 		// The first build of Cilium is too long for "make test" and CI.
 		{"inside-cilium", []string{"NETWORKDRIVER_E2E_NODES=0", lab.CiliumTagsEnv + "=crashpoints"}, 1, []area{
 			{name: "real-cilium", tests: []string{"TestInsideCilium", "TestCiliumNeedsItsOwnCgroup"}},
-			{name: "cilium-routes", tests: []string{"TestRoutesBesideCilium"}},
+			{name: "cilium-routes", tests: []string{"TestRoutesBesideCilium", "TestNodePathBesideCilium"}},
 		}},
 		{"cilium-vlans", []string{
 			"NETWORKDRIVER_E2E_NODES=1", lab.PFsEnv + "=2", lab.PrimaryNetworkEnv + "=" + lab.Cilium,

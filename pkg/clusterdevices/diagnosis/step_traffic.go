@@ -91,6 +91,7 @@ func (t *diagnoser) checkRisks() {
 	// These last as the pod does.
 	for _, reason := range []string{
 		"NotBridgeable", "AddressNotKept", "RouteNotOffered", "NoHostAddress", "NUMAMisaligned", "LeaseNotApplied",
+		"NotReachableFromNode",
 	} {
 		if e := t.latest(reason); e.Message != "" {
 			p := problem.Parse(e.Message)

@@ -77,3 +77,5 @@
   reasons: [ReservedForGroup, NotBridgeable, AddressNotKept, RouteNotOffered, RunsWithoutDevice, FailedPrepare]
 - because: These need a reboot, or a program in the pod. TestRecovery and the tests of package podnet cause them.
   reasons: [NotPrepared, InterfaceDown, AddressLost, RouteLost]
+- because: This stops no pod. The tests of package nodepath cause it, and the diagnosis quotes the event.
+  reasons: [NotReachableFromNode]
