@@ -149,7 +149,7 @@ func TestNodeComesBack(t *testing.T) {
 	require.Empty(t, a.Owner("n"))
 }
 
-// reference is a simple, non-incremental implementation of the assignment rule.
+// reference states the assignment rule without remembering what each selector matches.
 func reference(nodes map[string]map[string]string, configs []Config) (owners map[string]string, winners map[string]string) {
 	owners, winners = map[string]string{}, map[string]string{}
 	configs = slices.SortedFunc(slices.Values(configs), Config.before)

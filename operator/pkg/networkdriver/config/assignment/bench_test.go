@@ -50,7 +50,7 @@ func heap() uint64 {
 	return stats.HeapAlloc
 }
 
-var sizes = []struct{ nodes, configs int }{{5_000, 50}, {100_000, 50}, {100_000, 200}}
+var sizes = []struct{ nodes, configs int }{{500, 50}, {5_000, 50}, {5_000, 200}}
 
 // BenchmarkFill measures a cold start: adding all nodes and configs and computing the owners.
 func BenchmarkFill(b *testing.B) {
