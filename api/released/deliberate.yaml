@@ -640,3 +640,73 @@
   what: >-
     the validation rule "!has(self.otherIfNames) || has(self.sriov) || has(self.nic) || self.otherIfNames.all(n, n.size() <= 15)" is new or changed
   reason: The rule applies only to otherIfNames, which 0.11.0 does not have. No object becomes invalid.
+- from: v0.11.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.routes) || self.routes.all(r, has(self.subnets) && self.subnets.exists(s, s.cidr.contains(':') == r.to.contains(':')) || has(self.dhcp) && r.?via.orValue('0.0.0.0') == '0.0.0.0' && r.to.matches('^(22[4-9][.]|23[0-9][.]|(255[.]){3}255)') && !r.to.endsWith('/3') || has(self.slaac) && !has(r.via) && r.to == 'ff00::/8')" is new or changed
+  reason: The rule only allows more, for the new field slaac.
+- from: v0.11.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.addressReuse) || self.addressReuse.mode == 'None' || has(self.subnets) || has(self.slaac)" is new or changed
+  reason: The rule only allows more, for the new field slaac.
+- from: v0.11.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.bandwidth) || !self.?deviceClass.?driver.hasValue() && !self.?deviceClass.?rdma.orValue(false)" is new or changed
+  reason: The rule applies only to a field that 0.11.0 does not have. No object becomes invalid.
+- from: v0.11.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.slaac) || !has(self.subnets) || !self.subnets.exists(s, s.cidr.contains(':'))" is new or changed
+  reason: The rule applies only to a field that 0.11.0 does not have. No object becomes invalid.
+- from: v0.11.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.slaac) || self.?mtu.orValue(1280) >= 1280" is new or changed
+  reason: The rule applies only to a field that 0.11.0 does not have. No object becomes invalid.
+- from: v0.11.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.slaac) || !self.?interface.?acceptRA.hasValue() && (!self.?interface.?sysctlIPv6.hasValue() || !['accept_ra', 'accept_ra_pinfo', 'addr_gen_mode', 'autoconf', 'disable_ipv6', 'router_solicitations'].exists(k, k in self.interface.sysctlIPv6))" is new or changed
+  reason: The rule applies only to a field that 0.11.0 does not have. No object becomes invalid.
+- from: v0.11.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.slaac) || !self.?deviceClass.?driver.hasValue() && self.?addressOwner.orValue('Pod') == 'Pod'" is new or changed
+  reason: The rule applies only to a field that 0.11.0 does not have. No object becomes invalid.
+- from: v0.11.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.slaac) || self.?device.?ipvlan.?mode.orValue('L2') != 'L3'" is new or changed
+  reason: The rule applies only to a field that 0.11.0 does not have. No object becomes invalid.
+- from: v0.11.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!self.?reachableFromNode.orValue(false) || !has(self.device) || !has(self.device.bridge) && !has(self.device.sriov) && !has(self.device.nic)" is new or changed
+  reason: The rule applies only to a field that 0.11.0 does not have. No object becomes invalid.
+- from: v0.11.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!self.?slaac.?defaultRoute.orValue(false) || !self.?interface.?vrf.hasValue()" is new or changed
+  reason: The rule applies only to a field that 0.11.0 does not have. No object becomes invalid.
