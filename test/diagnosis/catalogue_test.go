@@ -152,11 +152,10 @@ func TestCreateIsReadyOnlyIfAPodCanStart(t *testing.T) {
 	s.run()
 	for _, step := range []struct{ action, want string }{
 		{"true", "is ready on 1 of 1 nodes"},
-		{"create taintRule", "unavailable: lan0 has a device with the taint"},
 		{"start holder", "unavailable: other pods have all devices"},
 		{"on-lan ip link set port down", "lan0 has no carrier"},
 	} {
-		s.do("kubectl delete devicetaintrules --all", step.action)
+		s.do(step.action)
 		eventually(t, func(c *assert.CollectT) {
 			out, _ := s.shell("kubectl ndev create second --macvlan lan0")
 			require.Contains(c, out, step.want)

@@ -9,18 +9,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
-	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
-	"github.com/cilium/networkdriver/pkg/k8s/claims/scheduling"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
@@ -144,14 +140,8 @@ func (c *Cluster) poll(ctx context.Context, p *plan, results map[string]result) 
 	if err != nil {
 		return result{}, err
 	}
-	tainted := sync.OnceValue(func() map[string]string { return c.taintedByRules(ctx, p) })
 	for _, node := range p.nodes {
-		r := p.judge(cmp.Or(configs[node], &nodeConfig{}))
-		// The slices are large, so read them only for news.
-		if r.phase == ready && results[node].phase != ready && tainted()[node] != "" {
-			r = result{unavailable, tainted()[node]}
-		}
-		results[node] = r
+		results[node] = p.judge(cmp.Or(configs[node], &nodeConfig{}))
 	}
 	n, err := c.read.Network(ctx, p.Name)
 	if err != nil || n == nil {
@@ -168,33 +158,6 @@ func (c *Cluster) poll(ctx context.Context, p *plan, results map[string]result) 
 		}
 	}
 	return result{phase: ready}, nil
-}
-
-// taintedByRules returns a cause for each node on which all of the network's devices are tainted. No NodeConfig knows
-// the cluster's DeviceTaintRules. A user who cannot read them, or the slices, gets the nodes' own verdict.
-func (c *Cluster) taintedByRules(ctx context.Context, p *plan) map[string]string {
-	rules, _ := c.read.TaintRules(ctx)
-	if len(rules) == 0 {
-		return nil
-	}
-	causes := map[string]string{}
-	err := c.read.Slices(ctx, p.driver, "", func(slice *resourceapi.ResourceSlice) {
-		scheduling.ApplyTaints(&slice.Spec, rules)
-		node := ptr.Deref(slice.Spec.NodeName, "")
-		for _, d := range slice.Spec.Devices {
-			if cause, isSeen := causes[node]; isSeen && cause == "" || !supply.IsFor(&d, p.wish) {
-				continue
-			}
-			causes[node] = ""
-			if taint, found := supply.TaintTrouble(&d, nil); found {
-				causes[node] = taint.String()
-			}
-		}
-	})
-	if err != nil {
-		return nil
-	}
-	return causes
 }
 
 // judge derives a node's result from its NodeConfig.
