@@ -95,12 +95,15 @@ func (g *gitOps) testTeams() {
 	g.awaitAdmission("north", "south", true)
 
 	t.Log("A template has its network's settings, and networks say that they share a VLAN.")
+	uids := map[string]bool{}
 	awaitSummary := func(want string) {
 		g.eventually(func(c *assert.CollectT) {
 			template, err := g.ResourceV1().ResourceClaimTemplates("north").Get(t.Context(), "north", metav1.GetOptions{})
 			require.NoError(c, err)
 			require.JSONEq(c, want, template.Annotations[blueprint.SummaryAnnotation])
+			uids[string(template.UID)] = true
 		})
+		require.Len(t, uids, 1, "the template is never missing")
 	}
 	awaitSharing := func(want bool) {
 		g.eventually(func(c *assert.CollectT) {

@@ -288,7 +288,7 @@ rules:
   verbs: [list, watch, create, update, delete]
 - apiGroups: [resource.k8s.io]
   resources: [resourceclaimtemplates]
-  verbs: [list, watch, create, delete]
+  verbs: [list, watch, create, patch, delete]
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [list, watch]

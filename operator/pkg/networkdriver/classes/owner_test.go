@@ -40,3 +40,27 @@ func TestOutdatedNetworkGetsNoObject(t *testing.T) {
 		}
 	}
 }
+
+// No pod gets its claim while its template is missing, and a quota can refuse the next template for a while.
+func TestChangedSummaryKeepsTheTemplate(t *testing.T) {
+	scheme := runtime.NewScheme()
+	require.NoError(t, errors.Join(resourceapi.AddToScheme(scheme), v2alpha1.AddToScheme(scheme)))
+	n := &network{ObjectMeta: metav1.ObjectMeta{Name: "lan", UID: "a", Generation: 1}}
+	api := fake.NewClientBuilder().WithScheme(scheme).WithObjects(n).
+		WithIndex(&network{}, metav1.ObjectNameField, func(o client.Object) []string { return []string{o.GetName()} }).Build()
+	key := client.ObjectKey{Namespace: "red", Name: "lan"}
+	keep := func(summary, request string) *resourceapi.ResourceClaimTemplate {
+		wanted, stored := (&blueprint.Access{Network: "lan"}).Template("red"), &resourceapi.ResourceClaimTemplate{}
+		wanted.Annotations = map[string]string{blueprint.SummaryAnnotation: summary}
+		wanted.Spec.Spec.Devices.Requests[0].Name = request
+		require.NoError(t, owner{api, api, n}.keepTemplate(t.Context(), key, wanted))
+		require.NoError(t, api.Get(t.Context(), key, stored))
+		require.Equal(t, summary, stored.Annotations[blueprint.SummaryAnnotation])
+		return stored
+	}
+	first := keep(`{"mtu":1400}`, "net")
+	first.Annotations["example.com/mark"] = "kept"
+	require.NoError(t, api.Update(t.Context(), first))
+	require.Contains(t, keep(`{"mtu":9000}`, "net").Annotations, "example.com/mark")
+	require.NotContains(t, keep(`{"mtu":9000}`, "other").Annotations, "example.com/mark", "a spec is immutable")
+}

@@ -115,7 +115,7 @@ func (c *Controller) reconcileTemplate(ctx context.Context, request reconcile.Re
 	return retryAfter(ctx, err), nil
 }
 
-// keepTemplate creates, recreates or deletes a namespace's template. wanted is nil if the namespace needs none.
+// keepTemplate creates, updates, recreates or deletes a namespace's template. wanted is nil if the namespace needs none.
 // Claims are copies of their template, so running pods keep their devices.
 func (w owner) keepTemplate(ctx context.Context, key client.ObjectKey, wanted *resourceapi.ResourceClaimTemplate,
 ) error {
@@ -131,10 +131,24 @@ func (w owner) keepTemplate(ctx context.Context, key client.ObjectKey, wanted *r
 	if err == nil {
 		kept, err = w.keepOrDelete(ctx, existing, wanted != nil, wanted != nil && sameTemplate(existing, wanted))
 	}
+	if kept && err == nil && wanted != nil && ownerOf(existing, key.Name) != "" {
+		return w.keepSummary(ctx, existing, wanted.Annotations[blueprint.SummaryAnnotation])
+	}
 	if err = client.IgnoreNotFound(err); kept || err != nil || wanted == nil {
 		return err
 	}
 	return w.create(ctx, wanted)
+}
+
+// keepSummary changes the summary in place, because no pod gets its claim while the template is missing. It sends a
+// patch, because the cache has only a part of the template.
+func (w owner) keepSummary(ctx context.Context, template *resourceapi.ResourceClaimTemplate, summary string) error {
+	if template.Annotations[blueprint.SummaryAnnotation] == summary {
+		return nil
+	}
+	patch := client.MergeFromWithOptions(template.DeepCopy(), client.MergeFromWithOptimisticLock{})
+	metav1.SetMetaDataAnnotation(&template.ObjectMeta, blueprint.SummaryAnnotation, summary)
+	return w.client.Patch(ctx, template, patch)
 }
 
 // sameTemplate trusts the digest only in a network's own template, because an edited copy has it too.
@@ -142,6 +156,5 @@ func sameTemplate(existing, wanted *resourceapi.ResourceClaimTemplate) bool {
 	if ownerOf(existing, existing.Name) == "" {
 		return equality.Semantic.DeepEqual(existing.Spec, blueprint.WithDefaults(wanted).Spec)
 	}
-	return existing.Annotations[digestAnnotation] == wanted.Annotations[digestAnnotation] &&
-		existing.Annotations[blueprint.SummaryAnnotation] == wanted.Annotations[blueprint.SummaryAnnotation]
+	return existing.Annotations[digestAnnotation] == wanted.Annotations[digestAnnotation]
 }
