@@ -151,8 +151,8 @@ func (p *provisioner) applyMTU(ctx context.Context, pf *pfState, t target) (_ fi
 	return finding{}, false
 }
 
-const talosFix = "give the node's own NICs a DHCPv4Config or LinkConfig, and then set the Helm value " +
-	"agent.talosDefaultDHCPOff=true"
+const talosFix = "give the node's own NICs a DHCPv4Config or LinkConfig, " +
+	"and each PF and parent a LinkConfig with up: true; then set the Helm value agent.talosDefaultDHCPOff=true"
 
 // applyVFCount creates or recreates the PF's VFs if that is allowed. withdraw has the same meaning as in [result].
 func (p *provisioner) applyVFCount(ctx context.Context, pf *pfState, t target) (_ finding, withdraw bool) {
