@@ -21,6 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -203,6 +204,23 @@ func TestAPIWishesLeaveAnAppliedSpecAlone(t *testing.T) {
 	c.delete(networkResource, "x")
 	c.await(map[string]seenConfig{"n": {Pool: "mine", NICs: []string{"eth1"}}})
 	c.delete(networkResource, "z")
+	c.await(map[string]seenConfig{"n": {Pool: "mine"}})
+}
+
+// Helm 3 takes over an existing NodeConfig without writing its spec. The changelog therefore advises kubectl apply,
+// which sends a merge patch.
+func TestAPIWishesLeaveAPatchedSpecAlone(t *testing.T) {
+	c := startWishCluster(t)
+	c.node("n", "a")
+	c.network("x", "eth0", "")
+	c.await(map[string]seenConfig{"n": {NICs: []string{"eth0"}}})
+	_, err := c.dynamic.Resource(nodeConfigResource).Patch(t.Context(), "n", types.MergePatchType,
+		[]byte(`{"spec": {"pools": [{"name": "mine"}]}}`), metav1.PatchOptions{FieldManager: "kubectl-client-side-apply"})
+	require.NoError(t, err)
+	c.network("y", "eth1", "")
+	c.await(map[string]seenConfig{"n": {Pool: "mine", NICs: []string{"eth0", "eth1"}}})
+	c.delete(networkResource, "x")
+	c.delete(networkResource, "y")
 	c.await(map[string]seenConfig{"n": {Pool: "mine"}})
 }
 
