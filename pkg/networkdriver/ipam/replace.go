@@ -18,6 +18,8 @@ import (
 type Replacer struct {
 	Keeper   *Keeper
 	Resolver *Resolver
+	// Governing returns the pool whose rules apply to a device. If it is nil, that is the pool of the allocation.
+	Governing func(*tables.DRAAllocation) string
 }
 
 // Replace allocates an address that is not among the foreign ones, calls save with the row's network in which that
@@ -49,8 +51,11 @@ func (r Replacer) Replace(ctx context.Context, row *tables.DRAAllocation, addr n
 // offer returns the row's network without addresses, and with the current offer for the IP family of addr.
 func (r Replacer) offer(ctx context.Context, row *tables.DRAAllocation, addr netip.Addr, foreign []netip.Addr,
 ) (*types.Network, error) {
-	found, err := r.Resolver.Resolve(ctx,
-		[]Query{{Network: row.Config.Network, Namespace: row.ClaimNamespace, Pool: row.Pool}})
+	query := Query{Network: row.Config.Network, Namespace: row.ClaimNamespace, Pool: row.Pool}
+	if r.Governing != nil {
+		query.Pool = r.Governing(row)
+	}
+	found, err := r.Resolver.Resolve(ctx, []Query{query})
 	if err != nil {
 		return nil, err
 	}

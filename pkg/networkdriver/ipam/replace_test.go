@@ -49,7 +49,7 @@ func TestReplace(t *testing.T) {
 	}
 	objects := newObjects()
 	n := newNode(objects, "node1")
-	r := Replacer{n.Keeper, NewResolver(onlyNetwork{spec: spec}, func() labels.Set { return nil },
+	r := Replacer{Keeper: n.Keeper, Resolver: NewResolver(onlyNetwork{spec: spec}, func() labels.Set { return nil },
 		l2segment.NewTable().Between)}
 	found, err := r.Resolver.Resolve(t.Context(), []Query{{Network: "storage"}})
 	require.NoError(t, err)
@@ -88,7 +88,9 @@ func TestReplace(t *testing.T) {
 
 	spec.Vlan = 9
 	require.ErrorContains(t, replace(), "the network has changed")
-	spec.Vlan = 0
+	spec.Vlan, spec.Pools = 0, []string{"present"}
+	require.ErrorContains(t, replace(), "spec.pools allows only present")
+	r.Governing = func(*tables.DRAAllocation) string { return "present" }
 	require.NoError(t, replace())
 	require.Equal(t, "198.51.100.2/30", row.Config.Joined.Addresses[0].String())
 	require.Equal(t, []types.Route{{To: netip.MustParsePrefix("10.0.0.0/8"), Via: netip.MustParseAddr("198.51.100.1")}},

@@ -83,6 +83,8 @@ type Params struct {
 	GateOpened func(claim kubetypes.UID, sandbox string) bool
 	// Attributes returns the attributes that the administrator configured for a pool's devices.
 	Attributes func(pool string) pools.Attributes
+	// Governing returns the pool whose attributes a device has. If it is nil, that is the pool of the allocation.
+	Governing func(*tables.DRAAllocation) string
 	// RDMADevices is [rdmaport.In]. If it is nil, the files have no GID index.
 	RDMADevices func(netns string, read func(rdmaport.Devices) error) error
 	// VMOf returns the virtual machine that a pod runs. If it is nil, no pod gets the version that KubeVirt reads.

@@ -143,6 +143,17 @@ func (f *fixture) content(claim, request string) *metadataapi.DeviceMetadata {
 	return &m
 }
 
+func TestAttributesAreThoseOfThePresentPool(t *testing.T) {
+	f := newFixture(t)
+	f.Governing = func(*tables.DRAAllocation) string { return "present" }
+	f.Attributes = func(pool string) pools.Attributes {
+		return map[string]pools.Attributes{"present": {"example.com/rack": "r8"}}[pool]
+	}
+	attributes := f.metadataOf(f.row("web-net", "uid-1", "lan", "vf1")).Attributes
+	require.Equal(t, text("present"), attributes["pool"])
+	require.Equal(t, text("r8"), attributes["example.com/rack"])
+}
+
 // TestFiles follows a claim's life. The file has the ResourceSlice attributes after Prepare, and also the settings in
 // the pod after the attach, even if Prepare rewrites it. It is removed with the claim.
 func TestFiles(t *testing.T) {
