@@ -22,6 +22,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/firewall"
@@ -101,6 +102,10 @@ type agent struct {
 	// config is the newest node config, or nil if there is none. active has the applied one.
 	config *v2alpha1.CiliumNetworkDriverNodeConfig
 	active *merger
+	// modes are those of the last merge that knew the node's pods, which may be from the agent's previous run.
+	modes wishes.Modes
+	// pendingDue fires when the claims of the pending pods must be read again. It may be nil.
+	pendingDue <-chan time.Time
 	// waiting is set until the node config is known. tooOld is set if the Kubernetes version is not supported.
 	waiting *nodestatus.Problem
 	tooOld  *nodestatus.Problem
@@ -254,7 +259,7 @@ func (a *agent) run(ctx context.Context, health cell.Health) error {
 			a.followCRDs(ctx, watch)
 		}
 		if a.active != nil && a.refresh(a.active, watch) {
-			a.session.configure(a.active.merged, a.active.isRestored)
+			a.configure(ctx, a.active)
 		}
 		a.report(watch, health)
 		waiting, cancel := context.WithCancel(ctx)
@@ -281,6 +286,8 @@ func (a *agent) run(ctx context.Context, health cell.Health) error {
 			}
 		case <-patience.C:
 			a.startFromLast("the API server has not answered since the agent started")
+		case <-a.pendingDue:
+			a.notePending(ctx)
 		case <-changed:
 		}
 		cancel()

@@ -55,7 +55,7 @@ func (a *agent) apply(ctx context.Context) {
 	if a.session == nil {
 		a.startSession(spec, active.merged)
 	} else {
-		a.session.configure(active.merged, active.isRestored)
+		a.configure(ctx, active)
 	}
 	if s := a.session; !s.registersAs(spec) {
 		message := fmt.Sprintf("driverName and draRegistration settings are read when the agent starts: it is registered as %s, restart it to change them", s.spec.DriverName)
@@ -108,6 +108,7 @@ func (a *agent) forgetLast() {
 func (a *agent) startSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, config *wishes.Merged) {
 	a.removeStaleSocket(spec.DriverName)
 	a.session = a.newSession(spec)
+	a.session.Promises.IsListed = a.session.guard.Lists
 	a.session.configure(config, false)
 	close(a.started)
 }

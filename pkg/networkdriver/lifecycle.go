@@ -98,6 +98,7 @@ func NewLifecycle(p LifecycleParams) *Lifecycle {
 		Logger:   p.Logger, Executor: exec, Claims: claims, Managers: p.Managers, Observer: p.Observer,
 		Journal: p.Journal, DriverName: p.DriverName, NodeName: p.Config.NodeName, BootID: p.BootID,
 		Networks: p.Networks, Pools: p.Pools, Classes: p.Classes, Addresses: p.Addresses, Restored: p.Restored,
+		NICs: func(names []string) (wishes.Node, error) { return readNICs(p.Logger, names, nil) },
 	})
 	checker := admission.New(admission.Params{
 		Logger: p.Logger, DB: p.DB, Devices: p.Devices, Allocations: p.Allocations, Faults: p.Faults, Promises: promises, Node: exec,

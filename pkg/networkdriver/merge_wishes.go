@@ -4,7 +4,6 @@
 package networkdriver
 
 import (
-	"context"
 	"log/slog"
 	"path"
 	"reflect"
@@ -13,16 +12,13 @@ import (
 
 	"github.com/cilium/statedb"
 	"github.com/vishvananda/netlink"
-	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	apiclient "github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
-	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -54,6 +50,9 @@ func (a *agent) newMerger(config *v2alpha1.CiliumNetworkDriverNodeConfig) (*merg
 	if err := m.config.Spec.Validate(); err != nil {
 		return nil, err
 	}
+	if a.modes == nil {
+		a.modes = wishes.ReportedModes(config)
+	}
 	a.refresh(m, statedb.NewWatchSet())
 	return m, nil
 }
@@ -67,6 +66,8 @@ func (a *agent) refresh(m *merger, watch *statedb.WatchSet) bool {
 	if m.isRestored, restored = a.Allocations.Initialized(a.DB.ReadTxn()); !m.isRestored {
 		watch.Add(restored)
 	}
+	// The journal alone does not show which wish a pod has.
+	knowsPods := m.isRestored && a.last == nil && a.session != nil && isClosed(a.session.compared)
 	if len(m.config.Wishes) > 0 && a.session != nil {
 		waiting, changed := a.session.Promises.Waiting()
 		watch.Add(changed)
@@ -90,14 +91,17 @@ func (a *agent) refresh(m *merger, watch *statedb.WatchSet) bool {
 			watch.Add(m.reread)
 		}
 		now = now.With(a.session.Promises.Holds(use))
-	}
-	if m.merged != nil && m.isRestored == wasRestored && reflect.DeepEqual(now, m.node) {
-		return false
+		now.Modes = a.modes
 	}
 	before := m.merged
-	m.node, m.merged = now, wishes.Merge(m.config, now)
-	return before == nil || m.isRestored != wasRestored ||
-		!reflect.DeepEqual(before.Outcomes, m.merged.Outcomes) || !reflect.DeepEqual(before.Spec, m.merged.Spec)
+	if before == nil || m.isRestored != wasRestored || !reflect.DeepEqual(now, m.node) {
+		m.node, m.merged = now, wishes.Merge(m.config, now)
+	}
+	if knowsPods {
+		a.modes = m.merged.Modes()
+	}
+	return before == nil || m.isRestored != wasRestored || before != m.merged &&
+		(!reflect.DeepEqual(before.Outcomes, m.merged.Outcomes) || !reflect.DeepEqual(before.Spec, m.merged.Spec))
 }
 
 // readNICs describes each existing NIC that has one of the names, and the physical NICs that are in pods.
@@ -158,22 +162,4 @@ func hardwareOf(conn *rtlink.Conn, link *netlink.LinkAttrs) (h wishes.Hardware) 
 		h.VFOffset, h.VFStride = read("sriov_offset"), read("sriov_stride")
 	}
 	return h
-}
-
-// noteReturning notes a claim that the agent reads at its start, with the wishes of its networks. It fails if the API
-// server gives no answer about a network, whose pods would otherwise lose the node's choice of a NIC.
-func (s *session) noteReturning(ctx context.Context, claim *resourceapi.ResourceClaim) error {
-	allocations := admission.AllocationsOf(claim, s.spec.DriverName, s.node)
-	for _, a := range allocations {
-		if _, isKnown := s.Promises.WishOf(a.Network); isKnown || a.Network == "" || len(s.pools.merged.Load().Outcomes) == 0 {
-			continue
-		}
-		if found, err := s.agent.networks.ListNetwork(ctx, a.Network); apiclient.IsUnanswered(err) {
-			return err
-		} else if len(found) == 1 {
-			s.Promises.NoteWish(a.Network, found[0].Spec.Wish())
-		}
-	}
-	s.Promises.Await(claim.UID, pools.Waiting{Allocations: allocations, IsReturning: true})
-	return nil
 }

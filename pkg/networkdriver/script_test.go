@@ -53,6 +53,8 @@ func TestExampleManager(t *testing.T) { runOnKernel(t, "testdata/example.txtar")
 
 func TestAllocationsKeepTheirNames(t *testing.T) { runOnKernel(t, "testdata/holds.txtar") }
 
+func TestPodsKeepTheirNamesAndMode(t *testing.T) { runOnKernel(t, "testdata/pending.txtar") }
+
 // runOnKernel runs a script that moves real interfaces, so it runs the test again in network and mount namespaces of its
 // own.
 func runOnKernel(t *testing.T, file string) {
@@ -201,8 +203,13 @@ func (n *scriptNode) slices(s *script.State, _ string) (string, error) {
 	var lines []string
 	for _, slice := range list.Items {
 		for _, d := range slice.Spec.Devices {
-			manager := *d.Attributes["deviceManager"].StringValue
-			lines = append(lines, fmt.Sprintln(slice.Spec.Pool.Name, d.Name, manager))
+			words := []any{slice.Spec.Pool.Name, d.Name, *d.Attributes["deviceManager"].StringValue}
+			for _, name := range slices.Sorted(maps.Keys(d.Attributes)) {
+				if strings.HasPrefix(string(name), "wish_") {
+					words = append(words, name)
+				}
+			}
+			lines = append(lines, fmt.Sprintln(words...))
 		}
 	}
 	slices.Sort(lines)

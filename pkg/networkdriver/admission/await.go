@@ -35,7 +35,7 @@ const prepareTime = 7 * time.Second
 // The wait lasts a few seconds. For a device that has left its former pod, it lasts for as long as kubelet allows,
 // because the release can include slow driver rebinds.
 func (c *Checker) AwaitDevices(ctx context.Context, claim *resourceapi.ResourceClaim) {
-	c.Promises.Await(claim.UID, pools.Waiting{Allocations: AllocationsOf(claim, c.DriverName, c.NodeName)})
+	c.Promises.Await(claim.UID, WaitingOf(claim, c.DriverName, c.NodeName))
 	patient, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	patience := time.AfterFunc(c.HolderPatience, panics.Guard(giveUp))

@@ -14,8 +14,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
-// AllocationsOf returns what is allocated to the claim on the node.
-func AllocationsOf(claim *resourceapi.ResourceClaim, driver, node string) (all []pools.Allocation) {
+// WaitingOf returns the claim with what is allocated to it on the node.
+func WaitingOf(claim *resourceapi.ResourceClaim, driver, node string) (w pools.Waiting) {
+	w.Claim.Namespace, w.Claim.Name = claim.Namespace, claim.Name
 	configs, err := ResolveConfigs(claim, driver)
 	for i, result := range claiminfo.Results(claim, driver) {
 		if pool, ours := pools.Configured(node, result.Pool); ours && err == nil && !ptr.Deref(result.AdminAccess, false) {
@@ -23,13 +24,13 @@ func AllocationsOf(claim *resourceapi.ResourceClaim, driver, node string) (all [
 			if claiminfo.RecordOf(claim, result).BootID != "" {
 				stage = wishes.Recorded
 			}
-			all = append(all, pools.Allocation{
+			w.Allocations = append(w.Allocations, pools.Allocation{
 				Pool: pool, Device: result.Device, Share: ptr.Deref(result.ShareID, ""), Network: configs[i].Network,
 				Stage: stage,
 			})
 		}
 	}
-	return all
+	return w
 }
 
 // governing is [pools.Governing].

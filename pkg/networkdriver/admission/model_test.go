@@ -43,7 +43,7 @@ import (
 // pools, the slices, admission and the status are real. The device managers and the scheduler are models.
 func TestNetworksAreIndependent(t *testing.T) {
 	seen := map[string]int{}
-	for seed := range uint64(40) {
+	for seed := range uint64(80) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			m := &model{t: t, random: rand.New(rand.NewPCG(seed, 0)), seen: seen}
 			m.write("{}")
@@ -54,7 +54,7 @@ func TestNetworksAreIndependent(t *testing.T) {
 			}
 		})
 	}
-	for _, event := range []string{"returned", "competed", "overtaken", "serves", "fails"} {
+	for _, event := range []string{"returned", "competed", "overtaken", "waited", "remoded", "serves", "fails"} {
 		require.Greater(t, seen[event], 20, event)
 	}
 }
@@ -67,13 +67,15 @@ type modelNetwork struct {
 type modelPod struct {
 	network string
 	claim   *resourceapi.ResourceClaim
+	// isRemoded is true if the pod's own network has changed its mode, after which the pod may not return.
+	isRemoded bool
 }
 
 func (p modelPod) result() resourceapi.DeviceRequestAllocationResult {
 	return p.claim.Status.Allocation.Devices.Results[0]
 }
 
-// model is a node with the PF eth1, whose alternative name is uplink, and the NIC eth2.
+// model is a node with the PF eth1, whose alternative names are uplink and ens1f0, and the NIC eth2.
 type model struct {
 	t      *testing.T
 	random *rand.Rand
@@ -89,11 +91,12 @@ type model struct {
 	node    *claimtest.Node
 	checker *admission.Checker
 	merged  *wishes.Merged
+	modes   wishes.Modes
 	vfs     int32
 }
 
 var modelNICs = wishes.Node{
-	NICs: map[string]string{"eth1": "eth1", "uplink": "eth1", "eth2": "eth2"},
+	NICs: map[string]string{"eth1": "eth1", "uplink": "eth1", "ens1f0": "eth1", "eth2": "eth2"},
 	Hardware: map[string]wishes.Hardware{
 		"eth1": {PCIAddress: "0000:01:00.0", MaxVFs: 7, VFOffset: 128, VFStride: 2},
 	},
@@ -110,7 +113,8 @@ func (m *model) named(name string) *modelNetwork {
 }
 
 func (m *model) step() {
-	action := m.pick("create", "create", "edit", "delete", "write", "pod", "pod", "pod", "overtake", "stop", "reboot")
+	action := m.pick("create", "create", "edit", "delete", "write", "pod", "pod", "pod", "overtake", "stop", "reboot",
+		"wait", "wait", "wait", "mount", "mount", "remode", "remode")
 	if len(m.networks) == 0 {
 		action = "create"
 	}
@@ -122,7 +126,23 @@ func (m *model) step() {
 		n = m.networks[m.random.IntN(len(m.networks))]
 	}
 	m.log("%s %s", action, n.name)
+	if slices.Contains([]string{"create", "edit", "delete", "write", "overtake", "remode"}, action) {
+		m.notePending()
+	}
 	switch action {
+	case "wait":
+		if pod, found := m.schedule(n); found && n.suitsItsNIC() {
+			m.pods = append(m.pods, pod)
+		}
+	case "mount":
+		for _, pod := range m.pods {
+			if pod.claim.Annotations == nil {
+				m.prepare(pod)
+				m.seen["waited"]++
+			}
+		}
+	case "remode":
+		m.remode(n)
 	case "create", "edit":
 		m.stop(n)
 		m.define(n)
@@ -139,6 +159,44 @@ func (m *model) step() {
 		m.start(n, action == "overtake")
 	}
 	m.converge()
+}
+
+// notePending does what the agent does before it applies another merge.
+func (m *model) notePending() {
+	for _, pod := range m.pods {
+		if pod.claim.Annotations == nil {
+			m.noteReturning(pod)
+		}
+	}
+}
+
+func (m *model) noteReturning(pod modelPod) {
+	m.checker.Promises.NoteWish(pod.network, m.named(pod.network).spec.Wish())
+	w := admission.WaitingOf(pod.claim, claimtest.Driver, claimtest.NodeName)
+	if w.IsReturning = true; pod.claim.Annotations != nil { // They stand for the record.
+		w.Allocations[0].Stage = wishes.Recorded
+	}
+	m.checker.Promises.Await(pod.claim.UID, w)
+}
+
+// remode changes the mode of a network under its pods.
+func (m *model) remode(n *modelNetwork) {
+	parent := n.spec.Device.Macvlan
+	if parent == nil {
+		return
+	}
+	parent.Mode = map[string]string{"bridge": "private", "private": "bridge"}[parent.Mode]
+	for i, pod := range m.pods {
+		if pod.network == n.name {
+			m.pods[i].isRemoded = true
+			m.seen["remoded"]++
+		}
+	}
+}
+
+// suitsItsNIC is false if the network's pods never start, which checkVerdicts compares with the status.
+func (n *modelNetwork) suitsItsNIC() bool {
+	return n.spec.Device.SRIOV != nil || n.spec.MTU == 0 && n.spec.VF == nil && n.spec.Vlan == 0
 }
 
 func (m *model) define(n *modelNetwork) {
@@ -171,8 +229,7 @@ func (m *model) write(text string) {
 // start starts a pod if the scheduler finds a device. If the pod is overtaken, the names change before its Prepare.
 func (m *model) start(n *modelNetwork, isOvertaken bool) {
 	pod, found := m.schedule(n)
-	// The pods of a network that does not suit its NIC never start, which checkVerdicts compares with the status.
-	if !found || n.spec.Device.SRIOV == nil && (n.spec.MTU != 0 || n.spec.VF != nil || n.spec.Vlan != 0) {
+	if !found || !n.suitsItsNIC() {
 		return
 	}
 	if isOvertaken {
@@ -205,7 +262,7 @@ func (m *model) stop(n *modelNetwork) {
 
 // reboot lets new pods compete for the devices before kubelet prepares the old ones.
 func (m *model) reboot() {
-	m.node, m.vfs = claimtest.NewNode(m.t), 0
+	m.node, m.vfs, m.modes = claimtest.NewNode(m.t), 0, wishes.ReportedModes(&m.config)
 	m.checker = admission.New(admission.Params{
 		Logger: slog.New(slog.DiscardHandler), DB: m.node.DB, Devices: m.node.Devices, Allocations: m.node.Allocations,
 		Promises: &pools.Promises{}, Node: m, DriverName: claimtest.Driver, NodeName: claimtest.NodeName,
@@ -213,12 +270,9 @@ func (m *model) reboot() {
 	})
 	old := slices.Clone(m.pods)
 	for _, pod := range old {
-		m.checker.Promises.NoteWish(pod.network, m.named(pod.network).spec.Wish())
-		allocations := admission.AllocationsOf(pod.claim, claimtest.Driver, claimtest.NodeName)
-		if pod.claim.Annotations != nil { // They stand for the record.
-			allocations[0].Stage = wishes.Recorded
+		if m.noteReturning(pod); pod.claim.Annotations == nil {
+			continue
 		}
-		m.checker.Promises.Await(pod.claim.UID, pools.Waiting{Allocations: allocations, IsReturning: true})
 		if r := pod.result(); pools.IsPFShare(r) { // The restorer takes the VF from the record.
 			m.checker.Promises.Make(pod.claim.Annotations["vf"],
 				pools.Promise{Claim: pod.claim.UID, Pool: strings.TrimPrefix(r.Pool, claimtest.NodeName+"/"), PF: r.Device})
@@ -255,7 +309,10 @@ func (m *model) converge() {
 			m.config.Wishes = append(m.config.Wishes, *w)
 		}
 	}
-	m.merged = wishes.Merge(&m.config, modelNICs.With(m.checker.Promises.Holds(m.use())))
+	node := modelNICs.With(m.checker.Promises.Holds(m.use()))
+	node.Modes = m.modes
+	m.merged = wishes.Merge(&m.config, node)
+	m.modes = m.merged.Modes()
 	txn := m.node.DB.WriteTxn(m.node.Devices)
 	defer txn.Commit()
 	require.NoError(m.t, m.node.Devices.DeleteAll(txn))
@@ -302,7 +359,7 @@ func (m *model) converge() {
 		address := fmt.Sprintf("0000:01:%02x.%d", 16+i/4, i%4*2)
 		add(device.Info{
 			Traits: modelTraits(types.DeviceManagerTypeSRIOV), Name: device.PCIName(address), PCI: device.PCI{Address: address},
-			VF: device.VF{PFName: "eth1", PFAltNames: []string{"uplink"}, PF: device.PCI{Address: "0000:01:00.0"}, Index: i},
+			VF: device.VF{PFName: "eth1", PFAltNames: []string{"uplink", "ens1f0"}, PF: device.PCI{Address: "0000:01:00.0"}, Index: i},
 		})
 	}
 }
@@ -319,8 +376,9 @@ func (m *model) assignment() pools.Assignment {
 // offers returns each published device for the network, with whether the scheduler considers it free.
 func (m *model) offers(n *modelNetwork) iter.Seq2[resourceapi.DeviceRequestAllocationResult, bool] {
 	configs, describer := m.merged.Spec.Pools, pools.NewDescriber(claimtest.NodeName)
-	describer.Shares, describer.Wishes = true, m.merged
-	offered, _ := m.use().GroupVFs(m.use().UnderHeldNames(m.assignment(), configs), pools.PublishingPFs(configs))
+	use := m.use().WithWaitingPromised(m.assignment(), configs)
+	describer.Shares, describer.Wishes, describer.Held = true, m.merged, use.PoolsByDevice()
+	offered, _ := use.GroupVFs(use.UnderHeldNames(m.assignment(), configs), pools.PublishingPFs(configs))
 	resources, _ := describer.Slices(offered, nil, nil)
 	return func(yield func(resourceapi.DeviceRequestAllocationResult, bool) bool) {
 		for _, pool := range slices.Sorted(maps.Keys(resources.Pools)) {
@@ -357,7 +415,7 @@ func (m *model) schedule(n *modelNetwork) (_ modelPod, found bool) {
 				DeviceConfiguration: blueprint.Parameters(claimtest.Driver, fmt.Appendf(nil, `{"network": %q, "podIfName": "net"}`, n.name)),
 			}},
 		}}
-		return modelPod{n.name, claim}, true
+		return modelPod{network: n.name, claim: claim}, true
 	}
 	return modelPod{}, false
 }
@@ -375,7 +433,8 @@ func (m *model) prepare(pod modelPod) {
 		}
 	}
 	// A network that has lost to a rival in another mode still selects the devices, so its pod waits.
-	if err != nil && pod.claim.Annotations == nil && m.merged.Of(m.named(pod.network).spec.Wish().Key).Skipped != "" {
+	if err != nil && (pod.claim.Annotations == nil || pod.isRemoded) &&
+		m.merged.Of(m.named(pod.network).spec.Wish().Key).Skipped != "" {
 		return
 	}
 	require.NoError(m.t, err, "a pod of %s with %s/%s, after:\n%s", pod.network, pod.result().Pool, pod.result().Device, strings.Join(m.steps, "\n"))

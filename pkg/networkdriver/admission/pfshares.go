@@ -134,6 +134,9 @@ func (c *Checker) isFreeFor(txn statedb.ReadTxn, claim kubetypes.UID, pool strin
 	if promise, found := promised.Of(vf, promised[vf.Name].Pool); found && !own && c.governing(promise.Pool, vf) == pool {
 		return promise.Claim == claim
 	}
+	if !own && c.Promises.IsAwaited(vf.Name) {
+		return false
+	}
 	if own || c.Faults == nil {
 		return true
 	}

@@ -25,6 +25,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/crashpoint"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claiminfo"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
@@ -79,6 +80,8 @@ type RestorerParams struct {
 	Networks admission.Networks
 	Pools    admission.Pools
 	Classes  admission.Classes
+	// NICs describes the node's NICs that have one of the names. It may be nil.
+	NICs func(names []string) (wishes.Node, error)
 	// Addresses verifies a record's addresses, and retains those of a device that is left in its pod.
 	Addresses RestoredAddresses
 	// Promises receives the VFs that were prepared and are not restored. It may be nil.

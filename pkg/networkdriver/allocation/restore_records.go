@@ -182,7 +182,7 @@ func (r *Restorer) checkPFShare(row *tables.DRAAllocation, result resourceapi.De
 		return fmt.Errorf("the record is not for a VF of %s", result.Device)
 	case slices.ContainsFunc(r.Journal.Entries(), func(e *journal.Entry) bool { return e.Name == vf.Name && e.Quarantine == "" }):
 		return errReleased // every agent that chooses VFs has a journal, so the entry is newer than the record
-	case r.Pools.Of(vf, slices.Values([]*tables.DRAAllocation(nil))) != row.Pool:
+	case r.Pools.Of(vf, slices.Values([]*tables.DRAAllocation(nil))) != r.governing(row):
 		return fmt.Errorf("the record's VF %s is not in pool %s", vf.Name, row.Pool)
 	}
 	return nil
@@ -212,7 +212,7 @@ func (r *Restorer) proveNetwork(ctx context.Context, row *tables.DRAAllocation, 
 	}
 	row.Config = row.ConfigWithInterfaceID() // The record's own could be that of another host.
 	now, recorded := *found[0], *row.Config.WithSLAAC(func(s *types.SLAAC) { s.InterfaceID = netip.Addr{} }).Joined
-	if now.Wish != nil && !row.PreparedDevice.Match(wishes.Devices(now.Wish)) && device.ShareOf(row.PreparedDevice) != wishes.PortOf(now.Wish).ParentDevice() {
+	if now.Wish != nil && !r.isOnNICOf(now.Wish, row.PreparedDevice) {
 		return fmt.Errorf("the device is not of the NIC that network %s names", row.Config.Network)
 	}
 	now.Wish = nil
@@ -229,6 +229,23 @@ func (r *Restorer) proveNetwork(ctx context.Context, row *tables.DRAAllocation, 
 	}
 	row.Config.Joined.Policy = found[0].Policy // the record has only a part of the attachments
 	return r.Addresses.CheckOwnership(ctx, row)
+}
+
+// isOnNICOf reports whether a device is of one of the wish's NICs. A subinterface has only its parent's device name,
+// which may come from another name of the NIC.
+func (r *Restorer) isOnNICOf(wish *v2alpha1.Wish, d types.Device) bool {
+	parent := device.ShareOf(d)
+	if parent == "" {
+		return d.Match(wishes.Devices(wish))
+	}
+	var node wishes.Node
+	if r.NICs != nil {
+		var err error
+		if node, err = r.NICs(append([]string{wishes.PortOf(wish).NIC}, wish.OtherIfNames...)); err != nil {
+			r.Logger.Warn("Cannot resolve the names of a network's NIC", "error", err)
+		}
+	}
+	return node.IsParentFor(wish, parent)
 }
 
 // otherBootError is the error for a record from before the node's last boot.

@@ -197,7 +197,9 @@ func (p *publisher) build(txn statedb.ReadTxn, waiting map[kubetypes.UID]*pools.
 	if promisesChanged != nil {
 		watch.Add(promisesChanged)
 	}
-	use := pools.Use{Prepared: prepared, Promised: promised, Waiting: waiting, Faults: faults}
+	use := pools.Use{Prepared: prepared, Promised: promised, Waiting: waiting, Faults: faults}.
+		WithWaitingPromised(assignment, configs)
+	p.describer.Held = use.PoolsByDevice()
 	held := use.UnderHeldNames(assignment, configs)
 	offered, healthOf := use.GroupVFs(held, grouped)
 	governing := map[string]string{}

@@ -4,8 +4,10 @@
 package pools
 
 import (
+	"iter"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
@@ -26,6 +28,10 @@ import (
 // maxNetworks is more than the number of networks that the pods of a node can have.
 const maxNetworks = 4096
 
+// podCheckInterval is how long a claim still waits after its pod has left. Kubelet does not unprepare a claim that it
+// has never asked for.
+const podCheckInterval = 30 * time.Second
+
 // Allocation is one result of a claim's allocation.
 type Allocation struct {
 	// Pool is the pool's name without the node. Network may be empty.
@@ -36,12 +42,13 @@ type Allocation struct {
 
 // Waiting is a claim of one of the node's pods that is allocated, but not prepared.
 type Waiting struct {
+	Claim       kubetypes.NamespacedName
 	Allocations []Allocation
-	// IsReturning is true if the claim was allocated before the agent started.
+	// IsReturning is true if the claim was allocated before the agent started, or before the wishes changed.
 	IsReturning bool
 }
 
-// Await notes a claim until [Promises.End], or until kubelet has not asked for it for a while.
+// Await notes a claim until [Promises.End], or until no pod of the node lists it.
 func (p *Promises) Await(claim kubetypes.UID, w Waiting) {
 	if p == nil || len(w.Allocations) == 0 {
 		return
@@ -54,11 +61,22 @@ func (p *Promises) Await(claim kubetypes.UID, w Waiting) {
 				w.Allocations[i].Stage = max(w.Allocations[i].Stage, a.Stage)
 			}
 		}
+		// The pods that list the name no longer mean an earlier claim.
+		maps.DeleteFunc(all, func(_ kubetypes.UID, other *Waiting) bool { return other.Claim == w.Claim })
 		all[claim] = &w
 	})
-	time.AfterFunc(bootPatience, panics.Guard(func() {
+	p.endWithPod(claim, &w)
+}
+
+func (p *Promises) endWithPod(claim kubetypes.UID, w *Waiting) {
+	time.AfterFunc(podCheckInterval, panics.Guard(func() {
+		isListed := p.IsListed != nil && p.IsListed(w.Claim)
 		p.changeWaiting(func(all map[kubetypes.UID]*Waiting) {
-			if all[claim] == &w {
+			switch {
+			case all[claim] != w:
+			case isListed:
+				p.endWithPod(claim, w)
+			default:
 				delete(all, claim)
 			}
 		})
@@ -90,6 +108,17 @@ func (p *Promises) Waiting() (map[kubetypes.UID]*Waiting, <-chan struct{}) {
 	return p.waiting.Get()
 }
 
+// IsAwaited reports whether a waiting claim has the device by its name.
+func (p *Promises) IsAwaited(device string) bool {
+	waiting, _ := p.Waiting()
+	for _, w := range waiting {
+		if slices.ContainsFunc(w.Allocations, func(a Allocation) bool { return a.Device == device }) {
+			return true
+		}
+	}
+	return false
+}
+
 func (p *Promises) wishes() *lru.Cache {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -115,24 +144,87 @@ func (p *Promises) WishOf(network string) (id wishes.ID, isKnown bool) {
 
 // Holds returns each allocation of the node's pods once.
 func (p *Promises) Holds(u Use) (holds []wishes.Hold) {
-	type key struct {
-		claim  kubetypes.UID
-		device string
-	}
-	prepared := map[key]bool{}
 	for _, row := range u.Prepared {
 		id, _ := p.WishOf(row.Config.Network)
-		prepared[key{row.ClaimUID, row.Allocated()}] = true
 		holds = append(holds, wishes.Hold{Device: row.Published(), Wish: id, Stage: wishes.Prepared})
 	}
-	for claim, w := range u.Waiting {
-		for _, a := range w.Allocations {
-			if id, _ := p.WishOf(a.Network); !prepared[key{claim, types.ShareName(a.Device, a.Share)}] {
-				holds = append(holds, wishes.Hold{Device: a.Device, Wish: id, Stage: a.Stage, IsReturning: w.IsReturning})
+	for claim, a := range u.unprepared() {
+		id, _ := p.WishOf(a.Network)
+		holds = append(holds,
+			wishes.Hold{Device: a.Device, Wish: id, Stage: a.Stage, IsReturning: u.Waiting[claim].IsReturning})
+	}
+	return holds
+}
+
+// unprepared returns the allocations of the waiting claims that have no prepared device, in a fixed order.
+func (u Use) unprepared() iter.Seq2[kubetypes.UID, Allocation] {
+	return func(yield func(kubetypes.UID, Allocation) bool) {
+		for _, claim := range slices.Sorted(maps.Keys(u.Waiting)) {
+			for _, a := range u.Waiting[claim].Allocations {
+				isPrepared := slices.ContainsFunc(u.Prepared, func(row *tables.DRAAllocation) bool {
+					return row.ClaimUID == claim && row.Allocated() == types.ShareName(a.Device, a.Share)
+				})
+				if !isPrepared && !yield(claim, a) {
+					return
+				}
 			}
 		}
 	}
-	return holds
+}
+
+// PoolsByDevice returns the pool of each allocation, by the allocation's name for the device.
+func (u Use) PoolsByDevice() map[string][]string {
+	held := map[string][]string{}
+	for _, row := range u.Prepared {
+		held[row.Published()] = append(held[row.Published()], row.Pool)
+	}
+	for _, a := range u.unprepared() {
+		held[a.Device] = append(held[a.Device], a.Pool)
+	}
+	return held
+}
+
+// WithWaitingPromised promises each waiting claim its VF, or one for its share of a PF. That VF is then published under
+// the claim's names, whatever its pool publishes now. The result is only for the ResourceSlices.
+func (u Use) WithWaitingPromised(a Assignment, configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig) Use {
+	promised, unmatched := Promised{}, map[Promise]int{}
+	for vf, promise := range u.Promised {
+		promised[vf] = promise
+		unmatched[Promise{Claim: promise.Claim, Pool: promise.Pool, PF: promise.PF}]++
+	}
+	for claim, allocated := range u.unprepared() {
+		vf, promise := allocated.Device, Promise{Claim: claim, Pool: allocated.Pool}
+		if allocated.Share != "" {
+			promise.PF = allocated.Device
+			if unmatched[promise]--; unmatched[promise] >= 0 || !strings.HasPrefix(promise.PF, pfPrefix) {
+				continue
+			}
+			vf = u.vfFor(promise, promised, a, configs)
+		}
+		if _, isPromised := promised[vf]; vf != "" && !isPromised {
+			promised[vf] = promise
+		}
+	}
+	u.Promised = promised
+	return u
+}
+
+// vfFor returns the free VF that Prepare would choose for a share, or "". That is the highest one, if possible of the
+// share's own pool.
+func (u Use) vfFor(share Promise, promised Promised, a Assignment,
+	configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig,
+) (vf string) {
+	held := u.PoolsByDevice()
+	for _, pool := range append([]string{share.Pool}, slices.Sorted(maps.Keys(a))...) {
+		for _, d := range slices.Backward(a[pool]) {
+			isTaken := held[d.Name] != nil || promised[d.Name].Claim != "" || HasOwnFault(u.Faults[d.Name]) ||
+				slices.ContainsFunc(u.Prepared, func(row *tables.DRAAllocation) bool { return row.DeviceName == d.Name })
+			if !isTaken && PFOf(d.Dev) == share.PF && Governing(configs, share.Pool, d.Dev) == pool {
+				return d.Name
+			}
+		}
+	}
+	return ""
 }
 
 // Governing returns the pool whose rules apply to a device that a claim has under the pool's name held.

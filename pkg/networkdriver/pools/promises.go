@@ -43,6 +43,9 @@ func (p Promised) Of(vf *tables.DRADevice, pool string) (Promise, bool) {
 
 // Promises holds the node's promises and its waiting claims. The zero value has none, and so has a nil pointer.
 type Promises struct {
+	// IsListed reports whether a pod of the node that has not terminated lists the claim. It may be nil.
+	IsListed func(claim kubetypes.NamespacedName) bool
+
 	mu      sync.Mutex // serializes changes
 	current watchable.Value[Promised]
 	waiting watchable.Value[map[kubetypes.UID]*Waiting]

@@ -92,6 +92,8 @@ type Describer struct {
 	Shares bool
 	// Wishes gives devices the attributes of the wishes that they serve. It may be nil.
 	Wishes *wishes.Merged
+	// Held is the result of [Use.PoolsByDevice]. It may be nil.
+	Held map[string][]string
 
 	node string
 	// known caches the descriptions from the last call.
@@ -143,7 +145,9 @@ func (d *Describer) Slices(assignment Assignment, own map[string]Attributes, tai
 				described = description{governing, custom, tainted, d.Shares, d.published(row, entry), omitted}
 			}
 			known[row] = described
-			devices = append(devices, described.devices...)
+			for _, entry := range described.devices {
+				devices = d.appendRemaining(devices, pool, row, entry)
+			}
 			omissions = append(omissions, described.omissions...)
 		}
 		var split []resourceslice.Slice
@@ -181,6 +185,28 @@ func (d *Describer) published(row *tables.DRADevice, entry resourceapi.Device) [
 		devices[i].Name = types.NumberedShareName(row.Name, i)
 	}
 	return devices
+}
+
+// appendRemaining appends an entry without the shares that claims have under the name of another pool. The scheduler
+// does not count those, so it would give them out again.
+func (d *Describer) appendRemaining(devices []resourceapi.Device, pool string, row *tables.DRADevice,
+	entry resourceapi.Device,
+) []resourceapi.Device {
+	others := 0
+	for _, held := range d.Held[entry.Name] {
+		if held != pool {
+			others++
+		}
+	}
+	links, hasLinks := entry.Capacity[CapacityLinks]
+	switch left := int(links.Value.Value()) - others; {
+	case others == 0:
+	case hasLinks && left > 0:
+		return append(devices, withCapacity(entry, CapacityLinks, left)...)
+	case hasLinks || entry.Name != row.Name:
+		return devices
+	}
+	return append(devices, entry)
 }
 
 // withCapacity returns the entry as a device of which each of so many claims consumes one unit.

@@ -154,24 +154,38 @@ func (n Node) choose(w *v2alpha1.Wish) poolfilter.Port {
 		1)-1]
 }
 
+// IsParentFor reports whether a device is a parent on one of the wish's NICs, under any of its names.
+func (n Node) IsParentFor(w *v2alpha1.Wish, device string) bool {
+	named := n.portsByDevice()[device]
+	return slices.ContainsFunc(candidatesOf(w), func(p poolfilter.Port) bool {
+		return p.IsParent() && (p.ParentDevice() == device || n.samePort(named, p))
+	})
+}
+
 // LacksAllOf reports whether a wish has several names, of which the node has none.
 func (n Node) LacksAllOf(w v2alpha1.Wish) bool {
 	return len(w.OtherIfNames) > 0 &&
 		!slices.ContainsFunc(candidatesOf(&w), func(p poolfilter.Port) bool { return n.NICs[p.NIC] != "" })
 }
 
-// right ranks a wish among its rivals. It is 0 if no pod has the wish's port.
-func (n Node) right(o Outcome) (right int) {
+// right ranks a wish among its rivals. It is 0 if no pod has the wish's port. The kind whose pods have come furthest
+// wins, then the mode that those pods have got, and then the wish whose own pods have come furthest.
+//
+// The mode comes first because a hold has the present wish of its network, which may have been edited since.
+func (n Node) right(o Outcome) int {
+	const stages = int(Prepared) + 2
+	var ofPort, ofMode, ofWish int
 	for u := range n.uses {
 		if n.samePort(u.port, o.Port) {
-			own := 1 + 2*int(u.stage)
-			if u.wish.Key == o.Wish.Key {
-				own++
+			if ofPort = max(ofPort, 1+int(u.stage)); u.wish.Key == o.Wish.Key {
+				ofWish = max(ofWish, 1+int(u.stage))
 			}
-			right = max(right, own)
+			if u.stage > Allocated && n.hasModeOf(o) {
+				ofMode = 1
+			}
 		}
 	}
-	return right
+	return (ofPort*2+ofMode)*stages + ofWish
 }
 
 // preparedPorts returns the ports whose devices pods have, in a fixed order.

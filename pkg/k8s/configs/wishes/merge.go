@@ -29,6 +29,8 @@ type Node struct {
 	NICs map[string]string
 	// Hardware is keyed by the kernel's names.
 	Hardware map[string]Hardware
+	// Modes are those of the previous merge.
+	Modes Modes
 
 	// [Node.With] sets these.
 	uses  map[use]bool

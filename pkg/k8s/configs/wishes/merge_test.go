@@ -208,3 +208,33 @@ func TestReturningPodsGetTheirDevices(t *testing.T) {
 		require.Equal(t, want, [2]int32{m.SRIOV.Wished[0].VfCount, m.Macvlan.Parents[0].Links}, devices)
 	}
 }
+
+// Both networks had pods in the mode bridge. The older one was then edited, and its holds have got its new wish.
+func TestEditedModeTakesNoNICFromPods(t *testing.T) {
+	const private = "device: {macvlan: {ifName: eth0, mode: private}}"
+	nics := Node{NICs: map[string]string{"eth0": "eth0", "uplink": "eth0"}}
+	config := configOf(t, "{}", private, "device: {macvlan: {ifName: uplink}}")
+	holds := func(edited, other Stage) []Hold {
+		return []Hold{
+			{Device: "macvlan-eth0", Wish: IDOf(&config.Wishes[0]), Stage: edited},
+			{Device: "macvlan-eth0", Wish: IDOf(&config.Wishes[1]), Stage: other},
+		}
+	}
+	config.Status.Wishes = []v2alpha1.WishStatus{{Key: config.Wishes[0].Key, Skipped: "a rival"}, {Key: config.Wishes[1].Key}}
+	running := Merge(configOf(t, "{}", onEth0), nics).Modes()
+	for name, c := range map[string]struct {
+		modes      Modes
+		holds      []Hold
+		editedWins bool
+	}{
+		"running pods":                {running, holds(Prepared, Prepared), false},
+		"a rival's pod that waits":    {running, holds(Prepared, Allocated), false},
+		"after a reboot":              {ReportedModes(config), holds(Recorded, Recorded), false},
+		"no pods":                     {running, nil, true},
+		"only its own pod that waits": {running, holds(Allocated, Allocated)[:1], true},
+	} {
+		node := nics.With(c.holds)
+		node.Modes = c.modes
+		require.Equal(t, c.editedWins, Merge(config, node).Of(config.Wishes[0].Key).Skipped == "", name)
+	}
+}

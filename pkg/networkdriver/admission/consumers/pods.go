@@ -56,6 +56,9 @@ type spec struct {
 	choices    map[string]podaddress.Choice
 	// restarts is the result of [restartsAll].
 	restarts bool
+
+	namespace string
+	phase     corev1.PodPhase
 }
 
 func specOf(pod *corev1.Pod) spec {
@@ -66,6 +69,7 @@ func specOf(pod *corev1.Pod) spec {
 	return spec{
 		uses: uses, containers: containersOf(pod), policy: netpolicy.PodOf(pod), hostname: hostnameOf(pod),
 		restarts: restartsAll(pod), launcher: launcherOf(pod), choices: podaddress.Parse(pod),
+		namespace: pod.Namespace, phase: pod.Status.Phase,
 	}
 }
 

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package consumers
+
+import (
+	corev1 "k8s.io/api/core/v1"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+)
+
+// Lists reports whether a pod of the node that has not terminated lists the claim.
+func (g *Guard) Lists(claim kubetypes.NamespacedName) bool {
+	return g.claimsOf(func(pod spec) bool {
+		return pod.namespace == claim.Namespace && pod.phase != corev1.PodSucceeded && pod.phase != corev1.PodFailed
+	})[claim]
+}
+
+// PendingClaims returns the claims of the node's pods that have not started. They may be those of other drivers.
+func (g *Guard) PendingClaims() map[kubetypes.NamespacedName]bool {
+	return g.claimsOf(func(pod spec) bool { return pod.phase == corev1.PodPending })
+}
+
+func (g *Guard) claimsOf(matches func(spec) bool) map[kubetypes.NamespacedName]bool {
+	g.pods.mu.Lock()
+	defer g.pods.mu.Unlock()
+	claims := map[kubetypes.NamespacedName]bool{}
+	for _, pod := range g.pods.specs {
+		if matches(pod) {
+			for _, u := range pod.uses {
+				claims[kubetypes.NamespacedName{Namespace: pod.namespace, Name: u.claim}] = true
+			}
+		}
+	}
+	return claims
+}
