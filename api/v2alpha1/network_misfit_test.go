@@ -21,7 +21,8 @@ func TestStoredMisfitStaysEditable(t *testing.T) {
 		return object
 	}
 	update := func(from, to string) error {
-		errs, _ := s.rules.Validate(t.Context(), nil, s.structural, network(to), network(from), celconfig.RuntimeCELCostBudget)
+		errs, _ := s.rules.Validate(t.Context(), nil, s.structural, network(to), network(from),
+			celconfig.RuntimeCELCostBudget)
 		return errs.ToAggregate()
 	}
 	const fitting = "device: {}, deviceClass: {}"

@@ -44,7 +44,8 @@ func (a *agent) notePending(ctx context.Context) {
 		delete(claims, kubetypes.NamespacedName{Namespace: row.ClaimNamespace, Name: row.ClaimName})
 	}
 	for name := range claims {
-		claim, err := a.PriorityClient.ResourceV1().ResourceClaims(name.Namespace).Get(ctx, name.Name, metav1.GetOptions{})
+		client := a.PriorityClient.ResourceV1().ResourceClaims(name.Namespace)
+		claim, err := client.Get(ctx, name.Name, metav1.GetOptions{})
 		if err == nil {
 			err = a.session.noteReturning(ctx, claim)
 		}
@@ -62,7 +63,8 @@ func (a *agent) notePending(ctx context.Context) {
 func (s *session) noteReturning(ctx context.Context, claim *resourceapi.ResourceClaim) error {
 	w := admission.WaitingOf(claim, s.spec.DriverName, s.node)
 	for _, a := range w.Allocations {
-		if _, isKnown := s.Promises.WishOf(a.Network); isKnown || a.Network == "" || len(s.pools.merged.Load().Outcomes) == 0 {
+		_, isKnown := s.Promises.WishOf(a.Network)
+		if isKnown || a.Network == "" || len(s.pools.merged.Load().Outcomes) == 0 {
 			continue
 		}
 		if found, err := s.agent.networks.ListNetwork(ctx, a.Network); apiclient.IsUnanswered(err) {

@@ -359,7 +359,8 @@ func (m *model) converge() {
 		address := fmt.Sprintf("0000:01:%02x.%d", 16+i/4, i%4*2)
 		add(device.Info{
 			Traits: modelTraits(types.DeviceManagerTypeSRIOV), Name: device.PCIName(address), PCI: device.PCI{Address: address},
-			VF: device.VF{PFName: "eth1", PFAltNames: []string{"uplink", "ens1f0"}, PF: device.PCI{Address: "0000:01:00.0"}, Index: i},
+			VF: device.VF{PFName: "eth1", PFAltNames: []string{"uplink", "ens1f0"},
+				PF: device.PCI{Address: "0000:01:00.0"}, Index: i},
 		})
 	}
 }

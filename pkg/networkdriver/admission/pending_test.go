@@ -21,7 +21,8 @@ func TestPendingPodKeepsItsVF(t *testing.T) {
 			m.reboot()
 			for i, name := range []string{"first", "second"} {
 				n := &modelNetwork{name: name}
-				text := fmt.Sprintf("device: {sriov: {ifName: eth1, vfCount: 3}, pool: %s, publish: %s}", name, publish[i])
+				text := fmt.Sprintf("device: {sriov: {ifName: eth1, vfCount: 3}, pool: %s, publish: %s}",
+					name, publish[i])
 				require.NoError(t, yaml.UnmarshalStrict([]byte(text), &n.spec))
 				m.networks = append(m.networks, n)
 			}

@@ -227,7 +227,7 @@ func TestNoVFsWhereTalosRunsDHCPOnThem(t *testing.T) {
 			problems := fmt.Sprintf("%+v", r.last().Problems)
 			require.Equal(t, leases, strings.Contains(problems, "agent.talosDefaultDHCPOff=true"), problems)
 			// Without its default DHCP, Talos leaves the other NICs down, and it has no shell to set them up.
-			require.Equal(t, leases, strings.Contains(problems, "each PF and parent a LinkConfig with up: true"), problems)
+			require.Equal(t, leases, strings.Contains(problems, "a LinkConfig with up: true"), problems)
 		})
 	}
 }

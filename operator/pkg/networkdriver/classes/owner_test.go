@@ -47,7 +47,7 @@ func TestChangedSummaryKeepsTheTemplate(t *testing.T) {
 	require.NoError(t, errors.Join(resourceapi.AddToScheme(scheme), v2alpha1.AddToScheme(scheme)))
 	n := &network{ObjectMeta: metav1.ObjectMeta{Name: "lan", UID: "a", Generation: 1}}
 	api := fake.NewClientBuilder().WithScheme(scheme).WithObjects(n).
-		WithIndex(&network{}, metav1.ObjectNameField, func(o client.Object) []string { return []string{o.GetName()} }).Build()
+		WithIndex(&network{}, metav1.ObjectNameField, func(client.Object) []string { return []string{n.Name} }).Build()
 	key := client.ObjectKey{Namespace: "red", Name: "lan"}
 	keep := func(summary, request string) *resourceapi.ResourceClaimTemplate {
 		wanted, stored := (&blueprint.Access{Network: "lan"}).Template("red"), &resourceapi.ResourceClaimTemplate{}

@@ -115,8 +115,8 @@ func (c *Controller) reconcileTemplate(ctx context.Context, request reconcile.Re
 	return retryAfter(ctx, err), nil
 }
 
-// keepTemplate creates, updates, recreates or deletes a namespace's template. wanted is nil if the namespace needs none.
-// Claims are copies of their template, so running pods keep their devices.
+// keepTemplate creates, updates, recreates or deletes a namespace's template. wanted is nil if the namespace needs
+// none. Claims are copies of their template, so running pods keep their devices.
 func (w owner) keepTemplate(ctx context.Context, key client.ObjectKey, wanted *resourceapi.ResourceClaimTemplate,
 ) error {
 	if wanted != nil {

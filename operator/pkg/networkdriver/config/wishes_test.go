@@ -215,7 +215,8 @@ func TestAPIWishesLeaveAPatchedSpecAlone(t *testing.T) {
 	c.network("x", "eth0", "")
 	c.await(map[string]seenConfig{"n": {NICs: []string{"eth0"}}})
 	_, err := c.dynamic.Resource(nodeConfigResource).Patch(t.Context(), "n", types.MergePatchType,
-		[]byte(`{"spec": {"pools": [{"name": "mine"}]}}`), metav1.PatchOptions{FieldManager: "kubectl-client-side-apply"})
+		[]byte(`{"spec": {"pools": [{"name": "mine"}]}}`),
+		metav1.PatchOptions{FieldManager: "kubectl-client-side-apply"})
 	require.NoError(t, err)
 	c.network("y", "eth1", "")
 	c.await(map[string]seenConfig{"n": {Pool: "mine", NICs: []string{"eth0", "eth1"}}})

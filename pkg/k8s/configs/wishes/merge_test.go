@@ -220,7 +220,9 @@ func TestEditedModeTakesNoNICFromPods(t *testing.T) {
 			{Device: "macvlan-eth0", Wish: IDOf(&config.Wishes[1]), Stage: other},
 		}
 	}
-	config.Status.Wishes = []v2alpha1.WishStatus{{Key: config.Wishes[0].Key, Skipped: "a rival"}, {Key: config.Wishes[1].Key}}
+	config.Status.Wishes = []v2alpha1.WishStatus{
+		{Key: config.Wishes[0].Key, Skipped: "a rival"}, {Key: config.Wishes[1].Key},
+	}
 	running := Merge(configOf(t, "{}", onEth0), nics).Modes()
 	for name, c := range map[string]struct {
 		modes      Modes
