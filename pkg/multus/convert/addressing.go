@@ -29,7 +29,7 @@ const (
 // one for the probe, and to be in a subnet that another network has too. A live NAD's network would refuse its MAC address.
 func (a *attachment) needsNetwork() bool {
 	s, link := a.spec, a.spec.Interface
-	return a.isRestricted || a.policyMode != "" || a.forMachines ||
+	return a.isRestricted || a.policyMode != "" || a.forMachines || s.Bandwidth != nil ||
 		a.ipam != "" && (a.ipam != ipamStatic || !a.choosesMAC()) ||
 		s.PolicyRouting != nil || s.VF != nil || s.VlanPriority != 0 || s.VlanProtocol != "" || s.PartitionKey != 0 ||
 		link != nil && (link.Promiscuous || link.AllMulticast || link.VRF != nil)
@@ -41,6 +41,9 @@ func (a *attachment) hasVRF() bool { return a.spec.Interface != nil && a.spec.In
 
 // completeAddressing puts the subnets and routes into the spec or the parameters, and validates the spec.
 func (a *attachment) completeAddressing(inUse []netip.Addr) {
+	if a.parameters.RDMA {
+		a.dropBandwidth(bypassesLimit)
+	}
 	if a.cni.SourceRouting != nil && a.hasVRF() {
 		a.cni.SourceRouting = nil
 		a.source.notef("not carried: the plugin sbr; the VRF has the interface's routes")

@@ -150,6 +150,7 @@ func (c *converter) completeAttachments() []*attachment {
 		}
 		a.completeAddressing(c.inUse)
 	}
+	dropUnequalBandwidths(all)
 	checkBothVLANForms(all)
 	for _, a := range all {
 		c.assignResource(a)
@@ -161,6 +162,9 @@ func (c *converter) completeAttachments() []*attachment {
 // adaptTo applies the MTU of a resource, and removes the settings that its devices cannot have.
 func (a *attachment) adaptTo(r *resource) {
 	a.spec.MTU = cmp.Or(a.spec.MTU, r.mtu)
+	if r.rdma || r.driver != "" {
+		a.dropBandwidth(bypassesLimit)
+	}
 	if r.driver == "" {
 		return
 	}

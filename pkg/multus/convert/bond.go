@@ -82,8 +82,9 @@ func (c *converter) adoptMembers(bond *attachment, members []*attachment) {
 			bond.source.failf("its member %s must be a VF or a NIC, without isRdma or vfio-pci", m.name.Name)
 		case m.plugin == pluginSRIOV && bond.parameters.Bond.Mode == lacp:
 			bond.source.failf("802.3ad needs physical NICs, but its member %s is a VF; use balance-xor", m.name.Name)
-		case m.ipam != "" || m.spec.MTU != 0 || m.spec.Interface != nil || m.parameters.MAC != "":
-			bond.source.notef("changed: the addresses, MTU and tuning of its member %s do not apply in the bond",
+		case m.ipam != "" || m.spec.MTU != 0 || m.spec.Interface != nil || m.spec.Bandwidth != nil ||
+			m.parameters.MAC != "":
+			bond.source.notef("changed: the addresses, MTU, bandwidth and tuning of its member %s do not apply in the bond",
 				m.name.Name)
 		}
 	}

@@ -29,6 +29,9 @@ func (a *attachment) readChainedPlugin(f *fields) {
 		a.link().VRF = &v2alpha1.NetworkVRF{Name: f.text("vrfname"), Table: f.number("table")}
 	case plugin == "rdma" && a.movesHardware():
 		a.parameters.RDMA = true
+	case plugin == "bandwidth":
+		a.readBandwidth(f)
+		return
 	case plugin == "route-override":
 		a.readRouteOverride(f)
 	default:
@@ -49,7 +52,7 @@ func dropPlugin(f *fields, plugin string) {
 	}
 	f.ignore(f.keys()...)
 	// These plugins change neither addresses nor routes.
-	if slices.Contains([]string{"bandwidth", "firewall", "portmap", "rdma"}, plugin) {
+	if slices.Contains([]string{"firewall", "portmap", "rdma"}, plugin) {
 		f.dropped("", "%s", what)
 	} else {
 		f.lost("", "%s; if the pods do not depend on it, remove it", what)

@@ -68,6 +68,11 @@ func newDefinition(
 	a := d.attachment
 	a.sharesSubnets = sharesSubnets
 	pools := d.chooseClass(classes)
+	if d.classHasRDMA {
+		a.dropBandwidth(bypassesLimit)
+	} else if sharesSubnets {
+		a.dropBandwidth(limitsDiffer)
+	}
 	a.isRestricted = slices.ContainsFunc(pools, func(p string) bool { return slices.Contains(options.RestrictedPools, p) })
 	c.completeAttachments()
 	if a.source.failed() {

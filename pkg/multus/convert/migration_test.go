@@ -93,8 +93,8 @@ func TestRouteOverride(t *testing.T) {
 			`"routes":[{"to":"10.3.0.0/16","via":"0.0.0.0"},{"to":"10.9.0.0/16","via":"10.1.0.1"}]`),
 		"flushroutes with DHCP": has(macvlan("{type: dhcp}", override("flushroutes: true")), `!"useRoutes":true`),
 		"before sbr":            has(macvlan(ipam, override(add), "{type: sbr}"), "10.9.0.0/16", "sourceRouting"),
-		"harmless plugin": has(macvlan("{}", "{type: bandwidth, egressRate: 9}"),
-			`not carried: the driver has no equivalent of the plugin "bandwidth" and its settings egressRate`),
+		"harmless plugin": has(macvlan("{}", "{type: firewall, backend: iptables}"),
+			`not carried: the driver has no equivalent of the plugin "firewall" and its settings backend`),
 	})
 	for input, want := range map[string]string{
 		macvlan(ipam, "{type: sbr}", override(add)):                          "lost: after sbr or vrf",
