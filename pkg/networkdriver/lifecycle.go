@@ -114,7 +114,7 @@ func NewLifecycle(p LifecycleParams) *Lifecycle {
 		Status: p.Status, MayUse: p.MayUse, BeforeWork: p.BeforeWork,
 		PrepareSlots: p.PrepareSlots, UnprepareSlots: p.UnprepareSlots,
 	})
-	manager.Enable(allocation.StepLease, allocation.StepProbe)
+	manager.Enable(allocation.StepLease, allocation.StepProbe, allocation.StepLimit)
 	return &Lifecycle{Manager: manager, Restorer: restorer, Hooks: hooks, Promises: promises}
 }
 

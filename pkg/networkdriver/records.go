@@ -36,6 +36,7 @@ func (s *session) followRecords(ctx context.Context, _ cell.Health) error {
 			var annotations map[string]string
 			annotations, annotated = s.agent.annotations.Get()
 			keeper.FollowOperator(annotations)
+			s.followLimits(annotations)
 		case <-duplicated:
 			var duplicates ipam.Duplicates
 			duplicates, duplicated = keeper.Duplicates()
@@ -43,5 +44,12 @@ func (s *session) followRecords(ctx context.Context, _ cell.Health) error {
 		case <-ctx.Done():
 			return nil
 		}
+	}
+}
+
+// followLimits lets the running pods follow the bandwidth limits that the operator announces.
+func (s *session) followLimits(annotations map[string]string) {
+	if hasChanged := s.limits.FollowOperator(annotations); hasChanged {
+		s.Manager.LimitsChanged()
 	}
 }

@@ -165,6 +165,9 @@ func (a *agent) view(watch *statedb.WatchSet) nodestatus.View {
 	managed, managedChanged := a.NetManagers.Problems()
 	watch.Add(managedChanged)
 	v.Add(managed)
+	unlimited, unlimitedChanged := a.session.limits.Problems()
+	watch.Add(unlimitedChanged)
+	v.Add(unlimited)
 
 	reasons := quarantined(journaled)
 	for _, device := range slices.Sorted(maps.Keys(reasons)) {

@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission/consumers"
 	"github.com/cilium/networkdriver/pkg/networkdriver/antispoof"
+	"github.com/cilium/networkdriver/pkg/networkdriver/bandwidth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimstatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/metadata"
@@ -72,6 +73,7 @@ type session struct {
 	guard     *consumers.Guard
 	enforcer  *policy.Enforcer
 	spoofing  *antispoof.Filter
+	limits    *bandwidth.Limiter
 	xdp       *xdpguard.Guard
 	drops     *drops.Monitor
 	health    *health.Monitor
@@ -201,8 +203,9 @@ func (s *session) buildLifecycle(managers []device.Manager, addresses addressing
 	a, host, cache := s.agent, s.buildHost(managers), claimstatus.NewCache()
 	claims := cache.Client(a.PriorityClient.ResourceV1())
 	rules := a.rules()
+	s.limits = bandwidth.New(s.log, a.networks)
 	s.drops = &drops.Monitor{
-		Logger: s.log, Rules: rules, Metric: a.metrics.drops, Events: a.events,
+		Logger: s.log, Rules: rules, Limits: s.limits, Metric: a.metrics.drops, Events: a.events,
 		Rows: func() []*tables.DRAAllocation { return statedb.Collect(a.Allocations.All(a.DB.ReadTxn())) },
 	}
 	s.writer = claimstatus.NewWriter(claimstatus.WriterParams{
@@ -234,7 +237,7 @@ func (s *session) buildLifecycle(managers []device.Manager, addresses addressing
 			Policies:    s.enforcer, AuditPolicy: s.enforcer.Audit, Restarts: s.guard.Restarts, VM: vms.Of,
 			MayChangeMAC: mayChangeMAC,
 			Events:       a.events, Clock: executor.SystemClock{}, Tune: s.tune, FindPTPClock: s.clocks.Find,
-			RDMAFiles: s.rdmaFiles, Spoofing: s.spoofing,
+			RDMAFiles: s.rdmaFiles, Spoofing: s.spoofing, Limits: s.limits,
 		},
 		DHCP: addresses.dhcp, Networks: addresses.resolver, Addresses: s.keeper, Pools: s.pools, Managers: managers,
 		Claims: claims, Observer: s.writer, Status: s.writer,
@@ -307,6 +310,9 @@ func (s *session) permit(ctx context.Context, row *tables.DRAAllocation) error {
 		return err
 	}
 	if err := s.clocks.Permit(row); err != nil {
+		return err
+	}
+	if err := s.limits.Permit(row); err != nil {
 		return err
 	}
 	return s.enforcer.Permit(ctx, row)

@@ -34,6 +34,9 @@ const (
 	ReasonCardInUse = "CardInUse"
 	// ReasonRDMAShared is a pool that refuses claims for RDMA, because the kernel is in its shared mode.
 	ReasonRDMAShared = "RDMAShared"
+	// ReasonNoEgressLimit and ReasonNoIngressLimit are a kernel that cannot limit the bandwidth in that direction.
+	ReasonNoEgressLimit  = "NoEgressLimit"
+	ReasonNoIngressLimit = "NoIngressLimit"
 	// ReasonPoolUnhealthy is a pool in which no device is healthy.
 	ReasonPoolUnhealthy = "PoolUnhealthy"
 )

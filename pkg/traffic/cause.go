@@ -11,7 +11,7 @@ import "fmt"
 // stream have these numbers, so they never change.
 type Cause uint8
 
-// The causes. Those from PolicyIngress on are the normal work of network policy.
+// The causes. Those from PolicyIngress on are the normal work of network policy and of bandwidth limits.
 const (
 	ForeignMAC Cause = iota + 1
 	ForeignSource
@@ -29,6 +29,8 @@ const (
 	PolicyPacketSocket
 	PolicyBridgeIngress
 	PolicyBridgeEgress
+	BandwidthEgress
+	BandwidthIngress
 )
 
 const (
@@ -65,6 +67,8 @@ var descriptions = [...]description{
 		"set policy.mode to BestEffort in the network" + andRecreate},
 	PolicyBridgeIngress: {"PolicyBridgeIngress", noBridgeFilter, installConntrack},
 	PolicyBridgeEgress:  {"PolicyBridgeEgress", noBridgeFilter, installConntrack},
+	BandwidthEgress:     {"BandwidthEgress", "the pod sends more than its limit", "raise bandwidth.egress in the network"},
+	BandwidthIngress:    {"BandwidthIngress", "the pod gets more than its limit", "raise bandwidth.ingress in the network"},
 }
 
 // Causes returns all causes.
@@ -101,5 +105,5 @@ func (c Cause) Why() string { return c.describe().why }
 // Fix names the narrowest setting that lets such frames pass.
 func (c Cause) Fix() string { return c.describe().fix }
 
-// IsPolicy reports whether such drops are the normal work of network policy.
-func (c Cause) IsPolicy() bool { return c >= PolicyIngress && c <= PolicyBridgeEgress }
+// IsIntended reports whether such drops are the normal work of network policy or of a bandwidth limit.
+func (c Cause) IsIntended() bool { return c >= PolicyIngress && c <= BandwidthIngress }

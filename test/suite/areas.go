@@ -97,6 +97,7 @@ func clusters() []cluster {
 			{name: "interfaces", inChart: []string{"TestDHCP", "TestInterfaces", "TestPodInterface", "TestRails"}},
 			{name: "teams", inChart: []string{"TestTwoTeamsWithVFs", "TestIndependentNetworksWithVFs"}},
 			{name: "slaac", inChart: []string{"TestSLAACOnNode"}},
+			{name: "bandwidth", tests: []string{"TestBandwidth"}},
 			{name: "node-nic", inChart: []string{"TestIPvlanOnNodeNIC", "TestNodePathOnEmulatedNode"}},
 			{name: "guides", inChart: []string{"TestLANGuide", "TestDPDKGuide"}},
 			{name: "changes", inChart: []string{"TestRollingResize", "TestLimitsOfVFs"}},

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
@@ -118,9 +119,23 @@ func (p page) interfaces(claims []ClaimState, all bool) {
 		for _, d := range c.Devices {
 			if u := d.Use; u != nil && u.Message != "" && (all || len(u.Notes) > 0) {
 				p.line("  %s: %s", cmp.Or(addressesOf(u), d.Device), advice.Name(u.Message))
+				p.limit("    Limit:", u)
 				p.notes("    Note:", u)
 			}
 		}
+	}
+}
+
+func (p page) limit(label string, u *inventory.Use) {
+	var parts []string
+	for i, bits := range []uint64{u.EgressLimit, u.IngressLimit} {
+		if bits != 0 {
+			parts = append(parts, fmt.Sprintf("%s %sbit/s", []string{"egress", "ingress"}[i],
+				resource.NewQuantity(int64(bits), resource.DecimalSI)))
+		}
+	}
+	if parts != nil {
+		p.line("%s %s", label, strings.Join(parts, ", "))
 	}
 }
 
@@ -201,6 +216,7 @@ func (p page) device(d *inventory.Device) {
 	if u := d.Use; u.Network != "" || u.VLAN != 0 {
 		p.line("            network %s, VLAN %d", cmp.Or(u.Network, "-"), u.VLAN)
 	}
+	p.limit("            limit", d.Use)
 	if settings := d.Use.Settings; len(settings) > 0 {
 		p.line("            settings %s", strings.Join(settings, " "))
 	}

@@ -32,6 +32,19 @@ func TestExemptionsArePrintedAsNotes(t *testing.T) {
 	}
 }
 
+func TestLimitIsPrinted(t *testing.T) {
+	printed := func(wide bool, egress, ingress uint64) string {
+		use := &inventory.Use{Message: "interface net1 is in the pod", EgressLimit: egress, IngressLimit: ingress}
+		d := Diagnosis{Claims: []ClaimState{{Devices: []inventory.Device{{Use: use}}}}}
+		var out strings.Builder
+		require.NoError(t, d.Print(&out, wide, time.Now()))
+		return out.String()
+	}
+	require.Contains(t, printed(false, 10e6, 1e9), "Limit: egress 10Mbit/s, ingress 1Gbit/s\n")
+	require.Contains(t, printed(true, 0, 1500), "limit ingress 1500bit/s\n")
+	require.NotContains(t, printed(false, 0, 0), "Limit")
+}
+
 func TestDropsAndPoliciesArePrinted(t *testing.T) {
 	const cause = "20 packets from 10.1.0.99 were dropped, because that is not this pod's address"
 	printed := func(fix string) string {

@@ -111,6 +111,9 @@ type Use struct {
 	// Network is the network that the device has joined.
 	Network string `json:"network,omitempty"`
 	VLAN    int    `json:"vlan,omitempty"`
+	// EgressLimit and IngressLimit are the network's bandwidth limits in bits per second.
+	EgressLimit  uint64 `json:"egressLimit,omitempty"`
+	IngressLimit uint64 `json:"ingressLimit,omitempty"`
 	// Settings are the claim parameters that configure the interface, as name=JSON.
 	Settings []string `json:"settings,omitempty"`
 	// Message is the message of the device's Ready condition.

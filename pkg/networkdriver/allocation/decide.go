@@ -55,6 +55,8 @@ const (
 	StepSpoofFilter
 	// StepAudit reports the policies that select a pod whose devices cannot have rules.
 	StepAudit
+	// StepLimit gives a claim's interfaces the present bandwidth limits of their networks.
+	StepLimit
 	// StepFailOver moves a bond's traffic off its failed members, and back to those that work again.
 	StepFailOver
 	// StepPolicy brings the rules of an interface in line with its network policies.
@@ -83,6 +85,7 @@ var policies = [numSteps]struct {
 	StepRecheck:       {"recheck", 10 * time.Second, 20 * time.Second, 10 * time.Minute},
 	StepSpoofFilter:   {"spoof-filter", 0, 100 * time.Millisecond, 30 * time.Second},
 	StepAudit:         {"audit", 0, 100 * time.Millisecond, 2 * time.Second},
+	StepLimit:         {"limit", 0, time.Second, time.Minute},
 	StepFailOver:      {"fail-over", 0, time.Second, 10 * time.Second},
 	StepPolicy:        {"policy", 0, 100 * time.Millisecond, 2 * time.Second},
 	StepLease:         {"lease", 0, 2 * time.Second, 30 * time.Second},
@@ -130,6 +133,8 @@ type claimState struct {
 	auditOutdated bool
 	// spoofFilterOutdated is true if the rules against forged sources differ from the rows.
 	spoofFilterOutdated bool
+	// limitOutdated is true if a network may have another bandwidth limit than the rows.
+	limitOutdated bool
 }
 
 func (c claimState) phase() Phase {
@@ -190,6 +195,7 @@ func decide(c claimState, seen observed) decision {
 		StepRecheck:       phase == PhaseQuarantined,
 		StepSpoofFilter:   c.spoofFilterOutdated,
 		StepAudit:         c.auditOutdated,
+		StepLimit:         c.limitOutdated,
 		StepFailOver:      config.Bond != nil,
 		StepPolicy:        c.policyOutdated && c.podInterface.Members != nil,
 		StepLease:         config.UsesDHCP(),

@@ -53,6 +53,10 @@ func TestDecide(t *testing.T) {
 			name: "a failed renewal waits half of the time that is left", requeueAfter: 90 * time.Second,
 			state: leased([numSteps]run{StepFailOver: final, StepProbe: final, StepLease: {began: now.Add(time.Minute)}}),
 		},
+		{
+			name: "a limit follows its network at once", state: claimState{rows: rows(attached), limitOutdated: true},
+			phase: PhaseAttached, step: StepLimit,
+		},
 		{name: "an absent claim needs nothing", phase: PhaseAbsent},
 		{name: "an attached claim needs nothing", state: claimState{rows: rows(attached, prepared)}, phase: PhaseAttached},
 		{

@@ -165,6 +165,15 @@ func (m *Manager) PodsChanged(namespace string) {
 	}
 }
 
+// LimitsChanged reports that the bandwidth limits of networks may have changed. A claim that waits for a retry of the
+// former change gets this one at once.
+func (m *Manager) LimitsChanged() {
+	rows, _ := m.Executor.Rows()
+	for _, row := range rows {
+		m.enqueue(Key{Claim: row.ClaimUID}, func(t *tracked) { t.schedule[StepLimit] = timer{} })
+	}
+}
+
 // Quarantined reports a quarantined device, which is then rechecked periodically until its quarantine ends.
 func (m *Manager) Quarantined(device string) { m.enqueue(Key{Device: device}, nil) }
 
@@ -270,6 +279,7 @@ func (m *Manager) stateOf(key Key) (state claimState, ref tables.ClaimRef) {
 	if state.rows = m.Executor.RowsOfClaim(key.Claim); len(state.rows) > 0 {
 		ref, state.auditOutdated = state.rows[0].ClaimRef(), m.Executor.AuditOutdated(state.rows)
 		state.spoofFilterOutdated = m.Executor.SpoofFilterOutdated(state.rows)
+		state.limitOutdated = m.Executor.LimitOutdated(state.rows)
 	}
 	for _, claim := range m.Executor.ClaimsToReprepare() {
 		if claim.UID == key.Claim {
@@ -326,6 +336,13 @@ func (m *Manager) runStep(ctx context.Context, step Step, key Key, ref tables.Cl
 		})
 		if err != nil {
 			m.Logger.Warn("Cannot report the policies that are not enforced; will retry", "claim", ref, "error", err)
+		}
+	case StepLimit:
+		err := m.awaitMove(ctx, "bandwidth limit of claim "+ref.String(), func(ctx context.Context) error {
+			return m.Executor.UpdateLimit(ctx, key.Claim)
+		})
+		if err != nil {
+			m.Logger.Warn("Cannot update the bandwidth limit; will retry", "claim", ref, "error", err)
 		}
 	case StepRecheck:
 		ctx, cancel := context.WithTimeout(ctx, recheckTimeout)

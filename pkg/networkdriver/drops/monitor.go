@@ -43,6 +43,11 @@ type Rules interface {
 	Examples(netns string, tables firewall.Tables) ([]traffic.Example, error)
 }
 
+// Limits reads what the bandwidth limit of an interface has dropped. counts are those of its pod.
+type Limits interface {
+	Drops(i podinterface.Interface, counts firewall.Counts) (map[traffic.Cause]uint64, error)
+}
+
 // NewMetric returns the counter for [Monitor.Metric], without registering it.
 func NewMetric() *prometheus.CounterVec {
 	metric := prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -59,6 +64,7 @@ func NewMetric() *prometheus.CounterVec {
 type Monitor struct {
 	Logger *slog.Logger
 	Rules  Rules
+	Limits Limits
 	// Rows returns the prepared devices.
 	Rows   func() []*tables.DRAAllocation
 	Metric *prometheus.CounterVec
@@ -92,7 +98,7 @@ func TablesOf(i podinterface.Interface) firewall.Tables {
 
 type history struct {
 	counted map[traffic.Cause]uint64
-	// episodes has the causes that are not policy, and that have dropped within quietTime or still await their report.
+	// episodes has the causes that are not intended, and that have dropped within quietTime or still await their report.
 	episodes   map[traffic.Cause]episode
 	report     report
 	reportedAt time.Time
@@ -150,12 +156,12 @@ func (m *Monitor) Resume() {
 	all, counts := m.read(m.Rows())
 	for _, i := range all {
 		h := newHistory()
-		maps.Copy(h.counted, counts[i.Link().NetNS].Of(TablesOf(i)))
+		maps.Copy(h.counted, m.countsOf(i, counts))
 		if len(h.counted) == 0 {
 			continue
 		}
 		for _, e := range m.examples(i) {
-			if packets := h.counted[e.Cause]; packets > 0 && !e.Cause.IsPolicy() {
+			if packets := h.counted[e.Cause]; packets > 0 && !e.Cause.IsIntended() {
 				h.episodes[e.Cause] = episode{packets, e.Last}
 			}
 		}
@@ -168,7 +174,7 @@ func (m *Monitor) read(rows []*tables.DRAAllocation) ([]podinterface.Interface, 
 	all := slices.DeleteFunc(podinterface.Of(rows), func(i podinterface.Interface) bool { return i.Link() == nil })
 	var namespaces []string
 	for _, i := range all {
-		if row := i.Stored(); !row.Spoofing.Exempt || row.Policy.Reason != "" {
+		if row := i.Stored(); !row.Spoofing.Exempt || row.Policy.Reason != "" || row.Config.Bandwidth().Egress != 0 {
 			namespaces = append(namespaces, i.Link().NetNS)
 		}
 	}
@@ -178,6 +184,22 @@ func (m *Monitor) read(rows []*tables.DRAAllocation) ([]podinterface.Interface, 
 		m.Logger.Debug("Cannot read the counters of dropped packets in some pods", "error", err)
 	}
 	return all, counts
+}
+
+// countsOf returns the counters of an interface's rules and of its bandwidth limit, or nil.
+func (m *Monitor) countsOf(i podinterface.Interface, counts map[string]firewall.Counts) map[traffic.Cause]uint64 {
+	inPod, wasRead := counts[i.Link().NetNS]
+	byRules, limit := inPod.Of(TablesOf(i)), i.Config().Bandwidth()
+	if limit == (types.Bandwidth{}) || limit.Egress != 0 && !wasRead { // A partial sum would look like a new counter.
+		return byRules
+	}
+	all, err := m.Limits.Drops(i, inPod)
+	if err != nil {
+		m.Logger.Debug("Cannot read the drops of a bandwidth limit", "pod", i.Stored().Pod(), "error", err)
+		return byRules
+	}
+	maps.Copy(all, byRules)
+	return all
 }
 
 func (m *Monitor) examples(i podinterface.Interface) []traffic.Example {
@@ -199,7 +221,7 @@ func (m *Monitor) Scan(now time.Time) {
 	all, counts := m.read(rows)
 	var due []podinterface.Interface
 	for _, i := range all {
-		h, current := m.histories[keyOf(i)], counts[i.Link().NetNS].Of(TablesOf(i))
+		h, current := m.histories[keyOf(i)], m.countsOf(i, counts)
 		if h == nil && current == nil {
 			continue
 		} else if h == nil {
@@ -242,7 +264,7 @@ func (m *Monitor) count(h *history, current map[traffic.Cause]uint64, now time.T
 		}
 		h.counted[cause] = packets
 		m.Metric.WithLabelValues(cause.String()).Add(float64(gained))
-		if gained > 0 && !cause.IsPolicy() {
+		if gained > 0 && !cause.IsIntended() {
 			h.episodes[cause] = episode{h.episodes[cause].packets + gained, now}
 		}
 	}

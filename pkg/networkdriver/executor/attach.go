@@ -151,6 +151,9 @@ func (e *Executor) moveAll(ctx context.Context, moves []*move, s types.Sandbox) 
 	if err := e.filterMoves(moves, true); err != nil {
 		return err
 	}
+	if err := e.limitMoves(moves); err != nil {
+		return err
+	}
 	if err := e.completeInterfaces(ctx, moves, s); err != nil {
 		return err
 	}

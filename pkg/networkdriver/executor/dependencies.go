@@ -56,9 +56,10 @@ type Dependencies struct {
 	Tune func(*tables.DRAAllocation) ([]tuning.Deviation, error)
 	// FindPTPClock is needed only for the parameter clock.
 	FindPTPClock func(*tables.DRAAllocation) (clockhold.Clock, error)
-	// RDMAFiles and Spoofing may be nil.
+	// RDMAFiles, Spoofing and Limits may be nil.
 	RDMAFiles RDMAFiles
 	Spoofing  SpoofFilter
+	Limits    Limiter
 	// RefusedHandlers are the runtime handlers whose pods get no devices.
 	RefusedHandlers Handlers
 }

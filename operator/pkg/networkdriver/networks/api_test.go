@@ -58,6 +58,7 @@ func TestAPINetworks(t *testing.T) {
 		addComponent(p, m)
 	})
 	t.Run("AgentGone", func(t *testing.T) { testAgentGone(t, c, m) })
+	t.Run("Limits", func(t *testing.T) { testLimits(t, c) })
 
 	one := network("storage", 0, 7, nil, "192.0.2.0/24")
 	one.ObjectMeta = metav1.ObjectMeta{Name: "storage"}

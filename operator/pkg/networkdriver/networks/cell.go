@@ -165,6 +165,9 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	if err := addAddressCheck(ctx, mgr, o.Logger, addresses); err != nil {
 		return err
 	}
+	if err := addLimits(ctx, mgr); err != nil {
+		return err
+	}
 	if agentPods.Empty() {
 		return addAgentGone(mgr, nil, o.metrics)
 	}

@@ -112,7 +112,7 @@ func (r *checkReconciler) compare(ctx context.Context, config *nodeconfigs.NodeC
 	case !known, m.interval > 0 && m.asked != stored:
 		m = mismatch{due: now.Add(checkPatience)}
 	case !now.Before(m.due):
-		err := r.annotate(ctx, config, addresscheck.RequestAnnotation, addresscheck.Request(stored, now))
+		err := annotate(ctx, r.client, config, addresscheck.RequestAnnotation, addresscheck.Request(stored, now))
 		if err != nil {
 			return 0, err
 		}
@@ -142,18 +142,18 @@ func (r *checkReconciler) announceDuplicates(ctx context.Context, config *nodeco
 	if value == config.Annotations[addresscheck.DuplicatesAnnotation] {
 		return nil
 	}
-	return r.annotate(ctx, config, addresscheck.DuplicatesAnnotation, value)
+	return annotate(ctx, r.client, config, addresscheck.DuplicatesAnnotation, value)
 }
 
 // annotate sets an annotation, or removes it if the value is empty.
-func (r *checkReconciler) annotate(ctx context.Context, config *nodeconfigs.NodeConfig, key, value string) error {
+func annotate(ctx context.Context, c client.Client, config *nodeconfigs.NodeConfig, key, value string) error {
 	annotations := map[string]any{key: nil}
 	if value != "" {
 		annotations[key] = value
 	}
 	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"annotations": annotations}})
 	if err == nil {
-		err = r.client.Patch(ctx, config, client.RawPatch(types.MergePatchType, patch))
+		err = c.Patch(ctx, config, client.RawPatch(types.MergePatchType, patch))
 	}
 	if client.IgnoreNotFound(err) != nil {
 		return fmt.Errorf("write the annotation %s of node config %s: %w", key, config.Name, err)

@@ -22,6 +22,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/addresscheck"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/limits"
 )
 
 // NodeConfig is a CiliumNetworkDriverNodeConfig.
@@ -146,7 +147,7 @@ func (n *NodeConfig) Trim() error {
 		CreationTimestamp: n.CreationTimestamp, DeletionTimestamp: n.DeletionTimestamp,
 		Labels: only(n.Labels, v2alpha1.LabelManagedBy),
 		Annotations: only(n.Annotations, v2alpha1.AnnotationClusterConfig, v2alpha1.AnnotationForNetworks,
-			addresscheck.DuplicatesAnnotation),
+			addresscheck.DuplicatesAnnotation, limits.Annotation),
 	}
 	return nil
 }

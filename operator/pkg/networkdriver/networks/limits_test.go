@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package networks
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/limits"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+func testLimits(t *testing.T, c client.Client) {
+	create := func(o client.Object) {
+		require.NoError(t, c.Create(t.Context(), o))
+		t.Cleanup(func() { require.NoError(t, c.Delete(context.Background(), o)) })
+	}
+	node := func(pool string) *v2alpha1.CiliumNetworkDriverNodeConfig {
+		config := &v2alpha1.CiliumNetworkDriverNodeConfig{ObjectMeta: metav1.ObjectMeta{Name: "with-" + pool}}
+		config.Spec.Pools = []v2alpha1.CiliumNetworkDriverDevicePoolConfig{
+			{PoolName: pool, Filter: &v2alpha1.CiliumNetworkDriverDeviceFilter{}},
+		}
+		config.Spec.Default()
+		create(config)
+		config.Status = v2alpha1.CiliumNetworkDriverNodeConfigStatus{
+			ObservedGeneration: 1, Pools: []v2alpha1.DevicePoolStatus{{Name: pool, Devices: 1}},
+			Conditions: []metav1.Condition{{
+				Type: v2alpha1.ConditionReady, Status: metav1.ConditionTrue, Reason: "Ready", LastTransitionTime: metav1.Now(),
+			}},
+		}
+		require.NoError(t, c.Status().Update(t.Context(), config))
+		return config
+	}
+	serves, other := node("lan"), node("other")
+	lan := network("limited", 0, 70, []string{"lan"})
+	lan.ObjectMeta = metav1.ObjectMeta{Name: "limited"}
+	create(&lan)
+	eventually := func(o client.Object, check func(*assert.CollectT)) {
+		t.Helper()
+		require.EventuallyWithT(t, func(collect *assert.CollectT) {
+			o.SetAnnotations(nil)
+			require.NoError(collect, c.Get(t.Context(), client.ObjectKeyFromObject(o), o))
+			check(collect)
+		}, time.Minute, 20*time.Millisecond)
+	}
+	set := func(bandwidth, announced string) {
+		t.Helper()
+		patch := client.RawPatch(types.MergePatchType, []byte(`{"spec": {"bandwidth": `+bandwidth+`}}`))
+		require.NoError(t, c.Patch(t.Context(), &lan, patch))
+		eventually(serves, func(t *assert.CollectT) { require.Equal(t, announced, serves.Annotations[limits.Annotation]) })
+	}
+	requireServing := func(message string) {
+		t.Helper()
+		eventually(&lan, func(t *assert.CollectT) {
+			serving := meta.FindStatusCondition(lan.Status.Conditions, v2alpha1.ConditionServing)
+			require.NotNil(t, serving)
+			require.Equal(t, lan.Generation, serving.ObservedGeneration)
+			require.Equal(t, message, serving.Message)
+		})
+	}
+	set(`{"egress": "10M"}`, "limited=10000000/0")
+	set(`{"ingress": "1k"}`, "limited=10000000/1000")
+	requireServing("1 of 1 nodes serve it")
+
+	serves.Status.Problems = []v2alpha1.Problem{
+		{Reason: problem.ReasonNoIngressLimit, Impact: v2alpha1.ImpactNotice, Message: "no module ifb"},
+	}
+	require.NoError(t, c.Status().Update(t.Context(), serves))
+	requireServing("0 of 1 nodes serve it; with-lan: no module ifb")
+	set("null", "")
+	requireServing("1 of 1 nodes serve it")
+
+	version := other.ResourceVersion
+	require.NoError(t, c.Get(t.Context(), client.ObjectKeyFromObject(other), other))
+	require.Equal(t, version, other.ResourceVersion, "a node without the network is not written")
+}

@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package types
+
+// Bandwidth returns the limit of the device's network, which is zero if there is none.
+func (c DeviceConfig) Bandwidth() Bandwidth {
+	if c.Joined == nil {
+		return Bandwidth{}
+	}
+	return c.Joined.Bandwidth
+}
+
+// WithBandwidth returns the configuration with another limit of its network.
+func (c DeviceConfig) WithBandwidth(limit Bandwidth) DeviceConfig {
+	if c.Joined != nil {
+		c.Joined = new(*c.Joined)
+		c.Joined.Bandwidth = limit
+	}
+	return c
+}
