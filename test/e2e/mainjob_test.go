@@ -164,11 +164,8 @@ func (e *T) uninstall() {
 	}
 	left := strings.Fields(e.mustShell("kubectl -n kube-system get pods,secrets,configmaps,serviceaccounts,leases -o name"))
 	left = slices.DeleteFunc(left, func(name string) bool { return !strings.Contains(name, "network-driver") })
-	require.ElementsMatch(e, []string{
-		"lease.coordination.k8s.io/cilium-network-driver-operator",
-		"lease.coordination.k8s.io/cilium-network-driver-networks",
-		"lease.coordination.k8s.io/cilium-network-driver-services",
-	}, left, "only the leases that the operator created may remain")
+	require.Equal(e, []string{"lease.coordination.k8s.io/cilium-network-driver-operator"}, left,
+		"only the lease that the operator created may remain")
 	require.Empty(e, e.mustShell("kubectl get clusterroles,clusterrolebindings,validatingadmissionpolicies,validatingadmissionpolicybindings -l app.kubernetes.io/name=cilium-network-driver -o name"))
 }
 

@@ -41,8 +41,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
 )
 
-const leaseName = "cilium-network-driver-networks"
-
 // Cell maintains networks and their addresses.
 var Cell = cell.Module(
 	"network-driver-networks",
@@ -85,7 +83,7 @@ type operator struct {
 func addComponent(p Params, m *metrics) {
 	o := &operator{Params: p, metrics: m}
 	o.Controllers.Add(runner.Component{
-		Name: "networks", Lease: leaseName, Setup: o.setup,
+		Name: "networks", Setup: o.setup,
 		Cache: map[client.Object]cache.ByObject{&corev1.Node{}: {Transform: stripNode}},
 	})
 }

@@ -27,13 +27,13 @@ import (
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
 )
 
-// TestAPIManager checks when components run: never beside a leader of release 0.10.0 or with an outdated CRD, but also
+// TestAPIManager checks when components run: never beside another leader or with an outdated CRD, but also
 // while another component waits.
 func TestAPIManager(t *testing.T) {
 	c, ctx := apitest.Start(t), t.Context()
 	c.Apply(t, manifests.OperatorRBAC)
 	old := &coordinationv1.Lease{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "cilium-network-driver-services"},
+		ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "cilium-network-driver-operator"},
 		Spec:       coordinationv1.LeaseSpec{HolderIdentity: new("old"), LeaseDurationSeconds: new(int32(3600))},
 	}
 	require.NoError(t, c.Create(ctx, old))
@@ -53,7 +53,7 @@ func TestAPIManager(t *testing.T) {
 		settings := apitest.OperatorConfig().ManagerSettings()
 		m := runner.NewManager(settings, slog.New(slog.DiscardHandler), jobs, c.AsOperator(t))
 		m.Add(runner.Component{Name: "a", Setup: setup})
-		m.Add(runner.Component{Name: "b", Setup: setup, Lease: old.Name})
+		m.Add(runner.Component{Name: "b", Setup: setup})
 		m.Add(runner.Component{Name: "late", Setup: setup, Needs: func(context.Context) error {
 			if !served.Load() {
 				return errors.New("not served")
@@ -76,8 +76,7 @@ func TestAPIManager(t *testing.T) {
 	old.Spec.LeaseDurationSeconds = new(int32(1)) // The former leader dies, and its lease expires.
 	require.NoError(t, c.Update(ctx, old))
 	await(&leading, 2)
-	require.NotEmpty(t, holder(old.Name), "an operator of release 0.10.0 must find its lease taken")
-	require.Equal(t, holder(runner.MainLease), holder(old.Name))
+	require.NotContains(t, []string{"", "old"}, holder(old.Name), "the other release must find the lease taken")
 
 	served.Store(true)
 	await(&leading, 3)
@@ -93,5 +92,5 @@ func TestAPIManager(t *testing.T) {
 	await(&leading, 3)
 
 	stop()
-	require.Empty(t, holder(runner.MainLease)+holder(old.Name), "another replica can take over at once")
+	require.Empty(t, holder(old.Name), "another replica can take over at once")
 }

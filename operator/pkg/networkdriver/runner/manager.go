@@ -29,11 +29,12 @@ import (
 	"github.com/cilium/networkdriver/pkg/logging/logonce"
 )
 
+// Lease is held by the one replica that runs the components.
+const Lease = "cilium-network-driver-operator"
+
 // Component is a set of controllers. Only Name and Setup are required.
 type Component struct {
 	Name string
-	// Lease is the lease that an operator of release 0.10.0 holds for this component. The default is [MainLease].
-	Lease string
 	// Needs returns an error while the component cannot run. The other components run without it in the meantime.
 	Needs func(context.Context) error
 	// IsOptional is true if a cluster that lacks what the component needs is healthy.
@@ -163,39 +164,37 @@ func (m *Manager) start(ctx context.Context, components []Component) error {
 	return mgr.Start(ctx)
 }
 
-// newManager returns the manager for one term. It releases its leases when it shuts down, so that another replica takes
+// newManager returns the manager for one term. It releases the lease when it shuts down, so that another replica takes
 // over at once.
 func (m *Manager) newManager(components []Component) (manager.Manager, error) {
 	scheme, err := newScheme(components)
 	if err != nil {
 		return nil, err
 	}
-	objects, cacheErr := cacheOptions(scheme, components)
-	lock, err := newLeases(m.restConfig, m.settings, components)
-	if err := errors.Join(cacheErr, err); err != nil {
+	objects, err := cacheOptions(scheme, components)
+	if err != nil {
 		return nil, err
 	}
 	restConfig := m.CRDs.LimitWrites(m.restConfig)
 	restConfig.QPS, restConfig.Burst, restConfig.RateLimiter = float32(m.settings.QPS), m.settings.Burst, nil
-	mgr, err := manager.New(restConfig, manager.Options{
-		Scheme:                              scheme,
-		Logger:                              logr.FromSlogHandler(m.log.Handler()),
-		Cache:                               objects,
-		Metrics:                             server.Options{BindAddress: "0"},
-		LeaderElection:                      true,
-		LeaderElectionID:                    MainLease,
-		LeaderElectionResourceLockInterface: lock,
-		LeaderElectionReleaseOnCancel:       true,
-		LeaseDuration:                       &m.settings.LeaseDuration,
-		RenewDeadline:                       &m.settings.RenewDeadline,
-		RetryPeriod:                         &m.settings.RetryPeriod,
+	// Neither the components' requests nor the state of the CRDs may keep the leader from renewing its lease.
+	leaseConfig := rest.CopyConfig(m.restConfig)
+	leaseConfig.QPS, leaseConfig.RateLimiter = -1, nil
+	return manager.New(restConfig, manager.Options{
+		Scheme:                        scheme,
+		Logger:                        logr.FromSlogHandler(m.log.Handler()),
+		Cache:                         objects,
+		Metrics:                       server.Options{BindAddress: "0"},
+		LeaderElection:                true,
+		LeaderElectionID:              Lease,
+		LeaderElectionNamespace:       m.settings.Namespace,
+		LeaderElectionConfig:          leaseConfig,
+		LeaderElectionReleaseOnCancel: true,
+		LeaseDuration:                 &m.settings.LeaseDuration,
+		RenewDeadline:                 &m.settings.RenewDeadline,
+		RetryPeriod:                   &m.settings.RetryPeriod,
 		// controller-runtime wants controller names to be unique in a process, for metrics that the operator does not
 		// serve. Every term reuses the same names.
 		Controller: config.Controller{SkipNameValidation: new(true)},
 	})
-	if err != nil {
-		return nil, err
-	}
-	lock.events = mgr.GetEventRecorder("cilium-operator")
-	return mgr, nil
 }

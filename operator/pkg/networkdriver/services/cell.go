@@ -24,8 +24,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 )
 
-const leaseName = "cilium-network-driver-services"
-
 // Cell maintains the EndpointSlices of Services on a second network.
 var Cell = cell.Module(
 	"network-driver-services",
@@ -58,7 +56,7 @@ type params struct {
 
 func register(p params) {
 	if p.Operator.Enabled() && p.Config.NetworkDriverServices {
-		p.Controllers.Add(runner.Component{Name: "services", Lease: leaseName, Setup: p.setup})
+		p.Controllers.Add(runner.Component{Name: "services", Setup: p.setup})
 	}
 }
 

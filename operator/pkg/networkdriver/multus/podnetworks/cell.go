@@ -61,7 +61,7 @@ import (
 )
 
 const (
-	// objectName is the name of the lease, and of the chart's Service, Secret and MutatingWebhookConfiguration.
+	// objectName is the name of the chart's Service, Secret and MutatingWebhookConfiguration.
 	objectName = "cilium-network-driver-multus"
 
 	firstRetry, lastRetry = 100 * time.Millisecond, time.Minute
@@ -155,7 +155,7 @@ func newOperator(p params) (*operator, error) {
 			Logger: p.Logger, Client: clientset, Namespace: p.Operator.K8sNamespace, Name: objectName,
 		},
 	}
-	o.Controllers.Add(runner.Component{Name: "multus", Lease: objectName, Setup: o.setup})
+	o.Controllers.Add(runner.Component{Name: "multus", Setup: o.setup})
 	if text := p.Config.NetworkDriverNADNamespaces; text != "" {
 		settings := nads.Settings{
 			Isolation: p.Config.NetworkDriverNADIsolation, Policies: p.Policies.NetworkDriverPolicies,
