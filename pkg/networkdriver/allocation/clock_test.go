@@ -30,7 +30,7 @@ func TestOnlyAClassGivesAClock(t *testing.T) {
 func TestRecordAloneGivesNoClock(t *testing.T) {
 	const steer = `{"clock":"Steer"}`
 	record := changed(func(r *types.Record) {
-		r.Version, r.Config = types.RecordVersion12, types.DeviceConfig{Clock: v2alpha1.ClockSteer}
+		r.Config = types.DeviceConfig{Clock: v2alpha1.ClockSteer}
 	})
 	for class, rows := range map[string]int{steer: 1, `{}`: 0} {
 		claim := newClaim("c", forPod("p"), with("net", "a"), fromClass(steer), recorded("a", record))

@@ -62,7 +62,7 @@ func TestPrepareForUserspaceDriver(t *testing.T) {
 	require.Empty(t, f.Row("a").PodClaim, "an agent that knows no drivers can read its journal entry")
 
 	record := changed(func(r *types.Record) {
-		r.Version, r.Config = types.RecordVersionDriver, types.DeviceConfig{Driver: v2alpha1.DriverVFIO}
+		r.Config = types.DeviceConfig{Driver: v2alpha1.DriverVFIO}
 	})
 	claim = newClaim("c", forPod("p"), with("net", "a"), fromClaim(`{"driver":"vfio-pci"}`), recorded("a", record))
 	claim.Annotations = map[string]string{resourceapi.PodResourceClaimAnnotation: "nets"}
@@ -92,7 +92,7 @@ func TestPrepareForExtendedResource(t *testing.T) {
 	require.Empty(t, f.Row("c").PodClaim, "no userspace driver")
 
 	record := changed(func(r *types.Record) {
-		r.Version, r.Config = types.RecordVersionRDMA, types.DeviceConfig{RDMA: true}
+		r.Config = types.DeviceConfig{RDMA: true}
 	})
 	claim = newClaim("c", forPod("p"), with("container-0-request-0", "a"), fromClass(`{"rdma":true}`), recorded("a", record))
 	claim.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(podWith("p"), corev1.SchemeGroupVersion.WithKind("Pod"))}
@@ -211,7 +211,6 @@ func TestPrepareDuringRebind(t *testing.T) {
 // can write a claim's status could otherwise choose any VLAN.
 func TestRestoreNetwork(t *testing.T) {
 	record := changed(func(r *types.Record) {
-		r.Version = types.RecordVersionNetwork
 		r.Config = types.DeviceConfig{Network: "storage", Joined: &types.Network{VLAN: 7}}
 	})
 	for name, tt := range map[string]struct {
@@ -248,7 +247,7 @@ func TestRestoreInlineIPConfiguration(t *testing.T) {
 	const parameters = `{"addresses":["192.0.2.10/24"],"routes":[{"to":"10.0.0.0/8","via":"192.0.2.1","metric":7}]}`
 	config, err := types.ParseDeviceConfig([]byte(parameters))
 	require.NoError(t, err)
-	record := changed(func(r *types.Record) { r.Version, r.Config = types.RecordVersionAddresses, config })
+	record := changed(func(r *types.Record) { r.Config = config })
 	for asked, log := range map[string]string{
 		parameters:                        "",
 		`{"addresses":["192.0.2.11/24"]}`: "the record's configuration is not what the claim asks for",

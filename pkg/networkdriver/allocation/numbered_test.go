@@ -48,7 +48,7 @@ func TestSingleInterfacesAreNotNumbered(t *testing.T) {
 	_, err := f.Prepare(t.Context(), claim)
 	require.NoError(t, err)
 	for _, row := range f.Rows() {
-		require.Equal(t, types.RecordVersionNetwork, types.RecordVersionOf(row.Config))
+		require.Nil(t, row.Config.Numbered)
 	}
 }
 

@@ -48,7 +48,7 @@ func pfClaim(name string, options ...claimOption) *resourceapi.ResourceClaim {
 // recordedVF adds the record of a VF for the share of pfClaim(claim).
 func recordedVF(claim, vf, pf string, change func(*types.Record)) claimOption {
 	record := types.Record{
-		Version: types.RecordVersion11, Manager: types.DeviceManagerTypeSRIOV, BootID: testBoot,
+		Version: types.RecordVersion, Manager: types.DeviceManagerTypeSRIOV, BootID: testBoot,
 		PodUID: kubetypes.UID("uid-pod-" + claim), Config: types.DeviceConfig{PFShare: &types.PFShare{Device: pf0, VF: vf}},
 		Device: fmt.Appendf(nil, `{"name":%q,"found":true,"pfName":%q}`, vf, pf),
 	}
@@ -80,7 +80,7 @@ func TestShareOfPFGetsAVF(t *testing.T) {
 	record, err := types.DecodeRecord(entry.Data.Raw)
 	require.NoError(t, err)
 	require.Equal(t, []string{pf0, string(share1)}, []string{entry.Device, *entry.ShareID})
-	require.Equal(t, types.RecordVersion11, record.Version)
+	require.Equal(t, types.RecordVersion, record.Version)
 	require.Equal(t, &types.PFShare{Device: pf0, VF: "c"}, record.Config.PFShare)
 
 	_, err = f.Prepare(t.Context(), tooMany)

@@ -108,7 +108,6 @@ func TestReservationsOfLimits(t *testing.T) {
 	stored := v2alpha1.AddressReservation{Claim: "p-abcde", Request: "container-0-request-0"}
 	beforeReboot := recorded("a", changed(func(r *types.Record) {
 		r.Config = types.DeviceConfig{Network: "lan", Joined: &types.Network{Reservation: &stored}}
-		r.Version = types.RecordVersionOf(r.Config)
 	}))
 	require.Equal(t, stored, reservations("p-abcde", with(stored.Request, "a"), beforeReboot)[0], "a pod of release 0.7.0")
 	require.Equal(t, want[0], reservations("p-fghij", with(stored.Request, "a"), beforeReboot)[0], "a forged record")

@@ -75,7 +75,6 @@ func TestVirtualMachines(t *testing.T) {
 			config := f.Row("a").Config
 			require.Equal(t, c.want, config.VirtualMachine())
 			require.Nil(t, config.Joined.Reservation)
-			require.Equal(t, c.want != nil, types.RecordVersionOf(config) == types.RecordVersion9)
 			if c.warning == "" {
 				require.Empty(t, f.Host.Events)
 			}

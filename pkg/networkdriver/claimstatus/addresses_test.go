@@ -40,7 +40,6 @@ func TestRenewalDoesNotChangeStatus(t *testing.T) {
 	}
 	s := until(time.Now())
 	require.Equal(t, "interface net1 is in the pod; DHCP server 192.0.2.1 has leased 192.0.2.50/24 to it", s.Message)
-	require.Contains(t, s.Data, `"version":7`, "release 0.2.0 must leave the device alone")
 	require.Equal(t, s, until(time.Now().Add(time.Hour)))
 }
 
@@ -53,7 +52,6 @@ func TestStatusOfProbes(t *testing.T) {
 	require.True(t, meta.IsStatusConditionFalse(entries[0].Conditions, "UniqueAddresses"))
 	read, _ := statusesIn(entries, Owner{Driver: testDriver, Node: testNode})
 	require.Equal(t, []deviceStatus{s}, read)
-	require.Contains(t, s.Data, `"version":2`, "release 0.2.0 must read a device with the default mode")
 
 	s = attachedStatus(t, network, func(r *tables.DRAAllocation) { r.Probe.Skipped = "no broadcast" })
 	require.Equal(t,
@@ -65,7 +63,6 @@ func TestStatusOfProbes(t *testing.T) {
 		"not probed for duplicates: the device has a userspace")
 	network.Detection = v2alpha1.DetectionOff
 	require.NotContains(t, attachedStatus(t, network, userspace).Message, "probed")
-	require.Contains(t, attachedStatus(t, network, func(*tables.DRAAllocation) {}).Data, `"version":7`)
 }
 
 func TestLearnedAddressesAreNoEndpoints(t *testing.T) {

@@ -145,7 +145,7 @@ func withoutAddresses(data string) string {
 		return data
 	}
 	record.Config.Joined.Addresses, record.Config.Joined.Routes = nil, nil
-	record.Version = types.RecordVersionOf(record.Config)
+	record.Version = types.RecordVersion
 	raw, err := json.Marshal(record)
 	if err != nil {
 		return data

@@ -137,7 +137,7 @@ func statusOf(row *tables.DRAAllocation, nodeName, bootID, journal string) (devi
 		return deviceStatus{}, fmt.Errorf("encode the device for its record: %w", err)
 	}
 	record, err := json.Marshal(types.Record{
-		Version: types.RecordVersionOf(row.Config),
+		Version: types.RecordVersion,
 		Manager: row.Manager,
 		PodUID:  row.PodUID,
 		BootID:  bootID,

@@ -42,7 +42,6 @@ func TestMACOfAddressReuse(t *testing.T) {
 	require.Empty(t, macAfter(func(r *tables.DRAAllocation) {
 		r.PreparedDevice = supporting("network")
 	}))
-	require.Equal(t, types.RecordVersionNetwork, types.RecordVersionOf(row.Config))
 }
 
 func TestMACOfVirtualMachine(t *testing.T) {

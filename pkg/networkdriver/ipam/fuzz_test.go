@@ -16,6 +16,7 @@ import (
 	"go4.org/netipx"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/cilium/networkdriver/api/crdvalidation"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -25,7 +26,7 @@ import (
 func requireSound(t *testing.T, spec *v2alpha1.CiliumNetworkDriverNetworkSpec, claim string) {
 	network := &v2alpha1.CiliumNetworkDriverNetwork{Spec: *spec}
 	network.Name = "storage"
-	if err := network.Validate(); err != nil {
+	if err := crdvalidation.Network(network); err != nil {
 		require.NotEmpty(t, err.Error())
 		return
 	}

@@ -148,7 +148,7 @@ func (r *Resolver) find(ctx context.Context, q Query, all []v2alpha1.CiliumNetwo
 		return nil, problem.NoNetwork.Wrap(errors.New("there is no CiliumNetworkDriverNetwork of this name"))
 	}
 	network := &all[i]
-	// The installed CRD may be older than this agent, or may have been older when the network was written.
+	// The CRD cannot check everything, and may have been older when the network was written.
 	if err := network.Validate(); err != nil {
 		return nil, problem.InvalidNetwork.Wrap(fmt.Errorf("the CiliumNetworkDriverNetwork is not valid: %w", err))
 	}

@@ -70,7 +70,7 @@ func newReader() *fakeReader {
 				MTU: 9000, VF: &v2alpha1.NetworkVF{Trust: ptr.To(true), SpoofCheck: ptr.To(false), LinkState: v2alpha1.LinkStateAuto, MaxTxRate: ptr.To[int32](100)},
 				Interface: &v2alpha1.NetworkInterface{ARPIgnore: ptr.To[int32](1), Forwarding: ptr.To(true)}},
 			"plain": {NamespaceSelector: selecting("a"), Vlan: 8, VlanProtocol: v2alpha1.VlanProtocol8021Q},
-			"bad":   {NamespaceSelector: &v2alpha1.LabelSelector{}, Vlan: 4095},
+			"bad":   {NamespaceSelector: &v2alpha1.LabelSelector{}, Subnets: []v2alpha1.NetworkSubnet{{CIDR: "::1/128"}}},
 			"none":  {},
 		},
 		namespaces: map[string]labels.Set{"team-a": {"team": "a"}, "team-b": {"team": "b"}},
@@ -174,12 +174,12 @@ func TestResolveForTheNode(t *testing.T) {
 
 func TestResolveRefuses(t *testing.T) {
 	for want, q := range map[string]Query{
-		"network gone: there is no CiliumNetworkDriverNetwork of this name":                                           {"gone", "team-a", "fast", ""},
-		"network storage: claims of namespace team-b may not join it: its spec.namespaceSelector excludes them":       {"storage", "team-b", "fast", ""},
-		"network storage: read the labels of namespace x to check spec.namespaceSelector: unreachable":                {"storage", "x", "fast", ""},
-		"network storage: the device is from pool slow, but spec.pools allows only fast, faster":                      {"storage", "team-a", "slow", ""},
-		"network bad: the CiliumNetworkDriverNetwork is not valid: spec.vlan: Invalid value: 4095: must be 0 to 4094": {"bad", "team-a", "fast", ""},
-		"network none: the CiliumNetworkDriverNetwork is not valid: spec.namespaceSelector: Required value":           {"none", "team-a", "fast", ""},
+		"network gone: there is no CiliumNetworkDriverNetwork of this name":                                                                                           {"gone", "team-a", "fast", ""},
+		"network storage: claims of namespace team-b may not join it: its spec.namespaceSelector excludes them":                                                       {"storage", "team-b", "fast", ""},
+		"network storage: read the labels of namespace x to check spec.namespaceSelector: unreachable":                                                                {"storage", "x", "fast", ""},
+		"network storage: the device is from pool slow, but spec.pools allows only fast, faster":                                                                      {"storage", "team-a", "slow", ""},
+		"network bad: the CiliumNetworkDriverNetwork is not valid: spec.subnets[0].cidr: Invalid value: \"::1/128\": must be unicast, and not loopback or link-local": {"bad", "team-a", "fast", ""},
+		"network none: the CiliumNetworkDriverNetwork is not valid: spec.namespaceSelector: Required value":                                                           {"none", "team-a", "fast", ""},
 	} {
 		_, err := newResolver(newReader()).Resolve(t.Context(), []Query{q})
 		require.EqualError(t, err, want)

@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sys/unix"
 	"k8s.io/apimachinery/pkg/labels"
 
+	"github.com/cilium/networkdriver/api/crdvalidation"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -97,7 +98,7 @@ func joinNetwork(t *testing.T, spec []byte) (types.DeviceConfig, error) {
 	var api oneNetwork
 	api.network.Name = "n"
 	require.NoError(t, json.Unmarshal(spec, &api.network.Spec))
-	if err := api.network.Validate(); err != nil {
+	if err := crdvalidation.Network(&api.network); err != nil {
 		return types.DeviceConfig{}, err
 	}
 	found, err := ipam.NewResolver(api, func() labels.Set { return nil }, nil).

@@ -32,8 +32,8 @@ func (m *Manager) macToAssign(vf *virtFn, d *Device, cfg types.DeviceConfig, fou
 	case needsPin(vf, d, cfg, found):
 		return cmp.Or(cfg.MAC, d.Original.Link.MAC)
 	case cfg.MACIsDerived && cfg.Driver == "" && (vf.pf.mirrorsMAC() || found.MAC == "" && !checksSpoofing(cfg, found)):
-		// The interface can take the address when the interface enters the pod. Release 0.2.0 undoes that after a
-		// rollback, but it cannot release a VF whose PF has fixed its address.
+		// The interface can take the address when the interface enters the pod. An administrative address would
+		// cost a driver rebind.
 		return ""
 	}
 	return cfg.MAC

@@ -145,8 +145,7 @@ func TestRecordWithAddresses(t *testing.T) {
 	cfg, err := ParseDeviceConfig([]byte(`{"podIfName":"0123456789abcde","vlan":4094,"addresses":` + addresses + `,"routes":` + routes + `}`))
 	require.NoError(t, err)
 	r := validRecord()
-	r.Config, r.Version = cfg, RecordVersionOf(cfg)
-	require.Equal(t, 3, r.Version)
+	r.Config = cfg
 	raw, err := json.Marshal(r)
 	require.NoError(t, err)
 	require.Less(t, len(raw), resourceapi.AllocatedDeviceStatusDataMaxLength-1024, "what a device has to remember has room")
@@ -155,7 +154,6 @@ func TestRecordWithAddresses(t *testing.T) {
 	require.Equal(t, r, got)
 
 	r.Config = DeviceConfig{Network: "storage", Joined: &Network{VLAN: 5}, Addresses: []Address{{netip.MustParseAddr("192.0.2.1"), -1}}}
-	require.Equal(t, 3, RecordVersionOf(r.Config))
 	require.Equal(t, DeviceConfig{Network: "storage", Addresses: r.Config.Addresses}, r.Config.Asked())
 	for _, raw := range []string{
 		`{"version":3,"manager":"m","podUID":"p","bootID":"b","device":{},"config":{"addresses":["127.0.0.1/8"]}}`,

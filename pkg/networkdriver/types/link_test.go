@@ -15,7 +15,7 @@ import (
 
 // Each line of a golden file has a setting that the version before does not know.
 func TestGoldenRecords(t *testing.T) {
-	for version := RecordVersionLink; version <= RecordVersion12; version++ {
+	for version := 7; version <= 12; version++ {
 		golden, err := os.ReadFile(fmt.Sprintf("testdata/records-version%d.jsonl", version))
 		require.NoError(t, err)
 		for line := range strings.Lines(string(golden)) {

@@ -29,12 +29,9 @@ func TestCheckAllocateOnly(t *testing.T) {
 	}
 }
 
-// An older agent that does not know allocate-only devices must not move one.
 func TestRecordAllocateOnly(t *testing.T) {
 	r := validRecord()
 	r.Config = DeviceConfig{AllocateOnly: true}
-	r.Version = RecordVersionOf(r.Config)
-	require.Equal(t, 6, r.Version)
 	require.True(t, r.Config.Asked().IsZero())
 	raw, err := json.Marshal(r)
 	require.NoError(t, err)

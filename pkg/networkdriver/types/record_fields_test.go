@@ -4,55 +4,28 @@
 package types
 
 import (
-	"cmp"
 	"encoding"
 	"encoding/json"
 	"fmt"
+	"os"
 	"reflect"
 	"strings"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
-// Each released field keeps its version, and every later field gets the strict one.
-func TestEveryRecordFieldHasAVersion(t *testing.T) {
-	listed := map[string]int{}
-	for line := range strings.Lines(version12Text) {
-		var path string
-		var version int
-		if _, err := fmt.Sscan(line, &version, &path); err == nil {
-			listed[path] = version
-		}
-	}
-	var config DeviceConfig
-	eachField(t, reflect.ValueOf(&config).Elem(), "", func(path string) {
-		if strings.HasPrefix(path, ".joined.lease") {
-			return // only the journal stores a lease
-		}
-		got := max(RecordVersionOf(config), RecordVersionExtended)
-		assert.Equal(t, cmp.Or(listed[path], RecordVersionStrict), got, "RecordVersionOf for the field %s", path)
-		delete(listed, path)
-	})
-	require.Empty(t, listed, "these fields are stored in clusters, and must stay")
+func TestStoredFieldsStay(t *testing.T) {
+	stored, err := os.ReadFile("testdata/stored-fields.txt")
+	require.NoError(t, err)
+	var paths []string
+	eachField(t, reflect.ValueOf(&DeviceConfig{}).Elem(), "", func(path string) { paths = append(paths, path) })
+	require.Subset(t, paths, strings.Fields(string(stored)), "these fields are stored in clusters, and must stay")
 }
 
-func TestLaterFields(t *testing.T) {
-	for config, isLater := range map[string]bool{
-		`{"vlan":5,"joined":{"routes":[{"to":"::/0"}]},"interfaceSysctlIPv4":{"any_key":"1"}}`: false,
-
-		`{"later":1}`:             true,
-		`{"joined":{"later":{}}}`: true,
-		`{"joined":{"routes":[{"to":"::/0"},{"later":1}]}}`: true,
-	} {
-		var decoded any
-		require.NoError(t, json.Unmarshal([]byte(config), &decoded))
-		assert.Equal(t, isLater, hasLaterField(decoded, ""), config)
-	}
-
+func TestEveryVersionIsReadAlike(t *testing.T) {
 	const record = `{"version":%d,"manager":"m","podUID":"p","bootID":"b","device":{},"config":%s}`
-	for version := RecordVersion; version <= RecordVersionStrict; version++ {
+	for version := 1; version <= RecordVersion; version++ {
 		_, err := DecodeRecord(fmt.Appendf(nil, record, version, `{"cni":{"later":1}}`))
 		require.ErrorContains(t, err, `unknown field "later"`, version)
 		_, err = DecodeRecord(fmt.Appendf(nil, record, version, `{"addresses":["192.0.2.1/24"]}`))

@@ -8,8 +8,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
 func validRecord() Record {
@@ -23,7 +21,7 @@ func validRecord() Record {
 func TestRecord(t *testing.T) {
 	raw, err := json.Marshal(validRecord())
 	require.NoError(t, err)
-	require.JSONEq(t, `{"version":1,"manager":"sr-iov","podUID":"pod","bootID":"boot",
+	require.JSONEq(t, `{"version":13,"manager":"sr-iov","podUID":"pod","bootID":"boot",
 		"config":{"podIfName":"sriov0","vlan":1001},"device":{"addr":"0000:03:00.1"}}`, string(raw), "the format of version 1 is stored in clusters")
 	got, err := DecodeRecord(raw)
 	require.NoError(t, err)
@@ -33,43 +31,13 @@ func TestRecord(t *testing.T) {
 	require.NoError(t, err, "fields may be added without a new version")
 }
 
-// An agent that does not know networks must reject a record that has one.
 func TestRecordWithNetwork(t *testing.T) {
 	r := validRecord()
 	r.Config = DeviceConfig{Network: "storage", Joined: &Network{VLAN: 5}}
-	r.Version = RecordVersionOf(r.Config)
 	raw, err := json.Marshal(r)
 	require.NoError(t, err)
-	require.JSONEq(t, `{"version":2,"manager":"sr-iov","podUID":"pod","bootID":"boot",
+	require.JSONEq(t, `{"version":13,"manager":"sr-iov","podUID":"pod","bootID":"boot",
 		"config":{"network":"storage","joined":{"vlan":5}},"device":{"addr":"0000:03:00.1"}}`, string(raw))
-	got, err := DecodeRecord(raw)
-	require.NoError(t, err)
-	require.Equal(t, r, got)
-}
-
-// An agent that does not know the parameter driver must reject a record with it, because it would leave the driver
-// bound.
-func TestRecordWithDriver(t *testing.T) {
-	r := validRecord()
-	r.Config = DeviceConfig{Driver: v2alpha1.DriverVFIO, Vhost: true, Network: "storage", Joined: &Network{VLAN: 5}}
-	r.Version = RecordVersionOf(r.Config)
-	require.Equal(t, 4, r.Version)
-	raw, err := json.Marshal(r)
-	require.NoError(t, err)
-	got, err := DecodeRecord(raw)
-	require.NoError(t, err)
-	require.Equal(t, r, got)
-}
-
-// An agent that does not know RDMA must reject a record with it, because it would start containers without the RDMA
-// device.
-func TestRecordWithRDMA(t *testing.T) {
-	r := validRecord()
-	r.Config = DeviceConfig{RDMA: true, Network: "storage", Joined: &Network{VLAN: 5}}
-	r.Version = RecordVersionOf(r.Config)
-	require.Equal(t, 5, r.Version)
-	raw, err := json.Marshal(r)
-	require.NoError(t, err)
 	got, err := DecodeRecord(raw)
 	require.NoError(t, err)
 	require.Equal(t, r, got)
@@ -119,7 +87,7 @@ func FuzzDecodeRecord(f *testing.F) {
 		if err != nil {
 			return
 		}
-		require.True(t, r.Version >= RecordVersion && r.Version <= RecordVersionStrict, r.Version)
+		require.True(t, r.Version >= 1 && r.Version <= RecordVersion, r.Version)
 		require.NotEmpty(t, r.Manager)
 		require.NotEmpty(t, r.PodUID)
 		require.NotEmpty(t, r.BootID)

@@ -36,28 +36,24 @@ func TestSpellingsOfParameters(t *testing.T) {
 	}
 }
 
-// Release 0.2.0 must leave a device with a new form of route or address alone, and must read all others.
-func TestRecordVersionOfRoutes(t *testing.T) {
+func TestRecordWithRoutes(t *testing.T) {
 	const inline = `{"addresses":["192.0.2.10/24","fd00::5/128"],"routes":[`
 	const joined = `{"network":"n","joined":{"addresses":["192.0.2.10/24","fd00::5/64"],"routes":[`
-	for stored, version := range map[string]int{
-		inline + `{"to":"10.0.0.0/8","via":"192.0.2.1"},{"to":"::/0","via":"fe80::1"}]}`: RecordVersionAddresses,
-		inline + `{"to":"10.0.0.0/8","via":"192.0.3.1"}]}`:                               RecordVersionLink,
-		inline + `{"to":"10.0.0.0/8","via":"0.0.0.0"}]}`:                                 RecordVersionLink,
-		inline + `{"to":"224.0.0.0/4"}]}`:                                                RecordVersionLink,
-		joined + `{"to":"10.0.0.0/8","via":"192.0.2.1"}]}}`:                              RecordVersionNetwork,
-		joined + `{"to":"::/0","via":"fe80::1","onLink":true}]}}`:                        RecordVersionLink,
-		joined + `{"to":"224.0.0.0/4"}]}}`:                                               RecordVersionLink,
-		joined + `],"outsideRanges":true}}`:                                              RecordVersionLink,
+	for _, stored := range []string{
+		inline + `{"to":"10.0.0.0/8","via":"192.0.2.1"},{"to":"::/0","via":"fe80::1"}]}`,
+		inline + `{"to":"10.0.0.0/8","via":"192.0.3.1"}]}`,
+		inline + `{"to":"10.0.0.0/8","via":"0.0.0.0"}]}`,
+		inline + `{"to":"224.0.0.0/4"}]}`,
+		joined + `{"to":"10.0.0.0/8","via":"192.0.2.1"}]}}`,
+		joined + `{"to":"::/0","via":"fe80::1","onLink":true}]}}`,
+		joined + `{"to":"224.0.0.0/4"}]}}`,
+		joined + `],"outsideRanges":true}}`,
 	} {
 		r := validRecord()
-		r.Version, r.Config = version, DeviceConfig{}
+		r.Config = DeviceConfig{}
 		require.NoError(t, json.Unmarshal([]byte(stored), &r.Config))
 		raw, err := json.Marshal(r)
 		require.NoError(t, err)
-		if version != RecordVersionLink {
-			require.NotRegexp(t, "onLink|outsideRanges", string(raw), "the journal of 0.2.0 refuses unknown fields")
-		}
 		_, err = DecodeRecord(raw)
 		require.NoError(t, err, stored)
 	}

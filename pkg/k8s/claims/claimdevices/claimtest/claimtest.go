@@ -56,7 +56,7 @@ func Status(tb testing.TB, pod *corev1.Pod, devices ...Device) resourceapi.Resou
 			}
 		}
 		record, err := json.Marshal(types.Record{
-			Version: types.RecordVersionOf(config), Manager: types.DeviceManagerTypeSRIOV, PodUID: pod.UID,
+			Version: types.RecordVersion, Manager: types.DeviceManagerTypeSRIOV, PodUID: pod.UID,
 			BootID: "boot", Config: config, Device: fmt.Appendf(nil, `{"pciAddr":"0000:03:00.%d"}`, i),
 		})
 		require.NoError(tb, err)
