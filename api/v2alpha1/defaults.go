@@ -19,6 +19,10 @@ const (
 	DefaultDraRegistrationMaxAttempts   = 10
 )
 
+const defaultLinks = 32
+
+const defaultMacvlanMode, defaultIPvlanMode, defaultIPoIBMode = "bridge", "L2", "datagram"
+
 // Default fills in unset fields with the same defaults that the API server applies.
 func (s *CiliumNetworkDriverNodeConfigSpec) Default() {
 	if s.DriverName == "" {
@@ -46,7 +50,7 @@ func (s *CiliumNetworkDriverNodeConfigSpec) Default() {
 		if managers.IPvlan != nil {
 			for i := range managers.IPvlan.Parents {
 				p := &managers.IPvlan.Parents[i]
-				p.Mode, p.Links = cmp.Or(p.Mode, ipvlanModes[0]), cmp.Or(p.Links, defaultLinks)
+				p.Mode, p.Links = cmp.Or(p.Mode, defaultIPvlanMode), cmp.Or(p.Links, defaultLinks)
 			}
 		}
 	}

@@ -5,7 +5,6 @@ package v2alpha1
 
 import (
 	"fmt"
-	"math"
 	"net/netip"
 	"slices"
 
@@ -14,11 +13,9 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
 )
 
-// The messages in this file match those of the CEL rules in the CRD schema of networks.
-
 func (s *CiliumNetworkDriverNetworkSpec) validateSubnets(spec *field.Path) field.ErrorList {
 	path := spec.Child("subnets")
-	errs := validateLength(path, len(s.Subnets), maxSubnets)
+	var errs field.ErrorList
 	managed := s.ManagedAddresses()
 	var earlier []netip.Prefix
 	for i := range s.Subnets {
@@ -37,15 +34,12 @@ func (s *CiliumNetworkDriverNetworkSpec) validateSubnets(spec *field.Path) field
 				fmt.Sprintf("two subnets of a network must not overlap: it overlaps %s", earlier[j])))
 		}
 		earlier = append(earlier, cidr)
-		if s.MTU != 0 && s.MTU < minMTUWithIPv6 && !cidr.Addr().Is4() {
-			errs = append(errs, field.Invalid(spec.Child("mtu"), s.MTU, mtuMessage))
-		}
 	}
 	return errs
 }
 
 func (s *NetworkSubnet) validate(path *field.Path) field.ErrorList {
-	errs := validateSet(path.Child("exclude"), s.Exclude, maxExcluded, validateExcluded)
+	errs := validateAddressSets(path.Child("exclude"), s.Exclude)
 	if s.NodeSelector != nil {
 		errs = append(errs, (&LabelSelector{MatchLabels: s.NodeSelector.MatchLabels}).validate(path.Child("nodeSelector"))...)
 	}
@@ -64,11 +58,13 @@ func (s *NetworkSubnet) validate(path *field.Path) field.ErrorList {
 	return append(errs, validateRanges(path.Child("staticRanges"), s.StaticRanges, cidr, "a static range")...)
 }
 
-func validateExcluded(path *field.Path, value string) field.ErrorList {
-	if _, err := ipspec.ParseRange(value); err != nil {
-		return field.ErrorList{field.Invalid(path, value, err.Error())}
+func validateAddressSets(path *field.Path, values []string) (errs field.ErrorList) {
+	for i, value := range values {
+		if _, err := ipspec.ParseRange(value); err != nil {
+			errs = append(errs, field.Invalid(path.Index(i), value, err.Error()))
+		}
 	}
-	return nil
+	return errs
 }
 
 // gatewayProblem returns why a subnet cannot have the gateway, or "".
@@ -90,7 +86,7 @@ func gatewayProblem(text string, cidr netip.Prefix) string {
 }
 
 func validateRanges(path *field.Path, ranges []AddressRange, cidr netip.Prefix, what string) field.ErrorList {
-	errs := validateLength(path, len(ranges), maxRanges)
+	var errs field.ErrorList
 	for i, r := range ranges {
 		from, fromErr := ipspec.ParseAddress(r.From)
 		to, toErr := ipspec.ParseAddress(r.To)
@@ -109,14 +105,13 @@ func validateRanges(path *field.Path, ranges []AddressRange, cidr netip.Prefix, 
 }
 
 func (s *CiliumNetworkDriverNetworkSpec) validateRoutes(path *field.Path) field.ErrorList {
-	errs := validateLength(path, len(s.Routes), maxRoutes)
+	var errs field.ErrorList
 	type key struct {
 		to     netip.Prefix
 		metric int
 	}
 	seen, prefixes := map[key]bool{}, s.prefixes()
 	for i, r := range s.Routes {
-		errs = append(errs, validateRange(path.Index(i).Child("metric"), r.Metric, 0, math.MaxInt32)...)
 		to, err := ipspec.ParseDestination(r.To)
 		if err != nil {
 			errs = append(errs, field.Invalid(path.Index(i).Child("to"), r.To, err.Error()))
@@ -147,17 +142,6 @@ func (s *CiliumNetworkDriverNetworkSpec) validateRoutes(path *field.Path) field.
 
 // MaxKeepOnEth0 limits the items of a network's keepOnEth0.
 const MaxKeepOnEth0 = 16
-
-func (s *CiliumNetworkDriverNetworkSpec) validateKeepOnEth0(path *field.Path) field.ErrorList {
-	errs := validateSet(path, s.KeepOnEth0, MaxKeepOnEth0, validateExcluded)
-	for _, r := range ipspec.ValidRanges(s.KeepOnEth0) {
-		inFamily := func(subnet netip.Prefix) bool { return subnet.Addr().Is4() == r.From().Is4() }
-		if (s.DHCP == nil || r.From().Is6()) && !slices.ContainsFunc(s.prefixes(), inFamily) {
-			errs = append(errs, field.Invalid(path, r.String(), "a range needs dhcp or a subnet of its IP family"))
-		}
-	}
-	return errs
-}
 
 // validateVia validates the next hop of the i-th route.
 func validateVia(routes *field.Path, i int, text string, to netip.Prefix, subnets []netip.Prefix) field.ErrorList {

@@ -3,10 +3,6 @@
 
 package v2alpha1
 
-import (
-	"k8s.io/apimachinery/pkg/util/validation/field"
-)
-
 // DriverVFIO is the kernel driver that lets a userspace driver, such as DPDK, use a device. It is the only driver that a
 // claim can request.
 const DriverVFIO = "vfio-pci"
@@ -52,43 +48,6 @@ type NetworkDeviceClass struct {
 	// +kubebuilder:validation:MaxLength=15
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[A-Za-z0-9][A-Za-z0-9_.-]*$') && !(self in ['lo', 'eth0', 'all', 'default'])",message="set a name of 1 to 15 letters, digits, '_', '.' and '-', other than lo, eth0, all or default"
 	PodIfName string `json:"podIfName,omitempty"`
-}
-
-func (n *CiliumNetworkDriverNetwork) validateDeviceClass() (errs field.ErrorList) {
-	class, path := n.Spec.DeviceClass, field.NewPath("spec", "deviceClass")
-	if class == nil {
-		return nil
-	}
-	if len(n.Spec.AllowedPools()) == 0 {
-		errs = append(errs, field.Forbidden(path, "deviceClass requires device, pools or rails"))
-	}
-	switch driver := path.Child("driver"); {
-	case class.Driver == "":
-	case class.Driver != DriverVFIO:
-		errs = append(errs, field.NotSupported(driver, class.Driver, []string{DriverVFIO}))
-	case class.PodIfName != "" || class.RDMA:
-		errs = append(errs,
-			field.Forbidden(driver, "vfio-pci leaves no interface and no RDMA device: remove podIfName and rdma"))
-	case n.Spec.DHCP != nil:
-		errs = append(errs, field.Forbidden(driver, "a VF with vfio-pci cannot get a lease: replace dhcp with subnets"))
-	}
-	switch clock := path.Child("clock"); {
-	case class.Clock == "":
-	case class.Clock != ClockRead && class.Clock != ClockSteer:
-		errs = append(errs, field.NotSupported(clock, class.Clock, []ClockAccess{ClockRead, ClockSteer}))
-	case class.Driver != "":
-		errs = append(errs, field.Forbidden(clock, "vfio-pci leaves no PTP clock: remove clock"))
-	}
-	switch ifName := path.Child("podIfName"); {
-	case class.PodIfName != "" && len(n.Spec.Rails) > 0:
-		errs = append(errs, field.Forbidden(ifName, "rails name their own interfaces: remove podIfName"))
-	case class.PodIfName != "" && !isPodLinkName(class.PodIfName):
-		errs = append(errs, field.Invalid(ifName, class.PodIfName,
-			"set a name of 1 to 15 letters, digits, '_', '.' and '-', other than lo, eth0, all or default"))
-	case n.ClassIfName() != "" && !isPodLinkName(n.ClassIfName()):
-		errs = append(errs, field.Required(ifName, "the network's name is reserved or longer than the 15 characters of an interface name: set podIfName"))
-	}
-	return errs
 }
 
 // ClassIfName returns the name that the network's own class gives to the interface in a pod, or "" if it gives none.

@@ -18,8 +18,6 @@ import (
 // NetworkLinks is kubelet's default limit of pods, so that every pod of a node can have a subinterface.
 const NetworkLinks = 110
 
-const maxOtherIfNames = 8
-
 // NetworkDevice names the NIC of a network, and the nodes that have it.
 //
 // +kubebuilder:validation:XValidation:rule="[has(self.macvlan), has(self.ipvlan), has(self.bridge), has(self.sriov), has(self.nic)].filter(x, x).size() <= 1",message="set only one of macvlan, ipvlan, bridge, sriov and nic"
@@ -170,7 +168,7 @@ func (s *CiliumNetworkDriverNetworkSpec) Wish() *Wish {
 	w.Pool = w.PoolName()
 	switch {
 	case w.IPvlan != nil:
-		w.IPvlan.Mode, w.IPvlan.Links = cmp.Or(w.IPvlan.Mode, ipvlanModes[0]), cmp.Or(w.IPvlan.Links, NetworkLinks)
+		w.IPvlan.Mode, w.IPvlan.Links = cmp.Or(w.IPvlan.Mode, defaultIPvlanMode), cmp.Or(w.IPvlan.Links, NetworkLinks)
 	case w.Bridge != nil:
 		w.Bridge.Links = cmp.Or(w.Bridge.Links, NetworkLinks)
 	case w.SRIOV != nil:
@@ -179,7 +177,7 @@ func (s *CiliumNetworkDriverNetworkSpec) Wish() *Wish {
 		w.AllowVFIO = s.DeviceClass != nil && s.DeviceClass.Driver != ""
 	default:
 		w.Macvlan = cmp.Or(w.Macvlan, &MacvlanParent{IfName: DefaultParent})
-		w.Macvlan.Mode, w.Macvlan.Links = cmp.Or(w.Macvlan.Mode, macvlanModes[0]), cmp.Or(w.Macvlan.Links, NetworkLinks)
+		w.Macvlan.Mode, w.Macvlan.Links = cmp.Or(w.Macvlan.Mode, defaultMacvlanMode), cmp.Or(w.Macvlan.Links, NetworkLinks)
 	}
 	identity := []any{kind, nic, s.Device.NodeSelector.terms()}
 	if len(w.OtherIfNames) > 0 {
@@ -203,37 +201,12 @@ func (s *LabelSelector) terms() (terms []string) {
 	return slices.Compact(terms)
 }
 
-func (s *CiliumNetworkDriverNetworkSpec) validateDevice(spec *field.Path) (errs field.ErrorList) {
-	if s.Device == nil {
-		return nil
-	}
-	path := spec.Child("device")
-	forbid := func(isWrong bool, path *field.Path, message string) {
-		if isWrong {
-			errs = append(errs, field.Forbidden(path, message))
-		}
-	}
-	d, class := s.Wish(), cmp.Or(s.DeviceClass, &NetworkDeviceClass{})
-	isHardware := d.SRIOV != nil || d.NIC != nil
-	forbid(s.DeviceClass == nil, path, "device requires deviceClass: add deviceClass: {}")
-	forbid(len(s.Pools)+len(s.Rails) > 0, path, "device replaces pools and rails: remove one of them")
-	forbid(d.NIC != nil && s.Vlan != 0, spec.Child("vlan"),
-		"the driver cannot confine a physical NIC to a VLAN: set it on the switch port")
-	forbid(class.Driver != "" && !isHardware, spec.Child("deviceClass", "driver"), "applies only to sriov and nic")
-	forbid(class.RDMA && !isHardware && !d.SharesParentRDMA(), spec.Child("deviceClass", "rdma"),
-		"needs sriov, nic, or a macvlan or ipvlan parent with rdma: true")
-	if s.Device.NodeSelector != nil {
-		errs = append(errs, s.Device.NodeSelector.validate(path.Child("nodeSelector"))...)
-	}
-	return append(errs, d.DeviceChoice.Validate(path)...)
-}
-
 // SharesParentRDMA reports whether claims may use the RDMA device of a parent.
 func (d *DeviceChoice) SharesParentRDMA() bool {
 	return d.Macvlan != nil && d.Macvlan.RDMA || d.IPvlan != nil && d.IPvlan.RDMA
 }
 
-// Validate returns one error for each invalid field of a choice that has its defaults.
+// Validate refuses fields that exclude each other. Only the CRD of networks has these rules, and not that of wishes.
 func (d *DeviceChoice) Validate(path *field.Path) (errs field.ErrorList) {
 	forbid := func(isWrong bool, path *field.Path, message string) {
 		if isWrong {
@@ -242,7 +215,7 @@ func (d *DeviceChoice) Validate(path *field.Path) (errs field.ErrorList) {
 	}
 	kind, _, nic := d.Kind()
 	isSet := []bool{d.Macvlan != nil, d.IPvlan != nil, d.Bridge != nil, d.SRIOV != nil, d.NIC != nil}
-	isHardware, own := d.SRIOV != nil || d.NIC != nil, path.Child(kind)
+	isHardware := d.SRIOV != nil || d.NIC != nil
 	forbid(len(slices.DeleteFunc(isSet, func(set bool) bool { return !set })) != 1, path,
 		"set only one of macvlan, ipvlan, bridge, sriov and nic")
 	forbid(d.Publish != "" && d.SRIOV == nil, path.Child("publish"), "applies only to sriov")
@@ -250,35 +223,8 @@ func (d *DeviceChoice) Validate(path *field.Path) (errs field.ErrorList) {
 	forbid(d.AllowSharedRDMA && !isHardware, path.Child("allowSharedRDMA"), "applies only to sriov and nic")
 	forbid(nic == DefaultParent && (isHardware || d.Bridge != nil), path,
 		"only macvlan and ipvlan can use the NIC of the default route: name an interface")
-	switch {
-	case d.Macvlan != nil:
-		errs = append(errs, validateParent(own, nic, d.Macvlan.Mode, d.Macvlan.Links, macvlanModes, map[string]bool{})...)
-	case d.IPvlan != nil:
-		errs = append(errs, validateParent(own, nic, d.IPvlan.Mode, d.IPvlan.Links, ipvlanModes, map[string]bool{})...)
-	case d.Bridge != nil:
-		errs = append(errs, validateParent(own, nic, "", d.Bridge.Links, nil, map[string]bool{})...)
-	case d.SRIOV != nil:
-		forbid(strings.Contains(nic, "#"), own.Child("ifName"), "must name a PF, without a list of VFs")
-		errs = append(errs, validatePFSettings(own, d.SRIOV.VfCount, d.SRIOV.MTU, d.SRIOV.Resize)...)
-	}
-	if isHardware {
-		errs = append(errs, altNameFormat.validate(own.Child("ifName"), nic)...)
-	}
-	errs = append(errs, validateLength(path.Child("otherIfNames"), len(d.OtherIfNames), maxOtherIfNames)...)
-	for i, name := range d.OtherIfNames {
-		at, format := path.Child("otherIfNames").Index(i), ifNameFormat
-		if isHardware {
-			format = altNameFormat
-		}
-		errs = append(errs, format.validate(at, name)...)
-		forbid(name == DefaultParent, at, "must name interfaces, and default is none")
-		forbid(strings.Contains(name, "#"), at, "must name a NIC, without a list of VFs")
-	}
-	if d.Publish != "" && !slices.Contains(publications, d.Publish) {
-		errs = append(errs, field.NotSupported(path.Child("publish"), d.Publish, publications))
-	}
-	if d.PodCapabilities != "" && !slices.Contains(podCapabilities, d.PodCapabilities) {
-		errs = append(errs, field.NotSupported(path.Child("podCapabilities"), d.PodCapabilities, podCapabilities))
-	}
-	return append(errs, domainFormat.validate(path.Child("pool"), d.PoolName())...)
+	forbid(d.SRIOV != nil && strings.Contains(nic, "#"), path.Child(kind, "ifName"), "must name a PF, without a list of VFs")
+	forbid(slices.Contains(d.OtherIfNames, DefaultParent), path.Child("otherIfNames"),
+		"must name interfaces, and default is none")
+	return errs
 }

@@ -17,20 +17,14 @@ const maxRailIfName = 12
 
 func (s *CiliumNetworkDriverNetworkSpec) validateRails(spec *field.Path) field.ErrorList {
 	path := spec.Child("rails")
-	errs := validateLength(path, len(s.Rails), maxPools)
-	if len(s.Rails) > 0 && len(s.Pools) > 0 {
-		errs = append(errs, field.Forbidden(spec.Child("pools"), "rails lists the pools already: remove pools"))
-	}
+	var errs field.ErrorList
 	for i := range s.Rails {
 		errs = append(errs, s.validateRail(path.Index(i), i)...)
 	}
 	for i, subnet := range s.Subnets {
-		at := spec.Child("subnets").Index(i).Child("pool")
-		switch {
-		case subnet.Pool != "" && !slices.ContainsFunc(s.Rails, func(r NetworkRail) bool { return r.Pool == subnet.Pool }):
-			errs = append(errs, field.Invalid(at, subnet.Pool, "the pool of a subnet must be listed in rails"))
-		case subnet.Pool == "" && subnet.PerNode != nil && len(s.Rails) > 0:
-			errs = append(errs, field.Required(at, "a perNode subnet belongs to one rail"))
+		if subnet.Pool == "" && subnet.PerNode != nil && len(s.Rails) > 0 {
+			errs = append(errs, field.Required(spec.Child("subnets").Index(i).Child("pool"),
+				"a perNode subnet belongs to one rail"))
 		}
 	}
 	if p := s.PolicyRouting; p != nil && p.Derive != nil && s.HasPerNodeSubnets() {
@@ -48,14 +42,11 @@ func (s *CiliumNetworkDriverNetworkSpec) validateRails(spec *field.Path) field.E
 
 func (s *CiliumNetworkDriverNetworkSpec) validateRail(path *field.Path, i int) field.ErrorList {
 	rail := s.Rails[i]
-	errs := domainFormat.validate(path.Child("pool"), rail.Pool)
-	errs = append(errs, validateRange(path.Child("vlan"), ptr.Deref(rail.Vlan, 0), 0, maxVLAN)...)
+	var errs field.ErrorList
 	if ptr.Deref(rail.Vlan, 1) == 0 && (s.VlanPriority > 0 || s.VlanProtocol == VlanProtocol8021ad) {
 		errs = append(errs, field.Invalid(path.Child("vlan"), 0, "vlanPriority and vlanProtocol require a VLAN"))
 	}
 	switch name := rail.IfName(); {
-	case slices.ContainsFunc(s.Rails[:i], func(r NetworkRail) bool { return r.Pool == rail.Pool }):
-		errs = append(errs, field.Duplicate(path, rail.Pool))
 	case slices.ContainsFunc(s.Rails[:i], func(r NetworkRail) bool { return r.IfName() == name }):
 		errs = append(errs, field.Duplicate(path.Child("podIfName"), name))
 	case len(name) > maxRailIfName || !isPodLinkName(name):
@@ -68,37 +59,19 @@ func (s *CiliumNetworkDriverNetworkSpec) validateRail(path *field.Path, i int) f
 	return errs
 }
 
+// validatePerNode checks that the offsets suit a prefix that is carved from the subnet.
 func (s *NetworkSubnet) validatePerNode(subnet *field.Path, cidr netip.Prefix) field.ErrorList {
-	if s.PerNode == nil {
+	if s.PerNode == nil || s.PerNode.PrefixLength == 0 {
 		return nil
 	}
-	path, length, longest := subnet.Child("perNode"), int(s.PerNode.PrefixLength), cidr.Addr().BitLen()-1
-	sources := []PrefixSource{PrefixCarved, PrefixListed, PrefixParent}
-	var err *field.Error
-	switch {
-	case !slices.Contains(sources, s.Source()):
-		err = field.NotSupported(path.Child("source"), s.Source(), sources)
-	case s.Gateway != "" || len(s.Ranges) > 0 || len(s.StaticRanges) > 0:
-		err = field.Forbidden(path, "excludes gateway, ranges and staticRanges: use gatewayOffset and exclude")
-	case (length != 0) != (s.Source() == PrefixCarved):
-		err = field.Invalid(path.Child("prefixLength"), length,
-			"is required with the source Carved, and not allowed with another")
-	case len(s.PerNode.ExcludeOffsets) > maxRanges:
-		err = field.TooMany(path.Child("excludeOffsets"), len(s.PerNode.ExcludeOffsets), maxRanges)
-	case slices.ContainsFunc(s.PerNode.ExcludeOffsets, func(r OffsetRange) bool { return r.From < 0 || r.From > r.To }):
-		err = field.Forbidden(path.Child("excludeOffsets"), "from must not be greater than to, or negative")
-	case length == 0:
-		return nil
-	case length < cidr.Bits() || length > longest:
-		err = field.Invalid(path.Child("prefixLength"), length,
-			"must be at least the subnet's prefix length, and at most 31 for IPv4")
-	default:
-		first := NodePrefix{CIDR: netip.PrefixFrom(cidr.Addr(), length).String()}
-		_, _, problem := (&NetworkSubnet{CIDR: s.CIDR, PerNode: s.PerNode}).ForPrefix(first)
-		if problem == nil {
-			return nil
-		}
-		err = field.Invalid(path, field.OmitValueType{}, fmt.Sprintf("prefix %s %v", first.CIDR, problem))
+	path, length := subnet.Child("perNode"), int(s.PerNode.PrefixLength)
+	if length < cidr.Bits() || length >= cidr.Addr().BitLen() {
+		return field.ErrorList{field.Invalid(path.Child("prefixLength"), length,
+			"must be at least the subnet's prefix length, and at most 31 for IPv4")}
 	}
-	return field.ErrorList{err}
+	first := NodePrefix{CIDR: netip.PrefixFrom(cidr.Addr(), length).String()}
+	if _, _, err := (&NetworkSubnet{CIDR: s.CIDR, PerNode: s.PerNode}).ForPrefix(first); err != nil {
+		return field.ErrorList{field.Invalid(path, field.OmitValueType{}, fmt.Sprintf("prefix %s %v", first.CIDR, err))}
+	}
+	return nil
 }

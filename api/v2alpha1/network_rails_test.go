@@ -32,9 +32,8 @@ func TestManySubnets(t *testing.T) {
 	}
 	_, network := decodeNetwork(t, "n", "subnets: ["+repeated(255, rack)+"{cidr: 10.0.7.0/25}]")
 	require.ErrorContains(t, network.Validate(), "it overlaps 10.0.7.0/24")
-	object, network := decodeNetwork(t, "n", "subnets: ["+repeated(256, rack)+"{cidr: 10.9.0.0/24}]")
+	object, _ := decodeNetwork(t, "n", "subnets: ["+repeated(256, rack)+"{cidr: 10.9.0.0/24}]")
 	require.ErrorContains(t, server.admit(t, object).ToAggregate(), "at most 256")
-	require.ErrorContains(t, network.Validate(), "at most 256")
 	_, network = decodeNetwork(t, "n", "subnets: ["+repeated(17, "{cidr: 10.%d.0.0/24, perNode: {source: Listed}}")+"]")
 	require.ErrorContains(t, network.Validate(), "would need 17 routes")
 }

@@ -3,13 +3,6 @@
 
 package v2alpha1
 
-import (
-	"math"
-
-	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/utils/ptr"
-)
-
 // NetworkTuning holds the settings that only a VF or a physical NIC can have. An unset field keeps the device's value.
 type NetworkTuning struct {
 	// rings is like ethtool -G. It needs a VF or a physical NIC, like the next four.
@@ -114,29 +107,4 @@ type NetworkCoalescing struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	TxFrames *int32 `json:"txFrames,omitempty"`
-}
-
-func (t NetworkTuning) validateTuning(path *field.Path) (errs field.ErrorList) {
-	atLeast := func(lowest int32, value *int32, name string, more ...string) {
-		errs = append(errs, validateRange(path.Child(name, more...), ptr.Deref(value, lowest), lowest, math.MaxInt32)...)
-	}
-	atLeast(1, t.Rings.Rx, "rings", "rx")
-	atLeast(1, t.Rings.Tx, "rings", "tx")
-	atLeast(0, t.Channels.Rx, "channels", "rx")
-	atLeast(0, t.Channels.Tx, "channels", "tx")
-	atLeast(0, t.Channels.Combined, "channels", "combined")
-	atLeast(0, t.NAPIDeferHardIRQs, "napiDeferHardIRQs")
-	atLeast(0, t.GROFlushTimeout, "groFlushTimeout")
-	delay := func(direction, adaptiveField string, adaptive *bool, usecs, frames *int32) {
-		atLeast(0, usecs, "coalescing", direction+"Usecs")
-		atLeast(0, frames, "coalescing", direction+"Frames")
-		if ptr.Deref(adaptive, false) && (usecs != nil || frames != nil) {
-			errs = append(errs, field.Forbidden(path.Child("coalescing", adaptiveField),
-				"the card then chooses the delay: remove the usecs and frames of this direction"))
-		}
-	}
-	c := t.Coalescing
-	delay("rx", "adaptiveRx", c.AdaptiveRx, c.RxUsecs, c.RxFrames)
-	delay("tx", "adaptiveTx", c.AdaptiveTx, c.TxUsecs, c.TxFrames)
-	return errs
 }

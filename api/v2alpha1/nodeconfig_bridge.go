@@ -3,11 +3,7 @@
 
 package v2alpha1
 
-import (
-	"cmp"
-
-	"k8s.io/apimachinery/pkg/util/validation/field"
-)
+import "cmp"
 
 // BridgeDeviceManagerConfig configures the manager of Linux bridges. Each pod gets a veth whose peer is a bridge port.
 type BridgeDeviceManagerConfig struct {
@@ -53,13 +49,4 @@ func (c *BridgeDeviceManagerConfig) setDefaults() {
 	for i := range c.Parents {
 		c.Parents[i].Links = cmp.Or(c.Parents[i].Links, defaultLinks)
 	}
-}
-
-func (c *BridgeDeviceManagerConfig) validate(path *field.Path) field.ErrorList {
-	path = path.Child("parents")
-	errs, seen := validateLength(path, len(c.Parents), maxParents), map[string]bool{}
-	for i, p := range c.Parents {
-		errs = append(errs, validateParent(path.Index(i), p.IfName, "", p.Links, nil, seen)...)
-	}
-	return errs
 }

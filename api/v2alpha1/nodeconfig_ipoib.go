@@ -3,11 +3,7 @@
 
 package v2alpha1
 
-import (
-	"cmp"
-
-	"k8s.io/apimachinery/pkg/util/validation/field"
-)
+import "cmp"
 
 // IPoIBDeviceManagerConfig configures the manager of IPoIB child interfaces. Each pod gets its own child of an
 // InfiniBand port, which stays on the host.
@@ -57,21 +53,9 @@ type IPoIBParent struct {
 	RDMA bool `json:"rdma,omitempty"`
 }
 
-// ipoibModes starts with the default.
-var ipoibModes = []string{"datagram", "connected"}
-
 func (c *IPoIBDeviceManagerConfig) setDefaults() {
 	for i := range c.Parents {
 		p := &c.Parents[i]
-		p.Mode, p.Links = cmp.Or(p.Mode, ipoibModes[0]), cmp.Or(p.Links, defaultLinks)
+		p.Mode, p.Links = cmp.Or(p.Mode, defaultIPoIBMode), cmp.Or(p.Links, defaultLinks)
 	}
-}
-
-func (c *IPoIBDeviceManagerConfig) validate(path *field.Path) field.ErrorList {
-	path = path.Child("parents")
-	errs, seen := validateLength(path, len(c.Parents), maxParents), map[string]bool{}
-	for i, p := range c.Parents {
-		errs = append(errs, validateParent(path.Index(i), p.IfName, p.Mode, p.Links, ipoibModes, seen)...)
-	}
-	return errs
 }

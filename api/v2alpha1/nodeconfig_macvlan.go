@@ -6,8 +6,6 @@ package v2alpha1
 import (
 	"cmp"
 	"slices"
-
-	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
 // DefaultParent is the name of a macvlan parent that stands for the NIC of each node's default route. The kernel gives
@@ -111,34 +109,9 @@ func (c *MacvlanDeviceManagerConfig) AllParents() []MacvlanParent {
 func (c *MacvlanDeviceManagerConfig) setDefaults() {
 	for i := range c.Parents {
 		p := &c.Parents[i]
-		p.Mode, p.Links = cmp.Or(p.Mode, macvlanModes[0]), cmp.Or(p.Links, defaultLinks)
+		p.Mode, p.Links = cmp.Or(p.Mode, defaultMacvlanMode), cmp.Or(p.Links, defaultLinks)
 	}
 	for i := range c.Ifaces {
-		c.Ifaces[i].Mode = cmp.Or(c.Ifaces[i].Mode, macvlanModes[0])
+		c.Ifaces[i].Mode = cmp.Or(c.Ifaces[i].Mode, defaultMacvlanMode)
 	}
-}
-
-// validate adds the names of all parents to seen.
-func (c *MacvlanDeviceManagerConfig) validate(path *field.Path, seen map[string]bool) field.ErrorList {
-	parents, ifaces := path.Child("parents"), path.Child("ifaces")
-	errs := validateLength(parents, len(c.Parents), maxParents)
-	for i, p := range c.Parents {
-		errs = append(errs, validateParent(parents.Index(i), p.IfName, p.Mode, p.Links, macvlanModes, seen)...)
-	}
-	errs = append(errs, validateLength(ifaces, len(c.Ifaces), maxParents)...)
-	for i, p := range c.Ifaces {
-		name := ifaces.Index(i).Child("parentIfName")
-		errs = append(errs, ifNameFormat.validate(name, p.ParentIfName)...)
-		if slices.ContainsFunc(c.Parents, func(other MacvlanParent) bool { return other.IfName == p.ParentIfName }) {
-			errs = append(errs, field.Invalid(name, p.ParentIfName, "an interface cannot be in both parents and ifaces"))
-		} else if seen[p.ParentIfName] {
-			errs = append(errs, field.Duplicate(name, p.ParentIfName))
-		}
-		seen[p.ParentIfName] = true
-		if !slices.Contains(macvlanModes, p.Mode) {
-			errs = append(errs, field.NotSupported(ifaces.Index(i).Child("mode"), p.Mode, macvlanModes))
-		}
-		errs = append(errs, validateRange(ifaces.Index(i).Child("count"), p.Count, 0, maxLinks)...)
-	}
-	return errs
 }

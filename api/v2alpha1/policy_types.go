@@ -3,13 +3,7 @@
 
 package v2alpha1
 
-import (
-	"regexp"
-	"slices"
-
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/validation/field"
-)
+import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 // Modes of policy enforcement.
 const (
@@ -40,26 +34,6 @@ type PolicyEnforcement struct {
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:Pattern=`^[-a-z0-9]{1,63}/[-.a-z0-9]{1,253}$`
 	Attachments []string `json:"attachments,omitempty"`
-}
-
-var attachmentPattern = regexp.MustCompile(`^[-a-z0-9]{1,63}/[-.a-z0-9]{1,253}$`)
-
-func (p *PolicyEnforcement) validate(path *field.Path) field.ErrorList {
-	if p == nil {
-		return nil
-	}
-	errs := validateSet(path.Child("attachments"), p.Attachments, MaxPolicyAttachments, validateAttachment)
-	if modes := []string{PolicyBestEffort, PolicyStrict}; p.Mode != "" && !slices.Contains(modes, p.Mode) {
-		errs = append(errs, field.NotSupported(path.Child("mode"), p.Mode, modes))
-	}
-	return errs
-}
-
-func validateAttachment(path *field.Path, name string) field.ErrorList {
-	if attachmentPattern.MatchString(name) {
-		return nil
-	}
-	return field.ErrorList{field.Invalid(path, name, "must have the form namespace/name")}
 }
 
 // +kubebuilder:object:root=true

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
-	"slices"
 	"strings"
 	"testing"
 
@@ -30,6 +29,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/crds"
+	"github.com/cilium/networkdriver/api/crdvalidation"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/api/v2alpha1/internal/speccases"
 )
@@ -73,8 +73,8 @@ func (s *server) admit(t *testing.T, object map[string]any) field.ErrorList {
 	return errs
 }
 
-// TestValidate checks that the schema and Validate agree on every case, for node configs and cluster configs, and that
-// both name the invalid field.
+// TestValidate checks that the schema and package crdvalidation agree on every case, and name the invalid field.
+// Validate, which checks less, must never name another field.
 func TestValidate(t *testing.T) {
 	nodeConfigs := newServer(t, v2alpha1.NodeConfigKind)
 	clusterConfigs := newServer(t, v2alpha1.ClusterConfigKind)
@@ -89,7 +89,9 @@ func TestValidate(t *testing.T) {
 				}
 				config := &v2alpha1.CiliumNetworkDriverNodeConfig{}
 				convert(t, object, config)
-				requireRefused(t, fieldErrors(t, config.Validate()), "spec", test.Field)
+				if errs := fieldErrors(t, config.Validate()); len(errs) > 0 {
+					requireRefused(t, errs, "spec", test.Field)
+				}
 			})
 			if test.NodeName != "" {
 				return // The name matters only for node configs.
@@ -102,13 +104,13 @@ func TestValidate(t *testing.T) {
 				}
 				config := &v2alpha1.CiliumNetworkDriverClusterConfig{}
 				convert(t, object, config)
-				requireRefused(t, fieldErrors(t, config.Validate()), "spec.spec", test.Field)
+				requireRefused(t, fieldErrors(t, crdvalidation.ClusterConfig(config)), "spec.spec", test.Field)
 			})
 		})
 	}
 }
 
-// TestValidateNetwork checks that the schema and Validate agree on networks.
+// TestValidateNetwork checks that the schema and package crdvalidation agree on networks.
 func TestValidateNetwork(t *testing.T) {
 	server := newServer(t, v2alpha1.NetworkKind)
 	for _, test := range speccases.Networks {
@@ -124,7 +126,10 @@ func TestValidateNetwork(t *testing.T) {
 			}
 			network := &v2alpha1.CiliumNetworkDriverNetwork{}
 			convert(t, object, network)
-			requireRefused(t, fieldErrors(t, network.Validate()), "", test.Field)
+			if test.GoOnly {
+				requireRefused(t, fieldErrors(t, network.Validate()), "", test.Field)
+			}
+			requireRefused(t, fieldErrors(t, crdvalidation.Network(network)), "", test.Field)
 		})
 	}
 }
@@ -233,69 +238,7 @@ func requireRulesCompile(t *testing.T, env *environment.EnvSet, s *schema.Struct
 	}
 }
 
-// TestMessages checks that Validate uses the same messages as the CEL rules.
-func TestMessages(t *testing.T) {
-	var said []string
-	for _, test := range speccases.All {
-		if test.SchemaOnly {
-			continue
-		}
-		config := &v2alpha1.CiliumNetworkDriverNodeConfig{}
-		convert(t, decode(t, v2alpha1.NodeConfigKind, test.Node(), test.YAML, "spec"), config)
-		for _, err := range fieldErrors(t, config.Validate()) {
-			said = append(said, err.Detail)
-		}
-	}
-	for _, test := range speccases.Selectors {
-		if test.SchemaOnly {
-			continue
-		}
-		config := &v2alpha1.CiliumNetworkDriverClusterConfig{}
-		convert(t, withSelector(t, test), config)
-		config.Spec.Spec.Default()
-		if err := config.Validate(); err != nil {
-			for _, err := range fieldErrors(t, err) {
-				said = append(said, err.Detail)
-			}
-		}
-	}
-	for _, test := range speccases.Networks {
-		if test.SchemaOnly {
-			continue
-		}
-		network := &v2alpha1.CiliumNetworkDriverNetwork{}
-		convert(t, decode(t, v2alpha1.NetworkKind, test.Node(), test.YAML, "spec"), network)
-		for _, err := range fieldErrors(t, network.Validate()) {
-			said = append(said, err.Detail)
-		}
-	}
-	for _, kind := range []string{v2alpha1.NodeConfigKind, v2alpha1.ClusterConfigKind, v2alpha1.NetworkKind} {
-		messages := ruleMessages(newServer(t, kind).structural)
-		require.NotEmpty(t, messages)
-		for _, message := range messages {
-			require.True(t, slices.ContainsFunc(said, func(detail string) bool { return strings.HasPrefix(detail, message) }),
-				"no case makes Validate return %q", message)
-		}
-	}
-}
-
-func ruleMessages(s *schema.Structural) []string {
-	var messages []string
-	for _, rule := range s.XValidations {
-		if rule.OptionalOldSelf == nil { // Such a rule spares stored objects, so Validate must not have it.
-			messages = append(messages, rule.Message)
-		}
-	}
-	if s.Items != nil {
-		messages = append(messages, ruleMessages(s.Items)...)
-	}
-	for _, property := range s.Properties {
-		messages = append(messages, ruleMessages(&property)...)
-	}
-	return messages
-}
-
-// TestValidateSelector checks that the schema and Validate agree on node
+// TestValidateSelector checks that the schema and package crdvalidation agree on node
 // selectors too.
 func TestValidateSelector(t *testing.T) {
 	server := newServer(t, v2alpha1.ClusterConfigKind)
@@ -308,7 +251,7 @@ func TestValidateSelector(t *testing.T) {
 			}
 			config := &v2alpha1.CiliumNetworkDriverClusterConfig{}
 			convert(t, object, config)
-			requireRefused(t, fieldErrors(t, config.Validate()), "spec.nodeSelector", test.Field)
+			requireRefused(t, fieldErrors(t, crdvalidation.ClusterConfig(config)), "spec.nodeSelector", test.Field)
 			if test.Field == "" {
 				_, err := metav1.LabelSelectorAsSelector(config.Spec.NodeSelector.AsLabelSelector())
 				require.NoError(t, err)

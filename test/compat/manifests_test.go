@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
 
+	"github.com/cilium/networkdriver/api/crdvalidation"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -65,6 +66,9 @@ func newAcceptor(t *testing.T) func(manifest string) error {
 			o.Spec.Default()
 		case *v2alpha1.CiliumNetworkDriverClusterConfig:
 			o.Spec.Spec.Default()
+			return crdvalidation.ClusterConfig(o)
+		case *v2alpha1.CiliumNetworkDriverNetwork:
+			return crdvalidation.Network(o)
 		}
 		if o, hasRules := object.(interface{ Validate() error }); hasRules {
 			return o.Validate()

@@ -234,7 +234,7 @@ func laterVersion(ctx context.Context, b *bench, _ int) error {
 	if err != nil {
 		return err
 	}
-	const now, later = `"version":([0-9])\b`, `"version":100([0-9])\b`
+	const now, later = `"version":([0-9]{1,2})\b`, `"version":100([0-9]{1,2})\b`
 	to := map[string]string{now: `"version":100$1`, later: `"version":$1`}
 	version := func(from string) error {
 		if _, err := b.node.Run(ctx, fmt.Sprintf(`sed -E -i 's/%s/%s/' %s/*.json`, from,

@@ -11,6 +11,7 @@ import (
 
 	"go4.org/netipx"
 
+	"github.com/cilium/networkdriver/api/crdvalidation"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
@@ -40,7 +41,7 @@ func (a *attachment) choosesMAC() bool { return a.parameters.MAC != "" || a.offe
 func (a *attachment) hasVRF() bool { return a.spec.Interface != nil && a.spec.Interface.VRF != nil }
 
 // completeAddressing puts the subnets and routes into the spec or the parameters, and validates the spec.
-func (a *attachment) completeAddressing(inUse []netip.Addr) {
+func (a *attachment) completeAddressing(inUse []netip.Addr, isLive bool) {
 	if a.parameters.RDMA {
 		a.dropBandwidth(bypassesLimit)
 	}
@@ -52,7 +53,11 @@ func (a *attachment) completeAddressing(inUse []netip.Addr) {
 		a.spec.Subnets = append(a.spec.Subnets, a.networkSubnet(s, inUse))
 	}
 	a.placeRoutes()
-	if err := (&v2alpha1.CiliumNetworkDriverNetwork{Spec: a.spec}).Validate(); err != nil {
+	validate := crdvalidation.Network
+	if isLive {
+		validate = validateLive
+	}
+	if err := validate(&v2alpha1.CiliumNetworkDriverNetwork{Spec: a.spec}); err != nil {
 		a.source.failf("its network would be invalid: %v", err)
 	}
 	if a.spec.MTU != 0 && a.spec.MTU < 1280 &&

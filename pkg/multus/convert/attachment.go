@@ -148,7 +148,7 @@ func (c *converter) completeAttachments() []*attachment {
 		} else if host := c.hostOf(a); host != nil {
 			a.adaptTo(c.resources[host.resourceKey])
 		}
-		a.completeAddressing(c.inUse)
+		a.completeAddressing(c.inUse, c.isLive)
 	}
 	dropUnequalBandwidths(all)
 	checkBothVLANForms(all)

@@ -21,6 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"sigs.k8s.io/yaml"
 
+	"github.com/cilium/networkdriver/api/crdvalidation"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/multus/manifest"
 	"github.com/cilium/networkdriver/pkg/ndev/dryrun"
@@ -82,7 +83,7 @@ func requireValid(t *testing.T, result Result) {
 		require.NoError(t, validate(&config))
 	}
 	for _, network := range objectsOf[v2alpha1.CiliumNetworkDriverNetwork](t, result, v2alpha1.NetworkKind) {
-		require.NoError(t, network.Validate())
+		require.NoError(t, crdvalidation.Network(&network))
 	}
 	for _, template := range objectsOf[resourceapi.ResourceClaimTemplate](t, result, "ResourceClaimTemplate") {
 		for _, request := range template.Spec.Spec.Devices.Requests {

@@ -61,6 +61,7 @@ func newDefinition(
 	nad manifest.Object, classes []resourceapi.DeviceClass, options Options, sharesSubnets bool,
 ) (*Definition, error) {
 	c := newConverter(options)
+	c.isLive = true
 	root := c.newSource("").open("", nad.Content, false)
 	root.ignore("apiVersion", "kind", "metadata", "status")
 	c.readDefinition(root, c.nameOf(nad))

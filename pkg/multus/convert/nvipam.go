@@ -35,7 +35,7 @@ func (c *converter) unusedNVPools() (attachments []*attachment) {
 		}
 		a := &attachment{source: pool.source, name: types.NamespacedName{Name: name.name}, addressing: pool.addressing}
 		a.ipam, a.spec.NamespaceSelector = ipamNVIDIA, &v2alpha1.LabelSelector{}
-		a.completeAddressing(c.inUse)
+		a.completeAddressing(c.inUse, c.isLive)
 		if len(c.attachments) > 0 || c.NamespaceIsolation || len(a.cni.Routes) > 0 {
 			// A network for all pools could conflict with the others.
 			a.source.failf("no network of the input names this pool; include the one that does, or leave the pool out")

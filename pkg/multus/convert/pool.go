@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/cilium/networkdriver/api/crdvalidation"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
@@ -80,6 +81,9 @@ func (c *converter) addPools(pools ...*pool) {
 		if c.definedBy[p.resourceKey] != nil && len(validation.IsQualifiedName(p.resourceKey)) > 0 {
 			p.source.failf("%.64q is not the name of an extended resource", p.resourceKey)
 		}
+		if c.isLive {
+			continue
+		}
 		alone := c.newClusterConfig(nodeGroup{equal: p.nodes})
 		p.addTo(&alone.Spec.Spec, "pool")
 		if err := validate(alone); err != nil {
@@ -98,7 +102,7 @@ func (c *converter) addPools(pools ...*pool) {
 func validate(config *v2alpha1.CiliumNetworkDriverClusterConfig) error {
 	config = config.DeepCopy()
 	config.Spec.Spec.Default()
-	return config.Validate()
+	return crdvalidation.ClusterConfig(config)
 }
 
 // addTo adds the pool to a node's configuration, and enables its device managers.

@@ -23,6 +23,7 @@ import (
 	"k8s.io/apimachinery/pkg/selection"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/cilium/networkdriver/api/crdvalidation"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
@@ -91,7 +92,7 @@ func (r Request) network() (*network, error) {
 		spec.DeviceClass.Driver = v2alpha1.DriverVFIO
 	}
 	n := blueprint.Network(r.Name, spec)
-	if err := n.Validate(); err != nil {
+	if err := crdvalidation.Network(n); err != nil {
 		return nil, fmt.Errorf("the network would be invalid: %s", flagsOfFields.Replace(err.Error()))
 	}
 	return n, nil

@@ -24,6 +24,7 @@ import (
 	"k8s.io/client-go/util/retry"
 	"k8s.io/utils/ptr"
 
+	"github.com/cilium/networkdriver/api/crdvalidation"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/ownership"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
@@ -131,7 +132,7 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 	if err := checkLasts(current, before.Spec, after.Spec); err != nil {
 		return nil, err
 	}
-	if err := after.Validate(); err != nil {
+	if err := crdvalidation.Network(after); err != nil {
 		return nil, fmt.Errorf("the network would be invalid: %w", err)
 	}
 	moves := before.Spec.Vlan != after.Spec.Vlan

@@ -20,6 +20,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 
+	"github.com/cilium/networkdriver/api/crdvalidation"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
@@ -82,7 +83,8 @@ func check(spec, patch []byte) error {
 			return fmt.Errorf("deviceManagerConfigs.%s is not enabled; set enabled: true, or remove that section", name)
 		}
 	}
-	return result.Validate()
+	config := &v2alpha1.CiliumNetworkDriverClusterConfig{Spec: v2alpha1.CiliumNetworkDriverClusterConfigSpec{Spec: *result}}
+	return crdvalidation.ClusterConfig(config)
 }
 
 // overridden returns the path of a value that was set and has changed, or "".

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/api/crdvalidation"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
@@ -32,6 +33,7 @@ func TestEveryFieldIsValidated(t *testing.T) {
 		spec := v2alpha1.CiliumNetworkDriverNodeConfigSpec{
 			Pools: []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{PoolName: "a", Filter: field.Only("x", "x")}},
 		}
-		assert.ErrorContains(t, spec.Validate(), "filter."+field.Name+"[", "validate it in api/v2alpha1/validation.go")
+		config := &v2alpha1.CiliumNetworkDriverClusterConfig{Spec: v2alpha1.CiliumNetworkDriverClusterConfigSpec{Spec: spec}}
+		assert.ErrorContains(t, crdvalidation.ClusterConfig(config), "filter."+field.Name+"[", "make it a set in the CRD")
 	}
 }
