@@ -1,9 +1,10 @@
-{{- /* The page: a section for each kind, with a table for its spec and one for its status. */ -}}
+{{- /* The page: a section for each kind, with a table for its spec if users write it. */ -}}
 {{- define "gvList" -}}
 # API
 
-This page lists every field of the custom resources. `make generate` builds it from `api/v2alpha1`, and `kubectl explain`
-shows the same descriptions.
+This page lists every field that you write in the custom resources. `make generate` builds it from `api/v2alpha1`.
+`kubectl explain` also describes what only the driver writes, as in `kubectl explain ndnc.status` or
+`kubectl explain ndaddr.spec`.
 
 The API server refuses an invalid value, with a message that names the field and the full rule. A PCI
 identifier is written as 8086 or 0x8086, and a PCI address as 0000:03:00.1 or 03:00.1. For the fields that only the
@@ -19,22 +20,20 @@ driver writes, the limits are in `api/crds`.
 `apiVersion: {{ .version }}`, {{ lower $resource.Scope }}-scoped, short name `{{ join "`, `" $resource.ShortName }}`.
 
 {{ .type.Doc | replace "<" "&lt;" }}
-{{ range index .type.Markers "kubebuilder:validation:XValidation" }}
+{{ if not (regexMatch "(Address|GUIDBlock|PeerSet)$" $kind) }}{{ range index .type.Markers "kubebuilder:validation:XValidation" }}
 Validation: {{ .Message | replace "<" "&lt;" }}.
-{{ end }}{{ range .type.Members }}{{ if has .Name (list "spec" "status") }}
-{{- $byUser := and (eq .Name "spec") (not (regexMatch "(Address|GUIDBlock|PeerSet)$" $kind)) }}
-### {{ $kind }} {{ .Name }}
+{{ end }}{{ range .type.Members }}{{ if eq .Name "spec" }}
+### {{ $kind }} spec
 
-| Field | Type |{{ if $byUser }} Default | Allowed |{{ end }} Meaning |
-|---|---|{{ if $byUser }}---|---|{{ end }}---|
-{{ template "rows" dict "byUser" $byUser "path" "" "members" .Type.Members }}{{ end }}{{ end }}
+| Field | Type | Default | Allowed | Meaning |
+|---|---|---|---|---|
+{{ template "rows" dict "path" "" "members" .Type.Members }}{{ end }}{{ end }}{{ end }}
 {{- end -}}
 
 {{- /* One row for each field, followed by rows for the fields of its type. Types that are documented elsewhere on the
        page or by Kubernetes get a link instead. */ -}}
 {{- define "rows" -}}
 {{- $path := .path -}}
-{{- $byUser := .byUser -}}
 {{- range .members -}}
 {{- $rendered := markdownRenderType .Type -}}
 {{- $array := ternary "[]" "" (hasSuffix " array" $rendered) -}}
@@ -45,14 +44,13 @@ Validation: {{ .Message | replace "<" "&lt;" }}.
 {{- if hasPrefix "object (keys:" $rendered }}map[string]string
 {{- else if not $ours }}{{ regexReplaceAll `^\[(\w+)\].*` (trimSuffix " array" $rendered) "${1}" }}
 {{- else if ne $kind .Type.Name }}[NodeConfig spec](#{{ lower $kind }}-spec)
-{{- else if eq .Name "namespaceSelector" }}[label selector](#ciliumnetworkdriverclusterconfig-spec)
+{{- else if or (eq .Name "namespaceSelector") (and (eq .Name "nodeSelector") (eq $path "device.")) }}[label selector](#ciliumnetworkdriverclusterconfig-spec)
 {{- else if and (eq $path "device.") (has .Name (list "macvlan" "ipvlan" "bridge" "sriov")) }}[an entry of the NodeConfig](#ciliumnetworkdrivernodeconfig-spec)
 {{- else if has .Type.Name (list "Sysctls" "Features") }}map
 {{- else if eq .Type.Name "AddressRange" }}{`from`, `to`}
-{{- else if and (not $byUser) (has .Name (list "claim" "pod")) .Type.Members }}{`name`, `uid`}
 {{- else if not .Type.Members }}string
-{{- else }}object{{ $expand = true }}{{ end }} |{{ if $byUser }} {{ template "default" . }} | {{ template "allowed" .Markers }} |{{ end }} {{ template "meaning" . }} |
-{{ if $expand }}{{ template "rows" dict "byUser" $byUser "path" (print $path .Name $array ".") "members" .Type.Members }}{{ end }}
+{{- else }}object{{ $expand = true }}{{ end }} | {{ template "default" . }} | {{ template "allowed" .Markers }} | {{ template "meaning" . }} |
+{{ if $expand }}{{ template "rows" dict "path" (print $path .Name $array ".") "members" .Type.Members }}{{ end }}
 {{- end -}}
 {{- end -}}
 
