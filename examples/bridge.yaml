@@ -1,104 +1,45 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Adapt: the node's name (node1).
+# Adapt: the VLAN and the subnet.
 #
-# Two pods in VLAN 10 of a bridge that the agent creates.
+# Two pods in VLAN 10 of a bridge that the agent creates. Such a bridge has no uplink, so the pods must share a node.
 apiVersion: cilium.io/v2alpha1
-kind: CiliumNetworkDriverNodeConfig
+kind: CiliumNetworkDriverNetwork
 metadata:
-  name: node1
+  name: private
 spec:
-  deviceManagerConfigs:
-    bridge:
-      enabled: true
-      parents:
-      - ifName: br-pods
-        create: true
-  pools:
-  - name: bridged
-    filter:
-      deviceManagers: [bridge]
+  namespaceSelector:
+    matchLabels: {kubernetes.io/metadata.name: default}
+  device: {bridge: {ifName: br-pods, create: true}}
+  deviceClass: {}
+  vlan: 10
+  subnets: [{cidr: 10.77.13.0/24}]
 ---
-apiVersion: resource.k8s.io/v1
-kind: DeviceClass
+apiVersion: apps/v1
+kind: Deployment
 metadata:
-  name: bridged.networkdriver.cilium.io
+  name: bridged
 spec:
-  selectors:
-  - cel:
-      expression: >-
-        device.driver == "networkdriver.cilium.io" &&
-        device.attributes["networkdriver.cilium.io"].pool == "bridged"
----
-apiVersion: resource.k8s.io/v1
-kind: ResourceClaimTemplate
-metadata:
-  name: bridged1
-spec:
-  spec:
-    devices:
-      requests:
-      - name: net
-        exactly:
-          deviceClassName: bridged.networkdriver.cilium.io
-          allocationMode: ExactCount
-          count: 1
-      config:
-      - opaque:
-          driver: networkdriver.cilium.io
-          parameters: {podIfName: net1, vlan: 10, addresses: [10.77.12.1/24], bridgePort: {spoofCheck: true}}
----
-apiVersion: v1
-kind: Pod
-metadata:
-  name: bridged1
-spec:
-  terminationGracePeriodSeconds: 1
-  resourceClaims:
-  - name: net
-    resourceClaimTemplateName: bridged1
-  containers:
-  - name: app
-    image: docker.io/library/busybox:1.37
-    imagePullPolicy: IfNotPresent
-    command: [sleep, "1000000"]
-    resources:
-      claims:
-      - name: net
----
-apiVersion: resource.k8s.io/v1
-kind: ResourceClaimTemplate
-metadata:
-  name: bridged2
-spec:
-  spec:
-    devices:
-      requests:
-      - name: net
-        exactly:
-          deviceClassName: bridged.networkdriver.cilium.io
-          allocationMode: ExactCount
-          count: 1
-      config:
-      - opaque:
-          driver: networkdriver.cilium.io
-          parameters: {podIfName: net1, vlan: 10, addresses: [10.77.12.2/24], bridgePort: {spoofCheck: true}}
----
-apiVersion: v1
-kind: Pod
-metadata:
-  name: bridged2
-spec:
-  terminationGracePeriodSeconds: 1
-  resourceClaims:
-  - name: net
-    resourceClaimTemplateName: bridged2
-  containers:
-  - name: app
-    image: docker.io/library/busybox:1.37
-    imagePullPolicy: IfNotPresent
-    command: [sleep, "1000000"]
-    resources:
-      claims:
-      - name: net
+  replicas: 2
+  selector:
+    matchLabels: {app: bridged}
+  template:
+    metadata:
+      labels: {app: bridged}
+    spec:
+      terminationGracePeriodSeconds: 1
+      affinity:
+        podAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - topologyKey: kubernetes.io/hostname
+            labelSelector:
+              matchLabels: {app: bridged}
+      resourceClaims:
+      - {name: net, resourceClaimTemplateName: private}
+      containers:
+      - name: app
+        image: docker.io/library/busybox:1.37
+        command: [sleep, "1000000"]
+        resources:
+          claims: [{name: net}]

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Adapt: the VLAN, the subnet and its gateway. Set the Helm value clusterCIDRs first.
+# Adapt: the NIC (ens1f0), the VLAN, the subnet and its gateway. Set the Helm value clusterCIDRs first.
 #
 # Pods reach everything outside the cluster through their VF.
 apiVersion: cilium.io/v2alpha1
@@ -10,7 +10,7 @@ metadata:
   name: egress
 spec:
   namespaceSelector: {}
-  pools: [sriov-pool]
+  device: {sriov: {ifName: ens1f0}}
   deviceClass: {podIfName: net1}
   vlan: 1012
   subnets:

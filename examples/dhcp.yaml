@@ -10,6 +10,6 @@ metadata:
   name: leased
 spec:
   namespaceSelector: {}
-  pools: [sriov-pool]
+  pools: [sriov-pool]   # without that pool, write device: {sriov: {ifName: ens1f0, vfCount: 4}} instead
   deviceClass: {podIfName: net1}
   dhcp: {useRoutes: true}

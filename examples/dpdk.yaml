@@ -11,7 +11,7 @@ metadata:
   name: userplane
 spec:
   namespaceSelector: {}
-  pools: [sriov-pool]
+  pools: [sriov-pool]   # without that pool, write device: {sriov: {ifName: ens1f0, vfCount: 4}} instead
   deviceClass: {driver: vfio-pci}
   vlan: 200
   subnets: [{cidr: 10.20.0.0/24}]

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Adapt: the VLAN and the subnet.
+# Adapt: the NIC (ens1f0), the VLAN and the subnet.
 #
 # A network that tunes its interfaces and puts them into a VRF, and a claim that adds its own settings.
 apiVersion: cilium.io/v2alpha1
@@ -10,7 +10,7 @@ metadata:
   name: tuned
 spec:
   namespaceSelector: {}
-  pools: [sriov-pool]
+  device: {sriov: {ifName: ens1f0}}
   deviceClass: {}
   vlan: 1011
   subnets:

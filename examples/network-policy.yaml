@@ -10,7 +10,7 @@ metadata:
   name: guarded
 spec:
   namespaceSelector: {}
-  pools: [sriov-pool]
+  pools: [sriov-pool]   # without that pool, write device: {sriov: {ifName: ens1f0, vfCount: 4}} instead
   deviceClass: {}
   vlan: 1051
   subnets:

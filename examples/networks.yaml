@@ -11,7 +11,7 @@ metadata:
   name: san
 spec:
   namespaceSelector: {}
-  pools: [sriov-pool]
+  pools: [sriov-pool]   # without that pool, write device: {sriov: {ifName: ens1f0, vfCount: 4}} instead
   deviceClass: {podIfName: sriov0}
   vlan: 1001
   subnets:

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Adapt: the VLAN and subnet. The PF's entry in the config needs mtu: 9000.
+# Adapt: the NIC (ens1f0), the VLAN and the subnet. The agent raises the PF's MTU once no pod uses the PF.
 #
 # A storage network with jumbo frames, and a pod with two VFs in the same subnet. Each VF has its own routing table and
 # answers ARP only for its own address, so replies leave through the interface that received the request.
@@ -11,7 +11,7 @@ metadata:
   name: jumbo-storage
 spec:
   namespaceSelector: {}
-  pools: [sriov-pool]
+  device: {sriov: {ifName: ens1f0}}
   deviceClass: {}
   vlan: 1100
   mtu: 9000

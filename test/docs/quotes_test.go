@@ -207,8 +207,7 @@ func (v *vocabulary) checkSpan(span string, forContributors bool) error {
 // checkPage returns one error for each quotation of a page that the code lacks. A page marks a message of the product
 // with quotation marks around the code span.
 func (v *vocabulary) checkPage(p page) []error {
-	forContributors := p.file == "CONTRIBUTING.md" || p.file == "Documentation/reference/go-api.md" ||
-		strings.HasPrefix(p.file, "Documentation/contributing/")
+	forContributors := p.file == "CONTRIBUTING.md" || strings.HasPrefix(p.file, "Documentation/contributing/")
 	var errs []error
 	report := func(line int, err error) {
 		if err != nil {
