@@ -23,7 +23,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/bugreport"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/k8s/client/hostapi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
@@ -109,7 +109,7 @@ func statusCommand(program func() debug.Client) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, end := program(), time.Now().Add(wait)
 			status, err := client.Status(cmd.Context())
-			for (err != nil || !status.Ready) && time.Now().Before(end) && pause.For(cmd.Context(), statusInterval) {
+			for (err != nil || !status.Ready) && time.Now().Before(end) && concurrency.Sleep(cmd.Context(), statusInterval) {
 				status, err = client.Status(cmd.Context())
 			}
 			if err != nil {

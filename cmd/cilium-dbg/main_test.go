@@ -29,7 +29,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/health"
-	"github.com/cilium/networkdriver/pkg/logging/lastlog"
+	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
@@ -57,11 +57,11 @@ func (d device) Merge(types.Device) types.Device                                
 func startAgent(t *testing.T, socket string, more ...cell.Cell) *health.Checks {
 	t.Helper()
 	var checks *health.Checks
-	lines := lastlog.New()
+	lines := logging.NewRing()
 	_, err := lines.Write([]byte("level=INFO msg=Starting\n"))
 	require.NoError(t, err)
 	h := hive.New(statedb.Cell, health.Cell, debugapi.Cell, withChecks(&checker{}), cell.Group(more...),
-		cell.Provide(func() *lastlog.Ring { return lines }),
+		cell.Provide(func() *logging.Ring { return lines }),
 		cell.Provide(tables.NewDeviceTable, tables.NewAllocationTable, tables.NewHealthTable, inventory.NewReportTable, tables.NewPoolTable),
 		cell.Invoke(func(c *health.Checks, db *statedb.DB, devices statedb.RWTable[*tables.DRADevice],
 			allocations statedb.RWTable[*tables.DRAAllocation], faults statedb.RWTable[*tables.DeviceHealth],

@@ -11,7 +11,7 @@ import (
 	"os"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/gatehook"
-	"github.com/cilium/networkdriver/pkg/problem/gaterefusal"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 func main() {
@@ -21,6 +21,6 @@ func main() {
 	}
 	if err := gatehook.Run(os.Stdin, os.Args[1], os.Args[2:]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
-		os.Exit(int(gaterefusal.Of(err)))
+		os.Exit(int(problem.GateCodeOf(err)))
 	}
 }

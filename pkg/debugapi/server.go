@@ -32,7 +32,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/httpserver"
 	"github.com/cilium/networkdriver/pkg/httpserver/localsocket"
-	"github.com/cilium/networkdriver/pkg/logging/lastlog"
+	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/version"
 )
 
@@ -71,7 +71,7 @@ type Params struct {
 	Checks   *health.Checks
 	Settings cell.AllSettings
 	// LastLog holds the most recent log lines. It is nil if the program does not retain any.
-	LastLog *lastlog.Ring `optional:"true"`
+	LastLog *logging.Ring `optional:"true"`
 	Agent   *AgentRoutes
 }
 

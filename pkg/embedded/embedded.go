@@ -31,7 +31,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/k8s/client/hostapi"
-	"github.com/cilium/networkdriver/pkg/logging/lastlog"
+	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -112,7 +112,7 @@ func (d Driver) newHive(dependencies ...any) (*hive.Hive, *pflag.FlagSet) {
 }
 
 func (d Driver) start(host Host, imports Imports) {
-	lines := lastlog.New()
+	lines := logging.NewRing()
 	log := slog.New(slog.NewMultiHandler((*slog.Logger)(host.Logger).Handler(), slog.NewTextHandler(lines, nil)))
 	s := newSupervisor(log.With("module", "network-driver"))
 	panics.Intercept(s.panicked)

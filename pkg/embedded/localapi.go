@@ -12,12 +12,12 @@ import (
 	"github.com/cilium/hive/cell"
 	"github.com/cilium/statedb"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/httpserver/localsocket"
-	"github.com/cilium/networkdriver/pkg/logging/lastlog"
+	"github.com/cilium/networkdriver/pkg/logging"
 )
 
 const listenInterval, headerTimeout = 5 * time.Second, 5 * time.Second
@@ -29,7 +29,7 @@ type localAPI struct {
 	tables   []string
 	settings map[string]string
 	checks   *health.Checks
-	lines    *lastlog.Ring
+	lines    *logging.Ring
 	agent    *debugapi.AgentRoutes
 }
 
@@ -41,7 +41,7 @@ func (a localAPI) serve(ctx context.Context, module cell.Health) error {
 	server := &http.Server{Handler: a.handler(), ReadHeaderTimeout: headerTimeout}
 	defer server.Close()
 	defer context.AfterFunc(ctx, panics.Guard(func() { server.Close() }))()
-	for ok := true; ok; ok = pause.For(ctx, listenInterval) {
+	for ok := true; ok; ok = concurrency.Sleep(ctx, listenInterval) {
 		listener, err := localsocket.Listen(ctx, path)
 		if err == nil {
 			module.OK("Serving " + path)

@@ -14,8 +14,8 @@ import (
 	"github.com/cilium/hive"
 	"github.com/cilium/hive/cell"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/k8s/client/hostapi"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -125,7 +125,7 @@ func (s *supervisor) watch(ctx context.Context, module cell.Health) {
 	defer context.AfterFunc(s.failed, panics.Guard(cancel))()
 	results := make(chan health.Status)
 	go panics.Guard(func() {
-		for ok := true; ok; ok = pause.For(ctx, checkInterval) {
+		for ok := true; ok; ok = concurrency.Sleep(ctx, checkInterval) {
 			select {
 			case results <- s.checks.Status():
 			case <-ctx.Done():

@@ -36,7 +36,7 @@ import (
 	"github.com/cilium/networkdriver/install/kubernetes"
 	operatorconfig "github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/metrics"
@@ -116,7 +116,7 @@ func (s *site) startAgents(t *testing.T) {
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	running.Go(func() {
-		for pause.For(t.Context(), 30*time.Millisecond) {
+		for concurrency.Sleep(t.Context(), 30*time.Millisecond) {
 			var list v2alpha1.CiliumNetworkDriverNodeConfigList
 			_ = s.List(t.Context(), &list) // The next round repeats what has failed.
 			for _, n := range list.Items {

@@ -20,7 +20,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 func TestDeleteRefusesContradictingFlags(t *testing.T) {
@@ -148,7 +148,7 @@ func (s *site) testFinalizer(t *testing.T) {
 	var removal sync.WaitGroup
 	t.Cleanup(removal.Wait)
 	removal.Go(func() {
-		for n := (&v2alpha1.CiliumNetworkDriverNetwork{}); pause.For(t.Context(), 200*time.Millisecond); {
+		for n := (&v2alpha1.CiliumNetworkDriverNetwork{}); concurrency.Sleep(t.Context(), 200*time.Millisecond); {
 			if s.Get(t.Context(), client.ObjectKey{Name: "lan"}, n) != nil || n.DeletionTimestamp != nil {
 				n.Finalizers = nil
 				if !apierrors.IsConflict(s.Update(t.Context(), n)) {

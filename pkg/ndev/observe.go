@@ -20,7 +20,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"k8s.io/cli-runtime/pkg/printers"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/ndev/observe"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
@@ -143,7 +143,7 @@ func (o *observing) observe(ctx context.Context, nodes []string) error {
 	refreshing, stop := context.WithCancel(ctx)
 	isLive := o.top && !o.isJSON && printers.IsTerminal(o.out)
 	screen.Go(func() {
-		for isLive && pause.For(refreshing, time.Second) {
+		for isLive && concurrency.Sleep(refreshing, time.Second) {
 			o.redraw()
 		}
 	})

@@ -19,8 +19,8 @@ import (
 	"k8s.io/client-go/dynamic"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
@@ -82,11 +82,11 @@ type agent struct {
 	// rules probes the kernel when it is first called.
 	rules func() firewall.Kernel
 	// silent lists the PFs that report no counters for VFs with a userspace driver.
-	silent *watchable.Value[[]string]
+	silent *concurrency.Watchable[[]string]
 	// annotations are those of the NodeConfig.
-	annotations watchable.Value[map[string]string]
+	annotations concurrency.Watchable[map[string]string]
 	// foreignMounts is the problem with the mounts of other programs in the agent's container, or "".
-	foreignMounts watchable.Value[string]
+	foreignMounts concurrency.Watchable[string]
 
 	checks checkState
 	// survey has the one socket for the kernel's events of all pods, which also serves the device managers.
@@ -119,7 +119,7 @@ type agent struct {
 	last    *nodestatus.Problem
 	session *session
 	// applied is the config to save in the journal.
-	applied *watchable.Value[*applied]
+	applied *concurrency.Watchable[*applied]
 }
 
 // applied is the node config that is in effect, or nil if there is none.
@@ -141,7 +141,7 @@ func newAgent(p Params) (*agent, error) {
 	if err != nil {
 		return nil, err
 	}
-	silent := &watchable.Value[[]string]{}
+	silent := &concurrency.Watchable[[]string]{}
 	metrics, err := registerMetrics(p, silent)
 	if err != nil {
 		return nil, fmt.Errorf("register metrics: %w", err)
@@ -183,7 +183,7 @@ func newAgent(p Params) (*agent, error) {
 		metrics:    metrics,
 		silent:     silent,
 		started:    make(chan struct{}),
-		applied:    &watchable.Value[*applied]{},
+		applied:    &concurrency.Watchable[*applied]{},
 		waiting:    &nodestatus.Problem{Reason: nodestatus.ReasonStarting, Message: "waiting for the Kubernetes API"},
 	}
 	a.configs = nodeconfig.NewWatcher(p.Logger, configClient, p.Config.NodeName, statuses.Observe, a.observeAnnotations)

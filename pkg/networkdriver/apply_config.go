@@ -16,9 +16,9 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
-	"github.com/cilium/networkdriver/pkg/logging/logonce"
+	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimstatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
@@ -162,7 +162,7 @@ func (a *agent) hasDevices(ctx context.Context, driverName string) (bool, error)
 // listPods lists the pods of this node. It retries until it succeeds or the context ends.
 func (a *agent) listPods(ctx context.Context) ([]*corev1.Pod, error) {
 	selector := fields.OneTermEqualSelector("spec.nodeName", a.Config.NodeName).String()
-	var failing logonce.Problems[metav1.StatusReason]
+	var failing logging.Problems[metav1.StatusReason]
 	for {
 		list, err := a.Clientset.CoreV1().Pods(metav1.NamespaceAll).List(ctx, metav1.ListOptions{FieldSelector: selector})
 		if err == nil {
@@ -174,7 +174,7 @@ func (a *agent) listPods(ctx context.Context) ([]*corev1.Pod, error) {
 		}
 		level := failing.Level(apierrors.ReasonForError(err), slog.LevelWarn)
 		a.Logger.Log(ctx, level, "Cannot list the node's pods, trying again", "error", err)
-		if !pause.For(ctx, listRetryDelay) {
+		if !concurrency.Sleep(ctx, listRetryDelay) {
 			return nil, ctx.Err()
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/conformance"
 	"github.com/cilium/networkdriver/pkg/networkdriver/devicecheck"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
@@ -32,7 +32,7 @@ type checkState struct {
 	// tester is nil until the prepared devices are known.
 	tester atomic.Pointer[devicecheck.Tester]
 	// devices lists the devices that are being checked.
-	devices watchable.Value[[]string]
+	devices concurrency.Watchable[[]string]
 }
 
 // serveChecks runs device checks. It first waits until the agent has the node's lock and knows which devices are free.

@@ -11,7 +11,7 @@ import (
 	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
@@ -29,7 +29,7 @@ func TestCheckedDeviceIsUnpublished(t *testing.T) {
 		reports, err := inventory.NewReportTable(db)
 		require.NoError(t, err)
 		r := &managerRunner{
-			Kind: device.Kind{Type: types.DeviceManagerTypeSRIOV}, checked: &watchable.Value[[]string]{},
+			Kind: device.Kind{Type: types.DeviceManagerTypeSRIOV}, checked: &concurrency.Watchable[[]string]{},
 			inventory:  inventory.New(slog.New(slog.DiscardHandler), db, devices, reports, allocations),
 			quarantine: func() (map[string]string, <-chan struct{}) { return nil, nil },
 		}

@@ -15,7 +15,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -29,7 +29,7 @@ func (a *agent) checkClusterCIDRs(ctx context.Context, _ cell.Health) error {
 		return nil
 	}
 	slices := a.Clientset.DiscoveryV1().EndpointSlices(metav1.NamespaceDefault)
-	for delays := backoff.New(time.Second, time.Minute); delays.Wait(ctx) == nil; {
+	for delays := concurrency.NewBackoff(time.Second, time.Minute); delays.Wait(ctx) == nil; {
 		slice, err := slices.Get(ctx, "kubernetes", metav1.GetOptions{})
 		if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
 			a.Logger.Info("Cannot compare --cluster-cidrs with the API servers' addresses", "error", err)

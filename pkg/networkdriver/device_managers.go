@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -64,7 +64,7 @@ func managerJobName(manager types.DeviceManagerType) string {
 }
 
 // managerConfigs holds the configuration of the device managers. It is nil when all of them are disabled.
-type managerConfigs = watchable.Value[*v2alpha1.CiliumNetworkDriverDeviceManagerConfig]
+type managerConfigs = concurrency.Watchable[*v2alpha1.CiliumNetworkDriverDeviceManagerConfig]
 
 // managerRunner runs the device manager of one kind with its current configuration.
 type managerRunner struct {
@@ -76,11 +76,11 @@ type managerRunner struct {
 	// quarantine returns the reason for each quarantined device, and a channel that is closed when they change.
 	quarantine func() (map[string]string, <-chan struct{})
 	// checked lists the devices that are out of service for a check.
-	checked *watchable.Value[[]string]
+	checked *concurrency.Watchable[[]string]
 	// make creates a manager from its configuration.
 	make func(config any) device.Manager
 	// scanned is the configuration that the manager's devices and report in the inventory come from.
-	scanned watchable.Value[any]
+	scanned concurrency.Watchable[any]
 }
 
 // run keeps the manager running until the context ends, and replaces it when its configuration changes. Without a

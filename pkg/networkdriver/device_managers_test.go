@@ -17,7 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
@@ -55,11 +55,11 @@ func TestManagerRunner(t *testing.T) {
 	reports, err := inventory.NewReportTable(db)
 	require.NoError(t, err)
 	log := slog.New(slog.DiscardHandler)
-	configs := &watchable.Value[*v2alpha1.CiliumNetworkDriverDeviceManagerConfig]{}
+	configs := &concurrency.Watchable[*v2alpha1.CiliumNetworkDriverDeviceManagerConfig]{}
 	m := &scripted{runs: make(chan func(context.Context, func(types.Snapshot)) error)}
 	made := make(chan any, 10)
 	r := &managerRunner{
-		log: log, supervisor: newSupervisor(log), configs: configs, checked: &watchable.Value[[]string]{},
+		log: log, supervisor: newSupervisor(log), configs: configs, checked: &concurrency.Watchable[[]string]{},
 		inventory: inventory.New(log, db, devices, reports, allocations),
 		Kind: device.NewKind(types.DeviceManagerTypeDummy,
 			func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *v2alpha1.DummyDeviceManagerConfig {

@@ -10,7 +10,7 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/kernel/mounts"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
@@ -34,7 +34,7 @@ func (a *agent) reportForeignMounts(ctx context.Context, _ cell.Health) error {
 				a.events.WarnNode(nodestatus.ReasonForeignMount, message)
 			}
 		}
-		if message == "" || !pause.For(ctx, repairInterval) {
+		if message == "" || !concurrency.Sleep(ctx, repairInterval) {
 			return nil
 		}
 	}

@@ -15,9 +15,9 @@ import (
 	"github.com/cilium/hive/job"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
-	"github.com/cilium/networkdriver/pkg/logging/logonce"
+	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodepath"
@@ -172,7 +172,7 @@ func enableWhenConnected(steps ...allocation.Step) func(*session, context.Contex
 // manager, which rechecks the device.
 func (s *session) watchQuarantine(ctx context.Context, _ cell.Health) error {
 	s.Manager.Enable(allocation.StepRecheck)
-	var reported logonce.Problems[string]
+	var reported logging.Problems[string]
 	for ok := wait(ctx, s.compared); ok; {
 		reasons, changed := s.quarantine()
 		for _, device := range reported.Replace(slices.Sorted(maps.Keys(reasons))...) {
@@ -199,7 +199,7 @@ func (s *session) reportDrops(ctx context.Context, _ cell.Health) error {
 func (s *session) scanForDrift(ctx context.Context, _ cell.Health) error {
 	_, restored := s.allocations.Initialized(s.db.ReadTxn())
 	s.Manager.Enable(allocation.StepRepair, allocation.StepPolicy, allocation.StepAudit, allocation.StepSpoofFilter)
-	for ok := wait(ctx, restored); ok; ok = pause.For(ctx, driftScanInterval) {
+	for ok := wait(ctx, restored); ok; ok = concurrency.Sleep(ctx, driftScanInterval) {
 		s.Manager.ScanForDrift(ctx)
 		rows, _ := s.Manager.Executor.Rows()
 		s.enforcer.Scan(rows)
@@ -221,7 +221,7 @@ func (s *session) keepXDPGuard(ctx context.Context, _ cell.Health) error {
 		rows, _ = s.Manager.Executor.Rows()
 		return s.spoofing.FilteredPods(rows)
 	}
-	for pause.For(ctx, driftScanInterval) {
+	for concurrency.Sleep(ctx, driftScanInterval) {
 		if s.xdp.Sweep(needed) {
 			namespaces := map[string]bool{}
 			for _, row := range rows {

@@ -12,9 +12,9 @@ import (
 	"github.com/cilium/hive"
 	"github.com/cilium/hive/cell"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/crashpoint"
-	"github.com/cilium/networkdriver/pkg/logging/logonce"
+	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -29,8 +29,8 @@ const journalRepairInterval = 2 * time.Second
 // so that kubelet starts a container with a new mount.
 func (a *agent) repairJournal(ctx context.Context, health cell.Health) error {
 	dirs := a.newJournal("")
-	var failing logonce.Problems[string]
-	for pause.For(ctx, journalRepairInterval) {
+	var failing logging.Problems[string]
+	for concurrency.Sleep(ctx, journalRepairInterval) {
 		crashpoint.Here(crashpoint.AgentTimer)
 		var err error
 		if s := a.startedSession(); s != nil {

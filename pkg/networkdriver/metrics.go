@@ -9,7 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/drops"
@@ -38,7 +38,7 @@ type metrics struct {
 }
 
 // registerMetrics creates and registers all metrics. silent receives the PFs that report no VF counters.
-func registerMetrics(p Params, silent *watchable.Value[[]string]) (*metrics, error) {
+func registerMetrics(p Params, silent *concurrency.Watchable[[]string]) (*metrics, error) {
 	nriMetrics, err := nri.NewMetrics(p.Metrics)
 	if err != nil {
 		return nil, err

@@ -11,8 +11,8 @@ import (
 	"github.com/cilium/hive/cell"
 	"github.com/cilium/hive/job"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 )
@@ -27,7 +27,7 @@ type nodeLock struct {
 	alone, held chan struct{}
 	setAlone    func()
 	// problem is why the agent does not have the lock, or "".
-	problem watchable.Value[string]
+	problem concurrency.Watchable[string]
 }
 
 func newNodeLock(j *journal.Journal) *nodeLock {

@@ -17,10 +17,10 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/k8s/client/relist"
-	"github.com/cilium/networkdriver/pkg/logging/logonce"
+	"github.com/cilium/networkdriver/pkg/logging"
 )
 
 // ownNode watches the agent's own Node. A device that has one of its IP addresses must never be published. An external
@@ -29,20 +29,20 @@ type ownNode struct {
 	client.Follower[*corev1.Node]
 
 	// missing and unreadable keep problems from being logged repeatedly. Only Run uses them.
-	missing    logonce.Problems[string]
-	unreadable logonce.Problems[string]
+	missing    logging.Problems[string]
+	unreadable logging.Problems[string]
 
 	// uid is empty while no Node is known. A Node that is deleted and registered again has a new one.
-	uid      watchable.Value[kubetypes.UID]
-	cordoned watchable.Value[bool]
+	uid      concurrency.Watchable[kubetypes.UID]
+	cordoned concurrency.Watchable[bool]
 	// reconnected fires when a lost connection to the API server is back. etcd may have been restored in between.
-	reconnected watchable.Signal
+	reconnected concurrency.Signal
 
 	mu      sync.Mutex // guards the fields below
 	known   bool
 	ips     []netip.Addr
 	set     labels.Set
-	changed watchable.Signal // fires when the addresses change
+	changed concurrency.Signal // fires when the addresses change
 }
 
 func newOwnNode(log *slog.Logger, nodes corev1client.NodeInterface, name string) *ownNode {
@@ -94,7 +94,7 @@ func (n *ownNode) update(node *corev1.Node) {
 }
 
 // setIfChanged does not wake the value's watchers for each of kubelet's status updates.
-func setIfChanged[T comparable](v *watchable.Value[T], to T) {
+func setIfChanged[T comparable](v *concurrency.Watchable[T], to T) {
 	if now, _ := v.Get(); now != to {
 		v.Set(to)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/cilium/statedb"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission/consumers"
@@ -90,7 +90,7 @@ type session struct {
 	// fromLast is true if the session started from the saved node config, because the API server did not answer.
 	fromLast bool
 	// journalOnly is a status message that is set while the state comes from the journal alone.
-	journalOnly watchable.Value[string]
+	journalOnly concurrency.Watchable[string]
 	// compared is closed once the restored devices have been compared with the claims.
 	compared chan struct{}
 	// configured is closed once the device managers have their first configuration.

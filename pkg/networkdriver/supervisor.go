@@ -15,10 +15,8 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
 )
 
 const (
@@ -41,7 +39,7 @@ type supervisor struct {
 
 	mu       sync.Mutex // guards the fields below
 	failures map[string]*failure
-	changed  watchable.Signal // fires when failures changes
+	changed  concurrency.Signal // fires when failures changes
 }
 
 // failure describes a job that exited early and has not run for stableAfter since.
@@ -59,7 +57,7 @@ func newSupervisor(log *slog.Logger) *supervisor {
 // run runs a job until the context ends. If the job exits early, it is restarted with exponential back-off. The failure
 // is reported until the job has run for stableAfter.
 func (s *supervisor) run(ctx context.Context, health cell.Health, name string, run func(context.Context) error) {
-	delays := backoff.New(minRestartDelay, maxRestartDelay)
+	delays := concurrency.NewBackoff(minRestartDelay, maxRestartDelay)
 	for {
 		before := s.failure(name)
 		stable := time.AfterFunc(stableAfter, panics.Guard(func() {
@@ -98,7 +96,7 @@ type changeable interface {
 func backOff(ctx context.Context, delay time.Duration, failure error) bool {
 	cause, ok := errors.AsType[changeable](failure)
 	if !ok {
-		return pause.For(ctx, delay)
+		return concurrency.Sleep(ctx, delay)
 	}
 	limited, cancel := context.WithTimeout(ctx, delay)
 	defer cancel()

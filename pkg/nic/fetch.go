@@ -13,7 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 )
@@ -132,7 +132,7 @@ func (p *Place) awaitReturn(ctx context.Context, id Identity, timeout time.Durat
 		if link, err := p.Find(id, nil); link != nil || err != nil {
 			return link, err
 		}
-		if !pause.For(ctx, hostReturnPollInterval) {
+		if !concurrency.Sleep(ctx, hostReturnPollInterval) {
 			return nil, ErrUnreachable
 		}
 	}

@@ -25,7 +25,7 @@ import (
 	"github.com/spf13/viper"
 	"k8s.io/klog/v2"
 
-	"github.com/cilium/networkdriver/pkg/logging/lastlog"
+	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/version"
 )
 
@@ -46,8 +46,8 @@ func Command(name, short string, cells ...cell.Cell) *cobra.Command {
 			return jobs.NewGroup(health.NewScope(string(id)), job.WithLogger(log))
 		},
 	}
-	lines := lastlog.New()
-	h := hive.NewWithOptions(opts, append(cells, cell.Provide(func() *lastlog.Ring { return lines }))...)
+	lines := logging.NewRing()
+	h := hive.NewWithOptions(opts, append(cells, cell.Provide(func() *logging.Ring { return lines }))...)
 
 	cmd := &cobra.Command{
 		Use: name, Short: short, Version: version.String(),

@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/pkg/logging/lastlog"
+	"github.com/cilium/networkdriver/pkg/logging"
 )
 
 type config struct {
@@ -79,9 +79,9 @@ func TestLastLog(t *testing.T) {
 	syscall.Umask(mask)
 	t.Cleanup(func() { syscall.Umask(mask) })
 	var out bytes.Buffer
-	var ring *lastlog.Ring
+	var ring *logging.Ring
 	cmd := Command("test", "A test", cell.SimpleHealthCell, job.Cell, cell.Module("test", "Test",
-		cell.Invoke(func(r *lastlog.Ring, log *slog.Logger, s hive.Shutdowner) {
+		cell.Invoke(func(r *logging.Ring, log *slog.Logger, s hive.Shutdowner) {
 			ring = r
 			log.Warn("Test message")
 			s.Shutdown()

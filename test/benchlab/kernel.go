@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
-	"github.com/cilium/networkdriver/pkg/kernel/osthread"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/test/lab"
 )
@@ -124,7 +123,7 @@ func vfNumber(name string) (number int, err error) {
 
 // newNamespace creates a network namespace that exists until it is closed.
 func newNamespace() (ns *netnamespace.Namespace, err error) {
-	err = osthread.Run(func() error {
+	err = netnamespace.OnOwnThread(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			return err
 		}

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/crashpoint"
 	"github.com/cilium/networkdriver/test/deploy"
 	"github.com/cilium/networkdriver/test/lab"
@@ -514,7 +514,7 @@ func starved(ctx context.Context, b *bench, number int) error {
 	go func() { unthrottled <- b.node.Starve(slow, 0.1) }()
 	err = b.deleteNow(ctx, 0, names...)
 	taints := map[string]bool{}
-	for err == nil && pause.For(slow, longestPoll) {
+	for err == nil && concurrency.Sleep(slow, longestPoll) {
 		err = b.noteTaints(ctx, taints)
 	}
 	cancel()

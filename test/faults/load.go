@@ -20,7 +20,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/test/deploy"
 	"github.com/cilium/networkdriver/test/lab"
 )
@@ -252,7 +252,7 @@ func (b *bench) watchedChurn(ctx context.Context, c *churnState) error {
 		for watchErr == nil && watching.Err() == nil {
 			began := time.Now()
 			watchErr = watch.sample(watching)
-			pause.For(watching, 2*time.Since(began)) // leave CPU time for the pods
+			concurrency.Sleep(watching, 2*time.Since(began)) // leave CPU time for the pods
 		}
 	})
 	err := b.churn(ctx, c)

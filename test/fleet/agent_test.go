@@ -30,7 +30,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/k8s/client/relist"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/addresscheck"
@@ -140,7 +140,7 @@ func (c *cluster) newAgent(name string, newKeeper newKeeper, requests *requests)
 	keeper, inner := newKeeper(ipam.Params{Logger: log, Objects: a.networks, Node: name, Held: a.node.Rows})
 	a.node.Dependencies.StatusWriter, a.node.Dependencies.Addresses = writer, keeper
 	a.keeper = inner
-	var reconnected watchable.Signal
+	var reconnected concurrency.Signal
 	ownNode.List = relist.Notifying(ownNode.List, func() {
 		a.keeper.Recheck()
 		writer.Recheck()

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
@@ -159,7 +159,7 @@ func (t *tenant) besideRetries(selector, refusal string) cost {
 	return t.beside(busyTimeOfRow, func() {
 		for _, p := range pods[1:] {
 			retries.Go(func() {
-				for ok := true; ok; ok = pause.For(ctx, 2*time.Second) {
+				for ok := true; ok; ok = concurrency.Sleep(ctx, 2*time.Second) {
 					if err := kubelet.prepare(ctx, p); ctx.Err() == nil && !strings.Contains(fmt.Sprint(err), refusal) {
 						t.tb.Errorf("Prepare has returned %v instead of %q", err, refusal)
 					}

@@ -17,7 +17,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 const tick, retryDelay, heartbeat = 300 * time.Millisecond, 2 * time.Second, 15 * time.Second
@@ -73,7 +73,7 @@ func (k *Kubelet) Run(ctx context.Context) {
 	var background sync.WaitGroup
 	defer background.Wait()
 	background.Go(func() { KeepReady(ctx, k.Client, k.Node) })
-	for workers := map[kubetypes.UID]*podWorker{}; pause.For(ctx, tick); {
+	for workers := map[kubetypes.UID]*podWorker{}; concurrency.Sleep(ctx, tick); {
 		pods, err := k.Client.CoreV1().Pods("").List(ctx,
 			metav1.ListOptions{FieldSelector: "spec.nodeName=" + k.Node, ResourceVersion: "0"})
 		if err != nil || k.Paused.Load() {
@@ -107,7 +107,7 @@ func (k *Kubelet) Run(ctx context.Context) {
 func KeepReady(ctx context.Context, client kubernetes.Interface, node string) {
 	const patch = `{"status":{"conditions":[` +
 		`{"type":"Ready","status":"True","reason":"KubeletReady","message":null,"lastHeartbeatTime":%q}]}}`
-	for delay := time.Duration(0); pause.For(ctx, delay); {
+	for delay := time.Duration(0); concurrency.Sleep(ctx, delay); {
 		delay = heartbeat
 		now := time.Now().Format(time.RFC3339)
 		if _, err := client.CoreV1().Nodes().PatchStatus(ctx, node, fmt.Appendf(nil, patch, now)); err != nil {

@@ -21,7 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/utils/ptr"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 // podWorker takes one pod from its first Prepare to its deletion.
@@ -55,19 +55,19 @@ func (w *podWorker) run(ctx context.Context) {
 			delay = retryDelay
 		}
 		w.observe(ctx)
-		pause.For(w.wanted, delay)
+		concurrency.Sleep(w.wanted, delay)
 	}
 	w.stopSandbox(ctx)
-	for w.report(ctx); !w.unprepare(ctx) && pause.For(ctx, retryDelay); {
+	for w.report(ctx); !w.unprepare(ctx) && concurrency.Sleep(ctx, retryDelay); {
 		w.report(ctx)
 	}
 	w.removeStoppedSandbox(ctx)
-	for pause.For(w.wanted, tick) {
+	for concurrency.Sleep(w.wanted, tick) {
 		w.report(ctx)
 	}
 	pod := w.pod.Load()
 	_ = os.RemoveAll(filepath.Join(w.Root, "pods", string(pod.UID))) // No later pod has this directory.
-	for ok := true; ok; ok = pause.For(ctx, retryDelay) {
+	for ok := true; ok; ok = concurrency.Sleep(ctx, retryDelay) {
 		err := w.Client.CoreV1().Pods(pod.Namespace).Delete(ctx, pod.Name, metav1.DeleteOptions{
 			GracePeriodSeconds: new(int64(0)), Preconditions: &metav1.Preconditions{UID: &pod.UID},
 		})

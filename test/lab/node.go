@@ -20,7 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/test/lab/internal/guest"
 )
 
@@ -307,7 +307,7 @@ func (n *Node) Starve(ctx context.Context, share float64) error {
 		return fmt.Errorf("node %s is off", n.Name())
 	}
 	runs := time.Duration(share * float64(period))
-	for pause.For(ctx, runs) {
+	for concurrency.Sleep(ctx, runs) {
 		if err := machine.Signal(unix.SIGSTOP); err != nil {
 			return err
 		}

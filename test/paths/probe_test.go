@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
@@ -124,7 +124,7 @@ func (s *site) probe(t *testing.T, p path) (seen netip.Addr) {
 	// A Service refuses clients until it has the new pod.
 	for end := time.Now().Add(*patience); !seen.IsValid() && time.Now().Before(end); {
 		if seen = p.probe(s.hosts[p.from], time.Second); !seen.IsValid() {
-			pause.For(t.Context(), 50*time.Millisecond)
+			concurrency.Sleep(t.Context(), 50*time.Millisecond)
 		}
 	}
 	return seen

@@ -22,8 +22,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
 	"github.com/cilium/networkdriver/pkg/networkdriver"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
@@ -65,7 +64,7 @@ type agentRun struct {
 	resolver    *ipam.Resolver
 	client      client
 	// drivers serializes the driver changes of each VF. away lists the VFs that are not bound to their original driver.
-	drivers keylock.Locks[string]
+	drivers concurrency.KeyLocks[string]
 	away    map[string]bool
 
 	lockUse lockUse
@@ -245,7 +244,7 @@ func (a *agentRun) ensure(ctx context.Context) {
 	a.sim.sleep(a.process, "ensure", span{0, time.Second}, nil)
 	for {
 		a.Manager.ScanForDrift(ctx)
-		if !pause.For(ctx, ensureInterval) {
+		if !concurrency.Sleep(ctx, ensureInterval) {
 			return
 		}
 	}

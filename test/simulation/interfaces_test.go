@@ -12,7 +12,7 @@ import (
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
 )
 
@@ -30,7 +30,7 @@ type interfaceMutant struct {
 
 func (m interfaceMutant) afterHook(ctx context.Context, a *agentRun, p *pod) {
 	if m.hooksWait && a.Manager.Executor.Attaching(p.uid) {
-		pause.For(ctx, nri.HookTimeout)
+		concurrency.Sleep(ctx, nri.HookTimeout)
 	}
 }
 

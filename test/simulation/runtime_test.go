@@ -20,7 +20,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/api/metadata/v1beta1"
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 )
 
@@ -39,7 +39,7 @@ type containerRuntime struct {
 	requests int
 	syncing  bool
 	// lock is held during each hook, whichever pod it is for.
-	lock keylock.Locks[struct{}]
+	lock concurrency.KeyLocks[struct{}]
 }
 
 // sandbox is a pod sandbox.

@@ -19,7 +19,7 @@ import (
 func TestLayers(t *testing.T) {
 	for _, test := range []struct{ pkg, allowed, refused string }{
 		{"api/v2alpha1", module + "api/v2alpha1/ipspec", module + "pkg/problem"},
-		{"pkg/k8s/client", module + "pkg/problem/truncate", module + "pkg/kernel/rtlink"},
+		{"pkg/k8s/client", module + "pkg/problem/advice", module + "pkg/kernel/rtlink"},
 		{"pkg/k8s/client", "k8s.io/api/core/v1", "golang.org/x/sys/unix"},
 		{"operator/pkg/networkdriver/services", module + agent + "/types", module + agent + "/podnet"},
 		{agent + "/executor", module + agent + "/podnet", module + agent + "/sriov"},

@@ -18,7 +18,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
 	"github.com/cilium/networkdriver/pkg/problem"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
-	"github.com/cilium/networkdriver/pkg/problem/gaterefusal"
 )
 
 const awaitRetry = "kubelet retries; if that fails too, " + supply.CheckAgent
@@ -120,14 +119,14 @@ func (t *diagnoser) explainContainer(message string) (_ advice.Advice, refused b
 func explainHook(exitCode, message string) advice.Advice {
 	code, _ := strconv.Atoi(exitCode)
 	a := advice.Advice{Fix: awaitRetry}
-	switch gaterefusal.Code(code) {
-	case gaterefusal.NotAttached:
+	switch problem.GateCode(code) {
+	case problem.GateNotAttached:
 		a.Cause = "its devices were not in the pod yet"
-	case gaterefusal.OtherSandbox:
+	case problem.GateOtherSandbox:
 		a.Cause = "its devices were in another sandbox, such as the one that the pod had before a restart"
-	case gaterefusal.DeviceLost:
+	case problem.GateDeviceLost:
 		a.Cause = "one of its devices has left the pod, because the device was recreated or moved"
-	case gaterefusal.OtherDeviceFiles:
+	case problem.GateOtherDeviceFiles:
 		a.Cause, a.Fix = "its device files changed during the attach", "wait until kubelet restarts the container"
 	default:
 		a.Cause, a.Fix = message, supply.CheckAgent

@@ -18,7 +18,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/problem/truncate"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 func celFeatures() cel.Features {
@@ -87,7 +87,7 @@ func (s Selector) String() string {
 		terms[i] = strings.Join(strings.Fields(e.Expression), " ")
 	}
 	const maxLength = 250
-	return truncate.UTF8(strings.Join(terms, " && "), maxLength)
+	return problem.Truncate(strings.Join(terms, " && "), maxLength)
 }
 
 // Attribute returns a device's attribute of the type string, or "".

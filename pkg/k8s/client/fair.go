@@ -11,7 +11,7 @@ import (
 	"golang.org/x/time/rate"
 	"k8s.io/client-go/util/flowcontrol"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 type namespaceKey struct{}
@@ -26,7 +26,7 @@ func OnBehalfOf(ctx context.Context, namespace string) context.Context {
 type FairLimiter struct {
 	flowcontrol.RateLimiter
 	reserve *rate.Limiter
-	turns   keylock.Locks[string]
+	turns   concurrency.KeyLocks[string]
 
 	mu         sync.Mutex // guards the maps
 	allowances map[string]*rate.Limiter

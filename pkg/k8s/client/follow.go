@@ -22,7 +22,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/cilium/networkdriver/pkg/k8s/client/relist"
-	"github.com/cilium/networkdriver/pkg/logging/logonce"
+	"github.com/cilium/networkdriver/pkg/logging"
 )
 
 // followBackoff is the delay between two attempts to list and watch.
@@ -79,7 +79,7 @@ func (f Reflector) Run(ctx context.Context, health cell.Health) error {
 	if backoff == (wait.Backoff{}) {
 		backoff = followBackoff
 	}
-	var failing logonce.Problems[metav1.StatusReason]
+	var failing logging.Problems[metav1.StatusReason]
 	check := func(err error) {
 		switch {
 		case ctx.Err() != nil:

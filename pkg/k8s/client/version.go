@@ -14,9 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/version"
 	"k8s.io/client-go/discovery"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
-	"github.com/cilium/networkdriver/pkg/logging/logonce"
+	"github.com/cilium/networkdriver/pkg/concurrency"
+	"github.com/cilium/networkdriver/pkg/logging"
 )
 
 // WaitForVersion polls the API server until it reports its version. It returns an error if ctx is canceled or the
@@ -26,8 +25,8 @@ func WaitForVersion(ctx context.Context, server discovery.ServerVersionInterface
 	if err != nil {
 		return nil, fmt.Errorf("parse the minimum Kubernetes version: %w", err)
 	}
-	delays := backoff.New(time.Second, 30*time.Second)
-	var failing logonce.Problems[metav1.StatusReason]
+	delays := concurrency.NewBackoff(time.Second, 30*time.Second)
+	var failing logging.Problems[metav1.StatusReason]
 	for {
 		info, err := server.ServerVersion()
 		if err == nil {
@@ -43,7 +42,7 @@ func WaitForVersion(ctx context.Context, server discovery.ServerVersionInterface
 		delay := delays.Next()
 		log.Log(ctx, failing.Level(apierrors.ReasonForError(err), slog.LevelWarn), "Kubernetes API does not answer yet",
 			"error", err, "retryAfter", delay.Round(time.Second))
-		if !pause.For(ctx, delay) {
+		if !concurrency.Sleep(ctx, delay) {
 			return nil, fmt.Errorf("ask the API server for its version: %w", ctx.Err())
 		}
 	}

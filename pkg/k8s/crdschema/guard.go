@@ -20,8 +20,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/rest"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 )
 
@@ -51,7 +51,7 @@ func (s State) isRepairOf(earlier State) bool {
 // Guard follows the driver's CRDs with one watch, and keeps other components from using them while they are not
 // usable. The zero Guard is ready to use.
 type Guard struct {
-	state watchable.Value[State]
+	state concurrency.Watchable[State]
 }
 
 // State returns the current result, and a channel that is closed when the result changes.
@@ -90,7 +90,7 @@ func (g *Guard) follow(ctx context.Context, health cell.Health, log *slog.Logger
 }
 
 // publish passes on a problem at once, and a repair after the recovery delay.
-func (g *Guard) publish(ctx context.Context, log *slog.Logger, seen *watchable.Value[State]) {
+func (g *Guard) publish(ctx context.Context, log *slog.Logger, seen *concurrency.Watchable[State]) {
 	for ctx.Err() == nil {
 		next, changed := seen.Get()
 		current, _ := g.State()

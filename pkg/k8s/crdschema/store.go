@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 // Repair is the end of a message about an unusable or outdated CRD. Helm 4 keeps the client-side apply of a release that
@@ -26,7 +26,7 @@ type store struct {
 	types map[string]reflect.Type
 	// results has an entry for each kind that has a CRD with the driver's label.
 	results map[string]result
-	state   watchable.Value[State]
+	state   concurrency.Watchable[State]
 }
 
 func (s *store) Add(object any) error { return s.Update(object) }

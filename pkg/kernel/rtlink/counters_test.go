@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
-	"github.com/cilium/networkdriver/pkg/kernel/osthread"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
@@ -49,7 +48,7 @@ func TestCountersElsewhere(t *testing.T) {
 	frame := make([]byte, 100)
 	copy(frame, net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff})
 	binary.BigEndian.PutUint16(frame[12:], 0x88b5) // an EtherType for experiments
-	require.NoError(t, osthread.Run(func() error {
+	require.NoError(t, netnamespace.OnOwnThread(func() error {
 		if err := unix.Setns(other.FD, unix.CLONE_NEWNET); err != nil {
 			return err
 		}

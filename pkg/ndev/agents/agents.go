@@ -24,7 +24,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/remotecommand"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/client/hostapi"
 	"github.com/cilium/networkdriver/pkg/problem"
 	"github.com/cilium/networkdriver/pkg/traffic"
@@ -143,7 +143,7 @@ func (a agent) explain(err error, stderr string) error {
 type heartbeats struct{ ctx context.Context }
 
 func (h heartbeats) Read(p []byte) (int, error) {
-	if !pause.For(h.ctx, traffic.HeartbeatInterval) {
+	if !concurrency.Sleep(h.ctx, traffic.HeartbeatInterval) {
 		return 0, io.EOF
 	}
 	return copy(p, "\n"), nil

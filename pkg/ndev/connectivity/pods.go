@@ -19,7 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
@@ -100,7 +100,7 @@ func (s *pods) create(ctx context.Context, p *port) error {
 // awaitStart waits for the pods, and takes the ports of those that do not start out of the test.
 func (s *pods) awaitStart(ctx context.Context, ports []*port, deadline time.Time) error {
 	waiting, progressed := ports, time.Now()
-	for len(waiting) > 0 && pause.For(ctx, pollInterval) {
+	for len(waiting) > 0 && concurrency.Sleep(ctx, pollInterval) {
 		interfaces, err := s.runningInterfaces(ctx)
 		if err != nil {
 			return err

@@ -27,7 +27,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/problem/confidential"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // Cluster holds claim templates, DeviceClasses, networks and pools. A template without a namespace is in all of them.
@@ -170,7 +170,7 @@ func (c *Cluster) join(d Device, namespace string, earlier []Device) (types.Devi
 	resolver := ipam.NewResolver(neighborhood{c, c.networkAt[config.Network]},
 		func() labels.Set { return nil }, func(_, _ []string) string { return "" })
 	found, err := resolver.Resolve(context.Background(), []ipam.Query{query})
-	if detail := confidential.Detail(err); detail != "" { // The converter's user has written all networks.
+	if detail := problem.Confidential(err); detail != "" { // The converter's user has written all networks.
 		err = fmt.Errorf("%w (%s)", err, detail)
 	}
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/pager"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
@@ -45,7 +45,7 @@ func (d *Directory) PodOf(network, text string) string {
 
 // Follow reads the claims again and again until the context ends. After an error, the former names stay.
 func (d *Directory) Follow(ctx context.Context) {
-	for pause.For(ctx, refreshInterval) {
+	for concurrency.Sleep(ctx, refreshInterval) {
 		_, _ = d.Read(ctx, "", "")
 	}
 }

@@ -27,7 +27,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
@@ -174,7 +174,7 @@ func (c *Cluster) awaitFinalizers(ctx context.Context, object *unstructured.Unst
 			return nil, err
 		case time.Now().After(deadline):
 			return left, nil
-		case !pause.For(ctx, pollInterval(1)):
+		case !concurrency.Sleep(ctx, pollInterval(1)):
 			return nil, context.Cause(ctx)
 		}
 	}

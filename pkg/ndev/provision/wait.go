@@ -16,7 +16,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
@@ -76,7 +76,7 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 		case problem.phase == failed:
 			return fmt.Errorf("the network %s is not ready: %s", p.Name, problem.message)
 		case (len(nodes[waiting]) > 0 || problem.phase == waiting) && waited < timeout:
-			if !pause.For(ctx, pollInterval(len(results))) {
+			if !concurrency.Sleep(ctx, pollInterval(len(results))) {
 				return context.Cause(ctx)
 			}
 			continue
@@ -85,7 +85,7 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 		case len(nodes[ready])+len(nodes[unavailable])+len(nodes[blocked]) == 0:
 			return fmt.Errorf("no node was ready after %s; check the agents, or raise --timeout", timeout)
 		}
-		if !confirmed && p.hasNewHardware && pause.For(ctx, healthDelay) {
+		if !confirmed && p.hasNewHardware && concurrency.Sleep(ctx, healthDelay) {
 			confirmed = true
 			clear(results)
 			continue

@@ -30,7 +30,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/problem/stage"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // Params are the dependencies of a [Checker].
@@ -174,25 +174,25 @@ func (c *Checker) Admit(ctx context.Context, claim *resourceapi.ResourceClaim, r
 ) (Request, error) {
 	ref := claiminfo.Ref(claim)
 	if err := c.checkReservation(claim, rows); err != nil {
-		return Request{}, stage.In("claim", err)
+		return Request{}, problem.InStage("claim", err)
 	}
 	pod, err := c.ChoosePod(claim, rows)
 	if err != nil {
-		return Request{}, stage.In("claim", err)
+		return Request{}, problem.InStage("claim", err)
 	}
 	devices, err := c.wantedDevices(claim)
 	if err != nil {
-		return Request{}, stage.In("parameters", err)
+		return Request{}, problem.InStage("parameters", err)
 	}
 	stale := matchRows(rows, pod, devices)
 	if err := c.checkMisdirected(claim, pod, devices); err != nil {
-		return Request{}, stage.In("parameters", err)
+		return Request{}, problem.InStage("parameters", err)
 	}
 	if err := c.readChoices(ctx, ref, pod, devices, stale); err != nil {
-		return Request{}, stage.In("parameters", err)
+		return Request{}, problem.InStage("parameters", err)
 	}
 	if err := c.resolveNetworks(ctx, claim, devices); err != nil {
-		return Request{}, stage.In("network", err)
+		return Request{}, problem.InStage("network", err)
 	}
 	numberInterfaces(claim, devices)
 	stale = append(stale, splitChanged(devices)...)
@@ -204,12 +204,12 @@ func (c *Checker) Admit(ctx context.Context, claim *resourceapi.ResourceClaim, r
 	// devices to the tables.
 	releaseVFs, err := c.chooseVFs(ref, pod, devices)
 	if err != nil {
-		return Request{}, stage.In("device", err)
+		return Request{}, problem.InStage("device", err)
 	}
 	releaseOthers, err := c.reserve(ref, pod, devices)
 	if err != nil {
 		releaseVFs()
-		return Request{}, stage.In("device", err)
+		return Request{}, problem.InStage("device", err)
 	}
 	release := func() { releaseOthers(); releaseVFs() }
 	plan, err := c.plan(ctx, claim, pod, devices, stale)
@@ -226,16 +226,16 @@ func (c *Checker) plan(ctx context.Context, claim *resourceapi.ResourceClaim,
 ) (*tables.Plan, error) {
 	ref := claiminfo.Ref(claim)
 	if err := c.check(ref, pod, devices); err != nil {
-		return nil, stage.In("device", err)
+		return nil, problem.InStage("device", err)
 	}
 	if err := c.checkStale(pod, stale); err != nil {
-		return nil, stage.In("device", err)
+		return nil, problem.InStage("device", err)
 	}
 	if err := c.checkGrants(ctx, devices); err != nil {
-		return nil, stage.In("parameters", err)
+		return nil, problem.InStage("parameters", err)
 	}
 	if err := c.checkVLANs(ctx, claim.Namespace, devices); err != nil {
-		return nil, stage.In("network", err)
+		return nil, problem.InStage("network", err)
 	}
 	plan := &tables.Plan{Claim: ref, Stale: stale}
 	for _, w := range devices {
@@ -246,13 +246,13 @@ func (c *Checker) plan(ctx context.Context, claim *resourceapi.ResourceClaim,
 		row := newRow(ref, pod, w)
 		if w.row == nil {
 			if err := c.admitVirtualMachine(ctx, pod, w, row); err != nil {
-				return nil, stage.In("network", fmt.Errorf("request %q: %w", w.request, err))
+				return nil, problem.InStage("network", fmt.Errorf("request %q: %w", w.request, err))
 			}
 		}
 		row.Config = row.ConfigWithInterfaceID()
 		if w.row == nil && c.Permit != nil {
 			if err := c.Permit(ctx, row); err != nil {
-				return nil, stage.In("claim", fmt.Errorf("request %q: %w", w.request, err))
+				return nil, problem.InStage("claim", fmt.Errorf("request %q: %w", w.request, err))
 			}
 		}
 		var err error

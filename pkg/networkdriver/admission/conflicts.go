@@ -23,7 +23,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
-	"github.com/cilium/networkdriver/pkg/problem/confidential"
 )
 
 // ifName returns the device's interface name in the pod. It is empty if the device has no interface or a CNI plugin
@@ -74,7 +73,7 @@ func (c *Checker) reserve(claim tables.ClaimRef, pod resourceapi.ResourceClaimCo
 			text := fmt.Sprintf("request %q: device %s is being prepared for ", w.request, w.name)
 			other := fmt.Sprintf("claim %s (uid %s)", by.claim, by.claim.UID)
 			if by.claim.Namespace != claim.Namespace {
-				return confidential.With(errors.New(text+"a claim in another namespace"), other)
+				return problem.WithConfidential(errors.New(text+"a claim in another namespace"), other)
 			}
 			return errors.New(text + other)
 		}

@@ -7,10 +7,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
-	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 )
 
 const (
@@ -29,7 +27,7 @@ type addressWait struct {
 	turns     *retryTurns
 	namespace string
 	until     time.Time
-	delays    *backoff.Backoff
+	delays    *concurrency.Backoff
 	// endTurn is nil except during a retry.
 	endTurn func()
 }
@@ -40,12 +38,12 @@ type waiters struct{ namespace, network string }
 // retryTurns gives a namespace [maxClaims] turns in each network, so that a full network leaves turns for its others.
 // It gets twice as many in all, because a tenant with live NADs can have any number of networks.
 type retryTurns struct {
-	inNetwork   keylock.Locks[waiters]
-	inNamespace keylock.Locks[string]
+	inNetwork   concurrency.KeyLocks[waiters]
+	inNamespace concurrency.KeyLocks[string]
 }
 
 func newRetryTurns() *retryTurns {
-	return &retryTurns{keylock.Locks[waiters]{Holders: maxClaims}, keylock.Locks[string]{Holders: 2 * maxClaims}}
+	return &retryTurns{concurrency.KeyLocks[waiters]{Holders: maxClaims}, concurrency.KeyLocks[string]{Holders: 2 * maxClaims}}
 }
 
 func (t *retryTurns) take(ctx context.Context, w waiters) (end func(), err error) {
@@ -64,7 +62,7 @@ func (t *retryTurns) take(ctx context.Context, w waiters) (end func(), err error
 func (m *Manager) newAddressWait(namespace string) *addressWait {
 	return &addressWait{
 		turns: m.retryTurns, namespace: namespace, until: time.Now().Add(addressPatience),
-		delays: backoff.New(firstAddressWait, lastAddressWait),
+		delays: concurrency.NewBackoff(firstAddressWait, lastAddressWait),
 	}
 }
 
@@ -74,7 +72,7 @@ func (w *addressWait) next(ctx context.Context, network string) bool {
 		time.AfterFunc(lastAddressWait, panics.Guard(w.endTurn))
 		w.endTurn = nil
 	}
-	if delay := w.delays.Next(); delay > time.Until(w.until) || !pause.For(ctx, delay) {
+	if delay := w.delays.Next(); delay > time.Until(w.until) || !concurrency.Sleep(ctx, delay) {
 		return false
 	}
 	ctx, cancel := context.WithDeadline(ctx, w.until)

@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/util/workqueue"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/inflight"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -67,7 +67,7 @@ type Params struct {
 // concurrently, and work on one claim runs in sequence.
 type Manager struct {
 	Params
-	running inflight.Tracker
+	running concurrency.Operations
 	// retryTurns are those of [addressWait].
 	retryTurns *retryTurns
 

@@ -10,7 +10,6 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/problem"
-	"github.com/cilium/networkdriver/pkg/problem/stage"
 )
 
 // Metrics counts the calls for claims. A nil *Metrics counts nothing.
@@ -52,7 +51,7 @@ func (m *Metrics) done(operation string, start time.Time, err error) {
 		result = "error"
 	}
 	m.calls.WithLabelValues(operation, result).Inc()
-	m.duration.WithLabelValues(operation, stage.Of(err)).Observe(time.Since(start).Seconds())
+	m.duration.WithLabelValues(operation, problem.StageOf(err)).Observe(time.Since(start).Seconds())
 }
 
 // isRefusal reports whether a pod has asked for what it cannot have. That is no failure of the node.

@@ -19,8 +19,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/problem"
-	"github.com/cilium/networkdriver/pkg/problem/confidential"
-	"github.com/cilium/networkdriver/pkg/problem/stage"
 )
 
 // Prepare sets up all devices of this driver that are allocated to the claim. It checks everything before it changes
@@ -69,7 +67,7 @@ func (m *Manager) prepareOnce(ctx context.Context, claim *resourceapi.ResourceCl
 	defer freeSlot()
 	held, err := m.Executor.Lock(ctx, claim.UID)
 	if err != nil {
-		return admission.Result{}, problem.InClaim(claiminfo.Ref(claim).String(), stage.In("lock", err))
+		return admission.Result{}, problem.InClaim(claiminfo.Ref(claim).String(), problem.InStage("lock", err))
 	}
 	defer held.Unlock()
 	defer crashpoint.Here(crashpoint.Prepared)
@@ -98,7 +96,7 @@ func (m *Manager) prepareLocked(ctx context.Context, claim *resourceapi.Resource
 		}
 	}
 	if err != nil {
-		if detail := confidential.Detail(err); detail != "" {
+		if detail := problem.Confidential(err); detail != "" {
 			m.Logger.Info("Cannot prepare a claim", "claim", claiminfo.Ref(claim), "error", err, "detail", detail)
 		}
 		if admission.IsPermanent(err) {

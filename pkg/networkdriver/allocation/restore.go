@@ -21,9 +21,8 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/crashpoint"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
@@ -363,13 +362,13 @@ func (r *Restorer) read(ctx context.Context, c *podClaim) (claim *resourceapi.Re
 // retryWithBackoff calls try until it returns false, and calls report before each pause. It fails only when the context
 // ends.
 func retryWithBackoff(ctx context.Context, try func() (again bool), report func(delay time.Duration)) error {
-	for delays := backoff.New(firstRetry, lastRetry); try(); {
+	for delays := concurrency.NewBackoff(firstRetry, lastRetry); try(); {
 		delay := delays.Next()
 		if ctx.Err() == nil {
 			report(delay)
 		}
 		// The jitter keeps the agents of all nodes from returning to the API server at the same moment.
-		if !pause.For(ctx, delay+rand.N(delay/4)) {
+		if !concurrency.Sleep(ctx, delay+rand.N(delay/4)) {
 			return context.Cause(ctx)
 		}
 	}

@@ -31,7 +31,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/problem/confidential"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // rowsOf returns the claim's devices that are prepared according to the journal or to a valid record, and logs why the
@@ -132,7 +132,7 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 			r.Promises.Make(name, promise)
 			r.Addresses.Retain(claim.UID, name)
 			log.Warn("A device's claim status data is invalid; the device stays in its pod and may require manual cleanup",
-				"device", name, "pods", podNames(c), "error", err, "detail", confidential.Detail(err))
+				"device", name, "pods", podNames(c), "error", err, "detail", problem.Confidential(err))
 			continue
 		}
 		rows = append(rows, row)

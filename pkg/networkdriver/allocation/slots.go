@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 // maxClaims is how many claims of one namespace are prepared at once, and how many are unprepared. Each needs a few
@@ -26,7 +26,7 @@ type Slots interface {
 // fairSlots give each namespace one slot of a reserve. Namespaces take turns at the other slots.
 type fairSlots struct {
 	reserve, common *semaphore.Weighted
-	turns           keylock.Locks[string]
+	turns           concurrency.KeyLocks[string]
 	// inReserve has the namespaces that hold a slot of the reserve as its keys.
 	inReserve sync.Map
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/crashpoint"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
-	"github.com/cilium/networkdriver/pkg/problem/stage"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // Unprepare returns the link of each of the claim's devices to the host network namespace and releases the device. It
@@ -41,7 +41,7 @@ func (m *Manager) Unprepare(ctx context.Context, claim kubetypes.UID) (err error
 	defer crashpoint.Here(crashpoint.Unprepared)
 	held, err := m.Executor.Lock(ctx, claim)
 	if err != nil {
-		return fmt.Errorf("unprepare claim with uid %s: %w", claim, stage.In("lock", err))
+		return fmt.Errorf("unprepare claim with uid %s: %w", claim, problem.InStage("lock", err))
 	}
 	defer held.Unlock()
 	rows := held.Rows()
@@ -52,7 +52,7 @@ func (m *Manager) Unprepare(ctx context.Context, claim kubetypes.UID) (err error
 		}
 		switch {
 		case err != nil:
-			return fmt.Errorf("unprepare claim %s (uid %s): %w", rows[0].Claim(), claim, stage.In("claim", err))
+			return fmt.Errorf("unprepare claim %s (uid %s): %w", rows[0].Claim(), claim, problem.InStage("claim", err))
 		case use == executor.UsedByHolder:
 			m.Logger.Warn("Kubelet unprepared a claim that a running pod still uses; the devices stay until that pod terminates",
 				"claim", rows[0].Claim(), "pod", rows[0].Pod())

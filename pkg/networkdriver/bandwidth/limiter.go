@@ -15,9 +15,9 @@ import (
 	"sync"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/limits"
-	"github.com/cilium/networkdriver/pkg/kernel/tempns"
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -39,8 +39,8 @@ type Limiter struct {
 	// try applies a limit to a link of no pod.
 	try func(types.Bandwidth) error
 	// announced is nil before [Limiter.FollowOperator].
-	announced watchable.Value[map[string]limits.Rates]
-	probed    watchable.Signal
+	announced concurrency.Watchable[map[string]limits.Rates]
+	probed    concurrency.Signal
 
 	mu sync.Mutex // guards failures
 	// failures has the result for each direction that was probed, by the reason of its problem.
@@ -51,7 +51,7 @@ type Limiter struct {
 func New(log *slog.Logger, networks Networks) *Limiter {
 	try := func(limit types.Bandwidth) error {
 		const loopback = 1
-		return tempns.With(func(netns string) error {
+		return netnamespace.WithTemporary(func(netns string) error {
 			return target{netns, "probe", loopback, []int{loopback}}.set(log, limit)
 		})
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
-	"github.com/cilium/networkdriver/pkg/problem/truncate"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // DropsChanged writes the claim's status after [WriterParams.Drops] has changed its result.
@@ -22,7 +22,7 @@ func (w *Writer) DropsChanged(claim tables.ClaimRef) {
 func (w *Writer) dropsOf(row *tables.DRAAllocation, rows []*tables.DRAAllocation) deviceHealth {
 	if i := podinterface.Containing(row, rows); w.Drops != nil && i.Stored() == row {
 		if reason, message := w.Drops(i); reason != "" {
-			return deviceHealth{metav1.ConditionTrue, reason, truncate.UTF8(message, maxMessageLen)}
+			return deviceHealth{metav1.ConditionTrue, reason, problem.Truncate(message, maxMessageLen)}
 		}
 	}
 	return deviceHealth{}

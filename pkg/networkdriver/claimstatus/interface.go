@@ -9,7 +9,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
-	"github.com/cilium/networkdriver/pkg/problem/truncate"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // describeInterface adds the state of a pod's interface to the entry of its first member, where that says more than the
@@ -18,7 +18,7 @@ func (s *deviceStatus) describeInterface(i podinterface.Interface) {
 	s.setNetworkData(i.Row().NetworkData())
 	if state, next := i.Status(); next != "" && state != podinterface.Prepared && state != podinterface.Releasing {
 		summary := fmt.Sprintf("; %s is %s, next step: %s", i.Name(), state, next)
-		s.Message = truncate.UTF8(s.Message, maxMessageLen-len(summary)) + summary
+		s.Message = problem.Truncate(s.Message, maxMessageLen-len(summary)) + summary
 	}
 }
 

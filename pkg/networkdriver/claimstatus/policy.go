@@ -9,7 +9,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/problem/truncate"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // policyOf returns the content of the condition PolicyEnforced, which only a device in a pod has.
@@ -21,7 +21,7 @@ func policyOf(row *tables.DRAAllocation) deviceHealth {
 	if row.Policy.Reason == netpolicy.ReasonEnforced {
 		status = metav1.ConditionTrue
 	}
-	return deviceHealth{status, row.Policy.Reason, truncate.UTF8(row.Policy.Message, maxMessageLen)}
+	return deviceHealth{status, row.Policy.Reason, problem.Truncate(row.Policy.Message, maxMessageLen)}
 }
 
 // publicConfig returns the device's configuration as the claim's namespace may read it. Tenants can share a network.

@@ -14,7 +14,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/problem/truncate"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // unprepared is a claim whose status lists devices that the node does not have for it.
@@ -135,7 +135,7 @@ func (s deviceStatus) notPrepared(cause string) deviceStatus {
 	return deviceStatus{
 		Pool: s.Pool, Device: s.Device, Share: s.Share, Data: withoutAddresses(s.Data),
 		Ready: metav1.ConditionFalse, Reason: claimdevices.ReasonNotPrepared,
-		Message: truncate.UTF8(message, maxMessageLen),
+		Message: problem.Truncate(message, maxMessageLen),
 	}
 }
 

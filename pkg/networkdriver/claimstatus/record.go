@@ -27,7 +27,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
-	"github.com/cilium/networkdriver/pkg/problem/truncate"
 )
 
 const (
@@ -84,9 +83,9 @@ func healthOf(h *tables.DeviceHealth) deviceHealth {
 		return deviceHealth{metav1.ConditionTrue, conditionHealthy, ""}
 	}
 	if h.Redundant {
-		return deviceHealth{metav1.ConditionTrue, reasonBondDegraded, truncate.UTF8(h.Message(), maxMessageLen)}
+		return deviceHealth{metav1.ConditionTrue, reasonBondDegraded, problem.Truncate(h.Message(), maxMessageLen)}
 	}
-	return deviceHealth{metav1.ConditionFalse, h.Causes()[0], truncate.UTF8(h.Message(), maxMessageLen)}
+	return deviceHealth{metav1.ConditionFalse, h.Causes()[0], problem.Truncate(h.Message(), maxMessageLen)}
 }
 
 // withLease says what a healthy device lacks of its lease, because the event expires long before many leases. The device
@@ -95,7 +94,7 @@ func (h deviceHealth) withLease(lease *types.Lease) deviceHealth {
 	if lease == nil || lease.NotApplied == "" || h.Reason != conditionHealthy {
 		return h
 	}
-	return deviceHealth{metav1.ConditionTrue, types.ReasonLeaseNotApplied, truncate.UTF8(lease.NotApplied, maxMessageLen)}
+	return deviceHealth{metav1.ConditionTrue, types.ReasonLeaseNotApplied, problem.Truncate(lease.NotApplied, maxMessageLen)}
 }
 
 // withLoss adds what the interface has lost in its pod. A condition of the device that stops all traffic comes first.
@@ -105,7 +104,7 @@ func (h deviceHealth) withLoss(a *types.Attachment) deviceHealth {
 	if a == nil || a.Loss.Reason == "" || h.Status == metav1.ConditionFalse && !mayWork {
 		return h
 	}
-	return deviceHealth{metav1.ConditionFalse, a.Loss.Reason, truncate.UTF8(a.Loss.Message, maxMessageLen)}
+	return deviceHealth{metav1.ConditionFalse, a.Loss.Reason, problem.Truncate(a.Loss.Message, maxMessageLen)}
 }
 
 func (s *deviceStatus) key() string { return s.Pool + "/" + types.ShareName(s.Device, s.Share) }
@@ -190,14 +189,14 @@ func statusOf(row *tables.DRAAllocation, nodeName, bootID, journal string) (devi
 	s.Message += unprobed(row)
 	s.Policy = policyOf(row)
 	if row.Attachment != nil && row.Spoofing.Reason != "" {
-		s.Spoofing = deviceHealth{metav1.ConditionTrue, row.Spoofing.Reason, truncate.UTF8(row.Spoofing.Message, maxMessageLen)}
+		s.Spoofing = deviceHealth{metav1.ConditionTrue, row.Spoofing.Reason, problem.Truncate(row.Spoofing.Message, maxMessageLen)}
 	}
-	s.Conflicts = truncate.UTF8(row.Probe.Conflicts, maxMessageLen)
+	s.Conflicts = problem.Truncate(row.Probe.Conflicts, maxMessageLen)
 	if row.Error != "" {
 		s.Ready = metav1.ConditionFalse
 		s.Message = row.Error
 	}
-	s.Message = truncate.UTF8(s.Message, maxMessageLen)
+	s.Message = problem.Truncate(s.Message, maxMessageLen)
 	s.setNetworkData(row.NetworkData())
 	return s, nil
 }

@@ -23,14 +23,14 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/workqueue"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claiminfo"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/problem/truncate"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 const (
@@ -371,7 +371,7 @@ func (w *Writer) statusesOf(rows []*tables.DRAAllocation) ([]deviceStatus, error
 		}
 		s.Drops = w.dropsOf(row, rows)
 		if describe := w.duplicates.Load(); describe != nil {
-			s.Conflicts = cmp.Or(truncate.UTF8((*describe)(row), maxMessageLen), s.Conflicts)
+			s.Conflicts = cmp.Or(problem.Truncate((*describe)(row), maxMessageLen), s.Conflicts)
 		}
 	}
 	return statuses, nil
@@ -468,7 +468,7 @@ func equalStatuses(a, b []deviceStatus) bool {
 }
 
 // claimLocks serializes the calls for each claim.
-type claimLocks struct{ keylock.Locks[string] }
+type claimLocks struct{ concurrency.KeyLocks[string] }
 
 // lock waits until no other call for the claim is running, or until the context ends.
 func (l *claimLocks) lock(ctx context.Context, uid string) (unlock func(), err error) {

@@ -15,8 +15,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
-	"github.com/cilium/networkdriver/pkg/kernel/osthread"
+	"github.com/cilium/networkdriver/pkg/concurrency"
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -74,7 +74,7 @@ func (h *Host) send(ctx context.Context, from, peer device.Device, filter net.Ha
 		}
 		links[i] = link.Attrs()
 	}
-	return osthread.Run(func() error {
+	return netnamespace.OnOwnThread(func() error {
 		if err := unix.Setns(pod.NS.FD, unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("enter the test's network namespace: %w", err)
 		}
@@ -109,7 +109,7 @@ func exchange(ctx context.Context, from, to *netlink.LinkAttrs, filter net.Hardw
 	defer cancel()
 	for {
 		sendErr := unix.Sendto(fd, payload, 0, destination)
-		if !pause.For(ctx, sendInterval) {
+		if !concurrency.Sleep(ctx, sendInterval) {
 			return errors.Join(fmt.Errorf("%w from %s reached %s", errNoFrame, from.Name, to.Name), sendErr)
 		}
 		if n, _, err := unix.Recvfrom(fd, received, 0); err == nil && bytes.HasPrefix(received[:n], payload) {

@@ -22,7 +22,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/statedir"
 	"github.com/cilium/networkdriver/pkg/statedir/atomicfile"
 )
@@ -228,7 +228,7 @@ func SameError(a, b error) bool {
 func (s *Set) RepairLoop(ctx context.Context, repair func()) {
 	defer s.watch.Start()()
 	repair()
-	for pause.For(ctx, repairInterval) {
+	for concurrency.Sleep(ctx, repairInterval) {
 		repair()
 	}
 }

@@ -27,7 +27,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
-	"github.com/cilium/networkdriver/pkg/problem/confidential"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 const hostIndex = 7
@@ -193,7 +193,7 @@ func TestEveryStepIsProtected(t *testing.T) {
 		r.card.step = func(step, name string) error {
 			steps = append(steps, step+" "+name)
 			require.Equal(t, []string{"a1", "a2"}, r.unpublished)
-			require.Contains(t, confidential.Detail(r.admit("a1")), "claim kube-system/cilium-dbg-check")
+			require.Contains(t, problem.Confidential(r.admit("a1")), "claim kube-system/cilium-dbg-check")
 			require.Error(t, r.admit("a2"))
 			row := r.afterCrash().Row(name)
 			require.True(t, row.Releasing, "the next agent releases the device")

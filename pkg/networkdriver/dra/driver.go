@@ -18,9 +18,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -172,7 +171,7 @@ func (d *Driver) Run(ctx context.Context) error {
 		}
 	}
 
-	retry := backoff.New(d.config.RetryInterval, max(d.config.RetryInterval, maxLossBackoff))
+	retry := concurrency.NewBackoff(d.config.RetryInterval, max(d.config.RetryInterval, maxLossBackoff))
 	for {
 		server, err := d.register(ctx)
 		if ctx.Err() != nil {
@@ -197,7 +196,7 @@ func (d *Driver) Run(ctx context.Context) error {
 		delay := retry.Next()
 		d.log.Error("Registration with kubelet was lost, registering again",
 			slog.String("error", lost.Error()), slog.Duration("wait", delay))
-		if !pause.For(ctx, delay) {
+		if !concurrency.Sleep(ctx, delay) {
 			return causeOf(ctx)
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/cilium/statedb"
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -86,7 +86,7 @@ func (r *reporter) follow(ctx context.Context, unknown map[string]error, reports
 }
 
 func awaitChange(ctx context.Context, watch *statedb.WatchSet) {
-	pause.For(ctx, reportPause)
+	concurrency.Sleep(ctx, reportPause)
 	_, _ = watch.Wait(ctx, debounceTime)
 }
 

@@ -19,10 +19,10 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceslice"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/crashpoint"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
-	"github.com/cilium/networkdriver/pkg/logging/logonce"
+	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/networkdriver/health"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -63,8 +63,8 @@ type publisher struct {
 	write func(context.Context, *resourceslice.DriverResources) error
 
 	// conflicts and omissions remember what was already logged.
-	conflicts logonce.Problems[string]
-	omissions logonce.Problems[pools.Omission]
+	conflicts logging.Problems[string]
+	omissions logging.Problems[pools.Omission]
 	// publishedFaults is the device health in the last publication, and faultsChangedAt is when it last changed.
 	publishedFaults map[string]*tables.DeviceHealth
 	faultsChangedAt time.Time
@@ -78,7 +78,7 @@ type publisher struct {
 	pfsOf <-chan struct{}
 
 	// configs is nil until setPools is called.
-	configs watchable.Value[*[]v2alpha1.CiliumNetworkDriverDevicePoolConfig]
+	configs concurrency.Watchable[*[]v2alpha1.CiliumNetworkDriverDevicePoolConfig]
 }
 
 // setPools sets the pool configuration. Nothing is published before the first call.

@@ -10,7 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 // gaveUpError means that all registration attempts failed.
@@ -35,7 +35,7 @@ func (e *gaveUpError) Unwrap() error { return e.error }
 // AwaitChange returns when the registration directory has changed since the last attempt, or when the context is done.
 // It polls, because inotify reports nothing for a directory that does not exist yet or that is mounted over.
 func (e *gaveUpError) AwaitChange(ctx context.Context) {
-	for pause.For(ctx, socketCheckInterval) && !e.changed() {
+	for concurrency.Sleep(ctx, socketCheckInterval) && !e.changed() {
 	}
 }
 
@@ -73,7 +73,7 @@ func (d *Driver) register(ctx context.Context) (*server, error) {
 		if gaveUp {
 			return nil, d.config.gaveUp(fmt.Errorf("not registered with kubelet after %d attempts: %w", attempt, err))
 		}
-		if !pause.For(ctx, d.config.RetryInterval) {
+		if !concurrency.Sleep(ctx, d.config.RetryInterval) {
 			return nil, ctx.Err()
 		}
 	}

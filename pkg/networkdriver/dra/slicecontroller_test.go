@@ -18,7 +18,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 	"k8s.io/dynamic-resource-allocation/resourceslice"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 // ownedSlices is a writer of one slice, in a cluster where the test plays the garbage collector.
@@ -26,7 +26,7 @@ type ownedSlices struct {
 	*Driver
 	t      *testing.T
 	client *fake.Clientset
-	uid    watchable.Value[kubetypes.UID]
+	uid    concurrency.Watchable[kubetypes.UID]
 }
 
 func startOwnedSlices(t *testing.T) *ownedSlices {

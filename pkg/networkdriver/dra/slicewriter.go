@@ -23,7 +23,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceslice"
 	"k8s.io/utils/ptr"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 )
 
@@ -100,7 +100,7 @@ func (q syncQueue) AddRateLimited(pool string) {
 // waitForAccess waits until the slices can be listed and watched, and reports each failure. The controller's informer
 // would wait silently. It returns the times of the taints in the existing slices.
 func (w *sliceWriter) waitForAccess(ctx context.Context) (taintTimes, error) {
-	retry := backoff.New(minWriteBackoff, maxWriteBackoff)
+	retry := concurrency.NewBackoff(minWriteBackoff, maxWriteBackoff)
 	for {
 		present, err := w.checkAccess(ctx)
 		if ctx.Err() != nil {
@@ -132,7 +132,7 @@ func (w *sliceWriter) features(ctx context.Context) (Features, error) {
 			}},
 		},
 	}
-	retry := backoff.New(minWriteBackoff, maxWriteBackoff)
+	retry := concurrency.NewBackoff(minWriteBackoff, maxWriteBackoff)
 	for {
 		stored, err := w.client.ResourceV1().ResourceSlices().Create(ctx, probe,
 			metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})

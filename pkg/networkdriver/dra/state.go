@@ -10,7 +10,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/dynamic-resource-allocation/resourceslice"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 )
 
@@ -95,7 +95,7 @@ func problemOf(err error) *PublicationProblem {
 // tracker holds the [State] and wakes its watchers. The zero value is ready to use.
 type tracker struct {
 	mu    sync.Mutex // serializes updates
-	state watchable.Value[State]
+	state concurrency.Watchable[State]
 }
 
 func (t *tracker) get() (State, <-chan struct{}) { return t.state.Get() }

@@ -16,7 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/networkdriver/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
@@ -144,7 +144,7 @@ func (m *Monitor) Run(ctx context.Context) {
 	if m.histories == nil {
 		m.Resume()
 	}
-	for pause.For(ctx, ScanInterval) {
+	for concurrency.Sleep(ctx, ScanInterval) {
 		m.Scan(time.Now())
 	}
 }

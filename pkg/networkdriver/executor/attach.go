@@ -14,7 +14,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/problem/stage"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // AttachFor puts all devices of the pod into the sandbox, or none, and then opens their gates. It does not touch a
@@ -168,7 +168,7 @@ func (e *Executor) moveIn(ctx context.Context, m *move, s types.Sandbox) {
 	if former := m.now.Attachment; former != nil {
 		// The pod's sandbox was recreated and the old one has not been stopped yet.
 		if err := e.moveOut(ctx, m, former.NetNS); err != nil {
-			m.err = stage.In("detach",
+			m.err = problem.InStage("detach",
 				fmt.Errorf("take the link out of the pod's former sandbox %s: %w", former.SandboxID, err))
 			return
 		}
@@ -195,7 +195,7 @@ func (e *Executor) moveIn(ctx context.Context, m *move, s types.Sandbox) {
 	}
 	attachment, err := e.attachLink(ctx, m, s, config)
 	if errors.Is(err, podnet.ErrLinkGone) {
-		if m.err = stage.In("fetch", e.recover(ctx, m)); m.err != nil {
+		if m.err = problem.InStage("fetch", e.recover(ctx, m)); m.err != nil {
 			return
 		}
 	}
@@ -207,7 +207,7 @@ func (e *Executor) moveIn(ctx context.Context, m *move, s types.Sandbox) {
 		attachment, err = e.attachLink(ctx, m, s, config)
 	}
 	if err != nil {
-		m.err = stage.In("move", err)
+		m.err = problem.InStage("move", err)
 		return
 	}
 	m.now.Attachment, m.now.Progress = inSandbox(s, attachment), tables.Progress{Incomplete: incomplete}

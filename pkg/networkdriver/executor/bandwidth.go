@@ -13,7 +13,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/problem/stage"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // Limiter limits the bandwidth of pods.
@@ -36,7 +36,7 @@ func (e *Executor) limitMoves(moves []*move) error {
 		}
 		err := e.deps.Limits.Apply(i)
 		for _, m := range members {
-			m.err = stage.In("move", err)
+			m.err = problem.InStage("move", err)
 		}
 	})
 	return firstError(moves)

@@ -14,7 +14,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/problem/stage"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // Detach cancels any attach to a sandbox that is ending, and returns its devices to the host network namespace,
@@ -127,7 +127,7 @@ func (e *Executor) takeLink(ctx context.Context, netns string, row *tables.DRAAl
 
 func (e *Executor) detachLink(ctx context.Context, netns string, row *tables.DRAAllocation) error {
 	if err := e.deps.Links.Detach(ctx, netns, row.PreparedDevice); err != nil && !errors.Is(err, podnet.ErrLinkGone) {
-		return stage.In("move", err)
+		return problem.InStage("move", err)
 	}
 	return nil
 }

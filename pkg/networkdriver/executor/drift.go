@@ -18,7 +18,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
-	"github.com/cilium/networkdriver/pkg/problem/stage"
 )
 
 // harm is a reason to take a device out of its pod.
@@ -92,7 +91,7 @@ func (e *Executor) repair(ctx context.Context, m *move, drift error) {
 	if _, found := errors.AsType[device.InterceptError](drift); found {
 		drift = problem.Errorf("%w", drift).
 			Fix("exclude that address from the network and recreate the pod, or remove the address or route from the node")
-		m.err, m.harm = stage.In("setup", driftError{drift: drift}), intercepts
+		m.err, m.harm = problem.InStage("setup", driftError{drift: drift}), intercepts
 		return
 	}
 	correct := func(ctx context.Context) error { return e.setUpAgain(ctx, m) }
@@ -100,7 +99,7 @@ func (e *Executor) repair(ctx context.Context, m *move, drift error) {
 		correct = repairable.Repair
 	}
 	if err := correct(ctx); err != nil {
-		m.err = stage.In("setup", driftError{drift, err})
+		m.err = problem.InStage("setup", driftError{drift, err})
 		if _, found := errors.AsType[types.WrongVLANError](drift); found {
 			m.harm = wrongVLAN
 		}

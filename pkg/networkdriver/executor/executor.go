@@ -26,8 +26,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -53,11 +52,11 @@ type Executor struct {
 
 	// locks has one lock for each claim UID. Only its holder may change the claim's rows, devices and links. A caller
 	// that needs several locks takes them all at once, in the order of their UIDs.
-	locks keylock.Locks[kubetypes.UID]
+	locks concurrency.KeyLocks[kubetypes.UID]
 	// attempts has the attaches that are in progress.
 	attempts attempts
 	// sandboxEnded fires when a pod that has a Releasing device loses a sandbox.
-	sandboxEnded watchable.Signal
+	sandboxEnded concurrency.Signal
 	// gateClocks has the PTP clock that the last gate of each device got, by the name of the device.
 	gateClocks sync.Map
 	// restored marks the table as initialized.

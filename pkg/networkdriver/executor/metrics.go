@@ -8,7 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/cilium/networkdriver/pkg/problem/stage"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // Metrics count the moves of links.
@@ -52,5 +52,5 @@ func (m *Metrics) observe(operation string, took time.Duration, err error) {
 		result = "failure"
 	}
 	m.moves.WithLabelValues(operation, result).Inc()
-	m.duration.WithLabelValues(operation, stage.Of(err)).Observe(took.Seconds())
+	m.duration.WithLabelValues(operation, problem.StageOf(err)).Observe(took.Seconds())
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/problem/stage"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // Policies enforces network policy. The executor calls it only for interfaces that it covers.
@@ -44,7 +44,7 @@ func (e *Executor) fetchPolicy(ctx context.Context, row *tables.DRAAllocation) e
 	if !e.isCovered(row) {
 		return nil
 	}
-	return stage.In("policy", e.deps.Policies.Fetch(ctx, podinterface.Interface{Members: []*tables.DRAAllocation{row}}))
+	return problem.InStage("policy", e.deps.Policies.Fetch(ctx, podinterface.Interface{Members: []*tables.DRAAllocation{row}}))
 }
 
 // enforcePolicy installs the interface's rules, and returns the interface with their state.
@@ -54,7 +54,7 @@ func (e *Executor) enforcePolicy(netns string, i podinterface.Interface) (podint
 	}
 	state, err := e.deps.Policies.Enforce(netns, i)
 	if err != nil {
-		return i, stage.In("policy", fmt.Errorf("enforce the policies of network %s: %w", i.Config().Network, err))
+		return i, problem.InStage("policy", fmt.Errorf("enforce the policies of network %s: %w", i.Config().Network, err))
 	}
 	if state == i.Stored().Policy {
 		return i, nil

@@ -20,7 +20,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/problem"
-	"github.com/cilium/networkdriver/pkg/problem/stage"
 )
 
 // Rows returns the claim's rows in the order of their keys.
@@ -49,7 +48,7 @@ func (c *Claim) releaseStale(ctx context.Context, stale []*tables.DRAAllocation)
 	for _, row := range stale {
 		c.exec.MarkNeedsReprepare(row.ClaimRef())
 		if err := c.free(ctx, row); err != nil {
-			return stage.In("give-back",
+			return problem.InStage("give-back",
 				fmt.Errorf("release the devices that pod %s (uid %s) had from this claim: %w", row.Pod(), row.PodUID, err))
 		}
 	}
@@ -62,7 +61,7 @@ func (c *Claim) setUp(ctx context.Context, plan tables.Plan) error {
 		kept := row.With(func(r *tables.DRAAllocation) { r.Releasing = false })
 		if row.Releasing {
 			if err := c.exec.deps.Journal.Save(kept, true); err != nil {
-				return stage.In("journal", err)
+				return problem.InStage("journal", err)
 			}
 		}
 		rows = append(rows, kept)
@@ -76,7 +75,7 @@ func (c *Claim) setUp(ctx context.Context, plan tables.Plan) error {
 	err = c.exec.deps.Status.Apply(ctx, plan.Claim, rows)
 	crashpoint.Here(crashpoint.StatusAfter)
 	if err != nil {
-		err = stage.In("status", fmt.Errorf("record the devices in the claim's status: %w", err))
+		err = problem.InStage("status", fmt.Errorf("record the devices in the claim's status: %w", err))
 	} else {
 		changes := make([]change, len(rows))
 		for i, row := range rows {
@@ -162,7 +161,7 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 	config := e.configForSnapshot(ctx, row)
 	found, err := e.deps.Devices.Snapshot(ctx, row.PreparedDevice, config)
 	if err != nil {
-		return nil, stage.In("setup", err)
+		return nil, problem.InStage("setup", err)
 	}
 	row = row.With(func(r *tables.DRAAllocation) {
 		r.PreparedDevice, r.Returned = found, false
@@ -185,12 +184,12 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 		err = checkpoint(row)
 	}
 	if saveErr != nil && !saved {
-		return nil, stage.In("journal", saveErr)
+		return nil, problem.InStage("journal", saveErr)
 	}
 	if errors.Is(err, ipam.ErrUnavailable) {
 		e.deps.Events.Warn(podOf(row), types.ReasonWaitsForAddress, problem.Report(err).Error())
 	}
-	err = stage.In("addresses", err)
+	err = problem.InStage("addresses", err)
 	var prepared types.Device
 	if err == nil {
 		row = taken
@@ -199,7 +198,7 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 		e.warnIfNothingToKeep(row)
 		crashpoint.Here(crashpoint.SetupBefore)
 		prepared, err = e.deps.Devices.PrepareDevice(ctx, row.PreparedDevice, row.Config)
-		err = stage.In("setup", err)
+		err = problem.InStage("setup", err)
 		crashpoint.Here(crashpoint.SetupAfter)
 	}
 	if err != nil {
@@ -219,10 +218,10 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 	}
 	row = row.With(func(r *tables.DRAAllocation) { r.PreparedDevice = prepared })
 	if err := e.deps.Journal.Save(row, true); err != nil {
-		return row, stage.In("journal", err)
+		return row, problem.InStage("journal", err)
 	}
 	if row.Config.IsTuned() && e.deps.Tune != nil { // only now does the journal have the settings of a recreated VF
-		return row, stage.In("setup", e.tune(row))
+		return row, problem.InStage("setup", e.tune(row))
 	}
 	return row, nil
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/problem/stage"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 const (
@@ -69,7 +69,7 @@ func (c *Claim) free(ctx context.Context, row *tables.DRAAllocation) error {
 	c.exec.uncommit(row)
 	c.exec.deps.Gate.CloseGate(row.ClaimUID)
 	if err := c.clearInterface(ctx, row); err != nil {
-		return c.fail(row, stage.In("detach", fmt.Errorf("remove the addresses of device %s's bond: %w", row.DeviceName, err)))
+		return c.fail(row, problem.InStage("detach", fmt.Errorf("remove the addresses of device %s's bond: %w", row.DeviceName, err)))
 	}
 	if !row.Returned && !hasNoLinkYet(row) {
 		netns := ""
@@ -77,7 +77,7 @@ func (c *Claim) free(ctx context.Context, row *tables.DRAAllocation) error {
 			netns = row.Attachment.NetNS
 		}
 		if err := c.exec.returnLink(ctx, netns, row); err != nil {
-			return c.fail(row, stage.In("detach",
+			return c.fail(row, problem.InStage("detach",
 				fmt.Errorf("bring device %s back from pod %s: %w", row.DeviceName, row.Pod(), err)))
 		}
 	}
@@ -86,7 +86,7 @@ func (c *Claim) free(ctx context.Context, row *tables.DRAAllocation) error {
 		return err
 	}
 	if err := c.exec.freeAndForget(ctx, row); err != nil {
-		return c.fail(row, stage.In("free", fmt.Errorf("free device %s: %w", row.DeviceName, err)))
+		return c.fail(row, problem.InStage("free", fmt.Errorf("free device %s: %w", row.DeviceName, err)))
 	}
 	c.exec.log.Info("Device freed", "device", row.DeviceName, "claim", row.Claim(), "pod", row.Pod(),
 		"network", row.Config.Network, "ips", configuredIPs(row))
@@ -155,7 +155,7 @@ func (e *Executor) uncommit(row *tables.DRAAllocation) {
 // completes exactly once.
 func (e *Executor) beginRebind(row *tables.DRAAllocation, why string) error {
 	if err := e.deps.Journal.Save(row, false); err != nil {
-		return stage.In("journal", err) // a crash would leave the device without a driver
+		return problem.InStage("journal", err) // a crash would leave the device without a driver
 	}
 	e.log.Info("Rebinding the driver of a device to recreate its interface", "device", row.DeviceName, "claim", row.Claim(), "pod", row.Pod(), "reason", why)
 	_, err := e.edit(row, func(r *tables.DRAAllocation) {
@@ -172,15 +172,15 @@ func (e *Executor) freeAndForget(ctx context.Context, row *tables.DRAAllocation)
 	crashpoint.Here(crashpoint.FreeBefore)
 	if e.existing(row) != nil { // without a row, no pod has had the device
 		if row, err = e.deps.Devices.Rebind(ctx, row, e.beginRebind); err != nil {
-			return stage.In("free", err)
+			return problem.InStage("free", err)
 		}
 	}
 	if err := e.deps.Devices.ReleaseDevice(ctx, row.PreparedDevice, row.Config); err != nil {
-		return stage.In("free", err)
+		return problem.InStage("free", err)
 	}
 	crashpoint.Here(crashpoint.FreeAfter)
 	e.deps.Addresses.Release(ctx, row)
-	err = stage.In("journal", e.deps.Journal.Remove(row))
+	err = problem.InStage("journal", e.deps.Journal.Remove(row))
 	crashpoint.Here(crashpoint.Forgotten)
 	return err
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
-	"github.com/cilium/networkdriver/pkg/problem/stage"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // SpoofFilter keeps pods from forging the sources of their frames. The parameter pod has all devices of the
@@ -46,7 +46,7 @@ func (noSpoofFilter) Apply(podinterface.Interface, []*tables.DRAAllocation, bool
 func (e *Executor) filterSources(i podinterface.Interface) (podinterface.Interface, error) {
 	state, err := e.deps.Spoofing.Apply(i, e.RowsOfPod(i.Stored().PodUID), false)
 	if err != nil || state == i.Stored().Spoofing {
-		return i, stage.In("policy", err)
+		return i, problem.InStage("policy", err)
 	}
 	return i.With(func(r *tables.DRAAllocation) { r.Spoofing = state }), nil
 }
@@ -56,7 +56,7 @@ func (e *Executor) filterMoves(moves []*move, areNew bool) error {
 	e.filterEach(moves, func(i podinterface.Interface, pod []*tables.DRAAllocation, members []*move) {
 		state, err := e.deps.Spoofing.Apply(i, pod, areNew)
 		for _, m := range members {
-			m.now.Spoofing, m.err = state, stage.In("policy", err)
+			m.now.Spoofing, m.err = state, problem.InStage("policy", err)
 		}
 	})
 	return firstError(moves)

@@ -7,14 +7,14 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/cilium/networkdriver/pkg/kernel/tempns"
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
 // Probe returns what this kernel lets the rules do with their drops. The error says what is missing, and the result is
 // usable regardless. Probe also loads the modules, for which a pod's start would otherwise wait.
 func Probe() (k Kernel, _ error) {
-	err := tempns.With(func(netns string) (errs error) {
+	err := netnamespace.WithTemporary(func(netns string) (errs error) {
 		if err := (Kernel{KeepsExamples: true}).try(netns); err != nil {
 			errs = fmt.Errorf("keep examples, which needs the kernel module nf_tables: %w", err)
 		} else {

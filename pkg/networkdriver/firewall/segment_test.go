@@ -20,7 +20,6 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
-	"github.com/cilium/networkdriver/pkg/kernel/osthread"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
@@ -139,7 +138,7 @@ func (h *host) enter(tb testing.TB, fn func() error) {
 	ns, err := netnamespace.Open(h.netns)
 	require.NoError(tb, err)
 	defer ns.Close()
-	require.NoError(tb, osthread.Run(func() error {
+	require.NoError(tb, netnamespace.OnOwnThread(func() error {
 		if err := unix.Setns(ns.FD, unix.CLONE_NEWNET); err != nil {
 			return err
 		}

@@ -15,9 +15,9 @@ import (
 	"github.com/cilium/statedb"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
-	"github.com/cilium/networkdriver/pkg/logging/logonce"
+	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -78,7 +78,7 @@ type Monitor struct {
 	began      time.Time
 	devices    map[string]conditions
 	carriers   carriers
-	unknownLog logonce.Problems[string]
+	unknownLog logging.Problems[string]
 	// passedShares names the shares in which ExamineShare has found nothing since the last full examination.
 	passedShares sets.Set[string]
 }
@@ -166,7 +166,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 			continue
 		case <-ctx.Done():
 		}
-		pause.For(ctx, batchDelay)
+		concurrency.Sleep(ctx, batchDelay)
 		select {
 		case <-links: // the next observation covers these events
 		default:

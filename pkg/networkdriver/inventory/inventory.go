@@ -16,7 +16,7 @@ import (
 	"github.com/cilium/statedb"
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/cilium/networkdriver/pkg/logging/logonce"
+	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -37,7 +37,7 @@ type Inventory struct {
 
 	// managers holds the last snapshot of each manager. rejected holds the rejected devices that were already logged.
 	managers map[types.DeviceManagerType]*snapshot
-	rejected map[types.DeviceManagerType]*logonce.Problems[types.Skipped]
+	rejected map[types.DeviceManagerType]*logging.Problems[types.Skipped]
 	// waiting has an entry for each expected manager that has not published yet. The entry is the function that
 	// completes the manager's table initializer.
 	waiting map[types.DeviceManagerType]func(statedb.WriteTxn)
@@ -65,7 +65,7 @@ func New(log *slog.Logger, db *statedb.DB, devices statedb.RWTable[*tables.DRADe
 		reports:     reports,
 		allocations: allocations,
 		managers:    map[types.DeviceManagerType]*snapshot{},
-		rejected:    map[types.DeviceManagerType]*logonce.Problems[types.Skipped]{},
+		rejected:    map[types.DeviceManagerType]*logging.Problems[types.Skipped]{},
 		waiting:     map[types.DeviceManagerType]func(statedb.WriteTxn){},
 	}
 	txn := db.WriteTxn(devices)
@@ -188,7 +188,7 @@ func (i *Inventory) apply(txn statedb.WriteTxn, manager types.DeviceManagerType)
 		i.reports.Insert(txn, report)
 	}
 	if i.rejected[manager] == nil {
-		i.rejected[manager] = &logonce.Problems[types.Skipped]{}
+		i.rejected[manager] = &logging.Problems[types.Skipped]{}
 	}
 	for _, r := range i.rejected[manager].Replace(s.rejected...) {
 		i.log.Error("Device left out of the inventory",

@@ -13,9 +13,8 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
 	"github.com/cilium/networkdriver/pkg/crashpoint"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -31,8 +30,8 @@ type BackgroundKeeper struct {
 	*Keeper
 	created *createdObjects
 	// flushing has a lock for each claim whose queued addresses are being released.
-	flushing keylock.Locks[kubetypes.UID]
-	added    watchable.Signal
+	flushing concurrency.KeyLocks[kubetypes.UID]
+	added    concurrency.Signal
 
 	queuedMu sync.Mutex // guards queued
 	queued   map[kubetypes.UID][]*tables.DRAAllocation

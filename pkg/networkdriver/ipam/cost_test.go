@@ -17,7 +17,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -195,7 +195,7 @@ func (o busyObjects) Create(ctx context.Context, a *v2alpha1.CiliumNetworkDriver
 }
 
 func (o busyObjects) Delete(ctx context.Context, a *v2alpha1.CiliumNetworkDriverAddress) error {
-	if !pause.For(ctx, 10*time.Second) {
+	if !concurrency.Sleep(ctx, 10*time.Second) {
 		return ctx.Err()
 	}
 	return o.fakeObjects.Delete(ctx, a)

@@ -17,7 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -92,14 +92,14 @@ type Keeper struct {
 	// that, so Run checks again when the device no longer has the address. Only Run uses the field.
 	restored map[string]*v2alpha1.CiliumNetworkDriverAddress
 	// duplicates is written under mu.
-	duplicates watchable.Value[Duplicates]
+	duplicates concurrency.Watchable[Duplicates]
 
 	full, crowded fullSubnets
 	// spares is nil unless a [BackgroundKeeper] searches for them.
 	spares *spares
 
 	// wake tells Run to reconcile soon, and doubt to do so only if an address of a device has lost its object.
-	wake, doubt watchable.Signal
+	wake, doubt concurrency.Signal
 }
 
 // claimDevice identifies a device of a claim.

@@ -18,7 +18,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/problem/confidential"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // fabric is an API server with networks and one prefix set, and a node with parents.
@@ -192,6 +192,6 @@ func TestDisjointNetworkIsReadAlone(t *testing.T) {
 	f.all[0].Generation++
 	require.NoError(t, joinOlder())
 	_, err := f.join(t, "a")
-	require.Contains(t, confidential.Detail(err), "the older network older has addresses")
+	require.Contains(t, problem.Confidential(err), "the older network older has addresses")
 	require.Equal(t, []string{"storage", "networks"}, f.reads)
 }

@@ -16,8 +16,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -40,7 +39,7 @@ func (k *Keeper) reconcileSoon() { k.wake.Notify() }
 // Run keeps the node's Address objects in line with its devices, until the context is done. Call Run only after the
 // journal has been restored completely.
 func (k *Keeper) Run(ctx context.Context) error {
-	retry := backoff.New(minRetry, maxRetry)
+	retry := concurrency.NewBackoff(minRetry, maxRetry)
 	var nextList time.Time // zero if a list is due now
 	for ctx.Err() == nil {
 		woken, doubted := k.wake.Changed(), k.doubt.Changed()
@@ -79,7 +78,7 @@ func (k *Keeper) awaitChange(ctx context.Context, woken, doubted <-chan struct{}
 				return true
 			}
 		case <-woken:
-			return pause.For(ctx, minRetry)
+			return concurrency.Sleep(ctx, minRetry)
 		case <-doubted:
 			return isClosed(woken)
 		case <-timeout:

@@ -26,7 +26,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
-	"github.com/cilium/networkdriver/pkg/problem/confidential"
 )
 
 // Reader reads from the API server.
@@ -71,7 +70,7 @@ func NewResolver(reader Reader, node func() labels.Set, sharedSegment v2alpha1.S
 
 // Resolve returns the current network for each query. It reads each network and its prefix set once. It
 // reads a namespace at most once, and only if a selector needs its labels. An error names the network, and may have a
-// [confidential.Detail]. If the API server did not answer, the error satisfies [client.IsUnanswered].
+// [problem.Confidential]. If the API server did not answer, the error satisfies [client.IsUnanswered].
 func (r *Resolver) Resolve(ctx context.Context, queries []Query) ([]*types.Network, error) {
 	if len(queries) == 0 {
 		return nil, nil
@@ -167,7 +166,7 @@ func (r *Resolver) checkConflicts(network *v2alpha1.CiliumNetworkDriverNetwork,
 	const refusal = "cannot join the network because of a conflict: "
 	// Check locally first, because the operator may be down.
 	if conflict := network.Conflict(all, r.sharedSegment); conflict != "" {
-		return confidential.With(errors.New(refusal+"another network has some of its addresses"), conflict)
+		return problem.WithConfidential(errors.New(refusal+"another network has some of its addresses"), conflict)
 	}
 	if network.HasOverlap(markedDisjoint(all), r.sharedSegment) {
 		return errors.New(refusal + "it overlaps a network that the operator has not checked again yet")
@@ -175,7 +174,7 @@ func (r *Resolver) checkConflicts(network *v2alpha1.CiliumNetworkDriverNetwork,
 	// Only the operator sees other nodes' L2 segments.
 	c := meta.FindStatusCondition(network.Status.Conditions, v2alpha1.ConditionNetworkConflicting)
 	if c != nil && c.Status == metav1.ConditionTrue && c.Reason != l2segment.ReasonAddressesInUse {
-		return confidential.With(fmt.Errorf(refusal+"ask an administrator to check its %s condition", c.Type), c.Message)
+		return problem.WithConfidential(fmt.Errorf(refusal+"ask an administrator to check its %s condition", c.Type), c.Message)
 	}
 	return nil
 }
@@ -204,7 +203,7 @@ func (r *Resolver) checkNamespace(ctx context.Context, network *v2alpha1.CiliumN
 		namespaces[namespace] = set
 	}
 	if !selector.Matches(set) {
-		return confidential.With(
+		return problem.WithConfidential(
 			problem.NamespaceRefused.Wrap(
 				fmt.Errorf("claims of namespace %s may not join it: its spec.namespaceSelector excludes them", namespace)),
 			"spec.namespaceSelector requires "+selector.String())

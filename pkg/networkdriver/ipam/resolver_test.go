@@ -17,7 +17,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/problem/confidential"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 type fakeReader struct {
@@ -208,7 +208,7 @@ func TestResolveReuse(t *testing.T) {
 func requireConflict(t *testing.T, err error, detail string) {
 	t.Helper()
 	require.ErrorContains(t, err, "cannot join the network because of a conflict")
-	require.Equal(t, detail, confidential.Detail(err))
+	require.Equal(t, detail, problem.Confidential(err))
 }
 
 // The newer of two overlapping networks on one L2 segment is rejected, even without the operator.

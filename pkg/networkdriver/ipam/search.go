@@ -15,7 +15,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -65,7 +65,7 @@ func (k *Keeper) keepSpares(ctx context.Context) {
 		case <-used:
 		case <-ctx.Done():
 		}
-		if !pause.For(ctx, searchDelay) {
+		if !concurrency.Sleep(ctx, searchDelay) {
 			return
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -33,7 +33,7 @@ type spares struct {
 	mu      sync.Mutex // guards subnets and its values
 	subnets map[networkSubnet]*stock
 	// used is notified after each allocation that calls for more spares.
-	used watchable.Signal
+	used concurrency.Signal
 }
 
 // stock holds the spares of one subnet.

@@ -18,7 +18,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
-	"github.com/cilium/networkdriver/pkg/problem/confidential"
 )
 
 // VLANQuery describes a device that is to get VLANs without joining all of their networks.
@@ -38,7 +37,7 @@ type VLANQuery struct {
 }
 
 // CheckVLANs refuses a VLAN that has networks on the device's L2 segment, unless one of them admits the namespace. The
-// claim must then keep to that network's rules. Only the error's [confidential.Detail] names any other network.
+// claim must then keep to that network's rules. Only the error's [problem.Confidential] names any other network.
 func (r *Resolver) CheckVLANs(ctx context.Context, namespace string, queries []VLANQuery) error {
 	all, err := r.reader.ListNetworks(ctx)
 	if err != nil && !apierrors.IsNotFound(err) { // Without the CRD, there is no network.
@@ -58,7 +57,7 @@ func (r *Resolver) CheckVLANs(ctx context.Context, namespace string, queries []V
 			if err != nil {
 				return fmt.Errorf("request %q: %w", q.Request, err)
 			} else if len(admitting) == 0 {
-				return confidential.With(errForeignVLAN(q, vlan, namespace), "it is the network "+byVLAN[vlan][0].Name)
+				return problem.WithConfidential(errForeignVLAN(q, vlan, namespace), "it is the network "+byVLAN[vlan][0].Name)
 			}
 			if err := checkBeside(q, byVLAN[vlan], admitting); err != nil {
 				return problem.InvalidClaim.Wrap(fmt.Errorf("request %q: parameters: %w", q.Request, err))
@@ -118,7 +117,7 @@ func checkUnmanaged(q VLANQuery, namespace string, mayRoute bool, networks []*v2
 				continue
 			}
 			err = fmt.Errorf("request %q: parameters: addresses: %w", q.Request, err)
-			return confidential.With(problem.InvalidClaim.Wrap(err), "it is the network "+n.Name)
+			return problem.WithConfidential(problem.InvalidClaim.Wrap(err), "it is the network "+n.Name)
 		}
 	}
 	return nil

@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/problem"
 	"github.com/cilium/networkdriver/pkg/statedir"
 )
@@ -137,7 +137,7 @@ func (j *Journal) awaitLock(ctx context.Context, f *os.File, report func(string)
 			j.Logger.Warn("Waiting for another agent to exit", "reason", message)
 			report(message)
 		}
-		if !pause.For(ctx, lockInterval) {
+		if !concurrency.Sleep(ctx, lockInterval) {
 			return false, fmt.Errorf("%s: %w", message, ctx.Err())
 		}
 	}
@@ -172,7 +172,7 @@ func keepTrying(ctx context.Context, f *os.File, report func(string)) (stop func
 	done := make(chan struct{})
 	go panics.Guard(func() {
 		defer close(done)
-		for pause.For(ctx, lockInterval) {
+		for concurrency.Sleep(ctx, lockInterval) {
 			if held, err := tryLock(f); held || err != nil {
 				report("")
 				return

@@ -10,7 +10,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -35,7 +35,7 @@ func (d *Device) awaitAddress(ctx context.Context) error {
 		if err != nil || slices.ContainsFunc(addrs, nic.Address.ForPod) {
 			return err
 		}
-		if !pause.For(ctx, leasePoll) {
+		if !concurrency.Sleep(ctx, leasePoll) {
 			break
 		}
 	}

@@ -12,12 +12,10 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
-	"github.com/cilium/networkdriver/pkg/logging/logonce"
+	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/problem"
-	"github.com/cilium/networkdriver/pkg/problem/truncate"
 )
 
 // failureInterval is how often a [FailureReporter] compares the status. It makes a request only if that differs.
@@ -34,14 +32,14 @@ type FailureReporter struct {
 
 // Run reports the cause until the context ends.
 func (r FailureReporter) Run(ctx context.Context, cause error) {
-	var seen watchable.Value[*v2alpha1.CiliumNetworkDriverNodeConfig]
+	var seen concurrency.Watchable[*v2alpha1.CiliumNetworkDriverNodeConfig]
 	health, _ := cell.NewSimpleHealth()
 	go panics.Guard(func() { _ = NewWatcher(r.Logger, r.Client, r.Node, seen.Set).Run(ctx, health) })()
 	failed := Condition(v2alpha1.ConditionReady, false, problem.ReasonAgentFailed,
-		truncate.UTF8(cause.Error(), maxMessageLength))
-	var failing logonce.Problems[string]
+		problem.Truncate(cause.Error(), maxMessageLength))
+	var failing logging.Problems[string]
 	retries := writeBackoff
-	for delay := failureInterval; pause.For(ctx, delay); {
+	for delay := failureInterval; concurrency.Sleep(ctx, delay); {
 		delay = failureInterval
 		config, _ := seen.Get()
 		if config == nil || r.HasSuccessor() {

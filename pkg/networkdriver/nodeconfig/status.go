@@ -23,10 +23,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/addresscheck"
-	"github.com/cilium/networkdriver/pkg/logging/logonce"
-	"github.com/cilium/networkdriver/pkg/problem/truncate"
+	"github.com/cilium/networkdriver/pkg/logging"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 const (
@@ -170,7 +170,7 @@ func (w *StatusWriter) Run(ctx context.Context, health cell.Health) error {
 	defer w.writeStopped()
 	limiter := rate.NewLimiter(rate.Every(writeInterval), writeBurst)
 	backoff := writeBackoff
-	var failing logonce.Problems[metav1.StatusReason]
+	var failing logging.Problems[metav1.StatusReason]
 	var usageDue <-chan time.Time // nil unless a change of the usage is waiting
 	for {
 		due := false
@@ -212,7 +212,7 @@ func (w *StatusWriter) Run(ctx context.Context, health cell.Health) error {
 				w.foreignCRD(errForeignCRD)
 			}
 			w.requeue(update)
-			if !pause.For(ctx, backoff.Step()) {
+			if !concurrency.Sleep(ctx, backoff.Step()) {
 				return nil
 			}
 		}
@@ -326,7 +326,7 @@ func normalize(status, known v2alpha1.CiliumNetworkDriverNodeConfigStatus, now m
 	slices.SortFunc(status.Conditions, func(a, b metav1.Condition) int { return cmp.Compare(a.Type, b.Type) })
 	for i := range status.Conditions {
 		condition := &status.Conditions[i]
-		condition.Message = truncate.UTF8(condition.Message, maxMessageLength)
+		condition.Message = problem.Truncate(condition.Message, maxMessageLength)
 		condition.ObservedGeneration = status.ObservedGeneration
 		condition.LastTransitionTime = now
 		before := meta.FindStatusCondition(known.Conditions, condition.Type)
@@ -335,26 +335,26 @@ func normalize(status, known v2alpha1.CiliumNetworkDriverNodeConfigStatus, now m
 		}
 	}
 	for i := range status.Problems {
-		status.Problems[i].Message = truncate.UTF8(status.Problems[i].Message, v2alpha1.MaxReasonLength)
+		status.Problems[i].Message = problem.Truncate(status.Problems[i].Message, v2alpha1.MaxReasonLength)
 	}
 	slices.SortFunc(status.Managers, func(a, b v2alpha1.DeviceManagerStatus) int { return cmp.Compare(a.Manager, b.Manager) })
 	slices.SortFunc(status.Pools, func(a, b v2alpha1.DevicePoolStatus) int { return cmp.Compare(a.Name, b.Name) })
 	status.Pools = status.Pools[:min(len(status.Pools), maxPools)]
 	for i := range status.Pools {
 		pool := &status.Pools[i]
-		pool.Message = truncate.UTF8(pool.Message, v2alpha1.MaxReasonLength)
+		pool.Message = problem.Truncate(pool.Message, v2alpha1.MaxReasonLength)
 		slices.Sort(pool.PFs)
 		pool.PFs = pool.PFs[:min(len(pool.PFs), v2alpha1.MaxPoolPFs)]
 	}
 	for i := range status.Wishes {
 		wish := &status.Wishes[i]
-		wish.Skipped = truncate.UTF8(wish.Skipped, v2alpha1.MaxReasonLength)
-		wish.Warning = truncate.UTF8(wish.Warning, v2alpha1.MaxReasonLength)
+		wish.Skipped = problem.Truncate(wish.Skipped, v2alpha1.MaxReasonLength)
+		wish.Warning = problem.Truncate(wish.Warning, v2alpha1.MaxReasonLength)
 		wish.PFs = wish.PFs[:min(len(wish.PFs), v2alpha1.MaxPoolPFs)]
 	}
 	status.PFs = status.PFs[:min(len(status.PFs), v2alpha1.MaxPFs)]
 	for i := range status.PFs {
-		status.PFs[i].Message = truncate.UTF8(status.PFs[i].Message, v2alpha1.MaxReasonLength)
+		status.PFs[i].Message = problem.Truncate(status.PFs[i].Message, v2alpha1.MaxReasonLength)
 	}
 	slices.SortFunc(status.SkippedDevices, func(a, b v2alpha1.SkippedDevice) int {
 		return cmp.Or(cmp.Compare(a.Manager, b.Manager), cmp.Compare(a.Device, b.Device))
@@ -362,7 +362,7 @@ func normalize(status, known v2alpha1.CiliumNetworkDriverNodeConfigStatus, now m
 	status.SkippedDevices = status.SkippedDevices[:min(len(status.SkippedDevices), v2alpha1.MaxSkippedDevices)]
 	for i := range status.SkippedDevices {
 		device := &status.SkippedDevices[i]
-		device.Reason = truncate.UTF8(device.Reason, v2alpha1.MaxReasonLength)
+		device.Reason = problem.Truncate(device.Reason, v2alpha1.MaxReasonLength)
 	}
 	return status
 }

@@ -22,7 +22,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
-	"github.com/cilium/networkdriver/pkg/logging/logonce"
+	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -42,8 +42,8 @@ type Keeper struct {
 	// Sysctls is a writable mount of /proc/sys/net.
 	Sysctls string
 
-	failures logonce.Problems[string]
-	warnings logonce.Problems[warning]
+	failures logging.Problems[string]
+	warnings logging.Problems[warning]
 }
 
 // warning is why the node does not reach an address of a pod.

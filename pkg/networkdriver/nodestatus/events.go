@@ -25,7 +25,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/health"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/problem/truncate"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 const (
@@ -106,7 +106,7 @@ func (e *Events) Unhealthy(row *tables.DRAAllocation, message string) {
 
 // Healthy implements [health.Events].
 func (e *Events) Healthy(row *tables.DRAAllocation, message string) {
-	e.recorder.Event(podReference(row.ClaimNamespace, row.PodName, row.PodUID), corev1.EventTypeNormal, ReasonDeviceHealthy, truncate.UTF8(message, maxEventMessage))
+	e.recorder.Event(podReference(row.ClaimNamespace, row.PodName, row.PodUID), corev1.EventTypeNormal, ReasonDeviceHealthy, problem.Truncate(message, maxEventMessage))
 }
 
 // ConditionChanged records an event for a changed condition of the NodeConfig. The steps of a normal start are not
@@ -143,9 +143,9 @@ func (e *Events) warn(object *corev1.ObjectReference, reason, message string) {
 // fitted shortens a message. For a cluster object, the API server also refuses a longer aggregated message.
 func fitted(object *corev1.ObjectReference, message string) string {
 	if object.Namespace == "" {
-		return truncate.UTF8(message, maxEventMessage-len(combined))
+		return problem.Truncate(message, maxEventMessage-len(combined))
 	}
-	return truncate.UTF8(message, maxEventMessage)
+	return problem.Truncate(message, maxEventMessage)
 }
 
 func podReference(namespace, name string, uid kubetypes.UID) *corev1.ObjectReference {

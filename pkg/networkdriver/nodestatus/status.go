@@ -26,7 +26,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
-	"github.com/cilium/networkdriver/pkg/problem/truncate"
 )
 
 // Reasons of the conditions Ready and Degraded.
@@ -198,7 +197,7 @@ func (v *View) nicsOf(devices []*tables.DRADevice) (nics []v2alpha1.NICStatus) {
 	for _, d := range devices {
 		nic := serving.NICOf(d.Manager.String(), d.Dev.Attrs())
 		nic.NoRDMA = nic.NoRDMA && !hidden[d.Name] // Such a pod may hide its RDMA device.
-		nic.Fault = truncate.UTF8(v.faults[d.Name], v2alpha1.MaxReasonLength)
+		nic.Fault = problem.Truncate(v.faults[d.Name], v2alpha1.MaxReasonLength)
 		switch i := slices.IndexFunc(nics, func(n v2alpha1.NICStatus) bool { return n.Manager == nic.Manager && n.Name == nic.Name }); {
 		case !devicekind.Of(nic.Manager).HasParent && nic.Manager != devicekind.SRIOV && nic.Manager != devicekind.Netdev:
 			return nil // Such a device has no NIC, and only Prepare can judge it.
@@ -246,7 +245,7 @@ func (v View) Status() v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 		s.Devices += p.Devices
 		uses = append(uses, fmt.Sprintf("%s %d/%d", p.Name, p.Free, p.Devices))
 	}
-	s.PoolUse = truncate.UTF8(strings.Join(uses, ", "), maxPoolUse)
+	s.PoolUse = problem.Truncate(strings.Join(uses, ", "), maxPoolUse)
 	s.WithoutCounters = v.WithoutCounters
 
 	ready := Problem{Reason: ReasonServing,
@@ -288,7 +287,7 @@ func skippedDevices(r *inventory.Report) []v2alpha1.SkippedDevice {
 	seen := map[string]bool{}
 	var list []v2alpha1.SkippedDevice
 	for _, d := range r.Skipped {
-		name := truncate.UTF8(d.Device, maxDeviceName)
+		name := problem.Truncate(d.Device, maxDeviceName)
 		if name == "" || seen[name] {
 			continue
 		}

@@ -19,9 +19,8 @@ import (
 	"github.com/containerd/nri/pkg/stub"
 	"github.com/containerd/ttrpc"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -49,7 +48,7 @@ type Plugin struct {
 	log        *slog.Logger
 	metrics    *Metrics
 	// relistDelays is used by one connection at a time.
-	relistDelays *backoff.Backoff
+	relistDelays *concurrency.Backoff
 	hookBlocks   atomic.Bool
 
 	mu      sync.Mutex // guards status and changed
@@ -62,7 +61,7 @@ func NewPlugin(socketPath, index string, hooks *Hooks, metrics *Metrics, log *sl
 	return &Plugin{
 		socketPath: socketPath, index: index, hooks: hooks, metrics: metrics, log: log,
 		status:  Status{Reason: "not connected to the container runtime yet"},
-		changed: make(chan struct{}), relistDelays: backoff.New(minRelistDelay, maxRelistDelay),
+		changed: make(chan struct{}), relistDelays: concurrency.NewBackoff(minRelistDelay, maxRelistDelay),
 	}
 }
 
@@ -122,7 +121,7 @@ func (p *Plugin) Run(ctx context.Context) error {
 			continue
 		}
 		p.set(Status{Reason: p.explain(err)})
-		pause.For(ctx, delays.after(err, time.Since(began)))
+		concurrency.Sleep(ctx, delays.after(err, time.Since(began)))
 	}
 	p.hooks.Wait()
 	p.set(Status{Reason: "the driver is stopping"})

@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission/consumers"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -58,7 +58,7 @@ func startModel(t *testing.T, f *fixture, name string) (*model, *Plugin) {
 
 	p := NewPlugin(socket, DefaultIndex, f.hooks, f.metrics, slog.New(slog.DiscardHandler))
 	f.hooks.PreparedPods = func() []kubetypes.UID { return []kubetypes.UID{"pod"} }
-	p.relistDelays = backoff.New(testRelistDelay, testRelistDelay)
+	p.relistDelays = concurrency.NewBackoff(testRelistDelay, testRelistDelay)
 	done := make(chan error)
 	go func() { done <- p.Run(t.Context()) }()
 	t.Cleanup(func() { require.NoError(t, <-done) })

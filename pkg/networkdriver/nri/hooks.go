@@ -19,7 +19,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/inflight"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/crashpoint"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
@@ -96,7 +96,7 @@ type Hooks struct {
 	timeout atomic.Int64 // a hook's timeout, in nanoseconds
 
 	budget       budget
-	running      inflight.Tracker
+	running      concurrency.Operations
 	sandboxes    sandboxes
 	unlisted     unlisted
 	synchronized atomic.Bool // the runtime has listed its sandboxes

@@ -8,7 +8,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 const (
@@ -25,10 +25,10 @@ const (
 //
 // A runtime that is down is tried often. A runtime that keeps dropping the agent is overloaded, and holds up all pods
 // of the node for each new connection while it lists their containers. That work causes the next timeout.
-type reconnectDelays struct{ absent, dropped *backoff.Backoff }
+type reconnectDelays struct{ absent, dropped *concurrency.Backoff }
 
 func newReconnectDelays() reconnectDelays {
-	return reconnectDelays{backoff.New(minDelay, maxAbsentDelay), backoff.New(minDelay, maxDroppedDelay)}
+	return reconnectDelays{concurrency.NewBackoff(minDelay, maxAbsentDelay), concurrency.NewBackoff(minDelay, maxDroppedDelay)}
 }
 
 // after returns the delay after an attempt that lasted so long and ended with the error.

@@ -11,7 +11,7 @@ import (
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 // CRI-O omits a sandbox that it is still creating from the list for a new connection, and can later give that sandbox
@@ -65,7 +65,7 @@ func (s *session) awaitRelist(ctx context.Context) bool {
 	case <-ctx.Done():
 		return false
 	}
-	for s.hasUnlisted() && pause.For(ctx, s.plugin.relistDelays.Next()) {
+	for s.hasUnlisted() && concurrency.Sleep(ctx, s.plugin.relistDelays.Next()) {
 		// If the connection closed during a request, the runtime would count that request as a success.
 		if idle := s.Stuck(0) == ""; idle && s.hasUnlisted() {
 			s.Logger.Info("A pod has devices but no known sandbox; connecting again for a new list of sandboxes")

@@ -19,7 +19,6 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
-	"github.com/cilium/networkdriver/pkg/kernel/osthread"
 )
 
 // maxPayload is the size of the receive buffer. The end of a longer frame is cut off.
@@ -78,7 +77,7 @@ func open(netns string, index, kind int, etherType uint16, filters ...Filter) (*
 	}
 	defer ns.Close()
 	var fd int
-	err = osthread.Run(func() (err error) {
+	err = netnamespace.OnOwnThread(func() (err error) {
 		if err = unix.Setns(ns.FD, unix.CLONE_NEWNET); err == nil {
 			fd, err = unix.Socket(unix.AF_PACKET, kind|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 		}

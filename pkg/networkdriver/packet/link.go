@@ -13,7 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/kernel/bridgeport"
 	"github.com/cilium/networkdriver/pkg/kernel/lacp"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
@@ -112,7 +112,7 @@ func poll(ctx context.Context, limit time.Duration, done func() bool) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for !done() {
-		if !pause.For(ctx, interval) {
+		if !concurrency.Sleep(ctx, interval) {
 			return
 		}
 	}

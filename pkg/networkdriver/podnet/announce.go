@@ -18,7 +18,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
-	"github.com/cilium/networkdriver/pkg/logging/logonce"
+	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/networkdriver/packet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -57,7 +57,7 @@ type announcement struct {
 type Announcer struct {
 	log     *slog.Logger
 	queue   chan *announcement
-	failing logonce.Problems[string]
+	failing logging.Problems[string]
 }
 
 // NewAnnouncer returns an Announcer. It sends nothing until [Announcer.Run] is called.

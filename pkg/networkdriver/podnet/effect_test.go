@@ -14,7 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
-	"github.com/cilium/networkdriver/pkg/kernel/osthread"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -24,7 +23,7 @@ func (ns *testNS) run(do func() error) {
 	opened, err := netnamespace.Open(ns.path)
 	require.NoError(ns.tb, err)
 	defer opened.Close()
-	require.NoError(ns.tb, osthread.Run(func() error {
+	require.NoError(ns.tb, netnamespace.OnOwnThread(func() error {
 		if err := unix.Setns(opened.FD, unix.CLONE_NEWNET); err != nil {
 			return err
 		}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/nsevents"
-	"github.com/cilium/networkdriver/pkg/logging/logonce"
+	"github.com/cilium/networkdriver/pkg/logging"
 )
 
 // eventsPerScan limits the CPU time that pods can take by changing their namespaces. Further events count as lost.
@@ -33,7 +33,7 @@ type podEvents struct {
 	// mover is nil unless events are wanted.
 	mover    *Mover
 	socket   *nsevents.Socket
-	problems logonce.Problems[string]
+	problems logging.Problems[string]
 	// left is how many events may be read before the next scan.
 	left int
 	// clock is the latest moment. No event has been lost since complete.

@@ -20,7 +20,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"go4.org/netipx"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -76,7 +76,7 @@ type Mover struct {
 	cfg Config
 
 	// podLocks serializes the changes that affect several interfaces of a pod.
-	podLocks keylock.Locks[netnamespace.ID]
+	podLocks concurrency.KeyLocks[netnamespace.ID]
 	// createdIn maps the identity of a link that was created in its pod to its [origin].
 	createdIn sync.Map
 	// deviations maps the name of a tuned device to the values that its card has not kept.

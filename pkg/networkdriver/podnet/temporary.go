@@ -4,8 +4,10 @@
 package podnet
 
 import (
-	"github.com/cilium/networkdriver/pkg/kernel/tempns"
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 )
 
-// InTemporaryNetNS is [tempns.With].
-func (m *Mover) InTemporaryNetNS(use func(netns string) error) error { return tempns.With(use) }
+// InTemporaryNetNS is [netnamespace.WithTemporary].
+func (m *Mover) InTemporaryNetNS(use func(netns string) error) error {
+	return netnamespace.WithTemporary(use)
+}

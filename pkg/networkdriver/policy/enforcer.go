@@ -27,7 +27,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
@@ -70,7 +70,7 @@ type Enforcer struct {
 	Audits bool
 
 	// installing is keyed by network namespace, and the others by namespace.
-	installing, turns, listing keylock.Locks[string]
+	installing, turns, listing concurrency.KeyLocks[string]
 	compiled                   compiledRules
 
 	mu         sync.Mutex // guards the fields below

@@ -11,8 +11,8 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/lru"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -47,8 +47,8 @@ type Promises struct {
 	IsListed func(claim kubetypes.NamespacedName) bool
 
 	mu      sync.Mutex // serializes changes
-	current watchable.Value[Promised]
-	waiting watchable.Value[map[kubetypes.UID]*Waiting]
+	current concurrency.Watchable[Promised]
+	waiting concurrency.Watchable[map[kubetypes.UID]*Waiting]
 	// wishOf is created on first use.
 	wishOf *lru.Cache
 }

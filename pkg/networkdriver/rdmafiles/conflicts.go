@@ -13,7 +13,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
-	"github.com/cilium/networkdriver/pkg/problem/confidential"
 )
 
 // Check refuses a device if the containers of another device may hold one of its device files. That also applies to a
@@ -27,7 +26,7 @@ func (h *Holders) Check(row *tables.DRAAllocation) error {
 	if file == "" {
 		return nil
 	}
-	return confidential.With(errHeld(file),
+	return problem.WithConfidential(errHeld(file),
 		fmt.Sprintf("pod %s got %s for device %s", other.row.Pod(), file, other.row.DeviceName))
 }
 

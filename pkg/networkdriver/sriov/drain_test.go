@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -23,7 +23,7 @@ import (
 
 // workloads is the Node's cordon, and the pod of each device.
 type workloads struct {
-	cordoned watchable.Value[bool]
+	cordoned concurrency.Watchable[bool]
 	byDevice sync.Map
 }
 

@@ -20,7 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/rescan"
@@ -334,7 +334,7 @@ func TestConcurrentPrepare(t *testing.T) {
 			if !busy.CompareAndSwap(false, true) {
 				return unix.EIO
 			}
-			pause.For(t.Context(), time.Millisecond)
+			concurrency.Sleep(t.Context(), time.Millisecond)
 			busy.Store(false)
 			return nil
 		}

@@ -18,7 +18,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
-	"github.com/cilium/networkdriver/pkg/problem/confidential"
+	"github.com/cilium/networkdriver/pkg/problem"
 	"github.com/cilium/networkdriver/pkg/testutils/cardmodel"
 )
 
@@ -136,7 +136,7 @@ func TestVFWithAHeldRDMANumberIsRefused(t *testing.T) {
 			err := p.holders.Check(free)
 			require.ErrorContains(t, err, "now has the file /dev/infiniband/uverbs1")
 			require.NotContains(t, err.Error(), "tenant/a")
-			require.Contains(t, confidential.Detail(err), "tenant/a")
+			require.Contains(t, problem.Confidential(err), "tenant/a")
 			require.NotEmpty(t, p.report(t, free), "the taint keeps the scheduler from the VF")
 		}
 

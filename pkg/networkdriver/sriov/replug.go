@@ -10,15 +10,15 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
-	"github.com/cilium/networkdriver/pkg/kernel/tempns"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
 // Replug needs no journal entry, unlike a driver rebind, because the kernel returns an interface after a crash.
 func (k rtnetlink) Replug(indexes ...int) (err error) {
 	for _, index := range indexes {
-		err = errors.Join(err, tempns.With(func(netns string) error {
+		err = errors.Join(err, netnamespace.WithTemporary(func(netns string) error {
 			outside, err := nic.Open(k.log, netns, "")
 			if err != nil {
 				return err

@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic/driverbind"
@@ -203,7 +203,7 @@ func (m *Manager) hostLink(ctx context.Context, addr string) (link, error) {
 				err = fmt.Errorf("interface %d (%s) belongs to %q, not to %s", l.index, l.Name, l.parent, addr)
 			}
 		}
-		if !pause.For(ctx, linkDelay) {
+		if !concurrency.Sleep(ctx, linkDelay) {
 			return link{}, errors.Join(err, ctx.Err())
 		}
 	}

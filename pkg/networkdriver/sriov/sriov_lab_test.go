@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/rescan"
@@ -41,7 +41,7 @@ func BenchmarkLabBinding(b *testing.B) {
 	}
 	// Wait for udev and the following scans, so that they do not count against the next step.
 	rest := func() {
-		pause.For(b.Context(), 3*rescan.QuietPeriod)
+		concurrency.Sleep(b.Context(), 3*rescan.QuietPeriod)
 		d = l.device(b, 0)
 	}
 	prepare := func(cfg types.DeviceConfig) (restorePFSettings func()) {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
@@ -186,7 +186,7 @@ func (h *hider) managerOf(dev *netdev) netmanager.Manager {
 func (h *hider) replugPending(ctx context.Context) {
 	const prepareTime = 2 * time.Second // A Setup that began while a VF was published owns it by then.
 	pending := h.pending
-	if h.pending = nil; len(pending) == 0 || !pause.For(ctx, prepareTime) || !h.managers.AwaitVFRules(ctx) {
+	if h.pending = nil; len(pending) == 0 || !concurrency.Sleep(ctx, prepareTime) || !h.managers.AwaitVFRules(ctx) {
 		return
 	}
 	defer h.provisioner.work.notify()

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -22,7 +22,7 @@ var errInReset = problem.Errorf("the PF does not report the VF, which is probabl
 
 // PFLocks serializes the requests to one PF, by the PF's PCI address, because its driver answers EBUSY to a concurrent
 // caller. Different PFs do not wait for each other.
-type PFLocks struct{ keylock.Locks[string] }
+type PFLocks struct{ concurrency.KeyLocks[string] }
 
 // askPF sends a request to the VF's PF, and repeats it after a transient error. It holds the PF's lock only during an
 // attempt, so that a VF in a reset delays no other VF.

@@ -19,7 +19,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/kernel/linkmark"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
@@ -69,7 +69,7 @@ type state struct {
 	managers   *netmanager.Host
 	cilium     *ciliumvlan.Node
 	// locks serializes the changes in each VLAN, and is keyed by VLAN ID. The ID 0 stands for the parents themselves.
-	locks keylock.Locks[int]
+	locks concurrency.KeyLocks[int]
 	// forcedMTUs maps the name of a subinterface to its MTU. See [observed.noteForcedMTU].
 	forcedMTUs sync.Map
 	// remembered maps the name of a subinterface to its [rememberedLink].

@@ -7,7 +7,6 @@ import (
 	"fmt"
 
 	"github.com/cilium/networkdriver/pkg/problem"
-	"github.com/cilium/networkdriver/pkg/problem/confidential"
 )
 
 // InUse returns the error for a second pod of the device's claim.
@@ -30,7 +29,7 @@ func StillHeld(holder *DRAAllocation, namespace string) error {
 	if holder.ClaimNamespace == namespace {
 		return err
 	}
-	return confidential.With(problem.Errorf("device %s is still held by a pod in another namespace", holder.DeviceName).
+	return problem.WithConfidential(problem.Errorf("device %s is still held by a pod in another namespace", holder.DeviceName).
 		Fix("if this persists, ask an administrator to check the agent's log"), err.Error())
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/firewall"
@@ -36,7 +36,7 @@ const (
 // dropLogs shares the socket of a network namespace among streams, because a group of nfnetlink_log has only one.
 type dropLogs struct {
 	// opening is keyed by network namespace, and is held while its socket opens or closes.
-	opening keylock.Locks[string]
+	opening concurrency.KeyLocks[string]
 	mu      sync.Mutex // guards the map and each log's listeners
 	byNetNS map[string]*dropLog
 }

@@ -18,7 +18,6 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
-	"github.com/cilium/networkdriver/pkg/kernel/osthread"
 	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
@@ -44,7 +43,7 @@ func openPacketSocket(netns string, index, snapLength, memory int) (*packetSocke
 	}
 	defer ns.Close()
 	var fd int
-	err = osthread.Run(func() (err error) {
+	err = netnamespace.OnOwnThread(func() (err error) {
 		if err = unix.Setns(ns.FD, unix.CLONE_NEWNET); err == nil {
 			fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 		}

@@ -10,7 +10,7 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
-	"github.com/cilium/networkdriver/pkg/problem/truncate"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // Attachment describes a device's interface while it is in a pod.
@@ -60,8 +60,8 @@ func (a *Attachment) NetworkData() *resourceapi.NetworkDeviceData {
 		return nil
 	}
 	data := &resourceapi.NetworkDeviceData{
-		InterfaceName:   truncate.UTF8(a.IfName, resourceapi.NetworkDeviceDataInterfaceNameMaxLength),
-		HardwareAddress: truncate.UTF8(a.MAC, resourceapi.NetworkDeviceDataHardwareAddressMaxLength),
+		InterfaceName:   problem.Truncate(a.IfName, resourceapi.NetworkDeviceDataInterfaceNameMaxLength),
+		HardwareAddress: problem.Truncate(a.MAC, resourceapi.NetworkDeviceDataHardwareAddressMaxLength),
 	}
 	if !a.Moved {
 		data.IPs = validIPs(a.IPs)

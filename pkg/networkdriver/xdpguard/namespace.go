@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
-	"github.com/cilium/networkdriver/pkg/kernel/osthread"
 )
 
 // inNamespace calls fn on a thread in the network namespace at the path, with that namespace's cookie.
@@ -21,7 +20,7 @@ func inNamespace(path string, fn func(cookie uint64) error) error {
 		return err
 	}
 	defer ns.Close()
-	return osthread.Run(func() error {
+	return netnamespace.OnOwnThread(func() error {
 		if err := unix.Setns(ns.FD, unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("enter the network namespace: %w", err)
 		}

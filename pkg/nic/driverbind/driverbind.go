@@ -17,9 +17,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/crashpoint"
 	"github.com/cilium/networkdriver/pkg/nic/sysfs"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -204,7 +203,7 @@ func AwaitInterface(
 		if err == nil && there {
 			return AwaitName(ctx, known, look)
 		}
-		if !pause.For(creating, interfacePollInterval) {
+		if !concurrency.Sleep(creating, interfacePollInterval) {
 			return errors.Join(fmt.Errorf("the driver %s did not create an interface: %w", driver, creating.Err()), err)
 		}
 	}
@@ -218,7 +217,7 @@ func AwaitName(ctx context.Context, known string, look func() (string, error)) e
 		return err
 	}
 	for deadline := time.Now().Add(MaxSettle); ; {
-		if !pause.For(ctx, QuietPeriod) {
+		if !concurrency.Sleep(ctx, QuietPeriod) {
 			return fmt.Errorf("wait for its interface %s to keep its name: %w", name, ctx.Err())
 		}
 		next, err := look()
@@ -233,7 +232,7 @@ func AwaitName(ctx context.Context, known string, look func() (string, error)) e
 }
 
 // Changes serializes driver changes for each device address. The zero value is ready for use.
-type Changes struct{ keylock.Locks[string] }
+type Changes struct{ concurrency.KeyLocks[string] }
 
 // Do runs a driver change, which can block for as long as a process has the device open. If the context is cancelled,
 // Do returns but the change continues, and the next change of the device waits for it.

@@ -23,7 +23,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 )
 
@@ -180,7 +180,7 @@ func awaitCarrier(ctx context.Context, conn *rtlink.Conn, index int, timeout tim
 	for {
 		link, _ := conn.ByIndex(index)
 		if link == nil || link.Attrs().RawFlags&(unix.IFF_UP|unix.IFF_RUNNING) != unix.IFF_UP ||
-			!pause.For(ctx, carrierPoll) {
+			!concurrency.Sleep(ctx, carrierPoll) {
 			return
 		}
 	}

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 // A request gets maxAttempts attempts, with a delay that starts at firstDelay and doubles. The delays add up to about
@@ -35,7 +35,7 @@ func MayNeedVFReset(err error) bool {
 // Retry repeats a request to a NIC driver while its error is transient, for a few seconds at most. It returns the last
 // error.
 func Retry(ctx context.Context, request func() error) error {
-	delay, start := backoff.New(firstDelay, firstDelay<<maxAttempts), time.Now()
+	delay, start := concurrency.NewBackoff(firstDelay, firstDelay<<maxAttempts), time.Now()
 	for attempt := 1; ; attempt++ {
 		err := request()
 		if !IsTransient(err) || attempt == maxAttempts || time.Since(start) >= retryTimeout {

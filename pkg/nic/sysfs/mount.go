@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
-	"github.com/cilium/networkdriver/pkg/kernel/osthread"
 )
 
 // Mount is the file descriptor of a file system that has no mount point. No other process sees it, and it cannot
@@ -40,7 +39,7 @@ func OfNamespace(netns string) (view Mount, _ error) {
 		return 0, err
 	}
 	defer ns.Close()
-	err = osthread.Run(func() (err error) {
+	err = netnamespace.OnOwnThread(func() (err error) {
 		if err = unix.Setns(ns.FD, unix.CLONE_NEWNET); err == nil {
 			view, err = NewMount("sysfs", unix.MOUNT_ATTR_RDONLY)
 		}

@@ -22,7 +22,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 func service(namespace string, addresses ...string) *corev1.Service {
@@ -34,13 +34,13 @@ func service(namespace string, addresses ...string) *corev1.Service {
 }
 
 func storeOf(t *testing.T, objects ...any) *store {
-	s := &store{changed: &watchable.Signal{}}
+	s := &store{changed: &concurrency.Signal{}}
 	require.NoError(t, s.Replace(objects, ""))
 	return s
 }
 
 func failed(s *store, err error) *store {
-	s.changed = &watchable.Signal{}
+	s.changed = &concurrency.Signal{}
 	s.fail(err)
 	return s
 }

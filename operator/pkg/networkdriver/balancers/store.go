@@ -21,10 +21,10 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
-	"github.com/cilium/networkdriver/pkg/logging/logonce"
+	"github.com/cilium/networkdriver/pkg/logging"
 )
 
 const (
@@ -73,7 +73,7 @@ func summarize(object any) *summary {
 // store keeps the addresses of one kind of object. Unlike an informer, it reports that it may not list them.
 type store struct {
 	// changed is notified when the result of read changes.
-	changed *watchable.Signal
+	changed *concurrency.Signal
 
 	mu sync.Mutex // guards the fields below
 	// byObject is nil unless access is listed. A reflector reports single objects only after a successful list.
@@ -88,7 +88,7 @@ var _ cache.TransformingStore = (*store)(nil)
 // run follows the objects until ctx is canceled.
 func (s *store) run(ctx context.Context, log *slog.Logger, api *cache.ListWatch, kind runtime.Object) {
 	defer time.AfterFunc(patience, panics.Guard(s.stopWaiting)).Stop()
-	var logged logonce.Problems[metav1.StatusReason]
+	var logged logging.Problems[metav1.StatusReason]
 	list := func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 		found, err := api.ListWithContext(ctx, options)
 		if err == nil {

@@ -32,9 +32,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
 )
 
 // minInterval limits the work and the writes that changing Services cause.
@@ -47,7 +46,7 @@ type Tracker struct {
 	api      kubernetes.Interface
 
 	services, claims store
-	changed          watchable.Signal
+	changed          concurrency.Signal
 	// current is nil until the first list of Services has ended.
 	current atomic.Pointer[view]
 	// needsClaims is closed once there are both a LoadBalancer address and a network with DHCP or without subnets. The
@@ -132,7 +131,7 @@ func (t *Tracker) publish(ctx context.Context, q queue) {
 				enqueue(q, all.Items, last, next)
 				last = next
 			}
-			pause.For(ctx, minInterval)
+			concurrency.Sleep(ctx, minInterval)
 		}
 		select {
 		case <-changed:

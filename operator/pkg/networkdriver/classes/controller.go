@@ -29,7 +29,7 @@ import (
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/fairqueue"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/poolindex"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
-	"github.com/cilium/networkdriver/pkg/problem/truncate"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 const (
@@ -121,7 +121,7 @@ func (c *Controller) SetCondition(n *network) {
 		condition.Message = "The operator is writing the class and the claim templates"
 	}
 	condition.Type, condition.ObservedGeneration = kind, n.Generation
-	condition.Message = truncate.UTF8(condition.Message, 2*v2alpha1.MaxReasonLength)
+	condition.Message = problem.Truncate(condition.Message, 2*v2alpha1.MaxReasonLength)
 	meta.SetStatusCondition(&n.Status.Conditions, condition)
 }
 

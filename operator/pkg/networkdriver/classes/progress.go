@@ -17,7 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
-	"github.com/cilium/networkdriver/pkg/problem/truncate"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // Reasons of the condition ClassReady, besides those in package blueprint.
@@ -116,7 +116,7 @@ func (p *progress) setTemplate(namespace string, isAdmitted bool, err error) (ch
 	}
 	delete(p.obstacles, namespace)
 	if err != nil {
-		p.obstacles[namespace] = truncate.UTF8(err.Error(), v2alpha1.MaxReasonLength/2)
+		p.obstacles[namespace] = problem.Truncate(err.Error(), v2alpha1.MaxReasonLength/2)
 	}
 	if len(p.pending.Delete(namespace)) > 0 {
 		return false

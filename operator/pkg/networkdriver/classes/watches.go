@@ -28,7 +28,6 @@ import (
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
 	"github.com/cilium/networkdriver/pkg/problem"
-	"github.com/cilium/networkdriver/pkg/problem/truncate"
 )
 
 // batchDelay is how long changes are collected. It also paces a tenant who keeps deleting a template.
@@ -78,7 +77,7 @@ func strip(object any) (any, error) {
 		o.ManagedFields, o.Labels = nil, nil
 		o.Annotations = map[string]string{
 			digestAnnotation:            o.Annotations[digestAnnotation],
-			blueprint.SummaryAnnotation: strings.Clone(truncate.UTF8(o.Annotations[blueprint.SummaryAnnotation], blueprint.MaxSummarySize)),
+			blueprint.SummaryAnnotation: strings.Clone(problem.Truncate(o.Annotations[blueprint.SummaryAnnotation], blueprint.MaxSummarySize)),
 		}
 		hasClass := slices.ContainsFunc(o.Spec.Spec.Devices.Requests, func(r resourceapi.DeviceRequest) bool {
 			return r.Exactly != nil && r.Exactly.DeviceClassName == blueprint.ClassName(o.Name)

@@ -34,7 +34,7 @@ import (
 	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	manifests "github.com/cilium/networkdriver/install/kubernetes"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/health"
 	metricsserver "github.com/cilium/networkdriver/pkg/metrics"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -87,7 +87,7 @@ func (c *cluster) installCRDs(ctx context.Context) error {
 	}
 	for {
 		_, err := c.dynamic.Resource(nodeResource).List(ctx, metav1.ListOptions{})
-		if err == nil || !pause.For(ctx, 20*time.Millisecond) {
+		if err == nil || !concurrency.Sleep(ctx, 20*time.Millisecond) {
 			return err
 		}
 	}

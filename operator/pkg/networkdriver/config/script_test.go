@@ -25,7 +25,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 // TestAPIScripts runs the scripts against one API server, and deletes all objects between scripts.
@@ -133,7 +133,7 @@ func until(cmds map[string]script.Cmd) script.Cmd {
 				if err == nil && got == want {
 					return func(*script.State) (string, string, error) { return got, "", nil }, nil
 				}
-				if time.Since(start) > waitTimeout || !pause.For(state.Context(), 10*time.Millisecond) {
+				if time.Since(start) > waitTimeout || !concurrency.Sleep(state.Context(), 10*time.Millisecond) {
 					return nil, fmt.Errorf("%v: error %v, printed\n%s\nwanted\n%s", args[1:], err, got, want)
 				}
 			}
@@ -164,7 +164,7 @@ func (s *scripted) operator(state *script.State, args []string) (string, error) 
 	}
 	s.replicas[who] = r
 	for args[0] == "start" && !r.checks.Status().Ready {
-		if !pause.For(state.Context(), 10*time.Millisecond) {
+		if !concurrency.Sleep(state.Context(), 10*time.Millisecond) {
 			return "", errors.New(r.log.String())
 		}
 	}
@@ -195,7 +195,7 @@ func (s *scripted) definitions(state *script.State, args []string) (string, erro
 			if apierrors.IsNotFound(err) {
 				break
 			}
-			if !pause.For(state.Context(), 20*time.Millisecond) {
+			if !concurrency.Sleep(state.Context(), 20*time.Millisecond) {
 				return "", err
 			}
 		}
@@ -234,7 +234,7 @@ func (s *scripted) replaceDefinition(ctx context.Context, older bool) error {
 		if older == (err == nil) && (err == nil || apierrors.IsInvalid(err)) {
 			return nil
 		}
-		if !pause.For(ctx, 20*time.Millisecond) {
+		if !concurrency.Sleep(ctx, 20*time.Millisecond) {
 			return err
 		}
 	}
@@ -314,7 +314,7 @@ func (s *scripted) later(ctx context.Context, object *unstructured.Unstructured)
 			s.newest = t
 			return nil
 		}
-		if !pause.For(ctx, 20*time.Millisecond) {
+		if !concurrency.Sleep(ctx, 20*time.Millisecond) {
 			return ctx.Err()
 		}
 	}

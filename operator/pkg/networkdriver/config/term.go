@@ -20,8 +20,8 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/crashpoint"
 )
 
@@ -149,7 +149,7 @@ func (t *term) plan(ctx context.Context, ready func()) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if !pause.For(ctx, burstTime) {
+		if !concurrency.Sleep(ctx, burstTime) {
 			return nil
 		}
 	}
@@ -176,7 +176,7 @@ func (t *term) checkCRDsUnchanged(ctx context.Context) error {
 func (t *term) report(ctx context.Context) error {
 	var logged time.Time
 	many := false
-	for pause.For(ctx, reportInterval) {
+	for concurrency.Sleep(ctx, reportInterval) {
 		totals := t.tracker.totals()
 		t.o.metrics.set(totals)
 		switch {
@@ -196,7 +196,7 @@ func (t *term) lead(ctx context.Context) error {
 	t.o.metrics.leader.Set(1)
 	t.log.Info("This replica leads and writes")
 	interval := t.o.Config.NetworkDriverRefreshInterval
-	for pause.For(ctx, interval-rand.N(interval/10)) {
+	for concurrency.Sleep(ctx, interval-rand.N(interval/10)) {
 		list, err := t.list(ctx)
 		if err != nil {
 			t.log.Warn("Cannot list node configs; will retry", "error", err, "retryAfter", interval)

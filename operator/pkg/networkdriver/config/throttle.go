@@ -13,8 +13,7 @@ import (
 	"golang.org/x/time/rate"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 // throttle rate-limits all writes. While the API server is unavailable, it also blocks the writes with exponential
@@ -25,14 +24,14 @@ type throttle struct {
 
 	mu sync.Mutex // guards the fields below
 	// backoff provides the delay after the next failure. No write starts before blockedUntil.
-	backoff      *backoff.Backoff
+	backoff      *concurrency.Backoff
 	blockedUntil time.Time
 	down         bool
 }
 
 func newThrottle(log *slog.Logger, qps float64, burst int) *throttle {
 	// The maximum delay is short, so that writes resume soon after an outage.
-	delays := backoff.New(500*time.Millisecond, 10*time.Second)
+	delays := concurrency.NewBackoff(500*time.Millisecond, 10*time.Second)
 	return &throttle{log: log, limiter: rate.NewLimiter(rate.Limit(qps), burst), backoff: delays}
 }
 
@@ -45,7 +44,7 @@ func (g *throttle) wait(ctx context.Context) error {
 		if delay <= 0 {
 			break
 		}
-		if !pause.For(ctx, delay) {
+		if !concurrency.Sleep(ctx, delay) {
 			return ctx.Err()
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 // model holds the state that the map shows. It stores only the summaries that [clusterdevices] extracts, not whole
@@ -20,7 +20,7 @@ type model struct {
 	// version counts the changes.
 	version uint64
 	// changed wakes the viewers after each change.
-	changed watchable.Signal
+	changed concurrency.Signal
 	nodes   map[string]*node
 	// held maps a claim's namespace and name to its devices.
 	held map[string][]inventory.Key

@@ -15,7 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
-	"github.com/cilium/networkdriver/pkg/problem/truncate"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 const (
@@ -44,8 +44,8 @@ func (r *reporter) report(in *cluster, planned plan, now time.Time) {
 			current[w] = now
 			// The recorder merges events that differ only in their message, so the action names the problem too.
 			action, _, _ := strings.Cut(w.message, ":")
-			r.events.Eventf(in.objects[w.policy], nil, corev1.EventTypeWarning, w.reason, truncate.UTF8(action, 128),
-				"%s", truncate.UTF8(w.message, maxNoteLen))
+			r.events.Eventf(in.objects[w.policy], nil, corev1.EventTypeWarning, w.reason, problem.Truncate(action, 128),
+				"%s", problem.Truncate(w.message, maxNoteLen))
 		}
 	}
 	definitions := in.definitions()

@@ -23,10 +23,10 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	"sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/k8s/crdschema"
-	"github.com/cilium/networkdriver/pkg/logging/logonce"
+	"github.com/cilium/networkdriver/pkg/logging"
 )
 
 // Lease is held by the one replica that runs the components.
@@ -132,8 +132,8 @@ func (m *Manager) term(ctx context.Context, health cell.Health) error {
 
 // await polls until the component can run, and then returns an error to end the term.
 func (m *Manager) await(ctx context.Context, c Component, missing error) error {
-	var logged logonce.Problems[string]
-	for delays := backoff.New(minRestartDelay, maxRestartDelay); missing != nil; missing = c.Needs(ctx) {
+	var logged logging.Problems[string]
+	for delays := concurrency.NewBackoff(minRestartDelay, maxRestartDelay); missing != nil; missing = c.Needs(ctx) {
 		level := logged.Level(missing.Error(), slog.LevelWarn)
 		if c.isUnneeded(missing) {
 			level = slog.LevelDebug

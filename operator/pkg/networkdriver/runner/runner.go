@@ -16,8 +16,7 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 // The pause between two terms grows from minRestartDelay to maxRestartDelay. A longer term resets it.
@@ -28,7 +27,7 @@ var errEnded = errors.New("the term ended without an error")
 
 // Restart calls term again each time it returns, until ctx is canceled. It reports the error of each term to health.
 func Restart(ctx context.Context, log *slog.Logger, health cell.Health, term func(context.Context, cell.Health) error) {
-	delays := backoff.New(minRestartDelay, maxRestartDelay)
+	delays := concurrency.NewBackoff(minRestartDelay, maxRestartDelay)
 	for {
 		start := time.Now()
 		err := cmp.Or(term(ctx, health), errEnded)
@@ -41,7 +40,7 @@ func Restart(ctx context.Context, log *slog.Logger, health cell.Health, term fun
 		delay := delays.Next()
 		log.Warn("Starting over", "after", delay, "error", err)
 		health.Degraded("Starting over", err)
-		if !pause.For(ctx, delay) {
+		if !concurrency.Sleep(ctx, delay) {
 			return
 		}
 	}

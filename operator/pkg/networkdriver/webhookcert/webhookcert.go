@@ -27,7 +27,7 @@ import (
 	"k8s.io/client-go/util/retry"
 	"k8s.io/utils/ptr"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 const (
@@ -73,7 +73,7 @@ func (k *Keeper) Run(ctx context.Context) {
 			logged = err.Error()
 			k.Logger.Warn("Cannot sync the webhook's certificate; retrying. The chart creates its objects", "error", err)
 		}
-		if !pause.For(ctx, syncInterval) {
+		if !concurrency.Sleep(ctx, syncInterval) {
 			return
 		}
 	}

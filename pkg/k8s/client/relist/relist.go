@@ -21,7 +21,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/ptr"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 const (
@@ -105,6 +105,6 @@ func (c *continuity) watch(ctx context.Context, options metav1.ListOptions) (wat
 
 // expire returns the error after which a reflector lists.
 func expire(ctx context.Context) error {
-	pause.For(ctx, rand.N(maxJitter))
+	concurrency.Sleep(ctx, rand.N(maxJitter))
 	return apierrors.NewResourceExpired("the connection to the API server was lost")
 }

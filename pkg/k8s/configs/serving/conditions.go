@@ -12,7 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/problem/truncate"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // Patience is how long an object must fail on every node before it is stalled. A GitOps tool gives up on a stalled
@@ -165,7 +165,7 @@ func (s Status) present(kind, reason string) *metav1.Condition {
 func (s Status) set(abnormal, reason, message string) {
 	c := metav1.Condition{
 		Type: v2alpha1.ConditionServing, Status: metav1.ConditionFalse, Reason: reason, ObservedGeneration: s.Generation,
-		Message: truncate.UTF8(message, 2*v2alpha1.MaxReasonLength), LastTransitionTime: metav1.NewTime(s.Now).Rfc3339Copy(),
+		Message: problem.Truncate(message, 2*v2alpha1.MaxReasonLength), LastTransitionTime: metav1.NewTime(s.Now).Rfc3339Copy(),
 	}
 	if reason == reasonServing {
 		c.Status = metav1.ConditionTrue

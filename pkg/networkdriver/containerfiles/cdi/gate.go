@@ -17,7 +17,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/crashpoint"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/gatehook"
@@ -58,7 +58,7 @@ type Files struct {
 	resolved   bool
 	unresolved error
 	// changed is notified when the result of State changes.
-	changed watchable.Signal
+	changed concurrency.Signal
 }
 
 // openGate holds the contents of an open gate's files.

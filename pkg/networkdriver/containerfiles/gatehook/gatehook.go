@@ -29,7 +29,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/clockhold"
 	"github.com/cilium/networkdriver/pkg/nic/sysfs"
 	"github.com/cilium/networkdriver/pkg/problem"
-	"github.com/cilium/networkdriver/pkg/problem/gaterefusal"
 	"github.com/cilium/networkdriver/pkg/statedir"
 )
 
@@ -167,7 +166,7 @@ func run(state io.Reader, file string, groups []string, sysfsRoot string, waitTi
 	for began := time.Now(); ; {
 		// Waiting cannot help a container that already got another device's device file.
 		if err := checkGroups(groups, sysfsRoot); err != nil {
-			return gaterefusal.DeviceLost.Wrap(err)
+			return problem.GateDeviceLost.Wrap(err)
 		}
 		err := c.check(ns.ID, file, sysfsRoot)
 		waited := time.Since(began)
@@ -180,7 +179,7 @@ func run(state io.Reader, file string, groups []string, sysfsRoot string, waitTi
 		sleep(max(pollInterval, min(waited/pollDivisor, waitTimeout-waited)))
 	}
 	if err := clockhold.Start(clocks, c.PID, "/dev", sysfsRoot); err != nil {
-		return gaterefusal.DeviceLost.Wrap(err)
+		return problem.GateDeviceLost.Wrap(err)
 	}
 	return nil
 }
@@ -205,7 +204,7 @@ func (c *container) check(netns netnamespace.ID, file, sysfsRoot string) error {
 	data, err := statedir.Read(file, maxPlace)
 	if errors.Is(err, fs.ErrNotExist) {
 		// The attach has not finished, or the devices have left the sandbox.
-		return gaterefusal.NotAttached.Wrap(fmt.Errorf("the devices of the claim with uid %s are in no pod, or are being moved",
+		return problem.GateNotAttached.Wrap(fmt.Errorf("the devices of the claim with uid %s are in no pod, or are being moved",
 			strings.TrimSuffix(filepath.Base(file), Suffix)))
 	}
 	p := &Place{}
@@ -220,10 +219,10 @@ func (c *container) check(netns netnamespace.ID, file, sysfsRoot string) error {
 			Fix("give each pod its own claim with a ResourceClaimTemplate, or make the Deployment delete the old pod " +
 				"first (strategy Recreate); if this pod's own sandbox was recreated, it gets the devices once the " +
 				"network driver's agent on the node is running")
-		return gaterefusal.OtherSandbox.Wrap(err)
+		return problem.GateOtherSandbox.Wrap(err)
 	}
 	if c.deviceFiles != "" && c.deviceFiles != p.DeviceFiles {
-		return gaterefusal.OtherDeviceFiles.Wrap(fmt.Errorf("claim %s: %w", p.Claim, errOtherDeviceFiles))
+		return problem.GateOtherDeviceFiles.Wrap(fmt.Errorf("claim %s: %w", p.Claim, errOtherDeviceFiles))
 	}
 	needed := p.Hardware
 	for _, members := range p.Bonds {
@@ -235,7 +234,7 @@ func (c *container) check(netns netnamespace.ID, file, sysfsRoot string) error {
 		if why := d.lost(sysfsRoot); why != "" {
 			err := fmt.Errorf("device %s of claim %s is lost: %s; the network driver's agent on the node returns it to "+
 				"the pod once the agent is running and the device has an interface", d.Name, p.Claim, why)
-			return gaterefusal.DeviceLost.Wrap(err)
+			return problem.GateDeviceLost.Wrap(err)
 		}
 	}
 	return nil

@@ -17,7 +17,7 @@ import (
 	"sync"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -25,7 +25,7 @@ import (
 type Host struct {
 	// run is where the directories below the node's /run are mounted, or "" if they are not.
 	run     string
-	changed watchable.Signal
+	changed concurrency.Signal
 
 	mu sync.Mutex // guards the fields below and the files
 	// problems and shared have one entry for each source, such as a device manager.

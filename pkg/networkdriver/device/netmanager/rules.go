@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/kernel/linkmark"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -180,5 +180,5 @@ func (h *Host) await(ctx context.Context, file string) bool {
 		return true
 	}
 	info, err := os.Stat(filepath.Join(h.run, file))
-	return err != nil || pause.For(ctx, min(udevDelay, udevDelay-time.Since(info.ModTime())))
+	return err != nil || concurrency.Sleep(ctx, min(udevDelay, udevDelay-time.Since(info.ModTime())))
 }

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/nic/driverbind"
 )
 
@@ -88,7 +88,7 @@ func Follow(ctx context.Context, log *slog.Logger, watch func(context.Context, f
 			return
 		}
 		log.Warn("Lost the subscription to link events, subscribing again", "error", err)
-		if !pause.For(ctx, ResubscribeDelay) {
+		if !concurrency.Sleep(ctx, ResubscribeDelay) {
 			return
 		}
 	}

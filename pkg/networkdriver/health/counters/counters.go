@@ -21,7 +21,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
-	"github.com/cilium/networkdriver/pkg/logging/logonce"
+	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -73,7 +73,7 @@ type Collector struct {
 	reportsTraffic map[string]bool
 	silent         []string
 	baselines      map[use]baseline
-	failed         logonce.Problems[string]
+	failed         logging.Problems[string]
 }
 
 // New returns a collector.

@@ -20,8 +20,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/packet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -139,7 +139,7 @@ func (o *origin) probe(ctx context.Context, addr netip.Addr) (net.HardwareAddr, 
 	if isRival {
 		// Any pod can send a probe, so only an answer counts. The host with the lower MAC address gets time to take the
 		// address.
-		if slices.Compare(owner, o.mac) < 0 && !pause.For(ctx, 2*thorough.Answers) {
+		if slices.Compare(owner, o.mac) < 0 && !concurrency.Sleep(ctx, 2*thorough.Answers) {
 			return nil, ctx.Err()
 		}
 		return final.probe(ctx, addr)

@@ -21,9 +21,8 @@ import (
 	"github.com/insomniacslk/dhcp/dhcpv4"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/keylock"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/packet"
@@ -68,7 +67,7 @@ type Client struct {
 	clusterCIDRs []netip.Prefix
 	// turns has a lock for each network and MAC address. ipvlan subinterfaces share their parent's MAC address, by which
 	// dnsmasq chooses its offer, so it would offer all of them the same address at the same time.
-	turns   keylock.Locks[string]
+	turns   concurrency.KeyLocks[string]
 	granted grants
 
 	begin         func(*tables.DRAAllocation) (*transaction, error)
@@ -125,7 +124,7 @@ func (c *Client) Acquire(ctx context.Context, row *tables.DRAAllocation) (*types
 			return c.complete(row, a, lease), nil
 		case err != nil && ctx.Err() == nil:
 			return nil, err
-		case !pause.For(ctx, delay):
+		case !concurrency.Sleep(ctx, delay):
 			return nil, a.problem
 		}
 	}

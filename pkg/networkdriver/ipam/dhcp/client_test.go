@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/packet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -79,7 +79,7 @@ func (s *server) Send(to net.HardwareAddr, payload []byte) error {
 
 func (s *server) Receive(ctx context.Context, deadline time.Time) (frame *packet.Frame, _ error) {
 	if len(s.replies) == 0 {
-		pause.For(ctx, time.Until(deadline))
+		concurrency.Sleep(ctx, time.Until(deadline))
 		return nil, ctx.Err()
 	}
 	frame, s.replies = s.replies[0], s.replies[1:]
@@ -174,7 +174,7 @@ type oneDevice struct {
 // keep asks for each successor when it is due, as the allocation manager does.
 func (d *oneDevice) keep(ctx context.Context, step Step) {
 	for last := (time.Time{}); ctx.Err() == nil; {
-		if held := d.row.Config.Lease(); held != nil && !pause.For(ctx, time.Until(NextAttempt(held, last))) {
+		if held := d.row.Config.Lease(); held != nil && !concurrency.Sleep(ctx, time.Until(NextAttempt(held, last))) {
 			return
 		}
 		last = time.Now()

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/packet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -84,7 +84,7 @@ func (s Step) Replace(ctx context.Context, row *tables.DRAAllocation, save func(
 	if err := s.Decline(ctx, row); err != nil {
 		return fmt.Errorf("decline the lease: %w", err)
 	}
-	if !pause.For(ctx, declinePause) {
+	if !concurrency.Sleep(ctx, declinePause) {
 		return context.Cause(ctx)
 	}
 	return s.Run(ctx, row, save)

@@ -17,7 +17,7 @@ import (
 	"github.com/insomniacslk/dhcp/iana"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/packet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -163,7 +163,7 @@ func (t *transaction) maxReply() uint16 {
 // ask repeats a request until accept returns true for a reply. If the context ends first, ask returns the context's
 // error.
 func (t *transaction) ask(ctx context.Context, r request, accept func(*reply) bool) error {
-	for delays := backoff.New(firstResend, lastResend); ctx.Err() == nil; {
+	for delays := concurrency.NewBackoff(firstResend, lastResend); ctx.Err() == nil; {
 		if err := t.send(r); err != nil {
 			return err
 		}

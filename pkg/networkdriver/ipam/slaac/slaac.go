@@ -17,7 +17,7 @@ import (
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/packet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -67,7 +67,7 @@ func (s Step) await(ctx context.Context, row *tables.DRAAllocation) (*types.Adve
 		return nil, err
 	}
 	index := link.Attrs().Index
-	for ok := true; ok; ok = pause.For(ctx, pollInterval) {
+	for ok := true; ok; ok = concurrency.Sleep(ctx, pollInterval) {
 		addresses, err := usableAddresses(pod, index, row.Config.SLAAC())
 		if err != nil {
 			return nil, err

@@ -31,10 +31,10 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
-	"github.com/cilium/networkdriver/pkg/logging/logonce"
+	"github.com/cilium/networkdriver/pkg/logging"
 )
 
 // fieldManager owns the fields that this package sets.
@@ -56,8 +56,8 @@ type Publisher struct {
 	// applied is the last applied state. Only Run uses it.
 	applied *metav1.PartialObjectMetadata
 
-	mu        sync.Mutex       // guards the fields below
-	changed   watchable.Signal // notified when node or published changes
+	mu        sync.Mutex         // guards the fields below
+	changed   concurrency.Signal // notified when node or published changes
 	node      followed
 	published followed
 }
@@ -89,7 +89,7 @@ func (p *Publisher) Run(ctx context.Context, health cell.Health) error {
 	}))
 
 	backoff := retry
-	var failing logonce.Problems[metav1.StatusReason]
+	var failing logging.Problems[metav1.StatusReason]
 	for {
 		p.mu.Lock()
 		node, published, changed := p.node, p.published, p.changed.Changed()

@@ -25,7 +25,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
-	"github.com/cilium/networkdriver/pkg/kernel/osthread"
 )
 
 // maxUsers is far more than the subinterfaces that a parent may have.
@@ -137,7 +136,7 @@ type attached struct {
 
 // with calls use in the parent's namespace. The argument is nil if the parent has no filter.
 func (f Filter) with(use func(*attached) error) error {
-	return osthread.Run(func() error {
+	return netnamespace.OnOwnThread(func() error {
 		if err := unix.Setns(f.NS.FD, unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("enter the parent's network namespace: %w", err)
 		}

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/nic/sysfs"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -55,7 +55,7 @@ func (d Devices) AwaitGID(ctx context.Context, p Port, ifName string, addr netip
 		if index, found := d.findGID(p, ifName, addr); found {
 			return index, nil
 		}
-		if !pause.For(ctx, gidPoll) {
+		if !concurrency.Sleep(ctx, gidPoll) {
 			return 0, problem.Errorf("RDMA port %s has no RoCE v2 GID for %s on %s", p, addr, ifName).
 				Fix("check that RoCE is enabled and that the port's GID table is not full")
 		}

@@ -28,7 +28,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/test/hostnode"
 )
 
@@ -122,7 +122,7 @@ func createNode(ctx context.Context, k *hostnode.Kubelet, ipv6 string) error {
 // watchDriver keeps the driver registered for as long as one socket accepts connections.
 func watchDriver(ctx context.Context, k *hostnode.Kubelet) {
 	const interval = 300 * time.Millisecond
-	for pause.For(ctx, interval) {
+	for concurrency.Sleep(ctx, interval) {
 		created := socketTime()
 		if created.IsZero() {
 			continue
@@ -134,7 +134,7 @@ func watchDriver(ctx context.Context, k *hostnode.Kubelet) {
 				unregister()
 			}
 		}()
-		for pause.For(registered, interval) && socketTime().Equal(created) {
+		for concurrency.Sleep(registered, interval) && socketTime().Equal(created) {
 		}
 		unregister()
 	}

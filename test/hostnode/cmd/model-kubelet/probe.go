@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/test/hostnode"
 )
 
@@ -20,7 +20,7 @@ import (
 // wait less.
 func probeReadiness(s *hostnode.Sandbox, c hostnode.Container, p *hostnode.Process, env []string) {
 	failures := int32(0)
-	for period := time.Second; pause.For(p.Alive, period); {
+	for period := time.Second; concurrency.Sleep(p.Alive, period); {
 		ctx, cancel := context.WithTimeout(p.Alive, time.Duration(c.ReadinessProbe.TimeoutSeconds)*time.Second)
 		failures++
 		if probe(ctx, s, c, p, env) {

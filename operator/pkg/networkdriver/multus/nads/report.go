@@ -16,7 +16,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
-	"github.com/cilium/networkdriver/pkg/problem/truncate"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 const (
@@ -72,7 +72,7 @@ func (r *reporter) report(s Settings, p *plan, now time.Time) {
 			}
 			// The recorder would merge events with the same action, and leave an outdated one as the newest.
 			r.events.Eventf(o.object, nil, eventType, n.reason, "Convert-"+digest(now.String()), "%s",
-				truncate.UTF8(n.message, maxEventLen))
+				problem.Truncate(n.message, maxEventLen))
 		}
 	}
 	r.reported = reported

@@ -25,7 +25,7 @@ import (
 
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/multus/parents"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
-	"github.com/cilium/networkdriver/pkg/problem/truncate"
+	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 const (
@@ -99,7 +99,7 @@ func (r *allocationReconciler) Reconcile(ctx context.Context, request reconcile.
 	if err := r.allocate(ctx, pod, claims); err != nil {
 		if !apierrors.IsConflict(err) {
 			r.events.Eventf(pod, nil, corev1.EventTypeWarning, reasonAllocationFailed, "Allocate", "%s",
-				truncate.UTF8(fmt.Sprintf("Cannot allocate devices on %s: %v", pod.Spec.NodeName, err), maxEventLen))
+				problem.Truncate(fmt.Sprintf("Cannot allocate devices on %s: %v", pod.Spec.NodeName, err), maxEventLen))
 		}
 		return reconcile.Result{}, err
 	}

@@ -8,13 +8,13 @@ import (
 
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
-	"github.com/cilium/networkdriver/pkg/concurrency/watchable"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 // inputs lets the controllers read the webhook's cache, which has a different lifetime. A read waits until that cache
 // is filled.
 type inputs struct {
-	current watchable.Value[client.Reader]
+	current concurrency.Watchable[client.Reader]
 }
 
 func (i *inputs) filled() bool {

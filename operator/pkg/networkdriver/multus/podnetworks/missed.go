@@ -14,8 +14,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/multus/plan"
 )
@@ -57,7 +57,7 @@ func (m missedPods) run(ctx context.Context) error {
 		case !found:
 			return nil
 		}
-		if !pause.For(ctx, delay) {
+		if !concurrency.Sleep(ctx, delay) {
 			return nil
 		}
 	}

@@ -24,7 +24,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/apitest"
-	"github.com/cilium/networkdriver/pkg/concurrency/backoff"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 const (
@@ -183,7 +183,7 @@ func (m *model) until(attempt func() error) {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), patience)
 	defer cancel()
-	delays := backoff.New(10*time.Millisecond, 200*time.Millisecond)
+	delays := concurrency.NewBackoff(10*time.Millisecond, 200*time.Millisecond)
 	for err := attempt(); err != nil; err = attempt() {
 		if delays.Wait(ctx) != nil {
 			m.t.Fatal(err)

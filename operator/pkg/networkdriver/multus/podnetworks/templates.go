@@ -24,7 +24,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/multus/plan"
 	"github.com/cilium/networkdriver/pkg/problem"
-	"github.com/cilium/networkdriver/pkg/problem/truncate"
 )
 
 const (
@@ -116,7 +115,7 @@ func (r *templateReconciler) createForAny(ctx context.Context, name string, pods
 			return nil
 		}
 		r.events.Eventf(pod, nil, corev1.EventTypeWarning, reasonTemplateFailed, "CreateTemplate", "%s",
-			truncate.UTF8(fmt.Sprintf("Cannot create ResourceClaimTemplate %s: %v", name, err), maxEventLen))
+			problem.Truncate(fmt.Sprintf("Cannot create ResourceClaimTemplate %s: %v", name, err), maxEventLen))
 	}
 	return err
 }

@@ -22,7 +22,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/webhook/admission"
 
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/multus/parents"
-	"github.com/cilium/networkdriver/pkg/concurrency/pause"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/multus/plan"
 )
@@ -98,7 +98,7 @@ func (m mutator) mutate(ctx context.Context, pod *corev1.Pod, namespace string) 
 		return plan.Plan{}, besideMultus
 	}
 	p, err := plan.Claims(ctx, m.objects, selections, namespace)
-	for i := 0; i < cacheRetries && errors.Is(err, plan.ErrUnavailable) && pause.For(ctx, cacheRetryDelay); i++ {
+	for i := 0; i < cacheRetries && errors.Is(err, plan.ErrUnavailable) && concurrency.Sleep(ctx, cacheRetryDelay); i++ {
 		p, err = plan.Claims(ctx, m.objects, selections, namespace)
 	}
 	if errors.Is(err, plan.ErrUnavailable) {

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package inflight tracks running operations, so that a caller can wait for them and a liveness check can find one that
-// hangs.
-package inflight
+package concurrency
 
 import (
 	"context"
@@ -14,8 +12,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 )
 
-// Tracker is a set of running operations. The zero value is ready to use.
-type Tracker struct {
+// Operations is a set of running operations. The zero value is ready to use.
+type Operations struct {
 	mu      sync.Mutex // guards the fields below
 	next    int
 	current map[int]operation
@@ -28,7 +26,7 @@ type operation struct {
 }
 
 // Begin records the start of an operation and returns the function that records its end.
-func (o *Tracker) Begin(what string) (end func()) {
+func (o *Operations) Begin(what string) (end func()) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.current == nil {
@@ -50,7 +48,7 @@ func (o *Tracker) Begin(what string) (end func()) {
 
 // Await runs work as an operation in its own goroutine and returns its result. If work outlasts the patience or the
 // context, Await returns false and work continues in the background. The function late then gets the result.
-func (o *Tracker) Await(ctx context.Context, what string, patience time.Duration, work func() error, late func(error),
+func (o *Operations) Await(ctx context.Context, what string, patience time.Duration, work func() error, late func(error),
 ) (finished bool, err error) {
 	result, gaveUp := make(chan error), make(chan struct{})
 	end := o.Begin(what)
@@ -76,7 +74,7 @@ func (o *Tracker) Await(ctx context.Context, what string, patience time.Duration
 }
 
 // Wait returns when no operation is running.
-func (o *Tracker) Wait() {
+func (o *Operations) Wait() {
 	o.mu.Lock()
 	if len(o.current) == 0 {
 		o.mu.Unlock()
@@ -91,7 +89,7 @@ func (o *Tracker) Wait() {
 }
 
 // Has reports whether an operation with this description is running.
-func (o *Tracker) Has(what string) bool {
+func (o *Operations) Has(what string) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, op := range o.current {
@@ -103,7 +101,7 @@ func (o *Tracker) Has(what string) bool {
 }
 
 // OlderThan describes an operation that has been running for longer than limit. It returns "" if there is none.
-func (o *Tracker) OlderThan(limit time.Duration) string {
+func (o *Operations) OlderThan(limit time.Duration) string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, op := range o.current {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package backoff provides the exponential delay between the attempts of a retry loop. For retries by key, use
-// client-go's workqueue instead.
-package backoff
+// Package concurrency has the building blocks for goroutines that wait: delays, locks by key, values that can be watched,
+// and a set of running operations.
+package concurrency
 
 import (
 	"context"
@@ -14,13 +14,13 @@ import (
 )
 
 // Backoff is a delay that doubles after each use, up to a maximum. It has no jitter, so tests that use a fake clock are
-// repeatable. A Backoff is not safe for concurrent use.
+// repeatable. A Backoff is not safe for concurrent use. For retries by key, use client-go's workqueue.
 type Backoff struct {
 	initial, current wait.Backoff
 }
 
-// New returns a Backoff whose first delay is minDelay and whose delays never exceed maxDelay.
-func New(minDelay, maxDelay time.Duration) *Backoff {
+// NewBackoff returns a Backoff whose first delay is minDelay and whose delays never exceed maxDelay.
+func NewBackoff(minDelay, maxDelay time.Duration) *Backoff {
 	b := wait.Backoff{Duration: min(minDelay, maxDelay), Factor: 2, Cap: maxDelay, Steps: math.MaxInt}
 	return &Backoff{initial: b, current: b}
 }

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package logonce keeps a retry loop from flooding the log. A problem is logged when it first appears or changes, not
-// in every iteration.
-package logonce
+package logging
 
 import (
 	"log/slog"

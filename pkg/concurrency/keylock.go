@@ -1,18 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package keylock provides a lock for each key. A lock may be held during I/O, because waiters give up when their
-// context ends.
-package keylock
+package concurrency
 
 import (
 	"context"
 	"sync"
 )
 
-// Locks are locks by key. Holders of different keys do not wait for each other, and a key that nobody holds costs
-// nothing. The zero value is ready to use.
-type Locks[K comparable] struct {
+// KeyLocks are locks by key. Holders of different keys do not wait for each other, and a key that nobody holds costs
+// nothing. A lock may be held during I/O, because waiters give up with their context. The zero value is ready to use.
+type KeyLocks[K comparable] struct {
 	// Holders is how many callers may hold a key at once, if more than one.
 	Holders int
 
@@ -26,7 +24,7 @@ type lock struct {
 }
 
 // Lock waits until the key is free. If the context ends first, or has already ended, Lock returns the context's cause.
-func (l *Locks[K]) Lock(ctx context.Context, key K) (unlock func(), err error) {
+func (l *KeyLocks[K]) Lock(ctx context.Context, key K) (unlock func(), err error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}

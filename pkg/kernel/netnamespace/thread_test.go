@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package osthread
+package netnamespace
 
 import (
 	"errors"
@@ -14,11 +14,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestRun(t *testing.T) {
+func TestOnOwnThread(t *testing.T) {
 	failure := errors.New("failed")
 	for range 1000 {
 		var thread int
-		require.ErrorIs(t, Run(func() error { thread = unix.Gettid(); return failure }), failure)
+		require.ErrorIs(t, OnOwnThread(func() error { thread = unix.Gettid(); return failure }), failure)
 		require.NotEqual(t, unix.Getpid(), thread, "fn was given the main thread")
 		require.Eventually(t, func() bool {
 			_, err := os.Stat(fmt.Sprintf("/proc/self/task/%d", thread))

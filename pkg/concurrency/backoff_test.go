@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package backoff
+package concurrency
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 )
 
 func TestDelayDoublesUpToMaximumUntilReset(t *testing.T) {
-	b := New(time.Second, 5*time.Second)
+	b := NewBackoff(time.Second, 5*time.Second)
 	for range 2 {
 		for i, want := range []time.Duration{1, 2, 4, 5, 5, 5} {
 			if got := b.Next(); got != want*time.Second {
@@ -27,7 +27,7 @@ func TestWaitStopsWhenContextIsDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		b, start := New(2*time.Second, time.Minute), time.Now()
+		b, start := NewBackoff(2*time.Second, time.Minute), time.Now()
 		if err := b.Wait(ctx); err != nil || time.Since(start) != 2*time.Second {
 			t.Fatalf("the first Wait returned %v after %s", err, time.Since(start))
 		}

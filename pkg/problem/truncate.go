@@ -1,17 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package truncate shortens strings to fit the limits of the Kubernetes API.
-package truncate
+package problem
 
 import (
 	"strings"
 	"unicode/utf8"
 )
 
-// UTF8 returns at most the first limit bytes of text, without splitting a character. Invalid UTF-8, which names from
+// Truncate returns at most the first limit bytes of text, without splitting a character. Invalid UTF-8, which names from
 // the kernel can contain, is replaced by question marks.
-func UTF8(text string, limit int) string {
+func Truncate(text string, limit int) string {
 	text = strings.ToValidUTF8(text, "?")
 	if len(text) <= limit {
 		return text

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package lastlog
+package logging
 
 import (
 	"fmt"
@@ -38,11 +38,11 @@ func TestRing(t *testing.T) {
 
 // An overlong line does not push out all other lines.
 func TestLongLine(t *testing.T) {
-	r := New()
+	r := NewRing()
 	_, _ = r.Write([]byte("before\n"))
-	n, err := r.Write([]byte(strings.Repeat("x", 2*Size) + "\n"))
+	n, err := r.Write([]byte(strings.Repeat("x", 2*RingSize) + "\n"))
 	require.NoError(t, err)
-	require.Equal(t, 2*Size+1, n)
+	require.Equal(t, 2*RingSize+1, n)
 	got := string(r.Lines())
 	require.True(t, strings.HasPrefix(got, "before\n"))
 	require.True(t, strings.HasSuffix(got, "x [cut]\n"))

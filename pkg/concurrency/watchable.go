@@ -1,20 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package watchable lets any number of goroutines wait for a change in a select statement.
-package watchable
+package concurrency
 
 import "sync"
 
-// Value holds a value that goroutines can watch. The zero Value is ready to use and holds the zero value of T.
-type Value[T any] struct {
+// Watchable holds a value that goroutines can watch. The zero Watchable is ready to use and holds the zero value of T.
+type Watchable[T any] struct {
 	mu      sync.Mutex // guards the fields below
 	value   T
 	changed chan struct{} // nil until the first Get after a Set
 }
 
 // Get returns the current value and a channel that the next call of Set closes.
-func (v *Value[T]) Get() (T, <-chan struct{}) {
+func (v *Watchable[T]) Get() (T, <-chan struct{}) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.changed == nil {
@@ -24,7 +23,7 @@ func (v *Value[T]) Get() (T, <-chan struct{}) {
 }
 
 // Set replaces the value and wakes all watchers, even if the new value equals the old one.
-func (v *Value[T]) Set(value T) {
+func (v *Watchable[T]) Set(value T) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.value = value
@@ -36,7 +35,7 @@ func (v *Value[T]) Set(value T) {
 
 // Signal announces changes of state that is stored elsewhere. The zero Signal is ready to use.
 type Signal struct {
-	value Value[struct{}]
+	value Watchable[struct{}]
 }
 
 // Changed returns a channel that the next call of Notify closes. Call Changed before you read the state, or under the

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package truncate
+package problem
 
 import (
 	"testing"
@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestUTF8(t *testing.T) {
+func TestTruncate(t *testing.T) {
 	for _, tt := range []struct {
 		text  string
 		limit int
@@ -19,6 +19,6 @@ func TestUTF8(t *testing.T) {
 		{"aä", 2, "a"}, {"aä", 3, "aä"}, {"€€", 5, "€"}, {"ää", 1, ""},
 		{"a\xffb", 9, "a?b"}, {"a\xff\xfeb", 2, "a?"}, {"ab\xe2\x82", 3, "ab?"},
 	} {
-		require.Equal(t, tt.want, UTF8(tt.text, tt.limit), "%q to %d", tt.text, tt.limit)
+		require.Equal(t, tt.want, Truncate(tt.text, tt.limit), "%q to %d", tt.text, tt.limit)
 	}
 }

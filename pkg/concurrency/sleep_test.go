@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package pause
+package concurrency
 
 import (
 	"context"
@@ -12,15 +12,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestFor(t *testing.T) {
+func TestSleep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		start := time.Now()
-		require.True(t, For(ctx, time.Minute))
+		require.True(t, Sleep(ctx, time.Minute))
 		require.Equal(t, time.Minute, time.Since(start))
 		time.AfterFunc(time.Second, cancel)
-		require.False(t, For(ctx, time.Minute))
+		require.False(t, Sleep(ctx, time.Minute))
 		require.Equal(t, time.Minute+time.Second, time.Since(start))
-		require.False(t, For(ctx, 0), "a canceled context takes precedence over an expired timer")
+		require.False(t, Sleep(ctx, 0), "a canceled context takes precedence over an expired timer")
 	})
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package keylock
+package concurrency
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 )
 
 func TestLocks(t *testing.T) {
-	var l Locks[string]
+	var l KeyLocks[string]
 	unlock, err := l.Lock(t.Context(), "a")
 	require.NoError(t, err)
 	other, err := l.Lock(t.Context(), "b")
@@ -35,7 +35,7 @@ func TestLocks(t *testing.T) {
 
 func TestLocksExclude(t *testing.T) {
 	var (
-		l       Locks[int]
+		l       KeyLocks[int]
 		workers sync.WaitGroup
 		count   [2]int // guarded by the lock of its index
 	)

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package lastlog keeps the most recent log lines in memory, so that a program can serve them on request.
-package lastlog
+// Package logging keeps the latest log lines for bug reports, and keeps retry loops from flooding the log.
+package logging
 
 import (
 	"bytes"
@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// Size is how many bytes of lines are kept.
-	Size = 512 << 10
+	// RingSize is how many bytes of lines are kept.
+	RingSize = 512 << 10
 	// maxLine is how many bytes of one line are kept.
 	maxLine = 8 << 10
 )
@@ -24,8 +24,8 @@ type Ring struct {
 	size int
 }
 
-// New returns an empty ring of [Size].
-func New() *Ring { return &Ring{size: Size} }
+// NewRing returns an empty ring of [RingSize].
+func NewRing() *Ring { return &Ring{size: RingSize} }
 
 // Write implements [io.Writer]. It stores one line, which must end in a newline. It never fails.
 func (r *Ring) Write(line []byte) (int, error) {

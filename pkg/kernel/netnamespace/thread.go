@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package osthread runs functions that change their thread permanently, for example by entering a network namespace.
-package osthread
+package netnamespace
 
 import (
 	"runtime"
@@ -12,15 +11,15 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 )
 
-// Run calls fn on a dedicated thread that exits afterwards. No other code runs on that thread, and whatever only the
+// OnOwnThread calls fn on a dedicated thread that exits afterwards. No other code runs on that thread, and whatever only the
 // thread held, such as a namespace, is released. The thread is never the main thread, which Go keeps until the program
-// exits. fn must return: Run blocks indefinitely if fn exits its goroutine, as t.FailNow does.
-func Run(fn func() error) error {
+// exits. fn must return: OnOwnThread blocks indefinitely if fn exits its goroutine, as t.FailNow does.
+func OnOwnThread(fn func() error) error {
 	done := make(chan error)
 	go panics.Guard(func() {
 		runtime.LockOSThread() // the thread stays locked, so it exits with the goroutine
 		if unix.Gettid() == unix.Getpid() {
-			err := Run(fn) // the main thread is locked here, so this runs on another thread
+			err := OnOwnThread(fn) // the main thread is locked here, so this runs on another thread
 			runtime.UnlockOSThread()
 			done <- err
 			return

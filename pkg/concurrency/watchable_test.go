@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package watchable
+package concurrency
 
 import "testing"
 
@@ -15,7 +15,7 @@ func isClosed(c <-chan struct{}) bool {
 }
 
 func TestSetWakesEveryEarlierWatcher(t *testing.T) {
-	var v Value[int]
+	var v Watchable[int]
 	v.Set(1)
 	got, first := v.Get()
 	_, second := v.Get()

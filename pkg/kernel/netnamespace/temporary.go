@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package netnamespace
+
+import (
+	"fmt"
+
+	"golang.org/x/sys/unix"
+)
+
+// WithTemporary calls use with the path of a new network namespace. The kernel deletes the namespace afterwards, or when the
+// program exits. It then returns the links of hardware to the host, and deletes the others.
+func WithTemporary(use func(netns string) error) error {
+	var ns *Namespace
+	err := OnOwnThread(func() (err error) {
+		if err = unix.Unshare(unix.CLONE_NEWNET); err == nil {
+			ns, err = Open("/proc/thread-self/ns/net")
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("create a temporary network namespace: %w", err)
+	}
+	defer ns.Close()
+	return use(ns.OwnPath())
+}
