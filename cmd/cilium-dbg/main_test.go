@@ -31,7 +31,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -62,10 +62,10 @@ func startAgent(t *testing.T, socket string, more ...cell.Cell) *health.Checks {
 	require.NoError(t, err)
 	h := hive.New(statedb.Cell, health.Cell, debugapi.Cell, withChecks(&checker{}), cell.Group(more...),
 		cell.Provide(func() *logging.Ring { return lines }),
-		cell.Provide(tables.NewDeviceTable, tables.NewAllocationTable, tables.NewHealthTable, inventory.NewReportTable, tables.NewPoolTable),
+		cell.Provide(tables.NewDeviceTable, tables.NewAllocationTable, tables.NewHealthTable, discovery.NewReportTable, tables.NewPoolTable),
 		cell.Invoke(func(c *health.Checks, db *statedb.DB, devices statedb.RWTable[*tables.DRADevice],
 			allocations statedb.RWTable[*tables.DRAAllocation], faults statedb.RWTable[*tables.DeviceHealth],
-			reports statedb.RWTable[*inventory.Report], pools statedb.RWTable[*tables.Pool]) error {
+			reports statedb.RWTable[*discovery.Report], pools statedb.RWTable[*tables.Pool]) error {
 			checks = c
 			txn := db.WriteTxn(devices, allocations, faults, reports, pools)
 			defer txn.Commit()
@@ -100,7 +100,7 @@ func startAgent(t *testing.T, socket string, more ...cell.Cell) *health.Checks {
 				_, _, err := faults.Insert(txn, row)
 				errs = append(errs, err)
 			}
-			_, _, err := reports.Insert(txn, &inventory.Report{Manager: types.DeviceManagerTypeSRIOV, Devices: 3,
+			_, _, err := reports.Insert(txn, &discovery.Report{Manager: types.DeviceManagerTypeSRIOV, Devices: 3,
 				Skipped: []types.Skipped{{Device: "0000-03-00-3", Reason: "lost its driver", Cause: types.CauseDriverGone},
 					{Device: "0000-03-00-7", Reason: "has no driver"}}})
 			errs = append(errs, err)

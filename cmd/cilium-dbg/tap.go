@@ -32,7 +32,7 @@ func tapCommand(program func() debug.Client) *cobra.Command {
 			}
 			ctx, cancel := context.WithCancel(cmd.Context())
 			defer cancel()
-			go func() { awaitSilence(cmd.InOrStdin(), traffic.HeartbeatPatience); cancel() }()
+			go func() { awaitSilence(cmd.InOrStdin(), traffic.HeartbeatTimeout); cancel() }()
 			// A write to a client that has gone can block indefinitely, so the program does not wait for it.
 			ended := make(chan error, 1)
 			go func() { ended <- program().Tap(ctx, request, cmd.OutOrStdout()) }()
@@ -47,10 +47,10 @@ func tapCommand(program func() debug.Client) *cobra.Command {
 }
 
 // awaitSilence returns when the input has ended, or has had no byte for that long.
-func awaitSilence(in io.Reader, patience time.Duration) {
-	timer := time.NewTimer(patience)
+func awaitSilence(in io.Reader, maxWait time.Duration) {
+	timer := time.NewTimer(maxWait)
 	go func() {
-		for buffer := make([]byte, 64); ; timer.Reset(patience) {
+		for buffer := make([]byte, 64); ; timer.Reset(maxWait) {
 			if _, err := in.Read(buffer); err != nil {
 				timer.Reset(0)
 				return

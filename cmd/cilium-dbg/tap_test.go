@@ -32,7 +32,7 @@ import (
 	"k8s.io/streaming/pkg/httpstream/wsstream"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/statustest"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/ndev"
 	"github.com/cilium/networkdriver/pkg/ndev/agents"
@@ -139,7 +139,7 @@ func (c *tapped) apiServer(socket string) http.Handler {
 	var claims resourceapi.ResourceClaimList
 	for name, address := range map[string]string{"db": "10.1.0.5/24", "app": "10.1.0.6/24"} {
 		claims.Items = append(claims.Items, resourceapi.ResourceClaim{ObjectMeta: pod(name).ObjectMeta,
-			Status: claimtest.Status(c.T, pod(name), claimtest.Device{
+			Status: statustest.Status(c.T, pod(name), statustest.Device{
 				Request: "net", Network: "storage", Interface: "net1", Allocated: []string{address},
 			})})
 	}

@@ -46,9 +46,9 @@ func (o *Operations) Begin(what string) (end func()) {
 	}
 }
 
-// Await runs work as an operation in its own goroutine and returns its result. If work outlasts the patience or the
+// Await runs work as an operation in its own goroutine and returns its result. If work outlasts maxWait or the
 // context, Await returns false and work continues in the background. The function late then gets the result.
-func (o *Operations) Await(ctx context.Context, what string, patience time.Duration, work func() error, late func(error),
+func (o *Operations) Await(ctx context.Context, what string, maxWait time.Duration, work func() error, late func(error),
 ) (finished bool, err error) {
 	result, gaveUp := make(chan error), make(chan struct{})
 	end := o.Begin(what)
@@ -61,7 +61,7 @@ func (o *Operations) Await(ctx context.Context, what string, patience time.Durat
 			late(err)
 		}
 	})()
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(maxWait)
 	defer timer.Stop()
 	select {
 	case err := <-result:

@@ -11,9 +11,9 @@ import (
 	"github.com/cilium/hive/cell"
 )
 
-// hookPatience is how long a job that does not stop delays the next one. The container runtime must not stay connected
+// hookTimeout is how long a job that does not stop delays the next one. The container runtime must not stay connected
 // to a driver that has failed.
-const hookPatience = 250 * time.Millisecond
+const hookTimeout = 250 * time.Millisecond
 
 // hooks is the life cycle of the driver's jobs. Hive's own would leave the remaining jobs running after a timeout.
 type hooks struct {
@@ -38,7 +38,7 @@ func (h *hooks) start(ctx context.Context) error {
 // stop stops the jobs in reverse order. Once the context has ended, it still cancels them, but waits for none.
 func (h *hooks) stop(ctx context.Context) {
 	for _, hook := range slices.Backward(h.started) {
-		patient, cancel := context.WithTimeout(ctx, hookPatience)
+		patient, cancel := context.WithTimeout(ctx, hookTimeout)
 		_ = hook.Stop(patient) // The only error is the timeout.
 		cancel()
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 )
 
-// gatherPatience leaves the host time to answer before Prometheus' default timeout of ten seconds.
-const gatherPatience = 7 * time.Second
+// gatherTimeout leaves the host time to answer before Prometheus' default timeout of ten seconds.
+const gatherTimeout = 7 * time.Second
 
 // bridge shows the driver's metrics in the host's registry. There, one invalid series would fail the whole scrape, and
 // Cilium calls collectors with a lock held and without recovering from a panic.
@@ -43,7 +43,7 @@ func (b *bridge) Collect(out chan<- prometheus.Metric) {
 				out <- series{desc, m}
 			}
 		}
-	case <-time.After(gatherPatience):
+	case <-time.After(gatherTimeout):
 		b.failed(errors.New("collect the metrics: a collector does not answer"))
 	}
 }

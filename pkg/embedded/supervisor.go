@@ -23,8 +23,8 @@ import (
 
 const (
 	checkInterval = 2 * time.Second
-	// stopPatience is the driver's share of the one second that Cilium's pod has to stop.
-	stopPatience = 400 * time.Millisecond
+	// stopTimeout is the driver's share of the one second that Cilium's pod has to stop.
+	stopTimeout = 400 * time.Millisecond
 	// noteDuration is how long module health shows an error that the driver has survived.
 	noteDuration = 10 * time.Minute
 )
@@ -99,7 +99,7 @@ func (s *supervisor) run(ctx context.Context, module cell.Health) error {
 	}
 	s.watch(ctx, module)
 	if s.failed.Err() == nil {
-		stopping, cancel := context.WithTimeout(context.Background(), stopPatience)
+		stopping, cancel := context.WithTimeout(context.Background(), stopTimeout)
 		defer cancel()
 		s.hooks.stop(stopping)
 		return nil

@@ -21,7 +21,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
@@ -65,7 +65,7 @@ func (s *testNS) do(f func() error) {
 }
 
 func (s *testNS) try(f func() error) error {
-	return netnamespace.OnOwnThread(func() error {
+	return kernel.OnOwnThread(func() error {
 		ns, err := netns.GetFromPath(s.path)
 		if err == nil {
 			err = errors.Join(netns.Set(ns), ns.Close())

@@ -11,7 +11,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 
 	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
-	"github.com/cilium/networkdriver/pkg/ndev/networks"
+	"github.com/cilium/networkdriver/pkg/ndev/networkreport"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
@@ -34,7 +34,7 @@ func listCommand(config *genericclioptions.ConfigFlags, print *printing) *cobra.
 			if err != nil {
 				return err
 			}
-			list, err := networks.ReadList(cmd.Context(), read, scope)
+			list, err := networkreport.ReadList(cmd.Context(), read, scope)
 			if err != nil {
 				return safe(err)
 			}
@@ -78,7 +78,7 @@ func describeCommand(config *genericclioptions.ConfigFlags, print *printing) *co
 			if err != nil {
 				return err
 			}
-			description, err := networks.Describe(cmd.Context(), read, args[0], scope)
+			description, err := networkreport.Describe(cmd.Context(), read, args[0], scope)
 			if err != nil {
 				return safe(err)
 			}
@@ -103,8 +103,8 @@ func wantsAllNamespaces(cmd *cobra.Command) bool {
 	return all || cmd.Flag("namespace").Value.String() == ""
 }
 
-func connectInScope(cmd *cobra.Command, config *genericclioptions.ConfigFlags) (*reader.Reader, networks.Scope, error) {
-	scope := networks.Scope{AllNamespaces: wantsAllNamespaces(cmd), Driver: cmd.Flag("driver").Value.String()}
+func connectInScope(cmd *cobra.Command, config *genericclioptions.ConfigFlags) (*reader.Reader, networkreport.Scope, error) {
+	scope := networkreport.Scope{AllNamespaces: wantsAllNamespaces(cmd), Driver: cmd.Flag("driver").Value.String()}
 	restConfig, err := config.ToRESTConfig()
 	if err == nil {
 		scope.Namespace, _, err = config.ToRawKubeConfigLoader().Namespace()

@@ -300,7 +300,7 @@ func (editedNetwork) SavePrefixSet(context.Context, *v2alpha1.CiliumNetworkDrive
 // startPod returns the parameters of the network's class, and the configuration that the agent gives a new pod.
 func (n editedNetwork) startPod(t *testing.T) (class, config []byte, _ error) {
 	network, c := n.object(), types.DeviceConfig{Network: "data"}
-	require.NoError(t, crdvalidation.Network(network), "%s", n)
+	require.NoError(t, crdvalidation.Network(&network), "%s", n)
 	if own := network.Spec.DeviceClass; own != nil {
 		c.PodIfName, c.Driver, c.RDMA, c.Clock = network.ClassIfName(), own.Driver, own.RDMA, own.Clock
 	}
@@ -425,8 +425,8 @@ func TestEditUnderARunningPod(t *testing.T) {
 						continue
 					}
 					varied := before.with(t, r, other.patch)
-					if now, next := varied.object(), varied.with(t, r, e.patch).object(); crdvalidation.Network(now) == nil &&
-						crdvalidation.Network(next) == nil {
+					if now, next := varied.object(), varied.with(t, r, e.patch).object(); crdvalidation.Network(&now) == nil &&
+						crdvalidation.Network(&next) == nil {
 						before = varied
 					}
 				}

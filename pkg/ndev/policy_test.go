@@ -17,7 +17,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/statustest"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy/policytest"
 )
 
@@ -38,7 +38,7 @@ func policyCluster(t *testing.T) *fakeAPI {
 		pod.Spec.Containers = []corev1.Container{{Ports: []corev1.ContainerPort{{Name: "sql", ContainerPort: 5432}}}}
 		add("pods", "Pod", pod)
 		add("resourceclaims", "ResourceClaim", &resourceapi.ResourceClaim{ObjectMeta: meta,
-			Status: claimtest.Status(t, pod, claimtest.Device{
+			Status: statustest.Status(t, pod, statustest.Device{
 				Request: "net", Network: network, Interface: "net1", Allocated: []string{address},
 				Policy: &v2alpha1.PolicyEnforcement{},
 			})})

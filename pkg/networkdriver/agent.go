@@ -48,9 +48,9 @@ const hangLimit = time.Minute
 // over a minute.
 const stepHangLimit = 3 * time.Minute
 
-// apiPatience is how long the agent waits for the API server to return the node's configuration and claims. After that,
+// apiTimeout is how long the agent waits for the API server to return the node's configuration and claims. After that,
 // the agent starts from the node's journal.
-const apiPatience = 5 * time.Second
+const apiTimeout = 5 * time.Second
 
 // listRetryDelay is the pause after the node's pods could not be listed.
 const listRetryDelay = 2 * time.Second
@@ -250,8 +250,8 @@ func (a *agent) run(ctx context.Context, health cell.Health) error {
 		a.node.wait(ctx)
 		cluster <- tooOld
 	})()
-	patience := time.NewTimer(apiPatience)
-	defer patience.Stop()
+	maxWait := time.NewTimer(apiTimeout)
+	defer maxWait.Stop()
 	var events <-chan nodeconfig.Event // nil until the cluster is known
 	for ctx.Err() == nil {
 		watch := statedb.NewWatchSet()
@@ -275,16 +275,16 @@ func (a *agent) run(ctx context.Context, health cell.Health) error {
 				Message: problem.Sprintf("reading the node's CiliumNetworkDriverNodeConfig").
 					Fix("if this lasts, check that its CRD is installed")}
 			if a.tooOld != nil {
-				patience.Stop()
+				maxWait.Stop()
 			}
 		case event := <-events:
-			patience.Stop()
+			maxWait.Stop()
 			a.config, a.last, a.waiting = event.Config, nil, nil
 			a.metrics.node.LastConfig.Set(0)
 			if a.tooOld == nil {
 				a.apply(ctx)
 			}
-		case <-patience.C:
+		case <-maxWait.C:
 			a.startFromLast("the API server has not answered since the agent started")
 		case <-a.pendingDue:
 			a.notePending(ctx)

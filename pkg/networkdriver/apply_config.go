@@ -108,7 +108,7 @@ func (a *agent) forgetLast() {
 func (a *agent) startSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, config *wishes.Merged) {
 	a.removeStaleSocket(spec.DriverName)
 	a.session = a.newSession(spec)
-	a.session.Promises.IsListed = a.session.guard.Lists
+	a.session.Reservations.IsListed = a.session.guard.Lists
 	a.session.configure(config, false)
 	close(a.started)
 }

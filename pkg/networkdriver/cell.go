@@ -31,8 +31,8 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dummy"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/netdev"
 	"github.com/cilium/networkdriver/pkg/networkdriver/sriov"
@@ -72,7 +72,7 @@ var Cell = cell.Module(
 	cell.ProvidePrivate(
 		tables.NewDeviceTable,     // the inventory: what the managers see now
 		tables.NewAllocationTable, // the prepared devices, each with its claim, its pod and its configuration
-		inventory.NewReportTable,  // what each manager has skipped or could not apply
+		discovery.NewReportTable,  // what each manager has skipped or could not apply
 		tables.NewPoolTable,       // the pools as they are published
 		journal.NewTable,          // the original state of each prepared device, as stored on the node
 		tables.NewHealthTable,     // the health conditions of devices

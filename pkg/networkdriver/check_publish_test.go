@@ -13,8 +13,8 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -26,14 +26,14 @@ func TestCheckedDeviceIsUnpublished(t *testing.T) {
 		require.NoError(t, err)
 		allocations, err := tables.NewAllocationTable(db)
 		require.NoError(t, err)
-		reports, err := inventory.NewReportTable(db)
+		reports, err := discovery.NewReportTable(db)
 		require.NoError(t, err)
 		r := &managerRunner{
 			Kind: device.Kind{Type: types.DeviceManagerTypeSRIOV}, checked: &concurrency.Watchable[[]string]{},
-			inventory:  inventory.New(slog.New(slog.DiscardHandler), db, devices, reports, allocations),
+			inventory:  discovery.New(slog.New(slog.DiscardHandler), db, devices, reports, allocations),
 			quarantine: func() (map[string]string, <-chan struct{}) { return nil, nil },
 		}
-		snapshots, all := make(chan types.Snapshot), inventorytest.Devices(r.Type, "d", 2)
+		snapshots, all := make(chan types.Snapshot), discoverytest.Devices(r.Type, "d", 2)
 		go r.publish(t.Context(), nil, snapshots)
 		expect := func(published int, skipped ...types.Skipped) {
 			t.Helper()

@@ -21,13 +21,13 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // newManagers returns a runner and an unconfigured manager for each kind of device. Unconfigured managers discover no
 // devices. They only restore prepared devices and check their drift and health.
-func (a *agent) newManagers(log *slog.Logger, state nodeState, devices *inventory.Inventory, configs *managerConfigs,
+func (a *agent) newManagers(log *slog.Logger, state nodeState, devices *discovery.Inventory, configs *managerConfigs,
 ) (runners []*managerRunner, managers []device.Manager) {
 	for _, kind := range a.kinds {
 		runner := &managerRunner{
@@ -70,7 +70,7 @@ type managerConfigs = concurrency.Watchable[*v2alpha1.CiliumNetworkDriverDeviceM
 type managerRunner struct {
 	device.Kind
 	log        *slog.Logger
-	inventory  *inventory.Inventory
+	inventory  *discovery.Inventory
 	supervisor *supervisor
 	configs    *managerConfigs
 	// quarantine returns the reason for each quarantined device, and a channel that is closed when they change.

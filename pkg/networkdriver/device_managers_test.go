@@ -19,8 +19,8 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -52,7 +52,7 @@ func TestManagerRunner(t *testing.T) {
 	require.NoError(t, err)
 	allocations, err := tables.NewAllocationTable(db)
 	require.NoError(t, err)
-	reports, err := inventory.NewReportTable(db)
+	reports, err := discovery.NewReportTable(db)
 	require.NoError(t, err)
 	log := slog.New(slog.DiscardHandler)
 	configs := &concurrency.Watchable[*v2alpha1.CiliumNetworkDriverDeviceManagerConfig]{}
@@ -60,7 +60,7 @@ func TestManagerRunner(t *testing.T) {
 	made := make(chan any, 10)
 	r := &managerRunner{
 		log: log, supervisor: newSupervisor(log), configs: configs, checked: &concurrency.Watchable[[]string]{},
-		inventory: inventory.New(log, db, devices, reports, allocations),
+		inventory: discovery.New(log, db, devices, reports, allocations),
 		Kind: device.NewKind(types.DeviceManagerTypeDummy,
 			func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *v2alpha1.DummyDeviceManagerConfig {
 				return all.Dummy
@@ -117,7 +117,7 @@ func TestManagerRunner(t *testing.T) {
 // normally published with a taint.
 func TestQuarantinedDeviceIsUnpublished(t *testing.T) {
 	snapshot := types.Snapshot{
-		Devices: inventorytest.Devices(types.DeviceManagerTypeSRIOV, "d", 2),
+		Devices: discoverytest.Devices(types.DeviceManagerTypeSRIOV, "d", 2),
 		Skipped: []types.Skipped{
 			{Device: "a", Reason: "no driver", Cause: types.CauseDriverGone, Of: types.OfVF},
 			{Device: "b", Reason: "no driver", Cause: types.CauseDriverGone, Of: types.OfVF},

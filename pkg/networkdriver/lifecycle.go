@@ -74,8 +74,8 @@ type Lifecycle struct {
 	Manager  *allocation.Manager
 	Restorer *allocation.Restorer
 	Hooks    *nri.Hooks
-	// Promises are the VFs that belong to claims which the agent has not prepared yet.
-	Promises *pools.Promises
+	// Reservations are the VFs that belong to claims which the agent has not prepared yet.
+	Reservations *pools.Reservations
 }
 
 // NewLifecycle connects the components. The agent calls it with the real kernel and API server, and the simulation
@@ -89,19 +89,19 @@ func NewLifecycle(p LifecycleParams) *Lifecycle {
 	p.Containers.Logger, p.Containers.Events = p.Logger, p.Node.Events
 	p.Containers.Devices, p.Containers.PreparedPods = exec, exec.PreparedPods
 	hooks := nri.New(p.Containers)
-	promises, claims := &pools.Promises{}, p.Claims
+	reservations, claims := &pools.Reservations{}, p.Claims
 	if p.Returning != nil {
 		claims = notingClaims{claims, p.Returning}
 	}
 	restorer := allocation.NewRestorer(allocation.RestorerParams{
-		Promises: promises,
-		Logger:   p.Logger, Executor: exec, Claims: claims, Managers: p.Managers, Observer: p.Observer,
+		Reservations: reservations,
+		Logger:       p.Logger, Executor: exec, Claims: claims, Managers: p.Managers, Observer: p.Observer,
 		Journal: p.Journal, DriverName: p.DriverName, NodeName: p.Config.NodeName, BootID: p.BootID,
 		Networks: p.Networks, Pools: p.Pools, Classes: p.Classes, Addresses: p.Addresses, Restored: p.Restored,
 		NICs: func(names []string) (wishes.Node, error) { return readNICs(p.Logger, names, nil) },
 	})
 	checker := admission.New(admission.Params{
-		Logger: p.Logger, DB: p.DB, Devices: p.Devices, Allocations: p.Allocations, Faults: p.Faults, Promises: promises, Node: exec,
+		Logger: p.Logger, DB: p.DB, Devices: p.Devices, Allocations: p.Allocations, Faults: p.Faults, Reservations: reservations, Node: exec,
 		DriverName: p.DriverName, NodeName: p.Config.NodeName, BootID: p.BootID, Sandboxes: hooks,
 		Networks: p.Networks, Pools: p.Pools, Classes: p.Classes, Permit: p.Permit, Events: p.Events,
 		Unhooked: p.Config.GateHookPath == "", RDMAMode: rdma.Mode, SharedRDMA: p.Config.AllowSharedRDMA,
@@ -115,7 +115,7 @@ func NewLifecycle(p LifecycleParams) *Lifecycle {
 		PrepareSlots: p.PrepareSlots, UnprepareSlots: p.UnprepareSlots,
 	})
 	manager.Enable(allocation.StepLease, allocation.StepProbe, allocation.StepLimit)
-	return &Lifecycle{Manager: manager, Restorer: restorer, Hooks: hooks, Promises: promises}
+	return &Lifecycle{Manager: manager, Restorer: restorer, Hooks: hooks, Reservations: reservations}
 }
 
 // notingClaims passes each claim that it gets to note.

@@ -69,7 +69,7 @@ func (a *agent) refresh(m *merger, watch *statedb.WatchSet) bool {
 	// The journal alone does not show which wish a pod has.
 	knowsPods := m.isRestored && a.last == nil && a.session != nil && isClosed(a.session.compared)
 	if len(m.config.Wishes) > 0 && a.session != nil {
-		waiting, changed := a.session.Promises.Waiting()
+		waiting, changed := a.session.Reservations.Waiting()
 		watch.Add(changed)
 		txn := a.DB.ReadTxn()
 		use := pools.Use{Waiting: waiting, Prepared: statedb.Collect(a.Allocations.All(txn))}
@@ -90,7 +90,7 @@ func (a *agent) refresh(m *merger, watch *statedb.WatchSet) bool {
 		if m.reread != nil {
 			watch.Add(m.reread)
 		}
-		now = now.With(a.session.Promises.Holds(use))
+		now = now.With(a.session.Reservations.Holds(use))
 		now.Modes = a.modes
 	}
 	before := m.merged

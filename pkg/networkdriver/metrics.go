@@ -11,11 +11,11 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
+	"github.com/cilium/networkdriver/pkg/networkdriver/devicehealth"
+	"github.com/cilium/networkdriver/pkg/networkdriver/devicehealth/counters"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/drops"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
-	"github.com/cilium/networkdriver/pkg/networkdriver/health"
-	"github.com/cilium/networkdriver/pkg/networkdriver/health/counters"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
@@ -30,7 +30,7 @@ type metrics struct {
 	claims *allocation.Metrics
 	dra    *dra.Metrics
 	ipam   *ipam.Metrics
-	health *health.Metrics
+	health *devicehealth.Metrics
 	node   *nodestatus.Metrics
 	drops  *prometheus.CounterVec
 	// traffic is nil unless metrics may name pods.
@@ -49,7 +49,7 @@ func registerMetrics(p Params, silent *concurrency.Watchable[[]string]) (*metric
 	}
 	m := &metrics{
 		nri: nriMetrics, moves: moves, claims: allocation.NewMetrics(), dra: dra.NewMetrics(), ipam: ipam.NewMetrics(),
-		health: health.NewMetrics(), node: nodestatus.NewMetrics(), drops: drops.NewMetric(),
+		health: devicehealth.NewMetrics(), node: nodestatus.NewMetrics(), drops: drops.NewMetric(),
 	}
 	reading := counters.Params{
 		Logger: p.Logger, DB: p.DB, Allocations: p.Allocations, Silent: silent.Set, Now: time.Now,

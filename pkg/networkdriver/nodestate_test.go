@@ -13,7 +13,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/sriov"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -38,7 +38,7 @@ func TestSharedSegment(t *testing.T) {
 	between := func() string { return s.sharedSegment([]string{"a"}, []string{"b"}) }
 	txn := db.WriteTxn(devices, allocations)
 	for i, pf := range []string{"eth0", "eth0", "eth1"} {
-		vf := inventorytest.VF(i)
+		vf := discoverytest.VF(i)
 		vf.PFName = pf
 		_, _, err := devices.Insert(txn, &tables.DRADevice{Name: vf.Name, Manager: vf.Manager, Dev: vf})
 		require.NoError(t, err)
@@ -47,7 +47,7 @@ func TestSharedSegment(t *testing.T) {
 	require.Empty(t, between())
 
 	txn = db.WriteTxn(allocations)
-	_, _, err = allocations.Insert(txn, &tables.DRAAllocation{DeviceName: inventorytest.VF(1).Name, Pool: "b", ClaimUID: "c"})
+	_, _, err = allocations.Insert(txn, &tables.DRAAllocation{DeviceName: discoverytest.VF(1).Name, Pool: "b", ClaimUID: "c"})
 	require.NoError(t, err)
 	txn.Commit()
 	require.Equal(t, "pools a and b have devices of PF eth0 on node n1", between())

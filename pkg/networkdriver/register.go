@@ -20,7 +20,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodeconfig/ciliumnode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface/ciliumvlan"
@@ -51,7 +51,7 @@ type Params struct {
 
 	Devices     statedb.RWTable[*tables.DRADevice]
 	Allocations statedb.RWTable[*tables.DRAAllocation]
-	Reports     statedb.RWTable[*inventory.Report]
+	Reports     statedb.RWTable[*discovery.Report]
 	Pools       statedb.RWTable[*tables.Pool]
 	Journal     statedb.RWTable[*journal.Entry]
 	Faults      statedb.RWTable[*tables.DeviceHealth]

@@ -23,11 +23,11 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/metadata"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
+	"github.com/cilium/networkdriver/pkg/networkdriver/devicehealth"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/drops"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
-	"github.com/cilium/networkdriver/pkg/networkdriver/health"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/dad"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/dhcp"
@@ -63,7 +63,7 @@ type session struct {
 	// spec is the config that the session started with. It determines the registration with kubelet.
 	spec v2alpha1.CiliumNetworkDriverNodeConfigSpec
 
-	inventory *inventory.Inventory
+	inventory *discovery.Inventory
 	mover     *podnet.Mover
 	announcer *podnet.Announcer
 	writer    *claimstatus.Writer
@@ -76,7 +76,7 @@ type session struct {
 	limits    *bandwidth.Limiter
 	xdp       *xdpguard.Guard
 	drops     *drops.Monitor
-	health    *health.Monitor
+	health    *devicehealth.Monitor
 	nri       *nri.Plugin
 	kubelet   *dra.Driver
 	clocks    ptp.Clocks
@@ -106,7 +106,7 @@ func (a *agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 			node: a.Config.NodeName, db: a.DB, devices: a.Devices, allocations: a.Allocations,
 			journal: a.newJournal(spec.DriverName), pools: &configuredPools{},
 		},
-		inventory: inventory.New(a.Logger, a.DB, a.Devices, a.Reports, a.Allocations),
+		inventory: discovery.New(a.Logger, a.DB, a.Devices, a.Reports, a.Allocations),
 		configs:   &managerConfigs{}, fromLast: a.last != nil, compared: make(chan struct{}),
 		configured: make(chan struct{}),
 	}
@@ -248,13 +248,13 @@ func (s *session) buildLifecycle(managers []device.Manager, addresses addressing
 		Restored: func(rows []*tables.DRAAllocation) {
 			s.reclaimNICs(s.log, host.Owners, rows)
 			for _, row := range rows {
-				s.Promises.EndWait(row.ClaimUID)
+				s.Reservations.EndWait(row.ClaimUID)
 			}
 		},
 		ClaimMetrics: a.metrics.claims, MoveMetrics: a.metrics.moves,
 		Pool: s.pools.named, Wishes: s.pools.merged.Load, Returning: s.noteReturning,
 		Containers: nri.Params{
-			AdmitBySpec: s.guard.Admit, Created: s.numa.Note, MergedVariables: s.gate.MergedVariables,
+			AdmitBySpec: s.guard.CheckContainer, Created: s.numa.Note, MergedVariables: s.gate.MergedVariables,
 			Environment: s.metadata.Environment, PCIAddresses: s.pciAddresses,
 		},
 	})
@@ -264,10 +264,10 @@ func (s *session) buildLifecycle(managers []device.Manager, addresses addressing
 // kubelet.
 func (s *session) buildPlugins(managers []device.Manager) {
 	a := s.agent
-	s.health = health.New(health.Params{
+	s.health = devicehealth.New(devicehealth.Params{
 		Logger: s.log, DB: a.DB, Table: a.Faults, Devices: a.Devices, Allocations: a.Allocations, Reports: a.Reports,
 		Examiners: s.rdmaFiles.Examining(device.Examiners(managers)),
-		Pods:      health.Kernel{Logger: s.log}, Quarantine: s.quarantine,
+		Pods:      devicehealth.Kernel{Logger: s.log}, Quarantine: s.quarantine,
 		Events: a.events, Metrics: a.metrics.health, ExamineShare: subinterface.CiliumVLANFilter(),
 		FailedMembers: s.Manager.SetFailedMembers,
 	})
@@ -282,7 +282,7 @@ func (s *session) buildPlugins(managers []device.Manager) {
 			Timeout:       time.Duration(s.spec.DraRegistrationTimeout) * time.Second,
 			MaxAttempts:   int(s.spec.DraRegistrationMaxAttempts),
 		},
-		NodeUID: a.node.uid.Get, Reconnected: a.node.reconnected.Changed, Promises: s.Promises,
+		NodeUID: a.node.uid.Get, Reconnected: a.node.reconnected.Changed, Reservations: s.Reservations,
 		Wishes: s.pools.merged.Load,
 	})
 }

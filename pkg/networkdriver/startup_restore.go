@@ -42,7 +42,7 @@ func (s *session) restoreClaims(ctx context.Context) error {
 		if last == nil {
 			return s.readClaims(ctx)
 		}
-		patient, cancel := context.WithTimeout(ctx, apiPatience)
+		patient, cancel := context.WithTimeout(ctx, apiTimeout)
 		defer cancel()
 		err = s.readClaims(patient)
 		if err == nil || patient.Err() == nil || ctx.Err() != nil {

@@ -37,7 +37,7 @@ func (a *agent) configure(ctx context.Context, m *merger) {
 
 // notePending notes the unprepared claims of the pending pods. After a failure, it schedules another attempt.
 func (a *agent) notePending(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, apiPatience)
+	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
 	claims := a.session.guard.PendingClaims()
 	for row := range a.Allocations.All(a.DB.ReadTxn()) {
@@ -63,17 +63,17 @@ func (a *agent) notePending(ctx context.Context) {
 func (s *session) noteReturning(ctx context.Context, claim *resourceapi.ResourceClaim) error {
 	w := admission.WaitingOf(claim, s.spec.DriverName, s.node)
 	for _, a := range w.Allocations {
-		_, isKnown := s.Promises.WishOf(a.Network)
+		_, isKnown := s.Reservations.WishOf(a.Network)
 		if isKnown || a.Network == "" || len(s.pools.merged.Load().Outcomes) == 0 {
 			continue
 		}
 		if found, err := s.agent.networks.ListNetwork(ctx, a.Network); apiclient.IsUnanswered(err) {
 			return err
 		} else if len(found) == 1 {
-			s.Promises.NoteWish(a.Network, found[0].Spec.Wish())
+			s.Reservations.NoteWish(a.Network, found[0].Spec.Wish())
 		}
 	}
 	w.IsReturning = true
-	s.Promises.Await(claim.UID, w)
+	s.Reservations.Await(claim.UID, w)
 	return nil
 }

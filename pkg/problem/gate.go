@@ -11,7 +11,7 @@ import "errors"
 type GateCode int
 
 const (
-	// GateUnknown is any other failure, and every gateRefusal by the hook of release 0.5.0.
+	// GateUnknown is any other failure.
 	GateUnknown GateCode = 1
 	// GateNotAttached means that the claim's devices are in no sandbox.
 	GateNotAttached GateCode = 10

@@ -15,8 +15,8 @@ import (
 const MaxSnapLength = 262144
 
 // The client of "cilium-dbg networkdriver tap" writes a byte to it in each HeartbeatInterval. A runtime does not end a
-// command whose client has vanished, so the command ends itself after HeartbeatPatience without one.
-const HeartbeatInterval, HeartbeatPatience = 5 * time.Second, 30 * time.Second
+// command whose client has vanished, so the command ends itself after HeartbeatTimeout without one.
+const HeartbeatInterval, HeartbeatTimeout = 5 * time.Second, 30 * time.Second
 
 // Request asks an agent for the frames of one pod, or of its node's pods on one network.
 type Request struct {

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/test/lab"
@@ -123,7 +124,7 @@ func vfNumber(name string) (number int, err error) {
 
 // newNamespace creates a network namespace that exists until it is closed.
 func newNamespace() (ns *netnamespace.Namespace, err error) {
-	err = netnamespace.OnOwnThread(func() error {
+	err = kernel.OnOwnThread(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			return err
 		}

@@ -71,7 +71,7 @@ func packagesOnNode(t *testing.T, choose func(t *testing.T, pkg string) []string
 	e.checkRestoredAtEnd()
 	for _, pkg := range []string{
 		"pkg/kernel/netnamespace", "pkg/nic", "pkg/kernel/hostnet", "pkg/networkdriver/podnet", "pkg/networkdriver/ipam/dad",
-		"pkg/networkdriver/health", "pkg/networkdriver/xdpguard", "pkg/networkdriver/nodepath",
+		"pkg/networkdriver/devicehealth", "pkg/networkdriver/xdpguard", "pkg/networkdriver/nodepath",
 		deviceManagers + "subinterface", deviceManagers + "dummy", deviceManagers + "netdev", deviceManagers + "sriov",
 	} {
 		t.Run(path.Base(pkg), func(t *testing.T) {

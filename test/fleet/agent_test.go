@@ -39,9 +39,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimstatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodeconfig"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
@@ -204,7 +204,7 @@ type vf struct {
 }
 
 func (v vf) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute {
-	return inventorytest.VF(v.number).Attrs()
+	return discoverytest.VF(v.number).Attrs()
 }
 
 func deviceName(number int) string { return fmt.Sprint("vf", number) }

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 	"github.com/cilium/networkdriver/test/hostnode"
 )
@@ -43,7 +43,7 @@ func (c *cluster) addRealNode(name string) *realNode {
 
 // run calls the function in the node's network namespace. A program that the function starts runs there too.
 func (n *realNode) run(do func() error) error {
-	return netnamespace.OnOwnThread(func() error {
+	return kernel.OnOwnThread(func() error {
 		ns, err := netns.GetFromPath(n.netns)
 		if err != nil {
 			return err

@@ -105,7 +105,7 @@ func admit(c *testCase) (node v2alpha1.CiliumNetworkDriverNodeConfigSpec, claims
 		}
 		objects = append(objects, typed)
 	}
-	claims, _, err = dryrun.New(objects).Admit(pod)
+	claims, _, err = dryrun.New(objects).DevicesOf(pod)
 	return config.Spec.Spec, claims, err
 }
 

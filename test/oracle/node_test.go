@@ -25,7 +25,7 @@ import (
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
@@ -133,7 +133,7 @@ func inSandbox(t *testing.T, c *testCase, attach func(*sandbox) error) (facts, e
 }
 
 func (s *sandbox) enter(f func() error) error {
-	return netnamespace.OnOwnThread(func() error {
+	return kernel.OnOwnThread(func() error {
 		if err := netns.Set(s.ns); err != nil {
 			return err
 		}

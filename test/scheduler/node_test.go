@@ -17,8 +17,8 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/api/v2alpha1/devicematch"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
-	"github.com/cilium/networkdriver/pkg/networkdriver/health"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/devicehealth"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/sriov"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -102,7 +102,7 @@ func slicesOf(node string, all []pool, down string) (published []*resourceapi.Re
 	describer := pools.NewDescriber(node)
 	describer.Shares = true
 	resources, _ := describer.Slices(offered, pools.AttributesOf(configs), func(pool, device string) []resourceapi.DeviceTaint {
-		return health.Taints(healthOf(pool, device), v2alpha1.FaultEffectNoSchedule)
+		return devicehealth.Taints(healthOf(pool, device), v2alpha1.FaultEffectNoSchedule)
 	})
 	for _, name := range slices.Sorted(maps.Keys(resources.Pools)) {
 		parts := resources.Pools[name].Slices
@@ -116,7 +116,7 @@ func slicesOf(node string, all []pool, down string) (published []*resourceapi.Re
 // devicesOf returns the VFs of the node's n-th port, or the port itself.
 func devicesOf(n int, port string, vfs int) (devices []*tables.DRADevice) {
 	if vfs == 0 {
-		nic := &inventorytest.Device{Name: fmt.Sprint("nic", n),
+		nic := &discoverytest.Device{Name: fmt.Sprint("nic", n),
 			Attributes: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{
 				"kernelIfName": {StringValue: &port}, "rdma": {BoolValue: new(true)},
 				deviceattribute.StandardDeviceAttributePCIeRoot: {StringValue: root(n)},

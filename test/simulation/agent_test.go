@@ -30,8 +30,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/metadata"
 	agentdevice "github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
@@ -41,9 +41,9 @@ import (
 
 // These durations copy those of the agent's session, which the simulation replaces.
 const (
-	ensureInterval  = 10 * time.Second
-	runtimePatience = 30 * time.Second
-	maxReconnect    = 500 * time.Millisecond
+	ensureInterval = 10 * time.Second
+	runtimeTimeout = 30 * time.Second
+	maxReconnect   = 500 * time.Millisecond
 )
 
 // agentRun is one run of the agent: its real components and their simulated dependencies.
@@ -55,7 +55,7 @@ type agentRun struct {
 	db          *statedb.DB
 	devices     statedb.RWTable[*tables.DRADevice]
 	allocations statedb.RWTable[*tables.DRAAllocation]
-	inventory   *inventory.Inventory
+	inventory   *discovery.Inventory
 	journal     *journal.Journal
 	gate        *cdi.Files
 	metadata    *metadata.Files
@@ -96,8 +96,8 @@ func (s *sim) startAgent() {
 
 	a.devices = must(tables.NewDeviceTable(a.db))
 	a.allocations = must(tables.NewAllocationTable(a.db))
-	reports := must(inventory.NewReportTable(a.db))
-	a.inventory = inventory.New(log, a.db, a.devices, reports, a.allocations)
+	reports := must(discovery.NewReportTable(a.db))
+	a.inventory = discovery.New(log, a.db, a.devices, reports, a.allocations)
 	a.journal = journal.New(journal.Params{
 		Logger: log, DB: a.db, Table: must(journal.NewTable(a.db)), Dir: s.journalDir(), BootID: s.bootID,
 		DriverName: driverName, NodeName: nodeName,
@@ -317,7 +317,7 @@ func (a *agentRun) prepareClaims(ctx context.Context, batch []*claim, results ma
 	prepared := make([][]kubeletplugin.Device, len(objects))
 	err := each(objects, results, func(o *resourceapi.ResourceClaim) kubetypes.UID { return o.UID }, func(object *resourceapi.ResourceClaim) error {
 		ctx := withActor(ctx, actor+" "+object.Name)
-		waiting, cancel := context.WithTimeout(ctx, runtimePatience)
+		waiting, cancel := context.WithTimeout(ctx, runtimeTimeout)
 		defer cancel()
 		if err := a.waitConnected(waiting); err != nil {
 			return err

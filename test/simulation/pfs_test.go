@@ -55,8 +55,8 @@ func (a *agentRun) offers() (names []string) {
 		grouped = []string{poolName}
 	}
 	all := pools.Assignment{poolName: statedb.Collect(a.devices.All(txn))}
-	promised, _ := a.Promises.Get()
-	devices, _ := pools.Use{Prepared: statedb.Collect(a.allocations.All(txn)), Promised: promised}.GroupVFs(all, grouped)
+	reserved, _ := a.Reservations.Get()
+	devices, _ := pools.Use{Prepared: statedb.Collect(a.allocations.All(txn)), Reserved: reserved}.GroupVFs(all, grouped)
 	describer := pools.NewDescriber(nodeName)
 	describer.Shares = true
 	resources, _ := describer.Slices(devices, nil, nil)
@@ -145,7 +145,7 @@ func (s *sim) asRead(claim *resourceapi.ResourceClaim) *resourceapi.ResourceClai
 	return claim
 }
 
-// deleteOverbookedPod does what the agent's errors advise. When the pool changes or loses VFs, the scheduler can promise
+// deleteOverbookedPod does what the agent's errors advise. When the pool changes or loses VFs, the scheduler can reservation
 // one VF twice, once by its name and once as capacity. One of the two pods then waits.
 func (s *sim) deleteOverbookedPod() {
 	var named []string
@@ -174,7 +174,7 @@ func (s *sim) deleteOverbookedPod() {
 				return s.isHeldByShare(result.Device)
 			})
 		}) && !p.ending {
-			s.note("  pod %s is deleted, because its VF was promised twice", p.name)
+			s.note("  pod %s is deleted, because its VF was reserved twice", p.name)
 			s.api.delete(p, false)
 			return
 		}

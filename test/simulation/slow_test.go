@@ -49,7 +49,7 @@ func (s *sim) probesAddresses() bool { return s.seed%3 == 0 }
 
 // Probe takes up to three seconds and fails as often as the kernel does. While failures are injected, another host has
 // some of the addresses.
-func (w *simNode) Probe(ctx context.Context, a *types.Attachment, addresses []netip.Prefix, _ dad.Patience,
+func (w *simNode) Probe(ctx context.Context, a *types.Attachment, addresses []netip.Prefix, _ dad.Timeouts,
 ) (conflicts []dad.Conflict, err error) {
 	s := w.sim
 	s.do(&call{

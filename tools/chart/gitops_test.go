@@ -30,7 +30,7 @@ import (
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"
 	"github.com/cilium/networkdriver/pkg/health"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	drivertypes "github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -179,7 +179,7 @@ func serves(used int) nodeStatus {
 
 func failed(message string) nodeStatus {
 	return func(pool string) v2alpha1.CiliumNetworkDriverNodeConfigStatus {
-		return nodestatus.View{Pools: []string{pool}, Reports: []*inventory.Report{{
+		return nodestatus.View{Pools: []string{pool}, Reports: []*discovery.Report{{
 			Manager: "sr-iov", Problems: []drivertypes.Problem{{Field: "sriov.ifaces[0]", Message: message}},
 			PFs: []v2alpha1.PFStatus{{Entry: "sriov.ifaces[0]", Name: "ens1f0", State: v2alpha1.PFFailed, Message: message}},
 		}}}.Status()

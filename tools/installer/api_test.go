@@ -94,7 +94,7 @@ func (e *env) chart(version string) *chartv2.Chart {
 
 func (e *env) options(c *chartv2.Chart, values string) Options {
 	o := Options{
-		Chart: c, Registry: registry, Architectures: architectures, Patience: time.Minute,
+		Chart: c, Registry: registry, Architectures: architectures, Timeout: time.Minute,
 		Plugin: program(e.T, e.TempDir(), "built"), PluginDir: e.pluginDir,
 		Publish: func(context.Context) (*chartv2.Chart, error) { return c, nil },
 	}
@@ -338,7 +338,7 @@ func (e *env) testStalledRollout() {
 
 	var out strings.Builder
 	o := e.options(e.chart("0.7.1"), "")
-	o.Out, o.Patience = &out, time.Millisecond
+	o.Out, o.Timeout = &out, time.Millisecond
 	require.ErrorContains(e, run(e.Context(), e.cluster, o), "made no progress", "the status is that of the old pods")
 	require.Contains(e, out.String(), "Waiting: a: cannot pull the image\n")
 	require.Contains(e, out.String(), "Waiting: a: install-gate-hook exited with code 1: mounted noexec\n")

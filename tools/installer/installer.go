@@ -40,8 +40,8 @@ type Options struct {
 	Plugin string
 	// PluginDir is the directory for the plugin. If it is empty, the installer chooses one.
 	PluginDir string
-	// Patience is how long the rollout may make no progress.
-	Patience time.Duration
+	// Timeout is how long the rollout may make no progress.
+	Timeout time.Duration
 }
 
 // Run checks the cluster, publishes the images, runs Helm, waits for the rollout, reports what the agents find, and
@@ -88,7 +88,7 @@ func run(ctx context.Context, c *cluster, o Options) error {
 	} else if err != nil {
 		return err
 	}
-	err = c.waitForRollout(ctx, o.Out, p.namespace, o.Patience)
+	err = c.waitForRollout(ctx, o.Out, p.namespace, o.Timeout)
 	if ctx.Err() == nil { // One node that is down stalls the rollout, and must not hide what the others find.
 		err = errors.Join(err, c.reportFindings(ctx, o.Out, p.namespace))
 	}

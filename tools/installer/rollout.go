@@ -40,8 +40,8 @@ type rollout struct {
 }
 
 // waitForRollout waits until all pods are current and available. A large cluster may take any time, as long as each
-// step takes less than patience.
-func (c *cluster) waitForRollout(ctx context.Context, out io.Writer, namespace string, patience time.Duration) error {
+// step takes less than maxWait.
+func (c *cluster) waitForRollout(ctx context.Context, out io.Writer, namespace string, maxWait time.Duration) error {
 	var last rollout
 	since, shown := time.Now(), map[string]bool{}
 	return wait.PollUntilContextCancel(ctx, pollInterval, true, func(ctx context.Context) (bool, error) {
@@ -58,22 +58,22 @@ func (c *cluster) waitForRollout(ctx context.Context, out io.Writer, namespace s
 			}
 		}
 		stalled := time.Since(since)
-		if stalled < min(quietPeriod, patience) {
+		if stalled < min(quietPeriod, maxWait) {
 			return false, nil
 		}
 		var obstacles []string
 		if err == nil {
-			obstacles, err = c.obstacles(ctx, namespace, last.workloads, stalled >= min(probeQuietPeriod, patience))
+			obstacles, err = c.obstacles(ctx, namespace, last.workloads, stalled >= min(probeQuietPeriod, maxWait))
 		}
 		if err != nil {
 			obstacles = []string{err.Error()}
 		}
 		printNew(out, shown, "Waiting: ", obstacles)
-		if stalled < patience {
+		if stalled < maxWait {
 			return false, nil
 		}
 		return false, fmt.Errorf("the rollout made no progress for %s; it continues by itself once the cause is fixed, "+
-			"and kubectl -n %s describe pods -l %s shows more", patience, namespace, driverSelector)
+			"and kubectl -n %s describe pods -l %s shows more", maxWait, namespace, driverSelector)
 	})
 }
 

@@ -17,8 +17,8 @@ import (
 	"github.com/cilium/networkdriver/tools/installer"
 )
 
-// patience is how long a rollout may make no progress. It allows for a slow download of the images.
-const patience = 5 * time.Minute
+// maxWait is how long a rollout may make no progress. It allows for a slow download of the images.
+const maxWait = 5 * time.Minute
 
 // install installs the driver from the files in dir. Once the registry and the cluster have passed the checks, it runs
 // the command build, which builds the plugin, and those files unless they are prebuilt.
@@ -39,7 +39,7 @@ func install(ctx context.Context, o installer.Options, to, dir string, prebuilt 
 		return err
 	}
 	var result *pushed
-	o.Out, o.Registry, o.Repositories, o.Patience = os.Stdout, r.prefix, r.helmValues(), patience
+	o.Out, o.Registry, o.Repositories, o.Timeout = os.Stdout, r.prefix, r.helmValues(), maxWait
 	o.Publish = func(ctx context.Context) (*chartv2.Chart, error) {
 		fmt.Println("Building. The first time, this takes several minutes.")
 		cmd := exec.CommandContext(ctx, build[0], build[1:]...)

@@ -17,7 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
-	"github.com/cilium/networkdriver/pkg/k8s/configs/ownership"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/managedby"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/podaddress"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -148,15 +148,15 @@ func (t *diagnoser) adviceForReason(state *ClaimState, p problem.Problem) advice
 func (t *diagnoser) admitNamespace(network string) string {
 	fix := "make the network's namespaceSelector select the namespace " + t.pod.Namespace
 	if n := t.networks[network]; n != nil {
-		owner, names := ownership.Of(n), supply.NamedNamespaces(n.Spec.NamespaceSelector)
+		owner, names := managedby.Of(n), supply.NamedNamespaces(n.Spec.NamespaceSelector)
 		// No label helps where the selector is missing or lists names.
 		if n.Spec.NamespaceSelector != nil && !strings.Contains(t.selectorOf(network), corev1.LabelMetadataName) {
 			fix = "label the namespace, or " + fix
 		}
 		switch {
-		case owner == ownership.NAD:
+		case owner == managedby.NAD:
 			return "use a NetworkAttachmentDefinition in the namespace " + t.pod.Namespace + ", because NADs manage this network"
-		case owner == "" && !ownership.IsApplied(n) && names != nil:
+		case owner == "" && !managedby.IsApplied(n) && names != nil:
 			return "to let it join, run: kubectl ndev set " + network + " --namespaces " +
 				strings.Join(append(names, t.pod.Namespace), ",")
 		}

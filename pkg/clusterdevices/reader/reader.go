@@ -27,7 +27,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
-	"github.com/cilium/networkdriver/pkg/k8s/configs/ownership"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/managedby"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 	"github.com/cilium/networkdriver/pkg/version"
 )
@@ -102,7 +102,7 @@ func (r *Reader) customList(resource string, empty runtime.Object) pager.ListPag
 
 func named(name string) fields.Set { return fields.Set{metav1.ObjectNameField: name} }
 
-// NodeConfigs visits the config of a node. A generated config has the [ownership.Tool] of its ClusterConfig.
+// NodeConfigs visits the config of a node. A generated config has the [managedby.Tool] of its ClusterConfig.
 func (r *Reader) NodeConfigs(ctx context.Context, node string, visit func(*v2alpha1.CiliumNetworkDriverNodeConfig),
 ) error {
 	list := r.customList(v2alpha1.NodeConfigResource, &v2alpha1.CiliumNetworkDriverNodeConfigList{})
@@ -114,7 +114,7 @@ func (r *Reader) NodeConfigs(ctx context.Context, node string, visit func(*v2alp
 	})
 	return each(ctx, "NodeConfigs", named(node), list, func(c *v2alpha1.CiliumNetworkDriverNodeConfig) {
 		if name := c.Annotations[v2alpha1.AnnotationClusterConfig]; name != "" && sources()[name] != nil {
-			ownership.NoteSource(&c.ObjectMeta, sources()[name])
+			managedby.NoteSource(&c.ObjectMeta, sources()[name])
 		}
 		visit(c)
 	})

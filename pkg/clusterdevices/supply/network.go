@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/k8s/configs/ownership"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/managedby"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
@@ -24,12 +24,12 @@ import (
 // EditNetwork ends a fix with the place in which a change of the network lasts.
 func EditNetwork(n *v2alpha1.CiliumNetworkDriverNetwork) string {
 	command := ": kubectl edit ndnet " + n.Name
-	switch owner := ownership.Of(n); {
-	case owner == ownership.NAD:
+	switch owner := managedby.Of(n); {
+	case owner == managedby.NAD:
 		return ", through its NetworkAttachmentDefinition"
 	case owner != "":
 		return ", in the source from which " + owner + " manages it"
-	case ownership.IsApplied(n):
+	case managedby.IsApplied(n):
 		return ", also in its file" + command
 	}
 	return command
@@ -37,7 +37,7 @@ func EditNetwork(n *v2alpha1.CiliumNetworkDriverNetwork) string {
 
 // AddDeviceClass returns the fix that gives a network a class and templates, or "" if it cannot get that field.
 func AddDeviceClass(n *v2alpha1.CiliumNetworkDriverNetwork) string {
-	if n == nil || n.Spec.DeviceClass != nil || ownership.Of(n) == ownership.NAD {
+	if n == nil || n.Spec.DeviceClass != nil || managedby.Of(n) == managedby.NAD {
 		return ""
 	}
 	fields := `"deviceClass: {}"`

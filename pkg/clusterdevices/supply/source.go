@@ -7,7 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/k8s/configs/ownership"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/managedby"
 )
 
 // EditClusterConfig says how to make a change of a ClusterConfig that lasts.
@@ -18,7 +18,7 @@ func EditClusterConfig(config *v2alpha1.CiliumNetworkDriverClusterConfig) string
 // edit names the file of a config if a tool would revert kubectl's change. object is the config, or is generated from
 // it.
 func edit(object metav1.Object, shortKind, name string) string {
-	if tool := ownership.Tool(object); tool != "" {
+	if tool := managedby.Tool(object); tool != "" {
 		kind := map[string]string{"ndcc": "ClusterConfig", "ndnc": "NodeConfig"}[shortKind]
 		return "edit the file from which " + tool + " applies " + kind + " " + name
 	}

@@ -26,7 +26,7 @@ func OnBehalfOf(ctx context.Context, namespace string) context.Context {
 type FairLimiter struct {
 	flowcontrol.RateLimiter
 	reserve *rate.Limiter
-	turns   concurrency.KeyLocks[string]
+	queues  concurrency.KeyLocks[string]
 
 	mu         sync.Mutex // guards the maps
 	allowances map[string]*rate.Limiter
@@ -45,22 +45,22 @@ func NewFairLimiter(qps float32, burst int) *FairLimiter {
 // Wait implements [flowcontrol.RateLimiter].
 func (l *FairLimiter) Wait(ctx context.Context) error {
 	namespace, _ := ctx.Value(namespaceKey{}).(string)
-	if (l.allowance(namespace).Allow() || l.maySpare(namespace)) && l.reserve.Allow() {
+	if (l.allowance(namespace).Allow() || l.canBorrow(namespace)) && l.reserve.Allow() {
 		return nil
 	}
 	l.countWaiting(namespace, 1)
 	defer l.countWaiting(namespace, -1)
-	endTurn, err := l.turns.Lock(ctx, namespace)
+	leaveQueue, err := l.queues.Lock(ctx, namespace)
 	if err != nil {
 		return err
 	}
-	defer endTurn()
+	defer leaveQueue()
 	return l.RateLimiter.Wait(ctx)
 }
 
-// maySpare lets a namespace without waiting requests use the upper half of the reserve. It then need not take turns with
-// one whose requests never stop.
-func (l *FairLimiter) maySpare(namespace string) bool {
+// canBorrow reports whether a namespace may exceed its allowance: it has no queued request, and the reserve is over half
+// full. It then need not wait behind a namespace whose requests never stop.
+func (l *FairLimiter) canBorrow(namespace string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.waiting[namespace] == 0 && l.reserve.Tokens() > float64(l.reserve.Burst())/2

@@ -7,13 +7,15 @@ import (
 	"fmt"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/pkg/kernel"
 )
 
 // WithTemporary calls use with the path of a new network namespace. The kernel deletes the namespace afterwards, or when the
 // program exits. It then returns the links of hardware to the host, and deletes the others.
 func WithTemporary(use func(netns string) error) error {
 	var ns *Namespace
-	err := OnOwnThread(func() (err error) {
+	err := kernel.OnOwnThread(func() (err error) {
 		if err = unix.Unshare(unix.CLONE_NEWNET); err == nil {
 			ns, err = Open("/proc/thread-self/ns/net")
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
@@ -48,7 +49,7 @@ func TestCountersElsewhere(t *testing.T) {
 	frame := make([]byte, 100)
 	copy(frame, net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff})
 	binary.BigEndian.PutUint16(frame[12:], 0x88b5) // an EtherType for experiments
-	require.NoError(t, netnamespace.OnOwnThread(func() error {
+	require.NoError(t, kernel.OnOwnThread(func() error {
 		if err := unix.Setns(other.FD, unix.CLONE_NEWNET); err != nil {
 			return err
 		}

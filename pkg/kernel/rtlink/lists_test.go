@@ -17,7 +17,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
@@ -133,7 +133,7 @@ func TestLibraryAfterClose(t *testing.T) {
 // the host.
 func TestOwnNamespaceWithoutCapabilities(t *testing.T) {
 	testenv.Privileged(t)
-	require.NoError(t, netnamespace.OnOwnThread(func() error {
+	require.NoError(t, kernel.OnOwnThread(func() error {
 		var caps [2]unix.CapUserData // drop all capabilities of this thread
 		if err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &caps[0]); err != nil {
 			return err

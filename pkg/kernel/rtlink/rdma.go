@@ -11,6 +11,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -83,7 +84,7 @@ func (r *RDMA) Move(device *netlink.RdmaLink, to *netnamespace.Namespace) error 
 // move sends the request from a thread in the socket's namespace. The kernel answers ENODEV unless the device is in the
 // namespace of the calling thread (ib_device_set_netns_put).
 func (r *RDMA) move(name, to string, request func() error) error {
-	err := netnamespace.OnOwnThread(func() error {
+	err := kernel.OnOwnThread(func() error {
 		if err := netns.Set(r.ns); err != nil {
 			return err
 		}

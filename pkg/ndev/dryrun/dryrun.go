@@ -101,14 +101,14 @@ func (d Device) sharesMAC(other Device) bool {
 		d.Config.MAC == other.Config.MAC && !admission.InDifferentVLANs(d.Config, other.Config)
 }
 
-// Check is [Cluster.Admit] without the devices.
+// Check is [Cluster.DevicesOf] without the devices.
 func (c *Cluster) Check(pod *corev1.Pod) (warnings []string, err error) {
-	_, warnings, err = c.Admit(pod)
+	_, warnings, err = c.DevicesOf(pod)
 	return warnings, err
 }
 
-// Admit returns the devices that the pod would get if it were the only one, and the webhook's warnings.
-func (c *Cluster) Admit(pod *corev1.Pod) (devices []Device, warnings []string, err error) {
+// DevicesOf returns the devices that the pod would get if it were the only one, and the webhook's warnings.
+func (c *Cluster) DevicesOf(pod *corev1.Pod) (devices []Device, warnings []string, err error) {
 	var p plan.Plan
 	selections, err := multus.Selections(pod, pod.Namespace)
 	if err == nil {

@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/k8s/configs/ownership"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/managedby"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
@@ -43,8 +43,8 @@ func (c *Cluster) Delete(ctx context.Context, name string, o DeleteOptions) erro
 		return err
 	case len(objects) == 0:
 		return errNoNetwork(name)
-	case n != nil && ownership.Of(n) != "":
-		return fmt.Errorf("%s manages the network %s and would create it again; remove its source", ownership.Of(n), name)
+	case n != nil && managedby.Of(n) != "":
+		return fmt.Errorf("%s manages the network %s and would create it again; remove its source", managedby.Of(n), name)
 	}
 	if users, err := c.usersOf(ctx, name, n); err != nil {
 		return err

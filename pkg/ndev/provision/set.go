@@ -26,7 +26,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/crdvalidation"
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/k8s/configs/ownership"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/managedby"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
@@ -164,7 +164,7 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 		return nil, err
 	}
 	if !equality.Semantic.DeepEqual(before.Spec, after.Spec) {
-		if ownership.IsApplied(current) {
+		if managedby.IsApplied(current) {
 			u.warnings = append(u.warnings, fileWarning(before, after))
 		}
 		u.network = current.DeepCopy()
@@ -208,9 +208,9 @@ func fileWarning(before, after *v2alpha1.CiliumNetworkDriverNetwork) string {
 
 // checkLasts refuses a change that the network's owner would revert.
 func checkLasts(object *unstructured.Unstructured, before, after networkSpec) error {
-	owner := ownership.Of(object)
-	isConverted := owner == ownership.NAD && !multus.IsLiveNetworkName(object.GetName())
-	if owner == "" || isConverted && equality.Semantic.DeepEqual(ownership.KeepBesideNAD(before, after), after) {
+	owner := managedby.Of(object)
+	isConverted := owner == managedby.NAD && !multus.IsLiveNetworkName(object.GetName())
+	if owner == "" || isConverted && equality.Semantic.DeepEqual(managedby.KeepBesideNAD(before, after), after) {
 		return nil
 	}
 	return fmt.Errorf("%s manages %s and would revert the change; edit its source", owner, describe(object))

@@ -41,9 +41,9 @@ type Params struct {
 	Allocations statedb.Table[*tables.DRAAllocation]
 	// Faults lists the unhealthy devices. It may be nil.
 	Faults statedb.Table[*tables.DeviceHealth]
-	// Promises has the VFs that no other claim's share may get. It may be nil.
-	Promises *pools.Promises
-	Node     Node
+	// Reservations has the VFs that no other claim's share may get. It may be nil.
+	Reservations *pools.Reservations
+	Node         Node
 	// DriverName is the name under which the driver publishes devices.
 	DriverName string
 	// NodeName is the prefix of the names of this node's pools.
@@ -75,8 +75,8 @@ type Params struct {
 	Wishes func() *wishes.Merged
 	// KnowsClusterCIDRs is true if the agent can keep the cluster reachable in a pod with a preferred route.
 	KnowsClusterCIDRs bool
-	// HolderPatience is the timeout of [Checker.AwaitDevices]. The default is 10 seconds.
-	HolderPatience time.Duration
+	// HolderTimeout is the timeout of [Checker.AwaitDevices]. The default is 10 seconds.
+	HolderTimeout time.Duration
 }
 
 // Node answers questions that need the kernel. The executor implements it.
@@ -97,7 +97,7 @@ type Checker struct {
 
 // New returns a Checker.
 func New(p Params) *Checker {
-	p.HolderPatience = cmp.Or(p.HolderPatience, defaultHolderPatience)
+	p.HolderTimeout = cmp.Or(p.HolderTimeout, defaultHolderTimeout)
 	return &Checker{Params: p}
 }
 

@@ -19,8 +19,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
-// defaultHolderPatience is well below the 45 seconds that kubelet gives a Prepare.
-const defaultHolderPatience = 10 * time.Second
+// defaultHolderTimeout is well below the 45 seconds that kubelet gives a Prepare.
+const defaultHolderTimeout = 10 * time.Second
 
 // prepareTime is how much of kubelet's time is kept for the rest of Prepare.
 const prepareTime = 7 * time.Second
@@ -35,11 +35,11 @@ const prepareTime = 7 * time.Second
 // The wait lasts a few seconds. For a device that has left its former pod, it lasts for as long as kubelet allows,
 // because the release can include slow driver rebinds.
 func (c *Checker) AwaitDevices(ctx context.Context, claim *resourceapi.ResourceClaim) {
-	c.Promises.Await(claim.UID, WaitingOf(claim, c.DriverName, c.NodeName))
+	c.Reservations.Await(claim.UID, WaitingOf(claim, c.DriverName, c.NodeName))
 	patient, giveUp := context.WithCancel(ctx)
 	defer giveUp()
-	patience := time.AfterFunc(c.HolderPatience, panics.Guard(giveUp))
-	defer patience.Stop()
+	maxWait := time.AfterFunc(c.HolderTimeout, panics.Guard(giveUp))
+	defer maxWait.Stop()
 	for _, result := range claiminfo.Results(claim, c.DriverName) {
 		pool, ours := pools.Configured(c.NodeName, result.Pool)
 		if !ours || ptr.Deref(result.AdminAccess, false) {
@@ -57,7 +57,7 @@ func (c *Checker) AwaitDevices(ctx context.Context, claim *resourceapi.ResourceC
 				break
 			}
 			if deadline, ok := ctx.Deadline(); ok && isLeaving(o.holder) {
-				patience.Reset(time.Until(deadline) - prepareTime)
+				maxWait.Reset(time.Until(deadline) - prepareTime)
 			}
 			if log := c.Logger.With("device", result.Device, "claim", claiminfo.Ref(claim)); !waited && o.holder != nil {
 				log.Info(o.message, "holder", o.holder.Claim(), "holderPod", o.holder.Pod())
@@ -111,7 +111,7 @@ func (c *Checker) obstacleOfPF(claim *resourceapi.ResourceClaim, pool string,
 	rows, released := c.Allocations.AllWatch(txn)
 	_, changed := c.Devices.AllWatch(txn)
 	watch.Add(released, changed)
-	if _, ended := c.Promises.Get(); ended != nil {
+	if _, ended := c.Reservations.Get(); ended != nil {
 		watch.Add(ended)
 	}
 	if c.Faults != nil {

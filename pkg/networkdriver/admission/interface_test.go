@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -22,7 +22,7 @@ func wantVF(t *testing.T, number int, pf, parameters string) *wanted {
 	t.Helper()
 	config, err := types.ParseDeviceConfig([]byte(parameters))
 	require.NoError(t, err)
-	vf := inventorytest.VF(number)
+	vf := discoverytest.VF(number)
 	vf.PFName = pf
 	return &wanted{
 		request: vf.Kernel, name: vf.Name, config: config, asked: Asked{DeviceConfig: config},

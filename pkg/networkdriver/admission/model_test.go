@@ -31,7 +31,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
@@ -171,12 +171,12 @@ func (m *model) notePending() {
 }
 
 func (m *model) noteReturning(pod modelPod) {
-	m.checker.Promises.NoteWish(pod.network, m.named(pod.network).spec.Wish())
+	m.checker.Reservations.NoteWish(pod.network, m.named(pod.network).spec.Wish())
 	w := admission.WaitingOf(pod.claim, claimtest.Driver, claimtest.NodeName)
 	if w.IsReturning = true; pod.claim.Annotations != nil { // They stand for the record.
 		w.Allocations[0].Stage = wishes.Recorded
 	}
-	m.checker.Promises.Await(pod.claim.UID, w)
+	m.checker.Reservations.Await(pod.claim.UID, w)
 }
 
 // remode changes the mode of a network under its pods.
@@ -254,7 +254,7 @@ func (m *model) stop(n *modelNetwork) {
 	}
 	for _, pod := range m.pods {
 		if pod.network == n.name {
-			m.checker.Promises.End(pod.claim.UID)
+			m.checker.Reservations.End(pod.claim.UID)
 		}
 	}
 	m.pods = slices.DeleteFunc(m.pods, func(p modelPod) bool { return p.network == n.name })
@@ -265,7 +265,7 @@ func (m *model) reboot() {
 	m.node, m.vfs, m.modes = claimtest.NewNode(m.t), 0, wishes.ReportedModes(&m.config)
 	m.checker = admission.New(admission.Params{
 		Logger: slog.New(slog.DiscardHandler), DB: m.node.DB, Devices: m.node.Devices, Allocations: m.node.Allocations,
-		Promises: &pools.Promises{}, Node: m, DriverName: claimtest.Driver, NodeName: claimtest.NodeName,
+		Reservations: &pools.Reservations{}, Node: m, DriverName: claimtest.Driver, NodeName: claimtest.NodeName,
 		Sandboxes: m.node.Host, Networks: m, Pools: m, Pool: m.pool, Wishes: func() *wishes.Merged { return m.merged },
 	})
 	old := slices.Clone(m.pods)
@@ -274,11 +274,11 @@ func (m *model) reboot() {
 			continue
 		}
 		if r := pod.result(); pools.IsPFShare(r) { // The restorer takes the VF from the record.
-			m.checker.Promises.Make(pod.claim.Annotations["vf"],
-				pools.Promise{Claim: pod.claim.UID, Pool: strings.TrimPrefix(r.Pool, claimtest.NodeName+"/"), PF: r.Device})
+			m.checker.Reservations.Make(pod.claim.Annotations["vf"],
+				pools.Reservation{Claim: pod.claim.UID, Pool: strings.TrimPrefix(r.Pool, claimtest.NodeName+"/"), PF: r.Device})
 		} else {
-			m.checker.Promises.Make(r.Device,
-				pools.Promise{Claim: pod.claim.UID, Pool: strings.TrimPrefix(r.Pool, claimtest.NodeName+"/")})
+			m.checker.Reservations.Make(r.Device,
+				pools.Reservation{Claim: pod.claim.UID, Pool: strings.TrimPrefix(r.Pool, claimtest.NodeName+"/")})
 		}
 	}
 	m.converge()
@@ -296,9 +296,9 @@ func (m *model) reboot() {
 }
 
 func (m *model) use() pools.Use {
-	waiting, _ := m.checker.Promises.Waiting()
-	promised, _ := m.checker.Promises.Get()
-	return pools.Use{Prepared: m.node.Rows(), Waiting: waiting, Promised: promised}
+	waiting, _ := m.checker.Reservations.Waiting()
+	reserved, _ := m.checker.Reservations.Get()
+	return pools.Use{Prepared: m.node.Rows(), Waiting: waiting, Reserved: reserved}
 }
 
 // converge does the work of the operator, the merger and the device managers.
@@ -309,7 +309,7 @@ func (m *model) converge() {
 			m.config.Wishes = append(m.config.Wishes, *w)
 		}
 	}
-	node := modelNICs.With(m.checker.Promises.Holds(m.use()))
+	node := modelNICs.With(m.checker.Reservations.Holds(m.use()))
 	node.Modes = m.modes
 	m.merged = wishes.Merge(&m.config, node)
 	m.modes = m.merged.Modes()
@@ -377,7 +377,7 @@ func (m *model) assignment() pools.Assignment {
 // offers returns each published device for the network, with whether the scheduler considers it free.
 func (m *model) offers(n *modelNetwork) iter.Seq2[resourceapi.DeviceRequestAllocationResult, bool] {
 	configs, describer := m.merged.Spec.Pools, pools.NewDescriber(claimtest.NodeName)
-	use := m.use().WithWaitingPromised(m.assignment(), configs)
+	use := m.use().WithWaitingReserved(m.assignment(), configs)
 	describer.Shares, describer.Wishes, describer.Held = true, m.merged, use.PoolsByDevice()
 	offered, _ := use.GroupVFs(use.UnderHeldNames(m.assignment(), configs), pools.PublishingPFs(configs))
 	resources, _ := describer.Slices(offered, nil, nil)
@@ -443,7 +443,7 @@ func (m *model) prepare(pod modelPod) {
 	pod.claim.Annotations = map[string]string{"vf": request.Plan.SetUp[0].DeviceName}
 	m.node.Insert(request.Plan.SetUp...)
 	request.Done()
-	m.checker.Promises.End(pod.claim.UID)
+	m.checker.Reservations.End(pod.claim.UID)
 	m.converge()
 }
 
@@ -513,12 +513,12 @@ func (m *model) Resolve(_ context.Context, queries []ipam.Query) ([]*types.Netwo
 
 // modelDevice is a device whose behavior follows from its description.
 type modelDevice struct {
-	*inventorytest.Device
+	*discoverytest.Device
 	info device.Info
 }
 
 func newModelDevice(info device.Info) device.Device {
-	return modelDevice{&inventorytest.Device{Name: info.Name}, info}
+	return modelDevice{&discoverytest.Device{Name: info.Name}, info}
 }
 
 func (d modelDevice) Info() device.Info                                      { return d.info }

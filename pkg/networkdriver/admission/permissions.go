@@ -244,7 +244,7 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 	for i, network := range found {
 		w := places[i]
 		w.wish, network.Wish = network.Wish, nil
-		c.Promises.NoteWish(w.config.Network, w.wish)
+		c.Reservations.NoteWish(w.config.Network, w.wish)
 		if err := w.addChoice(network); err != nil {
 			return w.annotationError(err)
 		}

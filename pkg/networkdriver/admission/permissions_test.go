@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -28,7 +28,7 @@ func TestCheckUntagged(t *testing.T) {
 }
 
 func TestDevicesWithoutInterfaceName(t *testing.T) {
-	vf := inventorytest.VF(0)
+	vf := discoverytest.VF(0)
 	require.Equal(t, "net1", ifName(types.DeviceConfig{PodIfName: "net1"}, vf))
 	require.Empty(t, ifName(types.DeviceConfig{AllocateOnly: true}, vf), "the CNI plugin names the interface")
 	require.Empty(t, ifName(types.DeviceConfig{Driver: v2alpha1.DriverVFIO}, vf), "a vfio device has no interface")

@@ -99,7 +99,7 @@ func (c *Checker) candidates(txn statedb.ReadTxn, claim kubetypes.UID, w *wanted
 		return !c.isFreeFor(txn, claim, w.pool, vf)
 	})
 	// The recorded VF comes first, so that a pod keeps its VF and its addresses across a reboot. The scheduler allocates
-	// VFs from the lowest name up, so the highest is least likely to be promised to a pod from before a change of the
+	// VFs from the lowest name up, so the highest is least likely to be reserved to a pod from before a change of the
 	// pool.
 	rank := func(vf *tables.DRADevice) int {
 		if vf.Name == w.recorded.Name {
@@ -130,11 +130,11 @@ func (c *Checker) isFreeFor(txn statedb.ReadTxn, claim kubetypes.UID, pool strin
 	if other != nil || c.poolOf(txn, vf) != pool {
 		return false
 	}
-	promised, _ := c.Promises.Get()
-	if promise, found := promised.Of(vf, promised[vf.Name].Pool); found && !own && c.governing(promise.Pool, vf) == pool {
-		return promise.Claim == claim
+	reserved, _ := c.Reservations.Get()
+	if reservation, found := reserved.Of(vf, reserved[vf.Name].Pool); found && !own && c.governing(reservation.Pool, vf) == pool {
+		return reservation.Claim == claim
 	}
-	if !own && c.Promises.IsAwaited(vf.Name) {
+	if !own && c.Reservations.IsAwaited(vf.Name) {
 		return false
 	}
 	if own || c.Faults == nil {

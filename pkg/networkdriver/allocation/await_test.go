@@ -25,7 +25,7 @@ import (
 // ignores the claim's own devices and unrelated devices.
 func TestAwaitDevices(t *testing.T) {
 	f := newFixture(t, "a", "b")
-	f.Admission.HolderPatience = time.Hour
+	f.Admission.HolderTimeout = time.Hour
 	log := &testenv.LogBuffer{}
 	f.Admission.Logger = slog.New(slog.NewTextHandler(log, nil))
 	old, next := newClaim("old", with("net", "a")), newClaim("next", with("net", "a"))
@@ -57,11 +57,11 @@ func TestAwaitDevices(t *testing.T) {
 	_, err := f.Prepare(t.Context(), next)
 	require.NoError(t, err)
 
-	f.Admission.HolderPatience = time.Millisecond
+	f.Admission.HolderTimeout = time.Millisecond
 	f.Admission.AwaitDevices(t.Context(), newClaim("late", with("net", "b")))
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	f.Admission.HolderPatience = time.Hour
+	f.Admission.HolderTimeout = time.Hour
 	f.Admission.AwaitDevices(ended, newClaim("late", with("net", "b")))
 	f.Admission.AwaitDevices(t.Context(), newClaim("admin", with("net", "b"), func(c *resourceapi.ResourceClaim) {
 		c.Status.Allocation.Devices.Results[0].AdminAccess = ptr.To(true)
@@ -81,7 +81,7 @@ func (namedPool) Of(device *tables.DRADevice, _ iter.Seq[*tables.DRAAllocation])
 // After a boot, a VF briefly has a name that the pool's filter does not match.
 func TestAwaitDevicesThatComeIntoTheirPool(t *testing.T) {
 	f := newFixture(t, "a")
-	f.Admission.HolderPatience = time.Hour
+	f.Admission.HolderTimeout = time.Hour
 	log := &testenv.LogBuffer{}
 	f.Admission.Logger = slog.New(slog.NewTextHandler(log, nil))
 	f.Admission.Pools = namedPool{f.Admission.Pools}
@@ -100,7 +100,7 @@ func TestAwaitDevicesThatComeIntoTheirPool(t *testing.T) {
 // After a boot, kubelet asks for devices that are still being created. A prepared device need not be in the inventory.
 func TestAwaitDevicesThatAreBeingCreated(t *testing.T) {
 	f := newFixture(t, "a")
-	f.Admission.HolderPatience = time.Hour
+	f.Admission.HolderTimeout = time.Hour
 	log := &testenv.LogBuffer{}
 	f.Admission.Logger = slog.New(slog.NewTextHandler(log, nil))
 	claim := newClaim("c", with("net", "a"), with("more", "b"))
@@ -127,7 +127,7 @@ func TestAwaitDevicesThatAreBeingCreated(t *testing.T) {
 func TestAwaitShare(t *testing.T) {
 	f := newFixture(t)
 	f.addShared("nic", 2)
-	f.Admission.HolderPatience = time.Hour
+	f.Admission.HolderTimeout = time.Hour
 	log := &testenv.LogBuffer{}
 	f.Admission.Logger = slog.New(slog.NewTextHandler(log, nil))
 	old, next := newClaim("old", withShare("net", "nic", share1)), newClaim("next", withShare("net", "nic", share3))

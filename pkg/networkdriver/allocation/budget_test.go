@@ -31,8 +31,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimstatus"
 )
 
-// kubeletPatience is kubelet's timeout for Prepare. kubelet retries only after a minute or more.
-const kubeletPatience = 45 * time.Second
+// kubeletTimeout is kubelet's timeout for Prepare. kubelet retries only after a minute or more.
+const kubeletTimeout = 45 * time.Second
 
 // slowServer is an API server that delays its responses. It can refuse server-side apply, as a real one does for claims
 // whose parameters are not in canonical form.
@@ -154,7 +154,7 @@ func TestPrepareAfterReboot(t *testing.T) {
 				cancel()
 				others.Wait()
 				require.Len(t, f.Rows(), count)
-				require.Less(t, took, kubeletPatience/4)
+				require.Less(t, took, kubeletTimeout/4)
 				server.mu.Lock()
 				defer server.mu.Unlock()
 				writes := server.requests[http.MethodPatch] + server.requests[http.MethodPut]

@@ -47,7 +47,7 @@ func newFixture(t testing.TB, devices ...string) *fixture {
 func fixtureOn(node *claimtest.Node) *fixture {
 	log := slog.New(slog.DiscardHandler)
 	exec, checker := node.NewComponents(log)
-	checker.HolderPatience = time.Millisecond
+	checker.HolderTimeout = time.Millisecond
 	return &fixture{Node: node, Manager: New(Params{
 		Logger: log, Executor: exec, Admission: checker, Metrics: NewMetrics(),
 		Sandboxes: node.Host, SandboxesOf: node.Host.SandboxesOf, Events: node.Host,

@@ -39,7 +39,7 @@ func TestRecordOfAParentUnderAnotherName(t *testing.T) {
 		"macvlan-uplink": true, "macvlan-eth1": true, "macvlan-eno1": true, "macvlan-eth2": false, "ipvlan-eth1": false,
 	} {
 		record := changed(func(r *types.Record) {
-			r.Version = types.RecordVersionNetwork
+			r.Version = types.RecordVersion
 			r.Config = types.DeviceConfig{Network: "lan", Joined: &types.Network{}}
 			r.Device = []byte(`{"name":"a","found":true,"of":"` + parent + `"}`)
 		})

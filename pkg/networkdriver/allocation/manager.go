@@ -68,8 +68,8 @@ type Params struct {
 type Manager struct {
 	Params
 	running concurrency.Operations
-	// retryTurns are those of [addressWait].
-	retryTurns *retryTurns
+	// retryLimiter are those of [addressWait].
+	retryLimiter *retryLimiter
 
 	mu sync.Mutex // guards the fields below
 	// tracked has the interfaces in pods, and the other keys that have a step scheduled or an observation pending.
@@ -91,7 +91,7 @@ func New(p Params) *Manager {
 	p.PrepareSlots = cmp.Or(p.PrepareSlots, NewSlots())
 	p.UnprepareSlots = cmp.Or(p.UnprepareSlots, NewSlots())
 	return &Manager{
-		Params: p, retryTurns: newRetryTurns(),
+		Params: p, retryLimiter: newRetryLimiter(),
 		tracked: map[Key]tracked{}, unpreparedAt: map[kubetypes.UID]time.Time{},
 	}
 }

@@ -169,7 +169,7 @@ func TestShareWaitsForAFreeVF(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.addVFs("a")
-		f.Admission.HolderPatience = 10 * time.Second
+		f.Admission.HolderTimeout = 10 * time.Second
 		waited := func(claim string) time.Duration {
 			start := time.Now()
 			f.Admission.AwaitDevices(t.Context(), pfClaim(claim))

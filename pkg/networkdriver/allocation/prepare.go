@@ -108,7 +108,7 @@ func (m *Manager) prepareLocked(ctx context.Context, claim *resourceapi.Resource
 		return admission.Result{}, problem.InClaim(claiminfo.Ref(claim).String(), err)
 	}
 	m.clearNeedsReprepare(claim.UID)
-	m.Admission.Promises.End(claim.UID)
+	m.Admission.Reservations.End(claim.UID)
 	return request.Result, nil
 }
 

@@ -27,9 +27,9 @@ import (
 // enough workers that several stuck devices do not delay the other claims.
 const workers = 16
 
-// movePatience is how long a worker waits for devices to move. An attach can wait much longer, for example for a DHCP
+// moveTimeout is how long a worker waits for devices to move. An attach can wait much longer, for example for a DHCP
 // server, and such pods must not occupy the workers that other claims need.
-const movePatience = 2 * time.Second
+const moveTimeout = 2 * time.Second
 
 // recheckTimeout bounds one recheck of a quarantined device.
 const recheckTimeout = 30 * time.Second
@@ -355,7 +355,7 @@ func (m *Manager) runStep(ctx context.Context, step Step, key Key, ref tables.Cl
 
 // awaitMove runs work that may move devices. It returns nil if the work is slow and continues in the background.
 func (m *Manager) awaitMove(ctx context.Context, what string, work func(context.Context) error) error {
-	_, err := m.running.Await(ctx, what, movePatience, func() error {
+	_, err := m.running.Await(ctx, what, moveTimeout, func() error {
 		ctx, cancel := context.WithTimeout(ctx, executor.MoveTimeout)
 		defer cancel()
 		return work(ctx)

@@ -83,8 +83,8 @@ type RestorerParams struct {
 	NICs func(names []string) (wishes.Node, error)
 	// Addresses verifies a record's addresses, and retains those of a device that is left in its pod.
 	Addresses RestoredAddresses
-	// Promises receives the VFs that were prepared and are not restored. It may be nil.
-	Promises *pools.Promises
+	// Reservations receives the VFs that were prepared and are not restored. It may be nil.
+	Reservations *pools.Reservations
 	// Restored, if not nil, receives all restored devices before they appear in the table.
 	Restored func(rows []*tables.DRAAllocation)
 }

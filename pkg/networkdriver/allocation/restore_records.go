@@ -79,9 +79,9 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 				"while preparing it, the device may require manual cleanup", "device", name, "pods", podNames(c))
 			continue
 		}
-		promise := pools.Promise{Claim: claim.UID, Pool: pool}
+		reservation := pools.Reservation{Claim: claim.UID, Pool: pool}
 		if pools.IsPFShare(result) {
-			promise.PF = result.Device
+			reservation.PF = result.Device
 		}
 		row, err := r.restore(c, name, entry.Data.Raw)
 		if err == nil {
@@ -96,7 +96,7 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 			continue
 		case errors.As(err, &otherBootError{}):
 			log.Info("Device was prepared before the node was booted; it will be set up again", "device", name)
-			r.Promises.Make(name, promise)
+			r.Reservations.Make(name, reservation)
 			continue
 		case err == nil && configErr == nil && !reflect.DeepEqual(row.Config.Asked(), configs[i].DeviceConfig):
 			err = errors.New("the record's configuration is not what the claim asks for")
@@ -128,8 +128,8 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 			}
 		}
 		if err != nil {
-			c.left, promise.InPod = true, true
-			r.Promises.Make(name, promise)
+			c.left, reservation.InPod = true, true
+			r.Reservations.Make(name, reservation)
 			r.Addresses.Retain(claim.UID, name)
 			log.Warn("A device's claim status data is invalid; the device stays in its pod and may require manual cleanup",
 				"device", name, "pods", podNames(c), "error", err, "detail", problem.Confidential(err))

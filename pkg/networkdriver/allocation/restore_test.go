@@ -59,7 +59,7 @@ func newRestoredWith(t testing.TB, api *claimtest.API, j Journal) *restored {
 		Managers: []device.Manager{claimtest.DeviceManager{Host: r.Host}}, Observer: r.observed,
 		Journal:    j,
 		DriverName: testDriver, NodeName: testNode, BootID: testBoot, Networks: r.Networks, Addresses: r.Networks,
-		Pools: r.Networks, Classes: r.Networks, Promises: r.Admission.Promises,
+		Pools: r.Networks, Classes: r.Networks, Reservations: r.Admission.Reservations,
 	})
 	return r
 }

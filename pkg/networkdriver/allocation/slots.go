@@ -26,7 +26,7 @@ type Slots interface {
 // fairSlots give each namespace one slot of a reserve. Namespaces take turns at the other slots.
 type fairSlots struct {
 	reserve, common *semaphore.Weighted
-	turns           concurrency.KeyLocks[string]
+	queues          concurrency.KeyLocks[string]
 	// inReserve has the namespaces that hold a slot of the reserve as its keys.
 	inReserve sync.Map
 }
@@ -43,9 +43,9 @@ func (s *fairSlots) Take(ctx context.Context, namespace string) (free func(), _ 
 		}
 		s.inReserve.Delete(namespace)
 	}
-	endTurn, err := s.turns.Lock(ctx, namespace)
+	leaveQueue, err := s.queues.Lock(ctx, namespace)
 	if err == nil {
-		defer endTurn()
+		defer leaveQueue()
 		err = s.common.Acquire(ctx, 1)
 	}
 	if err != nil {

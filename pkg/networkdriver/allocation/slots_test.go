@@ -111,7 +111,7 @@ func TestWaitingForAddressTakesNoSlot(t *testing.T) {
 func TestWaitingForDevicesTakesNoSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := crowdedFixture(t, func(context.Context) error { return nil })
-		f.Admission.HolderPatience = time.Hour
+		f.Admission.HolderTimeout = time.Hour
 		f.prepareCrowd("old")()
 		defer f.prepareCrowd("next")()
 		require.NoError(t, f.prepareOther())

@@ -69,7 +69,7 @@ func (m *Manager) Unprepare(ctx context.Context, claim kubetypes.UID) (err error
 	if err := held.Release(ctx); err != nil {
 		return fmt.Errorf("unprepare claim %s (uid %s): %w", rows[0].Claim(), claim, err)
 	}
-	m.Admission.Promises.End(claim)
+	m.Admission.Reservations.End(claim)
 	return nil
 }
 

@@ -90,8 +90,8 @@ func (n *Node) NewComponents(log *slog.Logger) (*executor.Executor, *admission.C
 	}, metrics)
 	return exec, admission.New(admission.Params{
 		Logger: log, DB: n.DB, Devices: n.Devices, Allocations: n.Allocations, Faults: n.Faults, Node: exec,
-		Promises:   &pools.Promises{},
-		DriverName: Driver, NodeName: NodeName, BootID: BootID, Sandboxes: n.Host,
+		Reservations: &pools.Reservations{},
+		DriverName:   Driver, NodeName: NodeName, BootID: BootID, Sandboxes: n.Host,
 		Networks: n.Networks, Pools: n.Networks, Classes: n.Networks, Events: n.Host,
 	})
 }

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
-	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -74,7 +74,7 @@ func (h *Host) send(ctx context.Context, from, peer device.Device, filter net.Ha
 		}
 		links[i] = link.Attrs()
 	}
-	return netnamespace.OnOwnThread(func() error {
+	return kernel.OnOwnThread(func() error {
 		if err := unix.Setns(pod.NS.FD, unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("enter the test's network namespace: %w", err)
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
@@ -38,7 +38,7 @@ type Host struct {
 // NewHost returns a Host. sysfs is the mount point of the host's sysfs. The caller closes the Host.
 func NewHost(log *slog.Logger, sysfs string, mover *podnet.Mover) (*Host, error) {
 	h := &Host{log: log, sysfs: sysfs, mover: mover}
-	err := netnamespace.OnOwnThread(func() (err error) {
+	err := kernel.OnOwnThread(func() (err error) {
 		if err = unix.Unshare(unix.CLONE_NEWNET); err == nil {
 			h.pod, err = os.Open("/proc/thread-self/ns/net")
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/cilium/statedb"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -92,7 +92,7 @@ func Devices(db *statedb.DB) []Device {
 			Device: name, Manager: row.Manager.String(), Pool: pools[name], Interface: row.Dev.KernelIfName(), State: state,
 		})
 	}
-	for report := range rows[*inventory.Report](db, txn, inventory.ReportTableName) {
+	for report := range rows[*discovery.Report](db, txn, discovery.ReportTableName) {
 		for _, s := range report.Skipped {
 			if inventoried[s.Device] != nil {
 				continue // The device is already listed, with a health condition.

@@ -18,8 +18,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -46,10 +46,10 @@ func TestAPITaints(t *testing.T) {
 	require.NoError(t, err)
 	faults, err := tables.NewHealthTable(db)
 	require.NoError(t, err)
-	reports, err := inventory.NewReportTable(db)
+	reports, err := discovery.NewReportTable(db)
 	require.NoError(t, err)
-	inventory := inventory.New(slog.New(slog.DiscardHandler), db, devices, reports, allocations)
-	inventory.Publish(types.DeviceManagerTypeSRIOV, types.Snapshot{Devices: inventorytest.Devices(types.DeviceManagerTypeSRIOV, "d", 65)})
+	inventory := discovery.New(slog.New(slog.DiscardHandler), db, devices, reports, allocations)
+	inventory.Publish(types.DeviceManagerTypeSRIOV, types.Snapshot{Devices: discoverytest.Devices(types.DeviceManagerTypeSRIOV, "d", 65)})
 	inventory.Expect()
 	start := func() (stop func()) {
 		d := New(Params{

@@ -76,8 +76,8 @@ type Params struct {
 	// Reconnected returns a channel that is closed when a lost connection to the API server is back. The driver then
 	// lists its slices again, because etcd may have been restored.
 	Reconnected func() <-chan struct{}
-	// Promises are the VFs that pods had before a boot. The scheduler gets no capacity for them.
-	Promises *pools.Promises
+	// Reservations are the VFs that pods had before a boot. The scheduler gets no capacity for them.
+	Reservations *pools.Reservations
 	// Wishes returns the wishes that belong to the last call of [Driver.SetPools]. It may be nil.
 	Wishes func() *wishes.Merged
 }
@@ -123,7 +123,7 @@ func New(p Params) *Driver {
 		metadata: p.Metadata, runtime: p.Runtime, state: state, metrics: p.Metrics, reporter: newReporter(p), writer: writer,
 		publisher: &publisher{
 			log: p.Logger, db: p.DB, devices: p.Devices, allocations: p.Allocations, faults: p.Faults,
-			taintless: taintless, table: p.Pools, promises: p.Promises, wishes: p.Wishes,
+			taintless: taintless, table: p.Pools, reservations: p.Reservations, wishes: p.Wishes,
 			node: p.Config.NodeName, describer: pools.NewDescriber(p.Config.NodeName),
 			state: state, metrics: p.Metrics, waitForAccess: writer.waitForAccess, features: writer.features, write: writer.write,
 		},

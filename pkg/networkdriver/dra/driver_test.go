@@ -55,7 +55,7 @@ func TestRegisterAndServe(t *testing.T) {
 	f.waitState("registered", registered)
 	assert.Equal(t, 1.0, testutil.ToFloat64(f.metrics.registered))
 
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), maxWait)
 	defer cancel()
 	var refs []*drapb.Claim
 	for _, name := range []string{"good", "bad"} {
@@ -90,7 +90,7 @@ func TestRegisterAndServe(t *testing.T) {
 
 	// Kubelet restarts and finds the socket.
 	require.NoError(t, register(registrar, accepted))
-	require.Eventually(t, func() bool { return f.log.Count("registered the driver again") == 1 }, patience, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return f.log.Count("registered the driver again") == 1 }, maxWait, 5*time.Millisecond)
 	now, err := os.Lstat(registrar)
 	require.NoError(t, err)
 	assert.True(t, os.SameFile(socket, now), "a restart of kubelet needs no new socket")
@@ -219,7 +219,7 @@ func TestPrepareNeedsTheRuntime(t *testing.T) {
 		require.NoError(t, err)
 		require.ErrorContains(t, results["uid"].Err, "prepare claim default/c: ")
 		require.ErrorContains(t, results["uid"].Err, reason)
-		require.Equal(t, runtimePatience, time.Since(start))
+		require.Equal(t, runtimeTimeout, time.Since(start))
 
 		unprepared, err := p.UnprepareResourceClaims(t.Context(), []kubeletplugin.NamespacedObject{{UID: "uid"}})
 		require.NoError(t, err)

@@ -21,7 +21,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -63,7 +63,7 @@ func (f *fixture) published() map[string]string {
 
 func (f *fixture) waitPublished(want map[string]string) {
 	f.t.Helper()
-	require.Eventually(f.t, func() bool { return fmt.Sprint(f.published()) == fmt.Sprint(want) }, patience, 10*time.Millisecond,
+	require.Eventually(f.t, func() bool { return fmt.Sprint(f.published()) == fmt.Sprint(want) }, maxWait, 10*time.Millisecond,
 		"want %v; log:\n%s", want, f.log)
 }
 
@@ -89,7 +89,7 @@ func TestVanishedDeviceEvictsItsPod(t *testing.T) {
 	evicting := []v2alpha1.CiliumNetworkDriverDevicePoolConfig{everything[0]}
 	evicting[0].FaultEffect = v2alpha1.FaultEffectNoExecute
 	f.SetPools(evicting)
-	row := &tables.DRAAllocation{Pool: evicting[0].PoolName, DeviceName: "lost", PreparedDevice: &inventorytest.Device{Name: "lost"}}
+	row := &tables.DRAAllocation{Pool: evicting[0].PoolName, DeviceName: "lost", PreparedDevice: &discoverytest.Device{Name: "lost"}}
 	txn := f.db.WriteTxn(f.allocations)
 	_, _, err := f.allocations.Insert(txn, row)
 	require.NoError(t, err)
@@ -116,7 +116,7 @@ func TestTaintsNotSupported(t *testing.T) {
 	f.publishing()
 	f.waitPublished(map[string]string{"dummy0": "", "dummy1": ""})
 	setFaults(t, f.db, f.faults, "dummy0", types.CauseNoCarrier)
-	require.Eventually(t, func() bool { return f.log.Count("does not store device taints") == 1 }, patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return f.log.Count("does not store device taints") == 1 }, maxWait, 10*time.Millisecond)
 	setFaults(t, f.db, f.faults, "dummy1", types.CauseDriverGone)
 	f.waitPublished(map[string]string{"dummy0": ""})
 	state, _ := f.State()
@@ -193,7 +193,7 @@ func TestHealthReports(t *testing.T) {
 		require.NoError(t, err)
 		txn := db.WriteTxn(allocations)
 		for _, name := range []string{"b", "a"} {
-			row := &tables.DRAAllocation{DeviceName: name, Pool: "fast", PreparedDevice: &inventorytest.Device{Name: name}}
+			row := &tables.DRAAllocation{DeviceName: name, Pool: "fast", PreparedDevice: &discoverytest.Device{Name: name}}
 			_, _, err := allocations.Insert(txn, row)
 			require.NoError(t, err)
 		}

@@ -29,7 +29,7 @@ import (
 	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/testutils/fakecluster"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -40,8 +40,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 const (
 	testDriver = "networkdriver.cilium.io"
 	testNode   = "worker-node-1"
-	// patience is how long a test waits for an expected event.
-	patience = 30 * time.Second
+	// maxWait is how long a test waits for an expected event.
+	maxWait = 30 * time.Second
 )
 
 // newClient returns a fake client that generates slice names and resource versions, like an API server.
@@ -123,7 +123,7 @@ type fixture struct {
 	log         *testenv.LogBuffer
 	client      *fake.Clientset
 	db          *statedb.DB
-	inventory   *inventory.Inventory
+	inventory   *discovery.Inventory
 	allocations statedb.RWTable[*tables.DRAAllocation]
 	faults      statedb.RWTable[*tables.DeviceHealth]
 
@@ -144,15 +144,15 @@ func newFixture(t testing.TB, claims Claims, change func(*Config)) *fixture {
 	require.NoError(t, err)
 	f.faults, err = tables.NewHealthTable(f.db)
 	require.NoError(t, err)
-	reports, err := inventory.NewReportTable(f.db)
+	reports, err := discovery.NewReportTable(f.db)
 	require.NoError(t, err)
 	log := slog.New(slog.NewTextHandler(f.log, nil))
-	f.inventory = inventory.New(log, f.db, devices, reports, f.allocations)
+	f.inventory = discovery.New(log, f.db, devices, reports, f.allocations)
 	f.inventory.Expect()
 
 	config := Config{
 		DriverName: testDriver, NodeName: testNode, KubeletRootDir: root,
-		RetryInterval: 10 * time.Millisecond, Timeout: patience, MaxAttempts: 3,
+		RetryInterval: 10 * time.Millisecond, Timeout: maxWait, MaxAttempts: 3,
 	}
 	if change != nil {
 		change(&config)
@@ -178,7 +178,7 @@ func (f *fixture) stop() error {
 	case err := <-f.done:
 		f.done <- err
 		return err
-	case <-time.After(patience):
+	case <-time.After(maxWait):
 		f.t.Error("the driver does not stop")
 		return nil
 	}
@@ -187,7 +187,7 @@ func (f *fixture) stop() error {
 // waitState waits for a state that satisfies the predicate, and returns it.
 func (f *fixture) waitState(what string, is func(State) bool) State {
 	f.t.Helper()
-	timeout := time.After(patience)
+	timeout := time.After(maxWait)
 	for {
 		state, changed := f.State()
 		if is(state) {
@@ -217,13 +217,13 @@ func (f *fixture) kubelet(old os.FileInfo, status *registerapi.RegistrationStatu
 		}
 		socket = now
 		return true
-	}, patience, 5*time.Millisecond)
+	}, maxWait, 5*time.Millisecond)
 	return socket
 }
 
 // register does what kubelet does with a registration socket.
 func register(path string, status *registerapi.RegistrationStatus) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), maxWait)
 	defer cancel()
 	conn, err := dial(path)
 	if err != nil {

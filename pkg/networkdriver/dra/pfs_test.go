@@ -16,7 +16,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/scheduling"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/sriov"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -37,8 +37,8 @@ type pfNode struct {
 	stuck, bonded []int
 	// leaving lists the shares that are being released.
 	leaving []int
-	// promised has the PF, or "", of the claim that had a VF before a boot.
-	promised map[int]string
+	// reserved has the PF, or "", of the claim that had a VF before a boot.
+	reserved map[int]string
 	// faults has the subject of a VF's health condition.
 	faults map[int]string
 }
@@ -49,12 +49,12 @@ func (n pfNode) start(t *testing.T) *fixture {
 		PoolName: "fast", Filter: &v2alpha1.CiliumNetworkDriverDeviceFilter{}, Publish: n.publish,
 		FaultEffect: v2alpha1.FaultEffectNoExecute,
 	}})
-	f.publisher.describer.Shares, f.publisher.promises = !n.withoutSharing, &pools.Promises{}
+	f.publisher.describer.Shares, f.publisher.reservations = !n.withoutSharing, &pools.Reservations{}
 	devices := f.publisher.devices.(statedb.RWTable[*tables.DRADevice])
 	txn := f.db.WriteTxn(devices, f.allocations, f.faults)
 	defer txn.Commit()
 	for i := range 8 {
-		vf := inventorytest.VF(i)
+		vf := discoverytest.VF(i)
 		var err error
 		if i < n.vfs {
 			_, _, err = devices.Insert(txn, &tables.DRADevice{Name: vf.Name, Manager: vf.Manager, Dev: vf})
@@ -65,8 +65,8 @@ func (n pfNode) start(t *testing.T) *fixture {
 			row.ShareID, row.Config.PFShare = kubetypes.UID(fmt.Sprint(i)), &types.PFShare{Device: publishedPF, VF: vf.Name}
 		}
 		row.Releasing = slices.Contains(n.leaving, i)
-		if pf, found := n.promised[i]; found {
-			f.publisher.promises.Make(vf.Name, pools.Promise{Pool: "fast", PF: pf, InPod: true})
+		if pf, found := n.reserved[i]; found {
+			f.publisher.reservations.Make(vf.Name, pools.Reservation{Pool: "fast", PF: pf, InPod: true})
 		}
 		if slices.Contains(n.stuck, i) {
 			row.Releasing, row.Error = true, "busy"
@@ -112,9 +112,9 @@ func TestPoolPublishesPFs(t *testing.T) {
 		"no usable VF":               {node: pfNode{publish: pfs, vfs: 1, faults: map[int]string{0: types.OfVF}}},
 		"changed to PFs":             {node: pfNode{publish: pfs, vfs: 3, exclusive: []int{0}}, want: []string{vf0, "2"}},
 		"changed to VFs":             {node: pfNode{vfs: 3, shares: []int{2}}, want: []string{vf0, vf1, "1"}},
-		"a named VF after a boot":    {node: pfNode{publish: pfs, vfs: 2, promised: map[int]string{0: ""}}, want: []string{vf0, "1"}},
-		"a share after a boot":       {node: pfNode{vfs: 2, promised: map[int]string{1: publishedPF}}, want: []string{vf0, "1"}},
-		"a record for another PF":    {node: pfNode{vfs: 2, promised: map[int]string{1: "pf-other"}}, want: []string{vf0, vf1}},
+		"a named VF after a boot":    {node: pfNode{publish: pfs, vfs: 2, reserved: map[int]string{0: ""}}, want: []string{vf0, "1"}},
+		"a share after a boot":       {node: pfNode{vfs: 2, reserved: map[int]string{1: publishedPF}}, want: []string{vf0, "1"}},
+		"a record for another PF":    {node: pfNode{vfs: 2, reserved: map[int]string{1: "pf-other"}}, want: []string{vf0, vf1}},
 		"a bonded pod leaves":        {pfNode{publish: pfs, vfs: 2, shares: []int{0, 1}, bonded: []int{0}, leaving: []int{1}, faults: down}, []string{"2 NoSchedule"}, false},
 		"no consumable capacity":     {node: pfNode{publish: pfs, withoutSharing: true, vfs: 3, shares: []int{2}}, want: []string{vf0, vf1}},
 		"the PF is down":             {pfNode{publish: pfs, vfs: 2, shares: []int{1}, faults: down}, []string{"2 NoExecute"}, true},

@@ -23,9 +23,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// runtimePatience is how long Prepare waits for the container runtime. It covers a restart of the runtime. Together
+// runtimeTimeout is how long Prepare waits for the container runtime. It covers a restart of the runtime. Together
 // with the wait for a device's former holder, it stays within kubelet's timeout of 45 seconds.
-const runtimePatience = 30 * time.Second
+const runtimeTimeout = 30 * time.Second
 
 // Claims prepares and unprepares claims. Calls for different claims run concurrently.
 type Claims interface {
@@ -153,7 +153,7 @@ func (p *kubeletPlugin) answered(ctx context.Context, answer *drapb.NodeUnprepar
 // awaitRuntime waits briefly for the runtime. kubelet starts the pod once its claims are prepared, and without the
 // connection nothing would move the devices into it.
 func (p *kubeletPlugin) awaitRuntime(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, runtimePatience)
+	ctx, cancel := context.WithTimeout(ctx, runtimeTimeout)
 	defer cancel()
 	if err := p.runtime.WaitConnected(ctx); err != nil {
 		return problem.NoRuntime.Wrap(fmt.Errorf("the pod would start without its devices: %w", err))

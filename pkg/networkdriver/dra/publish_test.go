@@ -26,7 +26,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceslice"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/fakecluster"
 )
@@ -37,7 +37,7 @@ var everything = []v2alpha1.CiliumNetworkDriverDevicePoolConfig{
 
 func (f *fixture) publishing() {
 	f.SetPools(everything)
-	f.inventory.Publish(types.DeviceManagerTypeDummy, types.Snapshot{Devices: inventorytest.Devices(types.DeviceManagerTypeDummy, "dummy", 2)})
+	f.inventory.Publish(types.DeviceManagerTypeDummy, types.Snapshot{Devices: discoverytest.Devices(types.DeviceManagerTypeDummy, "dummy", 2)})
 	f.start()
 	f.kubelet(nil, accepted)
 }
@@ -49,7 +49,7 @@ func (f *fixture) waitSlices(n int) {
 			resourceapi.SchemeGroupVersion.WithKind("ResourceSlice"), "")
 		require.NoError(f.t, err)
 		return meta.LenList(list) == n
-	}, patience, 10*time.Millisecond, "want %d slices; log:\n%s", n, f.log)
+	}, maxWait, 10*time.Millisecond, "want %d slices; log:\n%s", n, f.log)
 }
 
 func healthy(s State) bool { return s.PublicationProblem == nil }
@@ -101,13 +101,13 @@ func TestPublicationProblems(t *testing.T) {
 			assert.True(t, state.Registered, "the driver still serves kubelet")
 			require.Eventually(t, func() bool {
 				return testutil.ToFloat64(f.metrics.publications.WithLabelValues(tt.reason)) >= 3
-			}, patience, 10*time.Millisecond, "the write is retried")
+			}, maxWait, 10*time.Millisecond, "the write is retried")
 			assert.Equal(t, 1, f.log.Count("ResourceSlices cannot be published", "reason="+tt.reason), "the error is logged once: %s", f.log)
 
 			refused.Store(false)
 			f.waitState("recovery", healthy)
 			f.waitSlices(1)
-			require.Eventually(t, func() bool { return f.log.Count("Publication of ResourceSlices works again") == 1 }, patience, 10*time.Millisecond)
+			require.Eventually(t, func() bool { return f.log.Count("Publication of ResourceSlices works again") == 1 }, maxWait, 10*time.Millisecond)
 		})
 	}
 }
@@ -123,7 +123,7 @@ func TestPublicationPFs(t *testing.T) {
 		return []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{PoolName: "a", Filter: filter(1)}, {PoolName: "b", Filter: filter(2)}}
 	}
 	vf := func(n int, pf string) types.Device {
-		d := inventorytest.VF(n)
+		d := discoverytest.VF(n)
 		d.PFName = pf
 		return d
 	}

@@ -23,7 +23,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/crashpoint"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/logging"
-	"github.com/cilium/networkdriver/pkg/networkdriver/health"
+	"github.com/cilium/networkdriver/pkg/networkdriver/devicehealth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -49,12 +49,12 @@ type publisher struct {
 	table       statedb.RWTable[*tables.Pool] // may be nil
 	node        string
 	// faults is nil if there is no health checker.
-	faults    statedb.Table[*tables.DeviceHealth]
-	promises  *pools.Promises
-	describer *pools.Describer
-	wishes    func() *wishes.Merged
-	state     *tracker
-	metrics   *Metrics
+	faults       statedb.Table[*tables.DeviceHealth]
+	reservations *pools.Reservations
+	describer    *pools.Describer
+	wishes       func() *wishes.Merged
+	state        *tracker
+	metrics      *Metrics
 	// waitForAccess waits until slices can be published, and returns the times of the existing taints.
 	waitForAccess func(context.Context) (taintTimes, error)
 	// features probes which optional device fields the API server stores.
@@ -106,7 +106,7 @@ func (p *publisher) run(ctx context.Context) error {
 	var last *resourceslice.DriverResources
 	for {
 		watch.Clear()
-		waiting, waitingChanged := p.promises.Waiting()
+		waiting, waitingChanged := p.reservations.Waiting()
 		if waitingChanged != nil {
 			watch.Add(waitingChanged)
 		}
@@ -193,12 +193,12 @@ func (p *publisher) build(txn statedb.ReadTxn, waiting map[kubetypes.UID]*pools.
 	if p.describer.Shares {
 		grouped = pools.PublishingPFs(configs)
 	}
-	promised, promisesChanged := p.promises.Get()
-	if promisesChanged != nil {
-		watch.Add(promisesChanged)
+	reserved, reservationsChanged := p.reservations.Get()
+	if reservationsChanged != nil {
+		watch.Add(reservationsChanged)
 	}
-	use := pools.Use{Prepared: prepared, Promised: promised, Waiting: waiting, Faults: faults}.
-		WithWaitingPromised(assignment, configs)
+	use := pools.Use{Prepared: prepared, Reserved: reserved, Waiting: waiting, Faults: faults}.
+		WithWaitingReserved(assignment, configs)
 	p.describer.Held = use.PoolsByDevice()
 	held := use.UnderHeldNames(assignment, configs)
 	offered, healthOf := use.GroupVFs(held, grouped)
@@ -212,7 +212,7 @@ func (p *publisher) build(txn statedb.ReadTxn, waiting map[kubetypes.UID]*pools.
 	if hasTaints {
 		now, added := metav1.NewTime(time.Now().Truncate(time.Second)), taintTimes{}
 		taints = func(pool, device string) []resourceapi.DeviceTaint {
-			taints := health.Taints(healthOf(pool, device), effects[cmp.Or(governing[device], pool)])
+			taints := devicehealth.Taints(healthOf(pool, device), effects[cmp.Or(governing[device], pool)])
 			for i := range taints {
 				taints[i].TimeAdded = added.carry(p.taintTimes, pools.Name(p.node, pool), device, taints[i], &now)
 			}

@@ -26,8 +26,8 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/fakecluster"
@@ -41,7 +41,7 @@ type publicationCell struct {
 	client      *fake.Clientset
 	driver      *Driver
 	db          *statedb.DB
-	inventory   *inventory.Inventory
+	inventory   *discovery.Inventory
 	devices     statedb.RWTable[*tables.DRADevice]
 	allocations statedb.RWTable[*tables.DRAAllocation]
 }
@@ -60,11 +60,11 @@ func newEngine(t testing.TB, _ []string) *script.Engine {
 		job.Cell,
 		cell.Provide(cell.NewSimpleHealth),
 		cell.Module("test", "Test",
-			cell.Provide(job.Registry.NewGroup, tables.NewDeviceTable, tables.NewAllocationTable, inventory.NewReportTable),
+			cell.Provide(job.Registry.NewGroup, tables.NewDeviceTable, tables.NewAllocationTable, discovery.NewReportTable),
 			cell.Invoke(func(db *statedb.DB, devices statedb.RWTable[*tables.DRADevice],
-				allocations statedb.RWTable[*tables.DRAAllocation], reports statedb.RWTable[*inventory.Report], jobs job.Group) {
+				allocations statedb.RWTable[*tables.DRAAllocation], reports statedb.RWTable[*discovery.Report], jobs job.Group) {
 				c.db, c.devices, c.allocations = db, devices, allocations
-				c.inventory = inventory.New(log, db, devices, reports, allocations)
+				c.inventory = discovery.New(log, db, devices, reports, allocations)
 				c.driver = New(Params{
 					Logger: log, Config: Config{DriverName: testDriver, NodeName: testNode}, Client: c.client,
 					Claims: fakeClaims{}, DB: db, Devices: devices, Allocations: allocations,
@@ -127,10 +127,10 @@ func (c *publicationCell) publish(args []string) (string, error) {
 			if err != nil {
 				return "", err
 			}
-			s.Devices = append(s.Devices, inventorytest.Devices(manager, prefix, n)...)
+			s.Devices = append(s.Devices, discoverytest.Devices(manager, prefix, n)...)
 			continue
 		}
-		s.Devices = append(s.Devices, &inventorytest.Device{Name: arg, Kernel: arg, Manager: manager})
+		s.Devices = append(s.Devices, &discoverytest.Device{Name: arg, Kernel: arg, Manager: manager})
 	}
 	c.inventory.Publish(manager, s)
 	return "", nil

@@ -20,7 +20,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -28,7 +28,7 @@ import (
 )
 
 // shared is a device with two shares.
-type shared struct{ *inventorytest.Device }
+type shared struct{ *discoverytest.Device }
 
 func (s shared) Info() device.Info {
 	info := s.Device.Info()
@@ -65,7 +65,7 @@ func TestAPIShares(t *testing.T) {
 			require.NoError(t, err)
 			txn := db.WriteTxn(devices)
 			_, _, err = devices.Insert(txn, &tables.DRADevice{Name: "nic", Manager: types.DeviceManagerTypeMacvlan,
-				Dev: shared{&inventorytest.Device{Name: "nic", Manager: types.DeviceManagerTypeMacvlan}}})
+				Dev: shared{&discoverytest.Device{Name: "nic", Manager: types.DeviceManagerTypeMacvlan}}})
 			require.NoError(t, err)
 			txn.Commit()
 			d := New(Params{

@@ -15,7 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/networkdriver/health"
+	"github.com/cilium/networkdriver/pkg/networkdriver/devicehealth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -91,7 +91,7 @@ func (p *publisher) addVanished(txn statedb.ReadTxn, assignment pools.Assignment
 			continue
 		}
 		pool := pools.Governing(configs, row.Pool, row.PreparedDevice)
-		if slices.ContainsFunc(health.Taints(faults[name], effects[pool]), func(t resourceapi.DeviceTaint) bool {
+		if slices.ContainsFunc(devicehealth.Taints(faults[name], effects[pool]), func(t resourceapi.DeviceTaint) bool {
 			return t.Effect == resourceapi.DeviceTaintEffectNoExecute
 		}) {
 			vanished := &tables.DRADevice{Name: name, Manager: row.Manager, Dev: row.PreparedDevice}
@@ -104,7 +104,7 @@ func (p *publisher) addVanished(txn statedb.ReadTxn, assignment pools.Assignment
 // unpublishUnusable removes unusable devices from the assignment.
 func unpublishUnusable(assignment pools.Assignment, faults map[string]*tables.DeviceHealth) {
 	for pool, devices := range assignment {
-		devices = slices.DeleteFunc(devices, func(d *tables.DRADevice) bool { return health.CannotServe(faults[d.Name]) })
+		devices = slices.DeleteFunc(devices, func(d *tables.DRADevice) bool { return devicehealth.CannotServe(faults[d.Name]) })
 		if assignment[pool] = devices; len(devices) == 0 {
 			delete(assignment, pool)
 		}

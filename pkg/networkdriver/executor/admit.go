@@ -15,9 +15,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// Admit returns an error if a container with this environment and these CDI devices uses a claim whose devices are in
+// CheckSandbox returns an error if a container with this environment and these CDI devices uses a claim whose devices are in
 // another sandbox. That detects a pod that shares another pod's claim, because kubelet prepares a claim only once.
-func (e *Executor) Admit(s types.Sandbox, environment, devices []string) error {
+func (e *Executor) CheckSandbox(s types.Sandbox, environment, devices []string) error {
 	for _, marker := range e.deps.Gate.ReadMarkers(environment, devices) {
 		rows := statedb.Collect(e.table.List(e.db.ReadTxn(), tables.AllocationsByClaim(marker.Claim)))
 		// A pod can forge a marker. A claim in another namespace therefore gets the same error as an unknown claim, and

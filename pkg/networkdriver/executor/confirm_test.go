@@ -91,7 +91,7 @@ func TestAttachFindsTheAnswer(t *testing.T) {
 				require.Empty(t, f.node.gates)
 
 				delayed := func() { t.Errorf("%s: the attach waits for the network", name) }
-				require.NoError(t, f.AttachFor(t.Context(), pod, Caller{StopWaiting: delayed, Patience: time.Millisecond}))
+				require.NoError(t, f.AttachFor(t.Context(), pod, Caller{StopWaiting: delayed, Timeout: time.Millisecond}))
 				require.Equal(t, []string{address}, configuredIPs(f.row("a")))
 				require.True(t, f.InPlace("pod", "s1"))
 				require.Equal(t, []string{"/temporary"}, f.probedIn)

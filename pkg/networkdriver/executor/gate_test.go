@@ -297,19 +297,19 @@ func TestAdmit(t *testing.T) {
 	one, two := newSandbox("one", "s1"), newSandbox("two", "s2")
 	require.NoError(t, f.AttachFor(t.Context(), one, Caller{}))
 	require.NoError(t, f.AttachFor(t.Context(), two, Caller{}), "kubelet has prepared nothing for it")
-	require.NoError(t, f.Admit(one, marked("one", "s1"), nil))
-	require.NoError(t, f.Admit(one, marked("one", "s0"), nil), "the devices have come meanwhile")
-	require.NoError(t, f.Admit(two, []string{"PATH=/bin"}, nil), "does not use the claim")
+	require.NoError(t, f.CheckSandbox(one, marked("one", "s1"), nil))
+	require.NoError(t, f.CheckSandbox(one, marked("one", "s0"), nil), "the devices have come meanwhile")
+	require.NoError(t, f.CheckSandbox(two, []string{"PATH=/bin"}, nil), "does not use the claim")
 
-	err := f.Admit(two, marked("one", "s1"), nil)
+	err := f.CheckSandbox(two, marked("one", "s1"), nil)
 	for _, part := range []string{"claim default/claim is in use by pod default/one", "device a", "ResourceClaimTemplate", "Recreate"} {
 		require.ErrorContains(t, err, part)
 	}
 	require.Equal(t, []string{"two ClaimInUse"}, f.node.events)
 	require.NoError(t, f.Detach(t.Context(), one))
-	require.ErrorContains(t, f.Admit(one, marked("one", "s1"), nil), "not in the sandbox")
+	require.ErrorContains(t, f.CheckSandbox(one, marked("one", "s1"), nil), "not in the sandbox")
 	require.NoError(t, f.release(t.Context(), "one"))
-	require.ErrorContains(t, f.Admit(two, marked("one", "s1"), nil), "claim-of-one is not prepared")
+	require.ErrorContains(t, f.CheckSandbox(two, marked("one", "s1"), nil), "claim-of-one is not prepared")
 }
 
 // Claim status data identifies a pod only by UID. That must not give a device to a pod in another namespace.
@@ -344,7 +344,7 @@ func TestAdmitHidesOtherNamespaces(t *testing.T) {
 	intruder := newSandbox("intruder", "s2")
 	intruder.PodNamespace = "other"
 	for _, sandbox := range []string{"s1", "s2"} {
-		err := f.Admit(intruder, marked("pod", sandbox), nil)
+		err := f.CheckSandbox(intruder, marked("pod", sandbox), nil)
 		require.Error(t, err)
 		require.NotContains(t, err.Error(), "default/")
 		require.NotContains(t, err.Error(), "secret-device")

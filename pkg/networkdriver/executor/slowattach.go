@@ -28,10 +28,10 @@ type Caller struct {
 	// Exists reports whether the sandbox still exists. It runs when no [Executor.Detach] can be running for the sandbox.
 	// It is nil if the runtime waits on the sandbox, which therefore exists.
 	Exists func() bool
-	// StopWaiting is called once Patience has passed, and at once if the attach has to wait for the network. The pod's
+	// StopWaiting is called once Timeout has passed, and at once if the attach has to wait for the network. The pod's
 	// containers can then wait in the gate hook, if they ever can. It is nil if the caller waits until the end.
 	StopWaiting func()
-	Patience    time.Duration
+	Timeout     time.Duration
 }
 
 // EarlyGate lets containers be created during an attach. They wait in the gate hook, where they delay no other pod.
@@ -68,7 +68,7 @@ func (e *Executor) watchForDelay(claims []kubetypes.UID, moves []*move, s types.
 	case caller.StopWaiting == nil:
 		return func() bool { return false }
 	}
-	timer := time.AfterFunc(caller.Patience, panics.Guard(delayed))
+	timer := time.AfterFunc(caller.Timeout, panics.Guard(delayed))
 	return func() bool {
 		if timer.Stop() {
 			return false

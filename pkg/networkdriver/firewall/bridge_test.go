@@ -103,7 +103,7 @@ func (h *host) packetSocket(t *testing.T) (fd int) {
 		all := binary.NativeEndian.Uint16(bigEndian(unix.ETH_P_ALL))
 		return unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: all, Ifindex: link.Index})
 	})
-	require.NoError(t, unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, new(unix.NsecToTimeval(int64(patience)))))
+	require.NoError(t, unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, new(unix.NsecToTimeval(int64(maxWait)))))
 	return fd
 }
 

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/traffic"
@@ -52,7 +53,7 @@ func (c Counts) Of(tables Tables) (byCause map[traffic.Cause]uint64) {
 // it for all pods, so one thread makes one request in each, without the library's connections.
 func (Kernel) Counts(namespaces ...string) (map[string]Counts, error) {
 	all, buffer := map[string]Counts{}, make([]byte, 32<<10)
-	err := netnamespace.OnOwnThread(func() (errs error) {
+	err := kernel.OnOwnThread(func() (errs error) {
 		for _, netns := range namespaces {
 			counts, err := readCounts(netns, buffer)
 			if err != nil {

@@ -47,7 +47,7 @@ func connect(tb testing.TB, from, to *host) (client, server net.Conn) {
 	address := netip.AddrPortFrom(to.table.Addresses[0], 5000).String()
 	to.enter(tb, func() (err error) { listener, err = net.Listen("tcp4", address); return err })
 	defer listener.Close()
-	from.enter(tb, func() (err error) { client, err = net.DialTimeout("tcp4", address, patience); return err })
+	from.enter(tb, func() (err error) { client, err = net.DialTimeout("tcp4", address, maxWait); return err })
 	server, err := listener.Accept()
 	require.NoError(tb, err)
 	tb.Cleanup(func() { client.Close(); server.Close() })
@@ -58,7 +58,7 @@ func send(from, to net.Conn) error {
 	if _, err := from.Write([]byte{1}); err != nil {
 		return err
 	}
-	_ = to.SetReadDeadline(time.Now().Add(patience))
+	_ = to.SetReadDeadline(time.Now().Add(maxWait))
 	_, err := to.Read(make([]byte, 1))
 	return err
 }
@@ -191,7 +191,7 @@ func TestUpdatesAreAtomic(t *testing.T) {
 	s.enforce("x: policyTypes: [Ingress]")
 	_, err = server.Write([]byte{1})
 	require.NoError(t, err)
-	require.Eventually(t, func() bool { return s.drops() > int(sent) }, patience, 10*time.Millisecond,
+	require.Eventually(t, func() bool { return s.drops() > int(sent) }, maxWait, 10*time.Millisecond,
 		"a policy ends the connections that it forbids")
 }
 

@@ -73,7 +73,7 @@ func TestPacketSocketsSendNoIP(t *testing.T) {
 				return err
 			})
 			defer conn.Close()
-			require.NoError(t, conn.SetDeadline(time.Now().Add(patience)))
+			require.NoError(t, conn.SetDeadline(time.Now().Add(maxWait)))
 			_, err := conn.Write(make([]byte, 4000))
 			require.NoError(t, err)
 			_, err = conn.Read(make([]byte, 4000))

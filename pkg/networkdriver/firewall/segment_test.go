@@ -19,11 +19,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
 
-const patience = 30 * time.Second
+const maxWait = 30 * time.Second
 
 var probedPorts = []int{80, 81, 82}
 
@@ -138,7 +139,7 @@ func (h *host) enter(tb testing.TB, fn func() error) {
 	ns, err := netnamespace.Open(h.netns)
 	require.NoError(tb, err)
 	defer ns.Close()
-	require.NoError(tb, netnamespace.OnOwnThread(func() error {
+	require.NoError(tb, kernel.OnOwnThread(func() error {
 		if err := unix.Setns(ns.FD, unix.CLONE_NEWNET); err != nil {
 			return err
 		}
@@ -316,5 +317,5 @@ func (s *segment) require(allowed func(probe) bool, probes ...probe) {
 			}
 		}
 		assert.Empty(c, wrong[:min(len(wrong), 12)])
-	}, patience, 20*time.Millisecond)
+	}, maxWait, 20*time.Millisecond)
 }

@@ -171,7 +171,7 @@ func TestOnePortAtBothEnds(t *testing.T) {
 		if _, err := from.WriteTo([]byte{1}, to.LocalAddr()); err != nil {
 			return err
 		}
-		_ = to.SetReadDeadline(time.Now().Add(patience))
+		_ = to.SetReadDeadline(time.Now().Add(maxWait))
 		_, err := to.Read(make([]byte, 1))
 		return err
 	}

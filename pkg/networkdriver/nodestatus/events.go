@@ -22,7 +22,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/clusterevents"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claiminfo"
-	"github.com/cilium/networkdriver/pkg/networkdriver/health"
+	"github.com/cilium/networkdriver/pkg/networkdriver/devicehealth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -97,14 +97,14 @@ const (
 	ReasonDeviceHealthy   = "DeviceHealthy"
 )
 
-var _ health.Events = (*Events)(nil)
+var _ devicehealth.Events = (*Events)(nil)
 
-// Unhealthy implements [health.Events].
+// Unhealthy implements [devicehealth.Events].
 func (e *Events) Unhealthy(row *tables.DRAAllocation, message string) {
 	e.warn(podReference(row.ClaimNamespace, row.PodName, row.PodUID), ReasonDeviceUnhealthy, message)
 }
 
-// Healthy implements [health.Events].
+// Healthy implements [devicehealth.Events].
 func (e *Events) Healthy(row *tables.DRAAllocation, message string) {
 	e.recorder.Event(podReference(row.ClaimNamespace, row.PodName, row.PodUID), corev1.EventTypeNormal, ReasonDeviceHealthy, problem.Truncate(message, maxEventMessage))
 }
@@ -120,7 +120,7 @@ func (e *Events) ConditionChanged(config *v2alpha1.CiliumNetworkDriverNodeConfig
 		APIVersion: v2alpha1.SchemeGroupVersion.String(), Kind: v2alpha1.NodeConfigKind, Name: config.Name, UID: config.UID, ResourceVersion: config.ResourceVersion,
 	}
 	message := fmt.Sprintf("%s is %s: %s", c.Type, c.Status, c.Message)
-	overdue := func() { e.warn(object, c.Reason, fmt.Sprintf("after %s, %s", startupPatience, message)) }
+	overdue := func() { e.warn(object, c.Reason, fmt.Sprintf("after %s, %s", slowStartupStep, message)) }
 	if e.startup.isStep(c, overdue) || c.Status == good || c.Reason == ReasonGateNotSeen {
 		e.recorder.Event(object, corev1.EventTypeNormal, c.Reason, fitted(object, message))
 	} else {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
-	"github.com/cilium/networkdriver/pkg/networkdriver/health"
+	"github.com/cilium/networkdriver/pkg/networkdriver/devicehealth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodeconfig"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -119,7 +119,7 @@ func (v *View) AddUnhealthyPools(configs []v2alpha1.CiliumNetworkDriverDevicePoo
 		isPrepared := slices.ContainsFunc(v.Allocations,
 			func(a *tables.DRAAllocation) bool { return a.DeviceName == h.Device })
 		for _, f := range slices.Backward(h.Faults) {
-			taints := health.Taints(&tables.DeviceHealth{Faults: []tables.DeviceFault{f}}, "")
+			taints := devicehealth.Taints(&tables.DeviceHealth{Faults: []tables.DeviceFault{f}}, "")
 			if len(taints) > 0 && (!isPrepared || f.Of == types.OfPF) {
 				causes[h.Device] = f.Message
 			}

@@ -9,16 +9,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 func TestTypedProblems(t *testing.T) {
-	v := View{Reports: []*inventory.Report{{Manager: "macvlan", Problems: []types.Problem{
+	v := View{Reports: []*discovery.Report{{Manager: "macvlan", Problems: []types.Problem{
 		{Field: "macvlan.parents[0].ifName", Message: "nope0 is missing", Interface: "nope0"},
 	}}}}
 	v.AddPendingManager("sr-iov")
@@ -42,7 +42,7 @@ func TestUnhealthyPools(t *testing.T) {
 	}
 	var devices []*tables.DRADevice
 	for _, name := range []string{"free", "used"} {
-		devices = append(devices, &tables.DRADevice{Name: name, Dev: &inventorytest.Device{Name: name}})
+		devices = append(devices, &tables.DRADevice{Name: name, Dev: &discoverytest.Device{Name: name}})
 	}
 	notices := func(of string, faulty ...string) []Problem {
 		v := View{Allocations: []*tables.DRAAllocation{{DeviceName: "used", Pool: "p"}}}

@@ -14,8 +14,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 )
 
-// startupPatience is how long one step of the agent's start may take before it is a problem.
-const startupPatience = time.Minute
+// slowStartupStep is how long one step of the agent's start may take before it is a problem.
+const slowStartupStep = time.Minute
 
 // startupReasons are the reasons of the Ready condition during a normal start.
 var startupReasons = []string{
@@ -45,6 +45,6 @@ func (s *startup) isStep(c metav1.Condition, warn func()) bool {
 	if s.finished || !slices.Contains(startupReasons, c.Reason) {
 		return false
 	}
-	s.overdue = time.AfterFunc(startupPatience, panics.Guard(warn))
+	s.overdue = time.AfterFunc(slowStartupStep, panics.Guard(warn))
 	return true
 }

@@ -25,7 +25,7 @@ func TestOnlyASlowStartWarns(t *testing.T) {
 			return <-recorder.Events
 		}
 		for _, reason := range []string{ReasonRestoring, ReasonDiscovering, ReasonWaitingForNRI} {
-			time.Sleep(startupPatience - time.Second)
+			time.Sleep(slowStartupStep - time.Second)
 			require.Equal(t, "Normal "+reason+" Ready is False: why", become(reason))
 		}
 		require.Equal(t, "Warning WaitingForNRI after 1m0s, Ready is False: why", <-recorder.Events)

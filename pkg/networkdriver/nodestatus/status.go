@@ -19,8 +19,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodeconfig"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -83,7 +83,7 @@ type View struct {
 	// Waiting lists the changes that are under way, and Notices what changes no condition.
 	Waiting, Notices []Problem
 
-	Reports     []*inventory.Report
+	Reports     []*discovery.Report
 	Allocations []*tables.DRAAllocation
 	// Pools lists the names of the configured pools.
 	Pools []string
@@ -283,7 +283,7 @@ const maxPoolUse = 1024
 const maxDeviceName = 63
 
 // skippedDevices lists each skipped device once, because the device is the key of the list in the API.
-func skippedDevices(r *inventory.Report) []v2alpha1.SkippedDevice {
+func skippedDevices(r *discovery.Report) []v2alpha1.SkippedDevice {
 	seen := map[string]bool{}
 	var list []v2alpha1.SkippedDevice
 	for _, d := range r.Skipped {

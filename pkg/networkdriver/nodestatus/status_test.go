@@ -14,8 +14,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -32,7 +32,7 @@ func TestStatusServing(t *testing.T) {
 	v := View{
 		Generation: 7, DriverName: "d", RDMAMode: "exclusive", Pools: []string{"a", "empty"}, Advertised: map[string]int{"a": 3, "former": 1}, Free: map[string]int{"a": 2},
 		PFs: map[string][]string{"a": {"eth0"}, "away": {"eth1"}},
-		Reports: []*inventory.Report{{Manager: "dummy", Devices: 4, Skipped: []types.Skipped{
+		Reports: []*discovery.Report{{Manager: "dummy", Devices: 4, Skipped: []types.Skipped{
 			{Device: "dummy4", Reason: "first"}, {Device: "dummy4", Reason: "again"}, {Device: strings.Repeat("x", 80), Reason: "long"},
 		}}},
 		Allocations: []*tables.DRAAllocation{{DeviceName: "dummy0", Pool: "former"}},
@@ -73,7 +73,7 @@ func TestStatusKeepsPFs(t *testing.T) {
 
 func TestStatusProblems(t *testing.T) {
 	v := View{
-		Reports: []*inventory.Report{{Manager: "sr-iov", Problems: []types.Problem{
+		Reports: []*discovery.Report{{Manager: "sr-iov", Problems: []types.Problem{
 			{Field: "sriov.ifaces[0].vfCount", Message: "PF ens1f0 has at most 7 VFs, 200 are asked for"},
 		}}},
 		Allocations: []*tables.DRAAllocation{{DeviceName: "0000-03-00-1", ClaimNamespace: "ns", ClaimName: "c", Error: "VF is stuck"}},
@@ -125,7 +125,7 @@ func TestStatusShowsProgressOfPFs(t *testing.T) {
 		{Entry: "sriov.ifaces[0]", State: v2alpha1.PFChanging, Message: "creating 64 VFs"},
 		{Entry: "sriov.pfSelectors[0]", State: v2alpha1.PFSkipped, Message: "no PF"},
 	}
-	s := View{Reports: []*inventory.Report{{Manager: "sr-iov", PFs: pfs}}}.Status()
+	s := View{Reports: []*discovery.Report{{Manager: "sr-iov", PFs: pfs}}}.Status()
 	require.Equal(t, pfs, s.PFs)
 	require.Equal(t, metav1.Condition{
 		Type: v2alpha1.ConditionDegraded, Status: metav1.ConditionFalse, Reason: ReasonInProgress, Message: "creating 64 VFs",
@@ -136,7 +136,7 @@ func TestStatusExplainsEmptyPools(t *testing.T) {
 	configs := []v2alpha1.CiliumNetworkDriverDevicePoolConfig{
 		{PoolName: "a", Filter: &v2alpha1.CiliumNetworkDriverDeviceFilter{}},
 	}
-	v := View{Pools: []string{"a"}, Reports: []*inventory.Report{{Manager: "sr-iov"}}}
+	v := View{Pools: []string{"a"}, Reports: []*discovery.Report{{Manager: "sr-iov"}}}
 	v.ExplainPools(configs, nil)
 	require.Empty(t, v.Status().Pools[0].Message, "the devices are not known yet")
 	v.AddKubelet(dra.State{Publication: &dra.Publication{Pools: map[string]int{}}})

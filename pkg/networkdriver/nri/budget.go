@@ -39,13 +39,13 @@ func (b *budget) count(began time.Time) {
 	b.emptyAt = began.Add(max(b.emptyAt.Sub(began), 0) + time.Duration(float64(time.Since(began))/lockShare))
 }
 
-// patience returns how long the present hook may wait.
-func (h *Hooks) patience() time.Duration { return max(h.hookTimeout()-h.budget.used(), 0) }
+// maxWait returns how long the present hook may wait.
+func (h *Hooks) maxWait() time.Duration { return max(h.hookTimeout()-h.budget.used(), 0) }
 
-// await is the only place in which a hook waits. Work that outlasts the patience or the context continues in the
+// await is the only place in which a hook waits. Work that outlasts maxWait or the context continues in the
 // background, and the function late gets its result.
-func (h *Hooks) await(ctx context.Context, what string, patience time.Duration, work func() error, late func(error),
+func (h *Hooks) await(ctx context.Context, what string, maxWait time.Duration, work func() error, late func(error),
 ) (finished bool, err error) {
 	defer h.budget.count(time.Now())
-	return h.running.Await(ctx, what, patience, work, late)
+	return h.running.Await(ctx, what, maxWait, work, late)
 }

@@ -140,7 +140,7 @@ func TestCRIOHostNetworkPod(t *testing.T) {
 		return []tables.ClaimRef{{Namespace: pod.Namespace, Name: "claim"}}
 	}}
 	f := newFixture(t)
-	f.hooks.AdmitBySpec = guard.Admit
+	f.hooks.AdmitBySpec = guard.CheckContainer
 	m, _ := startModel(t, f, crio)
 	require.NoError(t, m.createContainer(t, pod))
 	pod.Linux.Namespaces[1].Path = t.TempDir()

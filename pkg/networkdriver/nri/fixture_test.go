@@ -120,7 +120,7 @@ func (p *fakePods) InPlace(pod kubetypes.UID, sandboxID string) bool {
 	return !ok || at == sandboxID
 }
 
-func (p *fakePods) Admit(s types.Sandbox, environment, devices []string) error {
+func (p *fakePods) CheckSandbox(s types.Sandbox, environment, devices []string) error {
 	if len(environment) == 0 {
 		return nil
 	}

@@ -46,8 +46,8 @@ type Devices interface {
 	HasDevices(pod kubetypes.UID) bool
 	// InPlace reports whether every device of the pod is in this sandbox.
 	InPlace(pod kubetypes.UID, sandboxID string) bool
-	// Admit returns an error if a container with this environment and these CDI devices must not start in the sandbox.
-	Admit(s types.Sandbox, environment, devices []string) error
+	// CheckSandbox returns an error if a container with this environment and these CDI devices must not start in the sandbox.
+	CheckSandbox(s types.Sandbox, environment, devices []string) error
 	// LocksMemory reports whether a container with this environment needs to lock all of its memory.
 	LocksMemory(environment []string) bool
 	// AttachFor puts all devices of the pod into the sandbox, or none.
@@ -130,7 +130,7 @@ func (h *Hooks) RunPodSandbox(ctx context.Context, pod *api.PodSandbox) error {
 	}
 	h.unlisted.forget(s.PodUID)
 	crashpoint.Here(crashpoint.SandboxRun)
-	finished, err := h.attach(ctx, s, h.patience())
+	finished, err := h.attach(ctx, s, h.maxWait())
 	if !finished {
 		h.Logger.Info("Attaching the pod's devices continues in the background; its containers start afterwards",
 			"pod", s.Pod(), "sandbox", s.ID)
@@ -143,19 +143,19 @@ func (h *Hooks) RunPodSandbox(ctx context.Context, pod *api.PodSandbox) error {
 	return problem.Report(err)
 }
 
-// attach waits for the attach of the pod's devices for at most the duration patience. It reports a later failure in an
+// attach waits for the attach of the pod's devices for at most maxWait. It reports a later failure in an
 // event, because the runtime can no longer report it.
-func (h *Hooks) attach(ctx context.Context, s types.Sandbox, patience time.Duration) (finished bool, err error) {
+func (h *Hooks) attach(ctx context.Context, s types.Sandbox, maxWait time.Duration) (finished bool, err error) {
 	if h.running.Has(detachOf(s)) { // The attach follows the detach from the pod's former sandbox.
-		patience = 0
+		maxWait = 0
 	}
 	ctx, stopWaiting := context.WithCancel(ctx)
 	defer stopWaiting()
 	caller := executor.Caller{
 		Exists:      func() bool { return h.sandboxes.has(s.ID) },
-		StopWaiting: stopWaiting, Patience: max(patience-earlyGateTime, 0),
+		StopWaiting: stopWaiting, Timeout: max(maxWait-earlyGateTime, 0),
 	}
-	return h.await(ctx, "attach for pod "+s.Pod(), patience, func() error {
+	return h.await(ctx, "attach for pod "+s.Pod(), maxWait, func() error {
 		ctx, cancel := moveContext(ctx)
 		defer cancel()
 		return h.Devices.AttachFor(ctx, s, caller)
@@ -256,11 +256,11 @@ func (h *Hooks) hold(ctx context.Context, s types.Sandbox, ctr *api.Container) (
 	if err == nil || h.Devices.Attaching(s.PodUID) {
 		return hooks, err
 	}
-	var patience time.Duration
+	var maxWait time.Duration
 	if errors.Is(err, executor.ErrStillAttaching) {
-		patience = h.patience()
+		maxWait = h.maxWait()
 	}
-	if _, err := h.attach(ctx, s, patience); err != nil {
+	if _, err := h.attach(ctx, s, maxWait); err != nil {
 		return nil, err
 	}
 	return h.Devices.HoldContainer(s, ctr.GetEnv())
@@ -275,8 +275,8 @@ func (h *Hooks) admit(pod *api.PodSandbox, s types.Sandbox, ctr *api.Container) 
 	for _, device := range ctr.GetCDIDevices() {
 		devices = append(devices, device.GetName())
 	}
-	// Admit also runs for a refused container, because it detects a runtime that has CDI disabled.
-	return devices, cmp.Or(err, h.Devices.Admit(s, ctr.GetEnv(), devices))
+	// CheckSandbox also runs for a refused container, because it detects a runtime that has CDI disabled.
+	return devices, cmp.Or(err, h.Devices.CheckSandbox(s, ctr.GetEnv(), devices))
 }
 
 // StopPodSandbox begins to return the devices in this sandbox to the host network namespace, but not those in a newer
@@ -343,7 +343,7 @@ func (h *Hooks) Synchronize(ctx context.Context, pods []*api.PodSandbox, contain
 	defer stopWaiting()
 	// Leave most of the runtime's timeout for transferring the list, which is slow on an overloaded node. If the answer
 	// is late, the runtime disconnects the agent and creates containers without asking it.
-	finished, _ := h.await(ctx, "synchronize with the runtime", h.patience()/2, func() error {
+	finished, _ := h.await(ctx, "synchronize with the runtime", h.maxWait()/2, func() error {
 		h.Devices.SynchronizeFor(context.WithoutCancel(ctx), all, stopWaiting)
 		return nil
 	}, func(error) {})

@@ -179,7 +179,7 @@ func TestAllPodsShareOneBudget(t *testing.T) {
 		}
 		require.InDelta(t, 2*time.Second, time.Since(start), float64(time.Millisecond))
 		time.Sleep(6 * time.Second)
-		require.InDelta(t, HookTimeout, f.hooks.patience(), float64(time.Millisecond))
+		require.InDelta(t, HookTimeout, f.hooks.maxWait(), float64(time.Millisecond))
 	})
 }
 

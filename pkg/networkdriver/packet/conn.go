@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 )
 
@@ -77,7 +78,7 @@ func open(netns string, index, kind int, etherType uint16, filters ...Filter) (*
 	}
 	defer ns.Close()
 	var fd int
-	err = netnamespace.OnOwnThread(func() (err error) {
+	err = kernel.OnOwnThread(func() (err error) {
 		if err = unix.Setns(ns.FD, unix.CLONE_NEWNET); err == nil {
 			fd, err = unix.Socket(unix.AF_PACKET, kind|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 		}

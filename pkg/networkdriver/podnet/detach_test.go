@@ -20,7 +20,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -308,7 +308,7 @@ func linkXDP(ns *testNS, name string, prog int) {
 		prog, target, attachType, flags uint32
 		_                               [112]byte
 	}{prog: uint32(prog), target: uint32(ns.link(name).Attrs().Index), attachType: unix.BPF_XDP}
-	require.NoError(ns.tb, netnamespace.OnOwnThread(func() error {
+	require.NoError(ns.tb, kernel.OnOwnThread(func() error {
 		handle, err := netns.GetFromPath(ns.path)
 		if err != nil {
 			return err

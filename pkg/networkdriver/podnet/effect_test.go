@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -23,7 +24,7 @@ func (ns *testNS) run(do func() error) {
 	opened, err := netnamespace.Open(ns.path)
 	require.NoError(ns.tb, err)
 	defer opened.Close()
-	require.NoError(ns.tb, netnamespace.OnOwnThread(func() error {
+	require.NoError(ns.tb, kernel.OnOwnThread(func() error {
 		if err := unix.Setns(opened.FD, unix.CLONE_NEWNET); err != nil {
 			return err
 		}

@@ -17,9 +17,9 @@ const (
 	// readBudget is the time after which a scan begins no further read in a pod. The pod's other links follow in later
 	// scans, so that their number does not multiply the cost of a crowded pod.
 	readBudget = 500 * time.Millisecond
-	// readPatience is how long a scan waits for all slower pods together.
-	readPatience = 2 * time.Second
-	// restFactor limits each pod to a fifth of one CPU, as readPatience does for the quicker reads.
+	// readTimeout is how long a scan waits for all slower pods together.
+	readTimeout = 2 * time.Second
+	// restFactor limits each pod to a fifth of one CPU, as readTimeout does for the quicker reads.
 	restFactor = 4
 )
 
@@ -58,7 +58,7 @@ func (r *podReads[T]) run(reads map[linkInPod]func() T) map[linkInPod]T {
 	results, late, resting := map[linkInPod]T{}, map[string]chan timed[T]{}, map[string]time.Time{}
 	collect := func(pod string, read timed[T]) {
 		maps.Copy(results, read.values)
-		if took := read.end.Sub(read.began); took > readPatience {
+		if took := read.end.Sub(read.began); took > readTimeout {
 			resting[pod] = read.end.Add(restFactor * took)
 		}
 	}
@@ -79,15 +79,15 @@ func (r *podReads[T]) run(reads map[linkInPod]func() T) map[linkInPod]T {
 			late[pod] = result
 		}
 	}
-	patience, cancel := context.WithTimeout(context.Background(), readPatience)
+	maxWait, cancel := context.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
 	for pod, result := range late {
 		select {
 		case value := <-result:
 			result <- value
-		case <-patience.Done():
+		case <-maxWait.Done():
 		}
-		if len(result) > 0 { // Once patience has ended, the select can pass over a result.
+		if len(result) > 0 { // Once maxWait has ended, the select can pass over a result.
 			collect(pod, <-result)
 			delete(late, pod)
 		}

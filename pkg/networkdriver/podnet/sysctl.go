@@ -17,6 +17,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -120,7 +121,7 @@ func (m *Mover) writeSysctls(ns *netnamespace.Namespace, name string, files map[
 // inNamespace calls use on a thread in a network namespace. Sysctl files show the namespace of the thread that opens
 // them.
 func inNamespace(ns *netnamespace.Namespace, use func() error) error {
-	return netnamespace.OnOwnThread(func() error {
+	return kernel.OnOwnThread(func() error {
 		if err := unix.Setns(ns.FD, unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("enter network namespace %q: %w", ns.Path, err)
 		}

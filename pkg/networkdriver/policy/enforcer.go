@@ -38,12 +38,12 @@ import (
 )
 
 const (
-	// watchPatience is how long a caller waits for the watches to catch up.
-	watchPatience = 10 * time.Second
+	// watchTimeout is how long a caller waits for the watches to catch up.
+	watchTimeout = 10 * time.Second
 	// linger keeps the state of a pod without rows for longer than its Prepare can take.
 	linger = time.Minute
-	// holdPatience is how long a pod waits for the operator to clear its address, unless it has rules anyway.
-	holdPatience = 10 * time.Second
+	// holdTimeout is how long a pod waits for the operator to clear its address, unless it has rules anyway.
+	holdTimeout = 10 * time.Second
 )
 
 var errNotRead = problem.Errorf("the agent has not read the pod, its namespace's policies and their peer sets yet").
@@ -180,7 +180,7 @@ func (e *Enforcer) watch(namespace string) (w *namespaceWatch, listed bool) {
 
 func await(ctx context.Context, done func() bool) error {
 	check := func(context.Context) (bool, error) { return done(), nil }
-	if wait.PollUntilContextTimeout(ctx, 5*time.Millisecond, watchPatience, true, check) != nil {
+	if wait.PollUntilContextTimeout(ctx, 5*time.Millisecond, watchTimeout, true, check) != nil {
 		return errNotRead
 	}
 	return nil
@@ -330,7 +330,7 @@ func (e *Enforcer) inputOf(netns string, i podinterface.Interface) (in input, _ 
 	if asksForRules(row, w != nil) || len(selected.scope.Policies) > 0 {
 		// The addresses that a NIC keeps are known only after its move.
 		in.held = w != nil && (row.Config.KeepAddresses && i.Revision() == podinterface.Revision{} || !last.hasCleared(i))
-	} else if in.held = !last.heldSince.IsZero() && time.Since(last.heldSince) < holdPatience; !in.held {
+	} else if in.held = !last.heldSince.IsZero() && time.Since(last.heldSince) < holdTimeout; !in.held {
 		return in, selected, true
 	}
 	in.isFiltered, in.netns, in.link, in.rules, in.mode = true, netns, linkOf(i), selected.key, modeOf(row)

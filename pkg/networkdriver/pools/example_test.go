@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -19,7 +19,7 @@ import (
 func Example() {
 	var inventory []*tables.DRADevice
 	for n := range 4 {
-		vf := inventorytest.VF(n)
+		vf := discoverytest.VF(n)
 		inventory = append(inventory, &tables.DRADevice{Name: vf.Name, Manager: vf.Manager, Dev: vf})
 	}
 	allocations := []*tables.DRAAllocation{{DeviceName: "0000-00-00-3", Pool: "sriov-pool"}}

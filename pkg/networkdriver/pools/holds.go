@@ -48,8 +48,8 @@ type Waiting struct {
 	IsReturning bool
 }
 
-// Await notes a claim until [Promises.End], or until no pod of the node lists it.
-func (p *Promises) Await(claim kubetypes.UID, w Waiting) {
+// Await notes a claim until [Reservations.End], or until no pod of the node lists it.
+func (p *Reservations) Await(claim kubetypes.UID, w Waiting) {
 	if p == nil || len(w.Allocations) == 0 {
 		return
 	}
@@ -68,7 +68,7 @@ func (p *Promises) Await(claim kubetypes.UID, w Waiting) {
 	p.endWithPod(claim, &w)
 }
 
-func (p *Promises) endWithPod(claim kubetypes.UID, w *Waiting) {
+func (p *Reservations) endWithPod(claim kubetypes.UID, w *Waiting) {
 	time.AfterFunc(podCheckInterval, panics.Guard(func() {
 		isListed := p.IsListed != nil && p.IsListed(w.Claim)
 		p.changeWaiting(func(all map[kubetypes.UID]*Waiting) {
@@ -83,12 +83,12 @@ func (p *Promises) endWithPod(claim kubetypes.UID, w *Waiting) {
 	}))
 }
 
-// EndWait undoes [Promises.Await].
-func (p *Promises) EndWait(claim kubetypes.UID) {
+// EndWait undoes [Reservations.Await].
+func (p *Reservations) EndWait(claim kubetypes.UID) {
 	p.changeWaiting(func(all map[kubetypes.UID]*Waiting) { delete(all, claim) })
 }
 
-func (p *Promises) changeWaiting(change func(map[kubetypes.UID]*Waiting)) {
+func (p *Reservations) changeWaiting(change func(map[kubetypes.UID]*Waiting)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	before, _ := p.waiting.Get()
@@ -99,9 +99,9 @@ func (p *Promises) changeWaiting(change func(map[kubetypes.UID]*Waiting)) {
 	}
 }
 
-// Waiting returns the claims of [Promises.Await], and a channel that is closed when they change. Call it before reading
+// Waiting returns the claims of [Reservations.Await], and a channel that is closed when they change. Call it before reading
 // the prepared devices, because a claim gets those before it stops waiting.
-func (p *Promises) Waiting() (map[kubetypes.UID]*Waiting, <-chan struct{}) {
+func (p *Reservations) Waiting() (map[kubetypes.UID]*Waiting, <-chan struct{}) {
 	if p == nil {
 		return nil, nil
 	}
@@ -109,7 +109,7 @@ func (p *Promises) Waiting() (map[kubetypes.UID]*Waiting, <-chan struct{}) {
 }
 
 // IsAwaited reports whether a waiting claim has the device by its name.
-func (p *Promises) IsAwaited(device string) bool {
+func (p *Reservations) IsAwaited(device string) bool {
 	waiting, _ := p.Waiting()
 	for _, w := range waiting {
 		if slices.ContainsFunc(w.Allocations, func(a Allocation) bool { return a.Device == device }) {
@@ -119,7 +119,7 @@ func (p *Promises) IsAwaited(device string) bool {
 	return false
 }
 
-func (p *Promises) wishes() *lru.Cache {
+func (p *Reservations) wishes() *lru.Cache {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.wishOf == nil {
@@ -129,21 +129,21 @@ func (p *Promises) wishes() *lru.Cache {
 }
 
 // NoteWish remembers the wish of a claim's network, which may be nil, because a NodeConfig names no network.
-func (p *Promises) NoteWish(network string, wish *v2alpha1.Wish) {
+func (p *Reservations) NoteWish(network string, wish *v2alpha1.Wish) {
 	if p != nil {
 		p.wishes().Add(network, wishes.IDOf(wish))
 	}
 }
 
-// WishOf returns what [Promises.NoteWish] has got.
-func (p *Promises) WishOf(network string) (id wishes.ID, isKnown bool) {
+// WishOf returns what [Reservations.NoteWish] has got.
+func (p *Reservations) WishOf(network string) (id wishes.ID, isKnown bool) {
 	value, isKnown := p.wishes().Get(network)
 	id, _ = value.(wishes.ID)
 	return id, isKnown
 }
 
 // Holds returns each allocation of the node's pods once.
-func (p *Promises) Holds(u Use) (holds []wishes.Hold) {
+func (p *Reservations) Holds(u Use) (holds []wishes.Hold) {
 	for _, row := range u.Prepared {
 		id, _ := p.WishOf(row.Config.Network)
 		holds = append(holds, wishes.Hold{Device: row.Published(), Wish: id, Stage: wishes.Prepared})
@@ -184,40 +184,40 @@ func (u Use) PoolsByDevice() map[string][]string {
 	return held
 }
 
-// WithWaitingPromised promises each waiting claim its VF, or one for its share of a PF. That VF is then published under
+// WithWaitingReserved reserves for each waiting claim its VF, or one for its share of a PF. That VF is then published under
 // the claim's names, whatever its pool publishes now. The result is only for the ResourceSlices.
-func (u Use) WithWaitingPromised(a Assignment, configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig) Use {
-	promised, unmatched := Promised{}, map[Promise]int{}
-	for vf, promise := range u.Promised {
-		promised[vf] = promise
-		unmatched[Promise{Claim: promise.Claim, Pool: promise.Pool, PF: promise.PF}]++
+func (u Use) WithWaitingReserved(a Assignment, configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig) Use {
+	reserved, unmatched := Reserved{}, map[Reservation]int{}
+	for vf, reservation := range u.Reserved {
+		reserved[vf] = reservation
+		unmatched[Reservation{Claim: reservation.Claim, Pool: reservation.Pool, PF: reservation.PF}]++
 	}
 	for claim, allocated := range u.unprepared() {
-		vf, promise := allocated.Device, Promise{Claim: claim, Pool: allocated.Pool}
+		vf, reservation := allocated.Device, Reservation{Claim: claim, Pool: allocated.Pool}
 		if allocated.Share != "" {
-			promise.PF = allocated.Device
-			if unmatched[promise]--; unmatched[promise] >= 0 || !strings.HasPrefix(promise.PF, pfPrefix) {
+			reservation.PF = allocated.Device
+			if unmatched[reservation]--; unmatched[reservation] >= 0 || !strings.HasPrefix(reservation.PF, pfPrefix) {
 				continue
 			}
-			vf = u.vfFor(promise, promised, a, configs)
+			vf = u.vfFor(reservation, reserved, a, configs)
 		}
-		if _, isPromised := promised[vf]; vf != "" && !isPromised {
-			promised[vf] = promise
+		if _, isReserved := reserved[vf]; vf != "" && !isReserved {
+			reserved[vf] = reservation
 		}
 	}
-	u.Promised = promised
+	u.Reserved = reserved
 	return u
 }
 
 // vfFor returns the free VF that Prepare would choose for a share, or "". That is the highest one, if possible of the
 // share's own pool.
-func (u Use) vfFor(share Promise, promised Promised, a Assignment,
+func (u Use) vfFor(share Reservation, reserved Reserved, a Assignment,
 	configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig,
 ) (vf string) {
 	held := u.PoolsByDevice()
 	for _, pool := range append([]string{share.Pool}, slices.Sorted(maps.Keys(a))...) {
 		for _, d := range slices.Backward(a[pool]) {
-			isTaken := held[d.Name] != nil || promised[d.Name].Claim != "" || HasOwnFault(u.Faults[d.Name]) ||
+			isTaken := held[d.Name] != nil || reserved[d.Name].Claim != "" || HasOwnFault(u.Faults[d.Name]) ||
 				slices.ContainsFunc(u.Prepared, func(row *tables.DRAAllocation) bool { return row.DeviceName == d.Name })
 			if !isTaken && PFOf(d.Dev) == share.PF && Governing(configs, share.Pool, d.Dev) == pool {
 				return d.Name
@@ -275,11 +275,11 @@ func (u Use) UnderHeldNames(a Assignment, configs []v2alpha1.CiliumNetworkDriver
 	return held
 }
 
-// awaitedAs returns the pools from which waiting claims have the device, one of its numbered shares, or a promise for it.
+// awaitedAs returns the pools from which waiting claims have the device, one of its numbered shares, or a reservation for it.
 func (u Use) awaitedAs(d *tables.DRADevice, waiting map[string][]string) []string {
 	names := slices.Clone(waiting[d.Name])
-	if promise, found := u.Promised.Of(d, u.Promised[d.Name].Pool); found {
-		names = append(names, promise.Pool)
+	if reservation, found := u.Reserved.Of(d, u.Reserved[d.Name].Pool); found {
+		names = append(names, reservation.Pool)
 	}
 	if len(waiting) > 0 {
 		for i := range device.InfoOf(d.Dev).Shares {

@@ -13,7 +13,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -21,7 +21,7 @@ import (
 func TestClaimWaitsWhileAPodListsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var isGone atomic.Bool
-		p := &Promises{IsListed: func(kubetypes.NamespacedName) bool { return !isGone.Load() }}
+		p := &Reservations{IsListed: func(kubetypes.NamespacedName) bool { return !isGone.Load() }}
 		after := func(d time.Duration) map[kubetypes.UID]*Waiting {
 			time.Sleep(d)
 			synctest.Wait()
@@ -47,7 +47,7 @@ func (threeLinks) Info() device.Info {
 
 func TestSharesUnderAnotherNameAreNotPublished(t *testing.T) {
 	parent := &tables.DRADevice{
-		Name: "lan", Manager: types.DeviceManagerTypeMacvlan, Dev: threeLinks{&inventorytest.Device{Name: "lan"}},
+		Name: "lan", Manager: types.DeviceManagerTypeMacvlan, Dev: threeLinks{&discoverytest.Device{Name: "lan"}},
 	}
 	for name, c := range map[string]struct {
 		held []Allocation

@@ -110,7 +110,7 @@ func PublishingPFs(configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig) (name
 // Use is what the node's claims have, and what is wrong with its devices.
 type Use struct {
 	Prepared []*tables.DRAAllocation
-	Promised Promised
+	Reserved Reserved
 	Waiting  map[kubetypes.UID]*Waiting
 	// Faults has the health of the unhealthy devices by name.
 	Faults map[string]*tables.DeviceHealth
@@ -141,13 +141,13 @@ func (u Use) GroupVFs(assignment Assignment, pools []string,
 	}
 	for pool, devices := range assignment {
 		for _, d := range devices {
-			promise, isPromised := u.Promised.Of(d, pool)
+			reservation, isReserved := u.Reserved.Of(d, pool)
 			switch row := prepared[d.Name]; {
 			case row != nil && row.Config.PFShare != nil:
 				scanned[d.Name] = d
-			case row == nil && isPromised && promise.PF != "":
-				count(pool, promise.PF, d)
-			case row != nil || isPromised || !slices.Contains(pools, pool) || PFOf(d.Dev) == "":
+			case row == nil && isReserved && reservation.PF != "":
+				count(pool, reservation.PF, d)
+			case row != nil || isReserved || !slices.Contains(pools, pool) || PFOf(d.Dev) == "":
 				published[pool] = append(published[pool], d)
 			case !HasOwnFault(u.Faults[d.Name]):
 				count(pool, PFOf(d.Dev), d)

@@ -15,14 +15,14 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 const testNode = "worker-node-1"
 
-func rows(devs ...*inventorytest.Device) []*tables.DRADevice {
+func rows(devs ...*discoverytest.Device) []*tables.DRADevice {
 	var rows []*tables.DRADevice
 	for _, d := range devs {
 		rows = append(rows, &tables.DRADevice{Name: d.Name, Manager: d.Manager, Dev: d})
@@ -30,8 +30,8 @@ func rows(devs ...*inventorytest.Device) []*tables.DRADevice {
 	return rows
 }
 
-func dummy(name string) *inventorytest.Device {
-	return &inventorytest.Device{Name: name, Kernel: name, Manager: types.DeviceManagerTypeDummy}
+func dummy(name string) *discoverytest.Device {
+	return &discoverytest.Device{Name: name, Kernel: name, Manager: types.DeviceManagerTypeDummy}
 }
 
 func pool(name string, filter *v2alpha1.CiliumNetworkDriverDeviceFilter) v2alpha1.CiliumNetworkDriverDevicePoolConfig {
@@ -50,8 +50,8 @@ func names(a Assignment) map[string][]string {
 
 // TestPFs has the PFs of each pool's devices, once and in order, and none of devices that have no PF.
 func TestPFs(t *testing.T) {
-	vf := func(n int, pf string) *inventorytest.Device {
-		d := inventorytest.VF(n)
+	vf := func(n int, pf string) *discoverytest.Device {
+		d := discoverytest.VF(n)
 		d.PFName = pf
 		return d
 	}
@@ -132,7 +132,7 @@ func TestAssign(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			var devs []*inventorytest.Device
+			var devs []*discoverytest.Device
 			for _, name := range tt.devices {
 				devs = append(devs, dummy(name))
 			}
@@ -159,7 +159,7 @@ func TestOf(t *testing.T) {
 }
 
 func TestSlicesSplit(t *testing.T) {
-	var devs []*inventorytest.Device
+	var devs []*discoverytest.Device
 	for i := range 300 {
 		devs = append(devs, dummy(fmt.Sprintf("dummy%03d", i)))
 	}
@@ -326,10 +326,10 @@ func TestSlicesBadPool(t *testing.T) {
 }
 
 func BenchmarkBuild(b *testing.B) {
-	var devs []*inventorytest.Device
+	var devs []*discoverytest.Device
 	var allocations []*tables.DRAAllocation
 	for i := range 4096 {
-		d := inventorytest.VF(i)
+		d := discoverytest.VF(i)
 		devs = append(devs, d)
 		if i%8 == 0 {
 			allocations = append(allocations, &tables.DRAAllocation{Pool: "sriov-pool", DeviceName: d.Name})

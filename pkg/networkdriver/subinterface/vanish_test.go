@@ -16,9 +16,9 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/devicehealth"
+	"github.com/cilium/networkdriver/pkg/networkdriver/devicehealth/counters"
 	"github.com/cilium/networkdriver/pkg/networkdriver/firewall"
-	"github.com/cilium/networkdriver/pkg/networkdriver/health"
-	"github.com/cilium/networkdriver/pkg/networkdriver/health/counters"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/dad"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/dhcp"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
@@ -47,7 +47,7 @@ func (p *pod) linkReaders(manager device.Manager) map[string]func(context.Contex
 		"health": func(ctx context.Context) error { _, errs := manager.Examine(ctx, all, true); return errs[0] },
 		"carrier": func(context.Context) error {
 			return onHost(func() error {
-				return failure(health.Kernel{Logger: log}.FailedLinks([]*tables.DRAAllocation{row}))
+				return failure(devicehealth.Kernel{Logger: log}.FailedLinks([]*tables.DRAAllocation{row}))
 			})
 		},
 		"counters": func(context.Context) error {
@@ -72,7 +72,7 @@ func (p *pod) linkReaders(manager device.Manager) map[string]func(context.Contex
 		},
 		"DHCP": func(ctx context.Context) error { return dhcp.NewClient(log, nil).Release(ctx, row) },
 		"probe": func(ctx context.Context) error {
-			return failure(dad.Prober{Logger: log}.Probe(ctx, a, nil, dad.Patience{Carrier: time.Minute}))
+			return failure(dad.Prober{Logger: log}.Probe(ctx, a, nil, dad.Timeouts{Carrier: time.Minute}))
 		},
 	}
 }

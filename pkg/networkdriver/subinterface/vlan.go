@@ -113,7 +113,7 @@ func (k kernel) createVLAN(h *rtlink.Conn, parent netlink.Link, vlan int) (netli
 	} else if taken != nil { // the name is taken, for example by an 802.1ad interface
 		attrs.Name = hashedVLANName(attrs.Name)
 	}
-	err := k.state.cilium.Admit(liveHost{h}, parent, vlan, attrs.Name, func() error {
+	err := k.state.cilium.CreateIfSafe(liveHost{h}, parent, vlan, attrs.Name, func() error {
 		return h.AddLink(&netlink.Vlan{LinkAttrs: attrs, VlanId: vlan, VlanProtocol: netlink.VLAN_PROTOCOL_8021Q})
 	})
 	if errors.Is(err, unix.EEXIST) {

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/traffic"
 )
@@ -43,7 +44,7 @@ func openPacketSocket(netns string, index, snapLength, memory int) (*packetSocke
 	}
 	defer ns.Close()
 	var fd int
-	err = netnamespace.OnOwnThread(func() (err error) {
+	err = kernel.OnOwnThread(func() (err error) {
 		if err = unix.Setns(ns.FD, unix.CLONE_NEWNET); err == nil {
 			fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 )
 
@@ -20,7 +21,7 @@ func inNamespace(path string, fn func(cookie uint64) error) error {
 		return err
 	}
 	defer ns.Close()
-	return netnamespace.OnOwnThread(func() error {
+	return kernel.OnOwnThread(func() error {
 		if err := unix.Setns(ns.FD, unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("enter the network namespace: %w", err)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 )
@@ -155,7 +156,7 @@ func TestSoftRoCEInExclusiveMode(t *testing.T) {
 func TestReturnSearchesNamespaces(t *testing.T) {
 	testenv.Privileged(t)
 	var held *netnamespace.Namespace
-	require.NoError(t, netnamespace.OnOwnThread(func() (err error) {
+	require.NoError(t, kernel.OnOwnThread(func() (err error) {
 		if err = unix.Unshare(unix.CLONE_NEWNET); err == nil {
 			held, err = netnamespace.Open("/proc/thread-self/ns/net")
 		}

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 )
 
@@ -39,7 +40,7 @@ func OfNamespace(netns string) (view Mount, _ error) {
 		return 0, err
 	}
 	defer ns.Close()
-	err = netnamespace.OnOwnThread(func() (err error) {
+	err = kernel.OnOwnThread(func() (err error) {
 		if err = unix.Setns(ns.FD, unix.CLONE_NEWNET); err == nil {
 			view, err = NewMount("sysfs", unix.MOUNT_ATTR_RDONLY)
 		}

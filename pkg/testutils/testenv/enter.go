@@ -6,7 +6,7 @@ package testenv
 import (
 	"github.com/vishvananda/netns"
 
-	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel"
 )
 
 // InNetNS calls open in the network namespace at the path. A socket that it returns stays in that namespace.
@@ -16,7 +16,7 @@ func InNetNS[T any](path string, open func() (T, error)) (result T, err error) {
 		return result, err
 	}
 	defer ns.Close()
-	err = netnamespace.OnOwnThread(func() (err error) {
+	err = kernel.OnOwnThread(func() (err error) {
 		if err = netns.Set(ns); err == nil {
 			result, err = open()
 		}

@@ -28,8 +28,8 @@ import (
 )
 
 const (
-	// patience is how long the status of networks waits for a store's first list.
-	patience = 10 * time.Second
+	// maxWait is how long the status of networks waits for a store's first list.
+	maxWait = 10 * time.Second
 	// lastingRefusal is how long refusals must go on to count. An API server that starts refuses everything briefly.
 	lastingRefusal = time.Minute
 )
@@ -87,7 +87,7 @@ var _ cache.TransformingStore = (*store)(nil)
 
 // run follows the objects until ctx is canceled.
 func (s *store) run(ctx context.Context, log *slog.Logger, api *cache.ListWatch, kind runtime.Object) {
-	defer time.AfterFunc(patience, panics.Guard(s.stopWaiting)).Stop()
+	defer time.AfterFunc(maxWait, panics.Guard(s.stopWaiting)).Stop()
 	var logged logging.Problems[metav1.StatusReason]
 	list := func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 		found, err := api.ListWithContext(ctx, options)

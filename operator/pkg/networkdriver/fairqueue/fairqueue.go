@@ -22,8 +22,8 @@ func New[T comparable](
 // roundRobin implements [workqueue.Queue]. The work queue serializes the calls.
 type roundRobin[T comparable] struct {
 	namespaceOf func(T) string
-	// turns lists each namespace that has items once.
-	turns  []string
+	// order lists each namespace that has items once.
+	order  []string
 	items  map[string][]T
 	length int
 }
@@ -34,17 +34,17 @@ func (r *roundRobin[T]) Len() int { return r.length }
 func (r *roundRobin[T]) Push(item T) {
 	namespace := r.namespaceOf(item)
 	if len(r.items[namespace]) == 0 {
-		r.turns = append(r.turns, namespace)
+		r.order = append(r.order, namespace)
 	}
 	r.items[namespace] = append(r.items[namespace], item)
 	r.length++
 }
 
 func (r *roundRobin[T]) Pop() T {
-	namespace := r.turns[0]
+	namespace := r.order[0]
 	items := r.items[namespace]
-	if r.turns = r.turns[1:]; len(items) > 1 {
-		r.turns, r.items[namespace] = append(r.turns, namespace), items[1:]
+	if r.order = r.order[1:]; len(items) > 1 {
+		r.order, r.items[namespace] = append(r.order, namespace), items[1:]
 	} else {
 		delete(r.items, namespace)
 	}

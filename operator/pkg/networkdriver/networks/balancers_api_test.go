@@ -22,7 +22,7 @@ import (
 	manifests "github.com/cilium/networkdriver/install/kubernetes"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/apitest"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
-	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/statustest"
 )
 
 // TestAPILoadBalancers runs the operator with the chart's RBAC permissions, at first without those for Services.
@@ -48,8 +48,8 @@ func TestAPILoadBalancers(t *testing.T) {
 	require.NoError(t, c.Create(ctx, addressObject("lan", "10.88.0.7", "node1", "claim")))
 	claim := &resourceapi.ResourceClaim{}
 	require.NoError(t, c.Get(ctx, client.ObjectKey{Namespace: "default", Name: "leased"}, claim))
-	claim.Status = claimtest.Status(t, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "pod", UID: "pod"}},
-		claimtest.Device{Request: "net", Network: "leased", Interface: "net1", OnInterface: []string{"10.89.0.7/24"}})
+	claim.Status = statustest.Status(t, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "pod", UID: "pod"}},
+		statustest.Device{Request: "net", Network: "leased", Interface: "net1", OnInterface: []string{"10.89.0.7/24"}})
 	require.NoError(t, c.Status().Update(ctx, claim))
 	service := &corev1.Service{}
 	require.NoError(t, c.Get(ctx, client.ObjectKey{Namespace: "default", Name: "secret"}, service))

@@ -29,7 +29,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/predicate"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/operator/pkg/networkdriver/agents"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/agentgone"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/balancers"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/classes"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
@@ -171,12 +171,12 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	}
 	pods, err := runner.Selecting(mgr, cache.Options{
 		DefaultNamespaces: map[string]cache.Config{c.K8sNamespace: {}}, DefaultLabelSelector: agentPods,
-		DefaultTransform: agents.StripPod,
+		DefaultTransform: agentgone.StripPod,
 	})
 	if err != nil {
 		return err
 	}
-	if err := agents.Add(ctx, mgr, pods.GetCache(), o.Logger); err != nil {
+	if err := agentgone.Add(ctx, mgr, pods.GetCache(), o.Logger); err != nil {
 		return err
 	}
 	return addAgentGone(mgr, pods.GetCache(), o.metrics)

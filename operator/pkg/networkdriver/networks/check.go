@@ -25,8 +25,8 @@ import (
 )
 
 const (
-	// checkPatience is how long a node's digest may differ from its Addresses before the agent is asked to check.
-	checkPatience = addresscheck.ReportDelay + 2*time.Second
+	// checkDelay is how long a node's digest may differ from its Addresses before the agent is asked to check.
+	checkDelay = addresscheck.ReportDelay + 2*time.Second
 	// maxCheckInterval limits the growing pause between requests to an agent that changes nothing.
 	maxCheckInterval = time.Hour
 	// duplicatesField indexes NodeConfigs by the duplicates that they report.
@@ -107,10 +107,10 @@ func (r *checkReconciler) compare(ctx context.Context, config *nodeconfigs.NodeC
 	case stored.String() == config.Status.AddressDigest:
 		delete(r.mismatches, config.Name)
 		return 0, nil
-	case !known && now.Sub(r.began) < checkPatience: // A restore of etcd begins a term, and the election took its time.
+	case !known && now.Sub(r.began) < checkDelay: // A restore of etcd begins a term, and the election took its time.
 		m = mismatch{due: now.Add(countDelay)}
 	case !known, m.interval > 0 && m.asked != stored:
-		m = mismatch{due: now.Add(checkPatience)}
+		m = mismatch{due: now.Add(checkDelay)}
 	case !now.Before(m.due):
 		err := annotate(ctx, r.client, config, addresscheck.RequestAnnotation, addresscheck.Request(stored, now))
 		if err != nil {

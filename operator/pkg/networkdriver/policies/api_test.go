@@ -19,11 +19,11 @@ import (
 
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/apitest"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
-	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/statustest"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy/policytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/firewall"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/policy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -66,11 +66,11 @@ func join(t *testing.T, c *apitest.Cluster, name, address string) (*corev1.Pod, 
 	require.NoError(t, c.Create(t.Context(), pod))
 	require.NoError(t, c.Create(t.Context(), claim))
 	joined := &types.Network{Addresses: []netip.Prefix{netip.MustParsePrefix(address)}}
-	claim.Status = claimtest.Status(t, pod,
-		claimtest.Device{Request: "net", Network: "blue", Allocated: []string{address}})
+	claim.Status = statustest.Status(t, pod,
+		statustest.Device{Request: "net", Network: "blue", Allocated: []string{address}})
 	require.NoError(t, c.Status().Update(t.Context(), claim))
 	return pod, &tables.DRAAllocation{
-		ClaimNamespace: pod.Namespace, PodName: name, PodUID: pod.UID, PreparedDevice: linked{inventorytest.VF(0)},
+		ClaimNamespace: pod.Namespace, PodName: name, PodUID: pod.UID, PreparedDevice: linked{discoverytest.VF(0)},
 		Config: types.DeviceConfig{Network: "blue", Joined: joined},
 	}
 }

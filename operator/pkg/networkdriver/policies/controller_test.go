@@ -29,7 +29,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
-	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/statustest"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy/policytest"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
@@ -86,8 +86,8 @@ func (f *fixture) pod(namespace, name, address string) *corev1.Pod {
 	pod := &corev1.Pod{
 		ObjectMeta: meta, Spec: corev1.PodSpec{NodeName: name, ResourceClaims: []corev1.PodResourceClaim{{Name: "net"}}},
 	}
-	f.create(pod, &resourceapi.ResourceClaim{ObjectMeta: meta, Status: claimtest.Status(f, pod,
-		claimtest.Device{Request: "net1", Network: f.network, Allocated: []string{address + "/8"}})})
+	f.create(pod, &resourceapi.ResourceClaim{ObjectMeta: meta, Status: statustest.Status(f, pod,
+		statustest.Device{Request: "net1", Network: f.network, Allocated: []string{address + "/8"}})})
 	return pod
 }
 

@@ -16,8 +16,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 )
 
-// cachePatience ends the wait for a write to appear in the cache. Someone may have deleted a new set at once.
-const cachePatience = 30 * time.Second
+// cacheTimeout ends the wait for a write to appear in the cache. Someone may have deleted a new set at once.
+const cacheTimeout = 30 * time.Second
 
 type peerSet = v2alpha1.CiliumNetworkDriverPeerSet
 
@@ -33,7 +33,7 @@ type writer struct {
 func (w *writer) isAhead(stored map[string]*peerSet, now time.Time) bool {
 	for name, version := range w.replaced {
 		if versionOf(stored[name]) == version {
-			return now.Sub(w.wroteAt) < cachePatience
+			return now.Sub(w.wroteAt) < cacheTimeout
 		}
 	}
 	return false

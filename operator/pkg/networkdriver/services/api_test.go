@@ -25,7 +25,7 @@ import (
 	manifests "github.com/cilium/networkdriver/install/kubernetes"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/apitest"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
-	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/statustest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -58,26 +58,26 @@ func TestAPIServices(t *testing.T) {
 	}
 	stop := start()
 
-	setDevices := func(pod *corev1.Pod, devices ...claimtest.Device) {
+	setDevices := func(pod *corev1.Pod, devices ...statustest.Device) {
 		claim := newClaim(pod)
 		require.NoError(t, client.IgnoreAlreadyExists(c.Create(ctx, claim)))
 		require.NoError(t, c.Get(ctx, client.ObjectKeyFromObject(claim), claim))
-		claim.Status = claimtest.Status(t, pod, devices...)
+		claim.Status = statustest.Status(t, pod, devices...)
 		require.NoError(t, c.Status().Update(ctx, claim))
 	}
 	setReady := func(pod *corev1.Pod, ready corev1.ConditionStatus) {
 		pod.Status = podStatus(ready)
 		require.NoError(t, c.Status().Update(ctx, pod))
 	}
-	addPod := func(namespace, name, app string, devices ...claimtest.Device) *corev1.Pod {
+	addPod := func(namespace, name, app string, devices ...statustest.Device) *corev1.Pod {
 		pod := newPod(namespace, name, app)
 		require.NoError(t, c.Create(ctx, pod))
 		setDevices(pod, devices...)
 		setReady(pod, corev1.ConditionTrue)
 		return pod
 	}
-	device := func(network string, addresses ...string) claimtest.Device {
-		return claimtest.Device{Request: "net", Network: network, Allocated: addresses}
+	device := func(network string, addresses ...string) statustest.Device {
+		return statustest.Device{Request: "net", Network: network, Allocated: addresses}
 	}
 	slices := func(t require.TestingT) []discoveryv1.EndpointSlice {
 		list := &discoveryv1.EndpointSliceList{}

@@ -20,7 +20,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 
-	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/statustest"
 )
 
 // scaleCluster is a fake API server with a running controller. All its pods are in one namespace.
@@ -44,7 +44,7 @@ func startScaleCluster(tb testing.TB, services, pods int) *scaleCluster {
 		pod := newPod("default", fmt.Sprint("pod", i), fmt.Sprint("app", i%services))
 		pod.UID = types.UID(pod.Name)
 		claim := newClaim(pod)
-		claim.Status = claimtest.Status(tb, pod, claimtest.Device{
+		claim.Status = statustest.Status(tb, pod, statustest.Device{
 			Request: "net", Network: "storage", Allocated: []string{fmt.Sprintf("10.77.%d.%d/16", i/256, i%256)},
 		})
 		objects, c.pods = append(objects, pod, claim), append(c.pods, pod)

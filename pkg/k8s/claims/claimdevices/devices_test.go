@@ -14,17 +14,17 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/statustest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-func claimWith(t *testing.T, d claimtest.Device) *resourceapi.ResourceClaim {
+func claimWith(t *testing.T, d statustest.Device) *resourceapi.ResourceClaim {
 	d.Request = "net"
-	return &resourceapi.ResourceClaim{Status: claimtest.Status(t, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{UID: "pod"}}, d)}
+	return &resourceapi.ResourceClaim{Status: statustest.Status(t, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{UID: "pod"}}, d)}
 }
 
 func TestReleasedRecord(t *testing.T) {
-	claim := claimWith(t, claimtest.Device{
+	claim := claimWith(t, statustest.Device{
 		Interface: "net1", MAC: "02:00:00:00:00:01",
 		OnInterface: []string{"203.0.113.1/32", "fe80::1/64", "2001:db8::4/64"},
 	})
@@ -40,12 +40,12 @@ func TestReleasedRecord(t *testing.T) {
 }
 
 func TestConditions(t *testing.T) {
-	require.False(t, Of(claimWith(t, claimtest.Device{Detached: true}))[0].Attached)
-	require.False(t, Of(claimWith(t, claimtest.Device{Unhealthy: types.CauseNoCarrier}))[0].Healthy)
-	require.True(t, Of(claimWith(t, claimtest.Device{Unhealthy: types.CauseSlowLink}))[0].Healthy)
-	require.True(t, Of(claimWith(t, claimtest.Device{Unhealthy: types.CauseMTUChanged}))[0].Healthy)
-	require.True(t, Of(claimWith(t, claimtest.Device{Unhealthy: types.CauseVLANMaybeFiltered}))[0].Healthy)
-	require.False(t, Of(claimWith(t, claimtest.Device{Unhealthy: types.CauseVLANFiltered}))[0].Healthy)
+	require.False(t, Of(claimWith(t, statustest.Device{Detached: true}))[0].Attached)
+	require.False(t, Of(claimWith(t, statustest.Device{Unhealthy: types.CauseNoCarrier}))[0].Healthy)
+	require.True(t, Of(claimWith(t, statustest.Device{Unhealthy: types.CauseSlowLink}))[0].Healthy)
+	require.True(t, Of(claimWith(t, statustest.Device{Unhealthy: types.CauseMTUChanged}))[0].Healthy)
+	require.True(t, Of(claimWith(t, statustest.Device{Unhealthy: types.CauseVLANMaybeFiltered}))[0].Healthy)
+	require.False(t, Of(claimWith(t, statustest.Device{Unhealthy: types.CauseVLANFiltered}))[0].Healthy)
 }
 
 func TestIgnoredEntries(t *testing.T) {
@@ -56,20 +56,20 @@ func TestIgnoredEntries(t *testing.T) {
 		"another driver's data": func(s *resourceapi.ResourceClaimStatus) { s.Devices[0].Data.Raw = []byte(`{"gpu":1}`) },
 		"data of another type":  func(s *resourceapi.ResourceClaimStatus) { s.Devices[0].Data.Raw = []byte(`{"config":1}`) },
 	} {
-		claim := claimWith(t, claimtest.Device{})
+		claim := claimWith(t, statustest.Device{})
 		change(&claim.Status)
 		require.Empty(t, Of(claim), name)
 	}
 }
 
 func TestBondIsHealthyWithOneMember(t *testing.T) {
-	failed := claimtest.Device{Request: "net", Bond: "bond0", Unhealthy: types.CauseNoCarrier}
-	first := func(second claimtest.Device) Device {
+	failed := statustest.Device{Request: "net", Bond: "bond0", Unhealthy: types.CauseNoCarrier}
+	first := func(second statustest.Device) Device {
 		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{UID: "pod"}}
-		return Of(&resourceapi.ResourceClaim{Status: claimtest.Status(t, pod, failed, second)})[0]
+		return Of(&resourceapi.ResourceClaim{Status: statustest.Status(t, pod, failed, second)})[0]
 	}
-	require.True(t, first(claimtest.Device{Request: "net", Bond: "bond0"}).Healthy)
-	require.False(t, first(claimtest.Device{Request: "net"}).Healthy, "the healthy device is no member")
+	require.True(t, first(statustest.Device{Request: "net", Bond: "bond0"}).Healthy)
+	require.False(t, first(statustest.Device{Request: "net"}).Healthy, "the healthy device is no member")
 	require.False(t, first(failed).Healthy)
 }
 
@@ -77,7 +77,7 @@ func TestBondIsHealthyWithOneMember(t *testing.T) {
 func TestBondHasTheAgentsNames(t *testing.T) {
 	for _, name := range []string{"", "net1"} {
 		config := types.DeviceConfig{PodIfName: name, Bond: &types.Bond{Mode: types.BondActiveBackup}, BondMember: 1}
-		claim := claimWith(t, claimtest.Device{})
+		claim := claimWith(t, statustest.Device{})
 		var err error
 		claim.Status.Devices[0].Data.Raw, err = json.Marshal(types.Record{PodUID: "pod", Config: config})
 		require.NoError(t, err)

@@ -15,9 +15,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// Patience is how long an object must fail on every node before it is stalled. A GitOps tool gives up on a stalled
+// StallDelay is how long an object must fail on every node before it is stalled. A GitOps tool gives up on a stalled
 // object at once, and the devices of a new PF or a link that comes up can take some seconds.
-const Patience = 20 * time.Second
+const StallDelay = 20 * time.Second
 
 // BatchDelay is how long changes of verdicts are collected, so that a rollout does not write a status for each node.
 func BatchDelay(nodes int) time.Duration { return time.Duration(200+5*nodes) * time.Millisecond }
@@ -124,7 +124,7 @@ func (s Status) Report(t *Tally) (nodes int32, changesIn time.Duration) {
 	case reasonNoPool, reasonPending:
 		abnormal = v2alpha1.ConditionReconciling
 	case reasonNodesFailed:
-		if abnormal, changesIn = v2alpha1.ConditionStalled, s.patienceLeft(); changesIn > 0 {
+		if abnormal, changesIn = v2alpha1.ConditionStalled, s.timeUntilStalled(); changesIn > 0 {
 			abnormal = v2alpha1.ConditionReconciling
 		}
 	}
@@ -141,15 +141,15 @@ func (s Status) ReportInvalid(reason, message string) {
 // other may be a tenant's, or about to be pruned.
 func (s Status) ReportConflict(reason, message string) { s.set("", reason, message) }
 
-// patienceLeft reads the start of a failure from the conditions, so that it survives a restart of the operator.
-func (s Status) patienceLeft() time.Duration {
+// timeUntilStalled reads the start of a failure from the conditions, so that it survives a restart of the operator.
+func (s Status) timeUntilStalled() time.Duration {
 	if s.present(v2alpha1.ConditionStalled, reasonNodesFailed) != nil {
 		return 0
 	}
 	if c := s.present(v2alpha1.ConditionReconciling, reasonNodesFailed); c != nil {
-		return max(0, c.LastTransitionTime.Add(Patience).Sub(s.Now))
+		return max(0, c.LastTransitionTime.Add(StallDelay).Sub(s.Now))
 	}
-	return Patience
+	return StallDelay
 }
 
 // present returns the condition if it has that reason for the present generation, and otherwise nil.

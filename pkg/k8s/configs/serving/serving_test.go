@@ -125,7 +125,7 @@ func TestFailureMustLast(t *testing.T) {
 	require.Equal(t, "Reconciling", after(0, 1, Verdict{State: Waiting, Cause: Unmet, Detail: "pod red/db"}))
 	require.NotContains(t, conditions[0].Message, "red/db")
 	require.Equal(t, "Reconciling", after(time.Hour, 1, failed), "the wait for the agent does not count")
-	require.Equal(t, "Reconciling", after(Patience-time.Second, 1, failed))
+	require.Equal(t, "Reconciling", after(StallDelay-time.Second, 1, failed))
 	require.Equal(t, "Stalled", after(time.Second, 1, failed))
 	require.Equal(t, "Stalled", after(time.Second, 1, failed))
 	require.Equal(t, "Reconciling", after(time.Second, 2, failed), "an edit gets a new chance")

@@ -10,14 +10,14 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 
 	"github.com/cilium/networkdriver/pkg/k8s/pods/podaddress"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 func TestAnnotationsAheadOfWatchAndEdited(t *testing.T) {
 	const mac = "02:00:5e:10:00:07"
-	g, pod, warned := newGuard(t, inventorytest.VF(0)), podWith("holder", "shared"), events{}
+	g, pod, warned := newGuard(t, discoverytest.VF(0)), podWith("holder", "shared"), events{}
 	pod.Annotations = map[string]string{podaddress.MACKey("lan"): mac}
 	api := fake.NewClientset(pod)
 	g.PriorityClient, g.Events = api.CoreV1(), warned

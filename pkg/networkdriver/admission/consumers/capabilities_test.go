@@ -13,7 +13,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -48,7 +48,7 @@ func TestNetRaw(t *testing.T) {
 }
 
 func TestPermit(t *testing.T) {
-	vf := inventorytest.VF(0)
+	vf := discoverytest.VF(0)
 	contexts := map[capability]*corev1.SecurityContext{none: dropping("ALL"), netRaw: nil, netAdmin: adding("NET_ADMIN")}
 	for name, c := range map[string]struct {
 		device       types.Device
@@ -101,11 +101,11 @@ func ephemeral(s *corev1.SecurityContext) []corev1.EphemeralContainer {
 }
 
 func TestEphemeralContainers(t *testing.T) {
-	g := newGuard(t, share{inventorytest.VF(0)})
+	g := newGuard(t, share{discoverytest.VF(0)})
 	pod := podWith("holder", "shared")
 	g.Assume([]*corev1.Pod{pod})
 	admit := func(container string) error {
-		_, err := g.Admit(sandboxOf("ns", "holder"), container, nil)
+		_, err := g.CheckContainer(sandboxOf("ns", "holder"), container, nil)
 		return err
 	}
 	require.NoError(t, admit("app"), "it was permitted before the pool became stricter, and is started again")
@@ -118,7 +118,7 @@ func TestEphemeralContainers(t *testing.T) {
 	next := podWith("next", "shared", "gpu")
 	next.Spec.Containers[0].SecurityContext, next.Spec.EphemeralContainers = dropping("ALL"), pod.Spec.EphemeralContainers
 	require.NoError(t, g.pods.Update(next))
-	_, err := g.Admit(sandboxOf("ns", "next"), "debug", nil)
+	_, err := g.CheckContainer(sandboxOf("ns", "next"), "debug", nil)
 	require.ErrorContains(t, err, "container debug has NET_ADMIN", "the device may be passed on to its pod")
 	next.Status.EphemeralContainerStatuses = []corev1.ContainerStatus{{Name: "debug", State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}}
 	require.NoError(t, g.pods.Update(next))
@@ -132,7 +132,7 @@ func TestEphemeralContainers(t *testing.T) {
 	require.NoError(t, g.pods.Delete(pod))
 	ran := sandboxOf("ns", "holder")
 	ran.Ran = true
-	_, err = g.Admit(ran, "late", nil)
+	_, err = g.CheckContainer(ran, "late", nil)
 	require.ErrorContains(t, err, "capabilities of container", "its pod was deleted by force")
 	require.NoError(t, g.pods.Add(pod))
 
@@ -195,7 +195,7 @@ func TestEachNetworkHasItsOwnCapabilities(t *testing.T) {
 				txn.Commit()
 			}
 			most, _ := g.allowed(&tables.DRAAllocation{
-				PreparedDevice: ipvlanShare{share{inventorytest.VF(0)}, c.onNodeNIC && isSetUp},
+				PreparedDevice: ipvlanShare{share{discoverytest.VF(0)}, c.onNodeNIC && isSetUp},
 				Config:         types.DeviceConfig{Joined: &types.Network{PodCapabilities: c.ofNetwork}},
 			})
 			require.Equal(t, c.most, most, "%+v, set up: %t", c, isSetUp)

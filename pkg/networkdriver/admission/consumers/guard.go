@@ -52,10 +52,10 @@ type Guard struct {
 	pods store
 }
 
-// Admit returns an error if a container with this environment must not start in the sandbox. The pod must not be a
-// static pod. Even with an error, Admit returns the CDI devices that kubelet requested from the runtime. It makes no
+// CheckContainer returns an error if a container with this environment must not start in the sandbox. The pod must not be a
+// static pod. Even with an error, CheckContainer returns the CDI devices that kubelet requested from the runtime. It makes no
 // API call, and a pod without claims costs one map lookup.
-func (g *Guard) Admit(s types.Sandbox, container string, environment []string) (devices []string, err error) {
+func (g *Guard) CheckContainer(s types.Sandbox, container string, environment []string) (devices []string, err error) {
 	pod, known := g.pods.of(s.PodUID)
 	if !known {
 		return nil, cmp.Or(g.admitUnknown(s), g.permitDeleted(s, container))

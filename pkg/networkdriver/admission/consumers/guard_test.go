@@ -14,7 +14,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -85,9 +85,9 @@ func TestAdmit(t *testing.T) {
 		"claim that is being passed on":  {pod: podWith("second", "pending"), refusal: "is not in the sandbox yet"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			g := newGuard(t, inventorytest.VF(0))
+			g := newGuard(t, discoverytest.VF(0))
 			require.NoError(t, g.pods.Replace([]any{c.pod}, ""))
-			devices, err := g.Admit(sandboxOf(cmp.Or(c.namespace, "ns"), c.pod.UID), "app", nil)
+			devices, err := g.CheckContainer(sandboxOf(cmp.Or(c.namespace, "ns"), c.pod.UID), "app", nil)
 			require.Equal(t, c.devices, devices)
 			if c.refusal == "" {
 				require.NoError(t, err)
@@ -99,21 +99,21 @@ func TestAdmit(t *testing.T) {
 }
 
 func TestDeviceNodesNeedCDI(t *testing.T) {
-	g := newGuardWith(t, opened{inventorytest.VF(0)}, types.DeviceConfig{Driver: "vfio-pci"})
+	g := newGuardWith(t, opened{discoverytest.VF(0)}, types.DeviceConfig{Driver: "vfio-pci"})
 	require.NoError(t, g.pods.Replace([]any{podWith("holder", "shared", "")}, ""))
 	s := sandboxOf("ns", "holder")
-	_, err := g.Admit(s, "app", nil)
+	_, err := g.CheckContainer(s, "app", nil)
 	require.ErrorContains(t, err, "needs CDI")
-	_, err = g.Admit(s, "app", []string{"NETWORKDRIVER_CLAIM_0=uid/holder"})
+	_, err = g.CheckContainer(s, "app", []string{"NETWORKDRIVER_CLAIM_0=uid/holder"})
 	require.NoError(t, err)
-	_, err = g.Admit(s, "sidecar", nil)
+	_, err = g.CheckContainer(s, "sidecar", nil)
 	require.NoError(t, err)
 }
 
 func TestUnknownPod(t *testing.T) {
-	g := newGuard(t, inventorytest.VF(0))
+	g := newGuard(t, discoverytest.VF(0))
 	admit := func(s types.Sandbox) error {
-		_, err := g.Admit(s, "app", nil)
+		_, err := g.CheckContainer(s, "app", nil)
 		return err
 	}
 	fresh := sandboxOf("ns", "new")
@@ -137,7 +137,7 @@ func TestUnknownPod(t *testing.T) {
 }
 
 func TestReview(t *testing.T) {
-	g := newGuard(t, inventorytest.VF(0))
+	g := newGuard(t, discoverytest.VF(0))
 	require.NoError(t, g.pods.Replace([]any{
 		podWith("holder", "shared"), podWith("second", "shared"), podWith("another request", "shared", "gpu"), podWith("another claim", "gpu"),
 	}, ""))

@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -30,7 +30,7 @@ func TestPolicyBypasses(t *testing.T) {
 		require.True(t, known)
 		require.Empty(t, bypass, "the ephemeral container is not running")
 
-		row := &tables.DRAAllocation{PreparedDevice: inventorytest.VF(0)}
+		row := &tables.DRAAllocation{PreparedDevice: discoverytest.VF(0)}
 		row.Config.Joined = &types.Network{Policy: &v2alpha1.PolicyEnforcement{}}
 		require.NoError(t, g.permitLate(specOf(pod), "debug", row))
 		row.Enforcement().Mode = v2alpha1.PolicyStrict

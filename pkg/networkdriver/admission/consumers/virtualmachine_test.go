@@ -13,7 +13,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt/kubevirttest"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -26,11 +26,11 @@ type linkless struct{ types.Device }
 func (linkless) Link() nic.Identity { return nic.Identity{} }
 
 func TestGuestWithVFWaitsForStatus(t *testing.T) {
-	g, pod := newGuard(t, linkless{inventorytest.VF(0)}), podWith("holder", "shared")
+	g, pod := newGuard(t, linkless{discoverytest.VF(0)}), podWith("holder", "shared")
 	pod.Spec.ReadinessGates = []corev1.PodReadinessGate{{ConditionType: multus.NetworkStatusGate}}
 	admit := func(pod *corev1.Pod) error {
 		require.NoError(t, g.pods.Replace([]any{pod}, ""))
-		_, err := g.Admit(sandboxOf("ns", "holder"), "app", nil)
+		_, err := g.CheckContainer(sandboxOf("ns", "holder"), "app", nil)
 		return err
 	}
 	require.NoError(t, admit(pod))
@@ -41,7 +41,7 @@ func TestGuestWithVFWaitsForStatus(t *testing.T) {
 }
 
 func TestVirtualMachineAheadOfWatch(t *testing.T) {
-	g, pod := newGuard(t, inventorytest.VF(0)), kubevirttest.Launcher(podWith("holder", "shared"), migrating)
+	g, pod := newGuard(t, discoverytest.VF(0)), kubevirttest.Launcher(podWith("holder", "shared"), migrating)
 	g.PriorityClient = fake.NewClientset(pod).CoreV1()
 	require.NoError(t, g.pods.Replace(nil, ""))
 	read := func() {

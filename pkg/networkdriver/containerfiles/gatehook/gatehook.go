@@ -129,13 +129,13 @@ func Run(state io.Reader, file string, groups []string) error {
 		clockhold.Wait()
 		return nil
 	}
-	patience := waitTimeout
+	maxWait := waitTimeout
 	if startsWith(groups, EarlyOption) {
-		patience = earlyWaitTimeout
+		maxWait = earlyWaitTimeout
 	}
-	runTimeout := patience + time.Second // bounds the hook even if the runtime never sends the container's state
+	runTimeout := maxWait + time.Second // bounds the hook even if the runtime never sends the container's state
 	result := make(chan error, 1)
-	go func() { result <- run(state, file, groups, sysfsRoot, patience, time.Sleep) }()
+	go func() { result <- run(state, file, groups, sysfsRoot, maxWait, time.Sleep) }()
 	select {
 	case err := <-result:
 		return err

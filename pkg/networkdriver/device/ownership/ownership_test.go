@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic/nicowner"
 )
@@ -38,7 +38,7 @@ func TestReclaim(t *testing.T) {
 	require.NoError(t, err)
 
 	nics.Reclaim(slog.New(slog.DiscardHandler), []types.Device{
-		&inventorytest.Device{Name: "dummy0"}, owned{&inventorytest.Device{Name: "0000-03-10-0"}, "pci-0000:03:10.0"},
+		&discoverytest.Device{Name: "dummy0"}, owned{&discoverytest.Device{Name: "0000-03-10-0"}, "pci-0000:03:10.0"},
 	}, []string{"0000-03-10-6"})
 
 	keys, err := nics.Owned(Program)

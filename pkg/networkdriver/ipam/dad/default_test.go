@@ -53,7 +53,7 @@ func TestDefaultSkipsRanges(t *testing.T) {
 	n.answers = func(netip.Addr) bool { return false }
 	require.NoError(t, n.attach(t))
 	require.Equal(t, []string{"2001:db8::6"}, n.probed)
-	require.Equal(t, Patience{brief.Answers, brief.Carrier, true}, n.patience)
+	require.Equal(t, Timeouts{brief.Answers, brief.Carrier, true}, n.timeouts)
 
 	require.False(t, withoutMode(taken[:1], "192.0.2.0/24").request(taken[0]).row.Config.ProbesFirst())
 	n = withoutMode(taken)
@@ -85,7 +85,7 @@ func TestDefaultStartsAPodWithAnAllocatedAddress(t *testing.T) {
 func TestRequestedAddressWaitsForAConclusiveProbe(t *testing.T) {
 	n := withoutMode(taken[:1]).request(taken[0])
 	require.ErrorContains(t, n.attach(t), "the claim requests that address")
-	require.Equal(t, Patience{brief.Answers, thorough.Carrier, true}, n.patience)
+	require.Equal(t, Timeouts{brief.Answers, thorough.Carrier, true}, n.timeouts)
 
 	n.row.Config.Joined.FirstProbe = nil // The agent has restarted.
 	require.ErrorContains(t, n.attach(t), "the claim requests that address")

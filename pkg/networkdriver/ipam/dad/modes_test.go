@@ -30,7 +30,7 @@ type node struct {
 	err     error
 
 	probed, events []string
-	patience       Patience // of the first probe
+	timeouts       Timeouts // of the first probe
 	// firstProbe is what the network says now. errReplace fails the replacement of an address.
 	firstProbe types.FirstProbe
 	errReplace error
@@ -48,9 +48,9 @@ func newNode(mode v2alpha1.DuplicateAddressDetection, addresses []netip.Prefix) 
 	}}
 }
 
-func (n *node) Probe(_ context.Context, _ *types.Attachment, addresses []netip.Prefix, patience Patience,
+func (n *node) Probe(_ context.Context, _ *types.Attachment, addresses []netip.Prefix, timeouts Timeouts,
 ) (found []Conflict, _ error) {
-	n.patience = cmp.Or(n.patience, patience)
+	n.timeouts = cmp.Or(n.timeouts, timeouts)
 	for _, a := range addresses {
 		if n.probed = append(n.probed, a.Addr().String()); n.answers(a.Addr()) {
 			found = append(found, Conflict{a.Addr(), net.HardwareAddr{2, 0, 0, 0, 0, 0x99}})

@@ -115,14 +115,14 @@ func (a *attempt) probe(ctx context.Context, addresses []netip.Prefix) ([]Confli
 	if a.rounds++; len(addresses) == 0 {
 		return nil, nil
 	}
-	patience, mustConclude := brief, a.isStrict || slices.ContainsFunc(addresses, a.row.Config.Requests)
+	timeouts, mustConclude := brief, a.isStrict || slices.ContainsFunc(addresses, a.row.Config.Requests)
 	if a.isStrict {
-		patience = thorough
+		timeouts = thorough
 	} else if mustConclude {
-		patience.Carrier = thorough.Carrier
+		timeouts.Carrier = thorough.Carrier
 	}
-	patience.Yields = true
-	conflicts, err := a.Probes.Probe(ctx, a.row.Attachment, addresses, patience)
+	timeouts.Yields = true
+	conflicts, err := a.Probes.Probe(ctx, a.row.Attachment, addresses, timeouts)
 	if errors.Is(err, packet.ErrNoBroadcast) || err != nil && !mustConclude {
 		return nil, ctx.Err()
 	}

@@ -30,8 +30,8 @@ import (
 // An address gets as many probes as RFC 5227 asks for, but at shorter intervals, because a pod may wait.
 const probeCount = 3
 
-// Patience is how long a probe waits for answers, and before that for a carrier, without which no host can answer.
-type Patience struct {
+// Timeouts say how long a probe waits for answers, and before that for a carrier, without which no host can answer.
+type Timeouts struct {
 	Answers, Carrier time.Duration
 	// Yields lets another host that probes for the address take it first. That suits a pod that does not use the address
 	// yet, because the other host would get no answer either.
@@ -39,10 +39,10 @@ type Patience struct {
 }
 
 // thorough is for the mode Prevent and for reports. A bridge with spanning tree drops frames for 30 seconds.
-var thorough = Patience{Answers: 600 * time.Millisecond, Carrier: 35 * time.Second}
+var thorough = Timeouts{Answers: 600 * time.Millisecond, Carrier: 35 * time.Second}
 
 // brief is for a network without a mode. NetworkManager waits as long for answers. A VF's carrier takes a moment.
-var brief = Patience{Answers: 200 * time.Millisecond, Carrier: time.Second}
+var brief = Timeouts{Answers: 200 * time.Millisecond, Carrier: time.Second}
 
 // ownNetNS is the agent's own network namespace. The main thread may be in a pod's namespace.
 const ownNetNS = "/proc/thread-self/ns/net"
@@ -61,7 +61,7 @@ func (c Conflict) String() string {
 type Probes interface {
 	// Probe returns the conflicts on the attachment's interface, which need not have the addresses yet. The error is
 	// [packet.ErrNoBroadcast] if the interface cannot send probes.
-	Probe(ctx context.Context, a *types.Attachment, addresses []netip.Prefix, patience Patience) ([]Conflict, error)
+	Probe(ctx context.Context, a *types.Attachment, addresses []netip.Prefix, timeouts Timeouts) ([]Conflict, error)
 }
 
 // Prober sends ARP probes (RFC 5227) and the neighbour solicitations of IPv6 DAD (RFC 4862).
@@ -72,9 +72,9 @@ type Prober struct {
 }
 
 // Probe implements [Probes]. It probes all addresses at the same time.
-func (p Prober) Probe(ctx context.Context, a *types.Attachment, addresses []netip.Prefix, patience Patience,
+func (p Prober) Probe(ctx context.Context, a *types.Attachment, addresses []netip.Prefix, timeouts Timeouts,
 ) ([]Conflict, error) {
-	from, err := p.originOf(ctx, a, patience)
+	from, err := p.originOf(ctx, a, timeouts)
 	if err != nil {
 		return nil, err
 	}
@@ -106,18 +106,18 @@ type origin struct {
 }
 
 // originOf waits until the attachment's interface can send.
-func (p Prober) originOf(ctx context.Context, a *types.Attachment, patience Patience) (*origin, error) {
+func (p Prober) originOf(ctx context.Context, a *types.Attachment, timeouts Timeouts) (*origin, error) {
 	pod, err := rtlink.DialPath(p.Logger, a.NetNS)
 	if err != nil {
 		return nil, err
 	}
 	defer pod.Close()
-	link, err := packet.AwaitCarrier(ctx, pod, a, patience.Carrier)
+	link, err := packet.AwaitCarrier(ctx, pod, a, timeouts.Carrier)
 	if err != nil {
 		return nil, err
 	}
 	o := &origin{netns: a.NetNS, index: link.Attrs().Index, mac: link.Attrs().HardwareAddr}
-	o.interval, o.yields = patience.Answers/probeCount, patience.Yields
+	o.interval, o.yields = timeouts.Answers/probeCount, timeouts.Yields
 	if link.Type() == "ipvlan" {
 		// ipvlan delivers by IP address. The answer to an ARP probe has no destination IP address, so only the parent
 		// receives the answer.

@@ -175,10 +175,10 @@ func BenchmarkProbe(b *testing.B) {
 	a, _ := newSegment(b)
 	for name, addresses := range map[string][]netip.Prefix{"free": free, "free-report": free, "taken": taken} {
 		b.Run(name, func(b *testing.B) {
-			patience := thorough
-			patience.Yields = name != "free-report"
+			timeouts := thorough
+			timeouts.Yields = name != "free-report"
 			for b.Loop() {
-				_, err := prober.Probe(b.Context(), a, addresses, patience)
+				_, err := prober.Probe(b.Context(), a, addresses, timeouts)
 				require.NoError(b, err)
 			}
 		})
@@ -209,12 +209,12 @@ func TestHostsThatProbeTogether(t *testing.T) {
 	}
 	// passed counts the pods that find no conflict. Each probes for one address, and with takes, then uses it.
 	passed := func(takes bool, addresses ...netip.Prefix) (count int) {
-		patience, results := brief, make(chan bool)
-		patience.Yields = true
+		timeouts, results := brief, make(chan bool)
+		timeouts.Yields = true
 		for i, a := range pods {
 			defer testenv.IP(t, a.NetNS, "address flush dev sub scope global")
 			go func() {
-				conflicts, err := prober.Probe(t.Context(), a, addresses[i:i+1], patience)
+				conflicts, err := prober.Probe(t.Context(), a, addresses[i:i+1], timeouts)
 				assert.NoError(t, err)
 				if takes && len(conflicts) == 0 {
 					testenv.IP(t, a.NetNS, fmt.Sprint("address add ", addresses[i], " dev sub nodad"))

@@ -137,7 +137,7 @@ func (h *host) requireReasons(parent netlink.Link, want map[int]string) {
 }
 
 func (h *host) admit(parent netlink.Link, vlan int) error {
-	return h.Admit(h, parent, vlan, nameOn(parent)(vlan), func() error {
+	return h.CreateIfSafe(h, parent, vlan, nameOn(parent)(vlan), func() error {
 		h.addVLANs(parent, vlan)
 		return nil
 	})

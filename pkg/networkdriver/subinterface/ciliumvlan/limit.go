@@ -21,8 +21,8 @@ const (
 	startTime = 10 * time.Minute
 )
 
-// Admit calls create, unless the new VLAN interface is known to stop Cilium. On a guess, it only warns.
-func (n *Node) Admit(k Kernel, parent netlink.Link, vlan int, name string, create func() error) error {
+// CreateIfSafe calls create, unless the new VLAN interface is known to stop Cilium. On a guess, it only warns.
+func (n *Node) CreateIfSafe(k Kernel, parent netlink.Link, vlan int, name string, create func() error) error {
 	if n == nil {
 		return create()
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/cilium/ebpf/link"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 )
 
@@ -136,7 +137,7 @@ type attached struct {
 
 // with calls use in the parent's namespace. The argument is nil if the parent has no filter.
 func (f Filter) with(use func(*attached) error) error {
-	return netnamespace.OnOwnThread(func() error {
+	return kernel.OnOwnThread(func() error {
 		if err := unix.Setns(f.NS.FD, unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("enter the parent's network namespace: %w", err)
 		}

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel"
 )
 
 // dir is where iproute2 keeps named namespaces, so `ip netns` also lists those of the lab.
@@ -33,7 +33,7 @@ func Create(name string) error {
 		return fmt.Errorf("network namespace %s: %w", name, err)
 	}
 	f.Close()
-	err = netnamespace.OnOwnThread(func() error {
+	err = kernel.OnOwnThread(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			return err
 		}
@@ -77,7 +77,7 @@ func Delete(name string) error {
 	}
 	// A mount on dir hides another mount of the namespace. A private mount namespace can uncover that mount without
 	// disturbing other programs, and removing the file there detaches its mounts in all mount namespaces.
-	return netnamespace.OnOwnThread(func() error {
+	return kernel.OnOwnThread(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
 			return err
 		}
@@ -105,7 +105,7 @@ func remove(name string) error {
 
 // Do calls fn in the namespace at a path.
 func Do(path string, fn func() error) error {
-	return netnamespace.OnOwnThread(func() error {
+	return kernel.OnOwnThread(func() error {
 		if err := Enter(path); err != nil {
 			return err
 		}

@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/test/lab/internal/netns"
 )
 
@@ -58,7 +58,7 @@ func NewSpawner(path string, detach bool) (*Spawner, error) {
 	go func() {
 		// The Spawner needs a dedicated thread, because the thread may be in another namespace, and because the kernel
 		// sends the parent-death signal when the thread that started the child exits.
-		_ = netnamespace.OnOwnThread(func() error { s.loop(path, ready); return nil })
+		_ = kernel.OnOwnThread(func() error { s.loop(path, ready); return nil })
 	}()
 	if err := <-ready; err != nil {
 		return nil, err

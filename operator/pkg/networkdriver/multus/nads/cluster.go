@@ -177,7 +177,7 @@ func tenantsOf(namespaces []metav1.PartialObjectMetadata, classes []resourceapi.
 }
 
 // convertAll returns the NADs of the tenants. It converts only those that have changed since the last call, and leaves
-// those of a paused namespace, or beyond a namespace's ration, to a later call.
+// those of a paused namespace, or beyond a namespace's takeDue, to a later call.
 func (r *reconciler) convertAll(
 	objects []unstructured.Unstructured, tenants map[string]*tenant, options convert.Options,
 ) (nads []*nad) {

@@ -336,7 +336,7 @@ func TestEditsThatNeedEachOtherTakeTurns(t *testing.T) {
 
 func TestConversionsAreRationed(t *testing.T) {
 	f := newFixture(t, false)
-	padding := `, "description": "` + strings.Repeat("x", conversionRation) + `"`
+	padding := `, "description": "` + strings.Repeat("x", conversionLimit) + `"`
 	put := func(bits int) {
 		for i := range 3 {
 			f.put(fmt.Sprint("blue/n", i), inRange(fmt.Sprintf("10.%d.0.0/%d", i, bits))+padding, "")

@@ -65,7 +65,7 @@ type pairing struct {
 // fitting has all that decides whether a network fits a NAD.
 type fitting struct {
 	pairing
-	promises
+	guarantees
 }
 
 // memos make a pass cheap for the NADs that have not changed, so that a tenant with many NADs does not delay the

@@ -16,7 +16,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/k8s/configs/ownership"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/managedby"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/multus/convert"
@@ -48,7 +48,7 @@ type placer struct {
 	reserving  func() []reservingNetwork
 	nadsByName func() map[string]*nad
 
-	turns
+	passLimits
 	// hasWaited has the namespaces in which an edit has had to wait for its turn.
 	hasWaited sets.Set[string]
 
@@ -91,7 +91,7 @@ func (p *placer) place() {
 		}
 	}
 	pending := slices.Concat(changed, added, outdated)
-	share := newShare(p.turns, pending, func(r *request) string { return r.key.Namespace })
+	share := newShare(p.passLimits, pending, func(r *request) string { return r.key.Namespace })
 	for _, r := range pending {
 		if r.form == nil && !share.isLimited(r.key.Namespace) {
 			p.joinAny(r)
@@ -174,7 +174,7 @@ func (p *placer) join(r *request, s *slot) bool {
 
 // storedFormFor is [placer.formFor] for a stored network.
 func (p *placer) storedFormFor(r *request, n *network) *convert.Definition {
-	key := fitting{pairing{r.forms[0], versionOf(n)}, r.promises}
+	key := fitting{pairing{r.forms[0], versionOf(n)}, r.guarantees}
 	return p.memos.fits.get(key, func() *convert.Definition { return p.formFor(r, n) })
 }
 
@@ -191,7 +191,7 @@ func (r *request) take(s *slot, form *convert.Definition) bool {
 }
 
 // formFor returns the form in which a network fits a NAD, or nil. The administrator's network must select the NAD's
-// namespace already, and may have more pools, a stricter policy, and the settings of [ownership.KeepBesideNAD]. If it
+// namespace already, and may have more pools, a stricter policy, and the settings of [managedby.KeepBesideNAD]. If it
 // was converted from the NAD, it may also have other settings that the NAD does not express.
 func (p *placer) formFor(r *request, n *network) *convert.Definition {
 	if r.invalid != nil || r.forms[0].Network == nil || len(n.Spec.Subnets) == 0 && !lists(n, r.key) {
@@ -199,7 +199,7 @@ func (p *placer) formFor(r *request, n *network) *convert.Definition {
 	}
 	if d := r.forms[0]; isOwn(n) {
 		e := p.ownEnforcement(&n.Spec)
-		if r.checkPromises(e, n.Spec.AddressOwner) == nil && e == p.ownEnforcement(d.Network) &&
+		if r.checkGuarantees(e, n.Spec.AddressOwner) == nil && e == p.ownEnforcement(d.Network) &&
 			slices.Equal(n.Spec.Pools, d.Network.Pools) && sameSettings(n.Spec, *d.Network) {
 			return d
 		}
@@ -207,11 +207,11 @@ func (p *placer) formFor(r *request, n *network) *convert.Definition {
 	}
 	for _, d := range r.forms {
 		hasPools := n.Spec.Device == nil && (len(n.Spec.Pools) == 0 || sets.New(n.Spec.Pools...).HasAll(d.Network.Pools...))
-		wanted, e := ownership.KeepBesideNAD(*d.Network, n.Spec), enforcementOf(&n.Spec)
+		wanted, e := managedby.KeepBesideNAD(*d.Network, n.Spec), enforcementOf(&n.Spec)
 		if lists(n, r.key) {
 			wanted = d.Over(n.Spec)
 		}
-		if hasPools && e >= enforcementOf(d.Network) && r.checkPromises(e, n.Spec.AddressOwner) == nil &&
+		if hasPools && e >= enforcementOf(d.Network) && r.checkGuarantees(e, n.Spec.AddressOwner) == nil &&
 			sameSettings(n.Spec, wanted) && netpolicy.Selects(n, r.namespaceLabels) {
 			return d
 		}
@@ -223,7 +223,7 @@ func (p *placer) formFor(r *request, n *network) *convert.Definition {
 // with the addresses that pods still hold.
 func (p *placer) provide(r *request) error {
 	if r.forms[0].Network == nil {
-		err := r.checkPromises(unenforced, "")
+		err := r.checkGuarantees(unenforced, "")
 		if err == nil {
 			r.form = r.forms[0]
 		}
@@ -249,7 +249,7 @@ func (p *placer) provide(r *request) error {
 		}
 	}
 	d := r.forms[0]
-	if err := r.checkPromises(p.ownEnforcement(d.Network), d.Network.AddressOwner); err != nil {
+	if err := r.checkGuarantees(p.ownEnforcement(d.Network), d.Network.AddressOwner); err != nil {
 		return err
 	}
 	if r.namesake != nil && (r.current == nil || len(p.obstacles(d)) > 0) && !lists(r.namesake, r.key) {
@@ -266,9 +266,9 @@ func (p *placer) provide(r *request) error {
 	return nil
 }
 
-// checkPromises refuses a network that would weaken the enforcement that someone has asked for, or whose addresses would
+// checkGuarantees refuses a network that would weaken the enforcement that someone has asked for, or whose addresses would
 // no longer follow virtual machines.
-func (r *request) checkPromises(e enforcement, addressOwner string) error {
+func (r *request) checkGuarantees(e enforcement, addressOwner string) error {
 	if r.forMachines && addressOwner != v2alpha1.AddressOwnerVirtualMachine && !r.forms[0].NamesAddressOwner() {
 		return fmt.Errorf("the addresses of its network follow virtual machines; add the annotation %s with the value "+
 			"%s or %s", multus.AddressOwnerAnnotation, v2alpha1.AddressOwnerVirtualMachine, v2alpha1.AddressOwnerPod)

@@ -55,9 +55,9 @@ type outcome struct {
 //
 // At first it assumes that every changed NAD gives up its previous version, so that NADs can exchange or divide their
 // ranges. A NAD that turns out to be refused keeps that version, and the others are placed again around it.
-func newPlan(s Settings, c *cluster, blocked map[client.ObjectKey]error, t turns) *plan {
+func newPlan(s Settings, c *cluster, blocked map[client.ObjectKey]error, t passLimits) *plan {
 	p := &placer{
-		Settings: s, cluster: c, turns: t, hasWaited: sets.New[string](),
+		Settings: s, cluster: c, passLimits: t, hasWaited: sets.New[string](),
 		byName: make(map[string]*network, len(c.networks)), ownOf: make(map[string]*network, len(c.networks)),
 	}
 	yielding := c.yielding()
@@ -86,7 +86,7 @@ func newPlan(s Settings, c *cluster, blocked map[client.ObjectKey]error, t turns
 	p.placeAll()
 	p.resolveStuck()
 	p.complete(result)
-	result.obsolete = ration(t, result.waiting, result.obsolete, (*template).GetNamespace)
+	result.obsolete = takeDue(t, result.waiting, result.obsolete, (*template).GetNamespace)
 	result.unused = p.retire(slices.AppendSeq(result.unused, maps.Keys(yielding)), result.waiting)
 	return result
 }
@@ -104,7 +104,7 @@ func (p *placer) retire(present []*network, waiting sets.Set[string]) (unused []
 	present = slices.DeleteFunc(present, func(n *network) bool {
 		return len(p.memos.factsOf(n).listed) == 0 && !isDeletable(n) && equality.Semantic.DeepEqual(p.forNADs(n, nil), n)
 	})
-	for _, n := range ration(p.turns, waiting, present, func(n *network) (namespace string) {
+	for _, n := range takeDue(p.passLimits, waiting, present, func(n *network) (namespace string) {
 		if !slices.ContainsFunc(conflicting, func(other *network) bool { return p.overlap(n, other) }) {
 			namespace, _, _ = strings.Cut(n.Annotations[multus.DefinitionsAnnotation], "/")
 		}
@@ -145,8 +145,8 @@ func (c *cluster) yielding() map[*network]bool {
 
 func (c *cluster) overlap(a, b *network) bool { return a.HasOverlap([]network{*b}, c.segments) }
 
-// promises are the properties of a NAD's network that an edit must not end in passing.
-type promises struct {
+// guarantees are settings that a NAD edit may not drop silently: policy enforcement and VM-owned addresses.
+type guarantees struct {
 	least       enforcement
 	forMachines bool
 }
@@ -166,7 +166,7 @@ type request struct {
 	namesake *network
 	// hasChanged is false if the present template was converted from this version.
 	hasChanged bool
-	promises
+	guarantees
 	// holds is true if the placement must assume that pods go on using previous.
 	holds bool
 

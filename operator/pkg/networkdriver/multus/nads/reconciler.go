@@ -109,7 +109,7 @@ func (r *reconciler) admit(ctx context.Context, c *cluster) *plan {
 	blocked, passed := r.blocked(c), map[client.ObjectKey]string{}
 	maps.DeleteFunc(r.pausedUntil, func(_ string, end time.Time) bool { return time.Now().After(end) })
 	for paused := sets.KeySet(r.pausedUntil); ; {
-		p, before := newPlan(r.Settings, c, blocked, turns{paused: paused}), len(blocked)
+		p, before := newPlan(r.Settings, c, blocked, passLimits{paused: paused}), len(blocked)
 		for _, o := range p.outcomes {
 			if !c.needsTemplate(o) || passed[o.key] == digestOf(o.template) {
 				continue

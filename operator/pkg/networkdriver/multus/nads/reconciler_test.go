@@ -134,7 +134,7 @@ func (f *fixture) converge() []*network {
 		f.pass()
 		c, err := f.reconciler.read(f.Context())
 		require.NoError(f, err)
-		if !c.differsFrom(newPlan(f.reconciler.Settings, c, nil, turns{})) {
+		if !c.differsFrom(newPlan(f.reconciler.Settings, c, nil, passLimits{})) {
 			f.pass()
 			return c.networks
 		}
@@ -387,7 +387,7 @@ func TestRefusalIsRepeated(t *testing.T) {
 	require.NoError(t, err)
 	for after, want := range []int{0, 1} {
 		clear(f.events)
-		f.reconciler.reporter.report(f.reconciler.Settings, newPlan(f.reconciler.Settings, c, nil, turns{}),
+		f.reconciler.reporter.report(f.reconciler.Settings, newPlan(f.reconciler.Settings, c, nil, passLimits{}),
 			time.Now().Add(time.Duration(after)*repeatProblems))
 		require.Len(t, f.events, want)
 	}

@@ -44,7 +44,7 @@ func BenchmarkFirstPass(b *testing.B) {
 			pass := func(count int) time.Duration {
 				start, r := time.Now(), &reconciler{crds: &crdschema.Guard{}}
 				c := &cluster{nads: r.convertAll(objects[:count], tenants, convert.Options{}), memos: &r.memos}
-				newPlan(r.Settings, c, map[client.ObjectKey]error{}, turns{paused: sets.New[string]()})
+				newPlan(r.Settings, c, map[client.ObjectKey]error{}, passLimits{paused: sets.New[string]()})
 				return time.Since(start)
 			}
 			var few, many time.Duration

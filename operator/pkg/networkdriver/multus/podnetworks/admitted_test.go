@@ -16,7 +16,7 @@ import (
 
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/apitest"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
-	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/statustest"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 )
 
@@ -32,7 +32,7 @@ func (c cluster) attachTwo(t *testing.T, pod *corev1.Pod) {
 		claim.Namespace, claim.Name = pod.Namespace, pod.Name+"-"+request
 		claim.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(pod, corev1.SchemeGroupVersion.WithKind("Pod"))}
 		require.NoError(t, c.Create(t.Context(), claim))
-		claim.Status = claimtest.Status(t, pod, claimtest.Device{
+		claim.Status = statustest.Status(t, pod, statustest.Device{
 			Request: request, Network: "storage", Interface: request, Allocated: []string{fmt.Sprintf("192.0.2.%d/24", i+1)},
 		})
 		require.NoError(t, c.Status().Update(t.Context(), claim))

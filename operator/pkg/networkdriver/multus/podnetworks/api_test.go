@@ -23,7 +23,7 @@ import (
 	manifests "github.com/cilium/networkdriver/install/kubernetes"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/apitest"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
-	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/statustest"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 )
 
@@ -115,10 +115,10 @@ func (c cluster) awaitTemplates(t *testing.T, pods ...*corev1.Pod) []resourceapi
 }
 
 // attach does what Kubernetes and the agent do for a pod with one claim.
-func (c cluster) attach(t *testing.T, pod *corev1.Pod, devices ...claimtest.Device) {
+func (c cluster) attach(t *testing.T, pod *corev1.Pod, devices ...statustest.Device) {
 	pod.Status.PodIPs = []corev1.PodIP{{IP: "10.244.1.2"}}
 	claim := c.createClaim(t, pod)
-	claim.Status = claimtest.Status(t, pod, devices...)
+	claim.Status = statustest.Status(t, pod, devices...)
 	require.NoError(t, c.Status().Update(t.Context(), claim))
 }
 
@@ -162,7 +162,7 @@ func TestAPIMultusAnnotations(t *testing.T) {
 	require.Equal(t, first.Spec.ResourceClaims, second.Spec.ResourceClaims)
 	require.NoError(t, c.Delete(ctx, &c.awaitTemplates(t, first)[0]))
 	require.NoError(t, c.Delete(ctx, second))
-	c.attach(t, first, claimtest.Device{
+	c.attach(t, first, statustest.Device{
 		Request: "net1", Network: "storage", Interface: "data0", MAC: "02:00:00:00:00:01", Allocated: []string{"192.0.2.2/24"},
 	})
 	c.requireStatus(t, first, `{"name": "red/storage", "interface": "data0", "ips": ["192.0.2.2"],
@@ -177,8 +177,8 @@ func TestAPIMultusAnnotations(t *testing.T) {
 	bond := newPod("bond", "plain, plain, bond@bond0", 2)
 	require.NoError(t, c.Create(ctx, bond))
 	c.attach(t, bond,
-		claimtest.Device{Request: "net1", Network: "storage", Bond: "bond0", Allocated: []string{"192.0.2.3/24"}},
-		claimtest.Device{Request: "net2", Network: "storage", Bond: "bond0"})
+		statustest.Device{Request: "net1", Network: "storage", Bond: "bond0", Allocated: []string{"192.0.2.3/24"}},
+		statustest.Device{Request: "net2", Network: "storage", Bond: "bond0"})
 	c.requireStatus(t, bond, `
 		{"name": "red/plain", "interface": "bond0_0",
 		 "device-info": {"type": "pci", "version": "1.1.0", "pci": {"pci-address": "0000:03:00.0"}}},

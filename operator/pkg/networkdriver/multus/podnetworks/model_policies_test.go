@@ -22,12 +22,12 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/statustest"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy/policytest"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/firewall"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/policy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -111,11 +111,11 @@ func (m *model) startMember(namespace string, n *network) *member {
 	joined := &types.Network{
 		Policy: netpolicy.VisibleTo(namespace, n.Spec.Policy), Addresses: []netip.Prefix{netip.MustParsePrefix(address)},
 	}
-	p.claim.Status = claimtest.Status(m.t, p.Pod,
-		claimtest.Device{Request: "net", Network: n.Name, Allocated: []string{address}, Policy: joined.Policy})
+	p.claim.Status = statustest.Status(m.t, p.Pod,
+		statustest.Device{Request: "net", Network: n.Name, Allocated: []string{address}, Policy: joined.Policy})
 	require.NoError(m.t, m.Status().Update(m.t.Context(), p.claim))
 	p.row = &tables.DRAAllocation{
-		ClaimNamespace: namespace, PodUID: p.UID, PreparedDevice: linked{inventorytest.VF(0)},
+		ClaimNamespace: namespace, PodUID: p.UID, PreparedDevice: linked{discoverytest.VF(0)},
 		Config: types.DeviceConfig{Network: n.Name, Joined: joined},
 	}
 	m.t.Log("start", p)

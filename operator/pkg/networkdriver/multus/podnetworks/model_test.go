@@ -31,8 +31,8 @@ const (
 	defaultSeeds = 6
 	roundsOfSeed = 4
 	maxFailures  = 3
-	// patience is how long a check may fail. Only a failing test waits that long.
-	patience = time.Minute
+	// maxWait is how long a check may fail. Only a failing test waits that long.
+	maxWait = time.Minute
 )
 
 // model is what the administrator and the tenants have done to a cluster. It also plays the roles of the scheduler, the
@@ -181,7 +181,7 @@ func (m *model) resumeOperator() {
 // until repeats an attempt until it succeeds.
 func (m *model) until(attempt func() error) {
 	m.t.Helper()
-	ctx, cancel := context.WithTimeout(m.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(m.t.Context(), maxWait)
 	defer cancel()
 	delays := concurrency.NewBackoff(10*time.Millisecond, 200*time.Millisecond)
 	for err := attempt(); err != nil; err = attempt() {

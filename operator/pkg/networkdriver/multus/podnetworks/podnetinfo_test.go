@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/statustest"
 )
 
 // A DPDK pod gets the injector's volume, and its status while its VF is only prepared.
@@ -26,7 +26,7 @@ func (c cluster) testNetInfo(t *testing.T) {
 	app := pod.Spec.Containers[0]
 	require.Contains(t, app.VolumeMounts, corev1.VolumeMount{Name: "podnetinfo", MountPath: "/etc/podnetinfo", ReadOnly: true})
 	require.Equal(t, []corev1.EnvVar{{Name: "CONTAINER_NAME", Value: "app"}}, app.Env)
-	c.attach(t, pod, claimtest.Device{Request: "net1", Network: "storage", Driver: "vfio-pci", Detached: true})
+	c.attach(t, pod, statustest.Device{Request: "net1", Network: "storage", Driver: "vfio-pci", Detached: true})
 	c.requireStatus(t, pod, `{"name": "red/storage", "interface": "net1",
 		"device-info": {"type": "pci", "version": "1.1.0", "pci": {"pci-address": "0000:03:00.0"}}}`)
 	require.NoError(t, c.Delete(t.Context(), pod))

@@ -15,7 +15,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/statustest"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt/kubevirttest"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/macseed"
@@ -31,7 +31,7 @@ func (c cluster) testVirtualMachine(t *testing.T) {
 	pod := kubevirttest.Launcher(newPod("launcher", `[{"name": "storage", "namespace": "red", "interface": "`+name+`"}]`, 1),
 		kubevirt.VM{Name: "db", UID: "uid-of-db"})
 	require.NoError(t, c.Create(t.Context(), pod))
-	c.attach(t, pod, claimtest.Device{Request: "net1", Network: "storage", Detached: true})
+	c.attach(t, pod, statustest.Device{Request: "net1", Network: "storage", Detached: true})
 	c.requireStatus(t, pod, `{"name": "red/storage", "interface": "`+name+`",
 		"device-info": {"type": "pci", "version": "1.1.0", "pci": {"pci-address": "0000:03:00.0"}}}`)
 	require.NoError(t, c.Delete(t.Context(), pod))
