@@ -53,6 +53,9 @@ const (
 // An edit is not named if it has one of these reasons.
 const reachesThePod, doesNotConcernIt = "reaches the pod", "does not concern it"
 
+// isUpdated is the reason for a setting that the agent changes in a running pod and in its record.
+const isUpdated = "is updated"
+
 // isNotRecorded is the reason for a setting of the node, which a claim's record does not have.
 const isNotRecorded = "is not recorded"
 
@@ -189,8 +192,8 @@ var edits = append([]edit{
 	{"slaac.defaultRoute", leased, `slaac: {}`, "its slaac is unset"},
 	{"slaac.defaultRoute", `{pools: [a], slaac: {}}`, `slaac: {defaultRoute: true}`, "its slaac.defaultRoute"},
 	{"reachableFromNode", leased, `reachableFromNode: true`, "its reachableFromNode is unset"},
-	{"bandwidth.egress", leased, `bandwidth: {egress: NUMBER(1,9)M}`, reachesThePod},
-	{"bandwidth.ingress", leased, `bandwidth: {ingress: NUMBER(1,9)M}`, reachesThePod},
+	{"bandwidth.egress", leased, `bandwidth: {egress: NUMBER(1,9)M}`, isUpdated},
+	{"bandwidth.ingress", leased, `bandwidth: {ingress: NUMBER(1,9)M}`, isUpdated},
 	{"addressOwner", guests, `addressOwner: Pod`, "its addressOwner is VirtualMachine"},
 	{"addressReuse.mode", routed, `addressReuse: {mode: PodName}`, "its addressReuse.mode is None"},
 	// The operator reads these two when it frees a released address.
@@ -436,6 +439,11 @@ func TestEditUnderARunningPod(t *testing.T) {
 				newClass, newConfig, refusal := after.startPod(t)
 
 				api.runsPod(after, class, config)
+				if e.want == isUpdated {
+					require.NotEqual(t, string(config), string(newConfig), "a new pod gets the same settings")
+					requireCurrent(t)
+					return
+				}
 				if e.want == reachesThePod || e.want == doesNotConcernIt || e.want == isNotRecorded {
 					require.Equal(t, string(config), string(newConfig), "a new pod gets other settings")
 					requireCurrent(t)

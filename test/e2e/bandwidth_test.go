@@ -7,9 +7,13 @@ import (
 	"fmt"
 	"strconv"
 	"testing"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/cilium/networkdriver/test/lab"
 )
 
 // TestBandwidth limits a VF to a rate that the emulated card can exceed. The peer is a VF in a network without a limit.
@@ -50,14 +54,25 @@ func TestBandwidth(t *testing.T) {
 	}
 	requireRate := func(flags string, limit float64) {
 		e.Helper()
-		got := rate(flags)
-		require.Less(e, got, 1.1*limit)
-		require.Greater(e, got, 0.5*limit) // An emulated node can lack the CPU time for more.
+		assert.InEpsilon(e, limit, rate(flags), 0.1)
+	}
+	// flood offers 4 MB past the queue. It returns what has left, and what the first limit allows with its burst.
+	e.buildForPods("forger", e.Arch())
+	flood := func() (sent, allowed float64) {
+		count, began := limited+"ip -s -j link show net0 | jq '.[0].stats64.tx.bytes'", time.Now()
+		out := e.onNode(n, fmt.Sprintf("before=$(%[1]s); %[2]s%[3]s/forger -flood 4000; echo $(($(%[1]s) - before))",
+			count, limited, lab.ShareDir))
+		sent, err := strconv.ParseFloat(out, 64)
+		require.NoError(e, err)
+		e.Logf("PACKET_QDISC_BYPASS: %.0f bytes in %s", sent, time.Since(began))
+		return sent, 620e3 + 2e6/8*time.Since(began).Seconds()
 	}
 	e.waitForOutput("kubectl ndev pod "+e.ns+"/limited", "Limit: egress 2Mbit/s, ingress 3Mbit/s")
 	e.killAgent(n)
 	requireRate("", 2e6)
 	requireRate("--reverse", 3e6)
+	sent, allowed := flood()
+	assert.Less(e, sent, allowed)
 
 	// The agent finds a change that it has missed, and follows the next.
 	patch := "kubectl patch ndnet " + e.networkName("limited") + ` --type merge -p '{"spec": {"bandwidth": %s}}'`
@@ -68,6 +83,8 @@ func TestBandwidth(t *testing.T) {
 	e.mustShell(fmt.Sprintf(patch, `{"egress": null}`))
 	e.waitForOutput("kubectl ndev pod "+e.ns+"/limited", "Limit: ingress 3Mbit/s")
 	require.Greater(e, rate(""), 3.3e6, "the card must exceed the limits")
+	sent, allowed = flood()
+	assert.Greater(e, sent, allowed, "without a limit")
 
 	e.deletePodsAndWaitForRelease("limited", "free")
 	require.NotRegexp(e, "tbf 6e64:|ifb-", e.onNode(n, "tc qdisc; ip link"))

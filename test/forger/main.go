@@ -12,6 +12,7 @@ import (
 	"log"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,6 +24,7 @@ const link = "net0"
 func main() {
 	name, once := flag.String("name", "", "start of the marks"), flag.Bool("once", false, "exit after one round")
 	filter := flag.String("listen", "", "listen with a MAC filter for this address")
+	flood := flag.Int("flood", 0, "only send this many frames of 1000 bytes with PACKET_QDISC_BYPASS")
 	flag.Parse()
 	if *filter != "" {
 		if err := listen(*filter); err != nil {
@@ -33,6 +35,14 @@ func main() {
 	own, err := hostOf(link)
 	if err != nil {
 		log.Fatal(err)
+	}
+	if *flood > 0 {
+		frame := make(forge.Frame, 1000)
+		copy(frame, "\x02\x00\x00\x00\x00\x01"+string(own.MAC)+"\x88\xb5")
+		if err := forge.Bypass.Send(link, slices.Repeat([]forge.Frame{frame}, *flood)...); err != nil {
+			log.Fatal(err)
+		}
+		return
 	}
 	other := forge.Host{MAC: net.HardwareAddr{2, 0, 0, 0, 0, 1}, IPv4: own.IPv4.Next(), IPv6: own.IPv6.Next()}
 	honest, forged := forge.Cases(own, other)

@@ -52,7 +52,7 @@ func New(log *slog.Logger, networks Networks) *Limiter {
 	try := func(limit types.Bandwidth) error {
 		const loopback = 1
 		return netnamespace.WithTemporary(func(netns string) error {
-			return target{netns, "probe", loopback, []int{loopback}}.set(log, limit)
+			return target{netns: netns, id: "probe", index: loopback, members: []int{loopback}}.set(log, limit)
 		})
 	}
 	return &Limiter{log: log, networks: networks, try: try, failures: map[string]error{}}
@@ -126,13 +126,30 @@ func (l *Limiter) FollowOperator(annotations map[string]string) (hasChanged bool
 	if before, _ := l.announced.Get(); before != nil && maps.Equal(before, now) {
 		return false
 	}
+	l.announced.Set(now)
+	l.Recheck()
+	return true
+}
+
+// Recheck tries the announced limits that have not worked yet, and forgets the failures of a direction that no network
+// limits. The node's status then has the result before a pod needs it, and follows a module that is installed later.
+func (l *Limiter) Recheck() {
+	announced, _ := l.announced.Get()
 	var highest types.Bandwidth
-	for _, r := range now {
+	for _, r := range announced {
 		highest = types.Bandwidth{Egress: max(highest.Egress, r.Egress), Ingress: max(highest.Ingress, r.Ingress)}
 	}
-	_ = l.probe(highest) // The node's status has the result before the first pod needs it.
-	l.announced.Set(now)
-	return true
+	_ = l.probe(highest)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for reason, rate := range map[string]uint64{
+		problem.ReasonNoEgressLimit: highest.Egress, problem.ReasonNoIngressLimit: highest.Ingress,
+	} {
+		if rate == 0 && l.failures[reason] != nil {
+			delete(l.failures, reason)
+			l.probed.Notify()
+		}
+	}
 }
 
 // Outdated reports from memory whether the device's network may have another limit by now.
@@ -158,6 +175,7 @@ func (l *Limiter) Present(ctx context.Context, row *tables.DRAAllocation) (limit
 func targetOf(i podinterface.Interface) target {
 	present := i.Present()
 	t := target{netns: present[0].Attachment.NetNS, id: i.ID(), index: present[0].Attachment.IfIndex}
+	t.isBond = i.Config().Bond != nil
 	for _, member := range present {
 		t.members = append(t.members, member.Attachment.DeviceIndex())
 	}

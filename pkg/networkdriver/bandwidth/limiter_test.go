@@ -64,9 +64,15 @@ func TestMissingModuleRefusesOnlyItsDirection(t *testing.T) {
 	require.NoError(t, l.Permit(rowWith(1000, 0)))
 	require.Equal(t, 3, tries)
 
+	l.FollowOperator(announcing("lan=1000/0"))
+	require.Empty(t, verdict(v2alpha1.NetworkBandwidth{Ingress: rate}), "no network needs the module")
+	l.FollowOperator(announcing("lan=1000/1000"))
+	require.NotEmpty(t, verdict(v2alpha1.NetworkBandwidth{Ingress: rate}))
+
 	hasIFB = true
-	require.NoError(t, l.Permit(rowWith(1000, 1000)))
+	l.Recheck()
 	require.Empty(t, verdict(v2alpha1.NetworkBandwidth{Ingress: rate}))
+	require.NoError(t, l.Permit(rowWith(1000, 1000)))
 }
 
 func TestDevicesThatBypassTheKernel(t *testing.T) {

@@ -35,6 +35,17 @@ type target struct {
 	// index is the link that has the addresses. members has that link, or the links of its bond.
 	index   int
 	members []int
+	isBond  bool
+}
+
+// link returns the link that has the addresses. Only the first member's row has the index of a bond, and that member may
+// be absent.
+func (t target) link(c *rtlink.Conn) (netlink.Link, error) {
+	link, err := c.RequireIndex(t.index)
+	if err == nil && t.isBond && link.Type() != "bond" {
+		return c.RequireIndex(link.Attrs().MasterIndex)
+	}
+	return link, err
 }
 
 // ifbName names the link in which incoming packets wait. Linux can queue only what a link sends.
@@ -72,10 +83,11 @@ func (t target) set(log *slog.Logger, limit types.Bandwidth) error {
 		return err
 	}
 	defer c.Close()
-	link, err := c.RequireIndex(t.index)
+	link, err := t.link(c)
 	if err != nil {
 		return err
 	}
+	t.index = link.Attrs().Index
 	if err := t.setEgress(c, bucketFor(limit.Egress, outgoingPacket)); err != nil {
 		return err
 	}
@@ -190,6 +202,10 @@ func (t target) drops(log *slog.Logger) (egress, ingress uint64, _ error) {
 		return 0, 0, err
 	}
 	defer c.Close()
+	link, err := t.link(c)
+	if err != nil {
+		return 0, 0, err
+	}
 	ifb, err := c.ByName(t.ifbName())
 	if err != nil {
 		return 0, 0, err
@@ -199,7 +215,7 @@ func (t target) drops(log *slog.Logger) (egress, ingress uint64, _ error) {
 		qdisc, stats := nl.DeserializeTcMsg(msg), rtlink.Nested(msg[nl.SizeofTcMsg:], nl.TCA_STATS)
 		switch {
 		case qdisc.Handle != queueHandle || len(stats) < drops+4:
-		case int(qdisc.Ifindex) == t.index:
+		case int(qdisc.Ifindex) == link.Attrs().Index:
 			egress = uint64(binary.NativeEndian.Uint32(stats[drops:]))
 		case ifb != nil && int(qdisc.Ifindex) == ifb.Attrs().Index:
 			ingress = uint64(binary.NativeEndian.Uint32(stats[drops:]))
