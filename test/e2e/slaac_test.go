@@ -45,6 +45,12 @@ spec:
 func (e *T) runSLAAC(device string) {
 	const first, second, router = "2001:db8:a::", "2001:db8:b::", "1/64 dev br-uplink"
 	e.onNode(e.node, "ip link set "+lab.Uplink+" up")
+	// A node that took the router's default route would make the uplink its own NIC.
+	for _, n := range e.nodes {
+		const acceptRA = "echo %d | tee /proc/sys/net/ipv6/conf/*/accept_ra"
+		e.onNode(n, fmt.Sprintf(acceptRA, 0))
+		e.atEnd(func() { e.onNode(n, fmt.Sprintf(acceptRA, 1)) })
+	}
 	server, err := e.StartDHCPServer(e.TempDir(), "--no-ping", "--dhcp-option=option:dns-server,10.77.9.53",
 		"--enable-ra", "--dhcp-range=::,constructor:br-uplink,ra-only")
 	require.NoError(e, err)
@@ -62,14 +68,17 @@ func (e *T) runSLAAC(device string) {
 	e.waitForCause("db", "no IPv6 router has answered", "check that a router sends advertisements")
 
 	testenv.IP(e, e.NetNS(), "address add "+first+router, "address add 2001:db8:ffff::1/128 dev lo")
-	e.Cleanup(func() { testenv.IP(e, e.NetNS(), "address flush dev br-uplink to 2001:db8::/32", "address flush dev lo to 2001:db8::/32") })
+	e.Cleanup(func() {
+		testenv.IP(e, e.NetNS(), "address flush dev br-uplink to 2001:db8::/32", "address flush dev lo to 2001:db8::/32")
+	})
 	start("client", "Always")
 	start("other", "Never")
 	e.waitRunning("db", "client", "other")
 	require.NotRegexp(e, `Failed(Attach)?:`, strings.Join(e.events("other"), "\n"), "a Job starts at its first attempt")
 	address := e.waitAdvertised("db", first)
 	require.Regexp(e, `(?s)Addresses: +DHCP, SLAAC\nDNS servers: +10\.77\.9\.53\n.*`+address, e.mustShell("kubectl ndev describe six"))
-	e.mustShell(applying(`{apiVersion: v1, kind: Service, spec: {clusterIP: None, ipFamilies: [IPv6]}, metadata: {name: db,
+	e.mustShell(applying(`{apiVersion: v1, kind: Service, spec: {clusterIP: None, ipFamilyPolicy: SingleStack, ipFamilies: [IPv6]},
+  metadata: {name: db,
   annotations: {networkdriver.cilium.io/network: six, networkdriver.cilium.io/selector: app=db}}}
 `))
 	isServed := func(address string) {

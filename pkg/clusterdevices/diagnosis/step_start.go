@@ -155,6 +155,9 @@ func (t *diagnoser) checkWaiting(state *ClaimState, d *inventory.Device) {
 	if n := t.networks[d.Use.Network]; n != nil && n.Spec.DHCP != nil {
 		a.Cause += "; the pod starts only after a DHCP server has answered"
 		a.Fix = "if this persists, check that a DHCP server serves the network " + n.Name
+	} else if n != nil && n.Spec.SLAAC != nil {
+		a.Cause += "; the pod starts only after an IPv6 router has answered"
+		a.Fix = "if this persists, check that a router sends advertisements in the network " + n.Name
 	}
 	t.advise(seeCreating, deviceSubject(d), a)
 }

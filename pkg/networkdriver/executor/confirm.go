@@ -149,6 +149,13 @@ func (e *Executor) confirm(ctx context.Context, m *move, podWaits bool, letGo fu
 		if lease := m.now.Config.Lease(); lease != nil && lease.Renew.Before(until) {
 			until = lease.Renew
 		}
+		if slaac := m.now.Config.SLAAC(); slaac != nil && slaac.Advertised != nil {
+			for _, a := range slaac.Advertised.Addresses {
+				if a.Valid.Before(until) {
+					until = a.Valid
+				}
+			}
+		}
 		e.editOrLog(m.row, func(r *tables.DRAAllocation) { setError(r, nil); r.Progress.ConfirmedUntil = until })
 		letGo()
 	})

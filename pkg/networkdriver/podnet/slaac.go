@@ -6,6 +6,7 @@ package podnet
 import (
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -98,10 +99,17 @@ func adoptAdvertised(pod *nic.Place, p *plan, s *types.SLAAC) error {
 		if left(a.Valid) == 0 {
 			continue
 		}
-		err := pod.AddAddr(p.link.Index, &netlink.Addr{
+		address := &netlink.Addr{
 			IPNet: netipx.PrefixIPNet(a.Prefix), Flags: unix.IFA_F_NODAD | unix.IFA_F_MANAGETEMPADDR,
 			PreferedLft: left(a.Preferred), ValidLft: left(a.Valid),
-		})
+		}
+		err := pod.AddAddr(p.link.Index, address)
+		// An advertisement has arrived since the link came up. No program could bind its address for a second.
+		if errors.Is(err, unix.EEXIST) && isTentative(pod, p.link.Index, address.IP) {
+			if err = pod.DeleteAddr(p.link.Index, address); err == nil {
+				err = pod.AddAddr(p.link.Index, address)
+			}
+		}
 		if isAdopted = isAdopted || err == nil; err != nil && !errors.Is(err, unix.EEXIST) {
 			return fmt.Errorf("add address %s: %w", a.Prefix, err)
 		}
@@ -114,6 +122,14 @@ func adoptAdvertised(pod *nic.Place, p *plan, s *types.SLAAC) error {
 		copies.routes = append(copies.routes, changeRoutes(nil, routerCopies(s.Advertised.Routers, p.link.Index, table))...)
 	}
 	return copies.apply(pod, true)
+}
+
+// isTentative reports whether the kernel is still checking that no other host has the address.
+func isTentative(pod *nic.Place, link int, ip net.IP) bool {
+	present, _ := pod.Addrs(link)
+	return slices.ContainsFunc(present, func(a netlink.Addr) bool {
+		return a.IP.Equal(ip) && a.Flags&(unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) == unix.IFA_F_TENTATIVE
+	})
 }
 
 // tablesForRouters returns the tables that the rules name for a link's advertised routers, or none without SLAAC.

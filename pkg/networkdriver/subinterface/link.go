@@ -113,6 +113,10 @@ func (l *link) checkConfig(cfg types.DeviceConfig) error {
 		return problem.Errorf("network: %s uses DHCP, but L3 subinterfaces of %s cannot broadcast",
 			cfg.Network, l.placement.Parent).
 			Fix("ask an administrator to use mode L2 for this parent")
+	case cfg.SLAAC() != nil && l.placement != nil && l.placement.Mode == "L3":
+		return problem.Errorf("network: %s uses SLAAC, but L3 subinterfaces of %s hear no router",
+			cfg.Network, l.placement.Parent).
+			Fix("ask an administrator to use mode L2 for this parent")
 	case cfg.VLAN() != 0 && cfg.BridgePort != nil && cfg.BridgePort.TaggedOnly:
 		return problem.Errorf("bridgePort: taggedOnly would drop the untagged frames of VLAN %d", cfg.VLAN()).
 			Fix("remove one of them")
