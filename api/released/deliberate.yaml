@@ -710,3 +710,17 @@
   what: >-
     the validation rule "!self.?slaac.?defaultRoute.orValue(false) || !self.?interface.?vrf.hasValue()" is new or changed
   reason: The rule applies only to a field that 0.11.0 does not have. No object becomes invalid.
+- from: v0.11.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!self.?reachableFromNode.orValue(false) || self.?device.?macvlan.?mode.orValue('bridge') == 'bridge' && self.?device.?ipvlan.?mode.orValue('L2') == 'L2'" is new or changed
+  reason: The rule applies only to a field that 0.11.0 does not have. No object becomes invalid.
+- from: v0.11.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!self.?reachableFromNode.orValue(false) || has(self.subnets) || has(self.dhcp) || has(self.slaac)" is new or changed
+  reason: The rule applies only to a field that 0.11.0 does not have. No object becomes invalid.

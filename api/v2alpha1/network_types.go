@@ -95,6 +95,8 @@ type CiliumNetworkDriverNetworkList struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.slaac) || !self.?deviceClass.?driver.hasValue() && self.?addressOwner.orValue('Pod') == 'Pod'",message="a userspace driver or a virtual machine does its own SLAAC: remove slaac",fieldPath=".slaac"
 // +kubebuilder:validation:XValidation:rule="!has(self.slaac) || self.?device.?ipvlan.?mode.orValue('L2') != 'L3'",message="ipvlan in the mode L3 hears no router: use L2",fieldPath=".slaac"
 // +kubebuilder:validation:XValidation:rule="!self.?reachableFromNode.orValue(false) || !has(self.device) || !has(self.device.bridge) && !has(self.device.sriov) && !has(self.device.nic)",message="applies only to macvlan and ipvlan",fieldPath=".reachableFromNode"
+// +kubebuilder:validation:XValidation:rule="!self.?reachableFromNode.orValue(false) || self.?device.?macvlan.?mode.orValue('bridge') == 'bridge' && self.?device.?ipvlan.?mode.orValue('L2') == 'L2'",message="needs the mode bridge for macvlan, or L2 for ipvlan",fieldPath=".reachableFromNode"
+// +kubebuilder:validation:XValidation:rule="!self.?reachableFromNode.orValue(false) || has(self.subnets) || has(self.dhcp) || has(self.slaac)",message="needs subnets, dhcp or slaac",fieldPath=".reachableFromNode"
 // +kubebuilder:validation:XValidation:rule="!self.?slaac.?defaultRoute.orValue(false) || !self.?interface.?vrf.hasValue()",message="a VRF has its own default route: remove defaultRoute",fieldPath=".slaac"
 type CiliumNetworkDriverNetworkSpec struct {
 	// namespaceSelector selects the namespaces whose claims may join. An empty selector matches all. Anyone who can

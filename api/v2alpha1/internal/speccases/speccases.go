@@ -100,6 +100,9 @@ interface: {sysctlIPv4: {arp_filter: "1"}, sysctlIPv6: {router_solicitations: "-
 	{Name: "SLAAC with a unicast route", YAML: `{namespaceSelector: {}, slaac: {}, routes: [{to: "::/0"}]}`, Field: "spec.routes"},
 	{Name: "path from the node to a VF", YAML: `
 {namespaceSelector: {}, reachableFromNode: true, deviceClass: {}, device: {sriov: {ifName: eth1}}}`, Field: "spec.reachableFromNode"},
+	{Name: "path from the node without addresses", YAML: `{namespaceSelector: {}, reachableFromNode: true}`, Field: "spec.reachableFromNode"},
+	{Name: "path from the node in the mode private", Field: "spec.reachableFromNode", YAML: `
+{namespaceSelector: {}, dhcp: {}, reachableFromNode: true, deviceClass: {}, device: {macvlan: {ifName: eth1, mode: private}}}`},
 	{Name: "ranges on eth0", YAML: `
 {namespaceSelector: {}, dhcp: {}, keepOnEth0: [192.0.2.9, 192.0.2.16/28, 192.0.2.240 - 192.0.2.250]}`},
 	{Name: "bad range on eth0", YAML: `{namespaceSelector: {}, dhcp: {}, keepOnEth0: [lan]}`, Field: "spec.keepOnEth0[0]"},

@@ -81,6 +81,9 @@ func misfit(spec *networkSpec, vlan int32, nic v2alpha1.NICStatus) string {
 	case vlan != 0 && nic.NoVLANFiltering:
 		return problem.Sprintf("the bridge %s does not separate VLANs", nic.Name).
 			Fix("on the node, run: ip link set %s type bridge vlan_filtering 1", nic.Name)
+	case spec.ReachableFromNode && !kind.IsSubinterface:
+		return problem.Sprintf("reachableFromNode is only for macvlan and ipvlan").
+			Fix("use such a device, or remove the network's spec.reachableFromNode")
 	case isL3 && (vlan != 0 || spec.DHCP != nil):
 		return problem.Sprintf("ipvlan in the mode L3 supports neither a VLAN nor DHCP").Fix("use the mode L2")
 	}

@@ -29,6 +29,8 @@ func TestFit(t *testing.T) {
 		{"[{manager: netdev, noRDMA: true}]", "deviceClass: {rdma: true}", "no RDMA device"},
 		{"[{manager: bridge, noVLANFiltering: true}]", "vlan: 7", "vlan_filtering 1"},
 		{"[{manager: bridge, noVLANFiltering: true}]", "{}", ""},
+		{"[{manager: sr-iov}]", "reachableFromNode: true", "only for macvlan and ipvlan"},
+		{"[{manager: ipvlan}]", "reachableFromNode: true", ""},
 		{"[{manager: sr-iov, fault: no carrier}]", "{}", "no carrier"},
 	} {
 		var nics []v2alpha1.NICStatus

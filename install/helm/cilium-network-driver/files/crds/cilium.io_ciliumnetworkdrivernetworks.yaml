@@ -1660,6 +1660,14 @@ spec:
               message: applies only to macvlan and ipvlan
               rule: '!self.?reachableFromNode.orValue(false) || !has(self.device)
                 || !has(self.device.bridge) && !has(self.device.sriov) && !has(self.device.nic)'
+            - fieldPath: .reachableFromNode
+              message: needs the mode bridge for macvlan, or L2 for ipvlan
+              rule: '!self.?reachableFromNode.orValue(false) || self.?device.?macvlan.?mode.orValue(''bridge'')
+                == ''bridge'' && self.?device.?ipvlan.?mode.orValue(''L2'') == ''L2'''
+            - fieldPath: .reachableFromNode
+              message: needs subnets, dhcp or slaac
+              rule: '!self.?reachableFromNode.orValue(false) || has(self.subnets)
+                || has(self.dhcp) || has(self.slaac)'
             - fieldPath: .slaac
               message: 'a VRF has its own default route: remove defaultRoute'
               rule: '!self.?slaac.?defaultRoute.orValue(false) || !self.?interface.?vrf.hasValue()'
