@@ -27,7 +27,7 @@ const chartDir = "install/helm/cilium-network-driver"
 
 // foreignNames are the names that the pages quote from other software, such as Kubernetes, Linux, Helm and Cilium.
 var foreignNames = strings.Fields(`
-	deviceClassMappings
+	deviceClassMappings LeaderElection
 	--no-hooks --reset-then-reuse-values --set --take-ownership cni.binPath eni.enabled
 	--reuse-values --shell-sock-path NodeResourcesFit
 	DRAConsumableCapacity DRAExtendedResource ResourceHealthStatus FailedCreatePodSandBox CreateContainerError

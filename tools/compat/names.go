@@ -38,7 +38,8 @@ func findNames(ctx context.Context, repository string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	names := slices.Concat(commands, values, metrics, scanned)
+	ofClientGo := []string{"reason LeaderElection", "reason LeaderElection in cilium-operator"}
+	names := slices.Concat(commands, values, metrics, scanned, ofClientGo)
 	slices.Sort(names)
 	return slices.Compact(names), nil
 }

@@ -118,6 +118,7 @@ func (d *Definition) Over(s v2alpha1.CiliumNetworkDriverNetworkSpec) v2alpha1.Ci
 	s.Pools, s.Vlan, s.VlanPriority, s.VlanProtocol = own.Pools, own.Vlan, own.VlanPriority, own.VlanProtocol
 	s.MTU, s.VF, s.PartitionKey, s.Interface = own.MTU, own.VF, own.PartitionKey, own.Interface
 	s.Subnets, s.DHCP, s.Routes, s.PolicyRouting = slices.Clone(own.Subnets), own.DHCP, own.Routes, own.PolicyRouting
+	s.Bandwidth = cmp.Or(own.Bandwidth, s.Bandwidth) // A NAD without the plugin leaves an administrator's limit.
 	if ptr.Deref(link.Forwarding, false) {
 		s.Interface = withForwarding(s.Interface)
 	}

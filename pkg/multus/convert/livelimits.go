@@ -41,6 +41,8 @@ func validateLive(n *v2alpha1.CiliumNetworkDriverNetwork) error {
 	refuse(s.PartitionKey == 0x8000, "partitionKey", "0x8000 is only the membership bit: add the partition's number")
 	if vf := s.VF; vf != nil {
 		limit("vf.minTxRate", ptr.Deref(vf.MinTxRate, 0), 0, cmp.Or(ptr.Deref(vf.MaxTxRate, 0), math.MaxInt32))
+		states := []string{"", v2alpha1.LinkStateAuto, v2alpha1.LinkStateEnable, v2alpha1.LinkStateDisable}
+		refuse(!slices.Contains(states, vf.LinkState), "vf.linkState", "must be Auto, Enable or Disable")
 	}
 	refuse(len(s.Routes) > 32, "routes", "must have at most 32 items")
 	refuse(len(s.Subnets) > 256, "subnets", "must have at most 256 items")

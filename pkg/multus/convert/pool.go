@@ -82,6 +82,9 @@ func (c *converter) addPools(pools ...*pool) {
 			p.source.failf("%.64q is not the name of an extended resource", p.resourceKey)
 		}
 		if c.isLive {
+			if !slices.Contains([]string{"", "bridge", "private", "vepa", "L2", "L3", "datagram"}, p.mode) {
+				p.source.failf("the mode %.64q is not supported; use bridge, private or vepa for macvlan, and l2 or l3 for ipvlan", p.mode)
+			}
 			continue
 		}
 		alone := c.newClusterConfig(nodeGroup{equal: p.nodes})

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 
+	"github.com/cilium/networkdriver/api/crdvalidation"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
 )
@@ -101,7 +102,7 @@ func (c *clusterConfig) validate() error {
 		return fmt.Errorf("spec.spec: %w", err)
 	}
 	typed.Spec.Spec.Default()
-	return typed.Validate()
+	return crdvalidation.ClusterConfig(&typed) // It may have been stored under Cilium's laxer CRD.
 }
 
 // transformClusterConfig drops managed fields and annotations before a cluster config enters the cache.

@@ -36,7 +36,7 @@ type Hold struct {
 	Device string
 	Wish   ID
 	Stage  Stage
-	// IsReturning is true if the pod has waited for the device since the agent started.
+	// IsReturning is true if the pod was scheduled before the agent started, or before the wishes last changed.
 	IsReturning bool
 }
 

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	utilerrors "k8s.io/apimachinery/pkg/util/errors"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
@@ -158,8 +157,7 @@ func (m *Merged) add(o *Outcome, next *nodeConfig) error {
 	if err := m.addNIC(o, port, &next.Spec); err != nil {
 		return err
 	}
-	// The API limits the lengths of lists in what it stores. Here, they would let networks crowd each other out.
-	if err := utilerrors.FilterOut(next.Validate(), field.NewErrorTypeMatcher(field.ErrorTypeTooMany)); err != nil {
+	if err := next.Validate(); err != nil {
 		return fmt.Errorf("the node's config would be invalid with it: %w", err)
 	}
 	return m.checkAttributes(o, port, &next.Spec)
