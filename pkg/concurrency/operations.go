@@ -21,12 +21,16 @@ type Operations struct {
 }
 
 type operation struct {
+	key   any
 	what  string
 	start time.Time
 }
 
 // Begin records the start of an operation and returns the function that records its end.
-func (o *Operations) Begin(what string) (end func()) {
+func (o *Operations) Begin(what string) (end func()) { return o.BeginWithKey(nil, what) }
+
+// BeginWithKey is [Operations.Begin] for an operation that [Operations.Has] finds by its key, which must be comparable.
+func (o *Operations) BeginWithKey(key any, what string) (end func()) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.current == nil {
@@ -34,7 +38,7 @@ func (o *Operations) Begin(what string) (end func()) {
 	}
 	id := o.next
 	o.next++
-	o.current[id] = operation{what, time.Now()}
+	o.current[id] = operation{key, what, time.Now()}
 	return func() {
 		o.mu.Lock()
 		defer o.mu.Unlock()
@@ -88,12 +92,12 @@ func (o *Operations) Wait() {
 	<-idle
 }
 
-// Has reports whether an operation with this description is running.
-func (o *Operations) Has(what string) bool {
+// Has reports whether an operation with this key is running.
+func (o *Operations) Has(key any) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, op := range o.current {
-		if op.what == what {
+		if op.key == key {
 			return true
 		}
 	}

@@ -65,7 +65,7 @@ func (a *agent) repairOwners(context.Context) error {
 
 // retakeNICs makes the agent the owner of prepared NICs that have no owner.
 func (s nodeState) retakeNICs(owners ownership.NICs) error {
-	owns := func(row *tables.DRAAllocation) bool { return !row.Releasing && !row.Config.AllocateOnly }
+	owns := func(row *tables.DRAAllocation) bool { return !row.State.Releasing() && !row.Config.AllocateOnly }
 	for row := range s.allocations.All(s.db.ReadTxn()) {
 		key := device.InfoOf(row.PreparedDevice).OwnerKey
 		if key == "" || !owns(row) {

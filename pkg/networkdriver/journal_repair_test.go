@@ -23,7 +23,7 @@ func TestRetakeNICs(t *testing.T) {
 	txn := db.WriteTxn(allocations)
 	for addr, row := range map[string]*tables.DRAAllocation{
 		"0000:03:00.1": {DeviceName: "prepared"},
-		"0000:03:00.2": {DeviceName: "releasing", Releasing: true},
+		"0000:03:00.2": {DeviceName: "releasing", State: tables.StateReleasingPrepared},
 		"0000:03:00.3": {DeviceName: "for-cni", Config: types.DeviceConfig{AllocateOnly: true}},
 	} {
 		row.PreparedDevice = &sriov.Device{Addr: addr}

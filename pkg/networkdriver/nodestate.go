@@ -42,7 +42,9 @@ func (s nodeState) held() []*tables.DRAAllocation {
 	var rows []*tables.DRAAllocation
 	for _, e := range s.journal.Entries() {
 		row := e.Row(nil)
-		row.Releasing = !e.Committed
+		if !e.Committed {
+			row.Advance(tables.BeginRelease)
+		}
 		rows = append(rows, row)
 	}
 	for row := range s.allocations.All(s.db.ReadTxn()) {

@@ -148,7 +148,9 @@ func (a *agentRun) held() []*tables.DRAAllocation {
 	var rows []*tables.DRAAllocation
 	for _, e := range a.journal.Entries() {
 		row := e.Row(nil)
-		row.Releasing = !e.Committed
+		if !e.Committed {
+			row.Advance(tables.BeginRelease)
+		}
 		rows = append(rows, row)
 	}
 	return rows

@@ -98,7 +98,7 @@ func (s *sim) checkCommitted() {
 	}
 	entries := a.journal.Entries()
 	for row := range a.allocations.All(a.db.ReadTxn()) {
-		if !row.Releasing && !slices.ContainsFunc(entries, func(e *journal.Entry) bool {
+		if !row.State.Releasing() && !slices.ContainsFunc(entries, func(e *journal.Entry) bool {
 			return e.Name == row.DeviceName && e.ClaimUID == row.ClaimUID && e.Committed
 		}) {
 			s.fail("device %s of claim %s is not Releasing and has no committed journal entry", row.DeviceName, row.Claim())
@@ -234,7 +234,7 @@ func (s *sim) violations() []string {
 	}
 	for row := range a.allocations.All(a.db.ReadTxn()) {
 		if c := allocated[row.DeviceName]; c == nil || c.uid != row.ClaimUID {
-			say("prepared device %s for claim %s: %s %s", row.DeviceName, row.Claim(), row.State(), row.Error)
+			say("prepared device %s for claim %s: %s %s", row.DeviceName, row.Claim(), row.Summary(), row.Error)
 		}
 	}
 	for _, e := range a.journal.Entries() {

@@ -118,7 +118,7 @@ type neverReleasing struct {
 }
 
 func (t neverReleasing) Insert(txn statedb.WriteTxn, row *tables.DRAAllocation) (*tables.DRAAllocation, bool, error) {
-	return t.RWTable.Insert(txn, row.With(func(r *tables.DRAAllocation) { r.Releasing = false }))
+	return t.RWTable.Insert(txn, row.With(func(r *tables.DRAAllocation) { r.Advance(tables.CancelRelease) }))
 }
 
 func (neverReleasing) RegisterInitializer(statedb.WriteTxn, string) func(statedb.WriteTxn) {

@@ -97,7 +97,7 @@ func (w *simNode) Attach(ctx context.Context, netns string, dev types.Device, li
 func (w *simNode) Detach(ctx context.Context, netns string, dev types.Device) error {
 	if w.sim.mutant.returnFirst {
 		for row := range w.allocations.List(w.db.ReadTxn(), tables.AllocationsByDevice(dev.IfName())) {
-			if row.Releasing {
+			if row.State.Releasing() {
 				w.keeper.Keeper.Release(ctx, row)
 			}
 		}

@@ -161,7 +161,7 @@ func (n *otherNode) serve(p *process, keeper *ipam.Keeper, device string) {
 				release = entry
 			case entry == nil:
 				prepare = pod
-			case entry.Releasing || entry.ClaimUID != pod.ClaimUID:
+			case entry.State.Releasing() || entry.ClaimUID != pod.ClaimUID:
 				release = entry
 			default:
 				n.links[device] = entry
@@ -200,7 +200,12 @@ func (n *otherNode) note(p *process, row *tables.DRAAllocation, settled bool) (e
 		}
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		n.journal[row.DeviceName] = row.With(func(r *tables.DRAAllocation) { r.Releasing = !settled })
+		n.journal[row.DeviceName] = row.With(func(r *tables.DRAAllocation) {
+			r.Advance(tables.CancelRelease)
+			if !settled {
+				r.Advance(tables.BeginRelease)
+			}
+		})
 	}})
 	return err
 }

@@ -196,7 +196,8 @@ func (c *Checker) Admit(ctx context.Context, claim *resourceapi.ResourceClaim, r
 	}
 	numberInterfaces(claim, devices)
 	stale = append(stale, splitChanged(devices)...)
-	if len(stale) == 0 && !slices.ContainsFunc(devices, func(w *wanted) bool { return w.row == nil || w.row.Releasing || needsSetup(w.row) }) {
+	needsWork := func(w *wanted) bool { return w.row == nil || w.row.State.Releasing() || w.row.NeedsSetup() }
+	if len(stale) == 0 && !slices.ContainsFunc(devices, needsWork) {
 		return Request{Result: c.resultOf(devices), Done: func() {}}, nil
 	}
 
@@ -317,17 +318,13 @@ func matchRows(rows []*tables.DRAAllocation, pod resourceapi.ResourceClaimConsum
 	return stale
 }
 
-// needsSetup reports whether a device must be set up again because its release or attach failed.
-func needsSetup(row *tables.DRAAllocation) bool {
-	return (row.Error != "" || row.Releasing) && row.Attachment == nil
-}
-
 // splitChanged returns the prepared devices whose configuration differs from the one requested now, for example because
 // a network changed, and those whose driver is being rebound. The caller releases them with the configuration that they
 // were prepared with.
 func splitChanged(devices []*wanted) (changed []*tables.DRAAllocation) {
 	for _, w := range devices {
-		if w.row != nil && w.row.Releasing && (w.row.IndexBeforeRebind != 0 || !reflect.DeepEqual(w.row.Config, w.config)) {
+		if w.row != nil && w.row.State.Releasing() &&
+			(w.row.IndexBeforeRebind != 0 || !reflect.DeepEqual(w.row.Config, w.config)) {
 			changed = append(changed, w.row)
 			w.row = nil
 		}

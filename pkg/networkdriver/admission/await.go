@@ -144,7 +144,7 @@ func (c *Checker) obstacleOfPF(claim *resourceapi.ResourceClaim, pool string,
 
 // isLeaving reports whether a device, which may be nil, has left its former pod and is about to be released.
 func isLeaving(row *tables.DRAAllocation) bool {
-	return row != nil && row.Error == "" && (row.Releasing || row.Held && row.Attachment == nil)
+	return row != nil && row.Leaving()
 }
 
 // holdersOf reports whether one of the prepared devices belongs to the claim, and returns the first device that belongs

@@ -44,7 +44,7 @@ func (c *Checker) ChoosePod(claim *resourceapi.ResourceClaim, rows []*tables.DRA
 		})
 	}
 	holder := has(func(*tables.DRAAllocation) bool { return true })
-	if i := has(func(r *tables.DRAAllocation) bool { return r.Held }); i >= 0 {
+	if i := has(func(r *tables.DRAAllocation) bool { return r.State.Held() }); i >= 0 {
 		return consumers[i], nil
 	}
 	sandboxes := c.LiveSandboxes(claim.Namespace)

@@ -52,7 +52,7 @@ func (c *Checker) reserve(claim tables.ClaimRef, pod resourceapi.ResourceClaimCo
 	resources := map[string]string{}
 	clashes := map[string]func(holder) error{}
 	for _, w := range devices {
-		if w.row != nil && !needsSetup(w.row) {
+		if w.row != nil && !w.row.NeedsSetup() {
 			continue
 		}
 		entry, _, found := tables.DeviceOffered(txn, c.Devices, w.offered())

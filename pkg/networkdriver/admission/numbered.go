@@ -38,7 +38,7 @@ func numberInterfaces(claim *resourceapi.ResourceClaim, devices []*wanted) {
 	}
 	for _, key := range order {
 		for i, w := range groups[key] {
-			if len(groups[key]) == 1 || w.row != nil && !w.row.Releasing {
+			if len(groups[key]) == 1 || w.row != nil && !w.row.State.Releasing() {
 				continue
 			}
 			w.config.Numbered = &types.Numbered{Index: i}

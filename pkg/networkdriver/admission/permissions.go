@@ -211,7 +211,7 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 	var places []*wanted
 	permission := newPermission(c.Pools, c.Classes, c.DriverName)
 	for _, w := range devices {
-		if w.row != nil && !w.row.Releasing {
+		if w.row != nil && !w.row.State.Releasing() {
 			w.config = w.row.Config
 			continue
 		}

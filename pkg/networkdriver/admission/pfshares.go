@@ -75,7 +75,7 @@ func (c *Checker) chooseVF(claim tables.ClaimRef, pod resourceapi.ResourceClaimC
 		w.name, w.config.PFShare = vf.Name, &types.PFShare{Device: w.published, VF: vf.Name}
 		return func() {
 			row, _, found := c.Allocations.Get(c.DB.ReadTxn(), tables.AllocationsByDevice(vf.Name))
-			c.failed.record(vf.Name, !found || row.Releasing)
+			c.failed.record(vf.Name, !found || row.State.Releasing())
 			done()
 		}, nil
 	}

@@ -35,7 +35,7 @@ func numberRailDevices(devices []*wanted) {
 			continue
 		}
 		rail := [2]string{w.config.Network, w.pool}
-		if n := earlier[rail]; n > 0 && (w.row == nil || w.row.Releasing) {
+		if n := earlier[rail]; n > 0 && (w.row == nil || w.row.State.Releasing()) {
 			w.config.Joined.RailIfName += fmt.Sprint("-", n)
 		}
 		earlier[rail]++

@@ -159,7 +159,7 @@ func TestAwaitSlowRelease(t *testing.T) {
 		require.NoError(t, err)
 		held, err := f.Executor.Lock(t.Context(), "uid-old")
 		require.NoError(t, err)
-		require.NoError(t, held.Restore(held.Rows()[0].With(func(r *tables.DRAAllocation) { r.Releasing = true })))
+		require.NoError(t, held.Restore(held.Rows()[0].With(func(r *tables.DRAAllocation) { r.Advance(tables.BeginRelease) })))
 		held.Unlock()
 		time.AfterFunc(release, func() { _ = f.Unprepare(t.Context(), "uid-old") })
 		ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second)

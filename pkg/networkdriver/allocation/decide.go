@@ -158,7 +158,7 @@ func (c claimState) phase() Phase {
 // mustReprepare reports whether the agent has to prepare the claim by itself when a pod needs it.
 func (c claimState) mustReprepare() bool { return c.needsReprepare && c.unpreparedAt.IsZero() }
 
-func isReleasing(row *tables.DRAAllocation) bool { return row.Releasing }
+func isReleasing(row *tables.DRAAllocation) bool { return row.State.Releasing() }
 func isAttached(row *tables.DRAAllocation) bool  { return row.Attachment != nil }
 
 // observed is the set of events that have affected a claim since the last decision.

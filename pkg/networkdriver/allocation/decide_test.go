@@ -21,7 +21,7 @@ func TestDecide(t *testing.T) {
 	var (
 		prepared  = &tables.DRAAllocation{}
 		attached  = &tables.DRAAllocation{Attachment: &types.Attachment{}}
-		releasing = &tables.DRAAllocation{Releasing: true}
+		releasing = &tables.DRAAllocation{State: tables.StateReleasingPrepared}
 	)
 	rows := func(rows ...*tables.DRAAllocation) []*tables.DRAAllocation { return rows }
 	in := func(d time.Duration) timer { return timer{due: now.Add(d)} }

@@ -181,7 +181,7 @@ func TestNetworkChangesBetweenTries(t *testing.T) {
 	f.Status.Fail, f.Host.Fail["free a"] = errTest, errTest
 	_, err := f.Prepare(t.Context(), claim)
 	require.ErrorIs(t, err, errTest)
-	require.True(t, f.Row("a").Releasing)
+	require.True(t, f.Row("a").State.Releasing())
 
 	f.Status.Fail, f.Host.Fail = nil, map[string]error{}
 	f.Host.TakeCalls()
@@ -199,7 +199,7 @@ func TestPrepareDuringRebind(t *testing.T) {
 	claim := newClaim("c", with("net", "a"))
 	_, err := f.Prepare(t.Context(), claim)
 	require.NoError(t, err)
-	f.Insert(f.Row("a").With(func(r *tables.DRAAllocation) { r.Releasing, r.IndexBeforeRebind = true, 7 }))
+	f.Insert(f.Row("a").With(func(r *tables.DRAAllocation) { r.Advance(tables.BeginRelease); r.IndexBeforeRebind = 7 }))
 	f.Host.TakeCalls()
 	_, err = f.Prepare(t.Context(), claim)
 	require.NoError(t, err)

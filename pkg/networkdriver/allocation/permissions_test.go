@@ -172,7 +172,7 @@ func TestReassignChecksClaimAgain(t *testing.T) {
 	h.wait(25)
 	require.Contains(t, log.String(), "connection refused")
 	require.Equal(t, "uid-second", string(h.Row("a").PodUID))
-	require.Equal(t, "Attached", h.Row("a").State())
+	require.Equal(t, "Attached", h.Row("a").Summary())
 }
 
 // Without a journal, Restore ignores claim status data with parameters that the claim may not set. It waits if the API

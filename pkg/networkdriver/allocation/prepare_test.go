@@ -311,7 +311,7 @@ func TestPrepareRollsBack(t *testing.T) {
 			var kept []string
 			for _, row := range f.Rows() {
 				kept = append(kept, row.DeviceName)
-				require.Equal(t, "Failed", row.State())
+				require.Equal(t, "Failed", row.Summary())
 				require.Equal(t, "reason Failed: roll back a failed prepare: boom", row.Error)
 				require.True(t, row.PreparedDevice.(*claimtest.Device).Found, "the row must know how to free the device")
 			}
@@ -335,7 +335,7 @@ func TestPrepareRollsBack(t *testing.T) {
 			require.Len(t, result.Devices, 3)
 			require.Equal(t, []string{"setup a", "setup b", "setup c"}, f.Host.TakeCalls())
 			for _, row := range f.Rows() {
-				require.Equal(t, "Prepared", row.State())
+				require.Equal(t, "Prepared", row.Summary())
 			}
 		})
 	}
@@ -368,7 +368,7 @@ func TestPrepareRollbackIsBounded(t *testing.T) {
 	f.Status.Fail = errors.New("boom")
 	_, err := f.Prepare(t.Context(), newClaim("c", with("net", "a")))
 	require.ErrorIs(t, err, context.DeadlineExceeded)
-	require.Equal(t, "Failed", f.Row("a").State())
+	require.Equal(t, "Failed", f.Row("a").Summary())
 }
 
 // A device that failed to attach is set up again. If the status write then fails, the device is rolled back completely.
@@ -399,22 +399,22 @@ func TestPrepareRepairsFailedRow(t *testing.T) {
 	f.Insert(failed)
 	_, err = f.Prepare(t.Context(), claim)
 	require.NoError(t, err)
-	require.Equal(t, "Prepared", f.Row("a").State())
+	require.Equal(t, "Prepared", f.Row("a").Summary())
 	require.Equal(t, []string{"setup a"}, f.Host.TakeCalls())
 
 	// The same after an Unprepare that failed before it got to the device.
-	f.Insert(f.Row("a").With(func(r *tables.DRAAllocation) { r.Releasing = true }))
+	f.Insert(f.Row("a").With(func(r *tables.DRAAllocation) { r.Advance(tables.BeginRelease) }))
 	_, err = f.Prepare(t.Context(), claim)
 	require.NoError(t, err)
-	require.False(t, f.Row("a").Releasing)
+	require.False(t, f.Row("a").State.Releasing())
 	require.Equal(t, []string{"setup a"}, f.Host.TakeCalls())
 
 	// A device that is in the pod is not touched, and is no longer marked for release.
 	f.MarkAttached("a")
-	f.Insert(f.Row("a").With(func(r *tables.DRAAllocation) { r.Releasing = true }))
+	f.Insert(f.Row("a").With(func(r *tables.DRAAllocation) { r.Advance(tables.BeginRelease) }))
 	_, err = f.Prepare(t.Context(), claim)
 	require.NoError(t, err)
-	require.Equal(t, "Attached", f.Row("a").State())
+	require.Equal(t, "Attached", f.Row("a").Summary())
 	require.Empty(t, f.Host.TakeCalls())
 
 	// Prepare leaves an error on an attached link to the NRI hooks.
@@ -477,7 +477,7 @@ func TestPrepareClaimOfAnEarlierPod(t *testing.T) {
 	_, err = f.Prepare(t.Context(), second)
 	require.ErrorContains(t, err, "release the devices that pod default/first (uid uid-first) had from this claim: bring device a back from pod default/first: no")
 	require.Equal(t, []string{"return a"}, f.Host.TakeCalls())
-	require.Equal(t, "Failed", f.Row("a").State())
+	require.Equal(t, "Failed", f.Row("a").Summary())
 	require.NotEmpty(t, f.Status.TakeWithdrawn())
 
 	clear(f.Host.Fail)
@@ -485,7 +485,7 @@ func TestPrepareClaimOfAnEarlierPod(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"return a", "free a", "setup a"}, f.Host.TakeCalls())
 	require.Equal(t, kubetypes.UID("uid-second"), f.Row("a").PodUID)
-	require.Equal(t, "Prepared", f.Row("a").State())
+	require.Equal(t, "Prepared", f.Row("a").Summary())
 	require.Len(t, f.Rows(), 1)
 }
 

@@ -113,7 +113,7 @@ func (m *Manager) Run(ctx context.Context) error {
 			sandboxEnded = m.Executor.SandboxEnded()
 			current, _ := m.Executor.Rows()
 			for _, row := range current {
-				if row.Releasing {
+				if row.State.Releasing() {
 					m.enqueue(Key{Claim: row.ClaimUID}, func(t *tracked) { t.sandboxEnded = true })
 				}
 			}

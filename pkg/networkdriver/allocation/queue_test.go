@@ -39,7 +39,7 @@ func (f *fixture) prepareEach(devices ...string) {
 
 // leaveOver marks a device as Releasing, as a restart of the agent does when the device's claim is gone.
 func (f *fixture) leaveOver(device string) {
-	f.Insert(f.Row(device).With(func(r *tables.DRAAllocation) { r.Releasing = true }))
+	f.Insert(f.Row(device).With(func(r *tables.DRAAllocation) { r.Advance(tables.BeginRelease) }))
 }
 
 func TestStuckReleaseDelaysNoOtherClaim(t *testing.T) {
@@ -54,7 +54,7 @@ func TestStuckReleaseDelaysNoOtherClaim(t *testing.T) {
 		f.leaveOver("b")
 		synctest.Wait()
 		require.Len(t, f.Rows(), 1)
-		require.True(t, f.Row("a").Releasing)
+		require.True(t, f.Row("a").State.Releasing())
 	})
 }
 

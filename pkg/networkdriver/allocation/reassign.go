@@ -36,7 +36,7 @@ func (m *Manager) reassign(ctx context.Context, ref tables.ClaimRef, state claim
 	}
 	sandboxes := m.Admission.LiveSandboxes(ref.Namespace)
 	if len(rows) > 0 && !reprepare {
-		if own := admission.NewestSandbox(sandboxes, rows[0].PodUID); own != nil && !rows[0].Releasing {
+		if own := admission.NewestSandbox(sandboxes, rows[0].PodUID); own != nil && !rows[0].State.Releasing() {
 			return m.attach(ctx, *own)
 		}
 	}

@@ -99,7 +99,7 @@ func TestReassign(t *testing.T) {
 	require.Equal(t, []string{"free a", "free b", "setup a", "setup c"}, calls[:4])
 	require.ElementsMatch(t, []string{"attach a /s2", "attach c /s2"}, calls[4:])
 	for _, device := range []string{"a", "c"} {
-		require.Equal(t, "Attached", h.Row(device).State())
+		require.Equal(t, "Attached", h.Row(device).Summary())
 		require.Equal(t, second.PodUID, h.Row(device).PodUID)
 	}
 	require.Len(t, h.Rows(), 2)
@@ -121,7 +121,7 @@ func TestReassignIsTriedAgain(t *testing.T) {
 
 	clear(h.Host.Fail)
 	h.wait(11)
-	require.Equal(t, "Attached", h.Row("a").State())
+	require.Equal(t, "Attached", h.Row("a").Summary())
 	require.Equal(t, kubetypes.UID("uid-second"), h.Row("a").PodUID)
 	h.Host.TakeCalls()
 	h.wait(30)
@@ -161,7 +161,7 @@ func TestFirstSandboxGetsTheDevices(t *testing.T) {
 	h.Host.StartSandbox("second", "s2")
 	h.wait(3)
 	require.Equal(t, "second", h.Row("a").PodName)
-	require.Equal(t, "Attached", h.Row("a").State())
+	require.Equal(t, "Attached", h.Row("a").Summary())
 
 	// The devices now stay with the second pod, even if kubelet calls Prepare again.
 	h.Host.StartSandbox("first", "s1")
@@ -201,7 +201,7 @@ func TestLateAttachWithoutContainer(t *testing.T) {
 	s := h.Host.StartSandbox("p", "new")
 	h.Host.Fail["attach a /new"] = errors.New("name net1 is taken")
 	h.wait(5)
-	require.Equal(t, "Failed", h.Row("a").State())
+	require.Equal(t, "Failed", h.Row("a").Summary())
 	require.Contains(t, h.Host.TakeEvents()[0], "p: FailedAttach: reason Failed: device a (claim default/c, request net): name net1 is taken")
 	clear(h.Host.Fail)
 	h.wait(11)
@@ -227,7 +227,7 @@ func TestReassignAfterRestart(t *testing.T) {
 	claim := newClaim("c", with("net", "a"), forPod("second"))
 	first := h.prepareAndRun(newClaim("c", with("net", "a"), forPod("first")), "first", "s1")
 	require.NoError(t, h.Executor.Detach(t.Context(), first))
-	h.Insert(h.Row("a").With(func(r *tables.DRAAllocation) { r.Releasing = true }))
+	h.Insert(h.Row("a").With(func(r *tables.DRAAllocation) { r.Advance(tables.BeginRelease) }))
 	h.set(claim)
 	h.Host.StartSandbox("second", "s2")
 	h.Host.TakeCalls()
@@ -246,7 +246,7 @@ func TestReassignInterruptedBetweenDevices(t *testing.T) {
 		_, err := h.Prepare(t.Context(), claim)
 		require.NoError(t, err)
 		h.Delete("b")
-		h.Insert(h.Row("a").With(func(r *tables.DRAAllocation) { r.Held = true }))
+		h.Insert(h.Row("a").With(func(r *tables.DRAAllocation) { r.Advance(tables.EnterPod) }))
 		require.NoError(t, h.Host.MarkNeedsReprepare(claiminfo.Ref(claim)))
 		s := h.Host.StartSandbox("first", "s1")
 		if attached {
@@ -254,7 +254,7 @@ func TestReassignInterruptedBetweenDevices(t *testing.T) {
 		}
 		h.wait(5)
 		for _, device := range []string{"a", "b"} {
-			require.Equal(t, "Attached", h.Row(device).State())
+			require.Equal(t, "Attached", h.Row(device).Summary())
 			require.Equal(t, s.PodUID, h.Row(device).PodUID)
 		}
 		h.Host.TakeCalls()
@@ -298,7 +298,7 @@ func TestReleasedClaimNeedsReprepare(t *testing.T) {
 	h.set(newClaim("c", with("net", "b"), forPod("second")))
 	h.Host.StartSandbox("second", "s2")
 	h.wait(11)
-	require.Equal(t, "Attached", h.Row("b").State())
+	require.Equal(t, "Attached", h.Row("b").Summary())
 	require.Empty(t, h.Host.NeedsReprepare)
 
 	// A deleted claim loses its marker.

@@ -245,7 +245,7 @@ func (r *Restorer) RestoreFromJournal() error {
 	}
 	var rows []*tables.DRAAllocation
 	for _, row := range journaled {
-		row.Held = !row.Releasing // the device may have been in the pod
+		presumeHeld(row)
 		rows = append(rows, row)
 	}
 	if err := r.insert(context.Background(), rows); err != nil {

@@ -52,14 +52,21 @@ func (r *Restorer) journaled(isHeld func(*journal.Entry) bool) (map[string]*tabl
 			continue
 		}
 		holds := isHeld(e)
-		row.Releasing = !e.Committed || !holds
-		if row.Releasing {
+		if !e.Committed || !holds {
+			row.Advance(tables.BeginRelease)
 			r.Logger.Warn("Device is left over and will be released", "device", e.Name, "claim", e.Claim(), "pod", row.Pod(),
 				"setUp", e.Committed, "allocated", holds)
 		}
 		rows[e.Name] = row
 	}
 	return rows, nil
+}
+
+// presumeHeld records that a restored device which stays prepared may have been in its pod.
+func presumeHeld(row *tables.DRAAllocation) {
+	if !row.State.Releasing() {
+		row.Advance(tables.EnterPod)
+	}
 }
 
 // Recheck rereads the journal entry of a quarantined device. If the entry is usable now, the device is treated as at
@@ -82,8 +89,10 @@ func (r *Restorer) Recheck(ctx context.Context, device string) error {
 	if err != nil && !apierrors.IsNotFound(err) {
 		return err
 	}
-	row.Releasing = !e.Committed || err != nil || !r.isHeldByEntryPod(claim, e)
-	row.Held = !row.Releasing // the device may have been in the pod
+	if !e.Committed || err != nil || !r.isHeldByEntryPod(claim, e) {
+		row.Advance(tables.BeginRelease)
+	}
+	presumeHeld(row)
 
 	lock, err := r.Executor.Lock(ctx, e.ClaimUID)
 	if err != nil {
@@ -93,7 +102,8 @@ func (r *Restorer) Recheck(ctx context.Context, device string) error {
 	if err := lock.Restore(row); err != nil {
 		return r.Journal.Quarantine(device, err.Error())
 	}
-	r.Logger.Info("Device is not quarantined any more", "device", device, "claim", row.Claim(), "pod", row.Pod(), "releasing", row.Releasing)
+	r.Logger.Info("Device is not quarantined any more", "device", device, "claim", row.Claim(), "pod", row.Pod(),
+		"releasing", row.State.Releasing())
 	return r.Journal.EndQuarantine(e)
 }
 
@@ -168,7 +178,7 @@ func (r *Restorer) claimEntry(ctx context.Context, row *tables.DRAAllocation, jo
 		delete(journaled, row.DeviceName)
 		return true, nil
 	}
-	return false, r.Journal.Save(row, !row.Releasing)
+	return false, r.Journal.Save(row, !row.State.Releasing())
 }
 
 // drop removes the entry and the prepared device that was restored from it.

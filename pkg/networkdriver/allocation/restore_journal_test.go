@@ -136,14 +136,17 @@ func TestRestoreFromTheJournal(t *testing.T) {
 				require.Len(t, r.Rows(), 1)
 				row := r.Rows()[0]
 				require.Equal(t, tt.restored, row.ClaimName)
-				require.Equal(t, tt.state, row.State())
+				require.Equal(t, tt.state, row.Summary())
 				want := claimtest.PreparedRow("a")
 				want.PreparedDevice.(*claimtest.Device).Host = r.Host
 				if tt.empty || tt.restored == "d" {
 					want.PreparedDevice.(*claimtest.Device).Checkpoint = "" // it comes from the record
 				}
-				want.ClaimName, want.ClaimUID, want.Releasing = row.ClaimName, kubetypes.UID("uid-"+row.ClaimName), row.Releasing
-				want.Held = !row.Releasing
+				want.ClaimName, want.ClaimUID = row.ClaimName, kubetypes.UID("uid-"+row.ClaimName)
+				want.State = tables.StateHeld
+				if row.State.Releasing() {
+					want.State = tables.StateReleasingPrepared
+				}
 				require.Equal(t, want, row)
 				require.Len(t, j.Entries(), 1)
 				require.Equal(t, row.ClaimUID, j.Entries()[0].ClaimUID, "every row has its entry")
@@ -288,7 +291,7 @@ func TestRestoreWithoutAPIServer(t *testing.T) {
 				require.NoError(t, r.restorer.RestoreFromJournal())
 			}
 			require.Len(t, r.Rows(), 1)
-			require.Equal(t, tt.alone, r.Rows()[0].State())
+			require.Equal(t, tt.alone, r.Rows()[0].Summary())
 			require.Empty(t, r.Host.KeptMetadata, "the journal may not have all claims that pods use: no file is removed")
 			if tt.meanwhile != nil {
 				tt.meanwhile(t, r)
@@ -298,7 +301,7 @@ func TestRestoreWithoutAPIServer(t *testing.T) {
 				var claims []string
 				for _, row := range r.Rows() {
 					claims = append(claims, row.ClaimName)
-					require.Equal(t, tt.state, row.State())
+					require.Equal(t, tt.state, row.Summary())
 				}
 				require.Equal(t, tt.claims, claims)
 				require.Equal(t, tt.noEntry, len(j.Entries()) == 0)
@@ -375,7 +378,7 @@ func TestRecheck(t *testing.T) {
 			default:
 				require.Empty(t, j.Entries()[0].Quarantine)
 				require.Len(t, r.Rows(), 1)
-				require.Equal(t, tt.state, r.Rows()[0].State())
+				require.Equal(t, tt.state, r.Rows()[0].Summary())
 			}
 		})
 	}

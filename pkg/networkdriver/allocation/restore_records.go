@@ -66,8 +66,8 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 		}
 		noted := journaled[name]
 		if noted != nil && noted.ClaimUID == claim.UID {
-			if !noted.Releasing {
-				noted.Held = true // the device may have been in the pod
+			if !noted.State.Releasing() {
+				presumeHeld(noted)
 				rows = append(rows, noted)
 				upToDate = upToDate && r.namesJournal(entry)
 			}
@@ -286,6 +286,10 @@ func (r *Restorer) restore(c *podClaim, name string, data []byte) (*tables.DRAAl
 	if err := prepared.Validate(record.Config); err != nil {
 		return nil, fmt.Errorf("the device cannot have been prepared for the record's configuration: %w", err)
 	}
+	state := tables.StateHeld
+	if former {
+		state = tables.StateReleasingHeld
+	}
 	return &tables.DRAAllocation{
 		DeviceName:     name,
 		Manager:        record.Manager,
@@ -296,8 +300,7 @@ func (r *Restorer) restore(c *podClaim, name string, data []byte) (*tables.DRAAl
 		ClaimNamespace: c.object.Namespace,
 		ClaimName:      c.object.Name,
 		PodName:        podName,
-		Held:           true,
-		Releasing:      former,
+		State:          state,
 	}, nil
 }
 

@@ -109,7 +109,7 @@ func TestRestore(t *testing.T) {
 	require.Equal(t, []*tables.DRAAllocation{{
 		DeviceName: "a", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &claimtest.Device{Host: r.Host, Name: "a", Found: true},
 		Pool: "pool", PodUID: "uid-p", ClaimUID: "uid-c", Config: types.DeviceConfig{PodIfName: "net1", Vlan: ptr.To(5)},
-		ClaimNamespace: "default", ClaimName: "c", PodName: "p", Request: "net", Held: true, FormerIPs: ips,
+		ClaimNamespace: "default", ClaimName: "c", PodName: "p", Request: "net", State: tables.StateHeld, FormerIPs: ips,
 	}}, r.Rows())
 	require.Equal(t, fakeObserver{"uid-c": 1, "withdrawn uid-c": 1}, r.observed, "a record of a former version is rewritten")
 	require.Zero(t, r.log.Count("level=WARN"), r.log.String())
@@ -130,7 +130,7 @@ func TestRestoreWhatPrepareWrote(t *testing.T) {
 	for i, row := range r.Rows() {
 		want := f.Rows()[i]
 		want.PreparedDevice.(*claimtest.Device).Host = r.Host
-		want = want.With(func(r *tables.DRAAllocation) { r.Held = true })
+		want = want.With(func(r *tables.DRAAllocation) { r.Advance(tables.EnterPod) })
 		require.Equal(t, want, row)
 	}
 	_, err = r.Prepare(t.Context(), claim)
@@ -290,7 +290,7 @@ func TestRestoreForTheNextPod(t *testing.T) {
 			}
 			require.Equal(t, tt.podName, r.Row("a").PodName)
 			require.Equal(t, kubetypes.UID("uid-"+tt.record), r.Row("a").PodUID)
-			require.Equal(t, "Releasing", r.Row("a").State())
+			require.Equal(t, "Releasing", r.Row("a").Summary())
 		})
 	}
 }
@@ -381,7 +381,7 @@ func FuzzRestoreRecord(f *testing.F) {
 			require.Equal(t, "pool", row.Pool)
 			require.Equal(t, claim.UID, row.ClaimUID)
 			require.Equal(t, types.DeviceConfig{PodIfName: "net1", Vlan: ptr.To(5)}, row.Config)
-			require.True(t, row.PodUID == "uid-p" || row.Releasing, "it is for pod %q", row.PodUID)
+			require.True(t, row.PodUID == "uid-p" || row.State.Releasing(), "it is for pod %q", row.PodUID)
 			require.NoError(t, j.Remove(row))
 		}
 	})

@@ -64,9 +64,9 @@ func TestUnprepareFails(t *testing.T) {
 				require.EqualError(t, f.Unprepare(t.Context(), "uid-c"), tt.err)
 				require.Len(t, f.Rows(), 1)
 				row := f.Row("a")
-				require.Equal(t, "Failed", row.State())
+				require.Equal(t, "Failed", row.Summary())
 				require.Contains(t, tt.err, problem.Unmark(row.Error))
-				require.True(t, row.Releasing)
+				require.True(t, row.State.Releasing())
 				require.Equal(t, tt.step == "return a", row.Attachment != nil, "the row says where the link is")
 				require.Len(t, f.Status.TakeWithdrawn(), 1)
 			}
@@ -144,14 +144,14 @@ func TestUnprepareUnderARunningPod(t *testing.T) {
 	require.ErrorContains(t, h.Unprepare(t.Context(), "uid-c"), "device a is in the running pod default/first: read its claim: away")
 	h.Host.Held = func(*tables.DRAAllocation) (bool, error) { return true, nil }
 	require.NoError(t, h.Unprepare(t.Context(), "uid-c"))
-	require.Equal(t, "Attached", h.Row("a").State())
+	require.Equal(t, "Attached", h.Row("a").Summary())
 	require.Empty(t, h.Host.TakeCalls())
 
 	// The claim is no longer reserved, as after a forced deletion. kubelet may still be starting the pod's containers.
 	h.Host.Held = func(*tables.DRAAllocation) (bool, error) { return false, nil }
 	require.ErrorContains(t, h.Unprepare(t.Context(), "uid-c"),
 		"its devices are in the sandbox of pod default/first, which still runs; they are released when it stops")
-	require.Equal(t, "Attached", h.Row("a").State())
+	require.Equal(t, "Attached", h.Row("a").Summary())
 	require.Empty(t, h.Host.TakeCalls())
 	h.Host.StopSandbox("s1")
 	require.NoError(t, h.Unprepare(t.Context(), "uid-c"))

@@ -38,8 +38,7 @@ func (w *Writer) isEnding(claim tables.ClaimRef) bool {
 
 // writeDelay returns how long a change of the row waits for further changes before the status is written.
 func writeDelay(row *tables.DRAAllocation) time.Duration {
-	detached := row.Releasing || row.Held && row.Attachment == nil
-	if detached && row.Error == "" && row.LostFrom == "" {
+	if row.Leaving() && row.LostFrom == "" {
 		return detachedTime
 	}
 	return coalesceTime

@@ -157,7 +157,7 @@ func statusOf(row *tables.DRAAllocation, nodeName, bootID, journal string) (devi
 		Share:  row.ShareID,
 		Data:   sortedKeys(record),
 		Ready:  metav1.ConditionFalse,
-		Reason: row.State(),
+		Reason: row.Summary(),
 	}
 	switch a := row.Attachment; {
 	case a != nil && a.Moved:

@@ -394,7 +394,7 @@ func TestWithdrawAndApplyInOrder(t *testing.T) {
 	require.NoError(t, <-done)
 	f.committed()
 	require.Len(t, f.api.Devices("c"), 1)
-	require.Equal(t, "Prepared", f.Row("a").State())
+	require.Equal(t, "Prepared", f.Row("a").Summary())
 }
 
 func (w *Writer) knows(claim kubetypes.UID) bool {

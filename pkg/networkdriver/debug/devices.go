@@ -61,7 +61,7 @@ func Devices(db *statedb.DB) []Device {
 		taken[row.Inventoried()]++
 		d := Device{
 			Device: row.DeviceName, Manager: row.Manager.String(), Pool: row.Pool, Claim: row.Claim(),
-			Pod: row.ClaimNamespace + "/" + row.PodName, VLAN: row.Config.VLAN(), State: row.State(), Reason: row.Error,
+			Pod: row.ClaimNamespace + "/" + row.PodName, VLAN: row.Config.VLAN(), State: row.Summary(), Reason: row.Error,
 		}
 		if n := row.Config.InPod(); n != nil {
 			d.Network = row.Config.Network

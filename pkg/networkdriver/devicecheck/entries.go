@@ -34,7 +34,7 @@ func (e *entries) save(snapshot device.Device, cfg types.DeviceConfig) (forget f
 	row := &tables.DRAAllocation{
 		DeviceName: info.Name, Manager: info.Manager, PreparedDevice: snapshot, Pool: e.pool, Config: cfg,
 		ClaimNamespace: e.owner.Namespace, ClaimName: e.owner.Name, ClaimUID: e.owner.UID,
-		PodName: e.owner.Name, PodUID: e.owner.UID, Releasing: true,
+		PodName: e.owner.Name, PodUID: e.owner.UID, State: tables.StateReleasingPrepared,
 	}
 	return func() error {
 		if err := e.Journal.Remove(row); err != nil {

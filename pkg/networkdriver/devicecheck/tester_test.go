@@ -196,7 +196,7 @@ func TestEveryStepIsProtected(t *testing.T) {
 			require.Contains(t, problem.Confidential(r.admit("a1")), "claim kube-system/cilium-dbg-check")
 			require.Error(t, r.admit("a2"))
 			row := r.afterCrash().Row(name)
-			require.True(t, row.Releasing, "the next agent releases the device")
+			require.True(t, row.State.Releasing(), "the next agent releases the device")
 			if step == "rebind" {
 				require.Equal(t, hostIndex, row.IndexBeforeRebind, "the next agent completes the rebind")
 			}
@@ -264,7 +264,7 @@ func TestFailedReleaseIsLeftToTheAgent(t *testing.T) {
 		report, err := r.check("a1")
 		require.NoError(t, err)
 		require.False(t, report.Restored())
-		require.True(t, r.node.Row("a2").Releasing)
+		require.True(t, r.node.Row("a2").State.Releasing())
 		require.Len(t, r.journal.Entries(), 1)
 		require.ErrorContains(t, r.admit("a2"), "is still held")
 		require.NoError(t, r.admit("a1"))

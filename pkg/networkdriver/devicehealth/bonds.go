@@ -31,7 +31,7 @@ func (m *Monitor) reportFailedMembers(seen *observation) {
 func bondPeers(prepared map[string]*tables.DRAAllocation) map[string][]string {
 	var members []*tables.DRAAllocation
 	for _, row := range prepared {
-		if row.Config.Bond != nil && !row.Releasing {
+		if row.Config.Bond != nil && !row.State.Releasing() {
 			members = append(members, row)
 		}
 	}

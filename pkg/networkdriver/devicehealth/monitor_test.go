@@ -331,7 +331,7 @@ func TestMissingWhileReleasing(t *testing.T) {
 		w.allocate("renewed", "")
 		txn := w.db.WriteTxn(w.allocations)
 		row, _, _ := w.allocations.Get(txn, tables.AllocationsByDevice("renewed"))
-		_, _, err := w.allocations.Insert(txn, row.With(func(r *tables.DRAAllocation) { r.Releasing, r.Attachment = true, nil }))
+		_, _, err := w.allocations.Insert(txn, row.With(func(r *tables.DRAAllocation) { r.Advance(tables.BeginRelease); r.Attachment = nil }))
 		require.NoError(t, err)
 		txn.Commit()
 		w.run()

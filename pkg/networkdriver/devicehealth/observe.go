@@ -110,7 +110,7 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 			continue
 		}
 		device := types.Prepared{Device: row.Dev}
-		if p := prepared[row.Name]; p != nil && p.Manager == row.Manager && !p.Releasing {
+		if p := prepared[row.Name]; p != nil && p.Manager == row.Manager && !p.State.Releasing() {
 			device = types.Prepared{Device: p.PreparedDevice, Config: p.Config}
 		}
 		enlist(row.Manager, row.Name, device)
@@ -124,7 +124,7 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 			// Only the parent's name is missing. A share is deleted with its parent, and then has an error.
 		case left.Cause != "":
 			s.add(name, types.Fault{Cause: left.Cause, Of: left.Of, Message: left.Reason})
-		case row.Releasing: // the interface may be in the middle of being recreated
+		case row.State.Releasing(): // the interface may be in the middle of being recreated
 		case isShare(row): // a share keeps working when its parent leaves the configuration
 		case !isSkipped && m.Examiners[row.Manager] != nil && reported[row.Manager]:
 			fault := types.Fault{Cause: types.CauseLinkMissing, Of: types.OfVF, Message: "the node does not have it any more"}
@@ -138,7 +138,7 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 		if row.Error != "" {
 			s.add(name, failing(row))
 		}
-		if !isShare(row) || row.Releasing {
+		if !isShare(row) || row.State.Releasing() {
 			continue
 		}
 		share := types.Prepared{Device: row.PreparedDevice, Config: row.Config, Attachment: row.Attachment}
@@ -191,7 +191,7 @@ func (s *observation) omitInherited(prepared map[string]*tables.DRAAllocation) {
 // failing returns the condition for a device whose row has an error. The message omits the error, which can change with
 // each attempt and is reported elsewhere.
 func failing(row *tables.DRAAllocation) types.Fault {
-	if row.Releasing {
+	if row.State.Releasing() {
 		message := problem.Sprintf("the device cannot be released").Fix("see the NodeConfig's Degraded condition for the cause")
 		return types.Fault{Cause: types.CauseFailing, Of: types.OfFree, Message: message}
 	}

@@ -136,7 +136,7 @@ func (m *Monitor) examinePods(s *observation, prepared map[string]*tables.DRAAll
 		var rows []*tables.DRAAllocation
 		for _, row := range prepared {
 			// A share has the carrier of the host interface below it, and the share's manager examines that interface.
-			if a := row.Attachment; a != nil && !a.Moved && a.IfIndex != 0 && !row.Releasing && !isShare(row) &&
+			if a := row.Attachment; row.InService() && a.IfIndex != 0 && !isShare(row) &&
 				m.Examiners[row.Manager] != nil {
 				rows = append(rows, row)
 			}

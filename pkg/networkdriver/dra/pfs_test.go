@@ -64,12 +64,15 @@ func (n pfNode) start(t *testing.T) *fixture {
 		if slices.Contains(n.shares, i) {
 			row.ShareID, row.Config.PFShare = kubetypes.UID(fmt.Sprint(i)), &types.PFShare{Device: publishedPF, VF: vf.Name}
 		}
-		row.Releasing = slices.Contains(n.leaving, i)
+		if slices.Contains(n.leaving, i) {
+			row.Advance(tables.BeginRelease)
+		}
 		if pf, found := n.reserved[i]; found {
 			f.publisher.reservations.Make(vf.Name, pools.Reservation{Pool: "fast", PF: pf, InPod: true})
 		}
 		if slices.Contains(n.stuck, i) {
-			row.Releasing, row.Error = true, "busy"
+			row.Advance(tables.BeginRelease)
+			row.Error = "busy"
 		}
 		if row.ShareID != "" || slices.Contains(n.exclusive, i) {
 			_, _, err = f.allocations.Insert(txn, row)

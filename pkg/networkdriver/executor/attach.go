@@ -56,7 +56,7 @@ func (e *Executor) attachRows(ctx context.Context, rows []*tables.DRAAllocation,
 	var moves []*move
 	for _, row := range rows {
 		switch {
-		case row.Releasing:
+		case row.State.Releasing():
 			return fmt.Errorf("%s: the claim is being unprepared, its devices stay out of the pod", row.Describe())
 		case row.ClaimNamespace != s.PodNamespace:
 			// The pod of a restored row may come from the claim's status, which is untrusted.
@@ -177,7 +177,7 @@ func (e *Executor) moveIn(ctx context.Context, m *move, s types.Sandbox) {
 			return
 		}
 	}
-	m.now.Returned = false
+	m.now.Advance(tables.ChangeLink)
 	if m.now.PreparedDevice.Link().IsZero() && !m.now.Config.RDMA {
 		m.now.Attachment = inSandbox(s, &types.Attachment{})
 		return
@@ -218,7 +218,7 @@ func (e *Executor) moveIn(ctx context.Context, m *move, s types.Sandbox) {
 func (e *Executor) attachLink(ctx context.Context, m *move, s types.Sandbox, config types.DeviceConfig,
 ) (*types.Attachment, error) {
 	return e.deps.Links.Attach(ctx, s.NetNS, m.now.PreparedDevice, m.link, config, func() {
-		if m.row.Held { // Containers may be running.
+		if m.row.State.Held() { // Containers may be running.
 			return
 		}
 		ctx, cancel := e.deps.Clock.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
@@ -249,7 +249,7 @@ func (e *Executor) undo(ctx context.Context, moves []*move, s types.Sandbox) {
 	ctx, cancel := e.deps.Clock.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
 	for _, m := range moves {
-		if m.err != nil && m.now.Attachment == nil && !m.row.Held { // The link may never have left the host.
+		if m.err != nil && m.now.Attachment == nil && !m.row.State.Held() { // The link may never have left the host.
 			e.leaveVLAN(ctx, "", m.now)
 		}
 	}
@@ -257,7 +257,7 @@ func (e *Executor) undo(ctx context.Context, moves []*move, s types.Sandbox) {
 	e.closeGates(moves)
 	e.releaseLeases(ctx, moves)
 	concurrently(moves, func(m *move) {
-		if !m.row.Held { // The gate has kept the claim's containers from starting.
+		if !m.row.State.Held() { // The gate has kept the claim's containers from starting.
 			e.leaveVLAN(ctx, s.NetNS, m.now)
 		}
 		if err := e.moveOut(ctx, m, s.NetNS); err != nil {

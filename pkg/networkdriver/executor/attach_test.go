@@ -144,7 +144,7 @@ func TestStopWithoutNamespace(t *testing.T) {
 	f.node.fail["detach a"] = errors.New("busy")
 	require.EqualError(t, f.Detach(t.Context(), bare), "detach device a (claim default/claim, request net): busy")
 	f.at(a, pod.NetNS, "s1")
-	require.Equal(t, "Failed", f.row("a").State())
+	require.Equal(t, "Failed", f.row("a").Summary())
 
 	clear(f.node.fail)
 	require.NoError(t, f.Detach(t.Context(), bare))

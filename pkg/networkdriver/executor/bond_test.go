@@ -85,7 +85,7 @@ func TestBondIsInPlaceWhileOneMemberIs(t *testing.T) {
 func TestBondKeepsItsAddressesWhileAMemberIsInThePod(t *testing.T) {
 	f := newBondFixture(t)
 	for _, row := range f.rows() {
-		f.insert(row.With(func(r *tables.DRAAllocation) { r.Attachment, r.Releasing = nil, true }))
+		f.insert(row.With(func(r *tables.DRAAllocation) { r.Attachment = nil; r.Advance(tables.BeginRelease) }))
 	}
 	f.node.put(f.a.ID, "")
 	claim, running := f.row("a").ClaimUID, []types.Sandbox{f.pod}

@@ -100,7 +100,7 @@ func (e *Executor) beginConfirmation(ctx context.Context, held *Claim, sandboxes
 // A physical NIC would lose its link, and a bond its LACP partner. Only the probe keeps two pods from bringing the same
 // address, so that probe must directly precede the address's use.
 func (e *Executor) confirmsAhead(row *tables.DRAAllocation) bool {
-	return e.waitsForNetwork(row) && row.Attachment == nil && !row.Releasing && !row.Config.AllocateOnly &&
+	return e.waitsForNetwork(row) && row.Attachment == nil && !row.State.Releasing() && !row.Config.AllocateOnly &&
 		row.Config.Bond == nil && !devicekind.Of(row.Manager).OwnsPort &&
 		(!row.Config.BringsAddresses() || row.Config.UsesDHCP())
 }
@@ -165,7 +165,7 @@ func (e *Executor) confirm(ctx context.Context, m *move, podWaits bool, letGo fu
 	}
 	m.err = cmp.Or(m.err, stepErr)
 	e.editOrLog(m.row, func(r *tables.DRAAllocation) {
-		r.PreparedDevice, r.Config.Joined, r.Returned = m.now.PreparedDevice, m.now.Config.Joined, m.now.Returned
+		r.PreparedDevice, r.Config.Joined, r.State = m.now.PreparedDevice, m.now.Config.Joined, m.now.State
 		setError(r, m.err)
 		r.PodFault = isPodFault(m.err)
 	})
@@ -196,7 +196,7 @@ func (e *Executor) takeOver(ctx context.Context, running []*attempt, moves []*mo
 	}
 	for _, m := range moves {
 		if row := e.existing(m.row); row != nil {
-			m.now.PreparedDevice, m.now.Config.Joined, m.now.Returned = row.PreparedDevice, row.Config.Joined, row.Returned
+			m.now.PreparedDevice, m.now.Config.Joined, m.now.State = row.PreparedDevice, row.Config.Joined, row.State
 			m.now.Progress.ConfirmedUntil = row.Progress.ConfirmedUntil
 		}
 	}
@@ -229,7 +229,9 @@ func (e *Executor) outsidePod(ctx context.Context, m *move, use func()) error {
 		e.leaveVLAN(ctx, netns, m.now)
 		m.err = e.detachLink(ctx, netns, m.now)
 		m.recordReturn()
-		m.now.Returned = m.err == nil
+		if m.err != nil {
+			m.now.Advance(tables.ChangeLink)
+		}
 		return nil
 	})
 }

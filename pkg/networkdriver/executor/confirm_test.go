@@ -206,7 +206,7 @@ func TestPodWaitsForServerWithoutSandbox(t *testing.T) {
 		f.mustConfirm(t)
 		f.at(f.row("a").PreparedDevice, "", "")
 		require.Empty(t, f.row("a").Error)
-		require.False(t, f.row("a").Held)
+		require.False(t, f.row("a").State.Held())
 		require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}))
 		require.Subset(t, f.node.takeCalls(), []string{"adopt the lease in /run/netns/s1", "apply 192.0.2.50/24 to net1"})
 	})
@@ -253,6 +253,6 @@ func TestFailedReturnFromTemporaryNamespace(t *testing.T) {
 		f.mustConfirm(t)
 		require.Contains(t, f.row("a").Error, "injected")
 		require.Nil(t, f.row("a").Attachment, "the path of a temporary namespace is reused")
-		require.False(t, f.row("a").Returned)
+		require.False(t, f.row("a").State.Returned())
 	})
 }

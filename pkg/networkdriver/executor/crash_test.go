@@ -211,7 +211,9 @@ func (n *crashNode) start(t *testing.T, reserved ...kubetypes.UID) *Executor {
 		dev, err := restoreVF(e.Device)
 		require.NoError(t, err, "an entry can be undone")
 		row := e.Row(dev)
-		row.Releasing = !e.Committed || !slices.Contains(reserved, e.ClaimUID)
+		if !e.Committed || !slices.Contains(reserved, e.ClaimUID) {
+			row.Advance(tables.BeginRelease)
+		}
 		rows = append(rows, row)
 	}
 	require.NoError(t, exec.Restore(rows))

@@ -38,8 +38,7 @@ func (e *Executor) Detach(ctx context.Context, s types.Sandbox) error {
 				m.now.Attachment = inSandbox(s, row.Attachment)
 			}
 			moves = append(moves, m)
-		} else if (row.Returned || row.Attachment == nil && row.Error != "") && !row.Releasing {
-			// A failed attach has returned it.
+		} else if row.WaitsOnHost() {
 			e.leaveVLAN(ctx, "", row)
 		}
 	}
@@ -81,7 +80,8 @@ func (e *Executor) Detach(ctx context.Context, s types.Sandbox) error {
 // isIn reports whether the row's device is in the sandbox. It asks the kernel if the row may not know, as after a
 // restart of the agent.
 func (e *Executor) isIn(ctx context.Context, row *tables.DRAAllocation, s types.Sandbox) bool {
-	if row.Attachment != nil || row.Returned || hasNoLinkYet(row) || s.NetNS == "" || row.PreparedDevice.Link().IsZero() {
+	if row.Attachment != nil || row.State.Returned() || hasNoLinkYet(row) || s.NetNS == "" ||
+		row.PreparedDevice.Link().IsZero() {
 		return attachedTo(row, s.ID)
 	}
 	seen, err := e.deps.Links.Locate(ctx, s.NetNS, row.PreparedDevice)
@@ -106,7 +106,10 @@ func (e *Executor) moveOut(ctx context.Context, m *move, netns string) error {
 
 func (m *move) recordReturn() {
 	m.now.Probe, m.now.Progress, m.now.Spoofing = tables.ProbeResult{}, tables.Progress{}, tables.SpoofingState{}
-	m.now.Attachment, m.now.Returned = nil, !m.now.Config.AllocateOnly
+	m.now.Attachment = nil
+	if !m.now.Config.AllocateOnly { // The release must restore what a CNI plugin has returned.
+		m.now.Advance(tables.ReturnLink)
+	}
 }
 
 // movesLink is false for a device without a link, and for one whose link a CNI plugin has to return.

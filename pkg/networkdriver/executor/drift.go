@@ -71,7 +71,7 @@ func (e *Executor) drifted(ctx context.Context, moves []*move) iter.Seq2[*move, 
 	var rows []*tables.DRAAllocation
 	var of []*move
 	for _, m := range moves {
-		if !m.row.Releasing && m.err == nil {
+		if !m.row.State.Releasing() && m.err == nil {
 			rows, of = append(rows, m.now), append(of, m)
 		}
 	}
@@ -160,7 +160,7 @@ func (e *Executor) expel(ctx context.Context, m *move, all []*move) {
 func (e *Executor) ScanForDrift(ctx context.Context) []*tables.DRAAllocation {
 	var rows []*tables.DRAAllocation
 	for row := range e.table.All(e.db.ReadTxn()) {
-		if !row.Releasing {
+		if !row.State.Releasing() {
 			rows = append(rows, row)
 		}
 	}

@@ -179,7 +179,7 @@ func TestRepairDrift(t *testing.T) {
 	for range 3 {
 		ensure()
 		for _, device := range []string{"vf", "waiting"} {
-			require.Equal(t, "Failed", f.row(device).State())
+			require.Equal(t, "Failed", f.row(device).Summary())
 			require.Contains(t, f.row(device).Error, "refused")
 		}
 	}
@@ -187,7 +187,7 @@ func TestRepairDrift(t *testing.T) {
 	require.Equal(t, 2, strings.Count(log.String(), "level=ERROR"), log.String())
 	delete(f.node.fail, "setup vf")
 	ensure()
-	require.Equal(t, "Attached", f.row("vf").State())
+	require.Equal(t, "Attached", f.row("vf").Summary())
 
 	delete(f.node.fail, "setup waiting")
 	f.node.end(f.row("waiting").PreparedDevice.Link())
@@ -211,7 +211,7 @@ func TestUnrepairableDeviceIsDetached(t *testing.T) {
 			before: func(f *fixture, vf fakeDevice) {
 				f.node.put(vf.ID, "nested")
 				f.scanAndRepair(t.Context(), sandboxesOf(pod))
-				require.Equal(t, "Moved", f.row("vf").State())
+				require.Equal(t, "Moved", f.row("vf").Summary())
 			},
 			ensure: func(f *fixture) { f.scanAndRepair(t.Context(), sandboxesOf(pod)) },
 		},
@@ -317,7 +317,7 @@ func TestRepairAttachesAgain(t *testing.T) {
 	// A link that the pod moved to another network namespace stays there.
 	f.node.put(vf.ID, "nested")
 	f.scanAndRepair(t.Context(), sandboxesOf(pod))
-	require.Equal(t, "Moved", f.row("vf").State())
+	require.Equal(t, "Moved", f.row("vf").Summary())
 	f.node.takeCalls()
 	f.scanAndRepair(t.Context(), sandboxesOf(pod))
 	require.Empty(t, f.node.takeCalls())
@@ -342,7 +342,7 @@ func TestRepairSkipsStoppedAndReleasing(t *testing.T) {
 	require.NoError(t, f.Detach(t.Context(), pod))
 	f.node.change("vf")
 	f.node.takeCalls()
-	f.insert(f.row("vf").With(func(r *tables.DRAAllocation) { r.Releasing, r.Error = true, "free: no" }))
+	f.insert(f.row("vf").With(func(r *tables.DRAAllocation) { r.Advance(tables.BeginRelease); r.Error = "free: no" }))
 	f.scanAndRepair(t.Context(), sandboxesOf(pod))
 	f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
 	require.Empty(t, f.node.takeCalls())

@@ -242,7 +242,7 @@ func claimsOf(rows []*tables.DRAAllocation) []kubetypes.UID {
 	return slices.Compact(claims)
 }
 
-func releasing(row *tables.DRAAllocation) bool { return row.Releasing }
+func releasing(row *tables.DRAAllocation) bool { return row.State.Releasing() }
 
 func attachedTo(row *tables.DRAAllocation, sandboxID string) bool {
 	return row.Attachment != nil && row.Attachment.SandboxID == sandboxID

@@ -469,7 +469,7 @@ func (e *Executor) scanAndRepair(ctx context.Context, sandboxesOf func(kubetypes
 // retryReleases makes one attempt for every claim with a Releasing device, and returns how many attempts failed.
 func (e *Executor) retryReleases(ctx context.Context, sandboxesOf SandboxesOf) (failed int) {
 	rows, _ := e.Rows()
-	for _, claim := range claimsOf(slices.DeleteFunc(rows, func(r *tables.DRAAllocation) bool { return !r.Releasing })) {
+	for _, claim := range claimsOf(slices.DeleteFunc(rows, func(r *tables.DRAAllocation) bool { return !r.State.Releasing() })) {
 		if e.RetryRelease(ctx, claim, sandboxesOf) != nil {
 			failed++
 		}

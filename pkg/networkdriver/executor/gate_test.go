@@ -329,11 +329,11 @@ func TestHeld(t *testing.T) {
 	pod := newSandbox("pod", "s1")
 	f.node.fail["attach a"] = errors.New("no")
 	require.Error(t, f.AttachFor(t.Context(), pod, Caller{}))
-	require.False(t, f.row("a").Held)
+	require.False(t, f.row("a").State.Held())
 	clear(f.node.fail)
 	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	require.NoError(t, f.Detach(t.Context(), pod))
-	require.True(t, f.row("a").Held)
+	require.True(t, f.row("a").State.Held())
 }
 
 // A pod that forges the marker of another tenant's claim is refused and learns no name from it.

@@ -32,7 +32,7 @@ const (
 func (c *Claim) Use(ctx context.Context, sandboxes []types.Sandbox) (Use, error) {
 	for _, row := range c.Rows() {
 		i := slices.IndexFunc(sandboxes, func(s types.Sandbox) bool { return attachedTo(row, s.ID) })
-		if i < 0 || row.Releasing || !c.exec.Alive(sandboxes[i]) {
+		if i < 0 || row.State.Releasing() || !c.exec.Alive(sandboxes[i]) {
 			continue
 		}
 		switch held, err := c.exec.deps.Claims.IsHeld(ctx, row); {

@@ -104,7 +104,7 @@ func TestKeptDeviceIsCommitted(t *testing.T) {
 	require.Equal(t, map[string]bool{"a": false}, f.node.journaled)
 	claim := f.lock()
 	require.NoError(t, claim.Prepare(t.Context(), tables.Plan{Claim: ref, Keep: claim.Rows()}))
-	require.False(t, f.row("a").Releasing)
+	require.False(t, f.row("a").State.Releasing())
 	require.Equal(t, map[string]bool{"a": true}, f.node.journaled)
 }
 
@@ -115,7 +115,7 @@ func TestEntryThatStays(t *testing.T) {
 	f.prepare("pod", "a", 1)
 	f.node.fail["forget a"] = errors.New("read-only file system")
 	require.ErrorContains(t, f.release(t.Context(), "pod"), "read-only")
-	require.True(t, f.row("a").Releasing)
+	require.True(t, f.row("a").State.Releasing())
 	delete(f.node.fail, "forget a")
 	require.Zero(t, f.retryReleases(t.Context(), none))
 	require.Empty(t, f.rows())
@@ -130,7 +130,7 @@ func TestEntryOfWhatWasNotSetUpStays(t *testing.T) {
 	claim := f.lock()
 	require.ErrorContains(t, claim.Prepare(t.Context(), tables.Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}), "read-only")
 	claim.Unlock()
-	require.True(t, f.row("a").Releasing)
+	require.True(t, f.row("a").State.Releasing())
 	delete(f.node.fail, "forget a")
 	require.Zero(t, f.retryReleases(t.Context(), none))
 	require.Empty(t, f.rows())
@@ -143,7 +143,7 @@ func TestReleaseLeftovers(t *testing.T) {
 	row, a := f.newRow("pod", "a", 1)
 	f.node.put(a.ID, "/run/netns/s1")
 	kept, _ := f.newRow("other", "b", 2)
-	require.NoError(t, f.Restore([]*tables.DRAAllocation{row.With(func(r *tables.DRAAllocation) { r.Releasing = true }), kept}))
+	require.NoError(t, f.Restore([]*tables.DRAAllocation{row.With(func(r *tables.DRAAllocation) { r.Advance(tables.BeginRelease) }), kept}))
 	var running []types.Sandbox
 	unknown := errors.New("not connected")
 	of := func(pod kubetypes.UID) ([]types.Sandbox, error) { return sandboxesOf(running...)(pod), unknown }
@@ -157,13 +157,13 @@ func TestReleaseLeftovers(t *testing.T) {
 	running = nil
 	f.node.fail["free a"] = errors.New("busy")
 	require.Equal(t, 1, f.retryReleases(t.Context(), of))
-	require.Equal(t, "Failed", f.row("a").State())
+	require.Equal(t, "Failed", f.row("a").Summary())
 	delete(f.node.fail, "free a")
 	unknown = errors.New("not connected") // on the host, so in no sandbox
 
 	require.Zero(t, f.retryReleases(t.Context(), of))
 	require.Len(t, f.rows(), 1)
-	require.Equal(t, "Prepared", f.row("b").State())
+	require.Equal(t, "Prepared", f.row("b").Summary())
 	require.Equal(t, []tables.ClaimRef{ref}, f.node.withdrawn)
 	require.Equal(t, []kubetypes.UID{ref.UID, ref.UID}, f.node.marked, "kubelet may not ask again")
 }
@@ -174,7 +174,8 @@ func TestLinklessStaysInItsSandbox(t *testing.T) {
 	f := newFixture(t)
 	row, _ := f.newRow("pod", "a", 1)
 	require.NoError(t, f.Restore([]*tables.DRAAllocation{row.With(func(r *tables.DRAAllocation) {
-		r.PreparedDevice, r.Releasing = fakeDevice{Name: "a"}, true
+		r.PreparedDevice = fakeDevice{Name: "a"}
+		r.Advance(tables.BeginRelease)
 	})}))
 	unknown := func(kubetypes.UID) ([]types.Sandbox, error) { return nil, errors.New("not connected") }
 	require.Equal(t, 1, f.retryReleases(t.Context(), unknown))
@@ -222,6 +223,6 @@ func TestFailedSecondPrepareKeepsEntryCommitted(t *testing.T) {
 
 	f.node.fail["setup a"] = errors.New("the PF is busy")
 	require.Error(t, claim.Prepare(t.Context(), plan))
-	require.False(t, f.row("a").Releasing)
+	require.False(t, f.row("a").State.Releasing())
 	require.Equal(t, map[string]bool{"a": true}, f.node.journaled)
 }

@@ -66,7 +66,7 @@ func (e *Executor) recordLease(i podinterface.Interface, former *types.Lease) {
 		log.Info("Device has a DHCP lease again", "address", lease.Address, "server", lease.Server)
 		e.deps.Links.Announce(i.Link(), i.Config())
 	}
-	err := e.deps.Journal.Save(row, !row.Releasing)
+	err := e.deps.Journal.Save(row, !row.State.Releasing())
 	if !lease.SameAddressing(former) {
 		err = errors.Join(err, e.updateMetadata([]kubetypes.UID{row.ClaimUID}, nil))
 	}
@@ -121,7 +121,7 @@ func mayRelease(i podinterface.Interface) bool { return i.Stored().Config.MAC ==
 // releaseWithoutPod releases the lease of an interface whose device has returned to the host. CRI-O deletes a pod's
 // network namespace before it reports the stop.
 func (e *Executor) releaseWithoutPod(ctx context.Context, i podinterface.Interface, m *move) error {
-	if m.err != nil || m.row.Releasing {
+	if m.err != nil || m.row.State.Releasing() {
 		return errors.New("the pod's network namespace is gone")
 	}
 	var unsent error

@@ -23,7 +23,7 @@ func (e *Executor) FollowPods() (stop func()) { return e.deps.Devices.Listen() }
 // canLose reports whether the row describes an interface that the agent has configured in the pod.
 func canLose(row *tables.DRAAllocation) bool {
 	a := row.Attachment
-	return a != nil && !a.Moved && a.IfIndex != 0 && !row.Releasing && !row.Progress.Incomplete &&
+	return row.InService() && a.IfIndex != 0 && !row.Progress.Incomplete &&
 		!row.Config.AllocateOnly && row.Config.BondMember == 0
 }
 

@@ -106,7 +106,8 @@ func (e *Executor) commit(moves []*move) (lost []*move) {
 				m.now.PodFault, m.now.Drifted = false, false
 			}
 			if m.now.Attachment != nil {
-				m.now.Held, m.now.LostFrom, m.now.Returned = true, "", false
+				m.now.LostFrom = ""
+				m.now.Advance(tables.EnterPod)
 			}
 			return m.now.With(func(*tables.DRAAllocation) {}) // rows in the table are immutable
 		}}

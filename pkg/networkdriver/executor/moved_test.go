@@ -45,7 +45,7 @@ func TestLinkInInnerNamespace(t *testing.T) {
 			require.Empty(t, f.node.takeCalls(), "the pod's link is touched")
 			row := f.row("vf")
 			require.True(t, f.InPlace("pod", "s1"))
-			require.Equal(t, "Moved", row.State())
+			require.Equal(t, "Moved", row.Summary())
 			require.Empty(t, row.Error)
 			require.Equal(t, pod.NetNS, row.Attachment.NetNS)
 			if !restarted {
@@ -54,7 +54,7 @@ func TestLinkInInnerNamespace(t *testing.T) {
 		}
 		f.node.put(vf.ID, pod.NetNS)
 		f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
-		require.Equal(t, "Attached", f.row("vf").State(), "the pod has moved it back")
+		require.Equal(t, "Attached", f.row("vf").Summary(), "the pod has moved it back")
 		f.node.put(vf.ID, "nested")
 		f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
 

@@ -58,8 +58,8 @@ func (c *Claim) releaseStale(ctx context.Context, stale []*tables.DRAAllocation)
 func (c *Claim) setUp(ctx context.Context, plan tables.Plan) error {
 	var rows []*tables.DRAAllocation
 	for _, row := range plan.Keep {
-		kept := row.With(func(r *tables.DRAAllocation) { r.Releasing = false })
-		if row.Releasing {
+		kept := row.With(func(r *tables.DRAAllocation) { r.Advance(tables.CancelRelease) })
+		if row.State.Releasing() {
 			if err := c.exec.deps.Journal.Save(kept, true); err != nil {
 				return problem.InStage("journal", err)
 			}
@@ -113,7 +113,7 @@ func (c *Claim) rollBack(ctx context.Context, claim tables.ClaimRef, done []*tab
 				}
 				return present.With(func(r *tables.DRAAllocation) {
 					setError(r, fmt.Errorf("roll back a failed prepare: %w", err))
-					r.Releasing = true
+					r.Advance(tables.BeginRelease)
 				})
 			}})
 			cause = fmt.Errorf("%w; releasing device %s failed too: %w", cause, row.DeviceName, err)
@@ -164,14 +164,15 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 		return nil, problem.InStage("setup", err)
 	}
 	row = row.With(func(r *tables.DRAAllocation) {
-		r.PreparedDevice, r.Returned = found, false
+		r.PreparedDevice = found
+		r.Advance(tables.ChangeLink)
 		// Admission used the last scan, which may still show the userspace driver of the device's previous claim.
 		r.Config.Userspace = r.Config.Userspace && (r.Config.Driver != "" || found.Link().IsZero())
 	})
 	// A device that is already prepared keeps a committed entry throughout: its pod may still get it if this attempt
 	// fails, and the next agent would release a device whose entry is not committed.
 	existing := e.existing(row)
-	committed := existing != nil && !existing.Releasing
+	committed := existing != nil && !existing.State.Releasing()
 	saved := false
 	var saveErr error
 	checkpoint := func(row *tables.DRAAllocation) error {
@@ -254,7 +255,7 @@ func (e *Executor) warnIfNothingToKeep(row *tables.DRAAllocation) {
 // before it updates m.now. In the opposite order, a failed write would not be retried, and a restarted agent could not
 // find the link.
 func (e *Executor) setUpAgain(ctx context.Context, m *move) error {
-	m.now.Returned = false
+	m.now.Advance(tables.ChangeLink)
 	dev, err := e.deps.Devices.PrepareDevice(ctx, m.now.PreparedDevice, m.now.Config)
 	if err != nil {
 		return err
@@ -285,7 +286,7 @@ func (c *Claim) Restore(row *tables.DRAAllocation) error {
 		if present == nil {
 			return row
 		}
-		if row.Releasing {
+		if row.State.Releasing() {
 			return present.With(beginRelease)
 		}
 		return present

@@ -68,7 +68,7 @@ func TestSetupWithDriverFails(t *testing.T) {
 			require.Empty(t, f.node.journaled, "the journal has no entry any more")
 			continue
 		}
-		require.True(t, f.row("a").Releasing)
+		require.True(t, f.row("a").State.Releasing())
 		require.Equal(t, map[string]bool{"a": false}, f.node.journaled)
 		delete(f.node.fail, "free a")
 		require.Zero(t, f.retryReleases(t.Context(), none))
@@ -90,7 +90,7 @@ func TestReleaseForgetsWhyAttachFailed(t *testing.T) {
 	row := f.row("a")
 	release()
 	require.NoError(t, <-done)
-	require.Equal(t, "Releasing", row.State(), row.Error)
+	require.Equal(t, "Releasing", row.Summary(), row.Error)
 }
 
 // The attach error is also cleared if a late restore finds that no claim holds the device.
@@ -99,14 +99,14 @@ func TestRestoreForgetsWhyAttachFailed(t *testing.T) {
 	f.prepare("pod", "a", 1)
 	failed := f.row("a").With(func(r *tables.DRAAllocation) { r.Error = "add address 192.0.2.1/24: file exists" })
 	f.insert(failed)
-	left := failed.With(func(r *tables.DRAAllocation) { r.Releasing, r.Error = true, "" })
+	left := failed.With(func(r *tables.DRAAllocation) { r.Advance(tables.BeginRelease); r.Error = "" })
 	claim := f.lock()
 	defer claim.Unlock()
 
 	require.NoError(t, claim.Restore(failed))
 	require.Equal(t, failed.Error, f.row("a").Error, "of a device that its pod keeps")
 	require.NoError(t, claim.Restore(left))
-	require.Equal(t, "Releasing", f.row("a").State(), f.row("a").Error)
+	require.Equal(t, "Releasing", f.row("a").Summary(), f.row("a").Error)
 
 	f.insert(left.With(func(r *tables.DRAAllocation) { r.Error = "free device a: busy" }))
 	require.NoError(t, claim.Restore(left))
@@ -126,7 +126,7 @@ func TestNoAttachWhileReleasing(t *testing.T) {
 	done := make(chan error)
 	go func() { done <- f.release(context.Background(), "pod") }()
 	require.Eventually(t, f.node.seen("free a"), waitFor, tick)
-	require.Equal(t, "Releasing", f.row("a").State())
+	require.Equal(t, "Releasing", f.row("a").Summary())
 	f.at(a, "", "")
 	require.False(t, f.InPlace("pod", "s1"))
 	synchronized := make(chan struct{})
@@ -168,8 +168,8 @@ func TestNoAttachAfterAFailedRelease(t *testing.T) {
 			_, there := f.node.where(b.ID)
 			require.False(t, there)
 			row := f.row("a")
-			require.True(t, row.Releasing)
-			require.Equal(t, "Failed", row.State())
+			require.True(t, row.State.Releasing())
+			require.Equal(t, "Failed", row.Summary())
 			require.Equal(t, step == "detach a", row.Attachment != nil, "the row says where the link is")
 			require.False(t, f.InPlace("pod", "s1"))
 			f.node.takeCalls()
@@ -215,7 +215,7 @@ func TestPrepareEndsARelease(t *testing.T) {
 	require.Error(t, f.release(t.Context(), "pod"))
 	claim := f.lock()
 	require.NoError(t, claim.Prepare(t.Context(), tables.Plan{Claim: ref, Keep: claim.Rows()}))
-	require.False(t, f.row("a").Releasing)
+	require.False(t, f.row("a").State.Releasing())
 	claim.Unlock()
 	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	require.True(t, f.InPlace("pod", "s1"))
@@ -292,7 +292,7 @@ func TestRebindFails(t *testing.T) {
 	require.ErrorContains(t, f.release(t.Context(), "pod"), "stuck")
 	require.NotContains(t, f.node.takeCalls(), "free a")
 	require.Equal(t, 7, f.row("a").IndexBeforeRebind)
-	require.True(t, f.row("a").Releasing)
+	require.True(t, f.row("a").State.Releasing())
 	clear(f.node.fail)
 	require.Zero(t, f.retryReleases(t.Context(), none))
 	require.Empty(t, f.rows())

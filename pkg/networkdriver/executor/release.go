@@ -55,7 +55,7 @@ func (c *Claim) free(ctx context.Context, row *tables.DRAAllocation) error {
 		if other.ClaimUID != row.ClaimUID {
 			c.exec.log.Warn("Device is not released, because another claim also holds it", "device", row.DeviceName,
 				"claim", row.Claim(), "pod", row.Pod(), "otherClaim", other.Claim(), "otherPod", other.Pod())
-			if err := c.exec.deps.Journal.Save(other, !other.Releasing); err != nil {
+			if err := c.exec.deps.Journal.Save(other, !other.State.Releasing()); err != nil {
 				return err
 			}
 			return c.Drop(ctx, row)
@@ -71,7 +71,7 @@ func (c *Claim) free(ctx context.Context, row *tables.DRAAllocation) error {
 	if err := c.clearInterface(ctx, row); err != nil {
 		return c.fail(row, problem.InStage("detach", fmt.Errorf("remove the addresses of device %s's bond: %w", row.DeviceName, err)))
 	}
-	if !row.Returned && !hasNoLinkYet(row) {
+	if !row.State.Returned() && !hasNoLinkYet(row) {
 		netns := ""
 		if row.Attachment != nil {
 			netns = row.Attachment.NetNS
@@ -119,8 +119,8 @@ func (c *Claim) fail(row *tables.DRAAllocation, failure error) error {
 // beginRelease marks a row as being released. Errors from the pod no longer apply, and the next claim must not see
 // them.
 func beginRelease(row *tables.DRAAllocation) {
-	if !row.Releasing {
-		row.Releasing = true
+	if !row.State.Releasing() {
+		row.Advance(tables.BeginRelease)
 		setError(row, nil)
 	}
 }
@@ -159,7 +159,9 @@ func (e *Executor) beginRebind(row *tables.DRAAllocation, why string) error {
 	}
 	e.log.Info("Rebinding the driver of a device to recreate its interface", "device", row.DeviceName, "claim", row.Claim(), "pod", row.Pod(), "reason", why)
 	_, err := e.edit(row, func(r *tables.DRAAllocation) {
-		r.PreparedDevice, r.IndexBeforeRebind, r.Releasing, r.Returned = row.PreparedDevice, row.IndexBeforeRebind, true, false
+		r.PreparedDevice, r.IndexBeforeRebind = row.PreparedDevice, row.IndexBeforeRebind
+		r.Advance(tables.BeginRelease)
+		r.Advance(tables.ChangeLink)
 	})
 	return err
 }
@@ -199,7 +201,7 @@ func (e *Executor) RetryRelease(ctx context.Context, uid kubetypes.UID, sandboxe
 	defer claim.Unlock()
 	var errs []error
 	for _, row := range claim.Rows() {
-		if !row.Releasing {
+		if !row.State.Releasing() {
 			continue
 		}
 		if err := claim.mayFree(ctx, row, sandboxesOf); err != nil {

@@ -200,8 +200,8 @@ func TestStopCancelsAttach(t *testing.T) {
 				require.Zero(t, time.Since(start))
 				f.at(a, "", "")
 				f.at(b, "", "")
-				require.Equal(t, "Prepared", f.row("a").State())
-				require.Equal(t, "Prepared", f.row("b").State())
+				require.Equal(t, "Prepared", f.row("a").Summary())
+				require.Equal(t, "Prepared", f.row("b").Summary())
 			})
 		})
 	}

@@ -73,7 +73,7 @@ func (e *Executor) omitUnchanged(ctx context.Context, pods map[kubetypes.UID][]t
 	changed := map[kubetypes.UID]bool{}
 	for i, found := range e.deps.Devices.Examine(ctx, rows) {
 		row, sandboxes := rows[i], pods[rows[i].PodUID]
-		if !found.InPod || found.Drift != nil || row.Error != "" || row.Releasing || row.Progress.Incomplete ||
+		if !found.InPod || found.Drift != nil || row.Error != "" || row.State.Releasing() || row.Progress.Incomplete ||
 			len(sandboxes) != 1 || sandboxes[0].NetNS == "" || !attachedTo(row, sandboxes[0].ID) {
 			changed[row.PodUID] = true
 		}

@@ -113,7 +113,7 @@ func (k *Keeper) uses(o *v2alpha1.CiliumNetworkDriverAddress) bool {
 // ownsAll reports whether the API server confirms each address of the node's devices.
 func (k *Keeper) ownsAll(ctx context.Context) bool {
 	return !slices.ContainsFunc(k.held(), func(row *tables.DRAAllocation) bool {
-		return row.Config.Joined != nil && !row.Releasing && k.CheckOwnership(ctx, row) != nil
+		return row.Config.Joined != nil && !row.State.Releasing() && k.CheckOwnership(ctx, row) != nil
 	})
 }
 
@@ -155,7 +155,7 @@ func (k *Keeper) reconcile(ctx context.Context) error {
 func addressesOf(rows []*tables.DRAAllocation) iter.Seq2[*tables.DRAAllocation, netip.Addr] {
 	return func(yield func(*tables.DRAAllocation, netip.Addr) bool) {
 		for _, row := range rows {
-			if row.Config.Joined == nil || row.Releasing {
+			if row.Config.Joined == nil || row.State.Releasing() {
 				continue
 			}
 			for _, a := range row.Config.Joined.Addresses {

@@ -47,7 +47,7 @@ func (k *Keeper) isRetained(user v2alpha1.AddressUser) bool {
 	retained := k.retained[d]
 	k.mu.Unlock()
 	return retained && !slices.ContainsFunc(k.held(), func(row *tables.DRAAllocation) bool {
-		return row.DeviceName == d.device && row.ClaimUID != "" && row.ClaimUID != d.claim && !row.Releasing
+		return row.DeviceName == d.device && row.ClaimUID != "" && row.ClaimUID != d.claim && !row.State.Releasing()
 	})
 }
 

@@ -200,7 +200,7 @@ func TestReleasingDeviceIsNotRestored(t *testing.T) {
 	n.log = slog.New(slog.NewTextHandler(log, nil))
 	taken, err := n.Allocate(t.Context(), rowFor("a", subnet(t, "192.0.2.7/32", "")), n.save)
 	require.NoError(t, err)
-	require.NoError(t, n.save(taken.With(func(r *tables.DRAAllocation) { r.Releasing = true })))
+	require.NoError(t, n.save(taken.With(func(r *tables.DRAAllocation) { r.Advance(tables.BeginRelease) })))
 	n.Release(t.Context(), taken)
 	require.NoError(t, n.reconcile(t.Context()))
 	require.Empty(t, objects.names())
@@ -218,7 +218,7 @@ func TestFailedAttemptDoesNotKeepAddress(t *testing.T) {
 	n := newNode(objects, "node1")
 	taken, err := n.Allocate(t.Context(), rowFor("a", subnet(t, "192.0.2.7/32", "")), n.save)
 	require.NoError(t, err)
-	uncommitted := rowFor("b", subnet(t, "192.0.2.7/32", "")).With(func(r *tables.DRAAllocation) { r.Releasing = true })
+	uncommitted := rowFor("b", subnet(t, "192.0.2.7/32", "")).With(func(r *tables.DRAAllocation) { r.Advance(tables.BeginRelease) })
 	_, err = n.Allocate(t.Context(), uncommitted, n.save)
 	require.ErrorIs(t, err, errFull)
 	require.NoError(t, n.reconcile(t.Context()))
@@ -259,11 +259,11 @@ func TestAddressesThatMayBeInUseAreKept(t *testing.T) {
 	taken, err = n.Allocate(t.Context(), rowFor("a", subnet(t, "192.0.2.7/32", "")), func(*tables.DRAAllocation) error { return nil })
 	require.NoError(t, err)
 	n.Retain(taken.ClaimUID, taken.DeviceName)
-	next := &tables.DRAAllocation{DeviceName: taken.DeviceName, ClaimUID: "b", Releasing: true}
+	next := &tables.DRAAllocation{DeviceName: taken.DeviceName, ClaimUID: "b", State: tables.StateReleasingPrepared}
 	require.NoError(t, n.save(next))
 	require.NoError(t, n.reconcile(t.Context()))
 	require.Len(t, objects.names(), 1, "the setup for the next claim has not finished")
-	require.NoError(t, n.save(next.With(func(r *tables.DRAAllocation) { r.Releasing = false })))
+	require.NoError(t, n.save(next.With(func(r *tables.DRAAllocation) { r.Advance(tables.CancelRelease) })))
 	require.NoError(t, n.reconcile(t.Context()))
 	require.Empty(t, objects.names())
 

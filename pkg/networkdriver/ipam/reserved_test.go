@@ -36,7 +36,7 @@ func podRow(pod, claim string, subnets ...types.Subnet) *tables.DRAAllocation {
 
 // release releases the row's addresses in the order that the agent uses.
 func (n *node) release(t *testing.T, row *tables.DRAAllocation) {
-	require.NoError(t, n.save(row.With(func(r *tables.DRAAllocation) { r.Releasing = true })))
+	require.NoError(t, n.save(row.With(func(r *tables.DRAAllocation) { r.Advance(tables.BeginRelease) })))
 	n.Release(t.Context(), row)
 	n.remove(row)
 }
@@ -370,7 +370,7 @@ func TestReuseAtRandom(t *testing.T) {
 					row := n.journal[key]
 					if set[key] != nil {
 						delete(set, key)
-						require.NoError(t, n.save(row.With(func(r *tables.DRAAllocation) { r.Releasing = true })))
+						require.NoError(t, n.save(row.With(func(r *tables.DRAAllocation) { r.Advance(tables.BeginRelease) })))
 						if random.IntN(3) > 0 {
 							n.Release(t.Context(), row)
 							n.remove(row)

@@ -314,7 +314,7 @@ func TestRunFollowsTheTable(t *testing.T) {
 	waitFor(pod4)
 	s.ip(s.node, "link del "+linkName)
 	waitFor(pod4)
-	insert(row.With(func(r *tables.DRAAllocation) { r.Releasing = true }))
+	insert(row.With(func(r *tables.DRAAllocation) { r.Advance(tables.BeginRelease) }))
 	cancel()
 	running.Wait()
 	require.NotContains(t, s.ip(s.node, "link"), linkName)

@@ -57,7 +57,7 @@ func (p *pod) report(err error) { p.problems = append(p.problems, err) }
 
 // wantsPath includes a device that a restarted agent has not found in its pod yet, so that its routes stay.
 func wantsPath(row *tables.DRAAllocation) bool {
-	return row.Config.Joined != nil && row.Config.Joined.ReachableFromNode && !row.Releasing &&
+	return row.Config.Joined != nil && row.Config.Joined.ReachableFromNode && !row.State.Releasing() &&
 		(row.Attachment != nil || len(row.FormerIPs) > 0)
 }
 

@@ -76,13 +76,13 @@ func ExportState(m *Metrics, awaitsConfig bool, conditions []metav1.Condition) {
 func (m *Metrics) CountDevices(rows []*tables.DRAAllocation, pools []v2alpha1.DevicePoolStatus) {
 	states, failed := map[string]int{}, 0.0
 	for _, row := range rows {
-		states[row.State()]++
+		states[row.Summary()]++
 		if failedByNode(row) {
 			failed++
 		}
 	}
 	m.failed.Set(failed)
-	for _, state := range tables.States {
+	for _, state := range tables.Summaries {
 		m.allocations.WithLabelValues(state).Set(float64(states[state]))
 	}
 	m.pools.Reset()

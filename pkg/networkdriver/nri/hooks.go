@@ -146,7 +146,7 @@ func (h *Hooks) RunPodSandbox(ctx context.Context, pod *api.PodSandbox) error {
 // attach waits for the attach of the pod's devices for at most maxWait. It reports a later failure in an
 // event, because the runtime can no longer report it.
 func (h *Hooks) attach(ctx context.Context, s types.Sandbox, maxWait time.Duration) (finished bool, err error) {
-	if h.running.Has(detachOf(s)) { // The attach follows the detach from the pod's former sandbox.
+	if h.running.Has(detachKey{s.PodUID}) { // The attach follows the detach from the pod's former sandbox.
 		maxWait = 0
 	}
 	ctx, stopWaiting := context.WithCancel(ctx)
@@ -304,7 +304,7 @@ func (h *Hooks) release(ctx context.Context, pod *api.PodSandbox) {
 // routes and rules decide how long that takes.
 func (h *Hooks) detach(ctx context.Context, s types.Sandbox) {
 	held, release := h.Devices.HoldNetNS(s)
-	end := h.running.Begin(detachOf(s))
+	end := h.running.BeginWithKey(detachKey{s.PodUID}, fmt.Sprintf("detach for pod %s (%s)", s.Pod(), s.PodUID))
 	go panics.Guard(func() {
 		defer end()
 		defer release()
@@ -318,9 +318,8 @@ func (h *Hooks) detach(ctx context.Context, s types.Sandbox) {
 	})()
 }
 
-func detachOf(s types.Sandbox) string {
-	return fmt.Sprintf("detach for pod %s (%s)", s.Pod(), s.PodUID)
-}
+// detachKey identifies a running detach from any sandbox of the pod.
+type detachKey struct{ pod kubetypes.UID }
 
 // Synchronize makes up for the events that the agent missed while it was down. Work that takes longer than the hook's
 // time continues in the background, and CreateContainer refuses the containers of those pods meanwhile.

@@ -163,7 +163,7 @@ func AsReported(row *tables.DRAAllocation, rows []*tables.DRAAllocation) *tables
 func (i Interface) Place() (in *types.Attachment) {
 	for _, m := range i.Members {
 		switch {
-		case m.Releasing:
+		case m.State.Releasing():
 			return nil
 		case m.Attachment == nil || m.Progress.Incomplete:
 		case in != nil && in.SandboxID != m.Attachment.SandboxID:

@@ -37,7 +37,7 @@ func (i Interface) Status() (_ State, nextStep string) {
 	config, inPlace := i.Config(), i.Place() != nil
 	failing := has(func(m member) bool { return m.Error != "" })
 	switch {
-	case has(func(m member) bool { return m.Releasing }):
+	case has(func(m member) bool { return m.State.Releasing() }):
 		return Releasing, "restore the devices"
 	case !inPlace && failing:
 		return Failed, "attach it again"

@@ -157,7 +157,7 @@ func (u Use) GroupVFs(assignment Assignment, pools []string,
 	for _, row := range u.Prepared {
 		// A VF that has disappeared still counts, because the scheduler still counts its share. One whose release fails
 		// does not, because its claim may be gone.
-		if row.Config.PFShare != nil && (!row.Releasing || row.Error == "") {
+		if row.Config.PFShare != nil && (!row.State.Releasing() || row.Error == "") {
 			gone := &tables.DRADevice{Name: row.DeviceName, Manager: row.Manager, Dev: row.PreparedDevice}
 			count(row.Pool, row.Published(), cmp.Or(scanned[row.DeviceName], gone)).held++
 		}
@@ -182,7 +182,7 @@ func (u Use) PFHealth(pool, name string, vfs ...string) *tables.DeviceHealth {
 		if row.Pool != pool || row.Published() != name {
 			continue
 		}
-		if vfs = append(slices.Clip(vfs), row.DeviceName); !row.Releasing {
+		if vfs = append(slices.Clip(vfs), row.DeviceName); !row.State.Releasing() {
 			users++
 			if u.hasWorkingPeer(row) {
 				bonded++

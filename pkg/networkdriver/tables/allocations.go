@@ -48,6 +48,8 @@ type DRAAllocation struct {
 	// PodClaim is the claim's name in the pod's spec, or the extended resource that the pod requests instead.
 	// Applications that open the device directly find it by this name. It is empty if unknown.
 	PodClaim string `json:",omitempty"`
+	// State is where the device is in its life. Change it with [DRAAllocation.Advance].
+	State State `json:"-"`
 	// Attachment describes the link while it is in the pod. It is nil otherwise.
 	Attachment *types.Attachment `json:",omitempty"`
 	// FormerIPs are the addresses in the claim's status when the agent restored the row, until it has found the link.
@@ -60,9 +62,6 @@ type DRAAllocation struct {
 	Policy PolicyState `json:",omitzero"`
 	// Spoofing is the state of the rules against forged sources while the device is in the pod. It is not persisted.
 	Spoofing SpoofingState `json:",omitzero"`
-	// Held is true if the device has been in its pod, or may have been before the agent restarted. The pod then keeps
-	// the device for as long as the claim is reserved for it.
-	Held bool `json:",omitempty"`
 	// Error is the error of the last attach or release, or empty.
 	Error string `json:",omitempty"`
 	// PodFault is true if the pod's own spec, claim or network namespace caused Error. Such an error is reported to the
@@ -74,35 +73,9 @@ type DRAAllocation struct {
 	// LostFrom is the running sandbox from which the link was found to have disappeared. It is empty once the link is
 	// in a sandbox again.
 	LostFrom string `json:",omitempty"`
-	// Returned is true if this run of the agent has returned the link to the host network namespace and restored its
-	// state, and has not changed the link since. The release then skips that work. The field is not persisted.
-	Returned bool `json:",omitempty"`
-	// Releasing is true once the release of the device has begun, and stays true if the release fails. The agent
-	// no longer moves such a device into a pod. The field is not persisted.
-	Releasing bool `json:",omitempty"`
 	// IndexBeforeRebind is the device's interface index before the driver rebind of its release, or 0 if no rebind is needed. A
 	// different index shows that the rebind has recreated the interface.
 	IndexBeforeRebind int `json:"Spent,omitempty"`
-}
-
-// States lists the results of [DRAAllocation.State].
-var States = []string{"Attached", "Failed", "Moved", "Prepared", "Releasing"}
-
-// State is the row's state in a word: Prepared, Attached, Moved (by the pod, into a network namespace of its own), Releasing
-// or Failed.
-func (a *DRAAllocation) State() string {
-	switch {
-	case a.Error != "":
-		return "Failed"
-	case a.Releasing:
-		return "Releasing"
-	case a.Attachment != nil && a.Attachment.Moved:
-		return "Moved"
-	case a.Attachment != nil:
-		return "Attached"
-	default:
-		return "Prepared"
-	}
 }
 
 // ClaimRef names one ResourceClaim object. The UID distinguishes it from other claims with the same name.
@@ -149,7 +122,7 @@ func (a *DRAAllocation) TableRow() []string {
 	}
 	return []string{
 		a.DeviceName, a.Manager.String(), a.Pool, a.Claim(), a.Pod(), ifName,
-		fmt.Sprint(a.Config.VLAN()), a.State(), a.Error,
+		fmt.Sprint(a.Config.VLAN()), a.Summary(), a.Error,
 	}
 }
 

@@ -23,7 +23,7 @@ func InUse(row *DRAAllocation) error {
 func StillHeld(holder *DRAAllocation, namespace string) error {
 	err := problem.DeviceHeld.Wrap(fmt.Errorf("device %s is still held by claim %s (uid %s) of pod %s (uid %s)",
 		holder.DeviceName, holder.Claim(), holder.ClaimUID, holder.Pod(), holder.PodUID))
-	if holder.Releasing && holder.Error != "" {
+	if holder.State.Releasing() && holder.Error != "" {
 		err = fmt.Errorf("%w, and cannot be released: %s", err, problem.Unmark(holder.Error))
 	}
 	if holder.ClaimNamespace == namespace {

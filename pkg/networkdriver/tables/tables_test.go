@@ -64,10 +64,10 @@ func TestAllocationTable(t *testing.T) {
 
 func TestAllocationState(t *testing.T) {
 	row := &DRAAllocation{ClaimNamespace: "ns", ClaimName: "c"}
-	require.Equal(t, "Prepared", row.State())
+	require.Equal(t, "Prepared", row.Summary())
 	attached := row.With(func(r *DRAAllocation) { r.Attachment = &types.Attachment{} })
-	require.Equal(t, "Attached", attached.State())
-	require.Equal(t, "Failed", attached.With(func(r *DRAAllocation) { r.Error = "x" }).State())
+	require.Equal(t, "Attached", attached.Summary())
+	require.Equal(t, "Failed", attached.With(func(r *DRAAllocation) { r.Error = "x" }).Summary())
 	require.Nil(t, row.Attachment, "rows are immutable")
 	require.Equal(t, "ns/c", row.Claim())
 }

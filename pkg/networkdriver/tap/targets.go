@@ -114,7 +114,7 @@ func (t target) isPresent(rows iter.Seq2[*tables.DRAAllocation, uint64]) bool {
 	for row := range rows {
 		a := row.Attachment
 		isCaptured := func(l link) bool { return l.device == row.DeviceName && l.index == a.DeviceIndex() }
-		if a != nil && a.SandboxID == t.sandbox && !a.Moved && !row.Releasing && slices.ContainsFunc(t.links, isCaptured) {
+		if row.InService() && a.SandboxID == t.sandbox && slices.ContainsFunc(t.links, isCaptured) {
 			_, err := os.Stat(t.netns)
 			return err == nil
 		}
