@@ -234,7 +234,7 @@ func (s *session) buildLifecycle(managers []device.Manager, addresses addressing
 			Prober: addresses.reporter,
 			Gate:   s.gate, EarlyGate: s.gate, Metadata: s.metadata,
 			HookGivesUp: func() bool { return a.Config.GateHookPath == "" || s.hookBlocks() },
-			Policies:    s.enforcer, AuditPolicy: s.enforcer.Audit, Restarts: s.guard.Restarts, VM: vms.Of,
+			Policies:    s.enforcer, Restarts: s.guard.Restarts, VM: vms.Of,
 			MayChangeMAC: mayChangeMAC,
 			Events:       a.events, Clock: executor.SystemClock{}, Tune: s.tune, FindPTPClock: s.clocks.Find,
 			RDMAFiles: s.rdmaFiles, Spoofing: s.spoofing, Limits: s.limits,

@@ -27,6 +27,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimstatus"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/metadata"
 	agentdevice "github.com/cilium/networkdriver/pkg/networkdriver/device"
@@ -34,6 +35,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -118,7 +120,7 @@ func (s *sim) startAgent() {
 		Config: networkdriver.Config{NodeName: nodeName, GateHookPath: "simulated"},
 		Node:   node.dependencies(), Claims: a.client, Networks: a.resolver, Pools: node, DHCP: dhcpClient{node},
 		Managers: []agentdevice.Manager{manager{kernel: s.kernel}, virtualManager{}},
-		Observer: a.writer, Status: a.writer,
+		Observer: a.writer, Status: a.writer, Events: fakenode.Node{}, Containers: fakenode.Complete(nri.Params{}),
 		Journal: restoredJournal{a.journal, node}, Addresses: a.keeper,
 		MayUse: func(sb types.Sandbox, name string) bool {
 			p := s.api.pods[sb.PodUID]

@@ -17,6 +17,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
@@ -430,7 +431,7 @@ func (m simMetadata) RemoveOthers(claims []tables.ClaimRef) { m.RemoveOtherMetad
 
 // dependencies returns the executor's dependencies, with the real claim status writer.
 func (w *simNode) dependencies() executor.Dependencies {
-	return executor.Dependencies{
+	return fakenode.Complete(executor.Dependencies{
 		Links: w, Devices: w, Journal: w, Addresses: w, Status: w.writer, Claims: w.writer, Gate: w,
 		Metadata: simMetadata{w}, Events: w, Clock: executor.SystemClock{},
 		AddressSteps: []executor.AddressStep{&dad.Preventer{
@@ -438,5 +439,5 @@ func (w *simNode) dependencies() executor.Dependencies {
 			Leased: dhcp.Step{Servers: dhcpClient{w}}, Events: w,
 		}},
 		Interfaces: w, EarlyGate: w, Restarts: w.restarts, Prober: w,
-	}
+	})
 }

@@ -56,10 +56,10 @@ type Params struct {
 	Networks Networks
 	Pools    Pools
 	Classes  Classes
+	Events   Events
 	// Permit returns an error if the pod must not get the device that is about to be prepared. It may be nil.
 	Permit func(context.Context, *tables.DRAAllocation) error
-	// Events, VirtualMachineOf and ChoicesOf may be nil.
-	Events           Events
+	// VirtualMachineOf and ChoicesOf may be nil.
 	VirtualMachineOf VirtualMachineOf
 	ChoicesOf        ChoicesOf
 	// Unhooked is true if the gate hook is disabled. A container gets a VFIO device file by IOMMU group number, and

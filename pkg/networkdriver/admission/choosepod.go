@@ -97,9 +97,7 @@ func (c *Checker) checkReservation(claim *resourceapi.ResourceClaim, rows []*tab
 	}
 	consumer := claim.Status.ReservedFor[i]
 	err := reservedForOther(consumer)
-	if c.Events != nil {
-		c.Events.WarnClaim(claiminfo.Ref(claim), consumer, ReasonReservedForGroup, err.Error())
-	}
+	c.Events.WarnClaim(claiminfo.Ref(claim), consumer, ReasonReservedForGroup, err.Error())
 	for _, pod := range podsOf(claim) {
 		if slices.ContainsFunc(rows, func(r *tables.DRAAllocation) bool { return r.PodUID == pod.UID }) {
 			return nil

@@ -111,10 +111,8 @@ const ReasonDeviceGone = "DeviceGone"
 func (c *Checker) reportGone(claim tables.ClaimRef, pod resourceapi.ResourceClaimConsumerReference, w *wanted) error {
 	err := problem.DeviceGone.Wrap(
 		fmt.Errorf("request %q: device %s is gone: the node has no usable device of this name", w.request, w.offered()))
-	if c.Events != nil {
-		c.Events.WarnClaim(claim, pod, ReasonDeviceGone,
-			problem.Sprintf("%v, and the pod waits for it to return", err).Fix("delete the pod to get another device"))
-	}
+	c.Events.WarnClaim(claim, pod, ReasonDeviceGone,
+		problem.Sprintf("%v, and the pod waits for it to return", err).Fix("delete the pod to get another device"))
 	return err
 }
 

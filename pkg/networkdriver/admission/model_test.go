@@ -267,6 +267,7 @@ func (m *model) reboot() {
 		Logger: slog.New(slog.DiscardHandler), DB: m.node.DB, Devices: m.node.Devices, Allocations: m.node.Allocations,
 		Reservations: &pools.Reservations{}, Node: m, DriverName: claimtest.Driver, NodeName: claimtest.NodeName,
 		Sandboxes: m.node.Host, Networks: m, Pools: m, Pool: m.pool, Wishes: func() *wishes.Merged { return m.merged },
+		Events: m.node.Host,
 	})
 	old := slices.Clone(m.pods)
 	for _, pod := range old {

@@ -389,9 +389,7 @@ func (c *Checker) checkMisdirected(claim *resourceapi.ResourceClaim, pod resourc
 		prepared = prepared && w.row != nil
 	}
 	for _, m := range misdirectedConfigs(claim, c.DriverName, asked) {
-		if c.Events != nil {
-			c.Events.WarnClaim(claiminfo.Ref(claim), pod, ReasonParametersIgnored, m.message)
-		}
+		c.Events.WarnClaim(claiminfo.Ref(claim), pod, ReasonParametersIgnored, m.message)
 		if m.needed && !prepared {
 			return permanentError{errors.New(m.message)}
 		}

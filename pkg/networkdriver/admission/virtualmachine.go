@@ -45,9 +45,7 @@ func (c *Checker) admitVirtualMachine(ctx context.Context, pod resourceapi.Resou
 			w.config.Network, vm.Name).Fix("use a network without slaac")}
 	}
 	warn := func(reason, message string) {
-		if c.Events != nil {
-			c.Events.WarnClaim(row.ClaimRef(), pod, reason, fmt.Sprintf("request %q: %s", w.request, message))
-		}
+		c.Events.WarnClaim(row.ClaimRef(), pod, reason, fmt.Sprintf("request %q: %s", w.request, message))
 	}
 	if devicekind.Of(w.manager).IsSubinterface {
 		warn(ReasonNotBridgeable, kubevirt.NotBridgeable(w.manager.String()))

@@ -7,7 +7,7 @@ package allocation
 func (m *Manager) PolicyChanged(namespace string) {
 	rows, _ := m.Executor.Rows()
 	for _, row := range rows {
-		if (namespace == "" || row.ClaimNamespace == namespace) && m.Executor.FollowsPolicy(row) {
+		if namespace == "" || row.ClaimNamespace == namespace {
 			for _, key := range keysOf(row, rows) {
 				m.enqueue(key, nil)
 			}

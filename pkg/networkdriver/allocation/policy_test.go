@@ -66,7 +66,6 @@ func policyTest(t *testing.T, test func(*testing.T, *policyFixture)) {
 func testWithoutCRD(t *testing.T, test func(*testing.T, *policyFixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f, node := &policyFixture{namespace: newClaim("a").Namespace}, claimtest.NewNode(t)
-		node.AuditPolicy = func(row *tables.DRAAllocation) tables.PolicyState { return f.enforcer.Audit(row) }
 		f.fixture, node.Host.IfIndex = fixtureOn(node), 7
 		f.AddDevice(&claimtest.Device{Name: "a", Kernel: "eth1"})
 		f.AddDevice(&claimtest.Device{Name: "b", Kernel: "eth2"})

@@ -13,7 +13,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -22,6 +22,7 @@ import (
 
 // Host is the machine that the fake devices change. It implements most of the executor's dependencies.
 type Host struct {
+	fakenode.Node
 	// IfIndex is the index that each link gets in its pod.
 	IfIndex          int
 	Mu               sync.Mutex               // guards the fields below
@@ -92,7 +93,6 @@ func (h *Host) Detach(ctx context.Context, _ string, dev types.Device) error {
 	}
 	return nil
 }
-func (h *Host) HostIndex(context.Context, types.Device) (int, error) { return 1, nil }
 
 func (h *Host) Attach(ctx context.Context, netns string, dev types.Device, _ int, config types.DeviceConfig, _ func(),
 ) (*types.Attachment, error) {
@@ -104,7 +104,6 @@ func (h *Host) Attach(ctx context.Context, netns string, dev types.Device, _ int
 func (h *Host) Locate(context.Context, string, types.Device) (podnet.Location, error) {
 	return podnet.Location{}, errors.New("not expected")
 }
-func (h *Host) HoldNetNS(netns string) (string, func()) { return netns, func() {} }
 
 func (h *Host) CheckNetNS(netns string) error {
 	if netns == "" {
@@ -175,12 +174,6 @@ func (h *Host) PrepareDevice(ctx context.Context, dev types.Device, config types
 func (h *Host) ReleaseDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
 	return dev.Free(ctx, config)
 }
-func (h *Host) Rebind(_ context.Context, row *tables.DRAAllocation, _ func(*tables.DRAAllocation, string) error) (*tables.DRAAllocation, error) {
-	return row, nil
-}
-func (h *Host) OpenGate(cdi.Gate) error              { return nil }
-func (h *Host) CloseGate(kubetypes.UID)              {}
-func (h *Host) WasOpened(kubetypes.UID, string) bool { return false }
 func (h *Host) Update([]*tables.DRAAllocation) error { return nil }
 func (h *Host) RestoreSpecs()                        {}
 func (h *Host) RemoveOtherMetadata(kept []tables.ClaimRef) {
@@ -191,10 +184,6 @@ func (h *Host) RemoveOtherMetadata(kept []tables.ClaimRef) {
 func (h *Host) RemoveMetadata(claim tables.ClaimRef) {
 	_ = h.Enter(context.Background(), "undescribe "+claim.Name)
 }
-func (h *Host) CloseOtherGates([]kubetypes.UID) {}
-func (h *Host) ReadMarkers(environment, _ []string) []cdi.Marker {
-	return cdi.MarkersIn(environment)
-}
 func (h *Host) Now() time.Time { return time.Now() }
 func (h *Host) WithTimeout(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	if h.Timeout > 0 {
@@ -202,9 +191,6 @@ func (h *Host) WithTimeout(ctx context.Context, limit time.Duration) (context.Co
 	}
 	return context.WithTimeout(ctx, limit)
 }
-
-func (h *Host) RemoveRules(string, types.Device, types.DeviceConfig) error { return nil }
-func (h *Host) Announce(*types.Attachment, types.DeviceConfig)             {}
 
 func (h *Host) Snapshot(_ context.Context, dev types.Device, _ types.DeviceConfig) (types.Device, error) {
 	return dev, nil
@@ -224,6 +210,12 @@ func (h *Host) ClearNeedsReprepare(claim kubetypes.UID) error {
 	defer h.Mu.Unlock()
 	h.NeedsReprepare = slices.DeleteFunc(h.NeedsReprepare, func(c tables.ClaimRef) bool { return c.UID == claim })
 	return nil
+}
+
+func (h *Host) ReleaseRetained(claim kubetypes.UID) {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	h.ReleasedRetained = append(h.ReleasedRetained, claim)
 }
 
 func (h *Host) ClaimsToReprepare() []tables.ClaimRef {
@@ -248,7 +240,3 @@ func (h *Host) Examine(ctx context.Context, rows []*tables.DRAAllocation) (findi
 	}
 	return findings
 }
-
-func (*Host) Listen() (stop func())                                          { return func() {} }
-func (*Host) RestoreLoss(types.Prepared) types.Loss                          { return types.Loss{} }
-func (*Host) LeaveVLAN(context.Context, string, *tables.DRAAllocation) error { return nil }

@@ -6,16 +6,15 @@
 package claimtest
 
 import (
-	"context"
 	"log/slog"
 	"testing"
 
 	"github.com/cilium/statedb"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
-	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
@@ -41,13 +40,10 @@ type Node struct {
 	Status       *Status
 	Networks     *Networks
 	Dependencies *Dependencies
-	// AuditPolicy takes effect in [Node.NewComponents].
-	AuditPolicy func(*tables.DRAAllocation) tables.PolicyState
 }
 
-// Dependencies implements the executor's dependencies. A test can replace the status writer and IPAM at any time.
+// Dependencies are those of the executor's dependencies that a test can replace at any time.
 type Dependencies struct {
-	*Host
 	executor.StatusWriter
 	executor.Addresses
 	executor.Policies
@@ -71,11 +67,20 @@ func NewNode(t testing.TB, names ...string) *Node {
 			ByName: map[string]*types.Network{}, Classes: map[string][]string{},
 		},
 	}
-	n.Dependencies = &Dependencies{n.Host, n.Status, noAddresses{n.Host}, nil}
+	n.Dependencies = new(fakenode.Complete(Dependencies{StatusWriter: n.Status, Addresses: n.Host}))
 	for _, name := range names {
 		n.AddDevice(&Device{Name: name})
 	}
 	return n
+}
+
+// ExecutorDependencies returns all dependencies of an executor that works on the node.
+func (n *Node) ExecutorDependencies() executor.Dependencies {
+	h, d := n.Host, n.Dependencies
+	return fakenode.Complete(executor.Dependencies{
+		Links: h, Devices: h, Journal: h, Claims: h, Metadata: metadata{h}, Events: h, Clock: h,
+		Addresses: d, Status: d, Policies: d,
+	})
 }
 
 // NewComponents returns a real executor and a real admission checker that work on the node.
@@ -83,11 +88,7 @@ func (n *Node) NewComponents(log *slog.Logger) (*executor.Executor, *admission.C
 	n.T.Helper()
 	metrics, err := executor.NewMetrics(prometheus.NewRegistry())
 	require.NoError(n.T, err)
-	d := n.Dependencies
-	exec := executor.New(log, n.DB, n.Allocations, executor.Dependencies{
-		Links: d, Devices: d, Journal: d, Addresses: d, Status: d, Claims: d, Gate: d, Metadata: metadata{d},
-		Events: d, Clock: d, Policies: d, AuditPolicy: n.AuditPolicy,
-	}, metrics)
+	exec := executor.New(log, n.DB, n.Allocations, n.ExecutorDependencies(), metrics)
 	return exec, admission.New(admission.Params{
 		Logger: log, DB: n.DB, Devices: n.Devices, Allocations: n.Allocations, Faults: n.Faults, Node: exec,
 		Reservations: &pools.Reservations{},
@@ -163,26 +164,8 @@ func NewJournal(t testing.TB, dir, driver string) *journal.Journal {
 	return j
 }
 
-// noAddresses is an IPAM for networks without subnets.
-type noAddresses struct{ host *Host }
-
-func (noAddresses) Allocate(_ context.Context, row *tables.DRAAllocation, _ func(*tables.DRAAllocation) error) (*tables.DRAAllocation, error) {
-	return row, nil
-}
-func (noAddresses) Release(context.Context, *tables.DRAAllocation) {}
-func (a noAddresses) ReleaseRetained(claim kubetypes.UID) {
-	a.host.Mu.Lock()
-	defer a.host.Mu.Unlock()
-	a.host.ReleasedRetained = append(a.host.ReleasedRetained, claim)
-}
-
 // metadata exists because the metadata's Remove has the same name as the journal's, which [Host] implements.
-type metadata struct{ *Dependencies }
+type metadata struct{ *Host }
 
 func (m metadata) Remove(claim tables.ClaimRef)          { m.RemoveMetadata(claim) }
 func (m metadata) RemoveOthers(claims []tables.ClaimRef) { m.RemoveOtherMetadata(claims) }
-
-// Covers implements [executor.Policies]. No policy applies unless a test has set them.
-func (d *Dependencies) Covers(row *tables.DRAAllocation) bool {
-	return d.Policies != nil && d.Policies.Covers(row)
-}

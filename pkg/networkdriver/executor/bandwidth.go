@@ -30,7 +30,7 @@ type Limiter interface {
 func (e *Executor) limitMoves(moves []*move) error {
 	e.filterEach(moves, func(i podinterface.Interface, _ []*tables.DRAAllocation, members []*move) {
 		// A link that returns to its pod may find the policer of a limit that was removed meanwhile.
-		if e.deps.Limits == nil || i.Link() == nil || i.Config().Joined == nil ||
+		if i.Link() == nil || i.Config().Joined == nil ||
 			i.Config().Bandwidth() == (types.Bandwidth{}) && !i.Link().Again {
 			return
 		}
@@ -48,7 +48,7 @@ func (e *Executor) LimitOutdated(rows []*tables.DRAAllocation) bool {
 }
 
 func (e *Executor) isLimitOutdated(i podinterface.Interface) bool {
-	return e.deps.Limits != nil && !slices.ContainsFunc(i.Members, releasing) && e.deps.Limits.Outdated(i.Stored())
+	return !slices.ContainsFunc(i.Members, releasing) && e.deps.Limits.Outdated(i.Stored())
 }
 
 // UpdateLimit gives a claim's interfaces the present bandwidth limits of their networks.

@@ -37,7 +37,7 @@ func newProbeFixture(t *testing.T, usesDHCP bool) *probeFixture {
 		f.insert(f.row("a").With(func(r *tables.DRAAllocation) { r.Config.Joined = networkWith("192.0.2.1/24") }))
 	}
 	f.deps.Links, f.deps.Clock = slowLinks{Links: f.node}, SystemClock{}
-	f.deps.EarlyGate, f.deps.Restarts = anyEarlyGate{}, func(kubetypes.UID) bool { return true }
+	f.deps.Restarts = func(kubetypes.UID) bool { return true }
 	f.deps.AddressSteps = append(f.deps.AddressSteps, stepFunc(
 		func(ctx context.Context, row *tables.DRAAllocation, save func(*types.Network) error) error {
 			f.probedIn = append(f.probedIn, row.Attachment.NetNS)

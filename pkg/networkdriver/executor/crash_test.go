@@ -20,7 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
@@ -92,11 +92,10 @@ func newVF(name string, original *int) vf {
 
 // agentRun implements the executor's dependencies for one run of the agent.
 type agentRun struct {
+	fakenode.Node
 	*crashNode
 	*journal.Journal
 }
-
-func (l agentRun) HostIndex(context.Context, types.Device) (int, error) { return 1, nil }
 
 func (l agentRun) Attach(_ context.Context, netns string, dev types.Device, _ int, config types.DeviceConfig, _ func()) (*types.Attachment, error) {
 	return &types.Attachment{IfName: config.PodIfName}, l.step(func() error { l.place[dev.IfName()] = netns; return nil })
@@ -121,24 +120,10 @@ func (l agentRun) Examine(ctx context.Context, rows []*tables.DRAAllocation) []p
 	return examineBy(ctx, l, rows)
 }
 
-func (agentRun) Listen() (stop func())                                          { return func() {} }
-func (agentRun) RestoreLoss(types.Prepared) types.Loss                          { return types.Loss{} }
-func (agentRun) LeaveVLAN(context.Context, string, *tables.DRAAllocation) error { return nil }
-
-func (l agentRun) OpenGate(cdi.Gate) error                 { return nil }
-func (l agentRun) CloseGate(kubetypes.UID)                 {}
-func (l agentRun) WasOpened(kubetypes.UID, string) bool    { return false }
-func (l agentRun) Update([]*tables.DRAAllocation) error    { return nil }
-func (l agentRun) RemoveMetadata(tables.ClaimRef)          {}
-func (l agentRun) RestoreSpecs()                           {}
-func (l agentRun) RemoveOtherMetadata([]tables.ClaimRef)   {}
-func (l agentRun) CloseOtherGates([]kubetypes.UID)         {}
-func (l agentRun) ReadMarkers(_, _ []string) []cdi.Marker  { return nil }
-func (l agentRun) Warn(types.Sandbox, string, string)      {}
-func (l agentRun) HoldNetNS(netns string) (string, func()) { return netns, func() {} }
-
-func (l agentRun) CheckNetNS(string) error                         { return nil }
-func (l agentRun) Validate(types.Device, types.DeviceConfig) error { return nil }
+func (l agentRun) Update([]*tables.DRAAllocation) error  { return nil }
+func (l agentRun) RemoveMetadata(tables.ClaimRef)        {}
+func (l agentRun) RestoreSpecs()                         {}
+func (l agentRun) RemoveOtherMetadata([]tables.ClaimRef) {}
 
 func (l agentRun) Snapshot(_ context.Context, dev types.Device, _ types.DeviceConfig) (types.Device, error) {
 	l.crashNode.mu.Lock()
@@ -153,10 +138,6 @@ func (l agentRun) Snapshot(_ context.Context, dev types.Device, _ types.DeviceCo
 func (l agentRun) PrepareDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
 	dev, _ = l.Snapshot(ctx, dev, config)
 	return dev, l.step(func() error { l.vlan[dev.IfName()] = config.VLAN(); return nil })
-}
-
-func (l agentRun) Rebind(_ context.Context, row *tables.DRAAllocation, _ func(*tables.DRAAllocation, string) error) (*tables.DRAAllocation, error) {
-	return row, nil
 }
 
 func (l agentRun) ReleaseDevice(_ context.Context, dev types.Device, _ types.DeviceConfig) error {
@@ -204,7 +185,7 @@ func (n *crashNode) start(t *testing.T, reserved ...kubetypes.UID) *Executor {
 	require.NoError(t, j.Open())
 	metrics, err := NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
-	exec := New(log, db, allocations, dependenciesOf(agentRun{n, j}), metrics)
+	exec := New(log, db, allocations, dependenciesOf(agentRun{crashNode: n, Journal: j}), metrics)
 	var rows []*tables.DRAAllocation
 	for _, e := range j.Entries() {
 		require.Empty(t, e.Quarantine)
@@ -310,11 +291,3 @@ func (n *crashNode) live(t *testing.T, exec *Executor, vlan int) (killed bool) {
 	}
 	return n.killed
 }
-
-func (l agentRun) ReleaseRetained(kubetypes.UID)                              {}
-func (l agentRun) RemoveRules(string, types.Device, types.DeviceConfig) error { return nil }
-func (l agentRun) Allocate(_ context.Context, row *tables.DRAAllocation, _ func(*tables.DRAAllocation) error) (*tables.DRAAllocation, error) {
-	return row, nil
-}
-func (l agentRun) Release(context.Context, *tables.DRAAllocation) {}
-func (l agentRun) Announce(*types.Attachment, types.DeviceConfig) {}

@@ -19,47 +19,40 @@ import (
 )
 
 // Dependencies are everything that the executor uses outside the allocation table. The executor never calls them with
-// a write transaction open.
+// a write transaction open. All are required, so that a forgotten one cannot silently turn a protection off.
 type Dependencies struct {
-	Links     Links
-	Devices   Devices
-	Journal   Journal
-	Addresses Addresses
-	Status    StatusWriter
-	Claims    ClaimReader
-	Gate      Gate
-	Metadata  Metadata
-	Events    types.Events
-	Clock     Clock
-	// AddressSteps run in this order for each device that they apply to. The list may be empty.
-	AddressSteps []AddressStep
-	// Interfaces, Leases and Prober are needed only for bonds and networks.
+	Links      Links
+	Devices    Devices
+	Journal    Journal
+	Addresses  Addresses
+	Status     StatusWriter
+	Claims     ClaimReader
+	Gate       Gate
+	Metadata   Metadata
+	Events     types.Events
+	Clock      Clock
 	Interfaces Interfaces
 	Leases     Leases
 	Prober     Prober
-	// EarlyGate is nil if containers cannot wait in the gate hook. Otherwise, Restarts reports whether kubelet is known
-	// to restart each of the pod's containers after a failure.
-	EarlyGate EarlyGate
-	Restarts  func(pod kubetypes.UID) bool
-	// HookGivesUp reports whether the gate hook is disabled, or waits only briefly on this runtime. It may be nil.
+	EarlyGate  EarlyGate
+	Policies   Policies
+	RDMAFiles  RDMAFiles
+	Spoofing   SpoofFilter
+	Limits     Limiter
+	// AddressSteps run in this order for each device that they apply to. The list may be empty.
+	AddressSteps []AddressStep
+	// Restarts reports whether kubelet is known to restart each of the pod's containers after a failure.
+	Restarts func(pod kubetypes.UID) bool
+	// HookGivesUp reports whether the gate hook is disabled, or waits only briefly on this runtime.
 	HookGivesUp func() bool
-	// Policies is needed only for networks that enforce policy.
-	Policies Policies
-	// AuditPolicy, unless it is nil, returns from memory the state of policy of a device that cannot have rules.
-	AuditPolicy func(*tables.DRAAllocation) tables.PolicyState
-	// VM returns the virtual machine that a pod runs, if that is known. It must not block, and may be nil.
+	// VM returns the virtual machine that a pod runs, if that is known. It must not block.
 	VM func(pod kubetypes.UID) kubevirt.VM
 	// MayChangeMAC reports whether the pod of a device that is about to be prepared may change the device's MAC address.
-	// If it is nil, every pod may.
 	MayChangeMAC func(context.Context, *tables.DRAAllocation) bool
-	// Tune applies a network's tuning ahead of the attach, and returns what the card has not kept. It may be nil.
+	// Tune applies a network's tuning ahead of the attach, and returns what the card has not kept.
 	Tune func(*tables.DRAAllocation) ([]tuning.Deviation, error)
-	// FindPTPClock is needed only for the parameter clock.
+	// FindPTPClock returns the clock of a device that has the parameter clock.
 	FindPTPClock func(*tables.DRAAllocation) (clockhold.Clock, error)
-	// RDMAFiles, Spoofing and Limits may be nil.
-	RDMAFiles RDMAFiles
-	Spoofing  SpoofFilter
-	Limits    Limiter
 	// RefusedHandlers are the runtime handlers whose pods get no devices.
 	RefusedHandlers Handlers
 }
@@ -71,11 +64,6 @@ type RDMAFiles interface {
 	// Check returns an error if a container has one of the device's files for another device.
 	Check(row *tables.DRAAllocation) error
 }
-
-type noRDMAFiles struct{}
-
-func (noRDMAFiles) Hold(*tables.DRAAllocation, string, types.Exposure) error { return nil }
-func (noRDMAFiles) Check(*tables.DRAAllocation) error                        { return nil }
 
 // Links finds network interfaces and moves them between namespaces. [Host] implements it.
 type Links interface {

@@ -39,10 +39,6 @@ func (w *fakeNode) Examine(ctx context.Context, rows []*tables.DRAAllocation) []
 	return examineBy(ctx, w, rows)
 }
 
-func (*fakeNode) Listen() (stop func())                                          { return func() {} }
-func (*fakeNode) RestoreLoss(types.Prepared) types.Loss                          { return types.Loss{} }
-func (*fakeNode) LeaveVLAN(context.Context, string, *tables.DRAAllocation) error { return nil }
-
 // examineBy finds only the drift that Check reports.
 func examineBy(ctx context.Context, d Devices, rows []*tables.DRAAllocation) (findings []podnet.Finding) {
 	if len(rows) == 0 {

@@ -63,14 +63,14 @@ type Executor struct {
 	restored func(statedb.WriteTxn)
 }
 
-// New returns the executor that owns the table. The table counts as initialized after [Executor.Restore].
+// New returns the executor that owns the table. The table counts as initialized after [Executor.Restore]. New
+// panics if a dependency is missing, which is a mistake in the program.
 func New(log *slog.Logger, db *statedb.DB, table statedb.RWTable[*tables.DRAAllocation], deps Dependencies,
 	metrics *Metrics) *Executor {
-	if deps.RDMAFiles == nil {
-		deps.RDMAFiles = noRDMAFiles{}
-	}
-	if deps.Spoofing == nil {
-		deps.Spoofing = noSpoofFilter{}
+	for field, value := range reflect.ValueOf(deps).Fields() {
+		if kind := value.Kind(); (kind == reflect.Interface || kind == reflect.Func) && value.IsNil() {
+			panic("executor.Dependencies." + field.Name + " is not set")
+		}
 	}
 	txn := db.WriteTxn(table)
 	defer txn.Commit()

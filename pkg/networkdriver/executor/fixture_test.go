@@ -21,6 +21,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
@@ -73,6 +74,7 @@ func (d fakeDevice) Free(context.Context, types.DeviceConfig) error {
 // fakeNode is a kernel with one link for each device. The path of the host network namespace is "". It also stores the
 // claims' status.
 type fakeNode struct {
+	fakenode.Node
 	// detachedFrom is the path that the last successful Detach got.
 	detachedFrom string
 
@@ -246,8 +248,6 @@ func (w *fakeNode) CheckNetNS(netns string) error {
 	return nil
 }
 
-func (w *fakeNode) Validate(types.Device, types.DeviceConfig) error { return nil }
-
 // PrepareDevice creates a link if the device has none, as for a virtual device.
 func (w *fakeNode) PrepareDevice(_ context.Context, dev types.Device, _ types.DeviceConfig) (types.Device, error) {
 	if err := w.enter("setup " + dev.IfName()); err != nil {
@@ -413,10 +413,6 @@ func newSandbox(pod kubetypes.UID, id string) types.Sandbox {
 // waited returns a channel that is closed after some ticks. Tests use it to check that something does not happen.
 func waited(ticks int) <-chan time.Time { return time.After(time.Duration(ticks) * tick) }
 
-func (w *fakeNode) RemoveRules(string, types.Device, types.DeviceConfig) error { return nil }
-func (w *fakeNode) Allocate(_ context.Context, row *tables.DRAAllocation, _ func(*tables.DRAAllocation) error) (*tables.DRAAllocation, error) {
-	return row, nil
-}
 func (w *fakeNode) Release(_ context.Context, row *tables.DRAAllocation) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -427,7 +423,6 @@ func (w *fakeNode) ReleaseRetained(claim kubetypes.UID) {
 	defer w.mu.Unlock()
 	w.returned = append(w.returned, "left of "+string(claim))
 }
-func (w *fakeNode) Announce(*types.Attachment, types.DeviceConfig) {}
 
 // testNode is a fake that implements all dependencies.
 type testNode interface {
@@ -453,10 +448,10 @@ func (m metadataOf) Remove(claim tables.ClaimRef)          { m.RemoveMetadata(cl
 func (m metadataOf) RemoveOthers(claims []tables.ClaimRef) { m.RemoveOtherMetadata(claims) }
 
 func dependenciesOf(n testNode) Dependencies {
-	return Dependencies{
+	return fakenode.Complete(Dependencies{
 		Links: n, Devices: n, Journal: n, Addresses: n, Status: n, Claims: n, Gate: n, Metadata: metadataOf{n},
 		Events: n, Clock: n,
-	}
+	})
 }
 
 // scanAndRepair scans for drift and repairs it at once, without the work queue. Errors are recorded on the devices.

@@ -43,7 +43,7 @@ func configWithMAC(row *tables.DRAAllocation) types.DeviceConfig {
 // address of a virtual machine's interface to the guest, and the interface another one.
 func (e *Executor) configForSnapshot(ctx context.Context, row *tables.DRAAllocation) types.DeviceConfig {
 	config := configWithMAC(row)
-	if e.deps.MayChangeMAC != nil && device.InfoOf(row.PreparedDevice).VF.PFName != "" {
+	if device.InfoOf(row.PreparedDevice).VF.PFName != "" {
 		config.KeepsMAC = !e.deps.MayChangeMAC(ctx, row) && e.guestOf(row) == types.NoGuest
 	}
 	return config

@@ -18,7 +18,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// Policies enforces network policy. The executor calls it only for interfaces that it covers.
+// Policies enforces network policy. Except for Audit, the executor calls it only for interfaces that it covers.
 type Policies interface {
 	// Covers reports whether policies can apply to the device.
 	Covers(row *tables.DRAAllocation) bool
@@ -33,15 +33,13 @@ type Policies interface {
 	Outdated(i podinterface.Interface) bool
 	// NeedsLink reports from memory whether the pod must not start before Enforce has seen the complete interface.
 	NeedsLink(row *tables.DRAAllocation) bool
-}
-
-func (e *Executor) isCovered(row *tables.DRAAllocation) bool {
-	return e.deps.Policies != nil && e.deps.Policies.Covers(row)
+	// Audit returns from memory the state of policy of a device in a pod, also if the device cannot have rules.
+	Audit(row *tables.DRAAllocation) tables.PolicyState
 }
 
 // fetchPolicy lets the attach of a device that has just been set up do without the API server.
 func (e *Executor) fetchPolicy(ctx context.Context, row *tables.DRAAllocation) error {
-	if !e.isCovered(row) {
+	if !e.deps.Policies.Covers(row) {
 		return nil
 	}
 	return problem.InStage("policy", e.deps.Policies.Fetch(ctx, podinterface.Interface{Members: []*tables.DRAAllocation{row}}))
@@ -49,7 +47,7 @@ func (e *Executor) fetchPolicy(ctx context.Context, row *tables.DRAAllocation) e
 
 // enforcePolicy installs the interface's rules, and returns the interface with their state.
 func (e *Executor) enforcePolicy(netns string, i podinterface.Interface) (podinterface.Interface, error) {
-	if !e.isCovered(i.Stored()) {
+	if !e.deps.Policies.Covers(i.Stored()) {
 		return i, nil
 	}
 	state, err := e.deps.Policies.Enforce(netns, i)
@@ -64,7 +62,7 @@ func (e *Executor) enforcePolicy(netns string, i podinterface.Interface) (podint
 
 // protect installs the rules of the moves' interfaces before any link enters the sandbox.
 func (e *Executor) protect(moves []*move, s types.Sandbox) error {
-	for _, i := range e.interfacesOf(filter(moves, func(m *move) bool { return e.isCovered(m.now) })) {
+	for _, i := range e.interfacesOf(filter(moves, func(m *move) bool { return e.deps.Policies.Covers(m.now) })) {
 		// The link enters under its configured name, whatever a former sandbox has called it.
 		entering := i.With(func(r *tables.DRAAllocation) { r.Attachment = nil })
 		protected, err := e.enforcePolicy(s.NetNS, entering)
@@ -93,7 +91,7 @@ func recordPolicy(moves []*move, i, protected podinterface.Interface, err error)
 // protectLinks extends the rules to a virtual machine's guest and to packet sockets, which needs the link in the pod.
 func (e *Executor) protectLinks(moves []*move, s types.Sandbox) error {
 	for _, i := range e.interfacesOf(filter(moves, func(m *move) bool {
-		return e.isCovered(m.now) && e.deps.Policies.NeedsLink(m.now)
+		return e.deps.Policies.Covers(m.now) && e.deps.Policies.NeedsLink(m.now)
 	})) {
 		protected, err := e.enforcePolicy(s.NetNS, i)
 		recordPolicy(moves, i, protected, err)
@@ -101,17 +99,12 @@ func (e *Executor) protectLinks(moves []*move, s types.Sandbox) error {
 	return firstError(moves)
 }
 
-// FollowsPolicy reports whether a change of its namespace's policies can matter to the device.
-func (e *Executor) FollowsPolicy(row *tables.DRAAllocation) bool {
-	return e.isCovered(row) || e.deps.AuditPolicy != nil
-}
-
 // audit returns the state of policy that a device should report.
 func (e *Executor) audit(row *tables.DRAAllocation) tables.PolicyState {
-	if e.deps.AuditPolicy == nil || row.Attachment == nil {
+	if row.Attachment == nil {
 		return row.Policy
 	}
-	return e.deps.AuditPolicy(row)
+	return e.deps.Policies.Audit(row)
 }
 
 // AuditOutdated reports whether [Executor.AuditPolicy] has work to do.
@@ -135,7 +128,7 @@ func (e *Executor) AuditPolicy(ctx context.Context, uid kubetypes.UID) error {
 
 // PolicyOutdated reports whether [Executor.UpdatePolicy] has work to do.
 func (e *Executor) PolicyOutdated(i podinterface.Interface) bool {
-	return i.Link() != nil && e.isCovered(i.Stored()) && e.deps.Policies.Outdated(i)
+	return i.Link() != nil && e.deps.Policies.Covers(i.Stored()) && e.deps.Policies.Outdated(i)
 }
 
 // UpdatePolicy brings the rules of an interface in a pod up to date. After a failure the former rules stay, which may

@@ -221,7 +221,7 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 	if err := e.deps.Journal.Save(row, true); err != nil {
 		return row, problem.InStage("journal", err)
 	}
-	if row.Config.IsTuned() && e.deps.Tune != nil { // only now does the journal have the settings of a recreated VF
+	if row.Config.IsTuned() { // only now does the journal have the settings of a recreated VF
 		return row, problem.InStage("setup", e.tune(row))
 	}
 	return row, nil

@@ -22,9 +22,6 @@ func (e *Executor) addClock(gate *cdi.Gate, row *tables.DRAAllocation) error {
 	if row.Config.Clock == "" {
 		return nil
 	}
-	if e.deps.FindPTPClock == nil {
-		return clockError{fmt.Errorf("%s: clock: this program does not support the parameter", row.Describe())}
-	}
 	clock, err := e.deps.FindPTPClock(row)
 	e.gateClocks.Store(row.DeviceName, clock)
 	if err != nil {
@@ -39,7 +36,7 @@ func (e *Executor) addClock(gate *cdi.Gate, row *tables.DRAAllocation) error {
 
 // clockChanged reports whether the gate is outdated. Some drivers recreate their clock while the interface stays.
 func (e *Executor) clockChanged(row *tables.DRAAllocation) bool {
-	if row.Config.Clock == "" || row.Attachment == nil || e.deps.FindPTPClock == nil {
+	if row.Config.Clock == "" || row.Attachment == nil {
 		return false
 	}
 	before, _ := e.gateClocks.Load(row.DeviceName)

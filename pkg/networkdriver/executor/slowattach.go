@@ -82,7 +82,7 @@ func (e *Executor) watchForDelay(claims []kubetypes.UID, moves []*move, s types.
 // Kubelet counts a hook that gives up as a failed container, so containers wait only for a first attempt. The
 // network can take longer than a brief wait. Behind a closed gate, kubelet retries without counting a failure.
 func (e *Executor) earlyGates(claims []kubetypes.UID, s types.Sandbox) (gates []cdi.Gate) {
-	if e.deps.EarlyGate == nil || !e.deps.Restarts(s.PodUID) {
+	if !e.deps.Restarts(s.PodUID) {
 		return nil
 	}
 	tried := func(r *tables.DRAAllocation) bool { return r.Attachment != nil || r.Error != "" || r.LostFrom == s.ID }
@@ -90,7 +90,7 @@ func (e *Executor) earlyGates(claims []kubetypes.UID, s types.Sandbox) (gates []
 	needsAddress := func(r *tables.DRAAllocation) bool {
 		return r.Config.RDMAEnv && r.Inventoried() != r.DeviceName && e.waitsForNetwork(r)
 	}
-	if e.hookGivesUp() && slices.ContainsFunc(e.RowsOfPod(s.PodUID), e.waitsForNetwork) {
+	if e.deps.HookGivesUp() && slices.ContainsFunc(e.RowsOfPod(s.PodUID), e.waitsForNetwork) {
 		return nil
 	}
 	for _, claim := range claims {
@@ -104,12 +104,10 @@ func (e *Executor) earlyGates(claims []kubetypes.UID, s types.Sandbox) (gates []
 	return gates
 }
 
-func (e *Executor) hookGivesUp() bool { return e.deps.HookGivesUp != nil && e.deps.HookGivesUp() }
-
 // canWaitForNetwork predicts whether [Executor.earlyGates] will let the pod's containers wait for an address step. The
 // files and variables for RDMA may be known only after the attach.
 func (e *Executor) canWaitForNetwork(pod kubetypes.UID) bool {
-	return e.deps.EarlyGate != nil && e.deps.Restarts(pod) && !e.hookGivesUp() &&
+	return e.deps.Restarts(pod) && !e.deps.HookGivesUp() &&
 		!slices.ContainsFunc(e.RowsOfPod(pod), func(r *tables.DRAAllocation) bool { return r.Config.RDMA || r.Error != "" })
 }
 

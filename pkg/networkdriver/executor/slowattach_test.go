@@ -11,18 +11,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 	kubetypes "k8s.io/apimachinery/pkg/types"
-	"tags.cncf.io/container-device-interface/specs-go"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // anyEarlyGate opens every gate early.
-type anyEarlyGate struct{}
-
-func (anyEarlyGate) OpenEarly(cdi.Gate) error              { return nil }
-func (anyEarlyGate) WaitingHook(kubetypes.UID) *specs.Hook { return &specs.Hook{} }
 
 // Kubelet counts a hook that gives up as a failed container, but not a container that it could not create.
 func TestNoContainerWaitsBrieflyForNetwork(t *testing.T) {
@@ -31,7 +25,7 @@ func TestNoContainerWaitsBrieflyForNetwork(t *testing.T) {
 			answer, done, pod := make(chan error), make(chan error), newSandbox("pod", "s1")
 			f, _, _ := newStepFixture(t,
 				func(context.Context, *tables.DRAAllocation, func(*types.Network) error) error { return <-answer })
-			f.deps.EarlyGate, f.deps.Restarts = anyEarlyGate{}, func(kubetypes.UID) bool { return true }
+			f.deps.Restarts = func(kubetypes.UID) bool { return true }
 			f.deps.HookGivesUp = func() bool { return givesUp }
 			go func() {
 				done <- f.AttachFor(t.Context(), pod, Caller{Exists: func() bool { return true }, StopWaiting: func() {}})

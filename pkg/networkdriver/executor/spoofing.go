@@ -28,20 +28,6 @@ type SpoofFilter interface {
 	Outdated(i podinterface.Interface, pod []*tables.DRAAllocation) bool
 }
 
-type noSpoofFilter struct{}
-
-func (noSpoofFilter) Prepare([]*tables.DRAAllocation) {}
-
-func (noSpoofFilter) Resume(podinterface.Interface, []*tables.DRAAllocation) tables.SpoofingState {
-	return tables.SpoofingState{}
-}
-
-func (noSpoofFilter) Outdated(podinterface.Interface, []*tables.DRAAllocation) bool { return false }
-
-func (noSpoofFilter) Apply(podinterface.Interface, []*tables.DRAAllocation, bool) (tables.SpoofingState, error) {
-	return tables.SpoofingState{}, nil
-}
-
 // filterSources returns the interface with the state of its updated rules. Call it before the pod gets an address.
 func (e *Executor) filterSources(i podinterface.Interface) (podinterface.Interface, error) {
 	state, err := e.deps.Spoofing.Apply(i, e.RowsOfPod(i.Stored().PodUID), false)

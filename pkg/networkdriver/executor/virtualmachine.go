@@ -6,7 +6,6 @@ package executor
 import (
 	"cmp"
 
-	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -16,15 +15,8 @@ import (
 // ReasonRouteNotOffered is the reason for a virtual machine's pod whose guest does not get a default route.
 const ReasonRouteNotOffered = "RouteNotOffered"
 
-func (e *Executor) vmOf(row *tables.DRAAllocation) kubevirt.VM {
-	if e.deps.VM == nil {
-		return kubevirt.VM{}
-	}
-	return e.deps.VM(row.PodUID)
-}
-
 func (e *Executor) guestOf(row *tables.DRAAllocation) types.Guest {
-	switch vm := e.vmOf(row); {
+	switch vm := e.deps.VM(row.PodUID); {
 	case vm.LacksPodNetwork:
 		return types.GuestWithoutPodNetwork
 	case vm.Exists() || row.Config.VirtualMachine() != nil:
@@ -40,7 +32,7 @@ func (e *Executor) guestOf(row *tables.DRAAllocation) types.Guest {
 // announces the guest when it has arrived.
 func (e *Executor) forGuest(m *move) *move {
 	vm := m.row.Config.VirtualMachine()
-	m.now.Config.Silent = vm != nil && vm.Target || e.vmOf(m.row).Target
+	m.now.Config.Silent = vm != nil && vm.Target || e.deps.VM(m.row.PodUID).Target
 	m.now.Config.Guest = e.guestOf(m.row)
 	return m
 }
@@ -51,7 +43,7 @@ func (e *Executor) warnIfNotInherited(row *tables.DRAAllocation) {
 	if vm == nil || !vm.Target {
 		return
 	}
-	switch guest := e.vmOf(row).MACs[vm.Interface]; {
+	switch guest := e.deps.VM(row.PodUID).MACs[vm.Interface]; {
 	case !vm.Inherited && len(row.Config.Joined.Addresses) > 0:
 		e.deps.Events.Warn(podOf(row), types.ReasonAddressNotKept,
 			problem.Sprintf("network %s: virtual machine %s had no "+

@@ -29,6 +29,8 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/metadata"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
@@ -92,15 +94,6 @@ func (l *lending) writeMetadata(b *testing.B, device string) {
 	require.NoError(b, os.WriteFile(path, data, 0o644))
 }
 
-// emptyJournal is the journal of a node with nothing pending.
-type emptyJournal struct{ executor.Journal }
-
-func (emptyJournal) ClaimsToReprepare() []tables.ClaimRef { return nil }
-
-type silent struct{}
-
-func (silent) Warn(types.Sandbox, string, string) {}
-
 // lending is a node with the hooks and several pods, each with one prepared device and an empty network namespace.
 type lending struct {
 	host     *nic.Place
@@ -152,10 +145,9 @@ func lend(b *testing.B, configs ...types.DeviceConfig) *lending {
 		Mover: podnet.New(log, podnet.Config{HostNetNS: hostPath}), Announcer: podnet.NewAnnouncer(log), HostNetNS: hostNetNS,
 		Checkers: map[types.DeviceManagerType]executor.DriftChecker{types.DeviceManagerTypeSRIOV: checker{hostPath, parent}},
 	})
-	deps := executor.Dependencies{
-		Links: kernel, Devices: kernel, Journal: emptyJournal{}, Events: silent{}, Clock: executor.SystemClock{},
-		Gate: cdi.NewFiles(cdi.Params{Logger: log, Dir: b.TempDir(), Driver: "networkdriver.cilium.io"}),
-	}
+	deps := claimtest.NewNode(b).ExecutorDependencies()
+	deps.Links, deps.Devices = kernel, kernel
+	deps.Gate = cdi.NewFiles(cdi.Params{Logger: log, Dir: b.TempDir(), Driver: "networkdriver.cilium.io"})
 	l.plugin = b.TempDir()
 	devices, err := tables.NewDeviceTable(db)
 	require.NoError(b, err)
@@ -167,7 +159,7 @@ func lend(b *testing.B, configs ...types.DeviceConfig) *lending {
 	require.NoError(b, err)
 	l.executor = executor.New(log, db, table, deps, metrics)
 	require.NoError(b, l.executor.Restore(rows))
-	l.hooks = New(Params{Logger: log, Devices: l.executor, Events: noEvents{}})
+	l.hooks = New(fakenode.Complete(Params{Logger: log, Devices: l.executor}))
 	return l
 }
 

@@ -241,7 +241,7 @@ func (s *session) Synchronize(ctx context.Context, pods []*api.PodSandbox, conta
 	if err != nil {
 		return nil, err
 	}
-	if s.runtime.Load() == crio && s.PreparedPods != nil {
+	if s.runtime.Load() == crio {
 		s.findUnlisted(s.PreparedPods())
 		select {
 		case s.listed <- struct{}{}:

@@ -27,7 +27,7 @@ func addDefaults(adjustment *api.ContainerAdjustment, ctr *api.Container, variab
 // resourceVariables returns the device plugin's variables for a container of a pod that is written for Multus.
 func (h *Hooks) resourceVariables(pod *api.PodSandbox, ctr *api.Container) map[string]string {
 	devices := multus.ResourceDevicesIn(pod.GetAnnotations())
-	if devices == nil || h.PCIAddresses == nil {
+	if devices == nil {
 		return nil
 	}
 	return devices.Variables(ctr.GetName(), h.PCIAddresses(kubetypes.UID(pod.GetUid())))

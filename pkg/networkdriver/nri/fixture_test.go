@@ -19,6 +19,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -166,10 +167,6 @@ func (p *fakePods) HoldContainer(s types.Sandbox, _ []string) ([]*specs.Hook, er
 	return nil, nil
 }
 
-type noEvents struct{}
-
-func (noEvents) Warn(types.Sandbox, string, string) {}
-
 func (p *fakePods) SynchronizeFor(ctx context.Context, sandboxes []types.Sandbox, _ func()) {
 	p.Synchronize(ctx, sandboxes)
 }
@@ -211,7 +208,7 @@ func newFixture(tb testing.TB) *fixture {
 	metrics, err := NewMetrics(prometheus.NewRegistry())
 	require.NoError(tb, err)
 	pods := newFakePods()
-	hooks := New(Params{Logger: slog.New(slog.DiscardHandler), Devices: pods, Events: pods})
+	hooks := New(fakenode.Complete(Params{Logger: slog.New(slog.DiscardHandler), Devices: pods, Events: pods}))
 	tb.Cleanup(hooks.Wait)
 	return &fixture{pods, hooks, metrics}
 }

@@ -66,13 +66,11 @@ type Devices interface {
 	SynchronizeFor(ctx context.Context, sandboxes []types.Sandbox, stopWaiting func())
 }
 
-// Params are the dependencies of [Hooks].
+// Params are the dependencies of [Hooks]. All are required.
 type Params struct {
 	Logger  *slog.Logger
 	Devices Devices
 	Events  types.Events
-
-	// The fields below may be nil.
 
 	// AdmitBySpec returns an error if a container must not start according to its pod's spec in the API server. It also
 	// returns the CDI devices that the container is to get, because CRI-O and NRI before 0.10 do not report them.
@@ -212,14 +210,11 @@ func (h *Hooks) CreateContainer(ctx context.Context, pod *api.PodSandbox, ctr *a
 		err = fmt.Errorf("container %s cannot start until its pod has its devices: %w", ctr.GetName(), err)
 		return nil, nil, problem.Report(problem.ContainerRefused.Wrap(err))
 	}
-	if h.Created != nil && len(devices) > 0 {
+	if len(devices) > 0 {
 		h.Created(s, ctr, devices)
 	}
 	locksMemory, variables := h.Devices.LocksMemory(ctr.GetEnv()), h.resourceVariables(pod, ctr)
-	var merged map[string]string
-	if h.MergedVariables != nil {
-		merged = h.MergedVariables(devices)
-	}
+	merged := h.MergedVariables(devices)
 	if !locksMemory && len(hooks)+len(variables)+len(merged) == 0 {
 		return nil, nil, nil
 	}
@@ -238,9 +233,7 @@ func (h *Hooks) CreateContainer(ctx context.Context, pod *api.PodSandbox, ctr *a
 		if !slices.ContainsFunc(ctr.GetRlimits(), isUnlimitedMemlock) { // NRI refuses a second plugin's equal value.
 			adjustment.AddRlimit(memlock, unix.RLIM_INFINITY, unix.RLIM_INFINITY)
 		}
-		if h.Environment != nil {
-			addDefaults(adjustment, ctr, h.Environment(s.PodUID, devices))
-		}
+		addDefaults(adjustment, ctr, h.Environment(s.PodUID, devices))
 	}
 	return adjustment, nil, nil
 }
@@ -268,7 +261,7 @@ func (h *Hooks) hold(ctx context.Context, s types.Sandbox, ctr *api.Container) (
 
 // admit checks a container against its pod's spec and against its CDI devices, which it returns.
 func (h *Hooks) admit(pod *api.PodSandbox, s types.Sandbox, ctr *api.Container) (devices []string, err error) {
-	if h.AdmitBySpec != nil && pod.GetAnnotations()[sourceAnnotation] == "api" {
+	if pod.GetAnnotations()[sourceAnnotation] == "api" {
 		s.Ran = h.sandboxes.ran(s.ID)
 		devices, err = h.AdmitBySpec(s, ctr.GetName(), ctr.GetEnv())
 	}

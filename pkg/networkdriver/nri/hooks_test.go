@@ -19,6 +19,8 @@ import (
 	"go.uber.org/goleak"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -265,10 +267,6 @@ func TestSlowSynchronizeContinuesInBackground(t *testing.T) {
 	})
 }
 
-type noMetadata struct{ executor.Metadata }
-
-func (noMetadata) RestoreSpecs() {}
-
 // This measures the cost for every pod on the node: a sandbox start, one container and the removal. The table holds 256
 // claims of other pods.
 func BenchmarkHookWithoutClaim(b *testing.B) {
@@ -278,8 +276,9 @@ func BenchmarkHookWithoutClaim(b *testing.B) {
 	metrics, err := executor.NewMetrics(prometheus.NewRegistry())
 	require.NoError(b, err)
 	log := slog.New(slog.DiscardHandler)
-	gate := cdi.NewFiles(cdi.Params{Logger: log, Dir: b.TempDir(), Driver: "driver"})
-	exec := executor.New(log, db, table, executor.Dependencies{Gate: gate, Metadata: noMetadata{}}, metrics)
+	deps := claimtest.NewNode(b).ExecutorDependencies()
+	deps.Gate = cdi.NewFiles(cdi.Params{Logger: log, Dir: b.TempDir(), Driver: "driver"})
+	exec := executor.New(log, db, table, deps, metrics)
 	var rows []*tables.DRAAllocation
 	for i := range 256 {
 		rows = append(rows, &tables.DRAAllocation{
@@ -287,7 +286,7 @@ func BenchmarkHookWithoutClaim(b *testing.B) {
 		})
 	}
 	require.NoError(b, exec.Restore(rows))
-	hooks := New(Params{Logger: log, Devices: exec, Events: noEvents{}})
+	hooks := New(fakenode.Complete(Params{Logger: log, Devices: exec}))
 	pod := &api.PodSandbox{Id: "s", Uid: "2c4a1f3e-9f39-4d9c-9d6e-1f2a3b4c5d6e"}
 	ctx, container := b.Context(), &api.Container{Id: "c", Env: []string{"PATH=/bin"}}
 	b.ReportAllocs()
