@@ -4,21 +4,19 @@
 package installer
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/kubernetes/scheme"
-	"k8s.io/client-go/tools/remotecommand"
+
+	"github.com/cilium/networkdriver/pkg/k8s/pods/podexec"
 )
 
 const (
@@ -113,20 +111,8 @@ func (c *cluster) checkNode(ctx context.Context, pod *corev1.Pod) (report nodeRe
 }
 
 func (c *cluster) execInAgent(ctx context.Context, pod *corev1.Pod, command []string) ([]byte, error) {
-	url := c.client.CoreV1().RESTClient().Get().Namespace(pod.Namespace).Resource("pods").Name(pod.Name).
-		SubResource("exec").VersionedParams(&corev1.PodExecOptions{
-		Container: agentContainer, Command: command, Stdout: true, Stderr: true,
-	}, scheme.ParameterCodec).URL()
-	executor, err := remotecommand.NewWebSocketExecutor(c.config, http.MethodGet, url.String())
-	if err != nil {
-		return nil, err
+	agent := podexec.Container{
+		Config: c.config, Kube: c.client, Namespace: pod.Namespace, Pod: pod.Name, Name: agentContainer,
 	}
-	var stdout, stderr bytes.Buffer
-	switch err := executor.StreamWithContext(ctx, remotecommand.StreamOptions{Stdout: &stdout, Stderr: &stderr}); {
-	case ctx.Err() != nil: // the buffers may still be in use
-		return nil, ctx.Err()
-	case err != nil:
-		return stdout.Bytes(), fmt.Errorf("%w %s", err, bytes.TrimSpace(stderr.Bytes()))
-	}
-	return stdout.Bytes(), nil
+	return agent.Output(ctx, command)
 }

@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 
 	"github.com/go-logr/logr"
@@ -20,12 +19,12 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
-	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/remotecommand"
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/client/hostapi"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/podexec"
 	"github.com/cilium/networkdriver/pkg/problem"
 	"github.com/cilium/networkdriver/pkg/traffic"
 )
@@ -95,12 +94,8 @@ func (c Cluster) Tap(ctx context.Context, node string, request traffic.Request, 
 	if err != nil {
 		return err
 	}
-	url := c.Kube.CoreV1().RESTClient().Get().Namespace(a.namespace).Resource("pods").Name(a.name).SubResource("exec").
-		VersionedParams(&corev1.PodExecOptions{
-			Container: container, Command: []string{a.program, "networkdriver", "tap", string(argument)},
-			Stdin: true, Stdout: true, Stderr: true,
-		}, scheme.ParameterCodec).URL()
-	executor, err := remotecommand.NewWebSocketExecutor(c.Config, http.MethodGet, url.String())
+	target := podexec.Container{Config: c.Config, Kube: c.Kube, Namespace: a.namespace, Pod: a.name, Name: container}
+	executor, err := target.Executor([]string{a.program, "networkdriver", "tap", string(argument)}, true)
 	if err != nil {
 		return err
 	}

@@ -4,17 +4,12 @@
 package connectivity
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
-	"k8s.io/client-go/kubernetes/scheme"
-	"k8s.io/client-go/tools/remotecommand"
-
+	"github.com/cilium/networkdriver/pkg/k8s/pods/podexec"
 	"github.com/cilium/networkdriver/pkg/ndev/connectivity/probe"
 )
 
@@ -27,25 +22,15 @@ func (s *pods) probe(ctx context.Context, from *port, request probe.Request) (re
 	if err != nil {
 		return response, err
 	}
-	url := s.kube.CoreV1().RESTClient().Get().Namespace(s.Namespace).Resource("pods").Name(from.pod).SubResource("exec").
-		VersionedParams(&corev1.PodExecOptions{
-			Container: probeName, Command: s.image.command(string(argument)), Stdout: true, Stderr: true,
-		}, scheme.ParameterCodec).URL()
-	executor, err := remotecommand.NewWebSocketExecutor(s.config, http.MethodGet, url.String())
+	ctx, cancel := context.WithTimeout(ctx, execTimeout)
+	defer cancel()
+	target := podexec.Container{Config: s.config, Kube: s.kube, Namespace: s.Namespace, Pod: from.pod, Name: probeName}
+	stdout, err := target.Output(ctx, s.image.command(string(argument)))
 	if err != nil {
 		return response, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, execTimeout)
-	defer cancel()
-	var stdout, stderr bytes.Buffer
-	switch err := executor.StreamWithContext(ctx, remotecommand.StreamOptions{Stdout: &stdout, Stderr: &stderr}); {
-	case ctx.Err() != nil: // the buffers may still be in use
-		return response, ctx.Err()
-	case err != nil:
-		return response, fmt.Errorf("%w %s", err, bytes.TrimSpace(stderr.Bytes()))
-	}
-	if err := json.Unmarshal(stdout.Bytes(), &response); err != nil || len(response.Results) != len(request.Targets) {
-		return response, fmt.Errorf("unexpected output %.100q; use the image of the plugin's release", &stdout)
+	if err := json.Unmarshal(stdout, &response); err != nil || len(response.Results) != len(request.Targets) {
+		return response, fmt.Errorf("unexpected output %.100q; use the image of the plugin's release", stdout)
 	}
 	return response, nil
 }
