@@ -33,11 +33,6 @@ func (b *Backoff) Reset() { b.current = b.initial }
 
 // Wait sleeps for the next delay. It returns the context's error if the context is done first.
 func (b *Backoff) Wait(ctx context.Context) error {
-	timer := time.NewTimer(b.Next())
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+	Sleep(ctx, b.Next())
 	return ctx.Err()
 }

@@ -4,10 +4,8 @@
 package health
 
 import (
-	"context"
 	"encoding/json"
 	"log/slog"
-	"net"
 	"net/http"
 
 	"github.com/cilium/hive/cell"
@@ -64,8 +62,6 @@ func serve(c ServerConfig, checks *Checks, lc cell.Lifecycle, log *slog.Logger) 
 	checks.AddRoutes(mux)
 	httpserver.Server{
 		Name: "health", Flag: "operator-api-serve-addr", Handler: mux,
-		Listen: func(ctx context.Context) (net.Listener, error) {
-			return (&net.ListenConfig{}).Listen(ctx, "tcp", c.OperatorAPIServeAddr)
-		},
+		Listen: httpserver.TCP(c.OperatorAPIServeAddr),
 	}.Append(lc, log)
 }

@@ -29,6 +29,13 @@ type Server struct {
 	Listen func(context.Context) (net.Listener, error)
 }
 
+// TCP returns a [Server.Listen] function for a TCP address.
+func TCP(address string) func(context.Context) (net.Listener, error) {
+	return func(ctx context.Context) (net.Listener, error) {
+		return (&net.ListenConfig{}).Listen(ctx, "tcp", address)
+	}
+}
+
 const (
 	// maxConnections limits open connections. A cluster's Prometheus servers and probes need far fewer.
 	maxConnections = 64

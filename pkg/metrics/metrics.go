@@ -5,9 +5,7 @@
 package metrics
 
 import (
-	"context"
 	"log/slog"
-	"net"
 	"net/http"
 
 	"github.com/cilium/hive/cell"
@@ -57,8 +55,6 @@ func serve(c Config, registry *prometheus.Registry, lc cell.Lifecycle, log *slog
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{Registry: registry, DisableCompression: true}))
 	httpserver.Server{
 		Name: "metrics", Flag: "prometheus-serve-addr", Handler: mux,
-		Listen: func(ctx context.Context) (net.Listener, error) {
-			return (&net.ListenConfig{}).Listen(ctx, "tcp", c.PrometheusServeAddr)
-		},
+		Listen: httpserver.TCP(c.PrometheusServeAddr),
 	}.Append(lc, log)
 }

@@ -5,14 +5,13 @@ package subinterface
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/json"
-	"net"
 
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/macseed"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -86,20 +85,12 @@ func (p *parent) newShare(name, owner string) device.Device {
 		l.placement.Parent = p.kernelName
 	}
 	if l.hasOwnMAC() {
-		l.mac = macOf(owner)
+		l.mac = macseed.Address(owner)
 	}
 	return l
 }
 
 func (l *link) hasOwnMAC() bool { return devicekind.Of(l.manager).HasOwnMAC }
-
-// macOf derives a MAC address from the owner. The address is locally administered, so it cannot collide with that of a
-// card.
-func macOf(owner string) string {
-	sum := sha256.Sum256([]byte(owner))
-	sum[0] = sum[0]&^1 | 2
-	return net.HardwareAddr(sum[:6]).String()
-}
 
 // Remember implements [device.Device].
 func (p *parent) Remember(context.Context, types.DeviceConfig) (types.Device, error) { return p, nil }

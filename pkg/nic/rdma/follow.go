@@ -17,7 +17,6 @@ import (
 
 // Socket manages RDMA devices in one network namespace, as [rtlink.RDMA] does.
 type Socket interface {
-	Exclusive() (bool, error)
 	Find(name string) (*netlink.RdmaLink, error)
 	Move(device *netlink.RdmaLink, to *netnamespace.Namespace) error
 	MakeSoft(name, ifName string) error

@@ -43,8 +43,6 @@ type fakeSocket struct {
 	in *netnamespace.Namespace
 }
 
-func (s fakeSocket) Exclusive() (bool, error) { return s.exclusive, nil }
-
 func (s fakeSocket) Find(name string) (*netlink.RdmaLink, error) {
 	if at := s.devices[name]; at == nil || s.exclusive && at != s.in {
 		return nil, nil

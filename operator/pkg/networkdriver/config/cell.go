@@ -20,7 +20,6 @@ import (
 	"time"
 
 	"github.com/cilium/hive/cell"
-	"github.com/cilium/hive/job"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/pflag"
 	"k8s.io/apimachinery/pkg/labels"
@@ -151,7 +150,6 @@ type Params struct {
 
 	Config     Config
 	Logger     *slog.Logger
-	Jobs       job.Group
 	RESTConfig *rest.Config
 	Metrics    prometheus.Registerer
 	Health     *health.Checks

@@ -107,8 +107,6 @@ var (
 
 	// NodeConfigByNode queries the desired node configs by the node's name.
 	NodeConfigByNode = nodeConfigIndex.Query
-	// ClusterConfigByName queries the cluster configs by name.
-	ClusterConfigByName = clusterConfigIndex.Query
 )
 
 // tables are the operator's two tables.

@@ -13,7 +13,6 @@
 package devicemap
 
 import (
-	"context"
 	"fmt"
 	"log/slog"
 	"net"
@@ -98,9 +97,7 @@ func register(p Params) error {
 	p.Lifecycle.Append(cell.Hook{OnStop: func(cell.HookContext) error { m.Close(); return nil }})
 	httpserver.Server{
 		Name: "the map of devices", Flag: "network-driver-map-port", Handler: m, Local: true,
-		Listen: func(ctx context.Context) (net.Listener, error) {
-			return (&net.ListenConfig{}).Listen(ctx, "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(p.Config.NetworkDriverMapPort)))
-		},
+		Listen: httpserver.TCP(net.JoinHostPort("127.0.0.1", strconv.Itoa(p.Config.NetworkDriverMapPort))),
 	}.Append(p.Lifecycle, p.Logger)
 	return nil
 }

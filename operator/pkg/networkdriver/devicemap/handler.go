@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/cilium/networkdriver/pkg/clusterdevices/diagnosis"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
@@ -137,9 +138,7 @@ func (m *Map) events(w http.ResponseWriter, r *http.Request) {
 		}
 		select {
 		case <-changed:
-			select {
-			case <-time.After(batchDelay):
-			case <-r.Context().Done():
+			if !concurrency.Sleep(r.Context(), batchDelay) {
 				return
 			}
 		case <-beat.C:
