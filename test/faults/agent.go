@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/crashpoint"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/test/deploy"
@@ -132,9 +133,7 @@ func (b *bench) reached(ctx context.Context, p crashpoint.Point) error {
 			b.faultAt = time.Now()
 			return nil
 		}
-		select {
-		case <-time.After(poll):
-		case <-ctx.Done():
+		if !concurrency.Sleep(ctx, poll) {
 			return fmt.Errorf("the agent did not reach crash point %s", p)
 		}
 	}

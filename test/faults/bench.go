@@ -21,6 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/test/deploy"
 	"github.com/cilium/networkdriver/test/lab"
 	"github.com/cilium/networkdriver/test/nodestate"
@@ -327,9 +328,7 @@ func (b *bench) eventually(ctx context.Context, what string, check func(context.
 			missing = now
 		}
 		// Slow checks run less often, because they take CPU time from the work that they wait for.
-		select {
-		case <-time.After(min(max(poll, 2*time.Since(asked)), longestPoll)):
-		case <-ctx.Done():
+		if !concurrency.Sleep(ctx, min(max(poll, 2*time.Since(asked)), longestPoll)) {
 			return fmt.Errorf("%s, after %v: %s", what, time.Since(start).Round(time.Second), missing)
 		}
 	}

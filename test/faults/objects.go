@@ -100,9 +100,8 @@ func (b *bench) dropFinalizers(ctx context.Context, claim string) error {
 // reallocated makes the scheduler deallocate a named claim and allocate a different device to it, under the same UID,
 // while kubelet is stopped and cannot call the driver. Another pod gets the claim's previous device in the meantime.
 func reallocated(ctx context.Context, b *bench, _ int) error {
-	b.pods++
-	claim := fmt.Sprintf("again-%d", b.pods)
-	if err := b.Apply(ctx, []byte(fmt.Sprintf(sharedClaim, claim, b.ns, driverName))); err != nil {
+	claim, err := b.createClaim(ctx, "again")
+	if err != nil {
 		return err
 	}
 	allocatedDevice := func(ctx context.Context) string {
@@ -124,7 +123,7 @@ func reallocated(ctx context.Context, b *bench, _ int) error {
 		return err
 	}
 	b.fault()
-	err := b.delete(ctx, 0, first)
+	err = b.delete(ctx, 0, first)
 	if err == nil {
 		err = b.eventually(ctx, "claim", func(ctx context.Context) string { return allocatedDevice(ctx) })
 	}
@@ -172,9 +171,8 @@ func reallocated(ctx context.Context, b *bench, _ int) error {
 // reallocatedElsewhere makes the scheduler deallocate a named claim and allocate it on the peer node, under the same
 // UID, while kubelet is stopped. The first node's late cleanup must not change the second node's claim status.
 func reallocatedElsewhere(ctx context.Context, b *bench, number int) error {
-	b.pods++
-	claim := fmt.Sprintf("moves-%d", b.pods)
-	if err := b.Apply(ctx, []byte(fmt.Sprintf(sharedClaim, claim, b.ns, driverName))); err != nil {
+	claim, err := b.createClaim(ctx, "moves")
+	if err != nil {
 		return err
 	}
 	first, second := claim+"-a", claim+"-b"
@@ -189,7 +187,7 @@ func reallocatedElsewhere(ctx context.Context, b *bench, number int) error {
 		return err
 	}
 	b.fault()
-	err := b.delete(ctx, 0, first)
+	err = b.delete(ctx, 0, first)
 	if err == nil {
 		k.node = b.peer.node
 		err = b.create(ctx, second, k)
@@ -327,4 +325,11 @@ func twoAgents(ctx context.Context, b *bench, _ int) error {
 		return err
 	}
 	return b.delete(ctx, 1, append(append(names, more...), again...)...)
+}
+
+// createClaim creates a claim that pods can name, and returns its name.
+func (b *bench) createClaim(ctx context.Context, prefix string) (string, error) {
+	b.pods++
+	name := fmt.Sprintf("%s-%d", prefix, b.pods)
+	return name, b.Apply(ctx, fmt.Appendf(nil, sharedClaim, name, b.ns, driverName))
 }

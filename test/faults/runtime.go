@@ -78,9 +78,8 @@ func withoutNRI(ctx context.Context, b *bench, _ int) error {
 func secondPodWaits(times int, do func(*bench, context.Context) error) func(context.Context, *bench,
 	int) error {
 	return func(ctx context.Context, b *bench, _ int) error {
-		b.pods++
-		claim := fmt.Sprintf("shared-%d", b.pods)
-		if err := b.Apply(ctx, []byte(fmt.Sprintf(sharedClaim, claim, b.ns, driverName))); err != nil {
+		claim, err := b.createClaim(ctx, "shared")
+		if err != nil {
 			return err
 		}
 		first, second := claim+"-a", claim+"-b"

@@ -17,6 +17,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/test/lab/internal/pki"
 	"github.com/cilium/networkdriver/test/lab/internal/proc"
 )
@@ -212,7 +213,7 @@ func (cp *ControlPlane) waitReady(ctx context.Context) error {
 				return fmt.Errorf("%s ended; the end of %s:\n%s", name, p.Log, p.Tail(10))
 			}
 		}
-		if wait(ctx, 50*time.Millisecond) != nil {
+		if !concurrency.Sleep(ctx, 50*time.Millisecond) {
 			return fmt.Errorf("API server is not ready: %w; logs are in %s", err, cp.logDir())
 		}
 	}

@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/test/lab/internal/netns"
 )
 
@@ -78,7 +79,8 @@ func (l *Lab) advanceEtcd(ctx context.Context, to int64) (revision int64, err er
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	for revision < max(to, 1) {
-		if revision, err = l.callEtcd(ctx, "put", `{"key": "bGFi"}`); err != nil && wait(ctx, 100*time.Millisecond) != nil {
+		revision, err = l.callEtcd(ctx, "put", `{"key": "bGFi"}`)
+		if err != nil && !concurrency.Sleep(ctx, 100*time.Millisecond) {
 			return 0, err
 		}
 	}

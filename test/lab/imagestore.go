@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/test/lab/internal/proc"
 )
 
@@ -49,7 +50,7 @@ func (l *Lab) startImageStore(ctx context.Context, registry *Registry) (*imageSt
 		return nil, err
 	}
 	for _, err := os.Stat(s.socket()); err != nil; _, err = os.Stat(s.socket()) {
-		if !s.process.Alive() || wait(ctx, 100*time.Millisecond) != nil {
+		if !s.process.Alive() || !concurrency.Sleep(ctx, 100*time.Millisecond) {
 			defer s.stop()
 			return nil, fmt.Errorf("containerd did not start on this machine: %s", s.process.Tail(10))
 		}

@@ -22,6 +22,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/test/lab/internal/proc"
 )
 
@@ -221,7 +222,7 @@ func (l *Lab) waitControllers(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		if wait(ctx, 100*time.Millisecond) != nil {
+		if !concurrency.Sleep(ctx, 100*time.Millisecond) {
 			return fmt.Errorf("the controller manager has not made the default service account: %w", err)
 		}
 	}
@@ -508,7 +509,7 @@ func (n *Node) waitReady(ctx context.Context) error {
 			n.lab.progress.step("%s: Ready", n.Name())
 			return nil
 		}
-		if wait(ctx, 200*time.Millisecond) != nil {
+		if !concurrency.Sleep(ctx, 200*time.Millisecond) {
 			return fmt.Errorf("node %s is not ready: %s", n.Name(), why)
 		}
 	}

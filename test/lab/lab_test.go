@@ -21,6 +21,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/test/lab/internal/netns"
 )
 
@@ -135,7 +136,7 @@ func waitForOutput(ctx context.Context, n *Node, script string) error {
 		if err == nil {
 			return nil
 		}
-		if wait(ctx, 200*time.Millisecond) != nil {
+		if !concurrency.Sleep(ctx, 200*time.Millisecond) {
 			return errors.Join(err, ctx.Err())
 		}
 	}

@@ -257,7 +257,7 @@ func (n *Node) waitBooted(ctx context.Context, otherThan string, silence time.Du
 		case err != nil && time.Since(heard) > silence:
 			return fmt.Errorf("node %s has said nothing for %v: %w; console: %s", n.Name(), silence, err, tail(n.ConsoleLog()))
 		}
-		if wait(ctx, 100*time.Millisecond) != nil {
+		if !concurrency.Sleep(ctx, 100*time.Millisecond) {
 			return fmt.Errorf("node %s did not boot: %w; console: %s", n.Name(), errors.Join(err, ctx.Err()), tail(n.ConsoleLog()))
 		}
 	}

@@ -4,23 +4,10 @@
 package lab
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"time"
 )
-
-// wait returns after the time, or early with the context's error.
-func wait(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-t.C:
-		return nil
-	}
-}
 
 // progress writes one line with the elapsed time for each step.
 type progress struct {

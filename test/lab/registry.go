@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/test/lab/internal/pki"
 	"github.com/cilium/networkdriver/test/lab/internal/proc"
 )
@@ -92,8 +93,8 @@ func (r *Registry) waitListening(ctx context.Context) error {
 		if conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", r.Host); err == nil {
 			return conn.Close()
 		}
-		if err := wait(ctx, 100*time.Millisecond); err != nil {
-			return err
+		if !concurrency.Sleep(ctx, 100*time.Millisecond) {
+			return ctx.Err()
 		}
 	}
 	return fmt.Errorf("the registry has exited: %s", r.process.Tail(10))
