@@ -23,7 +23,6 @@ import (
 
 	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/api/v2alpha1/internal/speccases"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 	"github.com/cilium/networkdriver/test/lab"
 )
@@ -55,7 +54,7 @@ func TestAPI(t *testing.T) {
 	clusterConfigs := client.Resource(v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.ClusterConfigResource))
 
 	t.Run("specs", func(t *testing.T) {
-		for _, test := range speccases.All {
+		for _, test := range nodeConfigCases {
 			t.Run(test.Name, func(t *testing.T) {
 				object := decode(t, v2alpha1.NodeConfigKind, test.Node(), test.YAML, "spec")
 				requireDryRunResult(t, nodeConfigs, object, "spec", test.Field)
@@ -68,7 +67,7 @@ func TestAPI(t *testing.T) {
 		}
 	})
 	t.Run("selectors", func(t *testing.T) {
-		for _, test := range speccases.Selectors {
+		for _, test := range selectorCases {
 			t.Run(test.Name, func(t *testing.T) {
 				requireDryRunResult(t, clusterConfigs, withSelector(t, test), "spec.nodeSelector", test.Field)
 			})
@@ -76,7 +75,7 @@ func TestAPI(t *testing.T) {
 	})
 	t.Run("networks", func(t *testing.T) {
 		networks := client.Resource(v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.NetworkResource))
-		for _, test := range speccases.Networks {
+		for _, test := range networkCases {
 			t.Run(test.Name, func(t *testing.T) {
 				field := test.Field
 				if test.GoOnly {
@@ -88,13 +87,13 @@ func TestAPI(t *testing.T) {
 	})
 	t.Run("addresses", func(t *testing.T) {
 		addresses := client.Resource(v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.AddressResource))
-		for _, test := range speccases.Addresses {
+		for _, test := range addressCases {
 			t.Run(test.Name, func(t *testing.T) {
 				requireDryRunResult(t, addresses, decode(t, v2alpha1.AddressKind, test.Node(), test.Address(), "spec"), "", test.Field)
 			})
 		}
 		made, err := addresses.Create(t.Context(), &unstructured.Unstructured{
-			Object: decode(t, v2alpha1.AddressKind, speccases.Addresses[0].NodeName, speccases.Addresses[0].Address(), "spec"),
+			Object: decode(t, v2alpha1.AddressKind, addressCases[0].NodeName, addressCases[0].Address(), "spec"),
 		}, metav1.CreateOptions{})
 		require.NoError(t, err)
 		require.NoError(t, unstructured.SetNestedField(made.Object, "worker-2", "spec", "node"))
@@ -120,7 +119,7 @@ func TestAPI(t *testing.T) {
 // refuses every other change.
 func testAPIReservedAddresses(t *testing.T, addresses dynamic.ResourceInterface) {
 	create := func(name, spec string) *unstructured.Unstructured {
-		test := speccases.Case{YAML: spec}
+		test := specCase{YAML: spec}
 		made, err := addresses.Create(t.Context(), &unstructured.Unstructured{
 			Object: decode(t, v2alpha1.AddressKind, name, test.Address(), "spec"),
 		}, metav1.CreateOptions{})

@@ -31,7 +31,6 @@ import (
 	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/api/crdvalidation"
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/api/v2alpha1/internal/speccases"
 )
 
 // server validates objects of one kind with the API server's own code.
@@ -79,7 +78,7 @@ func TestValidate(t *testing.T) {
 	nodeConfigs := newServer(t, v2alpha1.NodeConfigKind)
 	clusterConfigs := newServer(t, v2alpha1.ClusterConfigKind)
 
-	for _, test := range speccases.All {
+	for _, test := range nodeConfigCases {
 		t.Run(test.Name, func(t *testing.T) {
 			t.Run("node config", func(t *testing.T) {
 				object := decode(t, v2alpha1.NodeConfigKind, test.Node(), test.YAML, "spec")
@@ -113,7 +112,7 @@ func TestValidate(t *testing.T) {
 // TestValidateNetwork checks that the schema and package crdvalidation agree on networks.
 func TestValidateNetwork(t *testing.T) {
 	server := newServer(t, v2alpha1.NetworkKind)
-	for _, test := range speccases.Networks {
+	for _, test := range networkCases {
 		t.Run(test.Name, func(t *testing.T) {
 			object := decode(t, v2alpha1.NetworkKind, test.Node(), test.YAML, "spec")
 			if test.GoOnly {
@@ -137,7 +136,7 @@ func TestValidateNetwork(t *testing.T) {
 // TestAddresses checks that the schema accepts an address only under the name that AddressName returns.
 func TestAddresses(t *testing.T) {
 	server := newServer(t, v2alpha1.AddressKind)
-	for _, test := range speccases.Addresses {
+	for _, test := range addressCases {
 		t.Run(test.Name, func(t *testing.T) {
 			object := decode(t, v2alpha1.AddressKind, test.Node(), test.Address(), "spec")
 			requireRefused(t, server.admit(t, object), "", test.Field)
@@ -242,7 +241,7 @@ func requireRulesCompile(t *testing.T, env *environment.EnvSet, s *schema.Struct
 // selectors too.
 func TestValidateSelector(t *testing.T) {
 	server := newServer(t, v2alpha1.ClusterConfigKind)
-	for _, test := range speccases.Selectors {
+	for _, test := range selectorCases {
 		t.Run(test.Name, func(t *testing.T) {
 			object := withSelector(t, test)
 			requireRefused(t, server.admit(t, object), "spec.nodeSelector", test.Field)
@@ -270,7 +269,7 @@ func TestValidateSelector(t *testing.T) {
 }
 
 // withSelector makes a cluster config with a case's selector.
-func withSelector(t *testing.T, test speccases.Case) map[string]any {
+func withSelector(t *testing.T, test specCase) map[string]any {
 	t.Helper()
 	object := decode(t, v2alpha1.ClusterConfigKind, "workers", "{}", "spec", "spec")
 	selector := map[string]any{}

@@ -1,17 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package speccases holds valid and invalid specs. Tests run the same cases against the schema, Validate and a real API
-// server.
-package speccases
+package v2alpha1_test
 
 import (
 	"fmt"
 	"strings"
 )
 
-// Case is a spec and the expected result of validating it.
-type Case struct {
+// specCase is a spec and the expected result of validating it. Tests run the same cases against the schema, Validate
+// and a real API server.
+type specCase struct {
 	// Name describes the case.
 	Name string
 
@@ -32,7 +31,7 @@ type Case struct {
 }
 
 // Node returns the name to give to a node config with the spec.
-func (c Case) Node() string {
+func (c specCase) Node() string {
 	if c.NodeName != "" {
 		return c.NodeName
 	}
@@ -40,12 +39,12 @@ func (c Case) Node() string {
 }
 
 // Address returns the complete spec of an address case.
-func (c Case) Address() string {
+func (c specCase) Address() string {
 	return "network: storage\nnode: worker-1\nnamespace: default\nclaim: {name: c, uid: u}\npod: {name: p, uid: v}\nrequest: net\ndevice: dummy0\n" + c.YAML
 }
 
-// Networks are network specs. Here, Field is relative to the object and NodeName is the network's name.
-var Networks = []Case{
+// networkCases are network specs. Here, Field is relative to the object and NodeName is the network's name.
+var networkCases = []specCase{
 	{Name: "smallest", YAML: `namespaceSelector: {}`},
 	{Name: "every field", NodeName: strings.Repeat("n", 63), YAML: `
 namespaceSelector: {matchLabels: {team: storage}, matchExpressions: [{key: env, operator: In, values: [prod]}]}
@@ -309,9 +308,9 @@ policyRouting: {derive: {nexthopNetAddrOffset: 1, routeDstPrefixLen: 16}}`},
 	{Name: "negative rate", YAML: `{namespaceSelector: {}, vf: {maxTxRate: -1}}`, Field: "spec.vf.maxTxRate"},
 }
 
-// Addresses are address specs without their common fields. Here, Field is relative to the object and NodeName is the
+// addressCases are address specs without their common fields. Here, Field is relative to the object and NodeName is the
 // address's name.
-var Addresses = []Case{
+var addressCases = []specCase{
 	{Name: "IPv4", NodeName: "storage.192.0.2.10", YAML: `address: 192.0.2.10`},
 	{Name: "IPv6", NodeName: "storage.2001-0db8-0000-0000-0000-0000-0000-0010", YAML: `address: '2001:db8::10'`},
 	{Name: "reserved", NodeName: "storage.192.0.2.10", YAML: "address: 192.0.2.10\nreservation: {claim: net, request: net, ordinal: 0}"},
@@ -329,8 +328,8 @@ var Addresses = []Case{
 	{Name: "not canonical", NodeName: "storage.2001-0db8-0000-0000-0000-0000-0000-0010", YAML: `address: '2001:DB8::10'`, Field: "spec.address"},
 }
 
-// All are all cases.
-var All = []Case{
+// nodeConfigCases are all cases.
+var nodeConfigCases = []specCase{
 	// Valid.
 	{Name: "empty spec", YAML: `{}`},
 	{Name: "dummies", YAML: `
@@ -508,8 +507,8 @@ pools: [{name: a, filter: {ifNames: [v0], drivers: [igbvf]}}, {name: b, filter: 
 	{Name: "attempts is text", YAML: `draRegistrationMaxAttempts: "10"`, Field: "draRegistrationMaxAttempts", SchemaOnly: true},
 }
 
-// Selectors are node selectors of cluster configs. Field is the path below the selector.
-var Selectors = []Case{
+// selectorCases are node selectors of cluster configs. Field is the path below the selector.
+var selectorCases = []specCase{
 	{Name: "empty selector", YAML: `{}`},
 	{Name: "every operator", YAML: `
 matchLabels: {a: "1", example.com/role: "", A_b.c: x.y_z-0}
