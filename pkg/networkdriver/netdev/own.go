@@ -28,15 +28,16 @@ var errTooLarge = errors.New("has more addresses, routes and neighbors than the 
 
 // Own is the host configuration that a NIC loses when it moves, and the ethtool settings that a pod can change.
 type Own struct {
-	// Addressing and Sysctls repeat the part of Config that release 0.2.0 restores after a rollback.
+	// Addressing repeats the addresses and routes of Config, in the form in which a pod with keepAddresses gets them.
 	nic.Addressing
 	Settings nic.Settings `json:"settings,omitzero"`
-	Sysctls  Sysctls      `json:"sysctls"`
+	// Sysctls is empty in a new record. It counts only if Config is nil.
+	Sysctls Sysctls `json:"sysctls"`
 	// Config is nil if release 0.2.0 wrote the record.
 	Config *linkconfig.Config `json:"config,omitempty"`
 }
 
-// Sysctls holds the [linkconfig.Sysctls] of the IPv4 and IPv6 conf directories. Release 0.2.0 refuses other keys.
+// Sysctls holds the [linkconfig.Sysctls] of the IPv4 and IPv6 conf directories.
 type Sysctls map[string]string
 
 var sysctlKey = regexp.MustCompile(`^ipv[46]/\w+$`)
@@ -87,11 +88,6 @@ func (m *Manager) readOwn(host *nic.Place, link netlink.Link) (own *Own, err err
 	}
 	if own.Config, err = m.linkConfigs(host).Read(link); err != nil {
 		return nil, err
-	}
-	for key, value := range own.Config.Sysctls {
-		if sysctlKey.MatchString(key) {
-			own.Sysctls[key] = value
-		}
 	}
 	data, err := json.Marshal(own)
 	if len(data) > maxOwnSize {

@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -435,7 +436,7 @@ func TestLifetimesRunInPod(t *testing.T) {
 	require.NotRegexp(t, `10\.[12]\.0\.|fd02`, dump)
 }
 
-// The record without its config field is the one that release 0.2.0 writes and reads.
+// Release 0.2.0 has written records without the field config, and with the sysctls in a field of their own.
 func TestRecordWithoutConfig(t *testing.T) {
 	h := newRealHost(t)
 	h.sysctl("ipv6/conf/rail0/accept_ra=0", "ipv6/conf/rail0/addr_gen_mode=1")
@@ -445,7 +446,11 @@ func TestRecordWithoutConfig(t *testing.T) {
 		"route add 172.16.0.0/16 via 192.0.2.1 dev rail0 onlink mtu 1300",
 		"route add default via 10.0.0.1 table 101 metric 5 proto static", "route add fd10::/48 via fd00::1 src fd00::5")
 	before := h.dump("rail0")
-	h.lend(types.DeviceConfig{PodIfName: "net1", KeepAddresses: true}, func(own *Own) { own.Config = nil }, func() {
+	withoutConfig := func(own *Own) {
+		own.Sysctls, own.Config = maps.Clone(Sysctls(own.Config.Sysctls)), nil
+		maps.DeleteFunc(own.Sysctls, func(key, _ string) bool { return !sysctlKey.MatchString(key) })
+	}
+	h.lend(types.DeviceConfig{PodIfName: "net1", KeepAddresses: true}, withoutConfig, func() {
 		require.Subset(t, asInPod(h.dump("net1").Routes), asInPod(before.Routes))
 	})
 	require.Equal(t, before, h.dump("rail0"))

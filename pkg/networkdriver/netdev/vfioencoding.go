@@ -15,8 +15,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic/driverbind"
 )
 
-// boundRecord is the stored form of a [boundNIC]. It has no field "original", so release 0.7.0 refuses it and leaves
-// the NIC alone. That release would not bind the original driver again.
+// boundRecord is the stored form of a [boundNIC]. [Manager.Decode] recognizes it by its Snapshot.
 type boundRecord struct {
 	Addr       string `json:"pciAddr"`
 	IOMMUGroup *int64 `json:"iommuGroup"`
