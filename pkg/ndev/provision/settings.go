@@ -217,7 +217,6 @@ func defaultRouteOf(family netip.Addr) v2alpha1.NetworkRoute {
 	return v2alpha1.NetworkRoute{To: netip.PrefixFrom(family, 0).Masked().String()}
 }
 
-// subnetOf returns the subnet that contains the address. An IPv6 link-local address belongs to the first IPv6 subnet.
 // subnetBehind returns the subnet of a gateway. That may be outside of it, as for a /32, if no other subnet could be meant.
 func subnetBehind(spec *networkSpec, gateway netip.Addr) (*v2alpha1.NetworkSubnet, error) {
 	subnet, err := subnetOf(spec, gateway)
@@ -228,6 +227,7 @@ func subnetBehind(spec *networkSpec, gateway netip.Addr) (*v2alpha1.NetworkSubne
 	return subnet, err
 }
 
+// subnetOf returns the subnet that contains the address. An IPv6 link-local address belongs to the first IPv6 subnet.
 func subnetOf(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, address netip.Addr) (*v2alpha1.NetworkSubnet, error) {
 	for i := range spec.Subnets {
 		cidr := spec.Subnets[i].Prefix()

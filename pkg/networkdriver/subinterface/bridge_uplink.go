@@ -22,7 +22,7 @@ import (
 
 // lastUplinks remembers an uplink of each bridge that has pods, because the kernel does not distinguish a bridge that
 // has lost its last uplink from a private one. Each bridge has a file with the uplink's name. The ports' journal
-// entries cannot hold it, because release 0.8.0 refuses an unknown field there.
+// entries cannot hold it, because the previous release refuses an unknown field there.
 type lastUplinks struct {
 	// dir has the files. If it is empty, a restart of the agent forgets the uplinks.
 	dir string

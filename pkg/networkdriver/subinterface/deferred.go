@@ -18,8 +18,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// deferredIndex is the stored index of a subinterface that is created in its pod. Earlier releases require a valid
-// index. They find no interface with this one, and then create the subinterface as they do after a lost sandbox.
+// deferredIndex is the stored index of a subinterface that is created in its pod. A record must have a valid index,
+// and no interface has this one.
 const deferredIndex = 1<<31 - 1
 
 var _ device.Deferrable = (*link)(nil)

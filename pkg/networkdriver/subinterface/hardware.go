@@ -90,7 +90,7 @@ func (k kernel) topologyOf(addr string) (topology device.PCI) {
 }
 
 // Remember implements [device.Device]. A subinterface has no earlier state. It keeps the parent's RDMA device only if
-// the claim uses it, because release 0.2.0 cannot read a journal entry that has one.
+// the claim uses it.
 func (l *link) Remember(_ context.Context, cfg types.DeviceConfig) (types.Device, error) {
 	if !cfg.RDMA {
 		without := *l

@@ -27,10 +27,10 @@ type Lease struct {
 	// have to renew the lease before it can read the pod.
 	Hostname string `json:"hostname,omitempty"`
 	// ByMAC is true if the server is known to identify the client by its MAC address alone. It is not stored, because
-	// release 0.3.0 would refuse the journal entry.
+	// the previous release refuses a journal entry with an unknown field.
 	ByMAC bool `json:"-"`
 	// Router is the next hop for packets from the address, or zero. Each reply names it, and the pod keeps the route
-	// while the agent restarts. It is not stored, because release 0.5.0 would refuse the journal entry.
+	// while the agent restarts. It is not stored, for the same reason.
 	Router netip.Addr `json:"-"`
 	// DNSServers are those that the server offers. Release 0.11.0 would refuse a journal entry that stored them.
 	DNSServers []netip.Addr `json:"-"`

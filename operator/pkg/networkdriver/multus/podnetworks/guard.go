@@ -21,7 +21,7 @@ import (
 // failurePolicy Fail is down, the API server shows its path to the pod's author. The mutator's webhook therefore
 // ignores failures, and the guard, whose path is public, refuses the pods that the mutator has missed.
 
-// guardPath is in the chart. Up to release 0.10.0 the mutator had it, so both releases can serve one configuration.
+// guardPath is in the chart.
 const guardPath = "/pods"
 
 // guard reads no object of a tenant and changes nothing, so anyone may call it.
