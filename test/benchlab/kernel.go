@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/test/lab"
@@ -63,7 +62,7 @@ func measureKernel(name string, times int) ([]kernelTimes, error) {
 	}
 	var took []kernelTimes
 	for range times {
-		pod, err := newNamespace()
+		pod, err := netnamespace.New()
 		if err != nil {
 			return nil, err
 		}
@@ -120,16 +119,4 @@ func vfNumber(name string) (number int, err error) {
 		return 0, fmt.Errorf("%q is not the name of a VF: %w", name, err)
 	}
 	return number, nil
-}
-
-// newNamespace creates a network namespace that exists until it is closed.
-func newNamespace() (ns *netnamespace.Namespace, err error) {
-	err = kernel.OnOwnThread(func() error {
-		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			return err
-		}
-		ns, err = netnamespace.Open("/proc/thread-self/ns/net")
-		return err
-	})
-	return ns, err
 }

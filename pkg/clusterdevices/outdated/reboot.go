@@ -14,6 +14,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/classchange"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
@@ -32,7 +33,8 @@ func because(format string, args ...any) string {
 // ClassRefusal returns a sentence if the device's class has changed in a way that its pool does not tolerate.
 func ClassRefusal(d Device, known Cluster) []string {
 	_, request := d.read()
-	name, allocated := d.className(request), d.parameters(resourceapi.AllocationConfigSourceClass, request)
+	name := claimdevices.ClassByRequest(d.Claim)[request]
+	allocated := d.parameters(resourceapi.AllocationConfigSourceClass, request)
 	if len(allocated) == 0 {
 		return nil
 	}
@@ -92,20 +94,6 @@ func (d Device) deviceRefusal(spec *networkSpec, known Cluster) []string {
 		return []string{because("its device is not on %s, which the network names now", port.NIC)}
 	}
 	return nil
-}
-
-func (d Device) className(request string) string {
-	for _, r := range d.Claim.Spec.Devices.Requests {
-		if r.Name == request && r.Exactly != nil {
-			return r.Exactly.DeviceClassName
-		}
-		for _, sub := range r.FirstAvailable {
-			if r.Name+"/"+sub.Name == request {
-				return sub.DeviceClassName
-			}
-		}
-	}
-	return ""
 }
 
 // parameters returns what the allocation has for the request from one source.

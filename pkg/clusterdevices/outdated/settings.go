@@ -155,7 +155,8 @@ func (d Device) ignoreWhatIsNotApplied(r record, had, now *settings) {
 // are zero if the request has another class.
 func (d Device) classSettings(request string, network *v2alpha1.CiliumNetworkDriverNetwork,
 ) (had, now v2alpha1.NetworkDeviceClass) {
-	if network.Spec.DeviceClass == nil || d.className(request) != blueprint.ClassName(network.Name) {
+	if network.Spec.DeviceClass == nil ||
+		claimdevices.ClassByRequest(d.Claim)[request] != blueprint.ClassName(network.Name) {
 		return had, now
 	}
 	decodeAll(d.parameters(resourceapi.AllocationConfigSourceClass, request), &had)

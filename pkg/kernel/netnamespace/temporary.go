@@ -11,16 +11,21 @@ import (
 	"github.com/cilium/networkdriver/pkg/kernel"
 )
 
-// WithTemporary calls use with the path of a new network namespace. The kernel deletes the namespace afterwards, or when the
-// program exits. It then returns the links of hardware to the host, and deletes the others.
-func WithTemporary(use func(netns string) error) error {
-	var ns *Namespace
-	err := kernel.OnOwnThread(func() (err error) {
+// New creates a network namespace that exists until it is closed.
+func New() (ns *Namespace, err error) {
+	err = kernel.OnOwnThread(func() (err error) {
 		if err = unix.Unshare(unix.CLONE_NEWNET); err == nil {
 			ns, err = Open("/proc/thread-self/ns/net")
 		}
 		return err
 	})
+	return ns, err
+}
+
+// WithTemporary calls use with the path of a new network namespace. The kernel deletes the namespace afterwards, or
+// when the program exits. It then returns the links of hardware to the host, and deletes the others.
+func WithTemporary(use func(netns string) error) error {
+	ns, err := New()
 	if err != nil {
 		return fmt.Errorf("create a temporary network namespace: %w", err)
 	}

@@ -15,6 +15,7 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claiminfo"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -89,7 +90,7 @@ func ResolveConfigs(claim *resourceapi.ResourceClaim, driver string) ([]Asked, e
 		}
 	}
 	asked := make([]Asked, len(results))
-	classes := classByRequest(claim)
+	classes := claimdevices.ClassByRequest(claim)
 	for i, result := range results {
 		asked[i].Class = classes[result.Request]
 		slices.SortStableFunc(layers[i], func(a, b layer) int { return cmp.Compare(a.rank, b.rank) })
@@ -228,27 +229,13 @@ func exactnessOf(names []string, request string) int {
 
 // classesOf returns the sorted names of the device classes that the results were allocated from.
 func classesOf(claim *resourceapi.ResourceClaim, results []resourceapi.DeviceRequestAllocationResult) []string {
-	classes := classByRequest(claim)
+	classes := claimdevices.ClassByRequest(claim)
 	var used []string
 	for _, result := range results {
 		used = append(used, classes[result.Request])
 	}
 	slices.Sort(used)
 	return slices.Compact(used)
-}
-
-// classByRequest returns the device classes of the claim's requests, by request or request/subrequest.
-func classByRequest(claim *resourceapi.ResourceClaim) map[string]string {
-	classes := map[string]string{}
-	for _, request := range claim.Spec.Devices.Requests {
-		if request.Exactly != nil {
-			classes[request.Name] = request.Exactly.DeviceClassName
-		}
-		for _, sub := range request.FirstAvailable {
-			classes[request.Name+"/"+sub.Name] = sub.DeviceClassName
-		}
-	}
-	return classes
 }
 
 func requestNames(results []resourceapi.DeviceRequestAllocationResult) []string {

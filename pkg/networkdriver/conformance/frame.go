@@ -61,7 +61,7 @@ var errNoFrame = errors.New("no frame")
 
 // send sends frames to the peer's address, or to filter if that is not nil. The peer then adds that address.
 func (h *Host) send(ctx context.Context, from, peer device.Device, filter net.HardwareAddr) error {
-	pod, err := nic.Open(h.log, h.podPath(), "")
+	pod, err := nic.Open(h.log, h.pod.OwnPath(), "")
 	if err != nil {
 		return err
 	}

@@ -9,13 +9,12 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"syscall"
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/kernel"
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
@@ -32,28 +31,23 @@ type Host struct {
 	log   *slog.Logger
 	sysfs string
 	mover *podnet.Mover
-	pod   *os.File
+	pod   *netnamespace.Namespace
 }
 
 // NewHost returns a Host. sysfs is the mount point of the host's sysfs. The caller closes the Host.
 func NewHost(log *slog.Logger, sysfs string, mover *podnet.Mover) (*Host, error) {
-	h := &Host{log: log, sysfs: sysfs, mover: mover}
-	err := kernel.OnOwnThread(func() (err error) {
-		if err = unix.Unshare(unix.CLONE_NEWNET); err == nil {
-			h.pod, err = os.Open("/proc/thread-self/ns/net")
-		}
-		return err
-	})
+	pod, err := netnamespace.New()
 	if err != nil {
 		return nil, fmt.Errorf("create a network namespace: %w", err)
 	}
-	return h, nil
+	return &Host{log: log, sysfs: sysfs, mover: mover, pod: pod}, nil
 }
 
 // Close destroys the network namespace.
-func (h *Host) Close() error { return h.pod.Close() }
-
-func (h *Host) podPath() string { return fmt.Sprint("/proc/self/fd/", h.pod.Fd()) }
+func (h *Host) Close() error {
+	h.pod.Close()
+	return nil
+}
 
 // Attach implements [Node].
 func (h *Host) Attach(ctx context.Context, d device.Device, cfg types.DeviceConfig) error {
@@ -62,14 +56,14 @@ func (h *Host) Attach(ctx context.Context, d device.Device, cfg types.DeviceConf
 	}
 	index, err := h.mover.HostIndex(ctx, d)
 	if err == nil {
-		_, err = h.mover.Attach(ctx, h.podPath(), d, index, cfg)
+		_, err = h.mover.Attach(ctx, h.pod.OwnPath(), d, index, cfg)
 	}
 	return err
 }
 
 // Detach implements [Node].
 func (h *Host) Detach(ctx context.Context, d device.Device) error {
-	return h.mover.Detach(ctx, h.podPath(), d)
+	return h.mover.Detach(ctx, h.pod.OwnPath(), d)
 }
 
 // State implements [Node].

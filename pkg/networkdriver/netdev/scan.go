@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/vishvananda/netlink"
-	"k8s.io/dynamic-resource-allocation/deviceattribute"
 
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
@@ -180,14 +179,7 @@ func (m *Manager) device(c card) *Device {
 	d := &Device{Addr: c.addr, Vendor: c.vendor, DeviceID: c.deviceID, Driver: c.driver, id: c.id, manager: m}
 	d.linkType, d.rdmaOnly = c.linkType, c.rdmaOnly
 	d.LinkSpeed = m.speeds.Observe(c.addr, 0)
-	// These calls fail if the value is unknown. The device is still published, without that attribute.
-	root := deviceattribute.WithFSFromRoot(string(m.sysfs))
-	if attr, err := deviceattribute.GetPCIeRootAttributeByPCIBusID(c.addr, root); err == nil {
-		d.PCIeRoot = *attr.Value.StringValue
-	}
-	if attr, err := deviceattribute.GetNUMANodeAttributeByPCIBusID(c.addr, deviceattribute.ScalarAttribute, root); err == nil {
-		d.NUMANode = attr.Value.IntValue
-	}
+	d.PCIeRoot, d.NUMANode = device.Topology(string(m.sysfs), c.addr)
 	d.rdma, _ = m.rdma.Of(c.addr, "")
 	d.iommuGroup, _ = m.binder().Group(c.addr)
 	return d

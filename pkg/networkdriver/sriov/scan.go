@@ -9,8 +9,6 @@ import (
 	"fmt"
 	"slices"
 
-	"k8s.io/dynamic-resource-allocation/deviceattribute"
-
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -197,13 +195,7 @@ func (s sysfs) topologyOf(v *virtFn) topology {
 	if found.pcieRoot != "" { // an empty result may be from a VF that was removed during the lookup
 		return found
 	}
-	root := deviceattribute.WithFSFromRoot(s.root)
-	if attr, err := deviceattribute.GetNUMANodeAttributeByPCIBusID(v.addr, deviceattribute.ScalarAttribute, root); err == nil {
-		found.numaNode = attr.Value.IntValue
-	}
-	if attr, err := deviceattribute.GetPCIeRootAttributeByPCIBusID(v.addr, root); err == nil {
-		found.pcieRoot = *attr.Value.StringValue
-	}
+	found.pcieRoot, found.numaNode = device.Topology(s.root, v.addr)
 	v.pf.topologies[node] = found
 	return found
 }

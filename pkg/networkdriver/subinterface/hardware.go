@@ -11,7 +11,6 @@ import (
 	"regexp"
 	"strconv"
 
-	"k8s.io/dynamic-resource-allocation/deviceattribute"
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
@@ -46,7 +45,8 @@ func (k kernel) hardwareOf(p Parent, ports []string) (found hardware) {
 	}
 	for i, port := range ports {
 		addr := k.pciAddressOf(port)
-		topology := k.topologyOf(addr)
+		var topology device.PCI
+		topology.Root, topology.NUMANode = device.Topology(k.sysfs, addr)
 		if i == 0 {
 			found.topology = topology
 		}
@@ -75,18 +75,6 @@ func (k kernel) pciAddressOf(ifName string) string {
 		}
 	}
 	return ""
-}
-
-func (k kernel) topologyOf(addr string) (topology device.PCI) {
-	root := deviceattribute.WithFSFromRoot(k.sysfs)
-	if attr, err := deviceattribute.GetPCIeRootAttributeByPCIBusID(addr, root); err == nil {
-		topology.Root = *attr.Value.StringValue
-	}
-	attr, err := deviceattribute.GetNUMANodeAttributeByPCIBusID(addr, deviceattribute.ScalarAttribute, root)
-	if err == nil {
-		topology.NUMANode = attr.Value.IntValue
-	}
-	return topology
 }
 
 // Remember implements [device.Device]. A subinterface has no earlier state. It keeps the parent's RDMA device only if

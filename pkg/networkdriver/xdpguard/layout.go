@@ -9,6 +9,8 @@ import (
 	"fmt"
 
 	"github.com/cilium/ebpf/btf"
+
+	"github.com/cilium/networkdriver/pkg/kernel/btfmember"
 )
 
 // layout has the offsets that the program reads, which differ between kernels.
@@ -45,35 +47,11 @@ func follow(pointer btf.Type, path ...string) (found btf.Member, _ error) {
 	}
 	found.Type = p.Target
 	for _, name := range path {
-		inner, ok := memberOf(found.Type, name)
+		inner, ok := btfmember.Find(found.Type, name)
 		if !ok {
 			return btf.Member{}, errors.New("the kernel's BTF lacks the member " + name)
 		}
 		found.Offset, found.Type = found.Offset+inner.Offset, inner.Type
 	}
 	return found, nil
-}
-
-// memberOf also searches unnamed members, in which a kernel with a randomized layout keeps its fields.
-func memberOf(within btf.Type, name string) (btf.Member, bool) {
-	var members []btf.Member
-	switch t := btf.UnderlyingType(within).(type) {
-	case *btf.Struct:
-		members = t.Members
-	case *btf.Union:
-		members = t.Members
-	}
-	for _, m := range members {
-		if m.Name == name {
-			return m, true
-		}
-		if m.Name != "" {
-			continue
-		}
-		if inner, found := memberOf(m.Type, name); found {
-			inner.Offset += m.Offset
-			return inner, true
-		}
-	}
-	return btf.Member{}, false
 }

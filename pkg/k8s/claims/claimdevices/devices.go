@@ -155,3 +155,17 @@ func passesTraffic(healthy *metav1.Condition) bool {
 		slices.Contains([]string{"SlowLink", "MTUChanged", "VLANMaybeFiltered", ReasonAddressLost, ReasonRouteLost},
 			healthy.Reason)
 }
+
+// ClassByRequest returns the device classes of the claim's requests, by request or request/subrequest.
+func ClassByRequest(claim *resourceapi.ResourceClaim) map[string]string {
+	classes := map[string]string{}
+	for _, request := range claim.Spec.Devices.Requests {
+		if request.Exactly != nil {
+			classes[request.Name] = request.Exactly.DeviceClassName
+		}
+		for _, sub := range request.FirstAvailable {
+			classes[request.Name+"/"+sub.Name] = sub.DeviceClassName
+		}
+	}
+	return classes
+}

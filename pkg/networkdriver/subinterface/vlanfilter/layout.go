@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/cilium/ebpf/btf"
+
+	"github.com/cilium/networkdriver/pkg/kernel/btfmember"
 )
 
 // The kernel's table of a device's VLAN interfaces is an array of pointers to parts, by protocol and by the high bits
@@ -74,7 +76,7 @@ func (r *reader) offset(path string, size int) int32 {
 	names := strings.Split(path, ".")
 	candidates, _ := r.spec.AnyTypesByName(names[0])
 	for _, outer := range candidates {
-		member, found := find(outer, names[1:])
+		member, found := btfmember.Find(outer, names[1:]...)
 		if !found {
 			continue
 		}
@@ -84,31 +86,4 @@ func (r *reader) offset(path string, size int) int32 {
 	}
 	r.err = cmp.Or(r.err, fmt.Errorf("the kernel's BTF does not have %s as expected", path))
 	return 0
-}
-
-// find returns a nested member with its offset in outer. It also searches anonymous structs and unions.
-func find(outer btf.Type, path []string) (_ btf.Member, found bool) {
-	var members []btf.Member
-	switch t := btf.UnderlyingType(outer).(type) {
-	case *btf.Struct:
-		members = t.Members
-	case *btf.Union:
-		members = t.Members
-	}
-	for _, m := range members {
-		var inner btf.Member
-		switch {
-		case m.Name == "":
-			inner, found = find(m.Type, path)
-		case m.Name == path[0] && len(path) == 1:
-			return m, true
-		case m.Name == path[0]:
-			inner, found = find(m.Type, path[1:])
-		}
-		if found {
-			inner.Offset += m.Offset
-			return inner, true
-		}
-	}
-	return btf.Member{}, false
 }
