@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package health collects the liveness and readiness checks of a program's components, for probes.
+// Package health collects the liveness and readiness checks of a program's components, for probes. Its
+// [Supervisor] restarts failed jobs, and tells a liveness check which of them keep failing.
 package health
 
 import (

@@ -11,8 +11,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/controller"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
 )
 
@@ -25,10 +28,10 @@ func TestHangingDriftScanFailsLiveness(t *testing.T) {
 		_, err := manager.Prepare(t.Context(), claimtest.NewClaim("c", claimtest.With("net", "a")))
 		require.NoError(t, err)
 		a := &agent{
-			supervisor: newSupervisor(log), started: make(chan struct{}),
-			session: &session{Lifecycle: &Lifecycle{Manager: manager, Hooks: &nri.Hooks{}}},
+			Controller: controller.New(controller.Params{Supervisor: health.NewSupervisor(log)}),
+			session:    &session{manager: manager, hooks: &nri.Hooks{}},
 		}
-		close(a.started)
+		close(a.Started)
 
 		go manager.ScanForDrift(t.Context())
 		time.Sleep(2 * stepHangLimit)
@@ -46,4 +49,13 @@ func TestHangingDriftScanFailsLiveness(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		require.ErrorContains(t, a.alive(), "scan for device drift")
 	})
+}
+
+// A restart of the agent would not repair a device manager, and would interrupt the others.
+func TestFailingManagerKeepsTheAgentAlive(t *testing.T) {
+	require.False(t, restartHelps(discovery.JobName("any")))
+	require.True(t, restartHelps(restoreJob))
+	require.True(t, restartHelps("inventory"))
+	require.True(t, restartHelps("driver"))
+	require.False(t, restartHelps("kubelet"))
 }

@@ -2,27 +2,17 @@
 // Copyright Authors of Cilium
 
 // Package networkdriver is the network driver's Hive cell: it gives pods the network devices that the scheduler
-// allocates to their claims.
+// allocates to their claims. This package only wires the parts, each of which is a package below it:
+//
+//   - cell.go lists the kinds of devices and the StateDB tables. config.go has the flags.
+//   - agent.go builds the parts that need no NodeConfig, among them the main loop in package controller.
+//   - session.go builds the parts that need the driver's name. The controller calls it once that name is known.
+//   - jobs.go lists the jobs in start order, with what each one waits for and which parts it connects.
 //
 // Data flows one way. The node config selects the device managers, which fill the inventory. Pools turn the inventory
 // into ResourceSlices. kubelet's calls prepare the devices of claims, and the runtime's events move their links into
 // the pod's network namespace. After a restart, prepared devices are restored from the node's journal and the claims'
-// status. README.md has the order in which to read the code.
-//
-//	nodeconfig      reads the node's configuration       nodestatus   reports status, events and metrics
-//	device          finds and configures devices         health       watches their links
-//	dra             publishes devices, serves kubelet    nri          serves the container runtime
-//	admission       checks what a claim asks for         allocation   owns the life cycle of a claim
-//	ipam            allocates IP addresses               podnet       moves and configures links in pods
-//	journal         checkpoints devices on the node      claimstatus  writes the status of claims
-//	containerfiles  writes CDI specs and metadata files
-//	policy          enforces network policy in pods      antispoof    keeps pods from forging frames
-//	dhcp            obtains and renews DHCP leases       dad          detects duplicate addresses
-//	xdpguard        refuses AF_XDP in pods with rules    drops        reports what the rules drop
-//	tap             streams a pod's frames to a client
-//
-// The agent follows the NodeConfig. Once it knows the driver's name, it builds a session, which holds every component
-// that depends on that name. jobs.go lists the session's jobs and what each one waits for.
+// status. README.md lists the parts, and has the order in which to read them.
 package networkdriver
 
 import (

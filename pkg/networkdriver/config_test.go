@@ -22,3 +22,15 @@ func TestRenewInterfaces(t *testing.T) {
 	_, err := Config{RenewInterfaces: "false"}.complete()
 	require.EqualError(t, err, `--renew-interfaces: "false" must be auto, always or never`)
 }
+
+func TestJournalBackupDefault(t *testing.T) {
+	for dir, want := range map[string]string{
+		"/run/cilium/networkdriver": "/run/cilium-network-driver", "/var/run/cilium/x/": "/run/cilium-network-driver", "/run/own": "",
+	} {
+		c, err := Config{JournalDir: dir, RenewInterfaces: rebindAuto}.complete()
+		require.NoError(t, err)
+		require.Equal(t, want, c.JournalBackupDir)
+	}
+	_, err := Config{JournalDir: "/run/own", JournalBackupDir: "/run/own/", RenewInterfaces: rebindAuto}.complete()
+	require.ErrorContains(t, err, "name another directory")
+}

@@ -19,8 +19,14 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
+	"github.com/cilium/networkdriver/pkg/networkdriver/conformance"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/devicecheck"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
+	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
+	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodepath"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -30,10 +36,102 @@ const driftScanInterval = 10 * time.Second
 // repairInterval is how often the agent retries renaming links whose name was taken when they returned to the host.
 const repairInterval = 10 * time.Second
 
-const restoreJob = "restore"
+const lockJob, restoreJob = "node-lock", "restore"
 
 // reasonDeviceQuarantined is the reason of the Node event about a quarantined device.
 const reasonDeviceQuarantined = "DeviceQuarantined"
+
+// jobs returns the agent's jobs in start order. They stop in reverse order, so that a running job does not report a
+// stopped one as a problem.
+func (a *agent) jobs() []job.Job {
+	jobs := []job.Job{
+		a.supervised(lockJob, func(ctx context.Context, health cell.Health) error {
+			return a.Lock.Hold(ctx, health, a.ReportIdle, a.Started, a.sessionJournal)
+		}),
+		a.supervised("events", a.Events.Run),
+		a.job("node", a.Node.Run),
+		a.job("crd-schemas", func(ctx context.Context, health cell.Health) error {
+			return a.CRDs.Run(ctx, health, a.Logger, a.RESTConfig)
+		}),
+		a.job("node-config-watcher", func(ctx context.Context, health cell.Health) error {
+			return a.CRDs.WhileUsable(ctx, func(ctx context.Context) error { return a.Configs.Run(ctx, health) })
+		}),
+		job.OneShot("cluster-cidrs", panics.Guard(func(ctx context.Context, _ cell.Health) error {
+			cidrs, _ := a.Config.clusterCIDRs() // Config.complete has checked the flag
+			nodestatus.CheckClusterCIDRs(ctx, a.Logger, a.Clientset, a.Events, cidrs)
+			return nil
+		})),
+		job.OneShot("foreign-mounts", panics.Guard(func(ctx context.Context, _ cell.Health) error {
+			return a.ForeignMounts.Report(ctx, a.Logger, a.Events)
+		})),
+		a.job("node-config-status", a.Statuses.Run),
+		a.repairJob("link-names", a.repairLinkNames),
+		a.repairJob("nic-owners", a.repairOwners),
+		a.repairJob("udev-rules", a.RepairUdevRules),
+		a.job("journal-repair", func(ctx context.Context, health cell.Health) error {
+			return a.newJournal("").KeepRepaired(ctx, health, a.sessionJournal, a.Shutdowner)
+		}),
+	}
+	if traffic := a.metrics.traffic; traffic != nil {
+		jobs = append(jobs, a.job("counter-baselines", func(ctx context.Context, _ cell.Health) error {
+			traffic.Run(ctx)
+			return nil
+		}))
+	}
+	for _, r := range sessionJobs(a.kinds) {
+		jobs = append(jobs, a.job(r.name, func(ctx context.Context, health cell.Health) error {
+			if !concurrency.Wait(ctx, a.Started) {
+				return nil
+			}
+			return r.run(a.session, ctx, health)
+		}))
+	}
+	return append(jobs, a.job("driver", a.Run))
+}
+
+// supervised returns a job that is restarted after each failure until the agent stops.
+func (a *agent) supervised(name string, run job.OneShotFunc) job.Job {
+	return job.OneShot(name, panics.Guard(func(ctx context.Context, health cell.Health) error {
+		a.Supervisor.Run(ctx, health, name, func(ctx context.Context) error { return run(ctx, health) })
+		return nil
+	}))
+}
+
+// job returns a job that starts once no other agent runs, and is restarted after each failure until the agent stops.
+func (a *agent) job(name string, run job.OneShotFunc) job.Job {
+	return a.supervised(name, func(ctx context.Context, health cell.Health) error {
+		if !concurrency.Wait(ctx, a.Lock.Alone) {
+			return nil
+		}
+		return run(ctx, health)
+	})
+}
+
+// repairJob returns a job that runs periodically once no other agent runs.
+func (a *agent) repairJob(name string, repair job.TimerFunc) job.Job {
+	return job.Timer(name, panics.Guard(func(ctx context.Context) error {
+		if !concurrency.IsClosed(a.Lock.Alone) {
+			return nil
+		}
+		return repair(ctx)
+	}), repairInterval)
+}
+
+// repairLinkNames retries the renames of links that returned to the host while their name was taken.
+func (a *agent) repairLinkNames(ctx context.Context) error {
+	if s := a.startedSession(); s != nil {
+		return s.mover.Repair(ctx)
+	}
+	return nil
+}
+
+// repairOwners rewrites the deleted owner files of prepared NICs.
+func (a *agent) repairOwners(context.Context) error {
+	if s := a.startedSession(); s != nil {
+		return s.RetakeNICs(nicOwners)
+	}
+	return nil
+}
 
 // sessionJob is a job of a session. The supervisor restarts it if it exits early.
 type sessionJob struct {
@@ -50,22 +148,32 @@ type sessionJob struct {
 func sessionJobs(kinds []device.Kind) []sessionJob {
 	return slices.Concat([]sessionJob{
 		{"inventory", func(s *session, ctx context.Context, _ cell.Health) error {
-			return s.inventory.Run(ctx)
+			return s.Inventory.Run(ctx)
 		}, false},
 		{"claim-status", func(s *session, ctx context.Context, _ cell.Health) error {
 			return s.writer.Run(ctx)
 		}, false},
-		{restoreJob, (*session).restore, false},
+		{restoreJob, func(s *session, ctx context.Context, h cell.Health) error {
+			if !concurrency.Wait(ctx, s.agent.Lock.Held) {
+				return nil
+			}
+			return s.Startup.Run(ctx, h)
+		}, false},
 		{"consumers", func(s *session, ctx context.Context, h cell.Health) error {
-			return s.guard.Follow(ctx, h, s.log)
+			return s.Guard.Follow(ctx, h, s.log)
 		}, true},
-		{"last-config", (*session).keepConfig, true},
-		{"container-gate", func(s *session, ctx context.Context, _ cell.Health) error { return s.gate.Run(ctx) }, true},
+		{"last-config", func(s *session, ctx context.Context, h cell.Health) error {
+			return s.agent.KeepConfig(ctx, h)
+		}, true},
+		{"container-gate", func(s *session, ctx context.Context, _ cell.Health) error { return s.Gate.Run(ctx) }, true},
 		{"device-metadata", func(s *session, ctx context.Context, _ cell.Health) error {
-			return s.metadata.Run(ctx)
+			return s.Metadata.Run(ctx)
 		}, true},
 		{"xdp-guard", (*session).keepXDPGuard, false},
 		{"node-paths", (*session).keepNodePaths, false},
+		{"rule-changes", func(s *session, ctx context.Context, _ cell.Health) error {
+			return s.manager.Follow(ctx, s.changes)
+		}, false},
 		{"claim-queue", (*session).runClaimQueue, false},
 		{"release", (*session).enableRelease, false},
 		{"quarantine", (*session).watchQuarantine, false},
@@ -84,73 +192,37 @@ func sessionJobs(kinds []device.Kind) []sessionJob {
 	})
 }
 
+// managerJobs returns one job for each device manager. Each waits for the prepared devices, which discovery must know.
+func managerJobs(kinds []device.Kind) (jobs []sessionJob) {
+	for i, kind := range kinds {
+		run := func(s *session, ctx context.Context, health cell.Health) error {
+			if concurrency.Wait(ctx, s.Restored()) && concurrency.Wait(ctx, s.Configured) {
+				s.Managers[i].Run(ctx, health)
+			}
+			return nil
+		}
+		jobs = append(jobs, sessionJob{discovery.JobName(kind.Type), run, true})
+	}
+	return jobs
+}
+
 // restartHelps reports whether restarting the agent may fix a job that keeps failing.
 func restartHelps(name string) bool {
-	return name != lockJob && !strings.HasPrefix(name, managerJobPrefix) &&
+	return name != lockJob && !strings.HasPrefix(name, discovery.JobPrefix) &&
 		!slices.ContainsFunc(sessionJobs(nil), func(r sessionJob) bool { return r.name == name && r.external })
-}
-
-// jobs returns the agent's jobs in start order. They stop in reverse order, so that a running job does not report a
-// stopped one as a problem.
-func (a *agent) jobs() []job.Job {
-	jobs := []job.Job{
-		a.supervised(lockJob, a.holdLock),
-		a.supervised("events", a.events.Run),
-		a.job("node", a.node.Run),
-		a.job("crd-schemas", a.crds.run),
-		a.job("node-config-watcher", a.crds.whileUsable(a.configs.Run)),
-		job.OneShot("cluster-cidrs", panics.Guard(a.checkClusterCIDRs)),
-		job.OneShot("foreign-mounts", panics.Guard(a.reportForeignMounts)),
-		a.job("node-config-status", a.statuses.Run),
-		a.repairJob("link-names", a.repairLinkNames),
-		a.repairJob("nic-owners", a.repairOwners),
-		a.repairJob("udev-rules", a.repairUdevRules),
-		a.job("journal-repair", a.repairJournal),
-	}
-	if traffic := a.metrics.traffic; traffic != nil {
-		jobs = append(jobs, a.job("counter-baselines", func(ctx context.Context, _ cell.Health) error {
-			traffic.Run(ctx)
-			return nil
-		}))
-	}
-	for _, r := range sessionJobs(a.kinds) {
-		jobs = append(jobs, a.job(r.name, func(ctx context.Context, health cell.Health) error {
-			if !wait(ctx, a.started) {
-				return nil
-			}
-			return r.run(a.session, ctx, health)
-		}))
-	}
-	return append(jobs, a.job("driver", a.run))
-}
-
-// supervised returns a job that is restarted after each failure until the agent stops.
-func (a *agent) supervised(name string, run job.OneShotFunc) job.Job {
-	return job.OneShot(name, panics.Guard(func(ctx context.Context, health cell.Health) error {
-		a.supervisor.run(ctx, health, name, func(ctx context.Context) error { return run(ctx, health) })
-		return nil
-	}))
-}
-
-// repairLinkNames retries the renames of links that returned to the host while their name was taken.
-func (a *agent) repairLinkNames(ctx context.Context) error {
-	if s := a.startedSession(); s != nil {
-		return s.mover.Repair(ctx)
-	}
-	return nil
 }
 
 // runClaimQueue runs the background steps. It is the last job to stop that needs the watches of network policies.
 func (s *session) runClaimQueue(ctx context.Context, _ cell.Health) error {
 	s.enforcer.Start()
 	defer s.enforcer.Close()
-	return s.Manager.Run(ctx)
+	return s.manager.Run(ctx)
 }
 
 // enableRelease allows background releases once the restored devices have been compared with the claims.
 func (s *session) enableRelease(ctx context.Context, _ cell.Health) error {
-	if wait(ctx, s.compared) {
-		s.Manager.Enable(allocation.StepRelease)
+	if concurrency.Wait(ctx, s.Startup.Compared) {
+		s.manager.Enable(allocation.StepRelease)
 	}
 	<-ctx.Done()
 	return nil
@@ -159,10 +231,10 @@ func (s *session) enableRelease(ctx context.Context, _ cell.Health) error {
 // enableWhenConnected returns a job that allows the steps once the runtime has also listed its sandboxes.
 func enableWhenConnected(steps ...allocation.Step) func(*session, context.Context, cell.Health) error {
 	return func(s *session, ctx context.Context, _ cell.Health) error {
-		if err := (comparedRuntime{s.nri, s.compared}).WaitConnected(ctx); err != nil {
+		if err := (comparedRuntime{s.NRI, s.Startup.Compared}).WaitConnected(ctx); err != nil {
 			return err
 		}
-		s.Manager.Enable(steps...)
+		s.manager.Enable(steps...)
 		<-ctx.Done()
 		return nil
 	}
@@ -171,39 +243,38 @@ func enableWhenConnected(steps ...allocation.Step) func(*session, context.Contex
 // watchQuarantine reports each newly quarantined device in a Node event. It also reports the device to the allocation
 // manager, which rechecks the device.
 func (s *session) watchQuarantine(ctx context.Context, _ cell.Health) error {
-	s.Manager.Enable(allocation.StepRecheck)
+	s.manager.Enable(allocation.StepRecheck)
 	var reported logging.Problems[string]
-	for ok := wait(ctx, s.compared); ok; {
-		reasons, changed := s.quarantine()
+	for ok := concurrency.Wait(ctx, s.Startup.Compared); ok; {
+		reasons, changed := s.Quarantine()
 		for _, device := range reported.Replace(slices.Sorted(maps.Keys(reasons))...) {
-			s.agent.events.WarnNode(reasonDeviceQuarantined,
+			s.agent.Events.WarnNode(reasonDeviceQuarantined,
 				fmt.Sprintf("device %s is not published: %s", device, reasons[device]))
 		}
 		for device := range reasons {
-			s.Manager.Quarantined(device)
+			s.manager.Quarantined(device)
 		}
-		ok = wait(ctx, changed)
+		ok = concurrency.Wait(ctx, changed)
 	}
 	return nil
 }
 
 // reportDrops starts when the prepared devices are restored, because their counters are the baseline.
 func (s *session) reportDrops(ctx context.Context, _ cell.Health) error {
-	if _, restored := s.allocations.Initialized(s.db.ReadTxn()); wait(ctx, restored) {
-		s.drops.Run(ctx)
+	if concurrency.Wait(ctx, s.Restored()) {
+		s.drops.Run(ctx, s.writer.DropsChanged)
 	}
 	return nil
 }
 
 // scanForDrift periodically compares the prepared devices with the kernel, from the moment that they are restored.
 func (s *session) scanForDrift(ctx context.Context, _ cell.Health) error {
-	_, restored := s.allocations.Initialized(s.db.ReadTxn())
-	s.Manager.Enable(allocation.StepRepair, allocation.StepPolicy, allocation.StepAudit, allocation.StepSpoofFilter)
-	for ok := wait(ctx, restored); ok; ok = concurrency.Sleep(ctx, driftScanInterval) {
-		s.Manager.ScanForDrift(ctx)
-		rows, _ := s.Manager.Executor.Rows()
+	s.manager.Enable(allocation.StepRepair, allocation.StepPolicy, allocation.StepAudit, allocation.StepSpoofFilter)
+	for ok := concurrency.Wait(ctx, s.Restored()); ok; ok = concurrency.Sleep(ctx, driftScanInterval) {
+		s.manager.ScanForDrift(ctx)
+		rows, _ := s.manager.Executor.Rows()
 		s.enforcer.Scan(rows)
-		s.guard.Review(s.Hooks.Running())
+		s.Guard.Review(s.hooks.Running())
 		s.numa.Review()
 	}
 	return nil
@@ -213,12 +284,12 @@ func (s *session) scanForDrift(ctx context.Context, _ cell.Health) error {
 // waits until all devices are known.
 func (s *session) keepXDPGuard(ctx context.Context, _ cell.Health) error {
 	defer s.xdp.Close()
-	if !wait(ctx, s.compared) {
+	if !concurrency.Wait(ctx, s.Startup.Compared) {
 		return nil
 	}
 	var rows []*tables.DRAAllocation
 	needed := func() []kubetypes.UID {
-		rows, _ = s.Manager.Executor.Rows()
+		rows, _ = s.manager.Executor.Rows()
 		return s.spoofing.FilteredPods(rows)
 	}
 	for concurrency.Sleep(ctx, driftScanInterval) {
@@ -228,7 +299,7 @@ func (s *session) keepXDPGuard(ctx context.Context, _ cell.Health) error {
 				namespaces[row.ClaimNamespace] = true
 			}
 			for namespace := range namespaces {
-				s.Manager.PodsChanged(namespace)
+				s.manager.PodsChanged(namespace)
 			}
 		}
 	}
@@ -239,11 +310,11 @@ func (s *session) keepXDPGuard(ctx context.Context, _ cell.Health) error {
 // keepNodePaths lets the node reach its own pods. It first waits until the runtime has listed them, so that a restart
 // removes no path.
 func (s *session) keepNodePaths(ctx context.Context, _ cell.Health) error {
-	if err := (comparedRuntime{s.nri, s.compared}).WaitConnected(ctx); err != nil {
+	if err := (comparedRuntime{s.NRI, s.Startup.Compared}).WaitConnected(ctx); err != nil {
 		return err
 	}
 	paths := nodepath.Keeper{
-		Logger: s.log, DB: s.db, Allocations: s.allocations, Events: s.agent.events,
+		Logger: s.log, DB: s.DB, Allocations: s.Allocations, Events: s.agent.Events,
 		Sysctls: s.agent.Config.NetSysctlPath,
 	}
 	paths.Run(ctx)
@@ -253,27 +324,90 @@ func (s *session) keepNodePaths(ctx context.Context, _ cell.Health) error {
 // keepAddresses releases addresses that no device has. It first waits until all devices are known, because the claims
 // may list devices that the journal has lost.
 func (s *session) keepAddresses(ctx context.Context, _ cell.Health) error {
-	if !wait(ctx, s.compared) {
+	if !concurrency.Wait(ctx, s.Startup.Compared) {
 		return nil
 	}
-	return s.keeper.Run(ctx)
+	return s.Keeper.Run(ctx)
 }
 
-// manage runs a device manager once the prepared devices are restored, because discovery needs to know them.
-func (s *session) manage(ctx context.Context, health cell.Health, r *managerRunner) error {
-	_, restored := s.allocations.Initialized(s.db.ReadTxn())
-	if wait(ctx, restored) && wait(ctx, s.configured) {
-		r.run(ctx, health)
+// connectRuntime connects to the runtime when the prepared devices are restored and the inventory is complete.
+func (s *session) connectRuntime(ctx context.Context, _ cell.Health) error {
+	_, discovered := s.Devices.Initialized(s.DB.ReadTxn())
+	if !concurrency.Wait(ctx, s.Restored()) || !concurrency.Wait(ctx, discovered) {
+		return nil
 	}
-	return nil
+	rows, _ := s.manager.Executor.Rows()
+	s.spoofing.Prepare(rows) // The runtime would wait for this in its first request.
+	return s.NRI.Run(ctx)
 }
 
-// wait waits until the channel is closed. It returns false if the context ends first.
-func wait(ctx context.Context, closed <-chan struct{}) bool {
-	select {
-	case <-closed:
-		return true
-	case <-ctx.Done():
-		return false
+// serveKubelet registers with kubelet once the runtime is connected. Before that, nothing could move a prepared device
+// into its pod.
+func (s *session) serveKubelet(ctx context.Context, _ cell.Health) error {
+	if err := s.NRI.WaitConnected(ctx); err != nil {
+		return err
 	}
+	s.agent.NetManagers.AwaitLinkRules(ctx) // This happens once after a boot, so that no Prepare has to wait.
+	return s.Kubelet.Run(ctx)
+}
+
+// comparedRuntime reports the container runtime as connected only once the restored devices have been compared with the
+// claims. No claim may be prepared before that.
+type comparedRuntime struct {
+	dra.Runtime
+	compared <-chan struct{}
+}
+
+// WaitConnected implements [dra.Runtime].
+func (r comparedRuntime) WaitConnected(ctx context.Context) error {
+	if !concurrency.Wait(ctx, r.compared) {
+		return fmt.Errorf("the API server has not answered since the agent was started, "+
+			"so the claims' devices are unknown: %w", ctx.Err())
+	}
+	return r.Runtime.WaitConnected(ctx)
+}
+
+// followRecords triggers the repair of the node's Addresses and claim statuses whenever someone else may have changed
+// them. It also lets the running pods follow the bandwidth limits that the operator announces.
+func (s *session) followRecords(ctx context.Context, _ cell.Health) error {
+	keeper, statuses := s.Keeper.Keeper, s.writer
+	reconnected := s.agent.Node.Reconnected.Changed()
+	annotated, duplicated := (<-chan struct{})(s.Startup.Compared), (<-chan struct{})(s.Startup.Compared)
+	for {
+		select {
+		case <-reconnected:
+			reconnected = s.agent.Node.Reconnected.Changed()
+			s.log.Info("The connection to the API server is back; comparing its records with the node")
+			keeper.Recheck()
+			statuses.Recheck()
+		case <-annotated:
+			var annotations map[string]string
+			annotations, annotated = s.agent.annotations.Get()
+			keeper.FollowOperator(annotations)
+			if hasChanged := s.Limits.FollowOperator(annotations); hasChanged {
+				s.manager.LimitsChanged()
+			}
+		case <-duplicated:
+			var duplicates ipam.Duplicates
+			duplicates, duplicated = keeper.Duplicates()
+			statuses.SetDuplicates(duplicates.Describe)
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// serveChecks runs device checks. It first waits until the agent has the node's lock and knows which devices are free.
+func (s *session) serveChecks(ctx context.Context, _ cell.Health) error {
+	if !concurrency.Wait(ctx, s.Startup.Compared) {
+		return nil
+	}
+	tester := devicecheck.New(devicecheck.Params{
+		Logger: s.log, DB: s.DB, Devices: s.Devices, Faults: s.agent.Faults, Managers: s.manager.Restorer.Managers,
+		Admission: s.manager.Admission, Executor: s.manager.Executor, Journal: s.Journal, HostIndex: s.mover.HostIndex,
+		OpenNode:  func() (devicecheck.Node, error) { return conformance.NewHost(s.log, s.agent.Config.SysfsPath, s.mover) },
+		Unpublish: s.checked.Set, NoRebind: s.agent.Config.RenewInterfaces == rebindNever,
+	})
+	s.Tester.Store(tester)
+	return tester.Run(ctx)
 }

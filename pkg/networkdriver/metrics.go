@@ -33,12 +33,14 @@ type metrics struct {
 	health *devicehealth.Metrics
 	node   *nodestatus.Metrics
 	drops  *prometheus.CounterVec
+	// silent lists the PFs that report no VF counters.
+	silent concurrency.Watchable[[]string]
 	// traffic is nil unless metrics may name pods.
 	traffic *counters.Collector
 }
 
-// registerMetrics creates and registers all metrics. silent receives the PFs that report no VF counters.
-func registerMetrics(p Params, silent *concurrency.Watchable[[]string]) (*metrics, error) {
+// registerMetrics creates and registers all metrics.
+func registerMetrics(p Params) (*metrics, error) {
 	nriMetrics, err := nri.NewMetrics(p.Metrics)
 	if err != nil {
 		return nil, err
@@ -52,7 +54,7 @@ func registerMetrics(p Params, silent *concurrency.Watchable[[]string]) (*metric
 		health: devicehealth.NewMetrics(), node: nodestatus.NewMetrics(), drops: drops.NewMetric(),
 	}
 	reading := counters.Params{
-		Logger: p.Logger, DB: p.DB, Allocations: p.Allocations, Silent: silent.Set, Now: time.Now,
+		Logger: p.Logger, DB: p.DB, Allocations: p.Allocations, Silent: m.silent.Set, Now: time.Now,
 		RDMA: counters.ReadRDMA,
 		Open: func() (counters.Kernel, error) { return counters.OpenHost(p.Logger) },
 	}

@@ -9,8 +9,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
-
-	"github.com/cilium/networkdriver/pkg/concurrency"
 )
 
 // descriptions is a registerer that keeps the text of all descriptions.
@@ -32,7 +30,7 @@ func TestMetricsNameTenantsOnlyOnRequest(t *testing.T) {
 	const naming = `variableLabels: \{[^}]*\b(namespace|pod|claim|network)\b`
 	registered := func(c Config) string {
 		d := &descriptions{}
-		_, err := registerMetrics(Params{Config: c, Metrics: d}, &concurrency.Watchable[[]string]{})
+		_, err := registerMetrics(Params{Config: c, Metrics: d})
 		require.NoError(t, err)
 		return d.text
 	}

@@ -7,21 +7,28 @@ import (
 	"context"
 	"log/slog"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/cilium/statedb"
+	corev1 "k8s.io/api/core/v1"
+	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission/consumers"
+	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/antispoof"
 	"github.com/cilium/networkdriver/pkg/networkdriver/bandwidth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimstatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/metadata"
+	"github.com/cilium/networkdriver/pkg/networkdriver/controller"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
 	"github.com/cilium/networkdriver/pkg/networkdriver/devicehealth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
@@ -32,10 +39,12 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/dad"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/dhcp"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/slaac"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodestate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
 	"github.com/cilium/networkdriver/pkg/networkdriver/numa"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/policy"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ptp"
 	"github.com/cilium/networkdriver/pkg/networkdriver/rdmafiles"
 	"github.com/cilium/networkdriver/pkg/networkdriver/sriov"
@@ -46,6 +55,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic/nicowner"
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
 	"github.com/cilium/networkdriver/pkg/nic/rdma/rdmaport"
+	"github.com/cilium/networkdriver/pkg/nic/tuning"
 )
 
 // gatesDir is the subdirectory of the journal directory that holds the files that the gate hook reads.
@@ -54,104 +64,119 @@ const gatesDir = "gates"
 // rdmaFilesDir is the subdirectory of the journal directory that records the RDMA device files of running pods.
 const rdmaFilesDir = "rdma"
 
+// nicOwners records which program on the node owns each NIC.
+var nicOwners = ownership.NICs{Dir: nicowner.Default}
+
 // session holds the components that depend on the driver's name. It lasts until the agent stops.
 type session struct {
-	*Lifecycle
-	nodeState
+	controller.Session
+	nodestate.State
 	agent *agent
 	log   *slog.Logger
-	// spec is the config that the session started with. It determines the registration with kubelet.
-	spec v2alpha1.CiliumNetworkDriverNodeConfigSpec
 
-	inventory *discovery.Inventory
+	manager   *allocation.Manager
+	hooks     *nri.Hooks
 	mover     *podnet.Mover
 	announcer *podnet.Announcer
 	writer    *claimstatus.Writer
-	gate      *cdi.Files
-	metadata  *metadata.Files
-	keeper    *ipam.BackgroundKeeper
-	guard     *consumers.Guard
 	enforcer  *policy.Enforcer
 	spoofing  *antispoof.Filter
-	limits    *bandwidth.Limiter
 	xdp       *xdpguard.Guard
 	drops     *drops.Monitor
 	health    *devicehealth.Monitor
-	nri       *nri.Plugin
-	kubelet   *dra.Driver
 	clocks    ptp.Clocks
 	numa      *numa.Checker
 	rdmaFiles *rdmafiles.Holders
 
-	// configs holds the configuration of the device managers.
-	configs  *managerConfigs
-	managers []*managerRunner
+	// Two components share each of the fields below, so that neither needs the other when it is built.
 
-	// fromLast is true if the session started from the saved node config, because the API server did not answer.
-	fromLast bool
-	// journalOnly is a status message that is set while the state comes from the journal alone.
-	journalOnly concurrency.Watchable[string]
-	// compared is closed once the restored devices have been compared with the claims.
-	compared chan struct{}
-	// configured is closed once the device managers have their first configuration.
-	configured chan struct{}
+	// changes has the namespaces whose policies or pods have changed.
+	changes allocation.Changes
+	// hookBlocks is true if a container that waits in the gate hook delays other pods.
+	hookBlocks atomic.Bool
+	// checked lists the devices that are out of service for a check.
+	checked concurrency.Watchable[[]string]
 }
 
-// newSession builds a session without starting it. The session publishes no devices before [session.configure]. Each
-// step uses the components of the steps before it.
-func (a *agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *session {
+// newSession builds a session without starting it. The session publishes no devices before the controller configures
+// it. Each step uses the components of the steps before it.
+func (a *agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, fromLast bool) *controller.Session {
 	s := &session{
-		agent: a, log: a.Logger.With("driver", spec.DriverName), spec: *spec,
-		nodeState: nodeState{
-			node: a.Config.NodeName, db: a.DB, devices: a.Devices, allocations: a.Allocations,
-			journal: a.newJournal(spec.DriverName), pools: &configuredPools{},
+		Session: controller.Session{
+			Spec: *spec, Configured: make(chan struct{}), Journal: a.newJournal(spec.DriverName),
+			Inventory: discovery.New(a.Logger, a.DB, a.Devices, a.Reports, a.Allocations),
 		},
-		inventory: discovery.New(a.Logger, a.DB, a.Devices, a.Reports, a.Allocations),
-		configs:   &managerConfigs{}, fromLast: a.last != nil, compared: make(chan struct{}),
-		configured: make(chan struct{}),
+		State: a.State, agent: a, log: a.Logger.With("driver", spec.DriverName), changes: allocation.NewChanges(),
 	}
-	var managers []device.Manager
-	s.managers, managers = a.newManagers(s.log, s.nodeState, s.inventory, s.configs)
-	s.guard = &consumers.Guard{
-		Driver: spec.DriverName, Node: s.node, Client: a.Clientset.CoreV1(), PriorityClient: a.PriorityClient.CoreV1(),
-		DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, ClaimsToReprepare: s.journal.ClaimsToReprepare,
-		Events: a.events, Pool: s.pools.named, Governing: s.governing, HostNetNS: a.hostNetNS,
+	managers := s.buildManagers()
+	s.Guard = &consumers.Guard{
+		Driver: spec.DriverName, Node: s.NodeName, Client: a.Clientset.CoreV1(), PriorityClient: a.PriorityClient.CoreV1(),
+		DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, ClaimsToReprepare: s.Journal.ClaimsToReprepare,
+		Events: a.Events, Pool: s.Pools.Named, Governing: s.Governing, HostNetNS: a.hostNetNS,
 	}
+	s.Guard.OnPodChange(s.changes.OfPods)
+	s.Reservations = &pools.Reservations{IsListed: s.Guard.Lists}
 	s.clocks = ptp.New(s.log, a.Config.GateHookPath != "", a.Config.RenewInterfaces != rebindNever)
-	s.numa = &numa.Checker{Sysfs: a.Config.SysfsPath, DevicesOf: s.numaDevices, Events: a.events}
+	s.numa = &numa.Checker{
+		Sysfs: a.Config.SysfsPath, Events: a.Events,
+		DevicesOf: func(pod kubetypes.UID) []numa.Device { return s.NUMADevices(spec.DriverName, pod) },
+	}
 	s.buildContainerFiles()
-	s.buildLifecycle(managers, s.buildAddresses())
+	addresses := s.buildAddresses()
+	s.buildRules()
+	s.buildAllocation(managers, addresses, fromLast)
 	s.buildPlugins(managers)
-	s.connect()
-	return s
+	a.session = s
+	return &s.Session
+}
+
+// buildManagers builds a runner for each kind of device, and returns an unconfigured manager for each. Those discover
+// no devices. They only restore prepared devices and check their drift and health.
+func (s *session) buildManagers() (managers []device.Manager) {
+	a := s.agent
+	for _, kind := range a.kinds {
+		runner := &discovery.Runner{
+			Kind: kind, Logger: s.log, Inventory: s.Inventory, Supervisor: a.Supervisor, Configs: &s.Configs,
+			Quarantine: s.Quarantine, Checked: &s.checked,
+			NewManager: kind.Start(types.Node{
+				Logger: s.log, SysfsPath: a.Config.SysfsPath, NetSysctls: a.Config.NetSysctlPath,
+				Addresses: a.Node.Addresses, Prepared: s.Prepared, Shared: s.Shared, Pools: s.Pools.Get,
+				PreparedShares: s.PreparedShares, ReserveGUIDs: a.guids.Reserve,
+				Cordoned: a.Node.Cordoned.Get, Pods: s.Pods, JournalDir: a.Config.JournalDir,
+				LastChange: a.survey.LastChange, TalosLeasesVFs: netmanager.RunsTalos() && !a.Config.TalosDefaultDHCPOff,
+			}),
+		}
+		s.Managers, managers = append(s.Managers, runner), append(managers, runner.NewManager(nil))
+	}
+	return managers
 }
 
 // buildContainerFiles builds the writers of the CDI specs and of the device metadata.
 func (s *session) buildContainerFiles() {
-	a, driver := s.agent, s.spec.DriverName
-	s.gate = cdi.NewFiles(cdi.Params{
+	a, driver := s.agent, s.Spec.DriverName
+	s.Gate = cdi.NewFiles(cdi.Params{
 		Logger: s.log, Dir: a.Config.CDISpecDir, Driver: driver,
 		Hook: a.Config.GateHookPath, GateDir: filepath.Join(a.Config.JournalDir, gatesDir),
-		HookBlocks: s.hookBlocks,
+		HookBlocks: s.hookBlocks.Load,
 	})
 	s.rdmaFiles = &rdmafiles.Holders{
 		Logger: s.log, Dir: filepath.Join(a.Config.JournalDir, rdmaFilesDir), DB: a.DB, Allocations: a.Allocations,
 		Mode: rdma.Mode,
 	}
-	s.metadata = metadata.New(metadata.Params{
-		Logger: s.log, Driver: driver, Node: s.node,
+	s.Metadata = metadata.New(metadata.Params{
+		Logger: s.log, Driver: driver, Node: s.NodeName,
 		PluginDir: dra.PluginDir(a.Config.KubeletRootDir, driver), CDIDir: a.Config.CDISpecDir,
 		Client: a.Clientset, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations,
-		ClaimsToReprepare: s.journal.ClaimsToReprepare, Attributes: s.pools.attributes, GateOpened: s.gate.WasOpened,
+		ClaimsToReprepare: s.Journal.ClaimsToReprepare, Attributes: s.Pools.Attributes, GateOpened: s.Gate.WasOpened,
 		RDMADevices: rdmaport.In,
-		VMOf:        consumers.VMs{Guard: s.guard}.Of, FindClock: s.clocks.Find,
+		VMOf:        consumers.VMs{Guard: s.Guard}.Of, FindClock: s.clocks.Find,
 	})
 }
 
 // addressing holds the components for IP addresses that only the claim's life cycle uses.
 type addressing struct {
 	resolver  *ipam.Resolver
-	dhcp      dhcp.Servers
+	leases    dhcp.Step
 	preventer *dad.Preventer
 	reporter  dad.Reporter
 }
@@ -159,21 +184,22 @@ type addressing struct {
 // buildAddresses builds IPAM, the DHCP client and the detection of duplicate addresses.
 func (s *session) buildAddresses() addressing {
 	a := s.agent
-	s.keeper = ipam.NewBackgroundKeeper(ipam.Params{
-		Logger: s.log, Objects: a.networks, Node: s.node, Held: s.held, Metrics: a.metrics.ipam,
+	s.Keeper = ipam.NewBackgroundKeeper(ipam.Params{
+		Logger: s.log, Objects: a.networks, Node: s.NodeName, Held: s.Held, Metrics: a.metrics.ipam,
 		NodeAddresses: hostnet.OwnAddresses(s.log),
 		Cluster:       a.Clientset.CoreV1(),
 	})
-	resolver := ipam.NewResolver(a.networks, a.node.labels, s.sharedSegment)
-	resolver.Prefixes = &ipam.Prefixes{Sets: a.networks, Node: s.node, AddressesOf: hostnet.InterfaceAddresses(s.log)}
+	resolver := ipam.NewResolver(a.networks, a.Node.Labels, s.SharedSegment)
+	resolver.Prefixes = &ipam.Prefixes{Sets: a.networks, Node: s.NodeName, AddressesOf: hostnet.InterfaceAddresses(s.log)}
 	clusterCIDRs, _ := a.Config.clusterEntries() // Config.complete has checked the flag
 	servers, prober := dhcp.NewClient(s.log, clusterCIDRs), dad.Prober{Logger: s.log}
-	servers.Hostnames, servers.Siblings = s.guard.Hostnames(), s.siblings
+	servers.Hostnames, servers.Siblings = s.Guard.Hostnames(), s.Siblings
 	return addressing{
-		resolver: resolver, dhcp: servers, reporter: dad.Reporter{Logger: s.log, Probes: prober, Events: a.events},
+		resolver: resolver, leases: dhcp.Step{Servers: servers},
+		reporter: dad.Reporter{Logger: s.log, Probes: prober, Events: a.Events},
 		preventer: &dad.Preventer{
-			Probes: prober, Networks: resolver, Allocated: ipam.Replacer{Keeper: s.keeper.Keeper, Resolver: resolver},
-			Leased: dhcp.Step{Servers: servers}, Events: a.events,
+			Probes: prober, Networks: resolver, Allocated: ipam.Replacer{Keeper: s.Keeper.Keeper, Resolver: resolver},
+			Leased: dhcp.Step{Servers: servers}, Events: a.Events,
 		},
 	}
 }
@@ -187,77 +213,100 @@ func (s *session) buildHost(managers []device.Manager) *executor.Host {
 	}
 	clusterCIDRs, _ := a.Config.clusterCIDRs() // Config.complete has checked the flag
 	s.mover = podnet.New(a.Logger, podnet.Config{
-		Sysfs: a.Config.SysfsPath, NetSysctls: a.Config.NetSysctlPath, Renames: s.journal, ClusterCIDRs: clusterCIDRs,
+		Sysfs: a.Config.SysfsPath, NetSysctls: a.Config.NetSysctlPath, Renames: s.Journal, ClusterCIDRs: clusterCIDRs,
 	})
 	s.announcer = podnet.NewAnnouncer(a.Logger)
 	return executor.NewHost(executor.HostParams{
 		Mover: s.mover, Announcer: s.announcer, Survey: &a.survey,
-		Checkers: checkers, Owners: ownership.NICs{Dir: nicowner.Default},
+		Checkers: checkers, Owners: nicOwners,
 		HostNetNS: a.hostNetNS, RebindReason: a.Config.rebindReason(s.whyRebind),
-		RestoreVLAN: sriov.LeaveVLAN, MayStack: s.guard.MayStack(),
+		RestoreVLAN: sriov.LeaveVLAN, MayStack: s.Guard.MayStack(),
 	})
 }
 
-// buildLifecycle builds the components that take a claim from Prepare to release.
-func (s *session) buildLifecycle(managers []device.Manager, addresses addressing) {
-	a, host, cache := s.agent, s.buildHost(managers), claimstatus.NewCache()
-	claims := cache.Client(a.PriorityClient.ResourceV1())
-	rules := a.rules()
-	s.limits = bandwidth.New(s.log, a.networks)
+// buildRules builds the components that filter and limit the traffic of pods, and the monitor of what they drop.
+func (s *session) buildRules() {
+	a, rules := s.agent, s.agent.rules()
+	s.Limits = bandwidth.New(s.log, a.networks)
 	s.drops = &drops.Monitor{
-		Logger: s.log, Rules: rules, Limits: s.limits, Metric: a.metrics.drops, Events: a.events,
+		Logger: s.log, Rules: rules, Limits: s.Limits, Metric: a.metrics.drops, Events: a.Events,
 		Rows: func() []*tables.DRAAllocation { return statedb.Collect(a.Allocations.All(a.DB.ReadTxn())) },
 	}
+	s.enforcer = &policy.Enforcer{
+		Logger: s.log, API: a.policyAPI, Firewall: rules, Pod: s.Guard.PolicyPod,
+		Audits: a.Config.ReportUnenforcedPolicies, Changed: s.changes.OfPolicies,
+	}
+	s.xdp = xdpguard.New(s.log, a.Config.bpffsPaths()...)
+	s.spoofing = &antispoof.Filter{Logger: s.log, Rules: rules, XDP: s.xdp, Pods: s.Guard}
+}
+
+// buildExecutor builds the executor, which makes all changes to devices and pods.
+func (s *session) buildExecutor(managers []device.Manager, addresses addressing, choicesOf admission.ChoicesOf,
+) *executor.Executor {
+	a, host, vms := s.agent, s.buildHost(managers), consumers.VMs{Guard: s.Guard}
+	mayChangeMAC := func(ctx context.Context, row *tables.DRAAllocation) bool {
+		_, err := choicesOf(ctx, row) // It fetches a pod that the watch has not delivered yet.
+		cause, _ := s.Guard.MaySpoof(row.PodUID)
+		return err == nil && cause != ""
+	}
+	return executor.New(s.log, a.DB, a.Allocations, executor.Dependencies{
+		Links: host, Devices: host, Interfaces: host, Journal: s.Journal, Status: s.writer, Claims: s.writer,
+		Addresses: s.Keeper, Leases: addresses.leases, Prober: addresses.reporter,
+		AddressSteps: []executor.AddressStep{addresses.leases, addresses.preventer, slaac.Step{Logger: s.log}},
+		Gate:         s.Gate, EarlyGate: s.Gate, Metadata: s.Metadata,
+		HookGivesUp: func() bool { return a.Config.GateHookPath == "" || s.hookBlocks.Load() },
+		Policies:    s.enforcer, Restarts: s.Guard.Restarts, VM: vms.Of,
+		MayChangeMAC: mayChangeMAC, RefusedHandlers: executor.Handlers(a.Config.RefusedRuntimeHandlers),
+		Events: a.Events, Clock: executor.SystemClock{}, Tune: s.tune, FindPTPClock: s.clocks.Find,
+		RDMAFiles: s.rdmaFiles, Spoofing: s.spoofing, Limits: s.Limits,
+	}, a.metrics.moves)
+}
+
+// buildAllocation builds the components that take a claim from the restore or from Prepare to its release.
+func (s *session) buildAllocation(managers []device.Manager, addresses addressing, fromLast bool) {
+	a, driver, cache := s.agent, s.Spec.DriverName, claimstatus.NewCache()
+	claims, classes := cache.Client(a.PriorityClient.ResourceV1()), admission.NewClasses(a.PriorityClient.ResourceV1())
 	s.writer = claimstatus.NewWriter(claimstatus.WriterParams{
 		Logger: s.log, DB: a.DB, Allocations: a.Allocations, Faults: a.Faults,
 		Client: claims, Background: cache.Client(a.Clientset.ResourceV1()), Cache: cache,
-		DriverName: s.spec.DriverName, NodeName: s.node, BootID: a.bootID, JournalID: s.journal.ID, Drops: s.drops.Describe,
+		DriverName: driver, NodeName: s.NodeName, BootID: a.bootID, JournalID: s.Journal.ID, Drops: s.drops.Describe,
 	})
-	s.enforcer = &policy.Enforcer{
-		Logger: s.log, API: a.policyAPI, Firewall: rules, Pod: s.guard.PolicyPod,
-		Audits: a.Config.ReportUnenforcedPolicies,
+	annotations := s.Guard.WatchAnnotations()
+	exec := s.buildExecutor(managers, addresses, annotations.Read)
+	s.hooks = nri.New(nri.Params{
+		Logger: s.log, Events: a.Events, Devices: exec, PreparedPods: exec.PreparedPods,
+		AdmitBySpec: s.Guard.CheckContainer, Created: s.numa.Note, MergedVariables: s.Gate.MergedVariables,
+		Environment: s.Metadata.Environment, PCIAddresses: s.PCIAddresses,
+	})
+	s.Returning = allocation.ReturningClaims{
+		Claims: claims, Networks: a.networks, Reservations: s.Reservations, Pools: s.Pools,
+		DriverName: driver, NodeName: s.NodeName,
 	}
-	s.xdp = xdpguard.New(s.log, a.Config.bpffsPaths()...)
-	s.spoofing = &antispoof.Filter{Logger: s.log, Rules: rules, XDP: s.xdp, Pods: s.guard}
-	vms, annotations := consumers.VMs{Guard: s.guard}, s.guard.WatchAnnotations()
-	mayChangeMAC := func(ctx context.Context, row *tables.DRAAllocation) bool {
-		_, err := annotations.Read(ctx, row) // It fetches a pod that the watch has not delivered yet.
-		cause, _ := s.guard.MaySpoof(row.PodUID)
-		return err == nil && cause != ""
+	restorer := allocation.NewRestorer(allocation.RestorerParams{
+		Logger: s.log, Executor: exec, Claims: s.Returning, Managers: managers, Observer: s.writer,
+		Journal: s.Journal, DriverName: driver, NodeName: s.NodeName, BootID: a.bootID, Reservations: s.Reservations,
+		Networks: addresses.resolver, Pools: s.Pools, Classes: classes, Addresses: s.Keeper, Restored: s.noteRestored,
+		NICs: func(names []string) (wishes.Node, error) { return nodestate.ReadNICs(s.log, names, nil) },
+	})
+	s.Startup = &allocation.Startup{
+		Restorer: restorer, Journal: s.Journal, Mover: s.mover, Pods: s.listPods, FromLast: fromLast,
+		Compared: make(chan struct{}),
 	}
-	s.Lifecycle = NewLifecycle(LifecycleParams{
-		Logger: s.log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Faults: a.Faults, Config: a.Config,
-		DriverName: s.spec.DriverName, BootID: a.bootID,
-		Node: executor.Dependencies{
-			Links: host, Devices: host, Interfaces: host, Journal: s.journal, Status: s.writer, Claims: s.writer,
-			Addresses: s.keeper, AddressSteps: []executor.AddressStep{addresses.preventer, slaac.Step{Logger: s.log}},
-			Prober: addresses.reporter,
-			Gate:   s.gate, EarlyGate: s.gate, Metadata: s.metadata,
-			HookGivesUp: func() bool { return a.Config.GateHookPath == "" || s.hookBlocks() },
-			Policies:    s.enforcer, Restarts: s.guard.Restarts, VM: vms.Of,
-			MayChangeMAC: mayChangeMAC,
-			Events:       a.events, Clock: executor.SystemClock{}, Tune: s.tune, FindPTPClock: s.clocks.Find,
-			RDMAFiles: s.rdmaFiles, Spoofing: s.spoofing, Limits: s.limits,
-		},
-		DHCP: addresses.dhcp, Networks: addresses.resolver, Addresses: s.keeper, Pools: s.pools, Managers: managers,
-		Claims: claims, Observer: s.writer, Status: s.writer,
-		Journal: s.journal, Events: a.events,
-		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: a.crds.before(s.permit),
-		MayUse: s.guard.MayUse, VirtualMachineOf: vms.Read,
+	checker := admission.New(admission.Params{
+		Logger: s.log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Faults: a.Faults,
+		DriverName: driver, NodeName: s.NodeName, BootID: a.bootID, Node: exec, Sandboxes: s.hooks,
+		Networks: addresses.resolver, Pools: s.Pools, Pool: s.Pools.Named, Wishes: s.Pools.Merged.Load,
+		Classes: classes, Reservations: s.Reservations, Permit: s.permit, Events: a.Events,
+		Unhooked: a.Config.GateHookPath == "", RDMAMode: rdma.Mode, SharedRDMA: a.Config.AllowSharedRDMA,
+		KnowsClusterCIDRs: a.Config.ClusterCIDRs != "", VirtualMachineOf: consumers.VMs{Guard: s.Guard}.Read,
 		ChoicesOf: annotations.Read,
-		Restored: func(rows []*tables.DRAAllocation) {
-			s.reclaimNICs(s.log, host.Owners, rows)
-			for _, row := range rows {
-				s.Reservations.EndWait(row.ClaimUID)
-			}
-		},
-		ClaimMetrics: a.metrics.claims, MoveMetrics: a.metrics.moves,
-		Pool: s.pools.named, Wishes: s.pools.merged.Load, Returning: s.noteReturning,
-		Containers: nri.Params{
-			AdmitBySpec: s.guard.CheckContainer, Created: s.numa.Note, MergedVariables: s.gate.MergedVariables,
-			Environment: s.metadata.Environment, PCIAddresses: s.pciAddresses,
-		},
 	})
+	s.manager = allocation.New(allocation.Params{
+		Logger: s.log, Executor: exec, Admission: checker, Restorer: restorer, Claims: claims, Status: s.writer,
+		Sandboxes: s.hooks, SandboxesOf: s.hooks.KnownSandboxesOf, MayUse: s.Guard.MayUse,
+		Events: a.Events, Metrics: a.metrics.claims,
+	})
+	s.manager.Enable(allocation.StepLease, allocation.StepProbe, allocation.StepLimit)
 }
 
 // buildPlugins builds the plugins for the container runtime and for kubelet, and the health monitor that reports to
@@ -267,53 +316,74 @@ func (s *session) buildPlugins(managers []device.Manager) {
 	s.health = devicehealth.New(devicehealth.Params{
 		Logger: s.log, DB: a.DB, Table: a.Faults, Devices: a.Devices, Allocations: a.Allocations, Reports: a.Reports,
 		Examiners: s.rdmaFiles.Examining(device.Examiners(managers)),
-		Pods:      devicehealth.Kernel{Logger: s.log}, Quarantine: s.quarantine,
-		Events: a.events, Metrics: a.metrics.health, ExamineShare: subinterface.CiliumVLANFilter(),
-		FailedMembers: s.Manager.SetFailedMembers,
+		Pods:      devicehealth.Kernel{Logger: s.log}, Quarantine: s.Quarantine,
+		Events: a.Events, Metrics: a.metrics.health, ExamineShare: subinterface.CiliumVLANFilter(),
+		FailedMembers: s.manager.SetFailedMembers,
 	})
-	s.nri = nri.NewPlugin(a.Config.NRISocketPath, a.Config.NRIPluginIndex, s.Hooks, a.metrics.nri, a.Logger)
-	s.kubelet = dra.New(dra.Params{
+	s.NRI = nri.NewPlugin(a.Config.NRISocketPath, a.Config.NRIPluginIndex, s.hooks, &s.hookBlocks, a.metrics.nri, a.Logger)
+	s.Kubelet = dra.New(dra.Params{
 		Logger: s.log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Faults: a.Faults, Pools: a.Pools,
-		Client: a.Clientset, PriorityClient: a.PriorityClient, Claims: s.Manager, Metadata: s.metadata,
-		Runtime: comparedRuntime{s.nri, s.compared}, Metrics: a.metrics.dra, Health: s.health,
+		Client: a.Clientset, PriorityClient: a.PriorityClient, Claims: s.manager, Metadata: s.Metadata,
+		Runtime: comparedRuntime{s.NRI, s.Startup.Compared}, Metrics: a.metrics.dra, Health: s.health,
 		Config: dra.Config{
-			DriverName: s.spec.DriverName, NodeName: s.node, KubeletRootDir: a.Config.KubeletRootDir,
-			RetryInterval: time.Duration(s.spec.DraRegistrationRetryInterval) * time.Second,
-			Timeout:       time.Duration(s.spec.DraRegistrationTimeout) * time.Second,
-			MaxAttempts:   int(s.spec.DraRegistrationMaxAttempts),
+			DriverName: s.Spec.DriverName, NodeName: s.NodeName, KubeletRootDir: a.Config.KubeletRootDir,
+			RetryInterval: time.Duration(s.Spec.DraRegistrationRetryInterval) * time.Second,
+			Timeout:       time.Duration(s.Spec.DraRegistrationTimeout) * time.Second,
+			MaxAttempts:   int(s.Spec.DraRegistrationMaxAttempts),
 		},
-		NodeUID: a.node.uid.Get, Reconnected: a.node.reconnected.Changed, Reservations: s.Reservations,
-		Wishes: s.pools.merged.Load,
+		NodeUID: a.Node.UID.Get, Reconnected: a.Node.Reconnected.Changed, Reservations: s.Reservations,
+		Wishes: s.Pools.Merged.Load,
 	})
 }
-
-// connect connects the components that need each other.
-func (s *session) connect() {
-	s.drops.Changed = s.writer.DropsChanged
-	// A change of a policy or of a pod's labels updates the rules of running pods.
-	s.enforcer.Changed = s.Manager.PolicyChanged
-	s.guard.OnPodChange(func(namespace string) {
-		s.Manager.PolicyChanged(namespace)
-		s.Manager.PodsChanged(namespace)
-	})
-}
-
-// hookBlocks asks the runtime's plugin, which does not exist yet when the gate and the executor get this method.
-func (s *session) hookBlocks() bool { return s.nri.HookBlocks() }
 
 // permit returns the reason why a device's pod may not have it.
 func (s *session) permit(ctx context.Context, row *tables.DRAAllocation) error {
-	if err := subinterface.Permit(row.PreparedDevice, row.Config, s.guard.PoolOf(row)); err != nil {
+	if err := s.agent.CRDs.Check(ctx); err != nil {
 		return err
 	}
-	if err := s.guard.Permit(ctx, row); err != nil {
+	if err := subinterface.Permit(row.PreparedDevice, row.Config, s.Guard.PoolOf(row)); err != nil {
+		return err
+	}
+	if err := s.Guard.Permit(ctx, row); err != nil {
 		return err
 	}
 	if err := s.clocks.Permit(row); err != nil {
 		return err
 	}
-	if err := s.limits.Permit(row); err != nil {
+	if err := s.Limits.Permit(row); err != nil {
 		return err
 	}
 	return s.enforcer.Permit(ctx, row)
+}
+
+// listPods lists the node's pods for the restore, and shows them to the components that must know them by then.
+func (s *session) listPods(ctx context.Context) ([]*corev1.Pod, error) {
+	pods, err := s.agent.Node.ListPods(ctx)
+	if err == nil {
+		s.Guard.Assume(pods)
+		s.agent.Cilium.NotePods(pods)
+	}
+	return pods, err
+}
+
+// noteRestored gets all restored devices before they appear in the table.
+func (s *session) noteRestored(rows []*tables.DRAAllocation) {
+	s.ReclaimNICs(s.log, nicOwners, rows)
+	for _, row := range rows {
+		s.Reservations.EndWait(row.ClaimUID)
+	}
+}
+
+// tune applies a device's settings for low latency.
+func (s *session) tune(row *tables.DRAAllocation) ([]tuning.Deviation, error) {
+	return s.mover.Tune(row.PreparedDevice, row.Config)
+}
+
+// whyRebind also has a device rebound after a pod that could change its clock. The agent may not open the clock, so
+// only the driver can reset it.
+func (s *session) whyRebind(ctx context.Context, row *tables.DRAAllocation) string {
+	if s.clocks.MayChange(row.Config) {
+		return "its pod could change its PTP clock"
+	}
+	return s.Guard.Administered(ctx, row)
 }

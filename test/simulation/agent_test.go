@@ -23,8 +23,9 @@ import (
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
-	"github.com/cilium/networkdriver/pkg/networkdriver"
+	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimstatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
@@ -35,10 +36,12 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodestate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic/rdma"
 )
 
 // These durations copy those of the agent's session, which the simulation replaces.
@@ -51,8 +54,12 @@ const (
 // agentRun is one run of the agent: its real components and their simulated dependencies.
 type agentRun struct {
 	*process
-	*networkdriver.Lifecycle
 	sim *sim
+
+	Manager      *allocation.Manager
+	Restorer     *allocation.Restorer
+	Hooks        *nri.Hooks
+	Reservations *pools.Reservations
 
 	db          *statedb.DB
 	devices     statedb.RWTable[*tables.DRADevice]
@@ -115,25 +122,39 @@ func (s *sim) startAgent() {
 		DriverName: driverName, NodeName: nodeName, BootID: s.bootID, JournalID: a.journal.ID,
 	})
 	node := &simNode{a}
-	a.Lifecycle = networkdriver.NewLifecycle(networkdriver.LifecycleParams{
-		Logger: log, DB: a.db, Devices: a.devices, Allocations: a.allocations, DriverName: driverName, BootID: s.bootID,
-		Config: networkdriver.Config{NodeName: nodeName, GateHookPath: "simulated"},
-		Node:   node.dependencies(), Claims: a.client, Networks: a.resolver, Pools: node, DHCP: dhcpClient{node},
+	moves := must(executor.NewMetrics(prometheus.NewRegistry()))
+	exec := executor.New(log, a.db, a.allocations, node.dependencies(), moves)
+	a.Hooks = nri.New(fakenode.Complete(nri.Params{
+		Logger: log, Events: node, Devices: exec, PreparedPods: exec.PreparedPods,
+	}))
+	a.Reservations = &pools.Reservations{}
+	a.Restorer = allocation.NewRestorer(allocation.RestorerParams{
+		Logger: log, Executor: exec, Claims: a.client, Observer: a.writer, Reservations: a.Reservations,
 		Managers: []agentdevice.Manager{manager{kernel: s.kernel}, virtualManager{}},
-		Observer: a.writer, Status: a.writer, Events: fakenode.Node{}, Containers: fakenode.Complete(nri.Params{}),
-		Journal: restoredJournal{a.journal, node}, Addresses: a.keeper,
+		Journal:  restoredJournal{a.journal, node}, DriverName: driverName, NodeName: nodeName, BootID: s.bootID,
+		Networks: a.resolver, Pools: node, Addresses: a.keeper,
+		NICs: func(names []string) (wishes.Node, error) { return nodestate.ReadNICs(log, names, nil) },
+	})
+	checker := admission.New(admission.Params{
+		Logger: log, DB: a.db, Devices: a.devices, Allocations: a.allocations, Reservations: a.Reservations, Node: exec,
+		DriverName: driverName, NodeName: nodeName, BootID: s.bootID, Sandboxes: a.Hooks,
+		Networks: a.resolver, Pools: node, RDMAMode: rdma.Mode, Events: fakenode.Node{},
+	})
+	a.Manager = allocation.New(allocation.Params{
+		Logger: log, Executor: exec, Admission: checker, Restorer: a.Restorer, Claims: a.client, Status: a.writer,
+		Sandboxes: a.Hooks, SandboxesOf: a.Hooks.KnownSandboxesOf, Events: node,
 		MayUse: func(sb types.Sandbox, name string) bool {
 			p := s.api.pods[sb.PodUID]
 			return p == nil || slices.ContainsFunc(p.claims, func(c *claim) bool { return c.name == name })
 		},
 		PrepareSlots: slots{a, allocation.NewSlots()}, UnprepareSlots: slots{a, allocation.NewSlots()},
-		MoveMetrics: must(executor.NewMetrics(prometheus.NewRegistry())),
 		BeforeWork: func(ctx context.Context, key allocation.Key) context.Context {
 			actor := "queue, " + key.String()
 			s.do(&call{process: a.process, key: actor + ": begin", poll: true})
 			return withActor(ctx, actor)
 		},
 	})
+	a.Manager.Enable(allocation.StepLease, allocation.StepProbe, allocation.StepLimit)
 	a.inventory.Expect(types.DeviceManagerTypeSRIOV, types.DeviceManagerTypeDummy)
 	go a.session()
 }

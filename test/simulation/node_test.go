@@ -431,13 +431,14 @@ func (m simMetadata) RemoveOthers(claims []tables.ClaimRef) { m.RemoveOtherMetad
 
 // dependencies returns the executor's dependencies, with the real claim status writer.
 func (w *simNode) dependencies() executor.Dependencies {
+	leases := dhcp.Step{Servers: dhcpClient{w}}
 	return fakenode.Complete(executor.Dependencies{
 		Links: w, Devices: w, Journal: w, Addresses: w, Status: w.writer, Claims: w.writer, Gate: w,
 		Metadata: simMetadata{w}, Events: w, Clock: executor.SystemClock{},
-		AddressSteps: []executor.AddressStep{&dad.Preventer{
+		AddressSteps: []executor.AddressStep{leases, &dad.Preventer{
 			Probes: w, Networks: w.resolver, Allocated: ipam.Replacer{Keeper: w.keeper.Keeper, Resolver: w.resolver},
-			Leased: dhcp.Step{Servers: dhcpClient{w}}, Events: w,
+			Leased: leases, Events: w,
 		}},
-		Interfaces: w, EarlyGate: w, Restarts: w.restarts, Prober: w,
+		Interfaces: w, EarlyGate: w, Restarts: w.restarts, Prober: w, Leases: leases,
 	})
 }

@@ -132,9 +132,7 @@ func (g *Guard) await(ctx context.Context, accept func(State) bool) (State, erro
 		if accept(state) {
 			return state, nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !concurrency.Wait(ctx, changed) {
 			return state, fmt.Errorf("wait for the driver's CRDs: %w", ctx.Err())
 		}
 	}

@@ -76,7 +76,9 @@ func testWithoutCRD(t *testing.T, test func(*testing.T, *policyFixture)) {
 		f.api.PrependReactor("get", "*", func(clienttesting.Action) (bool, runtime.Object, error) {
 			return f.apiDown.Load(), nil, errors.New("connection refused")
 		})
-		f.enforcer = &policy.Enforcer{Logger: f.Logger, API: f.api, Firewall: f, Changed: f.PolicyChanged, Audits: true,
+		changes := NewChanges()
+		go func() { _ = f.Follow(t.Context(), changes) }()
+		f.enforcer = &policy.Enforcer{Logger: f.Logger, API: f.api, Firewall: f, Changed: changes.OfPolicies, Audits: true,
 			Pod: func(uid kubetypes.UID) (netpolicy.Pod, netpolicy.Bypass, bool) {
 				pod := f.pod
 				pod.Labels = map[string]string{"pod": string(uid[len(uid)-1:])}

@@ -33,8 +33,9 @@ type watched struct {
 	monitor *drops.Monitor
 	now     time.Time
 	// writes has the time of each change of the claim, and of each event.
-	writes []time.Time
-	events []string
+	writes  []time.Time
+	written map[tables.ClaimRef]int
+	events  []string
 }
 
 func (w *watched) Warn(_ types.Sandbox, _, message string) {
@@ -50,17 +51,20 @@ func watch(t *testing.T, kernel firewall.Kernel) *watched {
 }
 
 func (w *watched) restart(kernel firewall.Kernel) {
+	w.written = map[tables.ClaimRef]int{}
 	w.monitor = &drops.Monitor{
 		Logger: slog.New(slog.DiscardHandler), Rules: kernel, Metric: drops.NewMetric(),
 		Rows: func() []*tables.DRAAllocation { return w.RowsOf("pod") }, Events: w,
-		Changed: func(tables.ClaimRef) { w.writes = append(w.writes, w.now) },
 	}
 	w.monitor.Resume()
 }
 
 func (w *watched) scan() (reason, message string) {
 	w.now = w.now.Add(drops.ScanInterval)
-	w.monitor.Scan(w.now)
+	for _, claim := range w.monitor.Scan(w.now) {
+		w.written[claim]++
+		w.writes = append(w.writes, w.now)
+	}
 	return w.monitor.Describe(w.podInterface())
 }
 
@@ -185,15 +189,13 @@ func TestClaimsOfAPodShareItsWrites(t *testing.T) {
 			r.ClaimName, r.Attachment = fmt.Sprint("claim", n), &link
 		}))
 	}
-	written, note := map[tables.ClaimRef]int{}, w.monitor.Changed
-	w.monitor.Changed = func(claim tables.ClaimRef) { written[claim]++; note(claim) }
 	w.send(from("10.1.0.99").UDP4())
 	for range 20 {
 		w.scan()
 	}
 	require.Len(t, w.events, 1)
-	require.Len(t, written, 8)
-	for _, writes := range written {
+	require.Len(t, w.written, 8)
+	for _, writes := range w.written {
 		require.Equal(t, 2, writes, "the report and its end")
 	}
 	for n, at := range w.writes[2:] {

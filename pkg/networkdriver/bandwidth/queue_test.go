@@ -220,12 +220,11 @@ func TestDropsAreOnlyCounted(t *testing.T) {
 	pod.limit(1000, 1000)
 	monitor := &drops.Monitor{
 		Logger: quiet, Rules: firewall.Kernel{}, Limits: New(quiet, nil), Metric: drops.NewMetric(), Events: noEvents{t},
-		Rows:    func() []*tables.DRAAllocation { return []*tables.DRAAllocation{pod.row} },
-		Changed: func(tables.ClaimRef) { t.Error("the claim is written") },
+		Rows: func() []*tables.DRAAllocation { return []*tables.DRAAllocation{pod.row} },
 	}
 	monitor.Resume()
 	dropped := func(cause traffic.Cause) float64 {
-		monitor.Scan(time.Now())
+		require.Empty(t, monitor.Scan(time.Now()), "the claim is written")
 		return testutil.ToFloat64(monitor.Metric.WithLabelValues(cause.String()))
 	}
 	// The burst and the queue take 263 frames. The policer drops most of the others.

@@ -206,9 +206,7 @@ func (w *Writer) Run(ctx context.Context) error {
 		for change := range batch {
 			queue.AddAfter(change.Object.ClaimRef(), writeDelay(change.Object))
 		}
-		select {
-		case <-watch:
-		case <-ctx.Done():
+		if !concurrency.Wait(ctx, watch) {
 			return nil
 		}
 	}
@@ -217,9 +215,7 @@ func (w *Writer) Run(ctx context.Context) error {
 // followFaults queues the claims whose devices' health has changed.
 func (w *Writer) followFaults(ctx context.Context, queue workqueue.TypedRateLimitingInterface[tables.ClaimRef]) {
 	_, initialized := w.Faults.Initialized(w.DB.ReadTxn())
-	select {
-	case <-initialized:
-	case <-ctx.Done():
+	if !concurrency.Wait(ctx, initialized) {
 		return
 	}
 	known := map[string]*tables.DeviceHealth{}
@@ -236,9 +232,7 @@ func (w *Writer) followFaults(ctx context.Context, queue workqueue.TypedRateLimi
 			}
 		}
 		known = now
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !concurrency.Wait(ctx, changed) {
 			return
 		}
 	}

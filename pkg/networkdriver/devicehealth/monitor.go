@@ -115,9 +115,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 	_, devices := m.Devices.Initialized(txn)
 	_, allocations := m.Allocations.Initialized(txn)
 	for _, initialized := range []<-chan struct{}{devices, allocations} {
-		select {
-		case <-initialized:
-		case <-ctx.Done():
+		if !concurrency.Wait(ctx, initialized) {
 			return nil
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/cilium/statedb"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -237,9 +238,7 @@ func (i *Inventory) Run(ctx context.Context) error {
 		if len(names) > 0 {
 			i.merge(names)
 		}
-		select {
-		case <-watch:
-		case <-ctx.Done():
+		if !concurrency.Wait(ctx, watch) {
 			return nil
 		}
 	}

@@ -143,9 +143,7 @@ func (p *publisher) waitForInput(ctx context.Context) error {
 		inputs = append(inputs, faults)
 	}
 	for _, initialized := range inputs {
-		select {
-		case <-initialized:
-		case <-ctx.Done():
+		if !concurrency.Wait(ctx, initialized) {
 			return ctx.Err()
 		}
 	}
@@ -154,9 +152,7 @@ func (p *publisher) waitForInput(ctx context.Context) error {
 		if configs != nil {
 			return nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !concurrency.Wait(ctx, changed) {
 			return ctx.Err()
 		}
 	}

@@ -69,8 +69,6 @@ type Monitor struct {
 	Rows   func() []*tables.DRAAllocation
 	Metric *prometheus.CounterVec
 	Events types.Events
-	// Changed reports that [Monitor.Describe] has another result for a device of the claim.
-	Changed func(tables.ClaimRef)
 
 	// histories has the interfaces that have ever dropped a packet, and budgets has their pods. Only Resume and Scan use
 	// them.
@@ -140,12 +138,15 @@ func (m *Monitor) Describe(i podinterface.Interface) (reason, message string) {
 }
 
 // Run scans until the context ends. The prepared devices must have been restored.
-func (m *Monitor) Run(ctx context.Context) {
+// It calls changed with each claim that [Monitor.Scan] returns.
+func (m *Monitor) Run(ctx context.Context, changed func(tables.ClaimRef)) {
 	if m.histories == nil {
 		m.Resume()
 	}
 	for concurrency.Sleep(ctx, ScanInterval) {
-		m.Scan(time.Now())
+		for _, claim := range m.Scan(time.Now()) {
+			changed(claim)
+		}
 	}
 }
 
@@ -211,7 +212,8 @@ func (m *Monitor) examples(i podinterface.Interface) []traffic.Example {
 }
 
 // Scan reads the counters, and reports what has changed. Calls must not overlap.
-func (m *Monitor) Scan(now time.Time) {
+// It returns the claims with a device for which [Monitor.Describe] now has another result.
+func (m *Monitor) Scan(now time.Time) []tables.ClaimRef {
 	rows, histories, budgets := m.Rows(), map[key]*history{}, map[kubetypes.UID]budget{}
 	for _, row := range rows {
 		if b, found := m.budgets[row.PodUID]; found {
@@ -250,9 +252,7 @@ func (m *Monitor) Scan(now time.Time) {
 	m.mu.Lock()
 	m.reports = reports
 	m.mu.Unlock()
-	for claim := range changed {
-		m.Changed(claim)
-	}
+	return slices.Collect(maps.Keys(changed))
 }
 
 // count adds what the counters have gained.

@@ -80,21 +80,12 @@ func (k *Keeper) awaitChange(ctx context.Context, woken, doubted <-chan struct{}
 		case <-woken:
 			return concurrency.Sleep(ctx, minRetry)
 		case <-doubted:
-			return isClosed(woken)
+			return concurrency.IsClosed(woken)
 		case <-timeout:
-			return isClosed(woken)
+			return concurrency.IsClosed(woken)
 		case <-ctx.Done():
 			return false
 		}
-	}
-}
-
-func isClosed(signal <-chan struct{}) bool {
-	select {
-	case <-signal:
-		return true
-	default:
-		return false
 	}
 }
 

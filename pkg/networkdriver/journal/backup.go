@@ -6,16 +6,23 @@ package journal
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
+	"github.com/cilium/hive"
+	"github.com/cilium/hive/cell"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
+	"github.com/cilium/networkdriver/pkg/crashpoint"
+	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/statedir"
 )
 
@@ -253,6 +260,40 @@ func (p Params) CheckMounts() error {
 		if unix.Stat(dir, &st) == nil && st.Nlink == 0 {
 			return fmt.Errorf("the node's directory that is mounted at %s was deleted", dir)
 		}
+	}
+	return nil
+}
+
+// repairInterval is how long a deleted journal goes unnoticed. It is much shorter than the gate hook's wait for
+// its file.
+const repairInterval = 2 * time.Second
+
+// KeepRepaired rewrites deleted files of the journal that named returns, which is nil before the session exists. If a
+// mounted directory itself was deleted, it stops the agent, so that kubelet starts a container with a new mount.
+func (j *Journal) KeepRepaired(ctx context.Context, health cell.Health, named func() *Journal, agent hive.Shutdowner,
+) error {
+	var failing logging.Problems[string]
+	for concurrency.Sleep(ctx, repairInterval) {
+		crashpoint.Here(crashpoint.AgentTimer)
+		var err error
+		if current := named(); current != nil {
+			err = current.Repair()
+		}
+		if lost := j.CheckMounts(); lost != nil {
+			j.Logger.Error("The agent needs a restart, which restores the journal from the other copy", "reason", lost)
+			err := fmt.Errorf("the agent must be restarted: %w", lost)
+			agent.Shutdown(hive.ShutdownWithError(err))
+			return err // Cilium's agent keeps running, and the NodeConfig then has the error.
+		}
+		if err == nil {
+			if failing.Solved() {
+				health.OK("The journal has both copies again")
+			}
+			continue
+		}
+		j.Logger.Log(ctx, failing.Level(err.Error(), slog.LevelWarn),
+			"The journal has only one copy; mount both of its directories from the node, writable", "error", err)
+		health.Degraded("The journal has only one copy", err)
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ type Plugin struct {
 	metrics    *Metrics
 	// relistDelays is used by one connection at a time.
 	relistDelays *concurrency.Backoff
-	hookBlocks   atomic.Bool
+	hookBlocks   *atomic.Bool
 
 	mu      sync.Mutex // guards status and changed
 	status  Status
@@ -57,9 +57,11 @@ type Plugin struct {
 }
 
 // NewPlugin returns a plugin for the runtime's NRI socket. index is the two digits that order it among plugins.
-func NewPlugin(socketPath, index string, hooks *Hooks, metrics *Metrics, log *slog.Logger) *Plugin {
+// The plugin stores in hookBlocks whether a container that waits in an OCI hook delays other pods of the runtime.
+func NewPlugin(socketPath, index string, hooks *Hooks, hookBlocks *atomic.Bool, metrics *Metrics, log *slog.Logger,
+) *Plugin {
 	return &Plugin{
-		socketPath: socketPath, index: index, hooks: hooks, metrics: metrics, log: log,
+		socketPath: socketPath, index: index, hooks: hooks, hookBlocks: hookBlocks, metrics: metrics, log: log,
 		status:  Status{Reason: "not connected to the container runtime yet"},
 		changed: make(chan struct{}), relistDelays: concurrency.NewBackoff(minRelistDelay, maxRelistDelay),
 	}

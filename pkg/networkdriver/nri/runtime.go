@@ -5,9 +5,6 @@ package nri
 
 import "k8s.io/apimachinery/pkg/util/version"
 
-// HookBlocks reports whether a container that waits in an OCI hook delays other pods of the connected runtime.
-func (p *Plugin) HookBlocks() bool { return p.hookBlocks.Load() }
-
 // locksShimDuringHooks reports whether the runtime's shim answers no request while runc runs a hook. The node's
 // statistics then wait for that shim, and so do all pods whenever an NRI plugin connects.
 func locksShimDuringHooks(runtime, release string) bool {

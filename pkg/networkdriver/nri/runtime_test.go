@@ -18,6 +18,6 @@ func TestHookBlocks(t *testing.T) {
 	// The model's version is 1.37.0.
 	for runtime, want := range map[string]bool{"containerd": true, crio: false} {
 		_, p := startModel(t, newFixture(t), runtime)
-		require.Equal(t, want, p.HookBlocks(), runtime)
+		require.Equal(t, want, p.hookBlocks.Load(), runtime)
 	}
 }

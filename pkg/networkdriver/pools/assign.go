@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package pools decides which pool a device is advertised in, and describes the pools as ResourceSlices. It is made of
-// pure functions of the inventory, the allocations and the configuration.
+// Package pools decides which pool a device is advertised in, and describes the pools as ResourceSlices. Both are pure
+// functions of the inventory, the allocations and the configuration, which [Applied] and [Reservations] hold.
 package pools
 
 import (

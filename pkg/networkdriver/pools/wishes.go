@@ -4,8 +4,10 @@
 package pools
 
 import (
+	"iter"
 	"maps"
 	"slices"
+	"sync/atomic"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
@@ -72,4 +74,49 @@ func (a Assignment) PFsWithWishes(m *wishes.Merged, prepared ...*tables.DRAAlloc
 		config.Wishes = append(config.Wishes, m.Outcomes[i].Wish)
 	}
 	return wishes.PFs(config)
+}
+
+// Applied holds the pools of the applied node config.
+type Applied struct {
+	// Merged is replaced as a whole. It is nil until the first config is applied.
+	Merged atomic.Pointer[wishes.Merged]
+}
+
+// Get returns the pools.
+func (p *Applied) Get() []v2alpha1.CiliumNetworkDriverDevicePoolConfig {
+	if merged := p.Merged.Load(); merged != nil {
+		return merged.Spec.Pools
+	}
+	return nil
+}
+
+// Attributes returns the attributes that the administrator set for a pool's devices.
+func (p *Applied) Attributes(pool string) Attributes {
+	return AttributesOf(p.Get())[pool]
+}
+
+// Named returns a pool's configuration, or the zero value if the pool is not configured.
+func (p *Applied) Named(pool string) v2alpha1.CiliumNetworkDriverDevicePoolConfig {
+	for _, c := range p.Get() {
+		if c.PoolName == pool {
+			return c
+		}
+	}
+	return v2alpha1.CiliumNetworkDriverDevicePoolConfig{}
+}
+
+// ClaimParameters implements admission.Pools.
+func (p *Applied) ClaimParameters(pool string) (string, bool) {
+	c := p.Named(pool)
+	return c.Claims, c.PoolName != ""
+}
+
+// AllocateOnly implements admission.Pools.
+func (p *Applied) AllocateOnly(pool string) bool {
+	return p.Named(pool).Mode == v2alpha1.ModeAllocateOnly
+}
+
+// Of implements admission.Pools.
+func (p *Applied) Of(device *tables.DRADevice, rows iter.Seq[*tables.DRAAllocation]) string {
+	return Of(device, rows, p.Get())
 }

@@ -3,6 +3,10 @@
 
 // Package wishes adds what networks ask of a node to the spec of its NodeConfig.
 //
+// A wish is a request for devices on a node, which a network makes with its field device. The operator writes it into
+// the NodeConfig, and the agent turns it into a pool and the settings of a device manager. A wish names no network, so
+// any number of networks can share it.
+//
 // The wishes are merged one by one, the oldest first. What someone has written in the spec wins, then a wish that has
 // pods, and then an older one. A wish that cannot hold is skipped as a whole, so it is a problem only for its own
 // networks.

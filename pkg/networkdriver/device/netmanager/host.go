@@ -16,6 +16,8 @@ import (
 	"strings"
 	"sync"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -131,4 +133,11 @@ func (h *Host) Problems() (all []v2alpha1.Problem, changed <-chan struct{}) {
 		all = append(all, h.problems[source]...)
 	}
 	return all, h.changed.Changed()
+}
+
+// RunsTalos reports whether the node runs Talos. It asks the kernel, because VFs may be created before the agent
+// has read its Node.
+func RunsTalos() bool {
+	var name unix.Utsname
+	return unix.Uname(&name) == nil && strings.HasSuffix(unix.ByteSliceToString(name.Release[:]), "-talos")
 }

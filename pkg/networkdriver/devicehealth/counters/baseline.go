@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -47,9 +48,7 @@ func (b baseline) since(s series, value uint64) float64 {
 // Run takes the baseline of each device as soon as a pod gets it, until the context ends.
 func (c *Collector) Run(ctx context.Context) {
 	for {
-		select {
-		case <-c.takeBaselines():
-		case <-ctx.Done():
+		if !concurrency.Wait(ctx, c.takeBaselines()) {
 			return
 		}
 	}

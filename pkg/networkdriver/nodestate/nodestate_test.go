@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package networkdriver
+package nodestate
 
 import (
 	"log/slog"
@@ -13,11 +13,14 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/ownership"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/sriov"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic/nicowner"
 )
 
 // Pools share an L2 segment if their devices on the node belong to the same PF. Prepared devices also count, whichever
@@ -28,14 +31,14 @@ func TestSharedSegment(t *testing.T) {
 	require.NoError(t, err)
 	allocations, err := tables.NewAllocationTable(db)
 	require.NoError(t, err)
-	s := nodeState{pools: &configuredPools{}, db: db, devices: devices, allocations: allocations, node: "n1"}
+	s := State{Pools: &pools.Applied{}, DB: db, Devices: devices, Allocations: allocations, NodeName: "n1"}
 	filter := func(pf string) *v2alpha1.CiliumNetworkDriverDeviceFilter {
 		return &v2alpha1.CiliumNetworkDriverDeviceFilter{PfNames: []string{pf}}
 	}
-	s.pools.merged.Store(&wishes.Merged{Spec: &v2alpha1.CiliumNetworkDriverNodeConfigSpec{
+	s.Pools.Merged.Store(&wishes.Merged{Spec: &v2alpha1.CiliumNetworkDriverNodeConfigSpec{
 		Pools: []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{PoolName: "a", Filter: filter("eth0")}, {PoolName: "b", Filter: filter("eth1")}},
 	}})
-	between := func() string { return s.sharedSegment([]string{"a"}, []string{"b"}) }
+	between := func() string { return s.SharedSegment([]string{"a"}, []string{"b"}) }
 	txn := db.WriteTxn(devices, allocations)
 	for i, pf := range []string{"eth0", "eth0", "eth1"} {
 		vf := discoverytest.VF(i)
@@ -61,17 +64,18 @@ func TestHeldByTwoClaims(t *testing.T) {
 	require.NoError(t, err)
 	entries, err := journal.NewTable(db)
 	require.NoError(t, err)
-	s := nodeState{pools: &configuredPools{}, db: db, allocations: allocations, journal: journal.New(journal.Params{
+	s := State{DB: db, Allocations: allocations, Entries: entries}
+	records := journal.New(journal.Params{
 		Logger: slog.New(slog.DiscardHandler), DB: db, Table: entries, Dir: t.TempDir(), BootID: "boot", DriverName: "d", NodeName: "n",
-	})}
-	require.NoError(t, s.journal.Open())
+	})
+	require.NoError(t, records.Open())
 
 	one := &tables.DRAAllocation{
 		DeviceName: "vf0", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &sriov.Device{}, Pool: "a", PodUID: "p", ClaimUID: "one",
 		ClaimNamespace: "default", ClaimName: "one", PodName: "p", Request: "net",
 	}
 	two := one.With(func(r *tables.DRAAllocation) { r.Pool, r.ClaimUID, r.ClaimName = "b", "two", "two" })
-	require.NoError(t, s.journal.Save(one, true))
+	require.NoError(t, records.Save(one, true))
 	txn := db.WriteTxn(allocations)
 	for _, row := range []*tables.DRAAllocation{one, two} {
 		_, _, err := allocations.Insert(txn, row)
@@ -79,8 +83,31 @@ func TestHeldByTwoClaims(t *testing.T) {
 	}
 	txn.Commit()
 	var claims []kubetypes.UID
-	for _, row := range s.held() {
+	for _, row := range s.Held() {
 		claims = append(claims, row.ClaimUID)
 	}
 	require.Equal(t, []kubetypes.UID{"one", "two"}, claims)
+}
+
+func TestRetakeNICs(t *testing.T) {
+	db := statedb.New()
+	allocations, err := tables.NewAllocationTable(db)
+	require.NoError(t, err)
+	txn := db.WriteTxn(allocations)
+	for addr, row := range map[string]*tables.DRAAllocation{
+		"0000:03:00.1": {DeviceName: "prepared"},
+		"0000:03:00.2": {DeviceName: "releasing", State: tables.StateReleasingPrepared},
+		"0000:03:00.3": {DeviceName: "for-cni", Config: types.DeviceConfig{AllocateOnly: true}},
+	} {
+		row.PreparedDevice = &sriov.Device{Addr: addr}
+		_, _, err := allocations.Insert(txn, row)
+		require.NoError(t, err)
+	}
+	txn.Commit()
+	owners := ownership.NICs{Dir: nicowner.Dir(t.TempDir() + "/deleted")}
+	require.NoError(t, State{DB: db, Allocations: allocations}.RetakeNICs(owners))
+	keys, err := owners.Owned(ownership.Program)
+	require.NoError(t, err)
+	require.Len(t, keys, 1)
+	require.Contains(t, keys[0], "03:00.1")
 }

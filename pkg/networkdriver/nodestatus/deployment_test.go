@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package networkdriver
+package nodestatus
 
 import (
 	"testing"
@@ -12,7 +12,7 @@ import (
 )
 
 func TestForeignMounts(t *testing.T) {
-	config := Config{
+	config := &ForeignMounts{
 		KubeletRootDir: "/k", NRISocketPath: "/runtime/nri.sock", CDISpecDir: "/runtime/cdi", GateHookPath: "/hook/gate",
 	}
 	// volume returns a volume of the container with one mount in it.
@@ -37,6 +37,6 @@ func TestForeignMounts(t *testing.T) {
 		"own volume":        {volume("/runtime", "", "/cdi"), "^$"},
 		"another directory": {volume("/elsewhere", "", "/x"), "^$"},
 	} {
-		require.Regexp(t, test.want, config.describeForeignMounts(test.table), name)
+		require.Regexp(t, test.want, config.describe(test.table), name)
 	}
 }

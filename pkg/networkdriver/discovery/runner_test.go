@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package networkdriver
+package discovery
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cilium/hive/cell"
@@ -18,8 +19,8 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency"
+	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -52,23 +53,23 @@ func TestManagerRunner(t *testing.T) {
 	require.NoError(t, err)
 	allocations, err := tables.NewAllocationTable(db)
 	require.NoError(t, err)
-	reports, err := discovery.NewReportTable(db)
+	reports, err := NewReportTable(db)
 	require.NoError(t, err)
 	log := slog.New(slog.DiscardHandler)
 	configs := &concurrency.Watchable[*v2alpha1.CiliumNetworkDriverDeviceManagerConfig]{}
 	m := &scripted{runs: make(chan func(context.Context, func(types.Snapshot)) error)}
 	made := make(chan any, 10)
-	r := &managerRunner{
-		log: log, supervisor: newSupervisor(log), configs: configs, checked: &concurrency.Watchable[[]string]{},
-		inventory: discovery.New(log, db, devices, reports, allocations),
+	r := &Runner{
+		Logger: log, Supervisor: health.NewSupervisor(log), Configs: configs, Checked: &concurrency.Watchable[[]string]{},
+		Inventory: New(log, db, devices, reports, allocations),
 		Kind: device.NewKind(types.DeviceManagerTypeDummy,
 			func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *v2alpha1.DummyDeviceManagerConfig {
 				return all.Dummy
 			}, nil),
-		quarantine: func() (map[string]string, <-chan struct{}) { return nil, nil },
-		make:       func(config any) device.Manager { made <- config; return device.FromManager(m) },
+		Quarantine: func() (map[string]string, <-chan struct{}) { return nil, nil },
+		NewManager: func(config any) device.Manager { made <- config; return device.FromManager(m) },
 	}
-	r.inventory.Expect(types.DeviceManagerTypeDummy)
+	r.Inventory.Expect(types.DeviceManagerTypeDummy)
 	_, initialized := devices.Initialized(db.ReadTxn())
 	count := func(n int32) *v2alpha1.CiliumNetworkDriverDeviceManagerConfig {
 		return &v2alpha1.CiliumNetworkDriverDeviceManagerConfig{Dummy: &v2alpha1.DummyDeviceManagerConfig{Count: n}}
@@ -77,7 +78,7 @@ func TestManagerRunner(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	_, health := cell.NewSimpleHealth()
 	var running sync.WaitGroup
-	running.Go(func() { r.run(ctx, health) })
+	running.Go(func() { r.Run(ctx, health) })
 	defer running.Wait()
 	defer cancel()
 
@@ -97,7 +98,10 @@ func TestManagerRunner(t *testing.T) {
 		return nil
 	}
 	receive(t, published)
-	require.ErrorContains(t, r.supervisor.failure("device-manager-dummy").err, "sysfs is missing")
+	failures, _ := r.Supervisor.Failures()
+	require.Len(t, failures, 1)
+	require.Equal(t, "device-manager-dummy", failures[0].Name)
+	require.ErrorContains(t, failures[0].Err, "sysfs is missing")
 	require.Equal(t, cell.StatusDegraded, health.Level)
 	require.Empty(t, made, "the same manager is restarted")
 
@@ -105,7 +109,8 @@ func TestManagerRunner(t *testing.T) {
 	configs.Set(count(1))
 	configs.Set(count(2))
 	require.Equal(t, count(2).Dummy, receive(t, made))
-	require.Nil(t, r.supervisor.failure("device-manager-dummy"))
+	failures, _ = r.Supervisor.Failures()
+	require.Empty(t, failures)
 	require.Equal(t, cell.StatusOK, health.Level)
 
 	// Disabling the manager unpublishes its devices.
@@ -129,6 +134,43 @@ func TestQuarantinedDeviceIsUnpublished(t *testing.T) {
 	require.Equal(t, types.CauseDriverGone, snapshot.Skipped[1].Cause, "the manager's snapshot must not be modified")
 }
 
+func TestCheckedDeviceIsUnpublished(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := statedb.New()
+		devices, err := tables.NewDeviceTable(db)
+		require.NoError(t, err)
+		allocations, err := tables.NewAllocationTable(db)
+		require.NoError(t, err)
+		reports, err := NewReportTable(db)
+		require.NoError(t, err)
+		r := &Runner{
+			Kind: device.Kind{Type: types.DeviceManagerTypeSRIOV}, Checked: &concurrency.Watchable[[]string]{},
+			Inventory:  New(slog.New(slog.DiscardHandler), db, devices, reports, allocations),
+			Quarantine: func() (map[string]string, <-chan struct{}) { return nil, nil },
+		}
+		snapshots, all := make(chan types.Snapshot), discoverytest.Devices(r.Type, "d", 2)
+		go r.publish(t.Context(), nil, snapshots)
+		expect := func(published int, skipped ...types.Skipped) {
+			t.Helper()
+			synctest.Wait()
+			require.Equal(t, published, devices.NumObjects(db.ReadTxn()))
+			require.ElementsMatch(t, skipped, statedb.Collect(reports.All(db.ReadTxn()))[0].Skipped)
+		}
+		snapshots <- types.Snapshot{Devices: all}
+		expect(2)
+		checked := types.Skipped{Device: "d1", Reason: "a device check is testing it"}
+		r.Checked.Set([]string{"d1", "of-another-manager"})
+		expect(1, checked)
+		r.Checked.Set(nil)
+		expect(2)
+
+		// A scan that misses the interface during the check must not publish the device with a taint.
+		r.Checked.Set([]string{"d1"})
+		snapshots <- types.Snapshot{Devices: all[:1], Skipped: []types.Skipped{{Device: "d1", Cause: types.CauseLinkMissing}}}
+		expect(1, checked)
+	})
+}
+
 const receiveTimeout = 20 * time.Second
 
 // receive returns the next value from the channel, and fails the test on a timeout.
@@ -141,10 +183,4 @@ func receive[T any](t *testing.T, from <-chan T) T {
 		t.Fatal("timed out waiting for a value")
 		panic("unreachable")
 	}
-}
-
-// A restart of the agent would not repair a device manager, and would interrupt the others.
-func TestFailingManagerKeepsTheAgentAlive(t *testing.T) {
-	require.False(t, restartHelps(managerJobName("any")))
-	require.True(t, restartHelps(restoreJob))
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package networkdriver
+package health
 
 import (
 	"cmp"
@@ -33,30 +33,31 @@ const (
 // errExited is the failure of a job that returned early without an error. No job is supposed to do that.
 var errExited = errors.New("it exited without an error")
 
-// supervisor keeps the agent's jobs running and records their failures.
-type supervisor struct {
+// Supervisor keeps the agent's jobs running and records their failures.
+type Supervisor struct {
 	log *slog.Logger
 
 	mu       sync.Mutex // guards the fields below
-	failures map[string]*failure
+	failures map[string]*JobFailure
 	changed  concurrency.Signal // fires when failures changes
 }
 
-// failure describes a job that exited early and has not run for stableAfter since.
-type failure struct {
-	name string
-	err  error
+// JobFailure describes a job that exited early and has not run for stableAfter since.
+type JobFailure struct {
+	Name string
+	Err  error
 	// since is when the job first failed.
 	since time.Time
 }
 
-func newSupervisor(log *slog.Logger) *supervisor {
-	return &supervisor{log: log, failures: map[string]*failure{}}
+// NewSupervisor returns a Supervisor without jobs.
+func NewSupervisor(log *slog.Logger) *Supervisor {
+	return &Supervisor{log: log, failures: map[string]*JobFailure{}}
 }
 
-// run runs a job until the context ends. If the job exits early, it is restarted with exponential back-off. The failure
+// Run runs a job until the context ends. If the job exits early, it is restarted with exponential back-off. The failure
 // is reported until the job has run for stableAfter.
-func (s *supervisor) run(ctx context.Context, health cell.Health, name string, run func(context.Context) error) {
+func (s *Supervisor) Run(ctx context.Context, health cell.Health, name string, run func(context.Context) error) {
 	delays := concurrency.NewBackoff(minRestartDelay, maxRestartDelay)
 	for {
 		before := s.failure(name)
@@ -104,16 +105,16 @@ func backOff(ctx context.Context, delay time.Duration, failure error) bool {
 	return ctx.Err() == nil
 }
 
-func (s *supervisor) failure(name string) *failure {
+func (s *Supervisor) failure(name string) *JobFailure {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.failures[name]
 }
 
-func (s *supervisor) failed(name string, err error) {
+func (s *Supervisor) failed(name string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f := &failure{name: name, err: err, since: time.Now()}
+	f := &JobFailure{Name: name, Err: err, since: time.Now()}
 	if before := s.failures[name]; before != nil {
 		f.since = before.since
 	}
@@ -122,36 +123,36 @@ func (s *supervisor) failed(name string, err error) {
 }
 
 // clear removes the failure if it is still the job's latest one, and reports whether it did.
-func (s *supervisor) clear(f *failure) bool {
+func (s *Supervisor) clear(f *JobFailure) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if f == nil || s.failures[f.name] != f {
+	if f == nil || s.failures[f.Name] != f {
 		return false
 	}
-	delete(s.failures, f.name)
+	delete(s.failures, f.Name)
 	s.changed.Notify()
 	return true
 }
 
-// state returns the failures sorted by job name, and a channel that is closed when they change.
-func (s *supervisor) state() ([]*failure, <-chan struct{}) {
+// Failures returns the failures sorted by job name, and a channel that is closed when they change.
+func (s *Supervisor) Failures() ([]*JobFailure, <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var failures []*failure
+	var failures []*JobFailure
 	for _, f := range s.failures {
 		failures = append(failures, f)
 	}
-	slices.SortFunc(failures, func(a, b *failure) int { return cmp.Compare(a.name, b.name) })
+	slices.SortFunc(failures, func(a, b *JobFailure) int { return cmp.Compare(a.Name, b.Name) })
 	return failures, s.changed.Changed()
 }
 
-// hopeless returns an error if a job has been failing for hopelessAfter and restarting the agent may fix it.
-func (s *supervisor) hopeless() error {
-	failures, _ := s.state()
+// Hopeless returns an error if a job has been failing for hopelessAfter and restarting the agent may fix it.
+func (s *Supervisor) Hopeless(restartHelps func(job string) bool) error {
+	failures, _ := s.Failures()
 	for _, f := range failures {
-		if lasted := time.Since(f.since); lasted >= hopelessAfter && restartHelps(f.name) {
+		if lasted := time.Since(f.since); lasted >= hopelessAfter && restartHelps(f.Name) {
 			return fmt.Errorf("job %s has been failing for %s, only a restart of the agent may help: %w",
-				f.name, lasted.Round(time.Second), f.err)
+				f.Name, lasted.Round(time.Second), f.Err)
 		}
 	}
 	return nil

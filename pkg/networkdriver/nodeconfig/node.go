@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package networkdriver
+package nodeconfig
 
 import (
 	"context"
@@ -9,9 +9,12 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	kubetypes "k8s.io/apimachinery/pkg/types"
@@ -23,20 +26,24 @@ import (
 	"github.com/cilium/networkdriver/pkg/logging"
 )
 
-// ownNode watches the agent's own Node. A device that has one of its IP addresses must never be published. An external
+// listRetryDelay is the pause after the node's pods could not be listed.
+const listRetryDelay = 2 * time.Second
+
+// Node watches the agent's own Node. A device that has one of its IP addresses must never be published. An external
 // cloud provider sets the addresses some time after the Node is created.
-type ownNode struct {
+type Node struct {
 	client.Follower[*corev1.Node]
+	pods corev1client.PodInterface
 
 	// missing and unreadable keep problems from being logged repeatedly. Only Run uses them.
 	missing    logging.Problems[string]
 	unreadable logging.Problems[string]
 
-	// uid is empty while no Node is known. A Node that is deleted and registered again has a new one.
-	uid      concurrency.Watchable[kubetypes.UID]
-	cordoned concurrency.Watchable[bool]
-	// reconnected fires when a lost connection to the API server is back. etcd may have been restored in between.
-	reconnected concurrency.Signal
+	// UID is empty while no Node is known. A Node that is deleted and registered again has a new one.
+	UID      concurrency.Watchable[kubetypes.UID]
+	Cordoned concurrency.Watchable[bool]
+	// Reconnected fires when a lost connection to the API server is back. etcd may have been restored in between.
+	Reconnected concurrency.Signal
 
 	mu      sync.Mutex // guards the fields below
 	known   bool
@@ -45,12 +52,13 @@ type ownNode struct {
 	changed concurrency.Signal // fires when the addresses change
 }
 
-func newOwnNode(log *slog.Logger, nodes corev1client.NodeInterface, name string) *ownNode {
-	n := &ownNode{}
+// NewNode returns a Node that knows nothing before it runs.
+func NewNode(log *slog.Logger, core corev1client.CoreV1Interface, name string) *Node {
+	n, nodes := &Node{pods: core.Pods(metav1.NamespaceAll)}, core.Nodes()
 	list := func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) { return nodes.List(ctx, o) }
 	n.Follower = client.Follower[*corev1.Node]{
 		Logger: log.With("node", name), What: "the Node", Resource: corev1.Resource("nodes"), Name: name,
-		ListWatcher: client.ListWatcher{List: relist.Notifying(list, n.reconnected.Notify), Watch: nodes.Watch},
+		ListWatcher: client.ListWatcher{List: relist.Notifying(list, n.Reconnected.Notify), Watch: nodes.Watch},
 		Changed:     n.update,
 	}
 	return n
@@ -58,16 +66,16 @@ func newOwnNode(log *slog.Logger, nodes corev1client.NodeInterface, name string)
 
 // update records the Node's state. If the Node is deleted the addresses are kept, because the machine still has
 // them.
-func (n *ownNode) update(node *corev1.Node) {
+func (n *Node) update(node *corev1.Node) {
 	if node == nil {
-		setIfChanged(&n.uid, "")
+		setIfChanged(&n.UID, "")
 		level := n.missing.Level(n.Name, slog.LevelWarn)
 		n.Logger.Log(context.Background(), level, "There is no Node of this name, waiting for it; is --node-name right?")
 		return
 	}
 	n.missing.Solved()
-	setIfChanged(&n.uid, node.UID)
-	setIfChanged(&n.cordoned, node.Spec.Unschedulable)
+	setIfChanged(&n.UID, node.UID)
+	setIfChanged(&n.Cordoned, node.Spec.Unschedulable)
 	var ips []netip.Addr
 	var unreadable []string
 	for _, a := range node.Status.Addresses {
@@ -100,15 +108,15 @@ func setIfChanged[T comparable](v *concurrency.Watchable[T], to T) {
 	}
 }
 
-// addresses returns the Node's current addresses, and a channel that is closed when they change.
-func (n *ownNode) addresses() ([]netip.Addr, <-chan struct{}) {
+// Addresses returns the Node's current addresses, and a channel that is closed when they change.
+func (n *Node) Addresses() ([]netip.Addr, <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.ips, n.changed.Changed()
 }
 
-// assume sets saved addresses, which apply until the Node has been read.
-func (n *ownNode) assume(ips []netip.Addr) {
+// Assume sets saved addresses, which apply until the Node has been read.
+func (n *Node) Assume(ips []netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.known {
@@ -116,19 +124,40 @@ func (n *ownNode) assume(ips []netip.Addr) {
 	}
 }
 
-// labels returns the Node's current labels.
-func (n *ownNode) labels() labels.Set {
+// Labels returns the Node's current labels.
+func (n *Node) Labels() labels.Set {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.set
 }
 
-// wait returns once the Node is known, or the context has ended.
-func (n *ownNode) wait(ctx context.Context) {
+// Wait returns once the Node is known, or the context has ended.
+func (n *Node) Wait(ctx context.Context) {
 	n.mu.Lock()
 	known, changed := n.known, n.changed.Changed()
 	n.mu.Unlock()
 	if !known {
-		wait(ctx, changed)
+		concurrency.Wait(ctx, changed)
+	}
+}
+
+// ListPods lists the pods of this node. It retries until it succeeds or the context ends.
+func (n *Node) ListPods(ctx context.Context) ([]*corev1.Pod, error) {
+	selector := fields.OneTermEqualSelector("spec.nodeName", n.Name).String()
+	var failing logging.Problems[metav1.StatusReason]
+	for {
+		list, err := n.pods.List(ctx, metav1.ListOptions{FieldSelector: selector})
+		if err == nil {
+			pods := make([]*corev1.Pod, len(list.Items))
+			for i := range list.Items {
+				pods[i] = &list.Items[i]
+			}
+			return pods, nil
+		}
+		level := failing.Level(apierrors.ReasonForError(err), slog.LevelWarn)
+		n.Logger.Log(ctx, level, "Cannot list the node's pods, trying again", "error", err)
+		if !concurrency.Sleep(ctx, listRetryDelay) {
+			return nil, ctx.Err()
+		}
 	}
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package networkdriver
+package health_test
 
 import (
 	"context"
@@ -19,12 +19,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 )
 
 // testJob is a supervised job that exits when the test asks it to.
 type testJob struct {
-	*supervisor
+	*health.Supervisor
 	health *cell.SimpleHealth
 	runs   atomic.Int32
 	// A value on end makes one run exit. Closing failing makes every run fail.
@@ -35,13 +36,16 @@ type testJob struct {
 // startJob runs a job in a synctest bubble until the test ends.
 func startJob(t *testing.T, name string) *testJob {
 	t.Helper()
-	_, health := cell.NewSimpleHealth()
-	p := &testJob{supervisor: newSupervisor(slog.New(slog.DiscardHandler)), health: health, end: make(chan error), failing: make(chan struct{})}
+	_, jobHealth := cell.NewSimpleHealth()
+	p := &testJob{
+		Supervisor: health.NewSupervisor(slog.New(slog.DiscardHandler)), health: jobHealth,
+		end: make(chan error), failing: make(chan struct{}),
+	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		p.run(ctx, health, name, func(ctx context.Context) error {
+		p.Run(ctx, jobHealth, name, func(ctx context.Context) error {
 			p.runs.Add(1)
 			select {
 			case err := <-p.end:
@@ -56,7 +60,7 @@ func startJob(t *testing.T, name string) *testJob {
 	t.Cleanup(func() {
 		cancel()
 		<-done
-		failures, _ := p.state()
+		failures, _ := p.Failures()
 		require.Empty(t, failures, "stopping a job is not a failure")
 	})
 	return p
@@ -66,9 +70,9 @@ func startJob(t *testing.T, name string) *testJob {
 func (p *testJob) degraded(t *testing.T) metav1.Condition {
 	t.Helper()
 	var v nodestatus.View
-	failures, _ := p.state()
+	failures, _ := p.Failures()
 	for _, f := range failures {
-		v.AddFailedJob(f.name, f.err)
+		v.AddFailedJob(f.Name, f.Err)
 	}
 	return *meta.FindStatusCondition(v.Status().Conditions, v2alpha1.ConditionDegraded)
 }
@@ -84,7 +88,7 @@ func TestJobThatFailsOnceIsStartedAgain(t *testing.T) {
 		synctest.Wait()
 		require.Equal(t, metav1.ConditionFalse, p.degraded(t).Status)
 
-		_, changed := p.state()
+		_, changed := p.Failures()
 		p.end <- errors.New("table is gone")
 		synctest.Wait()
 		<-changed
@@ -96,22 +100,22 @@ func TestJobThatFailsOnceIsStartedAgain(t *testing.T) {
 		require.Equal(t, cell.StatusDegraded, p.health.Level)
 		require.EqualValues(t, 1, p.runs.Load())
 
-		p.pass(minRestartDelay)
+		p.pass(health.MinRestartDelay)
 		require.EqualValues(t, 2, p.runs.Load(), "it is started again")
 		require.Equal(t, metav1.ConditionTrue, p.degraded(t).Status, "the job has not proved stable yet")
-		_, changed = p.state()
-		p.pass(stableAfter)
+		_, changed = p.Failures()
+		p.pass(health.StableAfter)
 		<-changed
 		require.Equal(t, metav1.ConditionFalse, p.degraded(t).Status)
 		require.Equal(t, cell.StatusOK, p.health.Level)
 		p.pass(time.Hour)
-		require.NoError(t, p.hopeless())
+		require.NoError(t, p.Hopeless(restartHelps))
 		require.EqualValues(t, 2, p.runs.Load())
 
 		p.end <- nil
 		synctest.Wait()
-		require.Contains(t, p.degraded(t).Message, errExited.Error())
-		p.pass(minRestartDelay)
+		require.Contains(t, p.degraded(t).Message, health.ErrExited.Error())
+		p.pass(health.MinRestartDelay)
 		require.EqualValues(t, 3, p.runs.Load(), "a stable run resets the delay")
 	})
 }
@@ -126,18 +130,18 @@ func TestJobThatKeepsFailingStaysVisible(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := startJob(t, name)
 				close(p.failing)
-				for range int(hopelessAfter / time.Second) {
+				for range int(health.HopelessAfter / time.Second) {
 					synctest.Wait()
 					require.Equal(t, metav1.ConditionTrue, p.degraded(t).Status)
 					require.Equal(t, cell.StatusDegraded, p.health.Level)
-					require.NoError(t, p.hopeless())
+					require.NoError(t, p.Hopeless(restartHelps))
 					p.pass(time.Second)
 				}
 				require.Less(t, p.runs.Load(), int32(12), "the delay grows")
 				if want == "" {
-					require.NoError(t, p.hopeless())
+					require.NoError(t, p.Hopeless(restartHelps))
 				} else {
-					require.EqualError(t, p.hopeless(), want)
+					require.EqualError(t, p.Hopeless(restartHelps), want)
 				}
 			})
 		})
@@ -163,7 +167,7 @@ func TestJobStartsWhenItsCauseChanges(t *testing.T) {
 		p := startJob(t, "dra")
 		cause := changing{errors.New("not registered"), make(chan struct{})}
 		p.end <- cause
-		time.Sleep(minRestartDelay)
+		time.Sleep(health.MinRestartDelay)
 		synctest.Wait()
 		require.EqualValues(t, 2, p.runs.Load())
 
@@ -175,3 +179,5 @@ func TestJobStartsWhenItsCauseChanges(t *testing.T) {
 		require.EqualValues(t, 3, p.runs.Load())
 	})
 }
+
+func restartHelps(job string) bool { return job != "kubelet" }

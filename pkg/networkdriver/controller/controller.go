@@ -1,0 +1,275 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package controller is the agent's main loop. It waits for the NodeConfig, has the session built, applies each change
+// of the config and of its wishes, and reports the node's status. [Controller.Run] is the place to start reading.
+package controller
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/cilium/hive/cell"
+	"github.com/cilium/statedb"
+	"k8s.io/client-go/kubernetes"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/concurrency"
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/health"
+	"github.com/cilium/networkdriver/pkg/k8s/client"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
+	"github.com/cilium/networkdriver/pkg/k8s/crdschema"
+	"github.com/cilium/networkdriver/pkg/networkdriver/admission/consumers"
+	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
+	"github.com/cilium/networkdriver/pkg/networkdriver/bandwidth"
+	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
+	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/metadata"
+	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
+	"github.com/cilium/networkdriver/pkg/networkdriver/devicecheck"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
+	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
+	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
+	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodeconfig"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodestate"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+// minKubernetes is the first release that has DRA as a stable API.
+const minKubernetes = "1.34"
+
+// reportInterval is how long the agent collects changes before it recomputes the node config's status.
+const reportInterval = 250 * time.Millisecond
+
+// Params are the dependencies of a [Controller].
+type Params struct {
+	nodestate.State
+	Logger *slog.Logger
+	// PriorityClient is for requests that kubelet or the runtime wait for.
+	Clientset, PriorityClient kubernetes.Interface
+	// These are the flags of the same names.
+	KubeletRootDir, SysfsPath, NRISocketPath string
+	AllowSharedRDMA                          bool
+
+	Node     *nodeconfig.Node
+	Configs  *nodeconfig.Watcher
+	Statuses *nodeconfig.StatusWriter
+	// CRDs makes unusable CRDs look like an unreachable API server to the components that use custom resources. They
+	// keep what they know and retry, so running pods are not affected.
+	CRDs          *crdschema.Guard
+	Events        *nodestatus.Events
+	NodeMetrics   *nodestatus.Metrics
+	ForeignMounts *nodestatus.ForeignMounts
+	NetManagers   *netmanager.Host
+	Supervisor    *health.Supervisor
+	Lock          *journal.NodeLock
+	// Silent lists the PFs that report no counters for VFs with a userspace driver.
+	Silent *concurrency.Watchable[[]string]
+
+	// NewJournal returns the node's journal. Before the session exists, the controller uses a journal without a driver
+	// name, which only reads entries and the saved NodeConfig.
+	NewJournal func(driverName string) *journal.Journal
+	// NewSession is called at most once. fromLast is true if spec is the saved one, because the API server is silent.
+	NewSession func(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, fromLast bool) *Session
+}
+
+// Session has the components that depend on the driver's name, as far as the controller configures them or reports
+// their state. A session lasts until the agent stops.
+type Session struct {
+	// Spec is the config that the session started with. It determines the registration with kubelet.
+	Spec v2alpha1.CiliumNetworkDriverNodeConfigSpec
+	// Configs holds the configuration of the device managers. Configured is closed once they have their first one.
+	Configs    discovery.Configs
+	Configured chan struct{}
+	Managers   []*discovery.Runner
+	Inventory  *discovery.Inventory
+
+	Journal   *journal.Journal
+	Startup   *allocation.Startup
+	Returning allocation.ReturningClaims
+	// Reservations are the VFs that belong to claims which the agent has not prepared yet.
+	Reservations *pools.Reservations
+	Guard        *consumers.Guard
+	Keeper       *ipam.BackgroundKeeper
+	Limits       *bandwidth.Limiter
+	Gate         *cdi.Files
+	Metadata     *metadata.Files
+	NRI          *nri.Plugin
+	Kubelet      *dra.Driver
+	// Tester is nil until the prepared devices are known.
+	Tester atomic.Pointer[devicecheck.Tester]
+}
+
+// Controller follows the NodeConfig: it starts the session, keeps it configured, and reports its status.
+type Controller struct {
+	Params
+	// Started is closed once the session exists.
+	Started chan struct{}
+	// notReady is the reason why the driver is not serving. The readiness check reports it.
+	notReady atomic.Pointer[nodestatus.Problem]
+	// lastView is the input of the latest status.
+	lastView atomic.Pointer[nodestatus.View]
+
+	// Only the goroutine of Run uses the fields below. The exception is session, which is set before Started is closed.
+
+	// config is the newest node config, or nil if there is none. active has the applied one.
+	config *v2alpha1.CiliumNetworkDriverNodeConfig
+	active *merger
+	// modes are those of the last merge that knew the node's pods, which may be from the agent's previous run.
+	modes wishes.Modes
+	// pendingDue fires when the claims of the pending pods must be read again. It may be nil.
+	pendingDue <-chan time.Time
+	// waiting is set until the node config is known. tooOld is set if the Kubernetes version is not supported.
+	waiting *nodestatus.Problem
+	tooOld  *nodestatus.Problem
+	// foreign is set while the CRDs are not usable. outdated is set while they lack only newer fields.
+	foreign  *nodestatus.Problem
+	outdated *nodestatus.Problem
+	// invalid is set if config is invalid. restart is set if a change in config needs a restart of the agent.
+	invalid *nodestatus.Problem
+	restart *nodestatus.Problem
+	// last is set while config comes from the journal, because the API server has not answered.
+	last    *nodestatus.Problem
+	session *Session
+	// applied is the config to save in the journal.
+	applied concurrency.Watchable[*applied]
+}
+
+// applied is the node config that is in effect, or nil if there is none.
+type applied struct {
+	config *v2alpha1.CiliumNetworkDriverNodeConfig
+}
+
+// New returns a Controller that is not ready before it runs.
+func New(p Params) *Controller {
+	c := &Controller{
+		Params: p, Started: make(chan struct{}),
+		waiting: &nodestatus.Problem{Reason: nodestatus.ReasonStarting, Message: "waiting for the Kubernetes API"},
+	}
+	c.notReady.Store(c.waiting)
+	return c
+}
+
+// startedSession returns the session, or nil if there is none yet. Any goroutine may call it.
+func (c *Controller) startedSession() *Session {
+	if !concurrency.IsClosed(c.Started) {
+		return nil
+	}
+	return c.session
+}
+
+// Ready is the readiness check.
+func (c *Controller) Ready() error {
+	if p := c.notReady.Load(); p != nil {
+		return fmt.Errorf("%s: %s", p.Reason, p.Message)
+	}
+	return nil
+}
+
+// Run is the driver's main loop. It starts a session when the first valid node config arrives, or if pods already have
+// devices. The session lasts until the agent stops. Later configs change the session's pools and device managers. While
+// the API server is unreachable, the last applied config serves as the first one.
+func (c *Controller) Run(ctx context.Context, health cell.Health) error {
+	c.Logger.Info("Starting the network driver", "node", c.NodeName, "sysfs", c.SysfsPath)
+	c.NetManagers.CoverLinks()
+	c.removeStaleSocket(v2alpha1.DefaultDriverName)
+	cluster := make(chan *nodestatus.Problem, 1)
+	go panics.Guard(func() {
+		tooOld := c.checkKubernetes(ctx)
+		c.Node.Wait(ctx)
+		cluster <- tooOld
+	})()
+	maxWait := time.NewTimer(allocation.APITimeout)
+	defer maxWait.Stop()
+	var events <-chan nodeconfig.Event // nil until the cluster is known
+	for ctx.Err() == nil {
+		watch := statedb.NewWatchSet()
+		if events != nil && c.tooOld == nil {
+			c.followCRDs(ctx, watch)
+		}
+		if c.active != nil && c.refresh(c.active, watch) {
+			c.configure(ctx, c.active)
+		}
+		c.report(watch, health)
+		waiting, cancel := context.WithCancel(ctx)
+		changed := make(chan struct{})
+		go panics.Guard(func() {
+			defer close(changed)
+			_, _ = watch.Wait(waiting, reportInterval)
+		})()
+		select {
+		case c.tooOld = <-cluster:
+			events = c.Configs.Events()
+			c.waiting = &nodestatus.Problem{Reason: nodestatus.ReasonStarting,
+				Message: problem.Sprintf("reading the node's CiliumNetworkDriverNodeConfig").
+					Fix("if this lasts, check that its CRD is installed")}
+			if c.tooOld != nil {
+				maxWait.Stop()
+			}
+		case event := <-events:
+			maxWait.Stop()
+			c.config, c.last, c.waiting = event.Config, nil, nil
+			c.NodeMetrics.LastConfig.Set(0)
+			if c.tooOld == nil {
+				c.apply(ctx)
+			}
+		case <-maxWait.C:
+			c.startFromLast("the API server has not answered since the agent started")
+		case <-c.pendingDue:
+			c.notePending(ctx)
+		case <-changed:
+		}
+		cancel()
+		<-changed
+	}
+	return nil
+}
+
+// checkKubernetes returns the reason why the cluster is not supported, or nil. On an unsupported cluster the driver
+// does not register with kubelet, but the rest of the agent keeps running.
+func (c *Controller) checkKubernetes(ctx context.Context) *nodestatus.Problem {
+	found, err := client.WaitForVersion(ctx, c.Clientset.Discovery(), minKubernetes, c.Logger)
+	switch {
+	case ctx.Err() != nil:
+		return nil
+	case err != nil:
+		c.Logger.Error("The network driver is disabled on this Kubernetes version", "error", err)
+		return &nodestatus.Problem{Reason: nodestatus.ReasonKubernetesVersion, Message: err.Error()}
+	}
+	c.Logger.Info("Kubernetes is supported", "version", found, "needed", minKubernetes)
+	return nil
+}
+
+// followCRDs reports outdated and unusable CRDs. With unusable ones no node config arrives, so it starts a session for
+// the running pods.
+func (c *Controller) followCRDs(ctx context.Context, watch *statedb.WatchSet) {
+	state, changed := c.CRDs.State()
+	watch.Add(changed)
+	c.outdated = c.warnOnce(c.outdated, nodestatus.ReasonOutdatedCRD, state.Outdated)
+	earlier := c.foreign
+	if c.foreign = c.warnOnce(earlier, nodestatus.ReasonForeignCRD, state.Problem); c.foreign != nil && c.foreign != earlier {
+		c.startFromLast("the CRDs are not usable")
+		if c.session == nil {
+			c.serveExisting(ctx, v2alpha1.DefaultDriverName)
+		}
+	}
+}
+
+// warnOnce returns the problem that has the message, or nil if that is empty. A new message causes a Node event.
+func (c *Controller) warnOnce(earlier *nodestatus.Problem, reason, message string) *nodestatus.Problem {
+	switch {
+	case message == "":
+		return nil
+	case earlier != nil && earlier.Message == message:
+		return earlier
+	}
+	c.Events.WarnNode(reason, message)
+	return &nodestatus.Problem{Reason: reason, Message: message}
+}

@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package controller
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/cilium/statedb"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/concurrency"
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
+	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodestate"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
+)
+
+// rereadDelay is how often the agent looks for a NIC that may appear under a name which no device manager watches.
+const rereadDelay = 5 * time.Second
+
+// merger keeps the wishes of the applied node config merged while the node changes.
+type merger struct {
+	// config is valid and has its defaults.
+	config *v2alpha1.CiliumNetworkDriverNodeConfig
+	node   wishes.Node
+	// scanned is the revision of the device managers' reports at which the names were resolved.
+	scanned statedb.Revision
+	// reread is closed when the names must be resolved again. It may be nil.
+	reread chan struct{}
+	// isRestored is true if the merge has the allocations of the node's pods.
+	isRestored bool
+	merged     *wishes.Merged
+}
+
+// newMerger returns an error if the config is invalid.
+func (c *Controller) newMerger(config *v2alpha1.CiliumNetworkDriverNodeConfig) (*merger, error) {
+	m := &merger{config: &v2alpha1.CiliumNetworkDriverNodeConfig{Spec: *config.Spec.DeepCopy(), Wishes: config.Wishes}}
+	m.config.Name = config.Name
+	m.config.Spec.Default()
+	if err := m.config.Spec.Validate(); err != nil {
+		return nil, err
+	}
+	if c.modes == nil {
+		c.modes = wishes.ReportedModes(config)
+	}
+	c.refresh(m, statedb.NewWatchSet())
+	return m, nil
+}
+
+// refresh merges the wishes again if what they depend on has changed, and reports whether it has. It adds the channels
+// that signal a change of the allocations to the watch set.
+func (c *Controller) refresh(m *merger, watch *statedb.WatchSet) bool {
+	var now wishes.Node
+	wasRestored := m.isRestored
+	var restored <-chan struct{}
+	if m.isRestored, restored = c.Allocations.Initialized(c.DB.ReadTxn()); !m.isRestored {
+		watch.Add(restored)
+	}
+	// The journal alone does not show which wish a pod has.
+	knowsPods := m.isRestored && c.last == nil && c.session != nil && concurrency.IsClosed(c.session.Startup.Compared)
+	if len(m.config.Wishes) > 0 && c.session != nil {
+		waiting, changed := c.session.Reservations.Waiting()
+		watch.Add(changed)
+		txn := c.DB.ReadTxn()
+		use := pools.Use{Waiting: waiting, Prepared: statedb.Collect(c.Allocations.All(txn))}
+		now = m.node
+		if scanned := c.Reports.Revision(txn); now.NICs == nil || scanned != m.scanned || m.isRestored != wasRestored ||
+			concurrency.IsClosed(m.reread) {
+			if read, err := nodestate.ReadNICs(c.Logger, wishes.Names(m.config), use.Prepared); err != nil {
+				c.Logger.Warn("Cannot resolve the names of the NICs that networks ask for", "error", err)
+			} else {
+				now, m.scanned = read, scanned
+			}
+			if m.reread = nil; slices.ContainsFunc(m.config.Wishes, now.LacksAllOf) {
+				reread := make(chan struct{})
+				m.reread = reread
+				time.AfterFunc(rereadDelay, panics.Guard(func() { close(reread) }))
+			}
+		}
+		if m.reread != nil {
+			watch.Add(m.reread)
+		}
+		now = now.With(c.session.Reservations.Holds(use))
+		now.Modes = c.modes
+	}
+	before := m.merged
+	if before == nil || m.isRestored != wasRestored || !reflect.DeepEqual(now, m.node) {
+		m.node, m.merged = now, wishes.Merge(m.config, now)
+	}
+	if knowsPods {
+		c.modes = m.merged.Modes()
+	}
+	return before == nil || m.isRestored != wasRestored || before != m.merged &&
+		(!reflect.DeepEqual(before.Outcomes, m.merged.Outcomes) || !reflect.DeepEqual(before.Spec, m.merged.Spec))
+}
+
+// Kubelet prepares a claim only after it has mounted the pod's volumes, and an agent cannot watch its node's claims. So
+// the agent reads the claims of pending pods whenever the names of their devices may change.
+
+// schedulerDelay is how long the scheduler may take to see new ResourceSlices, and to bind the pods that it has placed
+// by the former ones.
+const schedulerDelay = 5 * time.Second
+
+// configure gives the session a changed merge, which first gets the allocations of the pending pods.
+func (c *Controller) configure(ctx context.Context, m *merger) {
+	// Until the claims are compared, the restorer reads them.
+	if len(m.merged.Outcomes) > 0 && concurrency.IsClosed(c.session.Startup.Compared) {
+		c.notePending(ctx)
+		c.pendingDue = time.After(schedulerDelay)
+		c.refresh(m, statedb.NewWatchSet())
+	}
+	c.configureSession(m.merged, m.isRestored)
+}
+
+// notePending notes the unprepared claims of the pending pods. After a failure, it schedules another attempt.
+func (c *Controller) notePending(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, allocation.APITimeout)
+	defer cancel()
+	claims := c.session.Guard.PendingClaims()
+	for row := range c.Allocations.All(c.DB.ReadTxn()) {
+		delete(claims, kubetypes.NamespacedName{Namespace: row.ClaimNamespace, Name: row.ClaimName})
+	}
+	for name := range claims {
+		client := c.PriorityClient.ResourceV1().ResourceClaims(name.Namespace)
+		claim, err := client.Get(ctx, name.Name, metav1.GetOptions{})
+		if err == nil {
+			err = c.session.Returning.Note(ctx, claim)
+		}
+		if err != nil && !apierrors.IsNotFound(err) {
+			c.Logger.Warn("Cannot read the claim of a pending pod, trying again; until then, its device may be "+
+				"allocated twice", "claim", name, "error", err)
+			c.pendingDue = time.After(schedulerDelay)
+			return
+		}
+	}
+}
