@@ -184,7 +184,7 @@ func sessionJobs(kinds []device.Kind) []sessionJob {
 	}, managerJobs(kinds), []sessionJob{
 		{"health", func(s *session, ctx context.Context, _ cell.Health) error { return s.health.Run(ctx) }, false},
 		{"nri", (*session).connectRuntime, false},
-		{"reassign", enableWhenConnected(allocation.StepReassign, allocation.StepForget), false},
+		{"reassign", enableWhenConnected(allocation.StepReassign, allocation.StepForget, allocation.StepLimit), false},
 		{"repair-drift", (*session).scanForDrift, false},
 		{"drops", (*session).reportDrops, false},
 		{"device-check", (*session).serveChecks, false},
@@ -373,8 +373,11 @@ func (s *session) followRecords(ctx context.Context, _ cell.Health) error {
 	keeper, statuses := s.Keeper.Keeper, s.writer
 	reconnected := s.agent.Node.Reconnected.Changed()
 	annotated, duplicated := (<-chan struct{})(s.Startup.Compared), (<-chan struct{})(s.Startup.Compared)
+	recheck := time.Tick(time.Minute)
 	for {
 		select {
+		case <-recheck:
+			s.Limits.Recheck()
 		case <-reconnected:
 			reconnected = s.agent.Node.Reconnected.Changed()
 			s.log.Info("The connection to the API server is back; comparing its records with the node")

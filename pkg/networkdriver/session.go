@@ -164,7 +164,7 @@ func (s *session) buildContainerFiles() {
 		Mode: rdma.Mode,
 	}
 	s.Metadata = metadata.New(metadata.Params{
-		Logger: s.log, Driver: driver, Node: s.NodeName,
+		Logger: s.log, Driver: driver, Node: s.NodeName, Governing: s.Governing,
 		PluginDir: dra.PluginDir(a.Config.KubeletRootDir, driver), CDIDir: a.Config.CDISpecDir,
 		Client: a.Clientset, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations,
 		ClaimsToReprepare: s.Journal.ClaimsToReprepare, Attributes: s.Pools.Attributes, GateOpened: s.Gate.WasOpened,
@@ -198,8 +198,8 @@ func (s *session) buildAddresses() addressing {
 		resolver: resolver, leases: dhcp.Step{Servers: servers},
 		reporter: dad.Reporter{Logger: s.log, Probes: prober, Events: a.Events},
 		preventer: &dad.Preventer{
-			Probes: prober, Networks: resolver, Allocated: ipam.Replacer{Keeper: s.Keeper.Keeper, Resolver: resolver},
-			Leased: dhcp.Step{Servers: servers}, Events: a.Events,
+			Probes: prober, Networks: resolver, Leased: dhcp.Step{Servers: servers}, Events: a.Events,
+			Allocated: ipam.Replacer{Keeper: s.Keeper.Keeper, Resolver: resolver, Governing: s.Governing},
 		},
 	}
 }
@@ -306,7 +306,7 @@ func (s *session) buildAllocation(managers []device.Manager, addresses addressin
 		Sandboxes: s.hooks, SandboxesOf: s.hooks.KnownSandboxesOf, MayUse: s.Guard.MayUse,
 		Events: a.Events, Metrics: a.metrics.claims,
 	})
-	s.manager.Enable(allocation.StepLease, allocation.StepProbe, allocation.StepLimit)
+	s.manager.Enable(allocation.StepLease, allocation.StepProbe)
 }
 
 // buildPlugins builds the plugins for the container runtime and for kubelet, and the health monitor that reports to

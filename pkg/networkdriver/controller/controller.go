@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/hive/cell"
 	"github.com/cilium/statedb"
+	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -126,6 +127,8 @@ type Controller struct {
 	modes wishes.Modes
 	// pendingDue fires when the claims of the pending pods must be read again. It may be nil.
 	pendingDue <-chan time.Time
+	// noted has the claims of pending pods that were read since the merge last changed.
+	noted map[kubetypes.NamespacedName]bool
 	// waiting is set until the node config is known. tooOld is set if the Kubernetes version is not supported.
 	waiting *nodestatus.Problem
 	tooOld  *nodestatus.Problem

@@ -5,6 +5,7 @@ package controller
 
 import (
 	"context"
+	"maps"
 	"reflect"
 	"slices"
 	"time"
@@ -113,6 +114,7 @@ const schedulerDelay = 5 * time.Second
 func (c *Controller) configure(ctx context.Context, m *merger) {
 	// Until the claims are compared, the restorer reads them.
 	if len(m.merged.Outcomes) > 0 && concurrency.IsClosed(c.session.Startup.Compared) {
+		c.noted = map[kubetypes.NamespacedName]bool{}
 		c.notePending(ctx)
 		c.pendingDue = time.After(schedulerDelay)
 		c.refresh(m, statedb.NewWatchSet())
@@ -120,7 +122,8 @@ func (c *Controller) configure(ctx context.Context, m *merger) {
 	c.configureSession(m.merged, m.isRestored)
 }
 
-// notePending notes the unprepared claims of the pending pods. After a failure, it schedules another attempt.
+// notePending notes the unprepared claims of the pending pods. After a failure, it schedules another attempt, which
+// reads only the rest.
 func (c *Controller) notePending(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, allocation.APITimeout)
 	defer cancel()
@@ -128,7 +131,8 @@ func (c *Controller) notePending(ctx context.Context) {
 	for row := range c.Allocations.All(c.DB.ReadTxn()) {
 		delete(claims, kubetypes.NamespacedName{Namespace: row.ClaimNamespace, Name: row.ClaimName})
 	}
-	for name := range claims {
+	maps.DeleteFunc(claims, func(name kubetypes.NamespacedName, _ bool) bool { return c.noted[name] })
+	for _, name := range smallNamespacesFirst(claims) {
 		client := c.PriorityClient.ResourceV1().ResourceClaims(name.Namespace)
 		claim, err := client.Get(ctx, name.Name, metav1.GetOptions{})
 		if err == nil {
@@ -140,5 +144,17 @@ func (c *Controller) notePending(ctx context.Context) {
 			c.pendingDue = time.After(schedulerDelay)
 			return
 		}
+		c.noted[name] = true
 	}
+}
+
+// smallNamespacesFirst orders claims so that a namespace with more of them than one attempt can read delays no other.
+func smallNamespacesFirst(claims map[kubetypes.NamespacedName]bool) []kubetypes.NamespacedName {
+	counts := map[string]int{}
+	for name := range claims {
+		counts[name.Namespace]++
+	}
+	return slices.SortedFunc(maps.Keys(claims), func(a, b kubetypes.NamespacedName) int {
+		return counts[a.Namespace] - counts[b.Namespace]
+	})
 }
