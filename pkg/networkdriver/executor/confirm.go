@@ -6,7 +6,7 @@ package executor
 // This file runs the address steps before the pod has a sandbox, so that its attach need not wait for the network.
 //
 // A confirmation begins under its claim's lock, and then has the claim's devices and rows to itself without the lock.
-// Whoever takes the lock waits for its end. Only the attach does not, because it must first let the runtime go on.
+// Executor.Lock waits for a running confirmation. The attach first lets the runtime continue, and waits after that.
 
 import (
 	"cmp"
@@ -38,8 +38,9 @@ const (
 // returns once the devices have their addresses, and the probes go on while the runtime builds the sandbox. If the pod's
 // containers cannot wait in the gate hook, it waits for the probes too.
 //
-// It fails only if a device gets no lease or no router, and the claim stays prepared. Kubelet then creates no sandbox, so the pod
-// costs the runtime nothing. After any other failure, the attach runs the steps again and reports the cause.
+// It fails if a device gets no lease or no router, or if the context ends. The claim then stays prepared, and kubelet
+// creates no sandbox, so the pod costs the runtime nothing. After any other failure, the attach runs the steps again and
+// reports the cause.
 func (e *Executor) ConfirmAddresses(ctx context.Context, claim kubetypes.UID, sandboxesOf SandboxesOf) error {
 	if !slices.ContainsFunc(e.rowsOf(claim, nil), e.confirmsAhead) {
 		return nil

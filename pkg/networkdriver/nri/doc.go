@@ -6,5 +6,6 @@
 // The connection is reestablished when the runtime restarts.
 //
 // A runtime drops a plugin that answers late, so no hook waits long for the kernel. Slow work continues in the
-// background. A sandbox then starts without its devices, and kubelet retries its containers until they are attached.
+// background. A sandbox then starts without its devices, and its containers wait for them in the gate hook.
+// A container that cannot wait there is refused, and kubelet retries it.
 package nri

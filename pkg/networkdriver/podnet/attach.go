@@ -200,7 +200,8 @@ func (m *Mover) moveAndConfigure(
 	return m.describeAttachment(pod, link)
 }
 
-// bringUp brings a link up in the pod and configures it. See [Mover.configure] for resuming.
+// bringUp brings a link up in the pod and configures it. If resuming is true, an earlier attempt may have applied a
+// part of the configuration.
 func (m *Mover) bringUp(
 	pod *nic.Place, link netlink.Link, dev types.Device, config types.DeviceConfig, resuming bool,
 ) error {

@@ -3,10 +3,11 @@
 
 // Package podnet moves links between the network namespaces of the host and of pods.
 //
-// Package [nic] identifies links and returns them to the host. This package adds what the driver's pods need: it moves
-// a link into a pod with a single request, so that nobody sees the link half configured, and it tracks pending renames
-// of links whose host name was taken. After any failure, the link is back on the host in its original state, or the
-// error reports that it is not.
+// Package [nic] identifies links and returns them to the host. This package adds what the driver's pods need. One
+// request moves a link into a pod and sets its name, MTU and MAC address, and bringUp configures the rest. The package
+// also tracks the pending renames of links whose host name was taken.
+//
+// After any failure, the link is back on the host in its original state, or the error reports that it is not.
 //
 // The host's XDP programs are detached before the move, so that they do not run in a pod. They are not restored.
 package podnet

@@ -161,8 +161,8 @@ type Subnet struct {
 	Certain bool
 }
 
-// InterfaceSettings are the sysctls that a network can set on an interface in a pod. A nil field keeps the pod's
-// default, except that a nil AcceptRA means 0.
+// InterfaceSettings are the sysctls of a pod's interface that have their own field in the API. A nil field keeps
+// the pod's default, except that a nil AcceptRA means 0.
 type InterfaceSettings struct {
 	ARPIgnore   *int  `json:"arpIgnore,omitempty"`
 	ARPAnnounce *int  `json:"arpAnnounce,omitempty"`
