@@ -127,7 +127,7 @@ type Controller struct {
 	modes wishes.Modes
 	// pendingDue fires when the claims of the pending pods must be read again. It may be nil.
 	pendingDue <-chan time.Time
-	// noted has the claims of pending pods that were read since the merge last changed.
+	// noted has the claims of pending pods that an unfinished pass has read.
 	noted map[kubetypes.NamespacedName]bool
 	// waiting is set until the node config is known. tooOld is set if the Kubernetes version is not supported.
 	waiting *nodestatus.Problem

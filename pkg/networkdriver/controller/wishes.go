@@ -146,6 +146,7 @@ func (c *Controller) notePending(ctx context.Context) {
 		}
 		c.noted[name] = true
 	}
+	clear(c.noted) // The pass after schedulerDelay reads all claims again.
 }
 
 // smallNamespacesFirst orders claims so that a namespace with more of them than one attempt can read delays no other.

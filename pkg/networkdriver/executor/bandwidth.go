@@ -48,6 +48,9 @@ func (e *Executor) LimitOutdated(rows []*tables.DRAAllocation) bool {
 }
 
 func (e *Executor) isLimitOutdated(i podinterface.Interface) bool {
+	if i.Link() == nil && i.Stored().State == tables.StateHeld {
+		return false // The link may be in its pod, where the agent has not found it since its restart.
+	}
 	return !slices.ContainsFunc(i.Members, releasing) && e.deps.Limits.Outdated(i.Stored())
 }
 

@@ -81,6 +81,11 @@ var transitions = map[State]map[Event]State{
 	StateReleasingReturned: {EnterPod: StateReleasingHeld, ChangeLink: StateReleasingHeld, CancelRelease: StateReturned},
 }
 
+// MarshalYAML keeps the number out of the table's dump.
+func (s State) MarshalYAML() (any, error) {
+	return map[string]bool{"held": s.Held(), "returned": s.Returned(), "releasing": s.Releasing()}, nil
+}
+
 // After returns the state that follows the event.
 func (s State) After(event Event) State {
 	if next, changes := transitions[s][event]; changes {
