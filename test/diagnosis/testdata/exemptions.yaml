@@ -3,7 +3,7 @@
   reasons: [Degraded, ContainerGate, Untagged, SharedVLAN, OtherNamespaces,
     PrefixesAssigned, Resolved, NotSeen, Configured, NoConflict, VLAN, Assigned,
     NoVLAN, DeviceHealthy, ConflictResolved, Converted, ConvertedWithChanges, TakenOver, LeaderElection, Enforced,
-    LearnedAddresses, RouterAdvertisement]
+    LearnedAddresses, RouterAdvertisement, DNSServers, DHCPLease]
 - because: These sum up the NodeConfigs or concern a network's own class. TestAPIGitOps in tools/chart causes them.
   reasons: [ClassReady, Created, NoNodes, NodesFailed]
 - because: These are steps that end by themselves.
