@@ -51,6 +51,8 @@ func (e *T) runSLAAC(device string) {
 		e.onNode(n, fmt.Sprintf(acceptRA, 0))
 		e.atEnd(func() { e.onNode(n, fmt.Sprintf(acceptRA, 1)) })
 	}
+	// The router would otherwise get an address from its own advertisement, and never deprecate that prefix.
+	require.NoError(e, testenv.Command(e, e.NetNS(), "sh", "-c", "echo 0 > /proc/sys/net/ipv6/conf/br-uplink/accept_ra").Run())
 	server, err := e.StartDHCPServer(e.TempDir(), "--no-ping", "--dhcp-option=option:dns-server,10.77.9.53",
 		"--enable-ra", "--dhcp-range=::,constructor:br-uplink,ra-only")
 	require.NoError(e, err)
@@ -68,9 +70,7 @@ func (e *T) runSLAAC(device string) {
 	e.waitForCause("db", "no IPv6 router has answered", "check that a router sends advertisements")
 
 	testenv.IP(e, e.NetNS(), "address add "+first+router, "address add 2001:db8:ffff::1/128 dev lo")
-	e.Cleanup(func() {
-		testenv.IP(e, e.NetNS(), "address flush dev br-uplink to 2001:db8::/32", "address flush dev lo to 2001:db8::/32")
-	})
+	defer testenv.IP(e, e.NetNS(), "address flush dev br-uplink to 2001:db8::/32", "address flush dev lo to 2001:db8::/32")
 	start("client", "Always")
 	start("other", "Never")
 	e.waitRunning("db", "client", "other")
