@@ -112,12 +112,15 @@ const schedulerDelay = 5 * time.Second
 
 // configure gives the session a changed merge, which first gets the allocations of the pending pods.
 func (c *Controller) configure(ctx context.Context, m *merger) {
-	// Until the claims are compared, the restorer reads them.
-	if len(m.merged.Outcomes) > 0 && concurrency.IsClosed(c.session.Startup.Compared) {
+	if len(m.merged.Outcomes) > 0 {
 		c.noted = map[kubetypes.NamespacedName]bool{}
-		c.notePending(ctx)
+		// Until the claims are compared, the restorer reads them. It misses the pods that the scheduler places later
+		// by the former slices, so the second pass is always due.
+		if concurrency.IsClosed(c.session.Startup.Compared) {
+			c.notePending(ctx)
+			c.refresh(m, statedb.NewWatchSet())
+		}
 		c.pendingDue = time.After(schedulerDelay)
-		c.refresh(m, statedb.NewWatchSet())
 	}
 	c.configureSession(m.merged, m.isRestored)
 }
