@@ -182,7 +182,7 @@ var (
 	routePattern  = regexp.MustCompile(`^(GET|POST|PUT|PATCH|DELETE) /\S*$`)
 	reasonPattern = regexp.MustCompile(`^[A-Za-z]+$`)
 	// reasonContext matches the names of the constants and functions that define or use condition types and reasons.
-	reasonContext = regexp.MustCompile(`(?i)reason|condition|^cause|^state$|^eventf?$`)
+	reasonContext = regexp.MustCompile(`(?i)reason|condition|^cause|^summary$|^eventf?$`)
 	// conditionReader matches the functions that only look a condition up.
 	conditionReader = regexp.MustCompile(`^(Find|Is)`)
 )
