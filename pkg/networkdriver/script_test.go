@@ -78,7 +78,7 @@ func runOnKernel(t *testing.T, file string) {
 
 // runScript runs a script on a node whose application has one more cell. setUp also returns the script's environment.
 func runScript(t *testing.T, file string, setUp func(testing.TB) (cell.Cell, []string)) {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	t.Cleanup(cancel)
 	kind, env := setUp(t)
 	scripttest.Test(t, ctx, func(tb testing.TB, _ []string) *script.Engine {

@@ -65,8 +65,10 @@ func (c *Controller) refresh(m *merger, watch *statedb.WatchSet) bool {
 	if m.isRestored, restored = c.Allocations.Initialized(c.DB.ReadTxn()); !m.isRestored {
 		watch.Add(restored)
 	}
+	// Only the session registers the restore with the table, which seems initialized until then.
+	m.isRestored = m.isRestored && c.session != nil
 	// The journal alone does not show which wish a pod has.
-	knowsPods := m.isRestored && c.last == nil && c.session != nil && concurrency.IsClosed(c.session.Startup.Compared)
+	knowsPods := m.isRestored && c.last == nil && concurrency.IsClosed(c.session.Startup.Compared)
 	if len(m.config.Wishes) > 0 && c.session != nil {
 		waiting, changed := c.session.Reservations.Waiting()
 		watch.Add(changed)

@@ -49,6 +49,20 @@ func startingController(t *testing.T, claims ...kubetypes.NamespacedName) (*Cont
 	return c, client
 }
 
+// The session applies no wish until a merge says that the allocations are restored.
+func TestRestoreBeforeTheFirstPassIsAChange(t *testing.T) {
+	c, _ := startingController(t)
+	session := c.session
+	c.session = nil
+	m, err := c.newMerger(&v2alpha1.CiliumNetworkDriverNodeConfig{})
+	require.NoError(t, err)
+
+	c.session = session
+	require.True(t, c.refresh(m, statedb.NewWatchSet()))
+	require.True(t, m.isRestored)
+	require.False(t, c.refresh(m, statedb.NewWatchSet()), "nothing has changed since")
+}
+
 func TestStartingAgentReadsPendingClaimsLater(t *testing.T) {
 	c, client := startingController(t, kubetypes.NamespacedName{Namespace: "red", Name: "a"})
 	merged := &wishes.Merged{Spec: &v2alpha1.CiliumNetworkDriverNodeConfigSpec{}, Outcomes: make([]wishes.Outcome, 1)}
