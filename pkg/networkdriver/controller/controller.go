@@ -125,8 +125,10 @@ type Controller struct {
 	active *merger
 	// modes are those of the last merge that knew the node's pods, which may be from the agent's previous run.
 	modes wishes.Modes
-	// pendingDue fires when the claims of the pending pods must be read again. It may be nil.
+	// pendingDue fires when the claims of the pending pods must be read again. It is nil without wishes.
 	pendingDue <-chan time.Time
+	// hasStarted is true once the agent has compared its claims and published its devices.
+	hasStarted bool
 	// noted has the claims of pending pods that an unfinished pass has read.
 	noted map[kubetypes.NamespacedName]bool
 	// waiting is set until the node config is known. tooOld is set if the Kubernetes version is not supported.
@@ -199,6 +201,9 @@ func (c *Controller) Run(ctx context.Context, health cell.Health) error {
 		}
 		if c.active != nil && c.refresh(c.active, watch) {
 			c.configure(ctx, c.active)
+		}
+		if c.session != nil {
+			c.followStart(watch, c.session.Kubelet.State)
 		}
 		c.report(watch, health)
 		waiting, cancel := context.WithCancel(ctx)

@@ -20,6 +20,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
+	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 )
@@ -125,6 +126,23 @@ func (c *Controller) configure(ctx context.Context, m *merger) {
 		c.pendingDue = time.After(schedulerDelay)
 	}
 	c.configureSession(m.merged, m.isRestored)
+}
+
+// followStart lets schedulerDelay begin anew when the start has ended. Until then, the scheduler uses the former
+// ResourceSlices, and the agent may not know its pods, so an earlier pass is not the last.
+func (c *Controller) followStart(watch *statedb.WatchSet, kubelet func() (dra.State, <-chan struct{})) {
+	switch state, changed := kubelet(); {
+	case c.hasStarted:
+	case !concurrency.IsClosed(c.session.Startup.Compared):
+		watch.Add(c.session.Startup.Compared)
+	case state.Publication == nil:
+		watch.Add(changed)
+	default:
+		if c.hasStarted = true; c.pendingDue != nil {
+			clear(c.noted)
+			c.pendingDue = time.After(schedulerDelay)
+		}
+	}
 }
 
 // notePending notes the unprepared claims of the pending pods. After a failure, it schedules another attempt, which

@@ -6,7 +6,9 @@ package controller
 import (
 	"errors"
 	"log/slog"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
@@ -21,6 +23,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission/consumers"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
+	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -69,6 +72,29 @@ func TestStartingAgentReadsPendingClaimsLater(t *testing.T) {
 	c.configure(t.Context(), &merger{merged: merged})
 	require.Empty(t, client.Actions(), "the restorer reads the claims at the start")
 	require.NotNil(t, c.pendingDue)
+}
+
+func TestLastPassFollowsASlowStart(t *testing.T) {
+	for _, publishesFirst := range []bool{false, true} {
+		c, _ := startingController(t)
+		var state dra.State
+		isDueAnew := func() bool {
+			fired := make(<-chan time.Time)
+			c.pendingDue = fired
+			c.followStart(statedb.NewWatchSet(), func() (dra.State, <-chan struct{}) { return state, make(chan struct{}) })
+			return c.pendingDue != fired
+		}
+		steps := []func(){func() { close(c.session.Startup.Compared) }, func() { state.Publication = &dra.Publication{} }}
+		if publishesFirst {
+			slices.Reverse(steps)
+		}
+		for _, step := range steps {
+			require.False(t, isDueAnew())
+			step()
+		}
+		require.True(t, isDueAnew())
+		require.False(t, isDueAnew(), "a start ends once")
+	}
 }
 
 func TestFailedPassGoesOnWithTheUnreadClaims(t *testing.T) {
