@@ -29,14 +29,14 @@ import (
 type Guard struct {
 	log *slog.Logger
 	// bpffs are the paths at which the node's BPF file system may be, now or later.
-	bpffs  []string
-	attach func() (*program, error)
+	bpffs []string
 
 	// gaps has the answers of [Guard.Gap] for each denied pod, so that no reader waits for the kernel.
 	gaps atomic.Pointer[map[kubetypes.UID]error]
 
-	mu sync.Mutex // serializes the changes in the kernel, and guards the fields below
-	// program is nil until a pod needs it, and after a failure to load it.
+	mu     sync.Mutex // serializes the changes in the kernel, and guards the fields below
+	loader *loader
+	// program is nil while no pod needs it, and after a failure to load it.
 	program *program
 	failure error
 	// isPinned is true if the pins are those of this program. Otherwise, pinFailure says why.
@@ -57,7 +57,7 @@ type pod struct {
 
 // New returns a guard that pins its program in the first of the paths that is a BPF file system.
 func New(log *slog.Logger, bpffs ...string) *Guard {
-	g := &Guard{log: log, bpffs: bpffs, attach: attach, pods: map[kubetypes.UID]*pod{}}
+	g := &Guard{log: log, bpffs: bpffs, loader: newLoader(), pods: map[kubetypes.UID]*pod{}}
 	g.publish()
 	return g
 }
@@ -93,18 +93,18 @@ func (g *Guard) Denies(uid kubetypes.UID) bool {
 // Gap returns from memory why a denied pod can use AF_XDP all the same, or nil. The error names no pod.
 func (g *Guard) Gap(uid kubetypes.UID) error { return (*g.gaps.Load())[uid] }
 
-// Sweep forgets the pods that needed does not return, and removes the program with the last of them. It also tries to
+// Sweep forgets the pods that needed does not return, and detaches the program with the last of them. It also tries to
 // close the gaps, and reports whether any has changed. No other method runs while Sweep calls needed.
 func (g *Guard) Sweep(needed func() []kubetypes.UID) (changed bool) {
 	before := *g.gaps.Load()
 	g.change(func() {
+		if isTemporary(g.failure) {
+			g.failure = nil
+		}
 		keep := needed()
 		if len(keep) == 0 {
 			g.remove()
 			return
-		}
-		if isTemporary(g.failure) {
-			g.failure = nil
 		}
 		g.load()
 		for uid, p := range g.pods {
@@ -119,7 +119,12 @@ func (g *Guard) Sweep(needed func() []kubetypes.UID) (changed bool) {
 }
 
 // Close releases the program, which stays attached if it is pinned.
-func (g *Guard) Close() { g.change(g.release) }
+func (g *Guard) Close() {
+	g.change(func() {
+		g.release()
+		g.loader.close()
+	})
+}
 
 func (g *Guard) change(do func()) {
 	g.mu.Lock()
@@ -141,7 +146,7 @@ func (g *Guard) publish() {
 func (g *Guard) load() {
 	dir, err := findPinDir(g.bpffs)
 	if g.program == nil && g.failure == nil && (err != nil || !g.adopt(dir)) {
-		if g.program, g.failure = g.attach(); g.failure != nil {
+		if g.program, g.failure = g.loader.attach(); g.failure != nil {
 			g.log.Warn("Cannot load the BPF program that refuses AF_XDP sockets", "error", g.failure)
 		}
 	}
@@ -259,7 +264,7 @@ func (g *Guard) release() {
 	if g.program != nil {
 		g.program.close()
 	}
-	g.program, g.failure, g.isPinned, g.pinFailure = nil, nil, false, nil
+	g.program, g.isPinned, g.pinFailure = nil, false, nil
 	clear(g.pods)
 }
 

@@ -24,7 +24,7 @@ import (
 
 func newGuard(t testing.TB) *Guard {
 	g := New(slog.New(slog.DiscardHandler), bpffs)
-	g.attach = attachHere
+	g.loader = loaderHere()
 	t.Cleanup(g.Close)
 	return g
 }
@@ -90,9 +90,40 @@ func TestProgramGoesWithTheLastPod(t *testing.T) {
 			g.Sweep(only(left...))
 			require.False(t, isRefused(t, a))
 		}
-		requireGone(t, attached)
 		require.False(t, isRefused(t, b))
+		g.Close()
+		requireGone(t, attached)
 	}
+}
+
+func TestNextPodGetsTheLoadedProgram(t *testing.T) {
+	mountBPFFS(t)
+	g, first, next := newGuard(t), testenv.NetNS(t), testenv.NetNS(t)
+	g.Deny("first", first)
+	loaded := pinnedProgram(t)
+	info, err := g.program.link.Info()
+	require.NoError(t, err)
+	g.Sweep(only())
+	require.Eventually(t, func() bool {
+		former, err := link.NewFromID(info.ID)
+		if err == nil {
+			former.Close()
+		}
+		return errors.Is(err, os.ErrNotExist)
+	}, 30*time.Second, 10*time.Millisecond, "the program must be detached")
+
+	g.Deny("next", next)
+	require.Equal(t, loaded, pinnedProgram(t))
+	require.True(t, isRefused(t, next))
+	require.False(t, isRefused(t, first))
+
+	lasting, err := link.LoadPinnedLink(filepath.Join(bpffs, pinDir, linkPin), nil)
+	require.NoError(t, err)
+	defer lasting.Close()
+	g.Sweep(only())
+	g.Deny("first", first)
+	require.NoError(t, g.Gap("first"), "while the former link lasts")
+	require.True(t, isRefused(t, first))
 }
 
 func TestRemovedPinsReturn(t *testing.T) {
@@ -130,11 +161,12 @@ func TestFailuresAreGaps(t *testing.T) {
 	mountBPFFS(t)
 	for failure, isRetried := range map[error]bool{ebpf.ErrNotSupported: false, unix.ENOMEM: true} {
 		g, pod, attempts := newGuard(t), testenv.NetNS(t), 0
-		g.attach = func() (*program, error) {
+		load := g.loader.load
+		g.loader.load = func() (*ebpf.Collection, error) {
 			if attempts++; attempts == 1 {
 				return nil, failure
 			}
-			return attachHere()
+			return load()
 		}
 		g.Load()
 		g.Deny("pod", pod)
@@ -144,6 +176,9 @@ func TestFailuresAreGaps(t *testing.T) {
 		require.Equal(t, isRetried, isRefused(t, pod))
 		g.Deny("gone", filepath.Join(t.TempDir(), "netns"))
 		require.ErrorIs(t, g.Gap("gone"), os.ErrNotExist)
+		g.Sweep(only())
+		g.Load()
+		require.Equal(t, isRetried, attempts > 1)
 		g.Sweep(only())
 	}
 }
@@ -158,7 +193,7 @@ func TestKernelTypesAreNotKept(t *testing.T) {
 		return int(stats.HeapAlloc)
 	}
 	g, before := newGuard(t), heap()
-	g.attach = attach
+	g.loader = newLoader()
 	g.Load()
 	require.Equal(t, hasHook(), g.failure == nil, "%v", g.failure) // A refused attempt has read the types too.
 	require.Less(t, heap()-before, 256<<10)

@@ -74,7 +74,7 @@ func mountBPFFS(t *testing.T) {
 // serveAsAgent denies the pod for each line with a namespace, sweeps for each empty line, and prints the pod's gap.
 func serveAsAgent() {
 	g := New(slog.New(slog.DiscardHandler), NodeBPFFS, bpffs)
-	g.attach = attachHere
+	g.loader = loaderHere()
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); fmt.Println(g.Gap("pod")) {
 		if netns := lines.Text(); netns != "" {
 			g.Deny("pod", netns)

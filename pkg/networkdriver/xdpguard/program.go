@@ -5,13 +5,9 @@ package xdpguard
 
 import (
 	"bytes"
-	"encoding/binary"
-	"errors"
-	"fmt"
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
-	"github.com/cilium/ebpf/btf"
 	"github.com/cilium/ebpf/link"
 	"golang.org/x/sys/unix"
 	kubetypes "k8s.io/apimachinery/pkg/types"
@@ -48,47 +44,6 @@ func listingOf(pod kubetypes.UID, unverified bool) listing {
 }
 
 func (l listing) pod() kubetypes.UID { return kubetypes.UID(bytes.TrimRight(l.Pod[:], "\x00")) }
-
-// attach loads and attaches a program with an empty map. Nothing refers to the kernel's BTF afterwards.
-func attach() (*program, error) {
-	cache := btf.NewCache()
-	kernel, err := cache.Kernel()
-	if err != nil {
-		return nil, fmt.Errorf("read the kernel's BTF: %w", err)
-	}
-	layout, err := layoutOf(kernel)
-	if err != nil {
-		return nil, err
-	}
-	return attachWithMap(&ebpf.ProgramSpec{
-		Name: programName, Type: ebpf.Tracing, AttachType: ebpf.AttachModifyReturn, AttachTo: hook,
-		Instructions: layout.instructions(),
-		// The kernel lets only programs with a license that is compatible with its own read its structures.
-		License: "Dual BSD/GPL",
-	}, cache, func(p *ebpf.Program) (link.Link, error) { return link.AttachTracing(link.TracingOptions{Program: p}) })
-}
-
-func attachWithMap(spec *ebpf.ProgramSpec, cache *btf.Cache, attach func(*ebpf.Program) (link.Link, error),
-) (*program, error) {
-	loaded, err := ebpf.NewCollectionWithOptions(&ebpf.CollectionSpec{
-		Maps: map[string]*ebpf.MapSpec{mapName: {
-			Name: mapName, Type: ebpf.Hash, KeySize: 8, ValueSize: uint32(binary.Size(listing{})),
-			MaxEntries: maxNamespaces, Flags: unix.BPF_F_NO_PREALLOC,
-		}},
-		Programs: map[string]*ebpf.ProgramSpec{programName: spec},
-	}, ebpf.CollectionOptions{Cache: cache})
-	if errors.Is(err, unix.EPERM) { // The library blames RLIMIT_MEMLOCK, which no supported kernel applies to BPF.
-		return nil, fmt.Errorf("the kernel's security policy refuses it: %w", unix.EPERM)
-	} else if err != nil {
-		return nil, err
-	}
-	defer loaded.Close()
-	attached, err := attach(loaded.Programs[programName])
-	if err != nil {
-		return nil, fmt.Errorf("attach to %s: %w", hook, err)
-	}
-	return &program{link: attached, namespaces: loaded.DetachMap(mapName)}, nil
-}
 
 func (p *program) close() { _, _ = p.link.Close(), p.namespaces.Close() }
 

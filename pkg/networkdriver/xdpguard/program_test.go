@@ -43,17 +43,19 @@ func requireHook(t testing.TB) {
 
 const loopback = 1
 
-// attachHere attaches the real program if the kernel has the hook. Otherwise, it attaches a program without effect to
+// loaderHere attaches the real program if the kernel has the hook. Otherwise, it attaches a program without effect to
 // the loopback interface of the test's node. That shows the life of the link, the map and the pins, but no refusal.
-func attachHere() (*program, error) {
+func loaderHere() *loader {
 	if hasHook() {
-		return attach()
+		return newLoader()
 	}
-	return attachWithMap(&ebpf.ProgramSpec{Type: ebpf.SchedCLS, Instructions: asm.Instructions{
-		asm.LoadMapPtr(asm.R1, 0).WithReference(mapName), asm.Mov.Imm(asm.R0, 0), asm.Return(),
-	}}, nil, func(p *ebpf.Program) (link.Link, error) {
+	return &loader{load: func() (*ebpf.Collection, error) {
+		return loadWithMap(&ebpf.ProgramSpec{Type: ebpf.SchedCLS, Instructions: asm.Instructions{
+			asm.LoadMapPtr(asm.R1, 0).WithReference(mapName), asm.Mov.Imm(asm.R0, 0), asm.Return(),
+		}}, nil)
+	}, link: func(p *ebpf.Program) (link.Link, error) {
 		return link.AttachTCX(link.TCXOptions{Program: p, Interface: loopback, Attach: ebpf.AttachTCXIngress})
-	})
+	}}
 }
 
 // isRefused binds an AF_XDP socket without rings. Unless the program refuses that, AF_XDP itself finds it invalid.
@@ -113,6 +115,7 @@ func TestLifeOfTheRealProgram(t *testing.T) {
 	requireHook(t)
 	t.Run("container", TestFromTheChartsContainer)
 	t.Run("last pod", TestProgramGoesWithTheLastPod)
+	t.Run("next pod", TestNextPodGetsTheLoadedProgram)
 	t.Run("earlier socket", TestOnlyAnEarlierSocketIsAGap)
 }
 
