@@ -97,6 +97,15 @@ func TestLastPassFollowsASlowStart(t *testing.T) {
 	}
 }
 
+func TestStartWithoutWishesNeedsNoPass(t *testing.T) {
+	c, _ := startingController(t)
+	close(c.session.Startup.Compared)
+	c.followStart(statedb.NewWatchSet(), func() (dra.State, <-chan struct{}) {
+		return dra.State{Publication: &dra.Publication{}}, nil
+	})
+	require.Nil(t, c.pendingDue)
+}
+
 func TestFailedPassGoesOnWithTheUnreadClaims(t *testing.T) {
 	c, client := startingController(t, kubetypes.NamespacedName{Namespace: "crowded", Name: "a"},
 		kubetypes.NamespacedName{Namespace: "crowded", Name: "b"}, kubetypes.NamespacedName{Namespace: "small", Name: "a"})

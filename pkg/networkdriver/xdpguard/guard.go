@@ -217,7 +217,8 @@ func (g *Guard) list(uid kubetypes.UID, p *pod) {
 			return err
 		case g.program == nil && supported:
 			gap = problem.Errorf("the agent cannot load its BPF program: %w", g.failure).
-				Fix("drop NET_RAW, or use a kernel that has BTF and permits tracing programs (on arm64, Linux 6.4 or later)")
+				Fix("drop NET_RAW, or restart the agent on a kernel that has BTF and permits tracing programs " +
+					"(on arm64, Linux 6.4 or later)")
 		case open:
 			gap = openSocket()
 		case g.program != nil:

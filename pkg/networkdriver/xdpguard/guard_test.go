@@ -101,15 +101,10 @@ func TestNextPodGetsTheLoadedProgram(t *testing.T) {
 	g, first, next := newGuard(t), testenv.NetNS(t), testenv.NetNS(t)
 	g.Deny("first", first)
 	loaded := pinnedProgram(t)
-	info, err := g.program.link.Info()
-	require.NoError(t, err)
 	g.Sweep(only())
 	require.Eventually(t, func() bool {
-		former, err := link.NewFromID(info.ID)
-		if err == nil {
-			former.Close()
-		}
-		return errors.Is(err, os.ErrNotExist)
+		second, err := g.loader.link(g.loader.loaded.Programs[programName])
+		return err == nil && second.Close() == nil
 	}, 30*time.Second, 10*time.Millisecond, "the program must be detached")
 
 	g.Deny("next", next)
@@ -177,9 +172,20 @@ func TestFailuresAreGaps(t *testing.T) {
 		g.Deny("gone", filepath.Join(t.TempDir(), "netns"))
 		require.ErrorIs(t, g.Gap("gone"), os.ErrNotExist)
 		g.Sweep(only())
+	}
+}
+
+func TestOnlyATemporaryFailureEndsWithTheLastPod(t *testing.T) {
+	for failure, want := range map[error]int{ebpf.ErrNotSupported: 1, unix.ENOMEM: 2} {
+		g, attempts := New(slog.New(slog.DiscardHandler)), 0
+		g.loader.load = func() (*ebpf.Collection, error) {
+			attempts++
+			return nil, failure
+		}
 		g.Load()
-		require.Equal(t, isRetried, attempts > 1)
 		g.Sweep(only())
+		g.Load()
+		require.Equal(t, want, attempts, "%v", failure)
 	}
 }
 
