@@ -127,8 +127,7 @@ type Controller struct {
 	modes wishes.Modes
 	// pendingDue fires when the claims of the pending pods must be read again. It is nil without wishes.
 	pendingDue <-chan time.Time
-	// hasStarted is true once the agent has compared its claims and published its devices.
-	hasStarted bool
+	progress   progress
 	// noted has the claims of pending pods that an unfinished pass has read.
 	noted map[kubetypes.NamespacedName]bool
 	// waiting is set until the node config is known. tooOld is set if the Kubernetes version is not supported.
@@ -203,7 +202,7 @@ func (c *Controller) Run(ctx context.Context, health cell.Health) error {
 			c.configure(ctx, c.active)
 		}
 		if c.session != nil {
-			c.followStart(watch, c.session.Kubelet.State)
+			c.followPublication(watch, c.session.Kubelet.State)
 		}
 		c.report(watch, health)
 		waiting, cancel := context.WithCancel(ctx)

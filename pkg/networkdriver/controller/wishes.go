@@ -128,20 +128,33 @@ func (c *Controller) configure(ctx context.Context, m *merger) {
 	c.configureSession(m.merged, m.isRestored)
 }
 
-// followStart lets schedulerDelay begin anew when the start has ended. Until then, the scheduler uses the former
-// ResourceSlices, and the agent may not know its pods, so an earlier pass is not the last.
-func (c *Controller) followStart(watch *statedb.WatchSet, kubelet func() (dra.State, <-chan struct{})) {
-	switch state, changed := kubelet(); {
-	case c.hasStarted:
+// progress is how far the agent is from giving the scheduler the slices of its present merge.
+type progress int
+
+const (
+	starting progress = iota
+	failingToPublish
+	published
+)
+
+// followPublication lets schedulerDelay begin anew when the start has ended, and when a failed write of the slices has
+// succeeded. Until then, the scheduler uses the former slices, so an earlier pass is not the last.
+func (c *Controller) followPublication(watch *statedb.WatchSet, kubelet func() (dra.State, <-chan struct{})) {
+	state, changed := kubelet()
+	watch.Add(changed)
+	before := c.progress
+	switch {
 	case !concurrency.IsClosed(c.session.Startup.Compared):
 		watch.Add(c.session.Startup.Compared)
 	case state.Publication == nil:
-		watch.Add(changed)
+	case state.PublicationProblem != nil:
+		c.progress = failingToPublish
 	default:
-		if c.hasStarted = true; c.pendingDue != nil {
-			clear(c.noted)
-			c.pendingDue = time.After(schedulerDelay)
-		}
+		c.progress = published
+	}
+	if c.progress > before && c.pendingDue != nil {
+		clear(c.noted)
+		c.pendingDue = time.After(schedulerDelay)
 	}
 }
 

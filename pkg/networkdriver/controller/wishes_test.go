@@ -74,14 +74,14 @@ func TestStartingAgentReadsPendingClaimsLater(t *testing.T) {
 	require.NotNil(t, c.pendingDue)
 }
 
-func TestLastPassFollowsASlowStart(t *testing.T) {
+func TestLastPassFollowsThePublication(t *testing.T) {
 	for _, publishesFirst := range []bool{false, true} {
 		c, _ := startingController(t)
 		var state dra.State
 		isDueAnew := func() bool {
 			fired := make(<-chan time.Time)
 			c.pendingDue = fired
-			c.followStart(statedb.NewWatchSet(), func() (dra.State, <-chan struct{}) { return state, make(chan struct{}) })
+			c.followPublication(statedb.NewWatchSet(), func() (dra.State, <-chan struct{}) { return state, make(chan struct{}) })
 			return c.pendingDue != fired
 		}
 		steps := []func(){func() { close(c.session.Startup.Compared) }, func() { state.Publication = &dra.Publication{} }}
@@ -94,14 +94,20 @@ func TestLastPassFollowsASlowStart(t *testing.T) {
 		}
 		require.True(t, isDueAnew())
 		require.False(t, isDueAnew(), "a start ends once")
+
+		state.PublicationProblem = &dra.PublicationProblem{}
+		require.False(t, isDueAnew(), "the former slices still stand")
+		state.PublicationProblem, c.noted = nil, map[kubetypes.NamespacedName]bool{{Name: "read before"}: true}
+		require.True(t, isDueAnew())
+		require.Empty(t, c.noted)
 	}
 }
 
 func TestStartWithoutWishesNeedsNoPass(t *testing.T) {
 	c, _ := startingController(t)
 	close(c.session.Startup.Compared)
-	c.followStart(statedb.NewWatchSet(), func() (dra.State, <-chan struct{}) {
-		return dra.State{Publication: &dra.Publication{}}, nil
+	c.followPublication(statedb.NewWatchSet(), func() (dra.State, <-chan struct{}) {
+		return dra.State{Publication: &dra.Publication{}}, make(chan struct{})
 	})
 	require.Nil(t, c.pendingDue)
 }
