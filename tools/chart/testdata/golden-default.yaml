@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 spec:
   maxUnavailable: 1
@@ -29,9 +29,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 ---
 apiVersion: v1
@@ -43,9 +43,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 ---
 # The agent's flags, one key per flag.
@@ -58,9 +58,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "false"
@@ -89,9 +89,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 data:
   debug: "false"
@@ -117,9 +117,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -195,9 +195,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -215,9 +215,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -245,9 +245,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [cilium.io]
@@ -314,9 +314,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -346,9 +346,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -393,9 +393,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -414,9 +414,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -435,9 +435,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -456,9 +456,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -477,9 +477,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -500,9 +500,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [events.k8s.io]
@@ -519,9 +519,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [coordination.k8s.io]
@@ -548,9 +548,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -570,9 +570,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -592,9 +592,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -645,7 +645,7 @@ spec:
           type: spc_t
       initContainers:
       - name: install-gate-hook
-        image: "localhost/cilium/network-driver-agent:0.12.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.13.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/install-cni]
         terminationMessagePolicy: FallbackToLogsOnError
@@ -664,7 +664,7 @@ spec:
           mountPath: /host/gate-hook
       containers:
       - name: cilium-agent
-        image: "localhost/cilium/network-driver-agent:0.12.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.13.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-agent]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -883,9 +883,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 spec:
   replicas: 2
@@ -940,7 +940,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: cilium-operator
-        image: "localhost/cilium/network-driver-operator:0.12.0-dev"
+        image: "localhost/cilium/network-driver-operator:0.13.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-operator]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -1028,9 +1028,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1069,9 +1069,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1107,9 +1107,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1157,9 +1157,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1212,9 +1212,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -1282,9 +1282,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1316,9 +1316,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverPeerSet}
@@ -1371,9 +1371,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1426,9 +1426,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -1490,9 +1490,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1831,9 +1831,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1874,9 +1874,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1907,9 +1907,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -1947,9 +1947,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -1996,9 +1996,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -2046,9 +2046,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -2074,9 +2074,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceslices
@@ -2090,9 +2090,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-nodes
@@ -2106,9 +2106,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-addresses
@@ -2122,9 +2122,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceclaims
@@ -2138,9 +2138,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-classes
@@ -2154,9 +2154,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-configs
   validationActions: [Deny]
@@ -2169,9 +2169,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-namespaces
   paramRef: {name: namespace-selectors, parameterNotFoundAction: Allow}
@@ -2185,9 +2185,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-network-changes
   validationActions: [Warn]
@@ -2200,9 +2200,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-operator
@@ -2216,9 +2216,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-parameters
   validationActions: [Deny]
@@ -2231,9 +2231,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-pools
   validationActions: [Warn]
@@ -2246,9 +2246,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-fixed-addresses
   validationActions: [Warn]
@@ -2261,9 +2261,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-node-name
   validationActions: [Deny]
@@ -2276,9 +2276,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-node-name-classes
   paramRef:
@@ -2295,9 +2295,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-node-name-converted
   paramRef:
@@ -2314,9 +2314,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-node-name-skipped
   validationActions: [Warn]

@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 spec:
   maxUnavailable: 1
@@ -29,9 +29,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
   annotations:
     example.com/owner: net
@@ -45,9 +45,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
   annotations:
     example.com/owner: net
@@ -62,9 +62,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 type: Opaque
 ---
@@ -78,9 +78,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "true"
@@ -109,9 +109,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     grafana_dashboard: "1"
   annotations:
     grafana_folder: Network
@@ -1094,9 +1094,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 data:
   debug: "true"
@@ -1127,9 +1127,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -1209,9 +1209,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -1229,9 +1229,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -1259,9 +1259,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [resource.k8s.io]
@@ -1276,9 +1276,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1326,9 +1326,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [cilium.io]
@@ -1395,9 +1395,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1427,9 +1427,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -1474,9 +1474,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1495,9 +1495,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1516,9 +1516,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1538,9 +1538,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1559,9 +1559,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1580,9 +1580,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1601,9 +1601,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1622,9 +1622,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1644,9 +1644,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1668,9 +1668,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [events.k8s.io]
@@ -1687,9 +1687,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [coordination.k8s.io]
@@ -1716,9 +1716,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1738,9 +1738,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1760,9 +1760,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1782,9 +1782,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 spec:
   clusterIP: None
@@ -1807,9 +1807,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 spec:
   clusterIP: None
@@ -1832,9 +1832,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 spec:
   selector:
@@ -1855,9 +1855,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -2191,9 +2191,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 spec:
   replicas: 3
@@ -2338,9 +2338,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 webhooks:
 - name: multus-claims.networkdriver.cilium.io
@@ -2427,9 +2427,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
     release: prometheus
 spec:
@@ -2455,9 +2455,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
     release: prometheus
 spec:
@@ -2483,9 +2483,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     release: prometheus
 spec:
   groups:
@@ -2680,9 +2680,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
     release: prometheus
 spec:
@@ -2708,9 +2708,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
     release: prometheus
 spec:
@@ -2737,9 +2737,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2778,9 +2778,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2816,9 +2816,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2866,9 +2866,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2921,9 +2921,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -2991,9 +2991,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -3025,9 +3025,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverPeerSet}
@@ -3080,9 +3080,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3135,9 +3135,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -3203,9 +3203,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -3544,9 +3544,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3587,9 +3587,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3620,9 +3620,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3660,9 +3660,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -3709,9 +3709,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -3759,9 +3759,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -3787,9 +3787,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceslices
@@ -3803,9 +3803,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-nodes
@@ -3819,9 +3819,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-addresses
@@ -3835,9 +3835,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceclaims
@@ -3851,9 +3851,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-classes
@@ -3867,9 +3867,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-configs
   validationActions: [Deny]
@@ -3882,9 +3882,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-namespaces
   paramRef: {name: namespace-selectors, parameterNotFoundAction: Allow}
@@ -3898,9 +3898,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-network-changes
   validationActions: [Warn]
@@ -3913,9 +3913,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-operator
@@ -3929,9 +3929,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-parameters
   validationActions: [Deny]
@@ -3944,9 +3944,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-pools
   validationActions: [Warn]
@@ -3959,9 +3959,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-fixed-addresses
   validationActions: [Warn]
@@ -3974,9 +3974,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-node-name
   validationActions: [Deny]
@@ -3989,9 +3989,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-node-name-classes
   paramRef:
@@ -4008,9 +4008,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-node-name-converted
   paramRef:
@@ -4027,9 +4027,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-node-name-skipped
   validationActions: [Warn]

@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "false"
@@ -38,9 +38,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -116,9 +116,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -138,9 +138,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -185,9 +185,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -206,9 +206,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -228,9 +228,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -274,7 +274,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: cilium-agent
-        image: "localhost/cilium/network-driver-agent:0.12.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.13.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-agent]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -485,9 +485,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -517,9 +517,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -572,9 +572,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -615,9 +615,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -648,9 +648,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -688,9 +688,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -737,9 +737,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   paramKind: {apiVersion: resource.k8s.io/v1, kind: DeviceClass}
@@ -787,9 +787,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -815,9 +815,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-configs
   validationActions: [Deny]
@@ -830,9 +830,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-network-changes
   validationActions: [Warn]
@@ -845,9 +845,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-pools
   validationActions: [Warn]
@@ -860,9 +860,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-fixed-addresses
   validationActions: [Warn]
@@ -875,9 +875,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-node-name
   validationActions: [Deny]
@@ -890,9 +890,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-node-name-classes
   paramRef:
@@ -909,9 +909,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-node-name-converted
   paramRef:
@@ -928,9 +928,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.12.0-dev"
+    app.kubernetes.io/version: "0.13.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.12.0-dev
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-node-name-skipped
   validationActions: [Warn]
