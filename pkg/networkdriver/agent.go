@@ -34,7 +34,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
-	"github.com/cilium/networkdriver/pkg/networkdriver/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/guids"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
@@ -43,11 +42,12 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/tap"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface/ciliumvlan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
-	"github.com/cilium/networkdriver/pkg/networkdriver/tap"
 )
 
 // hangLimit is how long work for the container runtime may take before the agent counts as hung.

@@ -17,8 +17,8 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/xdpguard"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
-	"github.com/cilium/networkdriver/pkg/networkdriver/xdpguard"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 

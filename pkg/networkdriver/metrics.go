@@ -14,12 +14,12 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/devicehealth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/devicehealth/counters"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
-	"github.com/cilium/networkdriver/pkg/networkdriver/drops"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
-	"github.com/cilium/networkdriver/pkg/networkdriver/policy"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/drops"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/policy"
 )
 
 // metrics holds the metrics of all components. They are registered before the session exists, so that a node without a

@@ -71,7 +71,7 @@ func packagesOnNode(t *testing.T, choose func(t *testing.T, pkg string) []string
 	e.checkRestoredAtEnd()
 	for _, pkg := range []string{
 		"pkg/kernel/netnamespace", "pkg/nic", "pkg/kernel/hostnet", "pkg/networkdriver/podnet", "pkg/networkdriver/ipam/dad",
-		"pkg/networkdriver/devicehealth", "pkg/networkdriver/xdpguard", "pkg/networkdriver/nodepath",
+		"pkg/networkdriver/devicehealth", "pkg/networkdriver/podtraffic/xdpguard", "pkg/networkdriver/nodepath",
 		deviceManagers + "subinterface", deviceManagers + "dummy", deviceManagers + "netdev", deviceManagers + "sriov",
 	} {
 		t.Run(path.Base(pkg), func(t *testing.T) {
@@ -96,7 +96,7 @@ func BenchmarkOnNode(b *testing.B) {
 	const withPF = "-test.bench=BenchmarkLab -test.benchtime=30x"
 	for pkg, flags := range map[string]string{
 		deviceManagers + "subinterface": withPF, deviceManagers + "netdev": withPF, deviceManagers + "sriov": withPF,
-		"pkg/networkdriver/firewall": "-test.bench=Throughput -test.benchtime=600x",
+		"pkg/networkdriver/podtraffic/firewall": "-test.bench=Throughput -test.benchtime=600x",
 	} {
 		b.Run(path.Base(pkg), func(b *testing.B) {
 			n := cluster.Nodes()[0]
@@ -165,7 +165,7 @@ func seedsOnNode(t *testing.T, comparisons, paths, policies int) {
 		}},
 		{"OrdinarySockets", func(e *T) {
 			e.onNode(e.node, "modprobe ipvlan")
-			run(e, "pkg/networkdriver/antispoof", fmt.Sprint("-test.run=OrdinarySockets -cases=", paths), "is a ipvlan")
+			run(e, "pkg/networkdriver/podtraffic/antispoof", fmt.Sprint("-test.run=OrdinarySockets -cases=", paths), "is a ipvlan")
 		}},
 		{"Paths", func(e *T) {
 			run(e, "test/paths", fmt.Sprint("-test.run=TakesNothing -modules -cases=", paths),
@@ -176,7 +176,7 @@ func seedsOnNode(t *testing.T, comparisons, paths, policies int) {
 			e.onNode(e.node, "modprobe bonding max_bonds=0 && modprobe br_netfilter")
 			defer e.onNode(e.node, "modprobe -r br_netfilter")
 			const tests = "TestLabStacks|TestOtherPaths|TestBridgedGuest|TestGuestFrames|TestOnePortAtBothEnds|TestRandomPolicies"
-			output := run(e, "pkg/networkdriver/firewall", fmt.Sprintf("-test.run='%s' -seeds=%d", tests, policies),
+			output := run(e, "pkg/networkdriver/podtraffic/firewall", fmt.Sprintf("-test.run='%s' -seeds=%d", tests, policies),
 				"--- PASS: TestLabStacks")
 			require.NotRegexp(e, "--- SKIP|the kernel has no|the kernel cannot", output)
 		}},

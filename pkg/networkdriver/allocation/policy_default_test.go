@@ -14,7 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
-	"github.com/cilium/networkdriver/pkg/networkdriver/firewall"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall"
 )
 
 func (f *policyFixture) deletePolicy(name string) {

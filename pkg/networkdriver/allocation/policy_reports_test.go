@@ -19,7 +19,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt/kubevirttest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
-	"github.com/cilium/networkdriver/pkg/networkdriver/firewall"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 

@@ -27,8 +27,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy/policytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
-	"github.com/cilium/networkdriver/pkg/networkdriver/firewall"
-	"github.com/cilium/networkdriver/pkg/networkdriver/policy"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/policy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )

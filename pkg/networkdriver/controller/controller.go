@@ -26,7 +26,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/crdschema"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission/consumers"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
-	"github.com/cilium/networkdriver/pkg/networkdriver/bandwidth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/metadata"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
@@ -39,6 +38,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/bandwidth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/problem"
 )

@@ -11,7 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/pkg/kernel/bridgeport"
-	"github.com/cilium/networkdriver/pkg/networkdriver/firewall/hostfilter"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall/hostfilter"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )

@@ -18,7 +18,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/kernel/bridgeport"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
-	"github.com/cilium/networkdriver/pkg/networkdriver/firewall/hostfilter"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall/hostfilter"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )

@@ -24,7 +24,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
-	"github.com/cilium/networkdriver/pkg/networkdriver/firewall/hostfilter"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall/hostfilter"
 	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface/ciliumvlan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface/vlanfilter"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"

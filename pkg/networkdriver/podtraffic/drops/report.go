@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package drops
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall"
+	"github.com/cilium/networkdriver/pkg/problem"
+	"github.com/cilium/networkdriver/pkg/traffic"
+)
+
+// maxDescribed keeps a message and its fixes within the limit of a condition.
+const maxDescribed = 3
+
+// report is what an interface's claim says. It has addresses that the pod itself has sent from, and no names.
+type report struct {
+	// causes are sorted. reason is the one with the most packets.
+	causes  []traffic.Cause
+	reason  traffic.Cause
+	message string
+}
+
+func reportOf(episodes map[traffic.Cause]episode, examples []traffic.Example) report {
+	if len(episodes) == 0 {
+		return report{}
+	}
+	causes := slices.Sorted(maps.Keys(episodes))
+	ranked := slices.SortedStableFunc(slices.Values(causes), func(a, b traffic.Cause) int {
+		return cmp.Compare(episodes[b].packets, episodes[a].packets)
+	})
+	var messages []string
+	for _, cause := range ranked[:min(len(ranked), maxDescribed)] {
+		messages = append(messages, describe(cause, episodes[cause].packets, examples))
+	}
+	return report{causes, ranked[0], problem.Join(messages)}
+}
+
+func describe(cause traffic.Cause, packets uint64, examples []traffic.Example) string {
+	source, hasOthers := "", len(examples) >= firewall.MaxExamples
+	for _, e := range examples {
+		if e.Cause == cause {
+			source, hasOthers = e.Source, hasOthers || source != "" && source != e.Source
+		}
+	}
+	noun, verb, from := "packets", "were", ""
+	if packets == 1 {
+		noun, verb = "packet", "was"
+	}
+	switch {
+	case source != "" && hasOthers && packets > 1:
+		from = ", for example from " + source + ","
+	case source != "":
+		from = " from " + source
+	case cause == traffic.ForeignMAC || cause == traffic.ForeignSource: // The cause refers to the address.
+		from = " from another address"
+	}
+	what := fmt.Sprintf("%d %s%s %s dropped", packets, noun, from, verb)
+	return problem.Sprintf("%s, because %s", what, cause.Why()).Fix("%s", cause.Fix())
+}
