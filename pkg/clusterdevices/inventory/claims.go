@@ -106,7 +106,7 @@ func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 	c := &r.Config
 	u.Network, u.Settings, u.vf, u.VLAN = intern(c.Network), settingsOf(c), c.PFShare.VF, int(c.VLAN)
 	if c.Joined != nil {
-		u.VLAN = int(c.Joined.VLAN)
+		u.VLAN = c.Joined.VLAN
 		u.EgressLimit, u.IngressLimit = c.Joined.Bandwidth.Egress, c.Joined.Bandwidth.Ingress
 	}
 	return string(r.PodUID)

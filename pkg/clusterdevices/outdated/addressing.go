@@ -13,14 +13,10 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
-	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
-	"github.com/cilium/networkdriver/pkg/policyroute"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/netsettings"
 )
 
-type route = claimdevices.Route
-
-// addressing compares a device's addresses and routes with those that the agent would give it now. The test of
-// "kubectl ndev pod" compares the result with the agent's own.
+// addressing compares a device's addresses and routes with those that the agent would give it now.
 type addressing struct {
 	record
 	// network is the whole network, and own is the network as it is on the device's rail.
@@ -29,13 +25,7 @@ type addressing struct {
 }
 
 func (a addressing) differences() (found []string) {
-	var wanted []route
-	for _, r := range a.own.Routes {
-		if to, _ := ipspec.ParseDestination(r.To); a.own.DHCP != nil && to.Addr().Is4() ||
-			a.own.SLAAC != nil && to.Addr().Is6() {
-			wanted = append(wanted, route{To: to, Metric: int(r.Metric)})
-		}
-	}
+	var subnets []v2alpha1.NetworkSubnet
 	for _, address := range a.Joined.Addresses {
 		subnet, problem := a.subnetOf(address)
 		if problem != "" {
@@ -44,31 +34,72 @@ func (a addressing) differences() (found []string) {
 		if subnet == nil { // Its routes would differ with any other address.
 			return found
 		}
-		wanted = append(wanted, a.routesIn(subnet, address)...)
+		subnets = append(subnets, *subnet)
 	}
-	for family, is4 := range map[string]bool{"IPv4": true, "IPv6": false} {
-		hasAddress := slices.ContainsFunc(a.Joined.Addresses, func(p netip.Prefix) bool { return p.Addr().Is4() == is4 })
-		if !hasAddress && slices.ContainsFunc(a.own.Subnets, func(s v2alpha1.NetworkSubnet) bool {
-			return s.Prefix().Addr().Is4() == is4 && a.selectsNode(&s, a.Joined.Lacks != family) &&
-				(s.PerNode == nil || a.Joined.Lacks != family)
-		}) {
-			found = append(found, "it has no "+family+" address, but the network's subnets now give one")
+	for _, family := range []netsettings.Family{netsettings.IPv4, netsettings.IPv6} {
+		if a.wouldGain(family) {
+			found = append(found, fmt.Sprintf("it has no %s address, but the network's subnets now give one", family))
 		}
 	}
 	slices.Sort(found)
-	var ofClaim []route
-	_ = json.Unmarshal(a.Routes, &ofClaim) // It is empty if the claim has no routes.
-	forAllBut := func(routes, others []route, format string) {
-		for _, r := range routes {
-			isClaims := r.Preferred && slices.ContainsFunc(ofClaim, func(own route) bool { return own.To == r.To })
-			if !isClaims && !slices.Contains(others, r) {
-				found = append(found, fmt.Sprintf(format, r))
-			}
+	return append(found, a.routeDifferences(subnets)...)
+}
+
+// wouldGain reports whether a new pod would get an address of a family in which the device has none.
+func (a addressing) wouldGain(family netsettings.Family) bool {
+	isOfFamily := func(p netip.Prefix) bool { return netsettings.FamilyOf(p.Addr()) == family }
+	if slices.ContainsFunc(a.Joined.Addresses, isOfFamily) {
+		return false
+	}
+	isNew := a.Joined.Lacks != family
+	return slices.ContainsFunc(a.own.Subnets, func(s v2alpha1.NetworkSubnet) bool {
+		return isOfFamily(s.Prefix()) && a.selectsNode(&s, isNew) && (s.PerNode == nil || isNew)
+	})
+}
+
+// routeDifferences needs the subnet of each of the device's addresses.
+func (a addressing) routeDifferences(subnets []v2alpha1.NetworkSubnet) (found []string) {
+	offer, err := netsettings.OfferOf(a.network, a.own, subnets)
+	if err != nil { // The network's own status reports that it is invalid.
+		return nil
+	}
+	now := netsettings.Of(a.own)
+	now.Offer = offer
+	had, wanted := a.describe(a.Joined.Routes), a.describe(now.WithAddresses(a.Joined.Addresses, offer.Subnets).Routes)
+	for _, route := range had {
+		if !slices.Contains(wanted, route) {
+			found = append(found, fmt.Sprintf("it has a %s, which the network no longer has", route))
 		}
 	}
-	forAllBut(a.Joined.Routes, wanted, "it has a %s, which the network no longer has")
-	forAllBut(wanted, a.Joined.Routes, "it lacks the network's %s")
+	for _, route := range wanted {
+		if !slices.Contains(had, route) {
+			found = append(found, "it lacks the network's "+route)
+		}
+	}
 	return found
+}
+
+// describe returns the routes in words. It omits the preferred routes that the claim has chosen itself.
+func (a addressing) describe(routes []netsettings.Route) (texts []string) {
+	var ofClaim []netsettings.Route
+	_ = json.Unmarshal(a.Routes, &ofClaim) // It is empty if the claim has no routes.
+	for _, r := range routes {
+		if r.Preferred && slices.ContainsFunc(ofClaim, func(own netsettings.Route) bool { return own.To == r.To }) {
+			continue
+		}
+		text := "route to " + r.To.String()
+		if r.Via.IsValid() {
+			text += " via " + r.Via.String()
+		}
+		if r.Metric != 0 {
+			text += fmt.Sprint(" with metric ", r.Metric)
+		}
+		if r.Preferred {
+			text = "preferred " + text
+		}
+		texts = append(texts, text)
+	}
+	return texts
 }
 
 // selectsNode returns the fallback if the node's labels would decide, but are unknown.
@@ -123,62 +154,4 @@ func (a addressing) nodePrefix(subnet *v2alpha1.NetworkSubnet, address netip.Pre
 		}
 	}
 	return prefix
-}
-
-// routesIn returns the routes that follow from an address in the subnet.
-func (a addressing) routesIn(subnet *v2alpha1.NetworkSubnet, address netip.Prefix) (routes []route) {
-	isListed := func(to netip.Prefix) bool {
-		return slices.ContainsFunc(a.own.Routes, func(r v2alpha1.NetworkRoute) bool {
-			listed, _ := ipspec.ParseDestination(r.To)
-			return listed == to && !r.Preferred && ipspec.Metric(to, int(r.Metric)) == ipspec.Metric(to, 0)
-		})
-	}
-	for _, r := range a.own.Routes {
-		if resolved, applies := a.resolve(r, subnet); applies {
-			routes = append(routes, resolved)
-		}
-	}
-	gateway, _ := netip.ParseAddr(subnet.Gateway)
-	for _, to := range a.own.PerNodeRoutes() {
-		if gateway.IsValid() && to.Addr().Is4() == gateway.Is4() && !isListed(to) && to != subnet.Prefix() {
-			routes = append(routes, route{To: to, Via: gateway})
-		}
-	}
-	if p := a.network.PolicyRouting; p != nil && p.Derive != nil {
-		derived, _ := policyroute.Derive(
-			policyroute.Config{NexthopOffset: p.Derive.NexthopNetAddrOffset, DstPrefixLen: int(p.Derive.RouteDstPrefixLen)},
-			[]policyroute.Address{{Local: address.Addr(), PrefixLen: address.Bits()}})
-		for _, r := range derived {
-			if !slices.ContainsFunc(routes, func(listed route) bool {
-				return listed.To == r.Dst && listed.Metric == 0 && !listed.Preferred
-			}) {
-				routes = append(routes, route{To: r.Dst, Via: r.NextHop})
-			}
-		}
-	}
-	return routes
-}
-
-// resolve returns a network's route as a device in the subnet gets it, if it does.
-func (a addressing) resolve(written v2alpha1.NetworkRoute, subnet *v2alpha1.NetworkSubnet) (_ route, applies bool) {
-	r, prefix := route{Metric: int(written.Metric), Preferred: written.Preferred}, subnet.Prefix()
-	r.To, _ = ipspec.ParseDestination(written.To)
-	r.Via, _ = ipspec.ParseAddress(written.Via)
-	anySubnet := func(test func(v2alpha1.NetworkSubnet) bool) bool {
-		return test(*subnet) || slices.ContainsFunc(a.network.Subnets, test)
-	}
-	hasGateway := anySubnet(func(s v2alpha1.NetworkSubnet) bool {
-		return s.Gateway != "" && s.Prefix().Addr().Is4() == r.To.Addr().Is4()
-	})
-	switch {
-	case prefix.Addr().Is4() != r.To.Addr().Is4() || ipspec.IsSubnetRoute(r.To, r.Metric, prefix):
-		return r, false
-	case r.Via.IsUnspecified() || !r.Via.IsValid() && (!hasGateway || ipspec.IsMulticast(r.To)):
-		r.Via = netip.Addr{}
-		return r, true
-	case !r.Via.IsValid():
-		r.Via, _ = netip.ParseAddr(subnet.Gateway)
-		return r, r.Via.IsValid()
-	}
-	return r, prefix.Contains(r.Via) || !anySubnet(func(s v2alpha1.NetworkSubnet) bool { return s.Prefix().Contains(r.Via) })
 }

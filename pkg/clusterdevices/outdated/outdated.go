@@ -6,10 +6,7 @@
 package outdated
 
 import (
-	"cmp"
-	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -21,6 +18,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/netsettings"
 )
 
 type networkSpec = v2alpha1.CiliumNetworkDriverNetworkSpec
@@ -44,25 +42,23 @@ func Differences(d Device, network *v2alpha1.CiliumNetworkDriverNetwork, known C
 		found = append(found, "the network's namespaceSelector no longer admits its namespace, so "+NoReboot)
 	}
 	node, pool, _ := strings.Cut(d.Pool, "/")
-	spec, ifName := &network.Spec, ""
-	if allowed := spec.AllowedPools(); spec.Device == nil && len(allowed) > 0 && !slices.Contains(allowed, pool) {
-		return append(found, fmt.Sprintf("its device is of the pool %s, which the network's pools or rails no longer list, so %s",
-			pool, NoReboot))
+	spec, ifName, err := netsettings.OnPool(&network.Spec, pool)
+	if err != nil {
+		return append(found, fmt.Sprintf(
+			"its device is of the pool %s, which the network's pools or rails no longer list, so %s", pool, NoReboot))
 	}
-	for _, rail := range spec.Rails {
-		if rail.Pool == pool {
-			spec, ifName = network.Spec.OnRail(rail), rail.IfName()
-		}
+	wanted := netsettings.Of(spec)
+	wanted.RailIfName = ifName
+	if r.Joined.VLAN != wanted.VLAN {
+		found = append(found,
+			fmt.Sprintf("it is %s, but the network is now %s", inVLAN(r.Joined.VLAN), inVLAN(wanted.VLAN)))
 	}
-	if r.Joined.VLAN != spec.Vlan {
-		found = append(found, fmt.Sprintf("it is %s, but the network is now %s", inVLAN(r.Joined.VLAN), inVLAN(spec.Vlan)))
-	}
-	had, now := r.settings(), settingsOf(spec)
-	d.ignoreWhatIsNotApplied(r, had, now)
-	if r.PodIfName == "" && r.Driver == "" && r.Bond == nil && !isNamedAfter(r.Joined.RailIfName, ifName) {
-		had.RailIfName, now.RailIfName = r.Joined.RailIfName, ifName
-	}
-	had.DeviceClass, now.DeviceClass = d.classSettings(request, network)
+	r.ignoreWhatIsNotApplied(wanted)
+	had := d.fieldsOf(*r.Joined, r.addressHolder())
+	now := d.fieldsOf(*wanted, d.addressHolder(r, spec))
+	allocated, class := d.classSettings(request, network)
+	had.add("deviceClass", allocated)
+	now.add("deviceClass", class)
 	addresses := addressing{r, &network.Spec, spec, func() labels.Set { return known.OfNode(node) }}
 	return slices.Concat(found, compare(had, now), addresses.differences(), ClassRefusal(d, known),
 		d.deviceRefusal(spec, known), d.refusals(r, request, spec), addresses.refusals(func() string { return d.rule(known) }))
@@ -81,7 +77,7 @@ func admits(network *v2alpha1.CiliumNetworkDriverNetwork, namespace string, know
 	return set == nil || netpolicy.Selects(network, set)
 }
 
-func inVLAN(id int32) string {
+func inVLAN(id int) string {
 	if id == 0 {
 		return "untagged"
 	}
@@ -105,38 +101,3 @@ func (d Device) read() (prepared record, request string) {
 }
 
 func isNotPrepared(c metav1.Condition) bool { return c.Reason == claimdevices.ReasonNotPrepared }
-
-// compare returns a sentence for each field that differs.
-func compare(had, now *settings) (found []string) {
-	before, after := flatten(had), flatten(now)
-	all := maps.Clone(before)
-	maps.Copy(all, after)
-	for _, field := range slices.Sorted(maps.Keys(all)) {
-		if before[field] != after[field] {
-			found = append(found, fmt.Sprintf("its %s is %s, but the network's is now %s",
-				field, cmp.Or(before[field], "unset"), cmp.Or(after[field], "unset")))
-		}
-	}
-	return found
-}
-
-// flatten returns the values of the settings by their paths.
-func flatten(s *settings) map[string]string {
-	var tree any
-	text, _ := json.Marshal(s) // The settings have only plain values.
-	_ = json.Unmarshal(text, &tree)
-	values := map[string]string{}
-	var walk func(path string, value any)
-	walk = func(path string, value any) {
-		fields, isObject := value.(map[string]any)
-		for name, child := range fields {
-			walk(strings.TrimPrefix(path+"."+name, "."), child)
-		}
-		if !isObject {
-			text, _ := json.Marshal(value)
-			values[path] = strings.ReplaceAll(string(text), `"`, "")
-		}
-	}
-	walk("", tree)
-	return values
-}

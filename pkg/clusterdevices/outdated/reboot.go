@@ -135,7 +135,8 @@ func (d Device) refusals(r record, request string, spec *networkSpec) (found []s
 	}
 	isShared := d.Share != "" && r.PFShare.VF == ""
 	var none v2alpha1.NetworkTuning
-	gainsTuning := spec.Interface != nil && spec.Interface.NetworkTuning != none && r.Joined.Link.Tuning == none
+	wasTuned := r.Joined.Link != nil && r.Joined.Link.Tuning != none
+	gainsTuning := spec.Interface != nil && spec.Interface.NetworkTuning != none && !wasTuned
 	if gainsTuning && (isShared || r.Driver != "") {
 		found = append(found, because("its device cannot be tuned"))
 	}

@@ -142,7 +142,7 @@ func (a *allocation) allocateAll(ctx context.Context) (*tables.DRAAllocation, er
 
 // with returns a copy of the row that has the given addresses.
 func (a *allocation) with(addrs []netip.Prefix, subnets []types.Subnet) *tables.DRAAllocation {
-	return a.row.With(func(r *tables.DRAAllocation) { r.Config.Joined = withAddresses(a.network, addrs, subnets) })
+	return a.row.With(func(r *tables.DRAAllocation) { r.Config.Joined = a.network.WithAddresses(addrs, subnets) })
 }
 
 // allocateInSubnet tries pseudo-random addresses by name. If they are all taken, the subnet is almost full, and

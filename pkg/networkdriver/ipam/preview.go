@@ -41,5 +41,5 @@ func Preview(n *types.Network, taken []netip.Addr) (*types.Network, error) {
 	if len(addresses) < len(served) {
 		return nil, errors.New("the network has no free address for this device")
 	}
-	return withAddresses(n, addresses, subnets), nil
+	return n.WithAddresses(addresses, subnets), nil
 }

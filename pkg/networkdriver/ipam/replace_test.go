@@ -17,6 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/netsettings"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -102,7 +103,7 @@ func TestReplace(t *testing.T) {
 func TestModeReportIsNotStored(t *testing.T) {
 	modes := map[v2alpha1.DuplicateAddressDetection]string{"Report": "", "Prevent": "Prevent", "Off": "Off"}
 	for mode, stored := range modes {
-		n := settings(&v2alpha1.CiliumNetworkDriverNetworkSpec{DuplicateAddressDetection: mode})
+		n := netsettings.Of(&v2alpha1.CiliumNetworkDriverNetworkSpec{DuplicateAddressDetection: mode})
 		require.EqualValues(t, stored, n.Detection)
 	}
 }
@@ -122,7 +123,7 @@ func TestFirstProbeFollowsTheNetworkAndIsNotStored(t *testing.T) {
 				CIDR: "10.0.0.0/24", Ranges: []v2alpha1.AddressRange{{From: "10.0.0.10", To: "10.0.0.19"}},
 				StaticRanges: []v2alpha1.AddressRange{{From: "10.0.0.53", To: "10.0.0.53"}},
 			}}}
-		config, address := types.DeviceConfig{Joined: settings(spec)}, netip.MustParsePrefix(test.address)
+		config, address := types.DeviceConfig{Joined: netsettings.Of(spec)}, netip.MustParsePrefix(test.address)
 		data, err := json.Marshal(config)
 		require.NoError(t, err)
 		stored[string(data)], config.Joined.Addresses = true, []netip.Prefix{address}

@@ -24,6 +24,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/netsettings"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -107,7 +108,8 @@ func (r *Resolver) FirstProbe(ctx context.Context, network string) types.FirstPr
 		return types.FirstProbe{}
 	}
 	spec := &found[0].Spec
-	return ptr.Deref(firstProbe(spec), types.FirstProbe{Never: spec.DuplicateAddressDetection == v2alpha1.DetectionOff})
+	isOff := spec.DuplicateAddressDetection == v2alpha1.DetectionOff
+	return ptr.Deref(netsettings.FirstProbeOf(spec), types.FirstProbe{Never: isOff})
 }
 
 // answer sets found[i] for each query that names the network. It goes on after an error, so that one attempt requests

@@ -34,7 +34,7 @@ func (m *Mover) applyLinkSettings(pod *nic.Place, link netlink.Link, s types.Lin
 			return fmt.Errorf("set allMulticast or promiscuous on interface %s: %w", attrs.Name, err)
 		}
 	}
-	if err := setSizes(pod, attrs.Index, s.Sizes); err != nil {
+	if err := setSizes(pod, attrs.Index, rtlink.Sizes(s.Sizes)); err != nil {
 		return podConflict{problem.Errorf("set the network's GSO and GRO sizes on interface %s: %w", attrs.Name, err).
 			Fix("lower them, or remove those that the NIC or the kernel does not support")}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/k8s/networks/netsettings"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -121,7 +122,7 @@ func TestLinkSettings(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("nic0")
 	_, err := f.Attach(f.ctx, f.pod.path, dev, withLink(types.LinkSettings{
-		AllMulticast: true, Promiscuous: true, Sizes: rtlink.Sizes{GSO: 131072, GRO: 32768},
+		AllMulticast: true, Promiscuous: true, Sizes: netsettings.Sizes{GSO: 131072, GRO: 32768},
 		Features: map[string]bool{"tx": false, "rx-gro": true},
 	}))
 	require.NoError(t, err)

@@ -8,23 +8,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"go4.org/netipx"
-
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
-
-// FirstProbe says which addresses a pod probes before its containers start, unless the mode is Prevent or Off.
-type FirstProbe struct {
-	// Never is true in the mode Report.
-	Never bool
-	// SetAside holds the ranges that an administrator has kept free of other hosts. It may be nil.
-	SetAside *netipx.IPSet
-}
-
-// Covers reports whether the address is probed.
-func (f FirstProbe) Covers(address netip.Prefix) bool {
-	return !f.Never && (f.SetAside == nil || !f.SetAside.Contains(address.Addr()))
-}
 
 // ProbesFirst reports whether the pod's containers may have to wait for a probe of the device's addresses.
 func (c DeviceConfig) ProbesFirst() bool {

@@ -7,46 +7,12 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
-	"time"
 )
-
-// Lease is an IPv4 address from a DHCP server. It is immutable, and only the journal stores it.
-type Lease struct {
-	// Address is the leased address, with the prefix length of its subnet.
-	Address netip.Prefix `json:"address"`
-	// Routes are the server's routes, if the network uses them.
-	Routes []Route `json:"routes,omitempty"`
-	// Server identifies the server. ServerMAC is the hardware address of the server or of its relay.
-	Server    netip.Addr `json:"server"`
-	ServerMAC string     `json:"serverMAC"`
-	// Renew is when the agent starts to ask the server to extend the lease. Rebind is when it starts to ask any server.
-	Renew   time.Time `json:"renew"`
-	Rebind  time.Time `json:"rebind"`
-	Expires time.Time `json:"expires"`
-	// Hostname is the name that the server got with the last request, if the network sends one. A restarted agent may
-	// have to renew the lease before it can read the pod.
-	Hostname string `json:"hostname,omitempty"`
-	// ByMAC is true if the server is known to identify the client by its MAC address alone. It is not stored, because
-	// the previous release refuses a journal entry with an unknown field.
-	ByMAC bool `json:"-"`
-	// Router is the next hop for packets from the address, or zero. Each reply names it, and the pod keeps the route
-	// while the agent restarts. It is not stored, for the same reason.
-	Router netip.Addr `json:"-"`
-	// DNSServers are those that the server offers. Release 0.11.0 would refuse a journal entry that stored them.
-	DNSServers []netip.Addr `json:"-"`
-	// NotApplied explains a part of the server's reply without which the pod loses traffic, or is empty.
-	NotApplied string `json:"-"`
-}
 
 // ErrUnusableRenewal means that a server has renewed a lease with values that a new pod would refuse.
 var ErrUnusableRenewal = errors.New("the renewal is unusable")
 
-// SameAddressing reports whether both leases exist and give a pod the same address and routes.
-func (l *Lease) SameAddressing(other *Lease) bool {
-	return l != nil && other != nil && l.Address == other.Address && slices.Equal(l.Routes, other.Routes)
-}
-
-func (l *Lease) check() error {
+func checkLease(l *Lease) error {
 	if l != nil && (!l.Address.IsValid() || !l.Address.Addr().Is4() || !l.Server.Is4()) {
 		return errors.New("lease: needs an IPv4 address and an IPv4 server")
 	}
@@ -86,7 +52,7 @@ func (c DeviceConfig) WithLease(lease *Lease) DeviceConfig {
 }
 
 // includingLease returns the network with its lease's address and routes added. The network may be nil.
-func (n *Network) includingLease() *Network {
+func includingLease(n *Network) *Network {
 	if n == nil || n.Lease == nil {
 		return n
 	}

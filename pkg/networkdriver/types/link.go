@@ -14,36 +14,10 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/api/v2alpha1/ifsysctl"
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
-	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 )
 
 // minMTUWithIPv6 is the lowest MTU with which the kernel runs IPv6 on an interface.
 const minMTUWithIPv6 = 1280
-
-// LinkSettings are a network's settings for the interface in the pod, other than [InterfaceSettings].
-type LinkSettings struct {
-	// SysctlIPv4 and SysctlIPv6 map the names of per-interface sysctls to values.
-	SysctlIPv4 map[string]string `json:"sysctlIPv4,omitempty"`
-	SysctlIPv6 map[string]string `json:"sysctlIPv6,omitempty"`
-	// AllMulticast and Promiscuous set the interface flags of these names.
-	AllMulticast bool `json:"allMulticast,omitempty"`
-	Promiscuous  bool `json:"promiscuous,omitempty"`
-	// Features maps the names of ethtool features to their state.
-	Features map[string]bool `json:"features,omitempty"`
-	// Sizes are the GSO and GRO limits.
-	Sizes rtlink.Sizes `json:"sizes,omitzero"`
-	// VRF is the VRF that the interface joins, or zero.
-	VRF VRF `json:"vrf,omitzero"`
-	// Tuning holds the rings, channels, coalescing and busy polling of a VF or a physical NIC.
-	Tuning v2alpha1.NetworkTuning `json:"tuning,omitzero"`
-}
-
-// VRF is a virtual routing and forwarding device in a pod.
-type VRF struct {
-	Name string `json:"name"`
-	// Table is the VRF's routing table, or 0 to let the driver choose.
-	Table int `json:"table,omitempty"`
-}
 
 // LinkSettings returns the settings that the device's network has for the interface, or zero.
 func (c DeviceConfig) LinkSettings() LinkSettings {

@@ -9,76 +9,15 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net/netip"
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
 )
 
-// Route is a route in a pod.
-type Route struct {
-	// To is the destination, with no bit set beyond its prefix length.
-	To netip.Prefix `json:"to"`
-	// Via is the next hop, of the same family. In a resolved route, it is zero if the destination is on the link.
-	Via netip.Addr `json:"via"`
-	// Metric is the route's priority, 0 for the kernel's default.
-	Metric int `json:"metric,omitempty"`
-	// Preferred makes a default route take precedence over the default route of the pod's primary interface.
-	Preferred bool `json:"preferred,omitempty"`
-	// AlsoInMain copies a route of the device's own table to the main table. No parameter sets it.
-	AlsoInMain bool `json:"alsoInMain,omitempty"`
-	// OnLink is true if the next hop is on the link although it is outside the subnets. No parameter sets it.
-	OnLink bool `json:"onLink,omitempty"`
-	// Table is the routing table, or 0 for the device's usual one. Only [CNIConfig.Routes] can set it.
-	Table int `json:"table,omitempty"`
-}
-
-// Resolve returns the resolved route for a device that has the given addresses and no gateway.
-func (r Route) Resolve(addresses []netip.Prefix) Route {
-	if r.Via.IsUnspecified() {
-		r.Via = netip.Addr{}
-	}
-	isReached := r.Via.Is6() && r.Via.IsLinkLocalUnicast() ||
-		slices.ContainsFunc(addresses, func(a netip.Prefix) bool { return ipspec.IsHost(r.Via, a) })
-	r.OnLink = r.Via.IsValid() && !isReached
-	return r
-}
-
-// Route resolves a network's route for a device in this subnet. A route without a next hop uses the gateway, except for
-// multicast. Route returns false if the route is for the devices of other subnets: the next hop is in another subnet,
-// this subnet has no gateway, or this subnet is the destination.
-func (s Subnet) Route(r Route) (Route, bool) {
-	switch {
-	case s.Prefix.Addr().Is4() != r.To.Addr().Is4() || ipspec.IsSubnetRoute(r.To, r.Metric, s.Prefix):
-		return r, false
-	case r.Via.IsUnspecified() || !r.Via.IsValid() && ipspec.IsMulticast(r.To):
-		return r.Resolve(nil), true
-	case !r.Via.IsValid():
-		r.Via, r.OnLink = s.Gateway, !s.Prefix.Contains(s.Gateway)
-		return r, r.Via.IsValid()
-	}
-	return r, r.OnLink || s.Prefix.Contains(r.Via)
-}
-
 // isWellFormed checks the properties that parsing guarantees but that a stored record may lack.
-func (r Route) isWellFormed() bool {
+func isWellFormed(r Route) bool {
 	return r.To.IsValid() && r.To == r.To.Masked() && !r.To.Addr().Is4In6() && !r.Via.Is4In6() && r.Via.Zone() == "" &&
 		r.Metric >= 0 && r.Metric <= math.MaxInt32 && isCNITable(r.Table)
-}
-
-// RouteKey identifies a route. A routing table has at most one route for each key.
-type RouteKey struct {
-	To     netip.Prefix
-	Metric int // the kernel's value, which is never 0 for IPv6
-}
-
-// Key returns the route's key. Preferred routes have their own table, so their keys have negative metrics and differ
-// from those of all other routes.
-func (r Route) Key() RouteKey {
-	if r.Preferred {
-		return RouteKey{r.To, -1 - ipspec.Metric(r.To, r.Metric)}
-	}
-	return RouteKey{r.To, ipspec.Metric(r.To, r.Metric)}
 }
 
 // MainRoutes returns the routes that the device adds to the pod's main routing table, as far as they are known before
@@ -101,7 +40,7 @@ func (c DeviceConfig) routesIn(vrf string) []RouteKey {
 	}
 	routes := n.Routes
 	if n.Offer != nil {
-		routes = n.Offer.commonRoutes()
+		routes = commonRoutes(n.Offer)
 	}
 	if c.Lease() == nil {
 		routes = slices.Concat(routes, c.PreferredLeaseRoutes())
@@ -116,7 +55,7 @@ func (c DeviceConfig) routesIn(vrf string) []RouteKey {
 }
 
 // commonRoutes returns the routes that a device gets regardless of the subnets that its addresses come from.
-func (o *Offer) commonRoutes() []Route {
+func commonRoutes(o *Offer) []Route {
 	var common []Route
 	for _, r := range o.Routes {
 		of := 0

@@ -193,7 +193,7 @@ func (c DeviceConfig) checkRoutes() error {
 	for i, r := range c.Routes {
 		key := r.Key()
 		switch {
-		case !r.isWellFormed():
+		case !isWellFormed(r):
 			return fmt.Errorf("routes[%d]: is not a route", i) // only possible in a stored record
 		case r.Preferred && r.To.Bits() != 0:
 			return fmt.Errorf("routes[%d].preferred: only a default route can be preferred", i)

@@ -20,6 +20,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/netsettings"
 )
 
 // ReasonNotPrepared is the reason of the condition Ready for a device that its pod had, and that is not prepared now.
@@ -96,7 +97,7 @@ func Of(claim *resourceapi.ResourceClaim) []Device {
 }
 
 func newDevice(request string, record Record, status resourceapi.AllocatedDeviceStatus) Device {
-	joined := ptr.Deref(record.Config.Joined, Network{})
+	joined := ptr.Deref(record.Config.Joined, netsettings.Network{})
 	config, link := record.Config, ptr.Deref(status.NetworkData, resourceapi.NetworkDeviceData{})
 	d := Device{
 		Pod: record.PodUID, Request: request, Pool: status.Pool, Network: config.Network, PCIAddress: record.Device.PCIAddr,
