@@ -245,7 +245,6 @@ func (r *Restorer) RestoreFromJournal() error {
 	}
 	var rows []*tables.DRAAllocation
 	for _, row := range journaled {
-		presumeHeld(row)
 		rows = append(rows, row)
 	}
 	if err := r.insert(context.Background(), rows); err != nil {

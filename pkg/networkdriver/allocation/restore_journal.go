@@ -62,13 +62,6 @@ func (r *Restorer) journaled(isHeld func(*journal.Entry) bool) (map[string]*tabl
 	return rows, nil
 }
 
-// presumeHeld records that a restored device which stays prepared may have been in its pod.
-func presumeHeld(row *tables.DRAAllocation) {
-	if !row.State.Releasing() {
-		row.Advance(tables.EnterPod)
-	}
-}
-
 // Recheck rereads the journal entry of a quarantined device. If the entry is usable now, the device is treated as at
 // the agent's start: its claim keeps it, or it is released. A removed entry means that an administrator has fixed the
 // device.
@@ -92,7 +85,6 @@ func (r *Restorer) Recheck(ctx context.Context, device string) error {
 	if !e.Committed || err != nil || !r.isHeldByEntryPod(claim, e) {
 		row.Advance(tables.BeginRelease)
 	}
-	presumeHeld(row)
 
 	lock, err := r.Executor.Lock(ctx, e.ClaimUID)
 	if err != nil {
@@ -133,7 +125,9 @@ func (r *Restorer) rowOf(e *journal.Entry) (row *tables.DRAAllocation, err error
 	if name := dev.IfName(); name != e.Name {
 		return nil, fmt.Errorf("it has device %.64q", name)
 	}
-	return e.Row(dev), nil
+	row = e.Row(dev)
+	row.State = tables.StateUnlocated
+	return row, nil
 }
 
 // isHeldByEntryPod reports whether the claim, which may be nil, holds the device for the pod that the entry names. The

@@ -143,9 +143,9 @@ func TestRestoreFromTheJournal(t *testing.T) {
 					want.PreparedDevice.(*claimtest.Device).Checkpoint = "" // it comes from the record
 				}
 				want.ClaimName, want.ClaimUID = row.ClaimName, kubetypes.UID("uid-"+row.ClaimName)
-				want.State = tables.StateHeld
+				want.State = tables.StateUnlocated
 				if row.State.Releasing() {
-					want.State = tables.StateReleasingPrepared
+					want.State = tables.StateReleasingUnlocated
 				}
 				require.Equal(t, want, row)
 				require.Len(t, j.Entries(), 1)

@@ -67,7 +67,6 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 		noted := journaled[name]
 		if noted != nil && noted.ClaimUID == claim.UID {
 			if !noted.State.Releasing() {
-				presumeHeld(noted)
 				rows = append(rows, noted)
 				upToDate = upToDate && r.namesJournal(entry)
 			}
@@ -286,9 +285,9 @@ func (r *Restorer) restore(c *podClaim, name string, data []byte) (*tables.DRAAl
 	if err := prepared.Validate(record.Config); err != nil {
 		return nil, fmt.Errorf("the device cannot have been prepared for the record's configuration: %w", err)
 	}
-	state := tables.StateHeld
+	state := tables.StateUnlocated
 	if former {
-		state = tables.StateReleasingHeld
+		state = tables.StateReleasingUnlocated
 	}
 	return &tables.DRAAllocation{
 		DeviceName:     name,

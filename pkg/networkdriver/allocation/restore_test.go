@@ -109,7 +109,7 @@ func TestRestore(t *testing.T) {
 	require.Equal(t, []*tables.DRAAllocation{{
 		DeviceName: "a", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &claimtest.Device{Host: r.Host, Name: "a", Found: true},
 		Pool: "pool", PodUID: "uid-p", ClaimUID: "uid-c", Config: types.DeviceConfig{PodIfName: "net1", Vlan: ptr.To(5)},
-		ClaimNamespace: "default", ClaimName: "c", PodName: "p", Request: "net", State: tables.StateHeld, FormerIPs: ips,
+		ClaimNamespace: "default", ClaimName: "c", PodName: "p", Request: "net", State: tables.StateUnlocated, FormerIPs: ips,
 	}}, r.Rows())
 	require.Equal(t, fakeObserver{"uid-c": 1, "withdrawn uid-c": 1}, r.observed, "a record of a former version is rewritten")
 	require.Zero(t, r.log.Count("level=WARN"), r.log.String())
@@ -130,7 +130,7 @@ func TestRestoreWhatPrepareWrote(t *testing.T) {
 	for i, row := range r.Rows() {
 		want := f.Rows()[i]
 		want.PreparedDevice.(*claimtest.Device).Host = r.Host
-		want = want.With(func(r *tables.DRAAllocation) { r.Advance(tables.EnterPod) })
+		want = want.With(func(r *tables.DRAAllocation) { r.State = tables.StateUnlocated })
 		require.Equal(t, want, row)
 	}
 	_, err = r.Prepare(t.Context(), claim)

@@ -82,7 +82,7 @@ func TestShares(t *testing.T) {
 	for i, row := range r.Rows() {
 		want := f.Rows()[i]
 		want.PreparedDevice.(*claimtest.Device).Host = r.Host
-		require.Equal(t, want.With(func(r *tables.DRAAllocation) { r.Advance(tables.EnterPod) }), row)
+		require.Equal(t, want.With(func(r *tables.DRAAllocation) { r.State = tables.StateUnlocated }), row)
 	}
 	require.Zero(t, r.log.Count("level=WARN"), r.log.String())
 	_, err = r.Prepare(t.Context(), one)

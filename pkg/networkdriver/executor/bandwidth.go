@@ -48,8 +48,8 @@ func (e *Executor) LimitOutdated(rows []*tables.DRAAllocation) bool {
 }
 
 func (e *Executor) isLimitOutdated(i podinterface.Interface) bool {
-	if i.Link() == nil && i.Stored().State == tables.StateHeld {
-		return false // The link may be in its pod, where the agent has not found it since its restart.
+	if i.Stored().State.Unlocated() {
+		return false
 	}
 	return !slices.ContainsFunc(i.Members, releasing) && e.deps.Limits.Outdated(i.Stored())
 }

@@ -52,7 +52,7 @@ func TestLimitPrecedesTheGateAndFollowsItsNetwork(t *testing.T) {
 	limiter.egress = 2
 	require.ErrorContains(t, update(), "injected")
 	require.True(t, f.LimitOutdated(f.rows()), "the record has what the kernel has")
-	restored := f.row("a").With(func(r *tables.DRAAllocation) { r.Attachment = nil })
+	restored := f.row("a").With(unlocate)
 	require.False(t, f.LimitOutdated([]*tables.DRAAllocation{restored}), "the change waits until the link is found")
 	clear(f.node.fail)
 	for _, limiter.egress = range []uint64{2, 0} {

@@ -34,7 +34,7 @@ func TestLinkInInnerNamespace(t *testing.T) {
 		require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 		f.node.put(vf.ID, "nested")
 		if restarted {
-			f.insert(f.row("vf").With(func(r *tables.DRAAllocation) { r.Attachment = nil }))
+			f.insert(f.row("vf").With(unlocate))
 		}
 		f.node.takeCalls()
 
@@ -126,4 +126,24 @@ func TestLinkThatMayLackItsAddresses(t *testing.T) {
 		f.at(vf, pod.NetNS, "s1")
 		require.Equal(t, !tt.inPlace, slices.Contains(f.node.takeCalls(), "attach vf"))
 	}
+}
+
+// unlocate makes a row look as it does after a restart of the agent.
+func unlocate(row *tables.DRAAllocation) {
+	row.Attachment = nil
+	row.State = tables.StateUnlocated
+}
+
+func TestRestoredDeviceIsUnlocatedUntilItsPodHasASandbox(t *testing.T) {
+	f := newFixture(t)
+	f.prepareVF("vf", "0000:03:00.1")
+	f.insert(f.row("vf").With(unlocate))
+
+	f.SynchronizeFor(t.Context(), nil, func() {})
+	require.Equal(t, tables.StateUnlocated, f.row("vf").State, "CRI-O can omit a sandbox from its list")
+
+	// With two sandboxes that have no containers, the agent cannot tell where the device belongs.
+	f.SynchronizeFor(t.Context(), []types.Sandbox{newSandbox("pod", "s1"), newSandbox("pod", "s2")}, func() {})
+	require.Equal(t, tables.StateHeld, f.row("vf").State)
+	require.Nil(t, f.row("vf").Attachment)
 }

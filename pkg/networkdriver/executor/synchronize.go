@@ -68,7 +68,7 @@ func (e *Executor) SynchronizeFor(ctx context.Context, sandboxes []types.Sandbox
 func (e *Executor) omitUnchanged(ctx context.Context, pods map[kubetypes.UID][]types.Sandbox) {
 	rows, _ := e.Rows()
 	if !slices.ContainsFunc(rows, func(row *tables.DRAAllocation) bool { return row.Attachment != nil }) {
-		return // after the agent's start, no row has a sandbox
+		return // Only a device with a known sandbox can be unchanged.
 	}
 	changed := map[kubetypes.UID]bool{}
 	for i, found := range e.deps.Devices.Examine(ctx, rows) {
@@ -155,7 +155,7 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 			!e.deps.Gate.WasOpened(m.row.ClaimUID, a.SandboxID) {
 			m.err = e.filterMoves([]*move{m}, true)
 		}
-		if m.row.Attachment == nil { // The agent has restarted, and must not report a damaged interface as healthy.
+		if m.row.Attachment == nil { // A link that is newly found may be damaged, and must not be reported as healthy.
 			loss = e.restoreLoss(m.now)
 		}
 		if inPlace[m] && m.now.Attachment.Loss != loss {
@@ -183,7 +183,7 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 		case m.row.Attachment == nil:
 			m.now.Error = m.row.Error
 			missing = append(missing, m.now)
-			if !m.setUpAgain {
+			if !m.setUpAgain && m.now.State == m.row.State {
 				continue
 			}
 		default:
@@ -268,6 +268,9 @@ func (e *Executor) locate(ctx context.Context, m *move, sandboxes []types.Sandbo
 		m.now.Attachment, m.now.LostFrom, m.now.Progress = nil, m.row.Attachment.SandboxID, tables.Progress{}
 	}
 	m.absent = looked
+	if looked {
+		m.now.Advance(tables.MissPod)
+	}
 	if looked && seen.Place == podnet.Gone && dev.Link().Physical() {
 		return false, fmt.Errorf("the device is lost: %s", seen.Why)
 	}
@@ -289,10 +292,10 @@ func (e *Executor) mayBeUnconfigured(row *tables.DRAAllocation, s types.Sandbox,
 }
 
 // movedByPod reports whether the pod has moved a link from this sandbox into another namespace. That is the case if the
-// row records this sandbox. After a restart, rows record no sandbox. It is then enough that the sandbox has containers,
-// because a link that was never attached would be on the host.
+// row records this sandbox. For an unlocated device, it is enough that the sandbox has containers, because a link that
+// was never attached would be on the host.
 func movedByPod(s types.Sandbox, row *tables.DRAAllocation) bool {
-	return s.NetNS != "" && (attachedTo(row, s.ID) || row.Attachment == nil && s.Populated)
+	return s.NetNS != "" && (attachedTo(row, s.ID) || row.State.Unlocated() && s.Populated)
 }
 
 // movedAttachment returns the attachment of a link that the pod has moved.

@@ -53,6 +53,7 @@ type DRAAllocation struct {
 	// Attachment describes the link while it is in the pod. It is nil otherwise.
 	Attachment *types.Attachment `json:",omitempty"`
 	// FormerIPs are the addresses in the claim's status when the agent restored the row, until it has found the link.
+	// They say nothing about where the link is; State does.
 	FormerIPs []string `json:",omitempty"`
 	// Probe is the result of duplicate address detection while the link is in the pod. It is not persisted.
 	Probe ProbeResult `json:",omitzero"`

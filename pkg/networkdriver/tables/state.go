@@ -5,8 +5,8 @@ package tables
 
 import "encoding/json"
 
-// State is where a prepared device is in its life. It is not persisted: after a restart, the agent derives it from the
-// journal and the claims. An [Event] changes it as follows:
+// State is where a prepared device is in its life. It is not persisted: after a restart, every device begins as
+// [StateUnlocated]. An [Event] changes it as follows:
 //
 //	           EnterPod          ReturnLink
 //	Prepared ------------> Held ------------> Returned
@@ -18,13 +18,19 @@ import "encoding/json"
 //	  +-----------+
 //	   ReturnLink
 //
+//	             EnterPod, MissPod
+//	Unlocated -----------------------> Held
+//	    |
+//	    +----------------------------> Returned
+//	             ReturnLink
+//
 //	            BeginRelease
 //	any state X ------------> ReleasingX ----> the row is deleted
 //	            <------------
 //	            CancelRelease
 //
-// A release has four states, because it skips the work on a link that has returned, and because a Prepare can cancel
-// it. The events of the first diagram connect those four states in the same way.
+// A release has five states, because it skips the work on a link that has returned, and because a Prepare can cancel
+// it. The events of the first two diagrams connect those five states in the same way.
 //
 // A failure is not a state. A step that fails sets [DRAAllocation.Error], and the agent retries it from the same state.
 type State uint8
@@ -40,6 +46,10 @@ const (
 	StateHeld
 	// StateReturned means that the device has been in its pod, and its link is back on the host.
 	StateReturned
+	// StateUnlocated means that a previous run of the agent has prepared the device, and that this run has not looked for
+	// it in its pod yet. The device may be in use, so nothing that serves it may be removed or changed. The state lasts
+	// while the runtime lists no sandbox of the pod.
+	StateUnlocated
 
 	// StateReleasingPrepared is [StatePrepared] once the release has begun.
 	StateReleasingPrepared
@@ -49,14 +59,18 @@ const (
 	StateReleasingHeld
 	// StateReleasingReturned is [StateReturned] once the release has begun.
 	StateReleasingReturned
+	// StateReleasingUnlocated is [StateUnlocated] once the release has begun.
+	StateReleasingUnlocated
 )
 
 // Event is something that the agent does to a prepared device, or learns about it.
 type Event uint8
 
 const (
-	// EnterPod means that the device is in its pod, or may have been there before the agent restarted.
+	// EnterPod means that the device is in its pod.
 	EnterPod Event = iota
+	// MissPod means that the agent has looked for the device in its pod's sandboxes, and that it is not in place there.
+	MissPod
 	// ReturnLink means that the agent has returned the link to the host network namespace and restored its state.
 	ReturnLink
 	// ChangeLink means that the agent moves the link, sets the device up or rebinds its driver, so that the link may no
@@ -74,16 +88,25 @@ var transitions = map[State]map[Event]State{
 	StateTried:    {EnterPod: StateHeld, ChangeLink: StatePrepared, BeginRelease: StateReleasingTried},
 	StateHeld:     {ReturnLink: StateReturned, BeginRelease: StateReleasingHeld},
 	StateReturned: {EnterPod: StateHeld, ChangeLink: StateHeld, BeginRelease: StateReleasingReturned},
+	StateUnlocated: {
+		EnterPod: StateHeld, MissPod: StateHeld, ReturnLink: StateReturned, BeginRelease: StateReleasingUnlocated,
+	},
 
 	StateReleasingPrepared: {EnterPod: StateReleasingHeld, ReturnLink: StateReleasingTried, CancelRelease: StatePrepared},
 	StateReleasingTried:    {EnterPod: StateReleasingHeld, ChangeLink: StateReleasingPrepared, CancelRelease: StateTried},
 	StateReleasingHeld:     {ReturnLink: StateReleasingReturned, CancelRelease: StateHeld},
 	StateReleasingReturned: {EnterPod: StateReleasingHeld, ChangeLink: StateReleasingHeld, CancelRelease: StateReturned},
+	StateReleasingUnlocated: {
+		EnterPod: StateReleasingHeld, MissPod: StateReleasingHeld, ReturnLink: StateReleasingReturned,
+		CancelRelease: StateUnlocated,
+	},
 }
 
 // MarshalYAML keeps the number out of the table's dump.
 func (s State) MarshalYAML() (any, error) {
-	return map[string]bool{"held": s.Held(), "returned": s.Returned(), "releasing": s.Releasing()}, nil
+	return map[string]bool{
+		"held": s.Held(), "returned": s.Returned(), "releasing": s.Releasing(), "unlocated": s.Unlocated(),
+	}, nil
 }
 
 // After returns the state that follows the event.
@@ -104,8 +127,11 @@ func (s State) Releasing() bool { return s >= StateReleasingPrepared }
 // Held reports whether the device has been in its pod, or may have been. The pod then keeps the device for as long as
 // the claim is reserved for it.
 func (s State) Held() bool {
-	return s == StateHeld || s == StateReturned || s == StateReleasingHeld || s == StateReleasingReturned
+	return s == StateHeld || s == StateReturned || s == StateReleasingHeld || s == StateReleasingReturned || s.Unlocated()
 }
+
+// Unlocated reports whether the device is restored, and may be in its pod without the agent having found it there.
+func (s State) Unlocated() bool { return s == StateUnlocated || s == StateReleasingUnlocated }
 
 // Returned reports whether the link is on the host as [ReturnLink] left it, so that the release can skip that work.
 func (s State) Returned() bool {
@@ -153,11 +179,11 @@ func (a *DRAAllocation) Summary() string {
 	}
 }
 
-// MarshalJSON shows the state as the three properties that readers of cilium-dbg's output look for.
+// MarshalJSON shows the state as the properties that readers of cilium-dbg's output look for.
 func (a *DRAAllocation) MarshalJSON() ([]byte, error) {
 	type fields DRAAllocation // has no MarshalJSON
 	return json.Marshal(struct {
 		*fields
-		Held, Returned, Releasing bool `json:",omitempty"`
-	}{(*fields)(a), a.State.Held(), a.State.Returned(), a.State.Releasing()})
+		Held, Returned, Releasing, Unlocated bool `json:",omitempty"`
+	}{(*fields)(a), a.State.Held(), a.State.Returned(), a.State.Releasing(), a.State.Unlocated()})
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-type properties struct{ Held, Returned, Releasing bool }
+type properties struct{ Held, Returned, Releasing, Unlocated bool }
 
 var propertiesOf = map[State]properties{
 	StatePrepared:          {},
@@ -23,14 +23,18 @@ var propertiesOf = map[State]properties{
 	StateReleasingTried:    {Releasing: true, Returned: true},
 	StateReleasingHeld:     {Releasing: true, Held: true},
 	StateReleasingReturned: {Releasing: true, Held: true, Returned: true},
+
+	StateUnlocated:          {Held: true, Unlocated: true},
+	StateReleasingUnlocated: {Releasing: true, Held: true, Unlocated: true},
 }
 
 // In every state, an event changes the properties that it is about and no others.
 func TestTransitions(t *testing.T) {
 	require.Len(t, transitions, len(propertiesOf))
 	for event, effect := range map[Event]func(*properties){
-		EnterPod:      func(p *properties) { p.Held, p.Returned = true, false },
-		ReturnLink:    func(p *properties) { p.Returned = true },
+		EnterPod:      func(p *properties) { *p = properties{Held: true, Releasing: p.Releasing} },
+		MissPod:       func(p *properties) { p.Unlocated = false },
+		ReturnLink:    func(p *properties) { *p = properties{Held: p.Held, Returned: true, Releasing: p.Releasing} },
 		ChangeLink:    func(p *properties) { p.Returned = false },
 		BeginRelease:  func(p *properties) { p.Releasing = true },
 		CancelRelease: func(p *properties) { p.Releasing = false },
@@ -38,7 +42,7 @@ func TestTransitions(t *testing.T) {
 		for state, want := range propertiesOf {
 			effect(&want)
 			next := state.After(event)
-			got := properties{next.Held(), next.Returned(), next.Releasing()}
+			got := properties{next.Held(), next.Returned(), next.Releasing(), next.Unlocated()}
 			require.Equal(t, want, got, "event %d in state %d", event, state)
 		}
 	}
