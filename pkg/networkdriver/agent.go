@@ -41,6 +41,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodeconfig/ciliumnode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
+	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/tap"
@@ -50,12 +51,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
-// hangLimit is how long work for the container runtime may take before the agent counts as hung.
-const hangLimit = time.Minute
-
-// stepHangLimit is the corresponding limit for a claim's background step, whose own timeouts and rollback can add up to
-// over a minute.
-const stepHangLimit = 3 * time.Minute
+// hangLimit is how long work on a pod's devices may take before the agent counts as hung. The work's own timeouts and
+// rollback can add up to over a minute. An overloaded node exceeds them by far, and a restart would add to its load.
+const hangLimit = 3 * time.Minute
 
 const bootIDPath = "/proc/sys/kernel/random/boot_id"
 
@@ -109,7 +107,7 @@ type agent struct {
 	annotations concurrency.Watchable[map[string]string]
 	// survey has the one socket for the kernel's events of all pods, which also serves the device managers.
 	survey podnet.Survey
-	// session is set before the controller closes Started.
+	// session is set before the phase Started.
 	session *session
 }
 
@@ -148,7 +146,7 @@ func addAgent(p Params) (err error) {
 		if err != nil {
 			return err
 		}
-		p.Jobs.Add(a.job("cilium-node", publisher.Run))
+		p.Jobs.Add(a.job("cilium-node", phase.Alone, publisher.Run))
 	}
 	return nil
 }
@@ -189,6 +187,7 @@ func newAgent(p Params) (_ *agent, err error) {
 	events := nodestatus.NewEvents(p.Clientset, flags.NodeName)
 	statuses := nodeconfig.NewStatusWriter(p.Logger, configClient, flags.NodeName, events.ConditionChanged)
 	statuses.OnForeignCRD(func(err error) { events.WarnNode(nodestatus.ReasonForeignCRD, err.Error()) })
+	phases := phase.NewTracker()
 	a.Controller = controller.New(controller.Params{
 		State: nodestate.State{
 			NodeName: flags.NodeName, DB: p.DB, Devices: p.Devices, Allocations: p.Allocations, Reports: p.Reports,
@@ -207,8 +206,8 @@ func newAgent(p Params) (_ *agent, err error) {
 			CDISpecDir: flags.CDISpecDir, GateHookPath: flags.GateHookPath,
 			JournalDir: flags.JournalDir, JournalBackupDir: flags.JournalBackupDir,
 		},
-		NetManagers: p.NetManagers, Supervisor: health.NewSupervisor(p.Logger),
-		Lock: journal.NewNodeLock(a.newJournal("")), NewJournal: a.newJournal, NewSession: a.newSession,
+		NetManagers: p.NetManagers, Supervisor: health.NewSupervisor(p.Logger), Phases: phases,
+		Lock: journal.NewNodeLock(a.newJournal(""), phases), NewJournal: a.newJournal, NewSession: a.newSession,
 	})
 	return a, nil
 }
@@ -240,7 +239,7 @@ func (a *agent) newJournal(driverName string) *journal.Journal {
 // job that keeps failing for an internal reason.
 func (a *agent) alive() error {
 	if s := a.startedSession(); s != nil {
-		if work := cmp.Or(s.hooks.Stuck(hangLimit), s.manager.Stuck(stepHangLimit)); work != "" {
+		if work := cmp.Or(s.hooks.Stuck(hangLimit), s.manager.Stuck(hangLimit)); work != "" {
 			return errors.New(work)
 		}
 	}
@@ -249,7 +248,7 @@ func (a *agent) alive() error {
 
 // startedSession returns the session, or nil if there is none yet. Any goroutine may call it.
 func (a *agent) startedSession() *session {
-	if !concurrency.IsClosed(a.Started) {
+	if !a.Phases.Has(phase.Started) {
 		return nil
 	}
 	return a.session

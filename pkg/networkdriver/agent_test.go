@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/controller"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 )
 
 // The liveness check fails while the scan for drift hangs in the kernel, because no device is repaired meanwhile.
@@ -28,13 +29,13 @@ func TestHangingDriftScanFailsLiveness(t *testing.T) {
 		_, err := manager.Prepare(t.Context(), claimtest.NewClaim("c", claimtest.With("net", "a")))
 		require.NoError(t, err)
 		a := &agent{
-			Controller: controller.New(controller.Params{Supervisor: health.NewSupervisor(log)}),
+			Controller: controller.New(controller.Params{Supervisor: health.NewSupervisor(log), Phases: phase.NewTracker()}),
 			session:    &session{manager: manager, hooks: &nri.Hooks{}},
 		}
-		close(a.Started)
+		a.Phases.Complete(phase.Alone, phase.Started)
 
 		go manager.ScanForDrift(t.Context())
-		time.Sleep(2 * stepHangLimit)
+		time.Sleep(2 * hangLimit)
 		require.NoError(t, a.alive(), "a scan that has finished does not count")
 
 		kernel := make(chan struct{})
@@ -44,7 +45,7 @@ func TestHangingDriftScanFailsLiveness(t *testing.T) {
 			return nil
 		}
 		go manager.ScanForDrift(t.Context())
-		time.Sleep(stepHangLimit - time.Second)
+		time.Sleep(hangLimit - time.Second)
 		require.NoError(t, a.alive())
 		time.Sleep(2 * time.Second)
 		require.ErrorContains(t, a.alive(), "scan for device drift")

@@ -7,7 +7,7 @@
 //   - cell.go lists the kinds of devices and the StateDB tables. config.go has the flags.
 //   - agent.go builds the parts that need no NodeConfig, among them the main loop in package controller.
 //   - session.go builds the parts that need the driver's name. The controller calls it once that name is known.
-//   - jobs.go lists the jobs in start order, with what each one waits for and which parts it connects.
+//   - jobs.go and session_jobs.go list the jobs, each with the phase of the start that it needs; see package phase.
 //
 // Data flows one way. The node config selects the device managers, which fill the inventory. Pools turn the inventory
 // into ResourceSlices. kubelet's calls prepare the devices of claims, and the runtime's events move their links into

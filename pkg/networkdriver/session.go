@@ -103,7 +103,7 @@ type session struct {
 func (a *agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, fromLast bool) *controller.Session {
 	s := &session{
 		Session: controller.Session{
-			Spec: *spec, Configured: make(chan struct{}), Journal: a.newJournal(spec.DriverName),
+			Spec: *spec, Journal: a.newJournal(spec.DriverName),
 			Inventory: discovery.New(a.Logger, a.DB, a.Devices, a.Reports, a.Allocations),
 		},
 		State: a.State, agent: a, log: a.Logger.With("driver", spec.DriverName), changes: allocation.NewChanges(),
@@ -290,7 +290,7 @@ func (s *session) buildAllocation(managers []device.Manager, addresses addressin
 	})
 	s.Startup = &allocation.Startup{
 		Restorer: restorer, Journal: s.Journal, Mover: s.mover, Pods: s.listPods, FromLast: fromLast,
-		Compared: make(chan struct{}),
+		Phases: a.Phases,
 	}
 	checker := admission.New(admission.Params{
 		Logger: s.log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Faults: a.Faults,
@@ -306,7 +306,6 @@ func (s *session) buildAllocation(managers []device.Manager, addresses addressin
 		Sandboxes: s.hooks, SandboxesOf: s.hooks.KnownSandboxesOf, MayUse: s.Guard.MayUse,
 		Events: a.Events, Metrics: a.metrics.claims,
 	})
-	s.manager.Enable(allocation.StepLease, allocation.StepProbe)
 }
 
 // buildPlugins builds the plugins for the container runtime and for kubelet, and the health monitor that reports to
@@ -324,7 +323,7 @@ func (s *session) buildPlugins(managers []device.Manager) {
 	s.Kubelet = dra.New(dra.Params{
 		Logger: s.log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Faults: a.Faults, Pools: a.Pools,
 		Client: a.Clientset, PriorityClient: a.PriorityClient, Claims: s.manager, Metadata: s.Metadata,
-		Runtime: comparedRuntime{s.NRI, s.Startup.Compared}, Metrics: a.metrics.dra, Health: s.health,
+		Runtime: comparedRuntime{s.NRI, a.Phases}, Metrics: a.metrics.dra, Health: s.health,
 		Config: dra.Config{
 			DriverName: s.Spec.DriverName, NodeName: s.NodeName, KubeletRootDir: a.Config.KubeletRootDir,
 			RetryInterval: time.Duration(s.Spec.DraRegistrationRetryInterval) * time.Second,

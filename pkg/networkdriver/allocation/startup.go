@@ -16,6 +16,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
+	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 )
@@ -33,8 +34,8 @@ type Startup struct {
 	Pods func(context.Context) ([]*corev1.Pod, error)
 	// FromLast is true if the agent started from the saved node config, because the API server did not answer.
 	FromLast bool
-	// Compared is closed once the restored devices have been compared with the claims.
-	Compared chan struct{}
+	// Phases learns of the phases Restored and Compared.
+	Phases *phase.Tracker
 	// JournalOnly is a status message that is set while the state comes from the journal alone.
 	JournalOnly concurrency.Watchable[string]
 }
@@ -52,7 +53,7 @@ func (s *Startup) Run(ctx context.Context, health cell.Health) error {
 	if err := s.restoreClaims(ctx); err != nil {
 		return err
 	}
-	close(s.Compared)
+	s.Phases.Complete(phase.Restored, phase.Compared)
 	health.OK("Restored")
 	<-ctx.Done()
 	return nil
@@ -82,6 +83,7 @@ func (s *Startup) restoreClaims(ctx context.Context) error {
 	s.JournalOnly.Set("the API server has not answered since the agent was started: devices are restored from the node's journal alone, claims are " +
 		"not prepared, and leftover devices are not released, until the claims could be read")
 	defer s.JournalOnly.Set("")
+	s.Phases.Complete(phase.Restored)
 	return s.readClaims(ctx)
 }
 

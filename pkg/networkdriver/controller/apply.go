@@ -12,7 +12,6 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimstatus"
@@ -20,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
+	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -110,7 +110,7 @@ func (c *Controller) startSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSp
 	c.removeStaleSocket(spec.DriverName)
 	c.session = c.NewSession(spec, c.last != nil)
 	c.configureSession(config, false)
-	close(c.Started)
+	c.Phases.Complete(phase.Started)
 }
 
 // serveExisting starts a session that publishes nothing if pods on this node have devices from before the agent
@@ -180,9 +180,10 @@ func (c *Controller) configureSession(config *wishes.Merged, isRestored bool) {
 	}
 	s.Kubelet.SetPools(config.Spec.Pools)
 	s.Configs.Set(config.Spec.DeviceManagerConfigs)
-	if !concurrency.IsClosed(s.Configured) {
+	if !s.isConfigured {
+		s.isConfigured = true
 		s.expectManagers()
-		close(s.Configured)
+		c.Phases.Complete(phase.Configured)
 	}
 }
 
@@ -199,10 +200,9 @@ func (s *Session) expectManagers() {
 	s.Inventory.Expect(enabled...)
 }
 
-// KeepConfig saves the driver's configuration in the journal once no other agent is running. The session must have
-// started.
+// KeepConfig saves the driver's configuration in the journal until the context ends. It needs the phase Restored.
 func (c *Controller) KeepConfig(ctx context.Context, health cell.Health) error {
-	for ok := concurrency.Wait(ctx, c.Restored()); ok; {
+	for {
 		applied, changed := c.applied.Get()
 		addresses, moved := c.Node.Addresses()
 		if applied != nil {
@@ -215,10 +215,9 @@ func (c *Controller) KeepConfig(ctx context.Context, health cell.Health) error {
 		case <-changed:
 		case <-moved:
 		case <-ctx.Done():
-			ok = false
+			return nil
 		}
 	}
-	return nil
 }
 
 // RepairUdevRules writes the rules for links again if they have changed. While no SR-IOV manager keeps the rules for
@@ -234,8 +233,7 @@ func (c *Controller) RepairUdevRules(context.Context) error {
 		return nil
 	}
 	configs, _ := s.Configs.Get()
-	restored, _ := c.Allocations.Initialized(c.DB.ReadTxn())
-	if restored && (configs == nil || configs.SRIOV == nil || !configs.SRIOV.Enabled) {
+	if c.Phases.Has(phase.Restored) && (configs == nil || configs.SRIOV == nil || !configs.SRIOV.Enabled) {
 		c.NetManagers.CoverVFs(slices.DeleteFunc(c.NetManagers.VFs(),
 			func(addr string) bool { return !c.Prepared(device.PCIName(addr)) }))
 	}

@@ -38,6 +38,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/bandwidth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -71,6 +72,8 @@ type Params struct {
 	NetManagers   *netmanager.Host
 	Supervisor    *health.Supervisor
 	Lock          *journal.NodeLock
+	// Phases learns of the phases Started and Configured.
+	Phases *phase.Tracker
 	// Silent lists the PFs that report no counters for VFs with a userspace driver.
 	Silent *concurrency.Watchable[[]string]
 
@@ -86,11 +89,10 @@ type Params struct {
 type Session struct {
 	// Spec is the config that the session started with. It determines the registration with kubelet.
 	Spec v2alpha1.CiliumNetworkDriverNodeConfigSpec
-	// Configs holds the configuration of the device managers. Configured is closed once they have their first one.
-	Configs    discovery.Configs
-	Configured chan struct{}
-	Managers   []*discovery.Runner
-	Inventory  *discovery.Inventory
+	// Configs holds the configuration of the device managers.
+	Configs   discovery.Configs
+	Managers  []*discovery.Runner
+	Inventory *discovery.Inventory
 
 	Journal   *journal.Journal
 	Startup   *allocation.Startup
@@ -106,19 +108,20 @@ type Session struct {
 	Kubelet      *dra.Driver
 	// Tester is nil until the prepared devices are known.
 	Tester atomic.Pointer[devicecheck.Tester]
+
+	// isConfigured is true once the device managers have their first configuration.
+	isConfigured bool
 }
 
 // Controller follows the NodeConfig: it starts the session, keeps it configured, and reports its status.
 type Controller struct {
 	Params
-	// Started is closed once the session exists.
-	Started chan struct{}
 	// notReady is the reason why the driver is not serving. The readiness check reports it.
 	notReady atomic.Pointer[nodestatus.Problem]
 	// lastView is the input of the latest status.
 	lastView atomic.Pointer[nodestatus.View]
 
-	// Only the goroutine of Run uses the fields below. The exception is session, which is set before Started is closed.
+	// Only the goroutine of Run uses the fields below. The exception is session, which is set before the phase Started.
 
 	// config is the newest node config, or nil if there is none. active has the applied one.
 	config *v2alpha1.CiliumNetworkDriverNodeConfig
@@ -154,7 +157,7 @@ type applied struct {
 // New returns a Controller that is not ready before it runs.
 func New(p Params) *Controller {
 	c := &Controller{
-		Params: p, Started: make(chan struct{}),
+		Params:  p,
 		waiting: &nodestatus.Problem{Reason: nodestatus.ReasonStarting, Message: "waiting for the Kubernetes API"},
 	}
 	c.notReady.Store(c.waiting)
@@ -163,7 +166,7 @@ func New(p Params) *Controller {
 
 // startedSession returns the session, or nil if there is none yet. Any goroutine may call it.
 func (c *Controller) startedSession() *Session {
-	if !concurrency.IsClosed(c.Started) {
+	if !c.Phases.Has(phase.Started) {
 		return nil
 	}
 	return c.session

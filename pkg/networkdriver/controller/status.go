@@ -18,9 +18,9 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
+	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -120,7 +120,7 @@ func (c *Controller) view(watch *statedb.WatchSet) nodestatus.View {
 	allocations, allocationsChanged := c.Allocations.AllWatch(txn)
 	reports, reportsChanged := c.Reports.AllWatch(txn)
 	reasons, journalChanged := c.Quarantine()
-	restored, restoredChanged := c.Allocations.Initialized(txn)
+	restored, restoredChanged := c.Phases.Has(phase.Restored), c.Phases.Reached(phase.Restored)
 	discovered, discoveredChanged := c.Devices.Initialized(txn)
 	runtime, runtimeChanged := c.session.NRI.Status()
 	kubelet, kubeletChanged := c.session.Kubelet.State()
@@ -195,7 +195,7 @@ func (c *Controller) view(watch *statedb.WatchSet) nodestatus.View {
 
 // ReportIdle reports another agent everywhere but in the NodeConfig, whose status belongs to that agent.
 func (c *Controller) ReportIdle(health cell.Health, message string) {
-	if concurrency.IsClosed(c.Lock.Alone) {
+	if c.Phases.Has(phase.Alone) {
 		return
 	}
 	health.Degraded("Waiting for another agent to exit", errors.New(message))

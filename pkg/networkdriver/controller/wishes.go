@@ -22,6 +22,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestate"
+	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 )
 
@@ -62,14 +63,12 @@ func (c *Controller) newMerger(config *v2alpha1.CiliumNetworkDriverNodeConfig) (
 func (c *Controller) refresh(m *merger, watch *statedb.WatchSet) bool {
 	var now wishes.Node
 	wasRestored := m.isRestored
-	var restored <-chan struct{}
-	if m.isRestored, restored = c.Allocations.Initialized(c.DB.ReadTxn()); !m.isRestored {
-		watch.Add(restored)
+	m.isRestored = c.Phases.Has(phase.Restored)
+	if !m.isRestored {
+		watch.Add(c.Phases.Reached(phase.Restored))
 	}
-	// Only the session registers the restore with the table, which seems initialized until then.
-	m.isRestored = m.isRestored && c.session != nil
 	// The journal alone does not show which wish a pod has.
-	knowsPods := m.isRestored && c.last == nil && concurrency.IsClosed(c.session.Startup.Compared)
+	knowsPods := m.isRestored && c.last == nil && c.Phases.Has(phase.Compared)
 	if len(m.config.Wishes) > 0 && c.session != nil {
 		waiting, changed := c.session.Reservations.Waiting()
 		watch.Add(changed)
@@ -119,7 +118,7 @@ func (c *Controller) configure(ctx context.Context, m *merger) {
 		c.noted = map[kubetypes.NamespacedName]bool{}
 		// Until the claims are compared, the restorer reads them. It misses the pods that the scheduler places later
 		// by the former slices, so the second pass is always due.
-		if concurrency.IsClosed(c.session.Startup.Compared) {
+		if c.Phases.Has(phase.Compared) {
 			c.notePending(ctx)
 			c.refresh(m, statedb.NewWatchSet())
 		}
@@ -144,8 +143,8 @@ func (c *Controller) followPublication(watch *statedb.WatchSet, kubelet func() (
 	watch.Add(changed)
 	before := c.progress
 	switch {
-	case !concurrency.IsClosed(c.session.Startup.Compared):
-		watch.Add(c.session.Startup.Compared)
+	case !c.Phases.Has(phase.Compared):
+		watch.Add(c.Phases.Reached(phase.Compared))
 	case state.Publication == nil:
 	case state.PublicationProblem != nil:
 		c.progress = failingToPublish

@@ -22,9 +22,9 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission/consumers"
-	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestate"
+	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -36,10 +36,11 @@ func startingController(t *testing.T, claims ...kubetypes.NamespacedName) (*Cont
 	allocations, err := tables.NewAllocationTable(db)
 	require.NoError(t, err)
 	c := New(Params{
-		Logger: slog.New(slog.DiscardHandler), PriorityClient: client,
+		Logger: slog.New(slog.DiscardHandler), PriorityClient: client, Phases: phase.NewTracker(),
 		State: nodestate.State{DB: db, Allocations: allocations, Pools: &pools.Applied{}},
 	})
-	c.session = &Session{Guard: &consumers.Guard{}, Startup: &allocation.Startup{Compared: make(chan struct{})}}
+	c.session = &Session{Guard: &consumers.Guard{}}
+	c.Phases.Complete(phase.Alone, phase.Started, phase.Locked)
 	var pods []*corev1.Pod
 	for _, claim := range claims {
 		pods = append(pods, &corev1.Pod{
@@ -55,14 +56,12 @@ func startingController(t *testing.T, claims ...kubetypes.NamespacedName) (*Cont
 // The session applies no wish until a merge says that the allocations are restored.
 func TestRestoreBeforeTheFirstPassIsAChange(t *testing.T) {
 	c, _ := startingController(t)
-	session := c.session
-	c.session = nil
 	m, err := c.newMerger(&v2alpha1.CiliumNetworkDriverNodeConfig{})
 	require.NoError(t, err)
 
-	c.session = session
+	require.False(t, c.refresh(m, statedb.NewWatchSet()))
+	c.Phases.Complete(phase.Restored)
 	require.True(t, c.refresh(m, statedb.NewWatchSet()))
-	require.True(t, m.isRestored)
 	require.False(t, c.refresh(m, statedb.NewWatchSet()), "nothing has changed since")
 }
 
@@ -84,7 +83,7 @@ func TestLastPassFollowsThePublication(t *testing.T) {
 			c.followPublication(statedb.NewWatchSet(), func() (dra.State, <-chan struct{}) { return state, make(chan struct{}) })
 			return c.pendingDue != fired
 		}
-		steps := []func(){func() { close(c.session.Startup.Compared) }, func() { state.Publication = &dra.Publication{} }}
+		steps := []func(){func() { c.Phases.Complete(phase.Restored, phase.Compared) }, func() { state.Publication = &dra.Publication{} }}
 		if publishesFirst {
 			slices.Reverse(steps)
 		}
@@ -105,7 +104,7 @@ func TestLastPassFollowsThePublication(t *testing.T) {
 
 func TestStartWithoutWishesNeedsNoPass(t *testing.T) {
 	c, _ := startingController(t)
-	close(c.session.Startup.Compared)
+	c.Phases.Complete(phase.Restored, phase.Compared)
 	c.followPublication(statedb.NewWatchSet(), func() (dra.State, <-chan struct{}) {
 		return dra.State{Publication: &dra.Publication{}}, make(chan struct{})
 	})

@@ -12,10 +12,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
-	"github.com/cilium/hive/cell"
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
@@ -235,58 +233,4 @@ func hasPendingKill(status string) bool {
 		}
 	}
 	return false
-}
-
-// NodeLock keeps the agent idle while another one runs on the node, such as the same driver inside Cilium.
-type NodeLock struct {
-	journal *Journal
-	// Alone is closed once no other agent runs. Held is closed once the session's journal has the lock. An agent that
-	// cannot write to the journal's directory is alone without the lock, so that it can report that.
-	Alone, Held chan struct{}
-	setAlone    func()
-	// Problem is why the agent does not have the lock, or "".
-	Problem concurrency.Watchable[string]
-}
-
-// NewNodeLock returns a lock in the directories of the journal.
-func NewNodeLock(j *Journal) *NodeLock {
-	l := &NodeLock{journal: j, Alone: make(chan struct{}), Held: make(chan struct{})}
-	l.setAlone = sync.OnceFunc(func() { close(l.Alone) })
-	return l
-}
-
-// Hold keeps the node's lock until the context ends, and calls reportIdle while another agent has it. The agent takes
-// the lock before it knows the driver's name. Once started is closed, Hold moves the lock to the journal from named.
-func (l *NodeLock) Hold(ctx context.Context, health cell.Health, reportIdle func(cell.Health, string),
-	started <-chan struct{}, named func() *Journal,
-) error {
-	unlock, err := l.journal.Lock(ctx, func(problem string) {
-		l.Problem.Set(problem)
-		if problem != "" {
-			reportIdle(health, problem)
-		}
-	})
-	switch {
-	case err == nil:
-	case ctx.Err() != nil:
-		return nil
-	case IsLocked(l.journal.Dir):
-		reportIdle(health, "another agent is running on this node, and this one cannot "+err.Error())
-		return err
-	default:
-		l.Problem.Set("cannot " + err.Error())
-		l.setAlone()
-		return err
-	}
-	health.OK("Locked")
-	l.setAlone()
-	if concurrency.Wait(ctx, started) {
-		to := named()
-		to.swapLocks(l.journal.swapLocks(nil))
-		defer func() { closeAll(to.swapLocks(nil)) }()
-		close(l.Held)
-		<-ctx.Done()
-	}
-	unlock()
-	return nil
 }

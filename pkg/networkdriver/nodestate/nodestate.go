@@ -49,12 +49,6 @@ type State struct {
 	IsOn           func(share types.Device, device string) bool
 }
 
-// Restored returns a channel that is closed once the prepared devices of the agent's previous run are in the table.
-func (s State) Restored() <-chan struct{} {
-	_, restored := s.Allocations.Initialized(s.DB.ReadTxn())
-	return restored
-}
-
 // Held returns the devices in the journal, without their manager's data. The journal records only one claim for each
 // device, so Held adds the prepared devices of any other claim.
 func (s State) Held() []*tables.DRAAllocation {
