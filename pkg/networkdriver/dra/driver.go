@@ -30,6 +30,8 @@ const (
 	stableAfter = time.Minute
 	// maxLossBackoff is the longest delay before the driver registers again after a lost registration.
 	maxLossBackoff = time.Minute
+	// kubeletMaxBackoff is above the longest delay after which kubelet calls a socket again, which is 122 seconds.
+	kubeletMaxBackoff = 150 * time.Second
 )
 
 // Config holds the driver's names and its settings for registration with kubelet.
@@ -45,7 +47,7 @@ type Config struct {
 	RetryInterval time.Duration
 	// Timeout is how long one attempt may take.
 	Timeout time.Duration
-	// MaxAttempts is the number of attempts after which [Driver.Run] gives up.
+	// MaxAttempts is the number of attempts after which the registration counts as failed.
 	MaxAttempts int
 }
 
@@ -95,6 +97,8 @@ type Driver struct {
 	metrics   *Metrics
 	publisher *publisher
 	writer    *sliceWriter
+	// lastWait is how long the sockets stay after the last attempt to register.
+	lastWait time.Duration
 }
 
 // New returns a driver that does nothing before [Driver.Run].
@@ -121,6 +125,7 @@ func New(p Params) *Driver {
 	return &Driver{
 		log: p.Logger, config: p.Config, priority: p.PriorityClient, claims: p.Claims,
 		metadata: p.Metadata, runtime: p.Runtime, state: state, metrics: p.Metrics, reporter: newReporter(p), writer: writer,
+		lastWait: kubeletMaxBackoff,
 		publisher: &publisher{
 			log: p.Logger, db: p.DB, devices: p.Devices, allocations: p.Allocations, faults: p.Faults,
 			taintless: taintless, table: p.Pools, reservations: p.Reservations, wishes: p.Wishes,

@@ -103,6 +103,7 @@ func TestRegisterAndServe(t *testing.T) {
 
 func TestRegistrationGivesUp(t *testing.T) {
 	f := newFixture(t, fakeClaims{}, func(c *Config) { c.Timeout = 20 * time.Millisecond })
+	f.lastWait = 20 * time.Millisecond
 	f.start()
 	state := f.waitState("gave up", func(s State) bool { return s.GaveUp })
 	assert.Equal(t, 3, state.Attempts)
@@ -135,13 +136,26 @@ func TestRegistrationGivesUp(t *testing.T) {
 	assert.False(t, state.GaveUp)
 }
 
+// An overloaded kubelet calls the socket that it has seen first, and long after the attempts have failed.
+func TestSlowKubeletFindsTheFirstSocket(t *testing.T) {
+	f := newFixture(t, fakeClaims{}, func(c *Config) { c.Timeout = 20 * time.Millisecond })
+	registrar, _ := f.config.socketPaths()
+	seen := filepath.Join(f.config.KubeletRootDir, "seen.sock")
+	f.start()
+	require.Eventually(t, func() bool { return os.Link(registrar, seen) == nil }, maxWait, time.Millisecond)
+	f.waitState("gave up", func(s State) bool { return s.GaveUp })
+
+	require.NoError(t, register(seen, accepted))
+	assert.False(t, f.waitState("registered", registered).GaveUp)
+}
+
 func TestRegistrationRefusedThenAccepted(t *testing.T) {
 	f := newFixture(t, fakeClaims{}, func(c *Config) { c.Timeout = 500 * time.Millisecond; c.MaxAttempts = 100 })
 	f.start()
-	first := f.kubelet(nil, refused)
+	f.kubelet(nil, refused)
 	state := f.waitState("refusal", func(s State) bool { return s.RegistrationError != nil })
 	assert.ErrorContains(t, state.RegistrationError, `kubelet refused the driver: "no such plugin type"`)
-	f.kubelet(first, accepted)
+	f.kubelet(nil, accepted)
 	state = f.waitState("registered", registered)
 	assert.NoError(t, state.RegistrationError)
 	assert.Zero(t, state.Attempts)

@@ -5,10 +5,12 @@ package dra
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
 )
@@ -47,47 +49,83 @@ func (e *gaveUpError) changed() bool {
 	return !os.SameFile(now, e.before) || !now.ModTime().Equal(e.before.ModTime()) || now.Mode() != e.before.Mode()
 }
 
-// register creates new sockets for each attempt, until kubelet registers the driver.
+// register waits until kubelet registers the driver. The sockets stay between the attempts, because kubelet doubles its
+// delay after each call that fails. On an overloaded node, a socket that came and went would never be registered.
 func (d *Driver) register(ctx context.Context) (*server, error) {
 	d.state.update(func(s *State) { s.Attempts = 0 })
+	r := registration{Driver: d}
 	for attempt := 1; ; attempt++ {
 		d.state.update(func(s *State) { s.Attempts = attempt })
-		server, err := d.attempt(ctx)
-		if ctx.Err() != nil {
-			if server != nil {
-				server.stop()
-			}
-			return nil, ctx.Err()
-		}
-		d.metrics.attempted(err)
 		log := d.log.With(slog.Int("attempt", attempt), slog.Int("maxAttempts", d.config.MaxAttempts))
-		if err == nil {
+		err := r.attempt(ctx)
+		gaveUp := attempt >= d.config.MaxAttempts
+		if err != nil && ctx.Err() == nil {
+			d.metrics.attempted(err)
+			log.Warn("Registration with kubelet failed", slog.String("error", err.Error()))
+			d.state.update(func(s *State) { s.RegistrationError, s.GaveUp = err, s.GaveUp || gaveUp })
+			if r.pause(ctx, gaveUp) {
+				err = nil
+			}
+		}
+		switch {
+		case ctx.Err() != nil:
+			r.stop()
+			return nil, ctx.Err()
+		case err == nil:
+			d.metrics.attempted(nil)
 			log.Info("Registered with kubelet")
 			d.metrics.setRegistered(true)
 			d.state.update(func(s *State) { s.Registered, s.Attempts, s.RegistrationError, s.GaveUp = true, 0, nil, false })
-			return server, nil
-		}
-		log.Warn("Registration with kubelet failed", slog.String("error", err.Error()))
-		gaveUp := attempt >= d.config.MaxAttempts
-		d.state.update(func(s *State) { s.RegistrationError, s.GaveUp = err, s.GaveUp || gaveUp })
-		if gaveUp {
+			return r.server, nil
+		case gaveUp:
+			r.stop()
 			return nil, d.config.gaveUp(fmt.Errorf("not registered with kubelet after %d attempts: %w", attempt, err))
-		}
-		if !concurrency.Sleep(ctx, d.config.RetryInterval) {
-			return nil, ctx.Err()
 		}
 	}
 }
 
-// attempt creates the sockets and waits for kubelet. If the attempt fails, it removes the sockets.
-func (d *Driver) attempt(ctx context.Context) (*server, error) {
-	server, err := d.startServer(ctx)
-	if err != nil {
-		return nil, err
+// registration has the sockets that wait for kubelet.
+type registration struct {
+	*Driver
+	// server is nil while there are no sockets.
+	server *server
+}
+
+// attempt creates the sockets unless they exist, and waits for kubelet.
+func (r *registration) attempt(ctx context.Context) (err error) {
+	if r.server == nil {
+		if r.server, err = r.startServer(ctx); err != nil {
+			return err
+		}
 	}
-	if err := server.waitRegistered(ctx, d.config.Timeout); err != nil {
-		server.stop()
-		return nil, err
+	return r.await(ctx, r.config.Timeout)
+}
+
+// pause lets the time after a failed attempt pass, and reports whether kubelet has registered the driver meanwhile.
+func (r *registration) pause(ctx context.Context, isLast bool) bool {
+	switch {
+	case r.server != nil && isLast:
+		return r.await(ctx, r.lastWait) == nil
+	case r.server != nil:
+		return r.await(ctx, r.config.RetryInterval) == nil
+	case !isLast:
+		concurrency.Sleep(ctx, r.config.RetryInterval)
 	}
-	return server, nil
+	return false
+}
+
+// await waits for kubelet. It removes the sockets if they no longer work.
+func (r *registration) await(ctx context.Context, timeout time.Duration) error {
+	err := r.server.waitRegistered(ctx, timeout)
+	if _, mayRegister := errors.AsType[notYetError](err); err != nil && !mayRegister {
+		r.stop()
+	}
+	return err
+}
+
+func (r *registration) stop() {
+	if r.server != nil {
+		r.server.stop()
+		r.server = nil
+	}
 }

@@ -167,11 +167,16 @@ func (s *server) intercept(ctx context.Context, req any, _ *grpc.UnaryServerInfo
 	return resp, err
 }
 
+// notYetError means that the sockets work, and that kubelet has not accepted them in time.
+type notYetError struct{ error }
+
 // waitRegistered returns nil once kubelet has registered the driver. Kubelet retries while the socket exists, so a
 // refusal is returned only after the timeout.
 func (s *server) waitRegistered(ctx context.Context, timeout time.Duration) error {
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
+	ticker := time.NewTicker(socketCheckInterval)
+	defer ticker.Stop()
 	err := fmt.Errorf("kubelet did not answer within %s", timeout)
 	for {
 		select {
@@ -182,8 +187,12 @@ func (s *server) waitRegistered(ctx context.Context, timeout time.Duration) erro
 			err = refusal(status)
 		case failure := <-s.plugin.failed:
 			return failure
+		case <-ticker.C:
+			if lost := s.checkSockets(); lost != nil {
+				return lost
+			}
 		case <-timer.C:
-			return err
+			return notYetError{err}
 		case <-ctx.Done():
 			return ctx.Err()
 		}
