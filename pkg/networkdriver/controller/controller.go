@@ -128,9 +128,10 @@ type Controller struct {
 	active *merger
 	// modes are those of the last merge that knew the node's pods, which may be from the agent's previous run.
 	modes wishes.Modes
-	// pendingDue fires when the claims of the pending pods must be read again. It is nil without wishes.
-	pendingDue <-chan time.Time
-	progress   progress
+	// passes says when the claims of the pending pods must be read again.
+	passes passes
+	// syncs is the count of [dra.State.Syncs] that has been followed.
+	syncs uint64
 	// noted has the claims of pending pods that an unfinished pass has read.
 	noted map[kubetypes.NamespacedName]bool
 	// waiting is set until the node config is known. tooOld is set if the Kubernetes version is not supported.
@@ -232,7 +233,8 @@ func (c *Controller) Run(ctx context.Context, health cell.Health) error {
 			}
 		case <-maxWait.C:
 			c.startFromLast("the API server has not answered since the agent started")
-		case <-c.pendingDue:
+		case <-c.passes.due:
+			c.passes.begin()
 			c.notePending(ctx)
 		case <-changed:
 		}

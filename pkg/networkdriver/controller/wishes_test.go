@@ -6,8 +6,8 @@ package controller
 import (
 	"errors"
 	"log/slog"
-	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cilium/statedb"
@@ -70,45 +70,51 @@ func TestStartingAgentReadsPendingClaimsLater(t *testing.T) {
 	merged := &wishes.Merged{Spec: &v2alpha1.CiliumNetworkDriverNodeConfigSpec{}, Outcomes: make([]wishes.Outcome, 1)}
 	c.configure(t.Context(), &merger{merged: merged})
 	require.Empty(t, client.Actions(), "the restorer reads the claims at the start")
-	require.NotNil(t, c.pendingDue)
+	require.NotNil(t, c.passes.due)
 }
 
-func TestLastPassFollowsThePublication(t *testing.T) {
-	for _, publishesFirst := range []bool{false, true} {
+// passesAfter returns the times of the passes after a change of the wishes, if the API server acknowledges the slices at
+// the given times.
+func passesAfter(t *testing.T, syncs ...time.Duration) (passes []time.Duration) {
+	synctest.Test(t, func(t *testing.T) {
 		c, _ := startingController(t)
+		c.Phases.Complete(phase.Restored, phase.Compared)
+		began := time.Now()
+		synced, ended := make(chan bool), time.After(time.Hour)
+		for _, delay := range syncs {
+			time.AfterFunc(delay, func() { synced <- true })
+		}
+		c.passes.request()
 		var state dra.State
-		isDueAnew := func() bool {
-			fired := make(<-chan time.Time)
-			c.pendingDue = fired
+		for {
 			c.followPublication(statedb.NewWatchSet(), func() (dra.State, <-chan struct{}) { return state, make(chan struct{}) })
-			return c.pendingDue != fired
+			select {
+			case <-synced:
+				state.Syncs++
+			case <-c.passes.due:
+				c.passes.begin()
+				passes = append(passes, time.Since(began))
+			case <-ended:
+				return
+			}
 		}
-		steps := []func(){func() { c.Phases.Complete(phase.Restored, phase.Compared) }, func() { state.Publication = &dra.Publication{} }}
-		if publishesFirst {
-			slices.Reverse(steps)
-		}
-		for _, step := range steps {
-			require.False(t, isDueAnew())
-			step()
-		}
-		require.True(t, isDueAnew())
-		require.False(t, isDueAnew(), "a start ends once")
+	})
+	return passes
+}
 
-		state.PublicationProblem = &dra.PublicationProblem{}
-		require.False(t, isDueAnew(), "the former slices still stand")
-		state.PublicationProblem, c.noted = nil, map[kubetypes.NamespacedName]bool{{Name: "read before"}: true}
-		require.True(t, isDueAnew())
-		require.Empty(t, c.noted)
-	}
+func TestLastPassFollowsTheAcknowledgedWrite(t *testing.T) {
+	const s = time.Second
+	require.Equal(t, []time.Duration{5 * s, 25 * s}, passesAfter(t, 20*s), "a slow write")
+	require.Equal(t, []time.Duration{5 * s, 9 * s, 13 * s}, passesAfter(t, 2*s, 4*s, 6*s, 8*s), "writes postpone no pass")
 }
 
 func TestStartWithoutWishesNeedsNoPass(t *testing.T) {
 	c, _ := startingController(t)
 	c.Phases.Complete(phase.Restored, phase.Compared)
 	c.followPublication(statedb.NewWatchSet(), func() (dra.State, <-chan struct{}) {
-		return dra.State{Publication: &dra.Publication{}}, make(chan struct{})
+		return dra.State{Syncs: 1}, make(chan struct{})
 	})
-	require.Nil(t, c.pendingDue)
+	require.Nil(t, c.passes.due)
 }
 
 func TestFailedPassGoesOnWithTheUnreadClaims(t *testing.T) {
@@ -123,7 +129,7 @@ func TestFailedPassGoesOnWithTheUnreadClaims(t *testing.T) {
 
 	c.notePending(t.Context())
 	require.Equal(t, []string{"small", "crowded"}, read)
-	require.NotNil(t, c.pendingDue)
+	require.NotNil(t, c.passes.due)
 
 	c.notePending(t.Context())
 	require.Equal(t, []string{"small", "crowded", "crowded", "crowded"}, read)

@@ -214,6 +214,7 @@ func (w *sliceWriter) syncDone(pool string, failed bool) {
 		w.metrics.synced(problemOf(w.last))
 	} else {
 		delete(w.failing, pool)
+		w.state.update(func(s *State) { s.Syncs++ })
 		w.losses.synced(pool, w.controller.creations(), w.refresh)
 		if w.dropped[pool] == nil {
 			w.metrics.synced(nil)

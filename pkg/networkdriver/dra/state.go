@@ -29,6 +29,8 @@ type State struct {
 	Features Features
 	// Publication describes the desired ResourceSlices. It is nil before the first publication.
 	Publication *Publication
+	// Syncs counts how often a pool's ResourceSlices were found or made up to date on the API server.
+	Syncs uint64
 	// PublicationProblem is why the actual ResourceSlices differ from the desired ones, or nil.
 	PublicationProblem *PublicationProblem
 }
