@@ -189,7 +189,8 @@ func (r *Restorer) Restore(ctx context.Context, pods []*corev1.Pod) error {
 				return err
 			}
 			upToDate = upToDate && noted
-			holders[key], row.FormerIPs = row, r.publishedIPs(c.object, row)
+			holders[key] = row
+			r.notePublished(c.object, row)
 			rows = append(rows, row)
 		}
 		// Notify the observer before the devices are visible, so that the status writer does not write back what was

@@ -15,11 +15,13 @@ import (
 	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	apiclient "github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
@@ -148,15 +150,20 @@ func (r *Restorer) governing(row *tables.DRAAllocation) string {
 	return cmp.Or(r.Pools.Of(d, slices.Values([]*tables.DRAAllocation{row})), row.Pool)
 }
 
-// publishedIPs returns the addresses that a claim's status has for a row.
-func (r *Restorer) publishedIPs(claim *resourceapi.ResourceClaim, row *tables.DRAAllocation) []string {
+// notePublished gives a restored row what its claim's status says about the device, so that the restart changes nothing.
+func (r *Restorer) notePublished(claim *resourceapi.ResourceClaim, row *tables.DRAAllocation) {
 	for _, entry := range claim.Status.Devices {
-		if entry.Driver == r.DriverName && entry.Pool == pools.Name(r.NodeName, row.Pool) && entry.NetworkData != nil &&
-			entry.Device == row.Published() && ptr.Deref(entry.ShareID, "") == string(row.ShareID) {
-			return entry.NetworkData.IPs
+		if entry.Driver != r.DriverName || entry.Pool != pools.Name(r.NodeName, row.Pool) ||
+			entry.Device != row.Published() || ptr.Deref(entry.ShareID, "") != string(row.ShareID) {
+			continue
+		}
+		if entry.NetworkData != nil {
+			row.FormerIPs = entry.NetworkData.IPs
+		}
+		if c := meta.FindStatusCondition(entry.Conditions, claimdevices.ConditionFramesDropped); c != nil {
+			row.FormerDrops = tables.FormerCondition{Reason: c.Reason, Message: c.Message}
 		}
 	}
-	return nil
 }
 
 // journaledVF returns the VF that the journal has for a claim's share of a PF, or "".

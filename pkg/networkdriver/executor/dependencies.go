@@ -34,6 +34,7 @@ type Dependencies struct {
 	Interfaces Interfaces
 	Leases     Leases
 	Prober     Prober
+	Drops      Drops
 	EarlyGate  EarlyGate
 	Policies   Policies
 	RDMAFiles  RDMAFiles

@@ -43,6 +43,7 @@ func (e *Executor) Detach(ctx context.Context, s types.Sandbox) error {
 		}
 	}
 	e.closeGates(moves)
+	e.endDrops(moves)
 	unreleased := e.releaseLeases(ctx, moves)
 	concurrently(moves, func(m *move) {
 		from := s.NetNS

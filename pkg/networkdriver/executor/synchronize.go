@@ -166,6 +166,7 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 	e.resumeFilters(filter(moves, func(m *move) bool {
 		return inPlace[m] && m.row.Attachment == nil && m.now.Spoofing == (tables.SpoofingState{})
 	}))
+	e.resumeDrops(filter(moves, func(m *move) bool { return inPlace[m] && m.row.State.Unlocated() }))
 	// A gate closes even if the device cannot be attached again.
 	e.closeGates(filter(moves, func(m *move) bool { return m.absent }), moves...)
 	var (

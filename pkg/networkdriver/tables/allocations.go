@@ -55,6 +55,8 @@ type DRAAllocation struct {
 	// FormerIPs are the addresses in the claim's status when the agent restored the row, until it has found the link.
 	// They say nothing about where the link is; State does.
 	FormerIPs []string `json:",omitempty"`
+	// FormerDrops is what the claim's condition FramesDropped said at that time, for as long.
+	FormerDrops FormerCondition `json:",omitzero"`
 	// Probe is the result of duplicate address detection while the link is in the pod. It is not persisted.
 	Probe ProbeResult `json:",omitzero"`
 	// Progress is what this run of the agent knows about the device's part in its pod's interface. It is not persisted.
@@ -78,6 +80,9 @@ type DRAAllocation struct {
 	// different index shows that the rebind has recreated the interface.
 	IndexBeforeRebind int `json:"Spent,omitempty"`
 }
+
+// FormerCondition is a condition from a claim's status. Others can write that status, so it is untrusted.
+type FormerCondition struct{ Reason, Message string }
 
 // ClaimRef names one ResourceClaim object. The UID distinguishes it from other claims with the same name.
 type ClaimRef struct {

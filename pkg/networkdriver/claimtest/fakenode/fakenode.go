@@ -26,7 +26,7 @@ type row = *tables.DRAAllocation
 // Complete fills the nil fields of a struct of dependencies. A function returns zero values, and an interface gets the
 // fake that implements it. An interface that no fake implements stays nil.
 func Complete[Dependencies any](deps Dependencies) Dependencies {
-	fakes := []any{Node{}, interfaces{}, leases{}, policies{}, spoofFilter{}, limiter{}, rdmaFiles{}}
+	fakes := []any{Node{}, interfaces{}, leases{}, drops{}, policies{}, spoofFilter{}, limiter{}, rdmaFiles{}}
 	for _, field := range reflect.ValueOf(&deps).Elem().Fields() {
 		switch t := field.Type(); {
 		case t.Kind() == reflect.Func && field.IsNil():
@@ -90,6 +90,11 @@ func (interfaces) InTemporaryNetNS(use func(string) error) error                
 func (interfaces) Report(context.Context, row) (_ tables.ProbeResult, final bool) {
 	return tables.ProbeResult{}, true
 }
+
+type drops struct{}
+
+func (drops) Resume(podinterface.Interface) {}
+func (drops) End(podinterface.Interface)    {}
 
 type leases struct{}
 

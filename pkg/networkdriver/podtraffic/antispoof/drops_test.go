@@ -56,7 +56,7 @@ func (w *watched) restart(kernel firewall.Kernel) {
 		Logger: slog.New(slog.DiscardHandler), Rules: kernel, Metric: drops.NewMetric(),
 		Rows: func() []*tables.DRAAllocation { return w.RowsOf("pod") }, Events: w,
 	}
-	w.monitor.Resume()
+	w.monitor.Resume(w.podInterface())
 }
 
 func (w *watched) scan() (reason, message string) {
@@ -178,6 +178,49 @@ func TestDropsSurviveAnUpdateAndEnd(t *testing.T) {
 	w.send(forged)
 	w.scan()
 	require.EqualValues(t, 1, testutil.ToFloat64(w.monitor.Metric.WithLabelValues("ForeignSource")))
+}
+
+func TestRestartKeepsTheReport(t *testing.T) {
+	for name, kernel := range map[string]firewall.Kernel{"with examples": recording, "without": {}} {
+		w := watch(t, kernel)
+		w.send(from("10.1.0.99").UDP4())
+		reason, message := w.scan()
+		w.send(from("10.1.0.98").UDP4())
+
+		w.row.FormerDrops = tables.FormerCondition{Reason: reason, Message: message}
+		w.restart(kernel)
+		w.now = time.Now()
+		_, resumed := w.monitor.Describe(w.podInterface())
+		require.Equal(t, message, resumed, name)
+
+		link := w.row.Attachment
+		w.row.Attachment, w.row.State = nil, tables.StateUnlocated
+		w.monitor.Scan(w.now) // This scan comes before the executor has written the row.
+		w.row.Attachment, w.row.State = link, tables.StateHeld
+		_, scanned := w.scan()
+		require.Equal(t, message, scanned, name)
+		require.Empty(t, w.written, name)
+		require.Len(t, w.events, 1, name)
+		require.Zero(t, testutil.ToFloat64(w.monitor.Metric.WithLabelValues("ForeignSource")), name)
+	}
+}
+
+func TestPodThatEndsBetweenScansReportsItsDrops(t *testing.T) {
+	for _, wasScanned := range []bool{false, true} {
+		w := watch(t, recording)
+		w.send(from("10.1.0.99").UDP4())
+		if wasScanned {
+			w.scan()
+		}
+		w.send(from("10.1.0.99").UDP4())
+		w.monitor.End(w.podInterface())
+		w.monitor.Rows = func() []*tables.DRAAllocation { return nil }
+		w.scan()
+		w.scan()
+		require.EqualValues(t, 2, testutil.ToFloat64(w.monitor.Metric.WithLabelValues("ForeignSource")))
+		require.Len(t, w.events, 1)
+		require.Contains(t, w.events[0], "from 10.1.0.99")
+	}
 }
 
 func TestClaimsOfAPodShareItsWrites(t *testing.T) {

@@ -222,7 +222,6 @@ func TestDropsAreOnlyCounted(t *testing.T) {
 		Logger: quiet, Rules: firewall.Kernel{}, Limits: New(quiet, nil), Metric: drops.NewMetric(), Events: noEvents{t},
 		Rows: func() []*tables.DRAAllocation { return []*tables.DRAAllocation{pod.row} },
 	}
-	monitor.Resume()
 	dropped := func(cause traffic.Cause) float64 {
 		require.Empty(t, monitor.Scan(time.Now()), "the claim is written")
 		return testutil.ToFloat64(monitor.Metric.WithLabelValues(cause.String()))

@@ -70,13 +70,16 @@ type Monitor struct {
 	Metric *prometheus.CounterVec
 	Events types.Events
 
-	// histories has the interfaces that have ever dropped a packet, and budgets has their pods. Only Resume and Scan use
-	// them.
+	// histories has the interfaces that have ever dropped a packet, and budgets has their pods. Only Scan uses them.
 	histories map[key]*history
 	budgets   map[kubetypes.UID]budget
 
-	mu      sync.Mutex // guards reports
+	mu      sync.Mutex // guards the fields below
 	reports map[key]report
+	// resumed has the interfaces that a restarted agent has found, until a scan sees them in their pods.
+	resumed map[key]*history
+	// ended has the last counters of the interfaces that have left their pods since the last scan.
+	ended []lastReading
 }
 
 // key identifies an interface in one sandbox, whose counters start at zero.
@@ -134,15 +137,14 @@ func (m *Monitor) Describe(i podinterface.Interface) (reason, message string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := m.reports[keyOf(i)]
+	if h := m.resumed[keyOf(i)]; h != nil {
+		r = h.report
+	}
 	return r.reason.String(), r.message
 }
 
-// Run scans until the context ends. The prepared devices must have been restored.
-// It calls changed with each claim that [Monitor.Scan] returns.
+// Run scans until the context ends. It calls changed with each claim that [Monitor.Scan] returns.
 func (m *Monitor) Run(ctx context.Context, changed func(tables.ClaimRef)) {
-	if m.histories == nil {
-		m.Resume()
-	}
 	for concurrency.Sleep(ctx, ScanInterval) {
 		for _, claim := range m.Scan(time.Now()) {
 			changed(claim)
@@ -150,29 +152,8 @@ func (m *Monitor) Run(ctx context.Context, changed func(tables.ClaimRef)) {
 	}
 }
 
-// Resume takes the counters of the pods that ran before this agent as the baseline. Of their drops, the first scan
-// reports only the causes that are recent enough to have an example.
-func (m *Monitor) Resume() {
-	m.histories = map[key]*history{}
-	all, counts := m.read(m.Rows())
-	for _, i := range all {
-		h := newHistory()
-		maps.Copy(h.counted, m.countsOf(i, counts))
-		if len(h.counted) == 0 {
-			continue
-		}
-		for _, e := range m.examples(i) {
-			if packets := h.counted[e.Cause]; packets > 0 && !e.Cause.IsIntended() {
-				h.episodes[e.Cause] = episode{packets, e.Last}
-			}
-		}
-		m.histories[keyOf(i)] = h
-	}
-}
-
-// read returns the interfaces that are in their pods, and the counters by network namespace.
-func (m *Monitor) read(rows []*tables.DRAAllocation) ([]podinterface.Interface, map[string]firewall.Counts) {
-	all := slices.DeleteFunc(podinterface.Of(rows), func(i podinterface.Interface) bool { return i.Link() == nil })
+// read returns the counters by network namespace. The interfaces must be in their pods.
+func (m *Monitor) read(all ...podinterface.Interface) map[string]firewall.Counts {
 	var namespaces []string
 	for _, i := range all {
 		if row := i.Stored(); !row.Spoofing.Exempt || row.Policy.Reason != "" || row.Config.Bandwidth().Egress != 0 {
@@ -184,7 +165,7 @@ func (m *Monitor) read(rows []*tables.DRAAllocation) ([]podinterface.Interface, 
 	if err != nil { // A sandbox has just stopped, or the kernel has no nftables and the claims say so.
 		m.Logger.Debug("Cannot read the counters of dropped packets in some pods", "error", err)
 	}
-	return all, counts
+	return counts
 }
 
 // countsOf returns the counters of an interface's rules and of its bandwidth limit, or nil.
@@ -214,13 +195,17 @@ func (m *Monitor) examples(i podinterface.Interface) []traffic.Example {
 // Scan reads the counters, and reports what has changed. Calls must not overlap.
 // It returns the claims with a device for which [Monitor.Describe] now has another result.
 func (m *Monitor) Scan(now time.Time) []tables.ClaimRef {
-	rows, histories, budgets := m.Rows(), map[key]*history{}, map[kubetypes.UID]budget{}
+	rows := m.Rows()
+	all := slices.DeleteFunc(podinterface.Of(rows), func(i podinterface.Interface) bool { return i.Link() == nil })
+	m.adoptResumed(rows, all)
+	m.reportEnded(now)
+	histories, budgets := map[key]*history{}, map[kubetypes.UID]budget{}
 	for _, row := range rows {
 		if b, found := m.budgets[row.PodUID]; found {
 			budgets[row.PodUID] = b
 		}
 	}
-	all, counts := m.read(rows)
+	counts := m.read(all...)
 	var due []podinterface.Interface
 	for _, i := range all {
 		h, current := m.histories[keyOf(i)], m.countsOf(i, counts)
@@ -230,7 +215,8 @@ func (m *Monitor) Scan(now time.Time) []tables.ClaimRef {
 			h = newHistory()
 		}
 		histories[keyOf(i)] = h
-		if m.count(h, current, now); h.isDue(now) {
+		m.count(h, current, now)
+		if h.isDue(now) {
 			due = append(due, i)
 		}
 	}
@@ -292,10 +278,15 @@ func (m *Monitor) review(i podinterface.Interface, now time.Time) (hasChanged bo
 	}
 	if before == "" && now.Sub(b.warnedAt) >= eventTime && now.Sub(b.wroteAt) >= time.Minute {
 		b.warnedAt = now
-		m.Events.Warn(types.Sandbox{PodNamespace: row.ClaimNamespace, PodName: row.PodName, PodUID: row.PodUID},
-			claimdevices.ConditionFramesDropped, "interface "+i.Name()+": "+h.report.message)
+		m.warn(i, h.report)
 	}
 	b.claim, b.wroteAt = row.ClaimRef(), now
 	m.budgets[row.PodUID] = b
 	return true
+}
+
+func (m *Monitor) warn(i podinterface.Interface, r report) {
+	row := i.Stored()
+	m.Events.Warn(types.Sandbox{PodNamespace: row.ClaimNamespace, PodName: row.PodName, PodUID: row.PodUID},
+		claimdevices.ConditionFramesDropped, "interface "+i.Name()+": "+r.message)
 }
