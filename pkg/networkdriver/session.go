@@ -177,6 +177,7 @@ func (s *session) buildContainerFiles() {
 type addressing struct {
 	resolver  *ipam.Resolver
 	leases    dhcp.Step
+	routers   executor.AddressSource
 	preventer *dad.Preventer
 	reporter  dad.Reporter
 }
@@ -195,7 +196,7 @@ func (s *session) buildAddresses() addressing {
 	servers, prober := dhcp.NewClient(s.log, clusterCIDRs), dad.Prober{Logger: s.log}
 	servers.Hostnames, servers.Siblings = s.Guard.Hostnames(), s.Siblings
 	return addressing{
-		resolver: resolver, leases: dhcp.Step{Servers: servers},
+		resolver: resolver, leases: dhcp.Step{Servers: servers}, routers: slaac.Step{Logger: s.log},
 		reporter: dad.Reporter{Logger: s.log, Probes: prober, Events: a.Events},
 		preventer: &dad.Preventer{
 			Probes: prober, Networks: resolver, Leased: dhcp.Step{Servers: servers}, Events: a.Events,
@@ -251,8 +252,8 @@ func (s *session) buildExecutor(managers []device.Manager, addresses addressing,
 	}
 	return executor.New(s.log, a.DB, a.Allocations, executor.Dependencies{
 		Links: host, Devices: host, Interfaces: host, Journal: s.Journal, Status: s.writer, Claims: s.writer,
-		Addresses: s.Keeper, Leases: addresses.leases, Prober: addresses.reporter,
-		AddressSteps: []executor.AddressStep{addresses.leases, addresses.preventer, slaac.Step{Logger: s.log}},
+		Addresses: s.Keeper, Leases: addresses.leases, Prober: addresses.reporter, Drops: s.drops,
+		AddressSteps: []executor.AddressStep{addresses.leases, addresses.preventer, addresses.routers},
 		Gate:         s.Gate, EarlyGate: s.Gate, Metadata: s.Metadata,
 		HookGivesUp: func() bool { return a.Config.GateHookPath == "" || s.hookBlocks.Load() },
 		Policies:    s.enforcer, Restarts: s.Guard.Restarts, VM: vms.Of,

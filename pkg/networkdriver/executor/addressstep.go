@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -35,6 +36,26 @@ type AddressStep interface {
 	// Every attach of the interface needs a call of its own. If the agent was killed before it opened the gate, the
 	// interface may already have the saved addresses.
 	Run(ctx context.Context, row *tables.DRAAllocation, save func(*types.Network) error) error
+}
+
+// AddressSource is an [AddressStep] that gets addresses from the network, as from a DHCP server or a router. A pod gets
+// no sandbox while one of its sources fails.
+type AddressSource interface {
+	AddressStep
+	// ValidUntil returns until when an attach can rely on what Run has saved in the row.
+	ValidUntil(row *tables.DRAAllocation) time.Time
+	// Abandon releases what Run has saved in the row, if anything, while the link does not have those addresses. It
+	// returns the network without them, also after an error.
+	Abandon(ctx context.Context, row *tables.DRAAllocation) (*types.Network, error)
+}
+
+func sourcesAmong(steps []AddressStep) (sources []AddressSource) {
+	for _, step := range steps {
+		if source, ok := step.(AddressSource); ok {
+			sources = append(sources, source)
+		}
+	}
+	return sources
 }
 
 // addressStepError is the failure of an [AddressStep].

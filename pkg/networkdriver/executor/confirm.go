@@ -118,47 +118,25 @@ func (e *Executor) mayHaveSandbox(pod kubetypes.UID, sandboxesOf SandboxesOf) bo
 // confirm runs the steps of one device and records the result in its row. It calls letGo, perhaps several times, once
 // the pod may get its sandbox. It returns an error if the pod must not.
 func (e *Executor) confirm(ctx context.Context, m *move, podWaits bool, letGo func()) error {
-	var stepErr error
-	lacksAddress := m.now.Config.UsesDHCP() || m.now.Config.SLAAC() != nil
-	if podWaits && !lacksAddress {
-		letGo()
-	}
-	save := func(network *types.Network) error {
-		next := m.now.With(func(r *tables.DRAAllocation) { r.Config.Joined = network })
-		if err := e.deps.Journal.Save(next, true); err != nil {
-			return err
-		}
-		m.now = next
-		e.editOrLog(m.row, func(r *tables.DRAAllocation) { r.Config.Joined = network })
-		if lacksAddress = lacksAddress && next.Config.LacksAddress(); podWaits && !lacksAddress {
+	steps := e.addressSteps(m.now)
+	lacksAddress := len(sourcesAmong(steps)) > 0
+	addressed := func() {
+		lacksAddress = false
+		if podWaits {
 			letGo()
 		}
-		return nil
 	}
+	if !lacksAddress {
+		addressed()
+	}
+	var stepErr error
 	err := e.outsidePod(ctx, m, func() {
-		if !e.canConfirm(ctx, m.now) {
+		if !e.canConfirm(ctx, m.now, lacksAddress) {
 			return
 		}
-		for _, step := range e.addressSteps(m.now) {
-			if err := step.Run(ctx, m.now, save); err != nil {
-				stepErr = addressStepError{err}
-				e.dropLease(ctx, m)
-				return
-			}
+		if stepErr = e.runAhead(ctx, m, steps, addressed); stepErr == nil {
+			letGo()
 		}
-		until := e.deps.Clock.Now().Add(confirmedTime)
-		if lease := m.now.Config.Lease(); lease != nil && lease.Renew.Before(until) {
-			until = lease.Renew
-		}
-		if slaac := m.now.Config.SLAAC(); slaac != nil && slaac.Advertised != nil {
-			for _, a := range slaac.Advertised.Addresses {
-				if a.Valid.Before(until) {
-					until = a.Valid
-				}
-			}
-		}
-		e.editOrLog(m.row, func(r *tables.DRAAllocation) { setError(r, nil); r.Progress.ConfirmedUntil = until })
-		letGo()
 	})
 	if err != nil {
 		e.log.Info("Cannot confirm a device's addresses before the pod has a sandbox",
@@ -176,13 +154,56 @@ func (e *Executor) confirm(ctx context.Context, m *move, podWaits bool, letGo fu
 	return nil
 }
 
+// runAhead runs the steps in a temporary network namespace, and records until when the attach can rely on them. It calls
+// addressed once no source is left to run.
+func (e *Executor) runAhead(ctx context.Context, m *move, steps []AddressStep, addressed func()) error {
+	save := func(network *types.Network) error {
+		next := m.now.With(func(r *tables.DRAAllocation) { r.Config.Joined = network })
+		if err := e.deps.Journal.Save(next, true); err != nil {
+			return err
+		}
+		m.now = next
+		e.editOrLog(m.row, func(r *tables.DRAAllocation) { r.Config.Joined = network })
+		return nil
+	}
+	for n, step := range steps {
+		if err := step.Run(ctx, m.now, save); err != nil {
+			e.abandon(ctx, m, sourcesAmong(steps))
+			return addressStepError{err}
+		}
+		if len(sourcesAmong(steps[n+1:])) == 0 {
+			addressed()
+		}
+	}
+	limits := []time.Time{e.deps.Clock.Now().Add(confirmedTime)}
+	for _, source := range sourcesAmong(steps) {
+		limits = append(limits, source.ValidUntil(m.now))
+	}
+	e.editOrLog(m.row, func(r *tables.DRAAllocation) {
+		setError(r, nil)
+		r.Progress.ConfirmedUntil = slices.MinFunc(limits, time.Time.Compare)
+	})
+	return nil
+}
+
+func (e *Executor) abandon(ctx context.Context, m *move, sources []AddressSource) {
+	for _, source := range sources {
+		network, err := source.Abandon(context.WithoutCancel(ctx), m.now)
+		if err != nil {
+			e.log.Info("Cannot release an address that no pod has used; it will expire",
+				"device", m.row.DeviceName, "pod", m.row.Pod(), "error", err)
+		}
+		m.now = m.now.With(func(r *tables.DRAAllocation) { r.Config.Joined = network })
+	}
+}
+
 // canConfirm reports whether the steps can tell anything about the network. Behind spanning tree, the attach would wait
-// for the forward delay again. Without a carrier, a probe finds nobody, but a lease or a router proves that it has come.
-func (e *Executor) canConfirm(ctx context.Context, row *tables.DRAAllocation) bool {
+// for the forward delay again. Without a carrier, a probe finds nobody, but a source's answer proves that it has come.
+func (e *Executor) canConfirm(ctx context.Context, row *tables.DRAAllocation, hasSource bool) bool {
 	ctx, cancel := e.deps.Clock.WithTimeout(ctx, forwardingTime)
 	defer cancel()
 	err := e.deps.Leases.AwaitCarrier(ctx, row.Attachment)
-	return !packet.IsNotReady(err) || errors.Is(err, packet.ErrNoCarrier) && (row.Config.UsesDHCP() || row.Config.SLAAC() != nil)
+	return !packet.IsNotReady(err) || errors.Is(err, packet.ErrNoCarrier) && hasSource
 }
 
 // takeOver waits for the confirmations that were running when the moves began, and adopts their results. The end of

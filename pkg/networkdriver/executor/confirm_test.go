@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/dhcp"
 	"github.com/cilium/networkdriver/pkg/networkdriver/netdev"
 	"github.com/cilium/networkdriver/pkg/networkdriver/packet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -193,9 +195,7 @@ func TestPodWaitsForServerWithoutSandbox(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newLeaseFixture(t)
 		server := f.deps.AddressSteps
-		f.deps.AddressSteps = []AddressStep{stepFunc(func(context.Context, *tables.DRAAllocation, func(*types.Network) error) error {
-			return errors.New("no DHCP server answered")
-		})}
+		f.deps.AddressSteps = []AddressStep{dhcp.Step{Servers: fakeServers{err: errors.New("no DHCP server answered")}}}
 		_, err := f.confirm(t)
 		require.ErrorContains(t, err, "no DHCP server answered")
 		f.at(f.row("a").PreparedDevice, "", "")
@@ -254,5 +254,20 @@ func TestFailedReturnFromTemporaryNamespace(t *testing.T) {
 		require.Contains(t, f.row("a").Error, "injected")
 		require.Nil(t, f.row("a").Attachment, "the path of a temporary namespace is reused")
 		require.False(t, f.row("a").State.Returned())
+	})
+}
+
+func TestUnusedLeaseIsReleasedAfterARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newLeaseFixture(t)
+		f.mustConfirm(t)
+		f.insert(f.row("a").With(func(r *tables.DRAAllocation) {
+			unlocate(r)
+			r.Progress = tables.Progress{}
+		}))
+		f.node.takeCalls()
+		f.releaseUnusedLease(t.Context(), f.row("a"))
+		require.Contains(t, strings.Join(f.node.takeCalls(), "\n"), "release 192.0.2.50")
+		require.Nil(t, f.row("a").Config.Lease())
 	})
 }

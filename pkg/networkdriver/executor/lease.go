@@ -114,9 +114,7 @@ func (e *Executor) releaseLease(ctx context.Context, i podinterface.Interface) e
 	return e.deps.Leases.Release(ctx, i.Row())
 }
 
-// mayRelease reports whether the lease is the pod's alone. The server knows a pod with a chosen MAC address by that
-// address, so a release would end the lease of a successor that already runs on another node.
-func mayRelease(i podinterface.Interface) bool { return i.Stored().Config.MAC == "" }
+func mayRelease(i podinterface.Interface) bool { return i.Stored().Config.OwnsLease() }
 
 // releaseWithoutPod releases the lease of an interface whose device has returned to the host. CRI-O deletes a pod's
 // network namespace before it reports the stop.
@@ -133,19 +131,10 @@ func (e *Executor) releaseWithoutPod(ctx context.Context, i podinterface.Interfa
 	return errors.Join(err, unsent)
 }
 
-// dropLease releases the lease of a device in a temporary network namespace, whose link does not have the address.
-func (e *Executor) dropLease(ctx context.Context, m *move) {
-	i := podinterface.Interface{Members: []*tables.DRAAllocation{m.now}}
-	if i.Config().Lease() != nil && mayRelease(i) {
-		e.logUnreleased(i, e.deps.Leases.Release(context.WithoutCancel(ctx), m.now))
-	}
-	m.now = m.now.With(func(r *tables.DRAAllocation) { r.Config = r.Config.WithLease(nil) })
-}
-
 // releaseUnusedLease releases a confirmed lease whose pod has had no sandbox. The caller must hold the claim's lock.
 func (e *Executor) releaseUnusedLease(ctx context.Context, row *tables.DRAAllocation) {
 	i := podinterface.Interface{Members: []*tables.DRAAllocation{row}}
-	if row.Progress.ConfirmedUntil.IsZero() || row.Config.Lease() == nil || !mayRelease(i) {
+	if row.Config.Lease() == nil || !row.Config.Lease().IsUnused || !mayRelease(i) {
 		return
 	}
 	m := e.forGuest(begin(row))

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/dhcp"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -57,15 +58,29 @@ func leaseOf(address string) *types.Lease {
 	return &types.Lease{Address: netip.MustParsePrefix(address), Renew: time.Now().Add(time.Minute)}
 }
 
+// fakeServers lease 192.0.2.50, unless they have an error.
+type fakeServers struct {
+	fakeLeases
+	err error
+}
+
+func (s fakeServers) Acquire(context.Context, *tables.DRAAllocation) (*types.Lease, error) {
+	return leaseOf("192.0.2.50/24"), s.err
+}
+
+func (s fakeServers) Renew(ctx context.Context, row *tables.DRAAllocation) (*types.Lease, error) {
+	return s.Acquire(ctx, row)
+}
+
+func (fakeServers) AwaitCarrier(context.Context, *types.Attachment) error  { return nil }
+func (s fakeServers) Decline(context.Context, *tables.DRAAllocation) error { return s.err }
+
 // newLeaseFixture prepares device a in a network with DHCP, whose server leases 192.0.2.50.
 func newLeaseFixture(t *testing.T) *fixture {
 	f := newFixture(t)
 	f.deps.Leases = fakeLeases{f.node}
 	f.deps.Interfaces = f.node
-	f.deps.AddressSteps = []AddressStep{stepFunc(
-		func(_ context.Context, row *tables.DRAAllocation, save func(*types.Network) error) error {
-			return save(row.Config.WithLease(leaseOf("192.0.2.50/24")).Joined)
-		})}
+	f.deps.AddressSteps = []AddressStep{dhcp.Step{Servers: fakeServers{fakeLeases: fakeLeases{f.node}}}}
 	f.prepare("pod", "a", 1)
 	f.insert(f.row("a").With(func(r *tables.DRAAllocation) {
 		r.Config.PodIfName, r.Config.Joined = "net1", &types.Network{DHCP: &v2alpha1.NetworkDHCP{}}

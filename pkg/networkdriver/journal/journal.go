@@ -125,6 +125,9 @@ func (j *Journal) Open() error {
 		}
 		entries = append(entries, e)
 	}
+	if err := j.loadLeases(entries); err != nil {
+		return fmt.Errorf("open the journal: %w", err)
+	}
 	txn := j.DB.WriteTxn(j.Table)
 	defer txn.Abort()
 	if err := j.Table.DeleteAll(txn); err != nil {
@@ -215,7 +218,11 @@ func (j *Journal) Save(row *tables.DRAAllocation, committed bool) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	crashpoint.Here(crashpoint.JournalBefore)
-	if err := j.write(j.path(e.Name), data); err != nil {
+	err = j.saveLease(e)
+	if err == nil {
+		err = j.write(j.path(e.Name), data)
+	}
+	if err != nil {
 		return problem.Errorf("write journal entry %s, which is needed to restore the device after an agent restart: %w",
 			j.path(e.Name), err).Fix("make sure that there is space and that %s can be written", j.Dir)
 	}
@@ -266,7 +273,7 @@ func (j *Journal) Remove(row *tables.DRAAllocation) error {
 	if !found || e.ClaimUID != row.ClaimUID {
 		return nil
 	}
-	if err := j.remove(j.path(e.Name)); err != nil {
+	if err := errors.Join(j.removeLease(e.Name), j.remove(j.path(e.Name))); err != nil {
 		return fmt.Errorf("remove journal entry %s of a released device: %w", j.path(e.Name), err)
 	}
 	return j.delete(e)

@@ -41,6 +41,10 @@ func (c DeviceConfig) Lease() *Lease {
 	return c.Joined.Lease
 }
 
+// OwnsLease reports whether a lease is the pod's alone. The server knows a pod with a chosen MAC address by that
+// address, so a release would end the lease of a successor that already runs on another node.
+func (c DeviceConfig) OwnsLease() bool { return c.MAC == "" }
+
 // WithLease returns the configuration with another lease, or with none.
 func (c DeviceConfig) WithLease(lease *Lease) DeviceConfig {
 	if c.Lease() != lease {

@@ -54,8 +54,3 @@ func (c DeviceConfig) AdvertisedIn(a *Attachment) (addresses []netip.Prefix) {
 	}
 	return addresses
 }
-
-// LacksAddress reports whether the device still needs a DHCP lease or a router advertisement.
-func (c DeviceConfig) LacksAddress() bool {
-	return c.UsesDHCP() && c.Lease() == nil || c.SLAAC() != nil && c.SLAAC().Advertised == nil
-}

@@ -25,16 +25,20 @@ type Lease struct {
 	// Hostname is the name that the server got with the last request, if the network sends one. A restarted agent may
 	// have to renew the lease before it can read the pod.
 	Hostname string `json:"hostname,omitempty"`
-	// ByMAC is true if the server is known to identify the client by its MAC address alone. It is not stored, because
-	// the previous release refuses a journal entry with an unknown field.
+
+	// The fields below are not in a journal entry, because release 0.12.0 refuses an unknown field there. The journal
+	// has a separate file for them.
+
+	// ByMAC is true if the server is known to identify the client by its MAC address alone.
 	ByMAC bool `json:"-"`
-	// Router is the next hop for packets from the address, or zero. Each reply names it, and the pod keeps the route
-	// while the agent restarts. It is not stored, for the same reason.
+	// Router is the next hop for packets from the address, or zero.
 	Router netip.Addr `json:"-"`
-	// DNSServers are those that the server offers. Release 0.11.0 would refuse a journal entry that stored them.
+	// DNSServers are those that the server offers.
 	DNSServers []netip.Addr `json:"-"`
 	// NotApplied explains a part of the server's reply without which the pod loses traffic, or is empty.
 	NotApplied string `json:"-"`
+	// IsUnused is true from the time that Prepare gets the lease until a sandbox has it.
+	IsUnused bool `json:"-"`
 }
 
 // SameAddressing reports whether both leases exist and give a pod the same address and routes.

@@ -58,19 +58,33 @@ func (s Step) Run(ctx context.Context, row *tables.DRAAllocation, save func(*typ
 		return fmt.Errorf("network %s: get a lease for interface %s: %w",
 			row.Config.Network, row.Attachment.IfName, err)
 	}
+	lease.IsUnused = row.Attachment.SandboxID == ""
 	return save(row.Config.WithLease(lease).Joined)
+}
+
+// ValidUntil returns when the row's lease must be renewed.
+func (Step) ValidUntil(row *tables.DRAAllocation) time.Time { return row.Config.Lease().Renew }
+
+// Abandon returns the row's lease, if any, to its server.
+func (s Step) Abandon(ctx context.Context, row *tables.DRAAllocation) (*types.Network, error) {
+	without := row.Config.WithLease(nil).Joined
+	if row.Config.Lease() == nil || !row.Config.OwnsLease() {
+		return without, nil
+	}
+	return without, s.Release(ctx, row)
 }
 
 // Adopt fits a lease from another network namespace to the row's interface, whose index decides the routes' metric.
 func (Step) Adopt(_ context.Context, row *tables.DRAAllocation, save func(*types.Network) error) error {
 	lease := *row.Config.Lease()
+	lease.IsUnused = false
 	lease.Routes = slices.Clone(lease.Routes)
 	for i, route := range lease.Routes {
 		if !route.Preferred {
 			lease.Routes[i].Metric = firstMetric + row.Attachment.IfIndex
 		}
 	}
-	if lease.SameAddressing(row.Config.Lease()) {
+	if !row.Config.Lease().IsUnused && lease.SameAddressing(row.Config.Lease()) {
 		return nil
 	}
 	return save(row.Config.WithLease(&lease).Joined)

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -52,6 +53,17 @@ func (s Step) Run(ctx context.Context, row *tables.DRAAllocation, save func(*typ
 			row.Config.Network, row.Attachment.IfName, err)
 	}
 	return save(row.Config.WithSLAAC(func(s *types.SLAAC) { s.Advertised = advertised }).Joined)
+}
+
+// ValidUntil returns when the first of the row's addresses expires.
+func (Step) ValidUntil(row *tables.DRAAllocation) time.Time {
+	expiresEarlier := func(a, b types.AdvertisedAddress) int { return a.Valid.Compare(b.Valid) }
+	return slices.MinFunc(row.Config.SLAAC().Advertised.Addresses, expiresEarlier).Valid
+}
+
+// Abandon forgets what the interface has learned. A router keeps no state about its hosts.
+func (Step) Abandon(_ context.Context, row *tables.DRAAllocation) (*types.Network, error) {
+	return row.Config.WithSLAAC(func(s *types.SLAAC) { s.Advertised = nil }).Joined, nil
 }
 
 func (s Step) await(ctx context.Context, row *tables.DRAAllocation) (*types.Advertised, error) {
