@@ -114,8 +114,8 @@ func (d fakeDevice) KernelIfName() string { return "sub" }
 func (d fakeDevice) Link() nic.Identity   { return d.id }
 func (d fakeDevice) HostState() nic.State { return nic.State{Name: "sub"} }
 
-func (fakeDevice) Lower(h *rtlink.Conn, _ types.DeviceConfig, _ *types.Attachment) (netlink.Link, error) {
-	return h.ByName("nic")
+func (fakeDevice) Lower(h *rtlink.Conn, _ *types.Attachment) (netlink.Link, error) {
+	return h.ByIndex(100)
 }
 
 func (s *site) mover() *podnet.Mover {

@@ -27,7 +27,7 @@ import (
 // subinterface is a prepared device that can have a path from its node.
 type subinterface interface {
 	// Lower returns the host's interface directly below the device, or nil if it is gone or unknown.
-	Lower(*rtlink.Conn, types.DeviceConfig, *types.Attachment) (netlink.Link, error)
+	Lower(*rtlink.Conn, *types.Attachment) (netlink.Link, error)
 }
 
 // segment is a parent or a VLAN interface, with the pods on it.
@@ -107,7 +107,7 @@ func segmentOf(h *rtlink.Conn, p *pod, segments map[int]*segment) (*segment, err
 	if !ok {
 		return nil, nil
 	}
-	lower, err := device.Lower(h, p.Config, p.Attachment)
+	lower, err := device.Lower(h, p.Attachment)
 	if lower == nil {
 		return nil, err
 	}

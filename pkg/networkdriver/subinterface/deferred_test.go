@@ -53,7 +53,7 @@ func deferredPod(t *testing.T, cfg types.DeviceConfig) *pod {
 func (p *pod) restart() {
 	data, err := device.From(p.Device).Encode(device.Journal)
 	require.NoError(p.h.t, err)
-	p.h.k.state = &state{namespaces: p.h.search}
+	p.h.restartAgent()
 	dev, err := devicetest.From(p.h.manager().Decode(data, device.Journal))
 	require.NoError(p.h.t, err)
 	p.Device = dev

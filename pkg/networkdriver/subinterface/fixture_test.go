@@ -68,6 +68,17 @@ func (h *host) manager(parents ...Parent) *Manager {
 	return m
 }
 
+// restartAgent forgets all that the agent does not store.
+func (h *host) restartAgent() {
+	*h.k.state = state{namespaces: h.search, vlanFilters: newVLANFilters(types.DeviceManagerType(h.k.kind))}
+}
+
+// replaceNIC renames nic0 to former, and gives its name to a new NIC.
+func (h *host) replaceNIC() {
+	testenv.IP(h.t, h.k.netns, "link set nic0 down", "link set nic0 name former up",
+		"link add name nic0 up type veth peer name switch2")
+}
+
 func (h *host) link(name string) netlink.Link {
 	h.t.Helper()
 	l, err := h.LinkByName(name)

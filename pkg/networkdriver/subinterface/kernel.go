@@ -91,8 +91,11 @@ type state struct {
 	nodeNICs atomic.Pointer[map[int]string]
 	guard    guard
 	// overhears maps the name of an untagged subinterface to the result of [link.Overhears].
-	overhears   sync.Map
-	vlanFilters vlanfilter.Kernel
+	overhears sync.Map
+	// vlanFilters is nil for a kind without such filters. The lock of VLAN 0 guards it.
+	vlanFilters *vlanfilter.Parents
+	// lowers maps the name of a subinterface to the index of the interface below it. See [link.Lower].
+	lowers sync.Map
 }
 
 func (k kernel) open() (*rtlink.Conn, error) { return rtlink.DialPath(k.log, k.netns) }
@@ -170,6 +173,9 @@ func (k kernel) add(ctx context.Context, l *link, cfg types.DeviceConfig, create
 	}
 	if err == nil {
 		at, err = create(ctx, h, p)
+	}
+	if err == nil {
+		k.state.lowers.Store(l.name, p.lower().Attrs().Index)
 	}
 	if err == nil && l.needsVLANFilter(cfg) {
 		k.joinVLANFilter(h, l, p.parent)
@@ -297,6 +303,7 @@ func (k kernel) remove(ctx context.Context, l *link, vlan int) error {
 	}
 	k.state.forcedMTUs.Delete(l.name)
 	k.state.remembered.Delete(l.name)
+	k.state.lowers.Delete(l.name)
 	k.state.guard.forget(l.name)
 	unlock, err := k.state.locks.Lock(ctx, vlan)
 	if err != nil {

@@ -6,8 +6,11 @@ package subinterface
 // This file has what package nodepath needs from a subinterface.
 
 import (
+	"errors"
+
 	"github.com/vishvananda/netlink"
 
+	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -37,17 +40,45 @@ func checkReachable(dev types.Device, cfg types.DeviceConfig) error {
 		Fix("%s, or remove the network's spec.reachableFromNode", fix))
 }
 
-// Lower returns the host's interface directly below the subinterface. It returns nil if that interface is gone, or if
-// the device is known only from its claim's status. It reads the pod only after the parent was renamed, because a pod
-// with NET_ADMIN can replace its interface.
-func (l *link) Lower(h *rtlink.Conn, cfg types.DeviceConfig, a *types.Attachment) (netlink.Link, error) {
-	s := share{l, cfg, a}
-	o, err := s.observeByName(h)
-	if o == nil && err == nil && l.placement != nil {
-		o, _ = s.observe(h, sharedLinks{}) // The pod may be gone.
+// Lower returns the host's interface directly below the subinterface, whatever its name is now. It returns nil if that
+// interface is gone, or if the device is known only from its claim's status.
+func (l *link) Lower(h *rtlink.Conn, a *types.Attachment) (netlink.Link, error) {
+	if l.placement == nil {
+		return nil, nil
 	}
-	if o == nil {
+	if index, isKnown := l.kernel.state.lowers.Load(l.name); isKnown {
+		return h.ByIndex(index.(int))
+	}
+	index, err := l.readLower(a)
+	if index == 0 {
 		return nil, err
 	}
-	return o.lower(), nil
+	l.kernel.state.lowers.LoadOrStore(l.name, index)
+	return h.ByIndex(index)
+}
+
+// readLower returns the index of the host's interface below a subinterface that an earlier agent has created, or 0.
+func (l *link) readLower(a *types.Attachment) (int, error) {
+	pod, err := rtlink.DialPath(l.kernel.log, a.NetNS)
+	if errors.Is(err, netnamespace.ErrNone) {
+		return 0, nil
+	} else if err != nil {
+		return 0, err
+	}
+	defer pod.Close()
+	own, err := pod.ByIndex(a.DeviceIndex())
+	if own == nil || !l.Link().Matches(own) {
+		return 0, err
+	}
+	host, err := l.kernel.openHost()
+	if err != nil {
+		return 0, err
+	}
+	defer host.Close()
+	// A pod with NET_ADMIN can replace the subinterface with one on an interface of its own, which can have any index.
+	hostID, err := pod.NamespaceID(host.NS)
+	if err != nil || own.Attrs().NetNsID != hostID {
+		return 0, err
+	}
+	return own.Attrs().ParentIndex, nil
 }

@@ -4,6 +4,7 @@
 package subinterface
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -42,6 +43,40 @@ func TestReachableFromNodeIsRefused(t *testing.T) {
 	}
 }
 
+func (p *pod) lowerName() string {
+	p.h.t.Helper()
+	conn, err := p.h.k.open()
+	require.NoError(p.h.t, err)
+	defer conn.Close()
+	lower, err := p.Device.(*link).Lower(conn, p.Attachment)
+	require.NoError(p.h.t, err)
+	if lower == nil {
+		return ""
+	}
+	return lower.Attrs().Name
+}
+
+func TestLowerStaysWhenAnotherNICTakesItsName(t *testing.T) {
+	h := newHost(t, macvlan)
+	p := h.run("a", "bridge", network(0, 0))
+	h.replaceNIC()
+	require.Equal(t, "former", p.lowerName())
+	h.restartAgent()
+	require.Equal(t, "former", p.lowerName())
+}
+
+func TestLowerIsNoInterfaceOfThePod(t *testing.T) {
+	h := newHost(t, macvlan)
+	p := h.run("a", "bridge", network(0, 0))
+	testenv.IP(t, p.Attachment.NetNS, "link del net1",
+		fmt.Sprint("link add name own index ", h.link("switch").Attrs().Index, " type bridge"),
+		fmt.Sprint("link add name net1 index ", p.Attachment.IfIndex, " link own type macvlan"),
+		"link set net1 alias "+p.Device.Link().Alias)
+	require.Equal(t, "nic0", p.lowerName())
+	h.restartAgent()
+	require.Empty(t, p.lowerName())
+}
+
 func TestLower(t *testing.T) {
 	h := newHost(t, types.DeviceManagerTypeMacvlan)
 	p := h.run("a", "bridge", types.DeviceConfig{PodIfName: "net1"})
@@ -50,7 +85,7 @@ func TestLower(t *testing.T) {
 	defer conn.Close()
 	for _, name := range []string{"nic0", "renamed"} {
 		testenv.IP(t, h.k.netns, "link set nic0 down", "link set nic0 name "+name+" up")
-		lower, err := p.Device.(*link).Lower(conn, p.Config, p.Attachment)
+		lower, err := p.Device.(*link).Lower(conn, p.Attachment)
 		require.NoError(t, err)
 		require.Equal(t, name, lower.Attrs().Name)
 	}
@@ -59,7 +94,7 @@ func TestLower(t *testing.T) {
 	require.NoError(t, err)
 	untrusted, err := h.manager().RestoreDevice(record)
 	require.NoError(t, err)
-	lower, err := untrusted.(*link).Lower(conn, p.Config, p.Attachment)
+	lower, err := untrusted.(*link).Lower(conn, p.Attachment)
 	require.NoError(t, err)
 	require.Nil(t, lower)
 }

@@ -6,10 +6,13 @@ package subinterface
 // This file keeps untagged subinterfaces from receiving the frames of VLANs. See package vlanfilter.
 
 import (
-	"errors"
+	"context"
 	"fmt"
+	"strings"
+	"sync"
 
 	"github.com/vishvananda/netlink"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface/vlanfilter"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -17,54 +20,104 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-func (l *link) needsVLANFilter(cfg types.DeviceConfig) bool {
-	return !l.isPort() && !l.kernel.isForIPoIB() && cfg.VLAN() == 0 && !cfg.AllowsSpoofing()
+// newVLANFilters returns the filters of a kind, or nil if it has none. Each kind has its own, because the kinds share no
+// lock.
+func newVLANFilters(kind types.DeviceManagerType) *vlanfilter.Parents {
+	if kind != types.DeviceManagerTypeMacvlan && kind != types.DeviceManagerTypeIPvlan {
+		return nil
+	}
+	return vlanfilter.NewParents("nd_vlan_" + kind.String())
 }
 
-// vlanFilterOf returns the filter for the subinterfaces of a parent. Each kind has its own, because the kinds share no
-// lock.
-func (k kernel) vlanFilterOf(h *nic.Place, parent netlink.Link) vlanfilter.Filter {
-	index := parent.Attrs().Index
-	if _, isMacvlan := parent.(*netlink.Macvlan); isMacvlan && !k.isForIPvlan() && parent.Attrs().NetNsID < 0 {
-		index = parent.Attrs().ParentIndex // The kernel puts a macvlan of a macvlan on the NIC below.
-	}
-	return vlanfilter.Filter{Kernel: &k.state.vlanFilters, Name: "nd_vlan_" + k.kind, NS: h.NS, Index: index}
+func (l *link) needsVLANFilter(cfg types.DeviceConfig) bool {
+	return l.kernel.state.vlanFilters != nil && cfg.VLAN() == 0 && !cfg.AllowsSpoofing()
 }
 
 // joinVLANFilter lets the pod start without the filter if the kernel cannot have one. The caller must hold the lock of
 // VLAN 0.
 func (k kernel) joinVLANFilter(h *nic.Place, l *link, parent netlink.Link) {
 	var cause string
-	if err := k.vlanFilterOf(h, parent).Join(l.name); err != nil {
+	if err := k.state.vlanFilters.Join(h, parent.Attrs().Index, vlanfilter.UserOf(l.name)); err != nil {
 		cause = problem.Sprintf("%s, because the agent cannot filter them on %s: %v", hearsVLANs, parent.Attrs().Name, err).
-			Fix("use Linux 6.6 or later with BTF, or drop NET_RAW")
+			Fix(getVLANFilter)
 	}
 	k.state.overhears.Store(l.name, cause)
 }
 
-const hearsVLANs = "with NET_RAW, the pod can receive the broadcasts of other VLANs"
+const (
+	hearsVLANs    = "with NET_RAW, the pod can receive the broadcasts of other VLANs"
+	getVLANFilter = "recreate the pod on Linux 6.6 or later with BTF, or drop NET_RAW"
+)
 
-// leaveVLANFilter searches all interfaces if the parent has been renamed or is unknown. The caller must hold the lock
-// of VLAN 0.
-func (k kernel) leaveVLANFilter(h *nic.Place, l *link) (err error) {
-	var parent netlink.Link
-	if l.placement != nil {
-		parent, err = l.findParent(h.Conn)
-	}
-	parents := []netlink.Link{parent}
-	if parent == nil && err == nil {
-		parents, err = h.List()
-	}
-	if err != nil {
-		return err
-	}
-	for _, p := range parents {
-		if failure := k.vlanFilterOf(h, p).Leave(l.name); failure != nil {
-			err = errors.Join(err, fmt.Errorf("remove the VLAN filter of %s: %w", p.Attrs().Name, failure))
-		}
+// leaveVLANFilter removes the filter with its last user. The caller must hold the lock of VLAN 0.
+func (k kernel) leaveVLANFilter(h *nic.Place, l *link) error {
+	if k.state.vlanFilters == nil {
+		return nil
 	}
 	k.state.overhears.Delete(l.name)
-	return err
+	return k.state.vlanFilters.Leave(h, vlanfilter.UserOf(l.name))
+}
+
+// Sweep removes what earlier agents have left on the parents for subinterfaces that are gone. The prepared devices must
+// be complete. isDone is false while a pod has a subinterface that is not among them, as with a quarantined journal
+// entry. No release will follow for such a subinterface, so its filter stays until a later call.
+func (m *Manager) Sweep(ctx context.Context, prepared []types.Prepared) (isDone bool, _ error) {
+	k := m.kernel
+	if k.state.vlanFilters == nil {
+		return true, nil
+	}
+	needsFilter := map[vlanfilter.User]bool{}
+	for _, p := range prepared {
+		if l, ok := p.Device.(*link); ok {
+			needsFilter[vlanfilter.UserOf(l.name)] = l.needsVLANFilter(p.Config)
+		}
+	}
+	unlock, err := k.state.locks.Lock(ctx, 0)
+	if err != nil {
+		return false, err
+	}
+	defer unlock()
+	h, err := k.openHost()
+	if err != nil {
+		return false, err
+	}
+	defer h.Close()
+	isDone = true
+	err = k.state.vlanFilters.Sweep(h, func(parent int, users sets.Set[vlanfilter.User]) ([]vlanfilter.User, error) {
+		var unneeded []vlanfilter.User
+		inPods := sync.OnceValues(func() (sets.Set[vlanfilter.User], error) { return k.usersInPods(ctx, h, parent) })
+		for user := range users {
+			isNeeded, isPrepared := needsFilter[user]
+			if !isPrepared {
+				running, err := inPods()
+				if err != nil {
+					return nil, err
+				}
+				isNeeded = running.Has(user)
+				isDone = isDone && !isNeeded
+			}
+			if !isNeeded {
+				unneeded = append(unneeded, user)
+			}
+		}
+		return unneeded, nil
+	})
+	return isDone && err == nil, err
+}
+
+// usersInPods returns the driver's subinterfaces of a parent that are in other network namespaces. It enters them all.
+func (k kernel) usersInPods(ctx context.Context, h *nic.Place, parent int) (sets.Set[vlanfilter.User], error) {
+	users := sets.New[vlanfilter.User]()
+	for upper, err := range h.Uppers(ctx, parent, k.state.namespaces) {
+		if err != nil {
+			return nil, fmt.Errorf("look for the pods that need a VLAN filter: %w", err)
+		}
+		if isSubinterface(upper) && !nic.IsOn(upper.Link, parent) {
+			name, _, _ := strings.Cut(strings.TrimPrefix(upper.Attrs().Alias, aliasPrefix), "/")
+			users.Insert(vlanfilter.UserOf(name))
+		}
+	}
+	return users, nil
 }
 
 // recallVLANFilter finds out once whether a subinterface that an earlier agent has prepared has the filter. It adds
@@ -79,12 +132,12 @@ func (o *observed) recallVLANFilter() {
 		return // The next check tries again.
 	}
 	defer h.Close()
-	switch has, err := k.vlanFilterOf(h, o.parent).Has(o.name); {
+	switch has, err := k.state.vlanFilters.Has(h, o.parent.Attrs().Index, vlanfilter.UserOf(o.name)); {
 	case has:
 		k.state.overhears.LoadOrStore(o.name, "")
 	case err == nil:
 		k.state.overhears.LoadOrStore(o.name, problem.Sprintf("%s, because it started without a filter for them", hearsVLANs).
-			Fix("recreate the pod on Linux 6.6 or later with BTF, or drop NET_RAW"))
+			Fix(getVLANFilter))
 	}
 }
 

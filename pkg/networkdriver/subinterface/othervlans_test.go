@@ -47,7 +47,7 @@ func TestUntaggedHearsNoVLAN(t *testing.T) {
 			require.Equal(t, []string{"0"}, first.heard())
 			require.Empty(t, first.overhears())
 
-			h.k.state.overhears.Clear() // The agent restarts.
+			h.restartAgent()
 			first.stop()
 			require.NoError(t, second.drift())
 			require.Empty(t, second.overhears())
@@ -60,10 +60,96 @@ func TestUntaggedHearsNoVLAN(t *testing.T) {
 	}
 }
 
+func TestFilterLeavesParentWhoseNameIsTaken(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		h := newHost(t, macvlan)
+		control, plain := h.run("control", "bridge", allowingSpoofing()), h.run("plain", "bridge", network(0, 0))
+		h.replaceNIC()
+		if restarts {
+			h.restartAgent()
+		}
+		require.NotContains(t, control.heard(), "30")
+		plain.stop()
+		require.Contains(t, control.heard(), "30")
+	}
+}
+
+func TestFilterFollowsPodToAnotherParent(t *testing.T) {
+	h := newHost(t, macvlan)
+	control, plain := h.run("control", "bridge", allowingSpoofing()), h.run("plain", "bridge", network(0, 0))
+	require.NoError(t, h.mover().Detach(t.Context(), plain.Attachment.NetNS, plain.Device))
+	require.NoError(t, h.LinkDel(h.link(plain.Device.KernelIfName())))
+	h.replaceNIC()
+	_, err := plain.Device.Setup(t.Context(), plain.Config)
+	require.NoError(t, err)
+	require.Contains(t, control.heard(), "30")
+}
+
+func (h *host) sweep(pods ...*pod) (isDone bool) {
+	h.t.Helper()
+	var prepared []types.Prepared
+	for _, p := range pods {
+		prepared = append(prepared, types.Prepared{Device: p.Device, Config: p.Config}) // None is found in its pod yet.
+	}
+	isDone, err := h.manager().Sweep(h.t.Context(), prepared)
+	require.NoError(h.t, err)
+	return isDone
+}
+
+// vanish ends the pod without a release, as if it were deleted under an agent that has no filters.
+func (p *pod) vanish() { testenv.IP(p.h.t, p.Attachment.NetNS, "link del net1") }
+
+func TestSweepRemovesFilterThatNoPodNeeds(t *testing.T) {
+	h := newHost(t, macvlan)
+	control := h.run("control", "bridge", allowingSpoofing())
+	gone, stays := h.run("gone", "bridge", network(0, 0)), h.run("stays", "bridge", network(0, 0))
+	gone.vanish()
+	h.replaceNIC()
+	h.restartAgent()
+	require.True(t, h.sweep(control, stays))
+	require.NotContains(t, stays.heard(), "30")
+	stays.stop()
+	require.Contains(t, control.heard(), "30", "the filter has no other user")
+}
+
+func TestSweepRemovesFilterOfFormerPodWithTheSameName(t *testing.T) {
+	h := newHost(t, macvlan)
+	h.run("a", "bridge", network(0, 0)).vanish()
+	router := h.run("a", "bridge", allowingSpoofing())
+	h.restartAgent()
+	require.NotContains(t, router.heard(), "30")
+	require.True(t, h.sweep(router))
+	require.Contains(t, router.heard(), "30")
+}
+
+func TestSweepKeepsFilterOfDeviceThatIsInNoPodYet(t *testing.T) {
+	h := newHost(t, macvlan)
+	control := h.run("control", "bridge", allowingSpoofing())
+	waiting, err := h.prepare("waiting", "bridge", network(0, 0))
+	require.NoError(t, err)
+	require.True(t, h.sweep(control), "Prepare has not added the device to the table yet")
+	require.NotContains(t, control.heard(), "30")
+	h.restartAgent()
+	require.True(t, h.sweep(control, waiting))
+	require.NotContains(t, control.heard(), "30")
+}
+
+func TestSweepKeepsFilterOfPodThatIsNotRestored(t *testing.T) {
+	h := newHost(t, macvlan)
+	control, unknown := h.run("control", "bridge", allowingSpoofing()), h.run("unknown", "bridge", network(0, 0))
+	h.restartAgent()
+	require.False(t, h.sweep(control))
+	require.NotContains(t, unknown.heard(), "30")
+	unknown.vanish()
+	require.True(t, h.sweep(control))
+	require.Contains(t, control.heard(), "30")
+}
+
 func TestOlderPodReportsOtherVLANs(t *testing.T) {
 	older := newHost(t, macvlan).run("older", "bridge", allowingSpoofing())
 	require.Empty(t, older.overhears())
 	older.Config = network(0, 0)
+	require.True(t, older.h.sweep(older))
 	require.NoError(t, older.drift())
 	require.Contains(t, older.overhears(), "it started without a filter")
 	require.Contains(t, older.heard(), "30")

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 
 	"github.com/cilium/ebpf/btf"
 
@@ -35,12 +36,35 @@ type layout struct {
 	vlanInfo, table int32
 }
 
-func readLayout() (layout, error) {
-	spec, err := btf.LoadKernelSpec()
+// Kernel has what the filters know about the running kernel. The zero value is ready to use.
+type Kernel struct {
+	// readBTF replaces [btf.LoadKernelSpec] if it is set.
+	readBTF func() (*btf.Spec, error)
+
+	mu     sync.Mutex // guards the fields below
+	isRead bool
+	layout layout
+	err    error
+}
+
+// readLayout reads the kernel's BTF only once. It repeats a failed read, because the node may only have lacked memory.
+func (k *Kernel) readLayout() (layout, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.isRead {
+		return k.layout, k.err
+	}
+	read := btf.LoadKernelSpec
+	if k.readBTF != nil {
+		read = k.readBTF
+	}
+	spec, err := read()
 	if err != nil {
 		return layout{}, fmt.Errorf("read the kernel's BTF: %w", err)
 	}
-	return layoutOf(spec)
+	k.isRead = true
+	k.layout, k.err = layoutOf(spec)
+	return k.layout, k.err
 }
 
 func layoutOf(spec *btf.Spec) (l layout, _ error) {

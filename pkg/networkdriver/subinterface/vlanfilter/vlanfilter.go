@@ -9,7 +9,7 @@
 // interface in any namespace, and from the moment of its creation.
 //
 // The program is attached with tcx and without a BPF link, so it outlives the agent without a BPF file system. Its map
-// lists its users, and it is removed with the last one.
+// lists its users, and it is removed with the last one. [Parents] finds the filters that an earlier agent has left.
 package vlanfilter
 
 import (
@@ -18,11 +18,11 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"sync"
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/link"
 	"golang.org/x/sys/unix"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
@@ -30,13 +30,6 @@ import (
 
 // maxUsers is far more than the subinterfaces that a parent may have.
 const maxUsers = 4096
-
-// Kernel has what the filters know about the running kernel. The zero value is ready to use.
-type Kernel struct {
-	once   sync.Once
-	layout layout
-	err    error
-}
 
 // Filter is the filter of one parent. The caller serializes the changes to it.
 type Filter struct {
@@ -48,30 +41,34 @@ type Filter struct {
 	Index int
 }
 
-type userKey [sha256.Size]byte
+// User is a subinterface that needs the filter. It is a key of the program's map, which later agents read.
+type User [sha256.Size]byte
 
-func keyOf(user string) userKey { return sha256.Sum256([]byte(user)) }
+// UserOf returns the user for the device with the name.
+func UserOf(device string) User { return sha256.Sum256([]byte(device)) }
 
 // Join adds a user, and attaches the program for the first one.
-func (f Filter) Join(user string) error {
+func (f Filter) Join(user User) error {
 	return f.with(func(a *attached) error {
 		if a != nil {
-			return a.users.Put(keyOf(user), true)
+			return a.users.Put(user, true)
 		}
 		return f.attach(user)
 	})
 }
 
-// Leave removes a user, and the program with the last one.
-func (f Filter) Leave(user string) error {
+// Leave removes the users, and the program if it has no other.
+func (f Filter) Leave(users ...User) error {
 	return f.with(func(a *attached) error {
 		if a == nil {
 			return nil
 		}
-		if err := a.users.Delete(keyOf(user)); err != nil && !errors.Is(err, ebpf.ErrKeyNotExist) {
-			return err
+		for _, user := range users {
+			if err := a.users.Delete(user); err != nil && !errors.Is(err, ebpf.ErrKeyNotExist) {
+				return err
+			}
 		}
-		if err := a.users.NextKey(nil, &userKey{}); !errors.Is(err, ebpf.ErrKeyNotExist) {
+		if err := a.users.NextKey(nil, &User{}); !errors.Is(err, ebpf.ErrKeyNotExist) {
 			return err
 		}
 		return link.RawDetachProgram(link.RawDetachProgramOptions{
@@ -80,13 +77,34 @@ func (f Filter) Leave(user string) error {
 	})
 }
 
-// Has reports whether the program is attached for the user.
-func (f Filter) Has(user string) (has bool, _ error) {
+// Users returns the users of the filter, or nil if the parent has no filter. An agent that was killed in [Filter.Leave]
+// may have left a filter whose set is empty.
+func (f Filter) Users() (users sets.Set[User], _ error) {
 	err := f.with(func(a *attached) error {
 		if a == nil {
 			return nil
 		}
-		if err := a.users.Lookup(keyOf(user), &has); !errors.Is(err, ebpf.ErrKeyNotExist) {
+		var (
+			user  User
+			isSet bool
+		)
+		users = sets.New[User]()
+		entries := a.users.Iterate()
+		for entries.Next(&user, &isSet) {
+			users.Insert(user)
+		}
+		return entries.Err()
+	})
+	return users, err
+}
+
+// Has reports whether the program is attached for the user.
+func (f Filter) Has(user User) (has bool, _ error) {
+	err := f.with(func(a *attached) error {
+		if a == nil {
+			return nil
+		}
+		if err := a.users.Lookup(user, &has); !errors.Is(err, ebpf.ErrKeyNotExist) {
 			return err
 		}
 		return nil
@@ -95,11 +113,10 @@ func (f Filter) Has(user string) (has bool, _ error) {
 }
 
 // attach puts the program first, because Cilium's program ends the list for each frame that it passes.
-func (f Filter) attach(user string) error {
-	k := f.Kernel
-	k.once.Do(func() { k.layout, k.err = readLayout() })
-	if k.err != nil {
-		return k.err
+func (f Filter) attach(user User) error {
+	layout, err := f.Kernel.readLayout()
+	if err != nil {
+		return err
 	}
 	users, err := ebpf.NewMap(&ebpf.MapSpec{
 		Name: f.Name, Type: ebpf.Hash, KeySize: sha256.Size, ValueSize: 1, MaxEntries: maxUsers,
@@ -109,11 +126,11 @@ func (f Filter) attach(user string) error {
 		return err
 	}
 	defer users.Close()
-	if err := users.Put(keyOf(user), true); err != nil {
+	if err := users.Put(user, true); err != nil {
 		return err
 	}
 	program, err := ebpf.NewProgram(&ebpf.ProgramSpec{
-		Name: f.Name, Type: ebpf.SchedCLS, Instructions: k.layout.program(f.Name, users.FD()),
+		Name: f.Name, Type: ebpf.SchedCLS, Instructions: layout.program(f.Name, users.FD()),
 		License: "Dual BSD/GPL", // The kernel lets no other program read its memory.
 	})
 	if err != nil {

@@ -63,13 +63,11 @@ func TestSearchFindsInterface(t *testing.T) {
 		{unix.ETH_P_8021Q, 0, 0}, {unix.ETH_P_8021Q, 7, 0}, {unix.ETH_P_8021AD, 3, 1},
 	} {
 		n, vlan := newNode(t), c.part*partLen+entry
-		n.Kernel.once.Do(func() {
-			n.Kernel.layout, err = readLayout()
-			l := &n.Kernel.layout
-			l.hasVLANs, l.vlanInfo, l.table = true, inDevice, back-int32(c.row*8+c.part)*8
-		})
+		_, err = n.Kernel.readLayout()
 		require.NoError(t, err)
-		require.NoError(t, n.Join("pod"))
+		l := &n.Kernel.layout
+		l.hasVLANs, l.vlanInfo, l.table = true, inDevice, back-int32(c.row*8+c.part)*8
+		require.NoError(t, n.Join(UserOf("pod")))
 		for netns, name := range map[string]string{n.host: "nic0", n.pod: "net1", n.otherPod: "net1"} {
 			require.False(t, n.hears(t, c.protocol, vlan))
 			testenv.IP(t, netns, "link set "+name+" alias vlan")
@@ -80,9 +78,28 @@ func TestSearchFindsInterface(t *testing.T) {
 	}
 }
 
+func TestFailedReadOfBTFIsRepeated(t *testing.T) {
+	n, reads := newNode(t), 0
+	n.Kernel.readBTF = func() (*btf.Spec, error) {
+		reads++
+		if reads == 1 {
+			return nil, unix.ENOMEM
+		}
+		return btf.LoadKernelSpec()
+	}
+	require.ErrorIs(t, n.Join(UserOf("first")), unix.ENOMEM)
+	require.True(t, n.hears(t, unix.ETH_P_8021Q, 30))
+	for _, user := range []User{UserOf("second"), UserOf("third")} {
+		require.NoError(t, n.Join(user))
+		require.False(t, n.hears(t, unix.ETH_P_8021Q, 30))
+		require.NoError(t, n.Leave(user))
+	}
+	require.Equal(t, 2, reads)
+}
+
 func TestVirtualMachineOfTheNodeKeepsItsVLANs(t *testing.T) {
 	n := newNode(t)
-	require.NoError(t, n.Join("pod"))
+	require.NoError(t, n.Join(UserOf("pod")))
 	testenv.IP(t, n.otherPod, "link add name br0 up type bridge", "link set net1 master br0")
 	require.False(t, n.hears(t, unix.ETH_P_8021Q, 30), "a tenant's virtual machine opens nothing")
 	testenv.IP(t, n.host, "link add link nic0 name guest up type macvtap mode bridge")
@@ -103,9 +120,9 @@ func TestOtherProgramStays(t *testing.T) {
 	require.NoError(t, err)
 	defer attachment.Close()
 
-	require.NoError(t, n.Join("pod"))
+	require.NoError(t, n.Join(UserOf("pod")))
 	require.False(t, n.hears(t, unix.ETH_P_8021Q, 30))
-	require.NoError(t, n.Leave("pod"))
+	require.NoError(t, n.Leave(UserOf("pod")))
 	require.True(t, n.hears(t, unix.ETH_P_8021Q, 30))
 	left, err := testenv.InNetNS(n.host, func() (*link.QueryResult, error) {
 		return link.QueryPrograms(link.QueryOptions{Target: parentIndex, Attach: ebpf.AttachTCXIngress})
