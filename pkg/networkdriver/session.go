@@ -32,6 +32,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/footprint"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/dad"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam/dhcp"
@@ -39,6 +40,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
 	"github.com/cilium/networkdriver/pkg/networkdriver/numa"
+	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/antispoof"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/bandwidth"
@@ -82,6 +84,7 @@ type session struct {
 	enforcer  *policy.Enforcer
 	spoofing  *antispoof.Filter
 	xdp       *xdpguard.Guard
+	footprint *footprint.Owner
 	drops     *drops.Monitor
 	health    *devicehealth.Monitor
 	clocks    ptp.Clocks
@@ -126,6 +129,7 @@ func (a *agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, fro
 	s.buildRules()
 	s.buildAllocation(managers, addresses, fromLast)
 	s.buildPlugins(managers)
+	s.buildFootprint(managers)
 	a.session = s
 	return &s.Session
 }
@@ -333,6 +337,16 @@ func (s *session) buildPlugins(managers []device.Manager) {
 		},
 		NodeUID: a.Node.UID.Get, Reconnected: a.Node.Reconnected.Changed, Reservations: s.Reservations,
 		Wishes: s.Pools.Merged.Load,
+	})
+}
+
+// buildFootprint builds the owner of what the agent keeps on the node for its pods.
+func (s *session) buildFootprint(managers []device.Manager) {
+	a := s.agent
+	s.footprint = footprint.New(footprint.Params{
+		Logger: s.log, DB: a.DB, Allocations: a.Allocations, Complete: a.Phases.Reached(phase.Compared),
+		Events: a.Events, Sysctls: a.Config.NetSysctlPath, Managers: managers,
+		XDP: s.xdp, FilteredPods: s.spoofing.FilteredPods, GapsChanged: s.manager.PodsChanged,
 	})
 }
 

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/cilium/hive/cell"
-	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/conformance"
@@ -19,9 +18,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodepath"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
-	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
 // driftScanInterval is how often the agent looks for changes that others made to prepared devices.
@@ -57,8 +54,7 @@ func sessionJobs(kinds []device.Kind) []sessionJob {
 		{"last-config", phase.Restored, (*session).keepConfig, external},
 		{"container-gate", phase.Started, (*session).keepGates, external},
 		{"device-metadata", phase.Started, (*session).keepMetadata, external},
-		{"xdp-guard", phase.Compared, (*session).keepXDPGuard, internal},
-		{"node-paths", phase.Serving, (*session).keepNodePaths, internal},
+		{"footprint", phase.Restored, (*session).keepFootprint, internal},
 		{"rule-changes", phase.Started, (*session).followRuleChanges, internal},
 		{"claim-queue", phase.Started, (*session).runClaimQueue, internal},
 		{"claim-steps", phase.Started, (*session).enableSteps, internal},
@@ -208,36 +204,8 @@ func (s *session) reportDrops(ctx context.Context, _ cell.Health) error {
 	return nil
 }
 
-// keepXDPGuard removes the BPF program with the last pod that needs it, and lets the claims follow its gaps.
-func (s *session) keepXDPGuard(ctx context.Context, _ cell.Health) error {
-	defer s.xdp.Close()
-	var rows []*tables.DRAAllocation
-	needed := func() []kubetypes.UID {
-		rows, _ = s.manager.Executor.Rows()
-		return s.spoofing.FilteredPods(rows)
-	}
-	for concurrency.Sleep(ctx, driftScanInterval) {
-		if s.xdp.Sweep(needed) {
-			namespaces := map[string]bool{}
-			for _, row := range rows {
-				namespaces[row.ClaimNamespace] = true
-			}
-			for namespace := range namespaces {
-				s.manager.PodsChanged(namespace)
-			}
-		}
-	}
-	s.xdp.Sweep(needed) // This agent may be the node's last.
-	return nil
-}
-
-// keepNodePaths lets the node reach its own pods.
-func (s *session) keepNodePaths(ctx context.Context, _ cell.Health) error {
-	paths := nodepath.Keeper{
-		Logger: s.log, DB: s.DB, Allocations: s.Allocations, Events: s.agent.Events,
-		Sysctls: s.agent.Config.NetSysctlPath,
-	}
-	paths.Run(ctx)
+func (s *session) keepFootprint(ctx context.Context, _ cell.Health) error {
+	s.footprint.Run(ctx)
 	return nil
 }
 

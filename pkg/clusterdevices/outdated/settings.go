@@ -28,7 +28,10 @@ type addressHolder struct{ isVirtualMachine, isReserved bool }
 
 func (r record) addressHolder() addressHolder {
 	vm := r.Joined.VirtualMachine
-	return addressHolder{isVirtualMachine: vm != nil, isReserved: r.Joined.Reservation != nil || vm != nil && vm.Reserved}
+	return addressHolder{
+		isVirtualMachine: vm != nil,
+		isReserved:       r.Joined.Reservation != nil || vm != nil && vm.Reserved,
+	}
 }
 
 // addressHolder returns whose the addresses of a new pod with the same claim would be.

@@ -139,19 +139,31 @@ func withLeasedAddress(a *types.Attachment, former *types.Lease, config types.De
 	return a
 }
 
+// lockUnchanged locks the interface's claim, and returns the interface as it is now. It fails if the interface no
+// longer has the revision that the caller has seen.
+func (e *Executor) lockUnchanged(ctx context.Context, seen podinterface.Interface,
+) (_ podinterface.Interface, unlock func(), _ error) {
+	claim, err := e.Lock(ctx, seen.Stored().ClaimUID)
+	if err != nil {
+		return podinterface.Interface{}, nil, err
+	}
+	now, found := podinterface.Find(seen.ID(), claim.Rows())
+	if !found || now.Link() == nil || now.Revision() != seen.Revision() {
+		claim.Unlock()
+		return podinterface.Interface{}, nil, errInterfaceChanged
+	}
+	return now, claim.Unlock, nil
+}
+
 // changeInterface locks the interface's claim, applies the result of want, and records it. It fails if the interface no
 // longer has the revision that the caller has seen.
 func (e *Executor) changeInterface(ctx context.Context, seen podinterface.Interface,
 	want func(podinterface.Interface) podinterface.Interface) error {
-	claim, err := e.Lock(ctx, seen.Stored().ClaimUID)
+	before, unlock, err := e.lockUnchanged(ctx, seen)
 	if err != nil {
 		return err
 	}
-	defer claim.Unlock()
-	before, found := podinterface.Find(seen.ID(), claim.Rows())
-	if !found || before.Link() == nil || before.Revision() != seen.Revision() {
-		return errInterfaceChanged
-	}
+	defer unlock()
 	// The kernel comes before the journal, so that the journal never has a longer lease than the link after a crash.
 	after, err := e.apply(ctx, want(before), before.Config())
 	if after.Members == nil {
@@ -183,9 +195,12 @@ func (e *Executor) ProbeAddresses(ctx context.Context, i podinterface.Interface)
 }
 
 func (e *Executor) setProbeResult(ctx context.Context, seen podinterface.Interface, result tables.ProbeResult) error {
-	return e.changeInterface(ctx, seen, func(i podinterface.Interface) podinterface.Interface {
-		return i.With(func(r *tables.DRAAllocation) { r.Probe = result })
-	})
+	i, unlock, err := e.lockUnchanged(ctx, seen)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	return e.update(put(i.Stored().With(func(r *tables.DRAAllocation) { r.Probe = result })))
 }
 
 // interfacesOf returns the interfaces that the moves' devices belong to, as if the moves were committed.

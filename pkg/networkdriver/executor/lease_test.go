@@ -148,9 +148,11 @@ func TestLeaseIsReleasedWithoutThePod(t *testing.T) {
 func TestProbeResultEndsWithAttachment(t *testing.T) {
 	f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
 	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
+	f.node.takeCalls()
 	result := tables.ProbeResult{Conflicts: "another host has it"}
 	require.NoError(t, f.setProbeResult(t.Context(), podinterface.Of([]*tables.DRAAllocation{f.row("a")})[0], result))
 	require.Equal(t, result, f.row("a").Probe)
+	require.Empty(t, f.node.takeCalls(), "a result changes nothing in the pod")
 	require.NoError(t, f.Detach(t.Context(), pod))
 	require.Zero(t, f.row("a").Probe)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -40,6 +41,8 @@ type site struct {
 	node, lan string
 	pods      int
 	events    []string
+	// isTableIncomplete is true while the agent has not compared the journal with the claims.
+	isTableIncomplete bool
 }
 
 func newSite(t *testing.T, kind types.DeviceManagerType) *site {
@@ -140,7 +143,8 @@ func (s *site) newPod(addresses ...string) *tables.DRAAllocation {
 		DeviceName: name, PodName: name, Manager: s.kind,
 		PreparedDevice: fakeDevice{id: nic.Identity{Kind: s.kind.String(), Index: index, Alias: name}},
 		Config: types.DeviceConfig{
-			PodIfName: "lan", Network: "lan", Joined: &types.Network{ReachableFromNode: true},
+			PodIfName: "lan", Network: "lan",
+			Joined: &types.Network{ReachableFromNode: true, Detection: v2alpha1.DetectionOff},
 		},
 	}
 	for _, a := range addresses {
@@ -153,7 +157,9 @@ func (s *site) newPod(addresses ...string) *tables.DRAAllocation {
 }
 
 func (s *site) pass(rows ...*tables.DRAAllocation) (ok bool) {
-	return in(s, s.node, func() (bool, error) { return s.keeper.pass(s.Context(), rows), nil })
+	return in(s, s.node, func() (bool, error) {
+		return s.keeper.Reconcile(s.Context(), rows, !s.isTableIncomplete), nil
+	})
 }
 
 func (s *site) mustPass(rows ...*tables.DRAAllocation) {

@@ -35,13 +35,13 @@ func (s *segment) hasLink(l netlink.Link) bool {
 }
 
 // removeLinks deletes the links that no segment needs, and those that a killed agent has not finished.
-func removeLinks(h *rtlink.Conn, segments map[int]*segment) error {
+func removeLinks(h *rtlink.Conn, all segments) error {
 	links, err := h.List()
 	for _, l := range links {
 		attrs := l.Attrs()
 		isLeft := attrs.Alias == linkAlias ||
 			linkmark.IsNodeLink(attrs.Name) && attrs.Alias == "" && attrs.Group == linkmark.UnfinishedGroup
-		for _, s := range segments {
+		for _, s := range all {
 			isLeft = isLeft && !(s.hasLink(l) && s.needsLink())
 		}
 		if isLeft {

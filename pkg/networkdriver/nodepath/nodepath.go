@@ -8,17 +8,16 @@
 // ends have static neighbor entries (neighbors.go), so that no other host ever hears of that link.
 //
 // The package stores nothing. Each pass derives what should exist from the allocation table and the kernel (plan.go),
-// and every change affects only packets between the node and those pods.
+// and every change affects only packets between the node and those pods. A route is added only once a probe has shown
+// that no other host has the address. Until then, the kernel's routes are what an earlier agent has learned, and stay.
 package nodepath
 
 import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
-	"time"
+	"net/netip"
 
-	"github.com/cilium/statedb"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
@@ -30,20 +29,17 @@ import (
 // reasonNotReachable is the reason of the event for a pod with an address that its node does not reach.
 const reasonNotReachable = "NotReachableFromNode"
 
-// checkInterval limits how long a change in the kernel goes unnoticed.
-const checkInterval = 10 * time.Second
-
 // Keeper keeps the paths in the network namespace of the thread that runs it.
 type Keeper struct {
-	Logger      *slog.Logger
-	DB          *statedb.DB
-	Allocations statedb.Table[*tables.DRAAllocation]
-	Events      types.Events
+	Logger *slog.Logger
+	Events types.Events
 	// Sysctls is a writable mount of /proc/sys/net.
 	Sysctls string
 
-	failures logging.Problems[string]
-	warnings logging.Problems[warning]
+	// accounted has the routes of the devices that this agent has seen while the table was incomplete.
+	accounted map[netip.Addr]bool
+	failures  logging.Problems[string]
+	warnings  logging.Problems[warning]
 }
 
 // warning is why the node does not reach an address of a pod.
@@ -53,39 +49,20 @@ type warning struct {
 	message        string
 }
 
-// Run follows the table and the kernel until the context ends. The table must be complete. Run leaves the paths of
-// running pods in place.
-func (k *Keeper) Run(ctx context.Context) {
-	tick := time.NewTicker(checkInterval)
-	defer tick.Stop()
-	var done []*tables.DRAAllocation
-	// The first pass removes what a previous agent has left. A node without such pods needs no further one.
-	for isDue, isClean, isLast := true, false, false; ; {
-		all, changed := k.Allocations.AllWatch(k.DB.ReadTxn())
-		rows := slices.DeleteFunc(statedb.Collect(all), func(row *tables.DRAAllocation) bool { return !wantsPath(row) })
-		if isDue || !slices.Equal(rows, done) {
-			done, isDue, isClean = rows, false, k.pass(ctx, rows) && len(rows) == 0
-		}
-		if isLast {
-			return
-		}
-		select {
-		case <-changed:
-		case <-tick.C:
-			isDue = !isClean
-		case <-ctx.Done():
-			isLast = true // This agent may be the node's last.
-		}
-	}
+// Concerns reports whether the device's network asks for a path.
+func Concerns(row *tables.DRAAllocation) bool {
+	return row.Config.Joined != nil && row.Config.Joined.ReachableFromNode
 }
 
-// pass reconciles once, reports new problems, and returns whether there are none at all.
-func (k *Keeper) pass(ctx context.Context, rows []*tables.DRAAllocation) (ok bool) {
+// Reconcile gives the devices their paths, and removes all others. The rows are those that [Concerns] selects. If they
+// may be incomplete, it removes only the paths of devices that it has seen. It reports new problems, and returns
+// whether there are none at all.
+func (k *Keeper) Reconcile(ctx context.Context, rows []*tables.DRAAllocation, isComplete bool) (ok bool) {
 	pods := make([]*pod, len(rows))
 	for i, row := range rows {
 		pods[i] = &pod{DRAAllocation: row}
 	}
-	err := k.reconcile(pods)
+	err := k.reconcile(pods, isComplete)
 	if err != nil {
 		k.Logger.Log(ctx, k.failures.Level(err.Error(), slog.LevelWarn),
 			"Cannot update the node's paths to its pods, retrying", "error", err)
@@ -106,7 +83,7 @@ func (k *Keeper) pass(ctx context.Context, rows []*tables.DRAAllocation) (ok boo
 	return err == nil && len(warnings) == 0
 }
 
-func (k *Keeper) reconcile(pods []*pod) error {
+func (k *Keeper) reconcile(pods []*pod, isComplete bool) error {
 	h, err := rtlink.DialPath(k.Logger, "")
 	if err != nil {
 		return err
@@ -116,7 +93,7 @@ func (k *Keeper) reconcile(pods []*pod) error {
 	if err != nil {
 		return err
 	}
-	segments, err := k.plan(h, pods, present)
+	segments, err := k.plan(h, pods, present, isComplete)
 	if err != nil {
 		return err
 	}
@@ -144,6 +121,9 @@ func (k *Keeper) connect(h *rtlink.Conn, s *segment, present routes) error {
 		return err
 	}
 	wanted := neighbors{}
+	for _, to := range s.held {
+		wanted[to] = nil
+	}
 	for _, p := range s.pods {
 		mac, err := k.keepInPod(p, link)
 		if err != nil {

@@ -4,23 +4,21 @@
 package nodepath
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/cilium/statedb"
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/kernel/linkmark"
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
@@ -150,7 +148,7 @@ func TestForeignAddressesAreNotRouted(t *testing.T) {
 			attachment := *r.Attachment
 			attachment.IPs, r.Attachment = []string{address}, &attachment
 			lease := &types.Lease{Address: netip.MustParsePrefix(address)}
-			r.Config.Joined = &types.Network{ReachableFromNode: true, Lease: lease}
+			r.Config.Joined = &types.Network{ReachableFromNode: true, Lease: lease, Detection: v2alpha1.DetectionOff}
 		})
 	}
 	for address, cause := range map[string]string{
@@ -246,19 +244,6 @@ func TestPassRepairs(t *testing.T) {
 	})
 }
 
-func TestRestartKeepsPaths(t *testing.T) {
-	s := newSite(t, types.DeviceManagerTypeMacvlan)
-	row := s.newPod(pod4 + "/24")
-	restored := row.With(func(r *tables.DRAAllocation) { r.Attachment, r.FormerIPs = nil, row.Attachment.IPs })
-	require.True(t, wantsPath(restored))
-	s.mustPass(restored)
-	require.Empty(t, s.routed(), "the claim's status adds no route")
-
-	s.mustPass(row)
-	s.mustPass(restored)
-	require.Equal(t, node4, s.connect(s.node, row.Attachment.NetNS, pod4))
-}
-
 func TestStrictFilterOfIPvlanParent(t *testing.T) {
 	s := newSite(t, types.DeviceManagerTypeMacvlan)
 	row := s.newPod(pod4 + "/24")
@@ -284,38 +269,4 @@ func TestLinkIsNotTheNodesOwnNetwork(t *testing.T) {
 	require.Empty(t, reason())
 	s.ip(s.node, "link add name own link nic type macvlan")
 	require.Equal(t, "has the upper device own", reason())
-}
-
-func TestRunFollowsTheTable(t *testing.T) {
-	s := newSite(t, types.DeviceManagerTypeMacvlan)
-	row, plain := s.newPod(pod4+"/24"), s.newPod("192.0.2.11/24")
-	plain.Config.Joined.ReachableFromNode = false
-	db := statedb.New()
-	table, err := tables.NewAllocationTable(db)
-	require.NoError(t, err)
-	insert := func(row *tables.DRAAllocation) {
-		txn := db.WriteTxn(table)
-		_, _, err := table.Insert(txn, row)
-		require.NoError(t, err)
-		txn.Commit()
-	}
-	waitFor := func(addrs ...string) {
-		require.Eventually(t, func() bool { return slices.Equal(addrs, s.routed()) }, time.Minute, 50*time.Millisecond)
-	}
-	s.keeper.DB, s.keeper.Allocations = db, table
-	ctx, cancel := context.WithCancel(t.Context())
-	var running sync.WaitGroup
-	defer running.Wait()
-	defer cancel()
-	running.Go(func() { _, _ = testenv.InNetNS(s.node, func() (any, error) { s.keeper.Run(ctx); return nil, nil }) })
-
-	insert(plain)
-	insert(row)
-	waitFor(pod4)
-	s.ip(s.node, "link del "+linkName)
-	waitFor(pod4)
-	insert(row.With(func(r *tables.DRAAllocation) { r.Advance(tables.BeginRelease) }))
-	cancel()
-	running.Wait()
-	require.NotContains(t, s.ip(s.node, "link"), linkName)
 }

@@ -35,13 +35,11 @@ func readRoutes(h *rtlink.Conn) (routes, error) {
 }
 
 // removeRoutes deletes the routes that no segment has a path for.
-func removeRoutes(h *rtlink.Conn, present routes, segments map[int]*segment) (err error) {
+func removeRoutes(h *rtlink.Conn, present routes, all segments) (err error) {
 	wanted := map[netip.Addr]bool{}
-	for _, s := range segments {
-		for _, p := range s.pods {
-			for _, path := range p.paths {
-				wanted[path.to] = true
-			}
+	for _, s := range all {
+		for _, to := range s.destinations() {
+			wanted[to] = true
 		}
 	}
 	for to, r := range present {
@@ -69,9 +67,9 @@ func (present routes) keep(h *rtlink.Conn, p path, link int) error {
 
 // keepRules selects the table for the node's own packets, in the families that have a path. Forwarded packets keep
 // their route through the parent, where the CNI plugin masquerades them.
-func keepRules(h *rtlink.Conn, segments map[int]*segment) error {
+func keepRules(h *rtlink.Conn, all segments) error {
 	wanted := map[int]bool{}
-	for _, s := range segments {
+	for _, s := range all {
 		wanted[netlink.FAMILY_V4] = wanted[netlink.FAMILY_V4] || s.routesTo(netip.Addr.Is4)
 		wanted[netlink.FAMILY_V6] = wanted[netlink.FAMILY_V6] || s.routesTo(netip.Addr.Is6)
 	}

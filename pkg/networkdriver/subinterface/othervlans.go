@@ -20,8 +20,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// newVLANFilters returns the filters of a kind, or nil if it has none. Each kind has its own, because the kinds share no
-// lock.
+// newVLANFilters returns the filters of a kind, or nil if it has none. Each kind has its own, because the kinds share
+// no lock.
 func newVLANFilters(kind types.DeviceManagerType) *vlanfilter.Parents {
 	if kind != types.DeviceManagerTypeMacvlan && kind != types.DeviceManagerTypeIPvlan {
 		return nil

@@ -194,6 +194,20 @@ func TestReportUntilConflictEnds(t *testing.T) {
 	require.Equal(t, taken[:1], n.row.Config.Joined.Addresses)
 }
 
+func TestNodesRouteAwaitsAResult(t *testing.T) {
+	for failure, awaits := range map[error]bool{nil: false, packet.ErrNoBroadcast: false, packet.ErrNoCarrier: true} {
+		n := newNode("", free)
+		n.answers = func(netip.Addr) bool { return false }
+		n.row.Config.Joined.ReachableFromNode = true
+		n.err = failure
+		require.True(t, n.row.AwaitsProbe())
+		n.report(t.Context())
+		require.Equal(t, awaits, n.row.AwaitsProbe(), failure)
+		n.row.Config.Joined.Addresses = taken
+		require.True(t, n.row.AwaitsProbe(), "the result is for other addresses")
+	}
+}
+
 func TestReportWithoutProbes(t *testing.T) {
 	n := newNode("", taken)
 	n.err = packet.ErrNoBroadcast

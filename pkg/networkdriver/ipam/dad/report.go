@@ -27,6 +27,9 @@ type Reporter struct {
 // probe would not help.
 func (r Reporter) Report(ctx context.Context, row *tables.DRAAllocation) (result tables.ProbeResult, final bool) {
 	result, final = r.probe(ctx, row)
+	if result.Skipped == "" || final {
+		result.Decided = row.ProbeSubject()
+	}
 	if result.Conflicts != "" && result != row.Probe {
 		r.Logger.Warn("Another host has an address of a pod", "device", row.DeviceName, "pod", row.Pod(),
 			"conflicts", result.Conflicts)

@@ -93,24 +93,43 @@ func (g *Guard) Denies(uid kubetypes.UID) bool {
 // Gap returns from memory why a denied pod can use AF_XDP all the same, or nil. The error names no pod.
 func (g *Guard) Gap(uid kubetypes.UID) error { return (*g.gaps.Load())[uid] }
 
-// Sweep forgets the pods that needed does not return, and detaches the program with the last of them. It also tries to
-// close the gaps, and reports whether any has changed. No other method runs while Sweep calls needed.
+// Sweep forgets the pods that needed does not return, and detaches the program with the last of them. It then does the
+// work of [Guard.CloseGaps]. No other method runs while Sweep calls needed.
 func (g *Guard) Sweep(needed func() []kubetypes.UID) (changed bool) {
-	before := *g.gaps.Load()
-	g.change(func() {
-		if isTemporary(g.failure) {
-			g.failure = nil
-		}
+	return g.retry(func() {
 		keep := needed()
 		if len(keep) == 0 {
 			g.remove()
 			return
 		}
 		g.load()
-		for uid, p := range g.pods {
+		for uid := range g.pods {
 			if !slices.Contains(keep, uid) {
 				g.forget(uid)
-			} else if p.gap != nil && p.netns != "" && g.program != nil {
+			}
+		}
+	})
+}
+
+// CloseGaps tries to close the gaps, and reports whether any has changed. It forgets no pod.
+func (g *Guard) CloseGaps() (changed bool) {
+	return g.retry(func() {
+		if len(g.pods) > 0 {
+			g.load()
+		}
+	})
+}
+
+// retry forgets a temporary failure, calls prepare, and lists the pods with a gap again.
+func (g *Guard) retry(prepare func()) (changed bool) {
+	before := *g.gaps.Load()
+	g.change(func() {
+		if isTemporary(g.failure) {
+			g.failure = nil
+		}
+		prepare()
+		for uid, p := range g.pods {
+			if p.gap != nil && p.netns != "" && g.program != nil {
 				g.list(uid, p)
 			}
 		}

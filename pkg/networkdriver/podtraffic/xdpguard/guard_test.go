@@ -131,6 +131,24 @@ func TestRemovedPinsReturn(t *testing.T) {
 	require.Equal(t, attached, pinnedProgram(t))
 }
 
+func TestCloseGapsForgetsNoPod(t *testing.T) {
+	mountBPFFS(t)
+	g, unknown := newGuard(t), testenv.NetNS(t)
+	g.Deny("unknown", unknown)
+	g.Close()
+
+	g = newGuard(t)
+	require.False(t, g.CloseGaps())
+	late := filepath.Join(t.TempDir(), "netns")
+	g.Deny("late", late)
+	require.Error(t, g.Gap("late"))
+	require.NoError(t, os.Symlink(testenv.NetNS(t), late))
+	require.True(t, g.CloseGaps())
+	require.True(t, isRefused(t, late))
+	require.True(t, isRefused(t, unknown))
+	g.Sweep(only())
+}
+
 func TestOnlyAnEarlierSocketIsAGap(t *testing.T) {
 	mountBPFFS(t)
 	g, early, late := newGuard(t), testenv.NetNS(t), testenv.NetNS(t)

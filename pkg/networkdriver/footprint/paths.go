@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package footprint
+
+import (
+	"context"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/nodepath"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+// paths are the links, routes and rules through which the node reaches its own pods.
+type paths struct{ keeper *nodepath.Keeper }
+
+func (paths) follows(row *tables.DRAAllocation) bool { return nodepath.Concerns(row) }
+
+// reconcile is idle on a node without such pods, once it has removed what an earlier agent has left.
+func (p paths) reconcile(ctx context.Context, d demand) (isIdle bool) {
+	rows := followedBy(p, d.rows)
+	succeeded := p.keeper.Reconcile(ctx, rows, d.isComplete)
+	return succeeded && len(rows) == 0
+}
