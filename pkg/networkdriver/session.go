@@ -42,9 +42,11 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/numa"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/antispoof"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/bandwidth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/drops"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/live"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/policy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/xdpguard"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
@@ -81,6 +83,8 @@ type session struct {
 	mover     *podnet.Mover
 	announcer *podnet.Announcer
 	writer    *claimstatus.Writer
+	rules     []podtraffic.Rule
+	live      *live.Networks
 	enforcer  *policy.Enforcer
 	spoofing  *antispoof.Filter
 	xdp       *xdpguard.Guard
@@ -93,7 +97,7 @@ type session struct {
 
 	// Two components share each of the fields below, so that neither needs the other when it is built.
 
-	// changes has the namespaces whose policies or pods have changed.
+	// changes has the namespaces whose rules may be outdated.
 	changes allocation.Changes
 	// hookBlocks is true if a container that waits in the gate hook delays other pods.
 	hookBlocks atomic.Bool
@@ -117,7 +121,7 @@ func (a *agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, fro
 		DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, ClaimsToReprepare: s.Journal.ClaimsToReprepare,
 		Events: a.Events, Pool: s.Pools.Named, Governing: s.Governing, HostNetNS: a.hostNetNS,
 	}
-	s.Guard.OnPodChange(s.changes.OfPods)
+	s.Guard.OnPodChange(s.changes.Add)
 	s.Reservations = &pools.Reservations{IsListed: s.Guard.Lists}
 	s.clocks = ptp.New(s.log, a.Config.GateHookPath != "", a.Config.RenewInterfaces != rebindNever)
 	s.numa = &numa.Checker{
@@ -231,18 +235,22 @@ func (s *session) buildHost(managers []device.Manager) *executor.Host {
 
 // buildRules builds the components that filter and limit the traffic of pods, and the monitor of what they drop.
 func (s *session) buildRules() {
-	a, rules := s.agent, s.agent.rules()
-	s.Limits = bandwidth.New(s.log, a.networks)
+	a, kernel := s.agent, s.agent.rules()
+	rows := func() []*tables.DRAAllocation { return statedb.Collect(a.Allocations.All(a.DB.ReadTxn())) }
+	s.live = &live.Networks{API: a.networks, Changed: s.changes.Add}
+	s.Limits = bandwidth.New(bandwidth.Params{Logger: s.log, Networks: s.live, Rows: rows, Changed: s.changes.Add})
 	s.drops = &drops.Monitor{
-		Logger: s.log, Rules: rules, Limits: s.Limits, Metric: a.metrics.drops, Events: a.Events,
-		Rows: func() []*tables.DRAAllocation { return statedb.Collect(a.Allocations.All(a.DB.ReadTxn())) },
+		Logger: s.log, Rules: kernel, Limits: s.Limits, Metric: a.metrics.drops, Events: a.Events,
+		Rows: rows,
 	}
 	s.enforcer = &policy.Enforcer{
-		Logger: s.log, API: a.policyAPI, Firewall: rules, Pod: s.Guard.PolicyPod,
-		Audits: a.Config.ReportUnenforcedPolicies, Changed: s.changes.OfPolicies,
+		Logger: s.log, API: a.policyAPI, Firewall: kernel, Pod: s.Guard.PolicyPod,
+		Audits: a.Config.ReportUnenforcedPolicies, Changed: s.changes.Add,
 	}
 	s.xdp = xdpguard.New(s.log, a.Config.bpffsPaths()...)
-	s.spoofing = &antispoof.Filter{Logger: s.log, Rules: rules, XDP: s.xdp, Pods: s.Guard}
+	s.spoofing = &antispoof.Filter{Logger: s.log, Rules: kernel, XDP: s.xdp, Pods: s.Guard}
+	// The policy must know a new address before the pod may send from it.
+	s.rules = []podtraffic.Rule{s.enforcer, s.spoofing, s.Limits}
 }
 
 // buildExecutor builds the executor, which makes all changes to devices and pods.
@@ -260,10 +268,10 @@ func (s *session) buildExecutor(managers []device.Manager, addresses addressing,
 		AddressSteps: []executor.AddressStep{addresses.leases, addresses.preventer, addresses.routers},
 		Gate:         s.Gate, EarlyGate: s.Gate, Metadata: s.Metadata,
 		HookGivesUp: func() bool { return a.Config.GateHookPath == "" || s.hookBlocks.Load() },
-		Policies:    s.enforcer, Restarts: s.Guard.Restarts, VM: vms.Of,
+		Rules:       s.rules, Restarts: s.Guard.Restarts, VM: vms.Of,
 		MayChangeMAC: mayChangeMAC, RefusedHandlers: executor.Handlers(a.Config.RefusedRuntimeHandlers),
 		Events: a.Events, Clock: executor.SystemClock{}, Tune: s.tune, FindPTPClock: s.clocks.Find,
-		RDMAFiles: s.rdmaFiles, Spoofing: s.spoofing, Limits: s.Limits,
+		RDMAFiles: s.rdmaFiles,
 	}, a.metrics.moves)
 }
 
@@ -346,7 +354,7 @@ func (s *session) buildFootprint(managers []device.Manager) {
 	s.footprint = footprint.New(footprint.Params{
 		Logger: s.log, DB: a.DB, Allocations: a.Allocations, Complete: a.Phases.Reached(phase.Compared),
 		Events: a.Events, Sysctls: a.Config.NetSysctlPath, Managers: managers,
-		XDP: s.xdp, FilteredPods: s.spoofing.FilteredPods, GapsChanged: s.manager.PodsChanged,
+		XDP: s.xdp, FilteredPods: s.spoofing.FilteredPods, GapsChanged: s.manager.RulesChanged,
 	})
 }
 

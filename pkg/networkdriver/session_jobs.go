@@ -142,16 +142,13 @@ func (s *session) followReconnections(ctx context.Context, _ cell.Health) error 
 func (s *session) followOperator(ctx context.Context, _ cell.Health) error {
 	concurrency.Follow(ctx, s.agent.annotations.Get, func(annotations map[string]string) {
 		s.Keeper.Keeper.FollowOperator(annotations)
-		hasChanged := s.Limits.FollowOperator(annotations)
-		if hasChanged {
-			s.manager.LimitsChanged()
-		}
+		s.live.Follow(annotations)
 	})
 	return nil
 }
 
 func (s *session) recheckLimits(ctx context.Context, _ cell.Health) error {
-	concurrency.Repeat(ctx, time.Minute, s.Limits.Recheck)
+	s.Limits.Run(ctx)
 	return nil
 }
 

@@ -154,7 +154,7 @@ func (s *sim) startAgent() {
 			return withActor(ctx, actor)
 		},
 	})
-	a.Manager.Enable(allocation.StepLease, allocation.StepProbe, allocation.StepLimit)
+	a.Manager.Enable(allocation.StepLease, allocation.StepProbe, allocation.StepRules)
 	a.inventory.Expect(types.DeviceManagerTypeSRIOV, types.DeviceManagerTypeDummy)
 	go a.session()
 }

@@ -57,6 +57,9 @@ func (t *diagnoser) reportCondition(d *inventory.Device, p inventory.Problem) {
 	case "UniqueAddresses":
 		see = seeDuplicate
 	case conditionHealthy:
+		if p.Value == netpolicy.ReasonRulesOutdated { // The device has no fault, and the agent retries.
+			break
+		}
 		fix = "recreate the pod to get another device"
 		if i := slices.IndexFunc(d.Problems, func(p inventory.Problem) bool { return p.Kind == "taint" }); i >= 0 {
 			fix = supply.ExplainTaint(d.Problems[i].Name, cmp.Or(d.PF, d.HostInterface)).Fix

@@ -51,16 +51,10 @@ const (
 	StepReleaseOrphan
 	// StepRecheck tries again to restore a quarantined device.
 	StepRecheck
-	// StepSpoofFilter updates the rules that keep a pod from forging its sources.
-	StepSpoofFilter
-	// StepAudit reports the policies that select a pod whose devices cannot have rules.
-	StepAudit
-	// StepLimit gives a claim's interfaces the present bandwidth limits of their networks.
-	StepLimit
 	// StepFailOver moves a bond's traffic off its failed members, and back to those that work again.
 	StepFailOver
-	// StepPolicy brings the rules of an interface in line with its network policies.
-	StepPolicy
+	// StepRules brings one of the rules of package podtraffic up to date on an interface.
+	StepRules
 	// StepLease renews an interface's DHCP lease, removes one that has ended, or obtains a new one.
 	StepLease
 	// StepProbe looks for other hosts that have an interface's addresses.
@@ -83,11 +77,8 @@ var policies = [numSteps]struct {
 	StepReassign:      {"reassign", time.Second, 2 * time.Second, 10 * time.Second},
 	StepReleaseOrphan: {"release-orphan", 30 * time.Second, time.Minute, 10 * time.Minute},
 	StepRecheck:       {"recheck", 10 * time.Second, 20 * time.Second, 10 * time.Minute},
-	StepSpoofFilter:   {"spoof-filter", 0, 100 * time.Millisecond, 30 * time.Second},
-	StepAudit:         {"audit", 0, 100 * time.Millisecond, 2 * time.Second},
-	StepLimit:         {"limit", 0, time.Second, time.Minute},
 	StepFailOver:      {"fail-over", 0, time.Second, 10 * time.Second},
-	StepPolicy:        {"policy", 0, 100 * time.Millisecond, 2 * time.Second},
+	StepRules:         {"rules", 0, 100 * time.Millisecond, time.Minute},
 	StepLease:         {"lease", 0, 2 * time.Second, 30 * time.Second},
 	StepProbe:         {"probe", 0, 35 * time.Second, time.Minute},
 }
@@ -106,12 +97,17 @@ type schedule [numSteps]timer
 
 // after returns the schedule that applies after the step has run. now is the time at which the run ended.
 func (s schedule) after(step Step, now time.Time) schedule {
+	return s.afterAtMost(step, now, policies[step].limit)
+}
+
+// afterAtMost is [schedule.after] with another limit of the delay.
+func (s schedule) afterAtMost(step Step, now time.Time, limit time.Duration) schedule {
 	policy := policies[step]
 	if policy.retry == 0 {
 		s[step] = timer{}
 		return s
 	}
-	delay := min(max(2*s[step].delay, policy.retry), policy.limit)
+	delay := min(max(2*s[step].delay, policy.retry), limit)
 	s[step] = timer{now.Add(delay), delay}
 	return s
 }
@@ -127,14 +123,8 @@ type claimState struct {
 	schedule     schedule
 	// podInterface is set instead of rows if the decision is about one interface of the claim.
 	podInterface interfaceState
-	// policyOutdated is true if the rules of that interface may differ from its network policies.
-	policyOutdated bool
-	// auditOutdated is true if the rows report other unenforced policies than there are.
-	auditOutdated bool
-	// spoofFilterOutdated is true if the rules against forged sources differ from the rows.
-	spoofFilterOutdated bool
-	// limitOutdated is true if a network may have another bandwidth limit than the rows.
-	limitOutdated bool
+	// isForRule is true if the decision is about one rule of that interface, and ruleOutdated if that needs an update.
+	isForRule, ruleOutdated bool
 }
 
 func (c claimState) phase() Phase {
@@ -193,13 +183,12 @@ func decide(c claimState, seen observed) decision {
 		StepReassign:      outOfPod || c.mustReprepare(),
 		StepReleaseOrphan: phase == PhasePrepared,
 		StepRecheck:       phase == PhaseQuarantined,
-		StepSpoofFilter:   c.spoofFilterOutdated,
-		StepAudit:         c.auditOutdated,
-		StepLimit:         c.limitOutdated,
 		StepFailOver:      config.Bond != nil,
-		StepPolicy:        c.policyOutdated && c.podInterface.Members != nil,
 		StepLease:         config.UsesDHCP(),
 		StepProbe:         config.Detection() != v2alpha1.DetectionOff,
+	}
+	if c.isForRule {
+		needed = [numSteps]bool{StepRules: c.ruleOutdated}
 	}
 	var d decision
 	for step := noStep + 1; step < numSteps; step++ {

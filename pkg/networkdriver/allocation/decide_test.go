@@ -54,8 +54,8 @@ func TestDecide(t *testing.T) {
 			state: leased([numSteps]run{StepFailOver: final, StepProbe: final, StepLease: {began: now.Add(time.Minute)}}),
 		},
 		{
-			name: "a limit follows its network at once", state: claimState{rows: rows(attached), limitOutdated: true},
-			phase: PhaseAttached, step: StepLimit,
+			name: "an outdated rule is updated at once", state: claimState{isForRule: true, ruleOutdated: true},
+			step: StepRules,
 		},
 		{name: "an absent claim needs nothing", phase: PhaseAbsent},
 		{name: "an attached claim needs nothing", state: claimState{rows: rows(attached, prepared)}, phase: PhaseAttached},

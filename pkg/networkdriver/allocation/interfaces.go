@@ -4,6 +4,7 @@
 package allocation
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -77,7 +78,7 @@ func (m *Manager) SetFailedMembers(devices sets.Set[string]) {
 	}
 	m.enabled[StepFailOver], m.failedMembers = true, devices
 	for key, t := range m.tracked {
-		if t.podInterface.config().Bond != nil {
+		if key.Rule == "" && t.podInterface.config().Bond != nil {
 			t.schedule[StepFailOver], t.podInterface.runs[StepFailOver].final = timer{}, false
 			m.tracked[key] = t
 			m.queue.Add(key)
@@ -87,7 +88,7 @@ func (m *Manager) SetFailedMembers(devices sets.Set[string]) {
 
 // startInterfaceStep runs a step outside the workers, because it waits for the network or for a slow attach. The key
 // is queued again when the step ends.
-func (m *Manager) startInterfaceStep(ctx context.Context, step Step, key Key) {
+func (m *Manager) startInterfaceStep(ctx context.Context, step Step, key Key, i podinterface.Interface) {
 	ctx, cancel := context.WithCancel(ctx)
 	m.mu.Lock()
 	t, failed := m.tracked[key], m.failedMembers
@@ -97,14 +98,14 @@ func (m *Manager) startInterfaceStep(ctx context.Context, step Step, key Key) {
 	m.tracked[key] = t
 	m.mu.Unlock()
 
-	i, end := t.podInterface.Interface, m.running.Begin(fmt.Sprintf("step %s for %s", step, key))
+	end := m.running.Begin(fmt.Sprintf("step %s for %s", step, key))
 	go panics.Guard(func() {
 		defer end()
 		defer cancel()
-		final, err := m.runInterfaceStep(ctx, step, i, failed)
+		final, err := m.runInterfaceStep(ctx, step, key, i, failed)
 		if err != nil && ctx.Err() == nil && !t.podInterface.runs[step].failed {
 			m.Logger.Warn("A step on a pod's interface has failed; will retry",
-				"step", step, "interface", i.Name(), "pod", i.Stored().Pod(), "error", err)
+				"step", cmp.Or(key.Rule, step.String()), "interface", i.Name(), "pod", i.Stored().Pod(), "error", err)
 		}
 		m.enqueue(key, func(t *tracked) {
 			if ctx.Err() != nil {
@@ -114,14 +115,23 @@ func (m *Manager) startInterfaceStep(ctx context.Context, step Step, key Key) {
 			r := &t.podInterface.runs[step]
 			r.cancel, r.final, r.failed = nil, final && err == nil && !outdated && !repeat, err != nil
 			if !outdated {
-				t.schedule = t.schedule.after(step, m.Now())
+				t.schedule = t.schedule.afterAtMost(step, m.Now(), m.retryLimit(step, key))
 			}
 		})
 	})()
 }
 
+// retryLimit returns the longest pause between two runs of the step.
+func (m *Manager) retryLimit(step Step, key Key) time.Duration {
+	if step == StepRules {
+		return cmp.Or(m.Executor.Rule(key.Rule).Traits().RetryLimit, policies[step].limit)
+	}
+	return policies[step].limit
+}
+
 // runInterfaceStep runs one step. final is true if the step need not run again after a success.
-func (m *Manager) runInterfaceStep(ctx context.Context, step Step, i podinterface.Interface, failed sets.Set[string],
+func (m *Manager) runInterfaceStep(ctx context.Context, step Step, key Key, i podinterface.Interface,
+	failed sets.Set[string],
 ) (final bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, executor.MoveTimeout)
 	defer cancel()
@@ -129,8 +139,8 @@ func (m *Manager) runInterfaceStep(ctx context.Context, step Step, i podinterfac
 	case StepFailOver: // The kernel may activate a failed member again, so the step repeats while there is one.
 		hasFailed := func(member *tables.DRAAllocation) bool { return failed.Has(member.DeviceName) }
 		return !slices.ContainsFunc(i.Present(), hasFailed), m.Executor.FailOver(ctx, i, failed)
-	case StepPolicy:
-		return false, m.Executor.UpdatePolicy(ctx, i)
+	case StepRules:
+		return false, m.Executor.UpdateRule(ctx, m.Executor.Rule(key.Rule), i)
 	case StepLease:
 		return false, m.Executor.MaintainLease(ctx, i)
 	default:

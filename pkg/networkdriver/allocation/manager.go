@@ -68,7 +68,7 @@ type Params struct {
 type Manager struct {
 	Params
 	running concurrency.Operations
-	// retryLimiter are those of [addressWait].
+	// retryLimiter gives turns to the Prepares that wait for an address.
 	retryLimiter *retryLimiter
 
 	mu sync.Mutex // guards the fields below

@@ -15,10 +15,10 @@ import (
 func stepsByPhase() map[phase.Phase][]Step {
 	return map[phase.Phase][]Step{
 		// These steps look after running pods, so they do not wait for the API server.
-		phase.Restored: {StepLease, StepProbe, StepRepair, StepPolicy, StepAudit, StepSpoofFilter},
+		phase.Restored: {StepLease, StepProbe, StepRepair, StepRules},
 		// An agent without a journal may have prepared a device that the journal has as a leftover.
 		phase.Compared: {StepRelease, StepRecheck},
-		phase.Serving:  {StepReleaseOrphan, StepReassign, StepForget, StepLimit},
+		phase.Serving:  {StepReleaseOrphan, StepReassign, StepForget},
 	}
 }
 

@@ -44,7 +44,7 @@ func TestPolicyNeedsOnlyItsCRD(t *testing.T) {
 
 		f.enforcer.Close() // The policy goes while the agent is down.
 		f.deletePolicy("closed")
-		f.PolicyChanged("")
+		f.RulesChanged("")
 		require.Zero(t, f.scanned())
 		require.True(t, f.accepts("eth1", 80))
 	})
@@ -81,13 +81,13 @@ func TestPacketSocketsOfOrdinaryPod(t *testing.T) {
 				f.addPolicy("closed", fmt.Sprintf("policyTypes: [%s]", c.isolates))
 				require.NoError(t, f.prepare("a"))
 				f.Manager.mu.Lock()
-				f.enabled[StepPolicy] = false // The attach itself must install the filter.
+				f.enabled[StepRules] = false // The attach itself must install the filter.
 				f.Manager.mu.Unlock()
 				require.NoError(t, f.start("a"))
 				require.Equal(t, c.isFiltered, f.raw.Load() != nil)
 				require.Equal(t, c.reason, f.Row("a").Policy.Reason)
 				require.Regexp(t, c.message, f.Row("a").Policy.Message)
-				f.Enable(StepPolicy)
+				f.Enable(StepRules)
 				f.deletePolicy("closed")
 				f.scanned()
 				require.Nil(t, f.raw.Load())

@@ -27,6 +27,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy/policytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/policy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -66,6 +67,8 @@ func policyTest(t *testing.T, test func(*testing.T, *policyFixture)) {
 func testWithoutCRD(t *testing.T, test func(*testing.T, *policyFixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f, node := &policyFixture{namespace: newClaim("a").Namespace}, claimtest.NewNode(t)
+		f.enforcer = &policy.Enforcer{}
+		node.Rules = []podtraffic.Rule{f.enforcer}
 		f.fixture, node.Host.IfIndex = fixtureOn(node), 7
 		f.AddDevice(&claimtest.Device{Name: "a", Kernel: "eth1"})
 		f.AddDevice(&claimtest.Device{Name: "b", Kernel: "eth2"})
@@ -78,19 +81,19 @@ func testWithoutCRD(t *testing.T, test func(*testing.T, *policyFixture)) {
 		})
 		changes := NewChanges()
 		go func() { _ = f.Follow(t.Context(), changes) }()
-		f.enforcer = &policy.Enforcer{Logger: f.Logger, API: f.api, Firewall: f, Changed: changes.OfPolicies, Audits: true,
+		*f.enforcer = policy.Enforcer{Logger: f.Logger, API: f.api, Firewall: f, Changed: changes.Add, Audits: true,
 			Pod: func(uid kubetypes.UID) (netpolicy.Pod, netpolicy.Bypass, bool) {
 				pod := f.pod
 				pod.Labels = map[string]string{"pod": string(uid[len(uid)-1:])}
 				return pod, f.bypass, true
 			}}
 		t.Cleanup(func() { synctest.Wait(); f.enforcer.Close() })
-		f.Dependencies.Policies, f.Admission.Permit = f.enforcer, f.enforcer.Permit
+		f.Admission.Permit = f.enforcer.Permit
 		f.Networks.ByName["blue"] = &types.Network{
 			Policy: &v2alpha1.PolicyEnforcement{}, Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.1/24")},
 		}
 		f.generation.Store(1)
-		f.run(StepPolicy, StepAudit)
+		f.run(StepRules)
 		test(t, f)
 	})
 }
@@ -155,7 +158,7 @@ func (f *policyFixture) setKernel(lacks map[firewall.Layer]error, isPort bool) {
 // scanned returns the state of device a after a scan.
 func (f *policyFixture) scanned() tables.PolicyState {
 	f.enforcer.Scan(f.Rows())
-	time.Sleep(policies[StepPolicy].limit)
+	time.Sleep(f.enforcer.Traits().RetryLimit)
 	synctest.Wait()
 	return f.Row("a").Policy
 }
@@ -224,7 +227,7 @@ func TestRulesFollowAndAreRepaired(t *testing.T) {
 		// A restarted agent knows nothing, and cannot check the addresses.
 		f.apiDown.Store(true)
 		f.enforcer.Close()
-		f.PolicyChanged(f.namespace)
+		f.RulesChanged(f.namespace)
 		f.addPolicy("web", "ingress: [{ports: [{port: 80}]}]")
 		time.Sleep(time.Minute)
 		require.Empty(t, scan(), "the former rules stay")
@@ -254,7 +257,7 @@ func TestAddressOfFormerPeerIsHeld(t *testing.T) {
 		require.False(t, f.accepts("eth1", 80))
 		require.Equal(t, netpolicy.ReasonAddressHeld, f.Row("a").Policy.Reason)
 		require.NoError(t, f.api.Resource(peerSets).Delete(t.Context(), owners.GetName(), metav1.DeleteOptions{}))
-		time.Sleep(policies[StepPolicy].limit)
+		time.Sleep(f.enforcer.Traits().RetryLimit)
 		require.True(t, f.accepts("eth1", 80))
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -41,11 +42,16 @@ type Key struct {
 	Device string
 	// Interface narrows the key to the claim's interface with that ID, which has a schedule of its own.
 	Interface string
+	// Rule narrows it further to the interface's rule with that name.
+	Rule string
 }
 
 func (k Key) String() string {
 	if k.Device != "" {
 		return "device " + k.Device
+	}
+	if k.Rule != "" {
+		return "the " + k.Rule + " of device " + k.Interface
 	}
 	if k.Interface != "" {
 		return "the interface of device " + k.Interface
@@ -102,8 +108,9 @@ func (m *Manager) Run(ctx context.Context) error {
 			rows := m.Executor.RowsOfClaim(claim)
 			m.enqueueChanged(known[claim], rows)
 			m.enqueueChanged(rows, known[claim])
-			m.enqueueSiblings(rows)
-			if known[claim] = rows; len(rows) == 0 {
+			m.enqueueRules(known[claim], rows)
+			known[claim] = rows
+			if len(rows) == 0 {
 				delete(known, claim)
 			}
 		}
@@ -135,42 +142,11 @@ func (m *Manager) enqueueChanged(rows, others []*tables.DRAAllocation) {
 	}
 }
 
-// enqueueSiblings queues the other claims of the rows' pod, whose interfaces may send from the rows' addresses.
-func (m *Manager) enqueueSiblings(rows []*tables.DRAAllocation) {
-	if len(rows) == 0 {
-		return
-	}
-	for _, row := range m.Executor.RowsOfPod(rows[0].PodUID) {
-		if row.ClaimUID != rows[0].ClaimUID && row.Attachment != nil {
-			m.enqueue(Key{Claim: row.ClaimUID}, nil)
-		}
-	}
-}
-
 // ScanForDrift compares all prepared devices with the kernel once, and queues a repair for each pod that needs one.
 func (m *Manager) ScanForDrift(ctx context.Context) {
 	defer m.running.Begin("the scan for device drift")()
 	for _, row := range m.Executor.ScanForDrift(ctx) {
 		m.enqueue(Key{Claim: row.ClaimUID}, func(t *tracked) { t.drifted, t.driftedPod = true, row.PodUID })
-	}
-}
-
-// PodsChanged reports that the rules against forged sources may be outdated in a namespace.
-func (m *Manager) PodsChanged(namespace string) {
-	rows, _ := m.Executor.Rows()
-	for _, row := range rows {
-		if row.Attachment != nil && row.ClaimNamespace == namespace {
-			m.enqueue(Key{Claim: row.ClaimUID}, nil)
-		}
-	}
-}
-
-// LimitsChanged reports that the bandwidth limits of networks may have changed. A claim that waits for a retry of the
-// former change gets this one at once.
-func (m *Manager) LimitsChanged() {
-	rows, _ := m.Executor.Rows()
-	for _, row := range rows {
-		m.enqueue(Key{Claim: row.ClaimUID}, func(t *tracked) { t.schedule[StepLimit] = timer{} })
 	}
 }
 
@@ -206,6 +182,7 @@ func (m *Manager) keys() []Key {
 	for _, row := range rows {
 		keys.Insert(keysOf(row, rows)...)
 	}
+	keys.Insert(m.ruleKeys(rows)...)
 	for _, claim := range m.Executor.ClaimsToReprepare() {
 		keys.Insert(Key{Claim: claim.UID})
 	}
@@ -237,10 +214,11 @@ func (m *Manager) reconcile(ctx context.Context, key Key) time.Duration {
 		m.mu.Lock()
 		t := m.tracked[key]
 		t.follow(state.podInterface.Interface)
+		seen := state.podInterface.Interface // Unlike t.podInterface, this also has an interface without a link.
 		state.schedule, state.podInterface = t.schedule, t.podInterface
 		d := decide(state, observed{now: m.Now(), enabled: m.enabled, drifted: t.drifted, sandboxEnded: t.sandboxEnded})
 		if d.schedule == (schedule{}) && state.unpreparedAt.IsZero() && !state.quarantined &&
-			t.podInterface.Members == nil {
+			t.podInterface.Members == nil && t.podInterface.runs[StepRules].cancel == nil {
 			delete(m.tracked, key)
 		} else {
 			m.tracked[key] = tracked{schedule: d.schedule, driftedPod: t.driftedPod, podInterface: t.podInterface}
@@ -250,7 +228,7 @@ func (m *Manager) reconcile(ctx context.Context, key Key) time.Duration {
 			return d.requeueAfter
 		}
 		if key.Interface != "" {
-			m.startInterfaceStep(ctx, d.step, key)
+			m.startInterfaceStep(ctx, d.step, key, seen)
 			continue
 		}
 
@@ -272,14 +250,16 @@ func (m *Manager) stateOf(key Key) (state claimState, ref tables.ClaimRef) {
 	}
 	if key.Interface != "" {
 		state.podInterface.Interface, _ = podinterface.Find(key.Interface, m.Executor.RowsOfClaim(key.Claim))
-		state.policyOutdated = m.Executor.PolicyOutdated(state.podInterface.Interface)
+		if key.Rule != "" {
+			state.isForRule = true
+			state.ruleOutdated = m.Executor.RuleOutdated(m.Executor.Rule(key.Rule), state.podInterface.Interface)
+		}
 		return state, ref
 	}
 	// The marker is set before the last row is deleted, so reading in this order cannot miss both.
-	if state.rows = m.Executor.RowsOfClaim(key.Claim); len(state.rows) > 0 {
-		ref, state.auditOutdated = state.rows[0].ClaimRef(), m.Executor.AuditOutdated(state.rows)
-		state.spoofFilterOutdated = m.Executor.SpoofFilterOutdated(state.rows)
-		state.limitOutdated = m.Executor.LimitOutdated(state.rows)
+	state.rows = m.Executor.RowsOfClaim(key.Claim)
+	if len(state.rows) > 0 {
+		ref = state.rows[0].ClaimRef()
 	}
 	for _, claim := range m.Executor.ClaimsToReprepare() {
 		if claim.UID == key.Claim {
@@ -300,15 +280,7 @@ func (m *Manager) runStep(ctx context.Context, step Step, key Key, ref tables.Cl
 	case StepForget:
 		m.clearNeedsReprepare(key.Claim)
 	case StepRepair:
-		err := m.awaitMove(ctx, "repair of pod "+string(driftedPod), func(ctx context.Context) error {
-			return m.Executor.RepairPod(ctx, driftedPod, func(pod kubetypes.UID) []types.Sandbox {
-				sandboxes, _ := m.SandboxesOf(pod) // no link moves until the runtime has listed its sandboxes
-				return sandboxes
-			})
-		})
-		if err != nil { // The executor has logged the error, and the next scan finds the pod again.
-			m.Logger.Debug("Cannot repair the pod's devices", "podUID", driftedPod, "error", err)
-		}
+		m.repair(ctx, driftedPod)
 	case StepRelease:
 		if err := m.Executor.RetryRelease(ctx, key.Claim, m.SandboxesOf); err != nil {
 			m.Logger.Warn("Cannot release the claim's devices; will retry", "claimUID", key.Claim, "error", err)
@@ -323,27 +295,6 @@ func (m *Manager) runStep(ctx context.Context, step Step, key Key, ref tables.Cl
 			m.Logger.Warn("Cannot check or release a claim whose devices are in no pod; will retry",
 				"claim", ref, "error", err)
 		}
-	case StepSpoofFilter:
-		err := m.awaitMove(ctx, "spoof filter of claim "+ref.String(), func(ctx context.Context) error {
-			return m.Executor.UpdateSpoofFilter(ctx, key.Claim)
-		})
-		if err != nil {
-			m.Logger.Warn("Cannot update the rules against forged sources; will retry", "claim", ref, "error", err)
-		}
-	case StepAudit:
-		err := m.awaitMove(ctx, "audit of claim "+ref.String(), func(ctx context.Context) error {
-			return m.Executor.AuditPolicy(ctx, key.Claim)
-		})
-		if err != nil {
-			m.Logger.Warn("Cannot report the policies that are not enforced; will retry", "claim", ref, "error", err)
-		}
-	case StepLimit:
-		err := m.awaitMove(ctx, "bandwidth limit of claim "+ref.String(), func(ctx context.Context) error {
-			return m.Executor.UpdateLimit(ctx, key.Claim)
-		})
-		if err != nil {
-			m.Logger.Warn("Cannot update the bandwidth limit; will retry", "claim", ref, "error", err)
-		}
 	case StepRecheck:
 		ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
 		defer cancel()
@@ -353,14 +304,38 @@ func (m *Manager) runStep(ctx context.Context, step Step, key Key, ref tables.Cl
 	}
 }
 
-// awaitMove runs work that may move devices. It returns nil if the work is slow and continues in the background.
-func (m *Manager) awaitMove(ctx context.Context, what string, work func(context.Context) error) error {
+// repair corrects the drift of a pod's devices. After a failure, the next scan finds the pod again.
+func (m *Manager) repair(ctx context.Context, pod kubetypes.UID) {
+	failed := func(err error) {
+		level := slog.LevelWarn
+		if slices.ContainsFunc(m.Executor.RowsOfPod(pod), func(row *tables.DRAAllocation) bool { return row.Error != "" }) {
+			level = slog.LevelDebug // The claim has the error, which would otherwise be logged at each scan.
+		}
+		m.Logger.Log(ctx, level, "Cannot repair the pod's devices; will retry", "podUID", pod, "error", err)
+	}
+	err := m.awaitMove(ctx, "repair of pod "+string(pod), func(ctx context.Context) error {
+		return m.Executor.RepairPod(ctx, pod, func(pod kubetypes.UID) []types.Sandbox {
+			sandboxes, _ := m.SandboxesOf(pod) // no link moves until the runtime has listed its sandboxes
+			return sandboxes
+		})
+	}, failed)
+	if err != nil {
+		failed(err)
+	}
+}
+
+// awaitMove runs work that may move devices. It returns nil if the work is slow and continues in the background. The
+// function failedLate then gets its error, unless the agent is stopping.
+func (m *Manager) awaitMove(ctx context.Context, what string, work func(context.Context) error, failedLate func(error),
+) error {
 	_, err := m.running.Await(ctx, what, moveTimeout, func() error {
 		ctx, cancel := context.WithTimeout(ctx, executor.MoveTimeout)
 		defer cancel()
 		return work(ctx)
-	}, func(err error) { // The executor has logged a failure and recorded it in the rows.
-		m.Logger.Debug("Background work has finished", "work", what, "error", err)
+	}, func(err error) {
+		if err != nil && ctx.Err() == nil {
+			failedLate(err)
+		}
 	})
 	return err
 }

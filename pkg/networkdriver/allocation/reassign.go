@@ -139,5 +139,7 @@ func (m *Manager) attach(ctx context.Context, s types.Sandbox) error {
 		}
 		m.Events.Warn(s, types.ReasonFailedAttach, problem.Report(err).Error())
 		return err
+	}, func(err error) {
+		m.Logger.Warn("Cannot attach the devices of a pod that waits for them; will retry", "pod", s.Pod(), "error", err)
 	})
 }

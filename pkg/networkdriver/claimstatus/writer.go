@@ -361,7 +361,7 @@ func (w *Writer) statusesOf(rows []*tables.DRAAllocation) ([]deviceStatus, error
 		row := byName[types.ShareName(s.Device, s.Share)]
 		if w.Faults != nil {
 			s.Health = healthOf(tables.HealthOf(w.DB.ReadTxn(), w.Faults, row)).withLoss(row.Attachment).
-				withLease(row.Config.Lease())
+				withLease(row.Config.Lease()).withRules(row, rows)
 		}
 		s.Drops = w.dropsOf(row, rows)
 		if describe := w.duplicates.Load(); describe != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -40,13 +41,14 @@ type Node struct {
 	Status       *Status
 	Networks     *Networks
 	Dependencies *Dependencies
+	// Rules are those of an executor that is built later.
+	Rules []podtraffic.Rule
 }
 
 // Dependencies are those of the executor's dependencies that a test can replace at any time.
 type Dependencies struct {
 	executor.StatusWriter
 	executor.Addresses
-	executor.Policies
 }
 
 // NewNode returns a node whose inventory has the named devices.
@@ -79,7 +81,7 @@ func (n *Node) ExecutorDependencies() executor.Dependencies {
 	h, d := n.Host, n.Dependencies
 	return fakenode.Complete(executor.Dependencies{
 		Links: h, Devices: h, Journal: h, Claims: h, Metadata: metadata{h}, Events: h, Clock: h,
-		Addresses: d, Status: d, Policies: d,
+		Addresses: d, Status: d, Rules: n.Rules,
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -132,7 +133,7 @@ func (e *Executor) complete(ctx context.Context, i podinterface.Interface, moves
 			saveErr = e.deps.Journal.Save(next.Stored(), true)
 		}
 		if saveErr == nil { // After a failure, the release of a lease is sent from its address.
-			i, saveErr = e.filterSources(next)
+			i, saveErr = e.applyRules(e.targetOf(next, podtraffic.Choosing))
 		}
 		return saveErr
 	}

@@ -12,6 +12,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -136,7 +137,7 @@ func (e *Executor) moveAll(ctx context.Context, moves []*move, s types.Sandbox) 
 		return err
 	}
 	e.closeGates(filter(moves, func(m *move) bool { return m.now.Attachment != nil }))
-	if err := e.protect(moves, s); err != nil {
+	if err := e.applyRulesAhead(moves, s); err != nil {
 		return err
 	}
 	concurrently(moves, func(m *move) {
@@ -147,20 +148,13 @@ func (e *Executor) moveAll(ctx context.Context, moves []*move, s types.Sandbox) 
 	if err := firstError(moves); err != nil {
 		return err
 	}
-	// The pod may run already, if a link returns to it.
-	if err := e.filterMoves(moves, true); err != nil {
-		return err
-	}
-	if err := e.limitMoves(moves); err != nil {
+	if err := e.applyRulesTo(moves, podtraffic.Entered); err != nil {
 		return err
 	}
 	if err := e.completeInterfaces(ctx, moves, s); err != nil {
 		return err
 	}
-	if err := e.filterMoves(moves, false); err != nil { // The interfaces now know each other's addresses.
-		return err
-	}
-	return e.protectLinks(moves, s)
+	return e.applyRulesTo(moves, podtraffic.Configured)
 }
 
 // moveIn moves one device into the sandbox, from the host or from a former sandbox of the pod.

@@ -13,6 +13,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/clockhold"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic/tuning"
@@ -36,10 +37,9 @@ type Dependencies struct {
 	Prober     Prober
 	Drops      Drops
 	EarlyGate  EarlyGate
-	Policies   Policies
 	RDMAFiles  RDMAFiles
-	Spoofing   SpoofFilter
-	Limits     Limiter
+	// Rules are applied to each interface in this order. Their names must differ.
+	Rules []podtraffic.Rule
 	// AddressSteps run in this order for each device that they apply to. The list may be empty.
 	AddressSteps []AddressStep
 	// Restarts reports whether kubelet is known to restart each of the pod's containers after a failure.

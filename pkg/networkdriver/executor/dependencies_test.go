@@ -13,7 +13,7 @@ import (
 func TestNewRefusesMissingDependency(t *testing.T) {
 	f := newFixture(t)
 	for field := range reflect.TypeFor[Dependencies]().Fields() {
-		if field.Name == "AddressSteps" || field.Name == "RefusedHandlers" {
+		if field.Name == "AddressSteps" || field.Name == "Rules" || field.Name == "RefusedHandlers" {
 			continue
 		}
 		deps := f.deps

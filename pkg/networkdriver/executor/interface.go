@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -48,10 +49,7 @@ func (e *Executor) apply(ctx context.Context, i podinterface.Interface, former t
 ) (podinterface.Interface, error) {
 	if addsAddress(i, former.Lease()) {
 		var err error
-		if i, err = e.enforcePolicy(i.Link().NetNS, i); err != nil {
-			return podinterface.Interface{}, err
-		}
-		if i, err = e.filterSources(i); err != nil {
+		if i, err = e.applyRules(e.targetOf(i, podtraffic.Addressing)); err != nil {
 			return podinterface.Interface{}, err
 		}
 	}
@@ -167,7 +165,11 @@ func (e *Executor) changeInterface(ctx context.Context, seen podinterface.Interf
 	// The kernel comes before the journal, so that the journal never has a longer lease than the link after a crash.
 	after, err := e.apply(ctx, want(before), before.Config())
 	if after.Members == nil {
+		e.noteRefusedAddress(before, err)
 		return err
+	}
+	if after.Config().Lease() != before.Config().Lease() {
+		after = after.With(func(r *tables.DRAAllocation) { r.Progress.AddressRefused = "" })
 	}
 	var changes []change
 	for _, row := range after.Members {

@@ -37,9 +37,6 @@ func (c *Claim) Prepare(ctx context.Context, plan tables.Plan) error {
 	if err != nil && len(plan.Stale) > 0 {
 		c.exec.deps.Status.Withdraw(plan.Claim) // the status must not list the released devices
 	}
-	if err == nil {
-		c.exec.deps.Spoofing.Prepare(c.Rows())
-	}
 	return err
 }
 
@@ -146,7 +143,7 @@ func (e *Executor) setUpAll(ctx context.Context, rows []*tables.DRAAllocation) (
 			err = e.deps.RDMAFiles.Check(done[i])
 		}
 		if err == nil {
-			err = e.fetchPolicy(ctx, done[i])
+			err = e.prepareRules(ctx, done[i])
 		}
 		if err != nil {
 			errs[i] = fmt.Errorf("request %q: set up device %s: %w", row.Request, row.DeviceName, err)

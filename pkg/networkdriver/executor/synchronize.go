@@ -15,6 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -153,7 +154,7 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 		// A previous run may have exited between the move and the rules against forged frames.
 		if a := m.now.Attachment; inPlace[m] && m.err == nil && m.row.Attachment == nil &&
 			!e.deps.Gate.WasOpened(m.row.ClaimUID, a.SandboxID) {
-			m.err = e.filterMoves([]*move{m}, true)
+			m.err = e.applyRulesTo([]*move{m}, podtraffic.Entered)
 		}
 		if m.row.Attachment == nil { // A link that is newly found may be damaged, and must not be reported as healthy.
 			loss = e.restoreLoss(m.now)
@@ -163,7 +164,7 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 			m.now.Attachment.Loss = loss
 		}
 	}
-	e.resumeFilters(filter(moves, func(m *move) bool {
+	e.resumeRules(filter(moves, func(m *move) bool {
 		return inPlace[m] && m.row.Attachment == nil && m.now.Spoofing == (tables.SpoofingState{})
 	}))
 	e.resumeDrops(filter(moves, func(m *move) bool { return inPlace[m] && m.row.State.Unlocated() }))

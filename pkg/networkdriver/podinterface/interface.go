@@ -85,18 +85,22 @@ func (i Interface) With(change func(*tables.DRAAllocation)) Interface {
 	return Interface{append([]*tables.DRAAllocation{i.Stored().With(change)}, i.Members[1:]...)}
 }
 
+// WithEach returns the interface with a changed copy of each member.
+func (i Interface) WithEach(change func(*tables.DRAAllocation)) (changed Interface) {
+	for _, m := range i.Members {
+		changed.Members = append(changed.Members, m.With(change))
+	}
+	return changed
+}
+
 // WithConfig returns the interface with other wanted addresses, routes or lease.
 func (i Interface) WithConfig(config types.DeviceConfig) Interface {
 	return i.With(func(r *tables.DRAAllocation) { r.Config = config })
 }
 
 // WithFailed returns the bond with exactly the named devices bypassed.
-func (i Interface) WithFailed(devices sets.Set[string]) (bond Interface) {
-	for _, m := range i.Members {
-		bond.Members = append(bond.Members,
-			m.With(func(r *tables.DRAAllocation) { r.Progress.Bypassed = devices.Has(r.DeviceName) }))
-	}
-	return bond
+func (i Interface) WithFailed(devices sets.Set[string]) Interface {
+	return i.WithEach(func(r *tables.DRAAllocation) { r.Progress.Bypassed = devices.Has(r.DeviceName) })
 }
 
 // Present returns the members that have a link in the pod's own network namespace.
@@ -104,6 +108,24 @@ func (i Interface) Present() []*tables.DRAAllocation {
 	return slices.DeleteFunc(slices.Clone(i.Members), func(m *tables.DRAAllocation) bool {
 		return m.Attachment == nil || m.Attachment.Moved || m.Attachment.IfName == ""
 	})
+}
+
+// IsInPod reports whether the agent knows that a member is in the pod, with or without a link.
+func (i Interface) IsInPod() bool {
+	return slices.ContainsFunc(i.Members, func(m *tables.DRAAllocation) bool { return m.Attachment != nil })
+}
+
+// NetNS returns the path of the pod's network namespace, or "" unless the interface [Interface.IsInPod].
+func (i Interface) NetNS() string {
+	if link := i.Link(); link != nil {
+		return link.NetNS
+	}
+	for _, m := range i.Members {
+		if m.Attachment != nil {
+			return m.Attachment.NetNS
+		}
+	}
+	return ""
 }
 
 // Ports returns the links of the present members that carry traffic, and of those that are bypassed.

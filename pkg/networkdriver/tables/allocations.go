@@ -65,6 +65,8 @@ type DRAAllocation struct {
 	Policy PolicyState `json:",omitzero"`
 	// Spoofing is the state of the rules against forged sources while the device is in the pod. It is not persisted.
 	Spoofing SpoofingState `json:",omitzero"`
+	// PendingRules is set in the first row of an interface, until those rules have been applied. It is not persisted.
+	PendingRules PendingRules `json:",omitempty" yaml:",omitempty"`
 	// Error is the error of the last attach or release, or empty.
 	Error string `json:",omitempty"`
 	// PodFault is true if the pod's own spec, claim or network namespace caused Error. Such an error is reported to the

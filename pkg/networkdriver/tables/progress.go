@@ -20,4 +20,6 @@ type Progress struct {
 	Bypassed bool `json:",omitempty"`
 	// DescribedAt is when the attachment last followed a change of the link's MAC address or learned addresses.
 	DescribedAt time.Time `json:",omitzero"`
+	// AddressRefused says which rule has failed for a new address of the running pod, until its lease changes.
+	AddressRefused string `json:",omitempty" yaml:",omitempty"`
 }

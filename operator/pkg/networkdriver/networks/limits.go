@@ -15,18 +15,19 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
-	"github.com/cilium/networkdriver/pkg/k8s/networks/limits"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/announcement"
 )
 
-// limitedField has the value "true" for a network with a bandwidth limit.
-const limitedField = "spec.bandwidth"
+// liveField has the value "true" for a network with a setting that running pods follow.
+const liveField = "liveSettings"
 
-// limitReconciler announces the bandwidth limits of a node's networks, as package limits describes.
+// limitReconciler announces the bandwidth limits and other live settings of a node's networks, as package announcement
+// describes.
 type limitReconciler struct{ client client.Client }
 
 func addLimits(ctx context.Context, mgr manager.Manager) error {
 	network, r := &v2alpha1.CiliumNetworkDriverNetwork{}, limitReconciler{mgr.GetClient()}
-	if err := mgr.GetFieldIndexer().IndexField(ctx, network, limitedField, limited); err != nil {
+	if err := mgr.GetFieldIndexer().IndexField(ctx, network, liveField, hasLiveSetting); err != nil {
 		return err
 	}
 	return builder.ControllerManagedBy(mgr).Named("bandwidth-limits").For(&nodeconfigs.NodeConfig{}).
@@ -35,17 +36,19 @@ func addLimits(ctx context.Context, mgr manager.Manager) error {
 		Complete(r)
 }
 
-func limited(network client.Object) []string {
-	if network.(*v2alpha1.CiliumNetworkDriverNetwork).Spec.Bandwidth == nil {
-		return nil
+func hasLiveSetting(network client.Object) []string {
+	for _, value := range network.(*v2alpha1.CiliumNetworkDriverNetwork).Spec.LiveSettings() {
+		if value != "" {
+			return []string{"true"}
+		}
 	}
-	return []string{"true"}
+	return nil
 }
 
 // affected gets a changed network in its former version too.
 func (r limitReconciler) affected(ctx context.Context, network client.Object) (requests []reconcile.Request) {
 	configs := &nodeconfigs.List{}
-	if limited(network) != nil {
+	if hasLiveSetting(network) != nil {
 		_ = r.client.List(ctx, configs, client.UnsafeDisableDeepCopy) // The cache fails only when the term ends.
 	}
 	for i := range configs.Items {
@@ -59,18 +62,35 @@ func (r limitReconciler) Reconcile(ctx context.Context, request reconcile.Reques
 	config, networks := &nodeconfigs.NodeConfig{}, &v2alpha1.CiliumNetworkDriverNetworkList{}
 	err := r.client.Get(ctx, request.NamespacedName, config)
 	if err == nil {
-		err = r.client.List(ctx, networks, client.MatchingFields{limitedField: "true"}, client.UnsafeDisableDeepCopy)
+		err = r.client.List(ctx, networks, client.MatchingFields{liveField: "true"}, client.UnsafeDisableDeepCopy)
 	}
-	byNetwork := map[string]limits.Rates{}
+	if err != nil {
+		return reconcile.Result{}, client.IgnoreNotFound(err)
+	}
+	settings := map[string]map[string]string{}
 	for i := range networks.Items {
 		n := &networks.Items[i]
 		if pool, _ := config.Verdicts.Network(&n.Spec, n.Spec.Wish()); pool != "" {
-			egress, ingress := n.Spec.Bandwidth.Rates()
-			byNetwork[n.Name] = limits.Rates{Egress: egress, Ingress: ingress}
+			settings[n.Name] = n.Spec.LiveSettings()
 		}
 	}
-	if value := limits.Format(byNetwork); err == nil && value != config.Annotations[limits.Annotation] {
-		err = annotate(ctx, r.client, config, limits.Annotation, value)
+	return reconcile.Result{}, r.announce(ctx, config, settings)
+}
+
+// announce writes the annotations that differ from the settings, which are keyed by network.
+func (r limitReconciler) announce(ctx context.Context, config *nodeconfigs.NodeConfig,
+	settings map[string]map[string]string,
+) error {
+	for _, key := range announcement.Annotations() {
+		byNetwork := map[string]string{}
+		for network, values := range settings {
+			byNetwork[network] = values[key]
+		}
+		if value := announcement.Format(byNetwork); value != config.Annotations[key] {
+			if err := annotate(ctx, r.client, config, key, value); err != nil {
+				return err
+			}
+		}
 	}
-	return reconcile.Result{}, client.IgnoreNotFound(err)
+	return nil
 }

@@ -16,7 +16,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/k8s/networks/limits"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -57,7 +56,9 @@ func testLimits(t *testing.T, c client.Client) {
 		t.Helper()
 		patch := client.RawPatch(types.MergePatchType, []byte(`{"spec": {"bandwidth": `+bandwidth+`}}`))
 		require.NoError(t, c.Patch(t.Context(), &lan, patch))
-		eventually(serves, func(t *assert.CollectT) { require.Equal(t, announced, serves.Annotations[limits.Annotation]) })
+		eventually(serves, func(t *assert.CollectT) {
+			require.Equal(t, announced, serves.Annotations[v2alpha1.AnnotationBandwidthLimits])
+		})
 	}
 	requireServing := func(message string) {
 		t.Helper()

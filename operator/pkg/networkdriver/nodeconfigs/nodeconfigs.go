@@ -22,7 +22,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/addresscheck"
-	"github.com/cilium/networkdriver/pkg/k8s/networks/limits"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/announcement"
 )
 
 // NodeConfig is a CiliumNetworkDriverNodeConfig.
@@ -146,8 +146,8 @@ func (n *NodeConfig) Trim() error {
 		Name: n.Name, UID: n.UID, ResourceVersion: n.ResourceVersion, Generation: n.Generation,
 		CreationTimestamp: n.CreationTimestamp, DeletionTimestamp: n.DeletionTimestamp,
 		Labels: only(n.Labels, v2alpha1.LabelManagedBy),
-		Annotations: only(n.Annotations, v2alpha1.AnnotationClusterConfig, v2alpha1.AnnotationForNetworks,
-			addresscheck.DuplicatesAnnotation, limits.Annotation),
+		Annotations: only(n.Annotations, append(announcement.Annotations(), v2alpha1.AnnotationClusterConfig,
+			v2alpha1.AnnotationForNetworks, addresscheck.DuplicatesAnnotation)...),
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ type row = *tables.DRAAllocation
 // Complete fills the nil fields of a struct of dependencies. A function returns zero values, and an interface gets the
 // fake that implements it. An interface that no fake implements stays nil.
 func Complete[Dependencies any](deps Dependencies) Dependencies {
-	fakes := []any{Node{}, interfaces{}, leases{}, drops{}, policies{}, spoofFilter{}, limiter{}, rdmaFiles{}}
+	fakes := []any{Node{}, interfaces{}, leases{}, drops{}, rdmaFiles{}}
 	for _, field := range reflect.ValueOf(&deps).Elem().Fields() {
 		switch t := field.Type(); {
 		case t.Kind() == reflect.Func && field.IsNil():
@@ -102,33 +102,6 @@ func (leases) Successor(context.Context, row) (*types.Lease, error)         { re
 func (leases) Adopt(context.Context, row, func(*types.Network) error) error { return nil }
 func (leases) Release(context.Context, row) error                           { return nil }
 func (leases) AwaitCarrier(context.Context, *types.Attachment) error        { return nil }
-
-type policies struct{}
-
-func (policies) Covers(row) bool { return false }
-func (policies) AwaitTurn(context.Context, podinterface.Interface) (func(), error) {
-	return func() {}, nil
-}
-func (policies) Fetch(context.Context, podinterface.Interface) error                    { return nil }
-func (policies) Enforce(string, podinterface.Interface) (_ tables.PolicyState, _ error) { return }
-func (policies) Outdated(podinterface.Interface) bool                                   { return false }
-func (policies) NeedsLink(row) bool                                                     { return false }
-func (policies) Audit(r row) tables.PolicyState                                         { return r.Policy }
-
-type spoofFilter struct{}
-
-func (spoofFilter) Prepare([]row)                                                 {}
-func (spoofFilter) Resume(podinterface.Interface, []row) (_ tables.SpoofingState) { return }
-func (spoofFilter) Apply(podinterface.Interface, []row, bool) (_ tables.SpoofingState, _ error) {
-	return
-}
-func (spoofFilter) Outdated(podinterface.Interface, []row) bool { return false }
-
-type limiter struct{}
-
-func (limiter) Apply(podinterface.Interface) error                        { return nil }
-func (limiter) Outdated(row) bool                                         { return false }
-func (limiter) Present(context.Context, row) (_ types.Bandwidth, _ error) { return }
 
 type rdmaFiles struct{}
 

@@ -74,15 +74,10 @@ func (f *Filter) expected(row *tables.DRAAllocation, p plan, found ...gap) table
 	return state
 }
 
-// Outdated reports from memory whether [Filter.Apply] has work to do.
-func (f *Filter) Outdated(i podinterface.Interface, pod []*tables.DRAAllocation) bool {
-	p := f.plan(i, pod)
-	return p.known && f.expected(i.Stored(), p).Digest != i.Stored().Spoofing.Digest
-}
-
-// Apply brings the rules of an interface up to date, and returns its state. isNew is true if one of its links has just
+// update brings the rules of an interface up to date, and returns its state. isNew is true if one of its links has just
 // entered the pod. The caller must hold the lock of the interface's claim.
-func (f *Filter) Apply(i podinterface.Interface, pod []*tables.DRAAllocation, isNew bool) (tables.SpoofingState, error) {
+func (f *Filter) update(i podinterface.Interface, pod []*tables.DRAAllocation, isNew bool,
+) (tables.SpoofingState, error) {
 	row, p := i.Stored(), f.plan(i, pod)
 	before := row.Spoofing
 	mayStillRun := !p.known && before.Exempt // A force-deleted pod keeps its exemption.
@@ -109,12 +104,12 @@ func (f *Filter) Apply(i podinterface.Interface, pod []*tables.DRAAllocation, is
 	return state, nil
 }
 
-// Resume is for an interface that the agent finds in a running pod after a start. It refuses AF_XDP at once if the pod
-// has rules. It leaves their update to [Filter.Apply], because the rows do not have all addresses yet.
-func (f *Filter) Resume(i podinterface.Interface, pod []*tables.DRAAllocation) tables.SpoofingState {
+// resume is for an interface that the agent finds in a running pod after a start. It refuses AF_XDP at once if the pod
+// has rules. It leaves their update to [Filter.update], because the rows do not have all addresses yet.
+func (f *Filter) resume(i podinterface.Interface, pod []*tables.DRAAllocation) tables.SpoofingState {
 	row, p := i.Stored(), f.plan(i, pod)
 	if p.wanted != nil {
-		if found, _ := f.Rules.HasSources(i.Link().NetNS, i.ID()); !found { // Apply meets and reports the same error.
+		if found, _ := f.Rules.HasSources(i.Link().NetNS, i.ID()); !found { // The update reports the same error.
 			return tables.SpoofingState{}
 		}
 		f.XDP.Deny(row.PodUID, i.Link().NetNS)

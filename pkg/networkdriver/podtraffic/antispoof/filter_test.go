@@ -18,6 +18,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -110,11 +111,13 @@ func (f *fixture) podInterface() podinterface.Interface {
 	return podinterface.Interface{Members: []*tables.DRAAllocation{f.row}}
 }
 
-func (f *fixture) outdated() bool { return f.Outdated(f.podInterface(), f.RowsOf("pod")) }
+func (f *fixture) outdated() bool {
+	return f.Outdated(podtraffic.Target{Interface: f.podInterface(), At: podtraffic.Changed, Pod: f.RowsOf("pod")})
+}
 
 func (f *fixture) apply(isNew bool) tables.SpoofingState {
 	f.t.Helper()
-	state, err := f.Apply(f.podInterface(), f.RowsOf("pod"), isNew)
+	state, err := f.update(f.podInterface(), f.RowsOf("pod"), isNew)
 	require.NoError(f.t, err)
 	f.row.Spoofing = state
 	require.False(f.t, f.outdated())

@@ -69,7 +69,7 @@ func TestResumeRefusesXDPOnlyWithRules(t *testing.T) {
 	f := onSegment(t)
 	restart := func() {
 		f.xdp, f.row.Spoofing = fakeXDP{}, tables.SpoofingState{}
-		f.row.Spoofing = f.Resume(f.podInterface(), f.RowsOf("pod"))
+		f.row.Spoofing = f.resume(f.podInterface(), f.RowsOf("pod"))
 		require.True(t, f.outdated())
 	}
 	restart()

@@ -228,7 +228,7 @@ func (s *site) filter() {
 	for _, i := range podinterface.Of(s.rows) {
 		hasRules, err := firewall.Kernel{}.HasSources(s.pod, i.ID())
 		require.NoError(s.t, err)
-		i.Stored().Spoofing, err = f.Apply(i, s.rows, !hasRules)
+		i.Stored().Spoofing, err = f.update(i, s.rows, !hasRules)
 		require.NoError(s.t, err)
 	}
 }

@@ -8,54 +8,78 @@ package bandwidth
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
 	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency"
-	"github.com/cilium/networkdriver/pkg/k8s/networks/limits"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/live"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
-// Networks reads from the API server.
-type Networks interface {
-	// ListNetwork returns the network with the name, or an empty list.
-	ListNetwork(ctx context.Context, name string) ([]v2alpha1.CiliumNetworkDriverNetwork, error)
+// recheckInterval is how often the limiter compares the pods' queues with their limits, and tries a missing module again.
+const recheckInterval = time.Minute
+
+// Params are the dependencies of a [Limiter].
+type Params struct {
+	Logger   *slog.Logger
+	Networks *live.Networks
+	// Rows returns all prepared devices.
+	Rows func() []*tables.DRAAllocation
+	// Changed reports that interfaces in a namespace may be [Limiter.Outdated].
+	Changed func(namespace string)
 }
 
 // Limiter applies the limits of networks to the node's pods.
 type Limiter struct {
-	log      *slog.Logger
-	networks Networks
+	Params
 	// try applies a limit to a link of no pod.
-	try func(types.Bandwidth) error
-	// announced is nil before [Limiter.FollowOperator].
-	announced concurrency.Watchable[map[string]limits.Rates]
-	probed    concurrency.Signal
+	try    func(types.Bandwidth) error
+	probed concurrency.Signal
 
-	mu sync.Mutex // guards failures
+	mu sync.Mutex // guards the fields below
 	// failures has the result for each direction that was probed, by the reason of its problem.
 	failures map[string]error
+	// drifted has the IDs of the interfaces in which the last scan has found another limit than their rows have.
+	drifted sets.Set[string]
 }
 
 // New returns a Limiter for the running kernel.
-func New(log *slog.Logger, networks Networks) *Limiter {
+func New(p Params) *Limiter {
 	try := func(limit types.Bandwidth) error {
 		const loopback = 1
 		return netnamespace.WithTemporary(func(netns string) error {
-			return target{netns: netns, id: "probe", index: loopback, members: []int{loopback}}.set(log, limit)
+			return target{netns: netns, id: "probe", index: loopback, members: []int{loopback}}.set(p.Logger, limit)
 		})
 	}
-	return &Limiter{log: log, networks: networks, try: try, failures: map[string]error{}}
+	return &Limiter{Params: p, try: try, failures: map[string]error{}}
+}
+
+// Run tries the limits that the operator announces, and looks for pods whose limit has drifted, until the context ends.
+func (l *Limiter) Run(ctx context.Context) {
+	periodic := time.Tick(recheckInterval)
+	for {
+		announced, changed := l.Networks.Announced(annotation)
+		l.probeAnnounced(announced)
+		select {
+		case <-changed:
+		case <-periodic:
+			l.scan()
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // obstacle returns why the device's traffic would pass the limit.
@@ -120,24 +144,13 @@ func (l *Limiter) Problems() (problems []v2alpha1.Problem, changed <-chan struct
 	return problems, l.probed.Changed()
 }
 
-// FollowOperator takes the annotations of the NodeConfig, and reports whether their limits have changed.
-func (l *Limiter) FollowOperator(annotations map[string]string) (hasChanged bool) {
-	now := limits.Parse(annotations[limits.Annotation])
-	if before, _ := l.announced.Get(); before != nil && maps.Equal(before, now) {
-		return false
-	}
-	l.announced.Set(now)
-	l.Recheck()
-	return true
-}
-
-// Recheck tries the announced limits that have not worked yet, and forgets the failures of a direction that no network
+// probeAnnounced tries the limits that have not worked yet, and forgets the failures of a direction that no network
 // limits. The node's status then has the result before a pod needs it, and follows a module that is installed later.
-func (l *Limiter) Recheck() {
-	announced, _ := l.announced.Get()
+func (l *Limiter) probeAnnounced(byNetwork map[string]string) {
 	var highest types.Bandwidth
-	for _, r := range announced {
-		highest = types.Bandwidth{Egress: max(highest.Egress, r.Egress), Ingress: max(highest.Ingress, r.Ingress)}
+	for _, value := range byNetwork {
+		egress, ingress := v2alpha1.ParseRates(value)
+		highest = types.Bandwidth{Egress: max(highest.Egress, egress), Ingress: max(highest.Ingress, ingress)}
 	}
 	_ = l.probe(highest)
 	l.mu.Lock()
@@ -152,26 +165,6 @@ func (l *Limiter) Recheck() {
 	}
 }
 
-// Outdated reports from memory whether the device's network may have another limit by now.
-func (l *Limiter) Outdated(row *tables.DRAAllocation) bool {
-	announced, _ := l.announced.Get()
-	return announced != nil && row.Config.Joined != nil && obstacle(row) == nil &&
-		row.Config.Bandwidth() != types.Bandwidth(announced[row.Config.Network])
-}
-
-// Present reads the limit of the device's network. A device keeps its limit if the network is gone.
-func (l *Limiter) Present(ctx context.Context, row *tables.DRAAllocation) (limit types.Bandwidth, _ error) {
-	found, err := l.networks.ListNetwork(ctx, row.Config.Network)
-	if err != nil || len(found) == 0 {
-		return row.Config.Bandwidth(), err
-	}
-	if err := found[0].Validate(); err != nil {
-		return limit, fmt.Errorf("network %s is not valid: %w", row.Config.Network, err)
-	}
-	limit.Egress, limit.Ingress = found[0].Spec.Bandwidth.Rates()
-	return limit, l.probe(limit)
-}
-
 func targetOf(i podinterface.Interface) target {
 	present := i.Present()
 	t := target{netns: present[0].Attachment.NetNS, id: i.ID(), index: present[0].Attachment.IfIndex}
@@ -182,17 +175,9 @@ func targetOf(i podinterface.Interface) target {
 	return t
 }
 
-// Apply gives an interface that is in its pod the limit of its rows, or removes a former one.
-func (l *Limiter) Apply(i podinterface.Interface) error {
-	if err := targetOf(i).set(l.log, i.Config().Bandwidth()); err != nil {
-		return fmt.Errorf("set the bandwidth limit of interface %s: %w", i.Name(), err)
-	}
-	return nil
-}
-
 // Drops returns what the limit of an interface in its pod has dropped. counts are those of that pod.
 func (l *Limiter) Drops(i podinterface.Interface, counts firewall.Counts) (map[traffic.Cause]uint64, error) {
-	egress, ingress, err := targetOf(i).drops(l.log)
+	egress, ingress, err := targetOf(i).drops(l.Logger)
 	return map[traffic.Cause]uint64{
 		traffic.BandwidthEgress: egress + counts.Policed(i.ID()), traffic.BandwidthIngress: ingress,
 	}, err

@@ -13,16 +13,22 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
-	"github.com/cilium/networkdriver/pkg/k8s/networks/limits"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/live"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-type networks []v2alpha1.CiliumNetworkDriverNetwork
+type networks struct {
+	stored []v2alpha1.CiliumNetworkDriverNetwork
+	reads  int
+}
 
 func (n *networks) ListNetwork(context.Context, string) ([]v2alpha1.CiliumNetworkDriverNetwork, error) {
-	return *n, nil
+	n.reads++
+	return n.stored, nil
 }
 
 type withLink struct{ types.Device }
@@ -35,17 +41,34 @@ func rowWith(egress, ingress uint64) *tables.DRAAllocation {
 	}}
 }
 
-func announcing(value string) map[string]string { return map[string]string{limits.Annotation: value} }
+func inPod(row *tables.DRAAllocation) podtraffic.Target {
+	row.Attachment = &types.Attachment{IfName: "net1"}
+	return podtraffic.Target{Interface: podinterface.Interface{Members: []*tables.DRAAllocation{row}}, At: podtraffic.Changed}
+}
+
+// newLimiter returns a limiter on a kernel with all modules.
+func newLimiter(api live.API) *Limiter {
+	l := New(Params{Logger: quiet, Networks: &live.Networks{API: api, Changed: func(string) {}}})
+	l.try = func(types.Bandwidth) error { return nil }
+	return l
+}
+
+// announce does what the operator and [Limiter.Run] do.
+func (l *Limiter) announce(value string) {
+	l.Networks.Follow(map[string]string{annotation: value})
+	announced, _ := l.Networks.Announced(annotation)
+	l.probeAnnounced(announced)
+}
 
 func TestMissingModuleRefusesOnlyItsDirection(t *testing.T) {
-	l, tries, hasIFB := New(quiet, nil), 0, false
+	l, tries, hasIFB := newLimiter(nil), 0, false
 	l.try = func(limit types.Bandwidth) error {
 		if tries++; limit.Ingress != 0 && !hasIFB {
 			return errors.New("no module ifb")
 		}
 		return nil
 	}
-	l.FollowOperator(nil)
+	l.announce("")
 	require.NoError(t, l.Permit(rowWith(0, 0)))
 	require.Zero(t, tries, "a node without limits loads no module")
 
@@ -55,7 +78,7 @@ func TestMissingModuleRefusesOnlyItsDirection(t *testing.T) {
 		return serving.LimitsOf(config).Judge(&v2alpha1.CiliumNetworkDriverNetworkSpec{Bandwidth: &b}).Detail
 	}
 	_, changed := l.Problems()
-	l.FollowOperator(announcing("lan=1000/0 other=0/1000"))
+	l.announce("lan=1000/0 other=0/1000")
 	<-changed
 	rate := new(resource.MustParse("1k"))
 	require.Contains(t, verdict(v2alpha1.NetworkBandwidth{Ingress: rate}), "cannot limit incoming traffic: no module ifb")
@@ -64,55 +87,70 @@ func TestMissingModuleRefusesOnlyItsDirection(t *testing.T) {
 	require.NoError(t, l.Permit(rowWith(1000, 0)))
 	require.Equal(t, 3, tries)
 
-	l.FollowOperator(announcing("lan=1000/0"))
+	l.announce("lan=1000/0")
 	require.Empty(t, verdict(v2alpha1.NetworkBandwidth{Ingress: rate}), "no network needs the module")
-	l.FollowOperator(announcing("lan=1000/1000"))
+	l.announce("lan=1000/1000")
 	require.NotEmpty(t, verdict(v2alpha1.NetworkBandwidth{Ingress: rate}))
 
 	hasIFB = true
-	l.Recheck()
+	l.announce("lan=1000/1000")
 	require.Empty(t, verdict(v2alpha1.NetworkBandwidth{Ingress: rate}))
 	require.NoError(t, l.Permit(rowWith(1000, 1000)))
 }
 
 func TestDevicesThatBypassTheKernel(t *testing.T) {
-	l := New(quiet, nil)
-	l.try = func(types.Bandwidth) error { return nil }
-	l.FollowOperator(announcing("lan=2000/0"))
+	l := newLimiter(nil)
+	l.announce("lan=2000/0")
 	for want, change := range map[string]func(*tables.DRAAllocation){
 		"RDMA bypasses":       func(r *tables.DRAAllocation) { r.Config.RDMA = true },
 		"no kernel interface": func(r *tables.DRAAllocation) { r.Config.Driver = "vfio-pci" },
 	} {
 		require.ErrorContains(t, l.Permit(rowWith(1000, 0).With(change)), want)
 		require.NoError(t, l.Permit(rowWith(0, 0).With(change)))
-		require.False(t, l.Outdated(rowWith(0, 0).With(change)), "its record must not show a limit")
+		require.False(t, l.Applies(inPod(rowWith(0, 0).With(change))), "its record must not show a limit")
 	}
 }
 
 func TestTheNetworkDecides(t *testing.T) {
-	var stored networks
-	l := New(quiet, &stored)
-	l.try = func(types.Bandwidth) error { return nil }
-	require.False(t, l.Outdated(rowWith(1000, 0)), "nothing is announced yet")
-	require.True(t, l.FollowOperator(nil))
-	require.True(t, l.Outdated(rowWith(1000, 0)))
-	require.False(t, l.Outdated(rowWith(0, 0)))
-
-	value := limits.Format(map[string]limits.Rates{"lan": {Egress: 1000}, "a.b": {Ingress: 1e15}})
-	require.True(t, l.FollowOperator(announcing(value+" damaged")))
-	require.False(t, l.FollowOperator(announcing(value)))
-	require.False(t, l.Outdated(rowWith(1000, 0)))
-	require.True(t, l.Outdated(rowWith(0, 0)))
-
-	limit, err := l.Present(t.Context(), rowWith(5000, 0))
-	require.NoError(t, err)
-	require.Equal(t, types.Bandwidth{Egress: 5000}, limit, "the network is deleted")
-
-	stored = networks{{Spec: v2alpha1.CiliumNetworkDriverNetworkSpec{
+	api := &networks{stored: []v2alpha1.CiliumNetworkDriverNetwork{{Spec: v2alpha1.CiliumNetworkDriverNetworkSpec{
 		NamespaceSelector: &v2alpha1.LabelSelector{},
 		Bandwidth:         &v2alpha1.NetworkBandwidth{Ingress: new(resource.MustParse("7k"))},
-	}}}
-	limit, err = l.Present(t.Context(), rowWith(5000, 0))
+	}}}}
+	l, limited, unlimited := newLimiter(api), inPod(rowWith(1000, 0)), inPod(rowWith(0, 0))
+	require.False(t, l.Outdated(limited), "nothing is announced yet")
+	l.announce("")
+	require.True(t, l.Outdated(limited))
+	require.False(t, l.Outdated(unlimited))
+
+	l.announce("a.b=0/1000000000000000 lan=1000/0 damaged")
+	require.False(t, l.Outdated(limited))
+	update, err := l.Fetch(t.Context(), limited)
 	require.NoError(t, err)
-	require.Equal(t, types.Bandwidth{Ingress: 7000}, limit)
+	require.Nil(t, update.Config)
+	require.Zero(t, api.reads)
+
+	require.True(t, l.Outdated(unlimited))
+	update, err = l.Fetch(t.Context(), unlimited)
+	require.NoError(t, err)
+	require.Equal(t, types.Bandwidth{Ingress: 7000}, update.Config(unlimited.Config()).Bandwidth())
+
+	unlimited.Stored().Advance(tables.BeginRelease)
+	require.False(t, l.Outdated(unlimited))
+}
+
+func TestDeletedNetworkIsReadOnce(t *testing.T) {
+	api := &networks{}
+	l, pod := newLimiter(api), inPod(rowWith(5000, 0))
+	l.announce("")
+	for range 3 {
+		update, err := l.Fetch(t.Context(), pod)
+		require.NoError(t, err)
+		require.Nil(t, update.Config, "the pod keeps its limit")
+		require.False(t, l.Outdated(pod))
+		l.announce("")
+	}
+	require.Equal(t, 1, api.reads)
+
+	l.announce("lan=7000/0")
+	require.True(t, l.Outdated(pod), "the network is back")
 }

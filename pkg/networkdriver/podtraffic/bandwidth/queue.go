@@ -117,11 +117,10 @@ func (t target) setIngress(c *rtlink.Conn, b bucket) error {
 	if err != nil || ifb == nil && b.rate == 0 {
 		return err
 	}
-	filters, err := c.Filters(t.index, netlink.HANDLE_MIN_INGRESS)
+	redirects, err := hasRedirect(c, t.index)
 	if err != nil {
 		return err
 	}
-	redirects := slices.ContainsFunc(filters, func(f netlink.Filter) bool { return f.Attrs().Priority == mark })
 	if redirects && (ifb == nil || b.rate == 0) { // A redirect without its ifb would drop everything.
 		if err := c.Request(unix.RTM_DELTFILTER, 0, filterOn(t.index)); err != nil {
 			return fmt.Errorf("delete the redirect to %s: %w", t.ifbName(), err)
@@ -141,6 +140,11 @@ func (t target) setIngress(c *rtlink.Conn, b bucket) error {
 		return err
 	}
 	return redirect(c, t.index, ifb.Attrs().Index)
+}
+
+func hasRedirect(c *rtlink.Conn, index int) (bool, error) {
+	filters, err := c.Filters(index, netlink.HANDLE_MIN_INGRESS)
+	return slices.ContainsFunc(filters, func(f netlink.Filter) bool { return f.Attrs().Priority == mark }), err
 }
 
 func kind(name string) *nl.RtAttr { return nl.NewRtAttr(nl.TCA_KIND, nl.ZeroTerminated(name)) }
@@ -206,21 +210,46 @@ func (t target) drops(log *slog.Logger) (egress, ingress uint64, _ error) {
 	if err != nil {
 		return 0, 0, err
 	}
+	outgoing, incoming, err := t.queues(c, link)
+	return outgoing.drops, incoming.drops, err
+}
+
+// queue is what the kernel says about one of our queues. It is zero if there is none.
+type queue struct {
+	// rate is in bytes per second.
+	rate, drops uint64
+}
+
+// queues reads the queues of the link and of its ifb.
+func (t target) queues(c *rtlink.Conn, link netlink.Link) (egress, ingress queue, _ error) {
 	ifb, err := c.ByName(t.ifbName())
 	if err != nil {
-		return 0, 0, err
+		return queue{}, queue{}, err
 	}
 	_, err = rtlink.Dump(c, unix.RTM_GETQDISC, unix.RTM_NEWQDISC, func(msg []byte) ([]struct{}, error) {
-		const drops = 12 // in struct tc_stats
-		qdisc, stats := nl.DeserializeTcMsg(msg), rtlink.Nested(msg[nl.SizeofTcMsg:], nl.TCA_STATS)
-		switch {
-		case qdisc.Handle != queueHandle || len(stats) < drops+4:
+		switch qdisc := nl.DeserializeTcMsg(msg); {
+		case qdisc.Handle != queueHandle:
 		case int(qdisc.Ifindex) == link.Attrs().Index:
-			egress = uint64(binary.NativeEndian.Uint32(stats[drops:]))
+			egress = parseQueue(msg[nl.SizeofTcMsg:])
 		case ifb != nil && int(qdisc.Ifindex) == ifb.Attrs().Index:
-			ingress = uint64(binary.NativeEndian.Uint32(stats[drops:]))
+			ingress = parseQueue(msg[nl.SizeofTcMsg:])
 		}
 		return nil, nil
 	}, &nl.TcMsg{})
 	return egress, ingress, err
+}
+
+func parseQueue(attributes []byte) (q queue) {
+	const drops = 12 // in struct tc_stats
+	if stats := rtlink.Nested(attributes, nl.TCA_STATS); len(stats) >= drops+4 {
+		q.drops = uint64(binary.NativeEndian.Uint32(stats[drops:]))
+	}
+	options := rtlink.Nested(attributes, nl.TCA_OPTIONS)
+	if parameters := rtlink.Nested(options, nl.TCA_TBF_PARMS); len(parameters) >= nl.SizeofTcTbfQopt {
+		q.rate = uint64(nl.DeserializeTcTbfQopt(parameters).Rate.Rate)
+	}
+	if rate := rtlink.Nested(options, nl.TCA_TBF_RATE64); len(rate) == 8 { // The kernel adds it for a rate above 32 bits.
+		q.rate = binary.NativeEndian.Uint64(rate)
+	}
+	return q
 }

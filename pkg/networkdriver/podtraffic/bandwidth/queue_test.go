@@ -10,6 +10,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -21,8 +22,10 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/drops"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/live"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/forge"
@@ -55,7 +58,7 @@ func newLAN(tb testing.TB) (pod, second, peer *host) {
 		h.tb, h.address = tb, fmt.Sprint("192.0.2.", n+1)
 		testenv.IP(tb, h.netns, "address add "+h.address+"/24 dev net1", "link set net1 up")
 		h.row = &tables.DRAAllocation{
-			DeviceName: "device", Config: types.DeviceConfig{Joined: &types.Network{}},
+			DeviceName: "device", PreparedDevice: withLink{}, Config: types.DeviceConfig{Joined: &types.Network{}},
 			Attachment: &types.Attachment{NetNS: h.netns, IfName: "net1", IfIndex: h.index("net1")},
 		}
 	}
@@ -74,7 +77,10 @@ func (h *host) podInterface() podinterface.Interface {
 
 func (h *host) limit(egress, ingress uint64) {
 	h.row.Config = h.row.Config.WithBandwidth(types.Bandwidth{Egress: egress, Ingress: ingress})
-	require.NoError(h.tb, New(quiet, nil).Apply(h.podInterface()))
+	l := New(Params{Logger: quiet})
+	_, err := l.Apply(podtraffic.Target{Interface: h.podInterface(), At: podtraffic.Changed})
+	require.NoError(h.tb, err)
+	require.True(h.tb, targetOf(h.podInterface()).has(quiet, h.row.Config.Bandwidth()))
 }
 
 func (h *host) run(script string) string {
@@ -219,7 +225,7 @@ func TestDropsAreOnlyCounted(t *testing.T) {
 	pod.row.Spoofing.Exempt = true
 	pod.limit(1000, 1000)
 	monitor := &drops.Monitor{
-		Logger: quiet, Rules: firewall.Kernel{}, Limits: New(quiet, nil), Metric: drops.NewMetric(), Events: noEvents{t},
+		Logger: quiet, Rules: firewall.Kernel{}, Limits: New(Params{Logger: quiet}), Metric: drops.NewMetric(), Events: noEvents{t},
 		Rows: func() []*tables.DRAAllocation { return []*tables.DRAAllocation{pod.row} },
 	}
 	dropped := func(cause traffic.Cause) float64 {
@@ -273,9 +279,53 @@ func TestRemovalKeepsThePodsOwnQdisc(t *testing.T) {
 	require.Contains(t, pod.run("tc qdisc"), "tbf 1:")
 }
 
+func TestDriftIsFoundAndRepaired(t *testing.T) {
+	pod, _, _ := newLAN(t)
+	pod.row.ClaimNamespace = "team"
+	pod.limit(10*mega, 5*mega)
+	intact, ifb := pod.run(state), targetOf(pod.podInterface()).ifbName()
+	var changed []string
+	l := New(Params{
+		Logger: quiet, Networks: &live.Networks{},
+		Rows:    func() []*tables.DRAAllocation { return []*tables.DRAAllocation{pod.row} },
+		Changed: func(namespace string) { changed = append(changed, namespace) },
+	})
+	now := podtraffic.Target{Interface: pod.podInterface(), At: podtraffic.Changed}
+	for _, damage := range []string{
+		"tc qdisc delete dev net1 root",
+		"tc qdisc change dev net1 root handle 6e64: tbf rate 1mbit burst 10k limit 10k",
+		"tc qdisc change dev " + ifb + " root handle 6e64: tbf rate 1mbit burst 10k limit 10k",
+		"tc filter delete dev net1 ingress",
+		"nft flush ruleset",
+	} {
+		changed = nil
+		l.scan()
+		require.Empty(t, changed)
+		require.False(t, l.Outdated(now))
+
+		pod.run(damage)
+		l.scan()
+		require.Equal(t, []string{"team"}, changed, damage)
+		require.True(t, l.Outdated(now), damage)
+		_, err := l.Apply(now)
+		require.NoError(t, err)
+		require.False(t, l.Outdated(now))
+		require.Equal(t, rates(intact), rates(pod.run(state)), damage)
+	}
+
+	pod.run("ip link delete net1")
+	l.scan()
+	require.False(t, l.Outdated(now), "a link that the pod has deleted needs no limit")
+}
+
+// rates returns the parts of [state] that limit something.
+func rates(state string) []string {
+	return regexp.MustCompile(`rate (over )?\S+|mirred`).FindAllString(state, -1)
+}
+
 func TestProbeOfThisKernel(t *testing.T) {
 	testenv.Privileged(t)
-	require.NoError(t, New(quiet, nil).probe(types.Bandwidth{Egress: mega, Ingress: mega}))
+	require.NoError(t, New(Params{Logger: quiet}).probe(types.Bandwidth{Egress: mega, Ingress: mega}))
 }
 
 // BenchmarkRates needs iperf3 and an idle machine. It fails unless TCP is within 10% of each limit.

@@ -55,10 +55,10 @@ func (b bridgeState) kernelLacksFeature() bool {
 	return errors.Is(b.cause, firewall.ErrNoBridgeFamily) || errors.Is(b.cause, firewall.ErrNoBridgeConntrack)
 }
 
-// NeedsLink reports whether the device needs rules that can be installed only once its link is in the pod, and that
+// needsLink reports whether the device needs rules that can be installed only once its link is in the pod, and that
 // must precede the pod's containers: those for a virtual machine's frames, or for packet sockets. Other pods get the
 // rules for bridged frames in the background.
-func (e *Enforcer) NeedsLink(row *tables.DRAAllocation) bool {
+func (e *Enforcer) needsLink(row *tables.DRAAllocation) bool {
 	last := e.recall(row)
 	return last.input.isFiltered && (netpolicy.VMOf(last.input.pod) != "" || needsRawFilter(last.input, last.table))
 }

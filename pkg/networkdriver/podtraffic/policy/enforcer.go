@@ -2,7 +2,7 @@
 // Copyright Authors of Cilium
 
 // Package policy keeps the rules of the node's pod interfaces in line with their MultiNetworkPolicies. It runs no loop
-// that changes a pod: the executor calls [Enforcer.Enforce] during an attach, and in a step of the claim queue.
+// that changes a pod: the [Enforcer] is a rule, which the executor applies.
 //
 // It watches the CRD of MultiNetworkPolicy. While that exists, it also watches the namespaces that have a pod on a
 // network on this node, or with [Enforcer.Audits] a pod with any device.
@@ -66,7 +66,7 @@ type Enforcer struct {
 	Pod func(kubetypes.UID) (pod netpolicy.Pod, bypass netpolicy.Bypass, known bool)
 	// Changed reports that interfaces in a namespace may be [Enforcer.Outdated]. "" stands for all namespaces.
 	Changed func(namespace string)
-	// Audits makes [Enforcer.Audit] report the policies that are meant for a device without a network.
+	// Audits makes the enforcer report the policies that are meant for a device without a network.
 	Audits bool
 
 	// installing is keyed by network namespace, and the others by namespace.
@@ -97,7 +97,7 @@ type memory struct {
 	isBare bool
 	// isPort is true if a scan has found the interface in a bridge. Scans look only while that is not filtered.
 	isPort bool
-	// The fields below describe the last successful call of Enforce. generation is 0 if the rules may be damaged.
+	// The fields below describe the last successful call of enforce. generation is 0 if the rules may be damaged.
 	input input
 	table firewall.Table
 	// rules keeps the shared rules of table in the cache.
@@ -186,10 +186,10 @@ func await(ctx context.Context, done func() bool) error {
 	return nil
 }
 
-// Permit checks a device that is about to be prepared. After it succeeds, Enforce applies every policy that existed
+// Permit checks a device that is about to be prepared. After it succeeds, the attach applies every policy that existed
 // when Permit was called, even if a watch was lagging.
 func (e *Enforcer) Permit(ctx context.Context, row *tables.DRAAllocation) error {
-	if !e.Covers(row) {
+	if !isCovered(row) {
 		return nil
 	}
 	var bypass netpolicy.Bypass
@@ -234,8 +234,10 @@ func (e *Enforcer) catchUp(ctx context.Context, namespace string) error {
 	return nil
 }
 
-// Covers reports whether policies can apply to the device.
-func (*Enforcer) Covers(row *tables.DRAAllocation) bool { return row.Config.Joined != nil }
+// isCovered reports whether policies can apply to the device.
+func isCovered(row *tables.DRAAllocation) bool { return row.Config.Joined != nil }
+
+func canHaveRules(row *tables.DRAAllocation) bool { return isCovered(row) && hasLink(row) }
 
 func modeOf(row *tables.DRAAllocation) string {
 	return ptr.Deref(row.Enforcement(), v2alpha1.PolicyEnforcement{}).Mode
@@ -262,12 +264,9 @@ func deviceBypass(row *tables.DRAAllocation) string {
 	return ""
 }
 
-// Fetch gets from the API server what Enforce needs for the interface. It makes no request if nothing is missing.
-func (e *Enforcer) Fetch(ctx context.Context, i podinterface.Interface) error {
+// fetch gets from the API server what enforce needs for the interface. It makes no request if nothing is missing.
+func (e *Enforcer) fetch(ctx context.Context, i podinterface.Interface) error {
 	row := i.Stored()
-	if !hasLink(row) {
-		return nil
-	}
 	if err := await(ctx, func() bool { _, _, complete := e.inputOf("", i); return complete }); err != nil {
 		return err
 	}
@@ -356,11 +355,8 @@ func TableName(i podinterface.Interface) string {
 	return cmp.Or(i.Config().BondName(), i.Config().LinkName(), i.Name())
 }
 
-// Outdated reports whether an interface in a pod needs Fetch and Enforce. It reads only memory.
-func (e *Enforcer) Outdated(i podinterface.Interface) bool {
-	if !hasLink(i.Stored()) {
-		return false
-	}
+// areRulesOutdated reports whether an interface in a pod needs fetch and enforce. It reads only memory.
+func (e *Enforcer) areRulesOutdated(i podinterface.Interface) bool {
 	in, _, complete := e.inputOf(i.Link().NetNS, i)
 	last := e.recall(i.Stored())
 	switch {
@@ -372,9 +368,9 @@ func (e *Enforcer) Outdated(i podinterface.Interface) bool {
 	return !last.isBare || e.crdState() == crdServed && last.heldSince.IsZero() && !last.hasCleared(i)
 }
 
-// AwaitTurn lets the interfaces of a namespace compile and install large rules one at a time. One tenant's policy then
-// takes at most one CPU and the memory of one transaction. Call done after Enforce.
-func (e *Enforcer) AwaitTurn(ctx context.Context, i podinterface.Interface) (done func(), _ error) {
+// awaitTurn lets the interfaces of a namespace compile and install large rules one at a time. One tenant's policy then
+// takes at most one CPU and the memory of one transaction. Call done after enforce.
+func (e *Enforcer) awaitTurn(ctx context.Context, i podinterface.Interface) (done func(), _ error) {
 	in, selected, complete := e.inputOf("", i)
 	if !complete || !in.isFiltered || selected.size <= largeRules {
 		return func() {}, nil
@@ -383,18 +379,15 @@ func (e *Enforcer) AwaitTurn(ctx context.Context, i podinterface.Interface) (don
 	if err != nil {
 		return nil, fmt.Errorf("wait for the rules of the namespace's other pods: %w", err)
 	}
-	rules := e.compiled.of(selected) // Enforce then holds the claim's lock for less time.
+	rules := e.compiled.of(selected) // enforce then holds the claim's lock for less time.
 	return func() { unlock(); runtime.KeepAlive(rules) }, nil
 }
 
-// Enforce installs the rules of an interface, which need not be in the network namespace yet. Once it is there, they
-// also cover bridged frames. Enforce never waits for the API server. After an error, the former rules stay. The caller
+// enforce installs the rules of an interface, which need not be in the network namespace yet. Once it is there, they
+// also cover bridged frames. enforce never waits for the API server. After an error, the former rules stay. The caller
 // must hold the lock of the interface's claim.
-func (e *Enforcer) Enforce(netns string, i podinterface.Interface) (tables.PolicyState, error) {
+func (e *Enforcer) enforce(netns string, i podinterface.Interface) (tables.PolicyState, error) {
 	row := i.Stored()
-	if !hasLink(row) {
-		return e.Audit(row), nil
-	}
 	in, selected, complete := e.inputOf(netns, i)
 	if !complete {
 		return tables.PolicyState{}, errNotRead
@@ -486,10 +479,10 @@ func (e *Enforcer) installed(netns string, before, after firewall.Generation) {
 // frames need another attempt. It forgets what the prepared devices no longer need.
 func (e *Enforcer) Scan(rows []*tables.DRAAllocation) {
 	for _, row := range rows {
-		if e.Covers(row) || e.Audits && row.Attachment != nil {
+		if isCovered(row) || e.Audits && row.Attachment != nil {
 			e.watch(row.ClaimNamespace)
 		}
-		if !e.Covers(row) {
+		if !isCovered(row) {
 			continue
 		}
 		last, damaged := e.recall(row), false

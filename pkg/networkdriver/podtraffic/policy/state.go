@@ -91,11 +91,10 @@ func stateOfGap(gap string) tables.PolicyState {
 	return tables.PolicyState{Reason: netpolicy.ReasonNotEnforced, Message: gap}
 }
 
-// Audit returns the state of a device that cannot have rules, because it lacks a network or a kernel interface. Other
-// devices keep their state. Audit reads only memory, and also keeps the state until it knows the pod and its
-// namespace's policies.
-func (e *Enforcer) Audit(row *tables.DRAAllocation) tables.PolicyState {
-	if e.Covers(row) && hasLink(row) || !e.Covers(row) && !e.Audits || row.Config.BondMember != 0 {
+// audit returns the state of a device that cannot have rules, because it lacks a network or a kernel interface. It
+// reads only memory, and keeps the state until it knows the pod and its namespace's policies.
+func (e *Enforcer) audit(row *tables.DRAAllocation) tables.PolicyState {
+	if !isCovered(row) && !e.Audits || row.Config.BondMember != 0 {
 		return row.Policy
 	}
 	w, listed := e.watch(row.ClaimNamespace)

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package bandwidth
+
+import (
+	"errors"
+	"log/slog"
+
+	"golang.org/x/sys/unix"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// scan finds the interfaces whose kernel has another limit than their rows. It enters only the pods that have a limit.
+func (l *Limiter) scan() {
+	drifted, namespaces := sets.New[string](), sets.New[string]()
+	for _, i := range podinterface.Of(l.Rows()) {
+		if valueOf(i) != "" && canLimit(i) && !targetOf(i).has(l.Logger, i.Config().Bandwidth()) {
+			drifted.Insert(i.ID())
+			namespaces.Insert(i.Stored().ClaimNamespace)
+		}
+	}
+	l.mu.Lock()
+	l.drifted = drifted
+	l.mu.Unlock()
+	for namespace := range namespaces {
+		l.Changed(namespace)
+	}
+}
+
+func (l *Limiter) hasDrifted(i podinterface.Interface) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.drifted.Has(i.ID())
+}
+
+func (l *Limiter) forgetDrift(i podinterface.Interface) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.drifted.Delete(i.ID())
+}
+
+// has reports whether the kernel has the limit. A link that its pod has deleted needs none. After another error, the
+// result is false, so that [target.set] meets and reports the cause.
+func (t target) has(log *slog.Logger, limit types.Bandwidth) bool {
+	isSame, err := t.compare(log, limit)
+	return isSame || errors.Is(err, unix.ENODEV)
+}
+
+func (t target) compare(log *slog.Logger, limit types.Bandwidth) (isSame bool, _ error) {
+	c, err := rtlink.DialPath(log, t.netns)
+	if err != nil {
+		return false, err
+	}
+	defer c.Close()
+	link, err := t.link(c)
+	if err != nil {
+		return false, err
+	}
+	egress, ingress, err := t.queues(c, link)
+	if err != nil || egress.rate != limit.Egress/8 || ingress.rate != limit.Ingress/8 {
+		return false, err
+	}
+	redirects, err := hasRedirect(c, link.Attrs().Index)
+	if err != nil || redirects != (limit.Ingress != 0) {
+		return false, err
+	}
+	return firewall.HasPolicer(t.netns, t.id, limit.Egress/8)
+}

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package bandwidth
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+const annotation = v2alpha1.AnnotationBandwidthLimits
+
+// valueOf returns the interface's limit as the annotation would list it.
+func valueOf(i podinterface.Interface) string {
+	limit := i.Config().Bandwidth()
+	return v2alpha1.FormatRates(limit.Egress, limit.Ingress)
+}
+
+// Traits implements [podtraffic.Rule].
+func (*Limiter) Traits() podtraffic.Traits { return podtraffic.Traits{Name: "bandwidth limit"} }
+
+// Applies implements [podtraffic.Rule].
+func (*Limiter) Applies(t podtraffic.Target) bool {
+	if !canLimit(t.Interface) {
+		return false
+	}
+	// A link that returns to its pod may find the policer of a limit that was removed meanwhile.
+	return t.At == podtraffic.Changed || t.At == podtraffic.Entered && (valueOf(t.Interface) != "" || t.Link().Again)
+}
+
+func canLimit(i podinterface.Interface) bool {
+	return i.Link() != nil && i.Config().Joined != nil && obstacle(i.Stored()) == nil
+}
+
+// Outdated implements [podtraffic.Rule].
+func (l *Limiter) Outdated(t podtraffic.Target) bool {
+	return l.hasDrifted(t.Interface) || l.Networks.Differs(t.Interface, annotation, valueOf(t.Interface))
+}
+
+// Fetch implements [podtraffic.Rule].
+func (l *Limiter) Fetch(ctx context.Context, t podtraffic.Target) (podtraffic.Update, error) {
+	spec, err := l.Networks.ReadIfDiffers(ctx, t.Interface, annotation, valueOf(t.Interface))
+	if spec == nil {
+		return podtraffic.Update{}, err
+	}
+	var limit types.Bandwidth
+	limit.Egress, limit.Ingress = spec.Bandwidth.Rates()
+	withLimit := func(config types.DeviceConfig) types.DeviceConfig { return config.WithBandwidth(limit) }
+	return podtraffic.Update{Config: withLimit}, l.probe(limit)
+}
+
+// Apply implements [podtraffic.Rule]. It gives the interface the limit of its rows, or removes a former one.
+func (l *Limiter) Apply(t podtraffic.Target) (podinterface.Interface, error) {
+	link, limit := targetOf(t.Interface), t.Config().Bandwidth()
+	if t.At == podtraffic.Entered || !link.has(l.Logger, limit) {
+		if err := link.set(l.Logger, limit); err != nil {
+			err = fmt.Errorf("set the bandwidth limit of interface %s: %w", t.Name(), err)
+			return t.Interface, problem.InStage("move", err)
+		}
+	}
+	l.forgetDrift(t.Interface)
+	return t.Interface, nil
+}
