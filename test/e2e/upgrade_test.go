@@ -87,7 +87,8 @@ func TestUpgrade(t *testing.T) {
 		" --set image.tag=released,operator.replicas=2" + rolledOut)
 	e.publishExamplesOf(lastRelease)
 	e.mustShell(lastRelease + "/_out/images/linux-amd64/kubectl-ndev create tagged --macvlan " + lab.Virtio +
-		" --vlan 1003 --subnet 198.51.100.0/24 --selector node-role=sriov-worker")
+		" --vlan 1003 --subnet 198.51.100.0/24 --selector node-role=sriov-worker --allow-infrastructure " +
+		"--bandwidth egress=100M")
 	e.mustShell(applyExampleClasses)
 	idle := e.networks()
 	first, second := e.nodes[0], e.nodes[1]
@@ -101,7 +102,7 @@ func TestUpgrade(t *testing.T) {
 	e.applyBondedNetwork("fixedMAC: true", "allowSamePF: true", "distinctAttribute", "matchAttribute")
 	e.startBondedPod("old-bond", first)
 	e.startMacvlanPods("old-host", "old-macvlan")
-	// These two pods have rules against forged frames, and their network has no allowInfrastructure.
+	// These two pods have rules against forged frames, and a bandwidth limit.
 	e.dhcpServerPod("dnsmasq", second, "tagged", "198.51.100.200,198.51.100.249")
 	e.customPod("filtered", second.Name(), "tagged", func(pod *corev1.Pod) {
 		app := &pod.Spec.Containers[0]
@@ -117,7 +118,6 @@ func TestUpgrade(t *testing.T) {
 	require.Empty(e, e.unstage(volume), "the new agent holds another pod's volume")
 	require.Equal(e, metadata, e.mustInPod("pinger", readMetadata))
 	e.waitForJournalBackups()
-	e.waitForText(func() string { return fmt.Sprint(e.claimOf("dnsmasq").Status.Devices[0].Conditions) }, "OlderRules")
 	e.waitForLease("filtered", "tagged")
 	e.deletePods("old") // The new agent releases a device that the old agent prepared.
 	e.vlanPod("new", second, 1002, "exec sleep 1000000")

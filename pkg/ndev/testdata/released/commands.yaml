@@ -118,3 +118,9 @@
 - args: create fabric --nic ens1f0 --subnet 10.5.0.0/24 --policy-routed --allow-shared-rdma --dry-run=client -o json
 - args: set storage --subnet 10.1.0.0/23 --vlan 101 --mtu 9000 --help
 - args: delete storage --free-addresses --help
+- args: capture team-a/app --duration 1m --snap-length 128 -w app.pcapng --help
+- args: capture team-a/app -i net1 -c 100 --help
+- args: observe app --verdict DROPPED --help
+- args: set lan --bandwidth egress=100M,ingress=1G --help
+- args: set lan --reachable-from-node --help
+- args: create lan --dhcp --slaac --allow-infrastructure --dry-run=client -o json
