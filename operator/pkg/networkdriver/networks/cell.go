@@ -163,7 +163,7 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	if err := addAddressCheck(ctx, mgr, o.Logger, addresses); err != nil {
 		return err
 	}
-	if err := addLimits(ctx, mgr); err != nil {
+	if err := addLimits(ctx, mgr, addresses); err != nil {
 		return err
 	}
 	if agentPods.Empty() {

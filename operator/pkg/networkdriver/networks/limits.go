@@ -5,6 +5,7 @@ package networks
 
 import (
 	"context"
+	"slices"
 
 	"sigs.k8s.io/controller-runtime/pkg/builder"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -23,16 +24,20 @@ const liveField = "liveSettings"
 
 // limitReconciler announces the bandwidth limits and other live settings of a node's networks, as package announcement
 // describes.
-type limitReconciler struct{ client client.Client }
+type limitReconciler struct {
+	client    client.Client
+	addresses *addressIndex
+}
 
-func addLimits(ctx context.Context, mgr manager.Manager) error {
-	network, r := &v2alpha1.CiliumNetworkDriverNetwork{}, limitReconciler{mgr.GetClient()}
+func addLimits(ctx context.Context, mgr manager.Manager, addresses *addressIndex) error {
+	network, r := &v2alpha1.CiliumNetworkDriverNetwork{}, limitReconciler{mgr.GetClient(), addresses}
 	if err := mgr.GetFieldIndexer().IndexField(ctx, network, liveField, hasLiveSetting); err != nil {
 		return err
 	}
 	return builder.ControllerManagedBy(mgr).Named("bandwidth-limits").For(&nodeconfigs.NodeConfig{}).
 		Watches(network, handler.EnqueueRequestsFromMapFunc(r.affected),
 			builder.WithPredicates(predicate.GenerationChangedPredicate{})).
+		WatchesRawSource(addresses.source(func(a *address) string { return a.node })).
 		Complete(r)
 }
 
@@ -59,6 +64,9 @@ func (r limitReconciler) affected(ctx context.Context, network client.Object) (r
 
 // Reconcile implements [reconcile.Reconciler]. The request names a node.
 func (r limitReconciler) Reconcile(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
+	if !r.addresses.ready() {
+		return reconcile.Result{RequeueAfter: countDelay}, nil
+	}
 	config, networks := &nodeconfigs.NodeConfig{}, &v2alpha1.CiliumNetworkDriverNetworkList{}
 	err := r.client.Get(ctx, request.NamespacedName, config)
 	if err == nil {
@@ -67,14 +75,29 @@ func (r limitReconciler) Reconcile(ctx context.Context, request reconcile.Reques
 	if err != nil {
 		return reconcile.Result{}, client.IgnoreNotFound(err)
 	}
-	settings := map[string]map[string]string{}
+	settings, used := map[string]map[string]string{}, r.addresses.usedOn(config.Name)
 	for i := range networks.Items {
 		n := &networks.Items[i]
-		if pool, _ := config.Verdicts.Network(&n.Spec, n.Spec.Wish()); pool != "" {
+		if mayHavePods(config, n, used) {
 			settings[n.Name] = n.Spec.LiveSettings()
 		}
 	}
 	return reconcile.Result{}, r.announce(ctx, config, settings)
+}
+
+// mayHavePods reports whether the node may have pods on the network. Running pods keep their devices when the network
+// no longer selects their node or their pool. used are the addresses in use on the node.
+func mayHavePods(config *nodeconfigs.NodeConfig, n *v2alpha1.CiliumNetworkDriverNetwork, used []*address) bool {
+	wish := n.Spec.Wish()
+	if pool, _ := config.Verdicts.Network(&n.Spec, wish); pool != "" {
+		return true
+	}
+	mayHaveServed := func(pool string) bool {
+		_, isConfigured := config.Verdicts.Pools[pool]
+		return !isConfigured || wish != nil && wish.Pool == pool
+	}
+	isOfNetwork := func(a *address) bool { return a.network == n.Name }
+	return slices.ContainsFunc(config.UsedPools, mayHaveServed) || slices.ContainsFunc(used, isOfNetwork)
 }
 
 // announce writes the annotations that differ from the settings, which are keyed by network.

@@ -5,6 +5,7 @@ package networks
 
 import (
 	"context"
+	"encoding/json"
 	"testing"
 	"time"
 
@@ -16,8 +17,41 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
+
+func TestLimitReachesNodesThatAreNoLongerSelected(t *testing.T) {
+	byWish := &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "lan"}}
+	byWish.Spec.Device = &v2alpha1.NetworkDevice{}
+	byPool := byWish.DeepCopy()
+	byPool.Spec.Device, byPool.Spec.Pools = nil, []string{"new"}
+	wished := byWish.Spec.Wish().Pool
+	for name, c := range map[string]struct {
+		network          *v2alpha1.CiliumNetworkDriverNetwork
+		configured, used string
+		addresses        []*address
+		want             bool
+	}{
+		"its pool has left the node":          {byWish, "other", wished, nil, true},
+		"another network has kept its pool":   {byWish, wished, wished, nil, true},
+		"its pods have ended":                 {byWish, wished, "", nil, false},
+		"only another pool is in use":         {byWish, "other", "other", nil, false},
+		"its former pool has its address":     {byPool, "old", "old", []*address{{network: "lan"}}, true},
+		"the address is of another network":   {byPool, "old", "old", []*address{{network: "other"}}, false},
+		"the node has its pool, without pods": {byPool, "new", "", nil, true},
+	} {
+		spec := `{"pools": [{"name": "` + c.configured + `", "filter": {}}]}`
+		config := &nodeconfigs.NodeConfig{Spec: json.RawMessage(spec)}
+		config.Status.Pools = []nodeconfigs.Pool{{Name: "idle"}}
+		if c.used != "" {
+			config.Status.Pools = append(config.Status.Pools, nodeconfigs.Pool{Name: c.used, Allocated: 1})
+		}
+		require.NoError(t, config.Trim())
+		cached := config.DeepCopyObject().(*nodeconfigs.NodeConfig)
+		require.Equal(t, c.want, mayHavePods(cached, c.network, c.addresses), name)
+	}
+}
 
 func testLimits(t *testing.T, c client.Client) {
 	create := func(o client.Object) {

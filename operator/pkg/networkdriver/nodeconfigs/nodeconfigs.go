@@ -48,6 +48,8 @@ type NodeConfig struct {
 	Verdicts serving.Node `json:"-"`
 	// RestrictedPools have claims: NetworkOnly. Trim sets it, and copies share it.
 	RestrictedPools []string `json:"-"`
+	// UsedPools have prepared devices, and may have left the config since. Trim sets it, and copies share it.
+	UsedPools []string `json:"-"`
 }
 
 // List is a list of node configs.
@@ -75,7 +77,7 @@ func AddToScheme(scheme *runtime.Scheme) error {
 func (n *NodeConfig) DeepCopyObject() runtime.Object {
 	out := &NodeConfig{TypeMeta: n.TypeMeta, Spec: slices.Clone(n.Spec), Digest: n.Digest,
 		WrittenDigest: n.WrittenDigest, Verdicts: n.Verdicts, RestrictedPools: n.RestrictedPools,
-		Wishes: n.Wishes, SpecPools: n.SpecPools, HasDefaults: n.HasDefaults}
+		Wishes: n.Wishes, SpecPools: n.SpecPools, HasDefaults: n.HasDefaults, UsedPools: n.UsedPools}
 	n.ObjectMeta.DeepCopyInto(&out.ObjectMeta)
 	n.Status.DeepCopyInto(&out.Status)
 	return out
@@ -132,6 +134,11 @@ func (n *NodeConfig) Trim() error {
 	for _, pool := range wishes.Pools(typed) {
 		if pool.Claims == v2alpha1.ClaimsNetworkOnly {
 			n.RestrictedPools = append(n.RestrictedPools, pool.PoolName)
+		}
+	}
+	for _, pool := range n.Status.Pools {
+		if pool.Allocated > 0 {
+			n.UsedPools = append(n.UsedPools, pool.Name)
 		}
 	}
 	n.Status = Status{
