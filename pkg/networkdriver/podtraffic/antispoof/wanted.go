@@ -56,6 +56,7 @@ func wantedOf(i podinterface.Interface, pod []*tables.DRAAllocation) wanted {
 	w := wanted{learned: i.Link().Learned, hasSLAAC: config.SLAAC() != nil, sources: firewall.Sources{
 		Addresses: addressesIn(own), Routers: config.Routers(), Tags: tagsOf(config),
 		Infrastructure: config.Joined != nil && config.Joined.AllowInfrastructure,
+		FollowsParent:  i.Stored().PreparedDevice.Link().Kind == "ipvlan",
 	}}
 	for _, member := range i.Present() {
 		w.links = append(w.links, link{member.Attachment.DeviceIndex(), member.Attachment.MAC})

@@ -53,6 +53,12 @@ func masked(mask ...byte) part {
 	}}
 }
 
+// hasRoute matches the packets of the IP stack. Without a route, the load fails.
+func hasRoute() part { return part{&expr.Meta{Key: expr.MetaKeyRTCLASSID, Register: register}} }
+
+// hasSocket matches what a program sends. Without a socket, the load fails.
+func hasSocket() part { return part{&expr.Meta{Key: expr.MetaKeySKUID, Register: register}} }
+
 // at loads the bytes at an offset in the payload.
 func (f frames) at(offset, length uint32) part { return frameBytes(f.payload+offset, length) }
 
@@ -88,6 +94,11 @@ func (f frames) hookLinks() {
 		f.rule(hook, part{&expr.Meta{Key: expr.MetaKeyPKTTYPE, Register: register}}, differs(unix.PACKET_HOST), accept())
 		for _, mac := range f.MACs {
 			f.rule(hook, frameBytes(sourceMAC, 6), equals(mac...), goTo(content))
+		}
+		if f.FollowsParent { // A packet socket's frame has no route, and the kernel's ARP has no socket.
+			f.rule(hook, hasRoute(), goTo(content))
+			f.rule(hook, hasSocket(), f.drop(traffic.ForeignMAC))
+			f.rule(hook, f.isType(unix.ETH_P_ARP), goTo(content))
 		}
 		f.rule(hook, f.drop(traffic.ForeignMAC))
 	}
@@ -196,6 +207,10 @@ func (f frames) arp() *nftables.Chain {
 	chain, sender := f.chain("arp"), f.requireOwn(f.chain("arp-sender"), ipv4, senderIP, Elsewhere{}, traffic.ForeignNeighbor)
 	for _, mac := range f.MACs { // Only the lengths of Ethernet and IPv4 give these offsets.
 		f.rule(chain, f.has(4, 6, 4), f.has(senderMAC, mac...), goTo(sender))
+	}
+	if f.FollowsParent {
+		f.rule(chain, hasSocket(), f.drop(traffic.ForeignNeighbor))
+		f.rule(chain, f.has(4, 6, 4), goTo(sender))
 	}
 	f.rule(chain, f.drop(traffic.ForeignNeighbor))
 	return chain

@@ -26,8 +26,7 @@ func (b *builder) buildRaw() {
 		Hooknum: nftables.ChainHookEgress, Priority: nftables.ChainPriorityFilter,
 		Policy: ptr.To(nftables.ChainPolicyAccept),
 	})
-	hasRoute := part{&expr.Meta{Key: expr.MetaKeyRTCLASSID, Register: register}} // Without a route, the load fails.
-	b.rule(hook, hasRoute, accept())
+	b.rule(hook, hasRoute(), accept())
 	// The layer Bridge has checked the frames of a guest.
 	b.rule(hook, part{&expr.Meta{Key: expr.MetaKeyPKTTYPE, Register: register}}, differs(unix.PACKET_HOST), accept())
 

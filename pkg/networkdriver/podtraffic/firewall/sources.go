@@ -22,6 +22,9 @@ type Sources struct {
 	// Links are the names of the interface's Ethernet links: its own, or the members of its bond.
 	Links []string
 	MACs  []net.HardwareAddr
+	// FollowsParent is true for ipvlan, whose MAC address changes with its parent's. The frames that the kernel builds
+	// then pass with any MAC address, because the kernel gives them the link's present one.
+	FollowsParent bool
 	// Tags are the VLANs whose tags the pod may send. The network assigns no addresses in them.
 	Tags []types.VLANRange
 	// Addresses are the pod's own. Routers are those that it must not use even in a family that is not checked.
@@ -98,6 +101,10 @@ func (k Kernel) InstallSources(netns, name string, s Sources) (isFormer bool, _ 
 		f.hookLinks()
 		return nil
 	})
+	if errors.Is(err, ErrNoEgressHook) && s.FollowsParent { // The kernel may lack only CONFIG_IP_ROUTE_CLASSID.
+		s.FollowsParent = false
+		return k.InstallSources(netns, name, s)
+	}
 	return isFormer, err
 }
 
