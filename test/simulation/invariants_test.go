@@ -250,7 +250,8 @@ func (s *sim) violations() []string {
 	for _, path := range s.leftMetadata() {
 		say("metadata files are left over: %s", path)
 	}
-	violations = slices.Concat(violations, s.addressViolations(allocated), s.offerViolations(allocated))
+	violations = slices.Concat(violations, s.addressViolations(allocated), s.offerViolations(allocated),
+		s.markViolations())
 	gates, _ := os.ReadDir(s.cdiDir())
 	for _, file := range gates {
 		if strings.Contains(file.Name(), "_metadata_") {

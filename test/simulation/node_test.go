@@ -439,6 +439,6 @@ func (w *simNode) dependencies() executor.Dependencies {
 			Probes: w, Networks: w.resolver, Allocated: ipam.Replacer{Keeper: w.keeper.Keeper, Resolver: w.resolver},
 			Leased: leases, Events: w,
 		}},
-		Interfaces: w, EarlyGate: w, Restarts: w.restarts, Prober: w, Leases: leases,
+		Interfaces: w, EarlyGate: w, Restarts: w.restarts, Prober: w, Leases: leases, Rules: w.rules(),
 	})
 }

@@ -61,6 +61,8 @@ type sim struct {
 	// machines are virtual machines. If there are any, they are the only pods of the other nodes.
 	machines []*machine
 	dhcp     dhcpServer
+	// marks is nil unless the agent has a rule.
+	marks *marks
 	// router, if valid, is the address of a host that answers probes.
 	router netip.Addr
 	// killAfter, if not empty, kills the agent after the effect of the first call whose name contains it.

@@ -192,6 +192,10 @@ func simulate(t *testing.T, seed uint64, m mutant) (r result) {
 	dir := filepath.Join(stateDir(t), strconv.FormatUint(seed, 10))
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(seed, dir, m)
+		if m == (mutant{}) { // A mutant has to be found within a number of steps.
+			s.marks = &marks{inPods: map[string]int{}}
+			go s.changeMarks()
+		}
 		s.begin()
 		s.run(func() bool { return s.steps >= chaosSteps })
 		s.rest()

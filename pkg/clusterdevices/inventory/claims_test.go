@@ -51,6 +51,14 @@ func TestLearnedAddressesAreShownApart(t *testing.T) {
 	require.Empty(t, use.problems)
 }
 
+func TestOutdatedRulesOfAHealthyDeviceAreAProblem(t *testing.T) {
+	var use Use
+	use.read(&resourceapi.AllocatedDeviceStatus{Conditions: []metav1.Condition{
+		{Type: "Healthy", Status: metav1.ConditionTrue, Reason: "RulesOutdated"},
+	}})
+	require.Len(t, use.problems, 1)
+}
+
 func TestExemptionsAreNotesAndNoProblems(t *testing.T) {
 	var use Use
 	use.read(&resourceapi.AllocatedDeviceStatus{Conditions: []metav1.Condition{

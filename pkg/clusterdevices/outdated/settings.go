@@ -45,11 +45,11 @@ func (d Device) addressHolder(r record, spec *networkSpec) addressHolder {
 
 // fieldsOf returns the settings under the names of the network's fields. Equal meanings have equal values.
 func (d Device) fieldsOf(n netsettings.Network, holder addressHolder) fields {
-	// The VLAN, the addresses and the routes have sentences of their own, and running pods follow the bandwidth.
+	n = n.WithoutLive()
+	// The VLAN, the addresses and the routes have sentences of their own.
 	n.VLAN = 0
 	n.Addresses, n.OutsideRanges, n.Lacks = nil, false, ""
 	n.Routes = nil
-	n.Bandwidth = netsettings.Bandwidth{}
 	// The agent adds these for each device.
 	n.Lease, n.Reservation, n.VirtualMachine = nil, nil, nil
 	if n.SLAAC != nil {

@@ -93,13 +93,9 @@ func (e *Executor) applyRulesTo(moves []*move, at podtraffic.Moment) error {
 // exited during an update, so every rule is then due in the background.
 func (e *Executor) resumeRules(moves []*move) {
 	_ = e.applyRulesTo(moves, podtraffic.Found) // The moves have the error.
-	for _, i := range e.interfacesOf(moves) {
-		stored := moveOf(i.Stored(), moves)
-		if stored == nil {
-			continue
-		}
+	for _, m := range moves {
 		for _, name := range e.RuleNames() {
-			stored.now.PendingRules = stored.now.PendingRules.With(name, "")
+			m.now.PendingRules = m.now.PendingRules.With(name, "")
 		}
 	}
 }

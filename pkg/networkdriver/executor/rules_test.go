@@ -142,10 +142,7 @@ func (l *fakeLimiter) Outdated(t podtraffic.Target) bool {
 }
 
 func (l *fakeLimiter) Fetch(context.Context, podtraffic.Target) (podtraffic.Update, error) {
-	withLimit := func(c types.DeviceConfig) types.DeviceConfig {
-		return c.WithBandwidth(types.Bandwidth{Egress: l.wanted})
-	}
-	return podtraffic.Update{Config: withLimit}, nil
+	return podtraffic.Update{Follow: func(n *types.Network) { n.Bandwidth.Egress = l.wanted }}, nil
 }
 
 func (l *fakeLimiter) Apply(t podtraffic.Target) (podinterface.Interface, error) {

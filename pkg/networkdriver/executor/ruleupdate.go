@@ -14,6 +14,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // fetchTimeout leaves a part of [MoveTimeout] for recording that a rule's Fetch has timed out.
@@ -38,8 +39,10 @@ func (e *Executor) RuleOutdated(rule podtraffic.Rule, i podinterface.Interface) 
 	if !i.IsInPod() {
 		return false
 	}
-	if _, isPending := i.Stored().PendingRules[rule.Traits().Name]; isPending {
-		return true
+	for _, member := range i.Members {
+		if _, isPending := member.PendingRules[rule.Traits().Name]; isPending {
+			return true
+		}
 	}
 	t := e.targetOf(i, podtraffic.Changed)
 	return rule.Applies(t) && rule.Outdated(t)
@@ -67,9 +70,8 @@ func (e *Executor) UpdateRule(ctx context.Context, rule podtraffic.Rule, seen po
 	if failure == nil {
 		i, failure = e.applyUpdate(rule, i, update)
 	}
-	i = i.With(func(r *tables.DRAAllocation) { noteResult(r, rule.Traits(), failure) })
 	var changes []change
-	for _, member := range i.Members {
+	for _, member := range withResult(i, rule.Traits(), failure).Members {
 		changes = append(changes, put(member))
 	}
 	return errors.Join(failure, e.update(changes...))
@@ -94,12 +96,8 @@ func (e *Executor) applyUpdate(rule podtraffic.Rule, before podinterface.Interfa
 	if !rule.Applies(t) {
 		return before, nil
 	}
-	// An equal copy of the configuration would give the interface a new revision.
-	hasNewConfig := update.Config != nil && !slices.ContainsFunc(before.Members, releasing) &&
-		!reflect.DeepEqual(update.Config(before.Config()), before.Config())
-	if hasNewConfig {
-		t.Interface = before.WithEach(func(r *tables.DRAAllocation) { r.Config = update.Config(r.Config) })
-	}
+	followed, hasNewConfig := withSetting(before, update.Follow)
+	t.Interface = followed
 	after, err := rule.Apply(t)
 	if err != nil {
 		return before, err
@@ -117,6 +115,24 @@ func (e *Executor) applyUpdate(rule podtraffic.Rule, before podinterface.Interfa
 	return after, nil
 }
 
+// withSetting returns the interface with a changed copy of its network. It returns the interface itself if that copy is
+// equal, because a copy would give the interface a new revision.
+func withSetting(i podinterface.Interface, follow func(*types.Network)) (_ podinterface.Interface, hasChanged bool) {
+	if follow == nil || slices.ContainsFunc(i.Members, releasing) {
+		return i, false
+	}
+	changed := i.WithEach(func(r *tables.DRAAllocation) {
+		if r.Config.Joined != nil {
+			r.Config.Joined = new(*r.Config.Joined)
+			follow(r.Config.Joined)
+		}
+	})
+	if reflect.DeepEqual(changed.Config().Joined, i.Config().Joined) {
+		return i, false
+	}
+	return changed, true
+}
+
 // saveMembers saves the first member last, because that one says whether the interface is outdated.
 func (e *Executor) saveMembers(i podinterface.Interface) error {
 	for _, member := range slices.Backward(i.Members) {
@@ -127,18 +143,18 @@ func (e *Executor) saveMembers(i podinterface.Interface) error {
 	return nil
 }
 
-// noteResult records the result of an update. A rule that has failed stays pending even if its cause for an update
+// withResult records the result of an update. A rule that has failed stays pending even if its cause for an update
 // ends, because the kernel may have a part of the change.
-func noteResult(row *tables.DRAAllocation, rule podtraffic.Traits, failure error) {
+func withResult(i podinterface.Interface, rule podtraffic.Traits, failure error) podinterface.Interface {
 	if failure == nil {
-		row.PendingRules = row.PendingRules.Without(rule.Name)
-		return
+		return i.WithEach(func(r *tables.DRAAllocation) { r.PendingRules = r.PendingRules.Without(rule.Name) })
 	}
-	message := fmt.Sprintf("cannot update the %s: %v", rule.Name, failure)
-	row.PendingRules = row.PendingRules.With(rule.Name, message)
-	if rule.NoteFailure != nil {
-		rule.NoteFailure(row, failure.Error())
-	}
+	return i.With(func(r *tables.DRAAllocation) {
+		r.PendingRules = r.PendingRules.With(rule.Name, fmt.Sprintf("cannot update the %s: %v", rule.Name, failure))
+		if rule.NoteFailure != nil {
+			rule.NoteFailure(r, failure.Error())
+		}
+	})
 }
 
 // noteRefusedAddress records that a rule has failed for a new address of a running pod, which therefore does not get

@@ -88,11 +88,11 @@ type Target struct {
 	Pod []*tables.DRAAllocation
 }
 
-// Update is the result of [Rule.Fetch]. Most rules return the zero value, or only Config.
+// Update is the result of [Rule.Fetch]. Most rules return the zero value, or only Follow.
 type Update struct {
-	// Config, if not nil, returns a device's configuration with the present setting of its network. Apply gets the
-	// interface with that configuration. The executor stores it in the journal and the claim once Apply has succeeded.
-	Config func(types.DeviceConfig) types.DeviceConfig
+	// Follow, if not nil, writes the present setting into a shallow copy of the interface's network. Apply gets the
+	// interface with that copy. The executor stores it in the journal and the claim once Apply has succeeded.
+	Follow func(*types.Network)
 	// Announce makes the executor announce the interface's addresses to its neighbors after Apply.
 	Announce bool
 	// Done, if not nil, is called when the update has ended.

@@ -65,7 +65,7 @@ type DRAAllocation struct {
 	Policy PolicyState `json:",omitzero"`
 	// Spoofing is the state of the rules against forged sources while the device is in the pod. It is not persisted.
 	Spoofing SpoofingState `json:",omitzero"`
-	// PendingRules is set in the first row of an interface, until those rules have been applied. It is not persisted.
+	// PendingRules are due for the device's interface. A bond's first member has the failures. It is not persisted.
 	PendingRules PendingRules `json:",omitempty" yaml:",omitempty"`
 	// Error is the error of the last attach or release, or empty.
 	Error string `json:",omitempty"`

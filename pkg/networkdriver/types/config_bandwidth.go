@@ -10,12 +10,3 @@ func (c DeviceConfig) Bandwidth() Bandwidth {
 	}
 	return c.Joined.Bandwidth
 }
-
-// WithBandwidth returns the configuration with another limit of its network.
-func (c DeviceConfig) WithBandwidth(limit Bandwidth) DeviceConfig {
-	if c.Joined != nil {
-		c.Joined = new(*c.Joined)
-		c.Joined.Bandwidth = limit
-	}
-	return c
-}

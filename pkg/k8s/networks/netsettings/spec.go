@@ -35,6 +35,12 @@ func OnPool(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, pool string,
 	return spec, "", nil
 }
 
+// WithoutLive returns the settings that a running pod keeps. It follows the spec's LiveSettings.
+func (n Network) WithoutLive() Network {
+	n.Bandwidth = Bandwidth{}
+	return n
+}
+
 // Of converts a network's spec to the settings that are the same on every node.
 func Of(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) *Network {
 	n := &Network{VLAN: int(spec.Vlan), VLANPriority: int(spec.VlanPriority), MTU: int(spec.MTU)}

@@ -28,7 +28,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
-// recheckInterval is how often the limiter compares the pods' queues with their limits, and tries a missing module again.
+// recheckInterval is how often the limiter looks for drift, and tries a missing module again.
 const recheckInterval = time.Minute
 
 // Params are the dependencies of a [Limiter].

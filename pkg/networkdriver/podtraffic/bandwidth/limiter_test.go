@@ -43,7 +43,8 @@ func rowWith(egress, ingress uint64) *tables.DRAAllocation {
 
 func inPod(row *tables.DRAAllocation) podtraffic.Target {
 	row.Attachment = &types.Attachment{IfName: "net1"}
-	return podtraffic.Target{Interface: podinterface.Interface{Members: []*tables.DRAAllocation{row}}, At: podtraffic.Changed}
+	i := podinterface.Interface{Members: []*tables.DRAAllocation{row}}
+	return podtraffic.Target{Interface: i, At: podtraffic.Changed}
 }
 
 // newLimiter returns a limiter on a kernel with all modules.
@@ -126,13 +127,15 @@ func TestTheNetworkDecides(t *testing.T) {
 	require.False(t, l.Outdated(limited))
 	update, err := l.Fetch(t.Context(), limited)
 	require.NoError(t, err)
-	require.Nil(t, update.Config)
+	require.Nil(t, update.Follow)
 	require.Zero(t, api.reads)
 
 	require.True(t, l.Outdated(unlimited))
 	update, err = l.Fetch(t.Context(), unlimited)
 	require.NoError(t, err)
-	require.Equal(t, types.Bandwidth{Ingress: 7000}, update.Config(unlimited.Config()).Bandwidth())
+	var followed types.Network
+	update.Follow(&followed)
+	require.Equal(t, types.Bandwidth{Ingress: 7000}, followed.Bandwidth)
 
 	unlimited.Stored().Advance(tables.BeginRelease)
 	require.False(t, l.Outdated(unlimited))
@@ -145,7 +148,7 @@ func TestDeletedNetworkIsReadOnce(t *testing.T) {
 	for range 3 {
 		update, err := l.Fetch(t.Context(), pod)
 		require.NoError(t, err)
-		require.Nil(t, update.Config, "the pod keeps its limit")
+		require.Nil(t, update.Follow, "the pod keeps its limit")
 		require.False(t, l.Outdated(pod))
 		l.announce("")
 	}

@@ -76,7 +76,7 @@ func (h *host) podInterface() podinterface.Interface {
 }
 
 func (h *host) limit(egress, ingress uint64) {
-	h.row.Config = h.row.Config.WithBandwidth(types.Bandwidth{Egress: egress, Ingress: ingress})
+	h.row.Config.Joined.Bandwidth = types.Bandwidth{Egress: egress, Ingress: ingress}
 	l := New(Params{Logger: quiet})
 	_, err := l.Apply(podtraffic.Target{Interface: h.podInterface(), At: podtraffic.Changed})
 	require.NoError(h.tb, err)
@@ -225,7 +225,8 @@ func TestDropsAreOnlyCounted(t *testing.T) {
 	pod.row.Spoofing.Exempt = true
 	pod.limit(1000, 1000)
 	monitor := &drops.Monitor{
-		Logger: quiet, Rules: firewall.Kernel{}, Limits: New(Params{Logger: quiet}), Metric: drops.NewMetric(), Events: noEvents{t},
+		Logger: quiet, Rules: firewall.Kernel{}, Limits: New(Params{Logger: quiet}),
+		Metric: drops.NewMetric(), Events: noEvents{t},
 		Rows: func() []*tables.DRAAllocation { return []*tables.DRAAllocation{pod.row} },
 	}
 	dropped := func(cause traffic.Cause) float64 {

@@ -51,8 +51,7 @@ func (l *Limiter) Fetch(ctx context.Context, t podtraffic.Target) (podtraffic.Up
 	}
 	var limit types.Bandwidth
 	limit.Egress, limit.Ingress = spec.Bandwidth.Rates()
-	withLimit := func(config types.DeviceConfig) types.DeviceConfig { return config.WithBandwidth(limit) }
-	return podtraffic.Update{Config: withLimit}, l.probe(limit)
+	return podtraffic.Update{Follow: func(n *types.Network) { n.Bandwidth = limit }}, l.probe(limit)
 }
 
 // Apply implements [podtraffic.Rule]. It gives the interface the limit of its rows, or removes a former one.
