@@ -7,9 +7,10 @@ package subinterface
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"strings"
-	"sync"
 
 	"github.com/vishvananda/netlink"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -72,37 +73,44 @@ func (m *Manager) Sweep(ctx context.Context, prepared []types.Prepared) (isDone 
 			needsFilter[vlanfilter.UserOf(l.name)] = l.needsVLANFilter(p.Config)
 		}
 	}
-	unlock, err := k.state.locks.Lock(ctx, 0)
-	if err != nil {
-		return false, err
-	}
-	defer unlock()
 	h, err := k.openHost()
 	if err != nil {
 		return false, err
 	}
 	defer h.Close()
-	isDone = true
-	err = k.state.vlanFilters.Sweep(h, func(parent int, users sets.Set[vlanfilter.User]) ([]vlanfilter.User, error) {
-		var unneeded []vlanfilter.User
-		inPods := sync.OnceValues(func() (sets.Set[vlanfilter.User], error) { return k.usersInPods(ctx, h, parent) })
-		for user := range users {
-			isNeeded, isPrepared := needsFilter[user]
-			if !isPrepared {
-				running, err := inPods()
-				if err != nil {
-					return nil, err
-				}
-				isNeeded = running.Has(user)
-				isDone = isDone && !isNeeded
-			}
-			if !isNeeded {
-				unneeded = append(unneeded, user)
-			}
-		}
-		return unneeded, nil
+	var former map[int]sets.Set[vlanfilter.User]
+	errs := k.withVLANFilters(ctx, func(filters *vlanfilter.Parents) (err error) {
+		former, err = filters.FormerUsers(h)
+		return err
 	})
-	return isDone && err == nil, err
+	isDone = true
+	for parent, users := range former {
+		// The search for unknown users enters every namespace, and so must not hold the lock that an attach needs.
+		inPods := sets.New[vlanfilter.User]()
+		if unknown := users.Difference(sets.KeySet(needsFilter)); len(unknown) > 0 {
+			running, err := k.usersInPods(ctx, h, parent)
+			if err != nil {
+				errs = errors.Join(errs, err)
+				continue
+			}
+			inPods = running.Intersection(unknown)
+		}
+		isDone = isDone && len(inPods) == 0
+		maps.DeleteFunc(users, func(user vlanfilter.User, _ sets.Empty) bool { return needsFilter[user] || inPods.Has(user) })
+		errs = errors.Join(errs, k.withVLANFilters(ctx, func(filters *vlanfilter.Parents) error {
+			return filters.RemoveFormer(h, parent, users)
+		}))
+	}
+	return isDone && errs == nil, errs
+}
+
+func (k kernel) withVLANFilters(ctx context.Context, use func(*vlanfilter.Parents) error) error {
+	unlock, err := k.state.locks.Lock(ctx, 0)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	return use(k.state.vlanFilters)
 }
 
 // usersInPods returns the driver's subinterfaces of a parent that are in other network namespaces. It enters them all.

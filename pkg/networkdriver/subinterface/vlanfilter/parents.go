@@ -65,18 +65,25 @@ func (p *Parents) Leave(host *nic.Place, user User) (err error) {
 	return err
 }
 
-// Sweep removes the users that earlier agents have added, and that are no longer needed. It calls unneeded once for
-// each filter with those users, and removes the ones that the call returns. It adds nothing.
-func (p *Parents) Sweep(host *nic.Place, unneeded func(parent int, users sets.Set[User]) ([]User, error)) error {
+// FormerUsers returns, by parent, the users that earlier agents have added. After an error, it returns those that it
+// could read.
+func (p *Parents) FormerUsers(host *nic.Place) (map[int]sets.Set[User], error) {
 	err := p.read(host)
+	former := map[int]sets.Set[User]{}
 	for parent, users := range p.users {
-		gone, failure := unneeded(parent, users.Difference(p.joined))
-		if failure == nil {
-			failure = p.remove(host, parent, gone...)
-		}
-		err = errors.Join(err, failure)
+		former[parent] = users.Difference(p.joined)
 	}
-	return err
+	return former, err
+}
+
+// RemoveFormer removes users that [Parents.FormerUsers] has returned, except for those that have joined or left since.
+// It removes the filter with its last user.
+func (p *Parents) RemoveFormer(host *nic.Place, parent int, users sets.Set[User]) error {
+	present, hasFilter := p.users[parent]
+	if !hasFilter {
+		return nil
+	}
+	return p.remove(host, parent, users.Intersection(present).Difference(p.joined).UnsortedList()...)
 }
 
 // read asks every interface for its filter, until all have answered once.
