@@ -246,6 +246,7 @@ func (r *Restorer) RestoreFromJournal() error {
 	}
 	var rows []*tables.DRAAllocation
 	for _, row := range journaled {
+		row.FormerDrops.IsUnknown = true
 		rows = append(rows, row)
 	}
 	if err := r.insert(context.Background(), rows); err != nil {

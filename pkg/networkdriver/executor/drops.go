@@ -10,7 +10,8 @@ import (
 
 // Drops counts the packets that the rules in pods drop. Those counters outlast the agent, and end with the pod.
 type Drops interface {
-	// Resume gets an interface that a restarted agent has found in its pod, before the rows say so.
+	// Resume gets an interface that a restarted agent has found in its pod, before the rows say so. The runtime
+	// waits for it.
 	Resume(podinterface.Interface)
 	// End gets an interface whose sandbox is ending, before its links leave.
 	End(podinterface.Interface)

@@ -88,11 +88,8 @@ func (e *Executor) applyRulesTo(moves []*move, at podtraffic.Moment) error {
 	return firstError(moves)
 }
 
-// resumeRules is for the devices of one pod that the agent finds there after a start. It runs before their rows say
-// that they are in place, and so before the agent lets the runtime create another container. The previous run may have
-// exited during an update, so every rule is then due in the background.
-func (e *Executor) resumeRules(moves []*move) {
-	_ = e.applyRulesTo(moves, podtraffic.Found) // The moves have the error.
+// markRulesPending makes every rule due in the background. The agent's previous run may have exited during an update.
+func (e *Executor) markRulesPending(moves []*move) {
 	for _, m := range moves {
 		for _, name := range e.RuleNames() {
 			m.now.PendingRules = m.now.PendingRules.With(name, "")

@@ -110,11 +110,12 @@ func TestRestartCreatesRulesOnlyBehindAClosedGate(t *testing.T) {
 			require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 			f.insert(before)
 		}
+		f.insert(f.row("a").With(unlocate))
 		f.node.put(dev.ID, pod.NetNS)
 		f.deps.Rules = []podtraffic.Rule{fakeSpoofFilter{f.node}}
 		f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
 		require.Equal(t, !wasOpened, slices.Contains(f.node.takeCalls(), "create rules []"))
-		require.Equal(t, wasOpened, f.isRuleOutdated())
+		require.True(t, f.isRuleOutdated(), "every rule is due after a restart")
 		require.True(t, f.InPlace("pod", pod.ID))
 		require.Equal(t, wasOpened, f.row("a").Spoofing.Message == "resumed", "as soon as containers may start")
 
@@ -217,7 +218,7 @@ func TestEveryRuleIsAppliedOnceAfterARestart(t *testing.T) {
 	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	require.False(t, f.isRuleOutdated())
 
-	f.insert(restored)
+	f.insert(restored.With(unlocate))
 	require.False(t, f.isRuleOutdated(), "the link has not been found yet")
 	f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})
 	require.Empty(t, f.row("a").RuleFailures())

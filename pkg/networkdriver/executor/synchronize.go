@@ -145,16 +145,19 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 	}
 	e.repairDrift(ctx, moves)
 	inPlace := map[*move]bool{}
+	var resumed []*move
 	for _, m := range moves {
 		loss := e.restoreLoss(m.now) // This comes first, because locate reads the addresses.
 		var err error
 		if inPlace[m], err = e.locate(ctx, m, sandboxes); err != nil {
 			m.err = errors.Join(m.err, err)
 		}
-		// A previous run may have exited between the move and the rules against forged frames.
-		if a := m.now.Attachment; inPlace[m] && m.err == nil && m.row.Attachment == nil &&
-			!e.deps.Gate.WasOpened(m.row.ClaimUID, a.SandboxID) {
+		// A previous run may have exited between the move and the rules.
+		if inPlace[m] && m.err == nil && m.row.Attachment == nil &&
+			!e.deps.Gate.WasOpened(m.row.ClaimUID, m.now.Attachment.SandboxID) {
 			m.err = e.applyRulesTo([]*move{m}, podtraffic.Entered)
+		} else if inPlace[m] && m.row.State.Unlocated() {
+			resumed = append(resumed, m)
 		}
 		if m.row.Attachment == nil { // A link that is newly found may be damaged, and must not be reported as healthy.
 			loss = e.restoreLoss(m.now)
@@ -164,10 +167,10 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 			m.now.Attachment.Loss = loss
 		}
 	}
-	e.resumeRules(filter(moves, func(m *move) bool {
-		return inPlace[m] && m.row.Attachment == nil && m.now.Spoofing == (tables.SpoofingState{})
-	}))
-	e.resumeDrops(filter(moves, func(m *move) bool { return inPlace[m] && m.row.State.Unlocated() }))
+	_ = e.applyRulesTo(resumed, podtraffic.Found) // The moves have the error.
+	located := filter(moves, func(m *move) bool { return inPlace[m] && m.row.State.Unlocated() })
+	e.markRulesPending(located)
+	e.resumeDrops(located)
 	// A gate closes even if the device cannot be attached again.
 	e.closeGates(filter(moves, func(m *move) bool { return m.absent }), moves...)
 	var (

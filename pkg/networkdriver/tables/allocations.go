@@ -55,7 +55,7 @@ type DRAAllocation struct {
 	// FormerIPs are the addresses in the claim's status when the agent restored the row, until it has found the link.
 	// They say nothing about where the link is; State does.
 	FormerIPs []string `json:",omitempty"`
-	// FormerDrops is what the claim's condition FramesDropped said at that time, for as long.
+	// FormerDrops is the claim's condition FramesDropped when the agent restored the row, until it has found the link.
 	FormerDrops FormerCondition `json:",omitzero"`
 	// Probe is the result of duplicate address detection while the link is in the pod. It is not persisted.
 	Probe ProbeResult `json:",omitzero"`
@@ -84,7 +84,11 @@ type DRAAllocation struct {
 }
 
 // FormerCondition is a condition from a claim's status. Others can write that status, so it is untrusted.
-type FormerCondition struct{ Reason, Message string }
+type FormerCondition struct {
+	Reason, Message string
+	// IsUnknown is true if the row was restored without its claim.
+	IsUnknown bool
+}
 
 // ClaimRef names one ResourceClaim object. The UID distinguishes it from other claims with the same name.
 type ClaimRef struct {

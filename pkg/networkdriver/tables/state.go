@@ -41,7 +41,7 @@ const (
 	// StateTried means that the device has never been in its pod, but its link is back on the host from a failed attach
 	// or from the confirmation of its addresses.
 	StateTried
-	// StateHeld means that the device has entered its pod, or may have before the agent restarted.
+	// StateHeld means that the device has entered its pod, or that a restarted agent has missed it there.
 	// [DRAAllocation.Attachment] is set while the agent knows that the link is there.
 	StateHeld
 	// StateReturned means that the device has been in its pod, and its link is back on the host.

@@ -57,6 +57,7 @@ func (w *watched) restart(kernel firewall.Kernel) {
 		Rows: func() []*tables.DRAAllocation { return w.RowsOf("pod") }, Events: w,
 	}
 	w.monitor.Resume(w.podInterface())
+	w.monitor.TakeBaselines(w.now)
 }
 
 func (w *watched) scan() (reason, message string) {
@@ -193,16 +194,33 @@ func TestRestartKeepsTheReport(t *testing.T) {
 		_, resumed := w.monitor.Describe(w.podInterface())
 		require.Equal(t, message, resumed, name)
 
+		w.monitor.Resume(w.podInterface())
 		link := w.row.Attachment
-		w.row.Attachment, w.row.State = nil, tables.StateUnlocated
+		w.row.Attachment = nil
 		w.monitor.Scan(w.now) // This scan comes before the executor has written the row.
-		w.row.Attachment, w.row.State = link, tables.StateHeld
+		w.row.Attachment = link
 		_, scanned := w.scan()
 		require.Equal(t, message, scanned, name)
 		require.Empty(t, w.written, name)
 		require.Len(t, w.events, 1, name)
 		require.Zero(t, testutil.ToFloat64(w.monitor.Metric.WithLabelValues("ForeignSource")), name)
 	}
+}
+
+// A restored row knows neither its policy nor, without the API server, what its claim says.
+func TestRestartFromTheJournalRepeatsNothing(t *testing.T) {
+	w := watch(t, recording)
+	w.send(from("10.1.0.99").UDP4())
+	_, message := w.scan()
+
+	w.row.FormerDrops.IsUnknown = true
+	w.row.Spoofing.Exempt = true
+	w.restart(recording)
+	w.row.Policy.Reason = "Enforced"
+	_, scanned := w.scan()
+	require.Equal(t, message, scanned)
+	require.Len(t, w.events, 1)
+	require.Zero(t, testutil.ToFloat64(w.monitor.Metric.WithLabelValues("ForeignSource")))
 }
 
 func TestPodThatEndsBetweenScansReportsItsDrops(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/traffic"
 )
@@ -34,13 +36,16 @@ func (m *Monitor) End(i podinterface.Interface) {
 
 // reportEnded counts the last drops of the interfaces that have left their pods. Their claims no longer describe them,
 // so only an event reports those drops.
-func (m *Monitor) reportEnded(now time.Time) {
+func (m *Monitor) reportEnded(withoutBaseline sets.Set[key], now time.Time) {
 	m.mu.Lock()
 	ended := m.ended
 	m.ended = nil
 	m.mu.Unlock()
 	for _, last := range ended {
 		k := keyOf(last.of)
+		if withoutBaseline.Has(k) {
+			continue
+		}
 		h := m.histories[k]
 		if h == nil {
 			h = newHistory()

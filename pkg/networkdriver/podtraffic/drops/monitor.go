@@ -15,6 +15,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
@@ -70,14 +71,17 @@ type Monitor struct {
 	Metric *prometheus.CounterVec
 	Events types.Events
 
-	// histories has the interfaces that have ever dropped a packet, and budgets has their pods. Only Scan uses them.
+	// histories has the interfaces that have ever dropped a packet, and budgets has their pods. Only the goroutine
+	// of Run uses them.
 	histories map[key]*history
 	budgets   map[kubetypes.UID]budget
 
+	hasResumed concurrency.Signal
+
 	mu      sync.Mutex // guards the fields below
 	reports map[key]report
-	// resumed has the interfaces that a restarted agent has found, until a scan sees them in their pods.
-	resumed map[key]*history
+	// resumed has the interfaces that a restarted agent has found, until they have a baseline.
+	resumed map[key]tables.FormerCondition
 	// ended has the last counters of the interfaces that have left their pods since the last scan.
 	ended []lastReading
 }
@@ -137,31 +141,60 @@ func (m *Monitor) Describe(i podinterface.Interface) (reason, message string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := m.reports[keyOf(i)]
-	if h := m.resumed[keyOf(i)]; h != nil {
-		r = h.report
+	if former, isResumed := m.resumed[keyOf(i)]; isResumed {
+		r = formerReport(former)
 	}
 	return r.reason.String(), r.message
 }
 
-// Run scans until the context ends. It calls changed with each claim that [Monitor.Scan] returns.
+// Run scans until the context ends. It calls changed with each claim for which [Monitor.Describe] has another result.
 func (m *Monitor) Run(ctx context.Context, changed func(tables.ClaimRef)) {
-	for concurrency.Sleep(ctx, ScanInterval) {
-		for _, claim := range m.Scan(time.Now()) {
+	scan := time.After(ScanInterval)
+	resumed := m.hasResumed.Changed()
+	claims := m.TakeBaselines(time.Now())
+	for {
+		for _, claim := range claims {
 			changed(claim)
 		}
+		select {
+		case <-scan:
+			claims = m.Scan(time.Now())
+			scan = time.After(ScanInterval)
+		case <-resumed:
+			resumed = m.hasResumed.Changed()
+			concurrency.Sleep(ctx, baselineDelay)
+			claims = m.TakeBaselines(time.Now())
+		case <-ctx.Done():
+			return
+		}
 	}
+}
+
+// located returns the interfaces that are in their pods.
+func located(rows []*tables.DRAAllocation) []podinterface.Interface {
+	return slices.DeleteFunc(podinterface.Of(rows), func(i podinterface.Interface) bool { return i.Link() == nil })
+}
+
+// hasCounters reports whether the interface has rules that count in nftables.
+func hasCounters(i podinterface.Interface) bool {
+	row := i.Stored()
+	return !row.Spoofing.Exempt || row.Policy.Reason != "" || row.Config.Bandwidth().Egress != 0
 }
 
 // read returns the counters by network namespace. The interfaces must be in their pods.
 func (m *Monitor) read(all ...podinterface.Interface) map[string]firewall.Counts {
 	var namespaces []string
 	for _, i := range all {
-		if row := i.Stored(); !row.Spoofing.Exempt || row.Policy.Reason != "" || row.Config.Bandwidth().Egress != 0 {
+		if hasCounters(i) {
 			namespaces = append(namespaces, i.Link().NetNS)
 		}
 	}
 	slices.Sort(namespaces)
-	counts, err := m.Rules.Counts(slices.Compact(namespaces)...)
+	return m.readNamespaces(slices.Compact(namespaces)...)
+}
+
+func (m *Monitor) readNamespaces(namespaces ...string) map[string]firewall.Counts {
+	counts, err := m.Rules.Counts(namespaces...)
 	if err != nil { // A sandbox has just stopped, or the kernel has no nftables and the claims say so.
 		m.Logger.Debug("Cannot read the counters of dropped packets in some pods", "error", err)
 	}
@@ -196,9 +229,10 @@ func (m *Monitor) examples(i podinterface.Interface) []traffic.Example {
 // It returns the claims with a device for which [Monitor.Describe] now has another result.
 func (m *Monitor) Scan(now time.Time) []tables.ClaimRef {
 	rows := m.Rows()
-	all := slices.DeleteFunc(podinterface.Of(rows), func(i podinterface.Interface) bool { return i.Link() == nil })
-	m.adoptResumed(rows, all)
-	m.reportEnded(now)
+	changed := sets.New(m.takeBaselines(rows, now)...)
+	awaiting := m.awaitingBaseline(rows)
+	all := slices.DeleteFunc(located(rows), func(i podinterface.Interface) bool { return awaiting.Has(keyOf(i)) })
+	m.reportEnded(awaiting, now)
 	histories, budgets := map[key]*history{}, map[kubetypes.UID]budget{}
 	for _, row := range rows {
 		if b, found := m.budgets[row.PodUID]; found {
@@ -226,10 +260,10 @@ func (m *Monitor) Scan(now time.Time) []tables.ClaimRef {
 	slices.SortStableFunc(due, func(a, b podinterface.Interface) int {
 		return histories[keyOf(a)].reportedAt.Compare(histories[keyOf(b)].reportedAt)
 	})
-	reports, changed := map[key]report{}, map[tables.ClaimRef]bool{}
+	reports := map[key]report{}
 	for _, i := range due {
 		if m.review(i, now) {
-			changed[i.Stored().ClaimRef()] = true
+			changed.Insert(i.Stored().ClaimRef())
 		}
 	}
 	for k, h := range histories {
@@ -238,7 +272,7 @@ func (m *Monitor) Scan(now time.Time) []tables.ClaimRef {
 	m.mu.Lock()
 	m.reports = reports
 	m.mu.Unlock()
-	return slices.Collect(maps.Keys(changed))
+	return changed.UnsortedList()
 }
 
 // count adds what the counters have gained.

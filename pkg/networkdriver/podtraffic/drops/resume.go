@@ -9,62 +9,113 @@ import (
 	"time"
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
-// Resume takes the counters of an interface that a restarted agent has found in its pod as the baseline. The claim keeps
-// its report. Of the other drops, the next scan reports only the causes that are recent enough to have an example.
+// baselineDelay lets the executor write the rows that it has found, and lets one pass serve all pods.
+const baselineDelay = time.Second
+
+// Resume notes an interface that a restarted agent has found in its pod. It reads only memory, because the runtime is
+// waiting. The claim keeps its report, and [Monitor.TakeBaselines] reads the counters.
 func (m *Monitor) Resume(i podinterface.Interface) {
-	h := newHistory()
-	maps.Copy(h.counted, m.countsOf(i, m.read(i)))
-	if len(h.counted) == 0 {
-		return
-	}
-	for _, e := range m.examples(i) {
-		if packets := h.counted[e.Cause]; packets > 0 && !e.Cause.IsIntended() {
-			h.episodes[e.Cause] = episode{packets, e.Last}
-		}
-	}
-	former := i.Stored().FormerDrops
-	if reason := traffic.ParseCause(former.Reason); h.counted[reason] > 0 {
-		if _, found := h.episodes[reason]; !found { // Some kernels keep no examples.
-			h.episodes[reason] = episode{h.counted[reason], time.Now()}
-		}
-		h.report = report{slices.Sorted(maps.Keys(h.episodes)), reason, former.Message}
-		h.reportedAt = time.Now()
-	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.resumed == nil {
-		m.resumed = map[key]*history{}
+		m.resumed = map[key]tables.FormerCondition{}
 	}
-	m.resumed[keyOf(i)] = h
+	m.resumed[keyOf(i)] = i.Stored().FormerDrops
+	m.hasResumed.Notify()
 }
 
-// adoptResumed gives the scan the histories from [Monitor.Resume]. That call precedes the change of the device's row, so
-// a history waits for as long as its device is unlocated.
-func (m *Monitor) adoptResumed(rows []*tables.DRAAllocation, located []podinterface.Interface) {
+// formerReport returns what a claim said before the restart, or nothing if it names no cause that the agent knows.
+func formerReport(former tables.FormerCondition) report {
+	if reason := traffic.ParseCause(former.Reason); slices.Contains(traffic.Causes(), reason) {
+		return report{reason: reason, message: former.Message}
+	}
+	return report{}
+}
+
+// TakeBaselines reads the counters of the resumed interfaces, which the previous run has counted. Calls must not overlap
+// with each other or with a scan. It returns the claims for which [Monitor.Describe] now has another result.
+func (m *Monitor) TakeBaselines(now time.Time) []tables.ClaimRef {
+	return m.takeBaselines(m.Rows(), now)
+}
+
+func (m *Monitor) takeBaselines(rows []*tables.DRAAllocation, now time.Time) (changed []tables.ClaimRef) {
 	m.mu.Lock()
-	defer m.mu.Unlock()
 	if m.histories == nil {
 		m.histories = map[key]*history{}
 		m.budgets = map[kubetypes.UID]budget{}
 		m.reports = map[key]report{}
 	}
-	for k, h := range m.resumed {
-		isUnlocated := func(row *tables.DRAAllocation) bool { return row.PodUID == k.pod && row.State.Unlocated() }
-		isLocated := func(i podinterface.Interface) bool { return keyOf(i) == k }
-		if slices.ContainsFunc(rows, isUnlocated) && !slices.ContainsFunc(located, isLocated) {
+	resumed := maps.Clone(m.resumed)
+	m.mu.Unlock()
+	for _, i := range located(rows) {
+		k := keyOf(i)
+		former, isResumed := resumed[k]
+		if !isResumed {
 			continue
 		}
-		delete(m.resumed, k)
+		// The row may not know its policy yet, so every pod is read. After a failure, the next scan tries again.
+		counts := m.readNamespaces(i.Link().NetNS)
+		if _, wasRead := counts[i.Link().NetNS]; !wasRead && hasCounters(i) {
+			continue
+		}
+		h := m.resumedHistory(i, m.countsOf(i, counts), former, now)
 		m.histories[k] = h
-		m.reports[k] = h.report
 		if h.report.message != "" { // The previous run has sent the event.
-			m.budgets[k.pod] = budget{warnedAt: h.reportedAt}
+			m.budgets[k.pod] = budget{warnedAt: now}
+		}
+		if h.report.message != formerReport(former).message {
+			changed = append(changed, i.Stored().ClaimRef())
+		}
+		m.mu.Lock()
+		m.reports[k] = h.report
+		delete(m.resumed, k)
+		m.mu.Unlock()
+	}
+	return changed
+}
+
+// resumedHistory takes those of the counted drops as recent that still have an example.
+func (m *Monitor) resumedHistory(i podinterface.Interface, counted map[traffic.Cause]uint64,
+	former tables.FormerCondition, now time.Time,
+) *history {
+	h := newHistory()
+	maps.Copy(h.counted, counted)
+	if len(counted) == 0 {
+		return h
+	}
+	examples := m.examples(i)
+	for _, e := range examples {
+		if packets := counted[e.Cause]; packets > 0 && !e.Cause.IsIntended() {
+			h.episodes[e.Cause] = episode{packets, e.Last}
 		}
 	}
+	h.reportedAt = now
+	switch r := formerReport(former); {
+	case former.IsUnknown:
+		h.report = reportOf(h.episodes, examples)
+	case counted[r.reason] > 0:
+		if _, found := h.episodes[r.reason]; !found { // Some kernels keep no examples.
+			h.episodes[r.reason] = episode{counted[r.reason], now}
+		}
+		h.report = report{slices.Sorted(maps.Keys(h.episodes)), r.reason, r.message}
+	}
+	return h
+}
+
+// awaitingBaseline returns the resumed interfaces that have no baseline yet. It forgets those whose pods are gone.
+func (m *Monitor) awaitingBaseline(rows []*tables.DRAAllocation) sets.Set[key] {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	awaiting := sets.KeySet(m.resumed)
+	maps.DeleteFunc(m.resumed, func(k key, _ tables.FormerCondition) bool {
+		return !slices.ContainsFunc(rows, func(row *tables.DRAAllocation) bool { return row.PodUID == k.pod })
+	})
+	return awaiting
 }
