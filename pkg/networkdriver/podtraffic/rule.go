@@ -9,9 +9,10 @@
 //   - firewall and xdpguard change the kernel for them.
 //   - drops and tap report what happens to the pod's frames.
 //
-// The executor applies the rules at each [Moment], in the order of their list. A failure during an attach fails the
-// attach. After a failure in a running pod, the claim's condition Healthy has the error, and the claim queue retries. A
-// rule is never undone, because it ends with the pod's network namespace.
+// The executor applies the rules at each [Moment] in the order of their list, except at [Changed], where each rule has
+// its own schedule. A failure during an attach fails the attach, in the stage "policy" unless the error names another.
+// After a failure in a running pod, the claim's condition Healthy has the error, and the claim queue retries. A rule is
+// never undone, because it ends with the pod's network namespace.
 package podtraffic
 
 import (

@@ -93,8 +93,11 @@ func mayHavePods(config *nodeconfigs.NodeConfig, n *v2alpha1.CiliumNetworkDriver
 		return true
 	}
 	mayHaveServed := func(pool string) bool {
-		_, isConfigured := config.Verdicts.Pools[pool]
-		return !isConfigured || wish != nil && wish.Pool == pool
+		if wish != nil {
+			return wish.Pool == pool
+		}
+		allowed := n.Spec.AllowedPools()
+		return len(allowed) == 0 || slices.Contains(allowed, pool)
 	}
 	isOfNetwork := func(a *address) bool { return a.network == n.Name }
 	return slices.ContainsFunc(config.UsedPools, mayHaveServed) || slices.ContainsFunc(used, isOfNetwork)

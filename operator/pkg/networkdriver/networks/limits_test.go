@@ -35,6 +35,8 @@ func TestLimitReachesNodesThatAreNoLongerSelected(t *testing.T) {
 	}{
 		"its pool has left the node":          {byWish, "other", wished, nil, true},
 		"another network has kept its pool":   {byWish, wished, wished, nil, true},
+		"another pool has left the node":      {byWish, "other", "former", nil, false},
+		"a listed pool has left the node":     {byPool, "other", "new", nil, true},
 		"its pods have ended":                 {byWish, wished, "", nil, false},
 		"only another pool is in use":         {byWish, "other", "other", nil, false},
 		"its former pool has its address":     {byPool, "old", "old", []*address{{network: "lan"}}, true},

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"log/slog"
 
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -71,4 +73,26 @@ func (t target) compare(log *slog.Logger, limit types.Bandwidth) (isSame bool, _
 		return false, err
 	}
 	return firewall.HasPolicer(t.netns, t.id, limit.Egress/8)
+}
+
+// hasOwnQdisc reports whether the pod has given the link a root qdisc. The kernel's default has the handle 0. After an
+// error the result is false, so that [target.set] meets and reports the cause.
+func (t target) hasOwnQdisc(log *slog.Logger) (found bool) {
+	c, err := rtlink.DialPath(log, t.netns)
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	link, err := t.link(c)
+	if err != nil {
+		return false
+	}
+	_, _ = rtlink.Dump(c, unix.RTM_GETQDISC, unix.RTM_NEWQDISC, func(msg []byte) ([]struct{}, error) {
+		qdisc := nl.DeserializeTcMsg(msg)
+		if int(qdisc.Ifindex) == link.Attrs().Index && qdisc.Parent == netlink.HANDLE_ROOT {
+			found = qdisc.Handle != 0 && qdisc.Handle != queueHandle
+		}
+		return nil, nil
+	}, &nl.TcMsg{})
+	return found
 }

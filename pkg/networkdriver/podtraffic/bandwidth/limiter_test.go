@@ -7,6 +7,8 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -141,7 +143,9 @@ func TestTheNetworkDecides(t *testing.T) {
 	require.False(t, l.Outdated(unlimited))
 }
 
-func TestDeletedNetworkIsReadOnce(t *testing.T) {
+func TestDeletedNetworkIsRarelyRead(t *testing.T) { synctest.Test(t, testDeletedNetwork) }
+
+func testDeletedNetwork(t *testing.T) {
 	api := &networks{}
 	l, pod := newLimiter(api), inPod(rowWith(5000, 0))
 	l.announce("")
@@ -153,6 +157,12 @@ func TestDeletedNetworkIsReadOnce(t *testing.T) {
 		l.announce("")
 	}
 	require.Equal(t, 1, api.reads)
+
+	time.Sleep(time.Hour)
+	require.True(t, l.Outdated(pod), "the network may be back without a limit")
+	_, err := l.Fetch(t.Context(), pod)
+	require.NoError(t, err)
+	require.False(t, l.Outdated(pod))
 
 	l.announce("lan=7000/0")
 	require.True(t, l.Outdated(pod), "the network is back")

@@ -314,6 +314,14 @@ func TestDriftIsFoundAndRepaired(t *testing.T) {
 		require.Equal(t, rates(intact), rates(pod.run(state)), damage)
 	}
 
+	pod.run("tc qdisc replace dev net1 root handle 1: tbf rate 1mbit burst 10k limit 10k")
+	_, err := l.Apply(now)
+	require.ErrorContains(t, err, "a root qdisc of its own")
+	require.Contains(t, pod.run("tc qdisc"), "tbf 1:")
+	pod.run("tc qdisc delete dev net1 root")
+	_, err = l.Apply(now)
+	require.NoError(t, err)
+
 	pod.run("ip link delete net1")
 	l.scan()
 	require.False(t, l.Outdated(now), "a link that the pod has deleted needs no limit")

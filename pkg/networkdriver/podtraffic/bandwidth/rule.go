@@ -57,11 +57,21 @@ func (l *Limiter) Fetch(ctx context.Context, t podtraffic.Target) (podtraffic.Up
 // Apply implements [podtraffic.Rule]. It gives the interface the limit of its rows, or removes a former one.
 func (l *Limiter) Apply(t podtraffic.Target) (podinterface.Interface, error) {
 	link, limit := targetOf(t.Interface), t.Config().Bandwidth()
-	if t.At == podtraffic.Entered || !link.has(l.Logger, limit) {
-		if err := link.set(l.Logger, limit); err != nil {
-			err = fmt.Errorf("set the bandwidth limit of interface %s: %w", t.Name(), err)
-			return t.Interface, problem.InStage("move", err)
-		}
+	if t.At == podtraffic.Changed && link.has(l.Logger, limit) {
+		l.forgetDrift(t.Interface)
+		return t.Interface, nil
+	}
+	if t.At == podtraffic.Changed && limit.Egress != 0 && link.hasOwnQdisc(l.Logger) {
+		return t.Interface, problem.Errorf("the pod has given interface %s a root qdisc of its own", t.Name()).
+			Fix("delete that qdisc, or remove the network's spec.bandwidth.egress")
+	}
+	if err := link.set(l.Logger, limit); err != nil {
+		err = fmt.Errorf("set the bandwidth limit of interface %s: %w", t.Name(), err)
+		return t.Interface, problem.InStage("move", err)
+	}
+	if l.hasDrifted(t.Interface) {
+		l.Logger.Warn("The bandwidth limit of an interface had been changed in its pod, and was restored",
+			"interface", t.Name(), "pod", t.Stored().Pod())
 	}
 	l.forgetDrift(t.Interface)
 	return t.Interface, nil

@@ -11,13 +11,18 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency"
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/announcement"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
+
+// deletedTime is how long a network counts as deleted. One that returns without live settings changes no annotation.
+const deletedTime = 15 * time.Minute
 
 // API reads from the API server.
 type API interface {
@@ -33,13 +38,15 @@ type Networks struct {
 
 	// latest is nil before the first call of Follow.
 	latest concurrency.Watchable[*announced]
+	// reading is keyed by network, so that the interfaces of a deleted network share one read.
+	reading concurrency.KeyLocks[string]
 }
 
 // announced is one version of the NodeConfig's annotations.
 type announced struct {
 	// values is keyed by annotation, and then by network.
 	values map[string]map[string]string
-	// deleted has the names of the networks that a read has not found since the annotations changed.
+	// deleted has the names of the networks that a read has recently not found.
 	deleted sync.Map
 }
 
@@ -86,6 +93,14 @@ func (n *Networks) ReadIfDiffers(ctx context.Context, i podinterface.Interface, 
 		return nil, nil
 	}
 	name := i.Config().Network
+	unlock, err := n.reading.Lock(ctx, name)
+	if err != nil {
+		return nil, fmt.Errorf("wait for an earlier read of network %s: %w", name, err)
+	}
+	defer unlock()
+	if !n.Differs(i, annotation, value) {
+		return nil, nil
+	}
 	before, _ := n.latest.Get() // The answer may be older than an announcement that arrives meanwhile.
 	found, err := n.API.ListNetwork(ctx, name)
 	if err != nil {
@@ -93,6 +108,10 @@ func (n *Networks) ReadIfDiffers(ctx context.Context, i podinterface.Interface, 
 	}
 	if len(found) == 0 {
 		before.deleted.Store(name, true)
+		time.AfterFunc(deletedTime, panics.Guard(func() {
+			before.deleted.Delete(name)
+			n.Changed("")
+		}))
 		return nil, nil
 	}
 	if err := found[0].Validate(); err != nil {
