@@ -163,6 +163,10 @@ func (r *Restorer) notePublished(claim *resourceapi.ResourceClaim, row *tables.D
 		if c := meta.FindStatusCondition(entry.Conditions, claimdevices.ConditionFramesDropped); c != nil {
 			row.FormerDrops = tables.FormerCondition{Reason: c.Reason, Message: c.Message}
 		}
+		// The first update of the policy replaces this.
+		if c := meta.FindStatusCondition(entry.Conditions, netpolicy.ConditionPolicyEnforced); c != nil {
+			row.Policy = tables.PolicyState{Reason: c.Reason, Message: c.Message}
+		}
 	}
 }
 

@@ -23,6 +23,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
+	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -114,6 +115,17 @@ func TestRestore(t *testing.T) {
 	require.Equal(t, fakeObserver{"uid-c": 1, "withdrawn uid-c": 1}, r.observed, "a record of a former version is rewritten")
 	require.Zero(t, r.log.Count("level=WARN"), r.log.String())
 	require.Empty(t, r.Host.TakeCalls(), "a restore touches nothing")
+}
+
+// The claim would otherwise lose the condition from the time that the device is found until its policy is updated.
+func TestRestoreKeepsThePolicyCondition(t *testing.T) {
+	claim := newClaim("c", forPod("p"), with("net", "a"), fromClaim(parameters), recorded("a", goodRecord("a", "p")))
+	claim.Status.Devices[0].Conditions = []metav1.Condition{{
+		Type: netpolicy.ConditionPolicyEnforced, Reason: netpolicy.ReasonEnforced, Message: "ingress is isolated",
+	}}
+	r := newRestored(t, claimtest.NewAPI(claim))
+	require.NoError(t, r.restorer.Restore(t.Context(), []*corev1.Pod{podWith("p", "c")}))
+	require.Equal(t, tables.PolicyState{Reason: netpolicy.ReasonEnforced, Message: "ingress is isolated"}, r.Rows()[0].Policy)
 }
 
 // Restore reads what Prepare wrote, and Prepare and Unprepare work on the restored devices.

@@ -95,7 +95,7 @@ func stateOfGap(gap string) tables.PolicyState {
 // reads only memory, and keeps the state until it knows the pod and its namespace's policies.
 func (e *Enforcer) audit(row *tables.DRAAllocation) tables.PolicyState {
 	if !isCovered(row) && !e.Audits || row.Config.BondMember != 0 {
-		return row.Policy
+		return tables.PolicyState{}
 	}
 	w, listed := e.watch(row.ClaimNamespace)
 	pod, _, known := e.Pod(row.PodUID)
