@@ -14,10 +14,10 @@ import (
 	"github.com/cilium/networkdriver/test/lab/internal/proc"
 )
 
-// Server is a program of this machine that serves the nodes or their pods from the lab's network namespace.
+// Server is a program of this machine that serves the nodes or their pods from a network namespace.
 type Server struct {
 	process *proc.Process
-	// Stop stops the server and removes its address.
+	// Stop stops the server, and removes the address that the lab has given it.
 	Stop func() error
 }
 
@@ -44,17 +44,28 @@ func (l *Lab) startServer(dir, bridgeName, address string, prefixLen int, comman
 		added, _ := netlink.ParseAddr(fmt.Sprintf("%s/%d", address, prefixLen))
 		return inside.AddrDel(bridge, added)
 	}
-	spawner, err := proc.NewSpawner(l.network.path(), false)
+	server, err := StartIn(l.network.path(), filepath.Join(dir, name+".log"), command...)
 	if err != nil {
 		return nil, errors.Join(err, removeAddress())
 	}
-	process, err := spawner.Start(proc.Command{Name: name, Log: filepath.Join(dir, name+".log"), Args: command})
+	stop := server.Stop
+	server.Stop = func() error { return errors.Join(stop(), removeAddress()) }
+	return server, nil
+}
+
+// StartIn starts a command in the network namespace at a path. It exits with this program at the latest.
+func StartIn(netns, log string, command ...string) (*Server, error) {
+	spawner, err := proc.NewSpawner(netns, false)
+	if err != nil {
+		return nil, err
+	}
+	process, err := spawner.Start(proc.Command{Name: filepath.Base(command[0]), Log: log, Args: command})
 	if err != nil {
 		spawner.Close()
-		return nil, errors.Join(err, removeAddress())
+		return nil, err
 	}
 	return &Server{process: process, Stop: func() error {
 		defer spawner.Close()
-		return errors.Join(process.Stop(time.Second), removeAddress())
+		return process.Stop(time.Second)
 	}}, nil
 }

@@ -29,7 +29,7 @@ func (l *Lab) StartRouter(dir string, vlan int) (*Server, error) {
 	}
 	err := netns.Do(l.network.path(), func() (err error) {
 		if vlan != 0 {
-			if unplug, err = plugIntoVLAN(link, vlan); err != nil {
+			if unplug, err = plugIntoVLAN(link, uplinkBridge, vlan); err != nil {
 				return err
 			}
 		}
@@ -67,10 +67,10 @@ func routeIPv6(name, address string) error {
 		netlink.AddrReplace(link, addr))
 }
 
-// plugIntoVLAN creates an interface in a VLAN of the switch. This machine's kernel may lack VLAN interfaces, so the
+// plugIntoVLAN creates an interface in a VLAN of a bridge. This machine's kernel may lack VLAN interfaces, so the
 // program itself copies the frames between two taps, and adds or removes the tag.
-func plugIntoVLAN(name string, vlan int) (unplug func(), _ error) {
-	bridge, err := netlink.LinkByName(uplinkBridge)
+func plugIntoVLAN(name, bridgeName string, vlan int) (unplug func(), _ error) {
+	bridge, err := netlink.LinkByName(bridgeName)
 	if err != nil {
 		return nil, err
 	}
