@@ -70,8 +70,8 @@ IN_KIND = KUBECONFIG="$(abspath $(KIND_DIR))/kubeconfig"
 TRIAL_IMAGES := SMALL= OMIT=%/kubectl-ndev
 # UNIT are the packages with unit tests.
 UNIT := ./api/... ./cmd/... ./operator/... ./pkg/... \
-	./test/benchlab ./test/cputime ./test/demo ./test/diagnosis ./test/faults ./test/lab/... ./test/nodestate ./test/oracle ./test/paths \
-	./test/scheduler ./test/suite
+	./test/benchlab ./test/cputime ./test/demo ./test/diagnosis ./test/e2e/promises ./test/faults ./test/lab/... \
+	./test/nodestate ./test/oracle ./test/paths ./test/scheduler ./test/suite
 # COMPAT_TOOLS are the compatibility checks in the module of the tools.
 COMPAT_TOOLS := ./compat/... ./crdcompat
 # API are the packages of the main module with tests against a real API server. Such tests are named TestAPI...

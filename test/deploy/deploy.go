@@ -318,8 +318,13 @@ func DumpTable(ctx context.Context, n *lab.Node, socket, table string) (json.Raw
 
 // Metrics returns the metrics of a node's agent.
 func (c *Cluster) Metrics(ctx context.Context, n *lab.Node) (string, error) {
+	return MetricsAt(ctx, n, MetricsAddress)
+}
+
+// MetricsAt returns the metrics at an address of the node.
+func MetricsAt(ctx context.Context, n *lab.Node, address string) (string, error) {
 	return n.Run(ctx, fmt.Sprintf(`bash -c 'exec 3<>/dev/tcp/%s && printf "GET /metrics HTTP/1.0\r\n\r\n" >&3 && cat <&3'`,
-		strings.ReplaceAll(MetricsAddress, ":", "/")))
+		strings.ReplaceAll(address, ":", "/")))
 }
 
 // Apply applies YAML documents. Objects of a namespaced kind without a namespace go to the default one.

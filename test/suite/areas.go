@@ -42,6 +42,7 @@ func clusters() []cluster {
 		{"main", oneNode, 1, []area{{name: "main-job", inChart: []string{"TestMainJob"}}}},
 		// Each of these tests starts its own cluster, and mostly waits.
 		{"namespaces", []string{"NETWORKDRIVER_E2E_NODES=0"}, 5, []area{
+			{name: "promises", tests: []string{"TestPromises"}},
 			{name: "claims", tests: []string{"TestRequests", "TestUnreadableRecord", "TestRequestsOfPod"}},
 			{name: "ipam", tests: []string{
 				"TestInlineAddresses", "TestStaticAddresses", "TestNetworkAddresses", "TestNetworkFull", "TestNetworkReuse",
@@ -98,6 +99,7 @@ func clusters() []cluster {
 			{name: "teams", inChart: []string{"TestTwoTeamsWithVFs", "TestIndependentNetworksWithVFs"}},
 			{name: "slaac", inChart: []string{"TestSLAACOnNode"}},
 			{name: "bandwidth", tests: []string{"TestBandwidth"}},
+			{name: "promises-on-node", inChart: []string{"TestPromisesOnNode"}},
 			{name: "node-nic", inChart: []string{"TestIPvlanOnNodeNIC", "TestNodePathOnEmulatedNode"}},
 			{name: "guides", inChart: []string{"TestLANGuide", "TestDPDKGuide"}},
 			{name: "changes", inChart: []string{"TestRollingResize", "TestLimitsOfVFs"}},
@@ -138,6 +140,7 @@ func clusters() []cluster {
 		}},
 		{soak, []string{"NETWORKDRIVER_E2E_NODES=0"}, 3, []area{
 			{name: "recoveries", tests: []string{"TestManyRecoveries"}},
+			{name: "many-promises", tests: []string{"TestManyPromises"}},
 		}},
 		{soak, twoRoots, 1, []area{{name: "pages", inChart: []string{"TestPages"}}}},
 		{soak, []string{lab.KubeProxyEnv + "=" + lab.NFTables, lab.PrimaryNetworkEnv + "=" + lab.Overlay}, 1, []area{
