@@ -13,14 +13,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/conformance"
+	"github.com/cilium/networkdriver/pkg/checkreport"
 	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
-	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 func checkCommand(program func() debug.Client, output *format) *cobra.Command {
-	var request nodecheck.DeviceRequest
+	var request checkreport.DeviceRequest
 	cmd := &cobra.Command{
 		Use: "check", Short: "Report what would keep the driver from working on this node, or test one device",
 		Args: cobra.NoArgs,
@@ -43,11 +41,11 @@ func checkCommand(program func() debug.Client, output *format) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&request.Device, "device", "",
 		"Take this free device, and another free VF of its PF and pool, out of service and test each feature")
-	cmd.Flags().IntVar(&request.VLAN, "vlan", types.MaxVLAN, "An unused VLAN for the tests that need one")
+	cmd.Flags().IntVar(&request.VLAN, "vlan", checkreport.DefaultVLAN, "An unused VLAN for the tests that need one")
 	return cmd
 }
 
-func checkDevice(cmd *cobra.Command, agent debug.Client, request nodecheck.DeviceRequest, output format) error {
+func checkDevice(cmd *cobra.Command, agent debug.Client, request checkreport.DeviceRequest, output format) error {
 	fmt.Fprintln(cmd.ErrOrStderr(), "The test of a device can take a few minutes.")
 	report, err := agent.CheckDevice(cmd.Context(), request)
 	if err == nil {
@@ -66,7 +64,7 @@ func checkDevice(cmd *cobra.Command, agent debug.Client, request nodecheck.Devic
 	return nil
 }
 
-func printNodeReport(w io.Writer, r nodecheck.Report) error {
+func printNodeReport(w io.Writer, r checkreport.Report) error {
 	table := newTable(w)
 	fmt.Fprintf(table, "Kernel:\t%s\nIOMMU:\t%s\nNRI:\t%s\nCDI:\t%s\nRDMA mode:\t%s\n",
 		r.Kernel, r.IOMMU, r.NRI, r.CDI, r.RDMAMode)
@@ -89,7 +87,7 @@ func printNodeReport(w io.Writer, r nodecheck.Report) error {
 	return table.Flush()
 }
 
-func printDeviceReport(w io.Writer, r nodecheck.DeviceReport) error {
+func printDeviceReport(w io.Writer, r checkreport.DeviceReport) error {
 	table, peer := newTable(w), r.Peer
 	if peer == "" {
 		peer = "none; the test of frames needs a second free VF of the same PF and pool"
@@ -106,7 +104,7 @@ func printDeviceReport(w io.Writer, r nodecheck.DeviceReport) error {
 	}
 	fmt.Fprintln(table)
 	for _, result := range r.Results {
-		if result.Outcome != conformance.Works {
+		if result.Outcome != checkreport.Works {
 			fmt.Fprintf(table, "%s %s: %s\n", result.Feature, result.Outcome, oneLine(result.Reason))
 		}
 	}

@@ -14,21 +14,20 @@ import (
 	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/pkg/checkreport"
 	"github.com/cilium/networkdriver/pkg/debugapi"
-	"github.com/cilium/networkdriver/pkg/networkdriver/conformance"
 	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 )
 
 // checker is an agent with prepared answers.
 type checker struct {
-	node   nodecheck.Report
-	device func(context.Context, nodecheck.DeviceRequest) (nodecheck.DeviceReport, error)
+	node   checkreport.Report
+	device func(context.Context, checkreport.DeviceRequest) (checkreport.DeviceReport, error)
 }
 
-func (c *checker) CheckNode() nodecheck.Report { return c.node }
+func (c *checker) CheckNode() checkreport.Report { return c.node }
 
-func (c *checker) CheckDevice(ctx context.Context, r nodecheck.DeviceRequest) (nodecheck.DeviceReport, error) {
+func (c *checker) CheckDevice(ctx context.Context, r checkreport.DeviceRequest) (checkreport.DeviceReport, error) {
 	return c.device(ctx, r)
 }
 
@@ -46,13 +45,13 @@ func startChecker(t *testing.T, cells ...cell.Cell) func(args ...string) (string
 }
 
 func TestCheckNode(t *testing.T) {
-	report := nodecheck.Report{
+	report := checkreport.Report{
 		Kernel: "6.12.0", IOMMU: "on", NRI: "connected", CDI: "works", RDMAMode: "exclusive",
-		PFs: []nodecheck.PF{
+		PFs: []checkreport.PF{
 			{Address: "0000:03:00.0", Interface: "ens1f0", Driver: "ice", Firmware: "4.40", Mode: "legacy", Link: "up", VFs: 4, MaxVFs: 64},
 			{Address: "0000:04:00.0"},
 		},
-		Findings: []nodecheck.Finding{{Severity: nodecheck.Warning, Subject: "0000:04:00.0", Message: "no driver: load it"}},
+		Findings: []checkreport.Finding{{Severity: checkreport.Warning, Subject: "0000:04:00.0", Message: "no driver: load it"}},
 	}
 	check := startChecker(t, withChecks(&checker{node: report}))
 	out, err := check()
@@ -74,7 +73,7 @@ Warning: 0000:04:00.0: no driver: load it
 	_, err = check("--vlan", "5")
 	require.ErrorContains(t, err, "also set --device")
 
-	report.Add(nodecheck.Error, "NRI", "enable it")
+	report.Add(checkreport.Error, "NRI", "enable it")
 	out, err = startChecker(t, withChecks(&checker{node: report}))("-o", "json")
 	require.EqualError(t, err, "the node does not work as it is configured")
 	require.Contains(t, out, `"severity": "Error"`)
@@ -85,18 +84,18 @@ Warning: 0000:04:00.0: no driver: load it
 
 func TestCheckDevice(t *testing.T) {
 	check := startChecker(t, withChecks(&checker{
-		device: func(_ context.Context, r nodecheck.DeviceRequest) (nodecheck.DeviceReport, error) {
-			report := nodecheck.DeviceReport{Device: r.Device, Driver: "iavf", Peer: "peer", Results: []conformance.Result{
-				{Feature: "attach", Outcome: conformance.Works, FramePassed: true, Restored: true, Timings: conformance.Timings{
+		device: func(_ context.Context, r checkreport.DeviceRequest) (checkreport.DeviceReport, error) {
+			report := checkreport.DeviceReport{Device: r.Device, Driver: "iavf", Peer: "peer", Results: []checkreport.Result{
+				{Feature: "attach", Outcome: checkreport.Works, FramePassed: true, Restored: true, Timings: checkreport.Timings{
 					Prepare: 1600 * time.Microsecond, Attach: time.Second, Detach: 40 * time.Millisecond, Release: time.Microsecond,
 				}},
-				{Feature: "rdma", Outcome: conformance.Refused, Reason: "no RDMA device", Restored: true},
+				{Feature: "rdma", Outcome: checkreport.Refused, Reason: "no RDMA device", Restored: true},
 			}}
 			if r.Device == "" {
 				return report, errors.New("no such device")
 			}
 			if r.VLAN != 4094 {
-				report.Results[1].Outcome, report.Results[1].Restored = conformance.Failed, r.VLAN == 5
+				report.Results[1].Outcome, report.Results[1].Restored = checkreport.Failed, r.VLAN == 5
 			}
 			return report, nil
 		},
@@ -126,14 +125,14 @@ func TestCheckEndsWithItsClient(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	socket, ended := filepath.Join(t.TempDir(), "cilium.sock"), make(chan struct{})
 	startAgent(t, socket, withChecks(&checker{
-		device: func(ctx context.Context, _ nodecheck.DeviceRequest) (nodecheck.DeviceReport, error) {
+		device: func(ctx context.Context, _ checkreport.DeviceRequest) (checkreport.DeviceReport, error) {
 			interrupt()
 			<-ctx.Done()
 			close(ended)
-			return nodecheck.DeviceReport{}, ctx.Err()
+			return checkreport.DeviceReport{}, ctx.Err()
 		},
 	}))
-	_, err := debug.NewClient(socket).CheckDevice(ctx, nodecheck.DeviceRequest{})
+	_, err := debug.NewClient(socket).CheckDevice(ctx, checkreport.DeviceRequest{})
 	require.ErrorIs(t, err, context.Canceled)
 	select {
 	case <-ended:

@@ -27,12 +27,12 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/checkreport"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -211,7 +211,7 @@ sriov-pool   3          1
 func TestBugreport(t *testing.T) {
 	dir := t.TempDir()
 	socket, file := filepath.Join(dir, "run", "cilium.sock"), filepath.Join(dir, "bugreport.tar.gz")
-	startAgent(t, socket, withChecks(&checker{node: nodecheck.Report{Kernel: "6.12.0"}}))
+	startAgent(t, socket, withChecks(&checker{node: checkreport.Report{Kernel: "6.12.0"}}))
 	args := []string{"bugreport", "--socket-path", socket, "--journal-dir", dir, "--cdi-spec-dir", dir}
 	out, err := dbg(t, append(args, "-o", file)...)
 	require.NoError(t, err)

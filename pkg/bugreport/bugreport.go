@@ -27,9 +27,9 @@ import (
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/checkreport"
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 	"github.com/cilium/networkdriver/pkg/statedir"
 	"github.com/cilium/networkdriver/pkg/version"
 )
@@ -57,7 +57,7 @@ type Params struct {
 	// Sysfs is the mount point of a sysfs that shows those links. If it is empty, the report omits the PFs' trees.
 	Sysfs string
 	// CheckNode returns the agent's report on the node, which has the cards' firmware versions. It may be nil.
-	CheckNode func(context.Context) (nodecheck.Report, error)
+	CheckNode func(context.Context) (checkreport.Report, error)
 	Now       time.Time
 }
 

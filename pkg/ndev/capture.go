@@ -39,16 +39,24 @@ func (t *tapping) addFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVarP(&t.request.Interface, "interface", "i", "", "Only this interface of the pod (default: all that the driver has given it)")
 	flags.DurationVar(&t.request.Duration, "duration", 0, "Stop after this long (default: at Ctrl-C)")
-	flags.StringVar(&t.Namespace, "agent-namespace", "", "The namespace of the agents (default: search all namespaces)")
+	addAgentNamespaceFlag(cmd, &t.Cluster)
 }
 
-func (t *tapping) connect(config *genericclioptions.ConfigFlags) (err error) {
+func addAgentNamespaceFlag(cmd *cobra.Command, c *agents.Cluster) {
+	cmd.Flags().StringVar(&c.Namespace, "agent-namespace", "", "The namespace of the agents (default: search all namespaces)")
+}
+
+func (t *tapping) connect(config *genericclioptions.ConfigFlags) error {
 	if t.request.Duration < 0 {
 		return fmt.Errorf("--duration: %s is negative", t.request.Duration)
 	}
-	if t.Config, err = config.ToRESTConfig(); err == nil {
-		t.Config.QPS = -1 // maxObservedNodes limits the load instead.
-		t.Kube, err = kubernetes.NewForConfig(t.Config)
+	return connectAgents(config, &t.Cluster)
+}
+
+func connectAgents(config *genericclioptions.ConfigFlags, c *agents.Cluster) (err error) {
+	if c.Config, err = config.ToRESTConfig(); err == nil {
+		c.Config.QPS = -1 // The commands limit the number of nodes that they ask at once instead.
+		c.Kube, err = kubernetes.NewForConfig(c.Config)
 	}
 	return err
 }

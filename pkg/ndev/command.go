@@ -37,7 +37,7 @@ func command(streams genericiooptions.IOStreams, print *printing) *cobra.Command
 		Use:   "kubectl-ndev",
 		Short: "Create networks for pods, show their addresses and devices, and explain why a pod waits",
 		Long: `Creates and changes networks for pods, shows which pod has which address, and explains why a pod waits.
-Without a command, it lists the devices of all nodes. Only capture and observe need access to agents.`,
+Without a command, it lists the devices of all nodes. Only check, capture and observe need access to agents.`,
 		Example: `  kubectl ndev create lan --macvlan eth0 --dhcp    # give pods addresses on the nodes' LAN
   kubectl ndev list                                # all networks
   kubectl ndev describe lan                        # a network's pods, addresses and nodes
@@ -78,6 +78,7 @@ Without a command, it lists the devices of all nodes. Only capture and observe n
 	root.AddCommand(createCommand(config, print, streams), setCommand(config, streams), deleteCommand(config, streams))
 	root.AddCommand(podCommand(config, print, streams, &options))
 	root.AddCommand(convertCommand(config, print, streams))
+	root.AddCommand(checkCommand(config, print, streams, &options.Driver))
 	root.AddCommand(connectivityCommand(config, print, streams, &options.Driver))
 	root.AddCommand(policyCommand(config, print), captureCommand(config, streams), observeCommand(config, print, streams))
 	root.AddCommand(listCommand(config, print), describeCommand(config, print), versionCommand())

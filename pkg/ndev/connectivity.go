@@ -32,8 +32,8 @@ A port without a free device is skipped. The exit status is 0 if at least one po
   kubectl ndev connectivity storage -n team-a -l rack=7 -o json`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if o.Timeout <= 0 {
-				return fmt.Errorf("--timeout: %s is not a positive duration such as 10m", o.Timeout)
+			if err := checkTimeout(o); err != nil {
+				return err
 			}
 			if _, err := print.printer(); err != nil {
 				return err
@@ -55,12 +55,23 @@ A port without a free device is skipped. The exit status is 0 if at least one po
 			return errors.Join(print.connectivity(streams.Out, report), report.Err(), err)
 		},
 	}
+	cmd.Flags().StringVar(&o.Pool, "pool", "", "Test only this pool or rail")
+	addWiringFlags(cmd, &o)
+	return cmd
+}
+
+func addWiringFlags(cmd *cobra.Command, o *connectivity.Options) {
 	flags := cmd.Flags()
 	flags.StringVarP(&o.NodeSelector, "selector", "l", "", "Test only the nodes with these labels")
-	flags.StringVar(&o.Pool, "pool", "", "Test only this pool or rail")
 	flags.StringVar(&o.Image, "image", "", "The image of the probe pods (default: the agents' image)")
-	flags.DurationVar(&o.Timeout, "timeout", 10*time.Minute, "The time limit of the test, without its clean-up")
-	return cmd
+	flags.DurationVar(&o.Timeout, "timeout", 10*time.Minute, "The time limit of a network's test, without its clean-up")
+}
+
+func checkTimeout(o connectivity.Options) error {
+	if o.Timeout <= 0 {
+		return fmt.Errorf("--timeout: %s is not a positive duration such as 10m", o.Timeout)
+	}
+	return nil
 }
 
 func (p *printing) connectivity(w io.Writer, report *connectivity.Report) error {

@@ -131,6 +131,7 @@ var commandLines = map[string]map[string]string{
 	// The package connectivity tests what follows the start of the pods.
 	"connectivity": {"connectivity lan": "create the probe pod"},
 	// The tests of cmd/cilium-dbg have an agent for these.
+	"check":   {"check --devices": "has no running agent"},
 	"capture": {"capture web": "has no running agent"},
 	"observe": {"observe web": "has no running agent", "observe --network lan": "has no running agent"},
 	"convert": {"convert": "Pod default/web"},

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
+	"github.com/cilium/networkdriver/pkg/checkreport"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 )
 
@@ -27,7 +27,7 @@ func TestDriverChecks(t *testing.T) {
 	}
 	findings := func() any { return a.agent().CheckNode().Findings }
 	refusal := func() any {
-		_, err := a.agent().CheckDevice(t.Context(), nodecheck.DeviceRequest{Device: "dummy0", VLAN: 5})
+		_, err := a.agent().CheckDevice(t.Context(), checkreport.DeviceRequest{Device: "dummy0", VLAN: 5})
 		return err
 	}
 	waitFor("create a NodeConfig named "+testNode, findings)

@@ -103,7 +103,7 @@ func clusters() []cluster {
 			{name: "node-nic", inChart: []string{"TestIPvlanOnNodeNIC", "TestNodePathOnEmulatedNode"}},
 			{name: "guides", inChart: []string{"TestLANGuide", "TestDPDKGuide"}},
 			{name: "changes", inChart: []string{"TestRollingResize", "TestLimitsOfVFs"}},
-			{name: "ndev", inChart: []string{"TestConnectivity", "TestDiagnosis"}},
+			{name: "ndev", inChart: []string{"TestConnectivity", "TestClusterCheck", "TestDiagnosis"}},
 			{name: "policy", inChart: []string{"TestPolicy", "TestPolicyForGuest"}},
 			{name: "multus", inChart: []string{"TestMultus", "TestMigratedPods", "TestBridge"}},
 			// The installer's first run needs a cluster without a release.

@@ -24,7 +24,7 @@ const (
 	parallelChecks = 16
 )
 
-// nodeReport is the part of nodecheck.Report that the installer shows. That package builds only on Linux.
+// nodeReport is the part of checkreport.Report that the installer shows.
 type nodeReport struct {
 	NRI string
 	PFs []struct {

@@ -14,7 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
+	"github.com/cilium/networkdriver/pkg/checkreport"
 )
 
 // addAgent creates the pod of an agent.
@@ -32,12 +32,12 @@ func (e *env) addAgent(namespace, node string) *corev1.Pod {
 // testFindings uses the agent's own type for the reports, so that nodeReport cannot drift from it.
 func (e *env) testFindings() {
 	e.createNamespace("findings")
-	fresh := nodecheck.Report{NRI: "socket found", PFs: []nodecheck.PF{{Interface: "eth0", Driver: "igb", MaxVFs: 7}}}
-	fresh.Add(nodecheck.Warning, "IOMMU", "enable\x1b it")
-	fresh.Add(nodecheck.Warning, "pools", "the node publishes no devices")
-	broken := nodecheck.Report{NRI: "no socket"}
-	broken.Add(nodecheck.Warning, "SR-IOV", "no card supports VFs")
-	broken.Add(nodecheck.Error, "NRI", "enable NRI")
+	fresh := checkreport.Report{NRI: "socket found", PFs: []checkreport.PF{{Interface: "eth0", Driver: "igb", MaxVFs: 7}}}
+	fresh.Add(checkreport.Warning, "IOMMU", "enable\x1b it")
+	fresh.Add(checkreport.Warning, "pools", "the node publishes no devices")
+	broken := checkreport.Report{NRI: "no socket"}
+	broken.Add(checkreport.Warning, "SR-IOV", "no card supports VFs")
+	broken.Add(checkreport.Error, "NRI", "enable NRI")
 	c := *e.cluster
 	c.exec = func(_ context.Context, pod *corev1.Pod, _ []string) ([]byte, error) {
 		switch pod.Spec.NodeName {

@@ -20,8 +20,8 @@ const base = `pkg/concurrency pkg/crashpoint pkg/health pkg/httpserver pkg/loggi
 
 const (
 	agent    = "pkg/networkdriver"
-	forAgent = base + "api pkg/k8s pkg/kernel pkg/nic "
-	forTools = base + "api pkg/k8s pkg/clusterdevices pkg/multus "
+	forAgent = base + "api pkg/checkreport pkg/k8s pkg/kernel pkg/nic "
+	forTools = base + "api pkg/checkreport pkg/k8s pkg/clusterdevices pkg/multus "
 )
 
 // layers maps a directory to the directories that its packages may import, apart from itself. The longest directory
@@ -30,6 +30,7 @@ func layers() map[string]string {
 	all := map[string]string{
 		"api":                         "",
 		"operator":                    forTools + agent + "/types",
+		"pkg/checkreport":             base + "api pkg/k8s",
 		"pkg/clusterdevices":          base + "api pkg/k8s",
 		"pkg/debugapi":                base,
 		"pkg/hostdevice":              base + "pkg/kernel pkg/nic",

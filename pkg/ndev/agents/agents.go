@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package agents finds the driver's agents, whether they run alone or inside Cilium, and gets frames from them through
-// the API server's exec.
+// Package agents finds the driver's agents, whether they run alone or inside Cilium, and runs their debug program
+// through the API server's exec.
 package agents
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -49,44 +50,83 @@ type Cluster struct {
 	Namespace string
 }
 
-type agent struct{ namespace, name, program string }
+// Agent is the running agent of a node.
+type Agent struct {
+	pod     podexec.Container
+	program string
+}
+
+// ErrNoAgent is part of the error for a node without a running agent.
+var ErrNoAgent = errors.New("no running agent")
 
 func needsExec(err error) error {
-	return problem.Errorf("frames come from the node's agent, so you need the right to exec into its pod: %w", err).
+	return problem.Errorf("this command runs in the node's agent, so you need the right to exec into its pod: %w", err).
 		Fix("get list on pods, and create and get on pods/exec, in the agents' namespace, and pass that as --agent-namespace")
 }
 
-func (c Cluster) find(ctx context.Context, node string) (agent, error) {
-	var found []agent
+// ByNode has the running pods that look like agents.
+type ByNode map[string][]Agent
+
+// List finds the agents of one node, or of all nodes if its name is empty.
+func (c Cluster) List(ctx context.Context, node string) (ByNode, error) {
+	found, onNode := ByNode{}, ""
+	if node != "" {
+		onNode = "spec.nodeName=" + node
+	}
 	for selector, program := range map[string]string{Selector: DebugCommand, CiliumSelector: hostapi.DebugCommand} {
 		pods, err := c.Kube.CoreV1().Pods(c.Namespace).List(ctx,
-			metav1.ListOptions{LabelSelector: selector, FieldSelector: "spec.nodeName=" + node})
+			metav1.ListOptions{LabelSelector: selector, FieldSelector: onNode})
 		if apierrors.IsForbidden(err) {
-			return agent{}, needsExec(err)
+			return nil, needsExec(err)
 		} else if err != nil {
-			return agent{}, fmt.Errorf("find the agent of node %s: %w", node, err)
+			return nil, fmt.Errorf("list the agents: %w", err)
 		}
 		for _, pod := range pods.Items {
 			// A tenant can give a pod the same labels, but not the node's network.
 			if pod.Spec.HostNetwork && pod.Status.Phase == corev1.PodRunning && pod.DeletionTimestamp == nil &&
 				(selector == Selector || metav1.HasAnnotation(pod.ObjectMeta, InsideAnnotation)) {
-				found = append(found, agent{pod.Namespace, pod.Name, program})
+				in := podexec.Container{Config: c.Config, Kube: c.Kube, Namespace: pod.Namespace, Pod: pod.Name, Name: container}
+				name := cmp.Or(node, pod.Spec.NodeName)
+				found[name] = append(found[name], Agent{in, program})
 			}
 		}
 	}
-	switch len(found) {
+	return found, nil
+}
+
+// Of returns the one agent of a node.
+func (all ByNode) Of(node string) (Agent, error) {
+	switch len(all[node]) {
 	case 0:
-		return agent{}, problem.Errorf("node %s has no running agent", node).Fix("check it with kubectl describe ndnc %s", node)
+		return Agent{}, problem.Errorf("node %s has %w", node, ErrNoAgent).Fix("check it with kubectl describe ndnc %s", node)
 	case 1:
-		return found[0], nil
+		return all[node][0], nil
 	}
-	return agent{}, problem.Errorf("%d pods on node %s have the labels of an agent", len(found), node).
+	return Agent{}, problem.Errorf("%d pods on node %s have the labels of an agent", len(all[node]), node).
 		Fix("pass --agent-namespace, or wait for the end of the agents' update")
+}
+
+// Report runs a command below "networkdriver" in the debug program, and decodes its output. A command that has printed
+// its report has succeeded, because its exit status only repeats the report.
+func (a Agent) Report(ctx context.Context, report any, args ...string) error {
+	stdout, err := a.pod.Output(ctx, append([]string{a.program, "networkdriver", "--output", "json"}, args...))
+	switch invalid := json.Unmarshal(stdout, report); {
+	case invalid == nil:
+		return nil
+	case err != nil:
+		return a.explain(err, "")
+	}
+	return fmt.Errorf("%s in pod %s/%s printed %.100q; use the plugin of the agent's release",
+		a.program, a.pod.Namespace, a.pod.Pod, stdout)
 }
 
 // Tap passes the batches of a node's stream to visit, up to the last one, an error, or the end of the context.
 func (c Cluster) Tap(ctx context.Context, node string, request traffic.Request, visit func(traffic.Batch) error) error {
-	a, err := c.find(ctx, node)
+	all, err := c.List(ctx, node)
+	if err != nil {
+		return err
+	}
+	a, err := all.Of(node)
 	if err != nil {
 		return err
 	}
@@ -94,8 +134,7 @@ func (c Cluster) Tap(ctx context.Context, node string, request traffic.Request, 
 	if err != nil {
 		return err
 	}
-	target := podexec.Container{Config: c.Config, Kube: c.Kube, Namespace: a.namespace, Pod: a.name, Name: container}
-	executor, err := target.Executor([]string{a.program, "networkdriver", "tap", string(argument)}, true)
+	executor, err := a.pod.Executor([]string{a.program, "networkdriver", "tap", string(argument)}, true)
 	if err != nil {
 		return err
 	}
@@ -116,22 +155,22 @@ func (c Cluster) Tap(ctx context.Context, node string, request traffic.Request, 
 	}()
 	err = traffic.Read(stream, visit)
 	if errors.Is(err, traffic.ErrCutOff) {
-		return fmt.Errorf("pod %s/%s: %w", a.namespace, a.name, err)
+		return fmt.Errorf("pod %s/%s: %w", a.pod.Namespace, a.pod.Pod, err)
 	}
 	return err
 }
 
-func (a agent) explain(err error, stderr string) error {
+func (a Agent) explain(err error, stderr string) error {
 	stderr = strings.TrimPrefix(strings.TrimSpace(stderr), "Error: ")
 	switch {
 	case strings.Contains(stderr, `unknown command "tap"`):
-		return problem.Errorf("the agent in pod %s/%s is too old to capture", a.namespace, a.name).Fix("upgrade the driver")
+		return problem.Errorf("the agent in pod %s/%s is too old to capture", a.pod.Namespace, a.pod.Pod).Fix("upgrade the driver")
 	case stderr != "":
 		return errors.New(stderr)
 	case strings.Contains(strings.ToLower(err.Error()), "forbidden"): // A failed upgrade keeps only the status' text.
 		return needsExec(err)
 	}
-	return fmt.Errorf("run %s in pod %s/%s: %w", a.program, a.namespace, a.name, err)
+	return fmt.Errorf("run %s in pod %s/%s: %w", a.program, a.pod.Namespace, a.pod.Pod, err)
 }
 
 // heartbeats is the standard input that tells the debug program that its client is still there.

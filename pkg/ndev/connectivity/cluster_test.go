@@ -42,7 +42,7 @@ func TestCheckNetwork(t *testing.T) {
 		`{spec: {namespaceSelector: {}, subnets: [{cidr: 10.0.0.0/30}]}, status: {subnets: [{cidr: 10.0.0.0/30, used: 2, free: 0},
 			{cidr: "fd00::/64", used: 2, free: 9}]}}`: "no free address",
 	} {
-		err := checkNetwork(decode[v2alpha1.CiliumNetworkDriverNetwork](t, network), &corev1.Namespace{})
+		err := CheckNetwork(decode[v2alpha1.CiliumNetworkDriverNetwork](t, network), &corev1.Namespace{})
 		require.ErrorContains(t, err, want)
 	}
 }

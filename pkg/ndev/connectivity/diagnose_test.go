@@ -137,7 +137,7 @@ func TestDiagnosis(t *testing.T) {
 				require.Contains(t, fmt.Sprintf("%s %s %s", got.Cause, got.Families, got.Message), test.want[i])
 			}
 			require.Equal(t, test.want == nil, report.Err() == nil)
-			require.Zero(t, report.count(Skipped))
+			require.Zero(t, report.Count(Skipped))
 		})
 	}
 }
@@ -160,12 +160,12 @@ func TestCiliumIsNamed(t *testing.T) {
 func TestProbesGrowLinearly(t *testing.T) {
 	for _, nodes := range []int{10, 1000} {
 		healthy, broken := newFabric(nodes, 1), newFabric(nodes, 1)
-		require.Equal(t, nodes, healthy.test(t).count(Passed))
+		require.Equal(t, nodes, healthy.test(t).Count(Passed))
 		require.EqualValues(t, 2*3*nodes, healthy.probes.Load())
 		for i, j := range broken.rails[0][3:] {
 			j.segment = -1 - i
 		}
-		require.Equal(t, 2, broken.test(t).count(Passed))
+		require.Equal(t, 2, broken.test(t).Count(Passed))
 		require.LessOrEqual(t, int(broken.probes.Load()), 2*7*nodes)
 	}
 }

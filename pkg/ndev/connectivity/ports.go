@@ -42,13 +42,14 @@ func (c *cluster) readNetwork(ctx context.Context) (*v2alpha1.CiliumNetworkDrive
 	if err != nil {
 		return nil, fmt.Errorf("get the namespace for the probe pods: %w", err)
 	}
-	if err := checkNetwork(&network, namespace); err != nil {
+	if err := CheckNetwork(&network, namespace); err != nil {
 		return nil, fmt.Errorf("network %s: %w", c.Network, err)
 	}
 	return &network.Spec, nil
 }
 
-func checkNetwork(network *v2alpha1.CiliumNetworkDriverNetwork, namespace *corev1.Namespace) error {
+// CheckNetwork returns why no probe pod of the namespace could use the network, or nil.
+func CheckNetwork(network *v2alpha1.CiliumNetworkDriverNetwork, namespace *corev1.Namespace) error {
 	spec, ready := &network.Spec, meta.FindStatusCondition(network.Status.Conditions, v2alpha1.ConditionReady)
 	switch selector, err := metav1.LabelSelectorAsSelector(spec.NamespaceSelector.AsLabelSelector()); {
 	case err != nil:

@@ -94,21 +94,30 @@ type Finding struct {
 	Message  string   `json:"message"`
 }
 
+// String returns the message with the IP families.
+func (f Finding) String() string {
+	if len(f.Families) == 0 {
+		return f.Message
+	}
+	return f.Message + " (" + strings.Join(f.Families, ", ") + ")"
+}
+
 // DeepCopyObject implements [runtime.Object]. A shallow copy is enough for printers.
 func (r *Report) DeepCopyObject() runtime.Object { return new(*r) }
 
 // Err returns an error unless at least one port has passed and none has failed.
 func (r *Report) Err() error {
 	switch {
-	case r.count(Failed) > 0:
-		return fmt.Errorf("network %s: %d of %d ports failed", r.Network, r.count(Failed), len(r.Ports))
-	case r.count(Passed) == 0:
+	case r.Count(Failed) > 0:
+		return fmt.Errorf("network %s: %d of %d ports failed", r.Network, r.Count(Failed), len(r.Ports))
+	case r.Count(Passed) == 0:
 		return errors.New("nothing was tested, because every port was skipped")
 	}
 	return nil
 }
 
-func (r *Report) count(result Outcome) (n int) {
+// Count returns the number of ports with the result.
+func (r *Report) Count(result Outcome) (n int) {
 	for _, p := range r.Ports {
 		if p.Result == result {
 			n++
@@ -129,12 +138,9 @@ func (r *Report) Print(w io.Writer) error {
 	}
 	fmt.Fprintln(table)
 	for _, f := range r.Findings {
-		if len(f.Families) > 0 {
-			f.Message += " (" + strings.Join(f.Families, ", ") + ")"
-		}
-		fmt.Fprintln(table, advice.Safe(f.Message))
+		fmt.Fprintln(table, advice.Safe(f.String()))
 	}
-	fmt.Fprintf(table, "%d passed, %d failed, %d skipped\n", r.count(Passed), r.count(Failed), r.count(Skipped))
+	fmt.Fprintf(table, "%d passed, %d failed, %d skipped\n", r.Count(Passed), r.Count(Failed), r.Count(Skipped))
 	return table.Flush()
 }
 

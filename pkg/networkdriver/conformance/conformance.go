@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cilium/networkdriver/pkg/checkreport"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -69,43 +70,9 @@ type Suite struct {
 	BeginRebind func(ctx context.Context, next device.Device) error
 }
 
-// Outcome is the verdict on one feature.
-type Outcome string
-
-const (
-	// Works means that the feature passed every check.
-	Works Outcome = "works"
-	// Refused means that the driver or the card refused the feature and left the device unchanged.
-	Refused Outcome = "refused"
-	// Failed means that the feature was accepted and did not work, or that the device was not restored.
-	Failed Outcome = "FAILED"
-)
-
-// Result is the result for one feature.
-type Result struct {
-	Feature string  `json:"feature"`
-	Outcome Outcome `json:"outcome"`
-	// Reason explains any outcome but [Works].
-	Reason string `json:"reason,omitempty"`
-	// FramePassed is true if a frame reached the peer. A feature can count as working without a frame if traffic cannot
-	// be tested.
-	FramePassed bool `json:"framePassed"`
-	// Restored is false if the device or its peer may differ from its original state.
-	Restored bool `json:"restored"`
-	Timings
-}
-
-// Timings are the durations of the steps. A step that did not run has no duration.
-type Timings struct {
-	Prepare time.Duration `json:"prepare,omitempty"`
-	Attach  time.Duration `json:"attach,omitempty"`
-	Detach  time.Duration `json:"detach,omitempty"`
-	Release time.Duration `json:"release,omitempty"`
-}
-
 // Run tests the features in the order of [Features]. It stops early if the context ends or a device is not restored.
-func (s Suite) Run(ctx context.Context) []Result {
-	var results []Result
+func (s Suite) Run(ctx context.Context) []checkreport.Result {
+	var results []checkreport.Result
 	for _, f := range features(s.VLAN) {
 		if ctx.Err() != nil {
 			break
@@ -118,8 +85,8 @@ func (s Suite) Run(ctx context.Context) []Result {
 	return results
 }
 
-func (s Suite) test(ctx context.Context, f feature) Result {
-	r := Result{Feature: f.name, Outcome: Works, Restored: true}
+func (s Suite) test(ctx context.Context, f feature) checkreport.Result {
+	r := checkreport.Result{Feature: f.name, Outcome: checkreport.Works, Restored: true}
 	err := s.claim(ctx, s.Device, f, &r, &r.Timings, func(d device.Device) error {
 		send := func(peer device.Device) error {
 			err := s.Node.Send(ctx, d, f.config, peer)
@@ -134,14 +101,14 @@ func (s Suite) test(ctx context.Context, f feature) Result {
 		var err error
 		if s.Peer == nil {
 			err = send(nil)
-		} else if err = s.claim(ctx, s.Peer, f.forPeer(), &r, &Timings{}, send); errors.As(err, &refusal{}) {
+		} else if err = s.claim(ctx, s.Peer, f.forPeer(), &r, &checkreport.Timings{}, send); errors.As(err, &refusal{}) {
 			err = fmt.Errorf("the peer was refused: %v", err)
 		}
 		return errors.Join(err, s.checkHealth(ctx, d, f.config))
 	})
 	if err != nil {
-		if r.Outcome, r.Reason = Failed, err.Error(); r.Restored && errors.As(err, &refusal{}) && ctx.Err() == nil {
-			r.Outcome = Refused
+		if r.Outcome, r.Reason = checkreport.Failed, err.Error(); r.Restored && errors.As(err, &refusal{}) && ctx.Err() == nil {
+			r.Outcome = checkreport.Refused
 		}
 	}
 	return r
@@ -166,7 +133,7 @@ type refusal struct{ error }
 
 // claim prepares and attaches a device, calls use, and then releases the device and compares its state.
 func (s Suite) claim(
-	ctx context.Context, free device.Device, f feature, r *Result, t *Timings, use func(device.Device) error,
+	ctx context.Context, free device.Device, f feature, r *checkreport.Result, t *checkreport.Timings, use func(device.Device) error,
 ) (err error) {
 	if err := free.Validate(f.config); err != nil {
 		return refusal{err}
@@ -222,7 +189,7 @@ func (s Suite) claim(
 	return use(d)
 }
 
-func (s Suite) release(ctx context.Context, d device.Device, f feature, t *Timings) error {
+func (s Suite) release(ctx context.Context, d device.Device, f feature, t *checkreport.Timings) error {
 	detach := func(d device.Device) error { return s.Node.Detach(ctx, d) }
 	if err := timed(&t.Detach, func() error { return detach(d) }); err != nil {
 		return err

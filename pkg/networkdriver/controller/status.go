@@ -18,12 +18,14 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/checkreport"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
 	"github.com/cilium/networkdriver/pkg/problem"
+	"github.com/cilium/networkdriver/pkg/version"
 )
 
 // report updates the node config's status. It adds the channels that signal the next change to the watch set.
@@ -203,45 +205,46 @@ func (c *Controller) ReportIdle(health cell.Health, message string) {
 	c.Events.WarnNode(nodestatus.ReasonOtherAgent, message)
 }
 
-// CheckDevice implements [nodecheck.Agent].
-func (c *Controller) CheckDevice(ctx context.Context, r nodecheck.DeviceRequest) (nodecheck.DeviceReport, error) {
+// CheckDevice implements [checkreport.Agent].
+func (c *Controller) CheckDevice(ctx context.Context, r checkreport.DeviceRequest) (checkreport.DeviceReport, error) {
 	s := c.startedSession()
 	if s == nil || s.Tester.Load() == nil {
-		return nodecheck.DeviceReport{},
+		return checkreport.DeviceReport{},
 			errors.New("the agent manages no devices yet; the check without --device shows why")
 	}
 	return s.Tester.Load().Test(ctx, r)
 }
 
-// CheckNode implements [nodecheck.Agent].
-func (c *Controller) CheckNode() nodecheck.Report {
+// CheckNode implements [checkreport.Agent].
+func (c *Controller) CheckNode() checkreport.Report {
 	sharedRDMA := c.AllowSharedRDMA || slices.ContainsFunc(c.Pools.Get(),
 		func(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool { return pool.AllowSharedRDMA })
 	r := nodecheck.Host{Sysfs: c.SysfsPath, Kernel: nodecheck.RunningKernel{}, SharedRDMA: sharedRDMA}.Check()
+	r.Version = version.String()
 	v := c.lastView.Load()
 	if v == nil {
 		v = &nodestatus.View{NotReady: []nodestatus.Problem{*c.notReady.Load()}}
 	}
 	c.addRuntime(&r, v)
 	for _, p := range v.NotReady {
-		r.Add(nodecheck.Error, p.Reason, p.Message)
+		r.Add(checkreport.Error, p.Reason, p.Message)
 	}
 	if conditions := v.Status().Conditions; meta.IsStatusConditionTrue(conditions, v2alpha1.ConditionDegraded) {
 		degraded := meta.FindStatusCondition(conditions, v2alpha1.ConditionDegraded)
-		r.Add(nodecheck.Error, degraded.Reason, degraded.Message)
+		r.Add(checkreport.Error, degraded.Reason, degraded.Message)
 	}
 	if message, _ := c.ForeignMounts.Problem.Get(); message != "" {
-		r.Add(nodecheck.Warning, nodestatus.ReasonForeignMount, message)
+		r.Add(checkreport.Warning, nodestatus.ReasonForeignMount, message)
 	}
 	if len(v.NotReady) == 0 && len(v.Advertised) == 0 {
-		r.Add(nodecheck.Warning, "pools", fmt.Sprintf("the node publishes no devices: create a NodeConfig named %s or "+
+		r.Add(checkreport.Warning, "pools", fmt.Sprintf("the node publishes no devices: create a NodeConfig named %s or "+
 			"a ClusterConfig, with a pool whose filter matches them", c.NodeName))
 	}
 	for _, report := range v.Reports {
 		// The manager of physical NICs skips the node's own NICs, which is expected.
 		if report.Manager == types.DeviceManagerTypeSRIOV && len(report.Skipped) > 0 {
 			first := report.Skipped[0]
-			r.Add(nodecheck.Warning, nodestatus.SomeOf(first.Device, len(report.Skipped)), "not published: "+first.Reason)
+			r.Add(checkreport.Warning, nodestatus.SomeOf(first.Device, len(report.Skipped)), "not published: "+first.Reason)
 		}
 	}
 	c.addHealth(&r)
@@ -249,7 +252,7 @@ func (c *Controller) CheckNode() nodecheck.Report {
 }
 
 // addRuntime adds the state of NRI and CDI.
-func (c *Controller) addRuntime(r *nodecheck.Report, v *nodestatus.View) {
+func (c *Controller) addRuntime(r *checkreport.Report, v *nodestatus.View) {
 	switch _, err := os.Stat(c.NRISocketPath); {
 	case v.Features[v2alpha1.FeatureNRI]:
 		r.NRI = "connected"
@@ -259,7 +262,7 @@ func (c *Controller) addRuntime(r *nodecheck.Report, v *nodestatus.View) {
 		r.NRI = "socket found; the agent connects once the node has a NodeConfig"
 	default:
 		r.NRI = "no socket"
-		r.Add(nodecheck.Error, "NRI", problem.Sprintf("%v", err).
+		r.Add(checkreport.Error, "NRI", problem.Sprintf("%v", err).
 			Fix("enable NRI in the container runtime, or set --nri-socket-path"))
 	}
 	switch {
@@ -273,12 +276,12 @@ func (c *Controller) addRuntime(r *nodecheck.Report, v *nodestatus.View) {
 }
 
 // addHealth adds one finding for each distinct health condition, because a PF's condition applies to all of its VFs.
-func (c *Controller) addHealth(r *nodecheck.Report) {
+func (c *Controller) addHealth(r *checkreport.Report) {
 	devices := map[string][]string{}
 	for row := range c.Faults.All(c.DB.ReadTxn()) {
 		devices[row.Message()] = append(devices[row.Message()], row.Device)
 	}
 	for _, message := range slices.Sorted(maps.Keys(devices)) {
-		r.Add(nodecheck.Warning, nodestatus.SomeOf(devices[message][0], len(devices[message])), message)
+		r.Add(checkreport.Warning, nodestatus.SomeOf(devices[message][0], len(devices[message])), message)
 	}
 }

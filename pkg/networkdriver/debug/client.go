@@ -6,8 +6,8 @@ package debug
 import (
 	"context"
 
+	"github.com/cilium/networkdriver/pkg/checkreport"
 	"github.com/cilium/networkdriver/pkg/debugapi"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 )
 
 // Client adds the agent's routes to the client of the local API.
@@ -27,11 +27,11 @@ func (c Client) Interfaces(ctx context.Context) ([]Interface, error) {
 }
 
 // CheckNode returns the agent's report on its node.
-func (c Client) CheckNode(ctx context.Context) (nodecheck.Report, error) {
-	return debugapi.Get[nodecheck.Report](ctx, c.Client, checkPath)
+func (c Client) CheckNode(ctx context.Context) (checkreport.Report, error) {
+	return debugapi.Get[checkreport.Report](ctx, c.Client, checkPath)
 }
 
 // CheckDevice runs the conformance suite on a device.
-func (c Client) CheckDevice(ctx context.Context, r nodecheck.DeviceRequest) (nodecheck.DeviceReport, error) {
-	return debugapi.Post[nodecheck.DeviceReport](ctx, c.Client, checkPath, r)
+func (c Client) CheckDevice(ctx context.Context, r checkreport.DeviceRequest) (checkreport.DeviceReport, error) {
+	return debugapi.Post[checkreport.DeviceReport](ctx, c.Client, checkPath, r)
 }

@@ -17,8 +17,8 @@ import (
 
 	"github.com/cilium/statedb"
 
+	"github.com/cilium/networkdriver/pkg/checkreport"
 	"github.com/cilium/networkdriver/pkg/debugapi"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 	"github.com/cilium/networkdriver/pkg/strictjson"
 )
 
@@ -30,11 +30,11 @@ const maxRequest = 4 << 10
 // Handler serves the routes of an agent.
 type Handler struct {
 	http.ServeMux
-	Agent nodecheck.Agent
+	Agent checkreport.Agent
 }
 
 // NewHandler returns the routes for the agent and its tables.
-func NewHandler(db *statedb.DB, agent nodecheck.Agent) *Handler {
+func NewHandler(db *statedb.DB, agent checkreport.Agent) *Handler {
 	h := &Handler{Agent: agent}
 	handle := func(pattern string, answer func(*http.Request) (any, error)) {
 		h.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
@@ -50,7 +50,7 @@ func NewHandler(db *statedb.DB, agent nodecheck.Agent) *Handler {
 	handle("GET /networkdriver/interfaces", func(*http.Request) (any, error) { return Interfaces(db), nil })
 	handle("GET "+checkPath, func(*http.Request) (any, error) { return h.Agent.CheckNode(), nil })
 	handle("POST "+checkPath, func(r *http.Request) (any, error) {
-		var request nodecheck.DeviceRequest
+		var request checkreport.DeviceRequest
 		if err := decodeRequest(r, &request); err != nil {
 			return nil, err
 		}

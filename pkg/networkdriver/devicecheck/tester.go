@@ -19,12 +19,12 @@ import (
 	"github.com/cilium/statedb"
 	"k8s.io/apimachinery/pkg/util/uuid"
 
+	"github.com/cilium/networkdriver/pkg/checkreport"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/conformance"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -88,9 +88,9 @@ func (t *Tester) Run(ctx context.Context) error {
 }
 
 // Test checks a device. If the context ends, Test restores the device and fails.
-func (t *Tester) Test(caller context.Context, r nodecheck.DeviceRequest) (report nodecheck.DeviceReport, err error) {
-	if r.VLAN < 1 || r.VLAN > types.MaxVLAN {
-		return report, fmt.Errorf("vlan: %d is not in 1..%d", r.VLAN, types.MaxVLAN)
+func (t *Tester) Test(caller context.Context, r checkreport.DeviceRequest) (report checkreport.DeviceReport, err error) {
+	if err := checkreport.CheckVLAN(r.VLAN); err != nil {
+		return report, err
 	}
 	done := make(chan struct{})
 	work := func(ctx context.Context) {
@@ -109,8 +109,8 @@ func (t *Tester) Test(caller context.Context, r nodecheck.DeviceRequest) (report
 	}
 }
 
-func (t *Tester) test(ctx context.Context, r nodecheck.DeviceRequest) (nodecheck.DeviceReport, error) {
-	report := nodecheck.DeviceReport{Device: r.Device}
+func (t *Tester) test(ctx context.Context, r checkreport.DeviceRequest) (checkreport.DeviceReport, error) {
+	report := checkreport.DeviceReport{Device: r.Device}
 	owner := tables.ClaimRef{Namespace: ownerNamespace, Name: ownerName, UID: uuid.NewUUID()}
 	held, err := t.hold(owner, r.Device)
 	if err != nil {

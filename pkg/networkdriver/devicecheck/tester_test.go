@@ -17,13 +17,12 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/cilium/networkdriver/pkg/checkreport"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
-	"github.com/cilium/networkdriver/pkg/networkdriver/conformance"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodecheck"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -156,8 +155,8 @@ func run(t *testing.T, test func(*testing.T, *rig)) {
 	})
 }
 
-func (r *rig) check(name string) (nodecheck.DeviceReport, error) {
-	return r.Test(r.t.Context(), nodecheck.DeviceRequest{Device: name, VLAN: 9})
+func (r *rig) check(name string) (checkreport.DeviceReport, error) {
+	return r.Test(r.t.Context(), checkreport.DeviceRequest{Device: name, VLAN: 9})
 }
 
 // admit returns why a claim cannot get the device.
@@ -207,7 +206,7 @@ func TestEveryStepIsProtected(t *testing.T) {
 		require.Equal(t, "a2", report.Peer)
 		require.Greater(t, len(report.Results), 10)
 		for _, result := range report.Results {
-			require.Equal(t, conformance.Works, result.Outcome, "%s: %s", result.Feature, result.Reason)
+			require.Equal(t, checkreport.Works, result.Outcome, "%s: %s", result.Feature, result.Reason)
 		}
 		require.Subset(t, steps, []string{"rebind a1", "attach a2"})
 		require.Empty(t, r.journal.Entries())
@@ -231,7 +230,7 @@ func TestRefusals(t *testing.T) {
 				require.ErrorContains(t, err, want)
 			}
 		}
-		_, err = r.Test(t.Context(), nodecheck.DeviceRequest{Device: "a2", VLAN: 4095})
+		_, err = r.Test(t.Context(), checkreport.DeviceRequest{Device: "a2", VLAN: 4095})
 		require.EqualError(t, err, "vlan: 4095 is not in 1..4094")
 	})
 }
@@ -248,8 +247,8 @@ func TestWithoutPeerAndRebind(t *testing.T) {
 		require.NoError(t, err)
 		require.Empty(t, report.Peer)
 		require.False(t, report.Failed())
-		require.Equal(t, conformance.Refused, report.Results[slices.IndexFunc(report.Results,
-			func(r conformance.Result) bool { return r.Feature == "rebind" })].Outcome)
+		require.Equal(t, checkreport.Refused, report.Results[slices.IndexFunc(report.Results,
+			func(r checkreport.Result) bool { return r.Feature == "rebind" })].Outcome)
 	})
 }
 
@@ -280,7 +279,7 @@ func TestInterruption(t *testing.T) {
 				ctx, disconnect := context.WithCancel(t.Context())
 				defer disconnect()
 				go func() {
-					_, err := r.Test(ctx, nodecheck.DeviceRequest{Device: "a1", VLAN: 9})
+					_, err := r.Test(ctx, checkreport.DeviceRequest{Device: "a1", VLAN: 9})
 					result <- err
 				}()
 				synctest.Wait()

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
+// Package nodecheck finds what would keep the driver from working on a node.
 package nodecheck
 
 import (
@@ -16,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/version"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/checkreport"
 	"github.com/cilium/networkdriver/pkg/nic/driverbind"
 	"github.com/cilium/networkdriver/pkg/nic/nicdriver"
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
@@ -25,7 +27,7 @@ import (
 // minKernel is the first release that reports the PCI device of an interface (IFLA_PARENT_DEV_NAME).
 const minKernel = "5.14"
 
-// The values of [PF.Link].
+// The values of [checkreport.PF.Link].
 const linkUp, linkDown, linkNoCarrier = "up", "down", "no-carrier"
 
 // representorPort matches the phys_port_name of a representor.
@@ -41,17 +43,17 @@ type Host struct {
 }
 
 // Check returns the parts of the report that do not depend on the agent's state. It changes nothing.
-func (h Host) Check() Report {
-	r := Report{Kernel: h.Kernel.Release(), IOMMU: "off"}
+func (h Host) Check() checkreport.Report {
+	r := checkreport.Report{Kernel: h.Kernel.Release(), IOMMU: "off"}
 	if v, err := version.ParseGeneric(r.Kernel); err == nil && v.LessThan(version.MustParseGeneric(minKernel)) {
-		r.Add(Error, "kernel", "the kernel does not report the PCI device of an interface: upgrade to "+minKernel+" or later")
+		r.Add(checkreport.Error, "kernel", "the kernel does not report the PCI device of an interface: upgrade to "+minKernel+" or later")
 	}
 	if groups, _ := filepath.Glob(h.path("*", "iommu_group")); len(groups) > 0 {
 		r.IOMMU = "on"
 	}
 	addrs, err := PFAddresses(h.Sysfs)
 	if err != nil {
-		r.Add(Warning, "sysfs", err.Error())
+		r.Add(checkreport.Warning, "sysfs", err.Error())
 	}
 	for _, addr := range addrs {
 		pf := h.readPF(addr)
@@ -78,9 +80,12 @@ func PFAddresses(sysfsRoot string) (addrs []string, err error) {
 	return addrs, nil
 }
 
-func (h Host) readPF(addr string) PF {
+func (h Host) readPF(addr string) checkreport.PF {
 	// Reading sriov_numvfs would block while VFs are being created.
-	pf := PF{Address: addr, VFs: len(h.glob(addr, "virtfn*"))}
+	pf := checkreport.PF{Address: addr, VFs: len(h.glob(addr, "virtfn*"))}
+	if vendor := h.read(addr, "vendor"); vendor != "" {
+		pf.ID = strings.ReplaceAll(vendor+":"+h.read(addr, "device"), "0x", "")
+	}
 	pf.MaxVFs, _ = strconv.Atoi(h.read(addr, "sriov_totalvfs"))
 	pf.Driver, _ = h.bus().Driver(addr)
 	for _, dir := range slices.Concat(h.glob(addr, "net/*"), h.glob(addr, "virtio*/net/*")) {
@@ -105,40 +110,40 @@ func (h Host) readPF(addr string) PF {
 }
 
 // checkPF reports the state of a link only if the PF has VFs, because most servers have ports that nobody uses.
-func (h Host) checkPF(r *Report, pf PF) {
+func (h Host) checkPF(r *checkreport.Report, pf checkreport.PF) {
 	name := cmp.Or(pf.Interface, pf.Address)
 	switch {
 	case pf.Driver == "":
-		r.Add(Warning, name, "no driver is bound to the card: load its kernel module, and look for errors in dmesg")
+		r.Add(checkreport.Warning, name, "no driver is bound to the card: load its kernel module, and look for errors in dmesg")
 	case pf.VFs == 0:
 	case pf.Link == linkDown:
-		r.Add(Warning, name, "the PF is down, so its VFs pass no frames: run ip link set "+name+" up")
+		r.Add(checkreport.Warning, name, "the PF is down, so its VFs pass no frames: run ip link set "+name+" up")
 	case pf.Link == linkNoCarrier:
-		r.Add(Warning, name, "the PF has no carrier: check the cable and the switch port")
+		r.Add(checkreport.Warning, name, "the PF has no carrier: check the cable and the switch port")
 	}
 	if h.read(pf.Address, "sriov_drivers_autoprobe") == "0" {
-		r.Add(Warning, name, fmt.Sprintf("new VFs get no driver, and the agent does not publish such VFs: "+
+		r.Add(checkreport.Warning, name, fmt.Sprintf("new VFs get no driver, and the agent does not publish such VFs: "+
 			"write 1 to /sys/bus/pci/devices/%s/sriov_drivers_autoprobe", pf.Address))
 	}
 }
 
-func (h Host) checkSRIOV(r *Report) {
-	if !slices.ContainsFunc(r.PFs, func(pf PF) bool { return pf.MaxVFs > 0 }) {
-		r.Add(Warning, "SR-IOV", "no card supports VFs: if you need them, enable SR-IOV in the firmware of the host and "+
+func (h Host) checkSRIOV(r *checkreport.Report) {
+	if !slices.ContainsFunc(r.PFs, func(pf checkreport.PF) bool { return pf.MaxVFs > 0 }) {
+		r.Add(checkreport.Warning, "SR-IOV", "no card supports VFs: if you need them, enable SR-IOV in the firmware of the host and "+
 			"of the card")
 	} else if r.IOMMU != "on" {
-		r.Add(Warning, "IOMMU", "claims for "+v2alpha1.DriverVFIO+" are refused without an IOMMU: enable VT-d or AMD-Vi "+
+		r.Add(checkreport.Warning, "IOMMU", "claims for "+v2alpha1.DriverVFIO+" are refused without an IOMMU: enable VT-d or AMD-Vi "+
 			"in the firmware, and boot Intel hosts with intel_iommu=on")
 	} else if err := h.bus().CheckLoaded(v2alpha1.DriverVFIO); err != nil {
-		r.Add(Warning, "DPDK", err.Error())
+		r.Add(checkreport.Warning, "DPDK", err.Error())
 	}
 }
 
-func (h Host) checkRDMA(r *Report) {
+func (h Host) checkRDMA(r *checkreport.Report) {
 	mode, err := h.Kernel.RDMAMode()
 	if r.RDMAMode = cmp.Or(mode, "not loaded"); err != nil {
 		r.RDMAMode = "unknown"
-		r.Add(Warning, "RDMA", err.Error())
+		r.Add(checkreport.Warning, "RDMA", err.Error())
 	}
 	for _, pf := range r.PFs {
 		d, _ := rdma.Sysfs(h.Sysfs).Of(pf.Address, "")
@@ -146,11 +151,11 @@ func (h Host) checkRDMA(r *Report) {
 			continue
 		}
 		if mode == rdma.ModeShared && !h.SharedRDMA {
-			r.Add(Warning, "RDMA", "claims for the RDMA device of a NIC or VF are refused in shared mode: "+
+			r.Add(checkreport.Warning, "RDMA", "claims for the RDMA device of a NIC or VF are refused in shared mode: "+
 				"set the module option netns_mode=0 for ib_core and reboot, or set allowSharedRDMA: true in the pool")
 		}
 		if _, err := rdma.Sysfs(h.Sysfs).DeviceFiles(d, pf.Address); err != nil {
-			r.Add(Warning, "RDMA", err.Error())
+			r.Add(checkreport.Warning, "RDMA", err.Error())
 		}
 		return // The mode and the modules are the same for all devices.
 	}

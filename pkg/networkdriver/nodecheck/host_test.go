@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/pkg/checkreport"
 	"github.com/cilium/networkdriver/pkg/nic/rdma"
 	"github.com/cilium/networkdriver/pkg/testutils/cardmodel"
 )
@@ -56,8 +57,9 @@ func TestCards(t *testing.T) {
 			} else if card.InfiniBand {
 				mode = "infiniband"
 			}
-			require.Equal(t, Report{Kernel: h.release, IOMMU: "on", RDMAMode: rdma.ModeExclusive, PFs: []PF{{
+			require.Equal(t, checkreport.Report{Kernel: h.release, IOMMU: "on", RDMAMode: rdma.ModeExclusive, PFs: []checkreport.PF{{
 				Address: cardmodel.PFAddr, Interface: cardmodel.PFName, Driver: card.PFDriver,
+				ID:       card.Vendor[2:] + ":" + card.VFDeviceID[2:], // A model gives all its functions one ID.
 				Firmware: "of " + cardmodel.PFName, Mode: mode, Link: linkUp, VFs: 2, MaxVFs: 128,
 			}}}, h.Check())
 		})

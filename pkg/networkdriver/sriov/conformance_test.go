@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/pkg/checkreport"
 	"github.com/cilium/networkdriver/pkg/networkdriver/conformance"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
@@ -39,7 +40,7 @@ var refusedFeatures = map[string][]string{
 }
 
 // conformanceOf runs the suite on a model whose VF is down or up on the host.
-func conformanceOf(t *testing.T, card cardmodel.Card, up bool) (results []conformance.Result) {
+func conformanceOf(t *testing.T, card cardmodel.Card, up bool) (results []checkreport.Result) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newModel(t, card, 2)
 		if up {
@@ -68,12 +69,12 @@ func TestConformance(t *testing.T) {
 				results := conformanceOf(t, card, up)
 				row := []string{card.Name}
 				for _, r := range results {
-					want := conformance.Works
+					want := checkreport.Works
 					if slices.Contains(refusedFeatures[card.Name], r.Feature) {
-						want = conformance.Refused
+						want = checkreport.Refused
 					}
 					assert.Equal(t, want, r.Outcome, "%s: %s", r.Feature, r.Reason)
-					assert.Equal(t, r.Outcome == conformance.Works, r.FramePassed, r.Feature)
+					assert.Equal(t, r.Outcome == checkreport.Works, r.FramePassed, r.Feature)
 					row = append(row, string(r.Outcome))
 				}
 				assert.Len(t, results, len(features))
@@ -101,7 +102,7 @@ func (n tamperingNode) Attach(ctx context.Context, d device.Device, cfg types.De
 }
 
 func TestConformanceFindsViolations(t *testing.T) {
-	run := func(t *testing.T, m *model, tamper func(*model) error) (results []conformance.Result, journaled int) {
+	run := func(t *testing.T, m *model, tamper func(*model) error) (results []checkreport.Result, journaled int) {
 		suite := conformance.Suite{
 			Node: tamperingNode{m, tamper}, Manager: m.manager, Device: m.vf(t, 0), Peer: m.vf(t, 1), VLAN: conformanceVLAN,
 			Journal: func(device.Device, types.DeviceConfig) (func() error, error) {
@@ -110,7 +111,7 @@ func TestConformanceFindsViolations(t *testing.T) {
 			},
 		}
 		results = suite.Run(t.Context())
-		require.Equal(t, conformance.Failed, results[0].Outcome)
+		require.Equal(t, checkreport.Failed, results[0].Outcome)
 		return results, journaled
 	}
 	onCard(t, cardmodel.IGB(), func(t *testing.T, m *model) {

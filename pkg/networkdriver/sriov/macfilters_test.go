@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/conformance"
+	"github.com/cilium/networkdriver/pkg/checkreport"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/devicetest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -132,7 +132,7 @@ func TestConformanceFindsAcceptedMACFilter(t *testing.T) {
 	card := cardmodel.IGB()
 	card.PinRefusesFilters = false
 	results := conformanceOf(t, card, false)
-	r := results[slices.IndexFunc(results, func(r conformance.Result) bool { return r.Feature == "macFilter" })]
-	require.Equal(t, conformance.Failed, r.Outcome)
+	r := results[slices.IndexFunc(results, func(r checkreport.Result) bool { return r.Feature == "macFilter" })]
+	require.Equal(t, checkreport.Failed, r.Outcome)
 	require.Contains(t, r.Reason, "another MAC address")
 }

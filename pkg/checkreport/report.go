@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package nodecheck finds what would keep the driver from working on a node. It also defines the requests and reports
-// of "cilium-dbg networkdriver check", which the agent and cilium-dbg share.
-package nodecheck
+// Package checkreport defines the requests and reports of "cilium-dbg networkdriver check", which the agent, cilium-dbg
+// and kubectl ndev share. It must build on every operating system.
+package checkreport
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/conformance"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimparams"
 )
 
 // Agent runs the checks.
@@ -22,6 +23,8 @@ type Agent interface {
 
 // Report describes a node. Its texts are for people.
 type Report struct {
+	// Version is the agent's.
+	Version  string    `json:"version,omitempty"`
 	Kernel   string    `json:"kernel"`
 	IOMMU    string    `json:"iommu"`
 	NRI      string    `json:"nri"`
@@ -33,7 +36,9 @@ type Report struct {
 
 // PF is a PCI network function that is not a VF. An empty field is unknown or does not apply.
 type PF struct {
-	Address   string `json:"address"`
+	Address string `json:"address"`
+	// ID is the PCI vendor and device, as in 8086:10c9.
+	ID        string `json:"id,omitempty"`
 	Interface string `json:"interface,omitempty"`
 	Driver    string `json:"driver,omitempty"`
 	Firmware  string `json:"firmware,omitempty"`
@@ -79,8 +84,19 @@ func (r Report) Failed() bool {
 type DeviceRequest struct {
 	// Device is the name in ResourceSlices.
 	Device string `json:"device"`
-	// VLAN is [conformance.Suite.VLAN].
+	// VLAN is an unused VLAN for the features that need one.
 	VLAN int `json:"vlan"`
+}
+
+// DefaultVLAN is the least likely to be in use.
+const DefaultVLAN = claimparams.MaxVLAN
+
+// CheckVLAN returns an error unless the VLAN can be that of a [DeviceRequest].
+func CheckVLAN(vlan int) error {
+	if vlan < 1 || vlan > claimparams.MaxVLAN {
+		return fmt.Errorf("vlan: %d is not in 1..%d", vlan, claimparams.MaxVLAN)
+	}
+	return nil
 }
 
 // DeviceReport is the result of the conformance suite.
@@ -88,17 +104,17 @@ type DeviceReport struct {
 	Device string `json:"device"`
 	Driver string `json:"driver"`
 	// Peer is the VF that received the test frames. It is empty if there was none.
-	Peer    string               `json:"peer,omitempty"`
-	Results []conformance.Result `json:"results"`
+	Peer    string   `json:"peer,omitempty"`
+	Results []Result `json:"results"`
 }
 
 // Restored reports whether the device and its peer are as they were before the check.
 func (r DeviceReport) Restored() bool {
-	return !slices.ContainsFunc(r.Results, func(result conformance.Result) bool { return !result.Restored })
+	return !slices.ContainsFunc(r.Results, func(result Result) bool { return !result.Restored })
 }
 
 // Failed reports whether a feature was accepted and did not work.
 func (r DeviceReport) Failed() bool {
-	failed := func(result conformance.Result) bool { return result.Outcome == conformance.Failed }
+	failed := func(result Result) bool { return result.Outcome == Failed }
 	return slices.ContainsFunc(r.Results, failed)
 }

@@ -1,0 +1,184 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package check
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cilium/networkdriver/pkg/checkreport"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+// card is a kind of card. It has nothing that identifies a cluster.
+type card struct{ id, driver, firmware, mode string }
+
+func cardOf(pf checkreport.PF) card { return card{pf.ID, pf.Driver, pf.Firmware, pf.Mode} }
+
+func (c card) String() string { return strings.TrimSpace(c.driver + " " + c.id) }
+
+// port is a PF or a physical NIC.
+type port struct{ node, name string }
+
+func portOf(d inventory.Device) port { return port{d.Node, cmp.Or(d.PF, d.HostInterface)} }
+
+func nameOf(d inventory.Device) string { return d.Node + "/" + d.Device }
+
+func (c *checker) planDevices(ctx context.Context) ([]step, error) {
+	if !c.Devices && len(c.Named) == 0 {
+		return nil, nil
+	}
+	c.report.asked = append(c.report.asked, PartDevice)
+	all, err := c.cluster.Devices(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all = slices.DeleteFunc(all, func(d inventory.Device) bool { return !devicekind.Of(d.Manager).IsHardware || d.Pool == "" })
+	chosen, err := findNamed(all, c.Named)
+	if err != nil {
+		return nil, err
+	}
+	cards := c.report.cardsByPort()
+	if c.Devices {
+		chosen = append(chosen, c.chooseVFs(all, chosen, cards)...)
+	}
+	var steps []step
+	for _, d := range chosen {
+		kind := cards[portOf(d)]
+		taken := "the physical NIC " + d.HostInterface
+		if isVF(d) {
+			taken = "this VF of " + d.PF + " and one more"
+		}
+		steps = append(steps, step{
+			part: PartDevice, subject: nameOf(d),
+			plan: fmt.Sprintf("Device %s (%s): take %s out of service for a few minutes, and send frames, untagged and in VLAN %d.",
+				nameOf(d), kind, taken, c.VLAN),
+			run: func(ctx context.Context) []Result { return c.checkDevice(ctx, d, kind) },
+		})
+	}
+	return steps, nil
+}
+
+// findNamed accepts the name of a device in the slices, or that of its interface.
+func findNamed(all []inventory.Device, names []string) (found []inventory.Device, _ error) {
+	for _, name := range names {
+		i := slices.IndexFunc(all, func(d inventory.Device) bool {
+			return name == nameOf(d) || d.HostInterface != "" && name == d.Node+"/"+d.HostInterface
+		})
+		switch {
+		case i < 0:
+			return nil, problem.Errorf("--device: %q is no VF or physical NIC in a pool", name).
+				Fix("pass NODE/DEVICE, as kubectl ndev lists them")
+		case !isTestable(all[i]):
+			return nil, problem.Errorf("--device: %s is in use or unhealthy", name).Fix("see kubectl ndev --node %s", all[i].Node)
+		}
+		found = append(found, all[i])
+	}
+	return found, nil
+}
+
+func isVF(d inventory.Device) bool { return d.Manager == devicekind.SRIOV }
+
+func isTestable(d inventory.Device) bool {
+	return d.State == inventory.StateFree && len(d.Problems) == 0
+}
+
+// chooseVFs returns a VF for each kind of card of which the user has named no device. It skips the kinds without one.
+func (c *checker) chooseVFs(all, named []inventory.Device, cards map[port]card) (chosen []inventory.Device) {
+	type group struct {
+		port
+		pool string
+	}
+	free, byCard := map[group]int{}, map[card][]inventory.Device{}
+	var kinds []card
+	for _, d := range all {
+		kind, isKnown := cards[portOf(d)]
+		if !isKnown {
+			continue // The check of its node has failed.
+		}
+		if byCard[kind] == nil {
+			kinds = append(kinds, kind)
+		}
+		byCard[kind] = append(byCard[kind], d)
+		if isVF(d) && isTestable(d) {
+			free[group{portOf(d), d.Pool}]++
+		}
+	}
+	if len(kinds) == 0 && len(named) == 0 {
+		c.skip(PartDevice, "all", "no pool of a checked node has a VF or a physical NIC")
+	}
+	for _, kind := range kinds {
+		// The fullest group has a peer for the frames, and loses the least. The scheduler allocates its last VF last.
+		var best inventory.Device
+		most := 0
+		for _, d := range slices.Backward(byCard[kind]) {
+			if n := free[group{portOf(d), d.Pool}]; isTestable(d) && n > most {
+				best, most = d, n
+			}
+		}
+		nic := slices.IndexFunc(byCard[kind], func(d inventory.Device) bool { return !isVF(d) && isTestable(d) })
+		covers := func(d inventory.Device) bool { return cards[portOf(d)] == kind && (isVF(d) || most == 0) }
+		switch {
+		case slices.ContainsFunc(named, covers):
+		case most > 0:
+			chosen = append(chosen, best)
+		case nic >= 0:
+			c.skip(PartDevice, kind.String(), "a physical NIC is tested only by name; pass --device "+nameOf(byCard[kind][nic]))
+		default:
+			c.skip(PartDevice, kind.String(), "no such card has a free and healthy device")
+		}
+	}
+	return chosen
+}
+
+// checkDevice is not interrupted, because the agent would go on without its client, and nobody would learn whether it
+// has restored the device.
+func (c *checker) checkDevice(ctx context.Context, d inventory.Device, kind card) []Result {
+	r := Result{Part: PartDevice, Subject: nameOf(d), Outcome: Passed, card: kind, isVF: isVF(d)}
+	var report checkreport.DeviceReport
+	done := make(chan error)
+	go func() {
+		var err error
+		report, err = c.cluster.CheckDevice(context.WithoutCancel(ctx), d.Node, d.Device)
+		done <- err
+	}()
+	var err error
+	select {
+	case err = <-done:
+	case <-ctx.Done():
+		c.say("Waiting until the agent has restored %s, which it also does if you press Ctrl-C again", r.Subject)
+		err = <-done
+	}
+	if err != nil {
+		r.couldNotTest(context.WithoutCancel(ctx), err)
+		return []Result{r}
+	}
+	r.Device = &report
+	var working []string
+	for _, f := range report.Results {
+		if f.Outcome == checkreport.Works {
+			working = append(working, f.Feature)
+		} else {
+			r.Details = append(r.Details, fmt.Sprintf("%s %s: %s", f.Feature, f.Outcome, f.Reason))
+		}
+	}
+	if len(working) > 0 {
+		r.Details = slices.Insert(r.Details, 0, "works: "+strings.Join(working, ", "))
+	}
+	if !report.Restored() {
+		r.Details = append(r.Details, "the device is not restored; see kubectl ndev --node "+d.Node)
+	}
+	if report.Failed() || !report.Restored() || len(working) == 0 {
+		r.Outcome = Failed
+	}
+	if report.Peer == "" {
+		return []Result{r, skipped(PartDevice, r.Subject, "its frames were not tested, which needs a second free VF of the same PF and pool")}
+	}
+	return []Result{r}
+}
