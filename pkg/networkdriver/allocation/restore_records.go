@@ -234,7 +234,7 @@ func (r *Restorer) proveNetwork(ctx context.Context, row *tables.DRAAllocation, 
 	}
 	now.Policy = netpolicy.VisibleTo(row.ClaimNamespace, now.Policy)
 	recorded.Policy = netpolicy.VisibleTo(row.ClaimNamespace, recorded.Policy)
-	if !reflect.DeepEqual(now, recorded) {
+	if !reflect.DeepEqual(now.WithoutLive(), recorded.WithoutLive()) { // The rules then follow the live settings.
 		return fmt.Errorf("the record differs from network %s as it is now", row.Config.Network)
 	}
 	row.Config.Joined.Policy = found[0].Policy // the record has only a part of the attachments
