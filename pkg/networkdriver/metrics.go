@@ -15,6 +15,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/devicehealth/counters"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/footprint"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
@@ -33,6 +34,8 @@ type metrics struct {
 	health *devicehealth.Metrics
 	node   *nodestatus.Metrics
 	drops  *prometheus.CounterVec
+	// vlanDrops has the drops of the parents' filters.
+	vlanDrops footprint.VLANDrops
 	// silent lists the PFs that report no VF counters.
 	silent concurrency.Watchable[[]string]
 	// traffic is nil unless metrics may name pods.
@@ -58,7 +61,7 @@ func registerMetrics(p Params) (*metrics, error) {
 		RDMA: counters.ReadRDMA,
 		Open: func() (counters.Kernel, error) { return counters.OpenHost(p.Logger) },
 	}
-	traffic := []prometheus.Collector{m.drops, counters.NewTotals(reading)}
+	traffic := []prometheus.Collector{m.drops, &m.vlanDrops, counters.NewTotals(reading)}
 	if p.Config.NetworkDriverNamesInMetrics {
 		m.traffic = counters.New(reading)
 		traffic = append(traffic, m.traffic, &policy.Drops{DB: p.DB, Allocations: p.Allocations})

@@ -351,6 +351,7 @@ func (s *session) buildPlugins(managers []device.Manager) {
 // buildFootprint builds the owner of what the agent keeps on the node for its pods.
 func (s *session) buildFootprint(managers []device.Manager) {
 	a := s.agent
+	a.metrics.vlanDrops.Follow(managers)
 	s.footprint = footprint.New(footprint.Params{
 		Logger: s.log, DB: a.DB, Allocations: a.Allocations, Complete: a.Phases.Reached(phase.Compared),
 		Events: a.Events, Sysctls: a.Config.NetSysctlPath, Managers: managers,

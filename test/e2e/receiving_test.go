@@ -58,7 +58,7 @@ func TestMACFilters(t *testing.T) {
 }
 
 // TestOtherVLANs lets an ordinary pod on an untagged subinterface listen for tagged broadcasts. The control is the same
-// pod on a network with allowSpoofing. It hears them before the other pod starts, and again after that is gone.
+// pod on a network with allowSpoofing. It hears them beside the other pod, whose claim reports that meanwhile.
 func TestOtherVLANs(t *testing.T) {
 	e := startWithoutVFs(t)
 	n := e.node
@@ -80,9 +80,13 @@ func TestOtherVLANs(t *testing.T) {
 	}
 	allowed, all := []string{"untagged", "vlan0"}, sets.List(sets.KeySet(frames))
 
+	e.ordinaryPod("checked", "checked")
+	require.ElementsMatch(e, allowed, e.heardBy("checked", frames))
 	e.ordinaryPod("open", "open")
 	require.ElementsMatch(e, all, e.heardBy("open", frames))
-	e.ordinaryPod("checked", "checked")
+	e.waitSpoofingReason("checked", hearsOthers)
+	e.deletePods("open")
+	e.waitSpoofingReason("checked", "")
 	require.ElementsMatch(e, allowed, e.heardBy("checked", frames))
 
 	e.killAgent(n)
@@ -94,9 +98,6 @@ func TestOtherVLANs(t *testing.T) {
 	e.startAgent(n)
 
 	e.deletePods("checked")
-	e.waitForAllocations(n, 1)
-	require.ElementsMatch(e, all, e.heardBy("open", frames), "after the last ordinary pod")
-	e.deletePods("open")
 	e.waitNoAllocations(n)
 }
 

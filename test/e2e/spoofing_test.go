@@ -62,6 +62,22 @@ func TestSpoofing(t *testing.T) {
 	e.removeVFs(n)
 }
 
+// hearsOthers is the reason that an untagged subinterface reports beside a pod with allowSpoofing.
+const hearsOthers = "ReceivesOthersFrames"
+
+// waitSpoofingReason waits until the pod's device is ready, and its condition SpoofingPossible has the reason. An empty
+// reason means that there is no such condition.
+func (e *T) waitSpoofingReason(pod, reason string) {
+	e.Helper()
+	e.eventually("the claim of pod "+pod, func() string {
+		conditions, found := e.claimOf(pod).Status.Devices[0].Conditions, ""
+		if c := meta.FindStatusCondition(conditions, "SpoofingPossible"); c != nil {
+			found = c.Reason
+		}
+		return problemIf(found != reason || !meta.IsStatusConditionTrue(conditions, "Ready"), fmt.Sprint(conditions))
+	})
+}
+
 // buildForPods builds a program below test/ into the directory that [shareWith] mounts.
 func (e *T) buildForPods(name, arch string) {
 	build := exec.CommandContext(e.ctx, "go", "build", "-ldflags=-s -w", "-o", filepath.Join(e.ShareDir(), name), "../"+name)
@@ -153,15 +169,8 @@ func TestOnlyXDPIsRefused(t *testing.T) {
 	requireResults(1)
 
 	e.startAgent(n)
-	for name, reason := range map[string]string{"checked": "", "open": "AllowSpoofing"} {
-		e.eventually("the claim of pod "+name, func() string {
-			conditions, found := e.claimOf(name).Status.Devices[0].Conditions, ""
-			if c := meta.FindStatusCondition(conditions, "SpoofingPossible"); c != nil {
-				found = c.Reason
-			}
-			return problemIf(found != reason || !meta.IsStatusConditionTrue(conditions, "Ready"), fmt.Sprint(conditions))
-		})
-	}
+	e.waitSpoofingReason("checked", hearsOthers)
+	e.waitSpoofingReason("open", "AllowSpoofing")
 	pins := func() string { return e.onNode(n, "ls /sys/fs/bpf/cilium-network-driver 2>/dev/null || echo none") }
 	require.Contains(e, pins(), "deny-xdp")
 	e.deletePods("checked")
@@ -227,7 +236,7 @@ func (e *T) forgeOn(manager string) {
 	control := sets.List(seen(pods[1]+"/app", 4))
 	require.Subset(e, control, marks(forged, forge.Packet, forge.Bypass, forge.XDP), manager)
 	require.True(e, slices.Contains(sets.List(seen(pods[1]+"/first", 0)), "xdp/tag4"), "%s: the default policy allows AF_XDP", manager)
-	require.Nil(e, meta.FindStatusCondition(e.claimOf(pods[0]).Status.Devices[0].Conditions, "SpoofingPossible"))
+	e.waitSpoofingReason(pods[0], map[string]string{"macvlan": hearsOthers, "ipvlan": hearsOthers}[manager])
 
 	e.killAgent(e.node)
 	capture.Close()

@@ -22,6 +22,7 @@ import (
 
 	"github.com/cilium/statedb"
 	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
@@ -52,7 +53,8 @@ type Params struct {
 	XDP      XDPGuard
 	// FilteredPods returns the pods that must not use AF_XDP.
 	FilteredPods func([]*tables.DRAAllocation) []kubetypes.UID
-	// GapsChanged is told that the claims of a namespace may have to report something else about AF_XDP.
+	// GapsChanged is told that the claims of a namespace may have to report something else about AF_XDP or other
+	// VLANs.
 	GapsChanged func(namespace string)
 }
 
@@ -73,6 +75,17 @@ type demand struct {
 	isComplete  bool
 }
 
+// reportGaps calls gapsChanged once for each namespace that has a device.
+func (d demand) reportGaps(gapsChanged func(namespace string)) {
+	namespaces := sets.New[string]()
+	for _, row := range d.currentRows() {
+		namespaces.Insert(row.ClaimNamespace)
+	}
+	for namespace := range namespaces {
+		gapsChanged(namespace)
+	}
+}
+
 // Owner keeps the parts in the network namespace of the thread that runs it.
 type Owner struct {
 	Params
@@ -85,6 +98,7 @@ func New(p Params) *Owner {
 	return &Owner{Params: p, interval: checkInterval, parts: []part{
 		paths{&nodepath.Keeper{Logger: p.Logger, Events: p.Events, Sysctls: p.Sysctls}},
 		newParents(p.Logger, p.Managers),
+		openParents{p.GapsChanged},
 		pins{guard: p.XDP, filteredPods: p.FilteredPods, gapsChanged: p.GapsChanged},
 	}}
 }

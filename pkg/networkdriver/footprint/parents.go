@@ -64,3 +64,16 @@ func (p *parents) reconcile(ctx context.Context, d demand) (isIdle bool) {
 	p.failures.Solved()
 	return isIdle
 }
+
+// openParents are the parents whose filter for other VLANs yields to a pod. That pod's Setup and Free change the filter,
+// and this part lets the claims of the other pods follow.
+type openParents struct{ gapsChanged func(namespace string) }
+
+func (openParents) follows(row *tables.DRAAllocation) bool {
+	return row.Config.AllowsSpoofing() && row.Config.VLAN() == 0 && row.ShareID != ""
+}
+
+func (p openParents) reconcile(_ context.Context, d demand) (isIdle bool) {
+	d.reportGaps(p.gapsChanged)
+	return true
+}

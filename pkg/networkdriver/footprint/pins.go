@@ -7,7 +7,6 @@ import (
 	"context"
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -38,15 +37,8 @@ func (p pins) reconcile(_ context.Context, d demand) (isIdle bool) {
 	} else {
 		changed = p.guard.CloseGaps()
 	}
-	if !changed {
-		return false
-	}
-	namespaces := sets.New[string]()
-	for _, row := range d.currentRows() {
-		namespaces.Insert(row.ClaimNamespace)
-	}
-	for namespace := range namespaces {
-		p.gapsChanged(namespace)
+	if changed {
+		d.reportGaps(p.gapsChanged)
 	}
 	return false
 }

@@ -26,7 +26,7 @@ func (m *Manager) Check(ctx context.Context, devices []types.Prepared) []error {
 	drift := make([]error, len(devices))
 	for i, o := range seen {
 		if o != nil {
-			o.recallVLANFilter()
+			o.recallVLANFilter(ctx)
 			drift[i] = o.checkInterception()
 		}
 		switch {

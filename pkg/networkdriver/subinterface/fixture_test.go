@@ -70,7 +70,7 @@ func (h *host) manager(parents ...Parent) *Manager {
 
 // restartAgent forgets all that the agent does not store.
 func (h *host) restartAgent() {
-	*h.k.state = state{namespaces: h.search, vlanFilters: newVLANFilters(types.DeviceManagerType(h.k.kind))}
+	*h.k.state = state{namespaces: h.search, untagged: newUntagged(types.DeviceManagerType(h.k.kind))}
 }
 
 // replaceNIC renames nic0 to former, and gives its name to a new NIC.

@@ -26,7 +26,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall/hostfilter"
 	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface/ciliumvlan"
-	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface/vlanfilter"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -90,10 +89,8 @@ type state struct {
 	// nodeNICs is the last result of [kernel.nodeNICs].
 	nodeNICs atomic.Pointer[map[int]string]
 	guard    guard
-	// overhears maps the name of an untagged subinterface to the result of [link.Overhears].
-	overhears sync.Map
-	// vlanFilters is nil for a kind without such filters. The lock of VLAN 0 guards it.
-	vlanFilters *vlanfilter.Parents
+	// untagged is nil for a kind without filters for other VLANs.
+	untagged *untagged
 	// lowers maps the name of a subinterface to the index of the interface below it. See [link.Lower].
 	lowers sync.Map
 }
@@ -177,8 +174,11 @@ func (k kernel) add(ctx context.Context, l *link, cfg types.DeviceConfig, create
 	if err == nil {
 		k.state.lowers.Store(l.name, p.lower().Attrs().Index)
 	}
-	if err == nil && l.needsVLANFilter(cfg) {
-		k.joinVLANFilter(h, l, p.parent)
+	if err == nil && cfg.VLAN() == 0 && k.state.untagged != nil {
+		// After a failure, the next check tries again.
+		if failure := k.state.untagged.join(h, l.name, p.parent.Attrs().Index, cfg); failure != nil {
+			k.log.Warn("Cannot let a pod receive its VLANs, retrying", "device", l.name, "error", failure)
+		}
 	}
 	if err != nil && cfg.VLAN() != 0 && !l.IsDeferred() { // a prepared claim stays in its VLAN until its release
 		err = errors.Join(err, k.leaveVLAN(context.WithoutCancel(ctx), h, l, cfg.VLAN()))
@@ -310,8 +310,11 @@ func (k kernel) remove(ctx context.Context, l *link, vlan int) error {
 		return err
 	}
 	defer unlock()
-	if vlan == 0 {
-		return k.leaveVLANFilter(h, l)
+	if vlan != 0 {
+		return k.leaveVLAN(ctx, h, l, vlan)
 	}
-	return k.leaveVLAN(ctx, h, l, vlan)
+	if k.state.untagged != nil {
+		return k.state.untagged.leave(h, l.name)
+	}
+	return nil
 }

@@ -47,7 +47,7 @@ func newHost(t testing.TB, kind types.DeviceManagerType) *host {
 	node := &host{Handle: h, t: t}
 	node.k = kernel{
 		log: slog.New(slog.DiscardHandler), netns: path, kind: kind.String(), sysfs: t.TempDir(), sysctls: t.TempDir(),
-		state: &state{namespaces: node.search, vlanFilters: newVLANFilters(kind)},
+		state: &state{namespaces: node.search, untagged: newUntagged(kind)},
 	}
 	return node
 }

@@ -97,7 +97,7 @@ func kind(managers *netmanager.Host, cilium *ciliumvlan.Node, manager types.Devi
 			log: node.Logger, node: &node, kind: manager.String(), sysfs: node.SysfsPath, sysctls: node.NetSysctls,
 			state: &state{
 				namespaces: netnamespace.Reachable, managers: managers, cilium: cilium,
-				uplinks: lastUplinks{dir: uplinksDir(node.JournalDir)}, vlanFilters: newVLANFilters(manager),
+				uplinks: lastUplinks{dir: uplinksDir(node.JournalDir)}, untagged: newUntagged(manager),
 			},
 		}
 		return func(parents *[]Parent) device.Manager {

@@ -4,16 +4,17 @@
 package subinterface
 
 // This file keeps untagged subinterfaces from receiving the frames of VLANs. See package vlanfilter.
+//
+// Linux floods a tagged broadcast to all untagged subinterfaces, so a parent cannot give VLANs to one pod and keep them
+// from another. Its filter therefore yields while it has a pod of a network with allowSpoofing, which only an
+// administrator can set. The claims of the other pods then say what they can hear.
 
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
-	"strings"
-
-	"github.com/vishvananda/netlink"
-	"k8s.io/apimachinery/pkg/util/sets"
+	"sync"
+	"time"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/subinterface/vlanfilter"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -21,139 +22,189 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// newVLANFilters returns the filters of a kind, or nil if it has none. Each kind has its own, because the kinds share
-// no lock.
-func newVLANFilters(kind types.DeviceManagerType) *vlanfilter.Parents {
-	if kind != types.DeviceManagerTypeMacvlan && kind != types.DeviceManagerTypeIPvlan {
-		return nil
-	}
-	return vlanfilter.NewParents("nd_vlan_" + kind.String())
-}
-
-func (l *link) needsVLANFilter(cfg types.DeviceConfig) bool {
-	return l.kernel.state.vlanFilters != nil && cfg.VLAN() == 0 && !cfg.AllowsSpoofing()
-}
-
-// joinVLANFilter lets the pod start without the filter if the kernel cannot have one. The caller must hold the lock of
-// VLAN 0.
-func (k kernel) joinVLANFilter(h *nic.Place, l *link, parent netlink.Link) {
-	var cause string
-	if err := k.state.vlanFilters.Join(h, parent.Attrs().Index, vlanfilter.UserOf(l.name)); err != nil {
-		cause = problem.Sprintf("%s, because the agent cannot filter them on %s: %v", hearsVLANs, parent.Attrs().Name, err).
-			Fix(getVLANFilter)
-	}
-	k.state.overhears.Store(l.name, cause)
-}
-
 const (
 	hearsVLANs    = "with NET_RAW, the pod can receive the broadcasts of other VLANs"
 	getVLANFilter = "recreate the pod on Linux 6.6 or later with BTF, or drop NET_RAW"
+	// hearsByChoice names no network, because that may be another tenant's.
+	hearsByChoice = hearsVLANs + ", because an administrator lets another pod on this NIC receive them"
+	// staleCheckTime is far longer than a check can work with a device that has been released.
+	staleCheckTime = 10 * time.Minute
 )
 
-// leaveVLANFilter removes the filter with its last user. The caller must hold the lock of VLAN 0.
-func (k kernel) leaveVLANFilter(h *nic.Place, l *link) error {
-	if k.state.vlanFilters == nil {
+// untagged knows the untagged subinterfaces of one kind. The lock of VLAN 0 guards all fields but overhears.
+type untagged struct {
+	filters *vlanfilter.Parents
+	// plain has the parent's index for each subinterface that needs the filter, and open for each that must not have it.
+	plain, open map[string]int
+	// released has the time at which a subinterface has left, so that a check that began earlier does not recall it.
+	released map[string]time.Time
+	// overhears maps the name of each known subinterface to the result of [link.Overhears].
+	overhears sync.Map
+}
+
+// newUntagged returns nil for a kind without filters. Each kind has its own, because the kinds share no lock.
+func newUntagged(kind types.DeviceManagerType) *untagged {
+	if kind != types.DeviceManagerTypeMacvlan && kind != types.DeviceManagerTypeIPvlan {
 		return nil
 	}
-	k.state.overhears.Delete(l.name)
-	return k.state.vlanFilters.Leave(h, vlanfilter.UserOf(l.name))
+	return &untagged{
+		filters: vlanfilter.NewParents("nd_vlan_" + kind.String()),
+		plain:   map[string]int{}, open: map[string]int{}, released: map[string]time.Time{},
+	}
 }
 
-// Sweep removes what earlier agents have left on the parents for subinterfaces that are gone. The prepared devices must
-// be complete. isDone is false while a pod has a subinterface that is not among them, as with a quarantined journal
-// entry. No release will follow for such a subinterface, so its filter stays until a later call.
-func (m *Manager) Sweep(ctx context.Context, prepared []types.Prepared) (isDone bool, _ error) {
-	k := m.kernel
-	if k.state.vlanFilters == nil {
-		return true, nil
+// join adds a new subinterface. It lets a pod start without the filter if the kernel cannot have one.
+func (u *untagged) join(h *nic.Place, name string, parent int, cfg types.DeviceConfig) error {
+	delete(u.released, name)
+	if cfg.AllowsSpoofing() {
+		return u.openParent(h, name, parent)
 	}
-	needsFilter := map[vlanfilter.User]bool{}
-	for _, p := range prepared {
-		if l, ok := p.Device.(*link); ok {
-			needsFilter[vlanfilter.UserOf(l.name)] = l.needsVLANFilter(p.Config)
-		}
-	}
-	h, err := k.openHost()
-	if err != nil {
-		return false, err
-	}
-	defer h.Close()
-	var former map[int]sets.Set[vlanfilter.User]
-	errs := k.withVLANFilters(ctx, func(filters *vlanfilter.Parents) (err error) {
-		former, err = filters.FormerUsers(h)
-		return err
-	})
-	isDone = true
-	for parent, users := range former {
-		// The search for unknown users enters every namespace, and so must not hold the lock that an attach needs.
-		inPods := sets.New[vlanfilter.User]()
-		if unknown := users.Difference(sets.KeySet(needsFilter)); len(unknown) > 0 {
-			running, err := k.usersInPods(ctx, h, parent)
-			if err != nil {
-				errs = errors.Join(errs, err)
-				continue
-			}
-			inPods = running.Intersection(unknown)
-		}
-		isDone = isDone && len(inPods) == 0
-		maps.DeleteFunc(users, func(user vlanfilter.User, _ sets.Empty) bool { return needsFilter[user] || inPods.Has(user) })
-		errs = errors.Join(errs, k.withVLANFilters(ctx, func(filters *vlanfilter.Parents) error {
-			return filters.RemoveFormer(h, parent, users)
-		}))
-	}
-	return isDone && errs == nil, errs
+	u.plain[name] = parent
+	u.filter(h, name)
+	return nil
 }
 
-func (k kernel) withVLANFilters(ctx context.Context, use func(*vlanfilter.Parents) error) error {
-	unlock, err := k.state.locks.Lock(ctx, 0)
-	if err != nil {
+func (u *untagged) isOpen(parent int) bool {
+	for _, index := range u.open {
+		if index == parent {
+			return true
+		}
+	}
+	return false
+}
+
+// openParent removes the parent's filter for the subinterface with the name.
+func (u *untagged) openParent(h *nic.Place, name string, parent int) error {
+	if err := u.filters.Remove(h, parent); err != nil {
 		return err
 	}
-	defer unlock()
-	return use(k.state.vlanFilters)
+	former, hasMoved := u.open[name]
+	u.open[name] = parent
+	u.overhears.Store(name, "")
+	if hasMoved {
+		u.filterAll(h, former)
+	}
+	u.filterAll(h, parent)
+	return nil
 }
 
-// usersInPods returns the driver's subinterfaces of a parent that are in other network namespaces. It enters them all.
-func (k kernel) usersInPods(ctx context.Context, h *nic.Place, parent int) (sets.Set[vlanfilter.User], error) {
-	users := sets.New[vlanfilter.User]()
-	for upper, err := range h.Uppers(ctx, parent, k.state.namespaces) {
-		if err != nil {
-			return nil, fmt.Errorf("look for the pods that need a VLAN filter: %w", err)
-		}
-		if isSubinterface(upper) && !nic.IsOn(upper.Link, parent) {
-			name, _, _ := strings.Cut(strings.TrimPrefix(upper.Attrs().Alias, aliasPrefix), "/")
-			users.Insert(vlanfilter.UserOf(name))
+// filterAll calls filter for each plain subinterface of the parent.
+func (u *untagged) filterAll(h *nic.Place, parent int) {
+	for name, index := range u.plain {
+		if index == parent {
+			u.filter(h, name)
 		}
 	}
-	return users, nil
 }
 
-// recallVLANFilter finds out once whether a subinterface that an earlier agent has prepared has the filter. It adds
-// none, because a running pod may depend on tagged frames.
-func (o *observed) recallVLANFilter() {
-	k := o.kernel
-	if _, isKnown := k.state.overhears.Load(o.name); isKnown || !o.needsVLANFilter(o.config) {
+// filter gives a plain subinterface the filter of its parent, or records why it has none.
+func (u *untagged) filter(h *nic.Place, name string) {
+	if u.isOpen(u.plain[name]) {
+		u.overhears.Store(name, hearsByChoice)
 		return
 	}
-	h, err := k.openHost()
-	if err != nil {
-		return // The next check tries again.
+	err := u.filters.Join(h, u.plain[name], vlanfilter.UserOf(name))
+	if err == nil {
+		u.overhears.Store(name, "")
+		return
 	}
-	defer h.Close()
-	switch has, err := k.state.vlanFilters.Has(h, o.parent.Attrs().Index, vlanfilter.UserOf(o.name)); {
-	case has:
-		k.state.overhears.LoadOrStore(o.name, "")
-	case err == nil:
-		k.state.overhears.LoadOrStore(o.name, problem.Sprintf("%s, because it started without a filter for them", hearsVLANs).
-			Fix(getVLANFilter))
+	fix := getVLANFilter
+	if errors.Is(err, vlanfilter.ErrLockdown) {
+		fix = "boot the node with lockdown=integrity and recreate the pod, or drop NET_RAW"
 	}
+	u.overhears.Store(name,
+		problem.Sprintf("%s, because the agent cannot filter them on its NIC: %v", hearsVLANs, err).Fix("%s", fix))
 }
 
-// Overhears returns how a pod with NET_RAW can get other VLANs' frames through the prepared subinterface, and the fix.
+// leave removes the filter with its last user, and restores it after the last subinterface for which it has yielded.
+func (u *untagged) leave(h *nic.Place, name string) error {
+	maps.DeleteFunc(u.released, func(_ string, at time.Time) bool { return time.Since(at) > staleCheckTime })
+	u.released[name] = time.Now()
+	u.overhears.Delete(name)
+	delete(u.plain, name)
+	if parent, wasOpen := u.open[name]; wasOpen {
+		delete(u.open, name)
+		u.filterAll(h, parent)
+	}
+	return u.filters.Leave(h, vlanfilter.UserOf(name))
+}
+
+// recall adds a subinterface that an earlier agent has prepared. It adds no filter, because a running pod may depend
+// on tagged frames.
+func (u *untagged) recall(h *nic.Place, name string, parent int, cfg types.DeviceConfig) error {
+	_, isKnown := u.overhears.Load(name)
+	if _, isReleased := u.released[name]; isKnown || isReleased {
+		return nil
+	}
+	if cfg.AllowsSpoofing() {
+		return u.openParent(h, name, parent)
+	}
+	hasFilter, err := u.filters.Has(h, parent, vlanfilter.UserOf(name))
+	if err != nil {
+		return err
+	}
+	u.plain[name] = parent
+	switch {
+	case u.isOpen(parent):
+		u.overhears.Store(name, hearsByChoice)
+	case hasFilter:
+		u.overhears.Store(name, "")
+	default:
+		u.overhears.Store(name, problem.Sprintf("%s, because it started without a filter for them", hearsVLANs).
+			Fix(getVLANFilter))
+	}
+	return nil
+}
+
+// recallVLANFilter takes the lock only at the first check of a subinterface. After a failure, the next one tries again.
+func (o *observed) recallVLANFilter(ctx context.Context) {
+	u := o.kernel.state.untagged
+	if u == nil || o.config.VLAN() != 0 {
+		return
+	}
+	if _, isKnown := u.overhears.Load(o.name); isKnown {
+		return
+	}
+	h, err := o.kernel.openHost()
+	if err != nil {
+		return
+	}
+	defer h.Close()
+	_ = o.kernel.withVLANFilters(ctx, func(*vlanfilter.Parents) error {
+		return u.recall(h, o.name, o.parent.Attrs().Index, o.config)
+	})
+}
+
+// Overhears returns how a pod with NET_RAW can get other VLANs' frames through the prepared subinterface, and any fix.
 // It returns "" if the pod cannot, if its network allows that, or until the first check after a restart of the agent.
 // It makes no system call.
 func (l *link) Overhears(types.DeviceConfig) string {
-	value, _ := l.kernel.state.overhears.Load(l.name)
+	if l.kernel.state.untagged == nil {
+		return ""
+	}
+	value, _ := l.kernel.state.untagged.overhears.Load(l.name)
 	cause, _ := value.(string)
 	return cause
+}
+
+// OverhearsByChoice reports whether an administrator has chosen what [link.Overhears] describes.
+func (l *link) OverhearsByChoice(cfg types.DeviceConfig) bool {
+	return l.Overhears(cfg) == hearsByChoice
+}
+
+// VLANDrops returns how many frames of other VLANs the parents' filters have dropped since the agent started.
+func (m *Manager) VLANDrops(ctx context.Context) (frames uint64, _ error) {
+	if m.kernel.state.untagged == nil {
+		return 0, nil
+	}
+	h, err := m.kernel.openHost()
+	if err != nil {
+		return 0, err
+	}
+	defer h.Close()
+	err = m.kernel.withVLANFilters(ctx, func(filters *vlanfilter.Parents) error {
+		frames = filters.Drops(h)
+		return nil
+	})
+	return frames, err
 }

@@ -4,6 +4,7 @@
 package subinterface
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -29,6 +30,22 @@ func (h *host) heardOn(netns, link string) []string {
 func (p *pod) heard() []string   { return p.h.heardOn(p.Attachment.NetNS, "net1") }
 func (p *pod) overhears() string { return p.Device.(*link).Overhears(p.Config) }
 
+// foreignLink is a subinterface of another program, which hears whatever the parent passes.
+type foreignLink struct {
+	h     *host
+	netns string
+}
+
+func (h *host) foreign(mode string) foreignLink {
+	l := foreignLink{h, h.newNamespace()}
+	testenv.IP(h.t, h.k.netns,
+		"link add name net1 link nic0 netns "+l.netns+" type "+h.k.kind+" mode "+strings.ToLower(mode))
+	testenv.IP(h.t, l.netns, "link set net1 up")
+	return l
+}
+
+func (l foreignLink) heard() []string { return l.h.heardOn(l.netns, "net1") }
+
 func allowingSpoofing() types.DeviceConfig {
 	cfg := network(0, 0)
 	cfg.Joined.AllowSpoofing = true
@@ -40,7 +57,7 @@ func TestUntaggedHearsNoVLAN(t *testing.T) {
 		t.Run(kind.String(), func(t *testing.T) {
 			h := newHost(t, kind)
 			h.needs(kind.String())
-			all, control := []string{"0", "30", "4094", "ad30"}, h.run("control", mode, allowingSpoofing())
+			all, control := []string{"0", "30", "4094", "ad30"}, h.foreign(mode)
 			require.ElementsMatch(t, all, control.heard())
 
 			first, second := h.run("first", mode, network(0, 0)), h.run("second", mode, network(0, 0))
@@ -60,10 +77,71 @@ func TestUntaggedHearsNoVLAN(t *testing.T) {
 	}
 }
 
+func TestFilterYieldsToPodWithAllowSpoofing(t *testing.T) {
+	for kind, mode := range map[types.DeviceManagerType]string{macvlan: "bridge", ipvlan: "L2"} {
+		t.Run(kind.String(), func(t *testing.T) {
+			h := newHost(t, kind)
+			h.needs(kind.String())
+			before := h.run("before", mode, network(0, 0))
+			require.NotContains(t, before.heard(), "30")
+
+			router, second := h.run("router", mode, allowingSpoofing()), h.run("second", mode, allowingSpoofing())
+			after := h.run("after", mode, network(0, 0))
+			require.Contains(t, router.heard(), "30")
+			require.Equal(t, []string{hearsByChoice, hearsByChoice, ""},
+				[]string{before.overhears(), after.overhears(), router.overhears()})
+
+			h.restartAgent()
+			for _, p := range []*pod{before, router, second, after} {
+				require.NoError(t, p.drift())
+			}
+			require.True(t, h.sweep(before, router, second, after))
+			second.stop()
+			require.Contains(t, router.heard(), "30")
+			require.Equal(t, []string{hearsByChoice, hearsByChoice}, []string{before.overhears(), after.overhears()})
+
+			router.stop()
+			_ = router.drift() // A scan can have read the table before the release.
+			require.Equal(t, []string{"0"}, after.heard())
+			require.Empty(t, before.overhears())
+		})
+	}
+}
+
+// Release 0.12.0 has filtered a parent whatever else ran on it.
+func TestStartRemovesFilterFromPodWithAllowSpoofing(t *testing.T) {
+	h := newHost(t, macvlan)
+	router := h.run("router", "bridge", network(0, 0))
+	router.Config = allowingSpoofing()
+	h.restartAgent()
+	require.NotContains(t, router.heard(), "30")
+	require.NoError(t, router.drift())
+	require.Contains(t, router.heard(), "30")
+}
+
+func TestFilterCountsEachDropOnce(t *testing.T) {
+	h := newHost(t, macvlan)
+	drops := func() uint64 {
+		frames, err := h.manager().VLANDrops(t.Context())
+		require.NoError(t, err)
+		return frames
+	}
+	plain := h.run("plain", "bridge", network(0, 0))
+	require.Zero(t, drops())
+	plain.heard()
+	require.EqualValues(t, 3, drops())
+
+	h.restartAgent()
+	require.Zero(t, drops(), "the previous run has counted them")
+	plain.heard()
+	plain.stop()
+	require.EqualValues(t, 3, drops(), "the counter ends with the filter")
+}
+
 func TestFilterLeavesParentWhoseNameIsTaken(t *testing.T) {
 	for _, restarts := range []bool{false, true} {
 		h := newHost(t, macvlan)
-		control, plain := h.run("control", "bridge", allowingSpoofing()), h.run("plain", "bridge", network(0, 0))
+		control, plain := h.foreign("bridge"), h.run("plain", "bridge", network(0, 0))
 		h.replaceNIC()
 		if restarts {
 			h.restartAgent()
@@ -76,7 +154,7 @@ func TestFilterLeavesParentWhoseNameIsTaken(t *testing.T) {
 
 func TestFilterFollowsPodToAnotherParent(t *testing.T) {
 	h := newHost(t, macvlan)
-	control, plain := h.run("control", "bridge", allowingSpoofing()), h.run("plain", "bridge", network(0, 0))
+	control, plain := h.foreign("bridge"), h.run("plain", "bridge", network(0, 0))
 	require.NoError(t, h.mover().Detach(t.Context(), plain.Attachment.NetNS, plain.Device))
 	require.NoError(t, h.LinkDel(h.link(plain.Device.KernelIfName())))
 	h.replaceNIC()
@@ -101,12 +179,12 @@ func (p *pod) vanish() { testenv.IP(p.h.t, p.Attachment.NetNS, "link del net1") 
 
 func TestSweepRemovesFilterThatNoPodNeeds(t *testing.T) {
 	h := newHost(t, macvlan)
-	control := h.run("control", "bridge", allowingSpoofing())
+	control := h.foreign("bridge")
 	gone, stays := h.run("gone", "bridge", network(0, 0)), h.run("stays", "bridge", network(0, 0))
 	gone.vanish()
 	h.replaceNIC()
 	h.restartAgent()
-	require.True(t, h.sweep(control, stays))
+	require.True(t, h.sweep(stays))
 	require.NotContains(t, stays.heard(), "30")
 	stays.stop()
 	require.Contains(t, control.heard(), "30", "the filter has no other user")
@@ -114,34 +192,37 @@ func TestSweepRemovesFilterThatNoPodNeeds(t *testing.T) {
 
 func TestSweepRemovesFilterOfFormerPodWithTheSameName(t *testing.T) {
 	h := newHost(t, macvlan)
-	h.run("a", "bridge", network(0, 0)).vanish()
-	router := h.run("a", "bridge", allowingSpoofing())
+	former := h.run("a", "bridge", network(0, 0))
+	former.vanish()
 	h.restartAgent()
-	require.NotContains(t, router.heard(), "30")
-	require.True(t, h.sweep(router))
-	require.Contains(t, router.heard(), "30")
+	control := h.foreign("bridge")
+	require.NotContains(t, control.heard(), "30")
+	tagged := &pod{h: h}
+	tagged.Device, tagged.Config = former.Device, network(30, 0)
+	require.True(t, h.sweep(tagged))
+	require.Contains(t, control.heard(), "30")
 }
 
 func TestSweepKeepsFilterOfDeviceThatIsInNoPodYet(t *testing.T) {
 	h := newHost(t, macvlan)
-	control := h.run("control", "bridge", allowingSpoofing())
+	control := h.foreign("bridge")
 	waiting, err := h.prepare("waiting", "bridge", network(0, 0))
 	require.NoError(t, err)
-	require.True(t, h.sweep(control), "Prepare has not added the device to the table yet")
+	require.True(t, h.sweep(), "Prepare has not added the device to the table yet")
 	require.NotContains(t, control.heard(), "30")
 	h.restartAgent()
-	require.True(t, h.sweep(control, waiting))
+	require.True(t, h.sweep(waiting))
 	require.NotContains(t, control.heard(), "30")
 }
 
 func TestSweepKeepsFilterOfPodThatIsNotRestored(t *testing.T) {
 	h := newHost(t, macvlan)
-	control, unknown := h.run("control", "bridge", allowingSpoofing()), h.run("unknown", "bridge", network(0, 0))
+	control, unknown := h.foreign("bridge"), h.run("unknown", "bridge", network(0, 0))
 	h.restartAgent()
-	require.False(t, h.sweep(control))
+	require.False(t, h.sweep())
 	require.NotContains(t, unknown.heard(), "30")
 	unknown.vanish()
-	require.True(t, h.sweep(control))
+	require.True(t, h.sweep())
 	require.Contains(t, control.heard(), "30")
 }
 
@@ -149,6 +230,7 @@ func TestOlderPodReportsOtherVLANs(t *testing.T) {
 	older := newHost(t, macvlan).run("older", "bridge", allowingSpoofing())
 	require.Empty(t, older.overhears())
 	older.Config = network(0, 0)
+	older.h.restartAgent()
 	require.True(t, older.h.sweep(older))
 	require.NoError(t, older.drift())
 	require.Contains(t, older.overhears(), "it started without a filter")
@@ -157,7 +239,7 @@ func TestOlderPodReportsOtherVLANs(t *testing.T) {
 
 func TestVLANInterfacesLoseNoFrame(t *testing.T) {
 	forBothKinds(t, func(t *testing.T, h *host, mode string) {
-		plain, trunk := h.run("plain", mode, network(0, 0)), h.run("trunk", mode, allowingSpoofing())
+		plain, trunk := h.run("plain", mode, network(0, 0)), h.foreign(mode)
 		foreign := h.newNamespace()
 		gets := func(netns, link string, protocol, vlan int) {
 			t.Helper()
@@ -176,10 +258,10 @@ func TestVLANInterfacesLoseNoFrame(t *testing.T) {
 			"link add name inner link own up type vlan id 4094",
 			"link add name cni link nic0 netns "+foreign+" type vlan protocol 802.1ad id 3000")
 		testenv.IP(t, foreign, "link set cni up")
-		testenv.IP(t, trunk.Attachment.NetNS, "link add name stacked link net1 up type vlan id 600")
+		testenv.IP(t, trunk.netns, "link add name stacked link net1 up type vlan id 600")
 		gets(h.k.netns, "own", unix.ETH_P_8021Q, 30)
 		gets(foreign, "cni", unix.ETH_P_8021AD, 3000)
-		gets(trunk.Attachment.NetNS, "stacked", unix.ETH_P_8021Q, 600)
+		gets(trunk.netns, "stacked", unix.ETH_P_8021Q, 600)
 		require.Equal(t, []string{"0"}, plain.heard())
 	})
 }

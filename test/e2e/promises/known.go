@@ -3,10 +3,7 @@
 
 package promises
 
-import (
-	"regexp"
-	"slices"
-)
+import "regexp"
 
 // Situation is where a check runs.
 type Situation struct {
@@ -29,20 +26,6 @@ type Failure struct {
 // KnownFailures lists the broken promises. Remove an entry together with its bug.
 func KnownFailures() []Failure {
 	return []Failure{
-		{
-			Description: "The parent's filter for a plain pod also drops the VLANs of a pod with allowSpoofing.",
-			Check:       ReceivesVLANs,
-			When: func(s Situation) bool {
-				return slices.ContainsFunc(s.Beside, func(n Network) bool { return !n.Has(Spoofing) })
-			},
-			Symptom: regexp.MustCompile("only the untagged frames arrive"),
-		},
-		{
-			Description: "The parent's filter has no counter.",
-			Check:       ParentDropsCounted,
-			When:        always,
-			Symptom:     regexp.MustCompile("no counter for VLANs"),
-		},
 		{
 			Description: "Only the node's metric has the drops of a limit, and a tenant cannot read that.",
 			Check:       LimitIsShown,

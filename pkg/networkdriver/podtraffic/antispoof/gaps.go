@@ -66,7 +66,7 @@ func (f *Filter) gapsBesideRules(row *tables.DRAAllocation, w wanted) (gaps []ga
 		gaps = append(gaps, gap{reason: reasonXDPAllowed, message: canForge + " through an AF_XDP socket: " + err.Error()})
 	}
 	if w.overhears != "" && hasNetRaw {
-		gaps = append(gaps, gap{reason: reasonOverhears, message: w.overhears})
+		gaps = append(gaps, gap{reason: reasonOverhears, message: w.overhears, isChosen: w.overhearsByChoice})
 	}
 	if !w.sources.IPv4.OnlyOwn && row.PreparedDevice.Link().Kind != "dummy" { // A dummy interface reaches no other host.
 		gaps = append(gaps, gap{reasonUnchecked, "the pod can use any IP address, because the driver gives the interface none", true})

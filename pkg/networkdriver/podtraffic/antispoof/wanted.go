@@ -28,12 +28,19 @@ type wanted struct {
 	hasChosenSources bool
 	// overhears says how the pod can receive frames for others, or is empty.
 	overhears string
+	// overhearsByChoice is true if an administrator has chosen that.
+	overhearsByChoice bool
 }
 
 // overhearer is a prepared device that cannot always keep the frames of other hosts or VLANs from its pod.
 type overhearer interface {
 	// Overhears returns from memory how a pod with NET_RAW can get such frames, with the fix, or "".
 	Overhears(types.DeviceConfig) string
+}
+
+// permittedOverhearer is an [overhearer] whose cause can be an administrator's choice, which needs no fix.
+type permittedOverhearer interface {
+	OverhearsByChoice(types.DeviceConfig) bool
 }
 
 // sibling is another interface of the pod.
@@ -62,6 +69,9 @@ func wantedOf(i podinterface.Interface, pod []*tables.DRAAllocation) wanted {
 		w.links = append(w.links, link{member.Attachment.DeviceIndex(), member.Attachment.MAC})
 		if device, ok := member.PreparedDevice.(overhearer); ok {
 			w.overhears = cmp.Or(w.overhears, device.Overhears(member.Config))
+		}
+		if device, ok := member.PreparedDevice.(permittedOverhearer); ok && device.OverhearsByChoice(member.Config) {
+			w.overhearsByChoice = true
 		}
 	}
 	s := &w.sources

@@ -22,11 +22,14 @@ type Parents struct {
 	isRead bool
 	// joined has the users that this agent has added. Their devices may still be on their way into the allocation table.
 	joined sets.Set[User]
+	// counted has the last reading of each filter's counter, and drops what all have gained under this agent.
+	counted map[int]uint64
+	drops   uint64
 }
 
 // NewParents returns the parents of the filters with the name, which has at most 15 characters.
 func NewParents(name string) *Parents {
-	return &Parents{name: name, users: map[int]sets.Set[User]{}, joined: sets.New[User]()}
+	return &Parents{name: name, users: map[int]sets.Set[User]{}, joined: sets.New[User](), counted: map[int]uint64{}}
 }
 
 func (p *Parents) filter(host *nic.Place, parent int) Filter {
@@ -40,6 +43,7 @@ func (p *Parents) Has(host *nic.Place, parent int, user User) (bool, error) {
 
 // Join adds the user to the filter of the parent, and removes it from the filter of a former parent.
 func (p *Parents) Join(host *nic.Place, parent int, user User) error {
+	_ = p.read(host) // The drops of an earlier agent's filter must not count as new.
 	for former, users := range p.users {
 		if former != parent && users.Has(user) {
 			_ = p.remove(host, former, user) // Leave tries again, and reports the failure.
@@ -63,6 +67,33 @@ func (p *Parents) Leave(host *nic.Place, user User) (err error) {
 		}
 	}
 	return err
+}
+
+// Remove removes the filter of the parent, with all of its users.
+func (p *Parents) Remove(host *nic.Place, parent int) error {
+	_ = p.read(host) // Only this parent matters, and the next call asks it again.
+	users, err := p.filter(host, parent).Users()
+	if users == nil || err != nil {
+		return err
+	}
+	p.joined = p.joined.Difference(users)
+	return p.remove(host, parent, users.UnsortedList()...)
+}
+
+// Drops returns how many frames the filters have dropped since this agent has found or attached them.
+func (p *Parents) Drops(host *nic.Place) uint64 {
+	_ = p.read(host) // Sweep reports a failure.
+	for parent := range p.users {
+		p.count(host, parent)
+	}
+	return p.drops
+}
+
+func (p *Parents) count(host *nic.Place, parent int) {
+	if now, err := p.filter(host, parent).Drops(); err == nil && now > p.counted[parent] {
+		p.drops += now - p.counted[parent]
+		p.counted[parent] = now
+	}
 }
 
 // FormerUsers returns, by parent, the users that earlier agents have added. After an error, it returns those that it
@@ -100,20 +131,30 @@ func (p *Parents) read(host *nic.Place) error {
 		if failure != nil {
 			err = errors.Join(err, fmt.Errorf("read the VLAN filter of %s: %w", link.Attrs().Name, failure))
 		} else if users != nil {
-			p.users[link.Attrs().Index] = users
+			p.found(host, link.Attrs().Index, users)
 		}
 	}
 	p.isRead = err == nil
 	return err
 }
 
+// found notes a filter. An earlier agent has counted the drops that it has so far.
+func (p *Parents) found(host *nic.Place, parent int, users sets.Set[User]) {
+	if _, isKnown := p.users[parent]; !isKnown {
+		p.counted[parent], _ = p.filter(host, parent).Drops()
+	}
+	p.users[parent] = users
+}
+
 func (p *Parents) remove(host *nic.Place, parent int, users ...User) error {
+	p.count(host, parent)
 	if err := p.filter(host, parent).Leave(users...); err != nil {
 		return fmt.Errorf("remove the VLAN filter of the interface with the index %d: %w", parent, err)
 	}
 	p.users[parent].Delete(users...)
 	if len(p.users[parent]) == 0 {
 		delete(p.users, parent)
+		delete(p.counted, parent)
 	}
 	return nil
 }

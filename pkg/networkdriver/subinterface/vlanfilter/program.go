@@ -33,8 +33,9 @@ const (
 )
 
 // program drops a frame with a VLAN ID other than 0, unless the parent or one of its subinterfaces has an interface for
-// that VLAN, or the parent has a macvtap. After any failed read, the frame passes. users is the descriptor of a map that the program only holds.
-func (l layout) program(name string, users int) asm.Instructions {
+// that VLAN, or the parent has a macvtap. After any failed read, the frame passes. The program only holds the map with the
+// descriptor users, and counts its drops in the map drops.
+func (l layout) program(name string, users, drops int) asm.Instructions {
 	const state = -stateSize
 	tagged := asm.Instructions{
 		function(asm.Mov.Reg(asm.R6, asm.R1), name), // The library reports this name for a program with a long one.
@@ -75,6 +76,10 @@ func (l layout) program(name string, users int) asm.Instructions {
 		asm.Mov.Imm(asm.R4, 0),
 		asm.FnLoop.Call(),
 		asm.LoadMem(asm.R0, asm.RFP, state+stateVerdict, asm.DWord),
+		asm.JNE.Imm(asm.R0, drop, "pass"),
+		asm.LoadMapValue(asm.R1, drops, 0),
+		asm.Mov.Imm(asm.R2, 1),
+		asm.StoreXAdd(asm.R1, asm.R2, asm.DWord),
 		asm.Return(),
 	}, pass, l.search())
 }

@@ -8,8 +8,9 @@
 // of each VLAN that has no interface. The program asks the kernel's own table for each frame, so it is right about an
 // interface in any namespace, and from the moment of its creation.
 //
-// The program is attached with tcx and without a BPF link, so it outlives the agent without a BPF file system. Its map
-// lists its users, and it is removed with the last one. [Parents] finds the filters that an earlier agent has left.
+// The program is attached with tcx and without a BPF link, so it outlives the agent without a BPF file system. Its first
+// map lists its users, and it is removed with the last one. Its second map counts its drops. [Parents] finds the filters
+// that an earlier agent has left.
 package vlanfilter
 
 import (
@@ -20,6 +21,8 @@ import (
 	"slices"
 
 	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/asm"
+	"github.com/cilium/ebpf/features"
 	"github.com/cilium/ebpf/link"
 	"golang.org/x/sys/unix"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -30,6 +33,9 @@ import (
 
 // maxUsers is far more than the subinterfaces that a parent may have.
 const maxUsers = 4096
+
+// ErrLockdown means that the kernel withholds the helper with which the program reads the table of VLAN interfaces.
+var ErrLockdown = errors.New("the kernel lets no BPF program read its memory, as with lockdown=confidentiality")
 
 // Filter is the filter of one parent. The caller serializes the changes to it.
 type Filter struct {
@@ -112,6 +118,17 @@ func (f Filter) Has(user User) (has bool, _ error) {
 	return has, err
 }
 
+// Drops returns how many frames the program has dropped since it was attached.
+func (f Filter) Drops() (frames uint64, _ error) {
+	err := f.with(func(a *attached) error {
+		if a == nil || a.drops == nil {
+			return nil
+		}
+		return a.drops.Lookup(uint32(0), &frames)
+	})
+	return frames, err
+}
+
 // attach puts the program first, because Cilium's program ends the list for each frame that it passes.
 func (f Filter) attach(user User) error {
 	layout, err := f.Kernel.readLayout()
@@ -129,11 +146,19 @@ func (f Filter) attach(user User) error {
 	if err := users.Put(user, true); err != nil {
 		return err
 	}
+	drops, err := ebpf.NewMap(&ebpf.MapSpec{Name: "drops", Type: ebpf.Array, KeySize: 4, ValueSize: 8, MaxEntries: 1})
+	if err != nil {
+		return err
+	}
+	defer drops.Close()
 	program, err := ebpf.NewProgram(&ebpf.ProgramSpec{
-		Name: f.Name, Type: ebpf.SchedCLS, Instructions: layout.program(f.Name, users.FD()),
+		Name: f.Name, Type: ebpf.SchedCLS, Instructions: layout.program(f.Name, users.FD(), drops.FD()),
 		License: "Dual BSD/GPL", // The kernel lets no other program read its memory.
 	})
 	if err != nil {
+		if errors.Is(features.HaveProgramHelper(ebpf.SchedCLS, asm.FnProbeReadKernel), ebpf.ErrNotSupported) {
+			return ErrLockdown
+		}
 		return err
 	}
 	defer program.Close()
@@ -150,6 +175,14 @@ func (f Filter) attach(user User) error {
 type attached struct {
 	program *ebpf.Program
 	users   *ebpf.Map
+	// drops is nil in a filter that release 0.12.0 has attached.
+	drops *ebpf.Map
+}
+
+func (a *attached) close() {
+	a.program.Close()
+	a.users.Close()
+	a.drops.Close()
 }
 
 // with calls use in the parent's namespace. The argument is nil if the parent has no filter.
@@ -171,8 +204,7 @@ func (f Filter) with(use func(*attached) error) error {
 				return err
 			}
 			if a != nil {
-				defer a.program.Close()
-				defer a.users.Close()
+				defer a.close()
 				return use(a)
 			}
 		}
@@ -191,14 +223,20 @@ func (f Filter) open(id ebpf.ProgramID) (*attached, error) {
 		return nil, errors.Join(err, program.Close())
 	}
 	maps, _ := info.MapIDs()
-	if info.Name != f.Name || len(maps) != 1 {
+	if info.Name != f.Name || len(maps) == 0 {
 		return nil, program.Close()
 	}
-	users, err := ebpf.NewMapFromID(maps[0])
-	if err != nil {
-		return nil, errors.Join(err, program.Close())
+	// The kernel lists the maps in the order in which the program first names them.
+	a := &attached{program: program}
+	a.users, err = ebpf.NewMapFromID(maps[0])
+	if err == nil && len(maps) > 1 {
+		a.drops, err = ebpf.NewMapFromID(maps[1])
 	}
-	return &attached{program, users}, nil
+	if err != nil {
+		a.close()
+		return nil, err
+	}
+	return a, nil
 }
 
 func isAny(err error, targets ...error) bool {
