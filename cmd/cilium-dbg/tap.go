@@ -13,10 +13,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
 	"github.com/cilium/networkdriver/pkg/strictjson"
 	"github.com/cilium/networkdriver/pkg/traffic"
 )
+
+// maxLinger is how long a slow client can take to read the end of its stream.
+const maxLinger = 5 * time.Minute
 
 func tapCommand(program func() debug.Client) *cobra.Command {
 	return &cobra.Command{
@@ -38,6 +42,9 @@ func tapCommand(program func() debug.Client) *cobra.Command {
 			go func() { ended <- program().Tap(ctx, request, cmd.OutOrStdout()) }()
 			select {
 			case err := <-ended:
+				if err == nil { // Exec can lose the output of a program that has exited, so the client hangs up first.
+					concurrency.Sleep(ctx, maxLinger)
+				}
 				return err
 			case <-ctx.Done():
 				return errors.New("the client has closed the standard input, or has stopped writing to it")

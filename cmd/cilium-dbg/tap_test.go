@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -17,6 +18,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -38,6 +40,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/ndev/agents"
 	"github.com/cilium/networkdriver/pkg/ndev/observe"
 	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/tap"
 	"github.com/cilium/networkdriver/pkg/networkdriver/sriov"
@@ -45,18 +48,25 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/testutils/forge"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
+	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
 // tapped connects the real plugin, through an API server's exec, this program and the agent's socket, to the pod db.
 // That pod has 10.1.0.5 and admits only port 5432. Its peer is the pod app.
 type tapped struct {
 	*testing.T
-	api, pod, peer string
-	db             *statedb.DB
-	table          statedb.RWTable[*tables.DRAAllocation]
-	row            *tables.DRAAllocation
+	api, socket, pod, peer string
+	db                     *statedb.DB
+	table                  statedb.RWTable[*tables.DRAAllocation]
+	row                    *tables.DRAAllocation
 	// insideCilium and mayExec describe the cluster.
 	insideCilium, mayExec bool
+	// limited is the counter of the pod's ingress limit, whose reading package bandwidth tests.
+	limited atomic.Uint64
+}
+
+func (c *tapped) Drops(podinterface.Interface, firewall.Counts) (map[traffic.Cause]uint64, error) {
+	return map[traffic.Cause]uint64{traffic.BandwidthIngress: c.limited.Load()}, nil
 }
 
 var dbMAC = net.HardwareAddr{2, 0, 0, 0, 0, 5}
@@ -89,7 +99,8 @@ func newTapped(t *testing.T) *tapped {
 	}
 	c.store(c.row)
 	routes, socket := debug.NewHandler(c.db, nil), filepath.Join(t.TempDir(), "s")
-	routes.ServeTaps(&tap.Taps{DB: c.db, Allocations: c.table, Rules: func() firewall.Kernel { return rules }})
+	routes.ServeTaps(&tap.Taps{DB: c.db, Allocations: c.table, Limits: c,
+		Rules: func() firewall.Kernel { return rules }})
 	listener, err := net.Listen("unix", socket)
 	require.NoError(t, err)
 	agent := &httptest.Server{Listener: listener, Config: &http.Server{Handler: routes}}
@@ -97,7 +108,7 @@ func newTapped(t *testing.T) *tapped {
 	t.Cleanup(agent.Close)
 	api := httptest.NewServer(c.apiServer(socket))
 	t.Cleanup(api.Close)
-	c.api = api.URL
+	c.api, c.socket = api.URL, socket
 	return c
 }
 
@@ -250,7 +261,9 @@ func TestCaptureAndObserve(t *testing.T) {
 	c.sendUDP(80, 1, "secret")
 	c.forge()
 	c.await(func() bool { return drops.stdout.Count("verdict") == 3 })
-	c.leave(capture, flows, drops, top)
+	drops.cancel()
+	require.NoError(t, <-drops.done)
+	c.leave(capture, flows, top)
 	c.await(func() bool { return c.sockets() == 0 })
 
 	t.Log("\n" + flows.stdout.String())
@@ -310,6 +323,83 @@ func TestCaptureEnds(t *testing.T) {
 	c.await(func() bool { return c.sockets() == 0 })
 }
 
+func TestLimitsDropsAreShown(t *testing.T) {
+	c := newTapped(t)
+	c.limited.Store(1000)
+	c.row = c.row.With(func(r *tables.DRAAllocation) {
+		r.Config.Joined = &types.Network{Bandwidth: types.Bandwidth{Ingress: 1}}
+	})
+	c.store(c.row)
+	capture, top, flows := c.start("capture", "db"), c.start("observe", "db", "--top"), c.start("observe", "db")
+	c.limited.Add(64)
+	c.await(func() bool {
+		return flows.stdout.Count("[default/db net1] 64 packets DROPPED BandwidthIngress, because") == 1
+	})
+	c.leave(capture, top, flows)
+	require.Contains(t, capture.stderr.String(), "bandwidth limit has also dropped 64 packets")
+	require.Regexp(t, `default/db +net1 +BandwidthIngress +- +0 B +0 B +64\n`, top.stdout.String())
+}
+
+func TestObserveNamesSilentNeighbors(t *testing.T) {
+	c := newTapped(t)
+	testenv.IP(t, c.pod, "address add 2001:db8::5/64 dev net1 nodad")
+	testenv.IP(t, c.peer, "address add 2001:db8::6/64 dev lan nodad")
+	flows := c.start("observe", "db", "--verdict", "unanswered")
+	for _, to := range []string{"10.1.0.6", "2001:db8::6", "10.1.0.1", "2001:db8::1"} {
+		for range 3 { // Those that answer are also asked three times.
+			testenv.IP(t, c.pod, "neighbor flush to "+to+" nud reachable")
+			conn, err := testenv.InNetNS(c.pod,
+				func() (net.Conn, error) { return net.Dial("udp", net.JoinHostPort(to, "9")) })
+			require.NoError(t, err)
+			_, err = conn.Write([]byte("x"))
+			require.NoError(t, errors.Join(err, conn.Close()))
+		}
+	}
+	c.await(func() bool {
+		return flows.stdout.Count("default/db -> 10.1.0.1 UNANSWERED (ARP request, 10.1.0.1 does not answer)") == 1 &&
+			flows.stdout.Count("-> 2001:db8::1 UNANSWERED", "2001:db8::1 does not answer") == 1
+	})
+	c.leave(flows)
+	require.Equal(t, 2, flows.stdout.Count("UNANSWERED"), flows.stdout.String())
+}
+
+func TestObserveFollowsNewPodsAndFilters(t *testing.T) {
+	c := newTapped(t)
+	flows := c.start("observe", "--network", "storage", "--address", "10.1.0.6", "--port", "81")
+	other := c.start("observe", "--network", "storage", "--address", "10.2.0.0/16")
+	c.store(c.row.With(func(r *tables.DRAAllocation) { r.Attachment = nil }))
+	c.await(func() bool { return c.sockets() == 0 })
+	c.store(c.row.With(func(r *tables.DRAAllocation) { r.PodName = "next" }))
+	c.await(func() bool {
+		const listening = "Listening on net1 of default/next"
+		return flows.stderr.Count(listening) == 1 && other.stderr.Count(listening) == 1
+	})
+	c.sendUDP(80, 1, "x")
+	c.sendUDP(81, 1, "x")
+	c.await(func() bool { return flows.stdout.Count("[default/next net1]", ":81 ") > 0 })
+	for _, p := range []*plugin{flows, other} {
+		p.cancel()
+		require.NoError(t, <-p.done)
+	}
+	require.NotContains(t, flows.stdout.String(), ":80 ")
+	require.Empty(t, other.stdout.String())
+}
+
+func TestTapWaitsUntilItsClientHangsUp(t *testing.T) {
+	c := newTapped(t)
+	in, client := io.Pipe()
+	stream, out := io.Pipe()
+	cmd, done := command("cilium-dbg"), make(chan error, 1)
+	cmd.SetArgs([]string{"networkdriver", "tap", `{"pod": "db", "duration": 1}`, "--socket-path", c.socket})
+	cmd.SetIn(in)
+	cmd.SetOut(out)
+	go func() { done <- cmd.Execute() }()
+	require.NoError(t, traffic.Read(stream, func(traffic.Batch) error { return nil }))
+	require.Never(t, func() bool { return len(done) > 0 }, 300*time.Millisecond, 10*time.Millisecond)
+	require.NoError(t, client.Close())
+	require.NoError(t, <-done)
+}
+
 func TestCaptureRefusals(t *testing.T) {
 	c := newTapped(t)
 	file := filepath.Join(t.TempDir(), "pcapng")
@@ -325,6 +415,11 @@ func TestCaptureRefusals(t *testing.T) {
 	refuses("is on network other", "observe", "--network", "other")
 	c.store(c.row.With(func(r *tables.DRAAllocation) { r.Attachment, r.Config.Driver = nil, v2alpha1.DriverVFIO }))
 	refuses("with vfio-pci its frames never pass the node's kernel", "capture", "db")
+	c.store(c.row.With(func(r *tables.DRAAllocation) {
+		r.Attachment, r.Config.Joined = nil, &types.Network{VLAN: 7, DHCP: &v2alpha1.NetworkDHCP{}}
+	}))
+	refuses("each attempt sends DHCP requests to UDP port 67 in VLAN 7", "capture", "db")
+	refuses("--address", "observe", "db", "--address", "db")
 	c.mayExec = false
 	refuses("you need the right to exec into its pod", "capture", "db")
 }

@@ -43,7 +43,8 @@ func (t *tapping) addFlags(cmd *cobra.Command) {
 }
 
 func addAgentNamespaceFlag(cmd *cobra.Command, c *agents.Cluster) {
-	cmd.Flags().StringVar(&c.Namespace, "agent-namespace", "", "The namespace of the agents (default: search all namespaces)")
+	cmd.Flags().StringVar(&c.Namespace, "agent-namespace", "",
+		"The namespace of the agents (default: search all namespaces)")
 }
 
 func (t *tapping) connect(config *genericclioptions.ConfigFlags) error {
@@ -75,8 +76,9 @@ func (t *tapping) choosePod(ctx context.Context, namespace, name string) (node s
 }
 
 // run passes a node's batches to visit. Ctrl-C and a closed pipe are ordinary ends.
-func (t *tapping) run(ctx context.Context, node string, visit func(traffic.Batch) error) error {
-	err := t.Tap(ctx, node, t.request, func(b traffic.Batch) error {
+func (t *tapping) run(ctx context.Context, node string, request traffic.Request, visit func(traffic.Batch) error,
+) error {
+	err := t.Tap(ctx, node, request, func(b traffic.Batch) error {
 		for _, warning := range b.Warnings {
 			fmt.Fprintln(t.progress, "Warning:", advice.Safe(warning))
 		}
@@ -142,9 +144,14 @@ func captureCommand(config *genericclioptions.ConfigFlags, streams genericioopti
 				return file, err
 			}
 			t.request.SnapLength = w.SnapLength
-			if err = t.run(ctx, node, w.Write); err == nil || w.Frames > 0 {
+			if err = t.run(ctx, node, t.request, w.Write); err == nil || w.Frames > 0 {
 				fmt.Fprintf(streams.ErrOut, "%s captured, %d of them dropped by the driver's rules; %d missed\n",
 					advice.Count(int(w.Frames), "frame"), w.Dropped, w.Missed)
+			}
+			if w.Limited > 0 {
+				fmt.Fprintf(streams.ErrOut,
+					"The pod's bandwidth limit has also dropped %s, which the capture does not mark\n",
+					advice.Count(int(w.Limited), "packet"))
 			}
 			if file != nil {
 				err = errors.Join(err, file.Close())

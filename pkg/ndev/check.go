@@ -39,8 +39,8 @@ func checkCommand(config *genericclioptions.ConfigFlags, print *printing, stream
 		Use:        "check",
 		Short:      "Prove a cluster's nodes, cards and wiring before anything depends on them",
 		SuggestFor: []string{"doctor", "verify"},
-		Long: `Checks each node, which changes nothing. --devices, --device and --wiring add tests that take free devices and send
-frames, so the command prints their plan and asks first. You need the right to exec into the agents' pods.
+		Long: `Checks each node, which changes nothing. --devices, --device and --wiring add tests that take free
+devices and send frames, so the command prints their plan and asks first. You need the right to exec into the agents.
 
 The exit status is 0 if no test has failed, and at least one of each kind has passed. A skipped test never passes.`,
 		Example: `  kubectl ndev check

@@ -12,6 +12,8 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -150,9 +152,24 @@ func podCommand(config *genericclioptions.ConfigFlags, print *printing, streams 
 	}
 }
 
-// podNamed reads the argument [NAMESPACE/]NAME.
+var workloadKind = regexp.MustCompile(
+	`^(deploy|sts|ds|rs|cj|(deployment|statefulset|daemonset|replicaset|job|cronjob)s?)$`)
+
+// podNamed reads the argument [NAMESPACE/]NAME, or pod/NAME with --namespace.
 func podNamed(cmd *cobra.Command, config *genericclioptions.ConfigFlags, text string) (namespace, name string, err error) {
 	namespace, name, both := strings.Cut(text, "/")
+	// With --namespace, kubectl's form KIND/NAME cannot be taken for a namespace.
+	if flag := cmd.Flags().Lookup("namespace"); both && flag != nil && flag.Changed && *config.Namespace != namespace {
+		switch kind, _, _ := strings.Cut(namespace, "."); {
+		case slices.Contains([]string{"pod", "pods", "po"}, kind):
+			namespace = *config.Namespace
+		case workloadKind.MatchString(kind):
+			return "", "", fmt.Errorf("%q is no pod: pass one of its pods, which kubectl get pods -n %s lists", text,
+				*config.Namespace)
+		default:
+			return "", "", errors.New("the pod's namespace differs from --namespace: remove one of them")
+		}
+	}
 	if !both {
 		name = text
 		if namespace, _, err = config.ToRawKubeConfigLoader().Namespace(); err != nil {
@@ -161,9 +178,6 @@ func podNamed(cmd *cobra.Command, config *genericclioptions.ConfigFlags, text st
 	}
 	if namespace == "" || name == "" || strings.Contains(name, "/") {
 		return "", "", fmt.Errorf("invalid pod %q: use NAME or NAMESPACE/NAME", text)
-	}
-	if flag := cmd.Flags().Lookup("namespace"); both && flag != nil && flag.Changed && *config.Namespace != namespace {
-		return "", "", errors.New("the pod's namespace differs from --namespace: remove one of them")
 	}
 	return namespace, name, nil
 }

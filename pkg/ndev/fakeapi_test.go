@@ -33,6 +33,8 @@ type fakeAPI struct {
 	objects map[string][]*unstructured.Unstructured // by resource
 	// denied lists the resources that the user may not read.
 	denied map[string]bool
+	// unknown is a resource whose CRD is not installed.
+	unknown string
 	// page limits the number of objects per page.
 	page          int
 	allowsUnpaged bool
@@ -94,6 +96,10 @@ func (a *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	refuse := func(err *apierrors.StatusError) { answer(int(err.ErrStatus.Code), err.Status()) }
 	if a.denied[resource] || namespace == "" && a.denied[resource+" in all namespaces"] {
 		refuse(apierrors.NewForbidden(schema.GroupResource{Resource: resource}, "", errors.New("the user may not")))
+		return
+	}
+	if resource == a.unknown {
+		refuse(apierrors.NewNotFound(schema.GroupResource{Resource: resource}, ""))
 		return
 	}
 	if a.onRequest != nil {

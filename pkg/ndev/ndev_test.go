@@ -167,6 +167,8 @@ func TestWrongArguments(t *testing.T) {
 		"-o xml":                `--output: "xml" is not one of wide, json, `,
 		"pod a/b/c":             `invalid pod "a/b/c": use NAME or NAMESPACE/NAME`,
 		"pod /b":                `invalid pod "/b": use NAME or NAMESPACE/NAME`,
+		"pod deploy/app -n x":   "is no pod: pass one of its pods",
+		"pod pod/gone -n x":     "get pod x/gone",
 		"pod default/app -n x":  "the pod's namespace differs from --namespace",
 		"pod default/app other": "pod needs the name of one pod",
 		"pod default/ghost":     "check its name and its namespace",

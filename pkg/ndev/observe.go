@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -23,6 +24,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/ndev/observe"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
+	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
 const (
@@ -30,14 +32,18 @@ const (
 	maxObservedNodes = 50
 	// topRows fit on a terminal.
 	topRows = 20
+	// namesInterval is how long the name of a new pod can be unknown, and nodesInterval how long a network's new node
+	// can.
+	namesInterval, nodesInterval = time.Minute, 15 * time.Second
 )
 
 type observing struct {
 	tapping
-	observer    observe.Observer
-	node        string
-	top, isJSON bool
-	out         io.Writer
+	observer      observe.Observer
+	names         *observe.Directory
+	node, address string
+	top, isJSON   bool
+	out           io.Writer
 }
 
 func observeCommand(config *genericclioptions.ConfigFlags, print *printing, streams genericiooptions.IOStreams) *cobra.Command {
@@ -46,7 +52,8 @@ func observeCommand(config *genericclioptions.ConfigFlags, print *printing, stre
 		Use:   "observe [NAMESPACE/]POD | --network NAME",
 		Short: "Show the flows and drops of a pod or a network as they happen",
 		Long: `Prints a line for each new flow and each dropped frame, after examples of the drops of the last two minutes. Only
-headers leave the node. With --network, it covers the pods that are on the network when it starts.
+headers leave the node. With --network, it also follows the network's new pods. It names a neighbor that does not answer
+ARP or neighbor discovery, and counts the drops of a bandwidth limit.
 
 ` + needsExec,
 		Example: `  kubectl ndev observe team-a/app
@@ -70,7 +77,9 @@ headers leave the node. With --network, it covers the pods that are on the netwo
 	flags := cmd.Flags()
 	flags.StringVar(&o.request.Network, "network", "", "Observe the pods on this network, in all namespaces unless you pass --namespace")
 	flags.StringVar(&o.node, "node", "", "With --network, only the pods of this node")
-	flags.StringVar(&o.observer.Verdict, "verdict", "", "Only DROPPED or only FORWARDED frames")
+	flags.StringVar(&o.observer.Verdict, "verdict", "", "Only this verdict: DROPPED, FORWARDED or UNANSWERED")
+	flags.StringVar(&o.address, "address", "", "Only frames from or to this IP address or CIDR")
+	flags.Uint16Var(&o.observer.Port, "port", 0, "Only frames from or to this port")
 	flags.BoolVar(&o.top, "top", false, "Show a table of peers by bytes, which refreshes on a terminal")
 	_ = cmd.RegisterFlagCompletionFunc("network", complete(config, anywhere, networkNames)) // It fails only without the flag.
 	return cmd
@@ -78,20 +87,32 @@ headers leave the node. With --network, it covers the pods that are on the netwo
 
 func (o *observing) check(args []string, output string) error {
 	o.observer.Verdict, o.isJSON = strings.ToUpper(o.observer.Verdict), output == "json"
+	o.observer.Address = prefixOf(o.address)
 	switch {
 	case len(args) == 0 && o.request.Network == "":
 		return errors.New("observe needs the name of a pod, or --network")
 	case len(args) > 0 && o.node != "":
 		return errors.New("--node: a pod has only one node, so remove the flag")
-	case !slices.Contains([]string{"", observe.Dropped, observe.Forwarded}, o.observer.Verdict):
-		return fmt.Errorf("--verdict: %q is neither %s nor %s", o.observer.Verdict, observe.Dropped, observe.Forwarded)
+	case !slices.Contains([]string{"", observe.Dropped, observe.Forwarded, observe.Unanswered}, o.observer.Verdict):
+		return fmt.Errorf("--verdict: %q is not DROPPED, FORWARDED or UNANSWERED", o.observer.Verdict)
+	case o.address != "" && !o.observer.Address.IsValid():
+		return fmt.Errorf("--address: %q is neither an IP address nor a CIDR", o.address)
 	case output != "" && !o.isJSON:
 		return fmt.Errorf("--output: observe has only the format json, not %q", output)
 	}
 	return nil
 }
 
-// choose completes the request, starts to follow the pods' names, and returns the nodes to ask.
+// prefixOf reads an address or a CIDR. The result is invalid for any other text.
+func prefixOf(text string) netip.Prefix {
+	if address, err := netip.ParseAddr(text); err == nil {
+		return netip.PrefixFrom(address, address.BitLen())
+	}
+	prefix, _ := netip.ParsePrefix(text)
+	return prefix
+}
+
+// choose completes the request, reads the pods' names, and returns the nodes to ask.
 func (o *observing) choose(ctx context.Context, cmd *cobra.Command, config *genericclioptions.ConfigFlags, args []string,
 ) (nodes []string, err error) {
 	names, name := &observe.Directory{Kube: o.Kube}, ""
@@ -101,19 +122,19 @@ func (o *observing) choose(ctx context.Context, cmd *cobra.Command, config *gene
 		o.request.Namespace = *config.Namespace
 		names.Namespace, _, err = config.ToRawKubeConfigLoader().Namespace()
 	}
+	o.names = names
 	if err == nil {
-		nodes, err = names.Read(ctx, o.request.Network, o.request.Namespace)
+		nodes, err = o.readNodes(ctx)
 	}
 	if err != nil {
 		return nil, err
 	}
 	o.observer.PodOf = names.PodOf
-	go names.Follow(ctx)
 	if name != "" {
 		node, err := o.choosePod(ctx, names.Namespace, name)
 		return []string{node}, err
 	}
-	switch nodes = slices.DeleteFunc(nodes, func(n string) bool { return o.node != "" && n != o.node }); {
+	switch {
 	case len(nodes) == 0:
 		return nil, fmt.Errorf("no pod that you can see and that matches the flags is on network %[1]s; "+
 			"see kubectl ndev describe %[1]s", o.request.Network)
@@ -124,22 +145,12 @@ func (o *observing) choose(ctx context.Context, cmd *cobra.Command, config *gene
 	return nodes, nil
 }
 
-// observe goes on while any node's stream does, and reports the errors of the others at once.
 func (o *observing) observe(ctx context.Context, nodes []string) error {
 	if !o.top {
 		o.observer.Print = func(f observe.Flow) error { return o.print(f, f.String()) }
 	}
 	o.progress = &lockedWriter{to: o.progress}
-	var streams, screen sync.WaitGroup
-	errs := make([]error, len(nodes))
-	for n, node := range nodes {
-		streams.Go(func() {
-			if errs[n] = o.run(ctx, node, o.observer.Stream()); errs[n] != nil && len(nodes) > 1 {
-				fmt.Fprintf(o.progress, "Warning: node %s is not observed: %v\n", advice.Safe(node), errs[n])
-				errs[n] = fmt.Errorf("node %s was not observed to the end", advice.Safe(node))
-			}
-		})
-	}
+	var screen sync.WaitGroup
 	refreshing, stop := context.WithCancel(ctx)
 	isLive := o.top && !o.isJSON && printers.IsTerminal(o.out)
 	screen.Go(func() {
@@ -147,7 +158,7 @@ func (o *observing) observe(ctx context.Context, nodes []string) error {
 			o.redraw()
 		}
 	})
-	streams.Wait()
+	errs := o.stream(ctx, nodes)
 	stop()
 	screen.Wait()
 	if peers := o.observer.Peers(); isLive && len(peers) > 0 {
@@ -157,6 +168,65 @@ func (o *observing) observe(ctx context.Context, nodes []string) error {
 	}
 	o.reportMissed(o.progress)
 	return errors.Join(errs...)
+}
+
+// readNodes refreshes the pods' names, and returns the nodes that have a selected pod of the network.
+func (o *observing) readNodes(ctx context.Context) ([]string, error) {
+	nodes, err := o.names.Read(ctx, o.request.Network, o.request.Namespace)
+	return slices.DeleteFunc(nodes, func(n string) bool { return o.node != "" && n != o.node }), err
+}
+
+// stream goes on while any node's stream does, and reports the errors of the others at once. It adds the nodes that get
+// their first pod of the network.
+func (o *observing) stream(ctx context.Context, nodes []string) (errs []error) {
+	began, isKnown := time.Now(), map[string]bool{}
+	ended, running := make(chan error), 0
+	start := func(node string, request traffic.Request) {
+		isKnown[node] = true
+		running++
+		isAlone := len(nodes) == 1 && len(isKnown) == 1
+		go func() {
+			err := o.run(ctx, node, request, o.observer.Stream())
+			if err != nil && !isAlone {
+				fmt.Fprintf(o.progress, "Warning: node %s is not observed: %v\n", advice.Safe(node), err)
+				err = fmt.Errorf("node %s was not observed to the end", advice.Safe(node))
+			}
+			ended <- err
+		}()
+	}
+	for _, node := range nodes {
+		start(node, o.request)
+	}
+	refresh := time.NewTicker(namesInterval)
+	defer refresh.Stop()
+	if o.request.Pod == "" {
+		refresh.Reset(nodesInterval)
+	}
+	for running > 0 {
+		select {
+		case err := <-ended:
+			running--
+			errs = append(errs, err)
+		case <-refresh.C:
+			current, _ := o.readNodes(ctx) // After an error, the former names stay.
+			request := o.request
+			if request.Duration > 0 {
+				request.Duration = max(request.Duration-time.Since(began), time.Millisecond)
+			}
+			for _, node := range current {
+				switch {
+				case request.Pod != "" || isKnown[node]:
+				case running < maxObservedNodes:
+					start(node, request)
+				default:
+					isKnown[node] = true
+					fmt.Fprintf(o.progress, "Warning: node %s is not observed, because %d others are\n",
+						advice.Safe(node), running)
+				}
+			}
+		}
+	}
+	return errs
 }
 
 func (o *observing) print(object any, line string) (err error) {

@@ -61,6 +61,13 @@ func policyCluster(t *testing.T) *fakeAPI {
 	return api
 }
 
+func TestPolicyWithoutCRD(t *testing.T) {
+	api := policyCluster(t)
+	api.unknown = "multi-networkpolicies"
+	require.Contains(t, api.textOf("policy app/app db/db 80"),
+		"ingress  allowed: the cluster has no CRD for MultiNetworkPolicy")
+}
+
 func TestPolicyCommand(t *testing.T) {
 	api := policyCluster(t)
 	for _, c := range []struct {

@@ -43,6 +43,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/bandwidth"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/tap"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
@@ -138,7 +139,9 @@ func addAgent(p Params) (err error) {
 	p.Jobs.Add(a.jobs()...)
 	if p.LocalAPI != nil {
 		routes := debug.NewHandler(p.DB, a)
-		routes.ServeTaps(&tap.Taps{DB: p.DB, Allocations: p.Allocations, Rules: a.rules})
+		routes.ServeTaps(&tap.Taps{
+			DB: p.DB, Allocations: p.Allocations, Rules: a.rules, Limits: bandwidth.Counters{Logger: p.Logger},
+		})
 		p.LocalAPI.Handler = routes
 	}
 	if p.Config.AutoCreateCiliumNodeResource {

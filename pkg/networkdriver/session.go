@@ -240,8 +240,8 @@ func (s *session) buildRules() {
 	s.live = &live.Networks{API: a.networks, Changed: s.changes.Add}
 	s.Limits = bandwidth.New(bandwidth.Params{Logger: s.log, Networks: s.live, Rows: rows, Changed: s.changes.Add})
 	s.drops = &drops.Monitor{
-		Logger: s.log, Rules: kernel, Limits: s.Limits, Metric: a.metrics.drops, Events: a.Events,
-		Rows: rows,
+		Logger: s.log, Rules: kernel, Limits: bandwidth.Counters{Logger: s.log}, Metric: a.metrics.drops,
+		Events: a.Events, Rows: rows,
 	}
 	s.enforcer = &policy.Enforcer{
 		Logger: s.log, API: a.policyAPI, Firewall: kernel, Pod: s.Guard.PolicyPod,

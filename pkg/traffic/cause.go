@@ -105,5 +105,8 @@ func (c Cause) Why() string { return c.describe().why }
 // Fix names the narrowest setting that lets such frames pass.
 func (c Cause) Fix() string { return c.describe().fix }
 
+// IsLimit reports whether a bandwidth limit causes such drops.
+func (c Cause) IsLimit() bool { return c == BandwidthEgress || c == BandwidthIngress }
+
 // IsIntended reports whether such drops are the normal work of network policy or of a bandwidth limit.
 func (c Cause) IsIntended() bool { return c >= PolicyIngress && c <= BandwidthIngress }

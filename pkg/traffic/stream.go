@@ -28,18 +28,20 @@ type Request struct {
 	Interface string `json:"interface,omitempty"`
 	// SnapLength limits the bytes of each frame. With 0, the agent sends only the headers up to the transport layer.
 	SnapLength int `json:"snapLength,omitempty"`
-	// Duration is 0 for a stream that lasts as long as its client and its pods.
+	// Duration is 0 for a stream that lasts as long as its client, and as its pod if it names one.
 	Duration time.Duration `json:"duration,omitempty"`
 }
 
 // Batch is a message of the stream, which is in the format of package gob.
 type Batch struct {
-	// Only the first batch has Interfaces, Examples and Warnings. The capture is running when that batch arrives.
+	// Interfaces follow those of the earlier batches, and are being captured when the batch arrives. The first batch
+	// has those of the start, and later ones have a network's new pods.
 	Interfaces []Interface
 	Examples   []Example
 	Warnings   []string
 
-	Frames []Frame
+	Frames  []Frame
+	Limited []LimitDrops
 	// Missed counts the frames since the previous batch for which the agent or its client was too slow.
 	Missed uint64
 	// End is set in the last batch, and says why the stream ends.
@@ -62,6 +64,16 @@ type Frame struct {
 	// Length is that of the whole frame, of which Data is the start.
 	Length int
 	Data   []byte
+}
+
+// LimitDrops counts the packets that a bandwidth limit has dropped since the previous count. Its queue keeps no frames,
+// so an incoming one also appears as a [Frame] that has passed.
+type LimitDrops struct {
+	// Interface is an index in [Batch.Interfaces].
+	Interface int
+	UnixNano  int64
+	Cause     Cause
+	Packets   uint64
 }
 
 // Example describes frames that were dropped recently.
@@ -116,6 +128,9 @@ func (b Batch) check(interfaces int) error {
 	}
 	for _, e := range b.Examples {
 		isValid = isValid && e.Interface >= 0 && e.Interface < interfaces
+	}
+	for _, l := range b.Limited {
+		isValid = isValid && l.Interface >= 0 && l.Interface < interfaces
 	}
 	if !isValid {
 		return fmt.Errorf("the agent's stream names an interface beyond its %d; use the plugin of the agent's release", interfaces)

@@ -32,7 +32,8 @@ func (e *env) addAgent(namespace, node string) *corev1.Pod {
 // testFindings uses the agent's own type for the reports, so that nodeReport cannot drift from it.
 func (e *env) testFindings() {
 	e.createNamespace("findings")
-	fresh := checkreport.Report{NRI: "socket found", PFs: []checkreport.PF{{Interface: "eth0", Driver: "igb", MaxVFs: 7}}}
+	fresh := checkreport.Report{NRI: "socket found",
+		PFs: []checkreport.PF{{Interface: "eth0", Driver: "igb", MaxVFs: 7}}}
 	fresh.Add(checkreport.Warning, "IOMMU", "enable\x1b it")
 	fresh.Add(checkreport.Warning, "pools", "the node publishes no devices")
 	broken := checkreport.Report{NRI: "no socket"}

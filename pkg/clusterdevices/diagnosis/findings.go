@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
@@ -14,6 +16,8 @@ import (
 type Finding struct {
 	// What describes the problem.
 	What string `json:"what"`
+	// Seen is the time of the event that the finding rests on. It is zero for a finding about the present state.
+	Seen metav1.Time `json:"seen,omitzero"`
 	// Do describes the fix.
 	Do string `json:"do"`
 	// See is the documentation page and section with more details.

@@ -71,6 +71,7 @@ func (p page) summary(s *Diagnosis) {
 	if len(s.Missing) == 0 {
 		p.waiting(s.Pod)
 	}
+	p.nextSteps(s)
 	var unread []string
 	for _, u := range s.Unread {
 		what, _, _ := strings.Cut(u, ": ")
@@ -88,6 +89,7 @@ func (p page) summary(s *Diagnosis) {
 
 func (p page) details(s *Diagnosis) {
 	p.findings(s.Missing)
+	p.nextSteps(s)
 	for _, u := range s.Unread {
 		p.line("\nCould not read %s", u)
 	}
@@ -108,6 +110,9 @@ func (p page) findings(findings []Finding) {
 		p.line("\n%-6s %s\nFix:   %s", label, f.What, f.Do)
 		if f.See != "" {
 			p.line("See:   Documentation/%s", f.See)
+		}
+		if !f.Seen.IsZero() {
+			p.line("Seen:  %s ago, in an event", duration.HumanDuration(p.now.Sub(f.Seen.Time)))
 		}
 		label = "Also:"
 	}

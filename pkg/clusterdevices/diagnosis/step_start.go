@@ -205,6 +205,7 @@ func (t *diagnoser) otherDriver(message string) string {
 
 // quoteEvent reports the last failed attempt to start the pod. state is its claim, unless the event names another.
 func (t *diagnoser) quoteEvent(state *ClaimState, e Event) {
+	defer t.dateFindings(len(t.Missing), e)
 	for i, other := range t.Claims {
 		if strings.Contains(e.Message, "ResourceClaim "+other.Name+":") {
 			state = &t.Claims[i]

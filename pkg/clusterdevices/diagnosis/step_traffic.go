@@ -5,6 +5,7 @@ package diagnosis
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -22,7 +23,15 @@ import (
 	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
-const conditionHealthy = "Healthy"
+const (
+	conditionHealthy         = "Healthy"
+	conditionUniqueAddresses = "UniqueAddresses"
+	reasonLeaseNotApplied    = "LeaseNotApplied"
+
+	seeGateway   = "operate/no-traffic.md#the-gateway-does-not-answer"
+	seeLease     = "dhcp.md"
+	seeInsidePod = "networks/interfaces.md#changes-inside-the-pod"
+)
 
 func deviceSubject(d *inventory.Device) string {
 	if d.Use.Interface != "" {
@@ -50,15 +59,27 @@ func (t *diagnoser) reportCondition(d *inventory.Device, p inventory.Problem) {
 	case netpolicy.ConditionPolicyEnforced:
 		see, fix = seePolicy, "read the policies' events: kubectl describe multi-networkpolicies -n "+t.pod.Namespace
 	case claimdevices.ConditionFramesDropped:
+		if p.Value == traffic.ReasonGatewaySilent {
+			see, fix = seeGateway, "check the router, and that the switches carry the pod's VLAN to it"
+			if advice.IsName(d.Use.Network) {
+				fix += "; to tell these apart, run: " + wiringCommand(d.Use.Network, t.pod.Namespace)
+			}
+		}
 		if cause := traffic.ParseCause(p.Value); cause != 0 {
 			t.advise(seeDrops, deviceSubject(d)+" reports "+p.Value, quoteDrops(p.Message, cause))
 			return
 		}
-	case "UniqueAddresses":
+	case conditionUniqueAddresses:
 		see = seeDuplicate
 	case conditionHealthy:
 		if p.Value == netpolicy.ReasonRulesOutdated { // The device has no fault, and the agent retries.
 			break
+		}
+		switch p.Value {
+		case "LeaseLost":
+			see = seeLease
+		case claimdevices.ReasonAddressLost, claimdevices.ReasonRouteLost, claimdevices.ReasonInterfaceDown:
+			see = seeInsidePod
 		}
 		fix = "recreate the pod to get another device"
 		if i := slices.IndexFunc(d.Problems, func(p inventory.Problem) bool { return p.Kind == "taint" }); i >= 0 {
@@ -91,15 +112,16 @@ func (t *diagnoser) checkRisks() {
 		t.podCondition(gate.ConditionType).Status != corev1.ConditionTrue {
 		t.missing(seeMultus, checkOperator, "the pod is not Ready until the operator has written its network-status")
 	}
-	// These last as the pod does.
+	// The agent sends no event when one of these ends.
 	for _, reason := range []string{
-		"NotBridgeable", "AddressNotKept", "RouteNotOffered", "NoHostAddress", "NUMAMisaligned", "LeaseNotApplied",
+		"NotBridgeable", "AddressNotKept", "RouteNotOffered", "NoHostAddress", "NUMAMisaligned", reasonLeaseNotApplied,
 		"NotReachableFromNode",
 	} {
-		if e := t.latest(reason); e.Message != "" {
-			p := problem.Parse(e.Message)
+		if e := t.latest(reason); e.Message != "" && !t.contradicts(e) {
+			p, known := problem.Parse(e.Message), len(t.Missing)
 			t.advise("", "an event reports "+reason,
 				advice.QuoteParts(p.Cause, p.Fix, "correct the claim, and recreate the pod"))
+			t.dateFindings(known, e)
 		}
 	}
 	for state, d := range t.devices {
@@ -120,6 +142,54 @@ func (t *diagnoser) checkRisks() {
 			t.advise(seeGate, "node "+d.Node, advice.Split(message, "restart the agent's pod, which installs the hook"))
 		}
 	}
+}
+
+// dateFindings notes that the findings from an index on rest on the event.
+func (t *diagnoser) dateFindings(from int, e Event) {
+	for i := from; i < len(t.Missing); i++ {
+		t.Missing[i].Seen = e.Last
+	}
+}
+
+var unroutedAddress = regexp.MustCompile(`the node does not route ([0-9a-f.:]*[0-9a-f])[: ]`)
+
+// contradicts reports whether the claims show that the cause of an event is gone.
+func (t *diagnoser) contradicts(e Event) bool {
+	var hasAddresses, hasAddress, hasDuplicate bool
+	unrouted := unroutedAddress.FindStringSubmatch(e.Message)
+	for _, d := range t.devices {
+		for _, address := range slices.Concat(d.Use.Addresses, d.Use.Learned) {
+			hasAddresses = true
+			hasAddress = hasAddress || unrouted != nil && strings.HasPrefix(address, unrouted[1]+"/")
+		}
+		hasDuplicate = hasDuplicate || slices.ContainsFunc(d.Problems, func(p inventory.Problem) bool {
+			return p.Name == conditionUniqueAddresses
+		})
+	}
+	switch {
+	case e.Reason == reasonLeaseNotApplied:
+		return t.allHealthy()
+	case unrouted == nil || !hasAddresses:
+		return false
+	}
+	return !hasAddress || !hasDuplicate && strings.Contains(e.Message, traffic.AddressInUse)
+}
+
+// allHealthy reports whether the claims have the condition Healthy, and always without a remark.
+func (t *diagnoser) allHealthy() (found bool) {
+	for _, claim := range t.claims {
+		if claim == nil {
+			continue
+		}
+		for _, d := range claim.Status.Devices {
+			c := meta.FindStatusCondition(d.Conditions, conditionHealthy)
+			if c != nil && c.Reason != conditionHealthy {
+				return false
+			}
+			found = found || c != nil
+		}
+	}
+	return found
 }
 
 // checkForeignParameters looks for parameters for a driver that has no device in the claim.

@@ -18,6 +18,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
 // reasonBondDegraded marks a failed member whose bond still works.
@@ -86,12 +87,16 @@ func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 		if c.Type == claimdevices.ConditionDNSServers {
 			u.DNSServers = valuesIn(c.Message, netip.ParseAddr)
 		}
+		if c.Type == claimdevices.ConditionFramesDropped {
+			u.readDrops(c)
+			continue
+		}
 		if c.Type == claimdevices.ConditionSpoofingPossible || c.Reason == netpolicy.ReasonBypassable ||
 			c.Reason == netpolicy.ReasonEnforced && strings.Contains(c.Message, netpolicy.IsolatedBy) {
 			u.Notes = append(u.Notes, Note{intern(c.Type), intern(c.Reason), intern(c.Message)})
 			continue
 		}
-		isWell := c.Status == metav1.ConditionTrue && c.Type != claimdevices.ConditionFramesDropped &&
+		isWell := c.Status == metav1.ConditionTrue &&
 			c.Reason != reasonBondDegraded && c.Reason != netpolicy.ReasonRulesOutdated
 		if isWell || c.Type == conditionReady && slices.Contains(transientReasons, c.Reason) {
 			continue
@@ -111,6 +116,26 @@ func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 		u.EgressLimit, u.IngressLimit = c.Joined.Bandwidth.Egress, c.Joined.Bandwidth.Ingress
 	}
 	return string(r.PodUID)
+}
+
+// readDrops takes the condition FramesDropped apart. A limit's drops are its normal work, and no problem.
+func (u *Use) readDrops(c metav1.Condition) {
+	report := func(reason, message string) {
+		u.problems = append(u.problems, Problem{
+			Kind: "condition", Name: c.Type, Value: reason, Effect: string(c.Status), Message: message,
+			Since: c.LastTransitionTime,
+		})
+	}
+	notices, rest := traffic.CutNotices(c.Message)
+	if rest != "" || notices == (traffic.Notices{}) {
+		report(c.Reason, rest)
+	}
+	if gateway := (traffic.Notices{SilentGateway: notices.SilentGateway}); gateway.Reason() != "" {
+		report(gateway.Reason(), gateway.String())
+	}
+	if limits := (traffic.Notices{Egress: notices.Egress, Ingress: notices.Ingress}); limits.Reason() != "" {
+		u.Notes = append(u.Notes, Note{intern(c.Type), limits.Reason(), limits.String()})
+	}
 }
 
 // valuesIn returns the words of a message that parse accepts. Whoever may write a claim's status chooses the message.

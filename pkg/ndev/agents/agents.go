@@ -85,7 +85,8 @@ func (c Cluster) List(ctx context.Context, node string) (ByNode, error) {
 			// A tenant can give a pod the same labels, but not the node's network.
 			if pod.Spec.HostNetwork && pod.Status.Phase == corev1.PodRunning && pod.DeletionTimestamp == nil &&
 				(selector == Selector || metav1.HasAnnotation(pod.ObjectMeta, InsideAnnotation)) {
-				in := podexec.Container{Config: c.Config, Kube: c.Kube, Namespace: pod.Namespace, Pod: pod.Name, Name: container}
+				in := podexec.Container{Config: c.Config, Kube: c.Kube, Namespace: pod.Namespace, Pod: pod.Name,
+					Name: container}
 				name := cmp.Or(node, pod.Spec.NodeName)
 				found[name] = append(found[name], Agent{in, program})
 			}
@@ -98,7 +99,8 @@ func (c Cluster) List(ctx context.Context, node string) (ByNode, error) {
 func (all ByNode) Of(node string) (Agent, error) {
 	switch len(all[node]) {
 	case 0:
-		return Agent{}, problem.Errorf("node %s has %w", node, ErrNoAgent).Fix("check it with kubectl describe ndnc %s", node)
+		return Agent{}, problem.Errorf("node %s has %w", node, ErrNoAgent).
+			Fix("check it with kubectl describe ndnc %s", node)
 	case 1:
 		return all[node][0], nil
 	}
@@ -164,7 +166,8 @@ func (a Agent) explain(err error, stderr string) error {
 	stderr = strings.TrimPrefix(strings.TrimSpace(stderr), "Error: ")
 	switch {
 	case strings.Contains(stderr, `unknown command "tap"`):
-		return problem.Errorf("the agent in pod %s/%s is too old to capture", a.pod.Namespace, a.pod.Pod).Fix("upgrade the driver")
+		return problem.Errorf("the agent in pod %s/%s is too old to capture", a.pod.Namespace, a.pod.Pod).
+			Fix("upgrade the driver")
 	case stderr != "":
 		return errors.New(stderr)
 	case strings.Contains(strings.ToLower(err.Error()), "forbidden"): // A failed upgrade keeps only the status' text.

@@ -31,6 +31,8 @@ type Writer struct {
 
 	// Frames counts those that were written, of which the rules have dropped Dropped.
 	Frames, Dropped, Missed uint64
+	// Limited counts the packets that bandwidth limits have dropped, which the file does not mark.
+	Limited uint64
 
 	file *pcapgo.NgWriter
 }
@@ -46,6 +48,9 @@ func (w *Writer) Write(b traffic.Batch) error {
 		return errors.New("the agent's stream has no interface")
 	}
 	w.Missed += b.Missed
+	for _, l := range b.Limited {
+		w.Limited += l.Packets
+	}
 	for _, f := range b.Frames {
 		if err := w.writeFrame(f); err != nil {
 			return err

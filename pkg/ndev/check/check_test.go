@@ -52,14 +52,16 @@ func (s *site) Devices(context.Context) ([]inventory.Device, error) {
 		vf("secret1", "secret-a", "secret-vf0", "Free"), vf("secret1", "secret-a", "secret-vf1", "Free"),
 		vf("secret1", "secret-a", "secret-vf2", "Attached"), vf("secret2", "secret-a", "secret-vf0", "Free"),
 		vf("secret2", "secret-b", "secret-vf9", "Attached"),
-		{Node: "secret2", Pool: "secret", Device: "secret-nic", Manager: "netdev", HostInterface: "secret-c", State: "Free"},
+		{Node: "secret2", Pool: "secret", Device: "secret-nic", Manager: "netdev", HostInterface: "secret-c",
+			State: "Free"},
 	}, nil
 }
 
 func (s *site) Networks(context.Context) (all []*v2alpha1.CiliumNetworkDriverNetwork, _ *corev1.Namespace, err error) {
 	err = yaml.Unmarshal([]byte(`
 - {metadata: {name: secret-open}, spec: {namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}]}}
-- {metadata: {name: secret-closed}, spec: {namespaceSelector: {matchLabels: {a: b}}, subnets: [{cidr: 192.0.2.0/24}]}}`), &all)
+- {metadata: {name: secret-closed}, spec: {namespaceSelector: {matchLabels: {a: b}},
+    subnets: [{cidr: 192.0.2.0/24}]}}`), &all)
 	return all, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "secret"}}, err
 }
 
@@ -101,7 +103,8 @@ func (s *site) CheckWiring(ctx context.Context, network string) (*connectivity.R
 		{PortID: connectivity.PortID{Node: "secret3"}, Result: Skipped, Reason: "no device for this network"},
 	}}
 	if s.port == Failed {
-		report.Findings = []connectivity.Finding{{Cause: connectivity.Isolated, Message: "secret1 secret-a: check the port"}}
+		report.Findings = []connectivity.Finding{{Cause: connectivity.Isolated,
+			Message: "secret1 secret-a: check the port"}}
 	}
 	return report, nil
 }
@@ -122,7 +125,8 @@ func (s *site) run(t *testing.T, ctx context.Context, o Options) (out, page stri
 
 func TestNodesAloneTakeNothing(t *testing.T) {
 	s := newSite()
-	out, page, err := s.run(t, t.Context(), Options{Confirm: func(context.Context) error { return errors.New("asked") }})
+	refuse := func(context.Context) error { return errors.New("asked") }
+	out, page, err := s.run(t, t.Context(), Options{Confirm: refuse})
 	require.NoError(t, err)
 	require.Empty(t, s.tested)
 	require.Contains(t, out, "nodes:    2 passed, 0 failed, 1 skipped")

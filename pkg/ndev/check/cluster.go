@@ -57,34 +57,41 @@ func (c *liveCluster) Nodes(ctx context.Context) (nodes []Node, _ error) {
 		return nil, fmt.Errorf("--selector: no node matches %q", c.wiring.NodeSelector)
 	}
 	configured := sets.New[string]()
-	err = c.read.NodeConfigs(ctx, "", func(config *v2alpha1.CiliumNetworkDriverNodeConfig) { configured.Insert(config.Name) })
+	err = c.read.NodeConfigs(ctx, "", func(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
+		configured.Insert(config.Name)
+	})
 	for _, node := range list.Items {
-		nodes = append(nodes, Node{Name: node.Name, Info: node.Status.NodeInfo, IsConfigured: configured.Has(node.Name)})
+		nodes = append(nodes, Node{Name: node.Name, Info: node.Status.NodeInfo,
+			IsConfigured: configured.Has(node.Name)})
 	}
 	return nodes, err
 }
 
 func (c *liveCluster) Devices(ctx context.Context) ([]inventory.Device, error) {
 	shared := sets.New[string]()
-	list, err := inventory.List(ctx, c.read, inventory.Options{Driver: c.wiring.Driver, OnSlice: func(s *resourceapi.ResourceSlice) {
+	noteShared := func(s *resourceapi.ResourceSlice) {
 		for _, d := range s.Spec.Devices {
 			if ptr.Deref(d.AllowMultipleAllocations, false) {
 				shared.Insert(nameOf(inventory.Device{Node: ptr.Deref(s.Spec.NodeName, ""), Device: d.Name}))
 			}
 		}
-	}})
+	}
+	list, err := inventory.List(ctx, c.read, inventory.Options{Driver: c.wiring.Driver, OnSlice: noteShared})
 	if err != nil {
 		return nil, err
 	}
 	return slices.DeleteFunc(list.Items, func(d inventory.Device) bool { return shared.Has(nameOf(d)) }), nil
 }
 
-func (c *liveCluster) Networks(ctx context.Context) (all []*v2alpha1.CiliumNetworkDriverNetwork, _ *corev1.Namespace, _ error) {
+func (c *liveCluster) Networks(ctx context.Context,
+) (all []*v2alpha1.CiliumNetworkDriverNetwork, _ *corev1.Namespace, _ error) {
 	namespace, err := c.Kube.CoreV1().Namespaces().Get(ctx, c.wiring.Namespace, metav1.GetOptions{})
 	if err != nil {
 		return nil, nil, fmt.Errorf("get the namespace for the probe pods: %w", err)
 	}
-	err = c.read.Networks(ctx, func(network *v2alpha1.CiliumNetworkDriverNetwork) { all = append(all, network.DeepCopy()) })
+	err = c.read.Networks(ctx, func(network *v2alpha1.CiliumNetworkDriverNetwork) {
+		all = append(all, network.DeepCopy())
+	})
 	return all, namespace, err
 }
 
@@ -93,7 +100,8 @@ func (c *liveCluster) CheckNode(ctx context.Context, node string) (report checkr
 	return report, err
 }
 
-func (c *liveCluster) CheckDevice(ctx context.Context, node, device string) (report checkreport.DeviceReport, err error) {
+func (c *liveCluster) CheckDevice(ctx context.Context, node, device string,
+) (report checkreport.DeviceReport, err error) {
 	ctx, cancel := context.WithTimeout(ctx, deviceTimeout)
 	defer cancel()
 	err = c.ask(ctx, node, &report, "check", "--device="+device, "--vlan="+strconv.Itoa(c.vlan))

@@ -39,7 +39,9 @@ func (c *checker) planDevices(ctx context.Context) ([]step, error) {
 	if err != nil {
 		return nil, err
 	}
-	all = slices.DeleteFunc(all, func(d inventory.Device) bool { return !devicekind.Of(d.Manager).IsHardware || d.Pool == "" })
+	all = slices.DeleteFunc(all, func(d inventory.Device) bool {
+		return !devicekind.Of(d.Manager).IsHardware || d.Pool == ""
+	})
 	chosen, err := findNamed(all, c.Named)
 	if err != nil {
 		return nil, err
@@ -57,8 +59,8 @@ func (c *checker) planDevices(ctx context.Context) ([]step, error) {
 		}
 		steps = append(steps, step{
 			part: PartDevice, subject: nameOf(d),
-			plan: fmt.Sprintf("Device %s (%s): take %s out of service for a few minutes, and send frames, untagged and in VLAN %d.",
-				nameOf(d), kind, taken, c.VLAN),
+			plan: fmt.Sprintf("Device %s (%s): take %s out of service for a few minutes, "+
+				"and send frames, untagged and in VLAN %d.", nameOf(d), kind, taken, c.VLAN),
 			run: func(ctx context.Context) []Result { return c.checkDevice(ctx, d, kind) },
 		})
 	}
@@ -76,7 +78,8 @@ func findNamed(all []inventory.Device, names []string) (found []inventory.Device
 			return nil, problem.Errorf("--device: %q is no VF or physical NIC in a pool", name).
 				Fix("pass NODE/DEVICE, as kubectl ndev lists them")
 		case !isTestable(all[i]):
-			return nil, problem.Errorf("--device: %s is in use or unhealthy", name).Fix("see kubectl ndev --node %s", all[i].Node)
+			return nil, problem.Errorf("--device: %s is in use or unhealthy", name).
+				Fix("see kubectl ndev --node %s", all[i].Node)
 		}
 		found = append(found, all[i])
 	}
@@ -129,7 +132,8 @@ func (c *checker) chooseVFs(all, named []inventory.Device, cards map[port]card) 
 		case most > 0:
 			chosen = append(chosen, best)
 		case nic >= 0:
-			c.skip(PartDevice, kind.String(), "a physical NIC is tested only by name; pass --device "+nameOf(byCard[kind][nic]))
+			c.skip(PartDevice, kind.String(), "a physical NIC is tested only by name; pass --device "+
+				nameOf(byCard[kind][nic]))
 		default:
 			c.skip(PartDevice, kind.String(), "no such card has a free and healthy device")
 		}
@@ -178,7 +182,8 @@ func (c *checker) checkDevice(ctx context.Context, d inventory.Device, kind card
 		r.Outcome = Failed
 	}
 	if report.Peer == "" {
-		return []Result{r, skipped(PartDevice, r.Subject, "its frames were not tested, which needs a second free VF of the same PF and pool")}
+		return []Result{r, skipped(PartDevice, r.Subject,
+			"its frames were not tested, which needs a second free VF of the same PF and pool")}
 	}
 	return []Result{r}
 }

@@ -50,7 +50,8 @@ func (c *checker) checkNode(ctx context.Context, node Node) Result {
 	defer cancel()
 	began := time.Now()
 	report, err := c.cluster.CheckNode(limited, node.Name)
-	r := Result{Part: PartNode, Subject: node.Name, Outcome: Passed, Seconds: time.Since(began).Seconds(), info: node.Info}
+	r := Result{Part: PartNode, Subject: node.Name, Outcome: Passed, Seconds: time.Since(began).Seconds(),
+		info: node.Info}
 	switch {
 	case errors.Is(err, agents.ErrNoAgent) && !node.IsConfigured:
 		return skipped(PartNode, node.Name, "the node has neither an agent nor a NodeConfig")

@@ -61,7 +61,8 @@ type Result struct {
 }
 
 func newReport() *Report {
-	return &Report{TypeMeta: metav1.TypeMeta{APIVersion: inventory.APIVersion, Kind: "CheckReport"}, asked: []Part{PartNode}}
+	return &Report{TypeMeta: metav1.TypeMeta{APIVersion: inventory.APIVersion, Kind: "CheckReport"},
+		asked: []Part{PartNode}}
 }
 
 // DeepCopyObject implements [runtime.Object]. A shallow copy is enough for printers.

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -19,13 +18,9 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/pager"
 
-	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
-
-// refreshInterval is how long the name of a new pod can be unknown.
-const refreshInterval = time.Minute
 
 // Directory knows from the claims which pod has which address. It has only what its user may read.
 type Directory struct {
@@ -41,13 +36,6 @@ type address struct{ network, text string }
 // PodOf returns NAMESPACE/NAME, or "". It needs an earlier [Directory.Read].
 func (d *Directory) PodOf(network, text string) string {
 	return (*d.pods.Load())[address{network, text}]
-}
-
-// Follow reads the claims again and again until the context ends. After an error, the former names stay.
-func (d *Directory) Follow(ctx context.Context) {
-	for concurrency.Sleep(ctx, refreshInterval) {
-		_, _ = d.Read(ctx, "", "")
-	}
 }
 
 // Read learns the addresses. It returns the nodes that have a pod on the network, in one namespace or in all.

@@ -15,13 +15,15 @@ import (
 	"github.com/gopacket/gopacket"
 	"github.com/gopacket/gopacket/layers"
 
+	"github.com/cilium/networkdriver/pkg/problem/advice"
 	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
 // The verdicts of a [Flow].
-const Forwarded, Dropped = "FORWARDED", "DROPPED"
+const Forwarded, Dropped, Unanswered = "FORWARDED", "DROPPED", "UNANSWERED"
 
-// Flow is the first frame of a conversation, or a dropped frame.
+// Flow is the first frame of a conversation, a dropped frame, a request for a neighbor that does not answer, or a
+// count of a limit's drops.
 type Flow struct {
 	Time time.Time `json:"time"`
 	// Pod, Interface and Network say where the frame was seen.
@@ -33,6 +35,8 @@ type Flow struct {
 	Cause string `json:"cause,omitempty"`
 	Why   string `json:"why,omitempty"`
 	Fix   string `json:"fix,omitempty"`
+	// Packets is set for the drops of a bandwidth limit, which have no ends and no protocol.
+	Packets uint64 `json:"packets,omitempty"`
 	// Earlier is true for an example that the kernel has kept from before the command began.
 	Earlier     bool   `json:"earlier,omitempty"`
 	Source      End    `json:"source"`
@@ -66,6 +70,13 @@ func (e End) String() string {
 // String returns the flow as one line.
 func (f Flow) String() string {
 	summary, verdict := strings.TrimSpace(f.Protocol+" "+f.Details), strings.TrimSpace(f.Verdict+" "+f.Cause)
+	if f.Packets > 0 {
+		return fmt.Sprintf("%s [%s %s] %s %s, because %s", f.Time.Format(time.StampMilli), f.Pod, f.Interface,
+			advice.Count(int(f.Packets), "packet"), verdict, f.Why)
+	}
+	if f.Verdict == Unanswered {
+		summary += ", " + f.Why
+	}
 	if f.VLAN != 0 {
 		summary += fmt.Sprint(", VLAN ", f.VLAN)
 	}

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"net/netip"
 	"slices"
 	"sync"
 	"text/tabwriter"
@@ -31,12 +32,16 @@ type Observer struct {
 	PodOf func(network, address string) string
 	// Verdict selects the frames. It is empty for all.
 	Verdict string
+	// Address and Port select the frames that have them at either end, unless they are zero.
+	Address netip.Prefix
+	Port    uint16
 	// Print gets each new flow and each drop. Without it, the observer counts for [Observer.Peers].
 	Print func(Flow) error
 
 	mu       sync.Mutex // guards the fields below
 	lastSeen map[conversation]time.Time
 	peers    map[peerKey]*Peer
+	asked    map[peerKey]asking
 	missed   uint64
 }
 
@@ -60,6 +65,8 @@ type Peer struct {
 	SentBytes     uint64 `json:"sentBytes"`
 	ReceivedBytes uint64 `json:"receivedBytes"`
 	DroppedFrames uint64 `json:"droppedFrames"`
+	// Limit is the cause in a row that has the drops of a bandwidth limit, and no peer.
+	Limit string `json:"limit,omitempty"`
 }
 
 // Stream returns the function that takes the batches of one node.
@@ -69,28 +76,68 @@ func (o *Observer) Stream() func(traffic.Batch) error {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		interfaces, o.missed = append(interfaces, b.Interfaces...), o.missed+b.Missed
+		var err error
 		for _, e := range b.Examples {
-			if o.Print != nil && o.Verdict != Forwarded {
-				if err := o.print(flowOfExample(e), interfaces[e.Interface], e.Cause); err != nil {
-					return err
-				}
+			if f := flowOfExample(e); err == nil && o.Print != nil && o.selects(f) {
+				err = o.print(f, interfaces[e.Interface], e.Cause)
 			}
 		}
 		for _, frame := range b.Frames {
-			if o.Verdict != "" && (o.Verdict == Dropped) != (frame.Dropped != 0) {
-				continue
-			}
-			f, at := flowOfFrame(frame), interfaces[frame.Interface]
-			if o.Print == nil {
-				o.count(f, at, frame)
-			} else if frame.Dropped != 0 || o.isNew(f, at) {
-				if err := o.print(f, at, frame.Dropped); err != nil {
-					return err
-				}
+			if err == nil {
+				err = o.takeFrame(frame, interfaces[frame.Interface])
 			}
 		}
+		for _, l := range b.Limited {
+			if err == nil {
+				err = o.takeLimit(l, interfaces[l.Interface])
+			}
+		}
+		return err
+	}
+}
+
+func (o *Observer) takeFrame(frame traffic.Frame, at traffic.Interface) (err error) {
+	if o.Verdict == Dropped && frame.Dropped == 0 { // It need not be decoded.
 		return nil
 	}
+	f := flowOfFrame(frame)
+	switch {
+	case !o.selects(f):
+	case o.Print == nil:
+		o.count(f, at, frame)
+	case frame.Dropped != 0 || o.isNew(f, at):
+		err = o.print(f, at, frame.Dropped)
+	}
+	if silent, found := o.unanswered(f, at, frame); err == nil && found && o.Print != nil && o.selects(silent) {
+		return o.print(silent, at, 0)
+	}
+	return err
+}
+
+// takeLimit ignores the address and the port, because the dropped packets may have had them.
+func (o *Observer) takeLimit(l traffic.LimitDrops, at traffic.Interface) error {
+	if o.Verdict != "" && o.Verdict != Dropped {
+		return nil
+	}
+	if o.Print == nil {
+		p := o.peer(peerKey{at, l.Cause.String()})
+		p.Limit, p.Peer = l.Cause.String(), End{}
+		p.DroppedFrames += l.Packets
+		return nil
+	}
+	f := Flow{Time: time.Unix(0, l.UnixNano), Packets: l.Packets}
+	f.setCause(l.Cause)
+	return o.print(f, at, l.Cause)
+}
+
+func (o *Observer) selects(f Flow) bool {
+	hasAddress := func(e End) bool {
+		address, _ := netip.ParseAddr(e.Address) // No prefix contains a MAC address.
+		return o.Address.Contains(address)
+	}
+	return (o.Verdict == "" || o.Verdict == f.Verdict) &&
+		(!o.Address.IsValid() || hasAddress(f.Source) || hasAddress(f.Destination)) &&
+		(o.Port == 0 || o.Port == f.Source.Port || o.Port == f.Destination.Port)
 }
 
 func (o *Observer) print(f Flow, at traffic.Interface, cause traffic.Cause) error {
@@ -122,16 +169,10 @@ func (o *Observer) count(f Flow, at traffic.Interface, frame traffic.Frame) {
 	if frame.Outgoing {
 		key.address = f.Destination.Address
 	}
-	if o.peers == nil {
-		o.peers = map[peerKey]*Peer{}
-	}
 	if o.peers[key] == nil && len(o.peers) >= maxEntries {
 		key.address = otherPeers
 	}
-	if o.peers[key] == nil {
-		o.peers[key] = &Peer{Pod: at.Pod, Interface: at.Name, Peer: End{Address: key.address}}
-	}
-	switch p := o.peers[key]; {
+	switch p := o.peer(key); {
 	case frame.Dropped != 0:
 		p.DroppedFrames++
 	case frame.Outgoing:
@@ -141,6 +182,16 @@ func (o *Observer) count(f Flow, at traffic.Interface, frame traffic.Frame) {
 	}
 }
 
+func (o *Observer) peer(key peerKey) *Peer {
+	if o.peers == nil {
+		o.peers = map[peerKey]*Peer{}
+	}
+	if o.peers[key] == nil {
+		o.peers[key] = &Peer{Pod: key.at.Pod, Interface: key.at.Name, Peer: End{Address: key.address}}
+	}
+	return o.peers[key]
+}
+
 // Missed counts the frames that the streams have lost.
 func (o *Observer) Missed() uint64 {
 	o.mu.Lock()
@@ -148,7 +199,7 @@ func (o *Observer) Missed() uint64 {
 	return o.missed
 }
 
-// Peers returns the peers, those with the most bytes first.
+// Peers returns the limits' rows, and then the peers, those with the most bytes first.
 func (o *Observer) Peers() (peers []Peer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -158,7 +209,9 @@ func (o *Observer) Peers() (peers []Peer) {
 		peers = append(peers, p)
 	}
 	slices.SortFunc(peers, func(a, b Peer) int {
-		return cmp.Or(cmp.Compare(b.SentBytes+b.ReceivedBytes, a.SentBytes+a.ReceivedBytes), cmp.Compare(b.DroppedFrames, a.DroppedFrames),
+		return cmp.Or(cmp.Compare(b.Limit, a.Limit),
+			cmp.Compare(b.SentBytes+b.ReceivedBytes, a.SentBytes+a.ReceivedBytes),
+			cmp.Compare(b.DroppedFrames, a.DroppedFrames),
 			cmp.Compare(a.Pod, b.Pod), cmp.Compare(a.Interface, b.Interface), cmp.Compare(a.Peer.Address, b.Peer.Address))
 	})
 	return peers
@@ -170,7 +223,8 @@ func PrintPeers(w io.Writer, peers []Peer) error {
 	fmt.Fprintln(table, "POD\tINTERFACE\tPEER\tADDRESS\tSENT\tRECEIVED\tDROPPED")
 	for _, p := range peers {
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%d\n", advice.Safe(p.Pod), advice.Safe(p.Interface),
-			advice.Safe(cmp.Or(p.Peer.Pod, "-")), p.Peer.Address, size(p.SentBytes), size(p.ReceivedBytes), p.DroppedFrames)
+			advice.Safe(cmp.Or(p.Limit, p.Peer.Pod, "-")), cmp.Or(p.Peer.Address, "-"),
+			size(p.SentBytes), size(p.ReceivedBytes), p.DroppedFrames)
 	}
 	return table.Flush()
 }

@@ -181,6 +181,8 @@ func (n names) decide(d netpolicy.Direction, self, peer endpoint, to service) Si
 		return Side{Verdict: Allowed, Reason: "the device has no kernel interface, so nothing is filtered"}
 	case self.PolicyProblem.Reason == netpolicy.ReasonAddressHeld, self.PolicyProblem.Reason == netpolicy.ReasonBridgeBlocked:
 		return Side{Verdict: Denied, Reason: "the agent blocks the interface", Note: self.PolicyProblem.Message}
+	case self.lacksCRD:
+		return Side{Verdict: Allowed, Reason: "the cluster has no CRD for MultiNetworkPolicy, so no policy exists"}
 	case self.policiesHidden:
 		return Side{Verdict: Unknown, Reason: "you may not list the MultiNetworkPolicies of namespace " + self.namespace}
 	}

@@ -48,6 +48,8 @@ type end struct {
 	labels                       labels.Set
 	policies                     []*netpolicy.Policy
 	labelsHidden, policiesHidden bool
+	// lacksCRD is true if the cluster cannot have policies.
+	lacksCRD bool
 }
 
 // read returns the pod that the text names. For an address, it returns each pod that has it, or else an outside host.
@@ -202,7 +204,8 @@ func (c Cluster) readNamespace(ctx context.Context, e *end) error {
 		e.policies = append(e.policies, netpolicy.Parse(object))
 		return nil
 	})
-	if e.policiesHidden = apierrors.IsForbidden(err); e.policiesHidden || apierrors.IsNotFound(err) {
+	e.policiesHidden, e.lacksCRD = apierrors.IsForbidden(err), apierrors.IsNotFound(err)
+	if e.policiesHidden || e.lacksCRD {
 		return nil
 	}
 	return err

@@ -159,7 +159,7 @@ func TestForeignAddressesAreNotRouted(t *testing.T) {
 		"198.51.100.9/24": "routes through another interface",
 		"192.0.3.9/16":    "it has no address in that subnet on nic",
 		"192.0.2.200/25":  "it has no address in that subnet on nic",
-		"192.0.2.11/24":   "another host or pod uses",
+		"192.0.2.11/24":   "another pod of the node has that address",
 	} {
 		s.events = nil
 		s.pass(neighbor, leased(address))

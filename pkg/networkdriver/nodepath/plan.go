@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
+	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
 // pod is one device of a pod, with what a pass has found.
@@ -109,8 +110,10 @@ func (k *Keeper) refusal(s *segment, p *pod, to netip.Addr, hasSource, isTaken b
 	case !hasSource:
 		return problem.Errorf("it has no address in that subnet on %s", name).
 			Fix("give it one, or remove the network's spec.reachableFromNode")
-	case isTaken, p.Probe.Conflicts != "":
-		return problem.Errorf("another host or pod uses an address of the pod").Fix(another)
+	case isTaken:
+		return problem.Errorf("another pod of the node has that address").Fix(another)
+	case p.Probe.Conflicts != "":
+		return problem.Errorf(traffic.AddressInUse).Fix(another)
 	// ipvlan delivers the pod's replies through the parent, which is not where the route to the pod leads.
 	case s.kind == types.DeviceManagerTypeIPvlan.String() && to.Is4() && k.hasStrictFilter(name):
 		return problem.Errorf("the strict rp_filter of %s would drop the replies of an ipvlan pod", name).

@@ -22,6 +22,8 @@
     PolicyBridgeIngress, PolicyBridgeEgress]
 - because: These concern a running pod, or need a kernel without a module. The tests of package bandwidth cause them.
   reasons: [BandwidthEgress, BandwidthIngress, NoEgressLimit, NoIngressLimit]
+- because: This concerns the neighbor table of a running pod. The tests of package drops cause it.
+  reasons: [GatewaySilent]
 - because: These concern LoadBalancer Services, and stop no pod. The tests of package balancers cause them.
   reasons: [LoadBalancerConflict, AddressShared, AddressesSkipped, TooManyAddresses, CannotList]
 - because: The diagnosis shows the event WaitsForAddress of the pod, which has the same cause and fix.

@@ -27,12 +27,6 @@ type Failure struct {
 func KnownFailures() []Failure {
 	return []Failure{
 		{
-			Description: "Only the node's metric has the drops of a limit, and a tenant cannot read that.",
-			Check:       LimitIsShown,
-			When:        always,
-			Symptom:     regexp.MustCompile("no line names the drops"),
-		},
-		{
 			Description: "A subnet in the cluster's pod range cuts the pod off from those pods, and nothing says so.",
 			Check:       KeepsEth0,
 			When:        having(Overlap),
@@ -52,8 +46,6 @@ func KnownFailures() []Failure {
 		},
 	}
 }
-
-func always(Situation) bool { return true }
 
 func having(names ...Name) func(Situation) bool {
 	return func(s Situation) bool { return s.Network.Has(names...) }

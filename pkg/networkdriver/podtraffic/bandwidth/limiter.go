@@ -175,9 +175,12 @@ func targetOf(i podinterface.Interface) target {
 	return t
 }
 
+// Counters reads the kernel's counters of limits.
+type Counters struct{ Logger *slog.Logger }
+
 // Drops returns what the limit of an interface in its pod has dropped. counts are those of that pod.
-func (l *Limiter) Drops(i podinterface.Interface, counts firewall.Counts) (map[traffic.Cause]uint64, error) {
-	egress, ingress, err := targetOf(i).drops(l.Logger)
+func (c Counters) Drops(i podinterface.Interface, counts firewall.Counts) (map[traffic.Cause]uint64, error) {
+	egress, ingress, err := targetOf(i).drops(c.Logger)
 	return map[traffic.Cause]uint64{
 		traffic.BandwidthEgress: egress + counts.Policed(i.ID()), traffic.BandwidthIngress: ingress,
 	}, err

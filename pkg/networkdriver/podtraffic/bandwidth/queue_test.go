@@ -220,17 +220,18 @@ type noEvents struct{ *testing.T }
 
 func (t noEvents) Warn(_ types.Sandbox, _, message string) { t.Error(message) }
 
-func TestDropsAreOnlyCounted(t *testing.T) {
+func TestDropsAreCountedWithoutEvents(t *testing.T) {
 	pod, _, peer := newLAN(t)
 	pod.row.Spoofing.Exempt = true
 	pod.limit(1000, 1000)
 	monitor := &drops.Monitor{
-		Logger: quiet, Rules: firewall.Kernel{}, Limits: New(Params{Logger: quiet}),
+		Logger: quiet, Rules: firewall.Kernel{}, Limits: Counters{quiet},
 		Metric: drops.NewMetric(), Events: noEvents{t},
 		Rows: func() []*tables.DRAAllocation { return []*tables.DRAAllocation{pod.row} },
 	}
+	writes := 0
 	dropped := func(cause traffic.Cause) float64 {
-		require.Empty(t, monitor.Scan(time.Now()), "the claim is written")
+		writes += len(monitor.Scan(time.Now()))
 		return testutil.ToFloat64(monitor.Metric.WithLabelValues(cause.String()))
 	}
 	// The burst and the queue take 263 frames. The policer drops most of the others.
@@ -242,6 +243,7 @@ func TestDropsAreOnlyCounted(t *testing.T) {
 	require.NoError(t, peer.flood(forge.Packet, 100*1400))
 	require.Eventually(t, func() bool { return dropped(traffic.BandwidthIngress) > 30 }, time.Minute, 10*time.Millisecond)
 	require.InDelta(t, 237, dropped(traffic.BandwidthEgress), 20, "a change keeps the counters")
+	require.Equal(t, 1, writes)
 }
 
 func TestLinkLeavesItsLimitInThePod(t *testing.T) {

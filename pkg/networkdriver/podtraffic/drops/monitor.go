@@ -2,7 +2,8 @@
 // Copyright Authors of Cilium
 
 // Package drops reports what the driver's rules have dropped in pods. It counts all drops in a metric, and describes
-// those that a pod's owner does not expect for the claim's status and in an event.
+// those that a pod's owner does not expect for the claim's status and in an event. The status also tells of a limit's
+// drops and of a gateway that does not answer.
 package drops
 
 import (
@@ -71,15 +72,17 @@ type Monitor struct {
 	Metric *prometheus.CounterVec
 	Events types.Events
 
-	// histories has the interfaces that have ever dropped a packet, and budgets has their pods. Only the goroutine
+	// histories has the interfaces that have ever lost a packet, and budgets has their pods. Only the goroutine
 	// of Run uses them.
 	histories map[key]*history
 	budgets   map[kubetypes.UID]budget
+	// turn selects the pods whose gateways a scan examines.
+	turn int
 
 	hasResumed concurrency.Signal
 
-	mu      sync.Mutex // guards the fields below
-	reports map[key]report
+	mu         sync.Mutex // guards the fields below
+	conditions map[key]condition
 	// resumed has the interfaces that a restarted agent has found, until they have a baseline.
 	resumed map[key]tables.FormerCondition
 	// ended has the last counters of the interfaces that have left their pods since the last scan.
@@ -107,17 +110,23 @@ type history struct {
 	episodes   map[traffic.Cause]episode
 	report     report
 	reportedAt time.Time
+	noticed
 }
 
+func (h *history) condition() condition { return condition{h.report, h.shown} }
+
 func newHistory() *history {
-	return &history{counted: map[traffic.Cause]uint64{}, episodes: map[traffic.Cause]episode{}}
+	return &history{
+		counted: map[traffic.Cause]uint64{}, episodes: map[traffic.Cause]episode{},
+		noticed: noticed{limitedAt: map[traffic.Cause]time.Time{}},
+	}
 }
 
 // budget has the last writes for a pod. Whatever the pod sends, and however many claims it has, it gets at most two
 // writes in a minute, including the event.
 type budget struct {
-	claim             tables.ClaimRef
-	wroteAt, warnedAt time.Time
+	claim                        tables.ClaimRef
+	wroteAt, warnedAt, noticedAt time.Time
 }
 
 // allows reports whether the scan at the given time may change the claim. An event uses up the write of the next scan.
@@ -140,11 +149,11 @@ func (m *Monitor) Describe(i podinterface.Interface) (reason, message string) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	r := m.reports[keyOf(i)]
+	c := m.conditions[keyOf(i)]
 	if former, isResumed := m.resumed[keyOf(i)]; isResumed {
-		r = formerReport(former)
+		c = formerCondition(former)
 	}
-	return r.reason.String(), r.message
+	return c.describe()
 }
 
 // Run scans until the context ends. It calls changed with each claim for which [Monitor.Describe] has another result.
@@ -240,16 +249,18 @@ func (m *Monitor) Scan(now time.Time) []tables.ClaimRef {
 		}
 	}
 	counts := m.read(all...)
+	silent := m.silentGateways(all)
 	var due []podinterface.Interface
 	for _, i := range all {
 		h, current := m.histories[keyOf(i)], m.countsOf(i, counts)
-		if h == nil && current == nil {
+		if h == nil && current == nil && !silent[keyOf(i)].IsValid() {
 			continue
 		} else if h == nil {
 			h = newHistory()
 		}
 		histories[keyOf(i)] = h
 		m.count(h, current, now)
+		h.noteGateway(silent[keyOf(i)])
 		if h.isDue(now) {
 			due = append(due, i)
 		}
@@ -260,17 +271,18 @@ func (m *Monitor) Scan(now time.Time) []tables.ClaimRef {
 	slices.SortStableFunc(due, func(a, b podinterface.Interface) int {
 		return histories[keyOf(a)].reportedAt.Compare(histories[keyOf(b)].reportedAt)
 	})
-	reports := map[key]report{}
 	for _, i := range due {
 		if m.review(i, now) {
 			changed.Insert(i.Stored().ClaimRef())
 		}
 	}
+	changed.Insert(m.reviewNotices(all, now)...)
+	conditions := map[key]condition{}
 	for k, h := range histories {
-		reports[k] = h.report
+		conditions[k] = h.condition()
 	}
 	m.mu.Lock()
-	m.reports = reports
+	m.conditions = conditions
 	m.mu.Unlock()
 	return changed.UnsortedList()
 }
@@ -284,6 +296,9 @@ func (m *Monitor) count(h *history, current map[traffic.Cause]uint64, now time.T
 		}
 		h.counted[cause] = packets
 		m.Metric.WithLabelValues(cause.String()).Add(float64(gained))
+		if gained > 0 && cause.IsLimit() {
+			h.limitedAt[cause] = now
+		}
 		if gained > 0 && !cause.IsIntended() {
 			h.episodes[cause] = episode{h.episodes[cause].packets + gained, now}
 		}

@@ -17,7 +17,18 @@ import (
 // maxDescribed keeps a message and its fixes within the limit of a condition.
 const maxDescribed = 3
 
-// report is what an interface's claim says. It has addresses that the pod itself has sent from, and no names.
+// condition is what an interface's claim says.
+type condition struct {
+	report  report
+	notices traffic.Notices
+}
+
+// describe prefers the reason of forged frames, which can also be why a gateway does not answer.
+func (c condition) describe() (reason, message string) {
+	return cmp.Or(c.report.reason.String(), c.notices.Reason()), c.notices.Before(c.report.message)
+}
+
+// report describes forged frames. It has addresses that the pod itself has sent from, and no names.
 type report struct {
 	// causes are sorted. reason is the one with the most packets.
 	causes  []traffic.Cause

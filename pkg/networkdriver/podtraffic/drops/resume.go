@@ -31,12 +31,14 @@ func (m *Monitor) Resume(i podinterface.Interface) {
 	m.hasResumed.Notify()
 }
 
-// formerReport returns what a claim said before the restart, or nothing if it names no cause that the agent knows.
-func formerReport(former tables.FormerCondition) report {
-	if reason := traffic.ParseCause(former.Reason); slices.Contains(traffic.Causes(), reason) {
-		return report{reason: reason, message: former.Message}
+// formerCondition returns what a claim said before the restart, without a cause that the agent does not know.
+func formerCondition(former tables.FormerCondition) condition {
+	notices, rest := traffic.CutNotices(former.Message)
+	c := condition{notices: notices}
+	if reason := traffic.ParseCause(former.Reason); reason != 0 && !reason.IsIntended() {
+		c.report = report{reason: reason, message: rest}
 	}
-	return report{}
+	return c
 }
 
 // TakeBaselines reads the counters of the resumed interfaces, which the previous run has counted. Calls must not overlap
@@ -50,7 +52,7 @@ func (m *Monitor) takeBaselines(rows []*tables.DRAAllocation, now time.Time) (ch
 	if m.histories == nil {
 		m.histories = map[key]*history{}
 		m.budgets = map[kubetypes.UID]budget{}
-		m.reports = map[key]report{}
+		m.conditions = map[key]condition{}
 	}
 	resumed := maps.Clone(m.resumed)
 	m.mu.Unlock()
@@ -67,14 +69,19 @@ func (m *Monitor) takeBaselines(rows []*tables.DRAAllocation, now time.Time) (ch
 		}
 		h := m.resumedHistory(i, m.countsOf(i, counts), former, now)
 		m.histories[k] = h
+		b := m.budgets[k.pod]
 		if h.report.message != "" { // The previous run has sent the event.
-			m.budgets[k.pod] = budget{warnedAt: now}
+			b.warnedAt = now
 		}
-		if h.report.message != formerReport(former).message {
+		if h.shown != (traffic.Notices{}) {
+			b.noticedAt = now
+		}
+		m.budgets[k.pod] = b
+		if h.report.message != formerCondition(former).report.message {
 			changed = append(changed, i.Stored().ClaimRef())
 		}
 		m.mu.Lock()
-		m.reports[k] = h.report
+		m.conditions[k] = h.condition()
 		delete(m.resumed, k)
 		m.mu.Unlock()
 	}
@@ -86,6 +93,7 @@ func (m *Monitor) resumedHistory(i podinterface.Interface, counted map[traffic.C
 	former tables.FormerCondition, now time.Time,
 ) *history {
 	h := newHistory()
+	h.resume(formerCondition(former).notices, now)
 	maps.Copy(h.counted, counted)
 	if len(counted) == 0 {
 		return h
@@ -97,7 +105,7 @@ func (m *Monitor) resumedHistory(i podinterface.Interface, counted map[traffic.C
 		}
 	}
 	h.reportedAt = now
-	switch r := formerReport(former); {
+	switch r := formerCondition(former).report; {
 	case former.IsUnknown:
 		h.report = reportOf(h.episodes, examples)
 	case counted[r.reason] > 0:

@@ -5,6 +5,7 @@ package tap
 
 import (
 	"encoding/binary"
+	"net"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -13,6 +14,8 @@ import (
 // The agent only finds where headers end. The client decodes them, so the agent needs no library of protocols.
 
 const macsLength, ethernetLength, tagLength, arpLength, ipv4Length, ipv6Length = 12, 14, 4, 28, 20, 40
+
+const neighborSolicitation, neighborAdvertisement = 135, 136
 
 // networkLayer returns the EtherType behind any VLAN tags, and the offset of what follows.
 func networkLayer(frame []byte) (etherType uint16, offset int) {
@@ -61,7 +64,12 @@ func transportEnd(frame []byte, protocol byte, offset int) int {
 			return offset + 4*int(header[tcpDataOffset]>>4)
 		case unix.IPPROTO_SCTP:
 			return offset + 12
-		case unix.IPPROTO_UDP, unix.IPPROTO_ICMP, unix.IPPROTO_ICMPV6:
+		case unix.IPPROTO_ICMPV6:
+			if header[0] == neighborSolicitation || header[0] == neighborAdvertisement { // The target is their header.
+				return offset + shortest + net.IPv6len
+			}
+			return offset + shortest
+		case unix.IPPROTO_UDP, unix.IPPROTO_ICMP:
 			return offset + shortest
 		default:
 			return offset

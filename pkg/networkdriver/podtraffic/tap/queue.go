@@ -30,6 +30,8 @@ type queue struct {
 	frames []queued
 	memory int
 	missed uint64
+	// news has all but the frames of the next batch.
+	news traffic.Batch
 }
 
 type queued struct {
@@ -69,6 +71,35 @@ func (q *queue) miss(frames uint64) {
 	q.missed += frames
 }
 
+// report adds all but the frames of a batch. A slow client gets one sum for each limit.
+func (q *queue) report(b traffic.Batch) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.news.Interfaces = append(q.news.Interfaces, b.Interfaces...)
+	q.news.Examples = append(q.news.Examples, b.Examples...)
+	q.news.Warnings = append(q.news.Warnings, b.Warnings...)
+	for _, l := range b.Limited {
+		isSame := func(other traffic.LimitDrops) bool {
+			return other.Interface == l.Interface && other.Cause == l.Cause
+		}
+		if n := slices.IndexFunc(q.news.Limited, isSame); n >= 0 {
+			q.news.Limited[n].Packets += l.Packets
+		} else {
+			q.news.Limited = append(q.news.Limited, l)
+		}
+	}
+}
+
+func (q *queue) warn(warnings ...string) { q.report(traffic.Batch{Warnings: warnings}) }
+
+func (q *queue) takeNews() traffic.Batch {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	news := q.news
+	q.news = traffic.Batch{}
+	return news
+}
+
 func (q *queue) take() (frames []queued, missed uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -83,14 +114,16 @@ func (q *queue) forward(ctx context.Context, send func(traffic.Batch) error) err
 	ticker := time.NewTicker(batchInterval)
 	defer ticker.Stop()
 	for held := []queued(nil); ; {
-		var batch traffic.Batch
+		var end string
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
 			time.Sleep(batchInterval) // The sockets report their last frames and losses.
-			batch.End = context.Cause(ctx).Error()
+			end = context.Cause(ctx).Error()
 		}
 		fresh, missed := q.take()
+		batch := q.takeNews() // It has the interfaces of all frames so far.
+		batch.Missed, batch.End = missed, end
 		all, haveWaited := append(held, fresh...), len(held)
 		held = nil
 		for n, f := range withoutDropped(all) {
@@ -102,7 +135,8 @@ func (q *queue) forward(ctx context.Context, send func(traffic.Batch) error) err
 				held = append(held, f)
 			}
 		}
-		if batch.Missed = missed; len(batch.Frames) == 0 && missed == 0 && batch.End == "" {
+		hasNews := len(batch.Interfaces)+len(batch.Examples)+len(batch.Warnings)+len(batch.Limited) > 0
+		if !hasNews && len(batch.Frames) == 0 && missed == 0 && batch.End == "" {
 			continue
 		}
 		slices.SortStableFunc(batch.Frames, func(a, b traffic.Frame) int { return cmp.Compare(a.UnixNano, b.UnixNano) })

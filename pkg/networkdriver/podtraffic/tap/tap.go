@@ -11,13 +11,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/cilium/statedb"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/drops"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -29,8 +29,6 @@ const (
 	maxStreams = 4
 	// socketMemory is shared by the packet sockets of a stream, and each gets at least minSocketMemory.
 	socketMemory, minSocketMemory = 8 << 20, 256 << 10
-	// presenceInterval is how often a stream looks for a sandbox that has gone without the runtime's notice.
-	presenceInterval = 5 * time.Second
 )
 
 // Taps serves the streams of an agent. Set all exported fields before the first call.
@@ -38,7 +36,8 @@ type Taps struct {
 	DB          *statedb.DB
 	Allocations statedb.Table[*tables.DRAAllocation]
 	// Rules returns the kernel as the pods' rules use it.
-	Rules func() firewall.Kernel
+	Rules  func() firewall.Kernel
+	Limits drops.Limits
 
 	logs    dropLogs
 	mu      sync.Mutex // guards streams
@@ -56,7 +55,7 @@ func (t *Taps) admit() (done func(), _ error) {
 	return func() { t.mu.Lock(); defer t.mu.Unlock(); t.streams-- }, nil
 }
 
-// Stream sends batches until the request's time is over, its pods are gone, the context ends, or send fails. It sends
+// Stream sends batches until the request's time is over, its pod is gone, the context ends, or send fails. It sends
 // nothing if it refuses the request.
 func (t *Taps) Stream(ctx context.Context, r traffic.Request, send func(traffic.Batch) error) error {
 	targets, warnings, err := choose(r, statedb.Collect(t.Allocations.All(t.DB.ReadTxn())))
@@ -73,30 +72,39 @@ func (t *Taps) Stream(ctx context.Context, r traffic.Request, send func(traffic.
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 
-	s := &stream{Taps: t, queue: newQueue(r.SnapLength), running: &running, first: traffic.Batch{Warnings: warnings}}
+	s := &stream{Taps: t, queue: newQueue(r.SnapLength), running: &running}
 	s.memory, s.rules = max(socketMemory/len(targets), minSocketMemory), t.Rules()
-	for _, target := range targets {
-		if err := s.open(ctx, target); err != nil && r.Pod != "" {
-			return err
-		} else if err != nil { // One pod that is stopping must not hide the others of its network.
-			s.first.Warnings = append(s.first.Warnings, err.Error())
+	s.queue.warn(warnings...)
+	if r.Pod == "" {
+		s.openNew(ctx, targets)
+	} else {
+		for _, target := range targets {
+			if err := s.open(ctx, target); err != nil {
+				return err
+			}
 		}
 	}
 	if !s.rules.Logs {
-		s.first.Warnings = append(s.first.Warnings, problem.Sprintf("dropped frames are not marked, and those that the pod "+
-			"sends are missing").Fix("install the kernel modules nft_log and nfnetlink_log, and restart the agent"))
+		s.queue.warn(problem.Sprintf("dropped frames are not marked, and those that the pod sends are missing").
+			Fix("install the kernel modules nft_log and nfnetlink_log, and restart the agent"))
 	}
+	s.countLimits(targets)
+	first := s.queue.takeNews()
+	// The last batch waits for the last count of the limits' drops.
+	following, stopFollowing := context.WithCancelCause(context.WithoutCancel(ctx))
 	running.Go(panics.Guard(func() {
-		s.closeWithPods(ctx)
-		end(errors.New("no pod has the devices any more"))
+		defer stopFollowing(nil) // The stream also ends after a panic.
+		cause := s.follow(ctx, r)
+		end(cause)
+		stopFollowing(cause)
 	}))
 	if r.Duration > 0 {
 		defer time.AfterFunc(r.Duration, panics.Guard(func() { end(errors.New("the time is over")) })).Stop()
 	}
-	if err := send(s.first); err != nil {
+	if err := send(first); err != nil {
 		return err
 	}
-	return s.queue.forward(ctx, send)
+	return s.queue.forward(following, send)
 }
 
 // stream has the sockets of one request.
@@ -106,13 +114,19 @@ type stream struct {
 	queue   *queue
 	memory  int
 	running *sync.WaitGroup
-	first   traffic.Batch
-	opened  []opened
+	opened  []*opened
+	// interfaces counts those that the client has been told of.
+	interfaces int
 }
 
 type opened struct {
 	target
 	close func()
+	// number is that of the target's first interface in the stream, unless the target has failed to open.
+	number    int
+	hasFailed bool
+	// limited has the last counters of the target's bandwidth limit.
+	limited map[traffic.Cause]uint64
 }
 
 // open starts to capture one interface, until the context ends or the interface leaves its pod.
@@ -124,20 +138,21 @@ func (s *stream) open(ctx context.Context, t target) (err error) {
 			err = fmt.Errorf("capture in pod %s: %w", t.pod, err)
 		}
 	}()
-	first := len(s.first.Interfaces)
+	first := s.interfaces
 	for _, l := range t.links {
 		socket, err := openPacketSocket(t.netns, l.index, s.queue.kernelSnapLength(), s.memory)
 		if err != nil {
 			return err
 		}
-		number := len(s.first.Interfaces)
-		s.first.Interfaces = append(s.first.Interfaces, traffic.Interface{Pod: t.pod, Name: l.name, Network: t.network})
+		number := s.interfaces
+		s.interfaces++
+		s.queue.report(traffic.Batch{Interfaces: []traffic.Interface{{Pod: t.pod, Name: l.name, Network: t.network}}})
 		s.running.Go(panics.Guard(func() { socket.copyTo(ctx, s.queue, number) }))
 	}
 	if s.rules.Logs {
 		leave, err := s.logs.listen(t.netns, s.memory, &listener{tables: t.tables, queue: s.queue, number: first})
 		if err != nil {
-			s.first.Warnings = append(s.first.Warnings, fmt.Sprintf("the drops of pod %s are missing: %v", t.pod, err))
+			s.queue.warn(fmt.Sprintf("the drops of pod %s are missing: %v", t.pod, err))
 		} else {
 			s.running.Go(panics.Guard(func() { <-ctx.Done(); leave() }))
 		}
@@ -145,38 +160,13 @@ func (s *stream) open(ctx context.Context, t target) (err error) {
 	if s.rules.KeepsExamples {
 		examples, err := s.rules.Examples(t.netns, t.tables)
 		if err != nil {
-			s.first.Warnings = append(s.first.Warnings, fmt.Sprintf("the earlier drops of pod %s are missing: %v", t.pod, err))
+			s.queue.warn(fmt.Sprintf("the earlier drops of pod %s are missing: %v", t.pod, err))
 		}
-		for _, e := range examples {
-			e.Interface = first
-			s.first.Examples = append(s.first.Examples, e)
+		for n := range examples {
+			examples[n].Interface = first
 		}
+		s.queue.report(traffic.Batch{Examples: examples})
 	}
-	s.opened = append(s.opened, opened{t, stop})
+	s.opened = append(s.opened, &opened{target: t, close: stop, number: first})
 	return nil
-}
-
-// closeWithPods closes the sockets of each interface that leaves its pod. It returns when none is left, or when the
-// context ends.
-func (s *stream) closeWithPods(ctx context.Context) {
-	for open := s.opened; ; {
-		txn := s.DB.ReadTxn()
-		_, changed := s.Allocations.AllWatch(txn)
-		open = slices.DeleteFunc(open, func(o opened) bool {
-			isGone := !o.isPresent(s.Allocations.List(txn, tables.AllocationsByPod(o.podUID)))
-			if isGone {
-				o.close()
-			}
-			return isGone
-		})
-		if len(open) == 0 {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-changed:
-		case <-time.After(presenceInterval):
-		}
-	}
 }

@@ -14,9 +14,9 @@ import (
 
 func TestCaptureNeedsNoExamples(t *testing.T) {
 	for keepsExamples, warnings := range map[bool]int{false: 0, true: 1} {
-		s := &stream{rules: firewall.Kernel{KeepsExamples: keepsExamples}}
+		s := &stream{queue: newQueue(0), rules: firewall.Kernel{KeepsExamples: keepsExamples}}
 		require.NoError(t, s.open(t.Context(), target{pod: "default/app", netns: filepath.Join(t.TempDir(), "missing")}))
 		require.Len(t, s.opened, 1)
-		require.Len(t, s.first.Warnings, warnings)
+		require.Len(t, s.queue.takeNews().Warnings, warnings)
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/pkg/k8s/configs/devicekind"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/drops"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall"
@@ -24,6 +25,7 @@ import (
 
 // target is an interface in a pod.
 type target struct {
+	of             podinterface.Interface
 	pod, network   string
 	podUID         kubetypes.UID
 	netns, sandbox string
@@ -62,7 +64,7 @@ func choose(r traffic.Request, rows []*tables.DRAAllocation) (targets []target, 
 			continue
 		}
 		names = append(names, i.Name())
-		t := target{pod: row.Pod(), podUID: row.PodUID, network: row.Config.Network, tables: drops.TablesOf(i)}
+		t := target{of: i, pod: row.Pod(), podUID: row.PodUID, network: row.Config.Network, tables: drops.TablesOf(i)}
 		for _, m := range i.Present() {
 			l := link{m.DeviceName, m.Attachment.IfName, m.Attachment.DeviceIndex()}
 			if i.IsBond() {
@@ -104,6 +106,12 @@ func obstacle(row *tables.DRAAllocation) string {
 	case row.Attachment != nil && row.Attachment.Moved:
 		return problem.Sprintf("%s, because the pod has moved it into another network namespace", device).
 			Fix("capture in that namespace")
+	case row.Attachment == nil && !row.State.Releasing() && (row.Config.UsesDHCP() || row.Config.SLAAC() != nil):
+		w := traffic.Wait{
+			ForLease: row.Config.UsesDHCP(), IsHardware: devicekind.Of(row.Manager).IsHardware, VLAN: row.Config.VLAN(),
+		}
+		return problem.Sprintf("%s, because it waits outside the pod for an address; %s", device, w.Sent()).
+			Fix("%s", w.Where())
 	}
 	return problem.Sprintf("%s, because the driver has not brought it into the pod", device).
 		Fix("find the cause with kubectl ndev pod")

@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package drops
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/traffic"
+)
+
+// noticed is the part of a history that leads to [traffic.Notices]. Any pod can cause those at will, and a limit's
+// drops are no fault, so they cause no event, and a pod gets one write for them in refreshTime.
+type noticed struct {
+	// suspect is the gateway that has not answered in the last scan, and silent has not in the one before either.
+	suspect, silent netip.Addr
+	// limitedAt has the last scan in which each limit had dropped packets.
+	limitedAt map[traffic.Cause]time.Time
+	// shown is what the claim has said since shownAt.
+	shown   traffic.Notices
+	shownAt time.Time
+}
+
+// noteGateway takes the result of a scan, which is zero if no gateway is silent.
+func (n *noticed) noteGateway(gateway netip.Addr) {
+	n.silent = netip.Addr{}
+	if gateway == n.suspect {
+		n.silent = gateway
+	}
+	n.suspect = gateway
+}
+
+// resume takes over what the claim said before a restart, as if the last scan had found it.
+func (n *noticed) resume(former traffic.Notices, now time.Time) {
+	n.shown, n.shownAt = former, now
+	n.suspect, n.silent = former.SilentGateway, former.SilentGateway
+	if former.Egress > 0 {
+		n.limitedAt[traffic.BandwidthEgress] = now
+	}
+	if former.Ingress > 0 {
+		n.limitedAt[traffic.BandwidthIngress] = now
+	}
+}
+
+// notices returns what the claim should say now.
+func (h *history) notices(now time.Time) traffic.Notices {
+	recent := func(cause traffic.Cause) uint64 {
+		if now.Sub(h.limitedAt[cause]) >= refreshTime {
+			return 0
+		}
+		return h.counted[cause]
+	}
+	return traffic.Notices{
+		SilentGateway: h.silent, Egress: recent(traffic.BandwidthEgress), Ingress: recent(traffic.BandwidthIngress),
+	}
+}
+
+// reviewNotices updates the notices that the pods' budgets allow, and returns their claims.
+func (m *Monitor) reviewNotices(all []podinterface.Interface, now time.Time) (changed []tables.ClaimRef) {
+	due := slices.DeleteFunc(slices.Clone(all), func(i podinterface.Interface) bool {
+		h := m.histories[keyOf(i)]
+		return h == nil || h.notices(now) == h.shown
+	})
+	// The oldest notice goes first, so the claims of a pod take turns.
+	slices.SortStableFunc(due, func(a, b podinterface.Interface) int {
+		return m.histories[keyOf(a)].shownAt.Compare(m.histories[keyOf(b)].shownAt)
+	})
+	for _, i := range due {
+		row, h := i.Stored(), m.histories[keyOf(i)]
+		b := m.budgets[row.PodUID]
+		if !b.allows(row.ClaimRef(), now) || !b.noticedAt.Equal(now) && now.Sub(b.noticedAt) < refreshTime {
+			continue
+		}
+		h.shown, h.shownAt = h.notices(now), now
+		b.claim, b.wroteAt, b.noticedAt = row.ClaimRef(), now, now
+		m.budgets[row.PodUID] = b
+		changed = append(changed, row.ClaimRef())
+	}
+	return changed
+}
