@@ -6,8 +6,6 @@ package v2alpha1
 import (
 	"cmp"
 	"slices"
-
-	"k8s.io/apimachinery/pkg/api/equality"
 )
 
 // ConditionNetworkSharedVLAN is True on a network that has a tagged VLAN of one NIC in common with a network of other
@@ -18,7 +16,7 @@ const ConditionNetworkSharedVLAN = "SharedVLAN"
 func (s *CiliumNetworkDriverNetworkSpec) SharedVLAN(other *CiliumNetworkDriverNetworkSpec, segment SharedSegment) int32 {
 	if cmp.Or(s.VlanProtocol, VlanProtocol8021Q) != cmp.Or(other.VlanProtocol, VlanProtocol8021Q) ||
 		s.Vlan != other.Vlan && len(s.Rails)+len(other.Rails) == 0 ||
-		equality.Semantic.DeepEqual(s.NamespaceSelector, other.NamespaceSelector) {
+		s.HasNamespacesOf(other) {
 		return 0
 	}
 	others := other.Segments()
@@ -31,4 +29,11 @@ func (s *CiliumNetworkDriverNetworkSpec) SharedVLAN(other *CiliumNetworkDriverNe
 		}
 	}
 	return 0
+}
+
+// HasNamespacesOf reports whether two networks have the same namespaceSelector, however each is written.
+func (s *CiliumNetworkDriverNetworkSpec) HasNamespacesOf(other *CiliumNetworkDriverNetworkSpec) bool {
+	own, theirs := s.NamespaceSelector, other.NamespaceSelector
+	// A missing selector admits no namespace, and an empty one admits all.
+	return (own == nil) == (theirs == nil) && slices.Equal(own.terms(), theirs.terms())
 }
