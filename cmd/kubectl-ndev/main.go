@@ -21,7 +21,5 @@ func main() {
 	if filepath.Base(os.Args[0]) == "kubectl_complete-ndev" {
 		cmd.SetArgs(append([]string{cobra.ShellCompRequestCmd}, os.Args[1:]...))
 	}
-	if err := cmd.Execute(); err != nil {
-		os.Exit(1)
-	}
+	os.Exit(ndev.ExitStatus(cmd.Execute()))
 }

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
@@ -144,6 +145,24 @@ func (l *large) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			claims.Items = append(claims.Items, *claim)
 		}
 		list = claims
+	case strings.HasSuffix(r.URL.Path, "/pods"):
+		to, m := meta(l.claims)
+		pods := &corev1.PodList{ListMeta: m}
+		for i := from; i < to; i++ {
+			claim := claimOf(fmt.Sprintf("app-%d-net-x7k2p", i), 1+i%100)
+			pods.Items = append(pods.Items, corev1.Pod{
+				ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("app-%d", i), Namespace: claim.Namespace},
+				Spec: corev1.PodSpec{
+					NodeName:       nodeName(i % l.nodes),
+					ResourceClaims: []corev1.PodResourceClaim{{Name: "net", ResourceClaimName: &claim.Name}},
+					Containers: []corev1.Container{{
+						Resources: corev1.ResourceRequirements{Claims: []corev1.ResourceClaim{{Name: "net"}}},
+					}},
+				},
+				Status: corev1.PodStatus{Phase: corev1.PodRunning},
+			})
+		}
+		list = pods
 	case strings.HasSuffix(r.URL.Path, "/"+v2alpha1.NodeConfigResource):
 		to, m := meta(l.nodes)
 		configs := &v2alpha1.CiliumNetworkDriverNodeConfigList{
@@ -174,6 +193,7 @@ func nodeName(i int) string { return fmt.Sprintf("worker-%05d.example.com", i) }
 func newLarge(tb testing.TB, nodes, perNode, claims int) string {
 	scheme := runtime.NewScheme()
 	require.NoError(tb, resourceapi.AddToScheme(scheme))
+	require.NoError(tb, corev1.AddToScheme(scheme))
 	serializer := protobuf.NewSerializer(scheme, scheme)
 	server := httptest.NewServer(&large{nodes, perNode, claims, withKind{serializer, scheme}})
 	tb.Cleanup(server.Close)

@@ -41,6 +41,7 @@ func command(streams genericiooptions.IOStreams, print *printing) *cobra.Command
 		Long: `Creates and changes networks for pods, shows which pod has which address, and explains why a pod waits.
 Without a command, it lists the devices of all nodes. Only check, capture and observe need access to agents.`,
 		Example: `  kubectl ndev create lan --macvlan eth0 --dhcp    # give pods addresses on the nodes' LAN
+  kubectl ndev status                              # whether all is well
   kubectl ndev list                                # all networks
   kubectl ndev describe lan                        # a network's pods, addresses and nodes
   kubectl ndev pod team-a/app                      # why a pod waits, and the fix
@@ -84,6 +85,7 @@ Without a command, it lists the devices of all nodes. Only check, capture and ob
 	root.AddCommand(connectivityCommand(config, print, streams, &options.Driver))
 	root.AddCommand(policyCommand(config, print), captureCommand(config, streams), observeCommand(config, print, streams))
 	root.AddCommand(listCommand(config, print), describeCommand(config, print), versionCommand())
+	root.AddCommand(statusCommand(config, print), diffCommand(config, print))
 	addCompletions(root, config)
 	// Cobra adds these only after it has looked for a mistyped command, and would take the next word as their value.
 	root.InitDefaultHelpFlag()

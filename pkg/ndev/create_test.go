@@ -177,6 +177,7 @@ func TestAPICreate(t *testing.T) {
 	s.scenario(t, "OtherHosts", s.testOtherHosts)
 	s.scenario(t, "Resets", s.testResets)
 	s.scenario(t, "NetworksInFiles", s.testNetworksInFiles)
+	s.scenario(t, "Diff", s.testDiff)
 	s.scenario(t, "InterruptedDelete", s.testInterruptedDelete)
 	s.scenario(t, "Finalizer", s.testFinalizer)
 	s.scenario(t, "Refusals", s.testRefusals)

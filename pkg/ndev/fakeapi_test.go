@@ -15,6 +15,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -40,6 +41,7 @@ type fakeAPI struct {
 	allowsUnpaged bool
 	// pages counts the pages of lists.
 	pages map[string]int
+	mu    sync.Mutex
 	url   string
 	// onRequest may be nil.
 	onRequest func(resource string)
@@ -158,7 +160,9 @@ func (a *fakeAPI) list(r *http.Request, resource, namespace string, answer func(
 	if to < len(items) {
 		metadata["continue"] = strconv.Itoa(to)
 	}
+	a.mu.Lock()
 	a.pages[resource]++
+	a.mu.Unlock()
 	answer(http.StatusOK, map[string]any{"kind": kind, "apiVersion": version, "metadata": metadata, "items": items[from:to]})
 }
 
@@ -169,6 +173,7 @@ func emptyList(path, resource string) map[string]any {
 		"ciliumnetworkdrivernodeconfigs": "CiliumNetworkDriverNodeConfigList", "ciliumnetworkdrivernetworks": "CiliumNetworkDriverNetworkList",
 		"ciliumnetworkdriveraddresses": "CiliumNetworkDriverAddressList", "nodes": "NodeList",
 		"devicetaintrules": "DeviceTaintRuleList", "deviceclasses": "DeviceClassList",
+		"pods": "PodList", "namespaces": "NamespaceList", "services": "ServiceList",
 		"resourceclaimtemplates":            "ResourceClaimTemplateList",
 		"ciliumnetworkdriverclusterconfigs": "CiliumNetworkDriverClusterConfigList",
 	}

@@ -36,7 +36,7 @@ func TestNetworksShowAForeignCRD(t *testing.T) {
 		require.NoError(t, err)
 		if !foreign {
 			require.Regexp(t, "(?m)^lan .* 2/2$", list)
-			require.Empty(t, warnings)
+			require.NotContains(t, warnings, "CRD")
 			continue
 		}
 		require.Regexp(t, "(?m)^lan .* 0/2$", list)

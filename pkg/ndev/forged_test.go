@@ -123,6 +123,8 @@ var commandLines = map[string]map[string]string{
 		"describe lan -o wide": "Outdated pods", "describe storage": "resourceClaimTemplateName: storage",
 		"describe gone": "cannot start again: default/web",
 	},
+	"status": {"status -o wide": "kubectl ndev pod default/web"},
+	"diff":   {"diff -f testdata/changed.yaml": "Harmful for default/web"},
 	"pod":    {"pod web -o wide": "NoCarrier"},
 	"policy": {"policy 192.0.2.9 web 80": "the agent reports", "policy 192.168.178.9 192.168.178.10 80": "(default/web)"},
 	"create": {"create new --sriov ens1f0 --mtu 9000 --dhcp --dry-run=server": "pod default/web"},

@@ -4,6 +4,7 @@
 package ndev
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -17,10 +18,9 @@ import (
 
 func listCommand(config *genericclioptions.ConfigFlags, print *printing) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:        "list",
-		Aliases:    []string{"ls", "get", "networks"},
-		SuggestFor: []string{"status"},
-		Short:      "List the networks with their NICs, addresses, pods and ready nodes",
+		Use:     "list",
+		Aliases: []string{"ls", "get", "networks"},
+		Short:   "List the networks with their NICs, addresses, pods and ready nodes",
 		Example: `  kubectl ndev list
   kubectl ndev list -n team-a    # count only the pods of this namespace`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -44,8 +44,8 @@ func listCommand(config *genericclioptions.ConfigFlags, print *printing) *cobra.
 				return err
 			}
 			for _, n := range list.Items {
-				if n.SharedVLAN != "" {
-					cmd.PrintErrf("Warning: network %s: %s\n", n.Name, advice.Safe(n.SharedVLAN))
+				if warning := cmp.Or(n.Trouble.Cause, n.SharedVLAN); warning != "" {
+					cmd.PrintErrf("Warning: network %s: %s\n", n.Name, advice.Safe(warning))
 				}
 			}
 			if len(list.Items) == 0 {
@@ -63,7 +63,7 @@ func listCommand(config *genericclioptions.ConfigFlags, print *printing) *cobra.
 func describeCommand(config *genericclioptions.ConfigFlags, print *printing) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "describe NAME",
-		SuggestFor: []string{"inspect", "show", "status"},
+		SuggestFor: []string{"inspect", "show"},
 		Short:      "Show a network's pods with their addresses, its nodes, and the lines that a pod needs",
 		Example:    `  kubectl ndev describe lan`,
 		Args: func(_ *cobra.Command, args []string) error {

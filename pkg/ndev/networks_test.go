@@ -18,9 +18,8 @@ func TestNetworks(t *testing.T) {
 	} {
 		out, errOut, err := newFakeAPI(t, "testdata/networks.yaml").run(strings.Fields(args)...)
 		require.NoError(t, err)
-		require.Empty(t, errOut)
 		require.NotRegexp(t, ".{121}", out)
-		all.WriteString("$ kubectl ndev " + args + "\n" + out)
+		all.WriteString("$ kubectl ndev " + args + "\n" + errOut + out)
 	}
 	requireGolden(t, "networks.txt", all.String())
 }
@@ -39,7 +38,8 @@ func TestNetworksShowWhatTheCallerMayRead(t *testing.T) {
 		out, errOut, err := api.run("list")
 		require.NoError(t, err, denied)
 		require.Contains(t, strings.Join(strings.Fields(out), " "), want, denied)
-		require.Contains(t, errOut, "Could not read", denied)
+		isTenant := denied == "ciliumnetworkdrivernetworks"
+		require.Equal(t, !isTenant, strings.Contains(errOut, "Could not read"), denied)
 	}
 
 	tenant := newFakeAPI(t, "testdata/networks.yaml")

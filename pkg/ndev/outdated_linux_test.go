@@ -410,6 +410,23 @@ func TestExcludeAStaticIPUnderARunningPod(t *testing.T) {
 	require.Contains(t, pod, "10.0.0.10/24 has another prefix length than the subnet 10.0.0.0/16")
 }
 
+// vary returns a network with random other settings, before and after the edit.
+func (e edit) vary(t *testing.T, r *rand.Rand) (before, after editedNetwork) {
+	before = editedNetwork(`{"namespaceSelector": {}, "vlan": 304}`)
+	before = before.with(t, r, cmp.Or(e.network, []string{routed, leased, railed, perNode}[r.IntN(4)]))
+	for _, other := range edits {
+		if other.network != "" || other.field == e.field || r.IntN(4) > 0 {
+			continue
+		}
+		varied := before.with(t, r, other.patch)
+		if now, next := varied.object(), varied.with(t, r, e.patch).object(); crdvalidation.Network(&now) == nil &&
+			crdvalidation.Network(&next) == nil {
+			before = varied
+		}
+	}
+	return before, before.with(t, r, e.patch)
+}
+
 func TestEditUnderARunningPod(t *testing.T) {
 	api := newFakeAPI(t, os.DevNull)
 	requireCurrent := func(t *testing.T) {
@@ -421,19 +438,7 @@ func TestEditUnderARunningPod(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		for _, e := range edits {
 			t.Run(fmt.Sprint(seed, "/", e.field), func(t *testing.T) {
-				before := editedNetwork(`{"namespaceSelector": {}, "vlan": 304}`)
-				before = before.with(t, r, cmp.Or(e.network, []string{routed, leased, railed, perNode}[r.IntN(4)]))
-				for _, other := range edits {
-					if other.network != "" || other.field == e.field || r.IntN(4) > 0 {
-						continue
-					}
-					varied := before.with(t, r, other.patch)
-					if now, next := varied.object(), varied.with(t, r, e.patch).object(); crdvalidation.Network(&now) == nil &&
-						crdvalidation.Network(&next) == nil {
-						before = varied
-					}
-				}
-				after := before.with(t, r, e.patch)
+				before, after := e.vary(t, r)
 				class, config, err := before.startPod(t)
 				require.NoError(t, err)
 				newClass, newConfig, refusal := after.startPod(t)

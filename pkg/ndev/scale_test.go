@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -58,6 +59,7 @@ func newFleet(tb testing.TB, nodes, networks, pods int) *fleet {
 	answers := map[string]any{
 		v2alpha1.NetworkResource: all, "deviceclasses": classes, "nodes": labels, "storage": &all.Items[0],
 		v2alpha1.AddressResource: &v2alpha1.CiliumNetworkDriverAddressList{}, "resourceclaimtemplates": none,
+		v2alpha1.ClusterConfigResource: &v2alpha1.CiliumNetworkDriverClusterConfigList{}, "events": &corev1.EventList{},
 	}
 	f, proxy := &fleet{}, httputil.NewSingleHostReverseProxy(behind)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -102,7 +104,8 @@ func TestCommandsReadWhatTheyNeed(t *testing.T) {
 	once := f.bytes["resourceclaims"]
 	require.Positive(t, once)
 	for line, want := range map[string]string{
-		"list": "storage", "describe storage": "Pods: 2000", "delete storage": "and 1997 more",
+		"list": "storage", "status": "2000/2000 work",
+		"describe storage": "Pods: 2000", "delete storage": "and 1997 more",
 		"set storage --gateway 192.0.2.1": "running pods (2000)", "set storage --all-namespaces --allow-mac": "running pods (2000)",
 	} {
 		require.Contains(t, f.run(t, line), want, line)
@@ -116,7 +119,6 @@ func TestCommandsReadWhatTheyNeed(t *testing.T) {
 	}
 }
 
-// The list judges only one of the networks that are alike, and a description judges its own.
 func TestListCountsNodesAsDescribeDoes(t *testing.T) {
 	api := newFakeAPI(t, "testdata/networks.yaml")
 	storage := api.objects[v2alpha1.NetworkResource][1].DeepCopy()

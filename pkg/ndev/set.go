@@ -24,8 +24,8 @@ func setCommand(config *genericclioptions.ConfigFlags, streams genericiooptions.
 		Use:   "set NAME",
 		Short: "Change the namespaces, addresses, VLAN, MTU or routes of a network",
 		Long: `Changes only what the flags name. A list replaces the present one, and an empty value such as --gateway=""
-removes it. Running pods keep their settings; the command names those that will differ from new pods, or could not start
-again.`,
+removes it. Running pods keep all settings but the bandwidth limit; the command names those that will differ from new
+pods, or could not start again.`,
 		Example: `  kubectl ndev set lan --namespaces home,media
   kubectl ndev set lan --static-range 192.168.1.50-192.168.1.59 --dry-run`,
 		Args: oneNetwork,

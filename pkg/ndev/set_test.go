@@ -161,6 +161,11 @@ func (s *site) testSetSplits(t *testing.T) {
 		require.Regexp(t, warning, out)
 	}
 	require.NotContains(t, out, "10.1.0.12")
+	require.Equal(t, 1, strings.Count(out, "former VLAN and the former MTU"))
+	require.NotContains(t, out, "Its running pods")
+	limited := s.must(t, "set lan --bandwidth 10M --dry-run")
+	require.Contains(t, limited, "get the new bandwidth limit at once")
+	require.NotContains(t, limited, "recreate")
 	want.Subnets[0].CIDR, want.Vlan, want.MTU = "10.1.0.0/24", 7, 1400
 	require.Equal(t, want, s.network(t, "lan"))
 	require.Regexp(t, `MTU: +1400`, s.must(t, "describe lan"))

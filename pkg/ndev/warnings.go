@@ -12,9 +12,15 @@ import (
 // policyPrefix is what the API server puts before the warning of an admission policy. It reads like a refusal.
 var policyPrefix = regexp.MustCompile(`^Validation failed for ValidatingAdmissionPolicy '[^']*' with binding '[^']*': `)
 
-// plainWarnings prints the API server's warnings without that prefix.
+// aboutPods matches the warnings of the chart's policies for kubectl and GitOps tools. These cannot see a network's
+// pods, which the plugin names itself.
+var aboutPods = regexp.MustCompile(`^[^']*'cilium-network-driver-network-(changes|deletions)'`)
+
+// plainWarnings prints the API server's other warnings without that prefix.
 type plainWarnings struct{ rest.WarningHandler }
 
 func (w plainWarnings) HandleWarningHeader(code int, agent, text string) {
-	w.WarningHandler.HandleWarningHeader(code, agent, policyPrefix.ReplaceAllString(text, ""))
+	if !aboutPods.MatchString(text) {
+		w.WarningHandler.HandleWarningHeader(code, agent, policyPrefix.ReplaceAllString(text, ""))
+	}
 }

@@ -132,7 +132,14 @@ func (c *cluster) testNetworkChangesPolicy(t *testing.T) {
 			fmt.Appendf(nil, `{"status": {"claims": %d}}`, n), metav1.PatchOptions{}, "status")
 		require.NoError(t, err)
 	}
+	deletionWarnings := func() string {
+		out.Reset()
+		assert.NoError(t, networks.Delete(t.Context(), "live", metav1.DeleteOptions{DryRun: dryRun}))
+		return out.String()
+	}
 	setClaims(1)
+	require.Eventually(t, func() bool { return strings.Contains(deletionWarnings(), "create the network live again") },
+		testTimeout, 50*time.Millisecond)
 	require.Eventually(t, func() bool { return strings.Contains(warnings(`"vlan": 8`), "keep their VLAN,") },
 		testTimeout, 50*time.Millisecond)
 	assert.Contains(t, warnings(`"mtu": 9000, "subnets": [{"cidr": "10.9.0.0/24"}]`), "keep their MTU and subnet,")
@@ -140,11 +147,13 @@ func (c *cluster) testNetworkChangesPolicy(t *testing.T) {
 	assert.Empty(t, warnings(`"subnets": [{"cidr": "10.9.0.0/29"}, {"cidr": "10.9.1.0/24"}]`))
 	setClaims(0)
 	require.Eventually(t, func() bool { return warnings(`"vlan": 8`) == "" }, testTimeout, 50*time.Millisecond)
+	assert.Empty(t, deletionWarnings())
 
 	_, err := networks.Patch(t.Context(), "live", kubetypes.MergePatchType,
 		[]byte(`{"spec": {"device": {"macvlan": null}, "subnets": null, "dhcp": {}}}`), metav1.PatchOptions{})
 	require.NoError(t, err)
 	assert.Contains(t, warnings(`"vlan": 8`), "keep their VLAN,", "the status counts no leases")
+	assert.Contains(t, deletionWarnings(), "any running pods")
 	assert.Contains(t, warnings(`"device": {"macvlan": {"ifName": "eth2"}}`), "keep their device,")
 	assert.Empty(t, warnings(`"device": {"macvlan": {"ifName": "default"}}`))
 }

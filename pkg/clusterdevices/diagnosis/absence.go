@@ -151,7 +151,7 @@ func (t *diagnoser) unappliedConfig(d *demand, node *corev1.Node) advice.Advice 
 		switch ready := meta.FindStatusCondition(c.Status.Conditions, v2alpha1.ConditionReady); {
 		case !forAll && group == nil:
 		case ready == nil || c.Status.ObservedGeneration != c.Generation:
-			return advice.Advice{Cause: "the operator has not applied ClusterConfig " + c.Name, Fix: checkOperator}
+			return advice.Advice{Cause: "the operator has not applied ClusterConfig " + c.Name, Fix: CheckOperator}
 		case ready.Status != metav1.ConditionTrue:
 			return advice.Split("ClusterConfig "+c.Name+" is not in effect: "+ready.Message,
 				"correct it: "+supply.EditClusterConfig(c))
@@ -160,7 +160,7 @@ func (t *diagnoser) unappliedConfig(d *demand, node *corev1.Node) advice.Advice 
 			return advice.Advice{
 				Cause: "ClusterConfig " + c.Name + " selects the node, but the operator has not applied it there",
 				Fix: `if "kubectl get ciliumnodes --show-labels" lacks the node or its labels, start its agent, which ` +
-					"without Cilium needs the Helm value ciliumNodes.create=true; otherwise " + checkOperator,
+					"without Cilium needs the Helm value ciliumNodes.create=true; otherwise " + CheckOperator,
 			}
 		case ready.Reason == "NoMatchingNodes":
 			return advice.Advice{

@@ -101,7 +101,7 @@ func (t *diagnoser) classSource(class string) string {
 func (t *diagnoser) explainUngenerated(network string, a advice.Advice) advice.Advice {
 	if n := t.generating(network); n != nil {
 		trouble, _ := supply.ClassTrouble(n)
-		trouble = cmp.Or(trouble, advice.Advice{Cause: "the operator has not created it yet", Fix: checkOperator})
+		trouble = cmp.Or(trouble, advice.Advice{Cause: "the operator has not created it yet", Fix: CheckOperator})
 		a.Cause, a.Fix = a.Cause+"; network "+network+": "+trouble.Cause, trouble.Fix
 		return a
 	}

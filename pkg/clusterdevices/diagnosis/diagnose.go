@@ -60,13 +60,7 @@ func Diagnose(ctx context.Context, read *reader.Reader, namespace, name, driver 
 	if err != nil {
 		return nil, reader.Explain(fmt.Sprintf("get pod %s/%s", namespace, name), err)
 	}
-	t := &diagnoser{
-		read: read, pod: pod, claims: map[string]*resourceapi.ResourceClaim{}, noTemplate: map[string]bool{},
-		networks: map[string]*v2alpha1.CiliumNetworkDriverNetwork{},
-		Diagnosis: &Diagnosis{TypeMeta: metav1.TypeMeta{APIVersion: inventory.APIVersion, Kind: "Story"}, Claims: []ClaimState{},
-			Missing: []Finding{}},
-	}
-	t.Pod = podState(pod)
+	t := newDiagnoser(read, pod)
 	t.readConfigs(ctx, driver)
 	if err := t.readClaims(ctx); err != nil {
 		return nil, err
@@ -83,6 +77,17 @@ func Diagnose(ctx context.Context, read *reader.Reader, namespace, name, driver 
 		t.find()
 	}
 	return t.Diagnosis, nil
+}
+
+func newDiagnoser(read *reader.Reader, pod *corev1.Pod) *diagnoser {
+	return &diagnoser{
+		read: read, pod: pod, claims: map[string]*resourceapi.ResourceClaim{}, noTemplate: map[string]bool{},
+		networks: map[string]*v2alpha1.CiliumNetworkDriverNetwork{},
+		Diagnosis: &Diagnosis{
+			TypeMeta: metav1.TypeMeta{APIVersion: inventory.APIVersion, Kind: "Story"},
+			Pod:      podState(pod), Claims: []ClaimState{}, Missing: []Finding{},
+		},
+	}
 }
 
 // wasRead reports whether a read has succeeded, and otherwise notes what the diagnosis lacks.
@@ -133,6 +138,10 @@ func (t *diagnoser) readConfigs(ctx context.Context, driver string) {
 		}
 	})
 	t.configsRead = t.wasRead("the driver on the pod's node", err)
+	t.describeNode()
+}
+
+func (t *diagnoser) describeNode() {
 	if config := t.configs[t.pod.Spec.NodeName]; config != nil {
 		t.Node = &NodeState{Name: config.Name, Driver: inventory.DriverOf(config), Conditions: config.Status.Conditions}
 	}
@@ -140,6 +149,17 @@ func (t *diagnoser) readConfigs(ctx context.Context, driver string) {
 
 // readClaims reads the claims that the pod references, and the claim created for its extended resources.
 func (t *diagnoser) readClaims(ctx context.Context) error {
+	t.listClaims()
+	for i := range t.Claims {
+		if err := t.readClaim(ctx, &t.Claims[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// listClaims adds what the pod itself says about its claims.
+func (t *diagnoser) listClaims() {
 	names := map[string]string{}
 	for _, s := range t.pod.Status.ResourceClaimStatuses {
 		if s.ResourceClaimName != nil {
@@ -170,12 +190,6 @@ func (t *diagnoser) readClaims(ctx context.Context) error {
 		}
 		t.Claims = append(t.Claims, state)
 	}
-	for i := range t.Claims {
-		if err := t.readClaim(ctx, &t.Claims[i]); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func (t *diagnoser) readClaim(ctx context.Context, state *ClaimState) error {
@@ -198,6 +212,11 @@ func (t *diagnoser) readClaim(ctx context.Context, state *ClaimState) error {
 		return reader.Explain("get claim "+state.Name, err)
 	}
 	advice.Confine(claim)
+	t.addClaim(state, claim)
+	return nil
+}
+
+func (t *diagnoser) addClaim(state *ClaimState, claim *resourceapi.ResourceClaim) {
 	t.claims[state.PodClaim] = claim
 	for _, r := range claim.Spec.Devices.Requests {
 		state.Requests = append(state.Requests, requestsOf(r)...)
@@ -221,7 +240,6 @@ func (t *diagnoser) readClaim(ctx context.Context, state *ClaimState) error {
 			state.ReservedFor = append(state.ReservedFor, consumer.Name)
 		}
 	}
-	return nil
 }
 
 func sourceOf(source resourceapi.AllocationConfigSource) string {
@@ -285,6 +303,11 @@ func (t *diagnoser) readDevices(ctx context.Context) {
 			}
 		}
 	}
+	t.addDevices(published, slicesRead)
+}
+
+// addDevices adds the allocated devices. Only with slicesRead does a device that published lacks count as unpublished.
+func (t *diagnoser) addDevices(published map[inventory.Key]inventory.PublishedDevice, slicesRead bool) {
 	for i := range t.Claims {
 		state := &t.Claims[i]
 		claim := t.claims[state.PodClaim]
@@ -304,7 +327,8 @@ func (t *diagnoser) readDevices(ctx context.Context) {
 	}
 }
 
-func (t *diagnoser) readNetworks(ctx context.Context) {
+// namedNetworks returns the set of the networks in the claims' parameters.
+func (t *diagnoser) namedNetworks() map[string]bool {
 	names := map[string]bool{}
 	for _, claim := range t.Claims {
 		for _, p := range claim.Parameters {
@@ -314,7 +338,11 @@ func (t *diagnoser) readNetworks(ctx context.Context) {
 			}
 		}
 	}
-	implied := t.impliedNetworks()
+	return names
+}
+
+func (t *diagnoser) readNetworks(ctx context.Context) {
+	names, implied := t.namedNetworks(), t.impliedNetworks()
 	if len(names)+len(implied) == 0 {
 		return
 	}
@@ -345,6 +373,10 @@ func (t *diagnoser) readNetworks(ctx context.Context) {
 		})
 		t.wasRead("the addresses of the node's devices", err)
 	}
+	t.describeNetworks(names, held)
+}
+
+func (t *diagnoser) describeNetworks(names map[string]bool, held map[string][]HeldAddress) {
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		state := NetworkState{Name: name, Addresses: held[name]}
 		if n := t.networks[name]; n != nil {
@@ -372,6 +404,10 @@ func (t *diagnoser) readEvents(ctx context.Context) {
 			break
 		}
 	}
+	t.setEvents(events)
+}
+
+func (t *diagnoser) setEvents(events []Event) {
 	slices.SortFunc(events, func(a, b Event) int {
 		return cmp.Or(a.Last.Compare(b.Last.Time), cmp.Compare(a.Object, b.Object), cmp.Compare(a.Message, b.Message))
 	})

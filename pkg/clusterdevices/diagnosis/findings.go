@@ -22,6 +22,9 @@ type Finding struct {
 	Do string `json:"do"`
 	// See is the documentation page and section with more details.
 	See string `json:"see,omitempty"`
+
+	// kind is zero where the section of the documentation decides.
+	kind Kind
 }
 
 // Sections of the documentation that findings point to.
@@ -60,12 +63,17 @@ func (t *diagnoser) find() {
 		t.checkNodes()
 		t.checkAllocation()
 		t.checkStart()
-		t.checkTraffic()
-		t.checkOutdated()
-		t.checkRisks()
-		t.checkEphemeralContainers()
+		t.checkRunning()
 	}
 	t.checkStrayAddresses()
+}
+
+// checkRunning has the steps that also concern a pod whose containers run.
+func (t *diagnoser) checkRunning() {
+	t.checkTraffic()
+	t.checkOutdated()
+	t.checkRisks()
+	t.checkEphemeralContainers()
 }
 
 // checkStart reports the first failing step on the pod's node, because each of these steps needs the previous one.
@@ -84,7 +92,8 @@ func (t *diagnoser) checkStart() {
 
 // missing adds a finding, unless another device or request has had the same one.
 func (t *diagnoser) missing(see, do, what string, args ...any) {
-	if f := (Finding{What: fmt.Sprintf(what, args...), Do: do, See: see}); !slices.Contains(t.Missing, f) {
+	f := Finding{What: fmt.Sprintf(what, args...), Do: do, See: see}
+	if !slices.ContainsFunc(t.Missing, func(known Finding) bool { return known.What == f.What && known.Do == f.Do }) {
 		t.Missing = append(t.Missing, f)
 	}
 }

@@ -42,7 +42,7 @@ func (t *diagnoser) readRefused(ctx context.Context) {
 	for _, h := range waiting {
 		n := networks[h.Network]
 		set, isRead := namespaces[h.Namespace]
-		if !isRead && n != nil { // The role for viewers cannot list namespaces.
+		if !isRead && n != nil {
 			if found, err := t.read.Kube.CoreV1().Namespaces().Get(ctx, h.Namespace, metav1.GetOptions{}); err == nil {
 				set = found.Labels
 			}

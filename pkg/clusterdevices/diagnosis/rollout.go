@@ -18,7 +18,7 @@ import (
 )
 
 // A rollout of up to three replicas starts a new pod before it stops an old one by default, so it never ends on a full
-// network. The role for viewers can read neither Deployments nor lists of pods, so the pods' names show a rollout.
+// network. The role for viewers cannot read Deployments, so the pods' names show a rollout.
 
 // deploymentOf returns the name of a pod's Deployment and the hash of its template. Both are empty for any other pod.
 func deploymentOf(pod *corev1.Pod) (name, hash string) {

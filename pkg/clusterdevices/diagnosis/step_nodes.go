@@ -37,6 +37,8 @@ type obstacle struct {
 	advice.Advice
 	distance distance
 	subject  string
+	// isTaken is true if the node has enough of the devices, but not enough free ones.
+	isTaken bool
 }
 
 func (t *diagnoser) selects(node *corev1.Node) bool {
@@ -106,8 +108,9 @@ func (t *diagnoser) checkNodes() {
 		case unmet != nil:
 			o.subject = t.demandSubject(unmet) + " cannot be met"
 			o.Advice, o.distance = t.shortage(unmet, node)
+			o.isTaken = int64(unmet.Nodes[node.Name].Matching()) >= max(unmet.Count, 1)
 		case tried:
-			o = obstacle{t.competition(), devicesTaken, "the pod's requests cannot be met together"}
+			o = obstacle{Advice: t.competition(), distance: devicesTaken, subject: "the pod's requests cannot be met together"}
 		case len(t.fits) == maxTrials:
 			continue
 		default:
@@ -136,7 +139,11 @@ func (t *diagnoser) reportObstacles(nodes map[obstacle][]string, unselected []st
 			o.Fix = "let the pod's nodeSelector or affinity allow a node with free devices (" + advice.Some(unselected) +
 				"), or " + o.Fix
 		}
-		t.advise(see, subject, o.Advice)
+		kind := Mistake
+		if o.isTaken || o.distance == nodeDown || o.distance == poolEmpty {
+			kind = Fault
+		}
+		t.adviseAs(kind, see, subject, o.Advice)
 	}
 }
 

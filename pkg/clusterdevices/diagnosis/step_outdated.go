@@ -16,13 +16,17 @@ import (
 
 const seeChanges = "networks.md#change-a-network"
 
-// readOutdated compares the pod's prepared devices with their networks.
+// readOutdated reads what a comparison with the pod's networks needs, and makes it.
 func (t *diagnoser) readOutdated(ctx context.Context) {
-	known := outdated.ReadCluster(ctx, t.read, func(what string, err error) {
+	t.compareWithNetworks(outdated.ReadCluster(ctx, t.read, func(what string, err error) {
 		if !slices.ContainsFunc(t.Unread, func(unread string) bool { return strings.HasPrefix(unread, what) }) {
 			t.wasRead(what, err)
 		}
-	})
+	}))
+}
+
+// compareWithNetworks compares the pod's prepared devices with their networks.
+func (t *diagnoser) compareWithNetworks(known outdated.Cluster) {
 	for i := range t.Claims {
 		state := &t.Claims[i]
 		claim := t.claims[state.PodClaim]
@@ -57,8 +61,12 @@ func (t *diagnoser) readOutdated(ctx context.Context) {
 				continue
 			}
 			differences := outdated.Differences(device, network, known)
+			fix := recreate + ", or undo the change"
+			if !outdated.CanBeRecreated(differences) {
+				fix = "undo the change, or first change what the pod asks for, and only then " + recreate
+			}
 			if len(differences) > 0 {
-				t.outdated = append(t.outdated, Finding{See: seeChanges, Do: recreate + ", or undo the change",
+				t.outdated = append(t.outdated, Finding{See: seeChanges, Do: fix,
 					What: subject + " has changed since the pod started: " + strings.Join(differences, "; ")})
 			}
 		}

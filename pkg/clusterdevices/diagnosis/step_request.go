@@ -19,7 +19,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
-const checkOperator = "start the operator, or read its log; to find it, run: " +
+// CheckOperator is the fix for an operator that does not act.
+const CheckOperator = "start the operator, or read its log; to find it, run: " +
 	"kubectl get pods -A -l 'app.kubernetes.io/name in (cilium-network-driver,cilium-operator)'"
 
 // checkRequest checks that the pod asks for devices, in a way from which Kubernetes can make claims.

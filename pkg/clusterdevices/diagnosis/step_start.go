@@ -63,7 +63,7 @@ func (t *diagnoser) explainEvent(reason, silence string) advice.Advice {
 	if e := t.latest(reason); e.Message != "" {
 		return explainRefusal(e.Message, removeCause)
 	}
-	return advice.Advice{Cause: silence, Fix: t.withoutEvent(checkOperator)}
+	return advice.Advice{Cause: silence, Fix: t.withoutEvent(CheckOperator)}
 }
 
 // withoutEvent returns a fix that rests on the absence of an event, unless the caller may not read events.
@@ -120,7 +120,7 @@ func (t *diagnoser) checkFailed(state *ClaimState, d *inventory.Device) {
 	if p := problem.Parse(d.Use.Message); d.State == "Failed" && p.Reason != problem.OtherDeviceFailed {
 		t.checkLink(d)
 		if len(t.Missing) == 0 {
-			t.advise(seeNotUp, "the agent on "+d.Node+" cannot attach the device", t.explain(state, p))
+			t.adviseAs(kindOfProblem(p), seeNotUp, "the agent on "+d.Node+" cannot attach the device", t.explain(state, p))
 		}
 	}
 }
@@ -225,7 +225,7 @@ func (t *diagnoser) quoteEvent(state *ClaimState, e Event) {
 	case e.Reason == "NetworkNotReady" || e.Reason == failedSandbox && !p.FromAgent:
 		a = advice.Advice{Cause: strconv.Quote(e.Message), Fix: "check the node's container runtime and its primary CNI plugin"}
 	}
-	t.advise(seeCreating, "the pod could not start on "+t.pod.Spec.NodeName, a)
+	t.adviseAs(kindOfRefusal(e, p), seeCreating, "the pod could not start on "+t.pod.Spec.NodeName, a)
 }
 
 // checkTermination handles a pod that will not start any more. Its claims may be gone for that reason alone.

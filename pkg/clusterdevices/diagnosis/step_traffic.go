@@ -110,7 +110,7 @@ func (t *diagnoser) checkRisks() {
 	gate := corev1.PodReadinessGate{ConditionType: multus.NetworkStatusGate}
 	if t.pod.Status.Phase == corev1.PodRunning && slices.Contains(t.pod.Spec.ReadinessGates, gate) &&
 		t.podCondition(gate.ConditionType).Status != corev1.ConditionTrue {
-		t.missing(seeMultus, checkOperator, "the pod is not Ready until the operator has written its network-status")
+		t.missing(seeMultus, CheckOperator, "the pod is not Ready until the operator has written its network-status")
 	}
 	// The agent sends no event when one of these ends.
 	for _, reason := range []string{

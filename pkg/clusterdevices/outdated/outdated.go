@@ -39,7 +39,8 @@ func Differences(d Device, network *v2alpha1.CiliumNetworkDriverNetwork, known C
 		return nil
 	}
 	if !admits(network, d.Claim.Namespace, known) {
-		found = append(found, "the network's namespaceSelector no longer admits its namespace, so "+NoReboot)
+		found = append(found, "the network's namespaceSelector no longer admits its namespace, so "+NoReboot+
+			noRestart)
 	}
 	node, pool, _ := strings.Cut(d.Pool, "/")
 	spec, ifName, err := netsettings.OnPool(&network.Spec, pool)

@@ -26,6 +26,14 @@ import (
 // NoReboot ends or begins the sentence about such an edit.
 const NoReboot = "it will not survive a reboot of its node"
 
+// noRestart ends the sentence about an edit for which the agent also refuses a new pod with the same spec.
+const noRestart = ", and a recreated pod would not start"
+
+// CanBeRecreated is false if one of the [Differences] would keep the pod's replacement from starting.
+func CanBeRecreated(differences []string) bool {
+	return !slices.ContainsFunc(differences, func(d string) bool { return strings.HasSuffix(d, noRestart) })
+}
+
 func because(format string, args ...any) string {
 	return NoReboot + ", because " + fmt.Sprintf(format, args...)
 }
@@ -113,7 +121,7 @@ func (d Device) refusals(r record, request string, spec *networkSpec) (found []s
 	var byClaim struct{ MAC string }
 	decodeAll(d.parameters(resourceapi.AllocationConfigSourceClaim, request), &byClaim)
 	if byClaim.MAC+r.Annotated.MAC != "" && !spec.AllowChosenMAC {
-		found = append(found, because("the network's allowChosenMAC no longer lets it choose its MAC address"))
+		found = append(found, because("the network's allowChosenMAC no longer lets it choose its MAC address")+noRestart)
 	}
 	isStrict := func(p *v2alpha1.PolicyEnforcement) bool { return p != nil && p.Mode == v2alpha1.PolicyStrict }
 	switch {
@@ -153,7 +161,7 @@ func (a addressing) refusals(rule func() string) (found []string) {
 		addr, err := netip.ParseAddr(text)
 		_, notInline := netip.ParsePrefix(text)
 		if err == nil && !a.canAssign(addr, rule) || notInline == nil && a.own.HasAddresses() {
-			found = append(found, because("the network can no longer give it its fixed address %s", text))
+			found = append(found, because("the network can no longer give it its fixed address %s", text)+noRestart)
 		}
 	}
 	return found

@@ -222,7 +222,7 @@ func (r *Reader) LoadBalancers(ctx context.Context, visit func(*corev1.Service))
 	return each(ctx, "Services", where, r.Kube.CoreV1().Services("").List, visit)
 }
 
-// Pods visits the pods of a namespace. [ViewerRole] does not permit that.
+// Pods visits the pods of a namespace.
 func (r *Reader) Pods(ctx context.Context, namespace string, visit func(*corev1.Pod)) error {
 	return each(ctx, "Pods", nil, r.Kube.CoreV1().Pods(namespace).List, visit)
 }
@@ -230,6 +230,12 @@ func (r *Reader) Pods(ctx context.Context, namespace string, visit func(*corev1.
 // Events visits the events of an object. It selects them by UID, because an earlier object may have had the same name.
 func (r *Reader) Events(ctx context.Context, namespace string, uid kubetypes.UID, visit func(*corev1.Event)) error {
 	where := fields.Set{"involvedObject.uid": string(uid)}
+	return each(ctx, "Events", where, r.Kube.CoreV1().Events(namespace).List, visit)
+}
+
+// Warnings visits the events of that type in a namespace.
+func (r *Reader) Warnings(ctx context.Context, namespace string, visit func(*corev1.Event)) error {
+	where := fields.Set{"type": corev1.EventTypeWarning}
 	return each(ctx, "Events", where, r.Kube.CoreV1().Events(namespace).List, visit)
 }
 

@@ -11,8 +11,24 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
 )
+
+// judgeWithDevices judges nodes on which each pool has a working device.
+func judgeWithDevices(n *network, class *resourceapi.DeviceClass, configs ...*nodeConfig) *entry {
+	s := &survey{only: "n", networks: map[string]*entry{}, drivers: []string{v2alpha1.DefaultDriverName}}
+	e, hosts := s.add("n"), hostsOf(configs)
+	e.fill(n)
+	e.classes = append(e.classes, class)
+	s.selectPools(hosts)
+	for _, o := range e.selection.offers {
+		for _, p := range o.pools {
+			p.nics = []v2alpha1.NICStatus{{Name: "eth0"}}
+		}
+	}
+	e.selection.narrow()
+	s.judgeNodes(e, hosts)
+	return e
+}
 
 func TestNodeNeedsAllRails(t *testing.T) {
 	var configs []*v2alpha1.CiliumNetworkDriverNodeConfig
@@ -33,16 +49,9 @@ func TestNodeNeedsAllRails(t *testing.T) {
 	class := &resourceapi.DeviceClass{}
 	require.NoError(t, yaml.UnmarshalStrict([]byte(`
 spec: {selectors: [{cel: {expression: 'device.attributes["networkdriver.cilium.io"].deviceManager == "sr-iov"'}}]}`), class))
-	drivers := []string{v2alpha1.DefaultDriverName}
-	e := &entry{object: &v2alpha1.CiliumNetworkDriverNetwork{}, nodes: map[string]*nodeState{}, selectors: []supply.Selector{supply.NewSelector(drivers, class)}}
-	e.spec.Rails = []v2alpha1.NetworkRail{{Pool: "r0"}, {Pool: "r1"}}
-	e.addNodes(configs)
-	for _, node := range e.nodes {
-		for i := range node.pools {
-			node.pools[i].workingNIC = "eth0"
-		}
-	}
-	e.judgeNodes()
+	n := &network{}
+	n.Spec.Rails = []v2alpha1.NetworkRail{{Pool: "r0"}, {Pool: "r1"}}
+	e := judgeWithDevices(n, class, configs...)
 	require.Equal(t, &NodeCount{Ready: 1, All: 2}, e.NodeCount)
 	require.True(t, e.Nodes[0].IsFull, "a full node is ready")
 	require.Equal(t, "it waits for a drain", e.Nodes[0].Pending)
@@ -60,11 +69,9 @@ status:
   problems: [{reason: RDMAShared, pools: [p], message: it shares RDMA devices}]`), config))
 	for parameters, want := range map[string]string{"{rdma: true}": "it shares RDMA devices", "{}": ""} {
 		class := &resourceapi.DeviceClass{}
-		require.NoError(t, yaml.UnmarshalStrict([]byte("spec: {config: [{opaque: {driver: d, parameters: "+parameters+"}}]}"), class))
-		e := &entry{object: &v2alpha1.CiliumNetworkDriverNetwork{}, nodes: map[string]*nodeState{}, selectors: []supply.Selector{supply.NewSelector([]string{"d"}, class)}}
-		e.addNodes([]*v2alpha1.CiliumNetworkDriverNodeConfig{config})
-		e.nodes[""].pools[0].workingNIC = "eth0"
-		e.judgeNodes()
+		require.NoError(t, yaml.UnmarshalStrict(
+			[]byte("spec: {config: [{opaque: {driver: networkdriver.cilium.io, parameters: "+parameters+"}}]}"), class))
+		e := judgeWithDevices(&network{}, class, config)
 		require.Equal(t, want, e.Nodes[0].Trouble.Cause)
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 // differences returns the value for [Pod.Outdated], which only a description shows.
 func (s *survey) differences(claim *resourceapi.ResourceClaim, key inventory.Key, e *entry) []string {
-	if s.only == "" || e.hidden {
+	if !s.isDetailed() || e.hidden {
 		return nil
 	}
 	return outdated.Differences(

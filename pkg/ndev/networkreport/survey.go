@@ -40,18 +40,27 @@ type Scope struct {
 	Driver string
 }
 
+// ownPods is what every caller must be able to read.
+const ownPods = "the pods"
+
 // survey reads each kind of object once, whatever the number of networks is.
 type survey struct {
 	Scope
 	read *reader.Reader
 	// only is the name of the one network to report, or empty.
-	only     string
+	only string
+	// assumed has the networks to report in place of those of the cluster, or is nil.
+	assumed map[string]*network
+	// onClaim may be nil.
+	onClaim  func(*resourceapi.ResourceClaim)
 	networks map[string]*entry
 	// hidden is set if the caller may not list networks. The survey then finds their names in claims and
 	// templates.
 	hidden  error
 	drivers []string
 	classes []*resourceapi.DeviceClass
+	// configs is nil unless the survey has read all of them.
+	configs map[string]*nodeConfig
 	unread  []string
 	cluster outdated.Cluster
 	// outage is set while no agent prepares a device. The agents cannot report that in their NodeConfigs.
@@ -65,17 +74,19 @@ type entry struct {
 	// wish is nil unless the network names its device.
 	wish *v2alpha1.Wish
 	// object is nil if the caller may not read it.
-	object *v2alpha1.CiliumNetworkDriverNetwork
+	object *network
+	// present is what the cluster has in place of an assumed network, or nil.
+	present *network
 	// refusesNetRaw is true if the network or one of its pools refuses pods with that capability.
 	refusesNetRaw bool
 	// driver is the name under which its nodes publish.
 	driver string
 	// blocked is true if no claim can join.
 	blocked bool
-	// classes are those that name the network. Only a network whose nodes are judged has their selectors.
-	classes   []*resourceapi.DeviceClass
-	selectors []supply.Selector
-	nodes     map[string]*nodeState
+	// classes are those that name the network.
+	classes []*resourceapi.DeviceClass
+	// selection is nil for a network that names its device.
+	selection *selection
 }
 
 // ReadList returns all networks.
@@ -85,8 +96,8 @@ func ReadList(ctx context.Context, read *reader.Reader, scope Scope) (*List, err
 		return nil, err
 	}
 	list := &List{TypeMeta: typeMeta("NetworkList"), Items: []*Network{}, Unread: s.unread, Trouble: s.outage}
-	for _, name := range slices.Sorted(maps.Keys(s.networks)) {
-		list.Items = append(list.Items, &s.networks[name].Network)
+	for _, d := range s.descriptions() {
+		list.Items = append(list.Items, &d.Network)
 	}
 	return list, nil
 }
@@ -110,8 +121,36 @@ func typeMeta(kind string) metav1.TypeMeta {
 	return metav1.TypeMeta{APIVersion: inventory.APIVersion, Kind: kind}
 }
 
+// descriptions returns the networks by name.
+func (s *survey) descriptions() (all []*Description) {
+	for _, name := range slices.Sorted(maps.Keys(s.networks)) {
+		all = append(all, &s.networks[name].Description)
+	}
+	return all
+}
+
+// isDetailed reports whether the result has each node, and each pod's differences.
+func (s *survey) isDetailed() bool { return s.only != "" || s.assumed != nil }
+
+// run reads everything. It fails for a tenant whose namespace shows no network, because there may be some.
 func (s *survey) run(ctx context.Context) error {
+	if err := s.readNetworks(ctx); err != nil {
+		return err
+	}
+	if s.hidden == nil && len(s.networks) > 0 {
+		s.readConfigs(ctx)
+		s.judgeNetworks(ctx)
+	}
+	s.readPods(ctx)
+	if len(s.networks) == 0 {
+		return s.hidden
+	}
+	return nil
+}
+
+func (s *survey) readNetworks(ctx context.Context) error {
 	s.networks = map[string]*entry{}
+	s.drivers = []string{cmp.Or(s.Driver, v2alpha1.DefaultDriverName)}
 	s.cluster = outdated.ReadCluster(ctx, s.read, func(what string, err error) { s.wasRead(what, err) })
 	s.readLabelsOnce(ctx)
 	s.cluster.Class = func(name string) (*resourceapi.DeviceClass, bool) { // The survey lists the classes anyway.
@@ -124,30 +163,28 @@ func (s *survey) run(ctx context.Context) error {
 		s.outage = advice.Advice{Cause: "no agent prepares a device, because " + cause, Fix: fix}
 	}
 	s.outage = cmp.Or(s.read.Removal(ctx), s.outage)
+	for name, n := range s.assumed {
+		s.add(name).fill(n)
+	}
 	var others []string
-	s.hidden = s.read.Networks(ctx, func(n *v2alpha1.CiliumNetworkDriverNetwork) {
-		if s.wants(n.Name) {
+	s.hidden = s.read.Networks(ctx, func(n *network) {
+		switch {
+		case s.assumed[n.Name] != nil:
+			s.networks[n.Name].present = n
+		case s.wants(n.Name):
 			s.add(n.Name).fill(n)
-		} else {
+		default:
 			others = append(others, n.Name)
 		}
 	})
 	switch {
 	case apierrors.IsForbidden(s.hidden):
-		s.wasRead("the networks' settings and nodes", s.hidden)
-		s.drivers = []string{cmp.Or(s.Driver, v2alpha1.DefaultDriverName)}
 		s.addNetworksOfTemplates(ctx)
 	case s.hidden != nil:
 		return s.hidden
-	case len(s.networks) > 0:
-		s.readNodes(ctx)
-	case s.only != "":
+	case s.only != "" && len(s.networks) == 0:
 		return fmt.Errorf("there is no network %q; the networks are: %s%s", s.only,
 			cmp.Or(advice.Similar(s.only, others), "none"), s.podsOfDeleted(ctx))
-	}
-	s.readPods(ctx)
-	if len(s.networks) == 0 {
-		return s.hidden
 	}
 	return nil
 }
@@ -177,18 +214,23 @@ func (s *survey) readLabelsOnce(ctx context.Context) {
 }
 
 func (s *survey) wants(network string) bool {
+	if s.assumed != nil {
+		return s.assumed[network] != nil
+	}
 	return network != "" && (s.only == "" || s.only == network)
 }
 
 func (s *survey) add(name string) *entry {
-	s.networks[name] = &entry{nodes: map[string]*nodeState{}, Description: Description{
+	s.networks[name] = &entry{Description: Description{
 		TypeMeta: typeMeta("NetworkDescription"), Network: Network{Name: name, hidden: s.hidden != nil}, Pods: []Pod{}, Nodes: []Node{},
 	}}
 	return s.networks[name]
 }
 
+// wasRead notes what the result lacks. A tenant is not meant to read the cluster's objects, so that needs no note.
 func (s *survey) wasRead(what string, err error) bool {
-	if err != nil {
+	isTenant := apierrors.IsForbidden(s.hidden) && apierrors.IsForbidden(err)
+	if err != nil && (!isTenant || what == ownPods) {
 		s.unread = append(s.unread, what+": "+err.Error())
 	}
 	return err == nil
@@ -269,7 +311,7 @@ func (s *survey) readPods(ctx context.Context) {
 	if !s.AllNamespaces {
 		err = s.read.Claims(ctx, s.Namespace, s.addClaim)
 	}
-	if !s.wasRead("the pods", err) {
+	if !s.wasRead(ownPods, err) {
 		return
 	}
 	for _, e := range s.networks {
@@ -282,6 +324,9 @@ func (s *survey) readPods(ctx context.Context) {
 }
 
 func (s *survey) addClaim(claim *resourceapi.ResourceClaim) {
+	if s.onClaim != nil {
+		s.onClaim(claim)
+	}
 	for key, use := range inventory.UsesOf(claim) {
 		name := use.Network
 		if name == "" {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/scheduling"
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/blueprint"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
@@ -105,8 +106,11 @@ func (s *survey) newTemplate(e *entry) string {
 }
 
 func (e *entry) hasPoolFor(selector supply.Selector) bool {
-	for _, node := range e.nodes {
-		if slices.ContainsFunc(node.pools, func(p poolState) bool { return selector.MayUse(p.config) }) {
+	if e.selection == nil {
+		return e.wish != nil && selector.MayUse(wishes.Pool(e.wish))
+	}
+	for _, o := range e.selection.offers {
+		if slices.ContainsFunc(o.pools, func(p *offeredPool) bool { return selector.MayUse(p.config) }) {
 			return true
 		}
 	}

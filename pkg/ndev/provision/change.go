@@ -130,19 +130,21 @@ func (c *Cluster) checkMTU(ctx context.Context, spec *networkSpec) (warnings []s
 }
 
 // warnOfSplit names the running pods that will differ from new ones in their VLAN or MTU.
-func (c Change) warnOfSplit(before *network, pods []string) (warnings []string) {
-	if len(pods) == 0 {
+func (c Change) warnOfSplit(before *network, pods []string) []string {
+	moves := ptr.Deref(c.VLAN, before.Spec.Vlan) != before.Spec.Vlan
+	resizes := ptr.Deref(c.MTU, before.Spec.MTU) != before.Spec.MTU
+	var effect string
+	switch {
+	case len(pods) == 0, !moves && !resizes:
 		return nil
+	case moves && resizes:
+		effect = "keep the former VLAN and the former MTU, and cannot reach new pods"
+	case moves:
+		effect = "stay in the former VLAN, and cannot reach new pods"
+	default:
+		effect = "keep the former MTU, so large packets between them and new pods can get lost"
 	}
-	if ptr.Deref(c.VLAN, before.Spec.Vlan) != before.Spec.Vlan {
-		warnings = append(warnings, "These pods stay in the former VLAN, and cannot reach new pods until you recreate "+
-			"them: "+advice.Some(pods)+".")
-	}
-	if ptr.Deref(c.MTU, before.Spec.MTU) != before.Spec.MTU {
-		warnings = append(warnings, "These pods keep the former MTU, so large packets between them and new pods can get "+
-			"lost until you recreate them: "+advice.Some(pods)+".")
-	}
-	return warnings
+	return []string{"These pods " + effect + " until you recreate them: " + advice.Some(pods) + "."}
 }
 
 // subnetAround returns the network's subnet that has the address, or the zero value.

@@ -12,10 +12,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
@@ -26,18 +24,16 @@ import (
 
 // check completes a plan with what the cluster has, and refuses a network that cannot work there.
 func (c *Cluster) check(ctx context.Context, s *state, p *plan, isNew bool) error {
-	nodes := map[string]labels.Set{}
-	err := c.read.CiliumNodeLabels(ctx, func(name string, set labels.Set) { nodes[name] = set })
+	nodes, err := c.readNodeLabels(ctx)
 	if err != nil {
 		return err
 	}
-	selector := nodesOf(p.network)
-	p.nodes = slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(n string) bool { return !selector.Matches(nodes[n]) })
+	p.nodes = selectedBy(p.network, nodes)
 	switch {
 	case len(nodes) == 0:
 		return errors.New("the cluster has no CiliumNode yet; wait until the driver's agents are ready")
 	case len(p.nodes) == 0:
-		return fmt.Errorf("--selector: no node has the labels %s", selector)
+		return fmt.Errorf("--selector: no node has the labels %s", nodesOf(p.network))
 	}
 	names, _ := namespacesOf(&p.Spec)
 	if err := c.checkNamespaces(ctx, names); err != nil {
@@ -119,8 +115,17 @@ func protectHosts(n *network, addresses map[netip.Addr]string) (warnings []strin
 	return warnings
 }
 
-// checkSharedVLAN refuses what looks like a mistyped VLAN: another team has it, with other subnets.
+// checkSharedVLAN refuses what looks like a mistyped VLAN.
 func checkSharedVLAN(n *network, networks []network, segment v2alpha1.SharedSegment) error {
+	if cause := sharedVLANOf(n, networks, segment); cause != "" {
+		return fmt.Errorf("%s; choose another --vlan, or if that is intended, apply the file that "+
+			"--dry-run=client prints", cause)
+	}
+	return nil
+}
+
+// sharedVLANOf names another team's network that has the VLAN with other subnets, or returns "".
+func sharedVLANOf(n *network, networks []network, segment v2alpha1.SharedSegment) string {
 	subnetsOf := func(n *network) (cidrs []string) {
 		for _, subnet := range n.Spec.Subnets {
 			cidrs = append(cidrs, subnet.Prefix().String())
@@ -130,13 +135,12 @@ func checkSharedVLAN(n *network, networks []network, segment v2alpha1.SharedSegm
 	own := subnetsOf(n)
 	for _, other := range networks {
 		vlan, theirs := n.Spec.SharedVLAN(&other.Spec, segment), subnetsOf(&other)
-		if vlan != 0 && len(own) > 0 && len(theirs) > 0 && !slices.Equal(own, theirs) {
-			return fmt.Errorf("the network %s has VLAN %d on the same NIC, with other namespaces and other subnets, so "+
-				"the pods of both would reach each other; choose another --vlan, or if that is intended, apply the file that "+
-				"--dry-run=client prints", other.Name, vlan)
+		if other.Name != n.Name && vlan != 0 && len(own) > 0 && len(theirs) > 0 && !slices.Equal(own, theirs) {
+			return fmt.Sprintf("the network %s has VLAN %d on the same NIC, with other namespaces and other subnets, so "+
+				"the pods of both would reach each other", other.Name, vlan)
 		}
 	}
-	return nil
+	return ""
 }
 
 // warnOfNeighbors warns of the networks whose pods can get at the new one.
@@ -152,27 +156,29 @@ func (p *plan) warnOfNeighbors(networks []network, segments *l2segment.Table) {
 				n.Name, p.label())
 		case (n.Spec.AllowChosenMAC || p.Spec.AllowChosenMAC) && n.Spec.Vlan == p.Spec.Vlan &&
 			(isAnyNIC || slices.Contains(pools, own[0]) || segments.Between(pools, own) != "") &&
-			!equality.Semantic.DeepEqual(n.Spec.NamespaceSelector, p.Spec.NamespaceSelector):
+			!n.Spec.HasNamespacesOf(&p.Spec):
 			p.warnf("The network %s has other namespaces and can be on the same L2 segment, where a pod that chooses "+
 				"its MAC address can take their frames. To prevent that, set --allow-mac=false on both networks.", n.Name)
 		}
 	}
 }
 
-// segmentsOf returns which pools share a NIC once the nodes have the new network, which may be nil.
-func segmentsOf(configs map[string]*nodeConfig, added *plan) *l2segment.Table {
+// segmentsOf returns which pools share a NIC once the nodes have the added networks.
+func segmentsOf(configs map[string]*nodeConfig, added ...*plan) *l2segment.Table {
 	pfs := map[string]map[string][]string{}
 	for node, config := range configs {
 		pfs[node] = wishes.PFs(config)
 	}
-	for _, node := range cmp.Or(added, &plan{}).nodes {
-		nic := added.port.NIC
-		if pfs[node] == nil {
-			pfs[node] = map[string][]string{}
-		} else if nic == v2alpha1.DefaultParent {
-			nic = defaultNIC(configs[node])
+	for _, p := range added {
+		for _, node := range p.nodes {
+			nic := p.port.NIC
+			if pfs[node] == nil {
+				pfs[node] = map[string][]string{}
+			} else if nic == v2alpha1.DefaultParent && configs[node] != nil {
+				nic = defaultNIC(configs[node])
+			}
+			pfs[node][p.wish.Pool] = sorted(append(slices.Clone(pfs[node][p.wish.Pool]), nic))
 		}
-		pfs[node][added.wish.Pool] = sorted(append(slices.Clone(pfs[node][added.wish.Pool]), nic))
 	}
 	segments := l2segment.NewTable()
 	for _, node := range slices.Sorted(maps.Keys(pfs)) {

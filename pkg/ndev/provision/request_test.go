@@ -128,7 +128,7 @@ func TestMistypedVLAN(t *testing.T) {
 		return n
 	}
 	present := []network{*networkOf("red", "10.1.0.0/24", 7)}
-	check := func(n *network) error { return checkSharedVLAN(n, present, segmentsOf(nil, nil).Between) }
+	check := func(n *network) error { return checkSharedVLAN(n, present, segmentsOf(nil).Between) }
 	require.ErrorContains(t, check(networkOf("blue", "10.2.0.0/24", 7)), "has VLAN 7 on the same NIC")
 	require.NoError(t, check(networkOf("blue", "10.2.0.0/24", 8)), "another VLAN")
 	require.NoError(t, check(networkOf("blue", "10.1.0.0/24", 7)), "the same subnet")

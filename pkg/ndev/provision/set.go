@@ -41,6 +41,8 @@ type update struct {
 	// templates are to be created, and obsolete ones to be deleted.
 	templates, obsolete []*unstructured.Unstructured
 	warnings            []string
+	// changesLimit is about the bandwidth, which reaches running pods, and changesMore about any other setting.
+	changesLimit, changesMore bool
 }
 
 // Set changes the settings of a network, and says what that means for its pods. It checks all changes before it makes
@@ -94,11 +96,17 @@ func (c *Cluster) Set(ctx context.Context, name string, to Change, dryRun bool) 
 	default:
 		c.report("Updated %s.", describe(u.network))
 	}
+	split := to.warnOfSplit(u.before, pods)
 	if u.network != nil && len(pods) > 0 {
-		c.report(`Its running pods (%d) keep their addresses and routes until they are recreated. "kubectl ndev `+
-			`describe %s" names those that differ.`, len(pods), name)
+		if u.changesLimit {
+			c.report("Its running pods (%d) get the new bandwidth limit at once.", len(pods))
+		}
+		if u.changesMore && split == nil {
+			c.report(`Its running pods (%d) keep their addresses and routes until they are recreated. "kubectl ndev `+
+				`describe %s" names those that differ.`, len(pods), name)
+		}
 	}
-	warn(c.progress, slices.Concat(u.warnings, to.warnOfSplit(u.before, pods), to.warnOfAccess(u.before, pods)))
+	warn(c.progress, slices.Concat(u.warnings, split, to.warnOfAccess(u.before, pods)))
 	return nil
 }
 
@@ -137,16 +145,11 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 	}
 	moves := before.Spec.Vlan != after.Spec.Vlan
 	if moves || !equality.Semantic.DeepEqual(before.Spec.Subnets, after.Spec.Subnets) || to.KeepOnEth0 != nil {
-		had := before.Spec.ManagedAddresses()
-		isNew := func(r netipx.IPRange) bool { return !had.ContainsRange(r) }
-		grows := slices.ContainsFunc(after.Spec.ManagedAddresses().Ranges(), isNew)
 		// An existing conflict must not block a change that adds neither an address nor a gateway.
-		noNewGateway := func(a, b v2alpha1.NetworkSubnet) bool { return b.Gateway == "" || a.Gateway == b.Gateway }
-		adds := moves || grows || !slices.EqualFunc(before.Spec.Subnets, after.Spec.Subnets, noNewGateway)
-		if err := s.checkConflicts(before, after, adds); err != nil {
+		if err := s.checkConflicts(before, after, addsAddresses(before, after)); err != nil {
 			return nil, err
 		}
-		if grows {
+		if growsRanges(before, after) {
 			u.warnings = c.checkAddresses(ctx, s, after)
 		}
 		if err := c.checkHeldAddresses(ctx, u, before, after); err != nil {
@@ -167,6 +170,10 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 		if managedby.IsApplied(current) {
 			u.warnings = append(u.warnings, fileWarning(before, after))
 		}
+		withOldLimit := after.Spec
+		withOldLimit.Bandwidth = before.Spec.Bandwidth
+		u.changesLimit = !equality.Semantic.DeepEqual(before.Spec.Bandwidth, after.Spec.Bandwidth)
+		u.changesMore = !equality.Semantic.DeepEqual(before.Spec, withOldLimit)
 		u.network = current.DeepCopy()
 		if u.network.Object["spec"], err = runtime.DefaultUnstructuredConverter.ToUnstructured(&after.Spec); err != nil {
 			return nil, err
@@ -178,6 +185,20 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 	return u, c.planTemplates(ctx, u, after.Name, to.Settings)
 }
 
+// growsRanges reports whether a change gives pods an address that they could not get before.
+func growsRanges(before, after *network) bool {
+	had := before.Spec.ManagedAddresses()
+	isNew := func(r netipx.IPRange) bool { return !had.ContainsRange(r) }
+	return slices.ContainsFunc(after.Spec.ManagedAddresses().Ranges(), isNew)
+}
+
+// addsAddresses reports whether a change brings an address or a gateway to a VLAN that did not have it.
+func addsAddresses(before, after *network) bool {
+	noNewGateway := func(a, b v2alpha1.NetworkSubnet) bool { return b.Gateway == "" || a.Gateway == b.Gateway }
+	return before.Spec.Vlan != after.Spec.Vlan || growsRanges(before, after) ||
+		!slices.EqualFunc(before.Spec.Subnets, after.Spec.Subnets, noNewGateway)
+}
+
 // checkConflicts reads the NodeConfigs only if another network has overlapping subnets in the same VLAN.
 func (s *state) checkConflicts(before, after *network, adds bool) error {
 	networks, err := s.networks()
@@ -187,7 +208,7 @@ func (s *state) checkConflicts(before, after *network, adds bool) error {
 	segments := sync.OnceValue(func() *l2segment.Table {
 		var configs map[string]*nodeConfig
 		configs, err = s.configs()
-		return segmentsOf(configs, nil)
+		return segmentsOf(configs)
 	})
 	between := func(a, b []string) string { return segments().Between(a, b) }
 	if conflict := conflictOf(after, networks, between); conflict != "" && (adds || conflictOf(before, networks, between) == "") {

@@ -1455,9 +1455,10 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdriverclusterconfigs]
   verbs: [list]
+# The status also finds the pods that wait without a claim, and the pods of the agents and the operator.
 - apiGroups: [""]
   resources: [pods, namespaces]
-  verbs: [get]
+  verbs: [get, list]
 - apiGroups: [""]
   resources: [events, nodes]
   verbs: [list]
@@ -3123,7 +3124,34 @@ spec:
     messageExpression: >-
       'this is only a warning, and the change is accepted: any running pods keep their ' +
       variables.changed.join(' and ') + ', so they may not reach new pods; ' +
-      'recreate the pods that "kubectl ndev describe ' + object.metadata.name + ' -A" lists'
+      '"kubectl ndev describe ' + object.metadata.name + ' -A" lists them, and says which could not start again'
+---
+# A deletion must not be blocked, because a GitOps tool prunes a network together with its pods.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cilium-network-driver-network-deletions
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [cilium.io]
+      apiVersions: [v2alpha1]
+      operations: [DELETE]
+      resources: [ciliumnetworkdrivernetworks]
+  validations:
+  # The status counts only the pods that have an address from a subnet.
+  - expression: oldObject.?status.?claims.orValue(0) == 0 && size(oldObject.spec.?subnets.orValue([])) > 0
+    messageExpression: >-
+      'this is only a warning, and the network is deleted: any running pods keep their devices, but cannot start ' +
+      'again until you create the network ' + oldObject.metadata.name + ' again; "kubectl ndev status" names them'
 ---
 # RBAC grants the operator these resources in all namespaces. This policy limits it to the objects with its labels, and
 # to the classes and templates that a network owns.
@@ -3903,6 +3931,21 @@ metadata:
     helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-network-changes
+  validationActions: [Warn]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cilium-network-driver-network-deletions
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.13.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.13.0-dev
+spec:
+  policyName: cilium-network-driver-network-deletions
   validationActions: [Warn]
 ---
 apiVersion: admissionregistration.k8s.io/v1

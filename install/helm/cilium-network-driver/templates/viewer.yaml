@@ -33,9 +33,10 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdriverclusterconfigs]
   verbs: [list]
+# The status also finds the pods that wait without a claim, and the pods of the agents and the operator.
 - apiGroups: [""]
   resources: [pods, namespaces]
-  verbs: [get]
+  verbs: [get, list]
 - apiGroups: [""]
   resources: [events, nodes]
   verbs: [list]

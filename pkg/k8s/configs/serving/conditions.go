@@ -108,6 +108,12 @@ func IsDown(conditions []metav1.Condition) bool {
 		c != nil && (c.Reason == reasonNoPool || c.Reason == reasonAgentGone)
 }
 
+// HasNoNodes reports whether the conditions show an object that is configured for no existing node.
+func HasNoNodes(conditions []metav1.Condition) bool {
+	c := meta.FindStatusCondition(conditions, v2alpha1.ConditionServing)
+	return c != nil && c.Reason == reasonNoNodes
+}
+
 // Status is the conditions of an object, with its generation and the present time.
 type Status struct {
 	Conditions *[]metav1.Condition

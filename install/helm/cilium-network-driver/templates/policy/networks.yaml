@@ -49,7 +49,7 @@ spec:
     messageExpression: >-
       'this is only a warning, and the change is accepted: any running pods keep their ' +
       variables.changed.join(' and ') + ', so they may not reach new pods; ' +
-      'recreate the pods that "kubectl ndev describe ' + object.metadata.name + ' -A" lists'
+      '"kubectl ndev describe ' + object.metadata.name + ' -A" lists them, and says which could not start again'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -59,5 +59,37 @@ metadata:
     {{- include "network-driver.labels" . | nindent 4 }}
 spec:
   policyName: cilium-network-driver-network-changes
+  validationActions: [Warn]
+---
+# A deletion must not be blocked, because a GitOps tool prunes a network together with its pods.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cilium-network-driver-network-deletions
+  labels:
+    {{- include "network-driver.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [cilium.io]
+      apiVersions: [v2alpha1]
+      operations: [DELETE]
+      resources: [ciliumnetworkdrivernetworks]
+  validations:
+  # The status counts only the pods that have an address from a subnet.
+  - expression: oldObject.?status.?claims.orValue(0) == 0 && size(oldObject.spec.?subnets.orValue([])) > 0
+    messageExpression: >-
+      'this is only a warning, and the network is deleted: any running pods keep their devices, but cannot start ' +
+      'again until you create the network ' + oldObject.metadata.name + ' again; "kubectl ndev status" names them'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cilium-network-driver-network-deletions
+  labels:
+    {{- include "network-driver.labels" . | nindent 4 }}
+spec:
+  policyName: cilium-network-driver-network-deletions
   validationActions: [Warn]
 {{- end }}

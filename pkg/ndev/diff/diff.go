@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package diff says what applying networks would do. It has no rule of its own: package provision makes the dry run
+// and finds conflicts, and package networkreport judges the nodes and the pods by the old and by the new spec.
+package diff
+
+import (
+	"context"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
+	"github.com/cilium/networkdriver/pkg/ndev/networkreport"
+	"github.com/cilium/networkdriver/pkg/ndev/provision"
+)
+
+// Verdict says what a change means. The values appear in JSON output.
+type Verdict string
+
+const (
+	// Unchanged means that the spec stays as it is.
+	Unchanged Verdict = "Unchanged"
+	// Safe means that no node stops serving, no pod differs, and nothing conflicts.
+	Safe Verdict = "Safe"
+	// Unknown means that no harm is known, but only a node can decide, or the caller may not read enough.
+	Unknown Verdict = "Unknown"
+	// Harmful is any other change, or one that the API server refuses.
+	Harmful Verdict = "Harmful"
+)
+
+func worse(a, b Verdict) Verdict {
+	order := []Verdict{Unchanged, Safe, Unknown, Harmful}
+	return order[max(slices.Index(order, a), slices.Index(order, b))]
+}
+
+// Result is the result of "kubectl ndev diff".
+type Result struct {
+	metav1.TypeMeta `json:",inline"`
+
+	// Verdict is the worst of the networks' verdicts.
+	Verdict  Verdict    `json:"verdict"`
+	Networks []*Network `json:"networks"`
+	// Skipped counts the objects of other kinds.
+	Skipped map[string]int `json:"skipped,omitempty"`
+}
+
+// DeepCopyObject implements [runtime.Object]. A shallow copy is enough for printers.
+func (r *Result) DeepCopyObject() runtime.Object { return new(*r) }
+
+// Network is the verdict on one network.
+type Network struct {
+	Name    string  `json:"name"`
+	Verdict Verdict `json:"verdict"`
+	IsNew   bool    `json:"new,omitempty"`
+	// Fields are those of an existing network's spec that change.
+	Fields  []string `json:"fields,omitempty"`
+	Effects []Effect `json:"effects,omitempty"`
+}
+
+// Effect is one consequence of a change, with the nodes or the pods that it concerns. A safe one is a warning.
+type Effect struct {
+	Verdict Verdict  `json:"verdict"`
+	What    string   `json:"what"`
+	Nodes   []string `json:"nodes,omitempty"`
+	Pods    []string `json:"pods,omitempty"`
+}
+
+// add joins the effects that have the same text.
+func (n *Network) add(e Effect) {
+	n.Verdict = worse(n.Verdict, e.Verdict)
+	i := slices.IndexFunc(n.Effects, func(known Effect) bool { return known.What == e.What })
+	if i < 0 {
+		n.Effects = append(n.Effects, e)
+		return
+	}
+	known := &n.Effects[i]
+	known.Nodes, known.Pods = append(known.Nodes, e.Nodes...), slices.Compact(append(known.Pods, e.Pods...))
+}
+
+// Compare judges the networks of the input as if all were applied together. It changes nothing.
+func Compare(ctx context.Context, cluster *provision.Cluster, read *reader.Reader, driver string, in *Input,
+) (*Result, error) {
+	reviews, err := cluster.Review(ctx, in.Networks)
+	if err != nil {
+		return nil, err
+	}
+	var present, next []*v2alpha1.CiliumNetworkDriverNetwork
+	for _, r := range reviews {
+		if !r.Changes() {
+			continue
+		}
+		next = append(next, r.After)
+		if r.Before != nil {
+			present = append(present, r.Before)
+		}
+	}
+	before, err := preview(ctx, read, driver, present)
+	if err != nil {
+		return nil, err
+	}
+	after, err := preview(ctx, read, driver, next)
+	if err != nil {
+		return nil, err
+	}
+	result := &Result{
+		TypeMeta: metav1.TypeMeta{APIVersion: inventory.APIVersion, Kind: "NetworkDiff"},
+		Verdict:  Unchanged, Skipped: in.Skipped,
+	}
+	for _, r := range reviews {
+		n := judge(r, before, after)
+		result.Networks = append(result.Networks, n)
+		result.Verdict = worse(result.Verdict, n.Verdict)
+	}
+	return result, nil
+}
+
+func preview(ctx context.Context, read *reader.Reader, driver string, networks []*v2alpha1.CiliumNetworkDriverNetwork,
+) (*networkreport.Preview, error) {
+	if len(networks) == 0 {
+		return &networkreport.Preview{}, nil
+	}
+	return networkreport.ReadPreview(ctx, read, driver, networks)
+}

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ndev
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/ndev/diff"
+)
+
+// diff compares the network data, which kubectl has applied as before, with a file that has after.
+func (a *fakeAPI) diff(t *testing.T, before, after editedNetwork) *diff.Network {
+	a.objects[v2alpha1.NetworkResource][0].SetAnnotations(map[string]string{
+		"kubectl.kubernetes.io/last-applied-configuration": fmt.Sprintf(`{"spec": %s}`, before),
+	})
+	file := filepath.Join(t.TempDir(), "data.yaml")
+	require.NoError(t, os.WriteFile(file, []byte(networkFile("data", string(after))), 0o600))
+	out, errOut, err := a.run("diff", "-f", file, "-o", "json")
+	require.NotEqual(t, 1, ExitStatus(err), errOut)
+	var result diff.Result
+	require.NoError(t, json.Unmarshal([]byte(out), &result))
+	return result.Networks[0]
+}
+
+// couldGet reports whether a new pod of the network could get a running pod's config. The agent gives it the lowest
+// address, but any other of the ranges is as good.
+func couldGet(t *testing.T, network editedNetwork, running, fresh editedNetwork) bool {
+	var had, has struct {
+		Joined struct{ Addresses []netip.Prefix }
+	}
+	require.NoError(t, json.Unmarshal(running, &had))
+	require.NoError(t, json.Unmarshal(fresh, &has))
+	spec, text := network.object().Spec, string(running)
+	for i, old := range had.Joined.Addresses {
+		if i < len(has.Joined.Addresses) && spec.ManagedAddresses().Contains(old.Addr()) &&
+			old.Masked() == has.Joined.Addresses[i].Masked() {
+			text = strings.ReplaceAll(text, old.String(), has.Joined.Addresses[i].String())
+		}
+	}
+	return text == string(fresh)
+}
+
+// The agent's own resolver decides what is harmful: a new pod would get other settings than the running one, or none.
+// Each edit is also undone, which removes a field from the file.
+func TestDiffCallsNoHarmfulChangeSafe(t *testing.T) {
+	api, verdicts := newFakeAPI(t, os.DevNull), map[diff.Verdict]int{}
+	api.page = 100
+	for seed := *editSeed; seed < *editSeed+*editSeeds; seed++ {
+		r := rand.New(rand.NewPCG(seed, 1))
+		for _, e := range edits {
+			first, second := e.vary(t, r)
+			for _, step := range [][2]editedNetwork{{first, second}, {second, first}} {
+				before, after := step[0], step[1]
+				class, config, err := before.startPod(t)
+				if err != nil {
+					continue // No pod runs that could be harmed.
+				}
+				_, newConfig, refusal := after.startPod(t)
+				api.runsPod(before, class, config)
+				api.givePools()
+				n := api.diff(t, before, after)
+				verdicts[n.Verdict]++
+				if refusal != nil || e.want != isUpdated && !couldGet(t, after, config, newConfig) {
+					want := []diff.Verdict{diff.Harmful}
+					if e.field == "addressOwner" { // Only the pod shows that it runs a virtual machine.
+						want = append(want, diff.Unknown)
+					}
+					assert.Contains(t, want, n.Verdict, "seed %d, %s: from %s to %s: %+v", seed, e.field, before, after, n)
+				}
+				if strings.Contains(e.want, "no longer selects") && string(after) == string(second) {
+					assert.Equal(t, diff.Harmful, n.Verdict, "seed %d, %s: %+v", seed, e.field, n)
+				}
+			}
+		}
+	}
+	t.Log(verdicts)
+	require.Positive(t, verdicts[diff.Safe], "a command that calls nothing safe would pass too")
+}

@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package provision
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
+)
+
+// Review is what the API server and the checks of create and set say about a network from a file.
+type Review struct {
+	Name string
+	// Before is nil for a new network, and After for one that the API server refuses.
+	Before, After *network
+	// Nodes are those that the network's device selects afterwards.
+	Nodes []string
+	// Refusals are the causes for which the API server, create or set would refuse the network.
+	Refusals, Warnings []string
+}
+
+// Changes reports whether the cluster would have another spec afterwards.
+func (r Review) Changes() bool {
+	return r.After != nil && (r.Before == nil || !equality.Semantic.DeepEqual(r.Before.Spec, r.After.Spec))
+}
+
+// Review makes a dry run of each network, and checks it against the others as they would be afterwards.
+func (c *Cluster) Review(ctx context.Context, files []*unstructured.Unstructured) ([]Review, error) {
+	reviews := make([]Review, len(files))
+	var changed []*Review
+	for i, file := range files {
+		var err error
+		if reviews[i], err = c.dryRun(ctx, file); err != nil {
+			return nil, err
+		}
+		if reviews[i].Changes() {
+			changed = append(changed, &reviews[i])
+		}
+	}
+	if len(changed) == 0 {
+		return reviews, nil
+	}
+	return reviews, c.checkTogether(ctx, changed)
+}
+
+func (c *Cluster) dryRun(ctx context.Context, file *unstructured.Unstructured) (Review, error) {
+	r := Review{Name: file.GetName()}
+	if err := checkName(r.Name); err != nil {
+		return r, err
+	}
+	current, err := c.get(ctx, networkKind, "", r.Name)
+	if err == nil && current != nil {
+		r.Before, err = decodeForUpdate(current)
+	}
+	if err != nil {
+		return r, err
+	}
+	applied, err := c.applyDry(ctx, current, file)
+	if isRefusal(err) {
+		r.Refusals = []string{"the API server refuses the network: " + err.Error()}
+		return r, nil
+	}
+	if err != nil {
+		return r, fmt.Errorf("make a dry run of the network %s: %w", r.Name, err)
+	}
+	r.After, err = decodeForUpdate(applied)
+	return r, err
+}
+
+// isRefusal reports whether the API server has objected to the network, and not to the caller. A server-side apply
+// answers an unknown field or a wrong type with an internal error.
+func isRefusal(err error) bool {
+	return apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) ||
+		err != nil && strings.Contains(err.Error(), "failed to create typed patch object")
+}
+
+func (c *Cluster) checkTogether(ctx context.Context, changed []*Review) error {
+	s := c.newState(ctx)
+	present, err := s.networks()
+	if err != nil {
+		return err
+	}
+	configs, err := s.configs()
+	if err != nil {
+		return err
+	}
+	plans, err := c.placeDevices(ctx, changed)
+	if err != nil {
+		return err
+	}
+	next := slices.Clone(present)
+	for _, r := range changed {
+		next = append(slices.DeleteFunc(next, func(n network) bool { return n.Name == r.Name }), *r.After)
+	}
+	was, is := segmentsOf(configs).Between, segmentsOf(configs, plans...).Between
+	for _, r := range changed {
+		// A change that leaves an existing conflict as it is does not cause it.
+		conflict := conflictOf(r.After, next, is)
+		if conflict != "" &&
+			(r.Before == nil || addsAddresses(r.Before, r.After) || conflictOf(r.Before, present, was) == "") {
+			r.Refusals = append(r.Refusals, conflict)
+		}
+		shared := sharedVLANOf(r.After, next, is)
+		if shared != "" && (r.Before == nil || sharedVLANOf(r.Before, present, was) == "") {
+			r.Refusals = append(r.Refusals, shared)
+		}
+		if r.Before == nil || growsRanges(r.Before, r.After) {
+			r.Warnings = c.checkAddresses(ctx, s, r.After.DeepCopy()) // The check may change its argument.
+		}
+	}
+	return nil
+}
+
+// placeDevices finds the nodes of the networks that name their device.
+func (c *Cluster) placeDevices(ctx context.Context, changed []*Review) (plans []*plan, _ error) {
+	if !slices.ContainsFunc(changed, func(r *Review) bool { return r.After.Spec.Device != nil }) {
+		return nil, nil
+	}
+	nodes, err := c.readNodeLabels(ctx)
+	for _, r := range changed {
+		if wish := r.After.Spec.Wish(); wish != nil {
+			r.Nodes = selectedBy(r.After, nodes)
+			plans = append(plans, &plan{network: r.After, wish: wish, port: wishes.PortOf(wish), nodes: r.Nodes})
+		}
+	}
+	return plans, err
+}
+
+// readNodeLabels returns the labels by which the operator selects nodes.
+func (c *Cluster) readNodeLabels(ctx context.Context) (map[string]labels.Set, error) {
+	nodes := map[string]labels.Set{}
+	return nodes, c.read.CiliumNodeLabels(ctx, func(name string, set labels.Set) { nodes[name] = set })
+}
+
+// selectedBy returns the sorted names of the nodes that a network's device selects.
+func selectedBy(n *network, nodes map[string]labels.Set) []string {
+	selector := nodesOf(n)
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(name string) bool {
+		return !selector.Matches(nodes[name])
+	})
+}

@@ -1,0 +1,177 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package status
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/pkg/clusterdevices/diagnosis"
+	"github.com/cilium/networkdriver/pkg/problem/advice"
+)
+
+// patience is how long a pod may take to start, or to stop after its grace period.
+const patience = 30 * time.Second
+
+// These limit the diagnoses of one run. That of a pod without a node reads the devices of all nodes.
+const maxScheduled, maxUnscheduled = 30, 8
+
+type diagnose func(*corev1.Pod) (*diagnosis.Diagnosis, error)
+
+// checkPods counts a pod as ready unless it has a problem that is worse than a warning.
+func (f *problems) checkPods(screenings []diagnosis.Screening, now time.Time, diagnose diagnose) Count {
+	var waiting []diagnosis.Screening
+	for _, s := range screenings {
+		if s.Waits {
+			waiting = append(waiting, s)
+			continue
+		}
+		for _, finding := range s.Findings {
+			f.addForPod(s.Pod, severityOf(finding), finding)
+		}
+	}
+	f.checkWaiting(waiting, now, diagnose)
+	troubled := map[string]bool{}
+	for _, p := range f.all {
+		for _, pod := range p.Pods {
+			troubled[pod] = troubled[pod] || p.Severity != Warning
+		}
+	}
+	var count Count
+	for _, s := range screenings {
+		if isTroubled := troubled[nameOf(s.Pod)]; s.HasDevices || s.Waits || isTroubled {
+			count.add(s.HasDevices && !isTroubled)
+		}
+	}
+	return count
+}
+
+func nameOf(pod *corev1.Pod) string { return pod.Namespace + "/" + pod.Name }
+
+func severityOf(f diagnosis.Finding) Severity {
+	switch f.Kind() {
+	case diagnosis.Mistake:
+		return Mistake
+	case diagnosis.Outdated:
+		return Warning
+	}
+	return Error
+}
+
+// addForPod groups the findings that differ only in the names of the pod and its node.
+func (f *problems) addForPod(pod *corev1.Pod, severity Severity, finding diagnosis.Finding) {
+	isOwnName := func(word string) bool {
+		word = strings.TrimRight(word, ":,;")
+		return word == pod.Name || word == pod.Spec.NodeName
+	}
+	f.addAs(strings.Join(slices.DeleteFunc(strings.Fields(finding.What), isOwnName), " "), Problem{
+		Severity: severity, Advice: advice.Advice{Cause: finding.What, Fix: finding.Do},
+		Pods: []string{nameOf(pod)}, Next: "kubectl ndev pod " + nameOf(pod),
+	})
+}
+
+// checkWaiting diagnoses one pod of each group of replicas, as far as the limits allow.
+func (f *problems) checkWaiting(waiting []diagnosis.Screening, now time.Time, diagnose diagnose) {
+	left := map[bool]int{true: maxScheduled, false: maxUnscheduled}
+	worst := map[string]Severity{} // by namespace
+	for _, group := range groupReplicas(waiting, now) {
+		first := group[0]
+		isScheduled := first.Pod.Spec.NodeName != ""
+		var finding diagnosis.Finding
+		var severity Severity
+		switch {
+		case left[isScheduled] > 0:
+			left[isScheduled]--
+			finding = firstFinding(first.Pod, diagnose)
+			severity = severityOf(finding)
+			if finding.What != "" && worst[first.Pod.Namespace] != Error {
+				worst[first.Pod.Namespace] = severity
+			}
+		case !first.HasDevices:
+			finding = diagnosis.Finding{
+				What: "the pod waits for its devices; too many pods do to diagnose each", Do: "run the next command",
+			}
+			// A tenant must not fail the cluster's status by repeating a mistake.
+			severity = Error
+			if worst[first.Pod.Namespace] == Mistake {
+				severity = Mistake
+			}
+		case len(first.Findings) > 0:
+			finding = first.Findings[0]
+			severity = severityOf(finding)
+		}
+		if finding.What == "" {
+			continue
+		}
+		if isInTransition(first.Pod, now) {
+			severity = Pending
+		}
+		for _, s := range group {
+			f.addForPod(s.Pod, severity, finding)
+		}
+	}
+}
+
+// firstFinding returns the zero value for a pod that is gone, or waits for something other than its devices.
+func firstFinding(pod *corev1.Pod, diagnose diagnose) diagnosis.Finding {
+	switch d, err := diagnose(pod); {
+	case apierrors.IsNotFound(err):
+	case err != nil:
+		return diagnosis.Finding{
+			What: "the pod waits, and its diagnosis has failed: " + err.Error(), Do: "run the next command",
+		}
+	case len(d.Missing) > 0:
+		return d.Missing[0]
+	}
+	return diagnosis.Finding{}
+}
+
+func isInTransition(pod *corev1.Pod, now time.Time) bool {
+	since := cmp.Or(pod.DeletionTimestamp, &pod.CreationTimestamp)
+	return now.Sub(since.Time) < patience
+}
+
+// groupReplicas groups the pods that have the same controller, node and state. Each namespace has one group before any
+// has a second, and pods in transition are last.
+func groupReplicas(waiting []diagnosis.Screening, now time.Time) [][]diagnosis.Screening {
+	type identity struct {
+		namespace, name, node             string
+		owner                             types.UID
+		hasDevices, isDeleted, isChanging bool
+	}
+	groups, turns := map[identity][]diagnosis.Screening{}, map[identity]int{}
+	var order []identity
+	inNamespace := map[string]int{}
+	for _, s := range waiting {
+		id := identity{
+			namespace: s.Pod.Namespace, name: s.Pod.Name, node: s.Pod.Spec.NodeName,
+			hasDevices: s.HasDevices, isDeleted: s.Pod.DeletionTimestamp != nil, isChanging: isInTransition(s.Pod, now),
+		}
+		if owner := metav1.GetControllerOf(s.Pod); owner != nil {
+			id.name, id.owner = owner.Name, owner.UID
+		}
+		if groups[id] == nil {
+			order = append(order, id)
+			turns[id] = len(waiting)
+			if !id.isChanging {
+				turns[id] = inNamespace[id.namespace]
+				inNamespace[id.namespace]++
+			}
+		}
+		groups[id] = append(groups[id], s)
+	}
+	slices.SortStableFunc(order, func(a, b identity) int { return turns[a] - turns[b] })
+	sorted := make([][]diagnosis.Screening, len(order))
+	for i, id := range order {
+		sorted[i] = groups[id]
+	}
+	return sorted
+}

@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package status
+
+import (
+	"cmp"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/diagnosis"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
+	"github.com/cilium/networkdriver/pkg/ndev/agents"
+	"github.com/cilium/networkdriver/pkg/problem/advice"
+)
+
+type nodeConfigs = map[string]*v2alpha1.CiliumNetworkDriverNodeConfig
+
+// Program counts the agents that have a NodeConfig, or the operator's pods.
+type Program struct {
+	Count
+	// Versions counts the pods by the tag of their image.
+	Versions map[string]int `json:"versions,omitempty"`
+}
+
+// process is a pod of an agent or of the operator.
+type process struct {
+	namespace, node, version string
+	isReady                  bool
+}
+
+// isAgent needs the node's network, because a tenant can give a pod the same labels.
+func isAgent(pod *corev1.Pod) bool { return pod.Spec.HostNetwork && runs(pod, "agent") }
+
+func isOperator(pod *corev1.Pod) bool { return runs(pod, "operator") }
+
+// runs reports whether a pod has a component of the driver, alone or inside Cilium.
+func runs(pod *corev1.Pod, component string) bool {
+	switch name := pod.Labels["app.kubernetes.io/name"]; {
+	case pod.DeletionTimestamp != nil, pod.Status.Phase == corev1.PodFailed, pod.Status.Phase == corev1.PodSucceeded:
+		return false
+	case name == "cilium-network-driver":
+		return pod.Labels["app.kubernetes.io/component"] == component
+	default:
+		return name == "cilium-"+component && pod.Annotations[agents.InsideAnnotation] != ""
+	}
+}
+
+func processOf(pod *corev1.Pod) process {
+	image, _, _ := strings.Cut(pod.Spec.Containers[0].Image, "@")
+	_, tag, _ := strings.Cut(path.Base(image), ":")
+	return process{
+		namespace: pod.Namespace, node: pod.Spec.NodeName, version: advice.Word(cmp.Or(tag, "untagged")),
+		isReady: slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+			return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
+		}),
+	}
+}
+
+// checkAgents also asks the agents' pods, because a NodeConfig keeps the last status of an agent that has crashed.
+func (f *problems) checkAgents(configs nodeConfigs, pods []process) *Program {
+	p := &Program{Versions: map[string]int{}}
+	hasReadyPod := map[string]bool{}
+	for _, pod := range pods {
+		p.Versions[pod.version]++
+		hasReadyPod[pod.node] = hasReadyPod[pod.node] || pod.isReady
+	}
+	for _, node := range slices.Sorted(maps.Keys(configs)) {
+		trouble, _ := supply.AgentTrouble(configs[node])
+		if isReady, hasPod := hasReadyPod[node]; hasPod && !isReady {
+			trouble = cmp.Or(trouble, advice.Advice{Cause: "the agent's pod is not ready", Fix: supply.CheckAgent})
+		}
+		p.add(trouble.Cause == "")
+		if trouble.Cause != "" {
+			f.addForNode(Error, node, trouble)
+		}
+	}
+	return p
+}
+
+// checkOperator ignores a pod outside the agents' namespace, which may be a tenant's.
+func (f *problems) checkOperator(pods, agents []process) *Program {
+	p := &Program{Versions: map[string]int{}}
+	for _, pod := range pods {
+		if slices.ContainsFunc(agents, func(agent process) bool { return agent.namespace == pod.namespace }) {
+			p.Versions[pod.version]++
+			p.add(pod.isReady)
+		}
+	}
+	switch {
+	case p.All == 0: // NodeConfigs that someone has written work without it.
+		f.add(Problem{Severity: Warning, Advice: advice.Advice{
+			Cause: "the operator has no pod beside the agents", Fix: diagnosis.CheckOperator,
+		}})
+	case p.Ready == 0:
+		f.add(Problem{Severity: Error, Advice: advice.Advice{
+			Cause: "no pod of the operator is ready", Fix: diagnosis.CheckOperator,
+		}})
+	}
+	return p
+}

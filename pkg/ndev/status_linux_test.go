@@ -1,0 +1,236 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ndev
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"sigs.k8s.io/yaml"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/ndev/status"
+)
+
+// patch applies a merge patch to the first object of a resource.
+func (a *fakeAPI) patch(resource, patch string) {
+	object := a.objects[resource][0]
+	before, err := object.MarshalJSON()
+	require.NoError(a.t, err)
+	require.NoError(a.t, object.UnmarshalJSON(editedNetwork(before).with(a.t, nil, patch)))
+}
+
+func (a *fakeAPI) add(resource, text string) {
+	object := &unstructured.Unstructured{}
+	require.NoError(a.t, yaml.Unmarshal([]byte(text), &object.Object))
+	a.objects[resource] = append(a.objects[resource], object)
+}
+
+// givePools makes the node of [fakeAPI.runsPod] serve with the pools a and b.
+func (a *fakeAPI) givePools() {
+	a.patch(v2alpha1.NodeConfigResource, `{spec: {pools: [{name: a, filter: {}}, {name: b, filter: {}}]},
+  status: {pools: [{name: a, devices: 1}, {name: b, devices: 1}]}}`)
+	a.objects["resourceslices"], a.objects["ciliumnodes"] = nil, a.objects["nodes"]
+	for _, pool := range []string{"a", "b"} {
+		a.add("resourceslices", fmt.Sprintf(`{apiVersion: resource.k8s.io/v1, kind: ResourceSlice, metadata: {name: %s},
+  spec: {driver: networkdriver.cilium.io, nodeName: node1, pool: {name: node1/%[1]s},
+    devices: [{name: vf, attributes: {pool: {string: %[1]s}, pfName: {string: eth0}}}]}}`, pool))
+	}
+}
+
+// newHealthyCluster has the network data with the pod shop/app. chosen is a patch for the record of its device.
+func newHealthyCluster(t *testing.T, chosen string) *fakeAPI {
+	api, network := newFakeAPI(t, os.DevNull), editedNetwork(`{"namespaceSelector": {}}`).with(t, nil, routed)
+	class, config, err := network.startPod(t)
+	require.NoError(t, err)
+	api.runsPod(network, class, editedNetwork(config).with(t, nil, chosen))
+	api.givePools()
+	for _, component := range []string{"operator", "agent"} {
+		api.add("pods", fmt.Sprintf(`{apiVersion: v1, kind: Pod, metadata: {name: %s, namespace: kube-system,
+    labels: {app.kubernetes.io/name: cilium-network-driver, app.kubernetes.io/component: %[1]s}},
+  spec: {nodeName: node1, hostNetwork: true, containers: [{name: a, image: "localhost:5000/%[1]s:v1.2.3"}]},
+  status: {phase: Running, conditions: [{type: Ready, status: "True"}]}}`, component))
+	}
+	return api
+}
+
+func (a *fakeAPI) setCondition(condition string) {
+	devices, _, _ := unstructured.NestedFieldNoCopy(a.objects["resourceclaims"][0].Object, "status", "devices")
+	device := devices.([]any)[0].(map[string]any)
+	var added any
+	require.NoError(a.t, yaml.Unmarshal([]byte(condition), &added))
+	device["conditions"] = append(device["conditions"].([]any), added)
+}
+
+// addWaitingPod adds a pod whose claim template does not exist.
+func (a *fakeAPI) addWaitingPod(name, metadata string) {
+	a.add("pods", `{apiVersion: v1, kind: Pod, metadata: {name: `+name+`, namespace: shop, `+metadata+`},
+  spec: {resourceClaims: [{name: net, resourceClaimTemplateName: dta}]}, status: {phase: Pending}}`)
+}
+
+func (a *fakeAPI) status(args ...string) (*status.Status, int) {
+	out, errOut, err := a.run(append([]string{"status", "-o", "json"}, args...)...)
+	require.Empty(a.t, errOut)
+	s := &status.Status{}
+	require.NoError(a.t, json.Unmarshal([]byte(out), s))
+	return s, ExitStatus(err)
+}
+
+func TestStatusOfAHealthyCluster(t *testing.T) {
+	out, errOut, err := newHealthyCluster(t, "{}").run("status")
+	require.NoError(t, err)
+	require.Empty(t, errOut)
+	require.Equal(t, `Agents:    1/1 ready, version v1.2.3
+Operator:  1/1 ready, version v1.2.3
+Networks:  1/1 ready on all their nodes
+Pods:      1/1 work with their devices
+
+All is well.
+`, out)
+}
+
+func TestStatusNamesEachState(t *testing.T) {
+	const otherSubnet = `{spec: {subnets: [{cidr: 10.5.0.0/24, gateway: 10.5.0.1}]}}`
+	patch := func(resource, patch string) func(*fakeAPI) { return func(a *fakeAPI) { a.patch(resource, patch) } }
+	reports := func(condition string) func(*fakeAPI) { return func(a *fakeAPI) { a.setCondition(condition) } }
+	isNotReady := func(pod int) func(*fakeAPI) {
+		return func(a *fakeAPI) { delete(a.objects["pods"][pod].Object["status"].(map[string]any), "conditions") }
+	}
+	for name, test := range map[string]struct {
+		chosen   string
+		change   func(*fakeAPI)
+		severity status.Severity
+		want     string
+	}{
+		"lost lease": {"{}", reports(`{type: Healthy, status: "False", reason: LeaseLost, message: it has ended}`),
+			status.Error, `reports LeaseLost(?s:.*)Next: +kubectl ndev pod shop/app`},
+		"lost SLAAC address": {"{}", reports(`{type: Healthy, status: "False", reason: AddressLost, message: it is gone}`),
+			status.Error, "reports AddressLost"},
+		"former subnet": {"{}", patch(v2alpha1.NetworkResource, otherSubnet),
+			status.Warning, `is in none of the subnets(?s:.*)Fix: +recreate the pod`},
+		"cannot restart": {`{addresses: [10.0.0.10]}`, patch(v2alpha1.NetworkResource, otherSubnet),
+			status.Error, `a recreated pod would not start(?s:.*)Fix: +undo the change, or first change`},
+		"deleted network": {"{}", func(a *fakeAPI) { delete(a.objects, v2alpha1.NetworkResource) },
+			status.Error, "network data: it has been deleted"},
+		"conflict": {"{}", patch(v2alpha1.NetworkResource,
+			`status: {conditions: [{type: Ready, status: "False", reason: Conflicting, message: it overlaps b}]}`),
+			status.Error, `0/1 ready on(?s:.*)it overlaps b\n +Network: data`},
+		"agent gone": {"{}", patch(v2alpha1.NodeConfigResource,
+			`status: {conditions: [{type: Ready, status: Unknown, reason: AgentGone}]}`),
+			status.Error, `Agents: +0/1(?s:.*)\n\nError: +the agent is not ready \(AgentGone\)\n +Node: +node1`},
+		"agent crashed": {"{}", isNotReady(2),
+			status.Error, "the agent's pod is not ready"},
+		"operator down": {"{}", isNotReady(1),
+			status.Error, "no pod of the operator is ready"},
+		"unmet config": {"{}", patch(v2alpha1.NodeConfigResource,
+			`status: {problems: [{reason: ConfigNotMet, impact: Degraded, message: eth9 is missing}]}`),
+			status.Error, `eth9 is missing(?s:.*)kubectl describe ndnc node1`},
+		"unreadable nodes": {"{}", func(a *fakeAPI) { a.denied[v2alpha1.NodeConfigResource] = true },
+			status.Error, "could not read the nodes"},
+		"no template": {"{}", func(a *fakeAPI) { a.addWaitingPod("typo", "") },
+			status.Mistake, `1/2 work(?s:.*)no ResourceClaimTemplate dta`},
+		"new pod": {"{}", func(a *fakeAPI) { a.addWaitingPod("new", `creationTimestamp: "2026-12-01T11:59:55Z"`) },
+			status.Pending, "shop/new"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			api := newHealthyCluster(t, test.chosen)
+			s, exit := api.status()
+			require.Empty(t, s.Problems)
+			require.Zero(t, exit)
+			test.change(api)
+			out, _, _ := api.run("status")
+			require.Regexp(t, test.want, out)
+			s, exit = api.status()
+			require.Equal(t, test.severity, s.Problems[0].Severity, out)
+			require.Equal(t, map[status.Severity]int{status.Error: 2}[test.severity], exit)
+			_, exit = api.status("--strict", "--wait", "--timeout=1ms")
+			require.Equal(t, test.severity != status.Warning, exit == 2)
+		})
+	}
+}
+
+func TestStatusOfATenant(t *testing.T) {
+	api := newHealthyCluster(t, "{}")
+	for _, resource := range []string{
+		v2alpha1.NetworkResource, v2alpha1.NodeConfigResource, v2alpha1.ClusterConfigResource, "resourceslices", "nodes",
+		"deviceclasses", "resourceclaims in all namespaces", "pods in all namespaces", "events in all namespaces",
+	} {
+		api.denied[resource] = true
+	}
+	out, errOut, err := api.run("status", "-n", "shop")
+	require.NoError(t, err)
+	require.Equal(t, "Namespace: shop\nPods:      1/1 work with their devices\n\nAll is well.\n", out+errOut)
+	for _, args := range [][]string{{"list"}, {"describe", "data"}} {
+		_, errOut, err = api.run(append(args, "-n", "shop", "-A")...)
+		require.NoError(t, err)
+		require.Empty(t, errOut)
+	}
+	api.addWaitingPod("typo", "")
+	s, exit := api.status("-n", "shop", "-A")
+	require.Equal(t, 2, exit, "a mistake fails the status of its own namespace")
+	require.Equal(t, "shop", s.Namespace)
+	require.Len(t, s.Problems, 1)
+	require.Equal(t, []string{"shop/typo"}, s.Problems[0].Pods)
+}
+
+func TestStatusLimitsItsDiagnoses(t *testing.T) {
+	api := newHealthyCluster(t, "{}")
+	api.page = 100
+	api.setCondition(`{type: Healthy, status: "False", reason: LeaseLost}`)
+	for i := range 40 {
+		api.addWaitingPod(fmt.Sprint("a-replica-", i), "ownerReferences: [{kind: Job, name: a, uid: a, controller: true}]")
+		api.addWaitingPod(fmt.Sprint("single-", i), "")
+	}
+	diagnoses := 0
+	api.onRequest = func(resource string) {
+		if resource == "resourceclaimtemplates" {
+			diagnoses++
+		}
+	}
+	s, _ := api.status()
+	require.Equal(t, 8, diagnoses)
+	var got []string
+	for _, p := range s.Problems {
+		got = append(got, fmt.Sprint(p.Severity, " ", len(p.Pods)))
+	}
+	require.Equal(t, []string{"Error 1", "Mistake 47", "Mistake 33"}, got)
+}
+
+func TestStatusWaits(t *testing.T) {
+	api := newHealthyCluster(t, "{}")
+	api.page = 100
+	api.patch(v2alpha1.NetworkResource, `status: {conditions: [{type: Ready, status: "False", message: it overlaps b}]}`)
+	network := api.objects[v2alpha1.NetworkResource][0]
+	readings := 0
+	api.onRequest = func(resource string) {
+		if resource != v2alpha1.NetworkResource {
+			return
+		}
+		readings++
+		if readings == 2 {
+			delete(network.Object, "status")
+		}
+	}
+	s, exit := api.status("--wait")
+	require.Empty(t, s.Problems)
+	require.Zero(t, exit)
+	require.Equal(t, 2, readings)
+}
+
+func TestListJudgesTheLimitOfEachNetwork(t *testing.T) {
+	api := newHealthyCluster(t, "{}")
+	api.patch(v2alpha1.NodeConfigResource, `status: {problems: [{reason: NoIngressLimit, message: it lacks ifb}]}`)
+	api.add(v2alpha1.NetworkResource, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork,
+  metadata: {name: limited}, spec: {pools: [a, b], bandwidth: {ingress: 10M}}}`)
+	out, _, err := api.run("list")
+	require.NoError(t, err)
+	require.Regexp(t, `data .* 1/1\nlimited .* 0/1\n`, out)
+	out, _, err = api.run("describe", "limited")
+	require.NoError(t, err)
+	require.Contains(t, out, "node1: it lacks ifb")
+}
