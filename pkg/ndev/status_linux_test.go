@@ -15,6 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/ndev/status"
+	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
 // patch applies a merge patch to the first object of a resource.
@@ -94,6 +95,15 @@ All is well.
 `, out)
 }
 
+func TestStatusIgnoresTheDropsOfALimit(t *testing.T) {
+	api := newHealthyCluster(t, "{}")
+	drops := traffic.Notices{Egress: 7}
+	api.setCondition(fmt.Sprintf(`{type: FramesDropped, status: "True", reason: %s, message: %q}`, drops.Reason(), drops))
+	s, exit := api.status("--strict")
+	require.Empty(t, s.Problems)
+	require.Zero(t, exit)
+}
+
 func TestStatusNamesEachState(t *testing.T) {
 	const otherSubnet = `{spec: {subnets: [{cidr: 10.5.0.0/24, gateway: 10.5.0.1}]}}`
 	patch := func(resource, patch string) func(*fakeAPI) { return func(a *fakeAPI) { a.patch(resource, patch) } }
@@ -111,6 +121,8 @@ func TestStatusNamesEachState(t *testing.T) {
 			status.Error, `reports LeaseLost(?s:.*)Next: +kubectl ndev pod shop/app`},
 		"lost SLAAC address": {"{}", reports(`{type: Healthy, status: "False", reason: AddressLost, message: it is gone}`),
 			status.Error, "reports AddressLost"},
+		"dead router": {"{}", reports(`{type: FramesDropped, status: "True", reason: GatewaySilent, message: no answer}`),
+			status.Error, `reports GatewaySilent(?s:.*)kubectl ndev connectivity data`},
 		"former subnet": {"{}", patch(v2alpha1.NetworkResource, otherSubnet),
 			status.Warning, `is in none of the subnets(?s:.*)Fix: +recreate the pod`},
 		"cannot restart": {`{addresses: [10.0.0.10]}`, patch(v2alpha1.NetworkResource, otherSubnet),

@@ -50,6 +50,7 @@ type copies struct {
 // pluginRows has the arguments of each command. Half of all pods are on net-0, and the first two are in team-0.
 var pluginRows = [][2]string{
 	{"devices", ""}, {"--node", "--node node-1"}, {"-n", "-n team-1"}, {"list", "list"},
+	{"status", "?status"},
 	{"describe", "describe net-0"}, {"describe small", "describe net-1"}, {"describe missing", "!describe missing"},
 	{"pod", "?pod team-0/pod-0"}, {"pod waiting", "?pod team-0/waiting"},
 	{"policy", "?policy team-0/pod-0 team-0/pod-2 80"}, {"policy address", "?policy 10.0.0.12 team-0/pod-0 80"},
@@ -86,7 +87,9 @@ const operatorStart = 5 * time.Second
 
 const restartRow, paddedRow = "operator/restart", "operator/padded claims"
 
-var deviceRows = []string{"device/networks name it", "device/list", "device/describe", "device/one agent stops"}
+var deviceRows = []string{
+	"device/networks name it", "device/list", "device/status", "device/describe", "device/one agent stops",
+}
 
 func runCluster(b *testing.B, results *table, size int) {
 	rows := []string{restartRow, paddedRow}
@@ -100,9 +103,12 @@ func runCluster(b *testing.B, results *table, size int) {
 	if !isSelected(append(rows, deviceRows...)...) {
 		return
 	}
-	c := startCopies(b, size)
+	c, this := startCopies(b, size), releases()[len(releases())-1]
 	for _, r := range releases() {
 		for _, row := range pluginRows {
+			if row[0] == "status" && r.name != this.name { // The last release lacks the command.
+				continue
+			}
 			// The command delete needs the network of create.
 			if name := "plugin/" + row[0]; isSelected(name) || strings.Contains(row[1], " spare") {
 				results.add(name, r, size, c.runPlugin(r, row[1]))
@@ -114,13 +120,13 @@ func runCluster(b *testing.B, results *table, size int) {
 			c.runOperatorRows(r, func(row string, used cost) { results.add(row, r, size, used) })
 		}
 	}
-	if this := releases()[len(releases())-1]; isSelected(deviceRows...) {
+	if isSelected(deviceRows...) {
 		c.replaceOperator(this)
 		time.Sleep(operatorStart)
 		c.awaitQuiet(c.operatorPID)
 		for i, used := range []cost{
-			c.react((*copies).nameDevices), c.runPlugin(this, "list"), c.runPlugin(this, "describe net-0"),
-			c.react((*copies).stopAgent),
+			c.react((*copies).nameDevices), c.runPlugin(this, "list"), c.runPlugin(this, "?status"),
+			c.runPlugin(this, "describe net-0"), c.react((*copies).stopAgent),
 		} {
 			results.add(deviceRows[i], this, size, used)
 		}
