@@ -50,6 +50,8 @@ type sandbox struct {
 	// listed is true once the runtime lists the sandbox. ready is true while it runs.
 	listed, ready bool
 	containers    []*container
+	// starting has the containers that are created, and that have yet to pass their OCI hooks and start.
+	starting []*container
 }
 
 // container is a container of a pod. It starts again in each sandbox.
@@ -253,6 +255,7 @@ func (r *containerRuntime) start(sb *sandbox, c *container) error {
 	readFile := os.ReadFile
 	if err == nil && len(edits.Hooks) > 0 {
 		end = sync.OnceFunc(end)
+		sb.starting = append(sb.starting, c) // containerd lists a container from its creation on.
 		readFile, err = r.waitInHook(sb, edits, end)
 		had, created = s.kernel.in(sb.netns), time.Now()
 	}
@@ -262,6 +265,7 @@ func (r *containerRuntime) start(sb *sandbox, c *container) error {
 	}
 	s.do(&call{process: p, key: fmt.Sprintf("start container %s of %s", c.name, sb.pod.name), takes: takes, effect: func() {
 		end()
+		sb.starting = slices.DeleteFunc(sb.starting, func(other *container) bool { return other == c })
 		var read []v1beta1.Device
 		if err == nil {
 			read, err = readAll(edits.Mounts, readFile)
@@ -337,7 +341,7 @@ func (r *containerRuntime) connect(a *agentRun) bool {
 					continue
 				}
 				pods = append(pods, sb.event(true))
-				for _, c := range sb.containers {
+				for _, c := range slices.Concat(sb.containers, sb.starting) {
 					containers = append(containers, &api.Container{Id: c.name, PodSandboxId: sb.id, Name: c.name})
 				}
 			}
