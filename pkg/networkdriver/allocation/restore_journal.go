@@ -156,6 +156,10 @@ func (r *Restorer) isQuarantined(device string) bool {
 	return slices.ContainsFunc(r.Journal.Entries(), func(e *journal.Entry) bool { return e.Name == device && e.Quarantine != "" })
 }
 
+func (r *Restorer) hasQuarantine() bool {
+	return slices.ContainsFunc(r.Journal.Entries(), func(e *journal.Entry) bool { return e.Quarantine != "" })
+}
+
 // claimEntry assigns the device's journal entry to the row's claim. If the entry belongs to another claim, claimEntry
 // drops it, because an agent without a journal has prepared the device in the meantime. noted is true if the claim
 // already had an entry, in which case the record names the journal.

@@ -213,6 +213,20 @@ func TestUnreadableEntryWithoutRecord(t *testing.T) {
 	require.Equal(t, [][]tables.ClaimRef{{claiminfo.Ref(claim)}}, r.Host.KeptMetadata)
 }
 
+// Only the entry or the record could tell which VF a share of a PF has.
+func TestUnreadableEntryWithoutRecordOfAShare(t *testing.T) {
+	for isQuarantined, kept := range map[bool]int{true: 1, false: 0} {
+		dir := t.TempDir()
+		if isQuarantined {
+			require.NoError(t, os.WriteFile(filepath.Join(dir, "vf0.json"), []byte("{"), 0o600))
+		}
+		r := newRestored(t, claimtest.NewAPI(pfClaim("c", forPod("p"))))
+		r.restorer.Journal = claimtest.NewJournal(t, dir, testDriver)
+		require.NoError(t, r.restorer.Restore(t.Context(), []*corev1.Pod{podWith("p", "c")}))
+		require.Len(t, r.Host.KeptMetadata[0], kept)
+	}
+}
+
 // lateJournal calls the function after once its entries have been read.
 type lateJournal struct {
 	Journal

@@ -75,7 +75,9 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 			continue
 		}
 		if entry == nil || entry.Data == nil || len(entry.Data.Raw) == 0 {
-			c.left = c.left || r.isQuarantined(name) // Otherwise only Prepare restores the device and writes its files.
+			// A quarantined entry may be this device's, also under another name, as for a share of a PF. Otherwise only
+			// Prepare restores the device and writes its files.
+			c.left = c.left || r.hasQuarantine()
 			log.Warn("Device is allocated to a pod of this node, but there is no record that it was prepared; if the agent was stopped "+
 				"while preparing it, the device may require manual cleanup", "device", name, "pods", podNames(c))
 			continue
