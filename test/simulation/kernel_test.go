@@ -73,7 +73,7 @@ type vf struct {
 	upset, retagged, entered time.Time
 	// probed is true if its addresses were probed since it last entered a pod.
 	probed bool
-	// foundFree has the addresses that it has probed without an answer when it last was in a temporary namespace.
+	// foundFree has the addresses that it has probed without an answer in a temporary namespace, or in an earlier attach.
 	foundFree []netip.Prefix
 	// checked is when each component of the driver last checked the device.
 	checked map[string]time.Time

@@ -69,6 +69,9 @@ func (w *simNode) Probe(ctx context.Context, a *types.Attachment, addresses []ne
 						v.foundFree = append(v.foundFree, address)
 					}
 				}
+				if v.probed { // A bond keeps the addresses of an earlier attach, whatever this probe finds.
+					v.foundFree = append(v.foundFree, v.addresses...)
+				}
 				v.probed = len(conflicts) == 0
 			}
 		},
