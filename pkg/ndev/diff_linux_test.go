@@ -77,7 +77,8 @@ func TestDiffCallsNoHarmfulChangeSafe(t *testing.T) {
 					if e.field == "addressOwner" { // Only the pod shows that it runs a virtual machine.
 						want = append(want, diff.Unknown)
 					}
-					assert.Contains(t, want, n.Verdict, "seed %d, %s: from %s to %s: %+v", seed, e.field, before, after, n)
+					assert.Contains(t, want, n.Verdict, "seed %d, %s: from %s to %s: %+v",
+						seed, e.field, before, after, n)
 				}
 				if strings.Contains(e.want, "no longer selects") && string(after) == string(second) {
 					assert.Equal(t, diff.Harmful, n.Verdict, "seed %d, %s: %+v", seed, e.field, n)
@@ -87,4 +88,37 @@ func TestDiffCallsNoHarmfulChangeSafe(t *testing.T) {
 	}
 	t.Log(verdicts)
 	require.Positive(t, verdicts[diff.Safe], "a command that calls nothing safe would pass too")
+}
+
+func TestDiffNamesEffectsThatNoRecordShows(t *testing.T) {
+	const limited = `{pools: [a], bandwidth: {egress: 10M}}`
+	for name, test := range map[string]struct {
+		network, patch string
+		verdict        diff.Verdict
+		want           string
+	}{
+		"no class":     {classed, `deviceClass: null`, diff.Harmful, "DeviceClass would be deleted"},
+		"lower limit":  {limited, `bandwidth: {egress: 1M}`, diff.Harmful, "lower limit bandwidth.egress.*shop/app"},
+		"first limit":  {limited, `bandwidth: {ingress: 1G}`, diff.Harmful, "lower limit bandwidth.ingress.*shop/app"},
+		"higher limit": {limited, `bandwidth: {egress: 1G}`, diff.Safe, "higher or no limit.*shop/app"},
+		"no limit":     {limited, `bandwidth: null`, diff.Safe, "higher or no limit.*shop/app"},
+		"held gateway": {reused, `subnets: [{cidr: 10.0.0.0/24, gateway: 10.0.0.77}]`, diff.Harmful,
+			"gateway is in use: pod shop/other has the address 10.0.0.77"},
+		"held address": {reused, inSubnet(`exclude: [10.0.0.77]`), diff.Safe, "outside the new ranges.*10.0.0.77"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			api := newFakeAPI(t, os.DevNull)
+			before := editedNetwork(`{"namespaceSelector": {}}`).with(t, nil, test.network)
+			class, config, err := before.startPod(t)
+			require.NoError(t, err)
+			api.runsPod(before, class, config)
+			api.givePools()
+			api.add(v2alpha1.AddressResource, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverAddress,
+  metadata: {name: data.10.0.0.77},
+  spec: {network: data, address: 10.0.0.77, state: InUse, namespace: shop, pod: {name: other}}}`)
+			n := api.diff(t, before, before.with(t, nil, test.patch))
+			require.Regexp(t, test.want, fmt.Sprint(n.Effects))
+			require.Equal(t, test.verdict, n.Verdict, n.Effects)
+		})
+	}
 }

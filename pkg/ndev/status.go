@@ -24,14 +24,15 @@ func statusCommand(config *genericclioptions.ConfigFlags, print *printing) *cobr
 		Use:        "status",
 		SuggestFor: []string{"health", "doctor"},
 		Short:      "Say whether all is well, or list what is wrong with agents, networks and pods",
-		Long: `Counts the agents, networks and pods that work, and lists the problems, worst first. It only reads the API.
-The exit status is 0 if all is well, 2 if something is wrong, and 1 if the command itself has failed.`,
+		Long: `Counts the agents, networks and pods that work, and lists the problems, worst first. It only reads
+the API. The exit status is 0 if all is well, 2 if something is wrong, and 1 if the command itself has failed.`,
 		Example: `  kubectl ndev status
   kubectl ndev status -n team-a    # only the pods of this namespace
   kubectl ndev status --wait       # after an installation, an upgrade or a rollout`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return errors.New(`status takes no name; use "kubectl ndev describe NETWORK" or "kubectl ndev pod NAME"`)
+				return errors.New(
+					`status takes no name; use "kubectl ndev describe NETWORK" or "kubectl ndev pod NAME"`)
 			}
 			return nil
 		},
@@ -72,7 +73,7 @@ The exit status is 0 if all is well, 2 if something is wrong, and 1 if the comma
 		},
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&wait, "wait", false, "Wait until all is well, and no pod is starting or stopping")
+	flags.BoolVar(&wait, "wait", false, "Wait until all is well, and nothing is pending")
 	flags.DurationVar(&timeout, "timeout", 5*time.Minute, "How long --wait waits")
 	flags.BoolVar(&strict, "strict", false, "Across the cluster, also fail for a tenant's own mistake")
 	addAllNamespacesFlag(cmd)

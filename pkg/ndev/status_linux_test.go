@@ -6,6 +6,7 @@ package ndev
 import (
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"os"
 	"testing"
 
@@ -14,6 +15,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/ndev/agents"
 	"github.com/cilium/networkdriver/pkg/ndev/status"
 	"github.com/cilium/networkdriver/pkg/traffic"
 )
@@ -98,7 +100,8 @@ All is well.
 func TestStatusIgnoresTheDropsOfALimit(t *testing.T) {
 	api := newHealthyCluster(t, "{}")
 	drops := traffic.Notices{Egress: 7}
-	api.setCondition(fmt.Sprintf(`{type: FramesDropped, status: "True", reason: %s, message: %q}`, drops.Reason(), drops))
+	api.setCondition(fmt.Sprintf(`{type: FramesDropped, status: "True", reason: %s, message: %q}`,
+		drops.Reason(), drops))
 	s, exit := api.status("--strict")
 	require.Empty(t, s.Problems)
 	require.Zero(t, exit)
@@ -108,6 +111,13 @@ func TestStatusNamesEachState(t *testing.T) {
 	const otherSubnet = `{spec: {subnets: [{cidr: 10.5.0.0/24, gateway: 10.5.0.1}]}}`
 	patch := func(resource, patch string) func(*fakeAPI) { return func(a *fakeAPI) { a.patch(resource, patch) } }
 	reports := func(condition string) func(*fakeAPI) { return func(a *fakeAPI) { a.setCondition(condition) } }
+	lost := func(reason string) func(*fakeAPI) {
+		return reports(`{type: Healthy, status: "False", message: it is gone, reason: ` + reason + `}`)
+	}
+	silent := func(gateway string) func(*fakeAPI) {
+		return reports(fmt.Sprintf(`{type: FramesDropped, status: "True", reason: GatewaySilent, message: %q}`,
+			traffic.Notices{SilentGateway: netip.MustParseAddr(gateway)}))
+	}
 	isNotReady := func(pod int) func(*fakeAPI) {
 		return func(a *fakeAPI) { delete(a.objects["pods"][pod].Object["status"].(map[string]any), "conditions") }
 	}
@@ -119,10 +129,16 @@ func TestStatusNamesEachState(t *testing.T) {
 	}{
 		"lost lease": {"{}", reports(`{type: Healthy, status: "False", reason: LeaseLost, message: it has ended}`),
 			status.Error, `reports LeaseLost(?s:.*)Next: +kubectl ndev pod shop/app`},
-		"lost SLAAC address": {"{}", reports(`{type: Healthy, status: "False", reason: AddressLost, message: it is gone}`),
-			status.Error, "reports AddressLost"},
-		"dead router": {"{}", reports(`{type: FramesDropped, status: "True", reason: GatewaySilent, message: no answer}`),
+		"removed address": {"{}", lost("AddressLost"), status.Mistake, "reports AddressLost"},
+		"removed route":   {"{}", lost("RouteLost"), status.Mistake, "reports RouteLost"},
+		"link set down":   {"{}", lost("InterfaceDown"), status.Mistake, "reports InterfaceDown"},
+		"dead router": {"{}", silent("10.0.0.1"),
 			status.Error, `reports GatewaySilent(?s:.*)kubectl ndev connectivity data`},
+		"own route": {"{}", silent("10.0.0.99"), status.Mistake, "reports GatewaySilent"},
+		"new spec": {"{}", patch(v2alpha1.NetworkResource, `metadata: {generation: 2}`),
+			status.Pending, "the operator has not seen"},
+		"operator missing": {"{}", func(a *fakeAPI) { a.removePod("operator") },
+			status.Error, "the operator has no pod"},
 		"former subnet": {"{}", patch(v2alpha1.NetworkResource, otherSubnet),
 			status.Warning, `is in none of the subnets(?s:.*)Fix: +recreate the pod`},
 		"cannot restart": {`{addresses: [10.0.0.10]}`, patch(v2alpha1.NetworkResource, otherSubnet),
@@ -166,17 +182,53 @@ func TestStatusNamesEachState(t *testing.T) {
 	}
 }
 
+func (a *fakeAPI) removePod(name string) {
+	a.only("pods", func(pod *unstructured.Unstructured) bool { return pod.GetName() != name })
+}
+
+func TestStatusOfAFreshInstallation(t *testing.T) {
+	api := newHealthyCluster(t, "{}")
+	api.removePod("app")
+	for _, resource := range []string{
+		v2alpha1.NetworkResource, v2alpha1.NodeConfigResource, "resourceclaims", "resourceslices",
+	} {
+		delete(api.objects, resource)
+	}
+	expect := func(want string, wantExit int) {
+		t.Helper()
+		out, _, err := api.run("status", "--wait", "--timeout=1ms")
+		require.Regexp(t, want, out)
+		require.Equal(t, wantExit, ExitStatus(err), out)
+	}
+	expect(`Agents: +1/1(?s:.*)All is well`, 0)
+	for _, pod := range api.objects["pods"] {
+		pod.SetLabels(map[string]string{"app.kubernetes.io/name": "cilium-" + pod.GetName()})
+		pod.SetAnnotations(map[string]string{agents.InsideAnnotation: "1"})
+	}
+	expect(`Operator: +1/1(?s:.*)All is well`, 0)
+	delete(api.objects["pods"][1].Object["status"].(map[string]any), "conditions")
+	expect(`Agents: +0/1(?s:.*)Error: +the agent's pod is not ready\n +Node: +node1`, 2)
+	api.removePod("agent")
+	expect(`Operator: +1/1(?s:.*)Pending: +no agent has a pod`, 2)
+	api.removePod("operator")
+	expect(`Pending: +the operator has no pod`, 2)
+	api.denied["pods in all namespaces"] = true
+	expect(`^$`, 1) // Pods that the caller may not list are not missing.
+}
+
 func TestStatusOfATenant(t *testing.T) {
 	api := newHealthyCluster(t, "{}")
 	for _, resource := range []string{
-		v2alpha1.NetworkResource, v2alpha1.NodeConfigResource, v2alpha1.ClusterConfigResource, "resourceslices", "nodes",
+		v2alpha1.NetworkResource, v2alpha1.NodeConfigResource, v2alpha1.ClusterConfigResource,
+		"resourceslices", "nodes",
 		"deviceclasses", "resourceclaims in all namespaces", "pods in all namespaces", "events in all namespaces",
 	} {
 		api.denied[resource] = true
 	}
 	out, errOut, err := api.run("status", "-n", "shop")
 	require.NoError(t, err)
-	require.Equal(t, "Namespace: shop\nPods:      1/1 work with their devices\n\nAll is well.\n", out+errOut)
+	require.Equal(t, "Namespace: shop\nPods:      1/1 work with their devices\n\n"+
+		"This namespace's pods and claims have no problem. Networks and nodes were not checked.\n", out+errOut)
 	for _, args := range [][]string{{"list"}, {"describe", "data"}} {
 		_, errOut, err = api.run(append(args, "-n", "shop", "-A")...)
 		require.NoError(t, err)
@@ -195,7 +247,8 @@ func TestStatusLimitsItsDiagnoses(t *testing.T) {
 	api.page = 100
 	api.setCondition(`{type: Healthy, status: "False", reason: LeaseLost}`)
 	for i := range 40 {
-		api.addWaitingPod(fmt.Sprint("a-replica-", i), "ownerReferences: [{kind: Job, name: a, uid: a, controller: true}]")
+		api.addWaitingPod(fmt.Sprint("a-replica-", i),
+			"ownerReferences: [{kind: Job, name: a, uid: a, controller: true}]")
 		api.addWaitingPod(fmt.Sprint("single-", i), "")
 	}
 	diagnoses := 0
@@ -216,7 +269,8 @@ func TestStatusLimitsItsDiagnoses(t *testing.T) {
 func TestStatusWaits(t *testing.T) {
 	api := newHealthyCluster(t, "{}")
 	api.page = 100
-	api.patch(v2alpha1.NetworkResource, `status: {conditions: [{type: Ready, status: "False", message: it overlaps b}]}`)
+	api.patch(v2alpha1.NetworkResource,
+		`status: {conditions: [{type: Ready, status: "False", message: it overlaps b}]}`)
 	network := api.objects[v2alpha1.NetworkResource][0]
 	readings := 0
 	api.onRequest = func(resource string) {

@@ -44,8 +44,13 @@ func (f Finding) Kind() Kind {
 func (t *diagnoser) adviseAs(kind Kind, see, subject string, a advice.Advice) {
 	known := len(t.Missing)
 	t.advise(see, subject, a)
-	if len(t.Missing) > known {
-		t.Missing[known].kind = kind
+	t.classifyFindings(known, kind)
+}
+
+// classifyFindings sets the kind of the findings from an index on.
+func (t *diagnoser) classifyFindings(from int, kind Kind) {
+	for i := from; i < len(t.Missing); i++ {
+		t.Missing[i].kind = kind
 	}
 }
 

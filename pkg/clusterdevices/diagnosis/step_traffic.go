@@ -27,6 +27,8 @@ const (
 	conditionHealthy         = "Healthy"
 	conditionUniqueAddresses = "UniqueAddresses"
 	reasonLeaseNotApplied    = "LeaseNotApplied"
+	reasonNoHostAddress      = "NoHostAddress"
+	reasonNotReachable       = "NotReachableFromNode"
 
 	seeGateway   = "operate/no-traffic.md#the-gateway-does-not-answer"
 	seeLease     = "dhcp.md"
@@ -88,7 +90,8 @@ func (t *diagnoser) reportCondition(d *inventory.Device, p inventory.Problem) {
 			fix = removeCause
 		}
 	}
-	t.advise(see, deviceSubject(d)+" reports "+p.Value, advice.Quote(p.Message, fix, t.commandsForNIC(d)...))
+	t.adviseAs(t.kindOfCondition(d, p), see, deviceSubject(d)+" reports "+p.Value,
+		advice.Quote(p.Message, fix, t.commandsForNIC(d)...))
 }
 
 // quoteDrops trusts a suggestion that consists of the fixes of causes, because a message can describe several.
@@ -110,16 +113,18 @@ func (t *diagnoser) checkRisks() {
 	gate := corev1.PodReadinessGate{ConditionType: multus.NetworkStatusGate}
 	if t.pod.Status.Phase == corev1.PodRunning && slices.Contains(t.pod.Spec.ReadinessGates, gate) &&
 		t.podCondition(gate.ConditionType).Status != corev1.ConditionTrue {
+		known := len(t.Missing)
 		t.missing(seeMultus, CheckOperator, "the pod is not Ready until the operator has written its network-status")
+		t.classifyFindings(known, Fault)
 	}
 	// The agent sends no event when one of these ends.
 	for _, reason := range []string{
-		"NotBridgeable", "AddressNotKept", "RouteNotOffered", "NoHostAddress", "NUMAMisaligned", reasonLeaseNotApplied,
-		"NotReachableFromNode",
+		"NotBridgeable", "AddressNotKept", "RouteNotOffered", reasonNoHostAddress, "NUMAMisaligned",
+		reasonLeaseNotApplied, reasonNotReachable,
 	} {
 		if e := t.latest(reason); e.Message != "" && !t.contradicts(e) {
 			p, known := problem.Parse(e.Message), len(t.Missing)
-			t.advise("", "an event reports "+reason,
+			t.adviseAs(kindOfRisk(e), "", "an event reports "+reason,
 				advice.QuoteParts(p.Cause, p.Fix, "correct the claim, and recreate the pod"))
 			t.dateFindings(known, e)
 		}

@@ -25,6 +25,8 @@ import (
 // site has two nodes with three kinds of card, and a node without an agent. All its names and messages say "secret".
 type site struct {
 	isThirdConfigured bool
+	lacksPeer         bool
+	isNotReady        bool
 	feature           checkreport.Result
 	port              connectivity.Outcome
 	// during runs in each test that takes a device.
@@ -62,6 +64,13 @@ func (s *site) Networks(context.Context) (all []*v2alpha1.CiliumNetworkDriverNet
 - {metadata: {name: secret-open}, spec: {namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}]}}
 - {metadata: {name: secret-closed}, spec: {namespaceSelector: {matchLabels: {a: b}},
     subnets: [{cidr: 192.0.2.0/24}]}}`), &all)
+	for _, network := range all {
+		if s.isNotReady {
+			network.Status.Conditions = []metav1.Condition{
+				{Type: v2alpha1.ConditionReady, Status: metav1.ConditionFalse},
+			}
+		}
+	}
 	return all, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "secret"}}, err
 }
 
@@ -86,7 +95,7 @@ func (s *site) CheckDevice(ctx context.Context, node, device string) (checkrepor
 		{Feature: "attach", Outcome: checkreport.Works, Restored: true}, s.feature,
 		{Feature: "rdma", Outcome: checkreport.Refused, Reason: "secret", Restored: true},
 	}}
-	if device != "secret-nic" {
+	if device != "secret-nic" && !s.lacksPeer {
 		report.Peer = "secret-peer"
 	}
 	return report, ctx.Err()
@@ -159,7 +168,7 @@ func TestPhysicalNICOnlyByName(t *testing.T) {
 	out, _, err := s.run(t, t.Context(), Options{Named: []string{"secret2/secret-c"}})
 	require.NoError(t, err)
 	require.Equal(t, []string{"secret2/secret-nic"}, s.tested)
-	require.Contains(t, out, "its frames were not tested")
+	require.Contains(t, out, "its frames were not tested, because a physical NIC has no peer")
 	for name, want := range map[string]string{"secret-c": "is no VF", "secret2/secret-vf9": "is in use"} {
 		_, _, err = s.run(t, t.Context(), Options{Named: []string{name}, Wiring: true})
 		require.ErrorContains(t, err, want)
@@ -169,10 +178,12 @@ func TestPhysicalNICOnlyByName(t *testing.T) {
 
 func TestFailuresAndSkipsDoNotPass(t *testing.T) {
 	for want, spoil := range map[string]func(*site){
-		"secret1 secret-a: check the port": func(s *site) { s.port = Failed },
-		"networks: 0 passed, 0 failed":     func(s *site) { s.port = Skipped },
-		"vlan FAILED":                      func(s *site) { s.feature.Outcome = checkreport.Failed },
-		"the device is not restored":       func(s *site) { s.feature.Restored = false },
+		"secret1 secret-a: check the port":        func(s *site) { s.port = Failed },
+		"networks: 0 passed, 0 failed":            func(s *site) { s.port = Skipped },
+		"needs a second free VF":                  func(s *site) { s.lacksPeer = true },
+		"networks: 0 passed, 1 failed, 1 skipped": func(s *site) { s.isNotReady = true },
+		"vlan FAILED":                             func(s *site) { s.feature.Outcome = checkreport.Failed },
+		"the device is not restored":              func(s *site) { s.feature.Restored = false },
 	} {
 		s := newSite()
 		spoil(s)

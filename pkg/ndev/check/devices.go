@@ -181,9 +181,15 @@ func (c *checker) checkDevice(ctx context.Context, d inventory.Device, kind card
 	if report.Failed() || !report.Restored() || len(working) == 0 {
 		r.Outcome = Failed
 	}
-	if report.Peer == "" {
+	switch {
+	case report.Peer != "":
+	case !r.isVF:
 		return []Result{r, skipped(PartDevice, r.Subject,
-			"its frames were not tested, which needs a second free VF of the same PF and pool")}
+			"its frames were not tested, because a physical NIC has no peer on its node; pass --wiring to send frames")}
+	case r.Outcome == Passed:
+		r.Outcome = Skipped
+		r.Details = append(r.Details,
+			"its frames were not tested, which needs a second free VF of the same PF and pool")
 	}
 	return []Result{r}
 }

@@ -5,6 +5,7 @@ package check
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -28,7 +29,11 @@ func (c *checker) planWiring(ctx context.Context) (steps []step, _ error) {
 	}
 	for _, network := range networks {
 		if err := connectivity.CheckNetwork(network, namespace); err != nil {
-			c.skip(PartWiring, network.Name, err.Error())
+			r := skipped(PartWiring, network.Name, err.Error())
+			if errors.Is(err, connectivity.ErrNotReady) {
+				r.Outcome = Failed
+			}
+			c.report.Results = append(c.report.Results, r)
 			continue
 		}
 		steps = append(steps, step{

@@ -48,6 +48,9 @@ func (c *cluster) readNetwork(ctx context.Context) (*v2alpha1.CiliumNetworkDrive
 	return &network.Spec, nil
 }
 
+// ErrNotReady is the error of [CheckNetwork] for a network that the namespace may join, but that does not work.
+var ErrNotReady = errors.New("it is not ready")
+
 // CheckNetwork returns why no probe pod of the namespace could use the network, or nil.
 func CheckNetwork(network *v2alpha1.CiliumNetworkDriverNetwork, namespace *corev1.Namespace) error {
 	spec, ready := &network.Spec, meta.FindStatusCondition(network.Status.Conditions, v2alpha1.ConditionReady)
@@ -55,14 +58,15 @@ func CheckNetwork(network *v2alpha1.CiliumNetworkDriverNetwork, namespace *corev
 	case err != nil:
 		return fmt.Errorf("namespaceSelector: %w", err)
 	case !selector.Matches(labels.Set(namespace.Labels)):
-		return fmt.Errorf("namespace %s may not join it; pass --namespace with one that has %s", namespace.Name, selector)
+		return fmt.Errorf("namespace %s may not join it; pass --namespace with one that has %s",
+			namespace.Name, selector)
 	case ready != nil && ready.Status == metav1.ConditionFalse:
-		return fmt.Errorf("it is not ready: %s", advice.Safe(ready.Message))
+		return fmt.Errorf("%w: %s", ErrNotReady, advice.Safe(ready.Message))
 	case !spec.HasAddresses() && !keepsAddresses(spec):
 		return errors.New("it gives pods no address to probe from; test a network with a subnet in the same VLAN")
 	case spec.DHCP == nil && isFull(network.Status.Subnets):
-		return fmt.Errorf("it has no free address for a probe pod; add a subnet or a range, or free an address of those that "+
-			"kubectl ndev describe %s lists", network.Name)
+		return fmt.Errorf("it has no free address for a probe pod; add a subnet or a range, or free an address "+
+			"of those that kubectl ndev describe %s lists", network.Name)
 	}
 	return nil
 }
@@ -150,7 +154,9 @@ func isFor(d *resourceapi.Device, wish *v2alpha1.Wish, segments []*v2alpha1.Cili
 	}
 	pool := supply.Attribute(d, "pool")
 	return pool == "" ||
-		slices.ContainsFunc(segments, func(s *v2alpha1.CiliumNetworkDriverNetworkSpec) bool { return allowsPool(s, pool) })
+		slices.ContainsFunc(segments, func(s *v2alpha1.CiliumNetworkDriverNetworkSpec) bool {
+			return allowsPool(s, pool)
+		})
 }
 
 // judgeVLANs finds the ports whose VLAN Cilium drops. Those get no pod, unless the agent only guesses.

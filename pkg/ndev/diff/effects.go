@@ -28,13 +28,21 @@ func judge(r provision.Review, before, after *networkreport.Preview) *Network {
 	if r.Before != nil {
 		had = before.Networks[r.Name]
 		n.Fields = changedFields(&r.Before.Spec, &r.After.Spec)
+		if r.Before.Spec.DeviceClass != nil && r.After.Spec.DeviceClass == nil {
+			n.add(Effect{
+				Verdict: Harmful,
+				What:    "its DeviceClass would be deleted, so no new or recreated pod that uses it would start",
+			})
+		}
+		n.compareLimits(r.Before.Spec.Bandwidth, r.After.Spec.Bandwidth, has.Pods)
 	}
 	if has.NodeCount != nil {
 		n.compareNodes(r, had.Nodes, has.Nodes)
 	}
 	n.comparePods(had.Pods, has.Pods)
 	if len(has.Pods) > 0 && slices.Contains(n.Fields, "addressOwner") { // A claim does not show what its pod runs.
-		n.add(Effect{Verdict: Unknown, What: "a pod that runs a virtual machine would differ in the owner of its address"})
+		n.add(Effect{Verdict: Unknown,
+			What: "a pod that runs a virtual machine would differ in the owner of its address"})
 	}
 	for _, what := range slices.Concat(before.Unread, after.Unread) {
 		n.add(Effect{Verdict: Unknown, What: "the command could not read " + what})
@@ -60,7 +68,8 @@ func (n *Network) compareNodes(r provision.Review, before, after []networkreport
 	for _, node := range before {
 		_, stays := is[node.Name]
 		if !stays && node.Trouble.Cause == "" && !slices.Contains(r.Nodes, node.Name) {
-			n.add(Effect{Verdict: Harmful, What: "the node would stop serving: the network no longer selects it or its devices",
+			n.add(Effect{Verdict: Harmful,
+				What:  "the node would stop serving: the network no longer selects it or its devices",
 				Nodes: []string{node.Name}})
 		}
 	}
@@ -86,7 +95,8 @@ func (n *Network) compareNodes(r provision.Review, before, after []networkreport
 	}
 	for _, node := range r.Nodes {
 		if _, hasDevice := is[node]; !hasDevice {
-			n.add(Effect{Verdict: Unknown, What: "only the node can tell whether it has the device", Nodes: []string{node}})
+			n.add(Effect{Verdict: Unknown, What: "only the node can tell whether it has the device",
+				Nodes: []string{node}})
 		}
 	}
 	if len(after)+len(r.Nodes) == 0 {
@@ -100,6 +110,29 @@ func byName(nodes []networkreport.Node) map[string]networkreport.Node {
 		all[node.Name] = node
 	}
 	return all
+}
+
+// compareLimits lists the pods for a change of the bandwidth, which reaches them while they run.
+func (n *Network) compareLimits(before, after *v2alpha1.NetworkBandwidth, pods []networkreport.Pod) {
+	compare := func(field string, had, has uint64) {
+		var e Effect
+		switch {
+		case has == had:
+			return
+		case has != 0 && (had == 0 || has < had): // Zero means no limit.
+			e = Effect{Verdict: Harmful, What: "a lower limit " + field + " would apply to the running pod at once"}
+		default:
+			e = Effect{Verdict: Safe, What: "a higher or no limit " + field + " would apply to the running pod at once"}
+		}
+		for _, pod := range pods {
+			e.Pods = []string{pod.Namespace + "/" + pod.Name}
+			n.add(e)
+		}
+	}
+	hadEgress, hadIngress := before.Rates()
+	egress, ingress := after.Rates()
+	compare("bandwidth.egress", hadEgress, egress)
+	compare("bandwidth.ingress", hadIngress, ingress)
 }
 
 // comparePods finds the differences that the change adds. One that a pod has already is not its effect.

@@ -117,8 +117,23 @@ func (c *Cluster) checkTogether(ctx context.Context, changed []*Review) error {
 		if r.Before == nil || growsRanges(r.Before, r.After) {
 			r.Warnings = c.checkAddresses(ctx, s, r.After.DeepCopy()) // The check may change its argument.
 		}
+		if err := c.reviewHeldAddresses(ctx, r); err != nil {
+			return err
+		}
 	}
 	return nil
+}
+
+func (c *Cluster) reviewHeldAddresses(ctx context.Context, r *Review) error {
+	if r.Before == nil || equality.Semantic.DeepEqual(r.Before.Spec.Subnets, r.After.Spec.Subnets) {
+		return nil
+	}
+	warnings, refusal, err := c.checkHeldAddresses(ctx, r.Before, r.After)
+	r.Warnings = append(r.Warnings, warnings...)
+	if refusal != "" {
+		r.Refusals = append(r.Refusals, "the gateway is in use: "+refusal)
+	}
+	return err
 }
 
 // placeDevices finds the nodes of the networks that name their device.

@@ -116,7 +116,8 @@ func errNoNetwork(name string) error {
 
 // settable matches the flags of [describeSettings] that set can change, with their values.
 var settable = regexp.MustCompile(
-	` --((subnet|vlan|mtu|range|static-range|gateway|keep-on-eth0|namespaces) \S+|multicast|all-namespaces|allow-\w+=\w+)`)
+	` --((subnet|vlan|mtu|range|static-range|gateway|keep-on-eth0|namespaces) \S+|` +
+		`multicast|all-namespaces|allow-\w+=\w+)`)
 
 // errOtherSettings recommends set only if that command can make the change.
 func errOtherSettings(name, have, want string) error {
@@ -152,9 +153,14 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 		if growsRanges(before, after) {
 			u.warnings = c.checkAddresses(ctx, s, after)
 		}
-		if err := c.checkHeldAddresses(ctx, u, before, after); err != nil {
+		warnings, refusal, err := c.checkHeldAddresses(ctx, before, after)
+		if err != nil {
 			return nil, err
 		}
+		if refusal != "" {
+			return nil, errors.New("--gateway: " + refusal)
+		}
+		u.warnings = append(u.warnings, warnings...)
 	}
 	if after.Spec.MTU > before.Spec.MTU {
 		warnings, err := c.checkMTU(ctx, &after.Spec)
@@ -175,7 +181,8 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 		u.changesLimit = !equality.Semantic.DeepEqual(before.Spec.Bandwidth, after.Spec.Bandwidth)
 		u.changesMore = !equality.Semantic.DeepEqual(before.Spec, withOldLimit)
 		u.network = current.DeepCopy()
-		if u.network.Object["spec"], err = runtime.DefaultUnstructuredConverter.ToUnstructured(&after.Spec); err != nil {
+		u.network.Object["spec"], err = runtime.DefaultUnstructuredConverter.ToUnstructured(&after.Spec)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -211,7 +218,8 @@ func (s *state) checkConflicts(before, after *network, adds bool) error {
 		return segmentsOf(configs)
 	})
 	between := func(a, b []string) string { return segments().Between(a, b) }
-	if conflict := conflictOf(after, networks, between); conflict != "" && (adds || conflictOf(before, networks, between) == "") {
+	conflict := conflictOf(after, networks, between)
+	if conflict != "" && (adds || conflictOf(before, networks, between) == "") {
 		return fmt.Errorf("%s; keep the ranges and the gateway out of that network's ranges", conflict)
 	}
 	return err
@@ -252,19 +260,19 @@ func decodeForUpdate(object *unstructured.Unstructured) (*v2alpha1.CiliumNetwork
 
 // checkHeldAddresses refuses a gateway that a pod has, and warns of the addresses that leave the ranges or whose subnet
 // changes.
-func (c *Cluster) checkHeldAddresses(ctx context.Context, u *update, before, after *v2alpha1.CiliumNetworkDriverNetwork,
-) error {
+func (c *Cluster) checkHeldAddresses(ctx context.Context, before, after *network,
+) (warnings []string, refusal string, _ error) {
 	was, is := before.Spec.ManagedAddresses(), after.Spec.ManagedAddresses()
 	var outside, cutOff, resized []string
-	var refusal error
 	err := c.read.AddressesOf(ctx, after.Name, func(held *v2alpha1.CiliumNetworkDriverAddress) {
 		a := held.Spec
 		addr, _ := netip.ParseAddr(a.Address)
 		holder := fmt.Sprintf("%s (pod %s/%s)", addr, a.Namespace, a.Pod.Name)
+		isGateway := func(s v2alpha1.NetworkSubnet) bool { return s.Gateway == a.Address }
 		switch had, has := subnetAround(&before.Spec, addr), subnetAround(&after.Spec, addr); {
 		case a.State == v2alpha1.AddressReleased:
-		case slices.ContainsFunc(after.Spec.Subnets, func(s v2alpha1.NetworkSubnet) bool { return s.Gateway == a.Address }):
-			refusal = fmt.Errorf("--gateway: pod %s/%s has the address %s; delete that pod first", a.Namespace, a.Pod.Name, addr)
+		case slices.ContainsFunc(after.Spec.Subnets, isGateway):
+			refusal = fmt.Sprintf("pod %s/%s has the address %s; delete that pod first", a.Namespace, a.Pod.Name, addr)
 		case had.IsValid() && !has.IsValid():
 			cutOff = append(cutOff, holder)
 		case had.Bits() > has.Bits():
@@ -274,19 +282,19 @@ func (c *Cluster) checkHeldAddresses(ctx context.Context, u *update, before, aft
 		}
 	})
 	if len(cutOff) > 0 {
-		u.warnings = append(u.warnings, "These addresses are outside the new subnets, so their pods and new ones cannot "+
+		warnings = append(warnings, "These addresses are outside the new subnets, so their pods and new ones cannot "+
 			"reach each other until you recreate them: "+advice.Some(cutOff)+". First change any address that a pod's "+
 			"annotation chooses.")
 	}
 	if len(resized) > 0 {
-		u.warnings = append(u.warnings, "These addresses keep their smaller subnet, so their pods cannot reach new pods "+
+		warnings = append(warnings, "These addresses keep their smaller subnet, so their pods cannot reach new pods "+
 			"outside it until you recreate them: "+advice.Some(resized)+".")
 	}
 	if len(outside) > 0 {
-		u.warnings = append(u.warnings, "These addresses stay in use, but are outside the new ranges, so no new pod "+
+		warnings = append(warnings, "These addresses stay in use, but are outside the new ranges, so no new pod "+
 			"gets them: "+advice.Some(outside)+".")
 	}
-	return cmp.Or(err, refusal)
+	return warnings, refusal, err
 }
 
 // warnOfAccess warns of the pods that lose a permission.
@@ -316,7 +324,9 @@ func (c *Cluster) planTemplates(ctx context.Context, u *update, name string, to 
 	missing := sorted(to.Namespaces)
 	templates, err := c.named(ctx, templateKind, name)
 	for _, template := range templates {
-		missing = slices.DeleteFunc(missing, func(namespace string) bool { return namespace == template.GetNamespace() })
+		missing = slices.DeleteFunc(missing, func(namespace string) bool {
+			return namespace == template.GetNamespace()
+		})
 		if isOfEarlierRelease(template) && !to.admits(template.GetNamespace()) {
 			u.obsolete = append(u.obsolete, template)
 		}

@@ -64,8 +64,9 @@ func (f *problems) checkNetworks(overview *networkreport.Overview) *Count {
 		add(Warning, d.Warning)
 		add(Warning, advice.Split(d.SharedVLAN, "give one of the networks another VLAN"+supply.EditNetwork(n)))
 		if n.Status.ObservedGeneration != n.Generation {
-			add(Warning, advice.Advice{
-				Cause: "the operator has not seen the network's present spec", Fix: "if this persists, " + diagnosis.CheckOperator,
+			add(Pending, advice.Advice{
+				Cause: "the operator has not seen the network's present spec",
+				Fix:   "if this persists, " + diagnosis.CheckOperator,
 			})
 		}
 		for _, node := range d.Nodes {
@@ -94,7 +95,9 @@ func (f *problems) checkNodes(configs nodeConfigs) {
 	for _, node := range slices.Sorted(maps.Keys(configs)) {
 		for _, p := range configs[node].Status.Problems {
 			a := advice.Split(p.Message, "remove that cause, or correct the config: "+supply.EditConfig(configs[node]))
-			isNamed := slices.ContainsFunc(named[node], func(cause string) bool { return strings.Contains(cause, a.Cause) })
+			isNamed := slices.ContainsFunc(named[node], func(cause string) bool {
+				return strings.Contains(cause, a.Cause)
+			})
 			if severity := severities[p.Impact]; severity != "" && !isNamed {
 				f.addForNode(severity, node, a)
 			}

@@ -78,44 +78,43 @@ func (f *problems) addForPod(pod *corev1.Pod, severity Severity, finding diagnos
 	})
 }
 
-// checkWaiting diagnoses one pod of each group of replicas, as far as the limits allow.
+// checkWaiting diagnoses one pod of each group of replicas, as far as the limits allow. The others are as severe as the
+// worst of those, so that tenants cannot fail the cluster's status by repeating a mistake.
 func (f *problems) checkWaiting(waiting []diagnosis.Screening, now time.Time, diagnose diagnose) {
-	left := map[bool]int{true: maxScheduled, false: maxUnscheduled}
-	worst := map[string]Severity{} // by namespace
-	for _, group := range groupReplicas(waiting, now) {
-		first := group[0]
-		isScheduled := first.Pod.Spec.NodeName != ""
-		var finding diagnosis.Finding
-		var severity Severity
-		switch {
-		case left[isScheduled] > 0:
-			left[isScheduled]--
-			finding = firstFinding(first.Pod, diagnose)
-			severity = severityOf(finding)
-			if finding.What != "" && worst[first.Pod.Namespace] != Error {
-				worst[first.Pod.Namespace] = severity
-			}
-		case !first.HasDevices:
-			finding = diagnosis.Finding{
-				What: "the pod waits for its devices; too many pods do to diagnose each", Do: "run the next command",
-			}
-			// A tenant must not fail the cluster's status by repeating a mistake.
-			severity = Error
-			if worst[first.Pod.Namespace] == Mistake {
-				severity = Mistake
-			}
-		case len(first.Findings) > 0:
-			finding = first.Findings[0]
-			severity = severityOf(finding)
-		}
-		if finding.What == "" {
-			continue
-		}
-		if isInTransition(first.Pod, now) {
+	report := func(group []diagnosis.Screening, severity Severity, finding diagnosis.Finding) Severity {
+		if isInTransition(group[0].Pod, now) {
 			severity = Pending
 		}
 		for _, s := range group {
 			f.addForPod(s.Pod, severity, finding)
+		}
+		return severity
+	}
+	left := map[bool]int{true: maxScheduled, false: maxUnscheduled}
+	worst := Pending
+	var undiagnosed [][]diagnosis.Screening
+	for _, group := range groupReplicas(waiting, now) {
+		isScheduled := group[0].Pod.Spec.NodeName != ""
+		if left[isScheduled] == 0 {
+			undiagnosed = append(undiagnosed, group)
+			continue
+		}
+		left[isScheduled]--
+		finding := firstFinding(group[0].Pod, diagnose)
+		if finding.What == "" {
+			continue
+		}
+		severity := report(group, severityOf(finding), finding)
+		if severity.rank() < worst.rank() {
+			worst = severity
+		}
+	}
+	for _, group := range undiagnosed {
+		report(group, worst, diagnosis.Finding{
+			What: "the pod waits; too many pods do to diagnose each", Do: "run the next command",
+		})
+		if first := group[0]; first.HasDevices && len(first.Findings) > 0 { // These need no diagnosis.
+			report(group, severityOf(first.Findings[0]), first.Findings[0])
 		}
 	}
 }

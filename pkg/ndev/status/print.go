@@ -30,7 +30,11 @@ func (s *Status) Print(w io.Writer, wide bool) error {
 		row("Networks", "%d/%d ready on all their nodes", s.Networks.Ready, s.Networks.All)
 	}
 	row("Pods", "%d/%d work with their devices", s.Pods.Ready, s.Pods.All)
-	if len(s.Problems) == 0 {
+	switch {
+	case len(s.Problems) > 0:
+	case s.Namespace != "":
+		out.WriteString("\nThis namespace's pods and claims have no problem. Networks and nodes were not checked.\n")
+	default:
 		out.WriteString("\nAll is well.\n")
 	}
 	for i, p := range s.Problems {

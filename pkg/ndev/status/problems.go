@@ -18,7 +18,7 @@ const (
 	Error Severity = "Error"
 	// Mistake is a problem that a tenant has caused, and that harms only that tenant.
 	Mistake Severity = "Mistake"
-	// Pending is the problem of a pod that has only just begun to start or to stop.
+	// Pending is a problem that may end by itself, such as that of a pod that has only just begun to start.
 	Pending Severity = "Pending"
 	// Warning is a problem under which pods work.
 	Warning Severity = "Warning"
@@ -90,7 +90,8 @@ func (f *problems) sorted() []*Problem {
 		}
 	}
 	slices.SortStableFunc(all, func(a, b *Problem) int {
-		return cmp.Or(a.Severity.rank()-b.Severity.rank(), min(len(a.Pods), 1)-min(len(b.Pods), 1), len(b.Pods)-len(a.Pods))
+		return cmp.Or(a.Severity.rank()-b.Severity.rank(), min(len(a.Pods), 1)-min(len(b.Pods), 1),
+			len(b.Pods)-len(a.Pods))
 	})
 	return all
 }

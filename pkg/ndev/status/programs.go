@@ -21,7 +21,7 @@ import (
 
 type nodeConfigs = map[string]*v2alpha1.CiliumNetworkDriverNodeConfig
 
-// Program counts the agents that have a NodeConfig, or the operator's pods.
+// Program counts the agents that have a NodeConfig or a pod, or the operator's pods.
 type Program struct {
 	Count
 	// Versions counts the pods by the tag of their image.
@@ -65,6 +65,7 @@ func processOf(pod *corev1.Pod) process {
 // checkAgents also asks the agents' pods, because a NodeConfig keeps the last status of an agent that has crashed.
 func (f *problems) checkAgents(configs nodeConfigs, pods []process) *Program {
 	p := &Program{Versions: map[string]int{}}
+	notReady := advice.Advice{Cause: "the agent's pod is not ready", Fix: supply.CheckAgent}
 	hasReadyPod := map[string]bool{}
 	for _, pod := range pods {
 		p.Versions[pod.version]++
@@ -73,30 +74,51 @@ func (f *problems) checkAgents(configs nodeConfigs, pods []process) *Program {
 	for _, node := range slices.Sorted(maps.Keys(configs)) {
 		trouble, _ := supply.AgentTrouble(configs[node])
 		if isReady, hasPod := hasReadyPod[node]; hasPod && !isReady {
-			trouble = cmp.Or(trouble, advice.Advice{Cause: "the agent's pod is not ready", Fix: supply.CheckAgent})
+			trouble = cmp.Or(trouble, notReady)
 		}
 		p.add(trouble.Cause == "")
 		if trouble.Cause != "" {
 			f.addForNode(Error, node, trouble)
 		}
 	}
+	for _, node := range slices.Sorted(maps.Keys(hasReadyPod)) {
+		if configs[node] != nil {
+			continue
+		}
+		p.add(hasReadyPod[node])
+		switch {
+		case hasReadyPod[node]:
+		case node == "":
+			f.add(Problem{Severity: Pending, Advice: advice.Advice{
+				Cause: "a pod of the agents is not scheduled", Fix: supply.CheckAgent,
+			}})
+		default:
+			f.add(Problem{Severity: Error, Advice: notReady, Nodes: []string{node}})
+		}
+	}
+	if p.All == 0 {
+		f.add(Problem{Severity: Pending, Advice: advice.Advice{Cause: "no agent has a pod", Fix: supply.CheckAgent}})
+	}
 	return p
 }
 
-// checkOperator ignores a pod outside the agents' namespace, which may be a tenant's.
-func (f *problems) checkOperator(pods, agents []process) *Program {
+// checkOperator ignores a pod outside the agents' namespace, which may be a tenant's. A cluster that scales from zero
+// can have an operator and no agent.
+func (f *problems) checkOperator(pods, agents []process, hasNetworks bool) *Program {
 	p := &Program{Versions: map[string]int{}}
 	for _, pod := range pods {
-		if slices.ContainsFunc(agents, func(agent process) bool { return agent.namespace == pod.namespace }) {
+		isBeside := func(agent process) bool { return agent.namespace == pod.namespace }
+		if len(agents) == 0 || slices.ContainsFunc(agents, isBeside) {
 			p.Versions[pod.version]++
 			p.add(pod.isReady)
 		}
 	}
+	missing := advice.Advice{Cause: "the operator has no pod beside the agents", Fix: diagnosis.CheckOperator}
 	switch {
+	case p.All == 0 && hasNetworks:
+		f.add(Problem{Severity: Error, Advice: missing})
 	case p.All == 0: // NodeConfigs that someone has written work without it.
-		f.add(Problem{Severity: Warning, Advice: advice.Advice{
-			Cause: "the operator has no pod beside the agents", Fix: diagnosis.CheckOperator,
-		}})
+		f.add(Problem{Severity: Pending, Advice: missing})
 	case p.Ready == 0:
 		f.add(Problem{Severity: Error, Advice: advice.Advice{
 			Cause: "no pod of the operator is ready", Fix: diagnosis.CheckOperator,

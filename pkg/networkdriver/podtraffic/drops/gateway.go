@@ -31,6 +31,12 @@ const (
 	clockTick = 10 * time.Millisecond
 )
 
+// silence is a gateway whose neighbor entry is unresolved, with the time since the kernel has updated that entry.
+type silence struct {
+	gateway netip.Addr
+	age     time.Duration
+}
+
 // gatewaysOf returns the routers that the interface was given or has learned.
 func gatewaysOf(config types.DeviceConfig) []netip.Addr {
 	gateways := config.Routers()
@@ -45,17 +51,17 @@ func gatewaysOf(config types.DeviceConfig) []netip.Addr {
 
 // silentGateways returns a gateway for each interface whose pod asks for it in vain. It reads the neighbor tables of
 // the suspects and of those whose turn it is, and sends nothing.
-func (m *Monitor) silentGateways(all []podinterface.Interface) map[key]netip.Addr {
+func (m *Monitor) silentGateways(all []podinterface.Interface) map[key]silence {
 	m.turn = (m.turn + 1) % gatewayTurns
-	silent, buffer := map[key]netip.Addr{}, make([]byte, 1024)
+	silent, buffer := map[key]silence{}, make([]byte, 1024)
 	err := kernel.OnOwnThread(func() (errs error) {
 		for n, i := range all {
 			if h := m.histories[keyOf(i)]; n%gatewayTurns != m.turn && (h == nil || !h.suspect.IsValid()) {
 				continue
 			}
-			gateway, err := firstSilent(i.Link(), gatewaysOf(i.Config()), buffer)
-			if gateway.IsValid() {
-				silent[keyOf(i)] = gateway
+			found, err := firstSilent(i.Link(), gatewaysOf(i.Config()), buffer)
+			if found.gateway.IsValid() {
+				silent[keyOf(i)] = found
 			}
 			errs = errors.Join(errs, err)
 		}
@@ -68,7 +74,7 @@ func (m *Monitor) silentGateways(all []podinterface.Interface) map[key]netip.Add
 }
 
 // firstSilent leaves the thread in the pod's network namespace.
-func firstSilent(link *types.Attachment, gateways []netip.Addr, buffer []byte) (none netip.Addr, _ error) {
+func firstSilent(link *types.Attachment, gateways []netip.Addr, buffer []byte) (none silence, _ error) {
 	if len(gateways) == 0 || link.Moved {
 		return none, nil
 	}
@@ -97,24 +103,27 @@ func firstSilent(link *types.Attachment, gateways []netip.Addr, buffer []byte) (
 		if err != nil {
 			return none, err
 		}
-		if isUnanswered(buffer[:n]) {
-			return gateway, nil
+		if age, isUnanswered := unansweredFor(buffer[:n]); isUnanswered {
+			return silence{gateway, age}, nil
 		}
 	}
 	return none, nil
 }
 
-// isUnanswered reads the kernel's answer, which is an error if the pod has not asked for the neighbor. A failed entry
+// unansweredFor reads the kernel's answer, which is an error if the pod has not asked for the neighbor. A failed entry
 // stays until the pod asks again, so an old one says nothing about the present.
-func isUnanswered(answer []byte) bool {
+func unansweredFor(answer []byte) (age time.Duration, isUnanswered bool) {
 	const typeOffset, stateOffset, updatedOffset = 4, 8, 8 // in nlmsghdr, ndmsg and nda_cacheinfo
 	if len(answer) < unix.SizeofNlMsghdr+unix.SizeofNdMsg ||
 		binary.NativeEndian.Uint16(answer[typeOffset:]) != unix.RTM_NEWNEIGH {
-		return false
+		return 0, false
 	}
 	neighbor := answer[unix.SizeofNlMsghdr:]
 	times := rtlink.Nested(neighbor[unix.SizeofNdMsg:], unix.NDA_CACHEINFO)
-	return binary.NativeEndian.Uint16(neighbor[stateOffset:])&(unix.NUD_INCOMPLETE|unix.NUD_FAILED) != 0 &&
-		len(times) >= updatedOffset+4 &&
-		time.Duration(binary.NativeEndian.Uint32(times[updatedOffset:]))*clockTick < refreshTime
+	if binary.NativeEndian.Uint16(neighbor[stateOffset:])&(unix.NUD_INCOMPLETE|unix.NUD_FAILED) == 0 ||
+		len(times) < updatedOffset+4 {
+		return 0, false
+	}
+	age = time.Duration(binary.NativeEndian.Uint32(times[updatedOffset:])) * clockTick
+	return age, age < refreshTime
 }

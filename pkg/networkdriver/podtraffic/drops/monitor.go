@@ -106,7 +106,8 @@ func TablesOf(i podinterface.Interface) firewall.Tables {
 
 type history struct {
 	counted map[traffic.Cause]uint64
-	// episodes has the causes that are not intended, and that have dropped within quietTime or still await their report.
+	// episodes has the causes that are not intended, and that have dropped within quietTime or still await their
+	// report.
 	episodes   map[traffic.Cause]episode
 	report     report
 	reportedAt time.Time
@@ -253,14 +254,14 @@ func (m *Monitor) Scan(now time.Time) []tables.ClaimRef {
 	var due []podinterface.Interface
 	for _, i := range all {
 		h, current := m.histories[keyOf(i)], m.countsOf(i, counts)
-		if h == nil && current == nil && !silent[keyOf(i)].IsValid() {
+		if h == nil && current == nil && !silent[keyOf(i)].gateway.IsValid() {
 			continue
 		} else if h == nil {
 			h = newHistory()
 		}
 		histories[keyOf(i)] = h
 		m.count(h, current, now)
-		h.noteGateway(silent[keyOf(i)])
+		h.noteGateway(silent[keyOf(i)], now)
 		if h.isDue(now) {
 			due = append(due, i)
 		}

@@ -13,11 +13,16 @@ import (
 	"github.com/cilium/networkdriver/pkg/traffic"
 )
 
+// resolutionTime is longer than the kernel's three requests for a neighbor, after which it updates the entry once more.
+const resolutionTime = 5 * time.Second
+
 // noticed is the part of a history that leads to [traffic.Notices]. Any pod can cause those at will, and a limit's
 // drops are no fault, so they cause no event, and a pod gets one write for them in refreshTime.
 type noticed struct {
-	// suspect is the gateway that has not answered in the last scan, and silent has not in the one before either.
+	// suspect is the gateway that has not answered in the last scan, which was at scannedAt. It becomes silent once the
+	// pod has asked again in vain.
 	suspect, silent netip.Addr
+	scannedAt       time.Time
 	// limitedAt has the last scan in which each limit had dropped packets.
 	limitedAt map[traffic.Cause]time.Time
 	// shown is what the claim has said since shownAt.
@@ -25,13 +30,17 @@ type noticed struct {
 	shownAt time.Time
 }
 
-// noteGateway takes the result of a scan, which is zero if no gateway is silent.
-func (n *noticed) noteGateway(gateway netip.Addr) {
-	n.silent = netip.Addr{}
-	if gateway == n.suspect {
-		n.silent = gateway
+// noteGateway takes the result of a scan, which is zero if no gateway is silent. A gateway that is silent stays so
+// without a new request, so that the report of a pod that rarely sends does not flap.
+func (n *noticed) noteGateway(found silence, now time.Time) {
+	hasAskedAgain := found.age < now.Sub(n.scannedAt)-resolutionTime
+	switch {
+	case found.gateway != n.suspect:
+		n.silent = netip.Addr{}
+	case hasAskedAgain:
+		n.silent = found.gateway
 	}
-	n.suspect = gateway
+	n.suspect, n.scannedAt = found.gateway, now
 }
 
 // resume takes over what the claim said before a restart, as if the last scan had found it.

@@ -158,6 +158,29 @@ func TestOldFailureSaysNothing(t *testing.T) {
 		message[40], message[41] = byte(ticks), byte(ticks>>8)
 		return message
 	}
-	require.True(t, isUnanswered(answer(refreshTime-time.Second)))
-	require.False(t, isUnanswered(answer(refreshTime)))
+	age, isUnanswered := unansweredFor(answer(refreshTime - time.Second))
+	require.True(t, isUnanswered)
+	require.Equal(t, refreshTime-time.Second, age)
+	_, isUnanswered = unansweredFor(answer(refreshTime))
+	require.False(t, isUnanswered)
+}
+
+func TestOneFailedRequestIsNoSilence(t *testing.T) {
+	gateway, now, h := netip.MustParseAddr("10.1.0.1"), time.Now(), newHistory()
+	isSilentAt := func(age time.Duration) bool {
+		now = now.Add(ScanInterval)
+		h.noteGateway(silence{gateway, age}, now)
+		return h.notices(now).SilentGateway == gateway
+	}
+	require.False(t, isSilentAt(0))
+	require.False(t, isSilentAt(ScanInterval-3*time.Second), "the same request has failed just after the scan")
+	require.False(t, isSilentAt(2*ScanInterval))
+	require.True(t, isSilentAt(10*time.Second), "the pod has asked again")
+	require.True(t, isSilentAt(2*ScanInterval), "the report stands")
+	former := h.notices(now)
+	h = newHistory()
+	h.resume(former, now)
+	require.True(t, isSilentAt(3*ScanInterval), "a restart changes nothing")
+	h.noteGateway(silence{}, now)
+	require.Zero(t, h.notices(now))
 }

@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package diagnosis
+
+import (
+	"bytes"
+	"encoding/json"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	resourceapi "k8s.io/api/resource/v1"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
+	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/netsettings"
+	"github.com/cilium/networkdriver/pkg/traffic"
+)
+
+// kindOfCondition tells what a pod or its claim can cause at will from the faults of a device and its network.
+func (t *diagnoser) kindOfCondition(d *inventory.Device, p inventory.Problem) Kind {
+	switch p.Value {
+	case claimdevices.ReasonInterfaceDown, claimdevices.ReasonRouteLost:
+		return Mistake
+	case claimdevices.ReasonAddressLost: // An address from SLAAC also ends if no router renews it.
+		if joined := claimdevices.ReadRecord(t.statusOf(d)).Config.Joined; joined == nil || joined.SLAAC == nil {
+			return Mistake
+		}
+	case traffic.ReasonGatewaySilent:
+		if notices, _ := traffic.CutNotices(p.Message); !t.isNetworksGateway(t.statusOf(d), notices.SilentGateway) {
+			return Mistake
+		}
+	}
+	return Fault
+}
+
+// statusOf returns a device's entry in its claim's status, or an empty one.
+func (t *diagnoser) statusOf(d *inventory.Device) *resourceapi.AllocatedDeviceStatus {
+	for _, claim := range t.claims {
+		if claim == nil || claim.Name != d.Use.Claim {
+			continue
+		}
+		for i, s := range claim.Status.Devices {
+			network := claimdevices.ReadRecord(&s).Config.Network // The shares of a device can join several.
+			if s.Driver == d.Driver && s.Device == d.Device && network == d.Use.Network {
+				return &claim.Status.Devices[i]
+			}
+		}
+	}
+	return &resourceapi.AllocatedDeviceStatus{}
+}
+
+// isNetworksGateway reports whether a device has the gateway from its network, a DHCP server or a router.
+func (t *diagnoser) isNetworksGateway(s *resourceapi.AllocatedDeviceStatus, gateway netip.Addr) bool {
+	config := claimdevices.ReadRecord(s).Config
+	if config.Joined == nil {
+		return false
+	}
+	if slices.ContainsFunc(config.Joined.Routes, func(r netsettings.Route) bool { return r.Via == gateway }) {
+		return true
+	}
+	isOfSubnet := func(subnet v2alpha1.NetworkSubnet) bool {
+		own, err := netip.ParseAddr(subnet.Gateway)
+		return err == nil && own == gateway
+	}
+	if n := t.networks[config.Network]; n != nil && slices.ContainsFunc(n.Spec.Subnets, isOfSubnet) {
+		return true
+	}
+	// The record lacks the learned gateways, so those are the ones that no parameter names.
+	learns := gateway.Is4() && config.Joined.DHCP != nil || gateway.Is6() && config.Joined.SLAAC != nil
+	return learns && !parametersName(s, gateway)
+}
+
+// parametersName reports whether the address is in one of a device's parameters that can add routes.
+func parametersName(s *resourceapi.AllocatedDeviceStatus, address netip.Addr) bool {
+	var record struct {
+		Config struct{ Routes, CNI json.RawMessage }
+	}
+	_ = json.Unmarshal(s.Data.Raw, &record) // An invalid record names nothing.
+	parameters := slices.Concat(record.Config.Routes, record.Config.CNI)
+	return bytes.Contains(parameters, []byte(strconv.Quote(address.String())))
+}
+
+// kindOfRisk classifies an event about a pod that runs.
+func kindOfRisk(e Event) Kind {
+	switch e.Reason {
+	case reasonNoHostAddress, reasonLeaseNotApplied:
+		return Fault
+	case reasonNotReachable: // A pod can choose an address that another has.
+		if !strings.Contains(e.Message, traffic.AddressInUse) &&
+			!strings.Contains(e.Message, "another pod of the node has that address") {
+			return Fault
+		}
+	}
+	return Mistake
+}
