@@ -53,6 +53,8 @@ type row struct {
 	// Cause and Fix match the first finding. Also matches the other findings, of which there are none by default. A row
 	// without a cause must have no finding.
 	Cause, Fix, Also string
+	// IsNoFault is true for a cause that "kubectl ndev status" must not list.
+	IsNoFault bool
 	// Repair applies the fix, after which the pod must run. $FIX is what the first group in Fix has matched.
 	Repair []string
 }

@@ -73,11 +73,13 @@ func (s *scenario) run() {
 	}
 	assert.LessOrEqual(s.t, lines, 24, "The diagnosis must fit on a screen of 80 columns.")
 	s.checkPrivacy()
+	s.checkStatus()
 	if s.Repair != nil {
 		s.do(s.Repair...)
 		s.awaitRunning("app")
 		repaired := func(c *assert.CollectT) { require.Empty(c, s.findings(c, ndev), "after the repair") }
 		require.EventuallyWithT(s.t, repaired, patience, 2*time.Second)
+		s.checkStatusIsWell()
 	}
 }
 

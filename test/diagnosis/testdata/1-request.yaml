@@ -2,6 +2,7 @@
   ways: [limit]
   patch: {container: {resources: null}}
   cause: the pod requests no device
+  isNoFault: true
   fix: kubectl ndev describe
 - name: misspelled limit
   ways: [limit]
