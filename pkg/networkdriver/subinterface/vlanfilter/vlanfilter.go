@@ -55,9 +55,9 @@ func UserOf(device string) User { return sha256.Sum256([]byte(device)) }
 
 // Join adds a user, and attaches the program for the first one.
 func (f Filter) Join(user User) error {
-	return f.with(func(a *attached) error {
-		if a != nil {
-			return a.users.Put(user, true)
+	return f.with(func(all []*attached) error {
+		if len(all) > 0 {
+			return all[0].users.Put(user, true)
 		}
 		return f.attach(user)
 	})
@@ -65,10 +65,7 @@ func (f Filter) Join(user User) error {
 
 // Leave removes the users, and the program if it has no other.
 func (f Filter) Leave(users ...User) error {
-	return f.with(func(a *attached) error {
-		if a == nil {
-			return nil
-		}
+	return f.forEach(func(a *attached) error {
 		for _, user := range users {
 			if err := a.users.Delete(user); err != nil && !errors.Is(err, ebpf.ErrKeyNotExist) {
 				return err
@@ -86,15 +83,14 @@ func (f Filter) Leave(users ...User) error {
 // Users returns the users of the filter, or nil if the parent has no filter. An agent that was killed in [Filter.Leave]
 // may have left a filter whose set is empty.
 func (f Filter) Users() (users sets.Set[User], _ error) {
-	err := f.with(func(a *attached) error {
-		if a == nil {
-			return nil
-		}
+	err := f.forEach(func(a *attached) error {
 		var (
 			user  User
 			isSet bool
 		)
-		users = sets.New[User]()
+		if users == nil {
+			users = sets.New[User]()
+		}
 		entries := a.users.Iterate()
 		for entries.Next(&user, &isSet) {
 			users.Insert(user)
@@ -106,10 +102,7 @@ func (f Filter) Users() (users sets.Set[User], _ error) {
 
 // Has reports whether the program is attached for the user.
 func (f Filter) Has(user User) (has bool, _ error) {
-	err := f.with(func(a *attached) error {
-		if a == nil {
-			return nil
-		}
+	err := f.forEach(func(a *attached) error {
 		if err := a.users.Lookup(user, &has); !errors.Is(err, ebpf.ErrKeyNotExist) {
 			return err
 		}
@@ -120,8 +113,8 @@ func (f Filter) Has(user User) (has bool, _ error) {
 
 // Drops returns how many frames the program has dropped since it was attached.
 func (f Filter) Drops() (frames uint64, _ error) {
-	err := f.with(func(a *attached) error {
-		if a == nil || a.drops == nil {
+	err := f.forEach(func(a *attached) error {
+		if a.drops == nil {
 			return nil
 		}
 		return a.drops.Lookup(uint32(0), &frames)
@@ -185,8 +178,18 @@ func (a *attached) close() {
 	a.drops.Close()
 }
 
-// with calls use in the parent's namespace. The argument is nil if the parent has no filter.
-func (f Filter) with(use func(*attached) error) error {
+func (f Filter) forEach(use func(*attached) error) error {
+	return f.with(func(all []*attached) (err error) {
+		for _, a := range all {
+			err = errors.Join(err, use(a))
+		}
+		return err
+	})
+}
+
+// with calls use in the parent's namespace, with the filter's programs. There are two if release 0.12.0 has added its own
+// after a rollback, because it does not recognize a program with a counter.
+func (f Filter) with(use func([]*attached) error) error {
 	return kernel.OnOwnThread(func() error {
 		if err := unix.Setns(f.NS.FD, unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("enter the parent's network namespace: %w", err)
@@ -198,6 +201,7 @@ func (f Filter) with(use func(*attached) error) error {
 		} else if err != nil {
 			return err
 		}
+		var all []*attached
 		for _, p := range found.Programs {
 			a, err := f.open(p.ID)
 			if err != nil && !isAny(err, fs.ErrNotExist, fs.ErrPermission) { // Those are others' programs.
@@ -205,10 +209,10 @@ func (f Filter) with(use func(*attached) error) error {
 			}
 			if a != nil {
 				defer a.close()
-				return use(a)
+				all = append(all, a)
 			}
 		}
-		return use(nil)
+		return use(all)
 	})
 }
 

@@ -130,3 +130,18 @@ func TestOtherProgramStays(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, left.Programs, 1)
 }
+
+func TestSecondProgramOfARollbackIsRemovedToo(t *testing.T) {
+	n := newNode(t)
+	before, during := UserOf("before"), UserOf("during")
+	require.NoError(t, n.Join(before))
+	require.NoError(t, n.with(func([]*attached) error { return n.attach(during) }))
+
+	users, err := n.Users()
+	require.NoError(t, err)
+	require.ElementsMatch(t, []User{before, during}, users.UnsortedList())
+	require.NoError(t, n.Leave(before, during))
+	users, err = n.Users()
+	require.NoError(t, err)
+	require.Nil(t, users)
+}
