@@ -24,6 +24,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy/policytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/policy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -87,13 +88,19 @@ func TestAPIPolicies(t *testing.T) {
 		},
 	}
 	defer agent.Close()
+	enforce := func(t *assert.CollectT, row *tables.DRAAllocation) tables.PolicyState {
+		i := podinterface.Interface{Members: []*tables.DRAAllocation{row}}
+		applied, err := agent.Apply(podtraffic.Target{Interface: i, At: podtraffic.Entering, NetNS: row.PodName})
+		require.NoError(t, err)
+		return applied.Stored().Policy
+	}
 	await := func(row *tables.DRAAllocation, reason string, reachesPeer bool) {
 		t.Helper()
 		i := podinterface.Interface{Members: []*tables.DRAAllocation{row}}
 		apitest.Eventually(t, func(t *assert.CollectT) {
-			require.NoError(t, agent.Fetch(ctx, i))
-			state, err := agent.Enforce(row.PodName, i)
+			_, err := agent.Fetch(ctx, podtraffic.Target{Interface: i, At: podtraffic.Preparing})
 			require.NoError(t, err)
+			state := enforce(t, row)
 			require.Equal(t, reason, state.Reason)
 			require.Equal(t, reachesPeer, rules[row.PodName][netpolicy.Egress].Allows(netip.MustParseAddr("10.0.0.2"), "TCP", 8080))
 		})
@@ -140,8 +147,7 @@ spec: {namespaceSelector: {}, policy: {attachments: [default/blue]}}}`))
 	require.NoError(t, c.Create(ctx, closed))
 	awaitIsolation := func(want [netpolicy.Directions]bool) {
 		apitest.Eventually(t, func(t *assert.CollectT) {
-			state, err := agent.Enforce("app", podinterface.Interface{Members: []*tables.DRAAllocation{app}})
-			require.NoError(t, err)
+			state := enforce(t, app)
 			require.Contains(t, state.Message, "policy web selects the pod but is not enforced")
 			require.Equal(t, netpolicy.ReasonNotEnforced, state.Reason)
 			require.Equal(t, want, [...]bool{rules["app"][0].Isolated, rules["app"][1].Isolated})

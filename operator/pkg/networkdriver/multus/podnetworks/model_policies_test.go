@@ -28,6 +28,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/policy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -219,11 +220,16 @@ func (m *model) enforce(s *snapshot) map[*member]netpolicy.Filter {
 	}
 	defer agent.Close()
 	for _, p := range m.members {
-		i := podinterface.Interface{Members: []*tables.DRAAllocation{p.row}}
-		require.NoError(m.t, agent.Fetch(m.t.Context(), i))
-		rules.last = netpolicy.Filter{}
-		state, err := agent.Enforce(p.Name, i)
+		target := podtraffic.Target{
+			Interface: podinterface.Interface{Members: []*tables.DRAAllocation{p.row}}, At: podtraffic.Preparing,
+		}
+		_, err := agent.Fetch(m.t.Context(), target)
 		require.NoError(m.t, err)
+		rules.last = netpolicy.Filter{}
+		target.At, target.NetNS = podtraffic.Entering, p.Name
+		applied, err := agent.Apply(target)
+		require.NoError(m.t, err)
+		state := applied.Stored().Policy
 		if filters[p] = rules.last; state.Reason == netpolicy.ReasonEnforced || state.Reason == "" {
 			m.checkEnforced(s, p, rules.last)
 		}
