@@ -179,11 +179,22 @@ func (t *diagnoser) asksForDevices() bool {
 func (t *diagnoser) lacksAllocation() bool {
 	return slices.ContainsFunc(t.limits, t.mayBeOurLimit) || slices.ContainsFunc(t.Claims, func(state ClaimState) bool {
 		claim := t.claims[state.PodClaim]
-		return claim == nil || claim.Status.Allocation == nil && slices.ContainsFunc(state.Requests, func(r Request) bool {
+		if claim == nil {
+			return true
+		}
+		if allocation := claim.Status.Allocation; allocation != nil {
+			return slices.ContainsFunc(allocation.Devices.Results, t.onlyMonitors)
+		}
+		return slices.ContainsFunc(state.Requests, func(r Request) bool {
 			class, err := t.classes.Get(r.Class)
 			return err != nil || t.isOurClass(class)
 		})
 	})
+}
+
+// onlyMonitors reports whether a result of this driver has admin access. The agent refuses it, so the pod waits.
+func (t *diagnoser) onlyMonitors(r resourceapi.DeviceRequestAllocationResult) bool {
+	return t.isOurs(r.Driver) && ptr.Deref(r.AdminAccess, false)
 }
 
 func (t *diagnoser) mayBeOurLimit(l limit) bool {
