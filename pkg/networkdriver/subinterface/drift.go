@@ -25,8 +25,10 @@ func (m *Manager) Check(ctx context.Context, devices []types.Prepared) []error {
 	seen, _ := m.observeAll(devices)
 	drift := make([]error, len(devices))
 	for i, o := range seen {
+		if l, ok := devices[i].Device.(*link); ok {
+			share{l, devices[i].Config, devices[i].Attachment}.recallVLANFilter(ctx, o)
+		}
 		if o != nil {
-			o.recallVLANFilter(ctx)
 			drift[i] = o.checkInterception()
 		}
 		switch {

@@ -31,7 +31,7 @@ const (
 	staleCheckTime = 10 * time.Minute
 )
 
-// untagged knows the untagged subinterfaces of one kind. The lock of VLAN 0 guards all fields but overhears.
+// untagged knows the untagged subinterfaces of one kind. The lock of VLAN 0 guards the maps that are not a sync.Map.
 type untagged struct {
 	filters *vlanfilter.Parents
 	// plain has the parent's index for each subinterface that needs the filter, and open for each that must not have it.
@@ -40,6 +40,8 @@ type untagged struct {
 	released map[string]time.Time
 	// overhears maps the name of each known subinterface to the result of [link.Overhears].
 	overhears sync.Map
+	// presumed has the known subinterfaces whose parent was found only by its name, which another NIC may have taken.
+	presumed sync.Map
 }
 
 // newUntagged returns nil for a kind without filters. Each kind has its own, because the kinds share no lock.
@@ -56,6 +58,7 @@ func newUntagged(kind types.DeviceManagerType) *untagged {
 // join adds a new subinterface. It lets a pod start without the filter if the kernel cannot have one.
 func (u *untagged) join(h *nic.Place, name string, parent int, cfg types.DeviceConfig) error {
 	delete(u.released, name)
+	u.presumed.Delete(name)
 	if cfg.AllowsSpoofing() {
 		return u.openParent(h, name, parent)
 	}
@@ -121,6 +124,7 @@ func (u *untagged) leave(h *nic.Place, name string) error {
 	maps.DeleteFunc(u.released, func(_ string, at time.Time) bool { return time.Since(at) > staleCheckTime })
 	u.released[name] = time.Now()
 	u.overhears.Delete(name)
+	u.presumed.Delete(name)
 	delete(u.plain, name)
 	if parent, wasOpen := u.open[name]; wasOpen {
 		delete(u.open, name)
@@ -132,10 +136,6 @@ func (u *untagged) leave(h *nic.Place, name string) error {
 // recall adds a subinterface that an earlier agent has prepared. It adds no filter, because a running pod may depend
 // on tagged frames.
 func (u *untagged) recall(h *nic.Place, name string, parent int, cfg types.DeviceConfig) error {
-	_, isKnown := u.overhears.Load(name)
-	if _, isReleased := u.released[name]; isKnown || isReleased {
-		return nil
-	}
 	if cfg.AllowsSpoofing() {
 		return u.openParent(h, name, parent)
 	}
@@ -156,22 +156,45 @@ func (u *untagged) recall(h *nic.Place, name string, parent int, cfg types.Devic
 	return nil
 }
 
-// recallVLANFilter takes the lock only at the first check of a subinterface. After a failure, the next one tries again.
-func (o *observed) recallVLANFilter(ctx context.Context) {
-	u := o.kernel.state.untagged
-	if u == nil || o.config.VLAN() != 0 {
+// needsRecall reports whether an observation adds to what is known. isByName is true if it has only the parent's name.
+func (u *untagged) needsRecall(name string, isByName bool) bool {
+	_, isKnown := u.overhears.Load(name)
+	_, isPresumed := u.presumed.Load(name)
+	return !isKnown || isPresumed && !isByName
+}
+
+// recallVLANFilter learns of a subinterface that an earlier agent has prepared. seen is nil until the link is found in its
+// pod. The parent's name then stands in, so that the claim's condition is right from the start. After a failure, the next
+// check tries again.
+func (s share) recallVLANFilter(ctx context.Context, seen *observed) {
+	u, isByName := s.kernel.state.untagged, seen == nil
+	if u == nil || s.config.VLAN() != 0 || !u.needsRecall(s.name, isByName) {
 		return
 	}
-	if _, isKnown := u.overhears.Load(o.name); isKnown {
-		return
-	}
-	h, err := o.kernel.openHost()
+	h, err := s.kernel.openHost()
 	if err != nil {
 		return
 	}
 	defer h.Close()
-	_ = o.kernel.withVLANFilters(ctx, func(*vlanfilter.Parents) error {
-		return u.recall(h, o.name, o.parent.Attrs().Index, o.config)
+	if isByName {
+		seen, _ = s.observeByName(h.Conn)
+	}
+	if seen == nil {
+		return
+	}
+	_ = s.kernel.withVLANFilters(ctx, func(*vlanfilter.Parents) error {
+		if _, isReleased := u.released[s.name]; isReleased || !u.needsRecall(s.name, isByName) {
+			return nil
+		}
+		if err := u.recall(h, s.name, seen.parent.Attrs().Index, s.config); err != nil {
+			return err
+		}
+		if isByName {
+			u.presumed.Store(s.name, true)
+		} else {
+			u.presumed.Delete(s.name)
+		}
+		return nil
 	})
 }
 

@@ -93,6 +93,10 @@ func TestFilterYieldsToPodWithAllowSpoofing(t *testing.T) {
 
 			h.restartAgent()
 			for _, p := range []*pod{before, router, second, after} {
+				h.manager().Check(t.Context(), []types.Prepared{{Device: p.Device, Config: p.Config}})
+			}
+			require.Equal(t, hearsByChoice, before.overhears(), "before the links are found in their pods")
+			for _, p := range []*pod{before, router, second, after} {
 				require.NoError(t, p.drift())
 			}
 			require.True(t, h.sweep(before, router, second, after))
