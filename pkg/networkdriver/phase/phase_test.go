@@ -29,7 +29,7 @@ func TestPhaseWaitsForThoseBeforeIt(t *testing.T) {
 }
 
 // The agent goes as far as it can without the API server, and without the runtime. It serves only with both.
-func TestAPIServerAndRuntimeAreIndependent(t *testing.T) {
+func TestRuntimeAndAPIServerAreIndependent(t *testing.T) {
 	for first, second := range map[Phase]Phase{Connected: Compared, Compared: Connected} {
 		tracker := NewTracker()
 		tracker.Complete(Alone, Started, Locked, Restored, Configured, Discovered, first)
