@@ -116,7 +116,14 @@ func copyFrames(from, to *os.File, remove, add []byte) {
 		if err != nil {
 			return
 		}
-		if n > end && slices.Equal(frame[tagOffset:end], remove) {
+		if n <= end {
+			continue
+		}
+		tag := frame[tagOffset:end]
+		if len(tag) > 0 {
+			tag[2] &= 0x0f // A frame belongs to its VLAN, whatever its priority is.
+		}
+		if slices.Equal(tag, remove) {
 			_, _ = to.Write(slices.Concat(frame[:tagOffset], add, frame[end:n])) // A switch may drop frames.
 		}
 	}
