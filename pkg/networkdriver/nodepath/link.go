@@ -64,18 +64,26 @@ func (k *Keeper) keepLink(h *rtlink.Conn, s *segment) (netlink.Link, error) {
 		err = k.setSysctls(s)
 	}
 	if err == nil {
-		// Without IFF_NOARP, the link could announce the node's address with its own MAC address.
-		const flags = unix.IFF_UP | unix.IFF_NOARP
-		if attrs, mtu := link.Attrs(), s.lower.Attrs().MTU; attrs.RawFlags&flags != flags || attrs.MTU != mtu {
-			err = h.Change(attrs.Index, rtlink.Change{
-				Alias: new(linkAlias), Group: new(uint32(0)), MTU: mtu, Flags: flags, Mask: flags,
-			})
-		}
+		err = bringUp(h, link.Attrs(), s.lower.Attrs().MTU)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("the agent cannot set up the node's link %s: %w", s.linkName(), err)
 	}
 	return link, nil
+}
+
+// bringUp also turns ARP off, with which the link could announce the node's address with its own MAC address.
+func bringUp(h *rtlink.Conn, link *netlink.LinkAttrs, mtu int) error {
+	const flags = unix.IFF_UP | unix.IFF_NOARP
+	if link.RawFlags&flags == flags && link.MTU == mtu {
+		return nil
+	}
+	change := rtlink.Change{Alias: new(linkAlias), Group: new(uint32(0)), MTU: mtu, Flags: flags, Mask: flags}
+	if err := h.Change(link.Index, change); err != nil {
+		return err
+	}
+	// An ipvlan link turns ARP on when it comes up. Turning it off later would remove the link's neighbor entries.
+	return h.Change(link.Index, rtlink.Change{Flags: unix.IFF_NOARP, Mask: unix.IFF_NOARP})
 }
 
 // addLink returns a link that is down and has no alias yet.

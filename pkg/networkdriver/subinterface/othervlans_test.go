@@ -262,10 +262,12 @@ func TestVLANInterfacesLoseNoFrame(t *testing.T) {
 			"link add name inner link own up type vlan id 4094",
 			"link add name cni link nic0 netns "+foreign+" type vlan protocol 802.1ad id 3000")
 		testenv.IP(t, foreign, "link set cni up")
-		testenv.IP(t, trunk.netns, "link add name stacked link net1 up type vlan id 600")
 		gets(h.k.netns, "own", unix.ETH_P_8021Q, 30)
 		gets(foreign, "cni", unix.ETH_P_8021AD, 3000)
-		gets(trunk.netns, "stacked", unix.ETH_P_8021Q, 600)
+		if h.k.kind == macvlan.String() { // ipvlan cannot have VLAN interfaces.
+			testenv.IP(t, trunk.netns, "link add name stacked link net1 up type vlan id 600")
+			gets(trunk.netns, "stacked", unix.ETH_P_8021Q, 600)
+		}
 		require.Equal(t, []string{"0"}, plain.heard())
 	})
 }
