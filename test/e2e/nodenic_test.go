@@ -91,7 +91,7 @@ func (e *T) failWithMacvlan() {
 	e.waitReachable("app", nodesGateway)
 	require.NoError(e, e.node.DropForeignMACs(e.ctx, true))
 	for _, nic := range []string{"default", "mgmt0"} {
-		e.requireRefusal("kubectl ndev create other --dhcp --ipvlan "+nic, "(kubectl ndev delete lan)")
+		e.requireRefusal("kubectl ndev create other --dhcp --ipvlan "+nic, "for macvlan, which excludes ipvlan")
 	}
 	e.deletePods("app")
 	e.retryShell("kubectl ndev delete lan")
