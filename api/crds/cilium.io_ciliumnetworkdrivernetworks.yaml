@@ -1076,7 +1076,6 @@ spec:
                       type: integer
                     preferred:
                       description: preferred makes a default route win over eth0's.
-                        It needs the Helm value clusterCIDRs.
                       type: boolean
                     to:
                       description: to is the destination, 0.0.0.0/0 or ::/0 for a
@@ -1135,7 +1134,7 @@ spec:
                   defaultRoute:
                     description: |-
                       defaultRoute sends all IPv6 traffic that leaves the cluster through the advertising router. Without it, only
-                      replies go there. It needs the Helm value clusterCIDRs.
+                      replies go there.
                     type: boolean
                 type: object
               subnets:
@@ -1684,7 +1683,7 @@ spec:
               conditions:
                 description: |-
                   conditions are Ready, Serving, Conflicting and Untagged. Where they apply, there are also ClassReady,
-                  PrefixesAssigned, LoadBalancerConflict, Reconciling and Stalled.
+                  PrefixesAssigned, LoadBalancerConflict, ClusterOverlap, Reconciling and Stalled.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.

@@ -5,6 +5,7 @@ package v2alpha1
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -46,7 +47,7 @@ func (b *NetworkBandwidth) String() string {
 // NetworkSLAAC configures the IPv6 addresses that come from router advertisements.
 type NetworkSLAAC struct {
 	// defaultRoute sends all IPv6 traffic that leaves the cluster through the advertising router. Without it, only
-	// replies go there. It needs the Helm value clusterCIDRs.
+	// replies go there.
 	//
 	// +optional
 	DefaultRoute bool `json:"defaultRoute,omitempty"`
@@ -55,4 +56,20 @@ type NetworkSLAAC struct {
 // HasAddresses reports whether the network gives its pods an IP address.
 func (s *CiliumNetworkDriverNetworkSpec) HasAddresses() bool {
 	return len(s.Subnets) > 0 || s.DHCP != nil || s.SLAAC != nil
+}
+
+// MovesDefaultRoute reports whether the network takes the default route of its pods from eth0.
+func (s *CiliumNetworkDriverNetworkSpec) MovesDefaultRoute() bool {
+	isPreferred := func(r NetworkRoute) bool { return r.Preferred }
+	return !s.isForUserspace() && (slices.ContainsFunc(s.Routes, isPreferred) || s.SLAAC != nil && s.SLAAC.DefaultRoute)
+}
+
+// SharesRoutesWithEth0 reports whether the network's routes can take traffic from eth0. Those in a VRF, and those of a
+// userspace driver, cannot.
+func (s *CiliumNetworkDriverNetworkSpec) SharesRoutesWithEth0() bool {
+	return !s.isForUserspace() && (s.Interface == nil || s.Interface.VRF == nil)
+}
+
+func (s *CiliumNetworkDriverNetworkSpec) isForUserspace() bool {
+	return s.DeviceClass != nil && s.DeviceClass.Driver != ""
 }

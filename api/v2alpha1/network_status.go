@@ -17,6 +17,10 @@ const ConditionNetworkUntagged = "Untagged"
 // or all free ones of a subnet. It is Unknown while pods may get such an address unnoticed, and otherwise absent.
 const ConditionLoadBalancerConflict = "LoadBalancerConflict"
 
+// ConditionClusterOverlap is True on a network whose subnet overlaps a range of the cluster's pods or Services. It is
+// Unknown if the network's pods follow learned routes and the pod range is unknown, and otherwise absent.
+const ConditionClusterOverlap = "ClusterOverlap"
+
 // ConditionNetworkClassReady is True on a network with deviceClass if its class and all its claim templates exist.
 const ConditionNetworkClassReady = "ClassReady"
 
@@ -44,7 +48,7 @@ type CiliumNetworkDriverNetworkStatus struct {
 	DisjointGeneration int64 `json:"disjointGeneration,omitempty"`
 
 	// conditions are Ready, Serving, Conflicting and Untagged. Where they apply, there are also ClassReady,
-	// PrefixesAssigned, LoadBalancerConflict, Reconciling and Stalled.
+	// PrefixesAssigned, LoadBalancerConflict, ClusterOverlap, Reconciling and Stalled.
 	//
 	// +optional
 	// +listType=map

@@ -457,7 +457,7 @@ type NetworkRoute struct {
 	// +kubebuilder:validation:Maximum=2147483647
 	Metric int32 `json:"metric"`
 
-	// preferred makes a default route win over eth0's. It needs the Helm value clusterCIDRs.
+	// preferred makes a default route win over eth0's.
 	//
 	// +optional
 	Preferred bool `json:"preferred,omitempty"`

@@ -88,6 +88,11 @@ type CiliumNetworkDriverNodeConfigStatus struct {
 	// +kubebuilder:validation:items:MaxLength=253
 	DuplicateAddresses []string `json:"duplicateAddresses,omitempty"`
 
+	// routing has what the operator needs to keep the cluster reachable in the node's pods.
+	//
+	// +optional
+	Routing *RoutingStatus `json:"routing,omitempty"`
+
 	// managers counts the devices of each enabled device manager.
 	//
 	// +optional

@@ -156,7 +156,7 @@ func (x *Index) setNode(name string, o client.Object) (changed []string) {
 	for _, pool := range slices.AppendSeq(slices.Collect(maps.Keys(before.Pools)), maps.Keys(now.Pools)) {
 		was, had := before.Pools[pool]
 		if is, has := now.Pools[pool]; had != has || was != is || before.Driver != now.Driver ||
-			before.Limits != now.Limits ||
+			before.Unsupported != now.Unsupported ||
 			!reflect.DeepEqual(before.VLANs[pool], now.VLANs[pool]) || !slices.Equal(before.NICs[pool], now.NICs[pool]) ||
 			slices.Contains(before.VFPools, pool) != slices.Contains(now.VFPools, pool) {
 			changed = append(changed, pool)

@@ -41,6 +41,10 @@ const ConditionSpoofingPossible = "SpoofingPossible"
 // is the most frequent cause, and the pod gets an event with this name.
 const ConditionFramesDropped = "FramesDropped"
 
+// ReasonClusterOverlap is the reason of the condition Healthy, which stays true, while one of the interface's subnets
+// overlaps a range of the cluster's pods or Services.
+const ReasonClusterOverlap = "ClusterOverlap"
+
 // Reasons of the condition Healthy for what has changed inside the pod.
 const (
 	ReasonInterfaceDown = "InterfaceDown"

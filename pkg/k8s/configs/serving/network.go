@@ -22,7 +22,7 @@ type Node struct {
 	VLANs map[string]*VLANProblems
 	// WithoutRDMA has the pools that refuse claims for RDMA.
 	WithoutRDMA map[string]Verdict
-	Limits      Limits
+	Unsupported Unsupported
 	// NICs has the NICs of each pool.
 	NICs map[string][]v2alpha1.NICStatus
 	// VFPools are the pools that publish each of their VFs, but could publish PFs.
@@ -37,7 +37,7 @@ type Node struct {
 func Of(config *nodeConfig) Node {
 	n := Node{
 		Config: Config(config), Pools: make(map[string]Verdict, len(config.Spec.Pools)),
-		Driver: cmp.Or(config.Spec.DriverName, v2alpha1.DefaultDriverName), Limits: LimitsOf(config),
+		Driver: cmp.Or(config.Spec.DriverName, v2alpha1.DefaultDriverName), Unsupported: UnsupportedOn(config),
 	}
 	for i := range config.Wishes {
 		if n.Wishes == nil {
@@ -98,7 +98,7 @@ func (n Node) Network(spec *networkSpec, wish *v2alpha1.Wish) (pool string, v Ve
 			if v = cmp.Or(v, Fit(spec, segment.Vlan, n.NICs[name]...)); needsRDMA(spec) {
 				v = cmp.Or(v, n.WithoutRDMA[name])
 			}
-			pools[name] = cmp.Or(v, n.Limits.Judge(spec), n.VLANs[name].Judge(segment.Vlan))
+			pools[name] = cmp.Or(v, n.Unsupported.Judge(spec), n.VLANs[name].Judge(segment.Vlan))
 		}
 	}
 	return Network(spec, pools)

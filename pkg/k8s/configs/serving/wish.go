@@ -20,7 +20,7 @@ type Wish struct {
 	// VLANs may be nil.
 	VLANs       *VLANProblems
 	WithoutRDMA Verdict
-	Limits      Limits
+	Unsupported Unsupported
 	NICs        []v2alpha1.NICStatus
 	// RaisesMTU is true if nothing keeps the agent from giving the PF the wish's MTU.
 	RaisesMTU bool
@@ -41,7 +41,7 @@ func WishOf(config *nodeConfig, wish *v2alpha1.Wish) Wish {
 	pool.PoolName, *port.Names(pool.Filter) = s.Pool, []string{port.NIC}
 	isPort := func(p poolfilter.Port) bool { return p == port }
 	w := Wish{Pool: s.Pool, Verdict: Pool(config, pool), VLANs: VLANsOf(config, isPort), NICs: s.NICs}
-	w.Limits = LimitsOf(config)
+	w.Unsupported = UnsupportedOn(config)
 	nic := NICs(config, isPort)
 	w.RaisesMTU = wish.SRIOV != nil && nic.State != Failed && s.Warning == "" &&
 		slices.ContainsFunc(s.NICs, func(pf v2alpha1.NICStatus) bool { return pf.MaxMTU != 0 && pf.MaxMTU < wish.SRIOV.MTU })
@@ -73,7 +73,7 @@ func (w Wish) Judge(spec *networkSpec) Verdict {
 	case needsRDMA(spec) && w.WithoutRDMA.State != Serves:
 		return w.WithoutRDMA
 	}
-	return cmp.Or(w.Limits.Judge(spec), w.VLANs.Judge(spec.Vlan), w.Verdict)
+	return cmp.Or(w.Unsupported.Judge(spec), w.VLANs.Judge(spec.Vlan), w.Verdict)
 }
 
 func needsRDMA(spec *networkSpec) bool { return spec.DeviceClass != nil && spec.DeviceClass.RDMA }

@@ -1243,6 +1243,45 @@ spec:
                 - shared
                 - exclusive
                 type: string
+              routing:
+                description: routing has what the operator needs to keep the cluster
+                  reachable in the node's pods.
+                properties:
+                  hasClusterCIDRs:
+                    description: hasClusterCIDRs is true if the agent has the Helm
+                      value clusterCIDRs.
+                    type: boolean
+                  nodeSubnets:
+                    description: nodeSubnets are the first 16 subnets in which the
+                      node has an address. Those of the Node's addresses come first.
+                    items:
+                      maxLength: 43
+                      type: string
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  podSubnets:
+                    description: podSubnets are the first 32 subnets that the node's
+                      pods reach through their devices, outside a VRF.
+                    items:
+                      description: PodSubnet is the subnet of a pod's address.
+                      properties:
+                        cidr:
+                          description: cidr is the subnet.
+                          maxLength: 43
+                          type: string
+                        network:
+                          description: network is the network that the device has
+                            joined, if any.
+                          maxLength: 253
+                          type: string
+                      required:
+                      - cidr
+                      type: object
+                    maxItems: 32
+                    type: array
+                    x-kubernetes-list-type: atomic
+                type: object
               skippedDevices:
                 description: skippedDevices lists the first 64 devices that are deliberately
                   not published.

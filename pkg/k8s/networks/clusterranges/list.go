@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package clusterranges knows the addresses that a pod reaches through eth0, and that no second network may take.
+//
+// The operator finds the [Exact] ranges. An agent watches nothing cluster-wide, so it gets a short [List] of them in an
+// annotation of its NodeConfig.
+package clusterranges
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/cilium/networkdriver/pkg/problem"
+)
+
+// Annotation is the key of a NodeConfig's [List].
+const Annotation = "networkdriver.cilium.io/cluster-ranges"
+
+// MaxBalancers limits the LoadBalancer addresses of a list, because tenants can create any number.
+const MaxBalancers = 128
+
+// List is what the operator tells one agent. It is not changed once it is made.
+type List struct {
+	// Pods are rounded, so they can include addresses that no pod has. They are empty if the pod range is unknown.
+	Pods     []netip.Prefix `json:"pods,omitempty"`
+	Services []netip.Prefix `json:"services,omitempty"`
+	// Nodes are the subnets of the Nodes' addresses, and the addresses whose subnet is unknown.
+	Nodes []netip.Prefix `json:"nodes,omitempty"`
+	// Complete is true if the three fields above are all known.
+	Complete bool `json:"complete,omitempty"`
+	// Balancers are the addresses of LoadBalancer Services in the subnets of this node.
+	Balancers []netip.Addr `json:"balancers,omitempty"`
+	// Overlaps are those of the subnets of this node's pods.
+	Overlaps []Overlap `json:"overlaps,omitempty"`
+}
+
+// ErrUnknown refuses a preferred route on a node that has neither a complete list nor clusterCIDRs.
+var ErrUnknown = problem.Errorf("a preferred route would cut the pod off from the cluster, whose ranges are unknown").
+	Fix("ask an administrator to list the node, pod and Service ranges in the Helm value clusterCIDRs " +
+		"(--cluster-cidrs)")
+
+// Format returns the annotation's value.
+func (l List) Format() string {
+	encoded, _ := json.Marshal(l) // All fields can be encoded.
+	return string(encoded)
+}
+
+// Parse returns the list in the annotations of a NodeConfig, or nil if there is none that it can read.
+func Parse(annotations map[string]string) *List {
+	l := &List{}
+	if err := json.Unmarshal([]byte(annotations[Annotation]), l); err != nil {
+		return nil
+	}
+	// A default route among the ranges would take everything from the second networks.
+	isUnusable := func(p netip.Prefix) bool { return p.Bits() <= 0 || p != p.Masked() }
+	if slices.ContainsFunc(slices.Concat(l.Pods, l.Services, l.Nodes), isUnusable) {
+		return nil
+	}
+	return l
+}
+
+// Kinds of ranges.
+const (
+	OfPods     = "pod"
+	OfServices = "Service"
+)
+
+// Overlap is a subnet that has addresses in common with a range that the cluster uses.
+type Overlap struct {
+	Subnet netip.Prefix `json:"subnet"`
+	Range  netip.Prefix `json:"range"`
+	// Kind is OfPods or OfServices.
+	Kind string `json:"kind"`
+}
+
+// OverlapFix is the only remedy for an [Overlap], because no route can serve both.
+const OverlapFix = "use a subnet outside the cluster's pod and Service ranges"
+
+// Cause describes the overlap and its effect.
+func (o Overlap) Cause() string {
+	return fmt.Sprintf("the subnet %s overlaps the cluster's %s range %s, so a pod cannot reach both",
+		o.Subnet, o.Kind, o.Range)
+}
+
+// Message is the cause with its fix.
+func (o Overlap) Message() string { return problem.Sprintf("%s", o.Cause()).Fix(OverlapFix) }
