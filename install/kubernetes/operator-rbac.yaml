@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# The operator's permissions. It uses only the metadata of CiliumNodes and never deletes a ClusterConfig.
+# The operator's permissions. It never deletes a ClusterConfig.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -15,6 +15,10 @@ metadata:
 rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnodes]
+  verbs: [list, watch]
+# The operator finds the cluster's ranges, which second networks must leave to eth0.
+- apiGroups: [networking.k8s.io]
+  resources: [servicecidrs]
   verbs: [list, watch]
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdriverclusterconfigs]

@@ -49,6 +49,8 @@ type Tracker struct {
 	changed          concurrency.Signal
 	// current is nil until the first list of Services has ended.
 	current atomic.Pointer[view]
+	// published is notified after current has changed.
+	published concurrency.Signal
 	// needsClaims is closed once there are both a LoadBalancer address and a network with DHCP or without subnets. The
 	// watch of all claims then runs until the term ends.
 	needsClaims chan struct{}
@@ -123,6 +125,7 @@ func (t *Tracker) publish(ctx context.Context, q queue) {
 		if next := newView(&t.services, &t.claims); next.services != unanswered {
 			// A network that the list lacks is reconciled later, and so with this view.
 			t.current.Store(&next)
+			t.published.Notify()
 			all := &v2alpha1.CiliumNetworkDriverNetworkList{}
 			if err := t.networks.List(ctx, all, client.UnsafeDisableDeepCopy); err != nil {
 				last = view{}

@@ -229,6 +229,18 @@ func (l *addressIndex) usedByNode(network string) (map[string][]netip.Addr, bool
 	return used, ready
 }
 
+// matching returns the addresses that pass the test. isKnown is false before the first list has ended.
+func (l *addressIndex) matching(test func(netip.Addr) bool) (found []netip.Addr, isKnown bool) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for _, a := range l.byName {
+		if test(a.addr) {
+			found = append(found, a.addr)
+		}
+	}
+	return found, l.synced
+}
+
 // put stores the named address, or removes it if a is nil. The caller holds the lock.
 func (l *addressIndex) put(name string, a *address) {
 	if before := l.byName[name]; before != nil {

@@ -27,6 +27,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/handler"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	"sigs.k8s.io/controller-runtime/pkg/predicate"
+	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/agentgone"
@@ -36,6 +37,7 @@ import (
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/poolindex"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/prefixes"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/ranges"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
@@ -116,10 +118,20 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	if err != nil {
 		return err
 	}
+	clusterRanges, err := ranges.Add(mgr, ranges.Params{
+		Logger: o.Logger, Balancers: loadBalancers, Allocated: addresses.matching,
+		Allocations: func(name func() string) source.Source {
+			return addresses.source(func(*address) string { return name() })
+		},
+	})
+	if err != nil {
+		return err
+	}
 	network := func(a *address) string { return a.network }
 	statuses := &statusReconciler{log: o.Logger, client: mgr.GetClient(), index: addresses,
 		segments: l2segment.NewTable(), metrics: o.metrics, prefixes: nodePrefixes,
-		classes: ownClasses, balancers: loadBalancers, events: mgr.GetEventRecorder("cilium-operator")}
+		classes: ownClasses, balancers: loadBalancers, ranges: clusterRanges,
+		events: mgr.GetEventRecorder("cilium-operator")}
 	status := builder.ControllerManagedBy(mgr).Named("network-status").
 		Watches(&v2alpha1.CiliumNetworkDriverNetwork{}, handler.EnqueueRequestsFromMapFunc(statuses.affected)).
 		Watches(&v2alpha1.CiliumNetworkDriverNetwork{}, handler.EnqueueRequestsFromMapFunc(statuses.inSameVLAN),
@@ -130,6 +142,7 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 		WatchesRawSource(addresses.source(network)).
 		WatchesRawSource(nodePrefixes.Reported()).
 		WatchesRawSource(loadBalancers.Changes()).
+		WatchesRawSource(clusterRanges.Changes()).
 		WatchesRawSource(ownClasses.Reported())
 	if statuses.pools, err = poolindex.Watch(mgr, status); err != nil {
 		return err

@@ -6,8 +6,6 @@ package networks
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -112,7 +110,8 @@ func (r *checkReconciler) compare(ctx context.Context, config *nodeconfigs.NodeC
 	case !known, m.interval > 0 && m.asked != stored:
 		m = mismatch{due: now.Add(checkDelay)}
 	case !now.Before(m.due):
-		err := annotate(ctx, r.client, config, addresscheck.RequestAnnotation, addresscheck.Request(stored, now))
+		request := addresscheck.Request(stored, now)
+		err := nodeconfigs.Annotate(ctx, r.client, config, addresscheck.RequestAnnotation, request)
 		if err != nil {
 			return 0, err
 		}
@@ -142,23 +141,7 @@ func (r *checkReconciler) announceDuplicates(ctx context.Context, config *nodeco
 	if value == config.Annotations[addresscheck.DuplicatesAnnotation] {
 		return nil
 	}
-	return annotate(ctx, r.client, config, addresscheck.DuplicatesAnnotation, value)
-}
-
-// annotate sets an annotation, or removes it if the value is empty.
-func annotate(ctx context.Context, c client.Client, config *nodeconfigs.NodeConfig, key, value string) error {
-	annotations := map[string]any{key: nil}
-	if value != "" {
-		annotations[key] = value
-	}
-	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"annotations": annotations}})
-	if err == nil {
-		err = c.Patch(ctx, config, client.RawPatch(types.MergePatchType, patch))
-	}
-	if client.IgnoreNotFound(err) != nil {
-		return fmt.Errorf("write the annotation %s of node config %s: %w", key, config.Name, err)
-	}
-	return nil
+	return nodeconfigs.Annotate(ctx, r.client, config, addresscheck.DuplicatesAnnotation, value)
 }
 
 func digestOf(node string, used []*address) (digest addresscheck.Digest) {

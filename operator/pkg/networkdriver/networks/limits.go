@@ -113,7 +113,7 @@ func (r limitReconciler) announce(ctx context.Context, config *nodeconfigs.NodeC
 			byNetwork[network] = values[key]
 		}
 		if value := announcement.Format(byNetwork); value != config.Annotations[key] {
-			if err := annotate(ctx, r.client, config, key, value); err != nil {
+			if err := nodeconfigs.Annotate(ctx, r.client, config, key, value); err != nil {
 				return err
 			}
 		}

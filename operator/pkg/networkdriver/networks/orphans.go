@@ -18,7 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 )
 
-// stripNode is a cache transform that keeps only the Node fields that this package reads.
+// stripNode is a cache transform that keeps only the Node fields that this package and package ranges read.
 func stripNode(obj any) (any, error) {
 	if node, ok := obj.(*metav1.PartialObjectMetadata); ok { // package prefixes reads the labels
 		node.Annotations, node.ManagedFields = nil, nil
@@ -29,7 +29,8 @@ func stripNode(obj any) (any, error) {
 	}
 	return &corev1.Node{
 		ObjectMeta: metav1.ObjectMeta{Name: node.Name, UID: node.UID, ResourceVersion: node.ResourceVersion},
-		Spec:       corev1.NodeSpec{Taints: node.Spec.Taints},
+		Spec:       corev1.NodeSpec{Taints: node.Spec.Taints, PodCIDRs: node.Spec.PodCIDRs},
+		Status:     corev1.NodeStatus{Addresses: node.Status.Addresses},
 	}, nil
 }
 

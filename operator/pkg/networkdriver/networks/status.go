@@ -32,6 +32,7 @@ import (
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/poolindex"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/prefixes"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/ranges"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/serving"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
 )
@@ -59,6 +60,7 @@ type statusReconciler struct {
 	prefixes  *prefixes.Controller
 	classes   *classes.Controller
 	balancers *balancers.Tracker
+	ranges    *ranges.Finder
 	pools     *poolindex.Index
 	metrics   *metrics
 	events    events.EventRecorder
@@ -156,6 +158,7 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	count(network, r.index.ofNetwork(network.Name), r.index.claimsOf(network.Name), r.reportPrefixes(network))
 	setConditions(network, neighbors, r.index.near(network), r.segments.Between)
 	r.classes.SetCondition(network)
+	r.ranges.Report(network)
 	if err := r.reportSharedVLAN(ctx, network); err != nil {
 		return reconcile.Result{}, err
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/addresscheck"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/announcement"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
 )
 
 // NodeConfig is a CiliumNetworkDriverNodeConfig.
@@ -143,7 +144,7 @@ func (n *NodeConfig) Trim() error {
 	}
 	n.Status = Status{
 		Conditions: n.Status.Conditions, AddressDigest: n.Status.AddressDigest,
-		DuplicateAddresses: n.Status.DuplicateAddresses,
+		DuplicateAddresses: n.Status.DuplicateAddresses, Routing: n.Status.Routing,
 	}
 	pfs := wishes.PFs(typed)
 	for _, pool := range slices.Sorted(maps.Keys(pfs)) {
@@ -154,7 +155,7 @@ func (n *NodeConfig) Trim() error {
 		CreationTimestamp: n.CreationTimestamp, DeletionTimestamp: n.DeletionTimestamp,
 		Labels: only(n.Labels, v2alpha1.LabelManagedBy),
 		Annotations: only(n.Annotations, append(announcement.Annotations(), v2alpha1.AnnotationClusterConfig,
-			v2alpha1.AnnotationForNetworks, addresscheck.DuplicatesAnnotation)...),
+			v2alpha1.AnnotationForNetworks, addresscheck.DuplicatesAnnotation, clusterranges.Annotation)...),
 	}
 	return nil
 }

@@ -1,7 +1,7 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 {{- /* Copyright Authors of Cilium */ -}}
 {{- if and (include "network-driver.enabled" .) .Values.operator.enabled }}
-# The operator's permissions. It uses only the metadata of CiliumNodes and never deletes a ClusterConfig.
+# The operator's permissions. It never deletes a ClusterConfig.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -11,6 +11,10 @@ metadata:
 rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnodes]
+  verbs: [list, watch]
+# The operator finds the cluster's ranges, which second networks must leave to eth0.
+- apiGroups: [networking.k8s.io]
+  resources: [servicecidrs]
   verbs: [list, watch]
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdriverclusterconfigs]

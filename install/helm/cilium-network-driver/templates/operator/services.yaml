@@ -2,7 +2,8 @@
 {{- /* Copyright Authors of Cilium */ -}}
 {{- if and (include "network-driver.enabled" .) .Values.operator.enabled (.Values.services).enabled }}
 {{- $labels := include "network-driver.componentLabels" (dict "root" . "component" "operator") }}
-# The operator's permissions for Services on a second network, and for the addresses of LoadBalancer Services.
+# The operator's permissions for Services on a second network, for the addresses of LoadBalancer Services, and for a
+# sample of pods that shows whether they use the Nodes' podCIDRs.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

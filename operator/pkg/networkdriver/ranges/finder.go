@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package ranges finds the cluster's ranges, tells each agent its list of them, and compares networks with them. See
+// package clusterranges.
+package ranges
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+	"sigs.k8s.io/controller-runtime/pkg/source"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/balancers"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
+	"github.com/cilium/networkdriver/pkg/concurrency"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
+	"github.com/cilium/networkdriver/pkg/logging"
+)
+
+const (
+	// settleDelay merges a burst of changes, such as several new nodes, into one write for each node.
+	settleDelay = time.Second
+	// A sample of pods is repeated, because an administrator can replace the CNI plugin.
+	sampleInterval, inconclusiveInterval = 10 * time.Minute, 30 * time.Second
+)
+
+// Params are the dependencies of a [Finder].
+type Params struct {
+	Logger    *slog.Logger
+	Balancers *balancers.Tracker
+	// Allocated returns the addresses of all Address objects for which the test is true, once those are known.
+	Allocated func(test func(netip.Addr) bool) (_ []netip.Addr, isKnown bool)
+	// Allocations returns an event source that enqueues the result of name after an Address has changed, unless that
+	// is "".
+	Allocations func(name func() string) source.Source
+}
+
+// Finder follows the cluster's ranges during one term.
+type Finder struct {
+	Params
+	client      client.Client
+	api         kubernetes.Interface
+	services    *optionalWatch
+	ciliumNodes *optionalWatch
+
+	// current is nil until all sources have answered.
+	current atomic.Pointer[view]
+	// listsChanged and reportsChanged announce a view that may change an agent's list or a network's condition.
+	listsChanged, reportsChanged concurrency.Signal
+	// hasCandidates is true while a new or deleted Address can change which LoadBalancer addresses are kept.
+	hasCandidates atomic.Bool
+
+	// Only Reconcile uses the fields below. Its controller has one worker.
+	sample   sample
+	failures logging.Problems[metav1.StatusReason]
+}
+
+// sample is the result of the last comparison of pods with the ranges of the candidates.
+type sample struct {
+	candidates []clusterranges.Assigner
+	assigner   clusterranges.Assigner
+	expires    time.Time
+}
+
+// Reconcile implements [reconcile.Reconciler]. It computes a new view, whatever the request is.
+func (f *Finder) Reconcile(ctx context.Context, _ reconcile.Request) (reconcile.Result, error) {
+	if !f.services.hasAnswered() || !f.ciliumNodes.hasAnswered() {
+		return reconcile.Result{RequeueAfter: settleDelay / 10}, nil
+	}
+	nodes, configs, networks := &corev1.NodeList{}, &nodeconfigs.List{}, &v2alpha1.CiliumNetworkDriverNetworkList{}
+	for _, list := range []client.ObjectList{nodes, configs, networks} {
+		if err := f.client.List(ctx, list, client.UnsafeDisableDeepCopy); err != nil {
+			return reconcile.Result{}, err
+		}
+	}
+	sources := f.collect(nodes.Items)
+	if err := f.renewSample(ctx, sources); err != nil {
+		return reconcile.Result{}, err
+	}
+	next := newView(sources.Exact(f.sample.assigner), networks.Items, configs.Items)
+	next.balancers, next.knowsBalancers = f.keptBalancers(next.exact.Nodes, networks.Items)
+	f.publish(next)
+	if !next.knowsBalancers && f.hasCandidates.Load() { // No event says that an empty list of Addresses has arrived.
+		return reconcile.Result{RequeueAfter: settleDelay}, nil
+	}
+	return reconcile.Result{RequeueAfter: max(time.Until(f.sample.expires), settleDelay)}, nil
+}
+
+func (f *Finder) collect(nodes []corev1.Node) *clusterranges.Sources {
+	sources := &clusterranges.Sources{}
+	for i := range nodes {
+		sources.AddNode(&nodes[i])
+	}
+	for _, node := range f.ciliumNodes.list() {
+		sources.AddCiliumNode(node.Name, node.ranges)
+	}
+	for _, serviceCIDR := range f.services.list() {
+		sources.AddServiceCIDR(serviceCIDR.ranges)
+	}
+	return sources
+}
+
+// renewSample fails if the API server may answer later, so that agents keep the list that they have.
+func (f *Finder) renewSample(ctx context.Context, sources *clusterranges.Sources) error {
+	candidates := sources.Assigners()
+	if slices.Equal(candidates, f.sample.candidates) && time.Now().Before(f.sample.expires) {
+		return nil
+	}
+	assigner, isProven, err := sources.FindAssigner(ctx, f.api.CoreV1())
+	switch {
+	case err == nil:
+		f.failures.Solved()
+	case apierrors.IsForbidden(err):
+		f.Logger.Log(ctx, f.failures.Level(metav1.StatusReasonForbidden, slog.LevelWarn),
+			"The cluster's pod range is unknown; set the Helm value services.enabled=true, or clusterCIDRs", "error", err)
+	default:
+		return err
+	}
+	interval := inconclusiveInterval
+	if isProven {
+		interval = sampleInterval
+	}
+	f.sample = sample{candidates, assigner, time.Now().Add(interval)}
+	return nil
+}
+
+func (f *Finder) publish(next *view) {
+	last := f.current.Swap(next)
+	if last == nil || last.list.Format() != next.list.Format() {
+		f.Logger.Info("Found the cluster's ranges",
+			"pods", next.list.Pods, "services", next.list.Services, "nodes", next.list.Nodes)
+	}
+	if last == nil || !last.hasListsOf(next) {
+		f.listsChanged.Notify()
+	}
+	if last == nil || !last.hasReportsOf(next) {
+		f.reportsChanged.Notify()
+	}
+}
