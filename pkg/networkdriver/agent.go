@@ -28,6 +28,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/k8s/crdschema"
+	"github.com/cilium/networkdriver/pkg/networkdriver/clusterview"
 	"github.com/cilium/networkdriver/pkg/networkdriver/controller"
 	"github.com/cilium/networkdriver/pkg/networkdriver/debug"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
@@ -190,7 +191,7 @@ func newAgent(p Params) (_ *agent, err error) {
 	events := nodestatus.NewEvents(p.Clientset, flags.NodeName)
 	statuses := nodeconfig.NewStatusWriter(p.Logger, configClient, flags.NodeName, events.ConditionChanged)
 	statuses.OnForeignCRD(func(err error) { events.WarnNode(nodestatus.ReasonForeignCRD, err.Error()) })
-	phases := phase.NewTracker()
+	phases, cluster := phase.NewTracker(), &clusterview.View{HasClusterCIDRs: flags.ClusterCIDRs != ""}
 	a.Controller = controller.New(controller.Params{
 		State: nodestate.State{
 			NodeName: flags.NodeName, DB: p.DB, Devices: p.Devices, Allocations: p.Allocations, Reports: p.Reports,
@@ -201,9 +202,11 @@ func newAgent(p Params) (_ *agent, err error) {
 		KubeletRootDir: flags.KubeletRootDir, SysfsPath: flags.SysfsPath, NRISocketPath: flags.NRISocketPath,
 		AllowSharedRDMA: flags.AllowSharedRDMA,
 
-		Node:     nodeconfig.NewNode(p.Logger, p.Clientset.CoreV1(), flags.NodeName),
-		Configs:  nodeconfig.NewWatcher(p.Logger, configClient, flags.NodeName, statuses.Observe, a.observeAnnotations),
-		Statuses: statuses, CRDs: crds, Events: events, NodeMetrics: a.metrics.node, Silent: &a.metrics.silent,
+		Node: nodeconfig.NewNode(p.Logger, p.Clientset.CoreV1(), flags.NodeName),
+		Configs: nodeconfig.NewWatcher(p.Logger, configClient, flags.NodeName,
+			statuses.Observe, cluster.Observe, a.observeAnnotations),
+		Statuses: statuses, Cluster: cluster, CRDs: crds, Events: events,
+		NodeMetrics: a.metrics.node, Silent: &a.metrics.silent,
 		ForeignMounts: &nodestatus.ForeignMounts{
 			KubeletRootDir: flags.KubeletRootDir, NRISocketPath: flags.NRISocketPath,
 			CDISpecDir: flags.CDISpecDir, GateHookPath: flags.GateHookPath,

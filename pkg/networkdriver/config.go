@@ -188,7 +188,7 @@ func (c Config) Flags(flags *pflag.FlagSet) {
 	flags.Bool("cilium-vlan-bypass", c.CiliumVLANBypass, "Assume that Cilium passes all VLANs if the agent cannot read Cilium's settings")
 	flags.Bool("talos-default-dhcp-off", c.TalosDefaultDHCPOff,
 		"Confirm that Talos does not run DHCP on new interfaces, so that the agent may create VFs there")
-	flags.String("cluster-cidrs", c.ClusterCIDRs, "Comma-separated node, pod and Service ranges, which stay reachable by eth0 in a pod with a preferred route")
+	flags.String("cluster-cidrs", c.ClusterCIDRs, "Comma-separated node, pod and Service ranges that stay on eth0, in addition to those that the operator finds")
 	flags.Bool("network-driver-names-in-metrics", c.NetworkDriverNamesInMetrics,
 		"Export metrics that name pods, claims, namespaces and networks; whoever reaches the port can read them")
 	flags.Bool("report-unenforced-policies", c.ReportUnenforcedPolicies, "Report in a claim if a MultiNetworkPolicy is meant for a device that has no network")

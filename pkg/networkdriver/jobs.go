@@ -13,6 +13,7 @@ import (
 	"github.com/cilium/hive/job"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
+	"github.com/cilium/networkdriver/pkg/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nodestatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/phase"
@@ -38,6 +39,9 @@ func (a *agent) jobs() []job.Job {
 		}),
 		a.job("node-config-watcher", phase.Alone, func(ctx context.Context, health cell.Health) error {
 			return a.CRDs.WhileUsable(ctx, func(ctx context.Context) error { return a.Configs.Run(ctx, health) })
+		}),
+		a.job("node-subnets", phase.Alone, func(ctx context.Context, _ cell.Health) error {
+			return a.Cluster.FollowNode(ctx, hostnet.OwnPrefixes(a.Logger), a.Node.Addresses)
 		}),
 		a.once("cluster-cidrs", phase.Launched, func(ctx context.Context) error {
 			cidrs, _ := a.Config.clusterCIDRs() // Config.complete has checked the flag

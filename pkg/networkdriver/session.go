@@ -223,6 +223,7 @@ func (s *session) buildHost(managers []device.Manager) *executor.Host {
 	clusterCIDRs, _ := a.Config.clusterCIDRs() // Config.complete has checked the flag
 	s.mover = podnet.New(a.Logger, podnet.Config{
 		Sysfs: a.Config.SysfsPath, NetSysctls: a.Config.NetSysctlPath, Renames: s.Journal, ClusterCIDRs: clusterCIDRs,
+		FoundRanges: a.Cluster.List,
 	})
 	s.announcer = podnet.NewAnnouncer(a.Logger)
 	return executor.NewHost(executor.HostParams{
@@ -283,6 +284,7 @@ func (s *session) buildAllocation(managers []device.Manager, addresses addressin
 		Logger: s.log, DB: a.DB, Allocations: a.Allocations, Faults: a.Faults,
 		Client: claims, Background: cache.Client(a.Clientset.ResourceV1()), Cache: cache,
 		DriverName: driver, NodeName: s.NodeName, BootID: a.bootID, JournalID: s.Journal.ID, Drops: s.drops.Describe,
+		Overlap: a.Cluster.Overlap,
 	})
 	annotations := s.Guard.WatchAnnotations()
 	exec := s.buildExecutor(managers, addresses, annotations.Read)
@@ -311,7 +313,7 @@ func (s *session) buildAllocation(managers []device.Manager, addresses addressin
 		Networks: addresses.resolver, Pools: s.Pools, Pool: s.Pools.Named, Wishes: s.Pools.Merged.Load,
 		Classes: classes, Reservations: s.Reservations, Permit: s.permit, Events: a.Events,
 		Unhooked: a.Config.GateHookPath == "", RDMAMode: rdma.Mode, SharedRDMA: a.Config.AllowSharedRDMA,
-		KnowsClusterCIDRs: a.Config.ClusterCIDRs != "", VirtualMachineOf: consumers.VMs{Guard: s.Guard}.Read,
+		KnowsCluster: a.Cluster.IsComplete, VirtualMachineOf: consumers.VMs{Guard: s.Guard}.Read,
 		ChoicesOf: annotations.Read,
 	})
 	s.manager = allocation.New(allocation.Params{

@@ -12,6 +12,7 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
 	"github.com/cilium/networkdriver/pkg/networkdriver/conformance"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/devicecheck"
@@ -65,6 +66,7 @@ func sessionJobs(kinds []device.Kind) []sessionJob {
 		{"operator-notes", phase.Compared, (*session).followOperator, internal},
 		{"limits", phase.Started, (*session).recheckLimits, internal},
 		{"duplicates", phase.Compared, (*session).reportDuplicates, internal},
+		{"overlaps", phase.Compared, (*session).reportOverlaps, internal},
 		{"announce", phase.Started, (*session).announce, internal},
 	}, managerJobs(kinds), []sessionJob{
 		{"discovered", phase.Configured, (*session).awaitDevices, internal},
@@ -156,6 +158,11 @@ func (s *session) reportDuplicates(ctx context.Context, _ cell.Health) error {
 	concurrency.Follow(ctx, s.Keeper.Keeper.Duplicates, func(duplicates ipam.Duplicates) {
 		s.writer.SetDuplicates(duplicates.Describe)
 	})
+	return nil
+}
+
+func (s *session) reportOverlaps(ctx context.Context, _ cell.Health) error {
+	concurrency.Follow(ctx, s.agent.Cluster.Watch, func(*clusterranges.List) { s.writer.Refresh() })
 	return nil
 }
 

@@ -98,7 +98,7 @@ func TestJournalConfigFile(t *testing.T) {
 		require.NoError(t, err, unreadable)
 		require.NotNil(t, last, unreadable)
 		j := openJournal(t)
-		require.NoError(t, j.SaveConfig(last.Config, last.Addresses))
+		require.NoError(t, j.SaveConfig(last.Config, last.Addresses, last.ClusterRanges))
 		s.requireSame(t, read(t, j.Dir, s.name()))
 	})
 }

@@ -4,6 +4,7 @@
 package paths
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -21,7 +22,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	typedv1 "k8s.io/client-go/kubernetes/typed/core/v1"
+	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 	"github.com/cilium/networkdriver/test/lab"
 )
@@ -41,22 +45,31 @@ var assigned = map[string]string{}
 // ciliumCluster is a cluster of two namespace nodes with the real Cilium. The test attaches the second network itself.
 type ciliumCluster struct {
 	typedv1.CoreV1Interface
+	read  *reader.Reader
 	nodes []*lab.Node
 	pods  int
 	// cgroup is that of this process, and ownCgroup the one in which it has started.
 	cgroup, ownCgroup string
 }
 
-func newCiliumSite(t *testing.T) *site {
+func newCiliumSite(t *testing.T) *site { return newCiliumSiteWith(t, "") }
+
+// newCiliumSiteWith has the Helm values of the mode, or else the given ones.
+func newCiliumSiteWith(t *testing.T, values string) *site {
 	options, found := ciliumModes[*realCilium]
 	require.True(t, found, "-cilium must be tunnel or native")
+	options.CiliumValues = cmp.Or(options.CiliumValues, values)
 	options.Namespaces, options.PrimaryNetwork = true, lab.Cilium
 	l, err := lab.Up(t.Context(), lab.Options{NodeOptions: options, Nodes: 2, State: "../../_out/paths-" + *realCilium})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, l.Down()) })
 	client, err := l.Client()
 	require.NoError(t, err)
-	c := &ciliumCluster{CoreV1Interface: client.CoreV1(), nodes: l.Nodes()}
+	config, err := clientcmd.BuildConfigFromFlags("", l.Kubeconfig())
+	require.NoError(t, err)
+	read, err := reader.Connect(config, "paths")
+	require.NoError(t, err)
+	c := &ciliumCluster{CoreV1Interface: client.CoreV1(), read: read, nodes: l.Nodes()}
 	c.rememberCgroup(t)
 
 	s := &site{nic: "mgmt0", lanSwitch: "br-mgmt", cilium: c, hosts: map[string]string{
@@ -72,6 +85,14 @@ func newCiliumSite(t *testing.T) *site {
 	c.addServices(t)
 	s.hosts["10.244.1.9"], s.hosts["10.244.2.9"] = c.newPod(t, 1, "10.244.1.9"), c.newPod(t, 2, "10.244.2.9")
 	return s
+}
+
+func (c *ciliumCluster) exactRanges(t *testing.T) clusterranges.Exact {
+	sources := &clusterranges.Sources{}
+	require.NoError(t, c.read.Nodes(t.Context(), "", sources.AddNode))
+	exact, err := c.read.ClusterRanges(t.Context(), sources)
+	require.NoError(t, err)
+	return exact
 }
 
 // addServices creates what [proxyRules] models.

@@ -38,8 +38,8 @@ var exceptions = map[string]func(s scenario, p path, seen netip.Addr) bool{
 	"Some UDP servers": func(s scenario, p path, seen netip.Addr) bool {
 		return p.port%1000 == plainPort && (s.routesToLAN(p.family, seen) || s.lacksRoute(p.family, seen))
 	},
-	"LoadBalancer addresses": func(s scenario, p path, _ netip.Addr) bool {
-		return p.to == loadBalancer && !s.keepsBalancer && s.routesToLAN(p.family, p.family.addr(p.to))
+	"LoadBalancer addresses with Multus": func(s scenario, p path, _ netip.Addr) bool {
+		return p.to == loadBalancer && s.cni() != nil && !s.keepsBalancer && s.routesToLAN(p.family, p.family.addr(p.to))
 	},
 	fullTunnel: func(s scenario, p path, seen netip.Addr) bool {
 		peer := seen

@@ -67,6 +67,10 @@ type scenario struct {
 	routing                        routing
 	dhcp, multicast, keepsBalancer bool
 	keepsNodes                     bool
+	// hasNoRanges is true if the operator has found none.
+	hasNoRanges bool
+	// leasedRoutes are further destinations of the lease.
+	leasedRoutes []string
 	// edit changes the network, and may be nil.
 	edit func(*v2alpha1.CiliumNetworkDriverNetworkSpec)
 }
@@ -125,8 +129,7 @@ func (s scenario) routes(f family) []v2alpha1.NetworkRoute {
 	return []v2alpha1.NetworkRoute{route}
 }
 
-// config joins the scenario's network with the agent's own code.
-func (s scenario) config(t *testing.T) types.DeviceConfig {
+func (s scenario) network() *v2alpha1.CiliumNetworkDriverNetwork {
 	network := &v2alpha1.CiliumNetworkDriverNetwork{}
 	spec := &network.Spec
 	network.Name, spec.NamespaceSelector = "lan", &v2alpha1.LabelSelector{}
@@ -159,6 +162,12 @@ func (s scenario) config(t *testing.T) types.DeviceConfig {
 	if s.edit != nil {
 		s.edit(spec)
 	}
+	return network
+}
+
+// config joins the scenario's network with the agent's own code.
+func (s scenario) config(t *testing.T) types.DeviceConfig {
+	network := s.network()
 	resolver := ipam.NewResolver(onlyNetwork{dryrun.New([]runtime.Object{network}), network}, func() labels.Set { return nil },
 		func(_, _ []string) string { return "" })
 	found, err := resolver.Resolve(t.Context(), []ipam.Query{{Network: "lan", Namespace: "default"}})
@@ -176,6 +185,9 @@ func (s scenario) lease(address, via string) *types.Lease {
 	for _, r := range s.routes(ipv4) {
 		lease.Routes = append(lease.Routes,
 			types.Route{To: netip.MustParsePrefix(r.To), Via: ipv4.addr(via), Metric: 1005, Preferred: r.Preferred})
+	}
+	for _, to := range s.leasedRoutes {
+		lease.Routes = append(lease.Routes, types.Route{To: netip.MustParsePrefix(to), Via: ipv4.addr(via), Metric: 1005})
 	}
 	return lease
 }
@@ -246,7 +258,11 @@ func (s scenario) attach(t *testing.T, site *site, pod string) attachment {
 	require.NoError(t, err)
 	id.Index = link.Index
 
-	mover := podnet.New(slog.New(slog.DiscardHandler), podnet.Config{HostNetNS: node, ClusterCIDRs: clusterRanges()})
+	settings := podnet.Config{HostNetNS: node, FoundRanges: site.foundRanges(t, s)}
+	if s.cni() != nil { // Only a converted network needs the Helm value.
+		settings.ClusterCIDRs = clusterRanges()
+	}
+	mover := podnet.New(slog.New(slog.DiscardHandler), settings)
 	dev := devicetest.Device{Description: device.Info{Name: "lan", KernelIfName: "lan"}, ID: id}
 	attached, err := mover.Attach(t.Context(), pod, dev, 0, config)
 	require.NoError(t, err)

@@ -73,8 +73,9 @@ type Params struct {
 	// Pool returns a pool's configuration, and Wishes the node's wishes. Both may be nil.
 	Pool   func(name string) v2alpha1.CiliumNetworkDriverDevicePoolConfig
 	Wishes func() *wishes.Merged
-	// KnowsClusterCIDRs is true if the agent can keep the cluster reachable in a pod with a preferred route.
-	KnowsClusterCIDRs bool
+	// KnowsCluster reports whether the agent can keep the cluster reachable in a pod with a preferred route. If it is
+	// nil, the agent cannot.
+	KnowsCluster func() bool
 	// HolderTimeout is the timeout of [Checker.AwaitDevices]. The default is 10 seconds.
 	HolderTimeout time.Duration
 }

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
-	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -97,7 +97,8 @@ func (c *Checker) checkInterface(w *wanted) error {
 		return permanentError{fmt.Errorf("request %q: parameters: %w", w.request, err)}
 	}
 	n := w.config.InPod()
-	if n == nil || w.config.Userspace || c.KnowsClusterCIDRs || w.config.CNISettings().ReplaceDefaultRoutes {
+	knowsCluster := c.KnowsCluster != nil && c.KnowsCluster()
+	if n == nil || w.config.Userspace || knowsCluster || w.config.CNISettings().ReplaceDefaultRoutes {
 		return nil
 	}
 	routes := n.Routes
@@ -106,7 +107,7 @@ func (c *Checker) checkInterface(w *wanted) error {
 	}
 	routes = slices.Concat(routes, w.config.PreferredLeaseRoutes())
 	if slices.ContainsFunc(routes, func(r types.Route) bool { return r.Preferred }) || n.SLAAC != nil && n.SLAAC.DefaultRoute {
-		return fmt.Errorf("request %q: routes: %w", w.request, podnet.ErrNoClusterCIDRs)
+		return fmt.Errorf("request %q: routes: %w", w.request, clusterranges.ErrUnknown)
 	}
 	return nil
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
-	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -63,7 +63,7 @@ func TestPreferredRouteOnDHCPNetwork(t *testing.T) {
 	w.config.Joined, err = withPreferredRoutes(&types.Network{DHCP: &v2alpha1.NetworkDHCP{}}, w.config.Routes)
 	require.NoError(t, err)
 	require.Len(t, w.config.MainRoutes(), 1, "the route conflicts with that of another interface")
-	require.ErrorIs(t, (&Checker{}).checkInterface(w), podnet.ErrNoClusterCIDRs)
+	require.ErrorIs(t, (&Checker{}).checkInterface(w), clusterranges.ErrUnknown)
 }
 
 func TestMACInUse(t *testing.T) {
@@ -116,5 +116,5 @@ func TestPreferredRoutesOfClaim(t *testing.T) {
 	require.NoError(t, join())
 	require.Len(t, w.config.Joined.Offer.Routes, 1, "the claim's route replaces the network's")
 	require.ErrorContains(t, New(Params{}).checkInterface(w), "Helm value clusterCIDRs")
-	require.NoError(t, New(Params{KnowsClusterCIDRs: true}).checkInterface(w))
+	require.NoError(t, New(Params{KnowsCluster: func() bool { return true }}).checkInterface(w))
 }

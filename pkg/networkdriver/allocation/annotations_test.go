@@ -128,7 +128,7 @@ func TestWrongRouteIsNotBlamedOnTheAnnotation(t *testing.T) {
 
 func TestAnnotationSelectsTheSubnetOfARoute(t *testing.T) {
 	f := newFixture(t, "a")
-	f.Admission.KnowsClusterCIDRs = true
+	f.Admission.KnowsCluster = func() bool { return true }
 	prepare := func(address string) error {
 		f.annotate(address, "")
 		f.Networks.Rules["pool"] = v2alpha1.ClaimsAny

@@ -40,6 +40,11 @@ func (w *Writer) Recheck() {
 // SetDuplicates sets the source of the messages about addresses that IPAM has allocated twice.
 func (w *Writer) SetDuplicates(describe func(*tables.DRAAllocation) string) {
 	w.duplicates.Store(&describe)
+	w.Refresh()
+}
+
+// Refresh computes the entries of all claims again, and writes those that have changed.
+func (w *Writer) Refresh() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for row := range w.Allocations.All(w.DB.ReadTxn()) {

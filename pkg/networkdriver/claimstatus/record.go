@@ -97,6 +97,15 @@ func (h deviceHealth) withLease(lease *types.Lease) deviceHealth {
 	return deviceHealth{metav1.ConditionTrue, types.ReasonLeaseNotApplied, problem.Truncate(lease.NotApplied, maxMessageLen)}
 }
 
+// withOverlap adds that the pod cannot reach a range of the cluster. The device stays healthy, because a new node can
+// cause that at any time, and a Service would then lose all of its endpoints.
+func (h deviceHealth) withOverlap(message string) deviceHealth {
+	if message == "" || h.Reason != conditionHealthy && h.Reason != types.ReasonLeaseNotApplied {
+		return h
+	}
+	return deviceHealth{metav1.ConditionTrue, claimdevices.ReasonClusterOverlap, message}
+}
+
 // withLoss adds what the interface has lost in its pod. A condition of the device that stops all traffic comes first.
 func (h deviceHealth) withLoss(a *types.Attachment) deviceHealth {
 	mayWork := slices.Contains([]types.Cause{types.CauseSlowLink, types.CauseMTUChanged, types.CauseVLANMaybeFiltered},

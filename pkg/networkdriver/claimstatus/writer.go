@@ -72,6 +72,8 @@ type WriterParams struct {
 	JournalID func() string
 	// Drops describes from memory what the rules have dropped of an interface's frames. It may be nil.
 	Drops func(podinterface.Interface) (reason, message string)
+	// Overlap describes a range of the cluster that a device's subnet overlaps, or returns "". It may be nil.
+	Overlap func(*tables.DRAAllocation) string
 }
 
 // Writer maintains the entries for this node's devices in the status of claims. Apply writes synchronously, and Run
@@ -362,6 +364,9 @@ func (w *Writer) statusesOf(rows []*tables.DRAAllocation) ([]deviceStatus, error
 		if w.Faults != nil {
 			s.Health = healthOf(tables.HealthOf(w.DB.ReadTxn(), w.Faults, row)).withLoss(row.Attachment).
 				withLease(row.Config.Lease()).withRules(row, rows)
+		}
+		if w.Overlap != nil {
+			s.Health = s.Health.withOverlap(w.Overlap(row))
 		}
 		s.Drops = w.dropsOf(row, rows)
 		if describe := w.duplicates.Load(); describe != nil {

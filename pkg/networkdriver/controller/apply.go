@@ -92,6 +92,7 @@ func (c *Controller) startFromLast(cause string) {
 	log.Warn("Running from the last node config", "reason", c.last.Message)
 	c.NodeMetrics.LastConfig.Set(1)
 	c.Node.Assume(last.Addresses)
+	c.Cluster.Assume(last.ClusterRanges)
 	c.config, c.active = last.Config, active
 	c.startSession(active.merged.Spec, active.merged)
 }
@@ -99,7 +100,7 @@ func (c *Controller) startFromLast(cause string) {
 // forgetLast removes the saved node config, so that an agent that starts while the API server is unreachable does not
 // use a deleted config.
 func (c *Controller) forgetLast() {
-	if err := c.NewJournal("").SaveConfig(nil, nil); err != nil {
+	if err := c.NewJournal("").SaveConfig(nil, nil, nil); err != nil {
 		c.Logger.Error("Cannot remove the saved node config; an agent that starts while the API server is unreachable would use the deleted config", "error", err)
 	}
 }
@@ -205,8 +206,9 @@ func (c *Controller) KeepConfig(ctx context.Context, health cell.Health) error {
 	for {
 		applied, changed := c.applied.Get()
 		addresses, moved := c.Node.Addresses()
+		ranges, rangesChanged := c.Cluster.Watch()
 		if applied != nil {
-			if err := c.session.Journal.SaveConfig(applied.config, addresses); err != nil {
+			if err := c.session.Journal.SaveConfig(applied.config, addresses, ranges); err != nil {
 				return err
 			}
 			health.OK("Kept")
@@ -214,6 +216,7 @@ func (c *Controller) KeepConfig(ctx context.Context, health cell.Health) error {
 		select {
 		case <-changed:
 		case <-moved:
+		case <-rangesChanged:
 		case <-ctx.Done():
 			return nil
 		}

@@ -26,6 +26,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/crdschema"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission/consumers"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
+	"github.com/cilium/networkdriver/pkg/networkdriver/clusterview"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/metadata"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
@@ -63,6 +64,7 @@ type Params struct {
 	Node     *nodeconfig.Node
 	Configs  *nodeconfig.Watcher
 	Statuses *nodeconfig.StatusWriter
+	Cluster  *clusterview.View
 	// CRDs makes unusable CRDs look like an unreachable API server to the components that use custom resources. They
 	// keep what they know and retry, so running pods are not affected.
 	CRDs          *crdschema.Guard

@@ -103,6 +103,9 @@ func (c *Controller) report(watch *statedb.WatchSet, health cell.Health) {
 		digest, unowned := duplicates.Summarize(v.Allocations)
 		status.AddressDigest, status.DuplicateAddresses = digest.String(), unowned
 	}
+	routing, subnetsChanged := c.Cluster.Status(v.Allocations)
+	watch.Add(subnetsChanged)
+	status.Routing = routing
 	c.Statuses.Update(c.config, status)
 }
 

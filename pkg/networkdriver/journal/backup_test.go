@@ -128,7 +128,7 @@ func TestRestoreFromBackup(t *testing.T) {
 	j, stop := d.start(t)
 	config := &v2alpha1.CiliumNetworkDriverNodeConfig{}
 	config.Name = "node"
-	require.NoError(t, j.SaveConfig(config, nil))
+	require.NoError(t, j.SaveConfig(config, nil, nil))
 	require.NoError(t, j.MarkNeedsReprepare(firstClaim))
 	want := contentOf(t, d.dir)
 	require.NoError(t, os.RemoveAll(d.dir))

@@ -237,7 +237,7 @@ func TestLastConfig(t *testing.T) {
 	last, err := j.LastConfig()
 	require.NoError(t, err)
 	require.Nil(t, last)
-	require.NoError(t, j.SaveConfig(nil, nil))
+	require.NoError(t, j.SaveConfig(nil, nil, nil))
 
 	config := &v2alpha1.CiliumNetworkDriverNodeConfig{
 		ObjectMeta: metav1.ObjectMeta{Name: j.NodeName, UID: "uid", Generation: 3, ManagedFields: []metav1.ManagedFieldsEntry{{Manager: "m"}}},
@@ -245,7 +245,7 @@ func TestLastConfig(t *testing.T) {
 		Status:     v2alpha1.CiliumNetworkDriverNodeConfigStatus{ObservedGeneration: 3},
 	}
 	addresses := []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")}
-	require.NoError(t, j.SaveConfig(config, addresses))
+	require.NoError(t, j.SaveConfig(config, addresses, nil))
 	j = open(t, dir, "boot", slog.New(slog.DiscardHandler))
 	require.Empty(t, j.Entries(), "the config file is not an entry")
 	last, err = j.LastConfig()
@@ -266,8 +266,8 @@ func TestLastConfig(t *testing.T) {
 		_, err = j.LastConfig()
 		require.ErrorContains(t, err, message)
 	}
-	require.NoError(t, j.SaveConfig(nil, nil))
+	require.NoError(t, j.SaveConfig(nil, nil, nil))
 	require.NoFileExists(t, path)
 	require.NoError(t, os.Mkdir(path, 0o700))
-	require.ErrorContains(t, j.SaveConfig(config, nil), "make sure that there is space")
+	require.ErrorContains(t, j.SaveConfig(config, nil, nil), "make sure that there is space")
 }

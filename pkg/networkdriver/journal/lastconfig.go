@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
 	"github.com/cilium/networkdriver/pkg/problem"
 	"github.com/cilium/networkdriver/pkg/statedir"
 )
@@ -33,11 +34,15 @@ type LastConfig struct {
 	Config *v2alpha1.CiliumNetworkDriverNodeConfig `json:"config"`
 	// Addresses are the Node's addresses. A device that has one of them is never published.
 	Addresses []netip.Addr `json:"addresses,omitempty"`
+	// ClusterRanges is the operator's last list, if it has sent one.
+	ClusterRanges *clusterranges.List `json:"clusterRanges,omitempty"`
 }
 
-// SaveConfig stores the applied NodeConfig and the Node's addresses, so that an agent that starts while the API server
-// is down can serve the pods that have devices. A nil config removes the file.
-func (j *Journal) SaveConfig(config *v2alpha1.CiliumNetworkDriverNodeConfig, addresses []netip.Addr) error {
+// SaveConfig stores the applied NodeConfig, the Node's addresses and the cluster's ranges, so that an agent that
+// starts while the API server is down can serve the pods that have devices. A nil config removes the file.
+func (j *Journal) SaveConfig(config *v2alpha1.CiliumNetworkDriverNodeConfig, addresses []netip.Addr,
+	ranges *clusterranges.List,
+) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	path := filepath.Join(j.Dir, lastConfigFile)
@@ -51,7 +56,7 @@ func (j *Journal) SaveConfig(config *v2alpha1.CiliumNetworkDriverNodeConfig, add
 		ObjectMeta: metav1.ObjectMeta{Name: config.Name, UID: config.UID, Generation: config.Generation}, Spec: config.Spec,
 		Wishes: config.Wishes,
 	}
-	data, err := json.Marshal(LastConfig{version, kept, addresses})
+	data, err := json.Marshal(LastConfig{version, kept, addresses, ranges})
 	if err == nil && len(data) > maxLastConfig {
 		err = fmt.Errorf("it has %d bytes, at most %d are allowed", len(data), maxLastConfig)
 	}

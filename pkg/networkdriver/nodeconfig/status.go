@@ -240,6 +240,9 @@ func (w *StatusWriter) pendingChanges() (changes, onlyUsage bool) {
 func withoutUsage(status *v2alpha1.CiliumNetworkDriverNodeConfigStatus) *v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 	status = status.DeepCopy()
 	status.AllocatedDevices, status.PoolUse, status.AddressDigest = 0, "", ""
+	if status.Routing != nil {
+		status.Routing.PodSubnets = nil
+	}
 	for i := range status.Pools {
 		status.Pools[i].Allocated, status.Pools[i].Free = 0, 0
 	}

@@ -219,6 +219,9 @@ func (m *Mover) bringUp(
 	if err := setInterfaceID(pod, *attrs, config.SLAAC()); err != nil {
 		return err
 	}
+	if err := m.protectCluster(pod, attrs.Index, config, resuming); err != nil {
+		return err
+	}
 	if err := pod.ChangeInPlace(attrs.Index, rtlink.Change{Flags: unix.IFF_UP, Mask: unix.IFF_UP}); err != nil {
 		return fmt.Errorf("bring link %q up in %s: %w", attrs.Name, pod.NS.Path, err)
 	}

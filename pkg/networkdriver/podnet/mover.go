@@ -22,6 +22,7 @@ import (
 	"go4.org/netipx"
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -62,8 +63,10 @@ type Config struct {
 	Sysfs string
 	// NetSysctls is a writable mount of /proc/sys/net. The default is /proc/sys/net.
 	NetSysctls string
-	// ClusterCIDRs stay reachable through eth0 in a pod with a preferred route. If it is nil, such routes are refused.
+	// ClusterCIDRs are the ranges that an administrator has listed, and FoundRanges returns those that the operator has
+	// found. Both stay on eth0, and each may be nil. A preferred route needs ClusterCIDRs or a complete list.
 	ClusterCIDRs *netipx.IPSet
+	FoundRanges  func() *clusterranges.List
 	// RDMA moves RDMA devices along with their links. The default is [rdma.NewFollower].
 	RDMA Follower
 	// Renames persists pending renames. It may be nil.
@@ -100,6 +103,9 @@ func New(log *slog.Logger, cfg Config) *Mover {
 	}
 	if cfg.NetSysctls == "" {
 		cfg.NetSysctls = "/proc/sys/net"
+	}
+	if cfg.FoundRanges == nil {
+		cfg.FoundRanges = func() *clusterranges.List { return nil }
 	}
 	if cfg.RDMA == nil {
 		cfg.RDMA = rdma.NewFollower()

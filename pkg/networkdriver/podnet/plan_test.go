@@ -106,8 +106,7 @@ func TestPlans(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c.network.Addresses = []netip.Prefix{netip.MustParsePrefix("192.0.2.10/24")}
 			config := types.DeviceConfig{Network: "lan", Joined: &c.network, CNI: c.cni}
-			p, err := planFor(netlink.LinkAttrs{Index: 3, Name: "net1"}, config, eth0, cluster)
-			require.NoError(t, err)
+			p := planFor(netlink.LinkAttrs{Index: 3, Name: "net1"}, config, eth0, clusterRanges{listed: cluster})
 			require.Equal(t, c.network.Addresses, p.addresses)
 			require.Equal(t, c.want, p.lines())
 		})
@@ -126,9 +125,7 @@ func TestPlanSharesTheMetricOfCiliumsRoute(t *testing.T) {
 			})
 		}
 		config := types.DeviceConfig{Network: "lan", Joined: &types.Network{Routes: []types.Route{r}}}
-		p, err := planFor(netlink.LinkAttrs{Index: 3, Name: "net1"}, config, eth0, nil)
-		require.NoError(t, err)
-		return p.lines()
+		return planFor(netlink.LinkAttrs{Index: 3, Name: "net1"}, config, eth0, clusterRanges{}).lines()
 	}
 	require.Equal(t, []string{"prepend 0.0.0.0/0 via 192.0.2.1 dev 3 metric 1: main"}, plan(1, 1450))
 	require.Equal(t, []string{"add 0.0.0.0/0 via 192.0.2.1 dev 3 metric 2: main"}, plan(2, 1450))

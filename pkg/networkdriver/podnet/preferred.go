@@ -11,10 +11,11 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"go4.org/netipx"
+	"golang.org/x/sys/unix"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
-	"github.com/cilium/networkdriver/pkg/problem"
 )
 
 // A preferred default route is in its own table, so the routes of the pod's CNI plugin stay unchanged, and they apply
@@ -26,11 +27,6 @@ import (
 //
 // The number of the table cannot collide with a link's own table, because no link has index 0.
 const preferredTable = firstTable
-
-// ErrNoClusterCIDRs refuses a preferred route on a node that does not know the cluster's ranges.
-var ErrNoClusterCIDRs = problem.Errorf("a preferred route would cut the pod off from the cluster").
-	Fix("ask an administrator to list the node, pod and Service ranges in the Helm value clusterCIDRs " +
-		"(--cluster-cidrs)")
 
 // preferredFamilies returns the netlink address families of the device's routes in the preferred table.
 func preferredFamilies(config types.DeviceConfig) (families []int) {
@@ -65,6 +61,32 @@ func clusterRules(cluster *netipx.IPSet, family int, s stage, table int) (rules 
 		}
 	}
 	return rules
+}
+
+// exceptions returns the rules that keep the cluster from the preferred table.
+func (c clusterRanges) exceptions(family int) []*netlink.Rule {
+	var all netipx.IPSetBuilder
+	for _, prefix := range slices.Concat(c.protected(), c.found.Nodes) {
+		all.AddPrefix(prefix)
+	}
+	return clusterRules(setOf(&all), family, exceptionStage, unix.RT_TABLE_MAIN)
+}
+
+// followExceptions updates the exceptions among the given rules. It removes none while the ranges are unknown, because
+// that would cut the pod off.
+func (c clusterRanges) followExceptions(given []*netlink.Rule) []*netlink.Rule {
+	var wanted []*netlink.Rule
+	for _, r := range inStages(given, preferredStage) {
+		wanted = append(wanted, c.exceptions(r.Family)...)
+	}
+	keys := sets.New[string]()
+	for _, r := range wanted {
+		keys.Insert(ruleKey(r))
+	}
+	isOutdated := func(r *netlink.Rule) bool {
+		return c.isComplete() && stage(r.Protocol) == exceptionStage && r.Dst != nil && !keys.Has(ruleKey(r))
+	}
+	return append(slices.DeleteFunc(slices.Clone(given), isOutdated), wanted...)
 }
 
 // removePreferredRules removes the rules of a family, unless another interface still has a preferred route.

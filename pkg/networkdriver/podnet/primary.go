@@ -172,6 +172,10 @@ func (m *Mover) planPrimary(host, pod *nic.Place, kind string, index int) (u upd
 	if err != nil {
 		return u, err
 	}
+	given, err = u.planCluster(pod, lister, eth0, m.cluster(), given, index)
+	if err != nil {
+		return u, err
+	}
 	wanted = slices.Concat(wanted, given, ofGateways)
 	if isSubinterface(kind) || kind == "bond" ||
 		slices.ContainsFunc(present, func(r ownRule) bool { return r.stage == exemptStage }) {

@@ -32,16 +32,14 @@ func (m *Mover) RemoveAddress(a *types.Attachment, address netip.Prefix) error {
 // that the pod has added stay.
 func (m *Mover) RemoveFormerRoutes(a *types.Attachment, former, config types.DeviceConfig) error {
 	return m.changeAttached(a, func(_, pod *nic.Place, link netlink.Link) error {
-		before, errBefore := planFor(*link.Attrs(), former, primary{}, m.cfg.ClusterCIDRs)
-		after, errAfter := planFor(*link.Attrs(), config, primary{}, m.cfg.ClusterCIDRs)
-		if err := errors.Join(errBefore, errAfter); err != nil {
-			return err
-		}
+		before := planFor(*link.Attrs(), former, primary{}, m.cluster())
+		after := planFor(*link.Attrs(), config, primary{}, m.cluster())
 		for _, c := range before.routes {
 			stays := func(o routeChange) bool { return o.route.Equal(*c.route) }
 			if c.action == remove || c.route.LinkIndex != link.Attrs().Index || slices.ContainsFunc(after.routes, stays) {
 				continue
 			}
+			c.route.Protocol = 0 // An earlier release has added a lease's routes with another protocol.
 			if err := pod.DeleteRoute(c.route); err != nil {
 				return fmt.Errorf("remove the route to %s: %w", c.route.Dst, err)
 			}

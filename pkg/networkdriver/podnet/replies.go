@@ -138,7 +138,8 @@ func (eth0 primary) replyRules(family int, routes []netlink.Route) (rules []*net
 func (eth0 primary) skipRules(others []*netlink.Rule) (rules []*netlink.Rule) {
 	for _, a := range eth0.addresses {
 		if slices.ContainsFunc(others, func(r *netlink.Rule) bool {
-			return r.Family == familyOf(a) && stage(r.Protocol) > skipStage && (r.Src == nil || r.Invert)
+			s := stage(r.Protocol) // The tables of clusterStage lead only to eth0.
+			return r.Family == familyOf(a) && s > skipStage && s != clusterStage && (r.Src == nil || r.Invert)
 		}) {
 			jump := ruleFrom(a, skipStage, unix.RT_TABLE_UNSPEC)
 			jump.Goto, rules = mainPriority, append(rules, jump)

@@ -43,10 +43,7 @@ func (m *Mover) configure(pod *nic.Place, link netlink.LinkAttrs, config types.D
 			return err
 		}
 	}
-	p, err := planFor(link, config, eth0, m.cfg.ClusterCIDRs)
-	if err != nil {
-		return err
-	}
+	p := planFor(link, config, eth0, m.cluster())
 	if err := p.apply(pod, resuming || config.CNI != nil); err != nil {
 		return err
 	}
@@ -56,14 +53,14 @@ func (m *Mover) configure(pod *nic.Place, link netlink.LinkAttrs, config types.D
 	return restoreRouteOrder(pod, link.Index, cni.Before)
 }
 
-// planFor returns the plan for a link. cluster may be nil.
-func planFor(link netlink.LinkAttrs, config types.DeviceConfig, eth0 primary, cluster *netipx.IPSet) (*plan, error) {
+// planFor returns the plan for a link.
+func planFor(link netlink.LinkAttrs, config types.DeviceConfig, eth0 primary, cluster clusterRanges) *plan {
 	n := config.InPod()
 	p := &plan{link: link, addresses: n.Addresses}
 	if config.CNI != nil {
-		p.routeLikeCNI(config, eth0, cluster)
+		p.routeLikeCNI(config, eth0, cluster.listed)
 	} else {
-		p.routeNetwork(n, vrfTable(config.LinkSettings().VRF))
+		p.routeNetwork(n, config.Lease(), vrfTable(config.LinkSettings().VRF))
 	}
 	if config.Numbered != nil && config.Numbered.Index > 0 && config.CNISettings().SourceRouting == nil {
 		p.yieldSubnets(vrfTable(config.LinkSettings().VRF))
@@ -84,18 +81,16 @@ func planFor(link netlink.LinkAttrs, config types.DeviceConfig, eth0 primary, cl
 		p.keepOnEth0(n.KeepOnEth0, eth0)
 	}
 	for _, family := range preferredFamilies(config) {
-		if cluster == nil {
-			return nil, podConflict{ErrNoClusterCIDRs}
-		}
-		p.rules = slices.Concat(p.rules, clusterRules(cluster, family, exceptionStage, unix.RT_TABLE_MAIN),
+		p.rules = slices.Concat(p.rules, cluster.exceptions(family),
 			[]*netlink.Rule{specificRule(family, exceptionStage), newRule(family, preferredStage, preferredTable)})
 	}
 	p.offerToGuest(config)
-	return p, nil
+	return p
 }
 
 // routeNetwork plans the routes of a link without the parameter cni. table is that of the link's VRF, or 0.
-func (p *plan) routeNetwork(n *types.Network, table int) {
+// lease may be nil.
+func (p *plan) routeNetwork(n *types.Network, lease *types.Lease, table int) {
 	if n.PolicyRouting {
 		table = firstTable + p.link.Index
 		for _, a := range n.Addresses {
@@ -107,7 +102,11 @@ func (p *plan) routeNetwork(n *types.Network, table int) {
 		if ipspec.IsDiscovery(r.To) {
 			action = addIfMissing
 		}
-		p.route(action, p.kernelRoute(r, table))
+		route := p.kernelRoute(r, table)
+		if lease != nil && slices.Contains(lease.Routes, r) {
+			route.Protocol = unix.RTPROT_DHCP // It tells the route from one that someone has written; see cluster.go.
+		}
+		p.route(action, route)
 	}
 }
 

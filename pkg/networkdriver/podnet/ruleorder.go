@@ -29,7 +29,7 @@ const maxOwnRules = 4 * maxGatewayRules
 
 func isOwnRule(protocol uint8, priority int) bool {
 	return protocol == formerProtocol || protocol == formerReplyProtocol ||
-		stage(protocol) >= lengthStage && stage(protocol) <= addedLeaseStage && priority == rulePriority
+		stage(protocol) >= lengthStage && stage(protocol) <= clusterStage && priority == rulePriority
 }
 
 // listOwnRules is [ownRules] for a pod.

@@ -54,18 +54,29 @@ const (
 	lastStage
 	// addedLeaseStage is leaseStage for the addresses that the workload adds, and for the subnets of other networks.
 	addedLeaseStage
+	// besideClusterStage keeps the links' own addresses from clusterStage, which selects the tables of cluster.go.
+	besideClusterStage
+	clusterStage
 )
 
-// position orders the stages. Running pods have their numbers, which leave no gap for addedLeaseStage.
+// position orders the stages. Running pods have their numbers, which leave no gaps for the later ones.
 func (s stage) position() int {
-	if s == addedLeaseStage {
+	const gap = 3
+	switch s {
+	case addedLeaseStage:
 		return keptStage.position() - 1
+	case besideClusterStage:
+		return leaseStage.position() + 1
+	case clusterStage:
+		return leaseStage.position() + 2
 	}
-	return 2 * int(s)
+	return gap * int(s)
 }
 
 // derivedStages have the rules that follow from the other rules and from the pod's addresses and routes.
-var derivedStages = []stage{lengthStage, onLinkStage, addedStage, replyStage, skipStage, exemptStage, addedLeaseStage}
+var derivedStages = []stage{
+	lengthStage, onLinkStage, addedStage, replyStage, skipStage, exemptStage, addedLeaseStage, besideClusterStage,
+}
 
 func newRule(family int, s stage, table int) *netlink.Rule {
 	rule := netlink.NewRule()

@@ -123,10 +123,7 @@ func (m *Mover) findShortfall(pod *nic.Place, p types.Prepared) (s shortfall, _ 
 	if config.InPod() == nil || config.VirtualMachine() != nil { // A guest has its own addresses and routes.
 		return s, nil
 	}
-	wanted, err := planFor(netlink.LinkAttrs{Index: a.IfIndex, Name: a.IfName}, config, primary{}, m.cfg.ClusterCIDRs)
-	if err != nil {
-		return s, err
-	}
+	wanted := planFor(netlink.LinkAttrs{Index: a.IfIndex, Name: a.IfName}, config, primary{}, m.cluster())
 	wanted.expectImplied(config)
 	present, err := pod.Addrs(0)
 	if err != nil {

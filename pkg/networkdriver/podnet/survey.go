@@ -12,6 +12,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -53,6 +54,8 @@ type Survey struct {
 
 	mu     sync.Mutex // serializes the scans, and guards the fields below
 	passed map[linkInPod]pass
+	// ranges are those with which the links have passed.
+	ranges *clusterranges.List
 	// node was read at nodeRead, in the given period.
 	node       nodeState
 	nodeRead   moment
@@ -107,6 +110,10 @@ func (s *Survey) Examine(m *Mover, devices []Subject) []Finding {
 	defer s.mu.Unlock()
 	now, findings, before := s.events.beginScan(), make([]Finding, len(devices)), s.passed
 	s.passed = make(map[linkInPod]pass, len(before))
+	if ranges := m.cfg.FoundRanges(); ranges != s.ranges {
+		s.ranges = ranges
+		before = nil
+	}
 	var host *nic.Place
 	openHost := sync.OnceValue(func() (err error) {
 		host, err = m.openHost()
