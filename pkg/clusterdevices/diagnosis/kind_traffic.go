@@ -29,6 +29,10 @@ func (t *diagnoser) kindOfCondition(d *inventory.Device, p inventory.Problem) Ki
 		if joined := claimdevices.ReadRecord(t.statusOf(d)).Config.Joined; joined == nil || joined.SLAAC == nil {
 			return Mistake
 		}
+	case claimdevices.ReasonClusterOverlap:
+		if d.Use.Network == "" { // The claim has chosen its own addresses.
+			return Mistake
+		}
 	case traffic.ReasonGatewaySilent:
 		if notices, _ := traffic.CutNotices(p.Message); !t.isNetworksGateway(t.statusOf(d), notices.SilentGateway) {
 			return Mistake

@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/clusterdevices/supply"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/problem"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
@@ -31,6 +32,7 @@ const (
 	reasonNotReachable       = "NotReachableFromNode"
 
 	seeGateway   = "operate/no-traffic.md#the-gateway-does-not-answer"
+	seeOverlap   = "networks/cluster-traffic.md#a-subnet-that-overlaps-the-cluster"
 	seeLease     = "dhcp.md"
 	seeInsidePod = "networks/interfaces.md#changes-inside-the-pod"
 )
@@ -75,6 +77,10 @@ func (t *diagnoser) reportCondition(d *inventory.Device, p inventory.Problem) {
 		see = seeDuplicate
 	case conditionHealthy:
 		if p.Value == netpolicy.ReasonRulesOutdated { // The device has no fault, and the agent retries.
+			break
+		}
+		if p.Value == claimdevices.ReasonClusterOverlap {
+			see, fix = seeOverlap, clusterranges.OverlapFix
 			break
 		}
 		switch p.Value {

@@ -96,8 +96,8 @@ func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 			u.Notes = append(u.Notes, Note{intern(c.Type), intern(c.Reason), intern(c.Message)})
 			continue
 		}
-		isWell := c.Status == metav1.ConditionTrue &&
-			c.Reason != reasonBondDegraded && c.Reason != netpolicy.ReasonRulesOutdated
+		isWell := c.Status == metav1.ConditionTrue && c.Reason != reasonBondDegraded &&
+			c.Reason != netpolicy.ReasonRulesOutdated && c.Reason != claimdevices.ReasonClusterOverlap
 		if isWell || c.Type == conditionReady && slices.Contains(transientReasons, c.Reason) {
 			continue
 		}

@@ -20,6 +20,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/rest"
@@ -44,6 +45,7 @@ type Reader struct {
 	custom     rest.Interface
 	parameters runtime.ParameterCodec
 	metadata   metadata.Interface
+	untyped    dynamic.Interface
 }
 
 // Connect returns a reader that identifies itself as userAgent. It does not modify config.
@@ -60,13 +62,17 @@ func Connect(config *rest.Config, userAgent string) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
+	untyped, err := dynamic.NewForConfig(config)
+	if err != nil {
+		return nil, err
+	}
 	config.ContentType = runtime.ContentTypeProtobuf
 	config.AcceptContentTypes = runtime.ContentTypeProtobuf + "," + runtime.ContentTypeJSON
 	kube, err := kubernetes.NewForConfig(config)
 	if err != nil {
 		return nil, err
 	}
-	return &Reader{Kube: kube, custom: custom, parameters: parameters, metadata: partial}, nil
+	return &Reader{Kube: kube, custom: custom, parameters: parameters, metadata: partial, untyped: untyped}, nil
 }
 
 // each visits the objects that have the fields which are not empty in where. It has at most two pages in memory.

@@ -268,6 +268,13 @@ func (e *entry) fill(n *v2alpha1.CiliumNetworkDriverNetwork) {
 	case c.Status == metav1.ConditionUnknown && len(e.addresses()) > 0: // Other networks give their pods no address.
 		e.Warning = advice.Split(c.Message, "")
 	}
+	switch c := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionClusterOverlap); {
+	case c == nil:
+	case c.Status == metav1.ConditionTrue:
+		e.Trouble = cmp.Or(e.Trouble, advice.Split(c.Message, ""))
+	default:
+		e.Warning = cmp.Or(e.Warning, advice.Split(c.Message, ""))
+	}
 	if c := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionNetworkSharedVLAN); c != nil {
 		e.SharedVLAN = c.Message
 	}

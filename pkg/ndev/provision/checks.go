@@ -60,6 +60,9 @@ func (c *Cluster) check(ctx context.Context, s *state, p *plan, isNew bool) erro
 	if err := checkSharedVLAN(p.network, networks, segments.Between); err != nil {
 		return err
 	}
+	if err := s.checkOverlap(nil, p.network); err != nil {
+		return err
+	}
 	p.warnOfNeighbors(networks, segments)
 	p.warnings = slices.Concat(p.warnings, c.checkAddresses(ctx, s, p.network), c.checkResets(ctx, p, configs))
 	return nil
@@ -75,12 +78,30 @@ func (c *Cluster) checkNamespaces(ctx context.Context, names []string) error {
 	return nil
 }
 
+// checkOverlap refuses a new subnet that overlaps a range of the cluster. before is nil for a new network.
+func (s *state) checkOverlap(before, after *network) error {
+	isNew := func(subnet netip.Prefix) bool {
+		return before == nil || !before.Spec.SharesRoutesWithEth0() ||
+			!slices.ContainsFunc(before.Spec.Subnets, func(s v2alpha1.NetworkSubnet) bool { return s.Prefix() == subnet })
+	}
+	// Most changes then need not read the cluster's ranges.
+	if !slices.ContainsFunc(after.Spec.Subnets, func(s v2alpha1.NetworkSubnet) bool { return isNew(s.Prefix()) }) {
+		return nil
+	}
+	for _, overlap := range s.ranges().Overlaps(&after.Spec) {
+		if isNew(overlap.Subnet) {
+			return errors.New(overlap.Message())
+		}
+	}
+	return nil
+}
+
 // checkAddresses warns of the hosts and the Services that have addresses of the network.
 func (c *Cluster) checkAddresses(ctx context.Context, s *state, n *network) (warnings []string) {
 	if len(n.Spec.Subnets) > 0 {
 		warnings = protectHosts(n, s.addresses())
 	}
-	return append(warnings, c.checkLoadBalancers(ctx, s, n.Name, &n.Spec)...)
+	return append(warnings, c.checkLoadBalancers(ctx, s, &n.Spec)...)
 }
 
 // protectHosts warns if other hosts are likely to have some of the pods' addresses. If those are in a range, which pods

@@ -28,6 +28,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/reader"
 	"github.com/cilium/networkdriver/pkg/concurrency"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
@@ -187,10 +188,13 @@ type state struct {
 	configs  func() (map[string]*nodeConfig, error)
 	// addresses maps each address of a Node to its name.
 	addresses func() map[netip.Addr]string
+	// ranges has as much of the cluster's ranges as the caller may read.
+	ranges func() clusterranges.Exact
 }
 
 func (c *Cluster) newState(ctx context.Context) *state {
-	return &state{
+	sources := &clusterranges.Sources{}
+	s := &state{
 		networks: sync.OnceValues(func() (all []network, _ error) {
 			err := c.read.Networks(ctx, func(n *network) { all = append(all, *n) })
 			slices.SortStableFunc(all, func(a, b network) int { return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) })
@@ -200,6 +204,7 @@ func (c *Cluster) newState(ctx context.Context) *state {
 		addresses: sync.OnceValue(func() map[netip.Addr]string {
 			names := map[netip.Addr]string{}
 			err := c.read.Nodes(ctx, "", func(node *corev1.Node) {
+				sources.AddNode(node)
 				for _, a := range node.Status.Addresses {
 					if addr, err := netip.ParseAddr(a.Address); err == nil {
 						names[addr] = node.Name
@@ -212,6 +217,17 @@ func (c *Cluster) newState(ctx context.Context) *state {
 			return names
 		}),
 	}
+	s.ranges = sync.OnceValue(func() clusterranges.Exact {
+		if len(s.addresses()) == 0 { // The nodes' own LAN would look like an overlap.
+			return clusterranges.Exact{}
+		}
+		exact, err := c.read.ClusterRanges(ctx, sources)
+		if err != nil {
+			c.report("The command cannot compare subnets with all of the cluster's ranges: %v.", err)
+		}
+		return exact
+	})
+	return s
 }
 
 func (c *Cluster) readConfigs(ctx context.Context) (map[string]*nodeConfig, error) {

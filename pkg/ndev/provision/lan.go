@@ -87,78 +87,27 @@ func rangeTexts(addresses *netipx.IPSetBuilder) (texts []string) {
 	return texts
 }
 
-// balancer is an address of a LoadBalancer Service.
-type balancer struct {
-	addr    netip.Addr
-	service string
-}
-
-func (b balancer) String() string { return fmt.Sprintf("%s (%s)", b.addr, b.service) }
-
-// checkLoadBalancers warns of the LoadBalancer addresses that concern the network. It is only advice, so a caller who
-// may not list Services gets none.
-func (c *Cluster) checkLoadBalancers(ctx context.Context, s *state, name string, spec *networkSpec) []string {
-	kept := ipspec.ValidSet(spec.KeepOnEth0)
-	var found []balancer
+// checkLoadBalancers warns of the LoadBalancer addresses that are among the pods' addresses. Unlike a node's address,
+// they do not turn on duplicateAddressDetection: a probe misses what the pod's own node announces, and the operator
+// knows them all. This is only advice, so a caller who may not list Services gets none.
+func (c *Cluster) checkLoadBalancers(ctx context.Context, s *state, spec *networkSpec) []string {
+	if len(spec.Subnets) == 0 {
+		return nil
+	}
+	managed, kept := spec.ManagedAddresses(), ipspec.ValidSet(spec.KeepOnEth0)
+	var inside []string
 	err := c.read.LoadBalancers(ctx, func(service *corev1.Service) {
 		for _, ingress := range service.Status.LoadBalancer.Ingress {
-			// The agent keeps a node's own address reachable without being asked, and protectHosts warns of those.
-			if a, _ := netip.ParseAddr(ingress.IP); s.mayBeOn(spec, a) && s.addresses()[a] == "" && !kept.Contains(a) {
-				found = append(found, balancer{a, keyOf(service)})
+			// protectHosts warns of the nodes' own addresses.
+			if a, _ := netip.ParseAddr(ingress.IP); managed.Contains(a) && s.addresses()[a] == "" && !kept.Contains(a) {
+				inside = append(inside, fmt.Sprintf("%s (%s)", a, keyOf(service)))
 			}
 		}
 	})
-	if err != nil || len(found) == 0 {
-		return nil
-	}
-	return append(warnOfRange(spec, found), warnOfPath(name, kept, found))
-}
-
-// warnOfRange warns of the balancers that are among the pods' addresses. Unlike a node's address, they do not turn on
-// duplicateAddressDetection: a probe misses what the pod's own node announces, and the operator knows them all.
-func warnOfRange(spec *networkSpec, found []balancer) []string {
-	managed := spec.ManagedAddresses()
-	var inside []string
-	for _, b := range found {
-		if managed.Contains(b.addr) {
-			inside = append(inside, b.String())
-		}
-	}
-	if len(inside) == 0 {
+	if err != nil || len(inside) == 0 {
 		return nil
 	}
 	return []string{fmt.Sprintf("The pods' range contains LoadBalancer addresses: %s. Automatic allocation skips "+
 		"them if the operator may list Services, but a new Service can get a pod's address. Give the network a "+
 		"--range outside the load balancer's pool, or name that pool in --keep-on-eth0.", advice.Some(inside))}
-}
-
-// warnOfPath warns that pods would look for the balancers on the network.
-func warnOfPath(name string, kept *netipx.IPSet, found []balancer) string {
-	var wanted netipx.IPSetBuilder
-	wanted.AddSet(kept)
-	var names []string
-	for _, b := range found {
-		wanted.Add(b.addr)
-		names = append(names, b.String())
-	}
-	ranges := rangeTexts(&wanted)
-	if len(ranges) > v2alpha1.MaxKeepOnEth0 {
-		ranges = []string{"FIRST-LAST"}
-	}
-	return fmt.Sprintf("These LoadBalancer addresses seem to be on this LAN: %s. A pod may not reach one that "+
-		"its own node announces. Keep them, or better their whole pool, on eth0: kubectl ndev set %s --keep-on-eth0 %s",
-		advice.Some(names), name, strings.Join(ranges, ","))
-}
-
-// mayBeOn reports whether an address may be in the network's subnets. The subnet of a DHCP server is not known yet, so
-// an untagged network counts the addresses in the /16 of a node.
-func (s *state) mayBeOn(spec *networkSpec, a netip.Addr) bool {
-	if spec.DHCP != nil && spec.Vlan == 0 && a.Is4() {
-		for node := range s.addresses() {
-			if netip.PrefixFrom(a, 16).Contains(node) {
-				return true
-			}
-		}
-	}
-	return slices.ContainsFunc(spec.Subnets, func(subnet v2alpha1.NetworkSubnet) bool { return subnet.Prefix().Contains(a) })
 }

@@ -114,6 +114,9 @@ func (c *Cluster) checkTogether(ctx context.Context, changed []*Review) error {
 		if shared != "" && (r.Before == nil || sharedVLANOf(r.Before, present, was) == "") {
 			r.Refusals = append(r.Refusals, shared)
 		}
+		if err := s.checkOverlap(r.Before, r.After); err != nil {
+			r.Refusals = append(r.Refusals, err.Error())
+		}
 		if r.Before == nil || growsRanges(r.Before, r.After) {
 			r.Warnings = c.checkAddresses(ctx, s, r.After.DeepCopy()) // The check may change its argument.
 		}

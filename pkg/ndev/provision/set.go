@@ -150,6 +150,9 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 		if err := s.checkConflicts(before, after, addsAddresses(before, after)); err != nil {
 			return nil, err
 		}
+		if err := s.checkOverlap(before, after); err != nil {
+			return nil, err
+		}
 		if growsRanges(before, after) {
 			u.warnings = c.checkAddresses(ctx, s, after)
 		}

@@ -27,6 +27,7 @@ func (s *Status) Print(w io.Writer, wide bool) error {
 	} else {
 		row("Agents", "%s", s.Agents)
 		row("Operator", "%s", s.Operator)
+		row("Ranges", "%s", s.Ranges)
 		row("Networks", "%d/%d ready on all their nodes", s.Networks.Ready, s.Networks.All)
 	}
 	row("Pods", "%d/%d work with their devices", s.Pods.Ready, s.Pods.All)

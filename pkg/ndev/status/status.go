@@ -28,11 +28,12 @@ import (
 type Status struct {
 	metav1.TypeMeta `json:",inline"`
 
-	// Namespace is set if the status is only about the pods of one namespace. The next three fields are then nil.
+	// Namespace is set if the status is only about the pods of one namespace. The next four fields are then nil.
 	Namespace string   `json:"namespace,omitempty"`
 	Agents    *Program `json:"agents,omitempty"`
 	Operator  *Program `json:"operator,omitempty"`
 	Networks  *Count   `json:"networks,omitempty"`
+	Ranges    *Ranges  `json:"ranges,omitempty"`
 	// Pods counts those that ask for devices.
 	Pods Count `json:"pods"`
 	// Problems has the worst first.
@@ -87,6 +88,7 @@ func Read(ctx context.Context, read *reader.Reader, scope networkreport.Scope, n
 		s.Operator = found.checkOperator(w.operators, w.agents, len(overview.Objects.Networks) > 0)
 		found.checkClusterConfigs(ctx, read)
 		s.Networks = found.checkNetworks(overview)
+		s.Ranges = rangesIn(overview.Objects.Configs)
 		found.checkNodes(overview.Objects.Configs)
 	} else {
 		s.Namespace = scope.Namespace
