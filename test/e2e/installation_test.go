@@ -34,7 +34,9 @@ const (
 	// agents that restart in turn would double each rollout.
 	commonValues = " -n kube-system --set networkDriver.enabled=true,operator.replicas=1" +
 		" --set agent.updateStrategy.rollingUpdate.maxUnavailable=2" +
-		" --set 'clusterCIDRs={10.88.0.0/24,10.244.0.0/16,10.96.0.0/12}'"
+		" --set '" + clusterCIDRs + "'"
+	// clusterCIDRs serves the converted networks, and the agents of the last release.
+	clusterCIDRs        = "clusterCIDRs={10.88.0.0/24,10.244.0.0/16,10.96.0.0/12}"
 	applyExampleClasses = "kubectl apply -f examples/deviceclasses.yaml -f examples/claimtemplates.yaml"
 )
 

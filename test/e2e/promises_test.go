@@ -72,7 +72,7 @@ func keepPromises(t *testing.T, seeds ...uint64) *sync.Map {
 	for _, seed := range seeds {
 		plans = append(plans, namedPlan{fmt.Sprint(seed), promises.Generate(seed)})
 	}
-	return chartOnNamespaces(t, max(2, len(plans)), "networkPolicy.enabled=true", "clusterCIDRs=null").runPlans(plans)
+	return chartOnNamespaces(t, max(2, len(plans)), "networkPolicy.enabled=true", withoutClusterCIDRs).runPlans(plans)
 }
 
 // runPlans runs each plan on its own node. They run side by side, because they mostly wait for the agent's scans. The

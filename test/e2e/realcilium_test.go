@@ -235,13 +235,6 @@ kubectl wait service/web --for=jsonpath={.status.loadBalancer.ingress[0].ip}=` +
 	e.startOn("client", "node1", "lan")
 	e.waitRunning("client")
 	require.Contains(e, e.mustInPod("client", "ip address show lan"), "10.88.0.241/")
-	e.eventually("the loss of the address", func() string { return problemIf(reaches(), "it still answers") })
-
-	remedy := strings.NewReplacer("POOL", balancer, "NETWORK", "lan").Replace(e.remedyFor("socketLB.hostNamespaceOnly"))
-	e.mustShell(remedy)
-	e.deletePods("client")
-	e.startOn("client", "node1", "lan")
-	e.waitRunning("client")
 	e.eventually("the LoadBalancer address", func() string { return problemIf(!reaches(), "no answer") })
 	e.deletePods("client", "web")
 }

@@ -86,9 +86,7 @@ func (e *T) testServices() {
 	e.installChart("networkPolicy.enabled=true")
 	// Like MetalLB, the node answers ARP requests for an address that its NIC does not have.
 	e.onNode(own, "ip route replace local "+balancer+" dev lo")
-	advice := regexp.MustCompile(`kubectl ndev set lan --keep-on-eth0.*`).FindString(e.mustShell("kubectl ndev create lan --dhcp --multicast"))
-	require.Contains(e, advice, balancer)
-	e.mustShell(advice + `
+	e.mustShell(`kubectl ndev create lan --dhcp --multicast
 kubectl ndev create fixed --subnet 10.88.0.0/24 --range 10.88.0.150-10.88.0.159 --gateway 10.88.0.1 --multicast \
   --interface lan
 kubectl patch ndnet fixed --type=merge -p '{"spec":{"policy":{}}}'`)
@@ -107,11 +105,7 @@ kubectl patch ndnet fixed --type=merge -p '{"spec":{"policy":{}}}'`)
 			e.waitReachable(pod.Name, n.Address())
 		}
 		e.requireServes("plain", e.podClient(pod, "plain.default.svc.cluster.local"))
-		if name == "fixed" {
-			require.NotContains(e, e.podClient(pod, balancer)(), "plain", "this network does not keep the address on eth0")
-		} else {
-			e.requireServes("plain", e.podClient(pod, balancer))
-		}
+		e.requireServes("plain", e.podClient(pod, balancer))
 		if name == "plain" {
 			continue
 		}

@@ -507,7 +507,7 @@ func (n *Node) waitReady(ctx context.Context) error {
 		ready, why := nodeReady(ctx, client, n.Name())
 		if ready {
 			n.lab.progress.step("%s: Ready", n.Name())
-			return nil
+			return n.assignPodCIDR(ctx, client)
 		}
 		if !concurrency.Sleep(ctx, 200*time.Millisecond) {
 			return fmt.Errorf("node %s is not ready: %s", n.Name(), why)

@@ -8,6 +8,10 @@ import (
 	"fmt"
 	"path/filepath"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/kubernetes"
+
 	"github.com/cilium/networkdriver/test/lab/internal/guest"
 )
 
@@ -123,4 +127,15 @@ func (n *Node) kubeProxyDaemons() []guest.Daemon {
 		"--proxy-mode=" + n.lab.nodeOptions.KubeProxy, "--cluster-cidr=" + n.lab.inEachFamily(clusterCIDR),
 		"--conntrack-max-per-core=0", "--bind-address=" + n.Address(),
 	}}}
+}
+
+// assignPodCIDR gives the Node the range of its CNI configuration, as the controller manager of kubeadm would. Cilium
+// ignores that range.
+func (n *Node) assignPodCIDR(ctx context.Context, client kubernetes.Interface) error {
+	patch := fmt.Appendf(nil, `{"spec": {"podCIDR": %[1]q, "podCIDRs": [%[1]q]}}`, n.podCIDR())
+	_, err := client.CoreV1().Nodes().Patch(ctx, n.Name(), types.MergePatchType, patch, metav1.PatchOptions{})
+	if err != nil {
+		return fmt.Errorf("assign the pod range of %s: %w", n.Name(), err)
+	}
+	return nil
 }

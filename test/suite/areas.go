@@ -59,6 +59,7 @@ func clusters() []cluster {
 			{name: "lan", tests: []string{
 				"TestLAN", "TestLANBehindRouter", "TestFixedAddresses", "TestServicesWithIPTables", "TestSLAAC", "TestNodePath",
 			}},
+			{name: "ranges", tests: []string{"TestClusterRanges"}},
 			{name: "bridges", tests: []string{"TestBridgeLinks", "TestPolicyCases", "TestMigration", "TestGuestLease"}},
 			{name: "cilium", tests: []string{"TestBesideCilium"}},
 		}},
@@ -100,6 +101,7 @@ func clusters() []cluster {
 			{name: "slaac", inChart: []string{"TestSLAACOnNode"}},
 			{name: "bandwidth", tests: []string{"TestBandwidth"}},
 			{name: "promises-on-node", inChart: []string{"TestPromisesOnNode"}},
+			{name: "ranges-on-node", inChart: []string{"TestClusterRangesOnNode"}},
 			{name: "node-nic", inChart: []string{"TestIPvlanOnNodeNIC", "TestNodePathOnEmulatedNode"}},
 			{name: "guides", inChart: []string{"TestLANGuide", "TestDPDKGuide"}},
 			{name: "changes", inChart: []string{"TestRollingResize", "TestLimitsOfVFs"}},

@@ -25,28 +25,5 @@ type Failure struct {
 
 // KnownFailures lists the broken promises. Remove an entry together with its bug.
 func KnownFailures() []Failure {
-	return []Failure{
-		{
-			Description: "A subnet in the cluster's pod range cuts the pod off from those pods, and nothing says so.",
-			Check:       KeepsEth0,
-			When:        having(Overlap),
-			Symptom:     regexp.MustCompile("^no answer from a pod of another node$"),
-		},
-		{
-			Description: "A DHCP server's route takes the pod's traffic to other nodes, unless clusterCIDRs is set.",
-			Check:       KeepsEth0,
-			When:        having(GreedyLease),
-			Symptom:     regexp.MustCompile("^no answer from a pod of another node$"),
-		},
-		{
-			Description: "Without clusterCIDRs, a network with the default route is Serving, but refuses each pod.",
-			Check:       StartsPod,
-			When:        having(preferredRoute, routerDefault),
-			Symptom:     regexp.MustCompile("FailedPrepare.*clusterCIDRs"),
-		},
-	}
-}
-
-func having(names ...Name) func(Situation) bool {
-	return func(s Situation) bool { return s.Network.Has(names...) }
+	return []Failure{}
 }
