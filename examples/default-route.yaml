@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Adapt: the NIC (ens1f0), the VLAN, the subnet and its gateway. Set the Helm value clusterCIDRs first.
+# Adapt: the NIC (ens1f0), the VLAN, the subnet and its gateway.
 #
 # Pods reach everything outside the cluster through their VF.
 apiVersion: cilium.io/v2alpha1

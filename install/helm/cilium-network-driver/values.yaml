@@ -13,7 +13,7 @@ networkDriver:
 driverNames:
 - networkdriver.cilium.io
 
-# The node, pod and Service ranges, which stay on eth0 in a pod with a preferred route.
+# Node, pod and Service ranges that stay on eth0, in addition to those that the operator finds.
 clusterCIDRs: []
 
 # Export metrics with the names of pods, claims, namespaces and networks. Any pod can then read those names.
