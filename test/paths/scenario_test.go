@@ -176,6 +176,9 @@ func (s scenario) config(t *testing.T) types.DeviceConfig {
 	require.NoError(t, err)
 	config.Joined, err = ipam.Preview(config.Joined, nil)
 	require.NoError(t, err)
+	if slaac := config.SLAAC(); slaac != nil {
+		slaac.InterfaceID = netip.MustParseAddr("::8001:2:3:4")
+	}
 	return config
 }
 

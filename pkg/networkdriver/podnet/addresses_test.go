@@ -72,7 +72,7 @@ func (ns *testNS) rules() []string {
 		rules, err := ns.RuleList(family)
 		require.NoError(ns.tb, err)
 		for _, r := range ownRules(rules) {
-			if !slices.Contains(derivedStages, r.stage) {
+			if !slices.Contains(derivedStages, r.stage) && r.stage != clusterStage {
 				found = append(found, cmp.Or(r.OifName, r.Src.String()))
 			}
 		}

@@ -141,7 +141,9 @@ func (c contest) yielded(lister *routeLister) (*netipx.IPSet, error) {
 			yielded.RemovePrefix(to)
 		case !c.links.Has(r.LinkIndex):
 			yielded.AddPrefix(to)
-		case to.Bits() == 0 || slices.Contains(podLinks{addrs: c.addrs}.subnets(r.LinkIndex), to):
+		case to.Bits() == 0:
+		case slices.Contains(podLinks{addrs: c.addrs}.subnets(r.LinkIndex), to):
+			yielded.RemovePrefix(to) // A wider route does not decide on the subnet, which follows below.
 		case learned.Has(routeOnLink{to, r.LinkIndex, r.Priority}):
 			yielded.AddSet(c.tooWideIn(to))
 		default:

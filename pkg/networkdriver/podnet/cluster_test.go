@@ -119,11 +119,13 @@ func TestAdvertisementTakesNoRange(t *testing.T) {
 	f.advertise("fe80::99", testenv.Advertisement{
 		Prefixes: prefixesIn("2001:db8:a::/64 fd00:2::/120"), Routes: prefixesIn("fd00:1::/48 fd00:1:0:2::/64 fd12::/64"),
 	}, "fd12::/64")
-	for range 2 { // The first round is as if the agent were down.
+	check := func() {
 		f.requireVia("eth0", "fd00:1:0:2::9 fd00:1:0:3::9 fd00:2::1")
 		f.requireVia("net1", "fd00:1:0:ff::9 fd12::1 2001:db8:a::1")
-		f.repair()
 	}
+	check() // The agent could be down.
+	f.repair()
+	check()
 	require.Equal(t, "net1", f.pod.interfaceFor("fd00:1:0:2::9", slaacAddress))
 
 	f.advertise("fe80::99", testenv.Advertisement{Prefixes: prefixesIn("fd00:1:0:9::/64")}, "local fd00:1:0:9:")

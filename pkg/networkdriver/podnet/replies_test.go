@@ -91,9 +91,9 @@ func TestWorkloadKeepsItsRoutes(t *testing.T) {
 // KubeVirt's bridge binding leaves such an eth0.
 func TestEth0WithoutRoutesIsSkipped(t *testing.T) {
 	f := setupLAN(t)
-	before := f.pod.ip("route flush dev eth0", "rule")
+	f.pod.ip("route flush dev eth0")
 	f.attachNIC(withAddresses(false))
-	require.Equal(t, before, f.pod.ip("rule"))
+	require.NotContains(t, f.pod.ip("rule"), lan4.podEth0)
 	require.NoError(t, f.examine().Drift)
 }
 
