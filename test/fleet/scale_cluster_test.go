@@ -45,6 +45,8 @@ type copies struct {
 	address  netip.Addr
 	// pods and stopped count the copied pods and the agents that have stopped.
 	pods, stopped int
+	// ranges counts the pod ranges that nodes have.
+	ranges int
 }
 
 // pluginRows has the arguments of each command. Half of all pods are on net-0, and the first two are in team-0.
@@ -74,6 +76,7 @@ var operatorRows = []struct {
 	}},
 	{"10 pods without policy", func(c *copies) { c.addPods(10) }},
 	{"one agent stops", (*copies).stopAgent},
+	{"10 new nodes", (*copies).addNodes},
 	{"every tenant admits all", func(c *copies) {
 		for team := range c.teams {
 			c.addPolicy(fmt.Sprint("team-", team), "all", "net-0", "{namespaceSelector: {}}")
@@ -230,6 +233,11 @@ func startCopies(b *testing.B, size int) *copies {
 		nodeConfigsPath: "cilium.io/" + v2alpha1.NodeConfigResource,
 		"/apis/resource.k8s.io/v1/resourceslices": "resourceslices",
 	})
+	for i := range c.nodes {
+		spec, status := c.nextRanges()
+		c.patch(fmt.Sprint("/api/v1/nodes/node-", i), `{"spec": `+spec+`}`)
+		c.patch(fmt.Sprint("/api/v1/nodes/node-", i, "/status"), `{"status": `+status+`}`)
+	}
 	c.addPods(5 * c.nodes)
 	for i := range c.networks {
 		c.mustCreate("/apis/k8s.cni.cncf.io/v1/namespaces/team-0/network-attachment-definitions", `{apiVersion: k8s.cni.cncf.io/v1,
@@ -243,6 +251,23 @@ func startCopies(b *testing.B, size int) *copies {
 	c.awaitServing(c.nodes + 1)
 	c.awaitQuiet(c.operatorPID)
 	return c
+}
+
+// nextRanges returns the spec and the status of a Node with the next pod range and the next address.
+func (c *copies) nextRanges() (spec, status string) {
+	high, low := c.ranges>>8, c.ranges&0xff
+	c.ranges++
+	return fmt.Sprintf(`{"podCIDRs": ["100.%d.%d.0/24"], "podCIDR": "100.%[1]d.%[2]d.0/24"}`, 64+high, low),
+		fmt.Sprintf(`{"addresses": [{"type": "InternalIP", "address": "198.18.%d.%d"}]}`, high, low)
+}
+
+// addNodes is the worst case for the cluster's ranges, because no agent reports the subnet of these nodes.
+func (c *copies) addNodes() {
+	for range 10 {
+		spec, status := c.nextRanges()
+		c.mustCreate("/api/v1/nodes", `{metadata: {generateName: new-}, spec: %s, status: %s}`, spec, status)
+	}
+	time.Sleep(2 * time.Second) // The operator is quiet while it collects such changes.
 }
 
 // addPods copies the real pod with its claim and its address.
