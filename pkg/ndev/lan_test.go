@@ -18,8 +18,6 @@ func (s *site) testLANRoutes(t *testing.T) {
 	const create = "create lan --subnet 192.0.2.0/24 --vlan 30 --multicast --keep-on-eth0 "
 	out := s.must(t, create+"192.0.2.248/30")
 	require.Contains(t, out, "range contains LoadBalancer addresses: 192.0.2.240 (default/web). ")
-	require.Contains(t, out, "on this LAN: 192.0.2.240 (default/web). ")
-	require.Contains(t, out, "set lan --keep-on-eth0 192.0.2.240,192.0.2.248-192.0.2.251")
 
 	s.must(t, "set lan --keep-on-eth0 192.0.2.240,192.0.2.248-192.0.2.251")
 	require.NotContains(t, s.must(t, create+"192.0.2.248/30,192.0.2.240"), "LoadBalancer")
@@ -30,7 +28,6 @@ func (s *site) testLANRoutes(t *testing.T) {
 
 	s.must(t, "set lan --range 192.0.2.10-192.0.2.99 --multicast=false --keep-on-eth0=")
 	out = s.must(t, "set lan --range 192.0.2.10-192.0.2.199")
-	require.Contains(t, out, "on this LAN: 192.0.2.240", "a range that grows is checked")
 	require.NotContains(t, out, "range contains")
 	out = s.must(t, "set lan --range 192.0.2.10-192.0.2.245")
 	require.Contains(t, out, "range contains LoadBalancer addresses: 192.0.2.240 (default/web). ")

@@ -85,16 +85,34 @@ func (a *fakeAPI) status(args ...string) (*status.Status, int) {
 }
 
 func TestStatusOfAHealthyCluster(t *testing.T) {
-	out, errOut, err := newHealthyCluster(t, "{}").run("status")
+	api := newHealthyCluster(t, "{}")
+	api.patch(v2alpha1.NodeConfigResource, `{metadata: {annotations: {networkdriver.cilium.io/cluster-ranges:
+  '{"services": ["10.96.0.0/12"], "nodes": ["192.168.1.0/24"]}'}}, status: {routing: {hasClusterCIDRs: true}}}`)
+	out, errOut, err := api.run("status")
 	require.NoError(t, err)
 	require.Empty(t, errOut)
 	require.Equal(t, `Agents:    1/1 ready, version v1.2.3
 Operator:  1/1 ready, version v1.2.3
+Ranges:    pods unknown; Services 10.96.0.0/12; nodes 192.168.1.0/24; and clusterCIDRs
 Networks:  1/1 ready on all their nodes
 Pods:      1/1 work with their devices
 
 All is well.
 `, out)
+}
+
+func TestStatusDoesNotWaitForAnOperatorThatIsTurnedOff(t *testing.T) {
+	api := newHealthyCluster(t, "{}")
+	api.objects["pods"] = api.objects["pods"][len(api.objects["pods"])-1:] // Only the agent's pod stays.
+	api.objects[v2alpha1.NetworkResource] = nil
+	api.objects["resourceclaims"] = nil
+	s, exit := api.status("--wait", "--timeout=1ms")
+	require.Zero(t, exit)
+	require.True(t, s.Has(status.Warning))
+
+	api.patch(v2alpha1.NodeConfigResource, `{metadata: {labels: {`+v2alpha1.LabelManagedBy+`: `+v2alpha1.ManagedByOperator+`}}}`)
+	_, exit = api.status("--wait", "--timeout=1ms")
+	require.NotZero(t, exit, "a generated config needs the operator")
 }
 
 func TestStatusIgnoresTheDropsOfALimit(t *testing.T) {

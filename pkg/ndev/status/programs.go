@@ -104,7 +104,7 @@ func (f *problems) checkAgents(configs nodeConfigs, pods []process) *Program {
 
 // checkOperator ignores a pod outside the agents' namespace, which may be a tenant's. A cluster that scales from zero
 // can have an operator and no agent.
-func (f *problems) checkOperator(pods, agents []process, hasNetworks bool) *Program {
+func (f *problems) checkOperator(pods, agents []process, configs nodeConfigs, hasNetworks bool) *Program {
 	p := &Program{Versions: map[string]int{}}
 	for _, pod := range pods {
 		isBeside := func(agent process) bool { return agent.namespace == pod.namespace }
@@ -117,7 +117,9 @@ func (f *problems) checkOperator(pods, agents []process, hasNetworks bool) *Prog
 	switch {
 	case p.All == 0 && hasNetworks:
 		f.add(Problem{Severity: Error, Advice: missing})
-	case p.All == 0: // NodeConfigs that someone has written work without it.
+	case p.All == 0 && slices.ContainsFunc(slices.Collect(maps.Values(configs)), isWritten):
+		f.add(Problem{Severity: Warning, Advice: missing})
+	case p.All == 0:
 		f.add(Problem{Severity: Pending, Advice: missing})
 	case p.Ready == 0:
 		f.add(Problem{Severity: Error, Advice: advice.Advice{
@@ -125,4 +127,10 @@ func (f *problems) checkOperator(pods, agents []process, hasNetworks bool) *Prog
 		}})
 	}
 	return p
+}
+
+// isWritten reports whether someone has written a NodeConfig. It works without the operator, which can be turned off.
+func isWritten(config *v2alpha1.CiliumNetworkDriverNodeConfig) bool {
+	return config.Labels[v2alpha1.LabelManagedBy] != v2alpha1.ManagedByOperator &&
+		config.Annotations[v2alpha1.AnnotationForNetworks] == ""
 }

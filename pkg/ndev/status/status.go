@@ -85,7 +85,8 @@ func Read(ctx context.Context, read *reader.Reader, scope networkreport.Scope, n
 	}
 	if scope.AllNamespaces {
 		s.Agents = found.checkAgents(overview.Objects.Configs, w.agents)
-		s.Operator = found.checkOperator(w.operators, w.agents, len(overview.Objects.Networks) > 0)
+		s.Operator = found.checkOperator(w.operators, w.agents, overview.Objects.Configs,
+			len(overview.Objects.Networks) > 0)
 		found.checkClusterConfigs(ctx, read)
 		s.Networks = found.checkNetworks(overview)
 		s.Ranges = rangesIn(overview.Objects.Configs)
