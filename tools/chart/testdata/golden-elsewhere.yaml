@@ -236,7 +236,7 @@ rules:
   resources: [events]
   verbs: [create, patch]
 ---
-# The operator's permissions. It uses only the metadata of CiliumNodes and never deletes a ClusterConfig.
+# The operator's permissions. It never deletes a ClusterConfig.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -252,6 +252,10 @@ metadata:
 rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnodes]
+  verbs: [list, watch]
+# The operator finds the cluster's ranges, which second networks must leave to eth0.
+- apiGroups: [networking.k8s.io]
+  resources: [servicecidrs]
   verbs: [list, watch]
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdriverclusterconfigs]
@@ -305,7 +309,8 @@ rules:
   resources: [customresourcedefinitions]
   verbs: [list, watch]
 ---
-# The operator's permissions for Services on a second network, and for the addresses of LoadBalancer Services.
+# The operator's permissions for Services on a second network, for the addresses of LoadBalancer Services, and for a
+# sample of pods that shows whether they use the Nodes' podCIDRs.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

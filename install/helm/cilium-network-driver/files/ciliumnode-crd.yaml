@@ -27,7 +27,7 @@ spec:
       jsonPath: .metadata.creationTimestamp
     schema:
       openAPIV3Schema:
-        description: A node. The network driver uses its name and labels only.
+        description: A node. The network driver uses its name, its labels and its pod ranges.
         type: object
         properties:
           apiVersion:

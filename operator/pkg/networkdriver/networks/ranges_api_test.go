@@ -85,6 +85,7 @@ func (c rangesCluster) awaitCondition(name, pattern string) {
 func TestAPIClusterRanges(t *testing.T) {
 	c := rangesCluster{apitest.Start(t), t}
 	c.Apply(t, manifests.OperatorRBAC)
+	c.Apply(t, manifests.CiliumNodeCRD)
 	c.Apply(t, []byte(`
 {apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork, metadata: {name: lan},
   spec: {namespaceSelector: {}, subnets: [{cidr: 10.88.0.0/24, gateway: 10.88.0.1}]}}
