@@ -165,24 +165,26 @@ spec:
                     - type: string
                     description: egress limits what the pod sends, in bits per second,
                       such as 100M.
+                    maxLength: 64
                     pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: must be 1k to 1P bits per second, such as 100M
-                      rule: '!quantity(string(self)).isLessThan(quantity(''1k''))
-                        && !quantity(string(self)).isGreaterThan(quantity(''1P''))'
+                      rule: '!string(self).matches(''[eE][-+]?0*[1-9][0-9]{2}'') &&
+                        !quantity(string(self)).isLessThan(quantity(''1k'')) && !quantity(string(self)).isGreaterThan(quantity(''1P''))'
                   ingress:
                     anyOf:
                     - type: integer
                     - type: string
                     description: ingress limits what the pod receives, in bits per
                       second.
+                    maxLength: 64
                     pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: must be 1k to 1P bits per second, such as 100M
-                      rule: '!quantity(string(self)).isLessThan(quantity(''1k''))
-                        && !quantity(string(self)).isGreaterThan(quantity(''1P''))'
+                      rule: '!string(self).matches(''[eE][-+]?0*[1-9][0-9]{2}'') &&
+                        !quantity(string(self)).isLessThan(quantity(''1k'')) && !quantity(string(self)).isGreaterThan(quantity(''1P''))'
                 type: object
               device:
                 description: |-

@@ -724,3 +724,29 @@
   what: >-
     the validation rule "!self.?reachableFromNode.orValue(false) || has(self.subnets) || has(self.dhcp) || has(self.slaac)" is new or changed
   reason: The rule applies only to a field that 0.11.0 does not have. No object becomes invalid.
+- from: v0.12.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.bandwidth.egress
+  what: >-
+    the validation rule "!string(self).matches('[eE][-+]?0*[1-9][0-9]{2}') && !quantity(string(self)).isLessThan(quantity('1k')) && !quantity(string(self)).isGreaterThan(quantity('1P'))" is new or changed
+  reason: No rate of up to 64 characters with such an exponent was in the range. The rule only refuses it sooner.
+- from: v0.12.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.bandwidth.ingress
+  what: >-
+    the validation rule "!string(self).matches('[eE][-+]?0*[1-9][0-9]{2}') && !quantity(string(self)).isLessThan(quantity('1k')) && !quantity(string(self)).isGreaterThan(quantity('1P'))" is new or changed
+  reason: No rate of up to 64 characters with such an exponent was in the range. The rule only refuses it sooner.
+- from: v0.12.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.bandwidth.egress
+  what: the maximum length was none and is 64
+  reason: A longer rate took long to parse, and its refusal repeated it. Write the rate without needless zeros.
+- from: v0.12.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.bandwidth.ingress
+  what: the maximum length was none and is 64
+  reason: A longer rate took long to parse, and its refusal repeated it. Write the rate without needless zeros.

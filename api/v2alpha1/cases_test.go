@@ -85,6 +85,13 @@ interface: {sysctlIPv4: {arp_filter: "1"}, sysctlIPv6: {router_solicitations: "-
   bandwidth: {egress: 1k, ingress: 1000000000000000}, addressReuse: {mode: PodName}, routes: [{to: "ff00::/8"}]}`},
 	{Name: "millibits", YAML: `{namespaceSelector: {}, bandwidth: {egress: 10m}}`, Field: "spec.bandwidth.egress"},
 	{Name: "rate too high", YAML: `{namespaceSelector: {}, bandwidth: {ingress: 2P}}`, Field: "spec.bandwidth.ingress"},
+	{Name: "rate with an exponent", YAML: `{namespaceSelector: {}, bandwidth: {egress: "1e009", ingress: "1E+15"}}`},
+	{Name: "huge exponent", YAML: `{namespaceSelector: {}, bandwidth: {egress: "1e999999999"}}`,
+		Field: "spec.bandwidth.egress", SchemaOnly: true},
+	{Name: "huge negative exponent", YAML: `{namespaceSelector: {}, bandwidth: {ingress: "1E-0999999999"}}`,
+		Field: "spec.bandwidth.ingress", SchemaOnly: true},
+	{Name: "long rate", YAML: `{namespaceSelector: {}, bandwidth: {egress: "` + strings.Repeat("0", 63) + `1G"}}`,
+		Field: "spec.bandwidth.egress", SchemaOnly: true},
 	{Name: "bandwidth with RDMA", YAML: `
 {namespaceSelector: {}, pools: [a], deviceClass: {rdma: true}, bandwidth: {egress: 1G}}`, Field: "spec.bandwidth"},
 	{Name: "SLAAC with an IPv6 subnet", YAML: `

@@ -11,18 +11,23 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 )
 
-// NetworkBandwidth limits the traffic of a pod's interface.
+// NetworkBandwidth limits the traffic of a pod's interface. Its rules refuse an exponent of three digits first, because
+// such a quantity can take minutes to compare.
 type NetworkBandwidth struct {
 	// egress limits what the pod sends, in bits per second, such as 100M.
 	//
 	// +optional
-	// +kubebuilder:validation:XValidation:rule="!quantity(string(self)).isLessThan(quantity('1k')) && !quantity(string(self)).isGreaterThan(quantity('1P'))",message="must be 1k to 1P bits per second, such as 100M"
+	// +kubebuilder:validation:XIntOrString
+	// +kubebuilder:validation:MaxLength=64
+	// +kubebuilder:validation:XValidation:rule="!string(self).matches('[eE][-+]?0*[1-9][0-9]{2}') && !quantity(string(self)).isLessThan(quantity('1k')) && !quantity(string(self)).isGreaterThan(quantity('1P'))",message="must be 1k to 1P bits per second, such as 100M"
 	Egress *resource.Quantity `json:"egress,omitempty"`
 
 	// ingress limits what the pod receives, in bits per second.
 	//
 	// +optional
-	// +kubebuilder:validation:XValidation:rule="!quantity(string(self)).isLessThan(quantity('1k')) && !quantity(string(self)).isGreaterThan(quantity('1P'))",message="must be 1k to 1P bits per second, such as 100M"
+	// +kubebuilder:validation:XIntOrString
+	// +kubebuilder:validation:MaxLength=64
+	// +kubebuilder:validation:XValidation:rule="!string(self).matches('[eE][-+]?0*[1-9][0-9]{2}') && !quantity(string(self)).isLessThan(quantity('1k')) && !quantity(string(self)).isGreaterThan(quantity('1P'))",message="must be 1k to 1P bits per second, such as 100M"
 	Ingress *resource.Quantity `json:"ingress,omitempty"`
 }
 
