@@ -225,7 +225,6 @@ func (s *site) testOtherHosts(t *testing.T) {
 	s.add(t, `{apiVersion: v1, kind: Node, metadata: {name: node1},
   status: {addresses: [{type: InternalIP, address: 10.88.0.11}]}}`)
 	for flags, isRisky := range map[string]bool{
-		"--sriov ens1f0 --subnet 10.88.0.0/24":                true,
 		"--sriov ens1f0 --subnet 10.89.0.0/24":                false,
 		"--subnet 10.88.0.0/30":                               true,
 		"--subnet 10.88.0.0/24 --range 10.88.0.10-10.88.0.19": true,
@@ -237,6 +236,15 @@ func (s *site) testOtherHosts(t *testing.T) {
 			s.network(t, "lan").DuplicateAddressDetection == v2alpha1.DetectionPrevent, flags)
 		s.must(t, "delete lan")
 	}
+
+	const refusal = "10.88.0.0/24 contains 10.88.0.11 of node1, so pods could take the addresses of that LAN's hosts; " +
+		"add a --range"
+	s.refuses(t, "create lan --wait=false --subnet 10.88.0.0/24", refusal)
+	s.refuses(t, "create lan --wait=false --sriov ens1f0 --subnet 10.88.0.0/24", refusal)
+	s.must(t, "create lan --wait=false --subnet 10.88.0.0/30")
+	s.refuses(t, "set lan --subnet 10.88.0.0/24", refusal)
+	s.must(t, "set lan --subnet 10.88.0.0/24 --range 10.88.0.20-10.88.0.29")
+	s.must(t, "delete lan")
 }
 
 // testOutdatedCRDs replaces the CRDs with those of release 0.10.0.

@@ -63,6 +63,9 @@ func (c *Cluster) check(ctx context.Context, s *state, p *plan, isNew bool) erro
 	if err := s.checkOverlap(nil, p.network); err != nil {
 		return err
 	}
+	if err := s.checkRanges(nil, p.network); err != nil {
+		return err
+	}
 	p.warnOfNeighbors(networks, segments)
 	p.warnings = slices.Concat(p.warnings, c.checkAddresses(ctx, s, p.network), c.checkResets(ctx, p, configs))
 	return nil
@@ -91,6 +94,26 @@ func (s *state) checkOverlap(before, after *network) error {
 	for _, overlap := range s.ranges().Overlaps(&after.Spec) {
 		if isNew(overlap.Subnet) {
 			return errors.New(overlap.Message())
+		}
+	}
+	return nil
+}
+
+// checkRanges refuses to give pods a whole subnet of the nodes' own LAN. No probe finds a host that sleeps, or a lease
+// that its DHCP server will give out later. before is nil for a new network.
+func (s *state) checkRanges(before, after *network) error {
+	for _, subnet := range after.Spec.Subnets {
+		cidr := subnet.Prefix()
+		wasWhole := func(old v2alpha1.NetworkSubnet) bool { return len(old.Ranges) == 0 && old.Prefix() == cidr }
+		if len(subnet.Ranges) > 0 || before != nil && slices.ContainsFunc(before.Spec.Subnets, wasWhole) {
+			continue
+		}
+		for _, a := range slices.SortedFunc(maps.Keys(s.addresses()), netip.Addr.Compare) {
+			if cidr.Contains(a) {
+				return fmt.Errorf("--subnet: %s contains %s of %s, so pods could take the addresses of that LAN's "+
+					"hosts; add a --range FIRST-LAST that no other host and no DHCP server uses",
+					cidr, a, s.addresses()[a])
+			}
 		}
 	}
 	return nil

@@ -5,6 +5,7 @@ package provision
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -47,12 +48,16 @@ func TestInvalidRequests(t *testing.T) {
 		"is in no --subnet":               func(r *Request) { r.Ranges = []string{"10.2.0.1-10.2.0.9"} },
 		"has the gateway 10.1.0.1":        func(r *Request) { r.Gateways = []string{"10.1.0.1", "10.1.0.2"} },
 		"is not a rate":                   func(r *Request) { r.Bandwidth = []string{"up=1G"} },
+		"must be 1k to 1P":                func(r *Request) { r.Bandwidth = []string{"1e999999999"} },
+		`"egress=1e-999999999" must be`:   func(r *Request) { r.Bandwidth = []string{"egress=1e-999999999"} },
+		"has more than 64 characters":     func(r *Request) { r.Bandwidth = []string{strings.Repeat("x", 1e5)} },
 		"is a second limit":               func(r *Request) { r.Bandwidth = []string{"1G", "egress=2G"} },
 	} {
 		r := lanRequest()
 		change(&r)
 		_, err := r.network()
 		require.ErrorContains(t, err, refusal)
+		require.Less(t, len(err.Error()), 500, refusal)
 	}
 }
 
@@ -133,4 +138,12 @@ func TestMistypedVLAN(t *testing.T) {
 	require.NoError(t, check(networkOf("blue", "10.2.0.0/24", 8)), "another VLAN")
 	require.NoError(t, check(networkOf("blue", "10.1.0.0/24", 7)), "the same subnet")
 	require.NoError(t, check(networkOf("red", "10.2.0.0/24", 7)), "the same namespace")
+}
+
+func TestStoredNetworkWithoutRangeStaysEditable(t *testing.T) {
+	s := &state{addresses: func() map[netip.Addr]string { return map[netip.Addr]string{netip.MustParseAddr("10.1.0.5"): "a"} }}
+	before := &network{Spec: *specOf(t, "{subnets: [{cidr: 10.1.0.0/24}]}")}
+	after := &network{Spec: *specOf(t, "{subnets: [{cidr: 10.1.0.0/24}, {cidr: 'fd00::/64'}]}")}
+	require.NoError(t, s.checkRanges(before, after))
+	require.ErrorContains(t, s.checkRanges(nil, after), "add a --range")
 }

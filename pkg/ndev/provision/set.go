@@ -154,6 +154,9 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 			return nil, err
 		}
 		if growsRanges(before, after) {
+			if err := s.checkRanges(before, after); err != nil {
+				return nil, err
+			}
 			u.warnings = c.checkAddresses(ctx, s, after)
 		}
 		warnings, refusal, err := c.checkHeldAddresses(ctx, before, after)
