@@ -16,6 +16,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/stretchr/testify/require"
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -242,6 +243,13 @@ func TestPassRepairs(t *testing.T) {
 		s.mustPass()
 		require.Equal(s, before, s.state())
 	})
+}
+
+func TestAdviceInVLAN(t *testing.T) {
+	for flags, advice := range map[uint32]string{0: "give it one", unix.IFF_NOARP: "create the VLAN's interface"} {
+		s := &segment{lower: &netlink.Vlan{LinkAttrs: netlink.LinkAttrs{Name: "nic.30", RawFlags: flags}}}
+		require.ErrorContains(t, (&Keeper{}).refusal(s, &pod{}, netip.MustParseAddr(pod4), false, false), advice)
+	}
 }
 
 func TestStrictFilterOfIPvlanParent(t *testing.T) {

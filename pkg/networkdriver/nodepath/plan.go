@@ -107,6 +107,10 @@ func (k *Keeper) refusal(s *segment, p *pod, to netip.Addr, hasSource, isTaken b
 	switch name, why := s.lower.Attrs().Name, s.needed.Why(to); {
 	case why != "":
 		return problem.Errorf("that address %s", why).Fix(another)
+	case !hasSource && s.isIsolatedVLAN():
+		return problem.Errorf("it has no address in that subnet on %s, which keeps the node out of the VLAN", name).
+			Fix("delete this node's pods in the VLAN and create the VLAN's interface with an address in the node's " +
+				"own network configuration, or remove the network's spec.reachableFromNode")
 	case !hasSource:
 		return problem.Errorf("it has no address in that subnet on %s", name).
 			Fix("give it one, or remove the network's spec.reachableFromNode")

@@ -84,6 +84,12 @@ func (all segments) on(h *rtlink.Conn, lower netlink.Link, kind string) (*segmen
 	return all[index], nil
 }
 
+// isIsolatedVLAN reports whether the lower interface is like those that the agent creates for a VLAN. An address would
+// be of no use there, because they have neither ARP nor IPv6.
+func (s *segment) isIsolatedVLAN() bool {
+	return s.lower.Type() == "vlan" && s.lower.Attrs().RawFlags&unix.IFF_NOARP != 0
+}
+
 // destinations returns the addresses that the node routes through the segment's link.
 func (s *segment) destinations() []netip.Addr {
 	addrs := slices.Clone(s.held)
