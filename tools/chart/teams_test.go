@@ -6,6 +6,7 @@ package chart
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -121,6 +122,43 @@ func (g *gitOps) testTeams() {
 	awaitSharing(true)
 	g.patch(v2alpha1.NetworkKind, "north", `{"spec": {"vlan": 310}}`)
 	awaitSharing(false)
+}
+
+// readsOfPeerSets returns how often the API server has been asked for one PeerSet, also by itself.
+func (g *gitOps) readsOfPeerSets() (counters []string) {
+	metrics, err := g.RESTClient().Get().AbsPath("/metrics").DoRaw(g.t.Context())
+	require.NoError(g.t, err)
+	return regexp.MustCompile(`(?m)^apiserver_request_total\{.*"`+v2alpha1.PeerSetResource+`".*verb="GET".*$`).
+		FindAllString(string(metrics), -1)
+}
+
+func TestAPINamespacePolicyWithoutOperator(t *testing.T) {
+	t.Parallel()
+	g := startGitOps(t)
+	g.write(object(t, "{apiVersion: v1, kind: ServiceAccount, metadata: {namespace: kube-system, name: default}}"))
+	g.writeTeamNetwork("north", "namespaceSelector: {matchLabels: {site: north}}")
+	t.Log("The operator adopts the parameter of an earlier release.")
+	g.write(object(t, "{apiVersion: cilium.io/v2alpha1, kind: %s, spec: {network: '*', namespace: ''}, "+
+		"metadata: {name: %s, annotations: {%s/namespaces: 'site:In:north'}}}",
+		v2alpha1.PeerSetKind, blueprint.SelectorsName, blueprint.ClassName("north")))
+	stop := g.startOperator()
+	g.awaitAdmission("kube-system", "north", false)
+	stop()
+
+	t.Log("A pod that comes with its namespace's admission is told to try again.")
+	g.patch(v2alpha1.NetworkKind, "north", `{"spec": {"namespaceSelector": {"matchLabels": null}}}`)
+	for _, err := range g.tryRequests("kube-system", "north") {
+		assert.ErrorContains(t, err, "if it has just been admitted, try again")
+	}
+	stop = g.startOperator()
+	g.awaitAdmission("kube-system", "north", true)
+	stop()
+
+	t.Log("No network restricts its namespaces, so the policy has no parameter.")
+	before := g.readsOfPeerSets()
+	require.NotEmpty(t, before, "the operator has read the parameter")
+	g.awaitAdmission("kube-system", "north", true)
+	require.Equal(t, before, g.readsOfPeerSets())
 }
 
 // BenchmarkAPIUnrelatedClaim compares what a claim for another driver costs beside 200 networks, with and without the

@@ -1365,8 +1365,9 @@ spec:
   - expression: size(variables.refused) == 0
     reason: Forbidden
     messageExpression: >-
-      'namespace ' + namespaceObject.metadata.name + ' may not join network ' + variables.refused[0][0].split('.')[0] +
-      '; request another network, or ask an administrator to let its namespaceSelector select this namespace'
+      'as far as the operator has seen, namespace ' + namespaceObject.metadata.name + ' may not join network ' +
+      variables.refused[0][0].split('.')[0] + '; if it has just been admitted, try again; otherwise request another ' +
+      'network, or ask an administrator to let its namespaceSelector select this namespace'
 ---
 # Running pods keep their settings and stay ready, so nothing else shows that a change has split their network.
 apiVersion: admissionregistration.k8s.io/v1
@@ -2207,7 +2208,11 @@ metadata:
     helm.sh/chart: cilium-network-driver-0.13.0-dev
 spec:
   policyName: cilium-network-driver-namespaces
-  paramRef: {name: namespace-selectors, parameterNotFoundAction: Allow}
+  # The API server resolves a selector in its cache. For a name that is not there, it would send a request for each pod.
+  paramRef:
+    selector:
+      matchLabels: {networkdriver.cilium.io/parameter: namespace-selectors}
+    parameterNotFoundAction: Allow
   validationActions: [Deny]
 ---
 apiVersion: admissionregistration.k8s.io/v1

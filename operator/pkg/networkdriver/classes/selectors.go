@@ -29,6 +29,9 @@ import (
 // selectorsInterval is how soon the parameter returns after someone else has changed it.
 const selectorsInterval = time.Minute
 
+// parameterLabel has the parameter's name. The policy selects the parameter by this label.
+const parameterLabel = "networkdriver.cilium.io/parameter"
+
 func (c *Controller) reconcileSelectors(ctx context.Context, _ reconcile.Request) (reconcile.Result, error) {
 	wanted, err := c.selectors(ctx)
 	if err == nil {
@@ -85,17 +88,21 @@ func termsOf(selector *metav1.LabelSelector) string {
 func (c *Controller) writeSelectors(ctx context.Context, annotations map[string]string) error {
 	set := &v2alpha1.CiliumNetworkDriverPeerSet{}
 	err := c.watches.mgr.GetAPIReader().Get(ctx, client.ObjectKey{Name: blueprint.SelectorsName}, set)
-	switch exists := err == nil; {
-	case client.IgnoreNotFound(err) != nil:
+	if client.IgnoreNotFound(err) != nil {
 		return err
-	case exists && len(annotations) == 0:
+	}
+	exists := err == nil
+	switch {
+	case len(annotations) == 0 && exists:
 		return client.IgnoreNotFound(c.watches.client.Delete(ctx, set))
-	case maps.Equal(set.Annotations, annotations):
+	case len(annotations) == 0,
+		maps.Equal(set.Annotations, annotations) && set.Labels[parameterLabel] == blueprint.SelectorsName:
 		return nil
-	case exists:
-		set.Annotations = annotations
-		return c.watches.client.Update(ctx, set)
 	}
 	set.Name, set.Annotations, set.Spec.Network = blueprint.SelectorsName, annotations, "*"
+	metav1.SetMetaDataLabel(&set.ObjectMeta, parameterLabel, blueprint.SelectorsName)
+	if exists {
+		return c.watches.client.Update(ctx, set)
+	}
 	return c.watches.client.Create(ctx, set)
 }

@@ -51,8 +51,9 @@ spec:
   - expression: size(variables.refused) == 0
     reason: Forbidden
     messageExpression: >-
-      'namespace ' + namespaceObject.metadata.name + ' may not join network ' + variables.refused[0][0].split('.')[0] +
-      '; request another network, or ask an administrator to let its namespaceSelector select this namespace'
+      'as far as the operator has seen, namespace ' + namespaceObject.metadata.name + ' may not join network ' +
+      variables.refused[0][0].split('.')[0] + '; if it has just been admitted, try again; otherwise request another ' +
+      'network, or ask an administrator to let its namespaceSelector select this namespace'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -62,6 +63,10 @@ metadata:
     {{- include "network-driver.labels" . | nindent 4 }}
 spec:
   policyName: cilium-network-driver-namespaces
-  paramRef: {name: namespace-selectors, parameterNotFoundAction: Allow}
+  # The API server resolves a selector in its cache. For a name that is not there, it would send a request for each pod.
+  paramRef:
+    selector:
+      matchLabels: {networkdriver.cilium.io/parameter: namespace-selectors}
+    parameterNotFoundAction: Allow
   validationActions: [Deny]
 {{- end }}
