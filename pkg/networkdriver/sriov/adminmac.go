@@ -102,7 +102,7 @@ func (m *Manager) macBeforeRebind(ctx context.Context, vf *virtFn, d *Device) (m
 		return "", false, err
 	}
 	was := d.Original
-	if vf.pf.mirrorsMAC() && was.VF.MAC != "" && was.VF.MAC == was.Link.MAC {
+	if vf.pf.mirrorsMAC() && was.VF.MAC != "" && was.VF.MAC == was.Link.MAC && !d.hadFixedMAC() {
 		// The entry was probably a copy of the interface's address. A fixed address would stop later pods from changing
 		// their MAC address, so clear the entry. The PF copies the address again when the interface is restored.
 		return "", true, nil
@@ -112,9 +112,10 @@ func (m *Manager) macBeforeRebind(ctx context.Context, vf *virtFn, d *Device) (m
 
 // restoreAdminMAC restores the administrative MAC address of a VF whose interface is already restored. If the PF
 // mirrors the interface's address, an entry that is empty or is a copy of that address stays unchanged, because setting
-// an address would stop the VF from choosing its own.
-func (m *Manager) restoreAdminMAC(ctx context.Context, vf *virtFn, now string, was *Original) error {
-	if now == was.VF.MAC || vf.pf.mirrorsMAC() && (now == "" || now == was.Link.MAC) {
+// an address would stop the VF from choosing its own. That does not hold for an address that was fixed.
+func (m *Manager) restoreAdminMAC(ctx context.Context, vf *virtFn, now string, d *Device) error {
+	was := d.Original
+	if now == was.VF.MAC || vf.pf.mirrorsMAC() && !d.hadFixedMAC() && (now == "" || now == was.Link.MAC) {
 		return nil
 	}
 	err := m.setAdminMAC(ctx, vf, was.VF.MAC)

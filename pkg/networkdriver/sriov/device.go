@@ -112,6 +112,11 @@ type Original struct {
 	Rights types.VFRights `json:"-"`
 	// ignoresRouters is true if the interface had accept_ra 0, which a move resets. Only the journal stores it.
 	ignoresRouters bool
+	// isMACFixed is true if the PF had set the interface's own address (see fixedmac.go). Only the journal stores it.
+	isMACFixed bool
+	// staysTrusted is true if the VF has an assigned address, but keeps the trust that it was found with. Only the
+	// journal stores it.
+	staysTrusted bool
 }
 
 // unbinds reports whether the claim of a prepared VF unbinds its original driver.

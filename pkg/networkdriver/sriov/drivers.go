@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
@@ -23,6 +24,9 @@ type Drivers struct {
 	// own is for managers that share no such state with other kinds of device.
 	own       vfio.Node
 	originals vfio.Originals[Device]
+	// fixedMACs has the PCI addresses of the VFs in which an unfinished Setup has found a fixed MAC address. The release
+	// after a failed Setup has only the snapshot, which is older.
+	fixedMACs sync.Map
 }
 
 func (m *Manager) binder() vfio.Binder {

@@ -45,6 +45,8 @@ type journalData struct {
 	Minors         []int          `json:"minors,omitempty"`
 	NoOverride     bool           `json:"noOverride,omitempty"`
 	IgnoresRouters bool           `json:"ignoresRouters,omitempty"`
+	FixedMAC       bool           `json:"fixedMAC,omitempty"`
+	StaysTrusted   bool           `json:"staysTrusted,omitempty"`
 }
 
 // Encode implements [device.Device].
@@ -61,6 +63,8 @@ func (d *Device) Encode(to device.Store) ([]byte, error) {
 		n.Settings, n.Rights, n.Minors = d.Original.Settings, d.Original.Rights, d.Original.Minors
 		n.NoOverride, n.Addresses = d.Original.NoOverride, d.Original.Addresses
 		n.IgnoresRouters = d.Original.ignoresRouters
+		n.FixedMAC = d.Original.isMACFixed
+		n.StaysTrusted = d.Original.staysTrusted
 		if d.rdma.Soft {
 			n.SoftRDMA = d.rdma.Name
 		}
@@ -90,6 +94,8 @@ func (d *Device) withJournalData(data []byte) (types.Device, error) {
 	original.Settings, original.Rights, original.Minors, complete.Original = n.Settings, n.Rights, n.Minors, &original
 	original.NoOverride, original.Addresses = n.NoOverride, n.Addresses
 	original.ignoresRouters = n.IgnoresRouters
+	original.isMACFixed = n.FixedMAC
+	original.staysTrusted = n.StaysTrusted
 	if n.SoftRDMA != "" {
 		complete.rdma = rdma.Device{Name: n.SoftRDMA, Soft: true}
 		if err := complete.rdma.Check(); err != nil {

@@ -23,8 +23,12 @@ import (
 
 // needsPin reports whether the claim is to pin the address of a VF whose interface has just been read.
 func needsPin(vf *virtFn, d *Device, cfg types.DeviceConfig, found VFSettings) bool {
-	isTrusted := ptr.Deref(cmp.Or(cfg.Rights().Trust, found.Rights.Trust), false)
-	return cfg.KeepsMAC && vf.pf.mirrorsMAC() && !isTrusted && d.ownsFilters(cfg)
+	return cfg.KeepsMAC && vf.pf.mirrorsMAC() && !isTrusted(cfg, found) && d.ownsFilters(cfg)
+}
+
+// isTrusted reports whether the VF is trusted while the claim has it.
+func isTrusted(cfg types.DeviceConfig, found VFSettings) bool {
+	return ptr.Deref(cmp.Or(cfg.Rights().Trust, found.Rights.Trust), false)
 }
 
 // ownsFilters reports whether a pod's interface decides which frames the VF gets, although the administrator has not
@@ -75,6 +79,9 @@ func (d *Device) Overhears(cfg types.DeviceConfig) string {
 	case !nicdriver.MirrorsVFAddress(d.pfDriver):
 		return problem.Sprintf("%s, because the agent cannot make the PF's driver %s refuse a VF's MAC filters",
 			open, d.pfDriver).Fix("drop NET_RAW, or give each tenant its own VLAN")
+	case d.Original.staysTrusted:
+		return problem.Sprintf("%s, because the VF was already trusted", open).
+			Fix("drop NET_RAW, or recreate the pod with a VF that is not trusted")
 	case d.Original.AssignedMAC == "":
 		return problem.Sprintf("%s, because the PF has not fixed the VF's address", open).
 			Fix("drop NET_RAW, or recreate the pod with a VF that is not trusted")

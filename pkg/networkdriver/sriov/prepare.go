@@ -92,6 +92,11 @@ func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig
 		m.log.Warn("A VF was recreated while it was prepared; it keeps its new MAC address when it is released", "device", device.PCIName(vf.addr),
 			"pf", vf.pf.ifName, "vf", vf.id, "mac", prepared.MAC, "before", d.MAC)
 	}
+	if first {
+		if err := m.noteFixedMAC(ctx, vf, prepared, found); err != nil {
+			return nil, err
+		}
+	}
 	want := prepared.settingsFor(cfg, vf.pf, found)
 	bind, mac := m.mustBind(vf, prepared, cfg), want.MAC
 	if bind {
@@ -125,12 +130,12 @@ func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig
 	if prepared, err = m.withRates(ctx, vf, prepared, want, undo); err != nil {
 		return nil, err
 	}
-	if (first || recreated) && prepared.onlyPinsMAC() && vf.netdev != nil {
+	if (first || recreated) && prepared.onlyPinsMAC() && vf.netdev != nil && !prepared.hadFixedMAC() {
 		if err := m.pinAdminMAC(ctx, vf, prepared.Original.AssignedMAC); err != nil {
 			return nil, errors.Join(err, undo(want), m.unpinMAC(ctx, vf, prepared))
 		}
 	}
-	return prepared, nil
+	return m.withFixedMAC(prepared), nil
 }
 
 // whileDown runs the function change. If the VLAN is going to change, whileDown first sets the VF's interface down, so
@@ -228,6 +233,8 @@ func (m *Manager) adoptRecreated(ctx context.Context, vf *virtFn, d *Device) (pr
 	}
 	another, original := *d, *d.Original
 	original.Incarnation, original.Link.MAC, original.Settings = now, "", nil
+	original.isMACFixed = false
+	m.drivers.fixedMACs.Delete(d.Addr)
 	if vf.netdev != nil {
 		l, err := m.hostLink(ctx, vf.addr)
 		if err != nil {

@@ -75,6 +75,7 @@ func (d *Device) restoreState(ctx context.Context, cfg types.DeviceConfig) error
 		return fmt.Errorf("free VF %s: %w", d.Addr, err)
 	}
 	d.manager.drivers.originals.Forget(d.Addr)
+	d.manager.drivers.fixedMACs.Delete(d.Addr)
 	d.manager.binder().DropMinors(d.Addr) // the VF's journal entry may have been decoded again in the meantime
 	return nil
 }
@@ -177,7 +178,7 @@ func (m *Manager) restorePFSettings(ctx context.Context, d *Device, cfg types.De
 	if d.onlyPinsMAC() {
 		return m.unpinMAC(ctx, vf, d)
 	}
-	return m.restoreAdminMAC(ctx, vf, now.MAC, d.Original)
+	return m.restoreAdminMAC(ctx, vf, now.MAC, d)
 }
 
 // releaseWithoutPF handles a PF that has no interface on the host. If the PF has no kernel driver, its VF table is

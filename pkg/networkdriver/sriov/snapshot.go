@@ -85,7 +85,10 @@ func (m *Manager) snapshot(ctx context.Context, d *Device, cfg types.DeviceConfi
 	}
 	found := settings[vf.id]
 	prepared.Original.VF = found
-	if prepared.Original.AssignedMAC = m.macToAssign(vf, prepared, cfg, found); prepared.unbinds() {
+	prepared.Original.AssignedMAC = m.macToAssign(vf, prepared, cfg, found)
+	prepared.Original.staysTrusted = prepared.Original.AssignedMAC != "" && vf.pf.mirrorsMAC() &&
+		prepared.ownsFilters(cfg) && isTrusted(cfg, found)
+	if prepared.unbinds() {
 		if _, err := m.binder().CheckOverride(vf.addr, vf.driver); err != nil {
 			return nil, err
 		}
