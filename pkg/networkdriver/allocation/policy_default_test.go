@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic/firewall"
 )
 
@@ -50,14 +51,52 @@ func TestPolicyNeedsOnlyItsCRD(t *testing.T) {
 	})
 }
 
-func TestPodWithoutPolicyWaitsOnlyBrieflyForTheOperator(t *testing.T) {
+func TestPodWithoutPolicyInheritsNoAccess(t *testing.T) {
 	policyTest(t, func(t *testing.T, f *policyFixture) {
 		f.Networks.ByName["blue"].Policy = nil
-		require.NoError(t, errors.Join(f.api.Tracker().Create(peerSets, formerOwner(), ""), f.prepare("a"), f.start("a")))
+		owners := formerOwner()
+		require.NoError(t, errors.Join(f.api.Tracker().Create(peerSets, owners, ""), f.prepare("a"), f.start("a")))
 		require.False(t, f.accepts("eth1", 80))
-		time.Sleep(15 * time.Second)
+		time.Sleep(time.Hour)
+		require.False(t, f.accepts("eth1", 80))
+		require.Equal(t, netpolicy.ReasonAddressHeld, f.Row("a").Policy.Reason)
+
+		require.NoError(t, f.api.Tracker().Delete(peerSets, "", owners.GetName()))
+		time.Sleep(f.enforcer.Traits().RetryLimit)
 		require.True(t, f.accepts("eth1", 80))
 		require.Zero(t, f.Row("a").Policy)
+	})
+}
+
+// A lease and the addresses of a restarted agent's pods are unknown until the attach, which cannot ask about them.
+func TestUncheckedAddressIsHeldFromTheStart(t *testing.T) {
+	policyTest(t, func(t *testing.T, f *policyFixture) {
+		f.Networks.ByName["blue"].Policy = nil
+		require.NoError(t, f.prepare("a"))
+		f.enforcer.Close()
+		f.apiDown.Store(true)
+		for range 2 { // The watch of the namespace starts after that of the CRD.
+			f.scanned()
+		}
+		require.NoError(t, f.start("a"))
+		require.False(t, f.accepts("eth1", 80))
+
+		f.apiDown.Store(false)
+		time.Sleep(time.Minute)
+		require.True(t, f.accepts("eth1", 80))
+	})
+}
+
+func TestDeviceWithoutRulesWaitsInPrepare(t *testing.T) {
+	policyTest(t, func(t *testing.T, f *policyFixture) {
+		f.Networks.ByName["blue"].Policy = nil
+		f.AddDevice(&claimtest.Device{Name: "c", NoLink: true})
+		owners := formerOwner()
+		require.NoError(t, f.api.Tracker().Create(peerSets, owners, ""))
+		require.ErrorContains(t, f.prepare("c"), "policies still list address 192.0.2.1 for a former pod")
+
+		time.AfterFunc(3*time.Second, func() { _ = f.api.Tracker().Delete(peerSets, "", owners.GetName()) })
+		require.NoError(t, f.prepare("c"))
 	})
 }
 

@@ -42,8 +42,6 @@ const (
 	watchTimeout = 10 * time.Second
 	// linger keeps the state of a pod without rows for longer than its Prepare can take.
 	linger = time.Minute
-	// holdTimeout is how long a pod waits for the operator to clear its address, unless it has rules anyway.
-	holdTimeout = 10 * time.Second
 )
 
 var errNotRead = problem.Errorf("the agent has not read the pod, its namespace's policies and their peer sets yet").
@@ -91,8 +89,6 @@ type memory struct {
 	usedAt time.Time
 	// cleared has the addresses that no peer set lists for another pod.
 	cleared []netip.Addr
-	// heldSince is when Fetch first found an address listed for another pod. It is zero while there is none.
-	heldSince time.Time
 	// isBare is true if the pod is known to have no rules for the interface.
 	isBare bool
 	// isPort is true if a scan has found the interface in a bridge. Scans look only while that is not filtered.
@@ -270,32 +266,15 @@ func (e *Enforcer) fetch(ctx context.Context, i podinterface.Interface) error {
 	if err := await(ctx, func() bool { _, _, complete := e.inputOf("", i); return complete }); err != nil {
 		return err
 	}
-	addresses := addressesOf(i)
-	var cleared []netip.Addr
-	for _, addr := range addresses {
-		if e.crdState() == crdServed && !slices.Contains(e.recall(row).cleared, addr) {
-			owners, err := ownersOf(ctx, e.API, row.Config.Network, addr.String())
-			if err != nil {
-				return err
-			} else if len(owners) > 0 && !slices.Contains(owners, string(row.PodUID)) {
-				continue
-			}
-		}
-		cleared = append(cleared, addr)
+	cleared, err := e.clearedOf(ctx, i)
+	if err != nil {
+		return err
 	}
 	e.remember(row, func(m *memory) {
-		if m.cleared = cleared; len(cleared) == len(addresses) {
-			m.heldSince = time.Time{}
-		} else if m.heldSince.IsZero() {
-			m.heldSince = time.Now()
-		}
+		m.cleared = cleared
 		m.isBare = m.isBare || row.Attachment == nil && !m.input.isFiltered // The device has yet to enter its pod.
 	})
 	return nil
-}
-
-func (m memory) hasCleared(i podinterface.Interface) bool {
-	return !slices.ContainsFunc(addressesOf(i), func(addr netip.Addr) bool { return !slices.Contains(m.cleared, addr) })
 }
 
 func addressesOf(i podinterface.Interface) (addrs []netip.Addr) {
@@ -326,10 +305,9 @@ func (e *Enforcer) inputOf(netns string, i podinterface.Interface) (in input, _ 
 	}
 	selected := w.selectFor(row, in.pod)
 	in.gap = w.gap(row, in.pod)
-	if asksForRules(row, w != nil) || len(selected.scope.Policies) > 0 {
-		// The addresses that a NIC keeps are known only after its move.
-		in.held = w != nil && (row.Config.KeepAddresses && i.Revision() == podinterface.Revision{} || !last.hasCleared(i))
-	} else if in.held = !last.heldSince.IsZero() && time.Since(last.heldSince) < holdTimeout; !in.held {
+	// The addresses that a NIC keeps are known only after its move.
+	in.held = w != nil && (row.Config.KeepAddresses && i.Revision() == podinterface.Revision{} || !last.hasCleared(i))
+	if !in.held && !asksForRules(row, w != nil) && len(selected.scope.Policies) == 0 {
 		return in, selected, true
 	}
 	in.isFiltered, in.netns, in.link, in.rules, in.mode = true, netns, linkOf(i), selected.key, modeOf(row)
@@ -365,7 +343,7 @@ func (e *Enforcer) areRulesOutdated(i podinterface.Interface) bool {
 	case in.isFiltered:
 		return last.generation == 0 || last.bridge.retry
 	}
-	return !last.isBare || e.crdState() == crdServed && last.heldSince.IsZero() && !last.hasCleared(i)
+	return !last.isBare
 }
 
 // awaitTurn lets the interfaces of a namespace compile and install large rules one at a time. One tenant's policy then
@@ -458,7 +436,7 @@ func (e *Enforcer) leaveOpen(netns string, i podinterface.Interface, in input) (
 	}
 	state := stateOfGap(in.gap)
 	e.remember(i.Stored(), func(m *memory) {
-		*m = memory{usedAt: m.usedAt, cleared: m.cleared, heldSince: m.heldSince, isBare: true, input: in, state: state}
+		*m = memory{usedAt: m.usedAt, cleared: m.cleared, isBare: true, input: in, state: state}
 	})
 	return state, nil
 }

@@ -53,6 +53,9 @@ func (e *Enforcer) Outdated(t podtraffic.Target) bool {
 // Fetch implements [podtraffic.Rule].
 func (e *Enforcer) Fetch(ctx context.Context, t podtraffic.Target) (podtraffic.Update, error) {
 	if !canHaveRules(t.Stored()) {
+		if t.At == podtraffic.Preparing {
+			return podtraffic.Update{}, e.awaitClearance(ctx, t.Interface)
+		}
 		return podtraffic.Update{}, nil
 	}
 	if err := e.fetch(ctx, t.Interface); err != nil || t.At == podtraffic.Preparing {
