@@ -9,7 +9,6 @@ package podaddress
 
 import (
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -53,11 +52,10 @@ type Choice struct {
 // one for an unset value.
 func Parse(pod metav1.Object) (choices map[string]Choice) {
 	annotations := pod.GetAnnotations()
-	for _, key := range slices.Sorted(maps.Keys(annotations)) {
-		// The API server accepts upper case in the key of an annotation.
-		network, name, isOurs := strings.Cut(strings.ToLower(key), infix)
+	for _, key := range ownKeys(annotations) {
+		network, name, _ := strings.Cut(strings.ToLower(key), infix)
 		value := strings.TrimSpace(annotations[key])
-		if !isOurs || value == "" {
+		if value == "" {
 			continue
 		}
 		if choices == nil {
@@ -71,6 +69,17 @@ func Parse(pod metav1.Object) (choices map[string]Choice) {
 		choices[network] = c
 	}
 	return choices
+}
+
+// ownKeys returns the keys that name a network, in order. Most pods have none, so it sorts no others.
+func ownKeys(annotations map[string]string) (keys []string) {
+	for key := range annotations {
+		if strings.Contains(strings.ToLower(key), infix) { // The API server accepts upper case in a key.
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	return keys
 }
 
 func (c *Choice) read(name, value string, labels map[string]string) (err error) {

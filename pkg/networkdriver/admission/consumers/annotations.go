@@ -5,6 +5,7 @@ package consumers
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -13,18 +14,20 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
+	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
-// ReasonAnnotationNotApplied is the event reason for a pod whose annotations differ from its prepared device.
+// ReasonAnnotationNotApplied is the event reason for a pod whose address annotations have no effect.
 const ReasonAnnotationNotApplied = "AnnotationNotApplied"
 
 // Annotations reads the addresses that the pods of a guard choose.
 type Annotations struct{ guard *Guard }
 
-// WatchAnnotations makes the guard report the edits that come too late. Call it before [Guard.Follow].
+// WatchAnnotations makes the guard report annotations without effect. Call it before [Guard.Follow].
 func (g *Guard) WatchAnnotations() Annotations {
 	a := Annotations{g}
 	g.pods.review = a.reportEdits
+	g.pods.annotated = a.reviewNetworks
 	return a
 }
 
@@ -74,4 +77,53 @@ func (a Annotations) reportEdits(pod *corev1.Pod) {
 		g.Events.Warn(types.Sandbox{PodNamespace: pod.Namespace, PodName: pod.Name, PodUID: pod.UID},
 			ReasonAnnotationNotApplied, message)
 	}
+}
+
+// reviewNetworks reports the stray annotations of a pod that has begun to name a network. Until a pod with claims runs,
+// one of its claims may still be unprepared, so [Guard.CheckContainer] reports those.
+func (a Annotations) reviewNetworks(pod *corev1.Pod) {
+	kept, _ := a.guard.pods.of(pod.UID)
+	if !isTerminating(pod) && (len(kept.uses) == 0 || pod.Status.Phase == corev1.PodRunning) {
+		a.guard.reportStrayAnnotations(types.Sandbox{PodNamespace: pod.Namespace, PodName: pod.Name, PodUID: pod.UID}, kept)
+	}
+}
+
+// reportStrayAnnotations reports an annotation for a network that the pod does not join. All claims of the pod must be
+// prepared. It reads only memory, and one event stands for all such annotations.
+func (g *Guard) reportStrayAnnotations(s types.Sandbox, pod spec) {
+	if len(pod.choices) == 0 {
+		return
+	}
+	var joined []string
+	for _, u := range pod.uses {
+		for _, row := range g.rowsOf(s, u.claim) {
+			if network := row.Config.Network; network != "" && !slices.Contains(joined, network) {
+				joined = append(joined, network)
+			}
+		}
+	}
+	for _, network := range slices.Sorted(maps.Keys(pod.choices)) {
+		if slices.Contains(joined, network) {
+			continue
+		}
+		cause := problem.Sprintf("the annotation %s has no effect, because the pod does not join that network",
+			pod.choices[network].Keys[0])
+		message := cause.Fix("add the network's limit or claim, and recreate the pod")
+		if len(joined) > 0 {
+			message = cause.Fix("start the annotation with a network that the pod joins (%s), and recreate the pod",
+				advice.Similar(network, joined))
+		}
+		g.Events.Warn(s, ReasonAnnotationNotApplied, message)
+		return
+	}
+}
+
+// namesNewNetwork reports whether the pod's annotations name a network that those of its former version did not.
+func (s spec) namesNewNetwork(former spec) bool {
+	for network := range s.choices {
+		if _, wasNamed := former.choices[network]; !wasNamed {
+			return true
+		}
+	}
+	return false
 }

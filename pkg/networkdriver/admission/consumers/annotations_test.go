@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/kubernetes/fake"
 
 	"github.com/cilium/networkdriver/pkg/k8s/pods/podaddress"
@@ -39,5 +40,44 @@ func TestAnnotationsAheadOfWatchAndEdited(t *testing.T) {
 		pod.Annotations[podaddress.MACKey("lan")] = value
 		require.NoError(t, g.pods.Update(pod))
 		require.Equal(t, isEdit, warned[pod.UID] == ReasonAnnotationNotApplied, value)
+	}
+}
+
+func TestAnnotationWithoutEffect(t *testing.T) {
+	const mac = "02:00:5e:10:00:07"
+	for name, c := range map[string]struct {
+		network  string
+		hasClaim bool
+		want     string
+	}{
+		"a joined network":     {network: "lan", hasClaim: true},
+		"a misspelled network": {network: "lna", hasClaim: true, want: ReasonAnnotationNotApplied},
+		"no claim":             {network: "lan", want: ReasonAnnotationNotApplied},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g, pod, warned := newGuard(t, discoverytest.VF(0)), podWith("holder", "shared"), events{}
+			g.Events = warned
+			pod.Namespace = "ns"
+			g.WatchAnnotations()
+			require.NoError(t, g.pods.Replace(nil, ""))
+			row, _, _ := g.Allocations.Get(g.DB.ReadTxn(), tables.AllocationsByPod(pod.UID))
+			row.Config = types.DeviceConfig{Network: "lan", MAC: mac}
+			if !c.hasClaim {
+				pod.UID, pod.Spec.ResourceClaims = "plain", nil
+			}
+			pod.Annotations = map[string]string{podaddress.MACKey(c.network): mac}
+			require.NoError(t, g.pods.Update(pod))
+			require.Equal(t, c.hasClaim, len(warned) == 0, "another claim of the pod may not be prepared yet")
+			_, _ = g.CheckContainer(types.Sandbox{PodUID: pod.UID, PodNamespace: pod.Namespace}, "app", nil)
+			require.Equal(t, c.want, warned[pod.UID])
+
+			clear(warned)
+			pod.Status.Phase = corev1.PodRunning
+			require.NoError(t, g.pods.Update(pod))
+			require.Empty(t, warned, "a change of the status repeats nothing")
+			pod.Annotations[podaddress.MACKey("iot")] = mac
+			require.NoError(t, g.pods.Update(pod))
+			require.Equal(t, ReasonAnnotationNotApplied, warned[pod.UID])
+		})
 	}
 }

@@ -88,6 +88,7 @@ func (g *Guard) CheckContainer(s types.Sandbox, container string, environment []
 			}
 		}
 	}
+	g.reportStrayAnnotations(s, pod)
 	return devices, nil
 }
 

@@ -46,7 +46,7 @@ func (u use) wants(request string) bool {
 	return len(u.listed) == 0
 }
 
-// spec is the part of a pod that the store keeps. It is empty for a pod without claims.
+// spec is the part of a pod that the store keeps. For a pod without claims, it has only the choices.
 type spec struct {
 	uses       []use
 	containers []container
@@ -64,7 +64,7 @@ type spec struct {
 func specOf(pod *corev1.Pod) spec {
 	uses := usesOf(pod)
 	if len(uses) == 0 {
-		return spec{}
+		return spec{choices: podaddress.Parse(pod)}
 	}
 	return spec{
 		uses: uses, containers: containersOf(pod), policy: netpolicy.PodOf(pod), hostname: hostnameOf(pod),
@@ -132,6 +132,8 @@ func (g *Guard) Assume(pods []*corev1.Pod) {
 type store struct {
 	changed func(namespace string) // may be nil
 	review  func(*corev1.Pod)      // may be nil
+	// annotated gets a pod from the watch whose address annotations name another network than before. It may be nil.
+	annotated func(*corev1.Pod)
 
 	mu    sync.Mutex             // guards the fields below
 	specs map[kubetypes.UID]spec // nil until the pods were listed
@@ -162,13 +164,23 @@ func (s *store) Update(object any) error {
 	defer s.notify(object)
 	pod := object.(*corev1.Pod)
 	kept := specOf(pod)
+	former := s.put(pod, kept)
+	if s.annotated != nil && kept.namesNewNetwork(former) {
+		s.annotated(pod)
+	}
+	return nil
+}
+
+// put stores a pod's spec, and returns the one that it replaces.
+func (s *store) put(pod *corev1.Pod, kept spec) (former spec) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	former = s.specs[pod.UID]
 	s.specs[pod.UID] = kept
 	if isTerminating(pod) {
 		s.end(pod)
 	}
-	return nil
+	return former
 }
 
 func (s *store) Delete(object any) error {
