@@ -197,6 +197,7 @@ func (s *session) buildAddresses() addressing {
 		Logger: s.log, Objects: a.networks, Node: s.NodeName, Held: s.Held, Metrics: a.metrics.ipam,
 		NodeAddresses: hostnet.OwnAddresses(s.log),
 		Cluster:       a.Clientset.CoreV1(),
+		VMOf:          consumers.VMs{Guard: s.Guard}.Of,
 	})
 	resolver := ipam.NewResolver(a.networks, a.Node.Labels, s.SharedSegment)
 	resolver.Prefixes = &ipam.Prefixes{Sets: a.networks, Node: s.NodeName, AddressesOf: hostnet.InterfaceAddresses(s.log)}

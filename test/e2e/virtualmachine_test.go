@@ -231,6 +231,27 @@ func TestMigration(t *testing.T) {
 	awaitReply()
 }
 
+// TestMigrationWithoutAddressOwner checks that the guest's address stays taken until the virtual machine stops.
+func TestMigrationWithoutAddressOwner(t *testing.T) {
+	e := startVirtualMachines(t, `{namespaceSelector: {}, allowChosenMAC: true,
+  subnets: [{cidr: 10.77.9.0/24, ranges: [{from: 10.77.9.10, to: 10.77.9.49}]}]}`)
+	source := e.launch("source", "lan", e.nodes[0], false)
+	source.bridge()
+	source.resume()
+	target := e.launch("target", "lan", e.nodes[1], true)
+	require.NotEqual(e, source.address, target.address)
+	target.bridge()
+	e.waitForEvent(target.name, "AddressNotKept")
+
+	source.switchTo(target)
+	e.eventually("the guest's address", func() string {
+		left := e.mustShell("kubectl get ndaddr -l " + kubevirt.LeftLabel + " -o jsonpath='{.items[*].spec.address}'")
+		return problemIf(strings.TrimSpace(left) != source.ip(), fmt.Sprintf("%q is left to the guest", left))
+	})
+	e.deletePods(target.name)
+	e.waitForUsers()
+}
+
 // TestGuestLease keeps a guest's lease beyond its two minutes, across a crash of the agent.
 func TestGuestLease(t *testing.T) {
 	e := startVirtualMachines(t, `{namespaceSelector: {}, dhcp: {}}`)

@@ -19,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 )
 
@@ -139,6 +140,12 @@ func (o objects) InBlock(ctx context.Context, network, block string, fresh bool)
 func (o objects) Reserved(ctx context.Context, network, reservation string) ([]v2alpha1.CiliumNetworkDriverAddress, error) {
 	return o.list(ctx, "reserved "+reservation, false, func(a *v2alpha1.CiliumNetworkDriverAddress) bool {
 		return a.Labels[v2alpha1.LabelNetwork] == network && a.Labels[v2alpha1.LabelReservation] == reservation
+	})
+}
+
+func (o objects) OfGuest(ctx context.Context, network, instance string) ([]v2alpha1.CiliumNetworkDriverAddress, error) {
+	return o.list(ctx, "of guest "+instance, false, func(a *v2alpha1.CiliumNetworkDriverAddress) bool {
+		return a.Labels[v2alpha1.LabelNetwork] == network && a.Labels[kubevirt.InstanceLabel] == instance
 	})
 }
 

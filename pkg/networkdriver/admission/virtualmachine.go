@@ -50,21 +50,23 @@ func (c *Checker) admitVirtualMachine(ctx context.Context, pod resourceapi.Resou
 	if devicekind.Of(w.manager).IsSubinterface {
 		warn(ReasonNotBridgeable, kubevirt.NotBridgeable(w.manager.String()))
 	}
-	if !follows {
-		if risk := migrationRisk(w.config); vm.Target && risk != "" {
-			warn(types.ReasonAddressNotKept, risk)
-		}
-		return nil
-	}
-	if source := immovableAddresses(network); vm.Target && source != "" {
-		return permanentError{problem.Errorf("network %s: %s cannot follow virtual machine %s to another node",
-			w.config.Network, source, vm.Name).
-			Fix("restart it instead, or use a network without subnets and dhcp, in which the guest runs DHCP itself")}
-	}
 	// KubeVirt names an interface after the VM's network. The position of its claim changes when another is unplugged.
 	name := w.config.PodIfName
 	if w.config.Numbered != nil {
 		name = w.config.LinkName()
+	}
+	if !follows {
+		switch risk := migrationRisk(w.config); {
+		case !vm.Target || vm.LacksInterface(name):
+		case network != nil && network.DHCP != nil: // The source's lease ends, and the server then gives it to others.
+			return errImmovable(w.config, vm)
+		case risk != "":
+			warn(types.ReasonAddressNotKept, risk)
+		}
+		return nil
+	}
+	if vm.Target && immovableAddresses(network) != "" {
+		return errImmovable(w.config, vm)
 	}
 	owned := *network
 	owned.Reservation, owned.VirtualMachine = nil, &types.VirtualMachine{
@@ -89,13 +91,19 @@ func immovableAddresses(n *types.Network) string {
 	return ""
 }
 
+func errImmovable(config types.DeviceConfig, vm kubevirt.VM) error {
+	return permanentError{problem.Errorf("network %s: %s cannot follow virtual machine %s to another node",
+		config.Network, immovableAddresses(config.Joined), vm.Name).
+		Fix("restart it instead, or use a network without subnets and dhcp, in which the guest runs DHCP itself")}
+}
+
 // migrationRisk describes what a guest loses if it migrates to a pod that has its own addresses, or returns "".
 func migrationRisk(config types.DeviceConfig) string {
 	const fix = "use a network with addressOwner: " + v2alpha1.AddressOwnerVirtualMachine + ", and restart the virtual machine"
 	switch n := config.Joined; {
-	case n != nil && (n.Offer != nil || n.DHCP != nil):
-		return problem.Sprintf("the guest keeps its IP address in this migration, but that address is released with " +
-			"the source pod and may be given to another device").Fix(fix)
+	case n != nil && n.Offer != nil:
+		return problem.Sprintf("the guest keeps its IP address in this migration, and no other pod gets that address, " +
+			"but Services and policies use this pod's new one").Fix(fix)
 	case config.MAC == "":
 		return problem.Sprintf("the guest keeps its MAC address in this migration, but this pod has another one, so " +
 			"a spoof check would drop the guest's frames").Fix("set the interface's macAddress, or " + fix)

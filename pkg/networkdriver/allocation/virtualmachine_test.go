@@ -24,6 +24,8 @@ func TestVirtualMachines(t *testing.T) {
 	owner := v2alpha1.AddressVirtualMachine{Name: "db", UID: "1", Interface: "pod0"}
 	reserved := owner
 	reserved.Reserved = true
+	plugging := target
+	plugging.MACs = map[string]string{"pod1": "02:00:5e:10:00:07"}
 	dhcp := &v2alpha1.NetworkDHCP{}
 	for name, c := range map[string]struct {
 		network          types.Network
@@ -55,9 +57,12 @@ func TestVirtualMachines(t *testing.T) {
 		"an unread pod elsewhere": {unread: errors.New("down")},
 		"a source elsewhere":      {network: types.Network{DHCP: dhcp}, vm: source},
 		"a target elsewhere": {
-			network: types.Network{DHCP: dhcp}, vm: target, warning: "AddressNotKept.*IP address.*addressOwner: VirtualMachine",
+			network: types.Network{Offer: &types.Offer{}}, vm: target,
+			warning: "AddressNotKept.*no other pod gets.*addressOwner: VirtualMachine",
 		},
-		"a target without IPAM elsewhere": {vm: target, warning: "AddressNotKept.*spoof check"},
+		"a target with a lease elsewhere":              {network: types.Network{DHCP: dhcp}, vm: target, refusal: "runs DHCP itself"},
+		"a target that adds an interface with a lease": {network: types.Network{DHCP: dhcp}, vm: plugging},
+		"a target without IPAM elsewhere":              {vm: target, warning: "AddressNotKept.*spoof check"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, "a")

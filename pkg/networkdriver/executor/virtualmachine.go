@@ -48,7 +48,8 @@ func (e *Executor) warnIfNotInherited(row *tables.DRAAllocation) {
 		e.deps.Events.Warn(podOf(row), types.ReasonAddressNotKept,
 			problem.Sprintf("network %s: virtual machine %s had no "+
 				"address to share. Unless this migration adds the interface, the guest started before the network had "+
-				"addressOwner, and its address is released with the source pod", row.Config.Network, vm.Name).
+				"addressOwner, and Services and policies now use another address than the guest",
+				row.Config.Network, vm.Name).
 				Fix("restart the virtual machine"))
 	case row.Config.MAC != "", guest == "" && (vm.Inherited || row.Config.Driver != ""): // A VF is plugged in again.
 	case guest != configWithMAC(row).MAC:

@@ -99,6 +99,9 @@ type allocation struct {
 // allocateAll allocates one address of each IP family. It prefers an address that the pod's virtual machine has, or that
 // is reserved for the pod.
 func (a *allocation) allocateAll(ctx context.Context) (*tables.DRAAllocation, error) {
+	if err := a.checkFormerPods(ctx); err != nil {
+		return nil, err
+	}
 	reserved, err := a.listReserved(ctx)
 	if err != nil {
 		return nil, err

@@ -22,6 +22,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
 )
 
 // getQPS and getBurst limit the reads of addresses by name. A search in a network that is 90% full takes ten reads, so
@@ -156,6 +157,12 @@ func (c *Client) NamesInBlock(ctx context.Context, network, block string) (sets.
 // Reserved implements [Objects].
 func (c *Client) Reserved(ctx context.Context, network, reservation string) ([]v2alpha1.CiliumNetworkDriverAddress, error) {
 	selector := labels.Set{v2alpha1.LabelNetwork: network, v2alpha1.LabelReservation: reservation}.String()
+	return c.list(ctx, metav1.ListOptions{LabelSelector: selector})
+}
+
+// OfGuest implements [Objects].
+func (c *Client) OfGuest(ctx context.Context, network, instance string) ([]v2alpha1.CiliumNetworkDriverAddress, error) {
+	selector := labels.Set{v2alpha1.LabelNetwork: network, kubevirt.InstanceLabel: instance}.String()
 	return c.list(ctx, metav1.ListOptions{LabelSelector: selector})
 }
 

@@ -21,6 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -141,6 +142,18 @@ func (o *fakeObjects) Reserved(_ context.Context, network, reservation string) (
 	return found, o.call("reserved "+network, func() error {
 		for _, name := range slices.Sorted(maps.Keys(o.reserved[network+"/"+reservation])) {
 			if a, ok := o.objects[name]; ok {
+				found = append(found, a)
+			}
+		}
+		return nil
+	})
+}
+
+func (o *fakeObjects) OfGuest(_ context.Context, network, instance string,
+) (found []v2alpha1.CiliumNetworkDriverAddress, err error) {
+	return found, o.call("guest "+network, func() error {
+		for _, a := range o.objects {
+			if a.Spec.Network == network && a.Labels[kubevirt.InstanceLabel] == instance {
 				found = append(found, a)
 			}
 		}

@@ -16,6 +16,7 @@ import (
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -40,6 +41,10 @@ func (k *Keeper) explainHolder(ctx context.Context, row *tables.DRAAllocation,
 	if spec.State == v2alpha1.AddressReleased {
 		return problem.Sprintf("the network's addressReuse reserves it for the next pod of that name").
 			Fix("request another address, or ask an administrator to delete %s %s", v2alpha1.AddressKind, holder.Name)
+	}
+	if kubevirt.IsLeftToGuest(holder.Labels) {
+		return problem.Sprintf("that pod's virtual machine has migrated, and its guest may still use the address").
+			Fix("request another address, or restart that virtual machine")
 	}
 	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
 	defer cancel()

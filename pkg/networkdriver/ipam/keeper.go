@@ -19,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -52,6 +53,8 @@ type Objects interface {
 	InBlock(ctx context.Context, network, block string, fresh bool) ([]v2alpha1.CiliumNetworkDriverAddress, error)
 	// Reserved lists the addresses of a network that have the given reservation label.
 	Reserved(ctx context.Context, network, reservation string) ([]v2alpha1.CiliumNetworkDriverAddress, error)
+	// OfGuest lists the addresses of a network that have the given value of [kubevirt.InstanceLabel].
+	OfGuest(ctx context.Context, network, instance string) ([]v2alpha1.CiliumNetworkDriverAddress, error)
 	// OfNode lists the node's addresses, including released ones. While a virtual machine migrates, its address is
 	// listed for both nodes: spec.node names the source, and spec.secondUser the target.
 	OfNode(ctx context.Context, node string) ([]v2alpha1.CiliumNetworkDriverAddress, error)
@@ -64,7 +67,8 @@ type Objects interface {
 }
 
 // Keeper allocates and releases the IP addresses of the node's devices. While the node exists, no other component
-// releases them. Each address is one object, so the API server decides who gets it: only one Create of a name succeeds.
+// releases them, unless they were left to a migrated guest. Each address is one object, so the API server decides who
+// gets it: only one Create of a name succeeds.
 type Keeper struct {
 	// Metrics is set from [Params.Metrics] and may be nil.
 	Metrics *Metrics
@@ -78,6 +82,8 @@ type Keeper struct {
 	nodeAddresses func() ([]netip.Addr, error)
 	// cluster explains why a static IP is still taken.
 	cluster Cluster
+	// vmOf is [Params.VMOf].
+	vmOf func(pod kubetypes.UID) kubevirt.VM
 
 	mu sync.Mutex // guards the fields below
 	// retained lists the devices that stayed in a pod after their claim was dropped. See [Keeper.Retain].
@@ -124,6 +130,8 @@ type Params struct {
 	Metrics *Metrics
 	// Cluster lets errors say why a static IP is still taken. It may be nil.
 	Cluster Cluster
+	// VMOf returns from memory the virtual machine that a pod of the node runs. It may be nil.
+	VMOf func(pod kubetypes.UID) kubevirt.VM
 }
 
 // NewKeeper returns the Keeper of one node.
@@ -131,7 +139,7 @@ func NewKeeper(p Params) *Keeper {
 	return &Keeper{
 		Metrics: p.Metrics, log: p.Logger, objects: p.Objects, node: p.Node, held: p.Held,
 		retained: map[claimDevice]bool{}, pendingRelease: map[claimDevice]bool{}, nodeAddresses: p.NodeAddresses,
-		restored: map[string]*v2alpha1.CiliumNetworkDriverAddress{}, cluster: p.Cluster,
+		restored: map[string]*v2alpha1.CiliumNetworkDriverAddress{}, cluster: p.Cluster, vmOf: p.VMOf,
 	}
 }
 
@@ -158,6 +166,9 @@ func (k *Keeper) object(row *tables.DRAAllocation, addr netip.Addr) *v2alpha1.Ci
 	}
 	if owner := ownerLabel(row); owner != "" {
 		object.Labels[v2alpha1.LabelReservation] = owner
+	}
+	if vm := k.guestOf(row.PodUID); vm.Exists() {
+		object.Labels[kubevirt.InstanceLabel] = vm.Label(row.ClaimNamespace)
 	}
 	return object
 }

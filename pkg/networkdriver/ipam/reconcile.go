@@ -17,6 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -209,8 +210,11 @@ func logFields(o *v2alpha1.CiliumNetworkDriverAddress) []any {
 		"claim", o.Spec.Namespace + "/" + o.Spec.Claim.Name, "pod", o.Spec.Namespace + "/" + o.Spec.Pod.Name}
 }
 
-// ownUsers returns the users of an address that are on this node.
+// ownUsers returns the users of an address that are on this node. An address that was left to a guest has none.
 func (k *Keeper) ownUsers(object *v2alpha1.CiliumNetworkDriverAddress) []v2alpha1.AddressUser {
+	if kubevirt.IsLeftToGuest(object.Labels) {
+		return nil
+	}
 	return slices.DeleteFunc(object.Spec.Users(), func(u v2alpha1.AddressUser) bool { return u.Node != k.node })
 }
 

@@ -112,13 +112,17 @@ func (k *Keeper) hasPendingRelease() bool {
 	return len(k.pendingRelease) > 0
 }
 
-// releaseObject releases an address that its user no longer has. A shared address stays with the other user. A reserved
-// address keeps its object, in state Released. Any other object is deleted. It returns an error if the object has
-// changed since it was read.
+// releaseObject releases an address that its user no longer has. A shared address stays with the other user. An address
+// that a migrated guest may use stays with that guest. A reserved address keeps its object, in state Released. Any other
+// object is deleted. It returns an error if the object has changed since it was read.
 func (k *Keeper) releaseObject(ctx context.Context, present *v2alpha1.CiliumNetworkDriverAddress,
 	user v2alpha1.AddressUser) error {
 	if present.Spec.IsShared() {
 		return k.leave(ctx, present, user)
+	}
+	isLeft, err := k.leaveToGuest(ctx, present)
+	if isLeft || err != nil {
+		return err
 	}
 	if !present.Spec.IsReserved() {
 		defer k.full.released(&present.Spec)
@@ -126,7 +130,7 @@ func (k *Keeper) releaseObject(ctx context.Context, present *v2alpha1.CiliumNetw
 	}
 	released := present.DeepCopy()
 	released.Spec.State, released.Spec.ReleasedAt = v2alpha1.AddressReleased, metav1.Now()
-	err := k.objects.Update(ctx, released)
+	err = k.objects.Update(ctx, released)
 	if apierrors.IsNotFound(err) {
 		return nil
 	}

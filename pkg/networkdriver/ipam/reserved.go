@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -85,8 +86,9 @@ func (a *allocation) takeOver(ctx context.Context, subnet types.Subnet, addr net
 	if err := a.save(row); err != nil {
 		return err
 	}
-	taken := released.DeepCopy()
-	taken.Spec = a.object(row, addr).Spec
+	taken, want := released.DeepCopy(), a.object(row, addr)
+	taken.Spec = want.Spec
+	taken.Labels = labels.Merge(taken.Labels, want.Labels)
 	err := a.objects.Update(ctx, taken)
 	if apierrors.IsConflict(err) || apierrors.IsNotFound(err) {
 		return heldError(released)

@@ -85,6 +85,7 @@ func testMigrations(t *testing.T, objects Objects) {
 	for name, scenario := range map[string]func(*migrationTest){
 		"complete": completeMigrations, "aborted": abortMigration, "crashes": crashDuringMigration,
 		"reuse": stopAndStart, "static": migrateStaticIP, "refusals": refuseOtherPods, "rules": breakSharingRules,
+		"left": leaveAddressToGuest, "unleft": releaseAddressOfStoppedGuest, "limit": limitFormerPods,
 	} {
 		t.Run(name, func(t *testing.T) {
 			scenario(&migrationTest{

@@ -28,6 +28,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
+	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
 )
 
 // countDelay is how long address changes are collected before they are reconciled.
@@ -50,6 +51,9 @@ type address struct {
 	released time.Time
 	// shared is the whole spec while two pods of a virtual machine use the address, and otherwise nil.
 	shared *v2alpha1.CiliumNetworkDriverAddressSpec
+	// instance identifies the virtual machine of the address's pod, if any. isLeftToGuest is true if that pod has ended.
+	instance      unique.Handle[string]
+	isLeftToGuest bool
 }
 
 // summary summarizes an object. It interns the strings that many addresses share.
@@ -61,6 +65,8 @@ func summary(o *v2alpha1.CiliumNetworkDriverAddress) *address {
 		name: o.Name, uid: o.UID, version: o.ResourceVersion, addr: addr, network: common(spec.Network), pool: common(spec.Pool), node: common(spec.Node),
 		vlan: spec.Vlan, namespace: common(spec.Namespace), pod: spec.Pod.Name, claim: spec.Claim.Name, claimUID: common(spec.Claim.UID), reserved: spec.IsReserved(),
 	}
+	a.instance = unique.Make(o.Labels[kubevirt.InstanceLabel])
+	a.isLeftToGuest = kubevirt.IsLeftToGuest(o.Labels)
 	if spec.IsShared() {
 		a.shared = new(*spec)
 	}
@@ -74,7 +80,7 @@ func summary(o *v2alpha1.CiliumNetworkDriverAddress) *address {
 	return a
 }
 
-// inUse reports whether a device has the address.
+// inUse reports whether a device or a migrated guest has the address.
 func (a *address) inUse() bool { return a.released.IsZero() }
 
 // secondNode returns the node of the address's second user, or "".
@@ -206,12 +212,12 @@ func (l *addressIndex) claimsOf(network string) int {
 	return len(l.claims[network])
 }
 
-// usedOn returns the addresses in use on a node.
+// usedOn returns the addresses in use on a node. A migrated guest has left the node that its address names.
 func (l *addressIndex) usedOn(node string) (used []*address) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	for _, a := range l.byNode[node] {
-		if a.inUse() {
+		if a.inUse() && !a.isLeftToGuest {
 			used = append(used, a)
 		}
 	}
@@ -360,7 +366,10 @@ func (l *addressIndex) Resync() error { return nil }
 func (l *addressIndex) Transformer() toolscache.TransformFunc {
 	return func(obj any) (any, error) {
 		if o, ok := obj.(*v2alpha1.CiliumNetworkDriverAddress); ok {
-			o.ManagedFields, o.Labels, o.Annotations = nil, nil, nil
+			o.ManagedFields, o.Annotations = nil, nil
+			if o.Labels[kubevirt.InstanceLabel] == "" {
+				o.Labels = nil
+			}
 		}
 		return obj, nil
 	}

@@ -206,5 +206,6 @@ func TestAPINetworks(t *testing.T) {
 	require.Zero(t, status("left").DisjointGeneration, "a node that the operator has not heard from may join the pools")
 
 	t.Run("shared addresses", func(t *testing.T) { testSharedAddresses(t, c) })
+	t.Run("guests", func(t *testing.T) { testGuestAddresses(t, c) })
 	t.Run("prefixes", func(t *testing.T) { testPrefixes(t, c) })
 }

@@ -173,6 +173,9 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	if err != nil {
 		return err
 	}
+	if err := addGuestAddresses(mgr, o.Logger, addresses); err != nil {
+		return err
+	}
 	if err := addAddressCheck(ctx, mgr, o.Logger, addresses); err != nil {
 		return err
 	}

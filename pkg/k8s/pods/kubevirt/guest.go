@@ -22,6 +22,12 @@ type Guest struct {
 	MACs map[string]string `json:"macs,omitempty"`
 }
 
+// LacksInterface reports whether the running guest is known to have no interface for the pod's link. A migration then
+// adds that interface.
+func (g Guest) LacksInterface(link string) bool {
+	return link != "" && len(g.MACs) > 0 && g.MACs[link] == ""
+}
+
 // GuestOf reads a pod's annotation. The result is zero if that is missing or invalid.
 func GuestOf(pod metav1.Object) (g Guest) {
 	if json.Unmarshal([]byte(pod.GetAnnotations()[GuestAnnotation]), &g) != nil {
