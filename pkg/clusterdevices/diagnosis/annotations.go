@@ -32,8 +32,8 @@ func (t *diagnoser) checkMultusAnnotation() {
 	}
 }
 
-// checkStrayAddresses reports the address annotations for networks that the pod does not join. No agent can, because
-// an agent sees one claim at a time.
+// checkStrayAddresses reports the address annotations for networks that the pod does not join. The agent's event
+// about them expires, and comes only once the pod is on a node.
 func (t *diagnoser) checkStrayAddresses() {
 	joined, known := t.joinedNetworks()
 	choices := podaddress.Parse(t.pod)

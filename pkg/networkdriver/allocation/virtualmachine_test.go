@@ -60,9 +60,9 @@ func TestVirtualMachines(t *testing.T) {
 			network: types.Network{Offer: &types.Offer{}}, vm: target,
 			warning: "AddressNotKept.*no other pod gets.*addressOwner: VirtualMachine",
 		},
-		"a target with a lease elsewhere":              {network: types.Network{DHCP: dhcp}, vm: target, refusal: "runs DHCP itself"},
-		"a target that adds an interface with a lease": {network: types.Network{DHCP: dhcp}, vm: plugging},
-		"a target without IPAM elsewhere":              {vm: target, warning: "AddressNotKept.*spoof check"},
+		"a target with a lease elsewhere": {network: types.Network{DHCP: dhcp}, vm: target, refusal: "runs DHCP itself"},
+		"a new interface with a lease":    {network: types.Network{DHCP: dhcp}, vm: plugging},
+		"a target without IPAM elsewhere": {vm: target, warning: "AddressNotKept.*spoof check"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, "a")

@@ -113,8 +113,8 @@ func (k *Keeper) hasPendingRelease() bool {
 }
 
 // releaseObject releases an address that its user no longer has. A shared address stays with the other user. An address
-// that a migrated guest may use stays with that guest. A reserved address keeps its object, in state Released. Any other
-// object is deleted. It returns an error if the object has changed since it was read.
+// that a migrated guest may use stays with that guest. A reserved address keeps its object, in state Released. Any
+// other object is deleted. It returns an error if the object has changed since it was read.
 func (k *Keeper) releaseObject(ctx context.Context, present *v2alpha1.CiliumNetworkDriverAddress,
 	user v2alpha1.AddressUser) error {
 	if present.Spec.IsShared() {

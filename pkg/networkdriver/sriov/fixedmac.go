@@ -3,8 +3,9 @@
 
 package sriov
 
-// A PF that mirrors a VF's address does not report who has set an entry. If the entry has the interface's address, it is
-// either a copy or an address that an administrator has fixed. Only the PF's answer to another address tells them apart.
+// A PF that mirrors a VF's address does not report who has set an entry. If the entry has the interface's address, it
+// is either a copy or an address that an administrator has fixed. Only the PF's answer to another address tells them
+// apart.
 
 import (
 	"context"

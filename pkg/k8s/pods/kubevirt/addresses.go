@@ -9,7 +9,7 @@ import (
 )
 
 // A guest keeps its IP address when it migrates, even if that address belongs to its former pod. The agent then leaves
-// the Address object in place, and the operator deletes it when no pod of the VM has an address on the network any more.
+// the Address object in place, and the operator deletes it when no pod of the VM has an address on the network.
 const (
 	// InstanceLabel is on each Address of a VM's pod. Its value is [VM.Label].
 	InstanceLabel = "networkdriver.cilium.io/virtual-machine"

@@ -68,7 +68,8 @@ func TestAnnotationWithoutEffect(t *testing.T) {
 			pod.Annotations = map[string]string{podaddress.MACKey(c.network): mac}
 			require.NoError(t, g.pods.Update(pod))
 			require.Equal(t, c.hasClaim, len(warned) == 0, "another claim of the pod may not be prepared yet")
-			_, _ = g.CheckContainer(types.Sandbox{PodUID: pod.UID, PodNamespace: pod.Namespace}, "app", nil)
+			_, err := g.CheckContainer(sandboxOf(pod.Namespace, pod.UID), "app", nil)
+			require.NoError(t, err)
 			require.Equal(t, c.want, warned[pod.UID])
 
 			clear(warned)
