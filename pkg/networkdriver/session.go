@@ -185,7 +185,6 @@ func (s *session) buildContainerFiles() {
 type addressing struct {
 	resolver  *ipam.Resolver
 	leases    dhcp.Step
-	routers   executor.AddressSource
 	preventer *dad.Preventer
 	reporter  dad.Reporter
 }
@@ -205,7 +204,7 @@ func (s *session) buildAddresses() addressing {
 	servers, prober := dhcp.NewClient(s.log, clusterCIDRs), dad.Prober{Logger: s.log}
 	servers.Hostnames, servers.Siblings = s.Guard.Hostnames(), s.Siblings
 	return addressing{
-		resolver: resolver, leases: dhcp.Step{Servers: servers}, routers: slaac.Step{Logger: s.log},
+		resolver: resolver, leases: dhcp.Step{Servers: servers},
 		reporter: dad.Reporter{Logger: s.log, Probes: prober, Events: a.Events},
 		preventer: &dad.Preventer{
 			Probes: prober, Networks: resolver, Leased: dhcp.Step{Servers: servers}, Events: a.Events,
@@ -264,10 +263,11 @@ func (s *session) buildExecutor(managers []device.Manager, addresses addressing,
 		cause, _ := s.Guard.MaySpoof(row.PodUID)
 		return err == nil && cause != ""
 	}
+	routers := slaac.Step{Logger: s.log, Links: s.mover}
 	return executor.New(s.log, a.DB, a.Allocations, executor.Dependencies{
 		Links: host, Devices: host, Interfaces: host, Journal: s.Journal, Status: s.writer, Claims: s.writer,
 		Addresses: s.Keeper, Leases: addresses.leases, Prober: addresses.reporter, Drops: s.drops,
-		AddressSteps: []executor.AddressStep{addresses.leases, addresses.preventer, addresses.routers},
+		AddressSteps: []executor.AddressStep{addresses.leases, addresses.preventer, routers},
 		Gate:         s.Gate, EarlyGate: s.Gate, Metadata: s.Metadata,
 		HookGivesUp: func() bool { return a.Config.GateHookPath == "" || s.hookBlocks.Load() },
 		Rules:       s.rules, Restarts: s.Guard.Restarts, VM: vms.Of,

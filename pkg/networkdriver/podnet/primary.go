@@ -165,7 +165,7 @@ func (m *Mover) planPrimary(host, pod *nic.Place, kind string, index int) (u upd
 	if err := u.planKept(lister, eth0, given); err != nil {
 		return u, err
 	}
-	if err := u.planRouters(pod, lister, given, index); err != nil {
+	if err := u.planRouters(lister, given, index); err != nil {
 		return u, err
 	}
 	ofGateways, err := u.planGateways(pod, lister, given, index)

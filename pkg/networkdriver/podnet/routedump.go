@@ -62,9 +62,14 @@ func (l *routeLister) close() {
 	}
 }
 
-// list lets the kernel filter the routes. The netlink library would decode all of them, and a router's pod can have a
-// million. A multipath route has no LinkIndex.
-func (l *routeLister) list(f routeFilter) (routes []netlink.Route, err error) {
+// list returns the selected routes. A multipath route has no LinkIndex.
+func (l *routeLister) list(f routeFilter) ([]netlink.Route, error) {
+	return dumpRoutes(l, f, decodeRoute)
+}
+
+// dumpRoutes lets the kernel filter the routes. The netlink library would decode all of them, and a router's pod can
+// have a million.
+func dumpRoutes[T any](l *routeLister, f routeFilter, decode func(msg []byte) (T, error)) (routes []T, err error) {
 	if l.conn == nil {
 		if l.conn, err = l.dial(); err != nil {
 			return nil, err
@@ -80,7 +85,7 @@ func (l *routeLister) list(f routeFilter) (routes []netlink.Route, err error) {
 			l.close() // Nothing else ends a dump early.
 			return nil, errEnough
 		}
-		route, err := decodeRoute(msg)
+		route, err := decode(msg)
 		routes = append(routes, route)
 		return nil, err
 	}, request...)

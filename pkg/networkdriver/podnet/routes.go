@@ -47,7 +47,7 @@ func (m *Mover) configure(pod *nic.Place, link netlink.LinkAttrs, config types.D
 	if err := p.apply(pod, resuming || config.CNI != nil); err != nil {
 		return err
 	}
-	if err := adoptAdvertised(pod, p, config.SLAAC()); err != nil {
+	if err := adoptAdvertised(pod, link.Index, config); err != nil {
 		return err
 	}
 	return restoreRouteOrder(pod, link.Index, cni.Before)

@@ -10,7 +10,6 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/vishvananda/netlink"
 	"go4.org/netipx"
@@ -43,8 +42,8 @@ func slaacSysctls(name string) map[string]string {
 	for sysctl, value := range map[string]int{
 		"accept_ra": 2, "accept_ra_pinfo": 1, "autoconf": 1, "disable_ipv6": 0, "use_tempaddr": 0,
 		"accept_ra_defrtr": 1, "ra_defrtr_metric": advertisedMetric,
-		// A Thread border router advertises a /64. A prefix shorter than a provider's would act as a default route.
-		"accept_ra_rt_info_min_plen": 32, "accept_ra_rt_info_max_plen": 64,
+		// A prefix shorter than a provider's would act as a default route.
+		"accept_ra_rt_info_min_plen": 32, "accept_ra_rt_info_max_plen": 128,
 		// The kernel would otherwise wait for up to a second before each probe.
 		"router_solicitation_delay": 0,
 	} {
@@ -89,25 +88,28 @@ func (p *plan) routeAdvertised(config types.DeviceConfig) {
 func defaultIPv6() netip.Prefix { return netip.PrefixFrom(netip.IPv6Unspecified(), 0) }
 
 // adoptAdvertised gives a link what it has learned before it moved. The next advertisement renews or replaces that.
-func adoptAdvertised(pod *nic.Place, p *plan, s *types.SLAAC) error {
+func adoptAdvertised(pod *nic.Place, link int, config types.DeviceConfig) error {
+	s := config.SLAAC()
 	if s == nil || s.Advertised == nil {
 		return nil
 	}
-	left := func(end time.Time) int { return max(int(time.Until(end).Seconds()), 0) }
 	isAdopted := false
 	for _, a := range slices.Backward(s.Advertised.Addresses) { // The kernel lists the newest first.
-		if left(a.Valid) == 0 {
+		if secondsUntil(a.Valid) == 0 {
 			continue
 		}
+		// A router can offer a prefix for addresses without saying that it is on the link.
 		address := &netlink.Addr{
-			IPNet: netipx.PrefixIPNet(a.Prefix), Flags: unix.IFA_F_NODAD | unix.IFA_F_MANAGETEMPADDR,
-			PreferedLft: left(a.Preferred), ValidLft: left(a.Valid),
+			IPNet: netipx.PrefixIPNet(a.Prefix),
+			Flags: unix.IFA_F_NODAD | unix.IFA_F_MANAGETEMPADDR | unix.IFA_F_NOPREFIXROUTE,
+
+			PreferedLft: secondsUntil(a.Preferred), ValidLft: secondsUntil(a.Valid),
 		}
-		err := pod.AddAddr(p.link.Index, address)
+		err := pod.AddAddr(link, address)
 		// An advertisement has arrived since the link came up. No program could bind its address for a second.
-		if errors.Is(err, unix.EEXIST) && isTentative(pod, p.link.Index, address.IP) {
-			if err = pod.DeleteAddr(p.link.Index, address); err == nil {
-				err = pod.AddAddr(p.link.Index, address)
+		if errors.Is(err, unix.EEXIST) && isTentative(pod, link, address.IP) {
+			if err = pod.DeleteAddr(link, address); err == nil {
+				err = pod.AddAddr(link, address)
 			}
 		}
 		if isAdopted = isAdopted || err == nil; err != nil && !errors.Is(err, unix.EEXIST) {
@@ -117,11 +119,7 @@ func adoptAdvertised(pod *nic.Place, p *plan, s *types.SLAAC) error {
 	if !isAdopted {
 		return nil
 	}
-	var copies plan
-	for _, table := range tablesForRouters(p.rules, p.link.Index) {
-		copies.routes = append(copies.routes, changeRoutes(nil, routerCopies(s.Advertised.Routers, p.link.Index, table))...)
-	}
-	return copies.apply(pod, true)
+	return addStandIns(pod, link, vrfTable(config.LinkSettings().VRF), s.Advertised.Routes)
 }
 
 // isTentative reports whether the kernel is still checking that no other host has the address.
@@ -146,7 +144,7 @@ func tablesForRouters(rules []*netlink.Rule, link int) (tables []int) {
 	return append(tables, firstLeaseTable+link)
 }
 
-// routerCopies gives each route its own metric, so that the kernel uses one router while that is reachable.
+// routerCopies gives each route its own metric, so that the kernel uses the first router that is reachable.
 func routerCopies(routers []netip.Addr, link, table int) (copies []netlink.Route) {
 	p := plan{link: netlink.LinkAttrs{Index: link}}
 	for n, via := range routers[:min(len(routers), maxRouters)] {
@@ -155,33 +153,30 @@ func routerCopies(routers []netip.Addr, link, table int) (copies []netlink.Route
 	return copies
 }
 
-// planRouters lets the copies follow the routers of a link.
-func (u *update) planRouters(pod *nic.Place, lister *routeLister, given []*netlink.Rule, link int) error {
+// planRouters lets the copies follow the routers of a link, and removes the stand-ins that it no longer needs.
+func (u *update) planRouters(lister *routeLister, given []*netlink.Rule, link int) error {
 	tables := tablesForRouters(given, link)
 	if len(tables) == 0 {
 		return nil
 	}
-	f := routeFilter{family: netlink.FAMILY_V6, table: unix.RT_TABLE_MAIN, link: link, protocol: unix.RTPROT_RA, limit: maxListedRoutes}
-	learned, err := lister.list(f)
-	var routers []netip.Addr
-	for _, r := range learned {
-		if via, ok := netip.AddrFromSlice(r.Gw); ok && isDefault(r) {
-			routers = append(routers, via)
-		}
+	found, err := lister.advertised(link, unix.RT_TABLE_MAIN)
+	if err != nil {
+		return err
 	}
-	if err == nil && len(routers) == 0 { // The copies from before the move stay until a router has answered.
-		if conf, err := pod.IPConf(link); err != nil || !conf.HasHeardRouter {
+	routes, superseded := withoutSuperseded(found, link)
+	p := plan{link: netlink.LinkAttrs{Index: link}}
+	for _, r := range superseded {
+		u.routes = append(u.routes, routeChange{remove, p.kernelRoute(r, 0)})
+	}
+	routers := types.Advertised{Routes: routes}.Routers()
+	for _, table := range tables {
+		present, err := lister.list(routeFilter{family: netlink.FAMILY_V6, table: table, link: link, limit: maxListedRoutes})
+		if err != nil {
 			return err
 		}
+		u.routes = append(u.routes, changeRoutes(present, routerCopies(routers, link, table))...)
 	}
-	for _, f.table = range tables {
-		f.protocol = 0
-		present, listErr := lister.list(f)
-		if err = errors.Join(err, listErr); err == nil {
-			u.routes = append(u.routes, changeRoutes(present, routerCopies(routers, link, f.table))...)
-		}
-	}
-	return err
+	return nil
 }
 
 // stableAddresses returns the addresses of a link that SLAAC has made from the agent's interface ID. Deprecated ones

@@ -129,7 +129,7 @@ func TestAdoptedAddressWorksBeforeAnyAdvertisement(t *testing.T) {
 	f.pod.setSysctl("ipv6/conf/default/accept_dad", "1")
 	config := withSLAAC(types.SLAAC{Advertised: &types.Advertised{
 		Addresses: []types.AdvertisedAddress{{Prefix: netip.MustParsePrefix(slaacAddress + "/64"), Preferred: end, Valid: end}},
-		Routers:   []netip.Addr{netip.MustParseAddr("fe80::99")},
+		Routes:    []types.AdvertisedRoute{{To: defaultIPv6(), Via: netip.MustParseAddr("fe80::99")}},
 	}})
 	f.attach("macvlan", config)
 	require.Equal(t, []string{slaacAddress + "/64"}, f.describe(config).IPs)

@@ -15,6 +15,7 @@ type (
 	Network           = netsettings.Network
 	Advertised        = netsettings.Advertised
 	AdvertisedAddress = netsettings.AdvertisedAddress
+	AdvertisedRoute   = netsettings.AdvertisedRoute
 	Bandwidth         = netsettings.Bandwidth
 	Family            = netsettings.Family
 	FirstProbe        = netsettings.FirstProbe

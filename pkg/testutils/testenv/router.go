@@ -4,6 +4,7 @@
 package testenv
 
 import (
+	"encoding/binary"
 	"errors"
 	"net"
 	"net/netip"
@@ -13,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Advertisement is a router advertisement (RFC 4861, 4.2), whose lifetimes are about an hour.
+// Advertisement is a router advertisement (RFC 4861, 4.2), whose lifetimes are about an hour by default.
 type Advertisement struct {
 	// Prefixes are for SLAAC. Deprecated are too, but their preferred lifetime has ended.
 	Prefixes, Deprecated []netip.Prefix
@@ -21,7 +22,74 @@ type Advertisement struct {
 	Routes []netip.Prefix
 	// IsNoDefault says that the sender is no default router.
 	IsNoDefault bool
+	// Preference is that of the sender as a default router: -1, 0 or 1.
+	Preference int
+	// PrefixOptions and RouteOptions are for the tests that choose flags and lifetimes.
+	PrefixOptions []PrefixOption
+	RouteOptions  []RouteOption
 }
+
+// PrefixOption is an advertised prefix with its flags, and its lifetimes in seconds.
+type PrefixOption struct {
+	Prefix                 netip.Prefix
+	IsOnLink, IsAutonomous bool
+	Valid, Preferred       uint32
+}
+
+// RouteOption is an advertised route with its lifetime in seconds. Its preference is -1, 0 or 1.
+type RouteOption struct {
+	Prefix     netip.Prefix
+	Preference int
+	Lifetime   uint32
+}
+
+func (a Advertisement) message() []byte {
+	const advertisement, lifetime = 134, 0x1000
+	message := []byte{0: advertisement, 5: preferenceBits(a.Preference), 15: 0}
+	if !a.IsNoDefault {
+		binary.BigEndian.PutUint16(message[6:], lifetime)
+	}
+	prefixes, routes := slices.Clone(a.PrefixOptions), slices.Clone(a.RouteOptions)
+	for _, p := range a.Prefixes {
+		prefixes = append(prefixes, PrefixOption{p, true, true, lifetime, lifetime})
+	}
+	for _, p := range a.Deprecated {
+		prefixes = append(prefixes, PrefixOption{p, true, true, lifetime, 0})
+	}
+	for _, p := range a.Routes {
+		routes = append(routes, RouteOption{Prefix: p, Lifetime: lifetime})
+	}
+	for _, option := range prefixes {
+		message = append(message, option.encode()...)
+	}
+	for _, option := range routes {
+		message = append(message, option.encode()...)
+	}
+	return message
+}
+
+func (o PrefixOption) encode() []byte {
+	const kind, onLink, autonomous = 3, 0x80, 0x40
+	header := []byte{kind, 4, byte(o.Prefix.Bits()), 15: 0}
+	if o.IsOnLink {
+		header[3] |= onLink
+	}
+	if o.IsAutonomous {
+		header[3] |= autonomous
+	}
+	binary.BigEndian.PutUint32(header[4:], o.Valid)
+	binary.BigEndian.PutUint32(header[8:], o.Preferred)
+	return append(header, o.Prefix.Addr().AsSlice()...)
+}
+
+func (o RouteOption) encode() []byte {
+	const kind = 24
+	header := []byte{kind, 3, byte(o.Prefix.Bits()), preferenceBits(o.Preference)}
+	return append(binary.BigEndian.AppendUint32(header, o.Lifetime), o.Prefix.Addr().AsSlice()...)
+}
+
+// preferenceBits returns a signed number of two bits in its place among the flags (RFC 4191, 2.1).
+func preferenceBits(preference int) byte { return byte(preference&3) << 3 }
 
 // AdvertiseRouter sends an [Advertisement] with these prefixes.
 func AdvertiseRouter(tb testing.TB, netns, link string, from netip.Addr, prefixes ...netip.Prefix) {
@@ -33,21 +101,6 @@ func AdvertiseRouter(tb testing.TB, netns, link string, from netip.Addr, prefixe
 // repeats it.
 func (a Advertisement) Send(tb testing.TB, netns, link string, from netip.Addr) {
 	tb.Helper()
-	const advertisement, prefixOption, routeOption, onLinkAndAutonomous = 134, 3, 24, 0xc0
-	message := []byte{0: advertisement, 6: 0x10, 15: 0}
-	if a.IsNoDefault {
-		message[6] = 0
-	}
-	for n, p := range slices.Concat(a.Prefixes, a.Deprecated) {
-		option := []byte{prefixOption, 4, byte(p.Bits()), onLinkAndAutonomous, 6: 0x10, 10: 0x10, 15: 0}
-		if n >= len(a.Prefixes) {
-			option[10] = 0
-		}
-		message = slices.Concat(message, option, p.Addr().AsSlice())
-	}
-	for _, p := range a.Routes {
-		message = slices.Concat(message, []byte{routeOption, 3, byte(p.Bits()), 6: 0x10, 7: 0}, p.Addr().AsSlice())
-	}
 	_, err := InNetNS(netns, func() (none struct{}, _ error) {
 		found, err := net.InterfaceByName(link)
 		if err != nil {
@@ -66,7 +119,7 @@ func (a Advertisement) Send(tb testing.TB, netns, link string, from netip.Addr) 
 		if err != nil {
 			return none, err
 		}
-		return none, unix.Sendto(fd, message, 0, on(netip.IPv6LinkLocalAllNodes()))
+		return none, unix.Sendto(fd, a.message(), 0, on(netip.IPv6LinkLocalAllNodes()))
 	})
 	if err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) && !errors.Is(err, unix.ENETUNREACH) {
 		tb.Errorf("advertise a router on %s: %v", link, err)

@@ -26,8 +26,28 @@ type SLAAC struct {
 type Advertised struct {
 	// Addresses have passed duplicate address detection.
 	Addresses []AdvertisedAddress
-	// Routers are the link-local addresses of the default routers.
-	Routers []netip.Addr
+	// Routes has the best route to each destination first.
+	Routes []AdvertisedRoute
+}
+
+// Routers returns the link-local addresses of the default routers, the best one first.
+func (a Advertised) Routers() (routers []netip.Addr) {
+	for _, r := range a.Routes {
+		if r.To.Bits() == 0 && r.Via.IsValid() {
+			routers = append(routers, r.Via)
+		}
+	}
+	return routers
+}
+
+// AdvertisedRoute is a default route, another route through a router, or a prefix on the link, which has no Via.
+type AdvertisedRoute struct {
+	To  netip.Prefix
+	Via netip.Addr
+	// Preference is -1, 0 or 1, for low, medium and high (RFC 4191).
+	Preference int
+	// Valid is the end of the route's lifetime, or zero if it has no end.
+	Valid time.Time
 }
 
 // AdvertisedAddress is an address with the end of its preferred and its valid lifetime.

@@ -10,11 +10,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/netip"
 	"slices"
 	"time"
 
-	"github.com/vishvananda/netlink"
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
@@ -27,8 +25,9 @@ import (
 )
 
 const (
-	// timeout is that of a DHCP lease, for the same reasons.
-	timeout      = 35 * time.Second
+	// timeout begins with the carrier. It covers the 30 seconds for which a switch port with spanning tree forwards
+	// nothing, a solicitation, the router's delay of up to 3.5 seconds and the probe of the address.
+	timeout      = 38 * time.Second
 	pollInterval = 50 * time.Millisecond
 )
 
@@ -40,7 +39,16 @@ var (
 )
 
 // Step is the executor's address step that keeps a pod's containers from starting without a usable address.
-type Step struct{ Logger *slog.Logger }
+type Step struct {
+	Logger *slog.Logger
+	Links  Links
+}
+
+// Links reads the interfaces of pods.
+type Links interface {
+	// AdvertisedRoutes returns what an interface has learned, the best route to each destination first.
+	AdvertisedRoutes(*types.Attachment) ([]types.AdvertisedRoute, error)
+}
 
 // Applies reports whether the device's network has slaac.
 func (Step) Applies(row *tables.DRAAllocation) bool { return row.Config.SLAAC() != nil }
@@ -72,21 +80,28 @@ func (s Step) await(ctx context.Context, row *tables.DRAAllocation) (*types.Adve
 		return nil, err
 	}
 	defer pod.Close()
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
 	link, err := packet.AwaitCarrier(ctx, pod, row.Attachment, timeout)
 	if err != nil {
 		return nil, err
 	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	index := link.Attrs().Index
+	var solicited time.Time
 	for ok := true; ok; ok = concurrency.Sleep(ctx, pollInterval) {
 		addresses, err := usableAddresses(pod, index, row.Config.SLAAC())
 		if err != nil {
 			return nil, err
 		}
 		if len(addresses) > 0 {
-			routers, err := routersOf(pod, index)
-			return &types.Advertised{Addresses: addresses, Routers: routers}, err
+			routes, err := s.Links.AdvertisedRoutes(row.Attachment)
+			return &types.Advertised{Addresses: addresses, Routes: routes}, err
+		}
+		if time.Since(solicited) >= solicitInterval {
+			solicited = time.Now()
+			if err := solicit(pod, row.Attachment.NetNS, link.Attrs()); err != nil {
+				return nil, fmt.Errorf("ask for routers: %w", err)
+			}
 		}
 	}
 	if errors.Is(ctx.Err(), context.Canceled) {
@@ -112,15 +127,4 @@ func usableAddresses(pod *rtlink.Conn, index int, s *types.SLAAC) (usable []type
 		}
 	}
 	return usable, err
-}
-
-func routersOf(pod *rtlink.Conn, index int) (routers []netip.Addr, _ error) {
-	routes, err := pod.Routes(netlink.FAMILY_V6, &netlink.Route{LinkIndex: index, Protocol: unix.RTPROT_RA},
-		netlink.RT_FILTER_OIF|netlink.RT_FILTER_PROTOCOL)
-	for _, r := range routes {
-		if via, ok := netip.AddrFromSlice(r.Gw); ok && r.Dst.IP.IsUnspecified() {
-			routers = append(routers, via)
-		}
-	}
-	return routers, err
 }

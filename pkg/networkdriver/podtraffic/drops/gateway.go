@@ -44,7 +44,7 @@ func gatewaysOf(config types.DeviceConfig) []netip.Addr {
 		gateways = append(gateways, lease.Router)
 	}
 	if slaac := config.SLAAC(); slaac != nil && slaac.Advertised != nil {
-		gateways = append(gateways, slaac.Advertised.Routers...)
+		gateways = append(gateways, slaac.Advertised.Routers()...)
 	}
 	return gateways[:min(len(gateways), maxGateways)]
 }
