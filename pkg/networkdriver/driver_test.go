@@ -459,7 +459,7 @@ func TestDriverWaitsForAnotherAgent(t *testing.T) {
 	second.waitForEvent(t, nodestatus.ReasonOtherAgent, "either inside Cilium or as its own release")
 	require.False(t, configs.has(""), "the status belongs to the first agent")
 	for _, action := range second.client.(*fake.Clientset).Actions() {
-		require.Contains(t, []string{"events", "endpointslices"}, action.GetResource().Resource)
+		require.Equal(t, "events", action.GetResource().Resource)
 	}
 	first.stop()
 	second.waitFor(t, nodestatus.ReasonWaitingForNRI)

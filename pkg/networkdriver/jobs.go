@@ -43,7 +43,10 @@ func (a *agent) jobs() []job.Job {
 		a.job("node-subnets", phase.Alone, func(ctx context.Context, _ cell.Health) error {
 			return a.Cluster.FollowNode(ctx, hostnet.OwnPrefixes(a.Logger), a.Node.Addresses)
 		}),
-		a.once("cluster-cidrs", phase.Launched, func(ctx context.Context) error {
+		a.once("cluster-cidrs", phase.Configured, func(ctx context.Context) error {
+			if a.Cluster.List() != nil { // The operator finds the API servers itself.
+				return nil
+			}
 			cidrs, _ := a.Config.clusterCIDRs() // Config.complete has checked the flag
 			nodestatus.CheckClusterCIDRs(ctx, a.Logger, a.Clientset, a.Events, cidrs)
 			return nil

@@ -99,7 +99,8 @@ func (c contest) takenBy(lister *routeLister, link int, hasSLAAC bool) ([]netip.
 	}
 	candidates.RemoveSet(yielded)
 	for _, r := range own {
-		if gateway, ok := netipx.FromStdIP(r.Gw); ok {
+		// The operator does not know the learned gateways. A server must not take any other address by naming it.
+		if gateway, _ := netipx.FromStdIP(r.Gw); slices.Contains(c.found.Balancers, gateway) {
 			candidates.Remove(gateway)
 		}
 	}

@@ -98,7 +98,7 @@ func TestLeaseTakesNoRange(t *testing.T) {
 		Address: netip.MustParsePrefix("10.244.9.50/24"), Router: netip.MustParseAddr("10.244.9.1"),
 		Expires: time.Now().Add(time.Hour), Routes: []types.Route{
 			route("10.0.0.0/8", "10.244.9.1", 1005), route("10.244.2.0/24", "10.244.9.1", 1005),
-			route("10.96.0.0/12", "10.244.9.1", 1005),
+			{To: netip.MustParsePrefix("10.96.0.0/12"), Via: netip.MustParseAddr("10.96.0.1"), Metric: 1005, OnLink: true},
 		},
 	})
 	require.NoError(t, f.ApplyLease(f.attached, leased))
@@ -126,6 +126,8 @@ func TestAdvertisementTakesNoRange(t *testing.T) {
 	check() // The agent could be down.
 	f.repair()
 	check()
+	f.advertise("fe80::99", testenv.Advertisement{Prefixes: prefixesIn("fd00:1:0:4::/124")}, "fd00:1:0:4::/124")
+	f.requireVia("eth0", "fd00:1:0:4::9")
 	require.Equal(t, "net1", f.pod.interfaceFor("fd00:1:0:2::9", slaacAddress))
 
 	f.advertise("fe80::99", testenv.Advertisement{Prefixes: prefixesIn("fd00:1:0:9::/64")}, "local fd00:1:0:9:")

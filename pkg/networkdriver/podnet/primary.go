@@ -176,7 +176,8 @@ func (m *Mover) planPrimary(host, pod *nic.Place, kind string, index int) (u upd
 	if err != nil {
 		return u, err
 	}
-	wanted = slices.Concat(wanted, given, ofGateways)
+	// In replyStage, the cluster's tables precede the main table, which an advertisement can change at any time.
+	wanted = slices.Concat(given, wanted, ofGateways)
 	if isSubinterface(kind) || kind == "bond" ||
 		slices.ContainsFunc(present, func(r ownRule) bool { return r.stage == exemptStage }) {
 		u.followsNode = true

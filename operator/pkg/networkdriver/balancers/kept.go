@@ -14,11 +14,15 @@ import (
 // Addresses are the addresses of LoadBalancer Services at one time. They are immutable.
 type Addresses struct{ entries []entry }
 
-// Addresses returns those that no claim reports. isKnown is false while the Services cannot be listed for a cause that
-// may end by itself.
-func (t *Tracker) Addresses() (_ Addresses, isKnown bool) {
+// Addresses returns those that no claim reports. isKnown is false while the Services, or the claims that the networks
+// need, are not listed for a cause that may end by itself.
+func (t *Tracker) Addresses(networks []network) (_ Addresses, isKnown bool) {
 	v := t.current.Load()
 	if v == nil || v.services.mayRecover() {
+		return Addresses{}, false
+	}
+	needsClaims := slices.ContainsFunc(networks, func(n network) bool { return v.needsClaims(&n) })
+	if needsClaims && (v.claims == unanswered || v.claims.mayRecover()) {
 		return Addresses{}, false
 	}
 	ofPods := map[netip.Addr]bool{}

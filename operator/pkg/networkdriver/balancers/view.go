@@ -99,9 +99,9 @@ func (v view) inSubnets(n *network) (automatic, others []entry) {
 }
 
 // needsClaims reports whether the network's devices can have a balancer's address without an Address object. They get
-// such addresses from DHCP, or from their claim if the network has no subnets.
+// such addresses from DHCP or SLAAC, or from their claim if the network has no subnets.
 func (v view) needsClaims(n *network) bool {
-	return len(v.balancers) > 0 && (n.Spec.DHCP != nil || len(n.Spec.Subnets) == 0)
+	return len(v.balancers) > 0 && (n.Spec.DHCP != nil || n.Spec.SLAAC != nil || len(n.Spec.Subnets) == 0)
 }
 
 // differsFor reports whether the network's status may differ between two views.

@@ -29,11 +29,12 @@ func testAgentGone(t *testing.T, c client.Client, m *metrics) {
 		config.Spec.Default()
 		require.NoError(t, c.Create(t.Context(), config))
 		t.Cleanup(func() { require.NoError(t, client.IgnoreNotFound(c.Delete(context.Background(), config))) })
+		created := client.MergeFrom(config.DeepCopy()) // The operator annotates the config meanwhile.
 		config.Status.Conditions = []metav1.Condition{{
 			Type: v2alpha1.ConditionReady, Status: metav1.ConditionUnknown, Reason: "AgentGone",
 			ObservedGeneration: generation, LastTransitionTime: metav1.Now(),
 		}}
-		require.NoError(t, c.Status().Update(t.Context(), config))
+		require.NoError(t, c.Status().Patch(t.Context(), config, created))
 		return config
 	}
 	requireNodes := func(nodes ...string) {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -67,13 +68,14 @@ func testLimits(t *testing.T, c client.Client) {
 		}
 		config.Spec.Default()
 		create(config)
+		created := client.MergeFrom(config.DeepCopy()) // The operator annotates the config meanwhile.
 		config.Status = v2alpha1.CiliumNetworkDriverNodeConfigStatus{
 			ObservedGeneration: 1, Pools: []v2alpha1.DevicePoolStatus{{Name: pool, Devices: 1}},
 			Conditions: []metav1.Condition{{
 				Type: v2alpha1.ConditionReady, Status: metav1.ConditionTrue, Reason: "Ready", LastTransitionTime: metav1.Now(),
 			}},
 		}
-		require.NoError(t, c.Status().Update(t.Context(), config))
+		require.NoError(t, c.Status().Patch(t.Context(), config, created))
 		return config
 	}
 	serves, other := node("lan"), node("other")
@@ -105,19 +107,21 @@ func testLimits(t *testing.T, c client.Client) {
 			require.Equal(t, message, serving.Message)
 		})
 	}
+	eventually(other, func(t *assert.CollectT) { require.Contains(t, other.Annotations, clusterranges.Annotation) })
+	version := other.ResourceVersion
 	set(`{"egress": "10M"}`, "limited=10000000/0")
 	set(`{"ingress": "1k"}`, "limited=10000000/1000")
 	requireServing("1 of 1 nodes serve it")
 
+	before := client.MergeFrom(serves.DeepCopy())
 	serves.Status.Problems = []v2alpha1.Problem{
 		{Reason: problem.ReasonNoIngressLimit, Impact: v2alpha1.ImpactNotice, Message: "no module ifb"},
 	}
-	require.NoError(t, c.Status().Update(t.Context(), serves))
+	require.NoError(t, c.Status().Patch(t.Context(), serves, before))
 	requireServing("0 of 1 nodes serve it; with-lan: no module ifb")
 	set("null", "")
 	requireServing("1 of 1 nodes serve it")
 
-	version := other.ResourceVersion
 	require.NoError(t, c.Get(t.Context(), client.ObjectKeyFromObject(other), other))
 	require.Equal(t, version, other.ResourceVersion, "a node without the network is not written")
 }

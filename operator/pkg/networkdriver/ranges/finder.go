@@ -34,6 +34,9 @@ const (
 	settleDelay = time.Second
 	// A sample of pods is repeated, because an administrator can replace the CNI plugin.
 	sampleInterval, inconclusiveInterval = 10 * time.Minute, 30 * time.Second
+	// balancerDelay for each node lies between two changes of the LoadBalancer addresses. Tenants can cause those, and
+	// each is a write for all nodes of a LAN.
+	balancerDelay = 100 * time.Millisecond
 )
 
 // Params are the dependencies of a [Finder].
@@ -54,6 +57,7 @@ type Finder struct {
 	api         kubernetes.Interface
 	services    *optionalWatch
 	ciliumNodes *optionalWatch
+	apiServers  *optionalWatch
 
 	// current is nil until all sources have answered.
 	current atomic.Pointer[view]
@@ -63,8 +67,11 @@ type Finder struct {
 	hasCandidates atomic.Bool
 
 	// Only Reconcile uses the fields below. Its controller has one worker.
-	sample   sample
-	failures logging.Problems[metav1.StatusReason]
+	sample     sample
+	podRefusal refusal
+	failures   logging.Problems[metav1.StatusReason]
+	// balancersDue is the earliest time for the next change of the LoadBalancer addresses.
+	balancersDue time.Time
 }
 
 // sample is the result of the last comparison of pods with the ranges of the candidates.
@@ -76,7 +83,7 @@ type sample struct {
 
 // Reconcile implements [reconcile.Reconciler]. It computes a new view, whatever the request is.
 func (f *Finder) Reconcile(ctx context.Context, _ reconcile.Request) (reconcile.Result, error) {
-	if !f.services.hasAnswered() || !f.ciliumNodes.hasAnswered() {
+	if !f.services.hasAnswered() || !f.ciliumNodes.hasAnswered() || !f.apiServers.hasAnswered() {
 		return reconcile.Result{RequeueAfter: settleDelay / 10}, nil
 	}
 	nodes, configs, networks := &corev1.NodeList{}, &nodeconfigs.List{}, &v2alpha1.CiliumNetworkDriverNetworkList{}
@@ -86,13 +93,15 @@ func (f *Finder) Reconcile(ctx context.Context, _ reconcile.Request) (reconcile.
 		}
 	}
 	sources := f.collect(nodes.Items)
-	if err := f.renewSample(ctx, sources); err != nil {
+	if err := f.renewSample(ctx, sources); apierrors.IsForbidden(err) {
+		return reconcile.Result{RequeueAfter: lastingRefusal / 10}, nil
+	} else if err != nil {
 		return reconcile.Result{}, err
 	}
 	next := newView(sources.Exact(f.sample.assigner), networks.Items, configs.Items)
-	next.balancers, next.knowsBalancers = f.keptBalancers(next.exact.Nodes, networks.Items)
+	hasFinalBalancers := f.addBalancers(next, networks.Items, len(configs.Items))
 	f.publish(next)
-	if !next.knowsBalancers && f.hasCandidates.Load() { // No event says that an empty list of Addresses has arrived.
+	if !hasFinalBalancers {
 		return reconcile.Result{RequeueAfter: settleDelay}, nil
 	}
 	return reconcile.Result{RequeueAfter: max(time.Until(f.sample.expires), settleDelay)}, nil
@@ -109,6 +118,11 @@ func (f *Finder) collect(nodes []corev1.Node) *clusterranges.Sources {
 	for _, serviceCIDR := range f.services.list() {
 		sources.AddServiceCIDR(serviceCIDR.ranges)
 	}
+	for _, slice := range f.apiServers.list() {
+		for _, server := range slice.ranges {
+			sources.AddAPIServer(server.Addr())
+		}
+	}
 	return sources
 }
 
@@ -122,9 +136,11 @@ func (f *Finder) renewSample(ctx context.Context, sources *clusterranges.Sources
 	switch {
 	case err == nil:
 		f.failures.Solved()
-	case apierrors.IsForbidden(err):
+		f.podRefusal.end()
+	case apierrors.IsForbidden(err) && f.podRefusal.lasts():
 		f.Logger.Log(ctx, f.failures.Level(metav1.StatusReasonForbidden, slog.LevelWarn),
-			"The cluster's pod range is unknown; set the Helm value services.enabled=true, or clusterCIDRs", "error", err)
+			"Cannot check the cluster's pod range; set the Helm value services.enabled=true, or clusterCIDRs",
+			"error", err)
 	default:
 		return err
 	}

@@ -58,7 +58,7 @@ func newView(exact clusterranges.Exact, networks []network, configs []nodeconfig
 		}
 	}
 	v.list = exact.List(networks, clusterranges.ParsePrefixes(slices.Collect(maps.Keys(nodeSubnets))))
-	v.needsPodRange = lacksValue && len(v.list.Pods) == 0
+	v.needsPodRange = lacksValue && !exact.HasAllPodsIn(v.list)
 	for subnet := range podSubnets {
 		v.addPodSubnet(subnet)
 	}

@@ -69,9 +69,13 @@ func TestListIsShortAndCoversAllNodes(t *testing.T) {
 		require.True(t, slices.ContainsFunc(list.Pods, r.Overlaps), r)
 	}
 
-	unrounded := exactWith(scattered...).List(
-		[]v2alpha1.CiliumNetworkDriverNetwork{networkOf(t, "routes: [{to: 100.0.0.0/8}]")}, nil)
-	require.Equal(t, List{Services: list.Services, Nodes: list.Nodes}, unrounded, "too long a list counts as unknown")
+	slices.SortFunc(scattered, netipx.ComparePrefix)
+	exact := exactWith(scattered...)
+	require.True(t, exact.HasAllPodsIn(list))
+	unrounded := exact.List([]v2alpha1.CiliumNetworkDriverNetwork{networkOf(t, "routes: [{to: 100.0.0.0/8}]")}, nil)
+	require.Len(t, unrounded.Pods, maxPrefixes)
+	require.False(t, unrounded.Complete)
+	require.False(t, exact.HasAllPodsIn(unrounded))
 }
 
 func TestMostNewNodesChangeNoList(t *testing.T) {
@@ -152,7 +156,7 @@ func TestPodsDecideWhoseRangesCount(t *testing.T) {
 			return true, list, nil
 		})
 		assigner, isProven, err := sources.FindAssigner(t.Context(), api.CoreV1())
-		require.Equal(t, c.isForbidden && !c.hasCilium, err != nil, name)
+		require.Equal(t, c.isForbidden, err != nil, name)
 		require.Equal(t, c.pods != "", isProven, name)
 		want := prefixes(c.want)
 		if c.want == ofKubernetes {

@@ -71,11 +71,17 @@ func (e Exact) List(networks []v2alpha1.CiliumNetworkDriverNetwork, nodeSubnets 
 	l.Complete = true
 	for _, ranges := range []*[]netip.Prefix{&l.Pods, &l.Services, &l.Nodes} {
 		if len(*ranges) == 0 || len(*ranges) > maxPrefixes {
-			*ranges = nil
 			l.Complete = false
 		}
+		*ranges = (*ranges)[:min(len(*ranges), maxPrefixes)]
 	}
 	return l
+}
+
+// HasAllPodsIn reports whether the pod range is known, and has had room in a list.
+func (e Exact) HasAllPodsIn(l List) bool {
+	// Both are sorted, and a list loses its end.
+	return len(e.Pods) > 0 && slices.ContainsFunc(l.Pods, e.Pods[len(e.Pods)-1].Overlaps)
 }
 
 // subnetsOfNodes has whole subnets, so that a new node on a known LAN changes no list.

@@ -29,7 +29,7 @@ type List struct {
 	Services []netip.Prefix `json:"services,omitempty"`
 	// Nodes are the subnets of the Nodes' addresses, and the addresses whose subnet is unknown.
 	Nodes []netip.Prefix `json:"nodes,omitempty"`
-	// Complete is true if the three fields above are all known.
+	// Complete is true if the three fields above are all known, and none was too long.
 	Complete bool `json:"complete,omitempty"`
 	// Balancers are the addresses of LoadBalancer Services in the subnets of this node.
 	Balancers []netip.Addr `json:"balancers,omitempty"`

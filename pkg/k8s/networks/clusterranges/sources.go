@@ -39,6 +39,10 @@ func (s *Sources) AddNode(node *corev1.Node) {
 	}
 }
 
+// AddAPIServer lets an API server count as a node. Cilium's socket load balancer replaces a cluster IP before routing,
+// so it is the server's own address that must stay on eth0.
+func (s *Sources) AddAPIServer(addr netip.Addr) { s.nodes = append(s.nodes, addr) }
+
 // AddCiliumNode takes the result of [OfCiliumNode].
 func (s *Sources) AddCiliumNode(name string, ranges []netip.Prefix) {
 	if s.ofCilium == nil {
@@ -95,8 +99,8 @@ func (s *Sources) Assigners() (all []Assigner) {
 // sampleSize bounds the pods that [Sources.FindAssigner] reads.
 const sampleSize = 50
 
-// FindAssigner compares a sample of pods with the ranges of their nodes. isProven is false if no pod runs yet, and the
-// result is then a guess.
+// FindAssigner compares a sample of pods with the ranges of their nodes. isProven is false if no pod runs yet or
+// the request fails, and the result is then a guess.
 func (s *Sources) FindAssigner(ctx context.Context, api corev1client.PodsGetter) (_ Assigner, isProven bool, _ error) {
 	candidates := s.Assigners()
 	if len(candidates) == 0 {
@@ -105,10 +109,11 @@ func (s *Sources) FindAssigner(ctx context.Context, api corev1client.PodsGetter)
 	sample, err := api.Pods(metav1.NamespaceAll).List(ctx,
 		metav1.ListOptions{FieldSelector: "spec.hostNetwork=false,status.phase=Running", Limit: sampleSize})
 	if err != nil {
+		err = fmt.Errorf("list pods to compare them with the ranges of their nodes: %w", err)
 		if candidates[0] == Cilium { // It rarely assigns ranges that it does not use.
-			return Cilium, false, nil
+			return Cilium, false, err
 		}
-		return Unknown, false, fmt.Errorf("list pods to compare them with the Nodes' podCIDRs: %w", err)
+		return Unknown, false, err
 	}
 	pods := slices.DeleteFunc(sample.Items, func(pod corev1.Pod) bool {
 		_, hasNode := s.ofKubernetes[pod.Spec.NodeName]

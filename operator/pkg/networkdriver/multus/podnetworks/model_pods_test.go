@@ -71,8 +71,9 @@ func (m *model) setNode(name string, exists bool) {
 	for _, object := range objects {
 		m.create(object)
 	}
+	created := client.MergeFrom(config.DeepCopy()) // The operator annotates the config meanwhile.
 	config.Status.Pools = []v2alpha1.DevicePoolStatus{{Name: "rail"}}
-	require.NoError(m.t, m.Status().Update(m.t.Context(), config))
+	require.NoError(m.t, m.Status().Patch(m.t.Context(), config, created))
 	m.nodes[name] = true
 }
 
