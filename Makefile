@@ -339,7 +339,7 @@ test-paths:
 .PHONY: test-paths-cilium
 test-paths-cilium: ## Compare a pod's paths for 60 seeds with the real Cilium: with a tunnel and kube-proxy, and with native routing and none. Needs root.
 	for mode in tunnel native; do \
-		NETWORKDRIVER_REQUIRE=privileged $(GOTEST) -count=1 -timeout 60m -v ./test/paths -run TakesNothing -cilium $$mode || exit; \
+		NETWORKDRIVER_REQUIRE=privileged $(GOTEST) -count=1 -timeout 60m -v ./test/paths -run 'TakesNothing|DefaultPool' -cilium $$mode || exit; \
 	done
 
 # Run 20,000 steps of the simulation, and check that it detects its mutants.
