@@ -60,7 +60,9 @@ func clusters() []cluster {
 				"TestLAN", "TestLANBehindRouter", "TestFixedAddresses", "TestServicesWithIPTables", "TestSLAAC", "TestNodePath",
 			}},
 			{name: "ranges", tests: []string{"TestClusterRanges"}},
-			{name: "bridges", tests: []string{"TestBridgeLinks", "TestPolicyCases", "TestMigration", "TestGuestLease"}},
+			{name: "bridges", tests: []string{
+				"TestBridgeLinks", "TestPolicyCases", "TestMigration", "TestMigrationWithoutAddressOwner", "TestGuestLease",
+			}},
 			{name: "cilium", tests: []string{"TestBesideCilium"}},
 		}},
 		{"emulated", allNICs, 2, []area{
