@@ -141,7 +141,8 @@ func TestMistypedVLAN(t *testing.T) {
 }
 
 func TestStoredNetworkWithoutRangeStaysEditable(t *testing.T) {
-	s := &state{addresses: func() map[netip.Addr]string { return map[netip.Addr]string{netip.MustParseAddr("10.1.0.5"): "a"} }}
+	nodes := map[netip.Addr]string{netip.MustParseAddr("10.1.0.5"): "a"}
+	s := &state{addresses: func() map[netip.Addr]string { return nodes }}
 	before := &network{Spec: *specOf(t, "{subnets: [{cidr: 10.1.0.0/24}]}")}
 	after := &network{Spec: *specOf(t, "{subnets: [{cidr: 10.1.0.0/24}, {cidr: 'fd00::/64'}]}")}
 	require.NoError(t, s.checkRanges(before, after))

@@ -21,8 +21,8 @@ import (
 )
 
 // A link loses its advertised routes when it moves into its pod, so the attach adds a stand-in for each. The kernel
-// renews and withdraws only the routes that it has made itself. A stand-in therefore has a higher metric than those, and
-// the periodic scan removes it once the kernel has the route again. Until then it lasts as the original would have.
+// renews and withdraws only the routes that it has made itself. A stand-in therefore has a higher metric than those.
+// The periodic scan removes it once the kernel has the route again. Until then it lasts as the original would have.
 
 // maxStandIns limits the routes that move with a link. A LAN can offer any number.
 const maxStandIns = 64

@@ -170,7 +170,8 @@ func (u *update) planRouters(lister *routeLister, given []*netlink.Rule, link in
 	}
 	routers := types.Advertised{Routes: routes}.Routers()
 	for _, table := range tables {
-		present, err := lister.list(routeFilter{family: netlink.FAMILY_V6, table: table, link: link, limit: maxListedRoutes})
+		present, err := lister.list(
+			routeFilter{family: netlink.FAMILY_V6, table: table, link: link, limit: maxListedRoutes})
 		if err != nil {
 			return err
 		}
