@@ -15,7 +15,7 @@ import (
 func New() (ns *Namespace, err error) {
 	err = kernel.OnOwnThread(func() (err error) {
 		if err = unix.Unshare(unix.CLONE_NEWNET); err == nil {
-			ns, err = Open("/proc/thread-self/ns/net")
+			ns, err = Open(ofThread)
 		}
 		return err
 	})

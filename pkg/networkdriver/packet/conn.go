@@ -18,7 +18,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
-	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 )
 
@@ -78,10 +77,8 @@ func open(netns string, index, kind int, etherType uint16, filters ...Filter) (*
 	}
 	defer ns.Close()
 	var fd int
-	err = kernel.OnOwnThread(func() (err error) {
-		if err = unix.Setns(ns.FD, unix.CLONE_NEWNET); err == nil {
-			fd, err = unix.Socket(unix.AF_PACKET, kind|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
-		}
+	err = ns.Do(func() (err error) {
+		fd, err = unix.Socket(unix.AF_PACKET, kind|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 		return err
 	})
 	if err != nil {

@@ -91,7 +91,7 @@ func (e *podEvents) renew() {
 	host, err := netnamespace.Open(e.mover.cfg.HostNetNS)
 	if err == nil {
 		defer host.Close()
-		err = inNamespace(host, func() (err error) {
+		err = host.Do(func() (err error) {
 			e.socket, err = nsevents.Open()
 			return err
 		})

@@ -57,7 +57,7 @@ func (m *Mover) copyHostSysctls(ns *netnamespace.Namespace, dev types.Device, fi
 	if len(files) == 0 {
 		return
 	}
-	err := inNamespace(ns, func() (err error) {
+	err := ns.Do(func() (err error) {
 		for _, file := range slices.Sorted(maps.Keys(files)) {
 			err = errors.Join(err, linkconfig.SetSysctl(filepath.Join(m.cfg.NetSysctls, file), files[file]))
 		}

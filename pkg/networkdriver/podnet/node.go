@@ -190,7 +190,7 @@ func (m *Mover) hasDirectPath(host *nic.Place, link netlink.Link, own []netip.Ad
 		return false
 	}
 	var ofAll, ofSibling int
-	err := inNamespace(host.NS, func() (err error) {
+	err := host.NS.Do(func() (err error) {
 		arpIgnore := confSysctl{filepath.Join(m.cfg.NetSysctls, "ipv4/conf"), "arp_ignore"}
 		if ofAll, err = arpIgnore.read("all"); err == nil {
 			ofSibling, err = arpIgnore.read(sibling.Attrs().Name)

@@ -17,7 +17,6 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -80,7 +79,7 @@ func (m *Mover) setSysctls(pod *nic.Place, link netlink.LinkAttrs, dev types.Dev
 	return m.writeSysctls(pod.NS, link.Name, files, config)
 }
 
-// writeSysctls writes the sysctls of an interface in a network namespace.
+// writeSysctls writes the sysctls of an interface. The files show the namespace of the thread that opens them.
 func (m *Mover) writeSysctls(ns *netnamespace.Namespace, name string, files map[string]string,
 	config types.DeviceConfig) error {
 	// Some sysctls need changes to the pod's other interfaces, which may be arriving at the same time.
@@ -89,7 +88,7 @@ func (m *Mover) writeSysctls(ns *netnamespace.Namespace, name string, files map[
 		return err
 	}
 	defer unlock()
-	err = inNamespace(ns, func() error {
+	err = ns.Do(func() error {
 		if files["ipv4/conf/"+name+"/rp_filter"] == "" && expectsFeeds(config) {
 			if err := loosenFilter(filepath.Join(m.cfg.NetSysctls, "ipv4/conf"), name); err != nil {
 				return err
@@ -116,15 +115,4 @@ func (m *Mover) writeSysctls(ns *netnamespace.Namespace, name string, files map[
 		return fmt.Errorf("set the sysctls of interface %s: %w", name, err)
 	}
 	return nil
-}
-
-// inNamespace calls use on a thread in a network namespace. Sysctl files show the namespace of the thread that opens
-// them.
-func inNamespace(ns *netnamespace.Namespace, use func() error) error {
-	return kernel.OnOwnThread(func() error {
-		if err := unix.Setns(ns.FD, unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("enter network namespace %q: %w", ns.Path, err)
-		}
-		return use()
-	})
 }

@@ -8,7 +8,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 )
 
@@ -40,10 +39,8 @@ func OfNamespace(netns string) (view Mount, _ error) {
 		return 0, err
 	}
 	defer ns.Close()
-	err = kernel.OnOwnThread(func() (err error) {
-		if err = unix.Setns(ns.FD, unix.CLONE_NEWNET); err == nil {
-			view, err = NewMount("sysfs", unix.MOUNT_ATTR_RDONLY)
-		}
+	err = ns.Do(func() (err error) {
+		view, err = NewMount("sysfs", unix.MOUNT_ATTR_RDONLY)
 		return err
 	})
 	return view, err

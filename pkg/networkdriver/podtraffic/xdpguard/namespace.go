@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 )
 
@@ -21,10 +20,7 @@ func inNamespace(path string, fn func(cookie uint64) error) error {
 		return err
 	}
 	defer ns.Close()
-	return kernel.OnOwnThread(func() error {
-		if err := unix.Setns(ns.FD, unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("enter the network namespace: %w", err)
-		}
+	return ns.Do(func() error {
 		fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 		if err != nil {
 			return fmt.Errorf("open a socket: %w", err)

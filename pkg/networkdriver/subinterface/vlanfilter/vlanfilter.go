@@ -27,7 +27,6 @@ import (
 	"golang.org/x/sys/unix"
 	"k8s.io/apimachinery/pkg/util/sets"
 
-	"github.com/cilium/networkdriver/pkg/kernel"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 )
 
@@ -190,10 +189,7 @@ func (f Filter) forEach(use func(*attached) error) error {
 // with calls use in the parent's namespace, with the filter's programs. There are two if release 0.12.0 has added its own
 // after a rollback, because it does not recognize a program with a counter.
 func (f Filter) with(use func([]*attached) error) error {
-	return kernel.OnOwnThread(func() error {
-		if err := unix.Setns(f.NS.FD, unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("enter the parent's network namespace: %w", err)
-		}
+	return f.NS.Do(func() error {
 		found, err := link.QueryPrograms(link.QueryOptions{Target: f.Index, Attach: ebpf.AttachTCXIngress})
 		// The interface is gone, or this kernel or process cannot have attached a filter.
 		if isAny(err, unix.ENODEV, link.ErrNotSupported, errors.ErrUnsupported, unix.EINVAL, fs.ErrPermission) {
