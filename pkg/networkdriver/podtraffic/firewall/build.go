@@ -87,7 +87,7 @@ func (b *builder) commit() error {
 	}
 	err := b.Flush()
 	if errno, ok := errors.AsType[unix.Errno](err); ok {
-		return errno // the library repeats it for each message
+		return errno // without the name of the system call
 	}
 	return err
 }

@@ -41,19 +41,19 @@ const (
 const ofMACs, ofIPv4, ofIPv6, ofARP = 0, 1, 2, 3
 
 // addExamplesSet creates the table and the set unless the set exists. The library cannot set the interval of the
-// kernel's collector, so this is a transaction of its own. After an error, the socket may have unread replies.
+// kernel's collector, so this is a transaction of its own.
 func (c *conn) addExamplesSet() error {
-	if _, err := c.GetSetByName(c.table, examplesSet); err == nil {
+	if _, err := c.read.GetSetByName(c.table, examplesSet); err == nil {
 		return nil
 	}
-	message := func(kind int, flags netlink.HeaderFlags, encode func(*netlink.AttributeEncoder)) netlink.Message {
+	message := func(kind int, encode func(*netlink.AttributeEncoder)) netlink.Message {
 		e := netlink.NewAttributeEncoder()
 		e.ByteOrder = binary.BigEndian
 		encode(e)
 		attributes, _ := e.Encode() // Only a name of 64 KiB would fail.
 		return netlink.Message{
 			Header: netlink.Header{
-				Type: netlink.HeaderType(unix.NFNL_SUBSYS_NFTABLES<<8 | kind), Flags: netlink.Request | netlink.Create | flags,
+				Type: netlink.HeaderType(unix.NFNL_SUBSYS_NFTABLES<<8 | kind), Flags: netlink.Request | netlink.Create,
 			},
 			Data: append([]byte{byte(c.table.Family), 0, 0, 0}, attributes...),
 		}
@@ -63,10 +63,10 @@ func (c *conn) addExamplesSet() error {
 			Header: netlink.Header{Type: kind, Flags: netlink.Request}, Data: []byte{0, 0, 0, unix.NFNL_SUBSYS_NFTABLES},
 		}
 	}
-	_, err := c.socket.SendMessages([]netlink.Message{
+	return c.transact([]netlink.Message{
 		boundary(unix.NFNL_MSG_BATCH_BEGIN),
-		message(unix.NFT_MSG_NEWTABLE, 0, func(e *netlink.AttributeEncoder) { e.String(unix.NFTA_TABLE_NAME, c.table.Name) }),
-		message(unix.NFT_MSG_NEWSET, netlink.Acknowledge, func(e *netlink.AttributeEncoder) {
+		message(unix.NFT_MSG_NEWTABLE, func(e *netlink.AttributeEncoder) { e.String(unix.NFTA_TABLE_NAME, c.table.Name) }),
+		message(unix.NFT_MSG_NEWSET, func(e *netlink.AttributeEncoder) {
 			e.String(unix.NFTA_SET_TABLE, c.table.Name)
 			e.String(unix.NFTA_SET_NAME, examplesSet)
 			e.Uint32(unix.NFTA_SET_ID, 1)
@@ -82,10 +82,6 @@ func (c *conn) addExamplesSet() error {
 		}),
 		boundary(unix.NFNL_MSG_BATCH_END),
 	})
-	if err == nil {
-		_, err = c.socket.Receive()
-	}
-	return err
 }
 
 // keyOf moves each loaded field to its place in the key, and fills the rest of that place with zeros.

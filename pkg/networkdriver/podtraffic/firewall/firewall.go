@@ -7,22 +7,17 @@ package firewall
 
 import (
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 
 	"github.com/google/nftables"
-	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
 )
-
-// socketBuffer holds the largest transaction and the kernel's echo of it. It is a limit, and reserves no memory.
-const socketBuffer = 128 << 20
 
 // The names of tables start with these.
 const policyPrefix, sourcesPrefix = "cilium-policy-", "cilium-sources-"
@@ -135,7 +130,7 @@ func (Kernel) Remove(netns string, t Table) error {
 		return err
 	}
 	defer c.close()
-	switch _, err = c.ListTableOfFamily(c.table.Name, c.table.Family); {
+	switch _, err = c.read.ListTableOfFamily(c.table.Name, c.table.Family); {
 	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.EINVAL):
 		return nil
 	case err == nil:
@@ -211,14 +206,14 @@ func recreate(netns string, t Table) (Generation, error) {
 	if err != nil {
 		return 0, err
 	}
-	if _, err := c.ListTableOfFamily(c.table.Name, c.table.Family); err == nil {
+	if _, err := c.read.ListTableOfFamily(c.table.Name, c.table.Family); err == nil {
 		c.DelTable(c.table)
 	}
 	return before + 1, c.prepare(Kernel{}, t, before).activate()
 }
 
 func (c *conn) chains() ([]*nftables.Chain, error) {
-	all, err := c.ListChainsOfTableFamily(c.table.Family)
+	all, err := c.read.ListChainsOfTableFamily(c.table.Family)
 	return slices.DeleteFunc(all, func(chain *nftables.Chain) bool { return chain.Table.Name != c.table.Name }), err
 }
 
@@ -243,7 +238,7 @@ func (c *conn) contents() (chains []*nftables.Chain, sets []*nftables.Set, err e
 	if len(chains) == 0 {
 		return nil, nil, err
 	}
-	found, err := c.GetSets(c.table)
+	found, err := c.read.GetSets(c.table)
 	for _, set := range found {
 		if !set.Anonymous && set.Name != examplesSet {
 			sets = append(sets, set)
@@ -260,53 +255,4 @@ func (Kernel) Generation(netns string) (Generation, error) {
 	}
 	defer c.close()
 	return c.generation()
-}
-
-// conn is a connection for one table.
-type conn struct {
-	*nftables.Conn
-	socket *netlink.Conn
-	table  *nftables.Table
-}
-
-func dial(netns string, table *nftables.Table) (*conn, error) {
-	ns, err := netnamespace.Open(netns)
-	if err != nil {
-		return nil, err
-	}
-	defer ns.Close()
-	c := &conn{table: table}
-	keep := func(socket *netlink.Conn) error { c.socket = socket; return nil }
-	c.Conn, err = nftables.New(nftables.AsLasting(), nftables.WithNetNSFd(ns.FD), nftables.WithSockOptions(keep))
-	if err != nil {
-		return nil, fmt.Errorf("connect to nftables in %s: %w", netns, err)
-	}
-	if err := errors.Join(c.socket.SetReadBuffer(socketBuffer), c.socket.SetWriteBuffer(socketBuffer)); err != nil {
-		c.close()
-		return nil, fmt.Errorf("enlarge the buffers of the nftables socket: %w", err)
-	}
-	return c, nil
-}
-
-func (c *conn) close() { _ = c.CloseLasting() }
-
-// generation sends a request that the library lacks.
-func (c *conn) generation() (Generation, error) {
-	const headerLen = 4 // struct nfgenmsg
-	replies, err := c.socket.Execute(netlink.Message{
-		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request},
-		Data:   make([]byte, headerLen),
-	})
-	if err != nil {
-		return 0, fmt.Errorf("read the nftables generation, which needs the kernel module nf_tables: %w", err)
-	}
-	for _, reply := range replies {
-		attributes, _ := netlink.UnmarshalAttributes(reply.Data[headerLen:])
-		for _, a := range attributes {
-			if a.Type == unix.NFTA_GEN_ID {
-				return Generation(binary.BigEndian.Uint32(a.Data)), nil
-			}
-		}
-	}
-	return 0, errors.New("the kernel reported no nftables generation")
 }

@@ -260,12 +260,12 @@ func TestManyPeersReadBack(t *testing.T) {
 	c, err := dial(netns, table.id())
 	require.NoError(t, err)
 	defer c.close()
-	sets, err := c.GetSets(c.table)
+	sets, err := c.read.GetSets(c.table)
 	require.NoError(t, err)
 	isEnd := map[string]bool{}
 	for _, set := range sets {
 		if set.IsMap {
-			elements, err := c.GetSetElements(set)
+			elements, err := c.read.GetSetElements(set)
 			require.NoError(t, err)
 			for _, e := range elements {
 				isEnd[string(e.Key)] = e.IntervalEnd

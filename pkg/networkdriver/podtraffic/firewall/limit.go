@@ -70,7 +70,7 @@ func HasPolicer(netns, name string, rate uint64) (bool, error) {
 
 // policedRate returns 0 if there is no policer.
 func (c *conn) policedRate() (uint64, error) {
-	rules, err := c.GetRules(c.table, &nftables.Chain{Name: limitChain})
+	rules, err := c.read.GetRules(c.table, &nftables.Chain{Name: limitChain})
 	if err != nil && !errors.Is(err, unix.ENOENT) {
 		return 0, err
 	}

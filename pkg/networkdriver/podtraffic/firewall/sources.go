@@ -134,7 +134,7 @@ func inSourcesTable(netns, name string, queue func(*conn, []*nftables.Chain) err
 	if err == nil {
 		defer c.close()
 		var chains []*nftables.Chain
-		switch _, err = c.ListTableOfFamily(c.table.Name, c.table.Family); {
+		switch _, err = c.read.ListTableOfFamily(c.table.Name, c.table.Family); {
 		case err == nil:
 			chains, err = c.chains()
 		case errors.Is(err, unix.ENOENT):
