@@ -139,7 +139,7 @@ func (c dhcpClient) AwaitCarrier(_ context.Context, a *types.Attachment) error {
 // temporary stands for all temporary namespaces, each of which has one link and no bond. They end with the agent.
 const temporary = "/temporary"
 
-func (*simNode) InTemporaryNetNS(use func(string) error) error { return use(temporary) }
+func (*simNode) InTemporaryNetNS(_ string, use func(string) error) error { return use(temporary) }
 
 // endTemporary deletes the temporary namespace that a device has failed to leave.
 func (w *simNode) endTemporary(dev types.Device) {

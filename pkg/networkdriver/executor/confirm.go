@@ -237,7 +237,7 @@ func (e *Executor) EndConfirmations() {
 // receive the frames of a tenant's VLAN. It returns an error if the device did not get there, and sets m.err if the
 // device did not return. The kernel then returns it when it deletes the namespace.
 func (e *Executor) outsidePod(ctx context.Context, m *move, use func()) error {
-	return e.deps.Interfaces.InTemporaryNetNS(func(netns string) (err error) {
+	return e.deps.Interfaces.InTemporaryNetNS(m.now.Config.Network, func(netns string) (err error) {
 		e.verifyBeforeMove(ctx, []*move{m})
 		if m.err == nil {
 			e.moveIn(ctx, m, types.Sandbox{NetNS: netns})

@@ -227,7 +227,7 @@ func (h *Host) Attach(
 	if config.AllocateOnly {
 		a, err = h.findTaken(ctx, netns, dev)
 	} else if a, err = h.Mover.AttachWithUndo(ctx, netns, dev, link, config, undo); err == nil &&
-		a.IfIndex != 0 && config.InPod() != nil {
+		a.IfIndex != 0 && config.InPod() != nil && !h.IsTemporary(netns) {
 		h.Survey.Attached(h.Mover, a)
 	}
 	if err != nil {

@@ -52,7 +52,7 @@ func (l fakeLeases) AwaitCarrier(_ context.Context, a *types.Attachment) error {
 	return l.enter("carrier in " + a.NetNS)
 }
 
-func (w *fakeNode) InTemporaryNetNS(use func(string) error) error { return use("/temporary") }
+func (w *fakeNode) InTemporaryNetNS(_ string, use func(string) error) error { return use("/temporary") }
 
 func leaseOf(address string) *types.Lease {
 	return &types.Lease{Address: netip.MustParsePrefix(address), Renew: time.Now().Add(time.Minute)}

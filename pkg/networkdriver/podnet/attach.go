@@ -219,8 +219,11 @@ func (m *Mover) bringUp(
 	if err := setInterfaceID(pod, *attrs, config.SLAAC()); err != nil {
 		return err
 	}
-	if err := m.protectCluster(pod, attrs.Index, config, resuming); err != nil {
-		return err
+	hasPrimary := !m.IsTemporary(pod.NS.Path)
+	if hasPrimary {
+		if err := m.protectCluster(pod, attrs.Index, config, resuming); err != nil {
+			return err
+		}
 	}
 	if err := pod.ChangeInPlace(attrs.Index, rtlink.Change{Flags: unix.IFF_UP, Mask: unix.IFF_UP}); err != nil {
 		return fmt.Errorf("bring link %q up in %s: %w", attrs.Name, pod.NS.Path, err)
@@ -231,7 +234,7 @@ func (m *Mover) bringUp(
 	if err := ignoreGuestTraffic(pod, attrs.Index, config); err != nil {
 		return err
 	}
-	if err := m.copyHostAddressing(pod, link, dev, config); err != nil {
+	if err := m.copyHostAddressing(pod, link, dev, config); err != nil || !hasPrimary {
 		return err
 	}
 	host, err := m.openHost()

@@ -74,7 +74,7 @@ type Config struct {
 }
 
 // Mover moves links. Different devices can be moved concurrently, but the caller must serialize the calls for one
-// device. A Mover holds no file descriptor between calls, so it keeps no namespace alive.
+// device. A Mover keeps no pod's namespace open between calls.
 type Mover struct {
 	log *slog.Logger
 	cfg Config
@@ -84,7 +84,8 @@ type Mover struct {
 	// createdIn maps the identity of a link that was created in its pod to its [origin].
 	createdIn sync.Map
 	// deviations maps the name of a tuned device to the values that its card has not kept.
-	deviations sync.Map
+	deviations  sync.Map
+	temporaries temporaries
 	// mu guards renames.
 	mu sync.Mutex
 	// renames tracks the links that returned to the host while other links were using their names.

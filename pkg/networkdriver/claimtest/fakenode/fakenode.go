@@ -86,7 +86,7 @@ func (interfaces) RemoveAddress(*types.Attachment, netip.Prefix) error          
 func (interfaces) RemoveFormerRoutes(_ *types.Attachment, _, _ types.DeviceConfig) error { return nil }
 func (interfaces) ApplyLease(*types.Attachment, types.DeviceConfig) error                { return nil }
 func (interfaces) SteerBond(_, _ []*types.Attachment) (bool, error)                      { return false, nil }
-func (interfaces) InTemporaryNetNS(use func(string) error) error                         { return use("/temporary") }
+func (interfaces) InTemporaryNetNS(_ string, use func(string) error) error               { return use("/temporary") }
 func (interfaces) Report(context.Context, row) (_ tables.ProbeResult, final bool) {
 	return tables.ProbeResult{}, true
 }
