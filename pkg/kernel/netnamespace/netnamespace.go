@@ -74,6 +74,15 @@ func (ns *Namespace) Owner() (ID, error) {
 	return ID{Dev: st.Dev, Ino: st.Ino}, nil
 }
 
+// Clone returns the same namespace with a file descriptor of its own.
+func (ns *Namespace) Clone() (*Namespace, error) {
+	fd, err := unix.FcntlInt(uintptr(ns.FD), unix.F_DUPFD_CLOEXEC, 0)
+	if err != nil {
+		return nil, fmt.Errorf("keep %s open: %w", ns.Path, err)
+	}
+	return &Namespace{Path: ns.Path, FD: fd, ID: ns.ID}, nil
+}
+
 // OwnPath returns a path to the namespace that is valid in this process until Close, whatever happens to Path.
 func (ns *Namespace) OwnPath() string { return descriptorPath(ns.FD) }
 

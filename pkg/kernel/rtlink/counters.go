@@ -6,6 +6,7 @@ package rtlink
 import (
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"syscall"
 
@@ -39,14 +40,12 @@ const (
 // NamespaceID returns the ID by which the socket's namespace refers to another one (list-id in ip-netns(8)), and
 // assigns an ID if there is none. The kernel also assigns one when a link moves between the two.
 func (c *Conn) NamespaceID(other *netnamespace.Namespace) (int, error) {
-	h, err := c.library()
-	if err != nil {
-		return 0, err
-	}
-	id, err := h.GetNetNsIdByFd(other.FD)
+	fd := nl.NewRtAttr(unix.NETNSA_FD, nl.Uint32Attr(uint32(other.FD)))
+	id, err := c.assignedID(fd)
 	if err == nil && id < 0 {
-		if err = h.SetNetNsIdByFd(other.FD, -1); err == nil || errors.Is(err, unix.EEXIST) {
-			id, err = h.GetNetNsIdByFd(other.FD)
+		anyID := nl.NewRtAttr(unix.NETNSA_NSID, nl.Uint32Attr(math.MaxUint32))
+		if err = c.Request(unix.RTM_NEWNSID, 0, nl.NewRtGenMsg(), fd, anyID); err == nil || errors.Is(err, unix.EEXIST) {
+			id, err = c.assignedID(fd)
 		}
 	}
 	if err == nil && id < 0 {
@@ -56,6 +55,19 @@ func (c *Conn) NamespaceID(other *netnamespace.Namespace) (int, error) {
 		return 0, fmt.Errorf("get the ID of network namespace %s in %s: %w", other.Path, c.netns, err)
 	}
 	return id, nil
+}
+
+// assignedID returns -1 for a namespace that has no ID.
+func (c *Conn) assignedID(fd *nl.RtAttr) (int, error) {
+	req, header := nl.NewNetlinkRequest(unix.RTM_GETNSID, 0), nl.NewRtGenMsg()
+	req.Data = []nl.NetlinkRequestData{header, fd}
+	replies, err := c.execute(req, unix.RTM_NEWNSID)
+	for _, reply := range replies {
+		if id := Nested(reply[header.Len():], unix.NETNSA_NSID); id != nil {
+			return int(int32(nl.NativeEndian().Uint32(id))), nil
+		}
+	}
+	return -1, err
 }
 
 // Counters returns a link and its counters from the namespace with the given ID, without entering that namespace. The

@@ -11,17 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Addrs returns the addresses of the link with the given index, or of all links if the index is 0. They are in the
-// kernel's order, in which the first IPv4 address of a subnet is its primary address.
-func (c *Conn) Addrs(index int) ([]netlink.Addr, error) {
-	var link netlink.Link
-	if index != 0 {
-		link = byIndex(index)
-	}
-	return list(c, "addresses",
-		func(h *netlink.Handle) ([]netlink.Addr, error) { return h.AddrList(link, netlink.FAMILY_ALL) })
-}
-
 // Routes returns the routes of a family (netlink.FAMILY_V4 and so on) that match the filter in the fields that the mask
 // selects. If the mask does not select the table, Routes lists the main table.
 func (c *Conn) Routes(family int, filter *netlink.Route, mask uint64) ([]netlink.Route, error) {

@@ -125,7 +125,7 @@ func TestAddrsRoutesRules(t *testing.T) {
 func TestLibraryAfterClose(t *testing.T) {
 	c := dial(t)
 	c.Close()
-	_, err := c.Addrs(0)
+	_, err := c.Rules(netlink.FAMILY_V4)
 	require.ErrorIs(t, err, net.ErrClosed)
 }
 
@@ -168,4 +168,24 @@ func TestSubscribe(t *testing.T) {
 	cancel()
 	require.ErrorIs(t, <-ended, context.Canceled)
 	require.Error(t, Subscribe(t.Context(), path+"-none", func() {}, nil))
+}
+
+func TestAddrsAgreeWithTheLibrary(t *testing.T) {
+	testenv.Privileged(t)
+	path := testenv.NetNS(t)
+	testenv.IP(t, path, "link add name one type veth peer name two",
+		"address add 192.0.2.1/24 broadcast + label one:a dev one", "address add 198.51.100.1 peer 198.51.100.8/29 dev two",
+		"address add 2001:db8::1/64 nodad preferred_lft 0 dev one", "address add 2001:db8:1::1 peer 2001:db8:2::/64 dev two")
+	c, err := DialPath(slog.New(slog.DiscardHandler), path)
+	require.NoError(t, err)
+	defer c.Close()
+	library, err := c.library()
+	require.NoError(t, err)
+	want, err := library.AddrList(nil, netlink.FAMILY_ALL)
+	require.NoError(t, err)
+	require.Len(t, want, 4)
+
+	got, err := c.Addrs(0)
+	require.NoError(t, err)
+	require.Equal(t, want, got)
 }

@@ -9,14 +9,13 @@ import (
 	"syscall"
 
 	"github.com/vishvananda/netlink/nl"
-	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 )
 
 // DumpNftables returns the messages that answer an NFT_MSG_GET request for one family. A kernel without nftables has
 // none.
 func (c *Conn) DumpNftables(request int, family uint8) (objects [][]byte, err error) {
-	socket, err := nl.GetNetlinkSocketAt(c.ns, netns.None(), unix.NETLINK_NETFILTER)
+	socket, err := c.openSocket(unix.NETLINK_NETFILTER)
 	if errors.Is(err, unix.EPROTONOSUPPORT) {
 		return nil, nil
 	}

@@ -44,10 +44,13 @@ type Conn struct {
 	log    *slog.Logger
 	netns  string // the namespace's path, for messages
 	socket *nl.SocketHandle
+	// ns is nil for the calling thread's namespace.
+	ns *netnamespace.Namespace
+
+	closing sync.Once
 
 	// once guards the library's handle, which is opened on first use.
 	once      sync.Once
-	ns        netns.NsHandle
 	handle    *netlink.Handle
 	handleErr error
 }
@@ -55,39 +58,55 @@ type Conn struct {
 // Dial opens a socket in the namespace. The caller may close the namespace afterwards. Each request is logged at debug
 // level.
 func Dial(log *slog.Logger, ns *netnamespace.Namespace) (*Conn, error) {
-	own, err := unix.FcntlInt(uintptr(ns.FD), unix.F_DUPFD_CLOEXEC, 0)
+	own, err := ns.Clone()
 	if err != nil {
-		return nil, fmt.Errorf("keep %s open: %w", ns.Path, err)
+		return nil, err
 	}
-	return dialIn(log, ns.Path, netns.NsHandle(own))
+	return dialIn(log, ns.Path, own)
 }
 
 // DialPath is [Dial] for the namespace at a path. An empty path means the calling thread's namespace, which does not
 // need the capability to enter namespaces.
 func DialPath(log *slog.Logger, path string) (*Conn, error) {
 	if path == "" {
-		return dialIn(log, "the current network namespace", netns.None())
+		return dialIn(log, "the current network namespace", nil)
 	}
 	ns, err := netnamespace.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	defer ns.Close()
-	return Dial(log, ns)
+	return dialIn(log, path, ns)
 }
 
-// dialIn takes ownership of ns. netns.None() means the calling thread's namespace.
-func dialIn(log *slog.Logger, name string, ns netns.NsHandle) (*Conn, error) {
-	socket, err := nl.GetNetlinkSocketAt(ns, netns.None(), unix.NETLINK_ROUTE)
+// dialIn takes ownership of ns. nil means the calling thread's namespace.
+func dialIn(log *slog.Logger, name string, ns *netnamespace.Namespace) (*Conn, error) {
+	c := &Conn{log: log, netns: name, ns: ns}
+	socket, err := c.openSocket(unix.NETLINK_ROUTE)
 	if err != nil {
-		if ns.IsOpen() {
-			_ = ns.Close()
+		if ns != nil {
+			ns.Close()
 		}
 		return nil, fmt.Errorf("open an rtnetlink socket in %s: %w", name, err)
 	}
 	// Extended acknowledgements only add detail to errors, so a kernel that refuses them is acceptable.
 	_ = socket.SetExtAck(true)
-	return &Conn{log: log.With("netns", name), netns: name, socket: &nl.SocketHandle{Socket: socket}, ns: ns}, nil
+	c.socket = &nl.SocketHandle{Socket: socket}
+	return c, nil
+}
+
+func (c *Conn) openSocket(protocol int) (socket *nl.NetlinkSocket, _ error) {
+	err := c.inNamespace(func() (err error) {
+		socket, err = nl.GetNetlinkSocketAt(netns.None(), netns.None(), protocol)
+		return err
+	})
+	return socket, err
+}
+
+func (c *Conn) inNamespace(open func() error) error {
+	if c.ns == nil {
+		return open()
+	}
+	return c.ns.Do(open)
 }
 
 // CheckStrictly makes the kernel apply the filters of a [Dump], such as another namespace's ID, instead of ignoring
@@ -100,21 +119,28 @@ func (c *Conn) CheckStrictly() error {
 	return unix.SetsockoptInt(c.socket.Socket.GetFd(), unix.SOL_NETLINK, unix.NETLINK_GET_STRICT_CHK, 1)
 }
 
-// Close closes the socket.
-func (c *Conn) Close() {
+// Close closes the socket. Further calls do nothing.
+func (c *Conn) Close() { c.closing.Do(c.close) }
+
+func (c *Conn) close() {
 	c.once.Do(func() { c.handleErr = net.ErrClosed })
 	if c.handle != nil {
 		c.handle.Close()
 	}
 	c.socket.Close()
-	if c.ns.IsOpen() {
-		_ = c.ns.Close()
+	if c.ns != nil {
+		c.ns.Close()
 	}
 }
 
 // library returns the netlink library's handle for the namespace.
 func (c *Conn) library() (*netlink.Handle, error) {
-	c.once.Do(func() { c.handle, c.handleErr = netlink.NewHandleAt(c.ns, unix.NETLINK_ROUTE) })
+	c.once.Do(func() {
+		c.handleErr = c.inNamespace(func() (err error) {
+			c.handle, err = netlink.NewHandle(unix.NETLINK_ROUTE)
+			return err
+		})
+	})
 	if c.handleErr != nil {
 		return nil, fmt.Errorf("open an rtnetlink socket in %s: %w", c.netns, c.handleErr)
 	}
@@ -147,7 +173,7 @@ func (c *Conn) execute(req *nl.NetlinkRequest, answer uint16) ([][]byte, error) 
 }
 
 func (c *Conn) prepare(req *nl.NetlinkRequest) {
-	c.log.Debug("rtnetlink request", "request", requestNames[req.Type])
+	c.log.Debug("rtnetlink request", "netns", c.netns, "request", requestNames[req.Type])
 	req.Sockets = map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: c.socket}
 }
 
