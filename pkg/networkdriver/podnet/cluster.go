@@ -96,10 +96,6 @@ func (u *update) planCluster(pod *nic.Place, lister *routeLister, eth0 primary, 
 	given = slices.DeleteFunc(cluster.followExceptions(given), func(r *netlink.Rule) bool {
 		return stage(r.Protocol) == clusterStage && !links.Has(r.Table-firstClusterTable)
 	})
-	addrs, err := pod.Addrs(0)
-	if err != nil {
-		return nil, err
-	}
 	for _, family := range eth0.families {
 		present, err := lister.list(
 			routeFilter{family: family, protocol: clusterProtocol, limit: maxLinks * maxListedRoutes})
@@ -114,7 +110,7 @@ func (u *update) planCluster(pod *nic.Place, lister *routeLister, eth0 primary, 
 			return !links.Has(link) || link == index && isDue
 		})
 		if isDue {
-			c := contest{clusterRanges: cluster, family: family, eth0: eth0.index, links: links, addrs: addrs}
+			c := contest{clusterRanges: cluster, family: family, eth0: eth0.index, links: links, addrs: eth0.ofPod}
 			taken, err := c.takenBy(lister, index, len(tablesForRouters(given, index)) > 0)
 			if err != nil {
 				return nil, err
@@ -122,7 +118,7 @@ func (u *update) planCluster(pod *nic.Place, lister *routeLister, eth0 primary, 
 			wanted = append(wanted, eth0.routesBack(taken, index)...)
 		}
 		u.routes = append(u.routes, changeRoutes(present, wanted)...)
-		given = append(given, eth0.clusterRules(family, wanted, addrs)...)
+		given = append(given, eth0.clusterRules(family, wanted, eth0.ofPod)...)
 	}
 	return given, nil
 }

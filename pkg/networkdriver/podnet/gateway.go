@@ -5,7 +5,6 @@ package podnet
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -67,14 +66,14 @@ type podLinks struct {
 }
 
 // planGateways returns the rules that follow from the given ones. It adds the routes of one link to the update.
-func (u *update) planGateways(pod *nic.Place, lister *routeLister, given []*netlink.Rule, index int,
+func (u *update) planGateways(pod *nic.Place, lister *routeLister, addrs []netlink.Addr, given []*netlink.Rule,
+	index int,
 ) (rules []*netlink.Rule, _ error) {
 	if len(inStages(given, sourceStage, leaseStage)) == 0 {
 		return nil, nil
 	}
-	links, linksErr := pod.List()
-	addrs, err := pod.Addrs(0)
-	if err := errors.Join(linksErr, err); err != nil {
+	links, err := pod.List()
+	if err != nil {
 		return nil, err
 	}
 	all, given := podLinks{links, addrs}, given[:min(len(given), maxGatewayRules)]

@@ -4,7 +4,6 @@
 package podnet
 
 import (
-	"errors"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -76,7 +75,7 @@ func (u *update) planNode(hidden []hiddenAddress, lister *routeLister, eth0 prim
 }
 
 // hiddenAddresses returns the hidden addresses of all subinterfaces of the pod, in the families that eth0 has.
-func (m *Mover) hiddenAddresses(host, pod *nic.Place) (hidden []hiddenAddress, _ error) {
+func (m *Mover) hiddenAddresses(host, pod *nic.Place, ofPod []netlink.Addr) (hidden []hiddenAddress, _ error) {
 	links, err := pod.List()
 	eth0 := slices.IndexFunc(links, func(l netlink.Link) bool { return l.Attrs().Name == primaryInterface })
 	if err != nil || eth0 < 0 {
@@ -91,9 +90,8 @@ func (m *Mover) hiddenAddresses(host, pod *nic.Place) (hidden []hiddenAddress, _
 	if err != nil || len(candidates) == 0 {
 		return nil, err
 	}
-	hostID, idErr := pod.NamespaceID(host.NS)
-	ofPod, err := pod.Addrs(0)
-	if err := errors.Join(idErr, err); err != nil {
+	hostID, err := pod.NamespaceID(host.NS)
+	if err != nil {
 		return nil, err
 	}
 	// The pod has created the other links on parents of its own.

@@ -27,7 +27,7 @@ import (
 
 const primaryInterface = "eth0"
 
-// primary describes the interface that the pod's CNI plugin has created. It is zero if the pod has none.
+// primary describes the interface that the pod's CNI plugin has created. Its index is 0 if the pod has none.
 type primary struct {
 	index, mtu int
 	addresses  []netip.Addr
@@ -35,20 +35,23 @@ type primary struct {
 	// routes are its routes in the main table and in primaryTable, in the families of its addresses. The kernel prefers
 	// earlier ones.
 	routes []netlink.Route
+	// ofPod has the addresses of all links, so that one list serves a whole update.
+	ofPod []netlink.Addr
 }
 
-func readPrimary(pod *nic.Place, lister *routeLister) (eth0 primary, _ error) {
+func readPrimary(pod *nic.Place, lister *routeLister) (eth0 primary, err error) {
+	if eth0.ofPod, err = pod.Addrs(0); err != nil {
+		return eth0, err
+	}
 	link, err := pod.ByName(primaryInterface)
 	if err != nil || link == nil {
 		return eth0, err
 	}
 	eth0.index, eth0.mtu = link.Attrs().Index, link.Attrs().MTU
-	found, err := pod.Addrs(eth0.index)
-	if err != nil {
-		return eth0, err
-	}
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		own := slices.Compact(slices.SortedFunc(slices.Values(unicast(found, eth0.index, family)), netip.Addr.Compare))
+		own := unicast(eth0.ofPod, eth0.index, family)
+		slices.SortFunc(own, netip.Addr.Compare)
+		own = slices.Compact(own)
 		if len(own) == 0 {
 			continue
 		}
@@ -157,7 +160,7 @@ func (m *Mover) planPrimary(host, pod *nic.Place, kind string, index int) (u upd
 	if err := u.planDefaultRoutes(lister, &eth0); err != nil {
 		return u, err
 	}
-	wanted, err := u.planReplies(pod, lister, eth0, index)
+	wanted, err := u.planReplies(lister, eth0, index)
 	if err != nil {
 		return u, err
 	}
@@ -168,7 +171,7 @@ func (m *Mover) planPrimary(host, pod *nic.Place, kind string, index int) (u upd
 	if err := u.planRouters(lister, given, index); err != nil {
 		return u, err
 	}
-	ofGateways, err := u.planGateways(pod, lister, given, index)
+	ofGateways, err := u.planGateways(pod, lister, eth0.ofPod, given, index)
 	if err != nil {
 		return u, err
 	}
@@ -181,7 +184,7 @@ func (m *Mover) planPrimary(host, pod *nic.Place, kind string, index int) (u upd
 	if isSubinterface(kind) || kind == "bond" ||
 		slices.ContainsFunc(present, func(r ownRule) bool { return r.stage == exemptStage }) {
 		u.followsNode = true
-		hidden, err := m.hiddenAddresses(host, pod)
+		hidden, err := m.hiddenAddresses(host, pod, eth0.ofPod)
 		if err != nil {
 			return u, fmt.Errorf("find the node's addresses that the pod cannot reach: %w", err)
 		}

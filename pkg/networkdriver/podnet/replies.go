@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
-	"github.com/cilium/networkdriver/pkg/nic"
 )
 
 // A reply to a request that came in on eth0 must leave through eth0, or the node cannot reverse its NAT. Packets from
@@ -35,15 +34,10 @@ const (
 // planReplies adds the reply routes for one link of the pod to the update, and returns the rules of replyStage. The
 // metric of a reply route is the index of the link that needs the route. The pod's other devices thus keep their
 // routes, and the workload's own links get none.
-func (u *update) planReplies(pod *nic.Place, lister *routeLister, eth0 primary, index int,
-) (rules []*netlink.Rule, _ error) {
-	addrs, err := pod.Addrs(0)
-	if err != nil {
-		return nil, err
-	}
+func (u *update) planReplies(lister *routeLister, eth0 primary, index int) (rules []*netlink.Rule, _ error) {
 	for _, family := range eth0.families {
 		// A link without an address sends from that of eth0, and must go on doing so.
-		hasAddress := linksWithUnicast(addrs, family).Has
+		hasAddress := linksWithUnicast(eth0.ofPod, family).Has
 		var wanted []netlink.Route
 		present, err := lister.list(routeFilter{family: family, protocol: replyProtocol, limit: 64 * maxListedRoutes})
 		if err == nil && index != eth0.index && hasAddress(index) {
