@@ -45,6 +45,9 @@ type Kernel struct {
 	isRead bool
 	layout layout
 	err    error
+	// loaded is the program that was last attached, at loadedFor.
+	loaded    *attached
+	loadedFor place
 }
 
 // readLayout reads the kernel's BTF only once. It repeats a failed read, because the node may only have lacked memory.

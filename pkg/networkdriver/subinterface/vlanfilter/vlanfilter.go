@@ -21,8 +21,6 @@ import (
 	"slices"
 
 	"github.com/cilium/ebpf"
-	"github.com/cilium/ebpf/asm"
-	"github.com/cilium/ebpf/features"
 	"github.com/cilium/ebpf/link"
 	"golang.org/x/sys/unix"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -123,39 +121,19 @@ func (f Filter) Drops() (frames uint64, _ error) {
 
 // attach puts the program first, because Cilium's program ends the list for each frame that it passes.
 func (f Filter) attach(user User) error {
-	layout, err := f.Kernel.readLayout()
-	if err != nil {
-		return err
-	}
-	users, err := ebpf.NewMap(&ebpf.MapSpec{
-		Name: f.Name, Type: ebpf.Hash, KeySize: sha256.Size, ValueSize: 1, MaxEntries: maxUsers,
-		Flags: unix.BPF_F_NO_PREALLOC,
-	})
-	if err != nil {
-		return err
-	}
-	defer users.Close()
-	if err := users.Put(user, true); err != nil {
-		return err
-	}
-	drops, err := ebpf.NewMap(&ebpf.MapSpec{Name: "drops", Type: ebpf.Array, KeySize: 4, ValueSize: 8, MaxEntries: 1})
-	if err != nil {
-		return err
-	}
-	defer drops.Close()
-	program, err := ebpf.NewProgram(&ebpf.ProgramSpec{
-		Name: f.Name, Type: ebpf.SchedCLS, Instructions: layout.program(f.Name, users.FD(), drops.FD()),
-		License: "Dual BSD/GPL", // The kernel lets no other program read its memory.
-	})
-	if err != nil {
-		if errors.Is(features.HaveProgramHelper(ebpf.SchedCLS, asm.FnProbeReadKernel), ebpf.ErrNotSupported) {
-			return ErrLockdown
+	a := f.Kernel.takeLoaded(f.place())
+	if a == nil {
+		var err error
+		if a, err = f.load(); err != nil {
+			return err
 		}
+	}
+	defer f.Kernel.keepLoaded(f.place(), a)
+	if err := errors.Join(a.reset(), a.users.Put(user, true)); err != nil {
 		return err
 	}
-	defer program.Close()
-	err = link.RawAttachProgram(link.RawAttachProgramOptions{
-		Target: f.Index, Program: program, Attach: ebpf.AttachTCXIngress, Anchor: link.Head(),
+	err := link.RawAttachProgram(link.RawAttachProgramOptions{
+		Target: f.Index, Program: a.program, Attach: ebpf.AttachTCXIngress, Anchor: link.Head(),
 	})
 	if err != nil {
 		return fmt.Errorf("attach a program with tcx: %w", err)

@@ -131,11 +131,37 @@ func TestOtherProgramStays(t *testing.T) {
 	require.Len(t, left.Programs, 1)
 }
 
+func TestProgramIsLoadedOnceAndReturnsEmpty(t *testing.T) {
+	n := newNode(t)
+	first, second := UserOf("first"), UserOf("second")
+	require.NoError(t, n.Join(first))
+	loaded := n.Kernel.loaded
+	require.False(t, n.hears(t, unix.ETH_P_8021Q, 7))
+	require.NoError(t, n.with(func([]*attached) error { // Someone else detaches it.
+		return link.RawDetachProgram(link.RawDetachProgramOptions{
+			Target: parentIndex, Program: loaded.program, Attach: ebpf.AttachTCXIngress,
+		})
+	}))
+	require.True(t, n.hears(t, unix.ETH_P_8021Q, 7))
+
+	require.NoError(t, n.Join(second))
+	require.Same(t, loaded, n.Kernel.loaded)
+	users, err := n.Users()
+	require.NoError(t, err)
+	require.Equal(t, []User{second}, users.UnsortedList())
+	drops, err := n.Drops()
+	require.NoError(t, err)
+	require.Zero(t, drops)
+	require.False(t, n.hears(t, unix.ETH_P_8021Q, 7))
+}
+
 func TestSecondProgramOfARollbackIsRemovedToo(t *testing.T) {
 	n := newNode(t)
 	before, during := UserOf("before"), UserOf("during")
 	require.NoError(t, n.Join(before))
-	require.NoError(t, n.with(func([]*attached) error { return n.attach(during) }))
+	other := n.Filter
+	other.Kernel = &Kernel{}
+	require.NoError(t, n.with(func([]*attached) error { return other.attach(during) }))
 
 	users, err := n.Users()
 	require.NoError(t, err)
