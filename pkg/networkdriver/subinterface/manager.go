@@ -11,10 +11,7 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/vishvananda/netlink"
-
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
-	"github.com/cilium/networkdriver/pkg/kernel/rtlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -55,17 +52,6 @@ func (m *Manager) sweep(ctx context.Context) error {
 		return m.kernel.sweepBridges(ctx)
 	}
 	return m.kernel.sweepVLANs(ctx, m.resolvedParents())
-}
-
-func (m *Manager) watch(ctx context.Context, notify func()) error {
-	links := &m.kernel.state.links
-	defer links.outdate(false)
-	return rtlink.Subscribe(ctx, m.kernel.netns, func() { links.outdate(true); notify() }, func(l netlink.Link) {
-		links.outdate(true)
-		if isParent(l, m.resolvedParents()) || m.kernel.isForBridges() && isUplink(l) {
-			notify()
-		}
-	})
 }
 
 // scan finds the parents. A parent that is missing, down or without a carrier is skipped with a cause, so that the
