@@ -7,6 +7,7 @@ package main
 import (
 	"os"
 	"runtime"
+	"time"
 
 	"github.com/cilium/hive/cell"
 	"github.com/cilium/hive/job"
@@ -22,9 +23,17 @@ import (
 	"github.com/cilium/networkdriver/pkg/program"
 )
 
+const (
+	// garbageLimit is what several pods allocate in their lives. Each collection costs as much as a pod's attach.
+	garbageLimit = 12 << 20
+	// timerSlack is how late the kernel may wake a thread for a timer. With the default, the monitor thread of Go's
+	// scheduler wakes up more than 10,000 times a second while the agent works.
+	timerSlack = time.Millisecond
+)
+
 func main() {
-	disableHugePages()
-	program.LimitHeapGrowth()
+	tuneProcess()
+	program.CollectAfter(garbageLimit)
 	// Libraries link in the memory profiler, but the agent has no endpoint that serves its samples.
 	runtime.MemProfileRate = 0
 	cmd := program.Command("cilium-agent", "The network driver's agent, one on each node",
@@ -36,16 +45,28 @@ func main() {
 	}
 }
 
-// disableHugePages re-executes the agent with transparent huge pages disabled. A kernel that enables them by default
-// has already allocated several mostly unused megabytes before main runs, and only an exec releases those. If the exec
-// fails, the agent merely uses more memory.
-func disableHugePages() {
-	if off, err := unix.PrctlRetInt(unix.PR_GET_THP_DISABLE, 0, 0, 0, 0); err != nil || off != 0 {
-		return
-	}
-	if self, err := os.Executable(); err == nil && unix.Prctl(unix.PR_SET_THP_DISABLE, 1, 0, 0, 0) == nil {
+// tuneProcess re-executes the agent with timerSlack, and with transparent huge pages disabled. Before main runs, Go has
+// started threads with the former slack, and a kernel that enables huge pages by default has allocated several mostly
+// unused megabytes. If the exec fails, the agent merely uses more memory and CPU time.
+func tuneProcess() {
+	runtime.LockOSThread() // The slack belongs to the thread.
+	defer runtime.UnlockOSThread()
+	hasNewSlack := setAttribute(unix.PR_GET_TIMERSLACK, unix.PR_SET_TIMERSLACK, int(timerSlack.Nanoseconds()))
+	hasNewPages := setAttribute(unix.PR_GET_THP_DISABLE, unix.PR_SET_THP_DISABLE, 1)
+	if self, err := os.Executable(); err == nil && (hasNewSlack || hasNewPages) {
 		_ = unix.Exec(self, os.Args, os.Environ())
 	}
+}
+
+// setAttribute raises an attribute of prctl(2) to the value, and reports whether it has. The kernel ignores the slack
+// of a real-time thread without an error.
+func setAttribute(get, set, value int) bool {
+	if before, err := unix.PrctlRetInt(get, 0, 0, 0, 0); err != nil || before >= value {
+		return false
+	}
+	_ = unix.Prctl(set, uintptr(value), 0, 0, 0)
+	after, _ := unix.PrctlRetInt(get, 0, 0, 0, 0)
+	return after == value
 }
 
 // infrastructure provides the dependencies of the driver's cell.
