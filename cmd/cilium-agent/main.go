@@ -24,8 +24,8 @@ import (
 )
 
 const (
-	// garbageLimit is what several pods allocate in their lives. Each collection costs as much as a pod's attach.
-	garbageLimit = 12 << 20
+	// garbageLimit is what three pods allocate in their lives. Each collection costs as much as an attach.
+	garbageLimit = 8 << 20
 	// timerSlack is how late the kernel may wake a thread for a timer. With the default, the monitor thread of Go's
 	// scheduler wakes up more than 10,000 times a second while the agent works.
 	timerSlack = time.Millisecond

@@ -154,7 +154,7 @@ agent:
   resources:
     requests:
       cpu: 50m
-      memory: 64Mi
+      memory: 80Mi
   # Annotations of the agent pods.
   podAnnotations: {}
   # Labels of the agent pods.

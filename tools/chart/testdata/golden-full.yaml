@@ -2026,7 +2026,7 @@ spec:
             memory: 256Mi
           requests:
             cpu: 50m
-            memory: 64Mi
+            memory: 80Mi
         volumeMounts:
         - name: kube-api-access
           mountPath: /var/run/secrets/kubernetes.io/serviceaccount
