@@ -202,10 +202,10 @@ func (b *bench) create(ctx context.Context, k kind) error {
 	}
 	if k.hasClaim() && b.current != cniPlugins {
 		template := fmt.Sprint(v2alpha1.DefaultDriverName, k.vfs)
-		if k.macvlan {
+		if b.current == emptyDriver {
+			template = fmt.Sprint(emptyDriverName, max(k.vfs, 1))
+		} else if k.macvlan {
 			template = "macvlan"
-		} else if b.current == emptyDriver {
-			template = fmt.Sprint(emptyDriverName, k.vfs)
 		}
 		pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "net", ResourceClaimTemplateName: &template}}
 		pod.Spec.Containers[0].Resources.Claims = []corev1.ResourceClaim{{Name: "net"}}

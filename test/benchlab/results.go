@@ -142,10 +142,16 @@ func (f results) ratios(b *strings.Builder, kind string) {
 // added reports what each side adds to the start of a pod without a second network.
 func (f results) added(b *strings.Builder, kind string) {
 	without := median(valuesOf(f[thisBuild][plain], startTime))
-	for _, setup := range []string{thisBuild, otherBuild, cniPlugins} {
+	usualWorkers := median(valuesOf(f[thisBuild][plain], func(l podResult) float64 { return l.CPU["kernel workers"] }))
+	ownCPU := func(l podResult) float64 {
+		return l.CPU["driver"] + l.CPU["gate hook"] + l.CPU["macvlan plugin"] + l.CPU["whereabouts"] +
+			l.CPU["kernel workers"] - usualWorkers
+	}
+	for _, setup := range []string{thisBuild, otherBuild, cniPlugins, emptyDriver} {
 		if starts := valuesOf(f[setup][kind], startTime); len(starts) > 0 && without != 0 {
-			fmt.Fprintf(b, "\n%s: adds %.0f ms to the %.0f ms of a pod without a second network.\n",
-				setup, 1000*(median(starts)-without), 1000*without)
+			fmt.Fprintf(b, "\n%s: adds %.0f ms to the %.0f ms of a pod without a second network.\n"+
+				"Its programs and the added kernel workers use %.0f ms of CPU time until the pod runs.\n",
+				setup, 1000*(median(starts)-without), 1000*without, 1000*median(valuesOf(f[setup][kind], ownCPU)))
 		}
 	}
 }

@@ -56,16 +56,8 @@ type turn struct {
 	agent []string // command line, or nil for the CNI plugins
 }
 
-// measures reports whether the setup has pods of the kind. Only the driver has both kinds of devices.
-func (t turn) measures(k kind) bool {
-	switch t.setup {
-	case cniPlugins:
-		return k.macvlan
-	case emptyDriver:
-		return !k.macvlan
-	}
-	return true
-}
+// measures reports whether the setup has pods of the kind. The empty driver's device stands for either kind of device.
+func (t turn) measures(k kind) bool { return t.setup != cniPlugins || k.macvlan }
 
 // prepare configures the node and selects the setups.
 func (b *bench) prepare(ctx context.Context, o options) error {
@@ -84,7 +76,7 @@ func (b *bench) prepare(ctx context.Context, o options) error {
 		return err
 	}
 	b.turns = []turn{{thisBuild, deploy.AgentCommand(b.node)}}
-	if slices.ContainsFunc(b.kinds, func(k kind) bool { return k.vfs > 0 }) {
+	if slices.ContainsFunc(b.kinds, kind.hasClaim) {
 		b.turns = append(b.turns, turn{emptyDriver, []string{deploy.Program(selfOnNode), "--" + emptyFlag, b.node.Name()}})
 	}
 	if slices.ContainsFunc(b.kinds, func(k kind) bool { return k.macvlan }) {
@@ -151,7 +143,7 @@ func (b *bench) round(ctx context.Context, number, pods int) error {
 		if err := b.activate(ctx, t); err != nil {
 			return fmt.Errorf("begin the turn %q: %w", t.setup, err)
 		}
-		if t.setup == emptyDriver {
+		if t.setup == emptyDriver && slices.ContainsFunc(b.kinds, func(k kind) bool { return k.vfs > 0 }) {
 			if err := b.addKernel(ctx, pods); err != nil {
 				return fmt.Errorf("measure the kernel's moves: %w", err)
 			}

@@ -29,7 +29,8 @@ cd `+cpuEvent+`; grep -q ^hist trigger || echo hist:keys=comm:vals=runtime >trig
 // Processes groups tasks by the start of their names. The first match counts.
 var Processes = []struct{ Title, prefix string }{
 	{"driver", deploy.Agent}, {"gate hook", "networkdriver-h"}, {"kubelet", "kubelet"}, {"shim", "containerd-shim"},
-	{"containerd", "containerd"}, {"runc", "runc"}, {"kernel workers", "kworker"}, {"other", ""},
+	{"containerd", "containerd"}, {"runc", "runc"}, {"macvlan plugin", "macvlan"}, {"whereabouts", "whereabouts"},
+	{"kernel workers", "kworker"}, {"other", ""},
 }
 
 // Times holds seconds of CPU time by the titles of [Processes].
