@@ -522,6 +522,11 @@ bench-peers: build $(LAB) ## On this kernel and a real API server: 1, 50 and 500
 	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkPeers' -benchtime 1x -timeout 30m ./test/fleet -agent $(CURDIR)/bin/cilium-agent $(BENCH_FLAGS)
 	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkThroughput' -benchtime 100x -timeout 30m ./test/fleet -agent $(CURDIR)/bin/cilium-agent $(BENCH_FLAGS)
 
+.PHONY: bench-cost
+bench-cost: build $(LAB) ## On this kernel: what one macvlan pod costs the agent, with a subnet and with DHCP. BENCH_FLAGS="-compare PROGRAM" adds another agent. Needs root and dnsmasq.
+	$(LAB) build --control-plane
+	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkPodCost$$' -benchtime 1x -timeout 30m ./test/fleet -agent $(CURDIR)/bin/cilium-agent $(BENCH_FLAGS)
+
 .PHONY: bench-idle
 bench-idle: build $(LAB) ## On this kernel: the CPU time of an idle agent with 30 and 250 pods, over five minutes. BENCH_FLAGS="-compare PROGRAM" adds another agent. Needs root.
 	$(LAB) build --control-plane

@@ -52,6 +52,8 @@ type realDriver struct {
 	*cluster
 	// suffix follows the name of each Node, so that another driver's agents can use the same network namespaces.
 	suffix string
+	// hook is the path of the gate hook.
+	hook   string
 	agents map[*realNode]*realAgent
 	pods   map[*sandbox]*realPod
 }
@@ -105,22 +107,29 @@ func (d probingDriver) awaitReleased(taken int) {
 // installRealDriverWith is [cluster.installRealDriver] for a subnet in YAML.
 func (c *cluster) installRealDriverWith(subnet string) *realDriver {
 	require.NotEmpty(c.tb, *agentProgram, "Run this benchmark with make, which sets -agent.")
-	c.installWith(`{macvlan: {enabled: true, parents: [{ifName: `+parentName+`, links: 256}]}}`, `subnets: [`+subnet+`]`)
+	return c.installForMacvlan(`subnets: [` + subnet + `]`)
+}
+
+func (c *cluster) installForMacvlan(networkFields string) *realDriver {
+	c.installWith(`{macvlan: {enabled: true, parents: [{ifName: `+parentName+`, links: 256}]}}`, networkFields)
 	return c.newRealDriver("")
 }
 
 func (c *cluster) newRealDriver(suffix string) *realDriver {
-	return &realDriver{cluster: c, suffix: suffix, agents: map[*realNode]*realAgent{}, pods: map[*sandbox]*realPod{}}
+	return &realDriver{
+		cluster: c, suffix: suffix, hook: filepath.Join(filepath.Dir(*agentProgram), "networkdriver-hook"),
+		agents: map[*realNode]*realAgent{}, pods: map[*sandbox]*realPod{},
+	}
 }
 
 // startAgent starts the program on the node, and waits until it has published the node's NIC.
-func (d *realDriver) startAgent(node *realNode, program string) *realAgent {
+func (d *realDriver) startAgent(node *realNode, program string, flags ...string) *realAgent {
 	tb, ctx, dir := d.tb, d.tb.Context(), hostnode.SocketDir(d.tb)
 	a := &realAgent{kubelet: &kubelet{root: dir}}
 	a.runtime = hostnode.StartRuntime(tb, dir, &a.running)
-	a.pid = hostnode.StartDaemon(tb, hostnode.Agent(tb, node.netns, dir, program, "--node-name="+node.name+d.suffix,
-		"--k8s-kubeconfig-path="+d.kubeconfig(agentUser, ""),
-		"--gate-hook-path="+filepath.Join(filepath.Dir(*agentProgram), "networkdriver-hook")))
+	flags = append(flags, "--node-name="+node.name+d.suffix, "--k8s-kubeconfig-path="+d.kubeconfig(agentUser, ""),
+		"--gate-hook-path="+d.hook)
+	a.pid = hostnode.StartDaemon(tb, hostnode.Agent(tb, node.netns, dir, program, flags...))
 	require.NoError(tb, a.kubelet.register(ctx))
 	require.EventuallyWithT(tb, func(t *assert.CollectT) {
 		list, err := d.admin.ResourceV1().ResourceSlices().List(ctx,

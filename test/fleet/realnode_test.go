@@ -29,14 +29,15 @@ const parentName, podIfName = "lan0", "net1"
 type realNode struct {
 	name  string
 	netns string
+	// lan is the namespace at the other end of the NIC, where that is named port.
+	lan string
 }
 
 // addRealNode creates a node with one NIC, on whose loopback address the API server answers.
 func (c *cluster) addRealNode(name string) *realNode {
-	n := &realNode{name: name, netns: hostnode.NetNS(c.tb, c.adminConfig.Host)}
-	switchPort := testenv.NetNS(c.tb)
-	testenv.IP(c.tb, n.netns, "link add name "+parentName+" up type veth peer name port netns "+switchPort)
-	testenv.IP(c.tb, switchPort, "link set port up")
+	n := &realNode{name: name, netns: hostnode.NetNS(c.tb, c.adminConfig.Host), lan: testenv.NetNS(c.tb)}
+	testenv.IP(c.tb, n.netns, "link add name "+parentName+" up type veth peer name port netns "+n.lan)
+	testenv.IP(c.tb, n.lan, "link set port up")
 	require.NoError(c.tb, c.addNode(name))
 	return n
 }
