@@ -62,8 +62,8 @@ func (s samples) exceeding(limits map[string]usage) (excess []string) {
 	return excess
 }
 
-// TestAPICostOfOnePod keeps a feature from adding to every pod's cost unseen. Before you raise a limit, try to do without
-// the work, and then update the table in Documentation/contributing/benchmarks.md.
+// TestAPICostOfOnePod keeps a feature from adding to every pod's cost unseen. Before you raise a limit, try to do
+// without the work, and then update the table in Documentation/contributing/benchmarks.md.
 func TestAPICostOfOnePod(t *testing.T) {
 	limits := map[string]usage{
 		ofStart: {

@@ -16,7 +16,7 @@ import (
 // syscallNumbers is more than any architecture has.
 const syscallNumbers = 1024
 
-// syscallCounter counts the system calls of one process in the kernel. Unlike strace, it does not slow the process down.
+// syscallCounter counts the system calls of one process in the kernel. Unlike strace, it hardly slows the process.
 type syscallCounter struct {
 	tb     testing.TB
 	counts *ebpf.Map
