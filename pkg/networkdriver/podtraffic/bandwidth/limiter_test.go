@@ -78,7 +78,7 @@ func TestMissingModuleRefusesOnlyItsDirection(t *testing.T) {
 	verdict := func(b v2alpha1.NetworkBandwidth) string {
 		config := &v2alpha1.CiliumNetworkDriverNodeConfig{}
 		config.Status.Problems, _ = l.Problems()
-		return serving.LimitsOf(config).Judge(&v2alpha1.CiliumNetworkDriverNetworkSpec{Bandwidth: &b}).Detail
+		return serving.UnsupportedOn(config).Judge(&v2alpha1.CiliumNetworkDriverNetworkSpec{Bandwidth: &b}).Detail
 	}
 	_, changed := l.Problems()
 	l.announce("lan=1000/0 other=0/1000")
