@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -39,6 +40,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
+	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
 	"github.com/cilium/networkdriver/pkg/metrics"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 	"github.com/cilium/networkdriver/test/lab"
@@ -258,7 +260,10 @@ func isOwnedByNetwork(o metav1.Object) bool {
 func (s *site) snapshot(t *testing.T) map[string]string {
 	all := map[string]string{}
 	s.each(t, func(o *unstructured.Unstructured) {
-		text, err := yaml.Marshal([]any{o.GetUID(), o.GetLabels(), o.GetAnnotations(), o.Object["spec"]})
+		annotations := map[string]string{}
+		maps.Copy(annotations, o.GetAnnotations())
+		delete(annotations, clusterranges.Annotation) // The operator writes it at any time.
+		text, err := yaml.Marshal([]any{o.GetUID(), o.GetLabels(), annotations, o.Object["spec"]})
 		require.NoError(t, err)
 		key := strings.TrimPrefix(o.GetKind(), "CiliumNetworkDriver") + "/" + o.GetNamespace() + "/" + o.GetName()
 		all[strings.Replace(key, "//", "/", 1)] = string(text)
