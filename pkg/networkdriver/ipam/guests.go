@@ -83,3 +83,18 @@ func (k *Keeper) leaveToGuest(ctx context.Context, present *v2alpha1.CiliumNetwo
 	metav1.SetMetaDataLabel(&left.ObjectMeta, kubevirt.LeftLabel, "true")
 	return true, k.objects.Update(ctx, left)
 }
+
+// labelGuest adds the label of its virtual machine to an address from an earlier release, or from a time when the pod
+// was unknown. Otherwise the VM would seem to have stopped, and its former addresses would be released.
+func (k *Keeper) labelGuest(ctx context.Context, present, want *v2alpha1.CiliumNetworkDriverAddress) error {
+	instance := want.Labels[kubevirt.InstanceLabel]
+	if instance == "" || present.Labels[kubevirt.InstanceLabel] != "" || present.Spec.VirtualMachine.UID != "" {
+		return nil
+	}
+	labeled := present.DeepCopy()
+	metav1.SetMetaDataLabel(&labeled.ObjectMeta, kubevirt.InstanceLabel, instance)
+	if err := k.objects.Update(ctx, labeled); err != nil {
+		return fmt.Errorf("label address %s with its virtual machine: %w", present.Spec.Address, err)
+	}
+	return nil
+}

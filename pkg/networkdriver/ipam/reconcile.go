@@ -130,6 +130,7 @@ func (k *Keeper) reconcile(ctx context.Context) error {
 	for row, addr := range addressesOf(k.held()) {
 		want := k.object(row, addr)
 		if present := listed[want.Name]; present != nil && sameHolder(present, want) {
+			errs = append(errs, k.labelGuest(ctx, present, want))
 			continue
 		}
 		if owner, err := k.restoreObject(ctx, want); err != nil {

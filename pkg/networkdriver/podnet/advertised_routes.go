@@ -22,10 +22,14 @@ import (
 
 // A link loses its advertised routes when it moves into its pod, so the attach adds a stand-in for each. The kernel
 // renews and withdraws only the routes that it has made itself. A stand-in therefore has a higher metric than those.
-// The periodic scan removes it once the kernel has the route again. Until then it lasts as the original would have.
+// The periodic scan removes it once the kernel has the route again. Until then it lasts as the original would have,
+// but at most for maxStandInTime, because the agent does not see a withdrawal.
 
 // maxStandIns limits the routes that move with a link. A LAN can offer any number.
 const maxStandIns = 64
+
+// maxStandInTime is four times the longest pause between two advertisements (RFC 4861, 6.2.1).
+const maxStandInTime = 2 * time.Hour
 
 // standInMetric differs for each route, because IPv6 would merge routes of one metric into a multipath route.
 func standInMetric(link, n int) int { return advertisedMetric + 1 + maxStandIns*link + n }
@@ -119,9 +123,18 @@ func withoutSuperseded(routes []advertisedRoute, link int) (kept []types.Adverti
 // addStandIns gives a link the routes that it has learned before it moved. vrf is the table of its VRF, or 0.
 func addStandIns(pod *nic.Place, link, vrf int, routes []types.AdvertisedRoute) error {
 	number := func(attribute, value int) *nl.RtAttr { return nl.NewRtAttr(attribute, nl.Uint32Attr(uint32(value))) }
+	// The pod needs its default routers and its own prefixes most.
+	isEssential := func(r types.AdvertisedRoute) bool { return r.To.Bits() == 0 || !r.Via.IsValid() }
+	others := slices.DeleteFunc(slices.Clone(routes), isEssential)
+	essential := slices.DeleteFunc(slices.Clone(routes), func(r types.AdvertisedRoute) bool { return !isEssential(r) })
+	routes = append(essential, others...)
+	latest := time.Now().Add(maxStandInTime)
 	for n, r := range routes[:min(len(routes), maxStandIns)] {
+		if r.Valid.IsZero() || r.Valid.After(latest) {
+			r.Valid = latest
+		}
 		// The scan does not look into a VRF, where a stand-in would outlast its router's withdrawal.
-		if !r.Valid.IsZero() && secondsUntil(r.Valid) == 0 || vrf != 0 && r.Via.IsValid() {
+		if secondsUntil(r.Valid) == 0 || vrf != 0 && r.Via.IsValid() {
 			continue
 		}
 		request := []nl.NetlinkRequestData{
@@ -130,13 +143,10 @@ func addStandIns(pod *nic.Place, link, vrf int, routes []types.AdvertisedRoute) 
 			}},
 			nl.NewRtAttr(unix.RTA_DST, r.To.Addr().AsSlice()), number(unix.RTA_OIF, link),
 			number(unix.RTA_TABLE, cmp.Or(vrf, unix.RT_TABLE_MAIN)), number(unix.RTA_PRIORITY, standInMetric(link, n)),
-			nl.NewRtAttr(unix.RTA_PREF, []byte{byte(r.Preference & 3)}),
+			nl.NewRtAttr(unix.RTA_PREF, []byte{byte(r.Preference & 3)}), number(unix.RTA_EXPIRES, secondsUntil(r.Valid)),
 		}
 		if r.Via.IsValid() {
 			request = append(request, nl.NewRtAttr(unix.RTA_GATEWAY, r.Via.AsSlice()))
-		}
-		if !r.Valid.IsZero() {
-			request = append(request, number(unix.RTA_EXPIRES, secondsUntil(r.Valid)))
 		}
 		err := pod.Request(unix.RTM_NEWROUTE, unix.NLM_F_CREATE|unix.NLM_F_EXCL, request...)
 		if err != nil && !errors.Is(err, unix.EEXIST) {

@@ -42,8 +42,8 @@ func slaacSysctls(name string) map[string]string {
 	for sysctl, value := range map[string]int{
 		"accept_ra": 2, "accept_ra_pinfo": 1, "autoconf": 1, "disable_ipv6": 0, "use_tempaddr": 0,
 		"accept_ra_defrtr": 1, "ra_defrtr_metric": advertisedMetric,
-		// A prefix shorter than a provider's would act as a default route.
-		"accept_ra_rt_info_min_plen": 32, "accept_ra_rt_info_max_plen": 128,
+		// A prefix shorter than a provider's would act as a default route, and a /128 could take the pod's node.
+		"accept_ra_rt_info_min_plen": 32, "accept_ra_rt_info_max_plen": 127,
 		// The kernel would otherwise wait for up to a second before each probe.
 		"router_solicitation_delay": 0,
 	} {

@@ -31,7 +31,7 @@ import (
 // The generated prefixes and routes overlap, and each is the most specific one for some destination.
 const (
 	offeredPrefixes = "2001:db8:b::/64 2001:db8:c::/64 2001:db8:c::/56 fd12::/64"
-	offeredRoutes   = "::/0 2000::/3 2001:db8::/32 2001:db8:c::/48 2001:db8:a::/64 fd12::/64 64:ff9b::/96 fd12::7/128"
+	offeredRoutes   = "::/0 2000::/3 2001:db8::/32 2001:db8:c::/48 2001:db8:a::/64 fd12::/64 64:ff9b::/96 fd12::6/127"
 	destinations    = "2001:db8:a::9 2001:db8:b::9 2001:db8:c::9 2001:db8:c:1::9 2001:db8:c:100::9 2001:db8:ffff::9 " +
 		"fd12::7 fd12::9 fd13::9 64:ff9b::9 3fff::9"
 	// offeringRouters is more than a pod copies.

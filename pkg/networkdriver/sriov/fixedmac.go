@@ -20,14 +20,22 @@ import (
 
 // hadFixedMAC reports whether the address in the VF's original entry is known to have been fixed.
 func (d *Device) hadFixedMAC() bool {
+	return d.Original.isMACFixed || d.isProbeUnfinished()
+}
+
+// isProbeUnfinished reports whether a Setup has found a fixed address and then failed. It may have left the entry as a
+// mere copy of that address.
+func (d *Device) isProbeUnfinished() bool {
 	_, isNoted := d.manager.drivers.fixedMACs.Load(d.Addr)
-	return d.Original.isMACFixed || isNoted
+	return isNoted
 }
 
 // noteFixedMAC finds out whether an address that the claim is about to overwrite is fixed. found is the VF's entry. A
 // trusted VF may take any address, so its PF's answer proves nothing.
 func (m *Manager) noteFixedMAC(ctx context.Context, vf *virtFn, d *Device, found VFSettings) error {
-	m.drivers.fixedMACs.Delete(d.Addr)
+	if d.isProbeUnfinished() { // The entry may have been cleared since, so a second probe would prove nothing.
+		return m.pinAdminMAC(ctx, vf, d.Original.Link.MAC)
+	}
 	isAmbiguous := vf.pf.mirrorsMAC() && vf.netdev != nil && found.MAC != "" && found.MAC == d.Original.Link.MAC
 	isOverwritten := d.unbinds() || d.onlyPinsMAC()
 	if !isAmbiguous || !isOverwritten || ptr.Deref(found.Rights.Trust, false) {

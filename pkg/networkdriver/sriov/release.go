@@ -175,6 +175,9 @@ func (m *Manager) restorePFSettings(ctx context.Context, d *Device, cfg types.De
 	if !inTable || d.wasRecreated() {
 		return nil // a new VF keeps its own MAC address
 	}
+	if d.isProbeUnfinished() && now.MAC == d.Original.VF.MAC {
+		return m.pinAdminMAC(ctx, vf, now.MAC)
+	}
 	if d.onlyPinsMAC() {
 		return m.unpinMAC(ctx, vf, d)
 	}

@@ -15,6 +15,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+
+	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
 )
 
 // guestReconciler releases the addresses that agents have left to migrated guests, once those have stopped.
@@ -66,4 +68,29 @@ func ofStoppedGuests(all iter.Seq[*address]) []*address {
 		}
 	}
 	return slices.DeleteFunc(left, func(a *address) bool { return isRunning[a.instance] })
+}
+
+// mayHaveMigrated reports whether the address belongs to a pod whose virtual machine has another pod on the network.
+func (l *addressIndex) mayHaveMigrated(a *address) bool {
+	if a.instance.Value() == "" || a.shared != nil {
+		return false
+	}
+	for other := range l.ofNetwork(a.network) {
+		if other.instance == a.instance && other.node != a.node && other.inUse() && !other.isLeftToGuest {
+			return true
+		}
+	}
+	return false
+}
+
+// leaveToGuest does what the agent of a lost node would have done.
+func (a *address) leaveToGuest(ctx context.Context, c client.Client) error {
+	before, after := a.object(), a.object()
+	before.ResourceVersion = a.version
+	after.Labels = map[string]string{kubevirt.LeftLabel: "true"}
+	err := c.Patch(ctx, after, client.MergeFromWithOptions(before, client.MergeFromWithOptimisticLock{}))
+	if client.IgnoreNotFound(err) != nil {
+		return fmt.Errorf("leave address %s of network %s to its migrated guest: %w", a.addr, a.network, err)
+	}
+	return nil
 }

@@ -39,7 +39,8 @@ func testGuestAddresses(t *testing.T, c client.Client) {
 	create("203.0.113.12", "node1", "running", "true")
 	create("203.0.113.13", "node3", "stopped", "true")
 	create("203.0.113.14", "node1", "lost", "")
-	awaitAddresses("203.0.113.11", "203.0.113.12")
+	create("203.0.113.15", "node1", "running", "") // Its node was lost before the agent could leave it to the guest.
+	awaitAddresses("203.0.113.11", "203.0.113.12", "203.0.113.15")
 	require.NoError(t, c.Delete(t.Context(), target))
 	awaitAddresses()
 }

@@ -74,6 +74,10 @@ func (r *orphanReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	}
 	var errs []error
 	for _, a := range used {
+		if r.index.mayHaveMigrated(a) {
+			errs = append(errs, a.leaveToGuest(ctx, r.client))
+			continue
+		}
 		if err := a.release(ctx, r.client, request.Name); err != nil {
 			errs = append(errs, fmt.Errorf("release address %s of network %s: %w", a.addr, a.network, err))
 			continue

@@ -13,34 +13,39 @@ import (
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/balancers"
 )
 
-// addBalancers completes a view. It returns false if that must be repeated soon, although no event may come.
+// addBalancers gives a view the LoadBalancer addresses that pods reach through eth0. A tenant can choose such an address,
+// and must not be able to take a node, a gateway or a pod from other tenants that way. It returns false if it must be
+// repeated soon, although no event may come.
 func (f *Finder) addBalancers(next *view, networks []network, nodes int) (isFinal bool) {
-	next.balancers, next.knowsBalancers = f.keptBalancers(next.exact.Nodes, networks)
+	all, knowsServices := f.Balancers.Addresses(networks)
+	candidates := candidatesOn(networks, next.exact.Nodes)
+	all = all.Only(candidates.Contains)
+	var before balancers.Addresses
 	last := f.current.Load()
+	if last != nil {
+		before = last.balancers.Only(candidates.Contains)
+	}
+	f.hasCandidates.Store(!all.IsEmpty() || !before.IsEmpty())
+	if !f.hasCandidates.Load() {
+		next.knowsBalancers = knowsServices
+		return true
+	}
+	ofPods, knowsPods := f.Allocated(func(addr netip.Addr) bool { return all.Has(addr) || before.Has(addr) })
+	isFree := func(addr netip.Addr) bool { return !slices.Contains(ofPods, addr) }
+	next.balancers, next.knowsBalancers = all.Only(isFree), knowsServices && knowsPods
+	// The delay is only for changes of Services. A new node, gateway or pod gets its address back at once.
+	before = before.Only(isFree)
 	switch {
 	case !next.knowsBalancers:
-		return !f.hasCandidates.Load() // No event says that an empty list of Addresses has arrived.
-	case last == nil || !last.knowsBalancers || last.balancers.Equal(next.balancers):
+		return false // No event says that an empty list of Addresses has arrived.
+	case last == nil || !last.knowsBalancers || before.Equal(next.balancers):
 	case time.Now().Before(f.balancersDue):
-		next.balancers = last.balancers
+		next.balancers = before
 		return false
 	default:
 		f.balancersDue = time.Now().Add(time.Duration(nodes) * balancerDelay)
 	}
 	return true
-}
-
-// keptBalancers returns the LoadBalancer addresses that pods reach through eth0. A tenant can choose such an address,
-// and must not be able to take a node, a gateway or a pod from other tenants that way.
-func (f *Finder) keptBalancers(nodes []netip.Addr, networks []network) (_ balancers.Addresses, isKnown bool) {
-	all, isKnown := f.Balancers.Addresses(networks)
-	candidates := all.Only(candidatesOn(networks, nodes).Contains)
-	f.hasCandidates.Store(!candidates.IsEmpty())
-	if candidates.IsEmpty() {
-		return candidates, isKnown
-	}
-	ofPods, knowsPods := f.Allocated(candidates.Has)
-	return candidates.Only(func(addr netip.Addr) bool { return !slices.Contains(ofPods, addr) }), isKnown && knowsPods
 }
 
 // candidatesOn returns the addresses that can be on the networks, without nodes and gateways. Other Services then
