@@ -28,6 +28,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/claimcache"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
@@ -69,14 +70,21 @@ type params struct {
 func register(p params) {
 	if p.Operator.Enabled() && p.Config.NetworkDriverPolicies {
 		p.Controllers.Add(runner.Component{
-			Name: "policies", Needs: runner.Served(p.RESTConfig, netpolicy.Resource), IsOptional: true, Setup: p.setup,
+			Name: "policies", Needs: p.needs, IsOptional: true, Setup: p.setup, Claims: claimcache.Devices,
 			Cache: map[client.Object]cache.ByObject{
-				&corev1.Pod{}: {Transform: stripPod}, &resourceapi.ResourceClaim{}: {Transform: stripClaim},
+				&corev1.Pod{}: {Transform: stripPod}, &peerSet{}: {Transform: packPeerSet},
 				newPolicy(): {Transform: stripPolicy}, &corev1.Namespace{}: {Transform: runner.StripTenantMetadata},
-				&peerSet{}: {Transform: packPeerSet},
 			},
 		})
 	}
+}
+
+func (p params) needs(ctx context.Context) error {
+	if err := runner.Served(p.RESTConfig, netpolicy.Resource)(ctx); err != nil {
+		return err
+	}
+	return runner.Listable(p.RESTConfig, netpolicy.Resource, corev1.SchemeGroupVersion.WithResource("pods"),
+		resourceapi.SchemeGroupVersion.WithResource("resourceclaims"))(ctx)
 }
 
 func (p params) setup(_ context.Context, mgr manager.Manager) error {

@@ -28,7 +28,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices"
 	"github.com/cilium/networkdriver/pkg/k8s/claims/claimdevices/statustest"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy"
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy/policytest"
@@ -231,23 +230,10 @@ func TestPodWithoutPolicyCausesNoPass(t *testing.T) {
 	require.Equal(t, []bool{true, true}, causesPass(f.pod("y", "client-blue", "10.0.0.3")))
 }
 
-func TestTenantsCannotPadTheCache(t *testing.T) {
-	f := newFixture(t)
-	claim, policy := &resourceapi.ResourceClaim{}, policytest.Object(t, "x", "p", "blue", fromClients)
-	require.NoError(t, f.api.Get(t.Context(), client.ObjectKey{Namespace: "x", Name: "server"}, claim))
-	padding := strings.Repeat("x", 250_000)
-	claim.Annotations, claim.Finalizers = map[string]string{"pad": padding}, []string{padding}
-	claim.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Name: padding}}
-	claim.Status.Devices[0].Conditions = []metav1.Condition{{Type: "Ready", Status: metav1.ConditionTrue, Message: padding}}
-	kept, err := stripClaim(claim)
-	require.NoError(t, err)
-	require.Less(t, kept.(*resourceapi.ResourceClaim).Size(), 2000)
-	require.Len(t, claimdevices.Of(claim), 1)
-	claim.Status.Devices[0].Conditions = nil
-	require.Equal(t, claimdevices.Of(claim), claimdevices.Of(kept.(*resourceapi.ResourceClaim)))
-
+func TestTenantsCannotPadAPolicy(t *testing.T) {
+	policy, padding := policytest.Object(t, "x", "p", "blue", fromClients), strings.Repeat("x", 250_000)
 	policy.SetAnnotations(map[string]string{"pad": padding, netpolicy.ForAnnotation: "blue"})
-	kept, err = stripPolicy(policy)
+	kept, err := stripPolicy(policy)
 	require.NoError(t, err)
 	require.Less(t, len(fmt.Sprint(kept)), 2000)
 	require.Equal(t, netpolicy.Parse(policy), netpolicy.Parse(kept.(*unstructured.Unstructured)))

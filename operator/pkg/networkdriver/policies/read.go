@@ -41,7 +41,7 @@ func (in *cluster) hasMember(network, namespace string) bool {
 	return slices.ContainsFunc(in.members[namespace], func(m member) bool { return m.Network == network })
 }
 
-// member is a pod's device. The cache has no conditions, so the fields that come from them say nothing.
+// member is a pod's device. The cache may lack conditions, so the fields that come from them say nothing.
 type member struct {
 	claimdevices.Device
 	name string

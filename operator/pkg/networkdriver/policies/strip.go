@@ -4,10 +4,7 @@
 package policies
 
 import (
-	"slices"
-
 	corev1 "k8s.io/api/core/v1"
-	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
@@ -40,34 +37,6 @@ func stripPod(object any) (any, error) {
 		}
 		kept.Spec.Containers, kept.Spec.InitContainers = ports(pod.Spec.Containers), ports(pod.Spec.InitContainers)
 		kept.Status.Phase, kept.Status.ExtendedResourceClaimStatus = pod.Status.Phase, pod.Status.ExtendedResourceClaimStatus
-	}
-	return kept, nil
-}
-
-// stripClaim keeps what claimdevices reads, except the conditions. None of it is for a tenant to write.
-func stripClaim(object any) (any, error) {
-	claim, ok := object.(*resourceapi.ResourceClaim)
-	if !ok {
-		return object, nil
-	}
-	kept := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{
-		Namespace: claim.Namespace, Name: claim.Name, UID: claim.UID, ResourceVersion: claim.ResourceVersion,
-	}}
-	if claim.Status.Allocation == nil || len(claim.Status.Devices) == 0 {
-		return kept, nil
-	}
-	kept.Status = resourceapi.ResourceClaimStatus{
-		Allocation: &resourceapi.AllocationResult{}, ReservedFor: claim.Status.ReservedFor,
-		Devices: slices.Clone(claim.Status.Devices),
-	}
-	for i := range kept.Status.Devices {
-		kept.Status.Devices[i].Conditions = nil
-	}
-	for _, r := range claim.Status.Allocation.Devices.Results {
-		kept.Status.Allocation.Devices.Results = append(kept.Status.Allocation.Devices.Results,
-			resourceapi.DeviceRequestAllocationResult{
-				Request: r.Request, Driver: r.Driver, Pool: r.Pool, Device: r.Device, ShareID: r.ShareID,
-			})
 	}
 	return kept, nil
 }

@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"slices"
 
+	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -23,6 +24,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/claimcache"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 )
@@ -60,7 +62,9 @@ func cacheOptions(scheme *runtime.Scheme, components []Component) (cache.Options
 		ByObject:         map[client.Object]cache.ByObject{&nodeconfigs.NodeConfig{}: {Transform: nodeconfigs.Transform}},
 	}
 	owners := map[schema.GroupVersionKind]string{}
+	var claimParts claimcache.Parts
 	for _, c := range components {
+		claimParts |= c.Claims
 		for object, settings := range c.Cache {
 			kind, err := apiutil.GVKForObject(object, scheme)
 			if err != nil {
@@ -71,6 +75,9 @@ func cacheOptions(scheme *runtime.Scheme, components []Component) (cache.Options
 			}
 			owners[kind], options.ByObject[object] = c.Name, settings
 		}
+	}
+	if claimParts != 0 {
+		options.ByObject[&resourceapi.ResourceClaim{}] = cache.ByObject{Transform: claimParts.Strip}
 	}
 	return options, nil
 }

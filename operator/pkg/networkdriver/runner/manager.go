@@ -23,6 +23,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	"sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/claimcache"
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/k8s/crdschema"
@@ -43,6 +44,8 @@ type Component struct {
 	AddToScheme func(*runtime.Scheme) error
 	// Cache configures kinds in the shared cache. At most one component may configure a kind.
 	Cache map[client.Object]cache.ByObject
+	// Claims is what the component reads of the ResourceClaims in the shared cache.
+	Claims claimcache.Parts
 	// Setup adds the controllers at the start of each term.
 	Setup func(context.Context, manager.Manager) error
 	// Stopped is called after each term, with the reason for its end.

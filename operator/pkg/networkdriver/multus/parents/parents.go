@@ -10,7 +10,6 @@ package parents
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -59,21 +58,6 @@ func StripSlice(object any) (any, error) {
 		}
 	}
 	return stripped, nil
-}
-
-// StripClaim returns what an [Allocator] needs to know about another claim: the shares that it has.
-func StripClaim(claim *resourceapi.ResourceClaim) *resourceapi.ResourceClaim {
-	stripped := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{
-		Namespace: claim.Namespace, Name: claim.Name, ResourceVersion: claim.ResourceVersion,
-	}}
-	if allocation := claim.Status.Allocation; allocation != nil {
-		shares := slices.DeleteFunc(slices.Clone(allocation.Devices.Results),
-			func(r resourceapi.DeviceRequestAllocationResult) bool { return len(r.ConsumedCapacity) == 0 })
-		if len(shares) > 0 {
-			stripped.Status.Allocation = &resourceapi.AllocationResult{Devices: resourceapi.DeviceAllocationResult{Results: shares}}
-		}
-	}
-	return stripped
 }
 
 // Allocator runs the scheduler's algorithm on the parents of one node.

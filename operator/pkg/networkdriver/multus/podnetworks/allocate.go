@@ -17,13 +17,17 @@ import (
 	"k8s.io/apimachinery/pkg/util/resourceversion"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/tools/events"
+	"k8s.io/client-go/util/workqueue"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
+	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/multus/parents"
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/multus"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
@@ -38,41 +42,35 @@ const (
 	reasonAllocationFailed = "FailedNetworkAllocation"
 )
 
+type queue = workqueue.TypedRateLimitingInterface[reconcile.Request]
+
 // allocationReconciler does the scheduler's work for the generated claims of a pod that has kept its spec.nodeName.
 type allocationReconciler struct {
-	// client reads all claims, which have passed [stripForeignClaim].
 	client  client.Client
+	claims  client.Reader
 	api     client.Reader
 	parents parents.Allocator
 	events  events.EventRecorder
 }
 
-func addAllocationReconciler(ctx context.Context, mgr manager.Manager, objects client.Reader) error {
-	err := mgr.GetFieldIndexer().IndexField(ctx, &resourceapi.ResourceClaim{}, nodeField, allocatedNodes)
-	if err != nil {
-		return fmt.Errorf("index claims by node: %w", err)
-	}
+func addAllocationReconciler(mgr manager.Manager, claims cache.Cache, objects client.Reader) error {
+	// An index that is added before the controller starts would make each replica watch all claims, not only the leader.
+	index := source.Func(panics.Guard(func(ctx context.Context, _ queue) error {
+		if err := claims.IndexField(ctx, &resourceapi.ResourceClaim{}, nodeField, allocatedNodes); err != nil {
+			return fmt.Errorf("index claims by node: %w", err)
+		}
+		return nil
+	}))
 	options := controllerOptions()
 	options.MaxConcurrentReconciles = 1 // Two workers could allocate the same link.
 	return builder.ControllerManagedBy(mgr).Named("multus-allocation").WithOptions(options).
 		For(&corev1.Pod{}).
-		Owns(&resourceapi.ResourceClaim{}).
+		WatchesRawSource(podsOfClaims(mgr, claims)).
+		WatchesRawSource(index).
 		Complete(&allocationReconciler{
-			mgr.GetClient(), mgr.GetAPIReader(), parents.NewAllocator(objects), mgr.GetEventRecorder("cilium-operator"),
+			client: mgr.GetClient(), claims: claims, api: mgr.GetAPIReader(), parents: parents.NewAllocator(objects),
+			events: mgr.GetEventRecorder("cilium-operator"),
 		})
-}
-
-// stripForeignClaim is a cache transform. Of a claim that the webhook has not generated, it keeps only the shares.
-func stripForeignClaim(object any) (any, error) {
-	claim, ok := object.(*resourceapi.ResourceClaim)
-	if !ok {
-		return object, nil
-	}
-	if claim.Labels[multus.GeneratedLabel] != "true" {
-		return parents.StripClaim(claim), nil
-	}
-	claim.ManagedFields, claim.Annotations = nil, nil // A tenant can set the label too.
-	return claim, nil
 }
 
 func allocatedNodes(claim client.Object) (nodes []string) {
@@ -92,7 +90,7 @@ func (r *allocationReconciler) Reconcile(ctx context.Context, request reconcile.
 		!isPending(pod) {
 		return reconcile.Result{}, client.IgnoreNotFound(err)
 	}
-	claims, complete, err := generatedClaims(ctx, r.client, pod)
+	claims, complete, err := generatedClaims(ctx, r.claims, pod)
 	if !complete {
 		return reconcile.Result{}, err
 	}
@@ -121,7 +119,7 @@ func (r *allocationReconciler) allocate(ctx context.Context, pod *corev1.Pod, al
 		}
 	}
 	others := &resourceapi.ResourceClaimList{}
-	err := r.client.List(ctx, others, client.MatchingFields{nodeField: pod.Spec.NodeName}, client.UnsafeDisableDeepCopy)
+	err := r.claims.List(ctx, others, client.MatchingFields{nodeField: pod.Spec.NodeName}, client.UnsafeDisableDeepCopy)
 	if err != nil || len(claims) == 0 {
 		return err
 	}
@@ -168,7 +166,7 @@ func (r *allocationReconciler) taintRules(ctx context.Context) ([]resourceapi.De
 func (r *allocationReconciler) awaitCache(ctx context.Context, claim *resourceapi.ResourceClaim) error {
 	return wait.PollUntilContextTimeout(ctx, cachePoll, cacheTimeout, true, func(ctx context.Context) (bool, error) {
 		cached := &resourceapi.ResourceClaim{}
-		if err := r.client.Get(ctx, client.ObjectKeyFromObject(claim), cached); err != nil {
+		if err := r.claims.Get(ctx, client.ObjectKeyFromObject(claim), cached); err != nil {
 			return true, client.IgnoreNotFound(err)
 		}
 		order, err := resourceversion.CompareResourceVersion(cached.ResourceVersion, claim.ResourceVersion)

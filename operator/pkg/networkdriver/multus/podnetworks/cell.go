@@ -46,6 +46,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/webhook/admission"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/claimcache"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/fairqueue"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/multus/nads"
@@ -155,7 +156,12 @@ func newOperator(p params) (*operator, error) {
 			Logger: p.Logger, Client: clientset, Namespace: p.Operator.K8sNamespace, Name: objectName,
 		},
 	}
-	o.Controllers.Add(runner.Component{Name: "multus", Setup: o.setup})
+	o.Controllers.Add(runner.Component{
+		// Every claim can hold a link of a parent.
+		Name: "multus", Setup: o.setup, Claims: claimcache.Generated | claimcache.Shares,
+		Needs: runner.Listable(p.RESTConfig, corev1.SchemeGroupVersion.WithResource("pods"),
+			resourceapi.SchemeGroupVersion.WithResource("resourceclaims")),
+	})
 	if text := p.Config.NetworkDriverNADNamespaces; text != "" {
 		settings := nads.Settings{
 			Isolation: p.Config.NetworkDriverNADIsolation, Policies: p.Policies.NetworkDriverPolicies,
@@ -264,14 +270,11 @@ func (o *operator) serve(ctx context.Context, objects client.Reader) error {
 
 // setup adds the controllers of one term.
 func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
+	claims := mgr.GetCache()
 	mgr, err := runner.Selecting(mgr, cache.Options{
 		DefaultLabelSelector: labels.Set{multus.GeneratedLabel: "true"}.AsSelector(),
 		DefaultTransform:     runner.StripTenantMetadata,
-		ByObject: map[client.Object]cache.ByObject{
-			&corev1.Pod{}: {Transform: stripPod},
-			// Every claim can hold a link of a parent.
-			&resourceapi.ResourceClaim{}: {Label: labels.Everything(), Transform: stripForeignClaim},
-		},
+		ByObject:             map[client.Object]cache.ByObject{&corev1.Pod{}: {Transform: stripPod}},
 	})
 	if err != nil {
 		return err
@@ -279,8 +282,9 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	if o.Config.NetworkDriverNADNamespaces != "" {
 		err = addOutdatedReconciler(mgr, &o.inputs)
 	}
-	return errors.Join(err, addTemplateReconciler(ctx, mgr, &o.inputs, o.templateGrace), addStatusReconciler(mgr),
-		addAllocationReconciler(ctx, mgr, &o.inputs), addMissedPods(mgr, o.Logger, o.Config.NetworkDriverMultusNamespaces))
+	return errors.Join(err, addTemplateReconciler(ctx, mgr, &o.inputs, o.templateGrace),
+		addStatusReconciler(mgr, claims), addAllocationReconciler(mgr, claims, &o.inputs),
+		addMissedPods(mgr, o.Logger, o.Config.NetworkDriverMultusNamespaces))
 }
 
 // controllerOptions limits the back-off, so that a waiting pod starts soon after the cause of a failure is gone. The

@@ -11,7 +11,11 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/handler"
+	"sigs.k8s.io/controller-runtime/pkg/manager"
+	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/runner"
 	"github.com/cilium/networkdriver/pkg/multus/plan"
@@ -45,6 +49,13 @@ func stripPod(object any) (any, error) {
 		kept.Spec.Volumes = []corev1.Volume{{Name: netInfoName, VolumeSource: source}}
 	}
 	return runner.StripTenantMetadata(kept)
+}
+
+// podsOfClaims returns an event source that enqueues the pod that owns a changed claim.
+func podsOfClaims(mgr manager.Manager, claims cache.Cache) source.Source {
+	owner := handler.EnqueueRequestForOwner(mgr.GetScheme(), mgr.GetRESTMapper(), &corev1.Pod{},
+		handler.OnlyControllerOwner())
+	return source.Kind[client.Object](claims, &resourceapi.ResourceClaim{}, owner)
 }
 
 // generatedClaims returns a pod's generated claims, once Kubernetes has created them all.

@@ -9,9 +9,9 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
+	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
@@ -46,13 +46,14 @@ type pciInfo struct {
 // statusReconciler writes the network-status annotation of pods.
 type statusReconciler struct {
 	client client.Client
+	claims client.Reader
 }
 
-func addStatusReconciler(mgr manager.Manager) error {
+func addStatusReconciler(mgr manager.Manager, claims cache.Cache) error {
 	return builder.ControllerManagedBy(mgr).Named("multus-status").WithOptions(controllerOptions()).
 		For(&corev1.Pod{}).
-		Owns(&resourceapi.ResourceClaim{}).
-		Complete(&statusReconciler{mgr.GetClient()})
+		WatchesRawSource(podsOfClaims(mgr, claims)).
+		Complete(&statusReconciler{client: mgr.GetClient(), claims: claims})
 }
 
 // Reconcile implements [reconcile.Reconciler]. The request names a pod.
@@ -61,7 +62,7 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	if err := r.client.Get(ctx, request.NamespacedName, pod); err != nil {
 		return reconcile.Result{}, client.IgnoreNotFound(err)
 	}
-	claims, complete, err := generatedClaims(ctx, r.client, pod)
+	claims, complete, err := generatedClaims(ctx, r.claims, pod)
 	if !complete {
 		return reconcile.Result{}, err
 	}
