@@ -18,11 +18,11 @@ type Addresses struct{ entries []entry }
 // need, are not listed for a cause that may end by itself.
 func (t *Tracker) Addresses(networks []network) (_ Addresses, isKnown bool) {
 	v := t.current.Load()
-	if v == nil || v.services.mayRecover() {
+	if v == nil || v.services.MayRecover() {
 		return Addresses{}, false
 	}
 	needsClaims := slices.ContainsFunc(networks, func(n network) bool { return v.needsClaims(&n) })
-	if needsClaims && (v.claims == unanswered || v.claims.mayRecover()) {
+	if needsClaims && !v.claims.IsSettled() {
 		return Addresses{}, false
 	}
 	ofPods := map[netip.Addr]bool{}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/api/v2alpha1/ipspec"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/summaries"
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
@@ -34,6 +35,7 @@ const (
 	// maxNamed keeps a message within the 1,024 bytes of an event.
 	maxNamed = 10
 
+	grant   = "set the Helm value services.enabled=true"
 	poolFix = "add the load balancer's pool to spec.keepOnEth0, or exclude it from the subnets"
 )
 
@@ -77,10 +79,10 @@ func (v view) keepsCondition(n *network) bool {
 	if v.needsClaims(n) {
 		state = v.claims
 	}
-	if state == unanswered || v.services == refused && len(n.Status.LoadBalancerAddresses) > 0 {
+	if state == summaries.Unanswered || v.services == summaries.Refused && len(n.Status.LoadBalancerAddresses) > 0 {
 		return true
 	}
-	return state.mayRecover() && meta.IsStatusConditionTrue(n.Status.Conditions, v2alpha1.ConditionLoadBalancerConflict)
+	return state.MayRecover() && meta.IsStatusConditionTrue(n.Status.Conditions, v2alpha1.ConditionLoadBalancerConflict)
 }
 
 func setCondition(n *network, findings []finding) {
@@ -166,14 +168,14 @@ func usedUpFinding(subnet netip.Prefix) finding {
 // findBlindSpots reports the objects that the operator cannot list.
 func (v view) findBlindSpots(n *network) []finding {
 	state, what := v.services, "Services, so pods may get the addresses of LoadBalancer Services"
-	if state == listed && v.needsClaims(n) {
+	if state == summaries.Listed && v.needsClaims(n) {
 		state, what = v.claims, "ResourceClaims, so it cannot compare their addresses with those of LoadBalancer Services"
 	}
 	var message string
 	switch state {
-	case refused, forbidden:
-		message = problem.Sprintf("the operator may not list %s", what).Fix("set the Helm value services.enabled=true")
-	case failing:
+	case summaries.Refused, summaries.Forbidden:
+		message = problem.Sprintf("the operator may not list %s", what).Fix(grant)
+	case summaries.Failing, summaries.Missing:
 		message = problem.Sprintf("the operator fails to list %s", what).Fix("check the operator's log")
 	default:
 		return nil
@@ -184,7 +186,7 @@ func (v view) findBlindSpots(n *network) []finding {
 // skip lists the addresses that agents must not allocate automatically. As far as there is room, the list also has the
 // rest of the subnets, because a range can grow while the operator is down.
 func (v view) skip(n *network) []finding {
-	if v.services.mayRecover() {
+	if v.services.MayRecover() {
 		return nil // The stored list is the best that is known.
 	}
 	n.Status.LoadBalancerAddresses = nil

@@ -22,7 +22,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/concurrency"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/summaries"
 )
 
 func service(namespace string, addresses ...string) *corev1.Service {
@@ -33,23 +33,27 @@ func service(namespace string, addresses ...string) *corev1.Service {
 	return s
 }
 
-func storeOf(t *testing.T, objects ...any) *store {
-	s := &store{changed: &concurrency.Signal{}}
-	require.NoError(t, s.Replace(objects, ""))
+func storeOf(t *testing.T, services ...any) *store {
+	s := &store{Changed: func() {}}
+	require.NoError(t, summaries.NewStore(ofService, s).Replace(services, ""))
 	return s
 }
 
 func failed(s *store, err error) *store {
-	s.changed = &concurrency.Signal{}
-	s.fail(err)
+	s.Changed = func() {}
+	s.Fail(err)
 	return s
 }
 
 var errRefusal, errOutage = apierrors.NewForbidden(corev1.Resource("any"), "", errors.New("no")), errors.New("timeout")
 
-func forbid(s *store) *store {
-	s.refusedSince = time.Now().Add(-lastingRefusal)
-	return failed(s, errRefusal)
+func forbid(t *testing.T, s *store) *store {
+	synctest.Test(t, func(*testing.T) {
+		failed(s, errRefusal)
+		time.Sleep(summaries.LastingRefusal)
+		s.Fail(errRefusal)
+	})
+	return s
 }
 
 func networkOf(t *testing.T, spec string) *network {
@@ -73,10 +77,11 @@ func TestReport(t *testing.T) {
 		return storeOf(t, service("red", "10.88.0.20", "10.88.0.100", "10.88.0.240", ""),
 			service("blue", "fd88::1", "10.88.0.20", "10.89.0.20"))
 	}
-	claims := storeOf(t, &summary{entries: []entry{
+	claims := storeOf(t)
+	claims.Put("claim", []entry{
 		{netip.MustParseAddr("10.88.0.240"), "lan"}, {netip.MustParseAddr("10.88.0.7"), "lan"},
 		{netip.MustParseAddr("10.88.0.20"), "other"},
-	}})
+	})
 	skipped, stored := []string{"10.88.0.20", "10.88.0.100", "10.88.0.240", "fd88::1"}, []string{"10.88.0.50"}
 	const small = "subnets: [{cidr: 10.88.0.0/24, ranges: [{from: 10.88.0.20, to: 10.88.0.21}]}]"
 	for name, tt := range map[string]struct {
@@ -107,9 +112,9 @@ func TestReport(t *testing.T) {
 			skipped: skipped[:3], condition: "^True AddressShared: [^;]*; LoadBalancer Services have 1 of"},
 		"leased": {spec: "dhcp: {}", condition: "^True AddressShared: .* have 10.88.0.240; .*DHCP server"},
 		"inline": {spec: "{}", condition: "^True AddressShared: .* have 10.88.0.240; .*with addresses outside"},
-		"Services forbidden": {spec: lan, services: forbid(services()),
+		"Services forbidden": {spec: lan, services: forbid(t, services()),
 			condition: "^Unknown CannotList: the operator may not list Services.*services.enabled=true"},
-		"claims forbidden": {spec: "dhcp: {}", claims: forbid(&store{}),
+		"claims forbidden": {spec: "dhcp: {}", claims: forbid(t, &store{}),
 			condition: "^Unknown CannotList: the operator may not list ResourceClaims"},
 		"claims not listed yet": {spec: "dhcp: {}", claims: &store{}, condition: "^True Earlier"},
 		"a refusal at the start": {spec: lan, services: failed(&store{}, errRefusal), was: metav1.ConditionFalse,
@@ -147,32 +152,13 @@ func TestReport(t *testing.T) {
 	}
 }
 
-func TestOnlyLastingRefusalCounts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := storeOf(t, service("red", "10.88.0.20"))
-		refuseAfter := func(d time.Duration) access {
-			time.Sleep(d)
-			s.fail(errRefusal)
-			return s.access
-		}
-		require.Equal(t, listed, refuseAfter(0))
-		s.fail(errOutage)
-		require.Equal(t, listed, refuseAfter(time.Hour), "the API server has restarted again")
-		require.NoError(t, s.Replace([]any{service("red", "10.88.0.20")}, ""))
-		require.Equal(t, listed, refuseAfter(time.Hour), "a list has succeeded since")
-		require.Equal(t, listed, refuseAfter(lastingRefusal-time.Second))
-		require.Equal(t, forbidden, refuseAfter(time.Second))
-		require.Empty(t, s.byObject)
-	})
-}
-
 func TestOneTenantWithManyServices(t *testing.T) {
 	const prefix, count = "fd88:aaaa:bbbb:cccc:dddd:eeee:ffff:", 20_000
 	services, allocated := storeOf(t, service("admin", prefix+"ffff")), map[netip.Addr]bool{}
 	for i := range count {
 		s := service("tenant", fmt.Sprintf("%s%x", prefix, 0x1000+2*i))
 		s.Name = fmt.Sprint("s", i)
-		require.NoError(t, services.Add(s))
+		services.Put(s.Name, ofService(s))
 		allocated[netip.MustParseAddr(s.Status.LoadBalancer.Ingress[0].IP)] = true
 	}
 	v, n := newView(services, &store{}), networkOf(t, "subnets: [{cidr: 'fd88:aaaa:bbbb:cccc::/64'}]")
@@ -211,14 +197,10 @@ func TestOnlyAffectedNetworksChange(t *testing.T) {
 		return names
 	}
 	require.Len(t, affected(), len(networks))
-	require.NoError(t, services.Add(service("blue", "10.88.0.21")))
+	services.Put("blue", ofService(service("blue", "10.88.0.21")))
 	require.Equal(t, []string{"lan"}, affected())
-	require.NoError(t, claims.Add(&summary{entries: []entry{{netip.MustParseAddr("10.88.0.21"), "lan"}}}))
+	claims.Put("claim", []entry{{netip.MustParseAddr("10.88.0.21"), "lan"}})
 	require.Equal(t, []string{"leased"}, affected())
-
-	changed := services.changed.Changed()
-	require.NoError(t, services.Update(service("blue", "10.88.0.21")))
-	require.Equal(t, changed, services.changed.Changed(), "the addresses are the same")
-	require.NoError(t, services.Delete(service("blue")))
+	services.Remove("blue")
 	require.ElementsMatch(t, []string{"lan", "leased"}, affected())
 }

@@ -18,7 +18,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -32,6 +31,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/summaries"
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 )
@@ -69,7 +69,7 @@ func Add(mgr manager.Manager, log *slog.Logger) (*Tracker, error) {
 	}
 	t := &Tracker{log: log, networks: mgr.GetClient(), api: api, needsClaims: make(chan struct{})}
 	t.announcer.events, t.announcer.byNetwork = mgr.GetEventRecorder("cilium-operator"), map[string]*announced{}
-	t.services.changed, t.claims.changed = &t.changed, &t.changed
+	t.services.Changed, t.claims.Changed = t.changed.Notify, t.changed.Notify
 	return t, mgr.Add(manager.RunnableFunc(panics.Guard(t.run)))
 }
 
@@ -79,13 +79,13 @@ func (t *Tracker) run(ctx context.Context) error {
 	running.Go(panics.Guard(func() {
 		api := cache.NewListWatchFromClient(t.api.CoreV1().RESTClient(), "services", metav1.NamespaceAll,
 			fields.OneTermEqualSelector("spec.type", string(corev1.ServiceTypeLoadBalancer)))
-		t.services.run(ctx, t.log, api, &corev1.Service{})
+		sourceOf(t.log, api, ofService).Fill(ctx, &t.services)
 	}))
 	select {
 	case <-t.needsClaims:
 		api := cache.NewListWatchFromClient(t.api.ResourceV1().RESTClient(), "resourceclaims", metav1.NamespaceAll,
 			fields.Everything())
-		t.claims.run(ctx, t.log, api, &resourceapi.ResourceClaim{})
+		sourceOf(t.log, api, ofClaim).Fill(ctx, &t.claims)
 	case <-ctx.Done():
 	}
 	return nil
@@ -122,7 +122,7 @@ func (t *Tracker) Changes() source.Source {
 func (t *Tracker) publish(ctx context.Context, q queue) {
 	for last := (view{}); ctx.Err() == nil; {
 		changed := t.changed.Changed()
-		if next := newView(&t.services, &t.claims); next.services != unanswered {
+		if next := newView(&t.services, &t.claims); next.services != summaries.Unanswered {
 			// A network that the list lacks is reconciled later, and so with this view.
 			t.current.Store(&next)
 			t.published.Notify()

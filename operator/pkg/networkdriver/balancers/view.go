@@ -10,24 +10,10 @@ import (
 	"sort"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/summaries"
 )
 
 type network = v2alpha1.CiliumNetworkDriverNetwork
-
-// access is the result of the attempts to list one kind of object.
-type access int
-
-const (
-	unanswered access = iota
-	listed
-	// refused becomes forbidden after lastingRefusal.
-	refused
-	forbidden
-	failing
-)
-
-// mayRecover reports whether there is no list for a cause that may end by itself.
-func (a access) mayRecover() bool { return a == refused || a == failing }
 
 // view is what the operator knows at one time. It is immutable.
 type view struct {
@@ -35,15 +21,15 @@ type view struct {
 	balancers []entry
 	// inClaims lists, by network, those of the addresses that a claim's status reports, in ascending order.
 	inClaims         map[string][]netip.Addr
-	services, claims access
+	services, claims summaries.Access
 }
 
 func newView(services, claims *store) view {
 	v := view{inClaims: map[string][]netip.Addr{}}
-	v.balancers, v.services = services.read()
+	v.balancers, v.services = entriesOf(services)
 	v.balancers = sortedByAddress(v.balancers)
 	var devices []entry
-	devices, v.claims = claims.read()
+	devices, v.claims = entriesOf(claims)
 	devices = slices.DeleteFunc(devices, func(e entry) bool { return !v.has(e.addr) })
 	slices.SortFunc(devices, compare)
 	for _, e := range devices {

@@ -5,7 +5,6 @@ package devicemap
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/go-logr/logr"
 	corev1 "k8s.io/api/core/v1"
@@ -14,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/metadata"
@@ -22,6 +22,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/summaries"
 	"github.com/cilium/networkdriver/pkg/clusterdevices/inventory"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/k8s/client/relist"
@@ -123,110 +124,49 @@ func newReflector[T, V any](m *model, kind string, from cache.ListerWatcher, kee
 	}
 	silent := klog.Logger(logr.Discard())
 	return cache.NewReflectorWithOptions(cache.ToListWatcherWithWatchListSemantics(noted, from), any(new(T)),
-		&store[T, V]{model: m, kind: kind, keep: keep, put: put, names: map[string]bool{}}, cache.ReflectorOptions{Name: kind, Logger: &silent})
+		summaries.NewStore(keep, &sink[V]{model: m, kind: kind, put: put}),
+		cache.ReflectorOptions{Name: kind, Logger: &silent})
 }
 
-// store is a reflector store that passes the summary of each object to the model.
-type store[T, V any] struct {
+// sink passes the summaries of one kind to the model.
+type sink[V any] struct {
 	model *model
 	kind  string
-	keep  func(*T) V
 	put   func(name string, kept *V)
 	// names is the set of existing objects. The model's lock guards it.
-	names map[string]bool
+	names sets.Set[string]
 }
 
-// kept replaces an object with its summary while the reflector buffers the initial list, which can be very large.
-type kept[V any] struct {
-	metav1.ObjectMeta
-	value V
-}
-
-func (s *store[T, V]) read(object any) (name string, value *V, err error) {
-	if name, err = cache.MetaNamespaceKeyFunc(object); err != nil {
-		return "", nil, fmt.Errorf("%s: %w", s.kind, err)
-	}
-	switch object := object.(type) {
-	case *kept[V]:
-		return name, &object.value, nil
-	case *T:
-		value := s.keep(object)
-		return name, &value, nil
-	}
-	return "", nil, fmt.Errorf("%s: unexpected object type %T", s.kind, object)
-}
-
-// Transformer implements [cache.TransformingStore].
-func (s *store[T, V]) Transformer() cache.TransformFunc {
-	return func(object any) (any, error) {
-		o, ok := object.(metav1.ObjectMetaAccessor)
-		if _, done := object.(*kept[V]); !ok || done {
-			return object, nil
-		}
-		_, value, err := s.read(object)
-		if err != nil {
-			return nil, err
-		}
-		m := o.GetObjectMeta()
-		return &kept[V]{metav1.ObjectMeta{Namespace: m.GetNamespace(), Name: m.GetName()}, *value}, nil
-	}
-}
-
-// Add implements [cache.ReflectorStore].
-func (s *store[T, V]) Add(object any) error { return s.Update(object) }
-
-// Update implements [cache.ReflectorStore].
-func (s *store[T, V]) Update(object any) error {
-	name, value, err := s.read(object)
-	if err != nil {
-		return err
-	}
+// Put implements [summaries.Sink].
+func (s *sink[V]) Put(name string, summary V) {
 	s.model.change(func() {
-		s.names[name] = true
-		s.put(name, value)
+		s.names.Insert(name)
+		s.put(name, &summary)
 	})
-	return nil
 }
 
-// Delete implements [cache.ReflectorStore].
-func (s *store[T, V]) Delete(object any) error {
-	name, err := cache.DeletionHandlingMetaNamespaceKeyFunc(object)
-	if err != nil {
-		return fmt.Errorf("%s: %w", s.kind, err)
-	}
+// Remove implements [summaries.Sink].
+func (s *sink[V]) Remove(name string) {
 	s.model.change(func() {
-		if s.names[name] {
-			delete(s.names, name)
+		if s.names.Has(name) {
+			s.names.Delete(name)
 			s.put(name, nil)
 		}
 	})
-	return nil
 }
 
-// Replace implements [cache.ReflectorStore].
-func (s *store[T, V]) Replace(objects []any, _ string) (err error) {
+// Reset implements [summaries.Sink].
+func (s *sink[V]) Reset(all map[string]V) {
 	s.model.change(func() {
-		before := s.names
-		s.names = make(map[string]bool, len(objects))
-		for _, object := range objects {
-			name, value, readErr := s.read(object)
-			if readErr != nil {
-				err = readErr
-				continue
-			}
-			s.names[name] = true
-			s.put(name, value)
+		for name, summary := range all {
+			s.put(name, &summary)
 		}
-		for name := range before {
-			if !s.names[name] {
-				s.put(name, nil)
-			}
+		listed := sets.KeySet(all)
+		for name := range s.names.Difference(listed) {
+			s.put(name, nil)
 		}
+		s.names = listed
 		delete(s.model.unsynced, s.kind)
 		s.model.touchGeneral()
 	})
-	return err
 }
-
-// Resync implements [cache.ReflectorStore].
-func (s *store[T, V]) Resync() error { return nil }

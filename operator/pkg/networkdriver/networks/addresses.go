@@ -13,9 +13,8 @@ import (
 	"time"
 	"unique"
 
-	"go4.org/netipx"
-
 	"github.com/go-logr/logr"
+	"go4.org/netipx"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/types"
@@ -26,6 +25,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/summaries"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
@@ -107,8 +107,6 @@ type addressIndex struct {
 	subscribers []func(*address)
 }
 
-var _ toolscache.ReflectorStore = (*addressIndex)(nil)
-
 func newAddressIndex() *addressIndex {
 	l := &addressIndex{}
 	l.clear()
@@ -127,9 +125,12 @@ func (l *addressIndex) run(ctx context.Context, log logr.Logger, config *rest.Co
 		return fmt.Errorf("addresses: %w", err)
 	}
 	lw := toolscache.NewListWatchFromClient(custom, v2alpha1.AddressResource, metav1.NamespaceAll, fields.Everything())
-	toolscache.NewReflectorWithOptions(lw, &v2alpha1.CiliumNetworkDriverAddress{}, l, toolscache.ReflectorOptions{Logger: &log, Name: "addresses"}).RunWithContext(ctx)
+	toolscache.NewReflectorWithOptions(lw, &v2alpha1.CiliumNetworkDriverAddress{}, l.store(),
+		toolscache.ReflectorOptions{Logger: &log, Name: "addresses"}).RunWithContext(ctx)
 	return nil
 }
+
+func (l *addressIndex) store() toolscache.ReflectorStore { return summaries.NewStore(summary, l) }
 
 // source returns an event source that enqueues nameOf(address) after an address changes. The delay merges a burst of
 // changes into one reconciliation.
@@ -313,64 +314,26 @@ func drop[V any](index map[string]map[string]V, key, name string) {
 	}
 }
 
-// Add implements [toolscache.ReflectorStore].
-func (l *addressIndex) Add(obj any) error { return l.Update(obj) }
-
-// Update implements [toolscache.ReflectorStore].
-func (l *addressIndex) Update(obj any) error {
-	o, ok := obj.(*v2alpha1.CiliumNetworkDriverAddress)
-	if !ok {
-		return fmt.Errorf("addresses: unexpected object type %T", obj)
-	}
+// Put implements [summaries.Sink].
+func (l *addressIndex) Put(name string, a *address) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.put(o.Name, summary(o))
-	return nil
+	l.put(name, a)
 }
 
-// Delete implements [toolscache.ReflectorStore].
-func (l *addressIndex) Delete(obj any) error {
-	o, ok := obj.(*v2alpha1.CiliumNetworkDriverAddress)
-	if !ok {
-		return fmt.Errorf("addresses: unexpected object type %T", obj)
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.put(o.Name, nil)
-	return nil
-}
+// Remove implements [summaries.Sink].
+func (l *addressIndex) Remove(name string) { l.Put(name, nil) }
 
-// Replace implements [toolscache.ReflectorStore].
-func (l *addressIndex) Replace(list []any, _ string) error {
+// Reset implements [summaries.Sink].
+func (l *addressIndex) Reset(all map[string]*address) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, a := range l.byName {
 		l.notify(a) // The new list may lack the address.
 	}
 	l.clear()
-	for _, obj := range list {
-		o, ok := obj.(*v2alpha1.CiliumNetworkDriverAddress)
-		if !ok {
-			return fmt.Errorf("addresses: unexpected object type %T", obj)
-		}
-		l.put(o.Name, summary(o))
+	for name, a := range all {
+		l.put(name, a)
 	}
 	l.synced = true
-	return nil
-}
-
-// Resync implements [toolscache.ReflectorStore].
-func (l *addressIndex) Resync() error { return nil }
-
-// Transformer drops unused metadata from the objects that the reflector buffers for Replace.
-func (l *addressIndex) Transformer() toolscache.TransformFunc {
-	return func(obj any) (any, error) {
-		if o, ok := obj.(*v2alpha1.CiliumNetworkDriverAddress); ok {
-			o.ManagedFields, o.Annotations = nil, nil
-			if o.Labels[kubevirt.InstanceLabel] == "" {
-				o.Labels = nil
-			}
-		}
-		return obj, nil
-	}
 }

@@ -51,7 +51,10 @@ func TestAddressIndex(t *testing.T) {
 		return names
 	}
 	require.False(t, l.ready())
-	require.NoError(t, l.Replace([]any{addressObject("a", "192.0.2.1", "n1", "c"), addressObject("a", "192.0.2.2", "n1", "c"), addressObject("b", "192.0.2.1", "n2", "d")}, "1"))
+	require.NoError(t, l.store().Replace([]any{
+		addressObject("a", "192.0.2.1", "n1", "c"), addressObject("a", "192.0.2.2", "n1", "c"),
+		addressObject("b", "192.0.2.1", "n2", "d"),
+	}, "1"))
 	require.True(t, l.ready())
 	require.Equal(t, []string{"a.192.0.2.1", "a.192.0.2.2"}, names("a"))
 	require.Equal(t, 1, l.claimsOf("a"))
@@ -61,24 +64,24 @@ func TestAddressIndex(t *testing.T) {
 	// One address is released and then taken over by another node.
 	clear(notified)
 	ahead := time.Now().Add(time.Hour)
-	require.NoError(t, l.Update(reserve(addressObject("a", "192.0.2.1", "n1", "c"), ahead)))
+	require.NoError(t, l.store().Update(reserve(addressObject("a", "192.0.2.1", "n1", "c"), ahead)))
 	require.Len(t, l.usedOn("n1"), 1)
 	require.Equal(t, 1, l.claimsOf("a"))
 	require.True(t, l.byName["a.192.0.2.1"].released.Before(ahead),
 		"a timestamp in the future does not extend the reservation")
-	require.NoError(t, l.Update(reserve(addressObject("a", "192.0.2.1", "n2", "e"), time.Time{})))
+	require.NoError(t, l.store().Update(reserve(addressObject("a", "192.0.2.1", "n2", "e"), time.Time{})))
 	require.Equal(t, 2, l.claimsOf("a"))
 	require.Len(t, l.usedOn("n2"), 2)
 	require.Equal(t, map[string]int{"a n1": 3, "a n2": 1}, notified)
 
-	require.NoError(t, l.Delete(addressObject("a", "192.0.2.2", "n1", "c")))
+	require.NoError(t, l.store().Delete(addressObject("a", "192.0.2.2", "n1", "c")))
 	require.Equal(t, []string{"a.192.0.2.1"}, names("a"))
 	require.Empty(t, l.usedOn("n1"))
 	clear(notified)
-	require.NoError(t, l.Replace([]any{addressObject("b", "192.0.2.1", "n2", "d")}, "2"))
+	require.NoError(t, l.store().Replace([]any{addressObject("b", "192.0.2.1", "n2", "d")}, "2"))
 	require.Equal(t, map[string]int{"a n2": 1, "b n2": 2}, notified, "deleted addresses are reported too")
 	require.Empty(t, names("a"))
-	require.NoError(t, l.Delete(addressObject("b", "192.0.2.1", "n2", "d")))
+	require.NoError(t, l.store().Delete(addressObject("b", "192.0.2.1", "n2", "d")))
 	require.Zero(t, len(l.byName)+len(l.byNetwork)+len(l.byNode)+len(l.claims), "nothing is left")
 }
 
@@ -92,7 +95,7 @@ func BenchmarkAddressIndex(b *testing.B) {
 	for i := range hosts {
 		a := addressObject("storage", fmt.Sprintf("10.%d.%d.%d", i>>16, i>>8&255, i&255), fmt.Sprint("node", i%1000), fmt.Sprint("claim", i))
 		a.UID, a.ResourceVersion = types.UID(fmt.Sprintf("00000000-0000-0000-0000-%012d", i)), fmt.Sprint(i)
-		if err := l.Update(a); err != nil {
+		if err := l.store().Update(a); err != nil {
 			b.Fatal(err)
 		}
 	}

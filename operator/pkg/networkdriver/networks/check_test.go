@@ -41,7 +41,7 @@ func newCheckedNode(t *testing.T) *checkedNode {
 	n.reconciler = &checkReconciler{
 		log: slog.New(slog.DiscardHandler), client: n, index: newAddressIndex(), mismatches: map[string]mismatch{},
 	}
-	require.NoError(t, n.reconciler.index.Replace([]any{n.address}, ""))
+	require.NoError(t, n.reconciler.index.store().Replace([]any{n.address}, ""))
 	return n
 }
 
@@ -77,12 +77,13 @@ func TestOnlyALastingMismatchWakesTheAgent(t *testing.T) {
 		n := newCheckedNode(t)
 		require.Empty(t, n.patchesWithin(t, time.Minute))
 
-		require.NoError(t, n.reconciler.index.Delete(n.address)) // The agent releases it, and reports that later.
+		// The agent releases it, and reports that later.
+		require.NoError(t, n.reconciler.index.store().Delete(n.address))
 		require.Empty(t, n.patchesWithin(t, addresscheck.ReportDelay))
 		n.config.Status.AddressDigest = addresscheck.Digest(0).String()
 		require.Empty(t, n.patchesWithin(t, time.Minute))
 
-		require.NoError(t, n.reconciler.index.Add(n.address)) // A backup brings it back.
+		require.NoError(t, n.reconciler.index.store().Add(n.address)) // A backup brings it back.
 		require.Len(t, n.patchesWithin(t, 15*time.Second), 1)
 		require.Contains(t, n.patches[0], addresscheck.RequestAnnotation)
 		require.Len(t, n.patchesWithin(t, time.Hour), 5, "a stopped agent is asked less and less often")
@@ -95,7 +96,7 @@ func TestOnlyALastingMismatchWakesTheAgent(t *testing.T) {
 func TestNewTermAsksSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newCheckedNode(t)
-		require.NoError(t, n.reconciler.index.Delete(n.address))
+		require.NoError(t, n.reconciler.index.store().Delete(n.address))
 		require.Len(t, n.patchesWithin(t, 3*time.Second), 1)
 	})
 }

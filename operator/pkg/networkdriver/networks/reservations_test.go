@@ -43,7 +43,7 @@ func TestReservationWaitsForItsNetwork(t *testing.T) {
 		require.NoError(t, c.Create(ctx, restored))
 		r := &reservationReconciler{log: slog.New(slog.DiscardHandler), client: c, index: newAddressIndex()}
 		r.missingSince = map[string]time.Time{}
-		require.NoError(t, r.index.Replace([]any{restored}, ""))
+		require.NoError(t, r.index.store().Replace([]any{restored}, ""))
 		// requireLeft checks for how many more hours the reservation stays.
 		requireLeft := func(hours float64) {
 			t.Helper()

@@ -24,6 +24,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/balancers"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/nodeconfigs"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/summaries"
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/clusterranges"
 	"github.com/cilium/networkdriver/pkg/logging"
@@ -67,9 +68,9 @@ type Finder struct {
 	hasCandidates atomic.Bool
 
 	// Only Reconcile uses the fields below. Its controller has one worker.
-	sample     sample
-	podRefusal refusal
-	failures   logging.Problems[metav1.StatusReason]
+	sample      sample
+	podRefusals summaries.Refusals
+	failures    logging.Problems[metav1.StatusReason]
 	// balancersDue is the earliest time for the next change of the LoadBalancer addresses.
 	balancersDue time.Time
 }
@@ -83,7 +84,8 @@ type sample struct {
 
 // Reconcile implements [reconcile.Reconciler]. It computes a new view, whatever the request is.
 func (f *Finder) Reconcile(ctx context.Context, _ reconcile.Request) (reconcile.Result, error) {
-	if !f.services.hasAnswered() || !f.ciliumNodes.hasAnswered() || !f.apiServers.hasAnswered() {
+	sources, isSettled := f.optionalSources()
+	if !isSettled {
 		return reconcile.Result{RequeueAfter: settleDelay / 10}, nil
 	}
 	nodes, configs, networks := &corev1.NodeList{}, &nodeconfigs.List{}, &v2alpha1.CiliumNetworkDriverNetworkList{}
@@ -92,9 +94,11 @@ func (f *Finder) Reconcile(ctx context.Context, _ reconcile.Request) (reconcile.
 			return reconcile.Result{}, err
 		}
 	}
-	sources := f.collect(nodes.Items)
+	for i := range nodes.Items {
+		sources.AddNode(&nodes.Items[i])
+	}
 	if err := f.renewSample(ctx, sources); apierrors.IsForbidden(err) {
-		return reconcile.Result{RequeueAfter: lastingRefusal / 10}, nil
+		return reconcile.Result{RequeueAfter: summaries.LastingRefusal / 20}, nil
 	} else if err != nil {
 		return reconcile.Result{}, err
 	}
@@ -107,23 +111,24 @@ func (f *Finder) Reconcile(ctx context.Context, _ reconcile.Request) (reconcile.
 	return reconcile.Result{RequeueAfter: max(time.Until(f.sample.expires), settleDelay)}, nil
 }
 
-func (f *Finder) collect(nodes []corev1.Node) *clusterranges.Sources {
+// optionalSources returns false while one of them may still answer.
+func (f *Finder) optionalSources() (_ *clusterranges.Sources, isSettled bool) {
 	sources := &clusterranges.Sources{}
-	for i := range nodes {
-		sources.AddNode(&nodes[i])
+	ciliumNodes, nodeAccess := f.ciliumNodes.Read()
+	for name, ranges := range ciliumNodes {
+		sources.AddCiliumNode(name, ranges)
 	}
-	for _, node := range f.ciliumNodes.list() {
-		sources.AddCiliumNode(node.Name, node.ranges)
+	serviceCIDRs, serviceAccess := f.services.Read()
+	for _, ranges := range serviceCIDRs {
+		sources.AddServiceCIDR(ranges)
 	}
-	for _, serviceCIDR := range f.services.list() {
-		sources.AddServiceCIDR(serviceCIDR.ranges)
-	}
-	for _, slice := range f.apiServers.list() {
-		for _, server := range slice.ranges {
+	endpointSlices, serverAccess := f.apiServers.Read()
+	for _, servers := range endpointSlices {
+		for _, server := range servers {
 			sources.AddAPIServer(server.Addr())
 		}
 	}
-	return sources
+	return sources, nodeAccess.IsSettled() && serviceAccess.IsSettled() && serverAccess.IsSettled()
 }
 
 // renewSample fails if the API server may answer later, so that agents keep the list that they have.
@@ -133,11 +138,11 @@ func (f *Finder) renewSample(ctx context.Context, sources *clusterranges.Sources
 		return nil
 	}
 	assigner, isProven, err := sources.FindAssigner(ctx, f.api.CoreV1())
+	f.podRefusals.Note(err)
 	switch {
 	case err == nil:
 		f.failures.Solved()
-		f.podRefusal.end()
-	case apierrors.IsForbidden(err) && f.podRefusal.lasts():
+	case f.podRefusals.HaveLasted():
 		f.Logger.Log(ctx, f.failures.Level(metav1.StatusReasonForbidden, slog.LevelWarn),
 			"Cannot check the cluster's pod range; set the Helm value services.enabled=true, or clusterCIDRs",
 			"error", err)
