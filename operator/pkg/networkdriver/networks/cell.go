@@ -137,7 +137,7 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 		Watches(&v2alpha1.CiliumNetworkDriverNetwork{}, handler.EnqueueRequestsFromMapFunc(statuses.inSameVLAN),
 			builder.WithPredicates(predicate.GenerationChangedPredicate{})).
 		Watches(&nodeconfigs.NodeConfig{}, statuses.nodeConfigs()).
-		WatchesMetadata(&corev1.Node{}, handler.EnqueueRequestsFromMapFunc(statuses.relabeled),
+		Watches(&corev1.Node{}, handler.EnqueueRequestsFromMapFunc(statuses.relabeled),
 			builder.WithPredicates(predicate.LabelChangedPredicate{})).
 		WatchesRawSource(addresses.source(network)).
 		WatchesRawSource(nodePrefixes.Reported()).

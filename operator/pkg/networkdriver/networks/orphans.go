@@ -18,19 +18,18 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 )
 
-// stripNode is a cache transform that keeps only the Node fields that this package and package ranges read.
+// stripNode is a cache transform that keeps only the Node fields that networks, prefixes and ranges read.
 func stripNode(obj any) (any, error) {
-	if node, ok := obj.(*metav1.PartialObjectMetadata); ok { // package prefixes reads the labels
-		node.Annotations, node.ManagedFields = nil, nil
-	}
 	node, ok := obj.(*corev1.Node)
 	if !ok {
 		return obj, nil
 	}
 	return &corev1.Node{
-		ObjectMeta: metav1.ObjectMeta{Name: node.Name, UID: node.UID, ResourceVersion: node.ResourceVersion},
-		Spec:       corev1.NodeSpec{Taints: node.Spec.Taints, PodCIDRs: node.Spec.PodCIDRs},
-		Status:     corev1.NodeStatus{Addresses: node.Status.Addresses},
+		ObjectMeta: metav1.ObjectMeta{
+			Name: node.Name, UID: node.UID, ResourceVersion: node.ResourceVersion, Labels: node.Labels,
+		},
+		Spec:   corev1.NodeSpec{Taints: node.Spec.Taints, PodCIDRs: node.Spec.PodCIDRs},
+		Status: corev1.NodeStatus{Addresses: node.Status.Addresses},
 	}, nil
 }
 

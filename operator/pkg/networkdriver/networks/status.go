@@ -220,8 +220,7 @@ func (r *statusReconciler) selectsNode(ctx context.Context, device *v2alpha1.Net
 	if device == nil {
 		return false
 	}
-	nodes := &metav1.PartialObjectMetadataList{}
-	nodes.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("NodeList"))
+	nodes := &corev1.NodeList{}
 	selector, err := metav1.LabelSelectorAsSelector(cmp.Or(device.NodeSelector, &v2alpha1.LabelSelector{}).AsLabelSelector())
 	return err == nil && r.client.List(ctx, nodes, client.MatchingLabelsSelector{Selector: selector}, client.Limit(1),
 		client.UnsafeDisableDeepCopy) == nil && len(nodes.Items) > 0

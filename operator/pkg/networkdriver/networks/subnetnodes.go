@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
@@ -33,8 +32,7 @@ func (r *statusReconciler) withoutSubnet(ctx context.Context, n *v2alpha1.Cilium
 	if !dependsOnLabels(n) {
 		return nil
 	}
-	nodes, names := &metav1.PartialObjectMetadataList{}, sets.New[string]()
-	nodes.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("NodeList"))
+	nodes, names := &corev1.NodeList{}, sets.New[string]()
 	if err := r.client.List(ctx, nodes, client.UnsafeDisableDeepCopy); err != nil {
 		r.log.Error("Cannot list nodes", "error", err)
 	}

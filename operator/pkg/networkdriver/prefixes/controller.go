@@ -124,8 +124,7 @@ func (c *Controller) publish(ctx context.Context, network *v2alpha1.CiliumNetwor
 // load reads the network's sets and the nodes from the cache.
 func (c *Controller) load(ctx context.Context, s *state) error {
 	sets, configs := &v2alpha1.CiliumNetworkDriverPrefixSetList{}, &nodeconfigs.List{}
-	nodes := &metav1.PartialObjectMetadataList{}
-	nodes.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("NodeList"))
+	nodes := &corev1.NodeList{}
 	for _, list := range []client.ObjectList{sets, configs, nodes} {
 		if err := c.client.List(ctx, list, client.UnsafeDisableDeepCopy); err != nil {
 			return err
@@ -141,7 +140,8 @@ func (c *Controller) load(ctx context.Context, s *state) error {
 	for i := range configs.Items {
 		pools[configs.Items[i].Name] = poolsOf(&configs.Items[i])
 	}
-	for _, n := range nodes.Items {
+	for i := range nodes.Items {
+		n := &nodes.Items[i]
 		s.nodes[n.Name] = node{labels: n.Labels, pools: pools[n.Name]}
 	}
 	return nil

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/util/workqueue"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
 	"sigs.k8s.io/controller-runtime/pkg/cache"
@@ -37,13 +36,11 @@ func Add(mgr manager.Manager, p Params) (*Controller, error) {
 		For(&v2alpha1.CiliumNetworkDriverNetwork{}, builder.WithPredicates(predicate.GenerationChangedPredicate{})).
 		Build(c)
 	c.startWatches = func() error {
-		node := &metav1.PartialObjectMetadata{}
-		node.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("Node"))
 		return errors.Join(
 			controller.Watch(batched(mgr.GetCache(), &prefixSet{},
 				func(a, b *prefixSet) bool { return a.ResourceVersion == b.ResourceVersion }, c.affected)),
-			controller.Watch(batched(mgr.GetCache(), node,
-				func(a, b *metav1.PartialObjectMetadata) bool { return maps.Equal(a.Labels, b.Labels) }, c.affected)),
+			controller.Watch(batched(mgr.GetCache(), &corev1.Node{},
+				func(a, b *corev1.Node) bool { return maps.Equal(a.Labels, b.Labels) }, c.affected)),
 			controller.Watch(batched(mgr.GetCache(), &nodeconfigs.NodeConfig{},
 				func(a, b *nodeconfigs.NodeConfig) bool { return slices.Equal(poolsOf(a), poolsOf(b)) }, c.affected)),
 		)
