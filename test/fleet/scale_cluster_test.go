@@ -103,7 +103,7 @@ func runCluster(b *testing.B, results *table, size int) {
 	for _, row := range pluginRows {
 		rows = append(rows, "plugin/"+row[0])
 	}
-	if !isSelected(append(rows, deviceRows...)...) {
+	if !isSelected(slices.Concat(rows, deviceRows, []string{defaultsRow, featuresRow})...) {
 		return
 	}
 	c, this := startCopies(b, size), releases()[len(releases())-1]
@@ -123,6 +123,7 @@ func runCluster(b *testing.B, results *table, size int) {
 			c.runOperatorRows(r, func(row string, used cost) { results.add(row, r, size, used) })
 		}
 	}
+	c.runFeatureRows(func(row string, r release, used cost) { results.add(row, r, size, used) })
 	if isSelected(deviceRows...) {
 		c.replaceOperator(this)
 		time.Sleep(operatorStart)
@@ -169,8 +170,7 @@ func (c *copies) react(change func(*copies)) cost {
 }
 
 func (c *copies) runOperatorRows(r release, add func(string, cost)) {
-	c.replaceOperator(r)
-	add(restartRow, c.react(func(*copies) { time.Sleep(operatorStart) }))
+	add(restartRow, c.restart(r))
 	for _, row := range operatorRows {
 		if name := "operator/" + row.name; isSelected(name) {
 			add(name, c.react(row.change))
