@@ -48,17 +48,17 @@ func (c cluster) testOutdatedCRDs(t *testing.T) {
 	})
 	c.awaitAdmission(t, "storage", "")
 
-	t.Log("The controllers' writes fail if the API server would drop a newer field.")
+	t.Log("The controllers' writes omit a newer field that the API server does not know.")
 	write := func(writer client.Client) error {
-		network := &unstructured.Unstructured{Object: map[string]any{
-			"spec": map[string]any{"namespaceSelector": map[string]any{}, "allowInfrastructure": true},
+		config := &unstructured.Unstructured{Object: map[string]any{
+			"spec": map[string]any{}, "status": map[string]any{"routing": map[string]any{}},
 		}}
-		network.SetGroupVersionKind(v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.NetworkKind))
-		network.SetName("outdated")
-		return writer.Create(ctx, network, client.DryRunAll, client.FieldValidation(metav1.FieldValidationStrict))
+		config.SetGroupVersionKind(v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.NodeConfigKind))
+		config.SetName("outdated")
+		return writer.Create(ctx, config, client.DryRunAll, client.FieldValidation(metav1.FieldValidationStrict))
 	}
 	apitest.Eventually(t, func(collect *assert.CollectT) {
-		require.ErrorContains(collect, write(c.Client), "unknown field", "the control")
+		require.ErrorContains(collect, write(c.Client), `unknown field "status.routing"`, "the control")
 	})
-	require.ErrorContains(t, write(<-clients), "is outdated and would drop the field spec.allowInfrastructure")
+	require.NoError(t, write(<-clients))
 }
