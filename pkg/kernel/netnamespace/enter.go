@@ -6,26 +6,38 @@ package netnamespace
 import (
 	"fmt"
 	"runtime"
+	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 )
 
 // ofThread is the path of the calling thread's network namespace.
 const ofThread = "/proc/thread-self/ns/net"
 
-// Do calls fn with the calling thread in the namespace, which costs far less than a thread of its own. Goroutines that
+const leaveRetryDelay = 100 * time.Millisecond
+
+// Do calls fn with a borrowed thread in the namespace, which costs far less than a thread of its own. Goroutines that
 // fn starts are not in the namespace.
 func (ns *Namespace) Do(fn func() error) error {
 	runtime.LockOSThread()
+	// /proc/self shows the namespace of the main thread. While that is locked, a new goroutine runs on another.
+	if unix.Gettid() == unix.Getpid() {
+		defer runtime.UnlockOSThread()
+		done := make(chan error, 1)
+		go panics.Guard(func() { done <- ns.Do(fn) })()
+		return <-done
+	}
 	leave, err := ns.enter()
 	if err != nil {
 		runtime.UnlockOSThread()
 		return fmt.Errorf("enter network namespace %q: %w", ns.Path, err)
 	}
 	defer func() {
-		// Only a lack of memory causes this. The thread stays locked, so no other goroutine runs in the namespace.
-		if err := leave(); err != nil {
-			panic(fmt.Errorf("leave network namespace %q: %w", ns.Path, err))
+		// Only a lack of memory makes this fail. The caller must not go on in the namespace.
+		for leave() != nil {
+			time.Sleep(leaveRetryDelay)
 		}
 		runtime.UnlockOSThread()
 	}()
@@ -48,7 +60,10 @@ func (ns *Namespace) enter() (leave func() error, _ error) {
 		return nil, err
 	}
 	return func() error {
-		defer unix.Close(former)
-		return unix.Setns(former, unix.CLONE_NEWNET)
+		err := unix.Setns(former, unix.CLONE_NEWNET)
+		if err == nil {
+			_ = unix.Close(former)
+		}
+		return err
 	}, nil
 }

@@ -12,6 +12,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -237,7 +238,10 @@ func (e *Executor) EndConfirmations() {
 // receive the frames of a tenant's VLAN. It returns an error if the device did not get there, and sets m.err if the
 // device did not return. The kernel then returns it when it deletes the namespace.
 func (e *Executor) outsidePod(ctx context.Context, m *move, use func()) error {
-	return e.deps.Interfaces.InTemporaryNetNS(m.now.Config.Network, func(netns string) (err error) {
+	// Some sysctls change the whole namespace, and the claims of one network can have different ones.
+	settings := m.now.Config.LinkSettings()
+	purpose := fmt.Sprint(m.now.Config.Network, settings.SysctlIPv4, settings.SysctlIPv6)
+	return e.deps.Interfaces.InTemporaryNetNS(purpose, func(netns string) (err error) {
 		e.verifyBeforeMove(ctx, []*move{m})
 		if m.err == nil {
 			e.moveIn(ctx, m, types.Sandbox{NetNS: netns})

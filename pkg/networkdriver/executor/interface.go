@@ -28,8 +28,8 @@ type Interfaces interface {
 	ApplyLease(a *types.Attachment, config types.DeviceConfig) error
 	// SteerBond makes a bond use its working members and not its failed ones. It reports whether it changed anything.
 	SteerBond(working, failed []*types.Attachment) (bool, error)
-	// InTemporaryNetNS calls use with the path of an empty network namespace that no other network has used.
-	InTemporaryNetNS(network string, use func(netns string) error) error
+	// InTemporaryNetNS calls use with the path of an empty network namespace that has served no other purpose.
+	InTemporaryNetNS(purpose string, use func(netns string) error) error
 }
 
 // Prober looks for other hosts that have the addresses of an interface in a pod.

@@ -30,8 +30,9 @@ type temporaries struct {
 
 type temporary struct {
 	*netnamespace.Namespace
-	// network has used the namespace. No other may, because some sysctls of a link change the whole namespace.
-	network string
+	// purpose names the network and the sysctls that have used the namespace. No others may,
+	// because some sysctls of a link change the whole namespace.
+	purpose string
 	// empty is what the new namespace had.
 	empty  contents
 	expiry *time.Timer
@@ -40,13 +41,13 @@ type temporary struct {
 // contents counts what a link can leave behind.
 type contents struct{ links, rules int }
 
-// InTemporaryNetNS calls use with the path of an empty network namespace, which it has to itself and which no other
-// network has used. If a link stays in it, the kernel returns that of hardware to the host, and deletes any other.
-func (m *Mover) InTemporaryNetNS(network string, use func(netns string) error) error {
-	ns := m.temporaries.take(network)
+// InTemporaryNetNS calls use with the path of an empty network namespace, which it has to itself and which has served no
+// other purpose. If a link stays in it, the kernel returns that of hardware to the host, and deletes any other.
+func (m *Mover) InTemporaryNetNS(purpose string, use func(netns string) error) error {
+	ns := m.temporaries.take(purpose)
 	if ns == nil {
 		var err error
-		if ns, err = m.newTemporary(network); err != nil {
+		if ns, err = m.newTemporary(purpose); err != nil {
 			return fmt.Errorf("create a temporary network namespace: %w", err)
 		}
 	}
@@ -68,7 +69,7 @@ func (m *Mover) IsTemporary(netns string) bool {
 	return found
 }
 
-func (m *Mover) newTemporary(network string) (*temporary, error) {
+func (m *Mover) newTemporary(purpose string) (*temporary, error) {
 	ns, err := netnamespace.New()
 	if err != nil {
 		return nil, err
@@ -78,7 +79,7 @@ func (m *Mover) newTemporary(network string) (*temporary, error) {
 		ns.Close()
 		return nil, err
 	}
-	return &temporary{Namespace: ns, network: network, empty: empty}, nil
+	return &temporary{Namespace: ns, purpose: purpose, empty: empty}, nil
 }
 
 func (m *Mover) contentsOf(ns *netnamespace.Namespace) (contents, error) {
@@ -95,12 +96,12 @@ func (m *Mover) contentsOf(ns *netnamespace.Namespace) (contents, error) {
 	return contents{len(links), len(rules)}, err
 }
 
-// take returns the spare namespace if it is the network's, and otherwise nil.
-func (t *temporaries) take(network string) *temporary {
+// take returns the spare namespace if it has the purpose, and otherwise nil.
+func (t *temporaries) take(purpose string) *temporary {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	ns := t.spare
-	if ns == nil || ns.network != network || !ns.expiry.Stop() {
+	if ns == nil || ns.purpose != purpose || !ns.expiry.Stop() {
 		return nil
 	}
 	t.spare = nil
