@@ -36,7 +36,8 @@ func (s *promiseSite) checkLiveLimit(egress, ingress string) {
 	_, err = s.Dynamic.Resource(networkResource).Patch(s.ctx, s.networkName("main"), types.MergePatchType, patch,
 		metav1.PatchOptions{})
 	require.NoError(s, err)
-	queue := regexp.MustCompile(`tbf \S+ dev (\w+).* rate (\S+)bit`)
+	// The name of the allowance's ifb has a further suffix.
+	queue := regexp.MustCompile(`tbf \S+ dev (\w+)(?:-\w+)? .* rate (\S+)bit`)
 	s.await(promises.LimitIsLive, s.app, func() string {
 		found := map[string]string{}
 		for _, match := range queue.FindAllStringSubmatch(s.inNetNSOf(s.app, "tc qdisc"), -1) {

@@ -64,15 +64,21 @@ func (t target) compare(log *slog.Logger, limit types.Bandwidth) (isSame bool, _
 	if err != nil {
 		return false, err
 	}
-	egress, ingress, err := t.queues(c, link)
-	if err != nil || egress.rate != limit.Egress/8 || ingress.rate != limit.Ingress/8 {
+	q, err := t.queues(c, link)
+	if err != nil || !q.areFor(limit) {
 		return false, err
 	}
-	redirects, err := hasRedirect(c, link.Attrs().Index)
-	if err != nil || redirects != (limit.Ingress != 0) {
+	redirects, err := countRedirects(c, link.Attrs().Index)
+	if err != nil || redirects != redirectsFor(limit.Ingress) {
 		return false, err
 	}
 	return firewall.HasPolicer(t.netns, t.id, limit.Egress/8)
+}
+
+func (q queues) areFor(limit types.Bandwidth) bool {
+	outgoing := outgoingBucket(limit.Egress)
+	return q.egress.rate == outgoing.rate && q.hasPriorities == outgoing.hasPriorities &&
+		q.ingress.rate == limit.Ingress/8 && q.allowance.rate == allowanceFor(limit.Ingress)/8
 }
 
 // hasOwnQdisc reports whether the pod has given the link a root qdisc. The kernel's default has the handle 0. After an

@@ -7,10 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/fnv"
 	"log/slog"
-	"net"
-	"slices"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
@@ -25,8 +22,10 @@ const (
 	// mark is the major number of our queues and the priority of our filter, which tells them from a pod's own.
 	mark        = 0x6e64 // "nd"
 	queueHandle = mark << 16
-	// ifbMTU is too small for IPv6, so the ifb gets no address and no route. Redirected packets may exceed it.
-	ifbMTU = 1279
+	// storeParent is the only class of a queue.
+	storeParent = queueHandle | 1
+	// priorityKind sends those packets first to which the policer has given priority.
+	priorityKind = "pfifo_fast"
 )
 
 // target is an interface in a network namespace.
@@ -48,34 +47,6 @@ func (t target) link(c *rtlink.Conn) (netlink.Link, error) {
 	return link, err
 }
 
-// ifbName names the link in which incoming packets wait. Linux can queue only what a link sends.
-func (t target) ifbName() string {
-	hash := fnv.New32a()
-	hash.Write([]byte(t.id))
-	return fmt.Sprintf("ifb-%08x", hash.Sum32())
-}
-
-// bucket has the sizes of a token bucket filter in bytes, and its rate in bytes per second.
-type bucket struct {
-	rate         uint64
-	burst, queue uint32
-}
-
-// The packet sizes that the buckets are made for. A queue segments a GSO packet that exceeds its burst.
-const (
-	// outgoingPacket is a whole GSO packet with the headers of its segments. TCP limits what a socket has in the queue
-	// only for whole packets. It would otherwise overflow the queue, and its lost packets would use up the policer's rate.
-	outgoingPacket = 72 << 10
-	// incomingPacket keeps that queue short, because no sender learns of the packets that wait there.
-	incomingPacket = 16 << 10
-)
-
-// bucketFor allows a burst of 10 ms, which makes up for late timers, and a queue of 25 ms.
-func bucketFor(bits uint64, packet int) bucket {
-	rate, size := bits/8, uint64(packet)
-	return bucket{rate, uint32(min(max(rate/100, size), 1<<30)), uint32(min(max(rate/40, 4*size), 4<<20))}
-}
-
 // set makes the kernel agree with the limit. A queue that stays keeps its packets and its counters.
 func (t target) set(log *slog.Logger, limit types.Bandwidth) error {
 	c, err := rtlink.DialPath(log, t.netns)
@@ -88,17 +59,19 @@ func (t target) set(log *slog.Logger, limit types.Bandwidth) error {
 		return err
 	}
 	t.index = link.Attrs().Index
-	if err := t.setEgress(c, bucketFor(limit.Egress, outgoingPacket)); err != nil {
+	if err := t.setEgress(c, outgoingBucket(limit.Egress)); err != nil {
 		return err
 	}
-	const headers = 128
-	return t.setIngress(c, bucketFor(limit.Ingress, max(incomingPacket, link.Attrs().MTU+headers)))
+	return t.setIngress(c, limit.Ingress, link.Attrs().MTU)
 }
 
 // setEgress gives the policer the queue's rate. The policer sees ordinary packets before the queue and all others too, so
-// their sum keeps the limit. Its burst exceeds what the queue holds, so it drops nothing of a sender that adapts.
+// their sum keeps the limit. Its burst covers what the queue holds, so it drops nothing of a sender that adapts.
 func (t target) setEgress(c *rtlink.Conn, b bucket) error {
-	policer := firewall.Policer{Rate: b.rate, Burst: min(b.burst, b.queue) + b.queue}
+	policer := firewall.Policer{Rate: b.rate, Burst: b.policerBurst()}
+	if b.hasPriorities {
+		policer.QueryRate = b.rate / 10 // More would delay DHCP and probes, which have the same priority.
+	}
 	for _, index := range t.members {
 		member, err := c.RequireIndex(index)
 		if err != nil {
@@ -109,42 +82,15 @@ func (t target) setEgress(c *rtlink.Conn, b bucket) error {
 	if err := setQueue(c, t.index, b); err != nil {
 		return err
 	}
-	return firewall.SetPolicer(t.netns, t.id, policer)
-}
-
-func (t target) setIngress(c *rtlink.Conn, b bucket) error {
-	ifb, err := c.ByName(t.ifbName())
-	if err != nil || ifb == nil && b.rate == 0 {
-		return err
-	}
-	redirects, err := hasRedirect(c, t.index)
+	link, err := c.RequireIndex(t.index)
 	if err != nil {
 		return err
 	}
-	if redirects && (ifb == nil || b.rate == 0) { // A redirect without its ifb would drop everything.
-		if err := c.Request(unix.RTM_DELTFILTER, 0, filterOn(t.index)); err != nil {
-			return fmt.Errorf("delete the redirect to %s: %w", t.ifbName(), err)
-		}
-		redirects = false
-	}
-	if b.rate == 0 {
-		return c.Delete(ifb.Attrs().Index)
-	}
-	if ifb == nil {
-		ifb = &netlink.Ifb{LinkAttrs: netlink.LinkAttrs{Name: t.ifbName(), MTU: ifbMTU, TxQLen: -1, Flags: net.FlagUp}}
-		if err := c.AddLink(ifb); err != nil {
-			return fmt.Errorf("add a link for the queue, which needs the kernel module ifb: %w", err)
-		}
-	}
-	if err := setQueue(c, ifb.Attrs().Index, b); err != nil || redirects {
+	if err := setStore(c, link, b); err != nil {
 		return err
 	}
-	return redirect(c, t.index, ifb.Attrs().Index)
-}
-
-func hasRedirect(c *rtlink.Conn, index int) (bool, error) {
-	filters, err := c.Filters(index, netlink.HANDLE_MIN_INGRESS)
-	return slices.ContainsFunc(filters, func(f netlink.Filter) bool { return f.Attrs().Priority == mark }), err
+	policer.Queued = link.Attrs().Name
+	return firewall.SetPolicer(t.netns, t.id, policer)
 }
 
 func kind(name string) *nl.RtAttr { return nl.NewRtAttr(nl.TCA_KIND, nl.ZeroTerminated(name)) }
@@ -172,34 +118,32 @@ func setQueue(c *rtlink.Conn, index int, b bucket) error {
 	return nil
 }
 
-func filterOn(index int) *nl.TcMsg {
-	return &nl.TcMsg{
-		Ifindex: int32(index), Parent: netlink.HANDLE_MIN_INGRESS, Info: netlink.MakeHandle(mark, nl.Swap16(unix.ETH_P_ALL)),
+// setStore sets the qdisc in which the packets of an outgoing queue wait. Both kinds are built into the kernel.
+func setStore(c *rtlink.Conn, link netlink.Link, b bucket) error {
+	if b.rate == 0 {
+		return nil
 	}
-}
-
-// redirect passes all that a link receives through the ifb. Unlike a hook of nftables, a tc filter stays with a link
-// that KubeVirt renames.
-func redirect(c *rtlink.Conn, from, ifb int) error {
-	qdisc := &nl.TcMsg{Ifindex: int32(from), Handle: netlink.MakeHandle(0xffff, 0), Parent: netlink.HANDLE_CLSACT}
-	err := c.Request(unix.RTM_NEWQDISC, unix.NLM_F_CREATE|unix.NLM_F_EXCL, qdisc, kind("clsact"))
-	if err != nil && !errors.Is(err, unix.EEXIST) {
-		return fmt.Errorf("add a clsact qdisc, which needs the kernel module sch_ingress: %w", err)
-	}
-	all := nl.TcU32Sel{Flags: nl.TC_U32_TERMINAL, Nkeys: 1, Keys: make([]nl.TcU32Key, 1)}
-	options := nl.NewRtAttr(nl.TCA_OPTIONS, nil)
-	options.AddRtAttr(nl.TCA_U32_SEL, all.Serialize())
-	err = netlink.EncodeActions(options.AddRtAttr(nl.TCA_U32_ACT, nil), []netlink.Action{netlink.NewMirredAction(ifb)})
-	if err == nil {
-		err = c.Request(unix.RTM_NEWTFILTER, unix.NLM_F_CREATE, filterOn(from), kind("u32"), options)
+	index := link.Attrs().Index
+	child := &nl.TcMsg{Ifindex: int32(index), Parent: storeParent}
+	const replace = unix.NLM_F_CREATE | unix.NLM_F_REPLACE
+	var err error
+	if b.hasPriorities {
+		// pfifo_fast has no parameters. It keeps the length that the link's transmit queue has at its creation.
+		if err = c.Change(index, rtlink.Change{TxQLen: new(uint32(priorityPackets))}); err == nil {
+			err = c.Request(unix.RTM_NEWQDISC, replace, child, kind(priorityKind))
+			err = errors.Join(err, c.Change(index, rtlink.Change{TxQLen: new(uint32(link.Attrs().TxQLen))}))
+		}
+	} else {
+		bytes := nl.NewRtAttr(nl.TCA_OPTIONS, nl.Uint32Attr(b.queue))
+		err = c.Request(unix.RTM_NEWQDISC, replace, child, kind("bfifo"), bytes)
 	}
 	if err != nil {
-		return fmt.Errorf("add a tc filter, which needs the kernel modules cls_u32 and act_mirred: %w", err)
+		return fmt.Errorf("set the length of the queue: %w", err)
 	}
 	return nil
 }
 
-// drops returns the packets that did not fit into the two queues.
+// drops returns the packets that did not fit into the queues.
 func (t target) drops(log *slog.Logger) (egress, ingress uint64, _ error) {
 	c, err := rtlink.DialPath(log, t.netns)
 	if err != nil {
@@ -210,8 +154,8 @@ func (t target) drops(log *slog.Logger) (egress, ingress uint64, _ error) {
 	if err != nil {
 		return 0, 0, err
 	}
-	outgoing, incoming, err := t.queues(c, link)
-	return outgoing.drops, incoming.drops, err
+	q, err := t.queues(c, link)
+	return q.egress.drops, q.ingress.drops + q.allowance.drops, err
 }
 
 // queue is what the kernel says about one of our queues. It is zero if there is none.
@@ -220,23 +164,36 @@ type queue struct {
 	rate, drops uint64
 }
 
-// queues reads the queues of the link and of its ifb.
-func (t target) queues(c *rtlink.Conn, link netlink.Link) (egress, ingress queue, _ error) {
-	ifb, err := c.ByName(t.ifbName())
-	if err != nil {
-		return queue{}, queue{}, err
+// queues are those of one interface.
+type queues struct {
+	egress, ingress, allowance queue
+	// hasPriorities is that of the outgoing [bucket].
+	hasPriorities bool
+}
+
+// queues reads the queues of the link and of its ifbs.
+func (t target) queues(c *rtlink.Conn, link netlink.Link) (found queues, _ error) {
+	byIndex := map[int]*queue{link.Attrs().Index: &found.egress}
+	for name, q := range map[string]*queue{t.ifbName(): &found.ingress, t.allowanceName(): &found.allowance} {
+		ifb, err := c.ByName(name)
+		if err != nil {
+			return queues{}, err
+		}
+		if ifb != nil {
+			byIndex[ifb.Attrs().Index] = q
+		}
 	}
-	_, err = rtlink.Dump(c, unix.RTM_GETQDISC, unix.RTM_NEWQDISC, func(msg []byte) ([]struct{}, error) {
-		switch qdisc := nl.DeserializeTcMsg(msg); {
-		case qdisc.Handle != queueHandle:
-		case int(qdisc.Ifindex) == link.Attrs().Index:
-			egress = parseQueue(msg[nl.SizeofTcMsg:])
-		case ifb != nil && int(qdisc.Ifindex) == ifb.Attrs().Index:
-			ingress = parseQueue(msg[nl.SizeofTcMsg:])
+	_, err := rtlink.Dump(c, unix.RTM_GETQDISC, unix.RTM_NEWQDISC, func(msg []byte) ([]struct{}, error) {
+		qdisc, attributes := nl.DeserializeTcMsg(msg), msg[nl.SizeofTcMsg:]
+		switch q := byIndex[int(qdisc.Ifindex)]; {
+		case q != nil && qdisc.Handle == queueHandle:
+			*q = parseQueue(attributes)
+		case q == &found.egress && qdisc.Parent == storeParent:
+			found.hasPriorities = unix.ByteSliceToString(rtlink.Nested(attributes, nl.TCA_KIND)) == priorityKind
 		}
 		return nil, nil
 	}, &nl.TcMsg{})
-	return egress, ingress, err
+	return found, err
 }
 
 func parseQueue(attributes []byte) (q queue) {

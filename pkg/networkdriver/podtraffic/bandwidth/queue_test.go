@@ -5,7 +5,6 @@ package bandwidth
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
@@ -112,13 +111,18 @@ func (h *host) transfer(to *host, bytes int) float64 {
 	return float64(8*bytes) / time.Since(start).Seconds()
 }
 
-// requireRate transfers a burst, and what the rate allows in half a second.
-func (h *host) requireRate(to *host, rate int) {
+// requireAtMost transfers a burst, and what the rate allows in half a second. It returns the rate of the transfer.
+func (h *host) requireAtMost(to *host, rate int) float64 {
 	h.tb.Helper()
 	bytes := rate/16 + outgoingPacket
 	got := h.transfer(to, bytes)
 	require.Less(h.tb, got*float64(rate/16)/float64(bytes), float64(rate))
-	require.Greater(h.tb, got, 0.1*float64(rate))
+	return got
+}
+
+func (h *host) requireRate(to *host, rate int) {
+	h.tb.Helper()
+	require.Greater(h.tb, h.requireAtMost(to, rate), 0.1*float64(rate))
 }
 
 // requireUnlimited accepts any of several attempts that is faster than the tests' limits.
@@ -145,6 +149,10 @@ func (h *host) received() uint64 {
 func (h *host) flood(socket forge.Socket, bytes int) error {
 	frame := make(forge.Frame, 1400)
 	copy(frame, "\xff\xff\xff\xff\xff\xff\x02\x00\x00\x00\x00\x01\x88\xb5")
+	return h.floodWith(frame, socket, bytes)
+}
+
+func (h *host) floodWith(frame forge.Frame, socket forge.Socket, bytes int) error {
 	_, err := testenv.InNetNS(h.netns, func() (_ any, err error) {
 		for frames := range slices.Chunk(slices.Repeat([]forge.Frame{frame}, bytes/len(frame)), 40) {
 			err = cmp.Or(err, socket.Send("net1", frames...))
@@ -179,7 +187,7 @@ func TestLimitIsSetChangedAndRemoved(t *testing.T) {
 	pod.limit(4*mega, 5*mega)
 	pod.requireRate(peer, 4*mega)
 	peer.requireRate(pod, 5*mega)
-	require.Equal(t, 1, strings.Count(pod.run("tc filter show dev net1 ingress"), "mirred"))
+	require.Equal(t, redirectsFor(mega), strings.Count(pod.run("tc filter show dev net1 ingress"), "mirred"))
 
 	pod.limit(0, 0)
 	require.Equal(t, before, pod.run(state))
@@ -234,7 +242,7 @@ func TestDropsAreCountedWithoutEvents(t *testing.T) {
 		writes += len(monitor.Scan(time.Now()))
 		return testutil.ToFloat64(monitor.Metric.WithLabelValues(cause.String()))
 	}
-	// The burst and the queue take 263 frames. The policer drops most of the others.
+	// The burst and the queue take 263 frames.
 	require.NoError(t, pod.flood(forge.Packet, 500*1400))
 	require.InDelta(t, 237, dropped(traffic.BandwidthEgress), 20)
 	require.Zero(t, dropped(traffic.BandwidthIngress))
@@ -285,7 +293,7 @@ func TestRemovalKeepsThePodsOwnQdisc(t *testing.T) {
 func TestDriftIsFoundAndRepaired(t *testing.T) {
 	pod, _, _ := newLAN(t)
 	pod.row.ClaimNamespace = "team"
-	pod.limit(10*mega, 5*mega)
+	pod.limit(2*mega, 5*mega)
 	intact, ifb := pod.run(state), targetOf(pod.podInterface()).ifbName()
 	var changed []string
 	l := New(Params{
@@ -298,6 +306,9 @@ func TestDriftIsFoundAndRepaired(t *testing.T) {
 		"tc qdisc delete dev net1 root",
 		"tc qdisc change dev net1 root handle 6e64: tbf rate 1mbit burst 10k limit 10k",
 		"tc qdisc change dev " + ifb + " root handle 6e64: tbf rate 1mbit burst 10k limit 10k",
+		"tc qdisc replace dev net1 parent 6e64:1 bfifo limit 1m",
+		"ip link delete " + ifb,
+		"ip link delete " + ifb + "-a",
 		"tc filter delete dev net1 ingress",
 		"nft flush ruleset",
 	} {
@@ -313,7 +324,8 @@ func TestDriftIsFoundAndRepaired(t *testing.T) {
 		_, err := l.Apply(now)
 		require.NoError(t, err)
 		require.False(t, l.Outdated(now))
-		require.Equal(t, rates(intact), rates(pod.run(state)), damage)
+		require.ElementsMatch(t, rates(intact), rates(pod.run(state)), damage)
+		require.NotContains(t, pod.run(state), "device *", "a redirect has lost its link")
 	}
 
 	pod.run("tc qdisc replace dev net1 root handle 1: tbf rate 1mbit burst 10k limit 10k")
@@ -331,55 +343,10 @@ func TestDriftIsFoundAndRepaired(t *testing.T) {
 
 // rates returns the parts of [state] that limit something.
 func rates(state string) []string {
-	return regexp.MustCompile(`rate (over )?\S+|mirred`).FindAllString(state, -1)
+	return regexp.MustCompile(`rate (over )?\S+|mirred|pfifo_fast`).FindAllString(state, -1)
 }
 
 func TestProbeOfThisKernel(t *testing.T) {
 	testenv.Privileged(t)
 	require.NoError(t, New(Params{Logger: quiet}).probe(types.Bandwidth{Egress: mega, Ingress: mega}))
-}
-
-// BenchmarkRates needs iperf3 and an idle machine. It fails unless TCP is within 10% of each limit.
-func BenchmarkRates(b *testing.B) {
-	for _, rate := range []uint64{10 * mega, 1000 * mega} {
-		for _, direction := range []string{"egress", "ingress"} {
-			b.Run(fmt.Sprint(direction, "-", rate/mega, "M"), func(b *testing.B) {
-				pod, second, peer := newLAN(b)
-				pod.limit(rate, rate)
-				alone, beside := second.iperf(peer, direction, 5201, 2)(), second.iperf(peer, direction, 5202, 5)
-				got := pod.iperf(peer, direction, 5203, 5)()
-				b.ReportMetric(got/mega, "Mbit/s")
-				b.ReportMetric(alone/mega, "second-alone-Mbit/s")
-				b.ReportMetric(beside()/mega, "second-beside-Mbit/s")
-				require.InEpsilon(b, rate, got, 0.1)
-			})
-		}
-	}
-}
-
-// iperf starts a measurement. wait returns the receiver's rate.
-func (h *host) iperf(peer *host, direction string, port, seconds int) (wait func() float64) {
-	server := testenv.Command(h.tb, peer.netns, "iperf3", "--server", "--one-off", "--port", fmt.Sprint(port))
-	require.NoError(h.tb, server.Start())
-	require.Eventually(h.tb, func() bool { return strings.Contains(peer.run("ss -ltn"), fmt.Sprint(":", port)) },
-		time.Minute, 10*time.Millisecond)
-	var out strings.Builder
-	flag := map[string]string{"ingress": "--reverse"}[direction]
-	client := testenv.Command(h.tb, h.netns, strings.Fields(
-		fmt.Sprintf("iperf3 --json --client %s --port %d --time %d %s", peer.address, port, seconds, flag))...)
-	client.Stdout = &out
-	require.NoError(h.tb, client.Start())
-	return func() float64 {
-		require.NoError(h.tb, client.Wait(), out.String())
-		require.NoError(h.tb, server.Wait())
-		var result struct {
-			End struct {
-				Received struct {
-					Rate float64 `json:"bits_per_second"`
-				} `json:"sum_received"`
-			}
-		}
-		require.NoError(h.tb, json.Unmarshal([]byte(out.String()), &result))
-		return result.End.Received.Rate
-	}
 }

@@ -70,7 +70,8 @@ func (l *Limiter) Apply(t podtraffic.Target) (podinterface.Interface, error) {
 		return t.Interface, problem.InStage("move", err)
 	}
 	if l.hasDrifted(t.Interface) {
-		l.Logger.Warn("The bandwidth limit of an interface had been changed in its pod, and was restored",
+		l.Logger.Warn("The bandwidth limit of an interface had been changed in its pod or set by another release, "+
+			"and was restored",
 			"interface", t.Name(), "pod", t.Stored().Pod())
 	}
 	l.forgetDrift(t.Interface)

@@ -4,8 +4,10 @@
 package firewall
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -17,16 +19,23 @@ import (
 // maxPoliced is the highest rate, in bytes per second, that does not overflow the kernel's count of nanoseconds.
 const maxPoliced = 16e9
 
-// limitChain has the policer's only rule with a rate.
+// limitChain has the rule with the policer's rate.
 const limitChain = "limit"
+
+// allowanceRate is what DHCP, ARP and neighbor discovery each get beside the policer's rate, in bytes per second.
+const allowanceRate = 500
 
 // Policer drops what links send beyond a rate. It is at their egress hook, which PACKET_QDISC_BYPASS does not skip.
 type Policer struct {
 	// Links share the rate.
 	Links []string
+	// Queued is the link that has the queue. It is one of the Links, or their bond.
+	Queued string
 	// Rate is in bytes per second. The kernel lets the bytes of one second pass at once, and Burst adds to that.
 	Rate  uint64
 	Burst uint32
+	// QueryRate is the part of Rate with which ICMP and DNS queries get priority.
+	QueryRate uint64
 }
 
 func limitTable(name string) *nftables.Table {
@@ -98,14 +107,60 @@ func (c *conn) setPolicer(p Policer) error {
 	}
 	c.AddTable(c.table)
 	c.deleteChains(chains)
-	// The builder of no kernel only counts. A log of all excess packets would hide the other drops in a capture.
-	shared := b.chain(limitChain)
-	limit := &expr.Limit{Type: expr.LimitTypePktBytes, Rate: p.Rate, Unit: expr.LimitTimeSecond, Burst: p.Burst, Over: true}
-	b.rule(shared, part{limit}, b.drop(traffic.BandwidthEgress))
+	first := b.police("", p)
 	for _, link := range p.Links {
-		b.rule(c.hookEgress(link), goTo(shared))
+		b.rule(c.hookEgress(link), goTo(first))
+	}
+	if !slices.Contains(p.Links, p.Queued) { // The hooks of a bond's members come after its queue.
+		b.rule(c.hookEgress(p.Queued), goTo(b.police("bond-", p)))
 	}
 	return b.commit()
+}
+
+// police adds the chains of a policer, and returns the first. A pod can forge every frame that this chain prefers, so
+// each preference has a rate, beyond which a frame is ordinary traffic.
+func (b *builder) police(prefix string, p Policer) *nftables.Chain {
+	first, limited := b.chain(prefix+"urgent"), b.chain(prefix+limitChain)
+	// The builder of no kernel only counts. A log of all excess packets would hide the other drops in a capture.
+	limit := &expr.Limit{
+		Type: expr.LimitTypePktBytes, Rate: p.Rate, Unit: expr.LimitTimeSecond, Burst: p.Burst, Over: true,
+	}
+	b.rule(limited, part{limit}, b.drop(traffic.BandwidthEgress))
+
+	f := frames{builder: b, payload: untaggedPayload}
+	isIPv4, isIPv6 := slices.Concat(f.isType(unix.ETH_P_IP), f.has(0, ipv4WithoutOptions)), f.isType(unix.ETH_P_IPV6)
+	in4, in6 := f.upperLayerAt(ipv4Protocol, afterIPv4), f.upperLayerAt(nextHeader, afterIPv6)
+	for _, allowed := range []part{
+		slices.Concat(isIPv4, in4.isUDPTo(dhcpServer, dhcpServer)),
+		f.isType(unix.ETH_P_ARP),
+		slices.Concat(isIPv6, in6.isType(unix.IPPROTO_ICMPV6, routerSolicitation, neighborAdvertisement)),
+	} {
+		b.rule(first, allowed, prioritize(allowanceRate), accept())
+	}
+
+	if p.QueryRate > 0 {
+		const dns = 53
+		queries := b.chain(prefix + "queries")
+		b.rule(queries, prioritize(p.QueryRate))
+		for _, query := range []part{
+			slices.Concat(isIPv4, in4.protocol, equals(unix.IPPROTO_ICMP)), slices.Concat(isIPv4, in4.isUDPTo(dns, dns)),
+			slices.Concat(isIPv6, in6.protocol, equals(unix.IPPROTO_ICMPV6)), slices.Concat(isIPv6, in6.isUDPTo(dns, dns)),
+		} {
+			b.rule(first, query, jumpTo(queries))
+		}
+	}
+	b.rule(first, goTo(limited))
+	return first
+}
+
+// prioritize matches packets up to a rate in bytes per second, and lets them overtake others where a queue can.
+func prioritize(rate uint64) part {
+	const burst, interactive = 2000, 6 // TC_PRIO_INTERACTIVE, which any socket may choose
+	return part{
+		&expr.Limit{Type: expr.LimitTypePktBytes, Rate: rate, Unit: expr.LimitTimeSecond, Burst: burst},
+		&expr.Immediate{Register: register, Data: binary.NativeEndian.AppendUint32(nil, interactive)},
+		&expr.Meta{Key: expr.MetaKeyPRIORITY, SourceRegister: true, Register: register},
+	}
 }
 
 // Policed returns the packets that the policer with this name has dropped.
