@@ -25,9 +25,7 @@ func (ns *Namespace) Do(fn func() error) error {
 	// /proc/self shows the namespace of the main thread. While that is locked, a new goroutine runs on another.
 	if unix.Gettid() == unix.Getpid() {
 		defer runtime.UnlockOSThread()
-		done := make(chan error, 1)
-		go panics.Guard(func() { done <- ns.Do(fn) })()
-		return <-done
+		return ns.doElsewhere(fn)
 	}
 	leave, err := ns.enter()
 	if err != nil {
@@ -42,6 +40,19 @@ func (ns *Namespace) Do(fn func() error) error {
 		runtime.UnlockOSThread()
 	}()
 	return fn()
+}
+
+// doElsewhere is Do on a new goroutine. A panic continues in the caller, which knows how to handle it.
+func (ns *Namespace) doElsewhere(fn func() error) (err error) {
+	panicked := make(chan any)
+	go panics.Guard(func() {
+		defer func() { panicked <- recover() }()
+		err = ns.Do(fn)
+	})()
+	if value := <-panicked; value != nil {
+		panic(value)
+	}
+	return err
 }
 
 // enter needs a locked thread. It does nothing if that is in the namespace already.
