@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -67,6 +68,31 @@ func controlFrames(isOutgoing bool) map[string]forge.Frame {
 	}
 }
 
+// addressed returns the frame with the host's own MAC address as its destination.
+func (h *host) addressed(frame forge.Frame) forge.Frame {
+	link, err := testenv.InNetNS(h.netns, func() (*net.Interface, error) { return net.InterfaceByName("net1") })
+	require.NoError(h.tb, err)
+	return slices.Concat(forge.Frame(link.HardwareAddr), frame[len(link.HardwareAddr):])
+}
+
+func TestBroadcastsDoNotUseTheAllowance(t *testing.T) {
+	pod, _, peer := newLAN(t)
+	pod.limit(0, 100_000)
+	allowanceDrops := func() bool {
+		out, err := testenv.Command(t, pod.netns, "tc", "-s", "qdisc", "show", "dev",
+			targetOf(pod.podInterface()).allowanceName()).Output()
+		require.NoError(t, err)
+		return !strings.Contains(string(out), "dropped 0,")
+	}
+	for name, frame := range controlFrames(false) {
+		copy(frame, []byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff})
+		require.NoError(t, peer.floodWith(frame, forge.Packet, 100_000))
+		require.False(t, allowanceDrops(), name)
+	}
+	require.NoError(t, peer.floodWith(pod.addressed(controlFrames(false)["ARP"]), forge.Packet, 100_000))
+	require.Eventually(t, allowanceDrops, time.Minute, 10*time.Millisecond)
+}
+
 // listen returns a function that reports whether a frame with a mark has passed the host's incoming queue since its
 // last call. A socket for all protocols would see frames before that queue.
 func (h *host) listen(like forge.Frame) (has func(mark string) bool) {
@@ -104,7 +130,7 @@ func TestControlFramesPassAFullQueue(t *testing.T) {
 			for name, frame := range controlFrames(direction != "ingress") {
 				has := to.listen(frame)
 				require.NoError(t, from.floodWith(small, forge.Packet, 40_000))
-				frame = frame.Marked(name)
+				frame = to.addressed(frame.Marked(name))
 				require.NoError(t, from.floodWith(frame, forge.Packet, len(frame)))
 				require.Eventually(t, func() bool { return has(name) }, 30*time.Second, 10*time.Millisecond, name)
 			}
@@ -146,7 +172,7 @@ func TestLookalikesKeepTheLimit(t *testing.T) {
 		pod.limit(0, rate)
 		for name, frame := range controlFrames(false) {
 			has, got := pod.listen(frame), 0
-			frame = padded(frame.Marked(name))
+			frame = padded(pod.addressed(frame.Marked(name)))
 			for range 25 {
 				require.NoError(t, peer.floodWith(frame, forge.Packet, 20*size))
 				for has(name) {

@@ -66,9 +66,6 @@ func (t target) setIngress(c *rtlink.Conn, bits uint64, mtu int) error {
 }
 
 func (t target) removeIngress(c *rtlink.Conn, ifbs []int) error {
-	if len(ifbs) == 0 {
-		return nil
-	}
 	if err := deleteRedirects(c, t.index); err != nil {
 		return err
 	}
@@ -103,23 +100,21 @@ func word(offset int32, mask, value uint32) nl.TcU32Key {
 	return nl.TcU32Key{Off: offset, Mask: nl.Swap32(mask), Val: nl.Swap32(value)}
 }
 
-// allowed returns the frames that get the allowance. Other broadcasts of ARP do not, because those of a large LAN would
-// use it up.
+// allowed returns the frames that get the allowance. Broadcasts do not, because those of a large LAN would use it up, and
+// an idle pod would then lose the answers of its own gateway.
 func allowed() []pattern {
 	const dhcpServer, dhcpClient, routerAdvertisement, neighborAdvertisement = 67, 68, 134, 136
-	isType := func(etherType uint32) nl.TcU32Key { return word(-4, 0xffff, etherType) }
-	isUnicast, hasNoSender := word(-16, 0x0100, 0), pattern{word(12, 0xffff, 0), word(16, 0xffff0000, 0)}
+	unicast := func(etherType uint32, keys ...nl.TcU32Key) pattern {
+		return append(pattern{word(-16, 0x0100, 0), word(-4, 0xffff, etherType)}, keys...)
+	}
 	isDiscovery := word(4, 0xffff, unix.IPPROTO_ICMPV6<<8|255)
 	hasNoOptions, isFirstFragment := word(0, 0xff<<24, 0x45<<24), word(4, 0x1fff, 0)
 	return []pattern{
-		{
-			isType(unix.ETH_P_IP), word(8, 0xff<<16, unix.IPPROTO_UDP<<16), hasNoOptions, isFirstFragment,
-			word(20, 0xffffffff, dhcpServer<<16|dhcpClient),
-		},
-		{isType(unix.ETH_P_ARP), isUnicast},
-		append(pattern{isType(unix.ETH_P_ARP)}, hasNoSender...),
-		{isType(unix.ETH_P_IPV6), isDiscovery, word(40, 0xfe<<24, routerAdvertisement<<24)}, // and neighbor solicitations
-		{isType(unix.ETH_P_IPV6), isDiscovery, word(40, 0xff<<24, neighborAdvertisement<<24)},
+		unicast(unix.ETH_P_IP, word(8, 0xff<<16, unix.IPPROTO_UDP<<16), hasNoOptions, isFirstFragment,
+			word(20, 0xffffffff, dhcpServer<<16|dhcpClient)),
+		unicast(unix.ETH_P_ARP),
+		unicast(unix.ETH_P_IPV6, isDiscovery, word(40, 0xfe<<24, routerAdvertisement<<24)), // and neighbor solicitations
+		unicast(unix.ETH_P_IPV6, isDiscovery, word(40, 0xff<<24, neighborAdvertisement<<24)),
 	}
 }
 

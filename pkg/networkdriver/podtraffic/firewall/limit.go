@@ -127,6 +127,9 @@ func (b *builder) police(prefix string, p Policer) *nftables.Chain {
 	}
 	b.rule(limited, part{limit}, b.drop(traffic.BandwidthEgress))
 
+	if p.QueryRate > 0 { // The queue serves its priorities in strict order, so a socket's own could starve others.
+		b.rule(first, setPriority(0))
+	}
 	f := frames{builder: b, payload: untaggedPayload}
 	isIPv4, isIPv6 := slices.Concat(f.isType(unix.ETH_P_IP), f.has(0, ipv4WithoutOptions)), f.isType(unix.ETH_P_IPV6)
 	in4, in6 := f.upperLayerAt(ipv4Protocol, afterIPv4), f.upperLayerAt(nextHeader, afterIPv6)
@@ -155,10 +158,14 @@ func (b *builder) police(prefix string, p Policer) *nftables.Chain {
 
 // prioritize matches packets up to a rate in bytes per second, and lets them overtake others where a queue can.
 func prioritize(rate uint64) part {
-	const burst, interactive = 2000, 6 // TC_PRIO_INTERACTIVE, which any socket may choose
+	const burst, interactive = 2000, 6 // TC_PRIO_INTERACTIVE
+	limit := &expr.Limit{Type: expr.LimitTypePktBytes, Rate: rate, Unit: expr.LimitTimeSecond, Burst: burst}
+	return append(part{limit}, setPriority(interactive)...)
+}
+
+func setPriority(priority uint32) part {
 	return part{
-		&expr.Limit{Type: expr.LimitTypePktBytes, Rate: rate, Unit: expr.LimitTimeSecond, Burst: burst},
-		&expr.Immediate{Register: register, Data: binary.NativeEndian.AppendUint32(nil, interactive)},
+		&expr.Immediate{Register: register, Data: binary.NativeEndian.AppendUint32(nil, priority)},
 		&expr.Meta{Key: expr.MetaKeyPRIORITY, SourceRegister: true, Register: register},
 	}
 }
