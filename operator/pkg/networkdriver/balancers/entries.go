@@ -53,6 +53,12 @@ func sourceOf[T any](log *slog.Logger, api *cache.ListWatch, entries func(*T) []
 // entriesOf returns all entries in any order.
 func entriesOf(s *store) (all []entry, _ summaries.Access) {
 	byObject, access := s.Read()
+	switch access {
+	case summaries.Forbidden: // That may be for good, and pods would never get the listed addresses again.
+		return nil, access
+	case summaries.Missing: // Every API server has these kinds, so a proxy has answered.
+		access = summaries.Failing
+	}
 	for _, entries := range byObject {
 		all = append(all, entries...)
 	}

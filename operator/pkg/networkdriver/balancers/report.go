@@ -175,7 +175,7 @@ func (v view) findBlindSpots(n *network) []finding {
 	switch state {
 	case summaries.Refused, summaries.Forbidden:
 		message = problem.Sprintf("the operator may not list %s", what).Fix(grant)
-	case summaries.Failing, summaries.Missing:
+	case summaries.Failing:
 		message = problem.Sprintf("the operator fails to list %s", what).Fix("check the operator's log")
 	default:
 		return nil

@@ -32,7 +32,7 @@ type Optional[E comparable] struct {
 	Changed func()
 
 	mu sync.Mutex // guards the fields below
-	// byObject has the objects with entries. It is nil unless access is Listed.
+	// byObject has the objects with entries. It is nil before the first list, and outlasts every failure.
 	byObject map[string][]E
 	access   Access
 	refusals Refusals
@@ -99,7 +99,6 @@ func (o *Optional[E]) Fail(err error) {
 	o.refusals.Note(err)
 	switch {
 	case o.refusals.HaveLasted():
-		o.byObject = nil
 		o.access = Forbidden
 	case o.access.IsSettled():
 		return

@@ -78,7 +78,7 @@ func TestOnlyLastingRefusalCounts(t *testing.T) {
 		require.Equal(t, Listed, refuseAfter(time.Hour), "a list has succeeded since")
 		require.Equal(t, Listed, refuseAfter(LastingRefusal-time.Second))
 		require.Equal(t, Forbidden, refuseAfter(time.Second))
-		require.Empty(t, o.byObject)
+		require.Equal(t, content, o.byObject, "running pods would otherwise lose their routes")
 	})
 }
 
