@@ -19,8 +19,11 @@ func TestClusterRanges(t *testing.T) {
 }
 
 func TestClusterRangesOnNode(t *testing.T) {
-	e := startOnRelease(t, withoutClusterCIDRs)
-	t.Cleanup(func() { e.setValues(clusterCIDRs) })
+	e := startOnRelease(t)
+	// With --reuse-values, null would keep the former value.
+	e.mustShell("helm upgrade network-driver " + chartDir + " -n kube-system --reuse-values --set-json clusterCIDRs=[]" +
+		rolledOut)
+	e.atEnd(func() { e.setValues(clusterCIDRs) })
 	e.testClusterRanges()
 }
 
@@ -50,6 +53,7 @@ func (e *T) awaitRoute(pod, to, link string) {
 
 func (e *T) moveDefaultRoute() {
 	e.waitForOutput("kubectl ndev status || true", "pods 10.244.0.0/20; Services 10.96.", "nodes 10.88.0.0/24")
+	require.NotContains(e, e.mustShell("kubectl ndev status || true"), "clusterCIDRs")
 	e.mustShell(outsideClass)
 	e.startLANPod("outside", "outside", "", "")
 	e.startOn("far", e.nodes[1].Name())

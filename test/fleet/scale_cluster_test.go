@@ -212,6 +212,7 @@ func startCopies(b *testing.B, size int) *copies {
 	c.address, err = s.awaitAddress()
 	require.NoError(b, err)
 	c.modelPod = c.realDriver.pods[s].object.Name
+	c.patch("/api/v1/namespaces/"+modelTeam+"/pods/"+c.modelPod+"/status", `{"status": {"phase": "Running"}}`)
 	c.awaitUsed(1)
 	c.awaitServing(1)
 
