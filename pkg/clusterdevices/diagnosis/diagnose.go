@@ -378,7 +378,7 @@ func (t *diagnoser) readNetworks(ctx context.Context) {
 
 func (t *diagnoser) describeNetworks(names map[string]bool, held map[string][]HeldAddress) {
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		state := NetworkState{Name: name, Addresses: held[name]}
+		state := NetworkState{Name: name, Addresses: held[name], Unread: !t.networksRead}
 		if n := t.networks[name]; n != nil {
 			state.Found, state.VLAN, state.Pools = true, n.Spec.Vlan, n.Spec.AllowedPools()
 			if config := t.configs[t.pod.Spec.NodeName]; config != nil && n.Spec.Device != nil {

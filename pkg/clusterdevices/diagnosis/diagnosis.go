@@ -107,6 +107,8 @@ type NetworkState struct {
 	Found bool     `json:"found"`
 	VLAN  int32    `json:"vlan,omitempty"`
 	Pools []string `json:"pools,omitempty"`
+	// Unread is true if the caller cannot read networks, so that Found says nothing.
+	Unread bool `json:"unread,omitempty"`
 	// DHCP is true if a server assigns the IPv4 addresses, which the driver does not count.
 	DHCP bool `json:"dhcp,omitempty"`
 	// Used and Free count the network's addresses.

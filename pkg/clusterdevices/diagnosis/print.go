@@ -230,6 +230,10 @@ func (p page) device(d *inventory.Device) {
 }
 
 func (p page) network(n *NetworkState) {
+	if n.Unread {
+		p.line("\nNetwork %s: could not be read", advice.Name(n.Name))
+		return
+	}
 	if !n.Found {
 		p.line("\nNetwork %s: not found", advice.Name(n.Name))
 		return
