@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # Adapt: the pool names, if your NodeConfig uses others, and the VLAN of the last class.
 #

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # Adapt: the resource name (amd.com/nic), the route settings, and the NIC (ens2f0).
 #

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # Adapt: the node's name (node1), the PF (ens1f0) and the VFs' interface names.
 #

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # Adapt: the NIC (ens1f0), the VLAN and the subnet. The agent raises the PF's MTU once no pod uses the PF.
 #

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # Adapt: nothing. Create the namespaces and the networks first (Documentation/sharing/multi-tenancy.md).
 #

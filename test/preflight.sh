@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 #
 # preflight.sh TARGET [ROOT]: stop at once if this machine cannot run the lab, which "make TARGET" needs. The script
 # changes nothing, and also runs on macOS. Its tests name another ROOT directory for the system's files.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 #
 # Install the few Debian packages that testing needs and that are missing here. None of them may enable a service: the
 # lab unpacks such packages into its cache. The argument "browser" adds the browser that looks at the map, and "arm64"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 #
 # steps.sh STEP...: run each step as the arguments of make, also after a failure, and print how long each step took.
 set -euo pipefail

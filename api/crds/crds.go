@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package crds holds the network driver's CustomResourceDefinitions, as
 // generated from the types in api/v2alpha1.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package crdvalidation validates objects that the API server has not seen. It runs the embedded CRDs through the API
 // server's own validators, and adds the checks of the objects' Validate methods.

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # Intended incompatible changes to the CRDs. The test in tools/crdcompat prints the fields of each entry:
 # - from: v0.2.0                # the last release before the change

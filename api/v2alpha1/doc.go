@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package v2alpha1 defines the API of the Cilium Network Driver. Each node's agent applies the
 // CiliumNetworkDriverNodeConfig named after its node. The operator creates node configs for groups of nodes from

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Command amd-host-device is a CNI plugin that moves host NICs into pods, keeps their addresses and adds policy routes.
 package main

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Command cilium-operator creates the network driver's node configs from cluster configs, maintains networks, and can
 // serve a map of all devices. It normally runs as two replicas, of which one is the leader.

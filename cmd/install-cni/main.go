@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Command install-cni copies programs into a directory on the node, such as the CNI plugin directory. It exists because
 // the image has no shell and no cp.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Command kubectl-ndev is a kubectl plugin that creates and shows networks, and explains why a pod waits.
 package main

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Command networkdriver-hook is the OCI createRuntime hook of containers that list a claim. It refuses a container
 // whose sandbox does not have the claim's devices. Its arguments are the file that names the sandbox that has the

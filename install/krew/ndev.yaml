@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # The Krew manifest of the ndev plugin. `make kubectl-ndev` fills in the address, the version and the checksums.
 apiVersion: krew.googlecontainertools.github.com/v1alpha2

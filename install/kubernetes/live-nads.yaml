@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # What the operator flag --network-driver-nad-namespaces needs in addition to multus-annotations.yaml.
 apiVersion: apiextensions.k8s.io/v1

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package kubernetes embeds the manifests that the agent and the operator need in addition to the CRDs.
 package kubernetes

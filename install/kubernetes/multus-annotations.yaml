@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # Optional: the webhook for Multus annotations. Start the operator with --network-driver-webhook-port=9443, and adapt
 # the Service's selector to its pods.

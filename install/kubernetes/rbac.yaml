@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # The agent's permissions. It gets claims by name and cannot list or watch them.
 apiVersion: v1

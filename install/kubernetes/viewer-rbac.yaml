@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # Read-only permissions for using "kubectl ndev" across the cluster. Bind them to your users:
 #   kubectl create clusterrolebinding ndev --clusterrole=cilium-network-driver-viewer --group=GROUP

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 #
 # adapted.sh COMMAND...: run a command in a temporary copy of this module, whose vendored Cilium is adapted as
 # "make prepare-cilium" adapts a checkout. The files with the build tag "adapted" compile only there.

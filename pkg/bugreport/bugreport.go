@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package bugreport collects diagnostics of an agent or the operator into an archive that is safe to share. It collects
 // only what this package lists explicitly: never a whole directory, a process's environment, or, outside sysfs, a file

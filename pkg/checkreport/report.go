@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package checkreport defines the requests and reports of "cilium-dbg networkdriver check", which the agent, cilium-dbg
 // and kubectl ndev share. It must build on every operating system.

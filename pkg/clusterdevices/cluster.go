@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package clusterdevices reports the network devices of all nodes and the pods that use them, and diagnoses why a pod
 // lacks its devices. It only reads from the API server and needs no access to nodes. kubectl ndev and the operator's

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package concurrency has the building blocks for goroutines that wait: delays, locks by key, values that can be watched,
 // and a set of running operations.

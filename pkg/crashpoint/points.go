@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package crashpoint names the places in the driver where tests inject a crash. In a build with the tag crashpoints, a
 // test can make the process exit, stop, block or panic there. In any other build, [Here] is empty and the program

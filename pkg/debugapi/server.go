@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package debugapi is the local API of the agent and the operator, for administrators and probes. It serves HTTP on a
 // Unix socket that only root can access.

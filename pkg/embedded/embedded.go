@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package embedded runs the driver inside another Hive program, the host, which no failure of the driver may stop.
 //

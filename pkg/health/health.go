@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package health collects the liveness and readiness checks of a program's components, for probes. Its
 // [Supervisor] restarts failed jobs, and tells a liveness check which of them keep failing.

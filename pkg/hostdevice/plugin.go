@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package hostdevice implements the CNI plugin amd-host-device. The plugin moves a NIC of the host into a pod together
 // with the NIC's addresses, and later returns it.

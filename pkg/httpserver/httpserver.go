@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package httpserver runs the HTTP servers of a program in the lifecycle of its Hive.
 package httpserver

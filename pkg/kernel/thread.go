@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package kernel runs code that changes its thread. The packages below it read and change the kernel's network state.
 package kernel

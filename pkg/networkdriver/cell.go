@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package networkdriver is the network driver's Hive cell: it gives pods the network devices that the scheduler
 // allocates to their claims. This package only wires the parts, each of which is a package below it:

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package nic identifies a network interface, records its state on the host, and returns it from a pod to the host in
 // that state. The network driver and the CNI plugin amd-host-device both use this package, so they follow the same

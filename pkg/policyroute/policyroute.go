@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package policyroute derives routes from the IPv4 addresses of a network interface. Each route sends traffic from one
 // address to a wider network through the router next to the interface. The package only computes routes and does not

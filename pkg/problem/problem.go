@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package problem has the reasons and the fixes that the agent and the operator report, and that the kubectl plugin
 // reads. Kubelet passes on only an error's text, so they travel in a fixed form:

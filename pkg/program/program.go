@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package program turns a Hive into a command, so that all daemons handle flags, environment variables, the
 // configuration directory, logging and signals in the same way.

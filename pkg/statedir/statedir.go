@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package statedir stores small state files in a directory that only its owner can write to. A write is atomic and
 // durable, even if the process or the machine stops. Reads refuse anything but a regular file.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package traffic has what the agent and kubectl ndev share about a pod's traffic: the causes of drops, and the stream
 // of captured frames. It must build on every operating system.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Command benchlab measures what the driver adds to a pod's start, on an emulated node with real Kubernetes, containerd
 // and an SR-IOV NIC. In one cluster it alternates between the driver, an empty DRA driver, the macvlan plugin with

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package compat checks that the current code reads what a release stored, and that it writes the same bytes, so that
 // both an upgrade and a rollback are safe. The samples are in api/released/VERSION/stored. tools/compat checks the

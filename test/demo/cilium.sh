@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 #
 # cilium.sh COMMAND: enable the driver inside the Cilium of the lab's cluster with that Helm command, give a pod a VF in
 # a VLAN, and check the result in Cilium's StateDB.

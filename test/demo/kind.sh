@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 #
 # kind.sh create | load ARCHIVE... | delete: the steps of "make kind" that call kind. The cluster has a kubeconfig file
 # of its own, so the user's current context does not change.

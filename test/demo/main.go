@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Command demo boots a cluster with emulated SR-IOV NICs, installs the network driver, creates a network, and pings
 // between two pods on it. It leaves the cluster up.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 #
 # trial.sh [FLAG...]: install the driver in the cluster of $KUBECONFIG, whose nodes have its images, and ping between
 # two pods. The flags go to "kubectl ndev create". $TRIAL_TAG is the images' tag, if it differs from the chart's.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package deploy installs the network driver in a lab cluster: the CRDs, RBAC, and an agent on each node. Each agent
 // has a service account token that is bound to its node, as in a DaemonSet. The demo and the end-to-end tests use it.

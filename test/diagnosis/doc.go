@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package diagnosis is the catalogue of the reasons for which a pod waits or has no traffic. Its test causes each of
 // them, and checks what "kubectl ndev pod" answers.

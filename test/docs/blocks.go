@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package docs parses the pages of the manual, so that tests can run their commands and compare them with the code.
 package docs

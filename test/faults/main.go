@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Command faults injects failures around the driver on emulated nodes that run real Kubernetes. It kills, stops or
 // deletes the agent at each crash point, and it makes the runtime, kubelet, the API server, the node and its NIC fail.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package fleet measures what many agents and many addresses cost a real API server and the real operator. The agents
 // run in this process, with the real code for everything that makes API requests, over fake devices.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Command forger runs in a pod of the end-to-end tests. It sends honest and forged frames through each kind of raw
 // socket, and marks them as NAME/SOCKET/CASE. A round ends with the mark NAME/packet/done. With -listen, it prints

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package hostnode runs the agent's program on the machine's own kernel, in a network namespace that stands for a node.
 // The calls of kubelet and of the runtime come from the test, or from the model [Kubelet].

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package lab runs real Kubernetes clusters for this repository's tests and
 // demo: a control plane of etcd, API server, scheduler and controller manager

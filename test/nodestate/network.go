@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package nodestate reads the state of a node that a test must leave unchanged: its interfaces, the VF settings of its
 // PFs, and the state of the driver, kubelet and the runtime.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package otherdriver is a second DRA driver for a lab node, for tests of pods that claim devices from two drivers. Its
 // devices consist only of names and attributes.

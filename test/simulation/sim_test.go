@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package simulation runs the driver's claim and pod components in one process against a simulated kernel, container
 // runtime, API server and kubelet, in virtual time. Attachment, claim handling (including restore, status writing and

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Command suite runs the end-to-end tests, and boots once for all tests that one cluster can serve. The Makefile runs it
 // in the repository's root.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Command xdpprobe runs in a pod of the end-to-end tests, and prints the results of three system calls. Built for 386,
 // it opens and binds its sockets through socketcall.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package cilium adds the driver to the source of Cilium 1.20 and to its chart, and builds its programs.
 package cilium

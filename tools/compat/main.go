@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Command compat records the baseline of a release in api/released/vVERSION. Its tests compare the working tree with
 // the baselines, so that a script, manifest or dashboard written for a release keeps working.

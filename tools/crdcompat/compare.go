@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package crdcompat finds changes to CustomResourceDefinitions that can break stored objects, manifests or clients
 // of a release. Optional additions are compatible.

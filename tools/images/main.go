@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Command images packs static programs into container images, one tar file for each image and architecture, which
 // `ctr images import` and `docker load` read. It needs no daemon, no base image and no registry, and the same programs

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package installer installs or upgrades the driver in the cluster of the current kubeconfig, for "make install". It
 // runs on the user's computer, so it must import no package that builds only on Linux.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Lint runs staticcheck together with the analyzers of go vet and of this project. Staticcheck and go vet spend most of
 // their time deriving facts about imported packages, and a single program does that only once. Flags, exit codes and

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Command release builds the files of a release other than the container images: the chart, the archives of the kubectl
 // plugin and the CNI plugin, the SBOM and the checksums. The output is reproducible: it contains no time but the

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 package main
 
@@ -60,7 +60,7 @@ func (s *source) sbom(programs string) (*spdx.Document, error) {
 		CreationInfo: &spdx.CreationInfo{
 			Created: s.time.Format(time.RFC3339),
 			Creators: []common.Creator{
-				{CreatorType: "Organization", Creator: "Authors of Cilium"},
+				{CreatorType: "Organization", Creator: "Authors of the Cilium Network Driver"},
 				{CreatorType: "Tool", Creator: product + "-release"},
 			},
 		},

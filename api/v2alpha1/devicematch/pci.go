@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package devicematch compares the values that people type into a node config with the properties of devices. All
 // spellings of a value match the same devices.

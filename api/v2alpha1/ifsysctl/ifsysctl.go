@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package ifsysctl lists the per-interface sysctls that claims and networks may set. Each affects only its interface,
 // in the pod's network namespace. The CRD of networks repeats the lists in CEL.

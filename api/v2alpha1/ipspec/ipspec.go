@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package ipspec holds the rules for addresses and routes that networks and claim parameters share. The CRD of networks
 // and the chart's admission policy repeat them in CEL, with the same messages.

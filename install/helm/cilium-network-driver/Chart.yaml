@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 apiVersion: v2
 name: cilium-network-driver
 description: Gives pods real network devices through Dynamic Resource Allocation

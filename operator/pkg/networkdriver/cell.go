@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package networkdriver is the operator's Hive cell. Each controller has a package below it.
 package networkdriver

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package diagnosis finds out why a pod lacks its devices, and what to do. It only reads from the API server.
 package diagnosis

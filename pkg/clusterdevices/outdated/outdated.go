@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package outdated finds the settings in which a pod differs from its network. A prepared device keeps the settings
 // that it was prepared with, and its record in the claim's status has them.

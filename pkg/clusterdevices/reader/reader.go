@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package reader lists the objects that kubectl ndev displays. It passes them to a function page by page, so that a
 // large cluster needs little memory. An object that the function retains keeps its page in memory.

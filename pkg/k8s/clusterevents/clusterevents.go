@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package clusterevents keeps the events about nodes, networks and other cluster objects out of the namespace default.
 // They can name any tenant, and client-go would store them where a tenant's first pods run.

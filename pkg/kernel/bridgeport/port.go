@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package bridgeport reads and sets the VLANs, flags and source address check of a Linux bridge's port. Each request
 // concerns one port, so its cost does not grow with the node's interfaces. The kernel removes all of these settings

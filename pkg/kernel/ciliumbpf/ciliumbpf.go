@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package ciliumbpf finds the BPF programs that Cilium attaches to the node's interfaces.
 package ciliumbpf

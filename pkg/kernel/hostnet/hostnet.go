@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package hostnet decides whether a link is part of the node's own network. Such a link is never published for pods,
 // because moving it would disconnect the node. A link is part of that network if it carries a default route or a node

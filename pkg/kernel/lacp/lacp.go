@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package lacp tells whether the members of an 802.3ad bond work. The carrier does not show that: a member without a
 // partner forms an aggregator of its own, which is enough for the bond's carrier (bond_3ad_set_carrier).

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package linkmark has the marks by which the agent and udev recognize the interfaces that the agent has created.
 package linkmark

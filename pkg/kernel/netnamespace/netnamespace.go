@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package netnamespace opens and identifies network namespaces, and finds all that are in use on the node.
 package netnamespace

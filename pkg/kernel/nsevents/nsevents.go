@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package nsevents receives the changes of links, addresses, routes and rules in all network namespaces through one
 // socket. A namespace sends them only once the socket's namespace has an ID for it. The socket keeps no other namespace

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package rtlink is the only place that lists links, addresses, routes and rules through rtnetlink(7). It also provides
 // link requests that the netlink library lacks: a request that moves, renames and brings up a link at once, so that

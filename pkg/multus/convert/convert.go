@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package convert translates the objects of Multus, the SR-IOV Network Operator and the SR-IOV device plugin into those
 // of the network driver.

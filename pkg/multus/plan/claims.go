@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package plan turns the networks annotation of a pod into claim templates. The operator's webhook runs it on the
 // cluster's objects, and the converter on its own output.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package agents finds the driver's agents, whether they run alone or inside Cilium, and runs their debug program
 // through the API server's exec.

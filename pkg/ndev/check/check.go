@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package check proves a cluster's nodes, cards and wiring. It only chooses what to test and collects the results. The
 // tests are those of "cilium-dbg networkdriver check" and of package connectivity.

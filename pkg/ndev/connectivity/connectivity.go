@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package connectivity tests the wiring of a network. It starts a probe pod on each port of each node, lets the pods
 // probe their gateways and a few of each other, and derives the likely cause of each failure.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package diff says what applying networks would do. It has no rule of its own: package provision makes the dry run
 // and finds conflicts, and package networkreport judges the nodes and the pods by the old and by the new spec.

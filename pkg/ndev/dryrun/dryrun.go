@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package dryrun runs the checks of the webhook and of the agent on a pod, with a list of objects in place of a cluster.
 // It cannot run the checks that need a node's devices. Like the agent, it builds only on Linux.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package networkreport reports each network with its nodes and its pods. It reads the pods and their addresses from claims,
 // because a DHCP network has no address objects.

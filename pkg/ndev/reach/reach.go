@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package reach explains whether network policy lets one pod connect to another. It reads the API server with the
 // caller's permissions, and sends no packet.

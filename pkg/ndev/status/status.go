@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package status says whether all is well with the driver, its networks and their pods. It joins the verdicts of
 // package networkreport with the findings of package diagnosis, and only reads from the API server.

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # Stand-ins without schemas for the CRDs of Multus, the SR-IOV Network Operator and whereabouts.
 apiVersion: apiextensions.k8s.io/v1

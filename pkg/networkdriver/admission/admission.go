@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package admission turns a ResourceClaim into a checked request: which pod gets which devices, with which parameters,
 // and whether the claim may ask for them. It changes nothing on the node.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package allocation owns the life cycle of a claim on this node, from kubelet's Prepare to the release of its devices.
 //

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package claimstatus keeps status.devices of ResourceClaims in step with the allocation table. Each entry has the
 // device's conditions, its network data, and the record from which a restarted agent can restore the device.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package claimtest has the fakes and builders for tests of a claim's life cycle. It imports neither allocation nor
 // claimstatus, so that the internal tests of both can use it.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package clusterview is the agent's half of package clusterranges. It keeps the list that the operator has sent, and
 // reports the subnets from which the operator makes it.

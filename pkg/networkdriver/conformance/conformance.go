@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package conformance tests which features work on one network device. For each feature, it takes the device through
 // the life of a claim and checks two rules: a prepared device passes a frame, and release restores the device exactly.

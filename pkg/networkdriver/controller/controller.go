@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package controller is the agent's main loop. It waits for the NodeConfig, has the session built, applies each change
 // of the config and of its wishes, and reports the node's status. [Controller.Run] is the place to start reading.

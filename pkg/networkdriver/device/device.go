@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package device defines what the agent needs from a kind of network device. Each package with a kind (sriov,
 // netdev, subinterface, dummy) implements [Device] and [Manager], and the driver's cell lists them.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package discovery maintains the table of the devices that the device managers report. A scan cannot see everything
 // about a device whose interface is in a pod, so the inventory completes such a device from its row in the table of

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package dra connects the driver to kubelet and to the scheduler. It registers a kubelet plugin for Dynamic Resource
 // Allocation, forwards kubelet's calls, and publishes the devices as ResourceSlices.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package dummy manages Linux dummy interfaces, dummy0 to dummy<count-1>. An interface is created when a claim is
 // prepared and deleted when the device is released. The manager recognizes its interfaces by their alias,

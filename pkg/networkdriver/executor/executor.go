@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package executor carries out the steps of a claim's life cycle on this node: it sets devices up, moves their links
 // into and out of pods, repairs drift and releases them. It runs no loop and never decides when a step is due; package

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package ipam manages the IP addresses of devices. [Resolver] looks up the network that a claim names and checks that
 // the claim may join it, before any device is changed. [Keeper] allocates and releases addresses, each of which is one

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package journal records on the node what the agent has changed, so that the agent can undo it even after a crash,
 // after the pod and claim are deleted, or while the API server is down. There is one checkpoint file per device. It is

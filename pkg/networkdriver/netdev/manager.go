@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package netdev manages physical NICs: the interfaces of PCI functions, such as a port of a card or the virtio NIC of
 // a virtual machine. It publishes the NICs that the node does not use and that have no VFs.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package nodeconfig connects the agent to the CiliumNetworkDriverNodeConfig that is named after its node. A [Watcher]
 // delivers changes of the spec, and a [StatusWriter] writes the agent's status. [Node] watches the Node itself.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package nodepath lets a node reach the addresses of its own macvlan and ipvlan pods, if their network asks for that.
 //

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package nodestatus reports the state of the agent to users: in the status of the node's NodeConfig, in Kubernetes
 // events, and in metrics.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package nri connects the driver to the container runtime through the Node Resource Interface. Its hooks attach a
 // pod's devices when its sandbox starts, detach them when it stops, and refuse a container whose pod lacks a device.

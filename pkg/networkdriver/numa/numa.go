@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package numa warns of a container whose exclusive CPUs are on another NUMA node than its devices. Kubelet's Topology
 // Manager aligns no device of a DRA driver.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package packet sends and receives Ethernet frames on an interface in a pod, whether or not the interface has an
 // address.

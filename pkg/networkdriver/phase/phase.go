@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package phase names the phases of the agent's start, and has their order. Each job and each step of the claim queue
 // states the phase that it needs, and waits for nothing else of the start.

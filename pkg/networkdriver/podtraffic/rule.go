@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package podtraffic defines a [Rule], which is something that the agent keeps in a pod for an interface. The packages
 // below this directory are about a pod's traffic:

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package pools decides which pool a device is advertised in, and describes the pools as ResourceSlices. Both are pure
 // functions of the inventory, the allocations and the configuration, which [Applied] and [Reservations] hold.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package ptp finds the PTP hardware clock of a device, and decides whether the device's pod may have it.
 package ptp

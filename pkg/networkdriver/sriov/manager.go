@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package sriov manages SR-IOV virtual functions. It creates VFs on configured physical functions, and
 // finds the VFs of all PFs in sysfs. It sets a VF's VLAN on the PF, where the pod cannot change it.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package tables defines StateDB tables that several components read. The inventory holds the devices that the device
 // managers currently see. The allocations hold the prepared devices, their claims and pods, and the state that is

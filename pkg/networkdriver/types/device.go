@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package types defines the types that the components of the network driver share: devices and their managers, the
 // configuration that a claim requests, and the record of a prepared device in the claim's status.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package driverbind binds and unbinds device drivers through sysfs. See Documentation/ABI/testing/sysfs-bus-pci in the
 // kernel's source.

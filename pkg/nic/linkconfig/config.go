@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package linkconfig records the configuration that the kernel drops when a link changes its network namespace, and
 // applies that configuration again on the host or in a pod. [Survey] finds the configuration that cannot be recorded.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package nicdriver holds what the agent must know about the behavior of the kernel's NIC drivers.
 package nicdriver

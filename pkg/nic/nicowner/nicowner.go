@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package nicowner records which program on a node owns a NIC, so that the network driver and the CNI plugin do not
 // both give it to a pod. Ownership is a file and not a kernel lock, because it outlasts the process that took it. The

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package rdma finds the RDMA device (InfiniBand, RoCE, iWARP) of a network interface and the device files through
 // which programs open it. It also moves the device along with its interface between network namespaces.

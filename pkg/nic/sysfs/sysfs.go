@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package sysfs reads from sysfs which links a device has. It has almost no imports, because the gate hook uses it and
 // every container start waits for that program.

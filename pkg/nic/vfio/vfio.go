@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package vfio gives PCI functions to userspace drivers through vfio-pci, and takes them back. It serves VFs and
 // physical NICs.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package atomicfile replaces a file so that readers see either the old or the new content, never a partial write.
 package atomicfile

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package cardmodel models SR-IOV network cards for tests. A [Card] describes a card's kernel drivers as data, and a
 // [Node] simulates that card: it keeps a sysfs tree in a directory and has methods that replace system calls.

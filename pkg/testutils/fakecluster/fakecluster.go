@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package fakecluster generates the API objects of a cluster with network devices, for tests of the tools that display
 // them. The objects look like those that agents and the scheduler write, and can be listed and watched.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package forge makes the frames with which tests check what a pod may send, and sends them through each kind of raw
 // socket.

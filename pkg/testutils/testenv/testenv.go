@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package testenv checks what a test needs from its environment. If a need is not met, the test is skipped with a
 // reason. If NETWORKDRIVER_REQUIRE lists that need (privileged, api, lab or browser), the test fails instead, so that

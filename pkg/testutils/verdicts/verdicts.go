@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package verdicts has samples of claim parameters, and compares what accepts them with a record. A record changes only
 // with a deliberate change of what is accepted.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package promises generates the networks of the end-to-end test TestPromises, and lists its known failures. It needs
 // no cluster, so its own tests run with the unit tests.

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # Stand-ins for the two CRDs that Cilium 1.21 adds. Their pools have no restrictions.
 apiVersion: apiextensions.k8s.io/v1

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package dumps is an analyzer that allows only pkg/kernel/rtlink to dump or subscribe to kernel objects such as links,
 // addresses and routes. A concurrent change can interrupt a netlink dump, which must then be retried. Keeping all dumps

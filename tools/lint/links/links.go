@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package links is an analyzer for the lookups that return nil without an error if a link is missing. A pod or an
 // administrator can delete a link at any time, so an unchecked result lets them crash the agent.

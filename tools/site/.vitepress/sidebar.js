@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // sidebarOf returns a group for each section of the index, with each page where the index first links to it.
 export function sidebarOf(read) {

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # A minimal CiliumNode CRD for clusters without Cilium. The agents create the objects, and the operator reads their
 # labels. Do NOT apply it to a cluster with Cilium, because it would replace Cilium's CRD of the same name.

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # The MultiNetworkPolicy API of the Network Plumbing Working Group. The driver also works with that group's own CRD, so
 # it checks the values itself.

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # EKS with an overlay network, such as Cilium's tunnel mode. The control plane cannot reach such pods, so the webhook
 # for Multus annotations must listen on a node. The nodes' security group must admit the control plane to

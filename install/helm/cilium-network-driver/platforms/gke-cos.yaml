@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # GKE with Container-Optimized OS. Source: "Disks and file system overview" in its documentation: /opt is read-only,
 # most of /var and /home is mounted noexec, and /var/lib/google allows execution.

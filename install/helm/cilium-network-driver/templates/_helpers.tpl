@@ -1,5 +1,5 @@
 {{/* SPDX-License-Identifier: Apache-2.0 */}}
-{{/* Copyright Authors of Cilium */}}
+{{/* Copyright Authors of the Cilium Network Driver */}}
 
 {{/*
 Returns "true" if the chart should create objects. It first fails for a release that would be unsafe. Cilium's chart can

@@ -1,5 +1,5 @@
 {{/* SPDX-License-Identifier: Apache-2.0 */}}
-{{/* Copyright Authors of Cilium */}}
+{{/* Copyright Authors of the Cilium Network Driver */}}
 
 {{/*
 A container gets a copy of each mount below its host paths when it starts. Without propagation, that copy outlives the

@@ -1,5 +1,5 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
-{{- /* Copyright Authors of Cilium */ -}}
+{{- /* Copyright Authors of the Cilium Network Driver */ -}}
 {{- if include "network-driver.enabled" . }}
 {{- /* Argo CD has no `lookup`, but it passes the kinds that the cluster serves. */}}
 {{- $served := .Capabilities.APIVersions }}

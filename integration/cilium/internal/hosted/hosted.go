@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package hosted adapts the driver's cells to Cilium's programs. It has what the agent and the operator share.
 package hosted

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package agentgone sets a node config's Ready condition to Unknown when the node has no running agent. An agent that
 // exits cleanly reports its exit itself. An agent that was killed or never started, or whose node failed, cannot.

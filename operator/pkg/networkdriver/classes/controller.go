@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package classes keeps the DeviceClass and the claim templates of each network that has the field deviceClass.
 //

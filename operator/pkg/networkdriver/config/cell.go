@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package config creates CiliumNetworkDriverNodeConfigs from CiliumNetworkDriverClusterConfigs and the labels of
 // CiliumNodes. It also gives each node config the wishes of the networks that name their device.

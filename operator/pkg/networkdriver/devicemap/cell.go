@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package devicemap serves a read-only web page that shows the cluster's network devices: the devices of each node, the
 // pods and networks that use them, and their problems.

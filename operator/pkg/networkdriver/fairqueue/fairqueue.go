@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package fairqueue provides a work queue that serves namespaces in turn, so that one tenant's backlog does not delay
 // other tenants.

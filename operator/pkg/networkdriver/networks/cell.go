@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package networks maintains the status, classes and claim templates of CiliumNetworkDriverNetworks, and releases the
 // addresses of nodes that are gone.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package nodeconfigs has the Go type in which the operator's controllers share node configs. Unlike the type in
 // package v2alpha1, it covers spec fields that the operator does not know, and it is small enough to cache for each node.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package policies resolves the selectors of MultiNetworkPolicies to addresses, and reports policies that have no
 // effect. The agents read the policies themselves, so isolation, ports and ipBlock work without the operator.

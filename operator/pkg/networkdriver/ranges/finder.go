@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package ranges finds the cluster's ranges, tells each agent its list of them, and compares networks with them. See
 // package clusterranges.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package services maintains the EndpointSlices of headless Services on a second network, so that cluster DNS resolves
 // pods to their addresses on that network.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package summaries follows objects of which the operator keeps only a summary, outside the manager's cache.
 package summaries

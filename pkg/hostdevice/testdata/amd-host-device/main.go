@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Command amd-host-device is a test build of the plugin that keeps its files in the directory of its executable.
 package main

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package claimparams describes each claim parameter once, for the agent, the plugin, the chart's admission policy and
 // the reference.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package classchange decides whether a claim may keep parameters that its DeviceClass no longer has. The agent asks
 // when it prepares the claim again after a reboot, and the plugin asks beforehand.

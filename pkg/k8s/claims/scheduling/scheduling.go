@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package scheduling prepares the input of the scheduler's allocator, for the programs that run it themselves.
 package scheduling

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package devicekind has the table of the built-in kinds of device. It must not import the agent's packages, which
 // build only on Linux.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package nodegroup derives a node's spec from a ClusterConfig that has node groups. It works on JSON, so that it keeps
 // the fields that a newer release has added to the spec.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package poolfilter describes the fields of a pool's filter, and predicts from a filter alone which devices the pool
 // has. A test in package device compares the prediction with the agent's decision.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package serving judges from a NodeConfig whether its node can serve a pool, a network or its config. The operator
 // writes the result into the status of networks and ClusterConfigs, and the kubectl plugin shows it for each node.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package blueprint builds the objects of a network for the programs that generate them: the converter, the operator,
 // and the command "kubectl ndev create".

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package l2segment finds the pools that are on the same L2 segment because they have devices of the same physical
 // function (PF) on some node. Frames of such devices leave through the same port or are switched inside the NIC.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package netsettings describes what a network gives one device. The agent converts a network's spec to these settings,
 // and stores them in the journal and in the claim's status. The operator and the kubectl plugin read them there, and

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package kubevirt recognizes the pods of KubeVirt's virtual machines by their metadata, without importing KubeVirt.
 // Whoever creates a pod writes that metadata, so it is only as trustworthy as the pod's namespace.

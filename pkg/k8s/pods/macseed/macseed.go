@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package macseed derives the MAC addresses that must be equal on all nodes. Running pods and guests have these
 // addresses, so the results must never change.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package multus parses the networks annotation of pods. It also names the labels and annotations by which a
 // ResourceClaimTemplate replaces the NetworkAttachmentDefinition of the same namespace and name. The converter writes

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package podaddress reads the annotations by which a pod chooses its IP addresses and its MAC address on a network:
 // NETWORK.networkdriver.cilium.io/address and NETWORK.networkdriver.cilium.io/mac.

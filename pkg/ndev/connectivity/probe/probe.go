@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package probe is the part of the connectivity test that runs in a pod. It needs no capability: it sends ICMP echo
 // requests through datagram sockets, and the kernel of the other pod answers them.

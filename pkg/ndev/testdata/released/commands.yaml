@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # Command lines from the manuals of the releases, and from cases that once broke. recorded.jsonl has the releases that
 # accepted each of them, and the fields of their JSON. A command that changes a cluster runs as a dry run, or else with

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package consumers reads the specs of the node's pods to learn their claims and capabilities. Kubelet does not call
 // Prepare for a claim's second pod. If that pod's containers do not list the claim, or if the runtime has CDI disabled,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package fakenode is a node on which every operation succeeds and changes nothing. A test embeds [Node] to implement
 // only the methods that it is about, and gets its other dependencies from [Complete]. The package does not import

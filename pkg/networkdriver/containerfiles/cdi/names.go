@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package cdi implements the gate, which keeps a container that lists a claim from starting until the claim's devices
 // are in its pod.

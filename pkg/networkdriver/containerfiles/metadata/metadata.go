@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package metadata manages the device metadata files that programs in a pod read (KEP-5304). There is one file for each
 // request of a claim. It contains the devices' ResourceSlice attributes and, once the devices are attached, their

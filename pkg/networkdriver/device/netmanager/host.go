@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package netmanager keeps NetworkManager and systemd-networkd off the driver's interfaces, and finds out which
 // interfaces they manage. It uses only files below /run, so a reboot undoes everything.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package ownership records that the driver owns the NICs that it gives to pods, so that other programs on the node
 // that move NICs into pods leave them alone.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package counters exports the traffic counters of prepared devices to Prometheus. It queries the kernel only during a
 // scrape, and once when a pod gets a device.

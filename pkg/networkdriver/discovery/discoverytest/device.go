@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package discoverytest provides a device that needs no hardware or kernel, for tests of code that consumes devices.
 package discoverytest

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package dad detects that another host on the L2 segment has an address of a pod (duplicate address detection).
 // [Preventer] probes before a pod starts and replaces such an address. [Reporter] probes after the attach, so that no

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package dhcp gets IPv4 addresses for pods' interfaces from DHCP servers (RFC 2131). [Step] obtains a lease before the
 // pod starts, and renews it when the allocation manager asks. The executor releases it. [Client] sends the messages.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package guids reserves blocks of InfiniBand GUIDs. A block is an object that Create makes unique, so agents need
 // neither a watch nor the operator.

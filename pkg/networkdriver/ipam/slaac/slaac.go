@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package slaac waits until the kernel has made an interface's IPv6 addresses from router advertisements. Package
 // podnet turns that on, and the kernel keeps the addresses up to date, also while the agent is down.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package ciliumnode creates the CiliumNode of the agent's node and copies the Node's labels to it, for clusters
 // without Cilium. The operator selects nodes by these labels.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package antispoof keeps an ordinary pod from forging VLAN tags and source addresses. Rules in the pod check every
 // frame, also while the agent is down. AF_XDP sockets send past those rules, so a pod with rules cannot bind one.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package bandwidth limits what a pod sends and receives through an interface. The queues and the policer are in the
 // pod's network namespace, so they work while the agent is down. The kernel removes them from a link that leaves it.

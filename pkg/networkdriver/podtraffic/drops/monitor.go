@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package drops reports what the driver's rules have dropped in pods. It counts all drops in a metric, and describes
 // those that a pod's owner does not expect for the claim's status and in an event. The status also tells of a limit's

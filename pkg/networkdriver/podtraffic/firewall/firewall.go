@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package firewall installs network policy in a pod's network namespace. An interface has an nftables table for each
 // [Layer]: the pod's own IP stack, the frames that a bridge in the pod forwards, and those of packet sockets.

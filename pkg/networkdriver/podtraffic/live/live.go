@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package live lets the rules in running pods follow the settings of their networks. It is the agent's side of package
 // announcement, and serves every setting that the API lists as live.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package policy keeps the rules of the node's pod interfaces in line with their MultiNetworkPolicies. It runs no loop
 // that changes a pod: the [Enforcer] is a rule, which the executor applies.

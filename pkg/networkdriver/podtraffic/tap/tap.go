@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package tap streams the frames of pods' devices to a client of the agent's local API. It changes nothing in a pod: a
 // packet socket gets the frames of each device, and the rules always offer their drops to nfnetlink_log.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package xdpguard refuses the bind of AF_XDP sockets in the network namespaces of chosen pods. Such a socket would
 // send past every rule in the pod. One BPF program serves the node, and is attached only while a pod needs it.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package ciliumvlan finds out which VLANs the node's Cilium drops, and keeps a new VLAN interface from stopping it.
 //

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Command application is a Hive application that includes the network driver. It provides the driver's dependencies,
 // and a device manager of its own.

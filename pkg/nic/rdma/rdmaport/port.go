@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package rdmaport reads and sets what the kernel has for the port of an RDMA device only in sysfs and configfs.
 package rdmaport

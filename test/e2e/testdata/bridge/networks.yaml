@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # Both VLANs have one subnet, so that only the bridge separates their pods.
 apiVersion: k8s.cni.cncf.io/v1

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # What a cluster with Multus and the SR-IOV Network Operator has. Each node gets one VF on each of its two PFs.
 apiVersion: sriovnetwork.openshift.io/v1

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # The agents write an address object for each pod of this network.
 apiVersion: k8s.cni.cncf.io/v1

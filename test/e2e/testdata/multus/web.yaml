@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # The workload of the guide "Migrate from Multus", and two more kinds of objects that its reader saves.
 apiVersion: apps/v1

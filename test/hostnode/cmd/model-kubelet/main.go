@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Command model-kubelet is kubelet and the container runtime of a lab node that consists of namespaces. It runs
 // [hostnode.Kubelet] with real CNI plugins, images and processes. The node's mounts must be shared, so that the

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Command lab-clang is the compiler in the lab's image of Cilium. Cilium compiles its datapath at each start, which
 // would take an emulated node minutes. This program has the real clang do that outside the node, once for each input.

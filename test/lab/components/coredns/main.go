@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Command coredns is CoreDNS with only the plugins that cluster DNS needs. The others would compile the client
 // libraries of several clouds.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Command kube is one binary with the Kubernetes programs that the lab runs on
 // this machine. It acts as the program whose name it was called by, or whose

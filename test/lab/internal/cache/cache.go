@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package cache stores what the lab builds and downloads. Each artifact has a directory that is named after a hash of
 // its inputs. Changed inputs lead to a new directory, so an artifact is never stale and never built twice.

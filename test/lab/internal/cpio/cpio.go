@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package cpio writes the archive format of Linux's initial RAM disks, "newc":
 // see Documentation/driver-api/early-userspace/buffer-format.rst.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package debian downloads and unpacks Debian packages without installing them. It runs apt with a private
 // configuration, package lists and status file. The result therefore does not depend on what is installed on the

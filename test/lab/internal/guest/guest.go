@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package guest defines the interface between the lab and a node: the node's configuration, which the lab
 // passes in a shared directory, and the HTTP API through which the lab controls the node.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package kmod finds kernel modules and what they depend on in an unpacked
 // kernel package, which has not been through depmod.

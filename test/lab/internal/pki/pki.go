@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package pki makes the certificates and kubeconfigs of a lab's cluster: one
 // certificate authority per cluster, a serving certificate for its API server

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package proc starts and stops the lab's processes, optionally in a network namespace. Each process has a log file. A
 // process is identified by its PID and start time, so an unrelated process that reuses the PID is never signaled.

@@ -1,5 +1,5 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
-{{- /* Copyright Authors of Cilium */ -}}
+{{- /* Copyright Authors of the Cilium Network Driver */ -}}
 {{- if include "network-driver.enabled" . }}
 # The agent's permissions. It gets claims by name and cannot list or watch them.
 # RBAC cannot distinguish nodes, so the admission policies limit the agent's writes to its own node.

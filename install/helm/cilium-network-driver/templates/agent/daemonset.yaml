@@ -1,5 +1,5 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
-{{- /* Copyright Authors of Cilium */ -}}
+{{- /* Copyright Authors of the Cilium Network Driver */ -}}
 {{- if include "network-driver.enabled" . }}
 {{- $pluginDirs := include "network-driver.pluginDirs" . | fromYaml }}
 {{- /* With these two, the agent reaches the node's BPF file system through /proc/1/root, also one that is mounted later. */}}

@@ -1,5 +1,5 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
-{{- /* Copyright Authors of Cilium */ -}}
+{{- /* Copyright Authors of the Cilium Network Driver */ -}}
 {{- if and (include "network-driver.enabled" .) .Values.operator.enabled }}
 {{- $webhookPort := and (.Values.multusAnnotations).enabled .Values.multusAnnotations.port }}
 {{- if .Values.operator.hostNetwork }}

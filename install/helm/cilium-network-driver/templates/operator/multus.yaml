@@ -1,5 +1,5 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
-{{- /* Copyright Authors of Cilium */ -}}
+{{- /* Copyright Authors of the Cilium Network Driver */ -}}
 {{- if and (include "network-driver.enabled" .) (.Values.multusAnnotations).enabled }}
 {{- if not .Values.operator.enabled }}
 {{- fail "multusAnnotations.enabled needs the operator, which serves the webhook; set operator.enabled to true" }}

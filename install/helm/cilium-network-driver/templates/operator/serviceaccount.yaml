@@ -1,5 +1,5 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
-{{- /* Copyright Authors of Cilium */ -}}
+{{- /* Copyright Authors of the Cilium Network Driver */ -}}
 {{- if and (include "network-driver.enabled" .) .Values.operator.enabled .Values.operator.serviceAccount.create }}
 apiVersion: v1
 kind: ServiceAccount

@@ -1,5 +1,5 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
-{{- /* Copyright Authors of Cilium */ -}}
+{{- /* Copyright Authors of the Cilium Network Driver */ -}}
 {{- if and (include "network-driver.enabled" .) .Values.operator.enabled (.Values.services).enabled }}
 {{- $labels := include "network-driver.componentLabels" (dict "root" . "component" "operator") }}
 # The operator's permissions for Services on a second network, for the addresses of LoadBalancer Services, and for a

@@ -1,5 +1,5 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
-{{- /* Copyright Authors of Cilium */ -}}
+{{- /* Copyright Authors of the Cilium Network Driver */ -}}
 {{- if and (include "network-driver.enabled" .) .Values.operator.enabled (dig "namespaces" true .Values.admissionPolicies) }}
 ---
 # The scheduler allocates a device before the agent checks the claim, so a refused pod would hold that device. The

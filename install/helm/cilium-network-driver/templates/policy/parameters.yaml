@@ -1,5 +1,5 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
-{{- /* Copyright Authors of Cilium */ -}}
+{{- /* Copyright Authors of the Cilium Network Driver */ -}}
 
 {{- /* CEL for what is wrong with the fields of an object, or ''. The arguments are the object and its known fields. */}}
 {{- define "network-driver.celUnknownField" -}}

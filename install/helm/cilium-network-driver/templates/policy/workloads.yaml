@@ -1,5 +1,5 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
-{{- /* Copyright Authors of Cilium */ -}}
+{{- /* Copyright Authors of the Cilium Network Driver */ -}}
 {{- if and (include "network-driver.enabled" .) (dig "fixedAddresses" true .Values.admissionPolicies) }}
 ---
 # Only one pod can have a fixed address, but a rolling update starts the new pod before it stops the old one.

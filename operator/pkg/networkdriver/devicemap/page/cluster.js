@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // The state received from the server: nodes with their devices, and networks. It uses the same terms as kubectl ndev.
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // The side panel with the details of one device or pod. The selection is stored in the URL, so that it can be shared.
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // DOM helpers. Strings from the cluster are never parsed as HTML, and characters that could disguise them are escaped.
 

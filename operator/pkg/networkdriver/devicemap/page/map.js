@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // The main module. It follows the server's updates and draws the devices that match the filter.
 

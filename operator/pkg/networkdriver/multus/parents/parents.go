@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package parents allocates shares of macvlan, ipvlan and bridge parents for pods that bypass the scheduler.
 //

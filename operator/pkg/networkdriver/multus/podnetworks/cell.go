@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package podnetworks lets pods with Multus' annotation k8s.v1.cni.cncf.io/networks run without Multus.
 //

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package statustest builds the status of a ResourceClaim as the scheduler and an agent write it, for tests.
 package statustest

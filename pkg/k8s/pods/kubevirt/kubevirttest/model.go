@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package kubevirttest is a model of KubeVirt for tests: the pod that virt-controller creates, and what virt-handler
 // does to that pod's link for the bridge binding. It was written by reading KubeVirt 1.9, which has never run here.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package hostfilter finds out whether the node's own firewall drops the traffic of a bridge. It reads nftables, which
 // also has the rules of firewalld and of iptables, unless that is the legacy variant. It changes nothing, and assumes

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Copyright Authors of Cilium
+// Copyright Authors of the Cilium Network Driver
 
 // Package tap is an application's own device manager. It gives pods the TAP interfaces that a pool lists in ifNames.
 package tap

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # The flags that the driver adds to Cilium's programs. Any other key in cilium-config would change Cilium itself.
 - allow-shared-rdma

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # The values of the driver's chart that apply only to a separate release. Inside Cilium, the pods are Cilium's.
 - agent.affinity

@@ -1,5 +1,5 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
-{{- /* Copyright Authors of Cilium */ -}}
+{{- /* Copyright Authors of the Cilium Network Driver */ -}}
 
 {{/*
 Refuses images that lack the driver, or that do not exist. A pushed chart lists its images in a file. Its defaults name

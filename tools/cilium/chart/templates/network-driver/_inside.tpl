@@ -1,5 +1,5 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
-{{- /* Copyright Authors of Cilium */ -}}
+{{- /* Copyright Authors of the Cilium Network Driver */ -}}
 
 {{/*
 Renders a part of what the driver adds to Cilium's chart, or nothing if the driver is off. The argument is a list of the

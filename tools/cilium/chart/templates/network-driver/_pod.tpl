@@ -1,5 +1,5 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
-{{- /* Copyright Authors of Cilium */ -}}
+{{- /* Copyright Authors of the Cilium Network Driver */ -}}
 
 {{/* These parts take from the driver's DaemonSet what Cilium's agent pod lacks. */}}
 {{- define "network-driver.inside.pod" -}}

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Copyright Authors of Cilium
+# Copyright Authors of the Cilium Network Driver
 
 # The objects that replace the NetworkAttachmentDefinitions of the tests.
 {apiVersion: v1, kind: Namespace, metadata: {name: red, labels: {tenant: red}}}
