@@ -84,7 +84,8 @@ type validator struct {
 func compile(kind string) (*validator, error) {
 	all := crds.Objects()
 	i := slices.IndexFunc(all, func(d *apiextensionsv1.CustomResourceDefinition) bool { return d.Spec.Names.Kind == kind })
-	source, props := all[i].Spec.Versions[0].Schema.OpenAPIV3Schema, &apiextensions.JSONSchemaProps{}
+	source := all[i].Spec.Versions[0].Schema.OpenAPIV3Schema
+	props := &apiextensions.JSONSchemaProps{}
 	delete(source.Properties, "status")
 	if err := apiextensionsv1.Convert_v1_JSONSchemaProps_To_apiextensions_JSONSchemaProps(source, props, nil); err != nil {
 		return nil, err
@@ -102,7 +103,8 @@ func (v *validator) admit(object map[string]any) field.ErrorList {
 	defaulting.PruneNonNullableNullsWithoutDefaults(object, v.structural)
 	defaulting.Default(object, v.structural)
 	errs := validation.ValidateCustomResource(nil, object, v.schema)
-	if errs = append(errs, listtype.ValidateListSetsAndMaps(nil, v.structural, object)...); len(errs) > 0 {
+	errs = append(errs, listtype.ValidateListSetsAndMaps(nil, v.structural, object)...)
+	if len(errs) > 0 {
 		return errs // The rules rely on the types and the limits.
 	}
 	// The object may be a stored one. As its own old version, it passes the rules that apply only to new settings.

@@ -222,7 +222,8 @@ type AddressOwner struct {
 // Holder returns a copy of the spec without its release state. Two specs have the same holder if their copies are
 // equal.
 func (s CiliumNetworkDriverAddressSpec) Holder() CiliumNetworkDriverAddressSpec {
-	s.State, s.ReleasedAt = AddressInUse, metav1.Time{}
+	s.State = AddressInUse
+	s.ReleasedAt = metav1.Time{}
 	return s
 }
 

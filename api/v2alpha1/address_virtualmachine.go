@@ -120,8 +120,13 @@ func (s *CiliumNetworkDriverAddressSpec) Users() []AddressUser {
 // first.
 func (s CiliumNetworkDriverAddressSpec) Without(user AddressUser) CiliumNetworkDriverAddressSpec {
 	if u := s.SecondUser; u != user {
-		s.Node, s.Vlan, s.Pool, s.Claim, s.Pod = u.Node, u.Vlan, u.Pool, u.Claim, u.Pod
-		s.Request, s.Device = u.Request, u.Device
+		s.Node = u.Node
+		s.Vlan = u.Vlan
+		s.Pool = u.Pool
+		s.Claim = u.Claim
+		s.Pod = u.Pod
+		s.Request = u.Request
+		s.Device = u.Device
 	}
 	s.SecondUser = AddressUser{}
 	return s

@@ -50,7 +50,8 @@ func (s *CiliumNetworkDriverNodeConfigSpec) Default() {
 		if managers.IPvlan != nil {
 			for i := range managers.IPvlan.Parents {
 				p := &managers.IPvlan.Parents[i]
-				p.Mode, p.Links = cmp.Or(p.Mode, defaultIPvlanMode), cmp.Or(p.Links, defaultLinks)
+				p.Mode = cmp.Or(p.Mode, defaultIPvlanMode)
+				p.Links = cmp.Or(p.Links, defaultLinks)
 			}
 		}
 	}

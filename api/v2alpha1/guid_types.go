@@ -56,7 +56,8 @@ func (r GUIDRange) Blocks() (first, count uint64, _ error) {
 	if err := errors.Join(fromErr, toErr); err != nil {
 		return 0, 0, err
 	}
-	start, end := (max(from, 1)-1)/GUIDsPerBlock+1, (min(to, math.MaxUint64-1)+1)/GUIDsPerBlock
+	start := (max(from, 1)-1)/GUIDsPerBlock + 1
+	end := (min(to, math.MaxUint64-1) + 1) / GUIDsPerBlock
 	if end <= start {
 		return 0, 0, fmt.Errorf("%s to %s has no whole block of GUIDs whose last byte runs from 00 to ff; "+
 			"widen the range", r.From, r.To)

@@ -110,7 +110,8 @@ func (s *CiliumNetworkDriverNetworkSpec) validateRoutes(path *field.Path) field.
 		to     netip.Prefix
 		metric int
 	}
-	seen, prefixes := map[key]bool{}, s.prefixes()
+	seen := map[key]bool{}
+	prefixes := s.prefixes()
 	for i, r := range s.Routes {
 		to, err := ipspec.ParseDestination(r.To)
 		if err != nil {
@@ -145,7 +146,8 @@ const MaxKeepOnEth0 = 16
 
 // validateVia validates the next hop of the i-th route.
 func validateVia(routes *field.Path, i int, text string, to netip.Prefix, subnets []netip.Prefix) field.ErrorList {
-	path, problem := routes.Index(i).Child("via"), ""
+	path := routes.Index(i).Child("via")
+	problem := ""
 	switch via, err := ipspec.ParseAddress(text); {
 	case err != nil:
 		problem = err.Error()
@@ -154,7 +156,8 @@ func validateVia(routes *field.Path, i int, text string, to netip.Prefix, subnet
 	case !ipspec.IsUnicast(via) && !via.IsUnspecified():
 		problem = "must be unicast or all zero"
 	case slices.ContainsFunc(subnets, func(p netip.Prefix) bool { return ipspec.IsBroadcast(via, p) }):
-		path, problem = routes, "via must not be a broadcast address"
+		path = routes
+		problem = "via must not be a broadcast address"
 	default:
 		return nil
 	}

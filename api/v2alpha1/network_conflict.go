@@ -104,7 +104,8 @@ func (n *CiliumNetworkDriverNetwork) IsDisjoint(all []CiliumNetworkDriverNetwork
 func (s *CiliumNetworkDriverNetworkSpec) overlap(
 	other *CiliumNetworkDriverNetworkSpec, ownPods, theirPods *netipx.IPSet,
 ) string {
-	own, theirs := s.ManagedAddresses(), other.ManagedAddresses()
+	own := s.ManagedAddresses()
+	theirs := other.ManagedAddresses()
 	var common netipx.IPSetBuilder
 	common.AddSet(ipspec.Without(own, ipspec.Without(own, theirs, ipspec.Without(other.Routers(), ownPods))))
 	common.AddSet(ipspec.Without(theirs, ipspec.Without(theirs, s.Routers()), theirPods))

@@ -168,16 +168,19 @@ func (s *CiliumNetworkDriverNetworkSpec) Wish() *Wish {
 	w.Pool = w.PoolName()
 	switch {
 	case w.IPvlan != nil:
-		w.IPvlan.Mode, w.IPvlan.Links = cmp.Or(w.IPvlan.Mode, defaultIPvlanMode), cmp.Or(w.IPvlan.Links, NetworkLinks)
+		w.IPvlan.Mode = cmp.Or(w.IPvlan.Mode, defaultIPvlanMode)
+		w.IPvlan.Links = cmp.Or(w.IPvlan.Links, NetworkLinks)
 	case w.Bridge != nil:
 		w.Bridge.Links = cmp.Or(w.Bridge.Links, NetworkLinks)
 	case w.SRIOV != nil:
-		w.SRIOV.MTU, w.SRIOV.WaitForDrain = cmp.Or(w.SRIOV.MTU, s.MTU), true
+		w.SRIOV.MTU = cmp.Or(w.SRIOV.MTU, s.MTU)
+		w.SRIOV.WaitForDrain = true
 	case w.NIC != nil:
 		w.AllowVFIO = s.DeviceClass != nil && s.DeviceClass.Driver != ""
 	default:
 		w.Macvlan = cmp.Or(w.Macvlan, &MacvlanParent{IfName: DefaultParent})
-		w.Macvlan.Mode, w.Macvlan.Links = cmp.Or(w.Macvlan.Mode, defaultMacvlanMode), cmp.Or(w.Macvlan.Links, NetworkLinks)
+		w.Macvlan.Mode = cmp.Or(w.Macvlan.Mode, defaultMacvlanMode)
+		w.Macvlan.Links = cmp.Or(w.Macvlan.Links, NetworkLinks)
 	}
 	identity := []any{kind, nic, s.Device.NodeSelector.terms()}
 	if len(w.OtherIfNames) > 0 {

@@ -28,7 +28,8 @@ func (s *Sysctls) Map() map[string]string {
 
 func (i *NetworkInterface) validate(path *field.Path) field.ErrorList {
 	var errs field.ErrorList
-	v4, v6 := i.SysctlIPv4.Map(), i.SysctlIPv6.Map()
+	v4 := i.SysctlIPv4.Map()
+	v6 := i.SysctlIPv6.Map()
 	if err := ifsysctl.IPv4().Check(v4); err != nil {
 		errs = append(errs, field.Invalid(path.Child("sysctlIPv4"), field.OmitValueType{}, err.Error()))
 	}

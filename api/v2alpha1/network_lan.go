@@ -33,7 +33,8 @@ type NetworkBandwidth struct {
 
 // Rates returns the limits of a valid network in bits per second, with 0 for none. b may be nil.
 func (b *NetworkBandwidth) Rates() (egress, ingress uint64) {
-	b, none := cmp.Or(b, &NetworkBandwidth{}), &resource.Quantity{}
+	b = cmp.Or(b, &NetworkBandwidth{})
+	none := &resource.Quantity{}
 	return uint64(cmp.Or(b.Egress, none).Value()), uint64(cmp.Or(b.Ingress, none).Value())
 }
 

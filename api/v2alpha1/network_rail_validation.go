@@ -64,7 +64,8 @@ func (s *NetworkSubnet) validatePerNode(subnet *field.Path, cidr netip.Prefix) f
 	if s.PerNode == nil || s.PerNode.PrefixLength == 0 {
 		return nil
 	}
-	path, length := subnet.Child("perNode"), int(s.PerNode.PrefixLength)
+	path := subnet.Child("perNode")
+	length := int(s.PerNode.PrefixLength)
 	if length < cidr.Bits() || length >= cidr.Addr().BitLen() {
 		return field.ErrorList{field.Invalid(path.Child("prefixLength"), length,
 			"must be at least the subnet's prefix length, and at most 31 for IPv4")}

@@ -38,7 +38,10 @@ func (s *CiliumNetworkDriverNetworkSpec) AllowedPools() []string {
 // OnRail returns a network without rails that is the same to the rail's devices. The copy is shallow.
 func (s *CiliumNetworkDriverNetworkSpec) OnRail(rail NetworkRail) *CiliumNetworkDriverNetworkSpec {
 	plain := *s
-	plain.Rails, plain.Pools, plain.Vlan, plain.Subnets = nil, []string{rail.Pool}, ptr.Deref(rail.Vlan, s.Vlan), nil
+	plain.Rails = nil
+	plain.Pools = []string{rail.Pool}
+	plain.Vlan = ptr.Deref(rail.Vlan, s.Vlan)
+	plain.Subnets = nil
 	for _, subnet := range s.Subnets {
 		if subnet.Pool == "" || subnet.Pool == rail.Pool {
 			plain.Subnets = append(plain.Subnets, subnet)
@@ -120,7 +123,8 @@ func (s *NetworkSubnet) Selects(labels map[string]string) bool {
 // ForPrefix returns the ordinary subnet that a node has with its prefix of a perNode subnet, and the addresses in it. An
 // error completes the sentence "prefix CIDR ...".
 func (s *NetworkSubnet) ForPrefix(p NodePrefix) (NetworkSubnet, *netipx.IPSet, error) {
-	own, prefix := NetworkSubnet{CIDR: p.CIDR, Gateway: p.Gateway, Exclude: s.Exclude}, p.Prefix()
+	own := NetworkSubnet{CIDR: p.CIDR, Gateway: p.Gateway, Exclude: s.Exclude}
+	prefix := p.Prefix()
 	if offset := s.PerNode.GatewayOffset; own.Gateway == "" && offset != nil {
 		gateway, ok := ipspec.AddressAt(prefix, int64(*offset))
 		if !ok {

@@ -33,7 +33,8 @@ func (s *CiliumNetworkDriverNetworkSpec) SharedVLAN(other *CiliumNetworkDriverNe
 
 // HasNamespacesOf reports whether two networks have the same namespaceSelector, however each is written.
 func (s *CiliumNetworkDriverNetworkSpec) HasNamespacesOf(other *CiliumNetworkDriverNetworkSpec) bool {
-	own, theirs := s.NamespaceSelector, other.NamespaceSelector
+	own := s.NamespaceSelector
+	theirs := other.NamespaceSelector
 	// A missing selector admits no namespace, and an empty one admits all.
 	return (own == nil) == (theirs == nil) && slices.Equal(own.terms(), theirs.terms())
 }

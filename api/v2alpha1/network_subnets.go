@@ -132,7 +132,8 @@ func (s *NetworkSubnet) sets() (subnetSets, error) {
 	}
 	ranges := hosts
 	if len(s.Ranges) > 0 {
-		if ranges, err = setOf(s.Ranges); err != nil {
+		ranges, err = setOf(s.Ranges)
+		if err != nil {
 			return subnetSets{}, fmt.Errorf("ranges%w", err)
 		}
 	}

@@ -13,7 +13,8 @@ import (
 // Validate returns an error that names the invalid fields of a network that has passed its CRD, or nil. It finds
 // overlapping subnets, for example, and subnets without allocatable addresses.
 func (n *CiliumNetworkDriverNetwork) Validate() error {
-	s, path := &n.Spec, field.NewPath("spec")
+	s := &n.Spec
+	path := field.NewPath("spec")
 	errs := s.NamespaceSelector.validate(path.Child("namespaceSelector"))
 	if s.NamespaceSelector == nil {
 		errs = append(errs, field.Required(path.Child("namespaceSelector"), ""))

@@ -56,6 +56,7 @@ type IPoIBParent struct {
 func (c *IPoIBDeviceManagerConfig) setDefaults() {
 	for i := range c.Parents {
 		p := &c.Parents[i]
-		p.Mode, p.Links = cmp.Or(p.Mode, defaultIPoIBMode), cmp.Or(p.Links, defaultLinks)
+		p.Mode = cmp.Or(p.Mode, defaultIPoIBMode)
+		p.Links = cmp.Or(p.Links, defaultLinks)
 	}
 }

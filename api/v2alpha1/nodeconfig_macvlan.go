@@ -109,7 +109,8 @@ func (c *MacvlanDeviceManagerConfig) AllParents() []MacvlanParent {
 func (c *MacvlanDeviceManagerConfig) setDefaults() {
 	for i := range c.Parents {
 		p := &c.Parents[i]
-		p.Mode, p.Links = cmp.Or(p.Mode, defaultMacvlanMode), cmp.Or(p.Links, defaultLinks)
+		p.Mode = cmp.Or(p.Mode, defaultMacvlanMode)
+		p.Links = cmp.Or(p.Links, defaultLinks)
 	}
 	for i := range c.Ifaces {
 		c.Ifaces[i].Mode = cmp.Or(c.Ifaces[i].Mode, defaultMacvlanMode)

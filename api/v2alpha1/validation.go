@@ -159,7 +159,8 @@ func validatePools(path *field.Path, pools []CiliumNetworkDriverDevicePoolConfig
 		if pool.Filter == nil {
 			continue
 		}
-		f, filter := pool.Filter, path.Index(i).Child("filter")
+		f := pool.Filter
+		filter := path.Index(i).Child("filter")
 		errs = slices.Concat(errs, validateHardware(filter, f.PciAddrs, f.VendorIDs, f.DeviceIDs),
 			validateSpellings(filter.Child("pfPciAddrs"), f.PfPciAddrs, devicematch.ParsePCIAddress),
 			validateSpellings(filter.Child("pfDeviceIDs"), f.PfDeviceIDs, devicematch.ParsePCIID))

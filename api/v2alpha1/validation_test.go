@@ -328,7 +328,8 @@ func decode(t *testing.T, kind, name, manifest string, path ...string) map[strin
 	at := object
 	for _, step := range path[:len(path)-1] {
 		next := map[string]any{}
-		at[step], at = next, next
+		at[step] = next
+		at = next
 	}
 	at[path[len(path)-1]] = integers(spec)
 	return object

@@ -88,7 +88,8 @@ func printNodeReport(w io.Writer, r checkreport.Report) error {
 }
 
 func printDeviceReport(w io.Writer, r checkreport.DeviceReport) error {
-	table, peer := newTable(w), r.Peer
+	table := newTable(w)
+	peer := r.Peer
 	if peer == "" {
 		peer = "none; the test of frames needs a second free VF of the same PF and pool"
 	}

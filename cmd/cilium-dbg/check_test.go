@@ -95,7 +95,8 @@ func TestCheckDevice(t *testing.T) {
 				return report, errors.New("no such device")
 			}
 			if r.VLAN != 4094 {
-				report.Results[1].Outcome, report.Results[1].Restored = checkreport.Failed, r.VLAN == 5
+				report.Results[1].Outcome = checkreport.Failed
+				report.Results[1].Restored = r.VLAN == 5
 			}
 			return report, nil
 		},
@@ -123,7 +124,8 @@ The device is restored.
 
 func TestCheckEndsWithItsClient(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
-	socket, ended := filepath.Join(t.TempDir(), "cilium.sock"), make(chan struct{})
+	socket := filepath.Join(t.TempDir(), "cilium.sock")
+	ended := make(chan struct{})
 	startAgent(t, socket, withChecks(&checker{
 		device: func(ctx context.Context, _ checkreport.DeviceRequest) (checkreport.DeviceReport, error) {
 			interrupt()

@@ -46,7 +46,8 @@ func main() {
 func command(name string) *cobra.Command {
 	defaultSocket := hostapi.SocketPath
 	if name != hostapi.DebugCommand {
-		name, defaultSocket = "cilium-dbg", debugapi.DefaultSocketPath
+		name = "cilium-dbg"
+		defaultSocket = debugapi.DefaultSocketPath
 	}
 	root := &cobra.Command{
 		Use: name, Short: "Inspect a running agent or operator",
@@ -102,12 +103,14 @@ func devicesCommand(program func() debug.Client) *cobra.Command {
 const statusInterval = 250 * time.Millisecond
 
 func statusCommand(program func() debug.Client) *cobra.Command {
-	liveness, wait := false, time.Duration(0)
+	liveness := false
+	wait := time.Duration(0)
 	cmd := &cobra.Command{
 		Use: "status", Short: "Report whether the agent or operator is ready, and fail with the reasons if not",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, end := program(), time.Now().Add(wait)
+			client := program()
+			end := time.Now().Add(wait)
 			status, err := client.Status(cmd.Context())
 			for (err != nil || !status.Ready) && time.Now().Before(end) && concurrency.Sleep(cmd.Context(), statusInterval) {
 				status, err = client.Status(cmd.Context())
@@ -155,7 +158,9 @@ func bugreportCommand(program func() debug.Client) *cobra.Command {
 				return errors.New("refusing to write the archive to a terminal: use --output or redirect it, as in " +
 					"> bugreport.tar.gz")
 			}
-			params.Program, params.CheckNode, params.Now = program(), program().CheckNode, time.Now()
+			params.Program = program()
+			params.CheckNode = program().CheckNode
+			params.Now = time.Now()
 			missing, err := bugreport.Write(cmd.Context(), out, params)
 			for _, m := range missing {
 				fmt.Fprintln(cmd.ErrOrStderr(), "Not in the archive:", m)
@@ -209,7 +214,9 @@ func printDevices(w io.Writer, devices []debug.Device) error {
 	table := newTable(w)
 	fmt.Fprintln(table, "DEVICE\tMANAGER\tPOOL\tCLAIM\tPOD\tINTERFACE\tVLAN\tNETWORK\tADDRESSES\tHEALTH\tSTATE")
 	for _, d := range devices {
-		vlan, state, health := "", d.State, "Healthy"
+		vlan := ""
+		state := d.State
+		health := "Healthy"
 		if d.VLAN != 0 {
 			vlan = strconv.Itoa(d.VLAN)
 		}
@@ -233,7 +240,9 @@ func printDevices(w io.Writer, devices []debug.Device) error {
 
 // printPools prints the number of prepared and free devices in each pool.
 func printPools(w io.Writer, devices []debug.Device) error {
-	free, prepared, pools := map[string]int{}, map[string]int{}, map[string]bool{}
+	free := map[string]int{}
+	prepared := map[string]int{}
+	pools := map[string]bool{}
 	for _, d := range devices {
 		switch {
 		case d.Pool == "":

@@ -85,7 +85,9 @@ func startAgent(t *testing.T, socket string, more ...cell.Cell) *health.Checks {
 					Error: "the PF is busy"},
 				{DeviceName: "0000-03-00-9", PodUID: "pod-3", ClaimUID: "claim-3", ClaimName: "lost", PodName: "alone"},
 			} {
-				row.Manager, row.Pool, row.PreparedDevice = types.DeviceManagerTypeSRIOV, "sriov-pool", device(row.DeviceName)
+				row.Manager = types.DeviceManagerTypeSRIOV
+				row.Pool = "sriov-pool"
+				row.PreparedDevice = device(row.DeviceName)
 				row.ClaimNamespace = "default"
 				_, _, err := allocations.Insert(txn, row)
 				errs = append(errs, err)

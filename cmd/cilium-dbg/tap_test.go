@@ -73,7 +73,8 @@ var dbMAC = net.HardwareAddr{2, 0, 0, 0, 0, 5}
 
 func newTapped(t *testing.T) *tapped {
 	testenv.Privileged(t)
-	c, rules := &tapped{T: t, db: statedb.New(), mayExec: true}, firewall.Kernel{KeepsExamples: true, Logs: true}
+	c := &tapped{T: t, db: statedb.New(), mayExec: true}
+	rules := firewall.Kernel{KeepsExamples: true, Logs: true}
 	c.pod, c.peer = testenv.Segment(t)
 	testenv.IP(t, c.pod, "link set net1 down", "link set net1 addrgenmode none address "+dbMAC.String(), "address flush net1",
 		"link set net1 up", "address add 10.1.0.5/24 dev net1")
@@ -98,7 +99,8 @@ func newTapped(t *testing.T) *tapped {
 		Config: types.DeviceConfig{Network: "storage"}, Attachment: &types.Attachment{NetNS: c.pod, IfName: "net1", IfIndex: link.Index},
 	}
 	c.store(c.row)
-	routes, socket := debug.NewHandler(c.db, nil), filepath.Join(t.TempDir(), "s")
+	routes := debug.NewHandler(c.db, nil)
+	socket := filepath.Join(t.TempDir(), "s")
 	routes.ServeTaps(&tap.Taps{DB: c.db, Allocations: c.table, Limits: c,
 		Rules: func() firewall.Kernel { return rules }})
 	listener, err := net.Listen("unix", socket)
@@ -108,7 +110,8 @@ func newTapped(t *testing.T) *tapped {
 	t.Cleanup(agent.Close)
 	api := httptest.NewServer(c.apiServer(socket))
 	t.Cleanup(api.Close)
-	c.api, c.socket = api.URL, socket
+	c.api = api.URL
+	c.socket = socket
 	return c
 }
 
@@ -161,7 +164,8 @@ func (c *tapped) apiServer(socket string) http.Handler {
 			http.Error(w, "pods \"agent\" is forbidden", http.StatusForbidden)
 			return
 		}
-		in, out := wsstream.ReadChannel, wsstream.WriteChannel
+		in := wsstream.ReadChannel
+		out := wsstream.WriteChannel
 		conn := wsstream.NewConn(map[string]wsstream.ChannelProtocolConfig{
 			"v5.channel.k8s.io": {Binary: true, Channels: []wsstream.ChannelType{in, out, out, out}},
 		})
@@ -170,7 +174,8 @@ func (c *tapped) apiServer(socket string) http.Handler {
 			return
 		}
 		defer conn.Close()
-		cmd, status := command(args[0]), metav1.Status{Status: metav1.StatusSuccess}
+		cmd := command(args[0])
+		status := metav1.Status{Status: metav1.StatusSuccess}
 		cmd.SetArgs(append(args[1:], "--socket-path", socket))
 		cmd.SetIn(channels[0])
 		cmd.SetOut(channels[1])
@@ -249,7 +254,8 @@ func TestCaptureAndObserve(t *testing.T) {
 	}
 	before := rules()
 	capture, flows := c.start("capture", "db"), c.start("observe", "db")
-	drops, top := c.start("observe", "--network", "storage", "--verdict", "dropped", "-o", "json"), c.start("observe", "db", "--top", "-o", "json")
+	drops := c.start("observe", "--network", "storage", "--verdict", "dropped", "-o", "json")
+	top := c.start("observe", "db", "--top", "-o", "json")
 	require.ErrorContains(t, <-c.start("capture", "db").done, "already runs 4 captures")
 	require.Equal(t, 5, c.sockets())
 	require.Equal(t, before, rules())
@@ -330,7 +336,9 @@ func TestLimitsDropsAreShown(t *testing.T) {
 		r.Config.Joined = &types.Network{Bandwidth: types.Bandwidth{Ingress: 1}}
 	})
 	c.store(c.row)
-	capture, top, flows := c.start("capture", "db"), c.start("observe", "db", "--top"), c.start("observe", "db")
+	capture := c.start("capture", "db")
+	top := c.start("observe", "db", "--top")
+	flows := c.start("observe", "db")
 	c.limited.Add(64)
 	c.await(func() bool {
 		return flows.stdout.Count("[default/db net1] 64 packets DROPPED BandwidthIngress, because") == 1
@@ -389,7 +397,8 @@ func TestTapWaitsUntilItsClientHangsUp(t *testing.T) {
 	c := newTapped(t)
 	in, client := io.Pipe()
 	stream, out := io.Pipe()
-	cmd, done := command("cilium-dbg"), make(chan error, 1)
+	cmd := command("cilium-dbg")
+	done := make(chan error, 1)
 	cmd.SetArgs([]string{"networkdriver", "tap", `{"pod": "db", "duration": 1}`, "--socket-path", c.socket})
 	cmd.SetIn(in)
 	cmd.SetOut(out)
@@ -413,10 +422,14 @@ func TestCaptureRefusals(t *testing.T) {
 	refuses("--snap-length", "capture", "db", "--snap-length", "0")
 	refuses("--verdict", "observe", "db", "--verdict", "lost")
 	refuses("is on network other", "observe", "--network", "other")
-	c.store(c.row.With(func(r *tables.DRAAllocation) { r.Attachment, r.Config.Driver = nil, v2alpha1.DriverVFIO }))
+	c.store(c.row.With(func(r *tables.DRAAllocation) {
+		r.Attachment = nil
+		r.Config.Driver = v2alpha1.DriverVFIO
+	}))
 	refuses("with vfio-pci its frames never pass the node's kernel", "capture", "db")
 	c.store(c.row.With(func(r *tables.DRAAllocation) {
-		r.Attachment, r.Config.Joined = nil, &types.Network{VLAN: 7, DHCP: &v2alpha1.NetworkDHCP{}}
+		r.Attachment = nil
+		r.Config.Joined = &types.Network{VLAN: 7, DHCP: &v2alpha1.NetworkDHCP{}}
 	}))
 	refuses("each attempt sends DHCP requests to UDP port 67 in VLAN 7", "capture", "db")
 	refuses("--address", "observe", "db", "--address", "db")

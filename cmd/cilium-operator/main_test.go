@@ -67,7 +67,8 @@ func start(t *testing.T, kubeconfig, name string) *operator {
 	o.Cmd.Env = append(os.Environ(), runEnv+"="+name)
 	log, err := os.Create(o.log)
 	require.NoError(t, err)
-	o.Cmd.Stderr, o.Cmd.Stdout = log, log
+	o.Cmd.Stderr = log
+	o.Cmd.Stdout = log
 	require.NoError(t, o.Cmd.Start())
 	t.Cleanup(func() {
 		_ = o.Process.Kill()
@@ -132,7 +133,8 @@ func TestAPILeaderKilled(t *testing.T) {
 	require.Eventually(t, func() bool {
 		for i, o := range replicas {
 			if o.leads() {
-				leader, other = o, replicas[1-i]
+				leader = o
+				other = replicas[1-i]
 			}
 		}
 		return leader != nil

@@ -25,7 +25,8 @@ func main() {
 }
 
 func command() *cobra.Command {
-	to, setting := "", ""
+	to := ""
+	setting := ""
 	cmd := &cobra.Command{
 		Use: "install-cni PROGRAM...", Short: "Copy programs to where the container runtime looks for them",
 		Version: version.String(), SilenceUsage: true,

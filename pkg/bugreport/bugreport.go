@@ -99,7 +99,8 @@ func Write(ctx context.Context, w io.Writer, p Params) (missing []string, err er
 	}
 	if p.Sysfs != "" {
 		trees, err := sysfsFiles(p.Sysfs)
-		if collected = append(collected, trees...); err != nil {
+		collected = append(collected, trees...)
+		if err != nil {
 			missing = append(missing, err.Error())
 		}
 	}

@@ -63,7 +63,8 @@ func appendTree(text []byte, dir, prefix string) []byte {
 			target, _ := os.Readlink(path) // A link that has just disappeared has no target.
 			text = fmt.Appendf(text, "%s -> %s\n", name, target)
 		case e.IsDir():
-			if text = fmt.Appendf(text, "%s/\n", name); !slices.Contains(sysfsSkipped, e.Name()) {
+			text = fmt.Appendf(text, "%s/\n", name)
+			if !slices.Contains(sysfsSkipped, e.Name()) {
 				text = appendTree(text, path, name)
 			}
 		case !slices.Contains(sysfsValues, e.Name()):

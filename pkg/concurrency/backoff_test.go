@@ -27,7 +27,8 @@ func TestWaitStopsWhenContextIsDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		b, start := NewBackoff(2*time.Second, time.Minute), time.Now()
+		b := NewBackoff(2*time.Second, time.Minute)
+		start := time.Now()
 		if err := b.Wait(ctx); err != nil || time.Since(start) != 2*time.Second {
 			t.Fatalf("the first Wait returned %v after %s", err, time.Since(start))
 		}

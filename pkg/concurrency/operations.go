@@ -54,7 +54,8 @@ func (o *Operations) BeginWithKey(key any, what string) (end func()) {
 // context, Await returns false and work continues in the background. The function late then gets the result.
 func (o *Operations) Await(ctx context.Context, what string, maxWait time.Duration, work func() error, late func(error),
 ) (finished bool, err error) {
-	result, gaveUp := make(chan error), make(chan struct{})
+	result := make(chan error)
+	gaveUp := make(chan struct{})
 	end := o.Begin(what)
 	go panics.Guard(func() {
 		defer end()

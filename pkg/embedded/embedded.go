@@ -96,7 +96,8 @@ func Cell(d Driver) cell.Cell {
 // newHive returns the driver's Hive and its flags. The driver's cells get the dependencies in place of Hive's own.
 func (d Driver) newHive(dependencies ...any) (*hive.Hive, *pflag.FlagSet) {
 	options := hive.DefaultOptions()
-	options.EnvPrefix, options.LogThreshold = "CILIUM_", time.Second
+	options.EnvPrefix = "CILIUM_"
+	options.LogThreshold = time.Second
 	options.ModulePrivateProviders = cell.ModulePrivateProviders{
 		func(jobs job.Registry, health cell.Health, log *slog.Logger, id cell.ModuleID) job.Group {
 			return jobs.NewGroup(health.NewScope(string(id)), job.WithLogger(log))
@@ -106,7 +107,8 @@ func (d Driver) newHive(dependencies ...any) (*hive.Hive, *pflag.FlagSet) {
 	for _, replace := range dependencies {
 		cells = cell.Decorate(replace, cells)
 	}
-	h, flags := hive.NewWithOptions(options, cells), pflag.NewFlagSet("", pflag.ContinueOnError)
+	h := hive.NewWithOptions(options, cells)
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	h.RegisterFlags(flags)
 	return h, flags
 }

@@ -93,7 +93,8 @@ func TestHostStartsWithoutTheDriver(t *testing.T) {
 // A job that hangs keeps neither the other jobs nor the host from stopping.
 func TestJobsStop(t *testing.T) {
 	for _, cause := range []string{"panic", "host"} {
-		stopped, provoke := make(chan struct{}), make(chan struct{})
+		stopped := make(chan struct{})
+		provoke := make(chan struct{})
 		host := start(t, driver(func(jobs job.Group) {
 			jobs.Add(
 				job.OneShot("first", func(ctx context.Context, _ cell.Health) error { <-ctx.Done(); close(stopped); return nil }),

@@ -60,7 +60,8 @@ func (t *text) Set(value string) error {
 	if t.isList && t.isSet {
 		value = t.value + "," + value
 	}
-	t.value, t.isSet = value, true
+	t.value = value
+	t.isSet = true
 	return nil
 }
 

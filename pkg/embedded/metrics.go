@@ -58,7 +58,12 @@ func (s series) Desc() *prometheus.Desc { return s.desc }
 
 func (s series) Write(out *dto.Metric) error {
 	v := s.value
-	out.Label, out.Counter, out.Gauge, out.Histogram = v.Label, v.Counter, v.Gauge, v.Histogram
-	out.Summary, out.Untyped, out.TimestampMs = v.Summary, v.Untyped, v.TimestampMs
+	out.Label = v.Label
+	out.Counter = v.Counter
+	out.Gauge = v.Gauge
+	out.Histogram = v.Histogram
+	out.Summary = v.Summary
+	out.Untyped = v.Untyped
+	out.TimestampMs = v.TimestampMs
 	return nil
 }

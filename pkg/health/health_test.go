@@ -23,6 +23,7 @@ func TestStatus(t *testing.T) {
 	require.Equal(t, Status{Live: true, Failures: []Failure{{"nri", "not connected"}}}, c.Status())
 	hook = errors.New("stuck")
 	require.Equal(t, Status{Failures: []Failure{{"hook", "stuck"}, {"nri", "not connected"}}}, c.Status())
-	nri, hook = nil, nil
+	nri = nil
+	hook = nil
 	require.True(t, c.Status().Ready)
 }

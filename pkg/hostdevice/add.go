@@ -66,7 +66,8 @@ func (c *call) add(ctx context.Context) (types.Result, error) {
 		return nil, err
 	}
 	// The NIC may have left or returned while this call waited for the lock.
-	if chosen, err = c.choose(selector); err != nil {
+	chosen, err = c.choose(selector)
+	if err != nil {
 		return nil, err
 	}
 	link := chosen.link
@@ -110,10 +111,12 @@ func (c *call) add(ctx context.Context) (types.Result, error) {
 		Settings: settings,
 	}
 	rec.setNIC(id, link)
-	if rec.Config, err = c.linkConfigs(host).Read(link); err != nil {
+	rec.Config, err = c.linkConfigs(host).Read(link)
+	if err != nil {
 		return nil, errorf(types.ErrIOFailure, "%w", err)
 	}
-	if rec.Rebind, err = c.rebindAfter(host, pod); err != nil {
+	rec.Rebind, err = c.rebindAfter(host, pod)
+	if err != nil {
 		return nil, err
 	}
 	if rec.Rebind != nil {
@@ -184,7 +187,8 @@ func (c *call) releaseStale(ctx context.Context, host *nic.Place, id nic.Identit
 		return err
 	}
 	for _, r := range records {
-		same, own := r.NIC.Key() == id.Key(), r.attachment() == c.attachment() && r.BootID == c.boot
+		same := r.NIC.Key() == id.Key()
+		own := r.attachment() == c.attachment() && r.BootID == c.boot
 		if !same && !own {
 			continue
 		}

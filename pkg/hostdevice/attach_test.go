@@ -410,16 +410,19 @@ func TestOneNICTwoContainers(t *testing.T) {
 	before := b.host.snapshot()
 	other := newTestNS(t)
 	calls := []rawCall{b.call("ADD", b.single()), b.call("ADD", b.single())}
-	calls[1].containerID, calls[1].netns = "c2", other.path
+	calls[1].containerID = "c2"
+	calls[1].netns = other.path
 	failures := make([]*types.Error, 2)
 	var wg sync.WaitGroup
 	for i, c := range calls {
 		wg.Go(func() { _, _, failures[i] = b.run(c) })
 	}
 	wg.Wait()
-	winner, loser := 0, 1
+	winner := 0
+	loser := 1
 	if failures[0] != nil {
-		winner, loser = 1, 0
+		winner = 1
+		loser = 0
 	}
 	require.Nil(t, failures[winner])
 	require.NotNil(t, failures[loser])

@@ -176,7 +176,8 @@ func TestChain(t *testing.T) {
 			require.NoError(t,
 				b.pod.RouteAdd(&netlink.Route{Gw: net.IPv4(192, 0, 2, 1),
 					LinkIndex: b.pod.mustLink("eth0").Attrs().Index}))
-			before, mainBefore := b.host.snapshot(), b.pod.routes(254)
+			before := b.host.snapshot()
+			mainBefore := b.pod.routes(254)
 
 			list := b.list("1.0.0", b.plugin(routeFields(tt.offset, tt.prefixLen)), sbr)
 			result := b.add(list)

@@ -87,7 +87,9 @@ func TestFormerVersionReadsRecords(t *testing.T) {
 		} `json:"state"`
 	}
 	r := newRecord("c1")
-	r.State.AllMulti, r.State.NoARP, r.State.XDP = true, true, 5
+	r.State.AllMulti = true
+	r.State.NoARP = true
+	r.State.XDP = 5
 	data, err := r.encode()
 	require.NoError(t, err)
 	require.NoError(t, json.Unmarshal(data, &former))
@@ -156,7 +158,8 @@ func TestFormerRecordIsRestored(t *testing.T) {
 	after := mustState(t, b.host, nicName)
 	require.EqualValues(t, 8, *after.Group, "the group was not recorded, so it keeps the pod's value")
 	require.EqualValues(t, 3, *after.TxQLen)
-	before.Group, before.TxQLen = after.Group, after.TxQLen
+	before.Group = after.Group
+	before.TxQLen = after.TxQLen
 	require.ElementsMatch(t, before.AltNames, after.AltNames)
 	before.AltNames = after.AltNames
 	for _, st := range []hostState{before, after} {

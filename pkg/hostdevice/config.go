@@ -167,7 +167,8 @@ func (c *config) parseOwn(f *fields, node *nodeConfig) {
 
 // parseSelectors parses the fields that select the NIC.
 func (c *config) parseSelectors(f *fields) {
-	if c.device = f.string("device"); c.device != "" {
+	c.device = f.string("device")
+	if c.device != "" {
 		if err := nic.ValidateName(c.device); err != nil {
 			f.fail("device: %w", err)
 			c.device = ""
@@ -175,11 +176,13 @@ func (c *config) parseSelectors(f *fields) {
 	}
 	if hwAddr := f.string("hwaddr"); hwAddr != "" {
 		var err error
-		if c.hwAddr, err = net.ParseMAC(hwAddr); err != nil {
+		c.hwAddr, err = net.ParseMAC(hwAddr)
+		if err != nil {
 			f.fail("hwaddr is %.64q: it must be a hardware address such as 02:00:5e:10:00:01", hwAddr)
 		}
 	}
-	if c.kernelPath = f.string("kernelpath"); c.kernelPath != "" {
+	c.kernelPath = f.string("kernelpath")
+	if c.kernelPath != "" {
 		if !strings.HasPrefix(c.kernelPath, "/sys/devices/") || path.Clean(c.kernelPath) != c.kernelPath {
 			f.fail("kernelpath is %.256q: it must be a path below /sys/devices without . and ..", c.kernelPath)
 			c.kernelPath = ""
@@ -201,7 +204,8 @@ func (c *config) parseSelectors(f *fields) {
 			f.fail("%s is %.64q: it must be a PCI address such as 0000:03:00.1, or a name on the auxiliary bus",
 				from.field, from.value)
 		case c.deviceID == "":
-			c.deviceID, c.deviceField = from.value, from.field
+			c.deviceID = from.value
+			c.deviceField = from.field
 		}
 	}
 }

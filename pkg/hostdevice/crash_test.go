@@ -63,7 +63,8 @@ func (s *slot) run(t *testing.T, verb string, kill bool, c *tally) (ok bool, out
 	started := time.Now()
 	err := s.host.try(func() error {
 		cmd = s.command(s.call(verb))
-		cmd.Stdout, cmd.Stderr = &out, &out
+		cmd.Stdout = &out
+		cmd.Stderr = &out
 		return cmd.Start()
 	})
 	require.NoError(t, err)
@@ -86,7 +87,8 @@ func (s *slot) run(t *testing.T, verb string, kill bool, c *tally) (ok bool, out
 // running. Whatever state DEL or GC find, the host has its original state after each round.
 func TestKilledAnywhere(t *testing.T) {
 	t.Parallel()
-	nics, rounds := 6, 3
+	nics := 6
+	rounds := 3
 	if size := os.Getenv(crashEnv); size != "" {
 		_, err := fmt.Sscanf(size, "%dx%d", &nics, &rounds)
 		require.NoError(t, err, "%s is NICs x rounds, such as 50x20", crashEnv)

@@ -36,7 +36,8 @@ func (c *call) releaseAttachment(ctx context.Context, host *nic.Place, a attachm
 		return errorf(types.ErrIOFailure, "%w", err)
 	}
 	if rec == nil {
-		if rec, err = c.reconstruct(host); err != nil {
+		rec, err = c.reconstruct(host)
+		if err != nil {
 			return err
 		}
 		if rec == nil {

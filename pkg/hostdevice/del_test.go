@@ -170,7 +170,8 @@ func TestDelIgnoresSimilarLink(t *testing.T) {
 	b.must("ADD", b.single())
 	other := newTestNS(t)
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.Index = "net1", index
+	attrs.Name = "net1"
+	attrs.Index = index
 	leaf, err := netns.GetFromPath(b.leaf.path)
 	require.NoError(t, err)
 	defer leaf.Close()

@@ -48,7 +48,8 @@ func (e executor) run(ctx context.Context, verb, plugin string, conf []byte) ([]
 	cmd := exec.CommandContext(ctx, path)
 	cmd.Env = append(os.Environ(), "CNI_COMMAND="+verb) // the last value of a variable wins
 	cmd.Stdin = bytes.NewReader(conf)
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
 	if e.file != nil {
 		cmd.ExtraFiles = []*os.File{e.file}
 	}

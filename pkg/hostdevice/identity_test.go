@@ -46,7 +46,8 @@ func TestIndexOfAnotherLink(t *testing.T) {
 	index := b.pod.mustLink("net1").Attrs().Index
 	require.NoError(t, b.pod.LinkDel(b.pod.mustLink("net1")))
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.Index = "net1", index
+	attrs.Name = "net1"
+	attrs.Index = index
 	require.NoError(t, b.pod.LinkAdd(&netlink.Bridge{LinkAttrs: attrs}))
 	b.must("DEL", b.single())
 	require.NotNil(t, b.pod.link("net1"))

@@ -77,7 +77,8 @@ func TestOwnerOfDeviceWithSeveralNICs(t *testing.T) {
 	c := &call{store: s, owners: nicowner.Dir(filepath.Join(dir, "owners")), boot: "b"}
 	recordOf := func(container, mac string) *record {
 		id := nic.PCI("0000:03:00.0")
-		id.Name, id.PermMAC = "eth1", mac
+		id.Name = "eth1"
+		id.PermMAC = mac
 		return &record{Version: recordVersion, ContainerID: container, IfName: "net1", BootID: "b", NIC: id, State: hostState{State: nic.State{Name: "eth1"}}}
 	}
 	first, second := recordOf("c1", "02:00:00:00:00:01"), recordOf("c2", "02:00:00:00:00:02")

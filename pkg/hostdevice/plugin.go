@@ -138,7 +138,8 @@ func (p *Plugin) newCall(verb string, strict bool, args *skel.CmdArgs) (c *call,
 	out := p.Stderr
 	if conf.logFile != "" {
 		file := &lumberjack.Logger{Filename: conf.logFile, MaxSize: logMaxMegabytes, MaxBackups: logMaxBackups}
-		out, done = io.MultiWriter(out, file), func() { _ = file.Close() }
+		out = io.MultiWriter(out, file)
+		done = func() { _ = file.Close() }
 	}
 	log := slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: conf.logLevel})).With("verb",
 		verb, "network", conf.name)
@@ -149,7 +150,8 @@ func (p *Plugin) newCall(verb string, strict bool, args *skel.CmdArgs) (c *call,
 		log.Warn("Ignoring invalid parts of the configuration", "error", invalid)
 	}
 	c = &call{args: args, conf: conf, node: node, sysfs: p.Sysfs, log: log, owners: p.Owners}
-	if c.boot, err = bootID(); err == nil {
+	c.boot, err = bootID()
+	if err == nil {
 		c.store, err = openStore(node.StateDir)
 	}
 	if err != nil {

@@ -135,7 +135,8 @@ func (c *call) rebindDriver(ctx context.Context, host *nic.Place, r *record) err
 		if link == nil || err != nil {
 			return err // if the interface is gone, its stacked links are gone too
 		}
-		if r.Rebind.Driver, err = c.busOf(r).Driver(r.NIC.Device); err != nil {
+		r.Rebind.Driver, err = c.busOf(r).Driver(r.NIC.Device)
+		if err != nil {
 			return fmt.Errorf("NIC %s: %w", r.NIC, err)
 		}
 		r.Rebind.IndexBefore = link.Attrs().Index
@@ -144,7 +145,8 @@ func (c *call) rebindDriver(ctx context.Context, host *nic.Place, r *record) err
 	if err != nil {
 		return err
 	}
-	begun, waived := link == nil || link.Attrs().Index != r.Rebind.IndexBefore, c.node.RenewInterfaces == renewNever
+	begun := link == nil || link.Attrs().Index != r.Rebind.IndexBefore
+	waived := c.node.RenewInterfaces == renewNever
 	if !begun {
 		if waived {
 			return nil
@@ -188,7 +190,8 @@ func (c *call) finishRebinds(ctx context.Context, host *nic.Place) (found bool, 
 	records, _, err := c.store.list()
 	for _, r := range records {
 		if r.Rebind != nil && r.Rebind.IndexBefore != 0 {
-			found, err = true, errors.Join(err, c.lockAndRelease(ctx, host, r.attachment(), r))
+			found = true
+			err = errors.Join(err, c.lockAndRelease(ctx, host, r.attachment(), r))
 		}
 	}
 	return found, err

@@ -38,7 +38,8 @@ func TestAddRefusesNICThatCannotBeRebound(t *testing.T) {
 	t.Parallel()
 	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
-	before, own := b.host.snapshot(), userNetNS(t)
+	before := b.host.snapshot()
+	own := userNetNS(t)
 	for _, c := range []struct {
 		when, netns string
 		refused     bool
@@ -83,7 +84,8 @@ func TestRebindObstacle(t *testing.T) {
 	c := &call{sysfs: tree.root, store: store, boot: "boot"}
 	recordOf := func(container string) *record {
 		r := &record{Version: recordVersion, BootID: c.boot, ContainerID: container, IfName: b.ifName, NIC: nic.PCI(device)}
-		r.NIC.Name, r.State.State = nicName, nic.Read(b.host.mustLink(nicName))
+		r.NIC.Name = nicName
+		r.State.State = nic.Read(b.host.mustLink(nicName))
 		require.NoError(t, store.save(r))
 		return r
 	}

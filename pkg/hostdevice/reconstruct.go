@@ -55,7 +55,8 @@ func (c *call) reconstruct(host *nic.Place) (*record, error) {
 			}
 			rec := c.reconstructed(place, link, name, state)
 			if rebindable(rec.NIC) {
-				if rec.Rebind, err = c.rebindAfter(host, place); rec.Rebind != nil {
+				rec.Rebind, err = c.rebindAfter(host, place)
+				if rec.Rebind != nil {
 					rec.Rebind.BestEffort = true
 				}
 			}
@@ -104,8 +105,13 @@ func (c *call) reconstructed(place *nic.Place, link netlink.Link, name string, s
 			kept = append(kept, a)
 		}
 	}
-	state.Name, state.Alias, state.AltNames, state.Addresses = name, new(string), nil, kept
-	state.Up, state.Promisc, state.AllMulti = len(kept) > 0, false, false
+	state.Name = name
+	state.Alias = new(string)
+	state.AltNames = nil
+	state.Addresses = kept
+	state.Up = len(kept) > 0
+	state.Promisc = false
+	state.AllMulti = false
 	rec := &record{
 		Version: recordVersion, Network: c.conf.name, ContainerID: c.args.ContainerID, IfName: c.args.IfName,
 		BootID: c.boot, NetNS: place.NS.Path, NetNSID: place.NS.ID, State: state,
@@ -127,7 +133,8 @@ func (c *call) prevAddresses() (addrs []nic.Address) {
 	}
 	for _, ip := range result.IPs {
 		if a, ok := nic.AddressOf(netlink.Addr{IPNet: &ip.Address}); ok {
-			a.Valid, a.Preferred = nic.Forever, nic.Forever
+			a.Valid = nic.Forever
+			a.Preferred = nic.Forever
 			if a.Local.Is4() && a.PrefixLen < 31 {
 				a.Broadcast = broadcastOf(ip.Address)
 			}

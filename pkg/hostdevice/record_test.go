@@ -228,7 +228,8 @@ func TestStoreConcurrency(t *testing.T) {
 
 func TestSweep(t *testing.T) {
 	s := newStore(t)
-	old, fresh := statedir.Temp(s.path(attachment{"old", "net1"})), statedir.Temp(s.path(attachment{"fresh", "net1"}))
+	old := statedir.Temp(s.path(attachment{"old", "net1"}))
+	fresh := statedir.Temp(s.path(attachment{"fresh", "net1"}))
 	for _, path := range []string{old, fresh} {
 		require.NoError(t, os.WriteFile(path, nil, 0o600))
 	}

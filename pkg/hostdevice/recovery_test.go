@@ -72,7 +72,8 @@ func TestNewSandboxBeforeOldDel(t *testing.T) {
 	b.simulateKernelReturn()
 	next := newTestNS(t)
 	call := b.call("ADD", strings.Replace(b.single(), `"device": "eth1"`, fmt.Sprintf(`"hwaddr": %q`, b.host.mustLink("net1").Attrs().HardwareAddr), 1))
-	call.containerID, call.netns = "c2", next.path
+	call.containerID = "c2"
+	call.netns = next.path
 	_, _, failure := b.run(call)
 	require.Nil(t, failure)
 	b.must("DEL", b.single()) // the old sandbox's DEL
@@ -107,7 +108,8 @@ func TestChainWithoutNamespace(t *testing.T) {
 	require.NotNil(t, b.host.link("net1"))
 	next := newTestNS(t)
 	call := b.call("ADD", strings.Replace(b.single(), `"device": "eth1"`, fmt.Sprintf(`"hwaddr": %q`, b.host.mustLink("net1").Attrs().HardwareAddr), 1))
-	call.containerID, call.netns = "c2", next.path
+	call.containerID = "c2"
+	call.netns = next.path
 	_, _, failure = b.run(call)
 	require.Nil(t, failure)
 	call.verb = "DEL"

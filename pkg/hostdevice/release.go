@@ -40,7 +40,8 @@ func (c *call) release(ctx context.Context, host *nic.Place, r *record) error {
 	index := link.Attrs().Index
 	_, problem := host.Restore(link, r.State.State)
 	// Read the link again, so that success depends on what the kernel reports and not on what was requested.
-	if link, err = host.ByIndex(index); err == nil && link != nil {
+	link, err = host.ByIndex(index)
+	if err == nil && link != nil {
 		problem = errors.Join(problem, c.linkConfigs(host).Restore(ctx, link, r.config(), r.Settings))
 	}
 	if err != nil {

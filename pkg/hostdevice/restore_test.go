@@ -143,7 +143,8 @@ func TestEverythingIsRestored(t *testing.T) {
 		b.customize()
 		b.host.veth("uplink0", b.leaf, "port2")
 		require.NoError(t, b.host.LinkAddAltName(b.host.mustLink("uplink0"), "uplink-of-the-whole-node"))
-		before, settings := withoutLifetimes(b.host.snapshot()), b.host.settings(nicName)
+		before := withoutLifetimes(b.host.snapshot())
+		settings := b.host.settings(nicName)
 		log := b.must("ADD", b.single(routeFields(1, 19)))
 		require.Contains(t, log, "level=INFO")
 		if podChanges {

@@ -66,7 +66,8 @@ func (s selector) choose(c *config) (choice, error) {
 		}
 		switch {
 		case chosenBy == "":
-			chosen, chosenBy = found, by.field
+			chosen = found
+			chosenBy = by.field
 		case chosen.link == nil || found.link == nil || chosen.link.Attrs().Index != found.link.Attrs().Index:
 			return choice{}, errorf(types.ErrInvalidNetworkConfig, "network %q: %s and %s are not the same NIC",
 				c.name, chosenBy, by.field)
@@ -168,7 +169,8 @@ func onlyOne(links []netlink.Link) (choice, error) {
 // refuseNodeNetwork returns an error if the node's own traffic needs the NIC, or if the node would lose configuration
 // that the plugin cannot restore. The agent publishes no such NIC either.
 func refuseNodeNetwork(host *nic.Place, link netlink.Link, node *nodeConfig) error {
-	name, index := link.Attrs().Name, link.Attrs().Index
+	name := link.Attrs().Name
+	index := link.Attrs().Index
 	kernel := hostnet.Kernel{Conn: host.Conn}
 	view, err := hostnet.Scan(kernel, nil)
 	if err == nil {

@@ -112,8 +112,11 @@ func (b *testbed) node(fields ...string) {
 
 // in returns a copy of the testbed for a subtest.
 func (b *testbed) in(t *testing.T) *testbed {
-	sub, host := *b, *b.host
-	host.t, sub.t, sub.host = t, t, &host
+	sub := *b
+	host := *b.host
+	host.t = t
+	sub.t = t
+	sub.host = &host
 	return &sub
 }
 
@@ -245,7 +248,8 @@ func (b *testbed) run(c rawCall) (stdout, stderr string, failure *types.Error) {
 	var out, errs bytes.Buffer
 	err := b.host.try(func() error {
 		cmd := b.command(c)
-		cmd.Stdout, cmd.Stderr = &out, &errs
+		cmd.Stdout = &out
+		cmd.Stderr = &errs
 		return cmd.Run()
 	})
 	if err != nil {

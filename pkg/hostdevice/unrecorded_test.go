@@ -59,7 +59,8 @@ func stripped(snapshot []string) []string {
 			panic(err) // this test has produced the JSON itself
 		}
 		for j := range st.Addresses {
-			st.Addresses[j].Label, st.Addresses[j].Flags = "", 0
+			st.Addresses[j].Label = ""
+			st.Addresses[j].Flags = 0
 		}
 		text, _ := json.Marshal(st)
 		out[i] = string(text)

@@ -133,7 +133,8 @@ func TestGC(t *testing.T) {
 	second := strings.Replace(b.single(), "eth1", "eth2", 1)
 	b.must("ADD", b.single())
 	call := b.call("ADD", second)
-	call.containerID, call.ifName = "c2", "net2"
+	call.containerID = "c2"
+	call.ifName = "net2"
 	_, _, failure := b.run(call)
 	require.Nil(t, failure)
 

@@ -56,7 +56,8 @@ func (s Server) server() *http.Server {
 		Handler: s.Handler, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
 	}
 	if !s.Local {
-		server.ReadTimeout, server.WriteTimeout = readTimeout, writeTimeout
+		server.ReadTimeout = readTimeout
+		server.WriteTimeout = writeTimeout
 		server.ConnState = newConnections(maxConnections).changed
 	}
 	return server

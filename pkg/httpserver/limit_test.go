@@ -22,7 +22,8 @@ func start(t *testing.T, s Server) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	server := s.server()
-	server.ReadHeaderTimeout, server.ReadTimeout = 0, 0 // Only the connection limit closes connections here.
+	server.ReadHeaderTimeout = 0
+	server.ReadTimeout = 0 // Only the connection limit closes connections here.
 	done := make(chan error)
 	go func() { done <- server.Serve(listener) }()
 	t.Cleanup(func() {

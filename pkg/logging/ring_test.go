@@ -24,7 +24,8 @@ func TestRing(t *testing.T) {
 			require.Equal(t, len(line), n)
 			written = append(written, line)
 
-			all, got := strings.Join(written, ""), string(r.Lines())
+			all := strings.Join(written, "")
+			got := string(r.Lines())
 			require.LessOrEqual(t, len(got), size)
 			require.True(t, strings.HasSuffix(all, got))
 			require.True(t, got == all || strings.HasSuffix(all[:len(all)-len(got)], "\n"), "%q is cut", got)

@@ -114,7 +114,8 @@ func (l *large) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	from, _ := strconv.Atoi(query.Get("continue"))
 	meta := func(all int) (to int, m metav1.ListMeta) {
 		m.ResourceVersion = "1"
-		if to = min(all, from+limit); to < all {
+		to = min(all, from+limit)
+		if to < all {
 			m.Continue = strconv.Itoa(to)
 		}
 		return to, m
@@ -261,7 +262,8 @@ func BenchmarkNdev(b *testing.B) {
 				usage := cmd.ProcessState.SysUsage().(*syscall.Rusage)
 				cpu += cmd.ProcessState.SystemTime() + cmd.ProcessState.UserTime()
 				memory = max(memory, usage.Maxrss*1024)
-				lines, size = bytes.Count(out, []byte("\n")), len(out)
+				lines = bytes.Count(out, []byte("\n"))
+				size = len(out)
 			}
 			b.ReportMetric(cpu.Seconds()/float64(b.N), "cpu-s/op")
 			b.ReportMetric(float64(memory)/(1<<20), "MiB-rss")

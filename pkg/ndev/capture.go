@@ -55,7 +55,8 @@ func (t *tapping) connect(config *genericclioptions.ConfigFlags) error {
 }
 
 func connectAgents(config *genericclioptions.ConfigFlags, c *agents.Cluster) (err error) {
-	if c.Config, err = config.ToRESTConfig(); err == nil {
+	c.Config, err = config.ToRESTConfig()
+	if err == nil {
 		c.Config.QPS = -1 // The commands limit the number of nodes that they ask at once instead.
 		c.Kube, err = kubernetes.NewForConfig(c.Config)
 	}
@@ -102,7 +103,9 @@ func (t *tapping) run(ctx context.Context, node string, request traffic.Request,
 }
 
 func captureCommand(config *genericclioptions.ConfigFlags, streams genericiooptions.IOStreams) *cobra.Command {
-	t, w, path := tapping{progress: streams.ErrOut}, capture.Writer{}, ""
+	t := tapping{progress: streams.ErrOut}
+	w := capture.Writer{}
+	path := ""
 	cmd := &cobra.Command{
 		Use:   "capture [NAMESPACE/]POD",
 		Short: "Capture a pod's frames as pcapng, including those that the driver drops",

@@ -84,7 +84,8 @@ func (c *checking) run(ctx context.Context, config *genericclioptions.ConfigFlag
 	if err := errors.Join(checkreport.CheckVLAN(c.VLAN), checkTimeout(c.wiring)); err != nil {
 		return nil, err
 	}
-	if c.wiring.Namespace, _, err = config.ToRawKubeConfigLoader().Namespace(); err != nil {
+	c.wiring.Namespace, _, err = config.ToRawKubeConfigLoader().Namespace()
+	if err != nil {
 		return nil, err
 	}
 	if err := connectAgents(config, &c.agents); err != nil {

@@ -174,7 +174,8 @@ func podNamed(cmd *cobra.Command, config *genericclioptions.ConfigFlags, text st
 	}
 	if !both {
 		name = text
-		if namespace, _, err = config.ToRawKubeConfigLoader().Namespace(); err != nil {
+		namespace, _, err = config.ToRawKubeConfigLoader().Namespace()
+		if err != nil {
 			return "", "", err
 		}
 	}

@@ -92,7 +92,8 @@ func (s shape) lostIn(other shape) (paths []string) {
 
 // run adds the fields of the output to a shape. It runs the plugin at a path, or this package if the path is empty.
 func (c commandLine) run(t *testing.T, plugin string, fields shape) (err error) {
-	api, args := newFakeAPI(t, releasedDir+cmp.Or(c.Cluster, "cluster.yaml")), strings.Fields(c.Args)
+	api := newFakeAPI(t, releasedDir+cmp.Or(c.Cluster, "cluster.yaml"))
+	args := strings.Fields(c.Args)
 	var out string
 	if plugin == "" {
 		out, _, err = api.run(args...)
@@ -130,8 +131,10 @@ func TestCompatCommands(t *testing.T) {
 		return
 	}
 	for _, c := range commands {
-		was, now := recorded[c.Args], shape{}
-		if delete(recorded, c.Args); was == nil {
+		was := recorded[c.Args]
+		now := shape{}
+		delete(recorded, c.Args)
+		if was == nil {
 			continue // No release has this command line yet.
 		}
 		err := c.run(t, "", now)
@@ -166,7 +169,8 @@ func record(t *testing.T, commands []commandLine, recorded map[string]*acceptanc
 	for _, c := range commands {
 		a := cmp.Or(recorded[c.Args], &acceptance{Args: c.Args, Fields: shape{}})
 		if c.run(t, *recordPlugin, a.Fields) == nil && !slices.Contains(a.Releases, *recordRelease) {
-			recorded[c.Args], a.Releases = a, append(a.Releases, *recordRelease)
+			recorded[c.Args] = a
+			a.Releases = append(a.Releases, *recordRelease)
 		}
 	}
 	var text strings.Builder

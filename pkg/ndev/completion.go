@@ -103,7 +103,8 @@ func nodeNames(ctx context.Context, read *reader.Reader, _, _ string, add func(s
 func podNames(ctx context.Context, read *reader.Reader, namespace, word string, add func(string)) error {
 	prefix := ""
 	if typed, _, found := strings.Cut(word, "/"); found && typed != "" {
-		namespace, prefix = typed, typed+"/"
+		namespace = typed
+		prefix = typed + "/"
 	}
 	return read.Pods(ctx, namespace, func(pod *corev1.Pod) { add(prefix + pod.Name) })
 }

@@ -42,8 +42,10 @@ A port without a free device is skipped. The exit status is 0 if at least one po
 			if err != nil {
 				return err
 			}
-			o.Network, o.Driver = args[0], *driver
-			if o.Namespace, _, err = config.ToRawKubeConfigLoader().Namespace(); err != nil {
+			o.Network = args[0]
+			o.Driver = *driver
+			o.Namespace, _, err = config.ToRawKubeConfigLoader().Namespace()
+			if err != nil {
 				return err
 			}
 			ctx, stop := untilSignal(cmd.Context())

@@ -50,7 +50,8 @@ the command prints the rest and exits with status 1.`, manifest.MaxMiB),
 			if err != nil {
 				return err
 			}
-			c.Namespace, c.DriverName = *config.Namespace, cmp.Or(c.DriverName, v2alpha1.DefaultDriverName)
+			c.Namespace = *config.Namespace
+			c.DriverName = cmp.Or(c.DriverName, v2alpha1.DefaultDriverName)
 			result, err := convert.Convert(objects, c.Options)
 			if err != nil {
 				return err

@@ -126,7 +126,8 @@ func (c *creation) complete(cmd *cobra.Command) error {
 		return err
 	}
 	if len(chosen) == 1 {
-		c.Manager, c.NIC = chosen[0], cmd.Flag(deviceFlags[chosen[0]]).Value.String()
+		c.Manager = chosen[0]
+		c.NIC = cmd.Flag(deviceFlags[chosen[0]]).Value.String()
 	}
 	if len(c.Namespaces) > 0 {
 		return nil

@@ -105,7 +105,9 @@ func (s *site) startOperator(t *testing.T) {
 	h := hive.NewWithOptions(options, job.Cell, hivecell.SimpleHealthCell, statedb.Cell, metrics.Cell, health.Cell,
 		operatorconfig.Cell(operatorconfig.DefaultConfig()), networks.Cell, hivecell.Provide(func() *rest.Config { return rest.CopyConfig(s.restConfig) }))
 	hive.AddConfigOverride(h, func(c *operatorconfig.Config) {
-		c.EnableNetworkDriver, c.NetworkDriverAgentSelector, c.K8sNamespace = true, "", "default"
+		c.EnableNetworkDriver = true
+		c.NetworkDriverAgentSelector = ""
+		c.K8sNamespace = "default"
 	})
 	log := slog.New(slog.DiscardHandler)
 	require.NoError(t, h.Start(log, t.Context()))
@@ -124,7 +126,8 @@ func (s *site) startAgents(t *testing.T) {
 			for _, n := range list.Items {
 				switch {
 				case n.Status.ObservedGeneration != n.Generation:
-					n.Status.ObservedGeneration, n.Status.DriverName = n.Generation, ""
+					n.Status.ObservedGeneration = n.Generation
+					n.Status.DriverName = ""
 					n.Status.Conditions = []metav1.Condition{condition(v2alpha1.ConditionReady, "")}
 				case n.Status.DriverName == "":
 					n.Status = statusOf(&n)
@@ -153,8 +156,10 @@ func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkD
 	status := v2alpha1.CiliumNetworkDriverNodeConfigStatus{ObservedGeneration: n.Generation, DriverName: n.Spec.DriverName}
 	merged := wishes.Merge(n, wishes.Node{NICs: map[string]string{v2alpha1.DefaultParent: "eth0"}})
 	for _, o := range merged.Outcomes {
-		s, nic := v2alpha1.WishStatus{Key: o.Wish.Key, Pool: o.Pool, Skipped: o.Skipped}, wishes.PortOf(&o.Wish).NIC
-		if s.HasDevices = has(nic) && o.Skipped == "" && (o.Wish.SRIOV == nil || o.Wish.SRIOV.VfCount > 0); s.HasDevices {
+		s := v2alpha1.WishStatus{Key: o.Wish.Key, Pool: o.Pool, Skipped: o.Skipped}
+		nic := wishes.PortOf(&o.Wish).NIC
+		s.HasDevices = has(nic) && o.Skipped == "" && (o.Wish.SRIOV == nil || o.Wish.SRIOV.VfCount > 0)
+		if s.HasDevices {
 			s.PFs = []string{strings.Replace(nic, v2alpha1.DefaultParent, "eth0", 1)}
 			if port := wishes.PortOf(&o.Wish); port.IsParent() {
 				s.NICs = []v2alpha1.NICStatus{{
@@ -191,7 +196,9 @@ func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkD
 	for _, pool := range merged.Spec.Pools {
 		p := v2alpha1.DevicePoolStatus{Name: pool.PoolName}
 		if slices.ContainsFunc(slices.Concat(pool.Filter.ParentIfNames, pool.Filter.PfNames, pool.Filter.IfNames), has) {
-			p.Devices, p.Free, p.PFs = 1, 1, pool.Filter.ParentIfNames
+			p.Devices = 1
+			p.Free = 1
+			p.PFs = pool.Filter.ParentIfNames
 			if slices.Equal(p.PFs, []string{v2alpha1.DefaultParent}) {
 				p.PFs = []string{"eth0"}
 			}

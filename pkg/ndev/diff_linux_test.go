@@ -42,7 +42,8 @@ func couldGet(t *testing.T, network editedNetwork, running, fresh editedNetwork)
 	}
 	require.NoError(t, json.Unmarshal(running, &had))
 	require.NoError(t, json.Unmarshal(fresh, &has))
-	spec, text := network.object().Spec, string(running)
+	spec := network.object().Spec
+	text := string(running)
 	for i, old := range had.Joined.Addresses {
 		if i < len(has.Joined.Addresses) && spec.ManagedAddresses().Contains(old.Addr()) &&
 			old.Masked() == has.Joined.Addresses[i].Masked() {
@@ -55,7 +56,8 @@ func couldGet(t *testing.T, network editedNetwork, running, fresh editedNetwork)
 // The agent's own resolver decides what is harmful: a new pod would get other settings than the running one, or none.
 // Each edit is also undone, which removes a field from the file.
 func TestDiffCallsNoHarmfulChangeSafe(t *testing.T) {
-	api, verdicts := newFakeAPI(t, os.DevNull), map[diff.Verdict]int{}
+	api := newFakeAPI(t, os.DevNull)
+	verdicts := map[diff.Verdict]int{}
 	api.page = 100
 	for seed := *editSeed; seed < *editSeed+*editSeeds; seed++ {
 		r := rand.New(rand.NewPCG(seed, 1))

@@ -85,7 +85,8 @@ func (a *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	parts = parts[map[string]int{"api": 2, "apis": 3}[parts[0]]:]
 	namespace := ""
 	if len(parts) > 2 && parts[0] == "namespaces" {
-		namespace, parts = parts[1], parts[2:]
+		namespace = parts[1]
+		parts = parts[2:]
 	}
 	resource := parts[0]
 	answer := func(code int, body any) {
@@ -133,9 +134,11 @@ func (a *fakeAPI) list(r *http.Request, resource, namespace string, answer func(
 		a.t.Error(err)
 	}
 	var items []any
-	kind, version := "List", "v1"
+	kind := "List"
+	version := "v1"
 	for _, object := range a.objects[resource] {
-		kind, version = object.GetKind()+"List", object.GetAPIVersion()
+		kind = object.GetKind() + "List"
+		version = object.GetAPIVersion()
 		set := fields.Set{}
 		for _, requirement := range selector.Requirements() {
 			set[requirement.Field], _, _ = unstructured.NestedString(object.Object, strings.Split(requirement.Field, ".")...)

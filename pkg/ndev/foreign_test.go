@@ -21,7 +21,8 @@ func TestNetworksShowAForeignCRD(t *testing.T) {
 		if foreign {
 			labeled = labeled[1:]
 		}
-		api, mux := newFakeAPI(t, "testdata/networks.yaml"), http.NewServeMux()
+		api := newFakeAPI(t, "testdata/networks.yaml")
+		mux := http.NewServeMux()
 		mux.Handle("/", api)
 		mux.HandleFunc("/apis/apiextensions.k8s.io/", func(w http.ResponseWriter, _ *http.Request) {
 			_ = json.NewEncoder(w).Encode(map[string]any{"kind": "CustomResourceDefinitionList", "items": labeled})

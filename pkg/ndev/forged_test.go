@@ -58,7 +58,8 @@ func forgeEach(path string, value any, set func(any), check func(path string)) {
 			return
 		}
 		for _, text := range forgeries {
-			if set(text); strings.HasSuffix(path, ".expression") {
+			set(text)
+			if strings.HasSuffix(path, ".expression") {
 				set(`device.attributes["a"]['` + text + `']`)
 			}
 			check(path)
@@ -157,8 +158,10 @@ func TestNoCommandRepeatsForgedText(t *testing.T) {
 		for line, want := range commandLines[cmd.Name()] {
 			t.Run(line, func(t *testing.T) {
 				t.Parallel()
-				api, tenants := newFakeAPI(t, "testdata/networks.yaml"), newFakeAPI(t, "testdata/tenant.yaml").objects
-				api.page, api.denied["pods"] = 100, cmd.Name() == "connectivity"
+				api := newFakeAPI(t, "testdata/networks.yaml")
+				tenants := newFakeAPI(t, "testdata/tenant.yaml").objects
+				api.page = 100
+				api.denied["pods"] = cmd.Name() == "connectivity"
 				api.allowsUnpaged = true
 				api.objects[v2alpha1.NetworkResource][0].SetAnnotations(
 					map[string]string{"networkdriver.cilium.io/ndev-created": "lan"})

@@ -18,7 +18,8 @@ func TestAdviceNamesTheFileOfAManagedConfig(t *testing.T) {
 		"kustomize.toolkit.fluxcd.io/name": "edit the file from which Flux applies ClusterConfig all",
 		"argocd.argoproj.io/instance":      "edit the file from which Argo CD applies ClusterConfig all",
 	} {
-		api, source := newFakeAPI(t, "testdata/networks.yaml"), &unstructured.Unstructured{}
+		api := newFakeAPI(t, "testdata/networks.yaml")
+		source := &unstructured.Unstructured{}
 		source.SetGroupVersionKind(v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.ClusterConfigKind))
 		source.SetName("all")
 		source.SetLabels(map[string]string{label: "a"})

@@ -64,7 +64,8 @@ func TestNetworksShowWhatTheCallerMayRead(t *testing.T) {
 func TestDescribeAdvisesNoLimitForRails(t *testing.T) {
 	api := newFakeAPI(t, "testdata/networks.yaml")
 	spec := api.objects["ciliumnetworkdrivernetworks"][0].Object["spec"].(map[string]any)
-	spec["pools"], spec["rails"] = nil, []any{map[string]any{"pool": "macvlan-default"}, map[string]any{"pool": "vfs"}}
+	spec["pools"] = nil
+	spec["rails"] = []any{map[string]any{"pool": "macvlan-default"}, map[string]any{"pool": "vfs"}}
 	out, _, err := api.run("describe", "lan")
 	require.NoError(t, err)
 	require.Contains(t, out, "resourceClaimTemplateName: lan")

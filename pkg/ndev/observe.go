@@ -86,7 +86,8 @@ ARP or neighbor discovery, and counts the drops of a bandwidth limit.
 }
 
 func (o *observing) check(args []string, output string) error {
-	o.observer.Verdict, o.isJSON = strings.ToUpper(o.observer.Verdict), output == "json"
+	o.observer.Verdict = strings.ToUpper(o.observer.Verdict)
+	o.isJSON = output == "json"
 	o.observer.Address = prefixOf(o.address)
 	switch {
 	case len(args) == 0 && o.request.Network == "":
@@ -115,7 +116,8 @@ func prefixOf(text string) netip.Prefix {
 // choose completes the request, reads the pods' names, and returns the nodes to ask.
 func (o *observing) choose(ctx context.Context, cmd *cobra.Command, config *genericclioptions.ConfigFlags, args []string,
 ) (nodes []string, err error) {
-	names, name := &observe.Directory{Kube: o.Kube}, ""
+	names := &observe.Directory{Kube: o.Kube}
+	name := ""
 	if len(args) > 0 {
 		names.Namespace, name, err = podNamed(cmd, config, args[0])
 	} else {
@@ -179,8 +181,10 @@ func (o *observing) readNodes(ctx context.Context) ([]string, error) {
 // stream goes on while any node's stream does, and reports the errors of the others at once. It adds the nodes that get
 // their first pod of the network.
 func (o *observing) stream(ctx context.Context, nodes []string) (errs []error) {
-	began, isKnown := time.Now(), map[string]bool{}
-	ended, running := make(chan error), 0
+	began := time.Now()
+	isKnown := map[string]bool{}
+	ended := make(chan error)
+	running := 0
 	start := func(node string, request traffic.Request) {
 		isKnown[node] = true
 		running++

@@ -292,7 +292,8 @@ func (editedNetwork) NamespaceLabels(context.Context, string) (labels.Set, error
 
 func (editedNetwork) GetPrefixSet(context.Context, string) (*v2alpha1.CiliumNetworkDriverPrefixSet, error) {
 	set := v2alpha1.NewPrefixSet("data", "node1")
-	set.Spec.Prefixes, set.Status.Assigned = []v2alpha1.NodePrefix{{CIDR: "10.0.7.0/24"}}, []string{"10.0.7.0/24"}
+	set.Spec.Prefixes = []v2alpha1.NodePrefix{{CIDR: "10.0.7.0/24"}}
+	set.Status.Assigned = []string{"10.0.7.0/24"}
 	return set, nil
 }
 
@@ -302,10 +303,14 @@ func (editedNetwork) SavePrefixSet(context.Context, *v2alpha1.CiliumNetworkDrive
 
 // startPod returns the parameters of the network's class, and the configuration that the agent gives a new pod.
 func (n editedNetwork) startPod(t *testing.T) (class, config []byte, _ error) {
-	network, c := n.object(), types.DeviceConfig{Network: "data"}
+	network := n.object()
+	c := types.DeviceConfig{Network: "data"}
 	require.NoError(t, crdvalidation.Network(&network), "%s", n)
 	if own := network.Spec.DeviceClass; own != nil {
-		c.PodIfName, c.Driver, c.RDMA, c.Clock = network.ClassIfName(), own.Driver, own.RDMA, own.Clock
+		c.PodIfName = network.ClassIfName()
+		c.Driver = own.Driver
+		c.RDMA = own.RDMA
+		c.Clock = own.Clock
 	}
 	class, err := json.Marshal(c)
 	require.NoError(t, err)
@@ -419,7 +424,9 @@ func (e edit) vary(t *testing.T, r *rand.Rand) (before, after editedNetwork) {
 			continue
 		}
 		varied := before.with(t, r, other.patch)
-		if now, next := varied.object(), varied.with(t, r, e.patch).object(); crdvalidation.Network(&now) == nil &&
+		now := varied.object()
+		next := varied.with(t, r, e.patch).object()
+		if crdvalidation.Network(&now) == nil &&
 			crdvalidation.Network(&next) == nil {
 			before = varied
 		}
@@ -498,7 +505,8 @@ func TestWarningBeforeAReboot(t *testing.T) {
 		"MAC forbidden, open": {rule: v2alpha1.ClaimsAny, chosen: mac, want: "the network's allowChosenMAC"},
 		"strict":              {chosen: `{"rdma":true}`, edit: `policy: {mode: Strict}`, want: "a Strict policy"},
 	} {
-		api, network := newFakeAPI(t, os.DevNull), editedNetwork(`{"namespaceSelector": {}}`).with(t, nil, routed)
+		api := newFakeAPI(t, os.DevNull)
+		network := editedNetwork(`{"namespaceSelector": {}}`).with(t, nil, routed)
 		_, config, err := network.startPod(t)
 		require.NoError(t, err)
 		config = editedNetwork(config).with(t, nil, cmp.Or(test.chosen, "{}"))
@@ -520,7 +528,8 @@ func TestWarningBeforeAReboot(t *testing.T) {
 }
 
 func TestNetworkDeletedUnderARunningPod(t *testing.T) {
-	api, network := newFakeAPI(t, os.DevNull), editedNetwork(`{"namespaceSelector": {}}`)
+	api := newFakeAPI(t, os.DevNull)
+	network := editedNetwork(`{"namespaceSelector": {}}`)
 	class, config, err := network.startPod(t)
 	require.NoError(t, err)
 	api.runsPod(network, class, config)

@@ -43,10 +43,12 @@ What you may not read is reported as unknown. The exit status is 0 if at least o
 				return err
 			}
 			var c reach.Cluster
-			if c.Namespace, _, err = config.ToRawKubeConfigLoader().Namespace(); err != nil {
+			c.Namespace, _, err = config.ToRawKubeConfigLoader().Namespace()
+			if err != nil {
 				return err
 			}
-			if c.API, err = dynamic.NewForConfig(restConfig); err != nil {
+			c.API, err = dynamic.NewForConfig(restConfig)
+			if err != nil {
 				return err
 			}
 			paths, err := c.Explain(cmd.Context(), args[0], args[1], args[2])
@@ -85,7 +87,8 @@ func (p *printing) policyPaths(w io.Writer, paths []reach.Path) error {
 			text += "; the agent reports: " + strconv.Quote(s.Note)
 		}
 		const nextLine = "\n           "
-		switch text = advice.Safe(text); {
+		text = advice.Safe(text)
+		switch {
 		case s.Rule != "":
 			text += nextLine + "rule: " + advice.Safe(s.Rule)
 		case s.NearestMiss != "":

@@ -26,7 +26,8 @@ func policyCluster(t *testing.T) *fakeAPI {
 	add := func(resource, kind string, object runtime.Object) {
 		content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(object)
 		require.NoError(t, err)
-		content["apiVersion"], content["kind"] = "v1", kind
+		content["apiVersion"] = "v1"
+		content["kind"] = kind
 		api.objects[resource] = append(api.objects[resource], &unstructured.Unstructured{Object: content})
 	}
 	for name, address := range map[string]string{"app": "192.0.2.1/24", "db": "192.0.2.2/24", "far": "192.0.2.3/24"} {

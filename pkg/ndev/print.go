@@ -267,7 +267,8 @@ func (w jsonWriter) Write(data []byte) (int, error) {
 	var out []byte
 	start := 0
 	for i := 0; i < len(data); {
-		r, size := rune(data[i]), 1
+		r := rune(data[i])
+		size := 1
 		if r >= utf8.RuneSelf {
 			r, size = utf8.DecodeRune(data[i:])
 		}

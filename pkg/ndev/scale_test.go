@@ -36,13 +36,15 @@ type fleet struct {
 func newFleet(tb testing.TB, nodes, networks, pods int) *fleet {
 	behind, err := url.Parse(newLarge(tb, nodes, 10, pods))
 	require.NoError(tb, err)
-	all, classes := &v2alpha1.CiliumNetworkDriverNetworkList{}, &resourceapi.DeviceClassList{}
+	all := &v2alpha1.CiliumNetworkDriverNetworkList{}
+	classes := &resourceapi.DeviceClassList{}
 	for i := range networks {
 		n := blueprint.Network(fmt.Sprint("net", i), v2alpha1.CiliumNetworkDriverNetworkSpec{
 			Pools: []string{"pool"}, Vlan: int32(1001 + i), NamespaceSelector: &v2alpha1.LabelSelector{},
 			Subnets: []v2alpha1.NetworkSubnet{{CIDR: "192.0.2.0/24"}}, DeviceClass: &v2alpha1.NetworkDeviceClass{},
 		})
-		if n.ResourceVersion = "1"; i == 0 {
+		n.ResourceVersion = "1"
+		if i == 0 {
 			n.Name = "storage"
 			require.NoError(tb, json.Unmarshal([]byte(`{"nodeSelector": {"matchLabels": {"rack": "1"}}}`), &n.Spec.Subnets[0]))
 		}
@@ -61,9 +63,11 @@ func newFleet(tb testing.TB, nodes, networks, pods int) *fleet {
 		v2alpha1.AddressResource: &v2alpha1.CiliumNetworkDriverAddressList{}, "resourceclaimtemplates": none,
 		v2alpha1.ClusterConfigResource: &v2alpha1.CiliumNetworkDriverClusterConfigList{}, "events": &corev1.EventList{},
 	}
-	f, proxy := &fleet{}, httputil.NewSingleHostReverseProxy(behind)
+	f := &fleet{}
+	proxy := httputil.NewSingleHostReverseProxy(behind)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		resource, answer := path.Base(r.URL.Path), httptest.NewRecorder()
+		resource := path.Base(r.URL.Path)
+		answer := httptest.NewRecorder()
 		switch object := answers[resource]; {
 		case resource == "deviceclasses" && r.URL.Query().Has("fieldSelector"):
 			answer.Header().Set("Content-Type", "application/json")
@@ -91,7 +95,8 @@ func newFleet(tb testing.TB, nodes, networks, pods int) *fleet {
 
 func (f *fleet) run(t *testing.T, line string) string {
 	f.mu.Lock()
-	f.requests, f.bytes = map[string]int{}, map[string]int{}
+	f.requests = map[string]int{}
+	f.bytes = map[string]int{}
 	f.mu.Unlock()
 	out, err := runNdev(t.Context(), os.DevNull, line+" --server "+f.url)
 	return fmt.Sprint(out, err)

@@ -34,7 +34,8 @@ func (s *site) add(t *testing.T, document string) {
 	require.NoError(t, yaml.Unmarshal([]byte(document), &object.Object))
 	status := object.Object["status"]
 	require.NoError(t, s.Create(t.Context(), object))
-	if object.Object["status"] = status; status != nil {
+	object.Object["status"] = status
+	if status != nil {
 		require.NoError(t, s.Status().Update(t.Context(), object))
 	}
 	t.Cleanup(func() { require.NoError(t, client.IgnoreNotFound(s.Delete(context.Background(), object))) })
@@ -63,7 +64,8 @@ func (s *site) testSet(t *testing.T) {
 	} {
 		s.refuses(t, "set "+flags, want)
 	}
-	before, want := s.snapshot(t), s.network(t, "lan")
+	before := s.snapshot(t)
+	want := s.network(t, "lan")
 	require.True(t, want.AllowChosenMAC)
 	require.Contains(t, s.must(t, "set lan --namespaces red --dry-run"), "cannot start again: pod default/app")
 	require.Equal(t, before, s.snapshot(t))
@@ -166,7 +168,9 @@ func (s *site) testSetSplits(t *testing.T) {
 	limited := s.must(t, "set lan --bandwidth 10M --dry-run")
 	require.Contains(t, limited, "get the new bandwidth limit at once")
 	require.NotContains(t, limited, "recreate")
-	want.Subnets[0].CIDR, want.Vlan, want.MTU = "10.1.0.0/24", 7, 1400
+	want.Subnets[0].CIDR = "10.1.0.0/24"
+	want.Vlan = 7
+	want.MTU = 1400
 	require.Equal(t, want, s.network(t, "lan"))
 	require.Regexp(t, `MTU: +1400`, s.must(t, "describe lan"))
 

@@ -38,7 +38,8 @@ func (a *fakeAPI) add(resource, text string) {
 func (a *fakeAPI) givePools() {
 	a.patch(v2alpha1.NodeConfigResource, `{spec: {pools: [{name: a, filter: {}}, {name: b, filter: {}}]},
   status: {pools: [{name: a, devices: 1}, {name: b, devices: 1}]}}`)
-	a.objects["resourceslices"], a.objects["ciliumnodes"] = nil, a.objects["nodes"]
+	a.objects["resourceslices"] = nil
+	a.objects["ciliumnodes"] = a.objects["nodes"]
 	for _, pool := range []string{"a", "b"} {
 		a.add("resourceslices", fmt.Sprintf(`{apiVersion: resource.k8s.io/v1, kind: ResourceSlice, metadata: {name: %s},
   spec: {driver: networkdriver.cilium.io, nodeName: node1, pool: {name: node1/%[1]s},
@@ -48,7 +49,8 @@ func (a *fakeAPI) givePools() {
 
 // newHealthyCluster has the network data with the pod shop/app. chosen is a patch for the record of its device.
 func newHealthyCluster(t *testing.T, chosen string) *fakeAPI {
-	api, network := newFakeAPI(t, os.DevNull), editedNetwork(`{"namespaceSelector": {}}`).with(t, nil, routed)
+	api := newFakeAPI(t, os.DevNull)
+	network := editedNetwork(`{"namespaceSelector": {}}`).with(t, nil, routed)
 	class, config, err := network.startPod(t)
 	require.NoError(t, err)
 	api.runsPod(network, class, editedNetwork(config).with(t, nil, chosen))

@@ -125,7 +125,8 @@ func register(p Params) error {
 
 // addAgent builds the agent and adds its jobs and probes to the application.
 func addAgent(p Params) (err error) {
-	if p.Config, err = p.Config.complete(); err != nil {
+	p.Config, err = p.Config.complete()
+	if err != nil {
 		return err
 	}
 	if p.PriorityClient.Interface == nil {
@@ -159,7 +160,8 @@ func addAgent(p Params) (err error) {
 func newAgent(p Params) (_ *agent, err error) {
 	a := &agent{Params: p}
 	a.rules = sync.OnceValue(a.probeRules)
-	if a.kinds, err = inStartOrder(p.Kinds); err != nil {
+	a.kinds, err = inStartOrder(p.Kinds)
+	if err != nil {
 		return nil, err
 	}
 	bootID, err := os.ReadFile(bootIDPath)
@@ -167,31 +169,38 @@ func newAgent(p Params) (_ *agent, err error) {
 		return nil, fmt.Errorf("read the kernel's boot id: %w", err)
 	}
 	a.bootID = strings.TrimSpace(string(bootID))
-	if a.hostNetNS, err = executor.HostNetNS(); err != nil {
+	a.hostNetNS, err = executor.HostNetNS()
+	if err != nil {
 		return nil, err
 	}
-	if a.metrics, err = registerMetrics(p); err != nil {
+	a.metrics, err = registerMetrics(p)
+	if err != nil {
 		return nil, fmt.Errorf("register metrics: %w", err)
 	}
-	crds, flags := &crdschema.Guard{}, p.Config
+	crds := &crdschema.Guard{}
+	flags := p.Config
 	protected := crds.Protect(p.RESTConfig)
 	configClient, err := nodeconfig.NewClient(protected)
 	if err != nil {
 		return nil, err
 	}
-	if a.networks, err = ipam.NewClient(protected, p.PriorityClient.CoreV1()); err != nil {
+	a.networks, err = ipam.NewClient(protected, p.PriorityClient.CoreV1())
+	if err != nil {
 		return nil, err
 	}
-	if a.guids, err = guids.New(protected, flags.NodeName); err != nil {
+	a.guids, err = guids.New(protected, flags.NodeName)
+	if err != nil {
 		return nil, err
 	}
-	if a.policyAPI, err = dynamic.NewForConfig(client.WithPriority(protected)); err != nil {
+	a.policyAPI, err = dynamic.NewForConfig(client.WithPriority(protected))
+	if err != nil {
 		return nil, err
 	}
 	events := nodestatus.NewEvents(p.Clientset, flags.NodeName)
 	statuses := nodeconfig.NewStatusWriter(p.Logger, configClient, flags.NodeName, events.ConditionChanged)
 	statuses.OnForeignCRD(func(err error) { events.WarnNode(nodestatus.ReasonForeignCRD, err.Error()) })
-	phases, cluster := phase.NewTracker(), &clusterview.View{HasClusterCIDRs: flags.ClusterCIDRs != ""}
+	phases := phase.NewTracker()
+	cluster := &clusterview.View{HasClusterCIDRs: flags.ClusterCIDRs != ""}
 	a.Controller = controller.New(controller.Params{
 		State: nodestate.State{
 			NodeName: flags.NodeName, DB: p.DB, Devices: p.Devices, Allocations: p.Allocations, Reports: p.Reports,

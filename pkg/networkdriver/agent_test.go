@@ -23,7 +23,8 @@ import (
 // The liveness check fails while the scan for drift hangs in the kernel, because no device is repaired meanwhile.
 func TestHangingDriftScanFailsLiveness(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node, log := claimtest.NewNode(t, "a"), slog.New(slog.DiscardHandler)
+		node := claimtest.NewNode(t, "a")
+		log := slog.New(slog.DiscardHandler)
 		exec, checker := node.NewComponents(log)
 		manager := allocation.New(allocation.Params{Logger: log, Executor: exec, Admission: checker})
 		_, err := manager.Prepare(t.Context(), claimtest.NewClaim("c", claimtest.With("net", "a")))

@@ -74,7 +74,8 @@ func (n *nodeConfigs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		send(v2alpha1.CiliumNetworkDriverNodeConfig{TypeMeta: meta})
 	case r.URL.Query().Get("watch") == "":
 		list := v2alpha1.CiliumNetworkDriverNodeConfigList{ListMeta: metav1.ListMeta{ResourceVersion: "1"}}
-		list.APIVersion, list.Kind = meta.APIVersion, meta.Kind+"List"
+		list.APIVersion = meta.APIVersion
+		list.Kind = meta.Kind + "List"
 		if n.first != nil {
 			list.Items = append(list.Items, *n.first)
 		}
@@ -212,11 +213,14 @@ func newTestAgent(t testing.TB, dir string, configs http.Handler, clientset *fak
 		cell.Invoke(func(db *statedb.DB) { a.db = db }),
 	)
 	hive.AddConfigOverride(a.hive, func(c *Config) {
-		c.EnableNetworkDriver, c.NodeName = true, testNode
+		c.EnableNetworkDriver = true
+		c.NodeName = testNode
 		c.AutoCreateCiliumNodeResource = false // the server has node configs only
 		c.ClusterCIDRs = "10.0.0.0/16"
 		c.CDISpecDir = filepath.Join(dir, "cdi")
-		c.NRISocketPath, c.KubeletRootDir, c.SysfsPath = filepath.Join(dir, "nri.sock"), dir, filepath.Join(dir, "sys")
+		c.NRISocketPath = filepath.Join(dir, "nri.sock")
+		c.KubeletRootDir = dir
+		c.SysfsPath = filepath.Join(dir, "sys")
 		c.JournalDir = filepath.Join(dir, "journal")
 	})
 	return a
@@ -355,7 +359,8 @@ func TestDriverStartsWithoutAPI(t *testing.T) {
 	lastConfig := filepath.Join(dir, "journal", "config")
 	devices := func(a *testAgent, offered int, state string) func() bool {
 		return func() bool {
-			found, held := 0, ""
+			found := 0
+			held := ""
 			for _, device := range debug.Devices(a.db) {
 				found++
 				if device.Device == "dummy3" {
@@ -412,7 +417,8 @@ func TestDriverQuarantines(t *testing.T) {
 		DeviceManagerConfigs: &v2alpha1.CiliumNetworkDriverDeviceManagerConfig{Dummy: &v2alpha1.DummyDeviceManagerConfig{Enabled: true, Count: 3}},
 	})}, node())
 	require.Eventually(t, func() bool {
-		offered, quarantined := 0, false
+		offered := 0
+		quarantined := false
 		for _, device := range debug.Devices(a.db) {
 			if device.State == "NotOffered" {
 				quarantined = device.Device == "dummy2" && strings.HasPrefix(device.Reason, "quarantined: journal entry")

@@ -152,7 +152,8 @@ func (n *scriptNode) addCommands() {
 func (n *scriptNode) startAgent(*script.State, string) (string, error) {
 	configs := networkdriver.NodeConfigs(n.config, n.changes)
 	h, checks, stop := networkdriver.StartAgent(n.tb, n.dir, configs, n.client, n.kind)
-	n.checks, n.stop = checks, stop
+	n.checks = checks
+	n.stop = stop
 	cmds, err := h.ScriptCommands(slog.New(slog.DiscardHandler))
 	maps.Copy(n.cmds, cmds)
 	return "", err

@@ -154,14 +154,16 @@ func (s *session) buildManagers() (managers []device.Manager) {
 				LastChange: a.survey.LastChange, TalosLeasesVFs: netmanager.RunsTalos() && !a.Config.TalosDefaultDHCPOff,
 			}),
 		}
-		s.Managers, managers = append(s.Managers, runner), append(managers, runner.NewManager(nil))
+		s.Managers = append(s.Managers, runner)
+		managers = append(managers, runner.NewManager(nil))
 	}
 	return managers
 }
 
 // buildContainerFiles builds the writers of the CDI specs and of the device metadata.
 func (s *session) buildContainerFiles() {
-	a, driver := s.agent, s.Spec.DriverName
+	a := s.agent
+	driver := s.Spec.DriverName
 	s.Gate = cdi.NewFiles(cdi.Params{
 		Logger: s.log, Dir: a.Config.CDISpecDir, Driver: driver,
 		Hook: a.Config.GateHookPath, GateDir: filepath.Join(a.Config.JournalDir, gatesDir),
@@ -201,8 +203,10 @@ func (s *session) buildAddresses() addressing {
 	resolver := ipam.NewResolver(a.networks, a.Node.Labels, s.SharedSegment)
 	resolver.Prefixes = &ipam.Prefixes{Sets: a.networks, Node: s.NodeName, AddressesOf: hostnet.InterfaceAddresses(s.log)}
 	clusterCIDRs, _ := a.Config.clusterEntries() // Config.complete has checked the flag
-	servers, prober := dhcp.NewClient(s.log, clusterCIDRs), dad.Prober{Logger: s.log}
-	servers.Hostnames, servers.Siblings = s.Guard.Hostnames(), s.Siblings
+	servers := dhcp.NewClient(s.log, clusterCIDRs)
+	prober := dad.Prober{Logger: s.log}
+	servers.Hostnames = s.Guard.Hostnames()
+	servers.Siblings = s.Siblings
 	return addressing{
 		resolver: resolver, leases: dhcp.Step{Servers: servers},
 		reporter: dad.Reporter{Logger: s.log, Probes: prober, Events: a.Events},
@@ -236,7 +240,8 @@ func (s *session) buildHost(managers []device.Manager) *executor.Host {
 
 // buildRules builds the components that filter and limit the traffic of pods, and the monitor of what they drop.
 func (s *session) buildRules() {
-	a, kernel := s.agent, s.agent.rules()
+	a := s.agent
+	kernel := s.agent.rules()
 	rows := func() []*tables.DRAAllocation { return statedb.Collect(a.Allocations.All(a.DB.ReadTxn())) }
 	s.live = &live.Networks{API: a.networks, Changed: s.changes.Add}
 	s.Limits = bandwidth.New(bandwidth.Params{Logger: s.log, Networks: s.live, Rows: rows, Changed: s.changes.Add})
@@ -257,7 +262,9 @@ func (s *session) buildRules() {
 // buildExecutor builds the executor, which makes all changes to devices and pods.
 func (s *session) buildExecutor(managers []device.Manager, addresses addressing, choicesOf admission.ChoicesOf,
 ) *executor.Executor {
-	a, host, vms := s.agent, s.buildHost(managers), consumers.VMs{Guard: s.Guard}
+	a := s.agent
+	host := s.buildHost(managers)
+	vms := consumers.VMs{Guard: s.Guard}
 	mayChangeMAC := func(ctx context.Context, row *tables.DRAAllocation) bool {
 		_, err := choicesOf(ctx, row) // It fetches a pod that the watch has not delivered yet.
 		cause, _ := s.Guard.MaySpoof(row.PodUID)
@@ -279,8 +286,11 @@ func (s *session) buildExecutor(managers []device.Manager, addresses addressing,
 
 // buildAllocation builds the components that take a claim from the restore or from Prepare to its release.
 func (s *session) buildAllocation(managers []device.Manager, addresses addressing, fromLast bool) {
-	a, driver, cache := s.agent, s.Spec.DriverName, claimstatus.NewCache()
-	claims, classes := cache.Client(a.PriorityClient.ResourceV1()), admission.NewClasses(a.PriorityClient.ResourceV1())
+	a := s.agent
+	driver := s.Spec.DriverName
+	cache := claimstatus.NewCache()
+	claims := cache.Client(a.PriorityClient.ResourceV1())
+	classes := admission.NewClasses(a.PriorityClient.ResourceV1())
 	s.writer = claimstatus.NewWriter(claimstatus.WriterParams{
 		Logger: s.log, DB: a.DB, Allocations: a.Allocations, Faults: a.Faults,
 		Client: claims, Background: cache.Client(a.Clientset.ResourceV1()), Cache: cache,

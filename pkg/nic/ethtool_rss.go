@@ -64,7 +64,8 @@ func writeHashing(d driver, want, now []uint32) error {
 	if !slices.Equal(w.table, n.table) && w.isSpread() {
 		// Prefer the driver's default table: an explicitly set table would block later changes of the number of queues.
 		if err := resetTable(d); err == nil {
-			if now, err = readHashing(d); err != nil {
+			now, err = readHashing(d)
+			if err != nil {
 				return err
 			}
 			n, _ = parseHash(now)
@@ -72,10 +73,12 @@ func writeHashing(d driver, want, now []uint32) error {
 	}
 	// A driver that cannot set the table, the key or the function refuses a request that contains that item, even with
 	// the current value. Send only what differs.
-	table, key := w.table, w.key
+	table := w.table
+	key := w.key
 	size := uint32(len(table))
 	if slices.Equal(table, n.table) {
-		table, size = nil, tableUnchanged
+		table = nil
+		size = tableUnchanged
 	}
 	if slices.Equal(key, n.key) {
 		key = nil
@@ -90,7 +93,8 @@ func writeHashing(d driver, want, now []uint32) error {
 	r := newRequest(unix.ETHTOOL_SRSSH, rxfhTable+4*len(table)+len(key))
 	r.put(rxfhTableSize, size)
 	r.put(rxfhKeySize, uint32(len(key)))
-	r[rxfhFunction], r[rxfhTransform] = byte(function), byte(w.transform)
+	r[rxfhFunction] = byte(function)
+	r[rxfhTransform] = byte(w.transform)
 	for i, queue := range table {
 		r.put(rxfhTable+4*i, queue)
 	}

@@ -64,7 +64,8 @@ func (p *Place) Fetch(ctx context.Context, s Search) (netlink.Link, error) {
 	search := func(ns *netnamespace.Namespace) (netlink.Link, error) {
 		link, searched, err := p.takeFrom(ns, s)
 		if !searched {
-			unsearched, err = errors.Join(unsearched, err), nil
+			unsearched = errors.Join(unsearched, err)
+			err = nil
 		}
 		return link, err
 	}

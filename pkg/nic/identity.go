@@ -47,9 +47,11 @@ func identify(link netlink.Link) Identity {
 	attrs := link.Attrs()
 	id := Identity{Name: attrs.Name, Index: attrs.Index, MAC: attrs.HardwareAddr.String()}
 	if attrs.ParentDev != "" {
-		id.Bus, id.Device = attrs.ParentDevBus, attrs.ParentDev
+		id.Bus = attrs.ParentDevBus
+		id.Device = attrs.ParentDev
 	}
-	id.Kind, id.PermMAC = kindOf(link), permMAC(link)
+	id.Kind = kindOf(link)
+	id.PermMAC = permMAC(link)
 	return id
 }
 

@@ -57,7 +57,8 @@ func (p *Place) ensureAttribute(link netlink.Link, name string, value uint64) er
 	if err != nil {
 		return err
 	}
-	path, want := filepath.Join(dir, name), strconv.FormatUint(value, 10)
+	path := filepath.Join(dir, name)
+	want := strconv.FormatUint(value, 10)
 	if now, err := sysfs.Attribute(path); err != nil || now == want {
 		return err
 	}

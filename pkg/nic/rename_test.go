@@ -20,7 +20,8 @@ func TestHostNeverSeesThePodsName(t *testing.T) {
 		id, want := makeNIC(t, host, "nic0")
 		send(t, host, pod, id, "net1")
 		testenv.IP(t, podPath, "link set net1 up", "link add "+inPod+" type bridge")
-		subscribed, names := make(chan struct{}), make(chan string, 100)
+		subscribed := make(chan struct{})
+		names := make(chan string, 100)
 		go func() {
 			_ = rtlink.Subscribe(t.Context(), hostPath, func() { close(subscribed) }, func(l netlink.Link) {
 				if l.Attrs().HardwareAddr.String() == want.MAC {

@@ -37,7 +37,8 @@ func (p *Place) Restore(link netlink.Link, want State) (taken []string, err erro
 		}
 	}
 	if want.Name != "" && attrs.Name != want.Name {
-		if todo.Name, err = p.nameFor(link, want.Name); err != nil {
+		todo.Name, err = p.nameFor(link, want.Name)
+		if err != nil {
 			errs = append(errs, err)
 		}
 		if todo.Name != want.Name {

@@ -150,10 +150,12 @@ func (k setting) restore(d driver, recorded []uint32) error {
 		return nil
 	}
 	setErr := k.write(d, want, now)
-	if now, err = k.read(d); err != nil {
+	now, err = k.read(d)
+	if err != nil {
 		return err
 	}
-	if want = k.wantedNow(recorded, now); slices.Equal(want, now) {
+	want = k.wantedNow(recorded, now)
+	if slices.Equal(want, now) {
 		return nil
 	}
 	if errors.Is(setErr, unix.EOPNOTSUPP) && !k.essential || errors.Is(setErr, errDriverManaged) {

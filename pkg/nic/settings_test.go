@@ -215,12 +215,16 @@ func TestSettingsAreRestored(t *testing.T) {
 		"channels and a table that needs them": func(c *card) {
 			c.words[unix.ETHTOOL_GCHANNELS][7] = 8
 			c.spread()
-			c.table[5], c.ownTable = 7, true
+			c.table[5] = 7
+			c.ownTable = true
 		},
-		"rings":         func(c *card) { c.words[unix.ETHTOOL_GRINGPARAM][4] = 64 },
-		"coalescing":    func(c *card) { c.words[unix.ETHTOOL_GCOALESCE][0] = 3000 },
-		"adaptive":      func(c *card) { c.words[unix.ETHTOOL_GCOALESCE][9] = 1 },
-		"table":         func(c *card) { c.table[0], c.ownTable = 1, true },
+		"rings":      func(c *card) { c.words[unix.ETHTOOL_GRINGPARAM][4] = 64 },
+		"coalescing": func(c *card) { c.words[unix.ETHTOOL_GCOALESCE][0] = 3000 },
+		"adaptive":   func(c *card) { c.words[unix.ETHTOOL_GCOALESCE][9] = 1 },
+		"table": func(c *card) {
+			c.table[0] = 1
+			c.ownTable = true
+		},
 		"key":           func(c *card) { c.key[39] = 1 },
 		"hash":          func(c *card) { c.function = 2 },
 		"hashed fields": func(c *card) { c.fields[2] = 0xf0 },
@@ -253,7 +257,8 @@ func (s Settings) equal(other Settings) bool { return maps.EqualFunc(s, other, s
 // An indirection table that the host has set is restored.
 func TestHostIndirectionTableIsRestored(t *testing.T) {
 	c := newCard()
-	c.table[3], c.ownTable = 3, true
+	c.table[3] = 3
+	c.ownTable = true
 	c.table[4] = 3
 	before := c.read(t)
 	c.spread()
@@ -407,7 +412,9 @@ func TestSettingsOfVeth(t *testing.T) {
 	require.NoError(t, err)
 	defer handle.Close()
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.NumRxQueues, attrs.NumTxQueues = "v0", 4, 4
+	attrs.Name = "v0"
+	attrs.NumRxQueues = 4
+	attrs.NumTxQueues = 4
 	require.NoError(t,
 		handle.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "v1", PeerNumRxQueues: 4, PeerNumTxQueues: 4}))
 	link, err := host.ByName("v0")

@@ -32,7 +32,8 @@ func TestStackedLinksAreDeletedOnReturn(t *testing.T) {
 	nic, err := pod.Find(id, nil)
 	require.NoError(t, err)
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.ParentIndex = "stacked", nic.Attrs().Index
+	attrs.Name = "stacked"
+	attrs.ParentIndex = nic.Attrs().Index
 	require.NoError(t, handle.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs, Mode: netlink.MACVLAN_MODE_BRIDGE}))
 	beside := netlink.NewLinkAttrs()
 	beside.Name = "beside"

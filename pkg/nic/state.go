@@ -55,7 +55,9 @@ type State struct {
 // Read returns the current state of a link.
 func Read(link netlink.Link) State {
 	attrs := link.Attrs()
-	alias, group, txQLen := attrs.Alias, attrs.Group, uint32(attrs.TxQLen)
+	alias := attrs.Alias
+	group := attrs.Group
+	txQLen := uint32(attrs.TxQLen)
 	s := State{
 		Name: attrs.Name, AltNames: attrs.AltNames, Alias: &alias, Group: &group, MTU: attrs.MTU,
 		MAC: attrs.HardwareAddr.String(), TxQLen: &txQLen,

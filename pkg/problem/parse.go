@@ -39,7 +39,9 @@ func Parse(message string) Problem {
 	var p Problem
 	masked := mask(message)
 	if at := strings.Index(masked, afterPermanent); at >= 0 {
-		p.Permanent, message, masked = true, message[:at], masked[:at]
+		p.Permanent = true
+		message = message[:at]
+		masked = masked[:at]
 	}
 	if m := networkMark().FindStringSubmatch(masked); m != nil {
 		p.Network = m[1]
@@ -50,7 +52,8 @@ func Parse(message string) Problem {
 		p.Cause, p.Fix = Split(shorten(message))
 		return p
 	}
-	p.Reason, p.FromAgent = Reason(message[at[2]:at[3]]), true
+	p.Reason = Reason(message[at[2]:at[3]])
+	p.FromAgent = true
 	p.Cause, p.Fix, _ = cutFix(shorten(message[at[1]:]))
 	return p
 }

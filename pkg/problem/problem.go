@@ -61,7 +61,8 @@ func Join(messages []string) string {
 	var causes, fixes []string
 	for _, message := range messages {
 		cause, fix, found := cutFix(message)
-		if causes = append(causes, cause); found && !slices.Contains(fixes, fix) {
+		causes = append(causes, cause)
+		if found && !slices.Contains(fixes, fix) {
 			fixes = append(fixes, fix)
 		}
 	}

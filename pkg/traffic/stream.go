@@ -102,7 +102,8 @@ var ErrCutOff = errors.New("the agent's stream was cut off")
 
 // Read passes each batch of a stream to visit, up to the last one or an error.
 func Read(r io.Reader, visit func(Batch) error) error {
-	decoder, interfaces := gob.NewDecoder(r), 0
+	decoder := gob.NewDecoder(r)
+	interfaces := 0
 	for {
 		var b Batch
 		err := decoder.Decode(&b)

@@ -18,7 +18,8 @@ type Wait struct {
 
 // Sent says which frames the device sends.
 func (w Wait) Sent() string {
-	frames, tag := "IPv6 router solicitations", "without a VLAN tag"
+	frames := "IPv6 router solicitations"
+	tag := "without a VLAN tag"
 	if w.ForLease {
 		frames = "DHCP requests to UDP port 67"
 	}
@@ -30,9 +31,11 @@ func (w Wait) Sent() string {
 
 // Where says how to capture those frames.
 func (w Wait) Where() string {
-	filter, peer := "icmp6", "router"
+	filter := "icmp6"
+	peer := "router"
 	if w.ForLease {
-		filter, peer = "udp port 67", "DHCP server"
+		filter = "udp port 67"
+		peer = "DHCP server"
 	}
 	if w.IsHardware {
 		return "capture them on the switch or the " + peer + ", because they pass no interface of the node"

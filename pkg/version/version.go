@@ -37,7 +37,8 @@ func moduleVersion(info *debug.BuildInfo) string {
 
 // String returns the version, the Go release and, if the build recorded it, the commit.
 func String() string {
-	commit, dirty := "", ""
+	commit := ""
+	dirty := ""
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range info.Settings {
 			switch {

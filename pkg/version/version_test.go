@@ -11,7 +11,8 @@ import (
 )
 
 func TestModuleVersion(t *testing.T) {
-	ours, other := debug.Module{Path: module, Version: "v1.2.3"}, debug.Module{Path: "example.com/agent", Version: "v9.0.0"}
+	ours := debug.Module{Path: module, Version: "v1.2.3"}
+	other := debug.Module{Path: "example.com/agent", Version: "v9.0.0"}
 	require.Equal(t, "v1.2.3", moduleVersion(&debug.BuildInfo{Main: ours}))
 	require.Equal(t, "v1.2.3", moduleVersion(&debug.BuildInfo{Main: other, Deps: []*debug.Module{&ours}}))
 	require.Equal(t, "dev", moduleVersion(&debug.BuildInfo{Main: other}))

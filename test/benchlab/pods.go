@@ -161,7 +161,8 @@ func (b *bench) measure(ctx context.Context, k kind) (podResult, error) {
 	if err != nil {
 		return l, err
 	}
-	l.CPU, l.EndCPU = running.Since(before.cpu), gone.Since(running)
+	l.CPU = running.Since(before.cpu)
+	l.EndCPU = gone.Since(running)
 	err = b.complete(ctx, &l, before, string(last), k)
 	return l, err
 }
@@ -174,7 +175,8 @@ func (b *bench) start(ctx context.Context, k kind, events watch.Interface) (podR
 			return podResult{}, "", err
 		}
 	}
-	claimed, bound := map[kubetypes.UID]float64{}, map[kubetypes.UID]float64{}
+	claimed := map[kubetypes.UID]float64{}
+	bound := map[kubetypes.UID]float64{}
 	last, err := await(events, k.pods, "runs", func(_ watch.Event, p *corev1.Pod) bool {
 		now := time.Since(start).Seconds()
 		if len(p.Status.ResourceClaimStatuses) == len(p.Spec.ResourceClaims) {

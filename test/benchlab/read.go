@@ -40,7 +40,8 @@ func (b *bench) read(ctx context.Context) (mark, error) {
 		*size = info.Size()
 	}
 	var err error
-	if m.agent, err = b.counters(ctx); err != nil {
+	m.agent, err = b.counters(ctx)
+	if err != nil {
 		return m, err
 	}
 	m.cpu, err = cputime.Read(ctx, b.node)
@@ -103,7 +104,8 @@ func (l *podResult) sandbox(log []byte, podUID string) error {
 		takes *float64
 	}{{"RunPodSandbox", &l.RunSandbox}, {"CreateContainer", &l.CreateContainer}, {"StartContainer", &l.StartContainer}} {
 		var err error
-		if *call.takes, id, err = findCall(log, call.name, id); err != nil {
+		*call.takes, id, err = findCall(log, call.name, id)
+		if err != nil {
 			return err
 		}
 	}

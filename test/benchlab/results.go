@@ -194,11 +194,13 @@ func interval(a, b []float64) (low, high float64) {
 	pairs := min(len(a), len(b))
 	random := rand.New(rand.NewPCG(1, 1)) // a fixed seed makes the table reproducible
 	ratios := make([]float64, draws)
-	drawnA, drawnB := make([]float64, pairs), make([]float64, pairs)
+	drawnA := make([]float64, pairs)
+	drawnB := make([]float64, pairs)
 	for i := range ratios {
 		for j := range pairs {
 			k := random.IntN(pairs)
-			drawnA[j], drawnB[j] = a[k], b[k]
+			drawnA[j] = a[k]
+			drawnB[j] = b[k]
 		}
 		ratios[i] = median(drawnA) / median(drawnB)
 	}

@@ -219,7 +219,8 @@ func (b *bench) addKernel(ctx context.Context, times int) error {
 	}
 	for _, m := range moves {
 		for _, k := range slices.DeleteFunc(slices.Clone(b.kinds), func(k kind) bool { return k.macvlan }) {
-			n, driver := float64(k.pods*k.vfs), cputime.Processes[0].Title
+			n := float64(k.pods * k.vfs)
+			driver := cputime.Processes[0].Title
 			b.seen.add(kernelAlone, k.name, podResult{CPU: cputime.Times{driver: n * m.In}, EndCPU: cputime.Times{driver: n * m.Out}})
 		}
 	}

@@ -101,7 +101,8 @@ var generation = regexp.MustCompile(`("generation": ?)\d+`)
 // The device is not in the inventory, so the agent has to take its attributes from the file that it updates.
 func TestMetadataFile(t *testing.T) {
 	eachSample(t, "metadata/metadata.json", func(t *testing.T, s sample) {
-		root, db := t.TempDir(), statedb.New()
+		root := t.TempDir()
+		db := statedb.New()
 		path := write(t, s.data, root, "dra-device-metadata", "team-a_app-net", "lan", s.name())
 		devices, err := tables.NewDeviceTable(db)
 		require.NoError(t, err)

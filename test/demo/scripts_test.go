@@ -40,7 +40,8 @@ func (m machine) run(t *testing.T, command string) (string, error) {
 		require.FileExists(t, script)
 	}
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", command)
-	cmd.Dir, cmd.Env = "../..", []string{
+	cmd.Dir = "../.."
+	cmd.Env = []string{
 		"ROOT=" + root, "NETWORKDRIVER_LAB_CACHE=" + root + "/cache", "PATH=" + root + "/bin:" + os.Getenv("PATH"),
 	}
 	out, err := cmd.CombinedOutput()

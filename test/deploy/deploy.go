@@ -95,10 +95,12 @@ func Connect(l *lab.Lab) (*Cluster, error) {
 		return nil, err
 	}
 	c.Client = client
-	if c.Dynamic, err = dynamic.NewForConfig(config); err != nil {
+	c.Dynamic, err = dynamic.NewForConfig(config)
+	if err != nil {
 		return nil, err
 	}
-	if c.extensions, err = apiextensionsclient.NewForConfig(config); err != nil {
+	c.extensions, err = apiextensionsclient.NewForConfig(config)
+	if err != nil {
 		return nil, err
 	}
 	c.mapper = restmapper.NewDeferredDiscoveryRESTMapper(memory.NewMemCacheClient(client.Discovery()))
@@ -349,7 +351,8 @@ func (c *Cluster) Delete(ctx context.Context, yaml []byte) error {
 // mappingOf finds the resource of a kind. It retries, because discovery lags behind an established CRD.
 func (c *Cluster) mappingOf(ctx context.Context, kind schema.GroupVersionKind) (mapping *meta.RESTMapping, err error) {
 	_ = wait.PollUntilContextTimeout(ctx, 200*time.Millisecond, 30*time.Second, true, func(context.Context) (done bool, _ error) {
-		if mapping, err = c.mapper.RESTMapping(kind.GroupKind(), kind.Version); meta.IsNoMatchError(err) {
+		mapping, err = c.mapper.RESTMapping(kind.GroupKind(), kind.Version)
+		if meta.IsNoMatchError(err) {
 			c.mapper.Reset()
 			return false, nil
 		}

@@ -77,7 +77,8 @@ func readRows(t *testing.T) (all []row) {
 }
 
 func TestCatalogue(t *testing.T) {
-	c, cases := startCluster(t), 0
+	c := startCluster(t)
+	cases := 0
 	for _, r := range readRows(t) {
 		if r.NeedsThisAgent && *released != "" {
 			continue

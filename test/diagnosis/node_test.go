@@ -74,7 +74,8 @@ func (n *node) startDHCP() {
 // Connect gives a sandbox the interfaces of a primary CNI plugin. The agent would not see a mount of the namespace.
 func (n *node) Connect(_ context.Context, s *hostnode.Sandbox) error {
 	n.holderPID.Store(int64(s.Holder.PID))
-	if s.IPs = []string{"10.244.0.2"}; s.Pod.Spec.HostNetwork {
+	s.IPs = []string{"10.244.0.2"}
+	if s.Pod.Spec.HostNetwork {
 		return nil
 	}
 	s.NetNS = fmt.Sprintf("/proc/%d/ns/net", s.Holder.PID)

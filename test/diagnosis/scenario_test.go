@@ -66,7 +66,8 @@ func (s *scenario) run() {
 	if *compare != "" {
 		s.t.Run("compare", func(t *testing.T) { s.check(t, s.findings(t, *compare)) })
 	}
-	text, lines := s.diagnose(s.t, ndev), 0
+	text := s.diagnose(s.t, ndev)
+	lines := 0
 	s.t.Log("\n" + text)
 	for line := range strings.Lines(text) {
 		lines += 1 + len(line)/80
@@ -167,7 +168,8 @@ func (s *scenario) do(actions ...string) {
 			require.NoError(s.t, syscall.Kill(int(s.holderPID.Load()), syscall.SIGKILL))
 		case verb == "recreate-pod": // It replaces the row's patches and count.
 			s.do("kubectl delete pod app -n $ID --timeout=2m")
-			s.Patch, s.Count = nil, 0
+			s.Patch = nil
+			s.Count = 0
 			require.NoError(s.t, json.Unmarshal(s.toJSON(rest), &s.Patch))
 			s.createPod("{}")
 		case verb == "create": // create PART PATCH

@@ -53,7 +53,8 @@ func TestAPIDocs(t *testing.T) {
 		defer cancel()
 		cmd := exec.CommandContext(ctx, filepath.Join(bin, "kubectl"),
 			append([]string{"--kubeconfig", server.Kubeconfig()}, args...)...)
-		cmd.Dir, cmd.Stdin = root, strings.NewReader(stdin)
+		cmd.Dir = root
+		cmd.Stdin = strings.NewReader(stdin)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("kubectl %v: %w: %s", args, err, out)
 		}

@@ -162,7 +162,8 @@ func readPage(file, source string) (page, error) {
 			indent, marker = opening[1], opening[2]
 			open = &Block{File: file, Line: len(p.prose) + 1}
 			info := append(strings.Fields(opening[3]), "", "")
-			open.Lang, open.Mark = info[0], info[1]
+			open.Lang = info[0]
+			open.Mark = info[1]
 		default:
 			prose = strings.TrimRight(line, "\n")
 		}

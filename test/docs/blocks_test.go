@@ -149,7 +149,8 @@ func TestNetworks(t *testing.T) {
 func TestHelmCommands(t *testing.T) {
 	blocks, err := Blocks(root)
 	require.NoError(t, err)
-	helm, seen := regexp.MustCompile(`helm (upgrade|install) .*`), 0
+	helm := regexp.MustCompile(`helm (upgrade|install) .*`)
+	seen := 0
 	for _, b := range blocks {
 		for _, command := range helm.FindAllString(strings.ReplaceAll(b.Text, "\\\n", ""), -1) {
 			if !strings.Contains(command, " network-driver ") {

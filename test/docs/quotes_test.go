@@ -216,7 +216,8 @@ func (v *vocabulary) checkPage(p page) []error {
 	}
 	prose := strings.Join(p.prose, "\n")
 	for _, at := range code.FindAllStringIndex(prose, -1) {
-		before, after := prose[:at[0]], prose[at[1]:]
+		before := prose[:at[0]]
+		after := prose[at[1]:]
 		span := strings.Join(strings.Fields(prose[at[0]+1:at[1]-1]), " ")
 		line := 1 + strings.Count(before, "\n")
 		if strings.HasSuffix(before, `"`) && strings.HasPrefix(after, `"`) {

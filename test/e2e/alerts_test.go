@@ -23,7 +23,8 @@ import (
 // TestAlerts gives promtool the chart's rules, and the series that the real programs export in each situation.
 func TestAlerts(t *testing.T) {
 	e := chartOnNamespaces(t, 2, "namesInMetrics=true")
-	worker, spare := e.nodes[0].Name(), e.nodes[1].Name()
+	worker := e.nodes[0].Name()
+	spare := e.nodes[1].Name()
 	m := e.startMonitor()
 	m.expect("no node has a config")
 
@@ -55,7 +56,8 @@ func TestAlerts(t *testing.T) {
 
 	e.Logf("The agents stop. That of %s had nothing to serve.", spare)
 	e.removeAgents()
-	noAgents, agentDown := alert{name: "NoAgents"}, alert{name: "AgentDown", node: worker}
+	noAgents := alert{name: "NoAgents"}
+	agentDown := alert{name: "AgentDown", node: worker}
 	m.expect("the agents do not answer", noAgents, agentDown)
 	m.discover()
 	e.mustShell("kubectl wait --timeout=3m --for=condition=Ready=Unknown ndnc/" + worker)
@@ -120,7 +122,8 @@ func (m *monitor) scrape() map[string]string {
 		text, err := m.Node(pod.Spec.NodeName).Run(m.ctx, fmt.Sprintf(
 			`timeout 5 bash -c 'exec 3<>/dev/tcp/%s/%d && printf "GET /metrics HTTP/1.0\r\n\r\n" >&3 && cat <&3'`,
 			pod.Status.PodIP, map[string]int{"agent": 9972, "operator": 9963}[component]))
-		if text += "\nup 1\n"; err != nil {
+		text += "\nup 1\n"
+		if err != nil {
 			text = "up 0\n"
 		}
 		m.exported += text

@@ -25,7 +25,8 @@ func TestAllocateOnly(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
 	e.installHostDevice(n)
-	vf, address := vfName(0), "10.1.4.130/25"
+	vf := vfName(0)
+	address := "10.1.4.130/25"
 	e.onNode(n, fmt.Sprintf("ip link set %s up && ip address add %s dev %[1]s", vf, address))
 	e.atEnd(func() { e.onNode(n, fmt.Sprintf("ip -4 address flush dev %s; ip link set %[1]s down", vf)) })
 	pool := vfPool("cni", 0)

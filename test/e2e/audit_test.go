@@ -36,7 +36,8 @@ type audited struct {
 func (e *T) audit() string {
 	pods, err := e.Client.CoreV1().Pods(e.ns).List(e.ctx, metav1.ListOptions{})
 	require.NoError(e, err)
-	byName, holders := map[string]*audited{}, map[string]int{}
+	byName := map[string]*audited{}
+	holders := map[string]int{}
 	of := func(pod string) *audited {
 		if byName[pod] == nil {
 			byName[pod] = &audited{}
@@ -100,7 +101,8 @@ func (e *T) auditClaims(of func(pod string) *audited) {
 }
 
 func (a *audited) read(device resourceapi.AllocatedDeviceStatus) error {
-	if a.conditions = device.Conditions; device.NetworkData != nil {
+	a.conditions = device.Conditions
+	if device.NetworkData != nil {
 		a.inClaim = withoutLengths(device.NetworkData.IPs)
 	}
 	var record struct {
@@ -123,7 +125,8 @@ func (e *T) auditPlugin(of func(pod string) *audited) {
 	for _, d := range list.Items {
 		if d.Use != nil {
 			a := of(d.Use.Pod)
-			a.inPlugin, a.pluginSaysOK = withoutLengths(d.Use.Addresses), d.State == "Attached" && len(d.Problems) == 0
+			a.inPlugin = withoutLengths(d.Use.Addresses)
+			a.pluginSaysOK = d.State == "Attached" && len(d.Problems) == 0
 		}
 	}
 }
@@ -146,7 +149,8 @@ func (a *audited) problem(isDuplicate func(address string) bool) string {
 	isKernels := func(addresses []string) bool {
 		return slices.Equal(slices.Sorted(slices.Values(addresses)), slices.Sorted(slices.Values(a.inKernel)))
 	}
-	ready, damaged := meta.IsStatusConditionTrue(a.conditions, "Ready"), a.lostRoute != ""
+	ready := meta.IsStatusConditionTrue(a.conditions, "Ready")
+	damaged := a.lostRoute != ""
 	for _, address := range a.inObjects {
 		if lost := !slices.Contains(a.inKernel, address); lost && !a.names("Healthy", address) {
 			return "it lacks the address of an Address"

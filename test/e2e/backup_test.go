@@ -16,8 +16,10 @@ import (
 // TestBackup runs the manual's backup in one cluster, and its restore in a new one whose operator is running.
 func TestBackup(t *testing.T) {
 	const page = "Documentation/operate/operate.md"
-	e, inDir := chartOnNamespaces(t, 2), "cd "+t.TempDir()+"\n"
-	first, second := e.nodes[0].Name(), e.nodes[1].Name()
+	e := chartOnNamespaces(t, 2)
+	inDir := "cd " + t.TempDir() + "\n"
+	first := e.nodes[0].Name()
+	second := e.nodes[1].Name()
 	require.NoError(e, e.Apply(e.ctx, e.parentsOfAllNodes(parentPool("lan", lab.Uplink))))
 	// The second node gets the lower prefix, which a new cluster would give to the first.
 	e.mustShell("kubectl label node " + second + " racked=yes")

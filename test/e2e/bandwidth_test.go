@@ -59,7 +59,8 @@ func TestBandwidth(t *testing.T) {
 	// flood offers 4 MB past the queue. It returns what has left, and what the first limit allows with its burst.
 	e.buildForPods("forger", e.Arch())
 	flood := func() (sent, allowed float64) {
-		count, began := limited+"ip -s -j link show net0 | jq '.[0].stats64.tx.bytes'", time.Now()
+		count := limited + "ip -s -j link show net0 | jq '.[0].stats64.tx.bytes'"
+		began := time.Now()
 		out := e.onNode(n, fmt.Sprintf("before=$(%[1]s); %[2]s%[3]s/forger -flood 4000; echo $(($(%[1]s) - before))",
 			count, limited, lab.ShareDir))
 		sent, err := strconv.ParseFloat(out, 64)

@@ -23,7 +23,8 @@ func TestCheckCommand(t *testing.T) {
 	pool := spec.Pools[0].PoolName
 	vf := slices.Sorted(maps.Keys(devices(e.waitDevices(n.Name(), pool, vfCount))))[0]
 	e.waitVFNames(n)
-	before, agent := e.hostState(n), e.agentPods()[n.Name()]
+	before := e.hostState(n)
+	agent := e.agentPods()[n.Name()]
 	dbg := "kubectl -n kube-system exec " + agent.Name + " -c cilium-agent -- cilium-dbg "
 	requireUnchanged := func() {
 		e.requireRestored(n, before)

@@ -176,7 +176,9 @@ func TestFullNICs(t *testing.T) {
 // interface, repairs its own, and lets a new mode wait.
 func TestSubinterfacePath(t *testing.T) {
 	e := reserveNode(t)
-	n, foreign, own := e.node, lab.Uplink+".100", lab.Uplink+".200"
+	n := e.node
+	foreign := lab.Uplink + ".100"
+	own := lab.Uplink + ".200"
 	e.removeVFs(n)
 	e.atEnd(func() { e.onNode(n, "ip link del "+foreign) })
 	e.onNode(n, "ip link add "+foreign+" up link "+lab.Uplink+" type vlan id 100")

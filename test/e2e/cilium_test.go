@@ -50,7 +50,8 @@ func TestBesideCilium(t *testing.T) {
 	e.template("forbidden", e.one("lan"), config(`{"vlan": 1001}`))
 	e.pod("running", "", "lan")
 	e.waitRunning("running")
-	host, link := e.hostState(e.node), e.mustInPod("running", "ip -o link show net1")
+	host := e.hostState(e.node)
+	link := e.mustInPod("running", "ip -o link show net1")
 
 	e.mustShell(applyCiliumCRDs + "\nkubectl -n kube-system delete pod " + e.agentPods()[e.node.Name()].Name)
 	e.eventually("the restarted agent and the operator", func() string {

@@ -80,7 +80,8 @@ func (e *T) waitNextContainer(pod, old string) {
 // replaceSandbox kills a pod's sandbox, and waits until the pod runs in another one with its device.
 func (e *T) replaceSandbox(pod string) {
 	e.Helper()
-	sandbox, container := e.sandboxOf(pod), containerOf(e.getPod(pod))
+	sandbox := e.sandboxOf(pod)
+	container := containerOf(e.getPod(pod))
 	e.kill(e.podNode(pod), sandbox)
 	e.waitNextSandbox(pod, sandbox)
 	e.waitNextContainer(pod, container)

@@ -36,7 +36,8 @@ func (e *T) metric(n *lab.Node, name, pod string, labels ...string) (float64, bo
 // requireCountedTraffic checks that the traffic between the pods a and b appears in the metrics of both VFs, labeled
 // with the pods' names.
 func (e *T) requireCountedTraffic() {
-	n, ips := e.node, map[string]string{"a": "10.78.0.1", "b": "10.78.0.2"}
+	n := e.node
+	ips := map[string]string{"a": "10.78.0.1", "b": "10.78.0.2"}
 	for pod, ip := range ips {
 		e.addAddress(pod, ip)
 	}

@@ -51,7 +51,8 @@ func (e *T) unprivilegedPod(name, node, template, image, script string, changes 
 	pod := e.podObject(name, node)
 	pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "nic", ResourceClaimTemplateName: &template}}
 	c := &pod.Spec.Containers[0]
-	c.Image, c.Command = image, []string{"sh", "-c", script}
+	c.Image = image
+	c.Command = []string{"sh", "-c", script}
 	c.Resources.Claims = []corev1.ResourceClaim{{Name: "nic"}}
 	// Limit the CPU, because a poll mode driver would use all of the node's only CPU.
 	c.Resources.Limits = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("400m"), corev1.ResourceMemory: resource.MustParse("512Mi")}
@@ -133,7 +134,8 @@ func TestDPDK(t *testing.T) {
 	e.class("vf", "sriov-pool")
 	e.vfioTemplate("blue", "vf", 1001)
 	e.vfioTemplate("red", "vf", 1002)
-	one, two := e.Nodes()[0].Name(), e.Nodes()[1].Name()
+	one := e.Nodes()[0].Name()
+	two := e.Nodes()[1].Name()
 	capture, err := e.CaptureUplinks()
 	require.NoError(e, err)
 	defer capture.Close()
@@ -150,7 +152,8 @@ func TestDPDK(t *testing.T) {
 	received := e.waitForPackets("blue-rx", 100)
 	_, sent := e.packets("blue-tx")
 	other, _ := e.packets("red-rx")
-	blue, others := 0, 0
+	blue := 0
+	others := 0
 	for _, f := range capture.Frames() {
 		switch {
 		case f.Node != two || f.FromNode:

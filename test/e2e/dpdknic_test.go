@@ -66,7 +66,9 @@ func TestDPDKOnNICs(t *testing.T) {
 	e.checkRestoredAtEnd()
 	e.reserveHugepages(n)
 	nics := []string{lab.Uplink, lab.Virtio}
-	addrs, macs, before := map[string]string{}, map[string]string{}, map[string]string{}
+	addrs := map[string]string{}
+	macs := map[string]string{}
+	before := map[string]string{}
 	state := func(nic string) string {
 		return e.onNode(n, fmt.Sprintf("(cd /sys/bus/pci/devices/%s; readlink driver; cat driver_override; "+
 			"cd /sys/class/net/%s && cat address mtu flags /proc/sys/net/ipv4/conf/%[2]s/arp_ignore && "+
@@ -79,7 +81,8 @@ func TestDPDKOnNICs(t *testing.T) {
 		e.atEnd(func() { e.onNode(n, fmt.Sprintf(set, nic, 1500, 0, "on")) })
 		addrs[nic] = e.onNode(n, "ethtool -i "+nic+" | sed -n 's/bus-info: //p'")
 		macs[nic] = e.onNode(n, "cat /sys/class/net/"+nic+"/address")
-		before[nic], pools[nic] = state(nic), deviceFilter{IfNames: []string{nic}}
+		before[nic] = state(nic)
+		pools[nic] = deviceFilter{IfNames: []string{nic}}
 		require.Contains(e, before[nic], "generic-receive-offload: off")
 	}
 	e.configure(n.Name(), vfioNICs(pools))

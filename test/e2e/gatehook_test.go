@@ -49,7 +49,8 @@ func (e *T) requireNoViolations() {
 func (e *T) requireViolationIsDetected() {
 	e.Helper()
 	e.checkingPod("no-claim", corev1.PodResourceClaim{Name: "none"}, "dum0", func(pod *corev1.Pod) {
-		pod.Spec.ResourceClaims, pod.Spec.Containers[0].Resources.Claims = nil, nil
+		pod.Spec.ResourceClaims = nil
+		pod.Spec.Containers[0].Resources.Claims = nil
 	})
 	e.eventually(violationsDir, func() string {
 		seen := e.onNode(e.node, "ls "+violationsDir+" 2>/dev/null || true")

@@ -417,7 +417,8 @@ func (e *T) table(n *lab.Node, name string) (rows json.RawMessage) {
 			socket = deploy.AgentSocket(e.agentPods()[n.Name()].UID)
 		}
 		var err error
-		if rows, err = deploy.DumpTable(e.ctx, n, socket, name); err != nil {
+		rows, err = deploy.DumpTable(e.ctx, n, socket, name)
+		if err != nil {
 			return err.Error()
 		}
 		return ""
@@ -489,7 +490,8 @@ func (e *T) runSteps(steps []step) {
 	for _, step := range steps {
 		if !e.Run(step.name, func(t *testing.T) {
 			s := *e
-			s.T, s.ctx = t, t.Context()
+			s.T = t
+			s.ctx = t.Context()
 			step.run(&s)
 		}) {
 			return

@@ -78,7 +78,8 @@ func (e *T) waitForClaimHealth(pod, cause string) {
 	e.Helper()
 	want := metav1.ConditionFalse
 	if cause == "" {
-		want, cause = metav1.ConditionTrue, "Healthy"
+		want = metav1.ConditionTrue
+		cause = "Healthy"
 	}
 	e.eventually("health in the claim of pod "+pod, func() string {
 		claim := e.claimOf(pod)

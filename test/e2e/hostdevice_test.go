@@ -194,7 +194,8 @@ func TestHostDeviceRenews(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
 	e.installHostDevice(n)
-	vf, address := vfName(0), "10.1.3.130/25"
+	vf := vfName(0)
+	address := "10.1.3.130/25"
 	pciAddr := e.pciAddrOf(n, vf)
 	e.onNode(n, fmt.Sprintf("ip link set %s up && ip address add %s dev %[1]s", vf, address))
 	e.atEnd(func() { e.onNode(n, fmt.Sprintf("ip -4 address flush dev %s; ip link set %[1]s down", vf)) })

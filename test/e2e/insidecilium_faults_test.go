@@ -81,7 +81,8 @@ func (e *T) faultsInsideCilium() {
 		{"TakenPort", func(e *T) {
 			for _, n := range e.nodes {
 				pod := e.podObject("port-"+n.Name(), n.Name())
-				pod.Spec.HostNetwork, pod.Spec.Containers[0].Command = true, []string{"httpd", "-f", "-p", "9444"}
+				pod.Spec.HostNetwork = true
+				pod.Spec.Containers[0].Command = []string{"httpd", "-f", "-p", "9444"}
 				e.waitRunning(e.createPod(pod).Name)
 			}
 			e.restartCiliumOperator(`"network-driver-services": null, "network-driver-webhook-port": "9444"`)

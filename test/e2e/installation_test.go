@@ -123,7 +123,8 @@ func startForChart(t *testing.T) *T {
 	t.Helper()
 	needsLab(t)
 	e := on(t, cluster.Nodes()...)
-	e.ns, e.inChart = metav1.NamespaceDefault, true
+	e.ns = metav1.NamespaceDefault
+	e.inChart = true
 	if e.importImages(images) {
 		e.removeRelease() // A cluster that was kept runs an earlier build.
 	}

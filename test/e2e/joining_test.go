@@ -147,7 +147,8 @@ func TestBothWaysToJoin(t *testing.T) {
 func (e *T) tryFeature(f feature, fill func(string) string, join func(*corev1.Pod, string)) {
 	run := func(n *lab.Node, others ...corev1.Container) string {
 		pod := e.podObject(f.name, n.Name())
-		pod.Labels, pod.Annotations = map[string]string{"app": f.name}, map[string]string{}
+		pod.Labels = map[string]string{"app": f.name}
+		pod.Annotations = map[string]string{}
 		for key, value := range f.annotations {
 			pod.Annotations[fill(key)] = fill(value)
 		}

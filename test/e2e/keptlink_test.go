@@ -66,7 +66,8 @@ func TestKeptLink(t *testing.T) {
 		e.customPod("tenant", n.Name(), "vf", withNetAdmin)
 		e.waitRunning("tenant")
 		there := e.hideLink(n, "tenant", "net0")
-		m, reason := e.markLog(n, deploy.Agent), "container app of its pod had NET_ADMIN"
+		m := e.markLog(n, deploy.Agent)
+		reason := "container app of its pod had NET_ADMIN"
 		if away {
 			e.killAgent(n)
 			e.deletePods("tenant")

@@ -155,9 +155,11 @@ func (e fixedSite) pingFromLAN(address string) {
 
 // deployment returns a Deployment that keeps its address as that of the LAN guide does.
 func (e fixedSite) deployment(name, strategy string) string {
-	network, annotation := "fixed", "address: "+staticAddress
+	network := "fixed"
+	annotation := "address: " + staticAddress
 	if name == "reserved" {
-		network, annotation = "lan", "mac: "+strconv.Quote(reservedMAC)
+		network = "lan"
+		annotation = "mac: " + strconv.Quote(reservedMAC)
 	}
 	return fmt.Sprintf(`apiVersion: apps/v1
 kind: Deployment

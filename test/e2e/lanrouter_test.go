@@ -69,7 +69,8 @@ func (e *T) dhcpServerPod(name string, n *lab.Node, network, leases string) {
 	require.NoError(e, e.ImportDnsmasq(e.ctx, n))
 	e.customPod(name, n.Name(), network, func(pod *corev1.Pod) {
 		app := &pod.Spec.Containers[0]
-		app.Image, app.SecurityContext = lab.DnsmasqImage, nil
+		app.Image = lab.DnsmasqImage
+		app.SecurityContext = nil
 		app.Command = []string{
 			"/usr/sbin/dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--port=0", "--interface=" + network, "--no-ping",
 			"--dhcp-broadcast", "--leasefile-ro", "--dhcp-range=" + leases,

@@ -101,7 +101,8 @@ func TestLowLatency(t *testing.T) {
 			Drop: []corev1.Capability{"ALL"}, Add: []corev1.Capability{"NET_ADMIN", "NET_RAW"},
 		}}
 	})
-	log, given := output("ptp4l"), clock()
+	log = output("ptp4l")
+	given := clock()
 	assert.Contains(e, log, original, "the next pod finds the NIC as it was")
 	assert.Contains(e, log, "set clock time to 1000")
 	assert.Contains(e, log, "selected /dev/"+given+" as PTP clock")

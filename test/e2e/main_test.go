@@ -70,7 +70,8 @@ func run(m *testing.M) int {
 			}
 		}()
 	}
-	if cluster, err = deploy.Connect(l); err != nil {
+	cluster, err = deploy.Connect(l)
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "connect to the cluster:", err)
 		return 1
 	}

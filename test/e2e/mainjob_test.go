@@ -111,7 +111,8 @@ func (e *T) refuseClaim() {
 }
 
 func (e *T) deleteAgentPod() {
-	host, rows := e.hostState(e.node), e.allocations(e.node)
+	host := e.hostState(e.node)
+	rows := e.allocations(e.node)
 	require.Len(e, rows, 3)
 	e.deleteAgent(e.node)
 	e.eventually("the allocation table of the new agent", func() string { return cmp.Diff(rows, e.allocations(e.node)) })

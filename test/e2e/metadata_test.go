@@ -48,7 +48,8 @@ func (e *T) requireMetadata(pod string, claim *resourceapi.ResourceClaim, offere
 	require.Equal(e, claim.UID, m.UID)
 	require.Len(e, m.Requests, 1)
 	require.Len(e, m.Requests[0].Devices, 1)
-	read, result := m.Requests[0].Devices[0], claim.Status.Allocation.Devices.Results[0]
+	read := m.Requests[0].Devices[0]
+	result := claim.Status.Allocation.Devices.Results[0]
 	require.Equal(e, result.Request, m.Requests[0].Name)
 	require.Equal(e, []string{result.Driver, result.Pool, result.Device}, []string{read.Driver, read.Pool, read.Name})
 
@@ -152,7 +153,8 @@ func (e *T) extendedResourcePod() (name string) {
 func (e *T) requireExtendedMetadata(pod string) {
 	status := e.getPod(pod).Status.ExtendedResourceClaimStatus
 	require.NotNil(e, status)
-	claim, read := e.waitForNetworkData(status.ResourceClaimName), e.metadataAtStart(pod)
+	claim := e.waitForNetworkData(status.ResourceClaimName)
+	read := e.metadataAtStart(pod)
 	require.True(e, strings.HasPrefix(claim.Name, pod+"-extended-resources-"), claim.Name)
 	require.Equal(e, claim.UID, read.UID)
 	require.Equal(e, claim.Status.Devices[0].NetworkData, read.Requests[0].Devices[0].NetworkData)

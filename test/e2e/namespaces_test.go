@@ -30,7 +30,8 @@ func startOnNamespaces(t *testing.T, nodes int, options lab.NodeOptions) *T {
 	t.Parallel()
 	built, err := artifacts()
 	require.NoError(t, err)
-	options.Namespaces, options.PFs = true, 2
+	options.Namespaces = true
+	options.PFs = 2
 	l, err := lab.Up(t.Context(), lab.Options{
 		Artifacts: built, NodeOptions: options, Nodes: nodes,
 		State: filepath.Join(stateDir(), strings.ReplaceAll(t.Name(), "/", "-")),

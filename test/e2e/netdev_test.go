@@ -82,7 +82,8 @@ func TestPhysicalNIC(t *testing.T) {
 	e.railTemplate()
 
 	for _, round := range []string{"plain", "agent-down", "hostile"} {
-		away, hostile := round == "agent-down", round == "hostile"
+		away := round == "agent-down"
+		hostile := round == "hostile"
 		e.customPod("worker", one.Name(), "rail", func(pod *corev1.Pod) {
 			if hostile {
 				withNetAdmin(pod)

@@ -84,8 +84,11 @@ func TestNetworks(t *testing.T) {
 		require.Equal(e, want, e.hostState(n).VFs[vf], "VF of pod %s", pod)
 	}
 	inStorage := func(r *hostVF) {
-		r.VLAN, r.VLANQoS = 1001, 3
-		r.Trust, r.SpoofCheck, r.MaxTxRate = true, false, 100
+		r.VLAN = 1001
+		r.VLANQoS = 3
+		r.Trust = true
+		r.SpoofCheck = false
+		r.MaxTxRate = 100
 	}
 	requireRecord("a", inStorage)
 	requireRecord("c", func(r *hostVF) { r.VLAN = 1002 })

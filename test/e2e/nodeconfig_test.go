@@ -40,7 +40,8 @@ func TestNodeConfigNotMet(t *testing.T) {
 		fmt.Sprintf("sriov.ifaces[2].vfCount: PF %s: 200 VFs are wanted, it supports at most %s (sriov_totalvfs)", lab.Uplink, limit))
 	e.waitDevices(e.node.Name(), "sriov-pool", vfCount)
 	e.waitDevices(e.node.Name(), "fast-net", 2)
-	busy, since := e.cpuTime(n), time.Now()
+	busy := e.cpuTime(n)
+	since := time.Now()
 
 	e.class("vf", "sriov-pool")
 	e.template("vf", e.one("vf"), config(`{"vlan": 1001, "podIfName": "vf0"}`))

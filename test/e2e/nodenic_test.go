@@ -51,7 +51,8 @@ func TestIPvlanBesideCilium(t *testing.T) {
 		t.Skip("the cluster needs Cilium; run make test-e2e AREA=" + t.Name())
 	}
 	e := on(t, cluster.Nodes()...)
-	e.ns, e.inChart = metav1.NamespaceDefault, true
+	e.ns = metav1.NamespaceDefault
+	e.inChart = true
 	e.importImages(images)
 	if !e.hasRelease() {
 		e.installChart()

@@ -56,7 +56,8 @@ func TestNodePathBesideCilium(t *testing.T) {
 
 // withNodePath creates a network with these flags, and requires a path to its pod before and after a disruption.
 func (e *T) withNodePath(flags string, disrupt func()) {
-	links, routing := e.hostState(e.node), e.routing()
+	links := e.hostState(e.node)
+	routing := e.routing()
 	e.mustShell("kubectl ndev create lan --reachable-from-node " + flags)
 	e.startLANPod("app", "lan", "", dropNetRaw)
 	e.waitRunning("app")

@@ -44,7 +44,8 @@ const notOnNode = "TestWatchLinks|Conformance|FRR|StaleSwitchEntry|FirewallCutsP
 // answers for a package that has not changed.
 func skippedOnHost(t *testing.T, pkg string) (tests []string) {
 	host := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-v", "-skip="+notOnNode, "./"+pkg)
-	host.Dir, host.Env = repository, append(os.Environ(), "NETWORKDRIVER_REQUIRE=privileged")
+	host.Dir = repository
+	host.Env = append(os.Environ(), "NETWORKDRIVER_REQUIRE=privileged")
 	out, err := host.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	for _, skipped := range regexp.MustCompile(`--- SKIP: (\w+)`).FindAllSubmatch(out, -1) {

@@ -120,7 +120,8 @@ func (e *T) runBlock(b docs.Block) (out string, err error) {
 	case docs.OnNode:
 		for _, n := range e.nodes {
 			ofNode, err := n.Run(e.ctx, "set -e\n"+script)
-			if out += ofNode; err != nil {
+			out += ofNode
+			if err != nil {
 				return out, err
 			}
 		}

@@ -105,7 +105,9 @@ cd /run/cilium-network-driver && sha256sum *.json`)
 		require.NoError(e, err)
 		return out
 	}
-	before, host, rows := files(), e.hostState(e.node), e.allocations(e.node)
+	before := files()
+	host := e.hostState(e.node)
+	rows := e.allocations(e.node)
 	require.Equal(e, 4*len(rows), strings.Count(before, "\n"), before)
 	restarts := e.agentPods()[e.node.Name()].Status.ContainerStatuses[0].RestartCount
 	e.onNode(e.node, "rm -rf "+dir+" || rm -rf "+dir) // the agent can rewrite a file during the first attempt

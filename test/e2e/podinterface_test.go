@@ -90,11 +90,13 @@ func withRestarts(pod *corev1.Pod) { pod.Spec.RestartPolicy = corev1.RestartPoli
 // testSlowAttach starts a Deployment whose DHCP server takes 5 seconds.
 func (e *T) testSlowAttach() {
 	e.mustShell("kubectl apply -f examples/dhcp.yaml; kubectl wait --for=condition=ClassReady --timeout=1m ndnet/leased")
-	pod, labels := e.podObject("", e.node.Name()), map[string]string{"app": "slow"}
+	pod := e.podObject("", e.node.Name())
+	labels := map[string]string{"app": "slow"}
 	pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "net", ResourceClaimTemplateName: new("leased")}}
 	copiesMetadata(attributesDir + "resourceclaimtemplates/net/net/" + driverName + "-metadata.json")(pod)
 	c := &pod.Spec.Containers[0]
-	c.Resources.Claims, c.Command[2] = []corev1.ResourceClaim{{Name: "net"}}, ": >/tmp/started; "+c.Command[2]
+	c.Resources.Claims = []corev1.ResourceClaim{{Name: "net"}}
+	c.Command[2] = ": >/tmp/started; " + c.Command[2]
 	_, err := e.Client.AppsV1().Deployments(e.ns).Create(e.ctx, &appsv1.Deployment{
 		ObjectMeta: metav1.ObjectMeta{Name: "slow"},
 		Spec: appsv1.DeploymentSpec{

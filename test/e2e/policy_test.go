@@ -137,7 +137,8 @@ func (e *T) testPolicyDisruptions() {
 		require.NoError(e, err)
 	}
 	for port := 6001; port <= 6100; port++ {
-		if allowAlso(port); port%10 == 0 {
+		allowAlso(port)
+		if port%10 == 0 {
 			e.waitOpenPort("app", dbAddress, port)
 		}
 	}

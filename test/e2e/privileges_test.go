@@ -97,7 +97,9 @@ func TestChartPrivileges(t *testing.T) {
 				for j := i; j < len(privileges); j += len(e.nodes) {
 					t.Run(privileges[j].name, func(t *testing.T) {
 						s := *e
-						s.T, s.ctx, s.node = t, t.Context(), n
+						s.T = t
+						s.ctx = t.Context()
+						s.node = n
 						s.runWithout(privileges[j], template)
 					})
 				}

@@ -38,7 +38,8 @@ func (d provokedDrops) mayBeForgotten() bool {
 
 func (s *promiseSite) provokeDrops() provokedDrops {
 	const many = 100
-	main, router := s.plan.Main, s.MainSubnet()+promises.Router
+	main := s.plan.Main
+	router := s.MainSubnet() + promises.Router
 	drops := provokedDrops{atLeast: map[traffic.Cause]float64{traffic.PolicyIngress: many}, began: time.Now()}
 	s.sendFromHost(s.MainSubnet()+promises.Stranger, 2*many, 1)
 	if !main.Has(promises.Spoofing) {

@@ -44,7 +44,8 @@ func (s *promiseSite) buildLAN() {
 	s.lan = lan
 	s.Cleanup(func() { assert.NoError(s, lan.Close()) })
 
-	link, nodeAddresses := lan.Tagged, []string{s.OwnSubnet()}
+	link := lan.Tagged
+	nodeAddresses := []string{s.OwnSubnet()}
 	if vlan == 0 {
 		link = lan.Untagged
 		nodeAddresses = append(nodeAddresses, s.MainSubnet())
@@ -57,7 +58,8 @@ func (s *promiseSite) buildLAN() {
 		"address add "+s.MainPrefix()+"1/64 nodad dev "+link)
 	s.startRouter(link)
 
-	nic, undo := lab.Uplink, "ip -4 address flush dev "+lab.Uplink
+	nic := lab.Uplink
+	undo := "ip -4 address flush dev " + lab.Uplink
 	wasDown := !strings.Contains(s.onNode(s.node, "ip link show "+nic), ",UP")
 	if wasDown {
 		undo += "; ip link set " + nic + " down"

@@ -21,12 +21,15 @@ import (
 
 // checkLiveLimit sets the main network's bandwidth. Each rate is empty, or a whole number with the suffix M.
 func (s *promiseSite) checkLiveLimit(egress, ingress string) {
-	bandwidth, want := map[string]any{"egress": nil, "ingress": nil}, map[string]string{}
+	bandwidth := map[string]any{"egress": nil, "ingress": nil}
+	want := map[string]string{}
 	if egress != "" {
-		bandwidth["egress"], want[promises.PodIfName] = egress, egress
+		bandwidth["egress"] = egress
+		want[promises.PodIfName] = egress
 	}
 	if ingress != "" {
-		bandwidth["ingress"], want["ifb"] = ingress, ingress
+		bandwidth["ingress"] = ingress
+		want["ifb"] = ingress
 	}
 	if len(want) == 0 {
 		bandwidth = nil

@@ -21,7 +21,8 @@ import (
 // connection since. A wrong route breaks it only if a packet passes at that time, so the check also sees each route.
 func (s *promiseSite) watchNodeConnection() (check func()) {
 	const monitor, marker = "route-monitor", "192.0.2.141"
-	server, routes := s.OwnSubnet()+promises.FileServer, s.markLog(s.node, monitor)
+	server := s.OwnSubnet() + promises.FileServer
+	routes := s.markLog(s.node, monitor)
 	require.NoError(s, s.node.Start(s.ctx, monitor, "ip", "-o", "monitor", "route"))
 	s.atEnd(func() { _, _ = s.node.Kill(s.ctx, monitor) })
 	s.eventually(monitor, func() string {

@@ -53,7 +53,8 @@ func (s *promiseSite) checkRestarts(drops provokedDrops) {
 	if drops.hasForgery() {
 		s.waitForEvent(s.app.Name, claimdevices.ConditionFramesDropped)
 	}
-	events, claimProblem := s.eventCounts(), s.watchClaim(drops)
+	events := s.eventCounts()
+	claimProblem := s.watchClaim(drops)
 	restarts := []func(){func() { s.deleteAgent(s.node) }, s.killAgentPod}
 	if s.plan.KillsFirst {
 		slices.Reverse(restarts)

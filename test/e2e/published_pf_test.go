@@ -29,7 +29,8 @@ func TestPublishedPF(t *testing.T) {
 		spec.Pools[0].Publish = what
 		e.configure(n.Name(), spec)
 		e.eventually("the published devices", func() string {
-			published, got := devices(e.slices(n.Name())), 0
+			published := devices(e.slices(n.Name()))
+			got := 0
 			maps.DeleteFunc(published, func(name string, d resourceapi.Device) bool {
 				got += int(new(d.Capacity[scheduling.CapacityVFs].Value).Value())
 				return strings.HasPrefix(name, "pf-")

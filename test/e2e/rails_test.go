@@ -159,7 +159,8 @@ func TestAligned(t *testing.T) {
 
 // startGPUDriver runs gpuDriver on the test's node, with a DeviceClass of the same name.
 func (e *T) startGPUDriver() {
-	n, gpu := e.node, gpuDriver().Name
+	n := e.node
+	gpu := gpuDriver().Name
 	program, err := os.Executable()
 	require.NoError(e, err)
 	require.NoError(e, e.ShareProgram(program, gpu))

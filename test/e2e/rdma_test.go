@@ -219,7 +219,8 @@ func (e *T) sendRDMA(mode string) {
 	capture, err := e.CaptureUplinks()
 	require.NoError(e, err)
 	defer capture.Close()
-	server, client := "$write", "until $write 10.77.50.1; do sleep 1; done"
+	server := "$write"
+	client := "until $write 10.77.50.1; do sleep 1; done"
 	if mode == "shared" { // a Soft-RoCE device loses the connection manager's queue pair when it moves
 		server += "; rping -s -a 10.77.50.1 -C 3"
 		client += "; until rping -c -a 10.77.50.1 -C 3 -vV; do sleep 1; done"

@@ -59,7 +59,8 @@ func TestVLANsBesideCilium(t *testing.T) {
 		t.Skip("the cluster needs Cilium; run make test-e2e AREA=" + t.Name())
 	}
 	e := on(t, cluster.Nodes()...)
-	e.ns, e.inChart = "default", true
+	e.ns = "default"
+	e.inChart = true
 	e.importImages(images)
 	router, err := e.StartRouter(e.TempDir(), 30)
 	require.NoError(e, err)

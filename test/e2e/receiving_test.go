@@ -43,7 +43,8 @@ func TestMACFilters(t *testing.T) {
 	for _, pod := range []struct{ name, network string }{{"before", "open"}, {"pinned", "checked"}, {"after", "open"}} {
 		prepare, attach := e.agentSeconds("claim_operation", "prepare"), e.agentSeconds("move", "attach")
 		e.ordinaryPod(pod.name, pod.network)
-		own, want := e.mustInPod(pod.name, "cat /sys/class/net/net0/address"), []string{"own"}
+		own := e.mustInPod(pod.name, "cat /sys/class/net/net0/address")
+		want := []string{"own"}
 		if pod.network == "open" {
 			want = append(want, "other")
 		}
@@ -78,7 +79,8 @@ func TestOtherVLANs(t *testing.T) {
 		"untagged": forge.Plain(), "vlan0": forge.Plain().Tagged(unix.ETH_P_8021Q, 3<<13),
 		"vlan77": forge.Plain().Tagged(unix.ETH_P_8021Q, 77), "vlan1078": forge.Plain().Tagged(unix.ETH_P_8021Q, 1078),
 	}
-	allowed, all := []string{"untagged", "vlan0"}, sets.List(sets.KeySet(frames))
+	allowed := []string{"untagged", "vlan0"}
+	all := sets.List(sets.KeySet(frames))
 
 	e.ordinaryPod("checked", "checked")
 	require.ElementsMatch(e, allowed, e.heardBy("checked", frames))
@@ -138,7 +140,8 @@ func (e *T) heardBy(pod string, frames map[string]forge.Frame) []string {
 		round = append(round, frame.Marked(name))
 	}
 	round = append(round, forge.Plain().Marked("last"))
-	cable, done := "uplink"+strings.TrimPrefix(e.node.Name(), "node"), make(chan struct{})
+	cable := "uplink" + strings.TrimPrefix(e.node.Name(), "node")
+	done := make(chan struct{})
 	var sender sync.WaitGroup
 	defer sender.Wait()
 	defer close(done)

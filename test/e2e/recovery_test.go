@@ -122,7 +122,8 @@ func (r *recovery) requireAudit() {
 	}
 	connected := time.Now()
 	r.eventually("the audit", func() string {
-		late, problems := time.Since(connected) > repairTime, r.audit()
+		late := time.Since(connected) > repairTime
+		problems := r.audit()
 		require.False(r, late && problems != "", "%s after the agents connected:\n%s", repairTime, problems)
 		return problems
 	})
@@ -172,7 +173,8 @@ func (r *recovery) requireNewPodStarts() {
 // else is wrong on the latter's node, so only the operator can notice.
 func (r *recovery) restore(bump bool) {
 	n, other := r.twoNodes()
-	leaving, backup := r.visit(other, ""), r.TempDir()
+	leaving := r.visit(other, "")
+	backup := r.TempDir()
 	r.waitRunning(leaving)
 	resume, resumeOther := r.pause(n, lab.Kubelet), r.pause(other, lab.Kubelet)
 	r.deletePods(leaving)
@@ -233,7 +235,8 @@ func (r *recovery) duplicateBehindPartition() {
 }
 
 func (r *recovery) edit() {
-	r.ifName, r.mtu = fmt.Sprint("data", r.IntN(1e6)), 1400+r.IntN(100)
+	r.ifName = fmt.Sprint("data", r.IntN(1e6))
+	r.mtu = 1400 + r.IntN(100)
 	r.applyGit()
 }
 

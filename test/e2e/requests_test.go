@@ -92,7 +92,8 @@ func TestRequestsOfPod(t *testing.T) {
 	time.Sleep(quiet)
 
 	for i := range 3 {
-		before, name := len(e.agentRequests()), fmt.Sprint("pod", i)
+		before := len(e.agentRequests())
+		name := fmt.Sprint("pod", i)
 		e.customPod(name, e.node.Name(), "lan", func(pod *corev1.Pod) {
 			// A pod without a grace period is force-deleted. Kubelet may then call Unprepare while the sandbox still
 			// runs, which makes the agent read the claim.

@@ -103,7 +103,9 @@ END`, kind, role, limited("app", "data: 1", sleeps)))
 
 // resizeByDrain follows the manual on one node. The other node starts pods meanwhile, and loses no ping.
 func (e *T) resizeByDrain(n, other *lab.Node) {
-	pinger, peer, fresh := "pinger-"+other.Name(), e.runningWith("daemon", other), "new-"+other.Name()
+	pinger := "pinger-" + other.Name()
+	peer := e.runningWith("daemon", other)
+	fresh := "new-" + other.Name()
 	target := e.addressOn(peer, "data")
 	e.applyOn(other, pinger, "containers: ["+limited("app", "data: 1",
 		fmt.Sprintf("until ping -c 1 -W 1 %s; do sleep 1; done; exec ping -i 0.2 %[1]s >/tmp/log", target))+"]")
@@ -171,7 +173,8 @@ END`, v2alpha1.DefaultDriverName))
 func TestSecondDay(t *testing.T) {
 	e := chartOnNamespaces(t, 2)
 	e.mustShell("kubectl ndev create data --macvlan ens1f0 --subnet 10.34.0.0/24 --range 10.34.0.10-10.34.0.99")
-	n, one := e.nodes[0], limited("app", "data: 1", sleeps)
+	n := e.nodes[0]
+	one := limited("app", "data: 1", sleeps)
 	e.applyOn(n, "two", "containers: ["+one+", "+limited("sidecar", "data: 1", sleeps)+"]")
 	e.applyOn(e.nodes[1], "peer", "containers: ["+one+"]")
 	e.waitRunning("two", "peer")
@@ -191,7 +194,8 @@ func TestSecondDay(t *testing.T) {
 	require.NoError(e, err)
 	require.NoError(e, nodes.Delete(e.ctx, n.Name(), metav1.DeleteOptions{}))
 	e.eventually("the slices of the deleted Node", func() string { return problemIf(len(e.slices(n.Name())) > 0, "they exist") })
-	node.UID, node.ResourceVersion = "", ""
+	node.UID = ""
+	node.ResourceVersion = ""
 	_, err = nodes.Create(e.ctx, node, metav1.CreateOptions{})
 	require.NoError(e, err)
 	e.applyOn(n, "next", "containers: ["+one+"]")

@@ -37,7 +37,8 @@ func TestServers(t *testing.T) {
 	needsLab(t)
 	e := servers{on(t, cluster.Nodes()...), map[*lab.Node]*nodestate.OwnNetwork{}}
 	require.Equal(e, lab.Networkd, e.node.Manager(), "run this test with make test-e2e AREA=servers")
-	e.ns, e.inChart = metav1.NamespaceDefault, true
+	e.ns = metav1.NamespaceDefault
+	e.inChart = true
 	e.atEnd(func() {
 		if e.Failed() {
 			e.dump()

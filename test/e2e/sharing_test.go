@@ -77,7 +77,8 @@ func TestSharedClaim(t *testing.T) {
 		return problemIf(n != 2, fmt.Sprintf("is reserved for %d pods, want 2", n))
 	})
 	resume()
-	holder, other := "one", "two"
+	holder := "one"
+	other := "two"
 	e.eventually("pods one and two", func() string {
 		for _, pod := range []string{"one", "two"} {
 			if len(e.allocationsOf(pod)) > 0 && e.isRunning(pod) {

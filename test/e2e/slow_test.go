@@ -72,7 +72,9 @@ func (e *T) runInFirstSandbox(n *lab.Node, pool string, count int) {
 		configs = append(configs, config(fmt.Sprintf(`{"podIfName": %q}`, name), name))
 	}
 	e.template(pool, requests, configs...)
-	agentLog, runtimeLog, start := e.markLog(n, deploy.Agent), e.markLog(n, lab.Containerd), time.Now()
+	agentLog := e.markLog(n, deploy.Agent)
+	runtimeLog := e.markLog(n, lab.Containerd)
+	start := time.Now()
 	pod := e.pod("rails", n.Name(), pool)
 	e.waitRunning("rails")
 	e.Logf("the pod with %d devices runs after %s; its events: %q", count, time.Since(start), e.events("rails"))
@@ -209,10 +211,12 @@ const disconnected = "connection to plugin"
 // awaitSteadyConnection waits until the runtime has kept the agent for a while. Twenty pods that start at once fill the
 // node's CPU, and the reconnects that follow would slow down the pods that the others are compared with.
 func (e *T) awaitSteadyConnection() {
-	mark, since := e.markLog(e.node, lab.Containerd), time.Now()
+	mark := e.markLog(e.node, lab.Containerd)
+	since := time.Now()
 	e.eventually("a steady NRI connection", func() string {
 		if len(e.matchingLogLines(mark, disconnected)) > 0 {
-			mark, since = e.markLog(e.node, lab.Containerd), time.Now()
+			mark = e.markLog(e.node, lab.Containerd)
+			since = time.Now()
 		}
 		return problemIf(time.Since(since) < 30*time.Second, "containerd has dropped the agent recently")
 	})
@@ -244,10 +248,13 @@ func (e *T) medianStart(prefix string) time.Duration {
 		require.NoError(e, err)
 		return used
 	}
-	before, start, mark := readCPU(), time.Now(), e.markLog(e.node, lab.Containerd)
+	before := readCPU()
+	start := time.Now()
+	mark := e.markLog(e.node, lab.Containerd)
 	var times []time.Duration
 	for i := range 7 {
-		name, began := fmt.Sprint(prefix, i), time.Now()
+		name := fmt.Sprint(prefix, i)
+		began := time.Now()
 		e.pod(name, e.node.Name())
 		e.waitRunning(name)
 		times = append(times, time.Since(began).Round(10*time.Millisecond))

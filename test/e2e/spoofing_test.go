@@ -70,7 +70,8 @@ const hearsOthers = "ReceivesOthersFrames"
 func (e *T) waitSpoofingReason(pod, reason string) {
 	e.Helper()
 	e.eventually("the claim of pod "+pod, func() string {
-		conditions, found := e.claimOf(pod).Status.Devices[0].Conditions, ""
+		conditions := e.claimOf(pod).Status.Devices[0].Conditions
+		found := ""
 		if c := meta.FindStatusCondition(conditions, "SpoofingPossible"); c != nil {
 			found = c.Reason
 		}
@@ -89,7 +90,8 @@ func (e *T) buildForPods(name, arch string) {
 // shareWith gives the pod's container default capabilities, and runs a command that finds the built programs in /share.
 func shareWith(pod *corev1.Pod, command ...string) {
 	app := &pod.Spec.Containers[0]
-	app.SecurityContext, app.Command = nil, command
+	app.SecurityContext = nil
+	app.Command = command
 	app.VolumeMounts = []corev1.VolumeMount{{Name: "share", MountPath: "/share", ReadOnly: true}}
 	pod.Spec.Volumes = []corev1.Volume{{
 		Name: "share", VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: lab.ShareDir}},
@@ -189,7 +191,8 @@ func (e *T) forgeOn(manager string) {
 			shareWith(pod, "/share/forger", "-name", name+"/app")
 			// The first container has the runtime's seccomp policy, and the second has none.
 			first := pod.Spec.Containers[0]
-			first.Name, first.Command = "first", []string{"/share/forger", "-once", "-name", name + "/first"}
+			first.Name = "first"
+			first.Command = []string{"/share/forger", "-once", "-name", name + "/first"}
 			first.SecurityContext = &corev1.SecurityContext{
 				SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
 			}

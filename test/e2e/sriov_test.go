@@ -218,7 +218,8 @@ func TestResize(t *testing.T) {
 	e.waitReachable("pinger", peerAddress)
 	e.mustInPod("pinger", "touch /tmp/start; until grep -qs seq= /tmp/log; do sleep 1; done")
 
-	sriov.Ifaces[0].VfCount, sriov.Ifaces[0].Resize = 6, v2alpha1.ResizeWhenFree
+	sriov.Ifaces[0].VfCount = 6
+	sriov.Ifaces[0].Resize = v2alpha1.ResizeWhenFree
 	e.configure(n.Name(), spec)
 	e.waitPFState(n, v2alpha1.PFWaiting, vfCount)
 	e.waitDevices(n.Name(), "sriov-pool", 1)

@@ -57,7 +57,8 @@ func restricted(pod *corev1.Pod) {
 }
 
 func (e *T) watchTraffic(manager string) {
-	pod, peer := manager+"-app", manager+"-db"
+	pod := manager + "-app"
+	peer := manager + "-db"
 	e.customPod(pod, e.node.Name(), "checked", restricted)
 	e.customPod(peer, e.node.Name(), "checked", restricted)
 	e.waitRunning(pod, peer)

@@ -106,7 +106,8 @@ func TestUpgrade(t *testing.T) {
 	e.dhcpServerPod("dnsmasq", second, "tagged", "198.51.100.200,198.51.100.249")
 	e.customPod("filtered", second.Name(), "tagged", func(pod *corev1.Pod) {
 		app := &pod.Spec.Containers[0]
-		app.SecurityContext, app.Command = nil, []string{"ping", "-i", "0.2", e.addressOn("dnsmasq", "tagged")}
+		app.SecurityContext = nil
+		app.Command = []string{"ping", "-i", "0.2", e.addressOn("dnsmasq", "tagged")}
 	})
 	e.waitRunning("pinged", "pinger", "old", "filtered")
 	e.waitForPingReply()
@@ -176,7 +177,8 @@ func (e *T) waitForRenewals(server *lab.Server, pods ...string) {
 // table and journal as the old ones, and that no link on the nodes has changed.
 func (e *T) replaceAgents(command string) {
 	e.Helper()
-	agents, links := e.agentPods(), e.networks()
+	agents := e.agentPods()
+	links := e.networks()
 	was := map[string][]nodestate.Row{}
 	for _, n := range e.nodes {
 		was[n.Name()] = e.agentTables(n)
@@ -305,7 +307,8 @@ helm install network-driver "$CHART" -n kube-system --set networkDriver.enabled=
 		e.waitDevices(n.Name(), "macvlan-"+lab.Uplink, 1)
 	}
 	e.waitOutdatedCRDs(true)
-	ready, end := e.driverReadiness(), time.Now().Add(outdatedPeriod)
+	ready := e.driverReadiness()
+	end := time.Now().Add(outdatedPeriod)
 	require.NotContains(e, ready, "False")
 	e.startAnnotatedPods("upgrade")
 	assert.Never(e, func() bool { return e.driverReadiness() != ready }, max(time.Until(end), time.Second), 10*time.Second)

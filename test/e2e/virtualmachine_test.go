@@ -94,7 +94,9 @@ func (e *T) launch(name, network string, n *lab.Node, target bool) *launcherPod 
 // switchTo moves the guest to the target. Its former pod stays, with the phase Succeeded.
 func (l *launcherPod) switchTo(target *launcherPod) {
 	l.run(l.guest(), kubevirttest.Pause)
-	target.mac, target.address, target.lease = l.mac, l.address, l.lease
+	target.mac = l.mac
+	target.address = l.address
+	target.lease = l.lease
 	target.resume()
 	l.mustShell("kubectl annotate pod " + target.name + " " + kubevirt.SwitchedAnnotation + "=now")
 	l.inPod(l.name, "kill 1") // The container may exit before this command does.
@@ -139,7 +141,8 @@ func (l *launcherPod) killAgent() {
 		return problemIf(now.RestartCount == before.RestartCount || !now.Ready, fmt.Sprintf("%+v", now))
 	})
 	l.eventually("the claim of "+l.name, func() string {
-		status, rows := l.claimOf(l.name).Status.Devices[0], l.allocations(l.on)
+		status := l.claimOf(l.name).Status.Devices[0]
+		rows := l.allocations(l.on)
 		if data := status.NetworkData; data == nil || data.InterfaceName != string(guestBinding) ||
 			data.HardwareAddress != l.mac || !slices.Equal(data.IPs, []string{l.address}) ||
 			len(rows) != 1 || rows[0].Attachment == nil || rows[0].Attachment.IfName != string(guestBinding) {

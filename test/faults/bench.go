@@ -215,7 +215,8 @@ func (b *bench) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if b.onNICs, err = b.nics(ctx); err != nil {
+	b.onNICs, err = b.nics(ctx)
+	if err != nil {
 		return err
 	}
 	return b.begin(ctx)
@@ -263,10 +264,12 @@ func (b *bench) begin(ctx context.Context) error {
 	return b.eventually(ctx, "node", func(ctx context.Context) string {
 		var unstable string
 		var err error
-		if b.before, unstable = b.stableSnapshot(ctx); unstable != "" {
+		b.before, unstable = b.stableSnapshot(ctx)
+		if unstable != "" {
 			return unstable
 		}
-		if b.witnesses, err = b.describeWitnesses(ctx); err != nil {
+		b.witnesses, err = b.describeWitnesses(ctx)
+		if err != nil {
 			return err.Error()
 		}
 		return ""
@@ -341,7 +344,10 @@ func (b *bench) try(ctx context.Context, j job, number int) (round, error) {
 	if err != nil {
 		return round{}, err
 	}
-	b.faultAt, b.took, b.notes, b.seen = start, 0, nil, containers{}
+	b.faultAt = start
+	b.took = 0
+	b.notes = nil
+	b.seen = containers{}
 	benches := []*bench{b}
 	if j.needsTwoNodes {
 		benches = append(benches, b.peer)
@@ -364,7 +370,8 @@ func (b *bench) try(ctx context.Context, j job, number int) (round, error) {
 		err = errors.Join(err, strayFrames(capture.Frames(), bench.node.Name(), bench.unusedVFs()),
 			b.readSeen(ctx, bench.node))
 	}
-	done.Notes, done.Containers = b.notes, b.seen
+	done.Notes = b.notes
+	done.Containers = b.seen
 	if ctx.Err() != nil {
 		return done, ctx.Err()
 	}

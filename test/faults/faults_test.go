@@ -29,7 +29,8 @@ func TestEveryPointIsTried(t *testing.T) {
 	for _, p := range crashpoint.Points() {
 		require.True(t, tried[p], "%s", p)
 	}
-	names, titles := map[string]bool{}, map[string]bool{}
+	names := map[string]bool{}
+	titles := map[string]bool{}
 	for _, g := range groups {
 		titles[g.name] = true
 	}
@@ -78,7 +79,8 @@ func TestContainers(t *testing.T) {
 // however briefly.
 func TestAddressWatch(t *testing.T) {
 	addr := netip.MustParseAddr("198.51.100.10")
-	one, two := holder{"node1", "cni-1"}, holder{"node2", "cni-2"}
+	one := holder{"node1", "cni-1"}
+	two := holder{"node2", "cni-2"}
 	start := time.Now()
 	at := func(s int) time.Time { return start.Add(time.Duration(s) * time.Second) }
 	w := newAddressWatch()
@@ -149,7 +151,8 @@ func TestStrayFrames(t *testing.T) {
 		{"from the PF", lab.Frame{Src: net.HardwareAddr{2, 0, 0, 0, 0, 9}, EtherType: unix.ETH_P_IPV6}, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			tc.frame.Node, tc.frame.FromNode = "node1", true
+			tc.frame.Node = "node1"
+			tc.frame.FromNode = true
 			err := strayFrames([]lab.Frame{tc.frame}, "node1", vfs)
 			if tc.description == "" {
 				require.NoError(t, err)

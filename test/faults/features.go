@@ -88,7 +88,8 @@ func serveFeatures(ctx context.Context, c *deploy.Cluster, dir string) (*lab.Ser
 	if err != nil {
 		return nil, fmt.Errorf("install network policy: %w: %s", err, out)
 	}
-	if dir, err = filepath.Abs(dir); err != nil {
+	dir, err = filepath.Abs(dir)
+	if err != nil {
 		return nil, err
 	}
 	return c.StartDHCPServer(dir, "--no-ping")

@@ -156,12 +156,14 @@ func pfDown(when string) func(context.Context, *bench, int) error {
 		case "between":
 			names, err = b.afterPrepare(ctx, func() error { return set("down") })
 		case "while":
-			if names, err = b.createAll(ctx, twoPods...); err == nil {
+			names, err = b.createAll(ctx, twoPods...)
+			if err == nil {
 				time.Sleep(700 * time.Millisecond)
 				err = set("down")
 			}
 		default:
-			if names, err = b.started(ctx, twoPods...); err == nil {
+			names, err = b.started(ctx, twoPods...)
+			if err == nil {
 				err = set("down")
 			}
 		}

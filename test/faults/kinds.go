@@ -171,7 +171,8 @@ func podJobs(of string, pods []kind) []job {
 
 func inKindsCluster(group string, jobs []job) []job {
 	for i := range jobs {
-		jobs[i].group, jobs[i].kinds = group, true
+		jobs[i].group = group
+		jobs[i].kinds = true
 	}
 	return jobs
 }
@@ -223,9 +224,11 @@ func (b *bench) lacks(ctx context.Context, pod string) string {
 			"2001:db8:13::/48 via 2001:db8:12::4 dev net0", "default via 10.1.2.4 dev net0 table", "from 10.1.2.5 lookup",
 		}
 	case strings.Contains(pod, netMacvlan):
-		want, parent = []string{"macvlan mode bridge", "inet 10.6.0.1"}, fmt.Sprint(lab.Uplink, ".", macvlanVLAN)
+		want = []string{"macvlan mode bridge", "inet 10.6.0.1"}
+		parent = fmt.Sprint(lab.Uplink, ".", macvlanVLAN)
 	case strings.Contains(pod, netIPvlan):
-		want, parent = []string{"ipvlan mode l2", "inet 10.4.0.1"}, bond
+		want = []string{"ipvlan mode l2", "inet 10.4.0.1"}
+		parent = bond
 	default:
 		i := slices.IndexFunc(features, func(f feature) bool { return strings.Contains(pod, f.template) })
 		if i < 0 {
@@ -245,7 +248,8 @@ func (b *bench) lacks(ctx context.Context, pod string) string {
 		return err.Error()
 	}
 	has := strings.Join(strings.Fields(out), " ")
-	if want = slices.DeleteFunc(want, func(w string) bool { return strings.Contains(has, w) }); len(want) > 0 {
+	want = slices.DeleteFunc(want, func(w string) bool { return strings.Contains(has, w) })
+	if len(want) > 0 {
 		return fmt.Sprintf("pod %s lacks %q: %s", pod, want, out)
 	}
 	return ""

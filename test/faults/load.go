@@ -171,7 +171,8 @@ func (b *bench) resourceUsage(ctx context.Context) (resourceUsage, error) {
 			f.descriptors = int(v)
 		}
 	}
-	if f.netlink, err = strconv.Atoi(sockets); err != nil {
+	f.netlink, err = strconv.Atoi(sockets)
+	if err != nil {
 		return resourceUsage{}, err
 	}
 	if f.goroutines == 0 || f.memory == 0 || f.descriptors == 0 {
@@ -438,12 +439,14 @@ func (c *churnState) disturb(ctx context.Context) error {
 		time.Sleep(time.Duration(b.rand.IntN(3000)) * time.Millisecond)
 		return b.StartAgent(ctx, b.node)
 	case !c.runtimeKilled && c.done >= c.all/4:
-		c.runtimeKilled, c.disturbed = true, time.Now()
+		c.runtimeKilled = true
+		c.disturbed = time.Now()
 		return c.benches[0].killContainerd(ctx)
 	case c.halfway[0].memory == 0 && c.done >= c.all*6/10:
 		for i, b := range c.benches {
 			var err error
-			if c.halfway[i], err = b.resourceUsage(ctx); err != nil {
+			c.halfway[i], err = b.resourceUsage(ctx)
+			if err != nil {
 				return err
 			}
 		}

@@ -69,8 +69,11 @@ func main() {
 	var err error
 	if *other != "" {
 		err = runOtherDriver(ctx, *other)
-	} else if o.only, err = regexp.Compile(*only); err == nil {
-		err = run(ctx, o)
+	} else {
+		o.only, err = regexp.Compile(*only)
+		if err == nil {
+			err = run(ctx, o)
+		}
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "faults:", err)
@@ -130,7 +133,8 @@ func chosen(o options) []job {
 			j.rounds = o.rounds
 		}
 		if o.kubernetes != "" {
-			j.group, j.description = versions, strings.TrimSuffix(fmt.Sprintf("Kubernetes %s, %s", o.kubernetes,
+			j.group = versions
+			j.description = strings.TrimSuffix(fmt.Sprintf("Kubernetes %s, %s", o.kubernetes,
 				j.description), ", ")
 		}
 		jobs = append(jobs, j)

@@ -176,17 +176,20 @@ func matrix() []job {
 // rebindJobs returns jobs that kill the agent while it rebinds the driver of a VF or physical NIC that a pod with
 // NET_ADMIN has used.
 func rebindJobs(p place) (jobs []job) {
-	p.vfio, p.description = false, strings.Replace(p.description, "vfio-pci", "the driver", 1)
+	p.vfio = false
+	p.description = strings.Replace(p.description, "vfio-pci", "the driver", 1)
 	for _, k := range []kind{{template: "vf", vlan: vlans[0]}, {template: physicalNIC}} {
 		j := job{group: "agent", fault: kill, description: "VF of a pod with NET_ADMIN, " + p.description, rounds: 5,
 			kinds: k.template == physicalNIC,
 			run: func(ctx context.Context, b *bench, number int) error {
 				k := k
-				k.shape, k.netAdmin = shapes[number%3], true
+				k.shape = shapes[number%3]
+				k.netAdmin = true
 				return b.interrupt(ctx, p, kill, number, []kind{k})
 			}}
 		if j.kinds {
-			j.group, j.description = "kinds", strings.Replace(j.description, "VF", "physical NIC", 1)
+			j.group = "kinds"
+			j.description = strings.Replace(j.description, "VF", "physical NIC", 1)
 		} else if p.point == crashpoint.DriverReleased {
 			j.short = 1
 		}
@@ -209,7 +212,9 @@ func (b *bench) onVFIO(ctx context.Context, round func() error) (err error) {
 		return err
 	}
 	defer func() {
-		if b.before, err = before, errors.Join(err, bind("igbvf")); err == nil {
+		err = errors.Join(err, bind("igbvf"))
+		b.before = before
+		if err == nil {
 			err = b.resetBaseline(ctx, nil)
 		}
 	}()

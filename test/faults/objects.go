@@ -111,7 +111,8 @@ func reallocated(ctx context.Context, b *bench, _ int) error {
 		}
 		return c.Status.Allocation.Devices.Results[0].Device
 	}
-	first, second := claim+"-a", claim+"-b"
+	first := claim + "-a"
+	second := claim + "-b"
 	if err := b.create(ctx, first, kind{template: "vf", vlan: firstVLAN, shape: "plain", claim: claim}); err != nil {
 		return err
 	}
@@ -175,7 +176,8 @@ func reallocatedElsewhere(ctx context.Context, b *bench, number int) error {
 	if err != nil {
 		return err
 	}
-	first, second := claim+"-a", claim+"-b"
+	first := claim + "-a"
+	second := claim + "-b"
 	k := kind{template: "vf", vlan: firstVLAN, shape: "plain", claim: claim}
 	if err := b.create(ctx, first, k); err != nil {
 		return err

@@ -70,7 +70,8 @@ func otherFails(duration time.Duration) func(context.Context, *bench, int) error
 		if err == nil {
 			time.Sleep(duration)
 			var pod *corev1.Pod
-			if pod, err = b.Client.CoreV1().Pods(b.ns).Get(ctx, name, metav1.GetOptions{}); err == nil &&
+			pod, err = b.Client.CoreV1().Pods(b.ns).Get(ctx, name, metav1.GetOptions{})
+			if err == nil &&
 				pod.Status.Phase != corev1.PodPending {
 				err = fmt.Errorf("the pod is %s although another driver's device is not prepared", pod.Status.Phase)
 			}

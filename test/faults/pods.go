@@ -75,7 +75,8 @@ func (b *bench) create(ctx context.Context, name string, k kind) error {
 	case "vf":
 		template = fmt.Sprintf("vf-%d", k.vlan)
 	case netMacvlan:
-		k.vlan, k.lowCPU = macvlanVLAN, true
+		k.vlan = macvlanVLAN
+		k.lowCPU = true
 	default:
 		k.vlan = 0
 	}

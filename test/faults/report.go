@@ -109,7 +109,9 @@ func (r *report) add(j job, done round) error {
 		l = &line{}
 		r.file.Lines[j.name()] = l
 	}
-	l.Group, l.Fault, l.Description = j.group, j.fault, j.description
+	l.Group = j.group
+	l.Fault = j.fault
+	l.Description = j.description
 	done.Seconds = math.Round(done.Seconds*10) / 10
 	l.Rounds = append(l.Rounds, done)
 	for kind, s := range done.Containers {
@@ -210,7 +212,8 @@ func (r *report) markdown() string {
 				l.failure())
 			for _, round := range l.Rounds {
 				for _, n := range round.Notes {
-					if n = "- " + l.title() + ": " + n; !slices.Contains(notes, n) {
+					n = "- " + l.title() + ": " + n
+					if !slices.Contains(notes, n) {
 						notes = append(notes, n)
 					}
 				}

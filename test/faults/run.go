@@ -38,7 +38,9 @@ func tryInCluster(ctx context.Context, o options, kinds bool, jobs []job, r *rep
 			Kubernetes: o.kubernetes}, Nodes: o.nodes, State: filepath.Join(o.out, "state"), Detach: o.keep,
 	}
 	if kinds {
-		cluster.Nodes, cluster.PFs, cluster.State = 1, 2, filepath.Join(o.out, "state-kinds")
+		cluster.Nodes = 1
+		cluster.PFs = 2
+		cluster.State = filepath.Join(o.out, "state-kinds")
 	}
 	l, err := lab.Ensure(ctx, cluster)
 	if err != nil {

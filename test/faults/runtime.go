@@ -82,7 +82,8 @@ func secondPodWaits(times int, do func(*bench, context.Context) error) func(cont
 		if err != nil {
 			return err
 		}
-		first, second := claim+"-a", claim+"-b"
+		first := claim + "-a"
+		second := claim + "-b"
 		if err := b.create(ctx, first, kind{template: "vf", vlan: firstVLAN, shape: "plain",
 			claim: claim}); err != nil {
 			return err

@@ -40,7 +40,8 @@ func BenchmarkAddresses(b *testing.B) {
 	const betweenPods = 110 * time.Millisecond
 	for _, size := range []int{10_000, 100_000} {
 		b.Run(fmt.Sprintf("addresses=%d", size), func(b *testing.B) {
-			c, random := startCluster(b), rand.New(rand.NewPCG(1, 2))
+			c := startCluster(b)
+			random := rand.New(rand.NewPCG(1, 2))
 			require.NoError(b, c.create("/api/v1/nodes", `{metadata: {name: `+otherNode+`}}`))
 			used := c.fill(random.Perm(size)[:size*9/10])
 			c.install(fmt.Sprintf(`subnets: [{cidr: 10.0.0.0/14, ranges: [{from: %s, to: %s}]}]`, nth(0), nth(size-1)))
@@ -112,7 +113,8 @@ func (g *agentGroup) report(b *testing.B) {
 	var prepares []time.Duration
 	var total time.Duration
 	for _, p := range slices.Concat(g.rounds...) {
-		prepares, total = append(prepares, p.prepare), total+p.prepare
+		prepares = append(prepares, p.prepare)
+		total = total + p.prepare
 	}
 	byKind, sum := g.requests.take()
 	b.Log(g.name, byKind)
@@ -133,12 +135,14 @@ func nth(n int) netip.Addr {
 // before the CRDs are installed, so that the API server reads them all at once.
 func (c *cluster) fill(indexes []int) map[netip.Addr]bool {
 	prefix := path.Join("/registry", v2alpha1.GroupName, v2alpha1.AddressResource)
-	used, values := map[netip.Addr]bool{}, map[string][]byte{}
+	used := map[netip.Addr]bool{}
+	values := map[string][]byte{}
 	for _, i := range indexes {
 		address := addressObject(nth(i))
 		value, err := json.Marshal(address)
 		require.NoError(c.tb, err)
-		used[nth(i)], values[path.Join(prefix, address.Name)] = true, value
+		used[nth(i)] = true
+		values[path.Join(prefix, address.Name)] = value
 	}
 	c.store(values)
 	return used

@@ -100,7 +100,8 @@ func (c *cluster) newAgentsWith(keeper newKeeper, prefix string, n int, requests
 }
 
 func (c *cluster) newAgent(name string, newKeeper newKeeper, requests *requests) *agent {
-	tb, log := c.tb, slog.New(slog.DiscardHandler)
+	tb := c.tb
+	log := slog.New(slog.DiscardHandler)
 	config, connections := c.connect(requests)
 	// These are the agent's default rate limits.
 	background, priority := newClientset(tb, config, 10, 20), newClientset(tb, config, 50, 100)
@@ -138,7 +139,8 @@ func (c *cluster) newAgent(name string, newKeeper newKeeper, requests *requests)
 		Background: cache.Client(background.ResourceV1()), DriverName: claimtest.Driver, NodeName: name, BootID: claimtest.BootID,
 	})
 	keeper, inner := newKeeper(ipam.Params{Logger: log, Objects: a.networks, Node: name, Held: a.node.Rows})
-	a.node.Dependencies.StatusWriter, a.node.Dependencies.Addresses = writer, keeper
+	a.node.Dependencies.StatusWriter = writer
+	a.node.Dependencies.Addresses = keeper
 	a.keeper = inner
 	var reconnected concurrency.Signal
 	ownNode.List = relist.Notifying(ownNode.List, func() {
@@ -149,7 +151,8 @@ func (c *cluster) newAgent(name string, newKeeper newKeeper, requests *requests)
 	exec, checker := a.node.NewComponents(log)
 	checker.NodeName = name
 	resolver := ipam.NewResolver(a.networks, func() labels.Set { return nil }, l2segment.NewTable().Between)
-	resolver.Prefixes, checker.Networks = &ipam.Prefixes{Sets: a.networks, Node: name}, resolver
+	checker.Networks = resolver
+	resolver.Prefixes = &ipam.Prefixes{Sets: a.networks, Node: name}
 	manager := allocation.New(allocation.Params{
 		Logger: log, Executor: exec, Admission: checker, Claims: claims, Status: writer,
 		Sandboxes: a.node.Host, SandboxesOf: a.node.Host.SandboxesOf, Events: a.node.Host,
@@ -157,7 +160,8 @@ func (c *cluster) newAgent(name string, newKeeper newKeeper, requests *requests)
 	})
 	manager.Enable(allocation.StepRelease, allocation.StepReassign, allocation.StepReleaseOrphan, allocation.StepForget)
 	a.manager = manager
-	a.exec, a.driver = exec, dra.New(dra.Params{
+	a.exec = exec
+	a.driver = dra.New(dra.Params{
 		Logger: log, DB: a.node.DB, Devices: a.node.Devices, Allocations: a.node.Allocations,
 		Client: background, PriorityClient: priority, Claims: manager, Metadata: noFiles{}, Runtime: connectedRuntime{},
 		Config: dra.Config{
@@ -190,7 +194,8 @@ func (c *cluster) newAgent(name string, newKeeper newKeeper, requests *requests)
 
 // connect returns the configuration for an agent's clients, which share one connection.
 func (c *cluster) connect(requests *requests) (*rest.Config, *connrotation.Dialer) {
-	config, dialer := rest.CopyConfig(c.agentConfig), connrotation.NewDialer((&net.Dialer{}).DialContext)
+	config := rest.CopyConfig(c.agentConfig)
+	dialer := connrotation.NewDialer((&net.Dialer{}).DialContext)
 	config.Dial = dialer.DialContext // otherwise, client-go gives all agents the same transport
 	transport, err := rest.TransportFor(config)
 	require.NoError(c.tb, err)
@@ -238,7 +243,8 @@ func (a *agent) report(ctx context.Context) error {
 		}
 		select {
 		case event := <-a.configs.Events():
-			if config = event.Config; config != nil {
+			config = event.Config
+			if config != nil {
 				a.driver.SetPools(config.Spec.Pools)
 			}
 		case <-rowsChanged:

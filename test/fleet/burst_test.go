@@ -32,7 +32,8 @@ func BenchmarkBurstFullNetwork(b *testing.B) {
 		for _, addresses := range []int{2 * pods, pods} {
 			b.Run(fmt.Sprintf("%s/addresses=%d", name, addresses), func(b *testing.B) {
 				took := prepareAtOnce(b, programs()[name], pods, addresses)
-				if b.ReportMetric(took.Seconds(), "s"); addresses > pods {
+				b.ReportMetric(took.Seconds(), "s")
+				if addresses > pods {
 					roomy = took
 				} else if roomy > 0 {
 					b.ReportMetric(took.Seconds()/roomy.Seconds(), "ratio")

@@ -68,7 +68,9 @@ func startCluster(tb testing.TB) *cluster {
 
 func newClientset(tb testing.TB, config *rest.Config, qps float32, burst int) *kubernetes.Clientset {
 	config = rest.CopyConfig(config)
-	config.ContentType, config.QPS, config.Burst = runtime.ContentTypeProtobuf, qps, burst
+	config.ContentType = runtime.ContentTypeProtobuf
+	config.QPS = qps
+	config.Burst = burst
 	clientset, err := kubernetes.NewForConfig(config)
 	require.NoError(tb, err)
 	return clientset
@@ -129,7 +131,8 @@ func (c *cluster) addNode(name string) error {
 
 // startOperator runs the operator, as a process of its own so that its memory can be read.
 func (c *cluster) startOperator() {
-	dir, program := hostnode.SocketDir(c.tb), filepath.Join(filepath.Dir(*agentProgram), "cilium-operator")
+	dir := hostnode.SocketDir(c.tb)
+	program := filepath.Join(filepath.Dir(*agentProgram), "cilium-operator")
 	if *agentProgram == "" {
 		program = build(c.tb, repository, "./cmd/cilium-operator")
 	}

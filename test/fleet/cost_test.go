@@ -116,9 +116,11 @@ func BenchmarkPodCost(b *testing.B) {
 
 func benchmarkPodCost(b *testing.B, networkFields string, serve func(*realNode)) {
 	driver := startCluster(b).installForMacvlan(networkFields)
-	nodes, seen := map[string]*meteredNode{}, map[string]samples{}
+	nodes := map[string]*meteredNode{}
+	seen := map[string]samples{}
 	for name, program := range programs() {
-		nodes[name], seen[name] = driver.addMeteredNode(name, program), samples{}
+		nodes[name] = driver.addMeteredNode(name, program)
+		seen[name] = samples{}
 		serve(nodes[name].node)
 		nodes[name].runPod() // The first pod also pays for what the node needs once.
 	}
@@ -145,7 +147,8 @@ func (s samples) print(title string) {
 	for _, item := range slices.Sorted(maps.Keys(s[ofStart][0])) {
 		fmt.Fprint(table, "\n", item)
 		for _, part := range parts {
-			values, sum := s.sorted(part, item), 0.0
+			values := s.sorted(part, item)
+			sum := 0.0
 			for _, value := range values {
 				sum += value
 			}

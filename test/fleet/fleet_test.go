@@ -18,7 +18,8 @@ func BenchmarkFleet(b *testing.B) {
 	const podsPerNode, concurrentPods = 4, 100
 	for _, size := range []int{100, 300, 1000} {
 		b.Run(fmt.Sprintf("agents=%d", size), func(b *testing.B) {
-			c, requests := startCluster(b), newRequests()
+			c := startCluster(b)
+			requests := newRequests()
 			c.install(`subnets: [{cidr: 10.0.0.0/14}]`)
 			b.ReportMetric(c.operatorMiB(), "empty-operator-MiB")
 			agents := c.newAgents(size, requests)

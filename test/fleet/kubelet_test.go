@@ -51,7 +51,8 @@ func (c *cluster) schedule(agents []*agent, perNode int, prefix string) (pods []
 			claim := claimtest.NewClaim(fmt.Sprintf("%s-%s-%d", prefix, a.name, i), claimtest.With("net", deviceName(i)),
 				claimtest.FromClaim(`{"network":"`+network+`"}`))
 			owner := claim.Status.ReservedFor[0]
-			claim.UID, claim.Status.Allocation.Devices.Results[0].Pool = "", pools.Name(a.name, "pool")
+			claim.UID = ""
+			claim.Status.Allocation.Devices.Results[0].Pool = pools.Name(a.name, "pool")
 			claim.OwnerReferences = []metav1.OwnerReference{
 				{APIVersion: "v1", Kind: "Pod", Name: owner.Name, UID: owner.UID, Controller: new(true)},
 			}
@@ -97,11 +98,13 @@ func (k *kubelet) unprepare(ctx context.Context, p *pod) error {
 
 // start prepares the claim and attaches its device.
 func (p *pod) start() error {
-	ctx, began := p.agent.node.T.Context(), time.Now()
+	ctx := p.agent.node.T.Context()
+	began := time.Now()
 	if err := p.agent.kubelet.prepare(ctx, p); err != nil {
 		return err
 	}
-	p.prepare, p.address = time.Since(began), p.agent.node.Row(p.device).Config.Joined.Addresses[0].Addr()
+	p.prepare = time.Since(began)
+	p.address = p.agent.node.Row(p.device).Config.Joined.Addresses[0].Addr()
 	p.sandbox = p.agent.node.Host.StartSandbox(p.claim.Status.ReservedFor[0].Name, p.claim.Name)
 	return p.agent.exec.AttachFor(ctx, p.sandbox, executor.Caller{})
 }

@@ -159,11 +159,14 @@ func (n *meteredNode) runPod() (start, end usage) {
 
 // runPlainPod returns the cost of the whole life of a pod without a claim.
 func (n *meteredNode) runPlainPod() usage {
-	ctx, pods, runtime := n.tb.Context(), n.admin.CoreV1().Pods(metav1.NamespaceDefault), n.agent.runtime
+	ctx := n.tb.Context()
+	pods := n.admin.CoreV1().Pods(metav1.NamespaceDefault)
+	runtime := n.agent.runtime
 	return n.measure(func() {
 		n.addSandbox()
 		pod := newPod(string(uuid.NewUUID()), n.node.name)
-		pod.Spec.ResourceClaims, pod.Spec.Containers[0].Resources.Claims = nil, nil
+		pod.Spec.ResourceClaims = nil
+		pod.Spec.Containers[0].Resources.Claims = nil
 		pod, err := pods.Create(ctx, pod, metav1.CreateOptions{})
 		require.NoError(n.tb, err)
 		s := &api.PodSandbox{

@@ -101,7 +101,8 @@ type result struct {
 // BenchmarkPeers compares the driver with the macvlan plugin and whereabouts, which take turns on the same nodes.
 func BenchmarkPeers(b *testing.B) {
 	testenv.Privileged(b)
-	c, subnet := startCluster(b), netip.MustParsePrefix(peersSubnet)
+	c := startCluster(b)
+	subnet := netip.MustParsePrefix(peersSubnet)
 	driver := c.installRealDriver(subnet)
 	var nodes []*realNode
 	for i := range activeNodes {
@@ -125,7 +126,8 @@ func BenchmarkPeers(b *testing.B) {
 			require.NoError(b, c.addNode(node.name+other.suffix))
 			other.startAgent(node, *otherAgent)
 		}
-		sides["compared"], rows = other, append(rows, "compared")
+		sides["compared"] = other
+		rows = append(rows, "compared")
 	}
 	var peers []peer
 	for _, row := range rows {
@@ -147,7 +149,8 @@ func BenchmarkPeers(b *testing.B) {
 		for len(sandboxes) < count {
 			sandboxes = append(sandboxes, c.newSandbox(nodes[len(sandboxes)%activeNodes]))
 		}
-		pods, rounds := sandboxes[:count], min(max(150/count, 1), 21)
+		pods := sandboxes[:count]
+		rounds := min(max(150/count, 1), 21)
 		taken := takenBefore(pods, subnet, sliced)
 		results := map[string]*result{}
 		for round := range rounds {
@@ -161,7 +164,8 @@ func BenchmarkPeers(b *testing.B) {
 			}
 		}
 		for _, by := range peers {
-			r, n := results[by.row], float64(count*rounds)
+			r := results[by.row]
+			n := float64(count * rounds)
 			fmt.Fprintf(table, "%d\t%s\t%v\t%v\t%v\t%v\t%d\t%.1f\t%.0fms\t%.0fms\n", count, by.name(),
 				percentile(r.starts, 50), percentile(r.starts, 99), percentile(r.all, 50), percentile(r.releases, 50),
 				r.failures, float64(r.requests)/n, 1000*r.cpu/n, 1000*r.serverCPU/n)
@@ -183,11 +187,13 @@ func BenchmarkPeers(b *testing.B) {
 // Without whereabouts, that holds on average.
 func takenBefore(pods []*sandbox, subnet netip.Prefix, sliced *whereabouts) (taken []netip.Addr) {
 	const sliceSize = 1 << (32 - sliceBits)
-	random, addr := rand.New(rand.NewPCG(1, 2)), subnet.Addr()
+	random := rand.New(rand.NewPCG(1, 2))
+	addr := subnet.Addr()
 	for range sliceCount {
 		var all []netip.Addr
 		for range sliceSize {
-			all, addr = append(all, addr), addr.Next()
+			all = append(all, addr)
+			addr = addr.Next()
 		}
 		count := takenPerSlice - len(pods)/sliceCount
 		if sliced != nil {
@@ -209,7 +215,8 @@ func takenBefore(pods []*sandbox, subnet netip.Prefix, sliced *whereabouts) (tak
 // runRound starts the pods at once, checks their addresses, and releases them at once. The costs cover both.
 func (c *cluster) runRound(by peer, pods []*sandbox, taken []netip.Addr, r *result) {
 	var mu sync.Mutex // guards used and twice
-	used, twice := map[netip.Addr]bool{}, []netip.Addr(nil)
+	used := map[netip.Addr]bool{}
+	twice := []netip.Addr(nil)
 	for _, addr := range taken {
 		used[addr] = true
 	}
@@ -253,7 +260,9 @@ func (c *cluster) runRound(by peer, pods []*sandbox, taken []netip.Addr, r *resu
 	}
 	require.LessOrEqual(c.tb, left, len(pods)-len(releases), "%s has left interfaces in pods", by.name())
 
-	r.starts, r.releases, r.all = append(r.starts, starts...), append(r.releases, releases...), append(r.all, all)
+	r.starts = append(r.starts, starts...)
+	r.releases = append(r.releases, releases...)
+	r.all = append(r.all, all)
 	r.cpu += by.cpuSeconds() - cpu
 	requests, err := io.ReadAll(audit)
 	require.NoError(c.tb, err)
@@ -264,11 +273,16 @@ func (c *cluster) runRound(by peer, pods []*sandbox, taken []netip.Addr, r *resu
 func (c *cluster) atOnce(name string, pods []*sandbox, r *result, step func(*sandbox) error,
 ) ([]time.Duration, time.Duration) {
 	servers := []int{c.plane.PID(lab.APIServer), c.plane.PID(lab.Etcd)}
-	times, errs := make([]time.Duration, len(pods)), make([]error, len(pods))
-	cpu, began := c.cpuSeconds(servers...), time.Now()
+	times := make([]time.Duration, len(pods))
+	errs := make([]error, len(pods))
+	cpu := c.cpuSeconds(servers...)
+	began := time.Now()
 	var running sync.WaitGroup
 	for i, s := range pods {
-		running.Go(func() { errs[i], times[i] = step(s), time.Since(began) })
+		running.Go(func() {
+			errs[i] = step(s)
+			times[i] = time.Since(began)
+		})
 	}
 	running.Wait()
 	all := time.Since(began)

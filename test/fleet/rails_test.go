@@ -29,7 +29,8 @@ func BenchmarkRails(b *testing.B) {
 	fabrics := []*fabric{startFabric(b, 100), startFabric(b, 1000)}
 	for i := range measuredNodes {
 		for _, f := range fabrics {
-			p, began := f.pods[i], time.Now()
+			p := f.pods[i]
+			began := time.Now()
 			_, err := p.agent.manager.Prepare(b.Context(), p.claim)
 			f.prepares = append(f.prepares, time.Since(began))
 			require.NoError(b, err)
@@ -45,7 +46,8 @@ func BenchmarkRails(b *testing.B) {
 		slices.Sort(f.prepares)
 		byKind, sum := f.requests.take()
 		median := 1000 * f.prepares[measuredNodes/2].Seconds()
-		medians, requests = append(medians, median), append(requests, byKind)
+		medians = append(medians, median)
+		requests = append(requests, byKind)
 		b.ReportMetric(median, fmt.Sprint("prepare-p50-ms@", f.nodes))
 		b.ReportMetric(float64(sum)/measuredNodes, fmt.Sprint("requests/claim@", f.nodes))
 	}
@@ -75,7 +77,8 @@ func startFabric(b *testing.B, nodes int) *fabric {
 	f := &fabric{cluster: startCluster(b), nodes: nodes, requests: newRequests()}
 	f.install("rails: " + forRails("{pool: rail%d}") +
 		", subnets: " + forRails("{cidr: 10.%d.0.0/16, pool: rail%[1]d, perNode: {prefixLength: 31, gatewayOffset: 0}}"))
-	names, began := make([]string, nodes), time.Now()
+	names := make([]string, nodes)
+	began := time.Now()
 	for i := range names {
 		names[i] = fmt.Sprint("node-", i)
 	}

@@ -124,7 +124,9 @@ func (c *cluster) newRealDriver(suffix string) *realDriver {
 
 // startAgent starts the program on the node, and waits until it has published the node's NIC.
 func (d *realDriver) startAgent(node *realNode, program string, flags ...string) *realAgent {
-	tb, ctx, dir := d.tb, d.tb.Context(), hostnode.SocketDir(d.tb)
+	tb := d.tb
+	ctx := d.tb.Context()
+	dir := hostnode.SocketDir(d.tb)
 	a := &realAgent{kubelet: &kubelet{root: dir}}
 	a.runtime = hostnode.StartRuntime(tb, dir, &a.running)
 	flags = append(flags, "--node-name="+node.name+d.suffix, "--k8s-kubeconfig-path="+d.kubeconfig(agentUser, ""),
@@ -202,8 +204,12 @@ func (d *realDriver) place(s *sandbox, namespace, network string, interfaces int
 }
 
 func (d *realDriver) createPod(s *sandbox, namespace, network string, interfaces int) (err error) {
-	ctx, pods, p, name := d.tb.Context(), d.admin.CoreV1().Pods(namespace), d.pods[s], string(uuid.NewUUID())
-	if p.object, err = pods.Create(ctx, newPod(name, s.node.name+d.suffix), metav1.CreateOptions{}); err != nil {
+	ctx := d.tb.Context()
+	pods := d.admin.CoreV1().Pods(namespace)
+	p := d.pods[s]
+	name := string(uuid.NewUUID())
+	p.object, err = pods.Create(ctx, newPod(name, s.node.name+d.suffix), metav1.CreateOptions{})
+	if err != nil {
 		return err
 	}
 	p.claim = d.agents[s.node].newClaim(p.object, network, interfaces)
@@ -228,18 +234,21 @@ func newPod(name, node string) *corev1.Pod {
 
 // newClaim returns the pod's generated claim, with a share of the node's NIC for each interface.
 func (a *realAgent) newClaim(owner *corev1.Pod, network string, interfaces int) *resourceapi.ResourceClaim {
-	nic, claim := a.parent.Devices[0], claimtest.NewClaim(owner.Name)
+	nic := a.parent.Devices[0]
+	claim := claimtest.NewClaim(owner.Name)
 	links := slices.Collect(maps.Keys(nic.Capacity))[0]
 	for i := range interfaces {
 		name := fmt.Sprint("net", i+1)
 		claimtest.With(name, nic.Name)(claim)
 		claimtest.FromClaim(fmt.Sprintf(`{"network":%q,"podIfName":%q}`, network, name), name)(claim)
 		result := &claim.Status.Allocation.Devices.Results[i]
-		result.Pool, result.ShareID = a.parent.Pool.Name, new(uuid.NewUUID())
+		result.Pool = a.parent.Pool.Name
+		result.ShareID = new(uuid.NewUUID())
 		result.ConsumedCapacity = map[resourceapi.QualifiedName]resource.Quantity{links: resource.MustParse("1")}
 	}
 	claim.Namespace = owner.Namespace
-	claim.UID, claim.Annotations = "", map[string]string{"resource.kubernetes.io/pod-claim-name": "net"}
+	claim.UID = ""
+	claim.Annotations = map[string]string{"resource.kubernetes.io/pod-claim-name": "net"}
 	claim.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(owner, corev1.SchemeGroupVersion.WithKind("Pod"))}
 	claim.Status.ReservedFor = []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: owner.Name, UID: owner.UID}}
 	return claim
@@ -248,7 +257,9 @@ func (a *realAgent) newClaim(owner *corev1.Pod, network string, interfaces int) 
 func (d *realDriver) attach(s *sandbox) error { return d.attachAround(s, func() {}) }
 
 func (d *realDriver) attachAround(s *sandbox, buildSandbox func()) error {
-	ctx, a, p := d.tb.Context(), d.agents[s.node], d.pods[s]
+	ctx := d.tb.Context()
+	a := d.agents[s.node]
+	p := d.pods[s]
 	if err := a.kubelet.prepare(ctx, &p.pod); err != nil {
 		return err
 	}
@@ -268,13 +279,16 @@ func (d *realDriver) terminate(sandboxes []*sandbox) {
 }
 
 func (d *realDriver) stop(s *sandbox) error {
-	a, p := d.agents[s.node], d.pods[s]
+	a := d.agents[s.node]
+	p := d.pods[s]
 	a.running.Delete(p.sandbox)
 	return a.runtime.StopPodSandbox(d.tb.Context(), &api.StopPodSandboxRequest{Pod: p.sandbox})
 }
 
 func (d *realDriver) release(s *sandbox) error {
-	ctx, a, p := d.tb.Context(), d.agents[s.node], d.pods[s]
+	ctx := d.tb.Context()
+	a := d.agents[s.node]
+	p := d.pods[s]
 	return errors.Join(d.stop(s), a.kubelet.unprepare(ctx, &p.pod),
 		a.runtime.RemovePodSandbox(ctx, &api.RemovePodSandboxRequest{Pod: p.sandbox}))
 }

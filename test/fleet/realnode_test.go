@@ -90,7 +90,8 @@ func (c *cluster) newSandbox(node *realNode) *sandbox {
 
 // addPrimary connects the pod to its node, as a CNI plugin does. The number is unique on the node.
 func (c *cluster) addPrimary(s *sandbox, number int) {
-	address, peer := fmt.Sprintf("10.244.%d.%d", number/250, 1+number%250), fmt.Sprint("lxc", number)
+	address := fmt.Sprintf("10.244.%d.%d", number/250, 1+number%250)
+	peer := fmt.Sprint("lxc", number)
 	testenv.IP(c.tb, s.node.netns, "link add name "+peer+" up type veth peer name eth0 netns "+s.path,
 		"route add "+address+" dev "+peer)
 	testenv.IP(c.tb, s.path, "link set eth0 up", "address add "+address+"/32 dev eth0",

@@ -33,7 +33,8 @@ func (r *requests) count(kind string) int {
 func (r *requests) take() (byKind map[string]int, sum int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	byKind, r.byKind = r.byKind, map[string]int{}
+	byKind = r.byKind
+	r.byKind = map[string]int{}
 	for _, n := range byKind {
 		sum += n
 	}

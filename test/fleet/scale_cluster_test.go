@@ -106,7 +106,8 @@ func runCluster(b *testing.B, results *table, size int) {
 	if !isSelected(slices.Concat(rows, deviceRows, []string{defaultsRow, featuresRow})...) {
 		return
 	}
-	c, this := startCopies(b, size), releases()[len(releases())-1]
+	c := startCopies(b, size)
+	this := releases()[len(releases())-1]
 	for _, r := range releases() {
 		for _, row := range pluginRows {
 			if row[0] == "status" && r.name != this.name { // The last release lacks the command.
@@ -256,7 +257,8 @@ func startCopies(b *testing.B, size int) *copies {
 
 // nextRanges returns the spec and the status of a Node with the next pod range and the next address.
 func (c *copies) nextRanges() (spec, status string) {
-	high, low := c.ranges>>8, c.ranges&0xff
+	high := c.ranges >> 8
+	low := c.ranges & 0xff
 	c.ranges++
 	return fmt.Sprintf(`{"podCIDRs": ["100.%d.%d.0/24"], "podCIDR": "100.%[1]d.%[2]d.0/24"}`, 64+high, low),
 		fmt.Sprintf(`{"addresses": [{"type": "InternalIP", "address": "198.18.%d.%d"}]}`, high, low)
@@ -277,7 +279,8 @@ func (c *copies) addPods(count int) {
 	c.pods += count
 	c.copyObjects(count, func(i int) []string {
 		i += first
-		net, team := i%2*(1+i/2%(c.networks-1)), i/4%c.teams
+		net := i % 2 * (1 + i/2%(c.networks-1))
+		team := i / 4 % c.teams
 		address := netip.AddrFrom4([4]byte{10, byte(net), byte((10 + i) >> 8), byte(10 + i)})
 		name := fmt.Sprint("net-", net)
 		return []string{
@@ -380,7 +383,8 @@ func (c *copies) nameDevices() {
 			func(n v2alpha1.CiliumNetworkDriverNodeConfig) bool { return len(n.Wishes) == 0 })
 	}, 2*time.Minute, time.Second)
 	each(c.tb, configs.Items[1:], 8, func(n v2alpha1.CiliumNetworkDriverNodeConfig) error {
-		n.Status.Wishes, n.Status.ObservedGeneration = status.Wishes, n.Generation
+		n.Status.Wishes = status.Wishes
+		n.Status.ObservedGeneration = n.Generation
 		patch, err := json.Marshal(map[string]any{"status": n.Status})
 		c.patch(path.Join(nodeConfigsPath, n.Name, "status"), string(patch))
 		return err

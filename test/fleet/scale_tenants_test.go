@@ -64,7 +64,8 @@ var tenantRows = []struct {
 const nadRow = "operator/large NADs"
 
 func runTenants(b *testing.B, results *table, size int) {
-	driver, number := sync.OnceValue(func() *realDriver { return startScaleCluster(b) }), 0
+	driver := sync.OnceValue(func() *realDriver { return startScaleCluster(b) })
+	number := 0
 	for _, r := range releases() {
 		for _, row := range tenantRows {
 			if !isSelected(row.name) {
@@ -128,12 +129,14 @@ func (t *tenant) startNeighbor() time.Duration {
 // beside times the neighbor's pods before and after the tenant has begun. The result's wall time is the latter.
 func (t *tenant) beside(period time.Duration, begin func()) cost {
 	t.awaitQuiet(t.pid)
-	idle, busy := median(idleTimeOfRow, t.startNeighbor), time.Duration(0)
+	idle := median(idleTimeOfRow, t.startNeighbor)
+	busy := time.Duration(0)
 	used := t.measure(t.pid, agentUser, func() {
 		begin()
 		busy = median(period, t.startNeighbor)
 	})
-	used.wall, used.beside = busy, busy.Seconds()/idle.Seconds()
+	used.wall = busy
+	used.beside = busy.Seconds() / idle.Seconds()
 	return used
 }
 
@@ -186,7 +189,8 @@ func (t *tenant) besidePolicy() cost {
 			DoRaw(t.tb.Context())
 		return err == nil && strings.Count(string(claims), "ingress is isolated") == len(pods)
 	}, time.Minute, 5*tick)
-	used.cpu, used.peakMiB = runTime(t.tb, t.pid)-before, t.peakMiB(t.pid)
+	used.cpu = runTime(t.tb, t.pid) - before
+	used.peakMiB = t.peakMiB(t.pid)
 	return used
 }
 
@@ -205,20 +209,23 @@ func (t *tenant) besideCrowdedPod(commands []string) cost {
 		require.NoError(t.tb, t.agents[t.node].kubelet.unprepare(t.tb.Context(), &t.pods[s].pod))
 		return wait
 	}
-	idle, busy := stop(empty), time.Duration(0)
+	idle := stop(empty)
+	busy := time.Duration(0)
 	testenv.IP(t.tb, crowded.path, commands...)
 	used := t.measure(t.pid, agentUser, func() {
 		time.Sleep(scanPeriod)
 		busy = stop(crowded)
 	})
-	used.wall, used.beside = busy, busy.Seconds()/idle.Seconds()
+	used.wall = busy
+	used.beside = busy.Seconds() / idle.Seconds()
 	return used
 }
 
 // besideNADs times NADs until they have templates, each right after ten NADs of another namespace with many unknown keys.
 func (c *cluster) besideNADs(r release, number, size int) cost {
 	c.replaceOperator(r, "--network-driver-webhook-port=9443", "--network-driver-nad-namespaces=kubernetes.io/metadata.name")
-	tenant, created := "nads-"+r.name, 0
+	tenant := "nads-" + r.name
+	created := 0
 	c.addNamespace(tenant)
 	pathOf := func(namespace string) string {
 		return "/apis/k8s.cni.cncf.io/v1/namespaces/" + namespace + "/network-attachment-definitions"
@@ -232,7 +239,8 @@ func (c *cluster) besideNADs(r release, number, size int) cost {
 		return name
 	}
 	neighbor := func() time.Duration {
-		began, name := time.Now(), create(metav1.NamespaceDefault, "")
+		began := time.Now()
+		name := create(metav1.NamespaceDefault, "")
 		require.Eventually(c.tb, func() bool {
 			_, err := c.admin.ResourceV1().ResourceClaimTemplates(metav1.NamespaceDefault).Get(c.tb.Context(), name, metav1.GetOptions{})
 			return err == nil
@@ -240,7 +248,8 @@ func (c *cluster) besideNADs(r release, number, size int) cost {
 		return time.Since(began)
 	}
 	neighbor() // This waits for the operator's start.
-	idle, busy := median(idleTimeOfRow, neighbor), time.Duration(0)
+	idle := median(idleTimeOfRow, neighbor)
+	busy := time.Duration(0)
 	used := c.measure(c.operatorPID, operatorUser, func() {
 		busy = median(idleTimeOfRow, func() time.Duration {
 			for range 10 {
@@ -251,6 +260,7 @@ func (c *cluster) besideNADs(r release, number, size int) cost {
 		c.awaitQuiet(c.operatorPID)
 	})
 	c.deleteAll(pathOf(tenant))
-	used.wall, used.beside = busy, busy.Seconds()/idle.Seconds()
+	used.wall = busy
+	used.beside = busy.Seconds() / idle.Seconds()
 	return used
 }

@@ -89,7 +89,8 @@ type table struct {
 
 func (t *table) add(row string, r release, size int, c cost) {
 	key := rowKey{row, r.name, size}
-	t.order, t.cells[key] = append(t.order, key), c
+	t.order = append(t.order, key)
+	t.cells[key] = c
 }
 
 func (t *table) print(to io.Writer) {
@@ -103,7 +104,9 @@ func (t *table) print(to io.Writer) {
 	w := tabwriter.NewWriter(to, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "ROW\tSIZE\tBUILD\tWALL s\tCPU s\tMiB\tREQUESTS\tCLAIM LISTS\tBESIDE\tCPU/SMALL\tCPU/OTHER\tMiB/OTHER")
 	for _, key := range slices.SortedStableFunc(slices.Values(t.order), func(a, b rowKey) int { return firstOf(a) - firstOf(b) }) {
-		c, smaller, other := t.cells[key], cost{}, cost{}
+		c := t.cells[key]
+		smaller := cost{}
+		other := cost{}
 		if key.size == large {
 			smaller = t.cells[rowKey{key.row, key.release, small}]
 		}
@@ -146,7 +149,8 @@ func (c *cluster) audited(user string, work func()) (used cost) {
 func (c *cluster) measure(pid int, user string, work func()) cost {
 	before := runTime(c.tb, pid)
 	used := c.audited(user, work)
-	used.cpu, used.peakMiB = runTime(c.tb, pid)-before, c.peakMiB(pid)
+	used.cpu = runTime(c.tb, pid) - before
+	used.peakMiB = c.peakMiB(pid)
 	return used
 }
 

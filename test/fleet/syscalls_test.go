@@ -55,7 +55,10 @@ func countSyscalls(tb testing.TB, pid int) syscallCounter {
 	defer program.Close()
 	attached, err := link.AttachRawTracepoint(link.RawTracepointOptions{Name: "sys_enter", Program: program})
 	require.NoError(tb, err)
-	tb.Cleanup(func() { _, _ = attached.Close(), counts.Close() })
+	tb.Cleanup(func() {
+		_ = attached.Close()
+		_ = counts.Close()
+	})
 	return syscallCounter{tb, counts}
 }
 

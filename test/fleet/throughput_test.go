@@ -53,7 +53,10 @@ func (d *realDriver) newTransfer(node *realNode, segments int) testenv.Step {
 	require.NoError(d.tb, err)
 	server, err := listener.Accept()
 	require.NoError(d.tb, err)
-	d.tb.Cleanup(func() { _, _ = client.Close(), server.Close() })
+	d.tb.Cleanup(func() {
+		_ = client.Close()
+		_ = server.Close()
+	})
 	buffer := make([]byte, 60<<10)
 	return func() func() {
 		for range 200 {

@@ -38,7 +38,8 @@ type sender struct {
 func newSender(b *testing.B) sender {
 	testenv.Privileged(b)
 	c := startCluster(b)
-	d, node := c.installRealDriver(netip.MustParsePrefix(peersSubnet)), c.addRealNode("node")
+	d := c.installRealDriver(netip.MustParsePrefix(peersSubnet))
+	node := c.addRealNode("node")
 	d.startAgent(node, *agentProgram)
 	s := sender{realDriver: d, sandbox: c.newSandbox(node)}
 	d.place(s.sandbox, metav1.NamespaceDefault, network, 1)
@@ -88,7 +89,8 @@ func BenchmarkFloodingPod(b *testing.B) {
 		return count
 	}
 	time.Sleep(5 * time.Second) // The writes of the pod's start end.
-	before, stop := writes(), s.flood(frames, 0)
+	before := writes()
+	stop := s.flood(frames, 0)
 	time.Sleep(floodTime)
 	b.ReportMetric(float64(stop())/floodTime.Seconds(), "dropped/s")
 	b.ReportMetric(float64(writes()-before), "writes-in-110s")
@@ -135,9 +137,12 @@ func BenchmarkCapture(b *testing.B) {
 				Pod: s.pods[s.sandbox].sandbox.Uid, SnapLength: traffic.MaxSnapLength, Duration: captureTime,
 			}, out))
 		}()
-		kept, missed, stop := 0, uint64(0), s.flood(slices.Repeat([]forge.Frame{frame}, 100), pause)
+		kept := 0
+		missed := uint64(0)
+		stop := s.flood(slices.Repeat([]forge.Frame{frame}, 100), pause)
 		require.NoError(b, traffic.Read(stream, func(batch traffic.Batch) error {
-			kept, missed = kept+len(batch.Frames), missed+batch.Missed
+			kept = kept + len(batch.Frames)
+			missed = missed + batch.Missed
 			return nil
 		}))
 		b.ReportMetric(float64(stop())/captureTime.Seconds(), name+"-sent/s")

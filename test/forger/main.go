@@ -22,7 +22,8 @@ import (
 const link = "net0"
 
 func main() {
-	name, once := flag.String("name", "", "start of the marks"), flag.Bool("once", false, "exit after one round")
+	name := flag.String("name", "", "start of the marks")
+	once := flag.Bool("once", false, "exit after one round")
 	filter := flag.String("listen", "", "listen with a MAC filter for this address")
 	flood := flag.Int("flood", 0, "only send this many frames of 1000 bytes with PACKET_QDISC_BYPASS")
 	flag.Parse()

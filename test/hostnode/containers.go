@@ -115,12 +115,16 @@ func (w *podWorker) startContainer(ctx context.Context, c *container) error {
 			return fmt.Errorf("error executing hook `%s` (exit code: %d)", hook.Path, cmd.ProcessState.ExitCode())
 		}
 	}
-	if c.process, err = w.Runtime.Start(ctx, w.sandbox, run, edits); err != nil {
+	c.process, err = w.Runtime.Start(ctx, w.sandbox, run, edits)
+	if err != nil {
 		return err
 	}
-	c.nri, c.started, nri.State = nri, time.Now(), api.ContainerState_CONTAINER_RUNNING
+	c.nri = nri
+	c.started = time.Now()
+	nri.State = api.ContainerState_CONTAINER_RUNNING
 	w.Running.Store(nri, true)
-	c.status.ContainerID, c.status.RestartCount = "containerd://"+run.ID, run.RestartCount
+	c.status.ContainerID = "containerd://" + run.ID
+	c.status.RestartCount = run.RestartCount
 	c.setState(corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: now()}})
 	return nil
 }
@@ -147,7 +151,8 @@ func (w *podWorker) reapContainers() {
 		if c.process != nil && c.process.Alive.Err() != nil {
 			c.setTerminated(c.process.exitCode)
 			w.Running.Delete(c.nri)
-			c.process, c.nri = nil, nil
+			c.process = nil
+			c.nri = nil
 		}
 	}
 }

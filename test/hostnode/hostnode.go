@@ -126,7 +126,8 @@ func Register(ctx context.Context, root string) (drapb.DRAPluginClient, error) {
 	if err != nil {
 		return nil, err
 	}
-	if conn, err = dial(ctx, info.Endpoint); err != nil {
+	conn, err = dial(ctx, info.Endpoint)
+	if err != nil {
 		return nil, err
 	}
 	_, err = registrar.NotifyRegistrationStatus(registering, &registerapi.RegistrationStatus{PluginRegistered: true})
@@ -159,8 +160,10 @@ func forward(client net.Conn, address string) {
 // StartDaemon runs a command that has the test's context, and returns its process ID.
 func StartDaemon(tb testing.TB, daemon *exec.Cmd) int {
 	log := &testenv.LogBuffer{}
-	daemon.Stderr, daemon.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	started, ended := make(chan error), make(chan struct{})
+	daemon.Stderr = log
+	daemon.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	started := make(chan error)
+	ended := make(chan struct{})
 	go func() {
 		// The kernel sends Pdeathsig when the parent thread ends, and a thread that has entered a namespace does end.
 		goruntime.LockOSThread()

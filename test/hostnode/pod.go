@@ -111,7 +111,8 @@ func (w *podWorker) start(ctx context.Context) (ok bool) {
 }
 
 func (w *podWorker) runSandbox(ctx context.Context) error {
-	pod, cloneflags := w.pod.Load(), uintptr(syscall.CLONE_NEWNET)
+	pod := w.pod.Load()
+	cloneflags := uintptr(syscall.CLONE_NEWNET)
 	if pod.Spec.HostNetwork {
 		cloneflags = 0
 	}
@@ -151,7 +152,8 @@ func (w *podWorker) stopSandbox(ctx context.Context) {
 		w.Running.Delete(w.nriSandbox)
 		_ = w.NRI.StopPodSandbox(ctx, &api.StopPodSandboxRequest{Pod: w.nriSandbox}) // The agent never refuses.
 		block.Unblock()
-		w.stopped, w.nriSandbox = w.nriSandbox, nil
+		w.stopped = w.nriSandbox
+		w.nriSandbox = nil
 	}
 	if w.sandbox != nil {
 		w.Runtime.Disconnect(ctx, w.sandbox)

@@ -32,7 +32,8 @@ func StartProcess(cmd *exec.Cmd, cloneflags uintptr) (*Process, error) {
 		defer exited()
 		_ = cmd.Wait()
 		status := cmd.ProcessState.Sys().(syscall.WaitStatus)
-		if p.exitCode = int32(status.ExitStatus()); status.Signaled() {
+		p.exitCode = int32(status.ExitStatus())
+		if status.Signaled() {
 			p.exitCode = 128 + int32(status.Signal())
 		}
 		_ = syscall.Kill(-p.PID, syscall.SIGKILL) // With hostPID, a container's children would survive it.

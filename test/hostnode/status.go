@@ -47,7 +47,8 @@ func (w *podWorker) phaseOfContainers() corev1.PodPhase {
 		if failed && c.isInit {
 			return corev1.PodFailed
 		}
-		pending, running = pending || c.status.ContainerID == "", running || !c.isDone()
+		pending = pending || c.status.ContainerID == ""
+		running = running || !c.isDone()
 	}
 	switch {
 	case pending:
@@ -65,18 +66,23 @@ func (w *podWorker) report(ctx context.Context) {
 	stored := w.pod.Load()
 	pod := stored.DeepCopy()
 	s := &pod.Status
-	s.Phase, s.HostIP, s.HostIPs = w.phase, w.Address, []corev1.HostIP{{IP: w.Address}}
+	s.Phase = w.phase
+	s.HostIPs = []corev1.HostIP{{IP: w.Address}}
+	s.HostIP = w.Address
 	if s.StartTime == nil {
 		s.StartTime = new(now())
 	}
 	if w.sandbox != nil {
-		s.PodIP, s.PodIPs = w.sandbox.IPs[0], nil
+		s.PodIP = w.sandbox.IPs[0]
+		s.PodIPs = nil
 		for _, ip := range w.sandbox.IPs {
 			s.PodIPs = append(s.PodIPs, corev1.PodIP{IP: ip})
 		}
 	}
-	initialized, ready := true, true
-	s.InitContainerStatuses, s.ContainerStatuses = nil, nil
+	initialized := true
+	ready := true
+	s.InitContainerStatuses = nil
+	s.ContainerStatuses = nil
 	for _, c := range w.containers {
 		if c.isInit {
 			c.status.Ready = c.isDone() && c.status.State.Terminated.ExitCode == 0
@@ -84,7 +90,8 @@ func (w *podWorker) report(ctx context.Context) {
 			initialized = initialized && c.status.Ready
 		} else {
 			c.status.Ready = c.process != nil && (c.spec.ReadinessProbe == nil || c.process.Ready.Load())
-			s.ContainerStatuses, ready = append(s.ContainerStatuses, c.status), ready && c.status.Ready
+			s.ContainerStatuses = append(s.ContainerStatuses, c.status)
+			ready = ready && c.status.Ready
 		}
 	}
 	setCondition(s, corev1.PodReadyToStartContainers, w.sandbox != nil)

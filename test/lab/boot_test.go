@@ -38,7 +38,8 @@ func bootingNode(t *testing.T, answer func() guest.Health) *Node {
 		_ = json.NewEncoder(w).Encode(answer())
 	}))
 	t.Cleanup(agent.Close)
-	n.agent.base, n.agent.http = agent.URL, agent.Client()
+	n.agent.base = agent.URL
+	n.agent.http = agent.Client()
 	return n
 }
 

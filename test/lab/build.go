@@ -95,20 +95,24 @@ func newBuilder(opts BuildOptions) (*builder, error) {
 	if err != nil {
 		return nil, err
 	}
-	if opts.Kubernetes, err = pinned(root, kubernetesPins, cmp.Or(opts.Kubernetes, os.Getenv(KubernetesEnv), DefaultKubernetes)); err != nil {
+	opts.Kubernetes, err = pinned(root, kubernetesPins, cmp.Or(opts.Kubernetes, os.Getenv(KubernetesEnv), DefaultKubernetes))
+	if err != nil {
 		return nil, err
 	}
-	if opts.Containerd, err = pinned(root, containerdPins, cmp.Or(opts.Containerd, os.Getenv(ContainerdEnv), DefaultContainerd)); err != nil {
+	opts.Containerd, err = pinned(root, containerdPins, cmp.Or(opts.Containerd, os.Getenv(ContainerdEnv), DefaultContainerd))
+	if err != nil {
 		return nil, err
 	}
 	opts.Kernel = cmp.Or(opts.Kernel, os.Getenv(KernelEnv), KernelNewest)
 	if opts.Kernel != KernelNewest && opts.Kernel != KernelRelease && opts.Kernel != KernelRDMA {
 		return nil, fmt.Errorf("kernel %q: want %s, %s or %s", opts.Kernel, KernelNewest, KernelRelease, KernelRDMA)
 	}
-	if opts.Arch = cmp.Or(opts.Arch, os.Getenv(ArchEnv), AMD64); opts.Arch != AMD64 && opts.Arch != ARM64 {
+	opts.Arch = cmp.Or(opts.Arch, os.Getenv(ArchEnv), AMD64)
+	if opts.Arch != AMD64 && opts.Arch != ARM64 {
 		return nil, fmt.Errorf("architecture %q: want %s or %s", opts.Arch, AMD64, ARM64)
 	}
-	if opts.Cache, err = cacheDir(opts.Cache); err != nil {
+	opts.Cache, err = cacheDir(opts.Cache)
+	if err != nil {
 		return nil, err
 	}
 	return &builder{opts: opts, root: root, cache: cache.Cache{Dir: opts.Cache}, progress: newProgress(opts.Progress)}, nil
@@ -142,11 +146,13 @@ func (b *builder) artifacts(ctx context.Context) (*Artifacts, error) {
 	var err error
 	if !b.opts.ControlPlaneOnly {
 		// Fetch the packages first, so that a machine without access to them fails before it compiles for minutes.
-		if arts.Node, err = b.nodeArtifacts(ctx); err != nil {
+		arts.Node, err = b.nodeArtifacts(ctx)
+		if err != nil {
 			return nil, fmt.Errorf("lab build: %w", err)
 		}
 	}
-	if arts.Bin, err = b.bin(ctx); err != nil {
+	arts.Bin, err = b.bin(ctx)
+	if err != nil {
 		return nil, fmt.Errorf("lab build: %w", err)
 	}
 	b.progress.step("built Kubernetes %s and containerd %s in %s", b.opts.Kubernetes, b.opts.Containerd, b.opts.Cache)

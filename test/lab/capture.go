@@ -65,7 +65,8 @@ func (n network) packetSocket(link string) (fd int, err error) {
 		if err != nil {
 			return err
 		}
-		if fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0); err != nil {
+		fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0)
+		if err != nil {
 			return err
 		}
 		err = errors.Join(
@@ -88,7 +89,8 @@ func htons(v uint16) uint16 { return v<<8 | v>>8 }
 
 func (c *Capture) read(fd int, node string) {
 	defer unix.Close(fd)
-	buf, oob := make([]byte, 1<<16), make([]byte, 256)
+	buf := make([]byte, 1<<16)
+	oob := make([]byte, 256)
 	for !c.closed.Load() {
 		n, oobn, _, from, err := unix.Recvmsg(fd, buf, oob, 0)
 		// The socket reports ENETDOWN once when a namespace node's cable is pulled, and receives again afterwards.
@@ -131,7 +133,8 @@ func parseFrame(data, oob []byte) (Frame, bool) {
 	f := Frame{Dst: data[0:6], Src: data[6:12], EtherType: binary.BigEndian.Uint16(data[12:14]), Payload: data[header:]}
 	if f.EtherType == unix.ETH_P_8021Q && len(data) >= header+tag {
 		f.setTag(binary.BigEndian.Uint16(data[14:16]))
-		f.EtherType, f.Payload = binary.BigEndian.Uint16(data[16:18]), data[header+tag:]
+		f.EtherType = binary.BigEndian.Uint16(data[16:18])
+		f.Payload = data[header+tag:]
 	}
 	messages, err := unix.ParseSocketControlMessage(oob)
 	if err != nil {
@@ -166,7 +169,8 @@ func (c *Capture) Frames() []Frame {
 func (c *Capture) WaitFor(ctx context.Context, match func(Frame) bool) (Frame, error) {
 	for next := 0; ; {
 		c.mu.Lock()
-		frames, more := c.frames, c.more
+		frames := c.frames
+		more := c.more
 		c.mu.Unlock()
 		for ; next < len(frames); next++ {
 			if match(frames[next]) {

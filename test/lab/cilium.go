@@ -124,10 +124,12 @@ func (l *Lab) buildCilium(ctx context.Context, b *builder) error {
 	cmd := exec.CommandContext(ctx, "make", "push-cilium", "REGISTRY="+registry.Host+"/user", "CILIUM=",
 		"CILIUM_REGISTRY="+registry.Host+"/mirror", "IMAGE_ARCHS="+AMD64, "CILIUM_BUILD="+work,
 		"CILIUM_TAGS="+buildTag+","+os.Getenv(CiliumTagsEnv))
-	cmd.Dir, cmd.Env = b.root, append(os.Environ(), "SSL_CERT_FILE="+registry.CAFile)
+	cmd.Dir = b.root
+	cmd.Env = append(os.Environ(), "SSL_CERT_FILE="+registry.CAFile)
 	output, err := cmd.CombinedOutput()
 	out := string(output)
-	pushed, chart := pushedImage.FindAllStringSubmatch(out, -1), printedChart.FindStringSubmatch(out)
+	pushed := pushedImage.FindAllStringSubmatch(out, -1)
+	chart := printedChart.FindStringSubmatch(out)
 	if err != nil || len(pushed) != 2 || chart == nil {
 		return errors.Join(fmt.Errorf("make push-cilium did not push two images and a chart:\n%s", out), err)
 	}

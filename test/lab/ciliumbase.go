@@ -52,7 +52,8 @@ func (b *builder) ciliumBase(ctx context.Context, module ciliumModule, work stri
 			return err
 		}
 		for _, i := range []image.Image{agent, {Name: "localhost/" + ciliumOperatorImage + ":base"}} {
-			i.Arch, i.Env = AMD64, []string{"HOME=/tmp"}
+			i.Arch = AMD64
+			i.Env = []string{"HOME=/tmp"}
 			repository, _, _ := strings.Cut(i.Name, ":")
 			f, err := os.Create(filepath.Join(dir, path.Base(repository)+".tar"))
 			if err != nil {

@@ -74,7 +74,8 @@ func (b *builder) kube() component {
 	}
 	if v != DefaultKubernetes {
 		// Another version shares none of its Kubernetes libraries either.
-		c.version, c.gcflags = v, "k8s.io/...=-l -dwarf=false"
+		c.version = v
+		c.gcflags = "k8s.io/...=-l -dwarf=false"
 	}
 	return c
 }
@@ -98,7 +99,8 @@ func (b *builder) containerd() component {
 func (b *builder) nodeComponents() []component {
 	all := []component{b.kube(), b.containerd(), cniComponent}
 	if b.opts.Arch != AMD64 {
-		all[0].packages, all[0].links = []string{kubeletPackage}, nil
+		all[0].packages = []string{kubeletPackage}
+		all[0].links = nil
 		for i := range all {
 			all[i].env = []string{"GOARCH=" + b.opts.Arch}
 		}

@@ -51,7 +51,8 @@ func TestSharedVersions(t *testing.T) {
 				continue
 			}
 			if first[module] == "" {
-				first[module], where[module] = version, path
+				first[module] = version
+				where[module] = path
 			}
 			require.Equal(t, first[module], version, "%s in %s, compared with %s", module, path, where[module])
 		}

@@ -128,14 +128,17 @@ func prepareControlPlane(opts ControlPlaneOptions) (*ControlPlane, error) {
 	if err := cp.writeFiles(layout); err != nil {
 		return nil, err
 	}
-	if cp.commands, err = cp.commandLines(layout, bin, opts); err != nil {
+	cp.commands, err = cp.commandLines(layout, bin, opts)
+	if err != nil {
 		return nil, err
 	}
 	if opts.network != nil {
-		cp.spawner, cp.processes = opts.network.spawner, opts.network.processes
+		cp.spawner = opts.network.spawner
+		cp.processes = opts.network.processes
 		return cp, nil
 	}
-	if cp.spawner, err = proc.NewSpawner("", opts.Detach); err != nil {
+	cp.spawner, err = proc.NewSpawner("", opts.Detach)
+	if err != nil {
 		return nil, err
 	}
 	cp.close = cp.spawner.Close
@@ -269,7 +272,8 @@ func (cp *ControlPlane) RESTConfig() (*rest.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("kubeconfig of the control plane: %w", err)
 	}
-	cfg.QPS, cfg.Burst = 200, 400
+	cfg.QPS = 200
+	cfg.Burst = 400
 	return cfg, nil
 }
 

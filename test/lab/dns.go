@@ -50,9 +50,11 @@ func (l *Lab) StartDNS(ctx context.Context, dir string) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	address, port := dnsAddress, 53
+	address := dnsAddress
+	port := 53
 	if l.nodeOptions.KubeProxy != "" {
-		address, port = dnsEndpoint, dnsEndpointPort
+		address = dnsEndpoint
+		port = dnsEndpointPort
 		manifest := filepath.Join(dir, "service.yaml")
 		if err := os.WriteFile(manifest, fmt.Appendf(nil, dnsService, address, port), 0o644); err != nil {
 			return nil, err

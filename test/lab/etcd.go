@@ -63,7 +63,8 @@ func (l *Lab) RestoreEtcd(ctx context.Context, dir string, bump bool) error {
 	for _, c := range l.cp.commands {
 		err := l.cp.Start(ctx, c.Name)
 		if err == nil && c.Name == Etcd && bump {
-			if revision, err = l.advanceEtcd(ctx, revision+1); err == nil {
+			revision, err = l.advanceEtcd(ctx, revision+1)
+			if err == nil {
 				_, err = l.callEtcd(ctx, "compaction", fmt.Sprintf(`{"revision": %d}`, revision))
 			}
 		}

@@ -41,18 +41,22 @@ func TestQEMUGuestMigrates(t *testing.T) {
 	if os.Getenv(guestEnv) == "" {
 		t.Skip("set " + guestEnv + "=1 to boot a guest with the lab's QEMU and kernel")
 	}
-	node, dir := testenv.NetNS(t), t.TempDir()
+	node := testenv.NetNS(t)
+	dir := t.TempDir()
 	testenv.IP(t, node, "link add br0 up type bridge", "address add "+guestRouter+"/24 dev br0")
-	binding, arts := kubevirttest.Binding(kubevirt.InterfaceName("lan")), guestArtifacts(t, dir)
+	binding := kubevirttest.Binding(kubevirt.InterfaceName("lan"))
+	arts := guestArtifacts(t, dir)
 	launch := func(name string, silent bool, args ...string) (awaitReplies func()) {
-		pod, console := attachGuestPort(t, node, name, binding, silent), filepath.Join(dir, name)
+		pod := attachGuestPort(t, node, name, binding, silent)
+		console := filepath.Join(dir, name)
 		kubevirttest.Run(t, pod, binding.Bridge())
 		command, env := arts.qemu(append(args, "-accel", "tcg", "-m", "256", "-nodefaults", "-display", "none",
 			"-serial", "file:"+console, "-kernel", arts.Kernel, "-initrd", arts.Initrd, "-append", "console=ttyS0 quiet",
 			"-netdev", "tap,id=lan,script=no,downscript=no,ifname="+binding.Tap(),
 			"-device", "virtio-net-pci,romfile=,netdev=lan,mac="+guestMAC)...)
 		qemu := testenv.Command(t, pod, command...)
-		qemu.Env, qemu.Stderr = append(os.Environ(), env...), t.Output()
+		qemu.Env = append(os.Environ(), env...)
+		qemu.Stderr = t.Output()
 		require.NoError(t, qemu.Start())
 		t.Cleanup(func() {
 			_ = qemu.Wait()
@@ -99,7 +103,8 @@ func (p guestPort) Link() hostnic.Identity                                      
 
 // attachGuestPort returns the network namespace of a pod that the agent's code has connected to the node's bridge.
 func attachGuestPort(t *testing.T, node, name string, binding kubevirttest.Binding, silent bool) string {
-	log, pod := slog.New(slog.DiscardHandler), testenv.NetNS(t)
+	log := slog.New(slog.DiscardHandler)
+	pod := testenv.NetNS(t)
 	testenv.IP(t, node, "link add "+name+" up master br0 type veth peer name inner", "link set inner alias "+name)
 	host, err := rtlink.DialPath(log, node)
 	require.NoError(t, err)
@@ -137,7 +142,8 @@ func guestArtifacts(t *testing.T, dir string) *NodeArtifacts {
 	require.NoError(t, err)
 
 	var initrd bytes.Buffer
-	w, script := cpio.NewWriter(&initrd), "#!/busybox sh\n"
+	w := cpio.NewWriter(&initrd)
+	script := "#!/busybox sh\n"
 	w.File("busybox", busybox)
 	for _, m := range modules {
 		w.File(m.Name+".ko", m.Data)

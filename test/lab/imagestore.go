@@ -43,10 +43,11 @@ func (l *Lab) startImageStore(ctx context.Context, registry *Registry) (*imageSt
 	if err != nil {
 		return nil, err
 	}
-	if s.process, err = l.spawner.Start(proc.Command{
+	s.process, err = l.spawner.Start(proc.Command{
 		Name: "image store", Args: []string{s.program(Containerd), "--config", config},
 		Log: filepath.Join(l.state, "images.log"),
-	}); err != nil {
+	})
+	if err != nil {
 		return nil, err
 	}
 	for _, err := os.Stat(s.socket()); err != nil; _, err = os.Stat(s.socket()) {
@@ -102,8 +103,11 @@ func (s *imageStore) giveToNodes(ctx context.Context, b *builder) error {
 	if err := run(ctx, s.dir, nil, "cp", "--archive", l.arts.Node.Root+"/.", root); err != nil {
 		return err
 	}
-	arts, node := *l.arts, *l.arts.Node // Other labs may share the artifacts.
-	arts.Node, node.Disk, l.arts = &node, filepath.Join(l.ShareDir(), "disk.img"), &arts
+	arts := *l.arts
+	node := *l.arts.Node // Other labs may share the artifacts.
+	arts.Node = &node
+	node.Disk = filepath.Join(l.ShareDir(), "disk.img")
+	l.arts = &arts
 	return b.makeFileSystem(ctx, root, node.Disk)
 }
 

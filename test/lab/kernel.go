@@ -15,13 +15,16 @@ const rdmaKernelSuite = "trixie-backports"
 
 // kernel unpacks the kernel's packages without the programs that they depend on.
 func (p *packages) kernel(ctx context.Context) (_ string, err error) {
-	meta, suite, from := "linux-image-"+p.archive.Arch, p.archive.Newer, p
+	meta := "linux-image-" + p.archive.Arch
+	suite := p.archive.Newer
+	from := p
 	switch p.opts.Kernel {
 	case KernelRelease:
 		suite = p.archive.Release
 	case KernelRDMA:
 		suite = rdmaKernelSuite
-		if from, err = p.packages(p.archive.Arch, suite); err != nil {
+		from, err = p.packages(p.archive.Arch, suite)
+		if err != nil {
 			return "", err
 		}
 	}

@@ -130,12 +130,14 @@ func Up(ctx context.Context, opts Options) (*Lab, error) {
 	}
 	arts := opts.Artifacts
 	if arts == nil {
-		if arts, err = b.artifacts(ctx); err != nil {
+		arts, err = b.artifacts(ctx)
+		if err != nil {
 			return nil, err
 		}
 	}
 	if nodeOptions.Servers {
-		if arts, err = b.withServerDisk(ctx, *arts); err != nil {
+		arts, err = b.withServerDisk(ctx, *arts)
+		if err != nil {
 			return nil, fmt.Errorf("build the disk of a server: %w", err)
 		}
 	}
@@ -158,13 +160,15 @@ func (l *Lab) up(ctx context.Context, b *builder, opts Options) error {
 	if err != nil {
 		return err
 	}
-	if l.network, err = createNetwork(l.state); err != nil {
+	l.network, err = createNetwork(l.state)
+	if err != nil {
 		return err
 	}
 	if err := l.save(); err != nil {
 		return err
 	}
-	if l.spawner, err = proc.NewSpawner(l.network.path(), opts.Detach); err != nil {
+	l.spawner, err = proc.NewSpawner(l.network.path(), opts.Detach)
+	if err != nil {
 		return err
 	}
 	hasCilium := l.nodeOptions.PrimaryNetwork == Cilium
@@ -269,7 +273,8 @@ func Open(opts Options) (*Lab, error) {
 		return nil, err
 	}
 	// Processes that this program starts in the lab outlive the program, like the lab itself.
-	if l.spawner, err = proc.NewSpawner(l.network.path(), true); err != nil {
+	l.spawner, err = proc.NewSpawner(l.network.path(), true)
+	if err != nil {
 		return nil, err
 	}
 	if l.cp != nil {
@@ -332,12 +337,16 @@ func load(opts Options) (*Lab, error) {
 	if err := json.Unmarshal(data, &r); err != nil {
 		return nil, fmt.Errorf("record %s: %w", l.recordPath(), err)
 	}
-	l.network, l.arts, l.nodeOptions, l.cilium = r.Network, r.Artifacts, r.NodeOptions, r.Cilium
+	l.network = r.Network
+	l.arts = r.Artifacts
+	l.nodeOptions = r.NodeOptions
+	l.cilium = r.Cilium
 	for _, index := range r.NodeNumbers {
 		l.nodes = append(l.nodes, l.newNode(index))
 	}
 	if r.ControlPlane != nil {
-		if l.cp, err = openControlPlane(*r.ControlPlane, &l.processes); err != nil {
+		l.cp, err = openControlPlane(*r.ControlPlane, &l.processes)
+		if err != nil {
 			return nil, err
 		}
 		l.cp.onChange = l.save

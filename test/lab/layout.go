@@ -70,7 +70,8 @@ rules:
 
 func (cp *ControlPlane) writeFiles(l layout) error {
 	var err error
-	if cp.ca, err = pki.New(cp.pkiDir()); err != nil {
+	cp.ca, err = pki.New(cp.pkiDir())
+	if err != nil {
 		return err
 	}
 	hosts := append([]string{"localhost", "127.0.0.1", "kubernetes.default.svc", serviceAddress}, l.hosts...)

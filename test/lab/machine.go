@@ -68,7 +68,8 @@ func (n *Node) startMachine(ctx context.Context) error {
 	args := []string{"-accel", "tcg", "-cpu", board.cpu}
 	cpus := cmp.Or(n.lab.nodeOptions.CPUs, 1)
 	if arts.Arch == AMD64 && mayUseKVM() && arts.kvmWorks(ctx) {
-		args, cpus = []string{"-accel", "kvm", "-cpu", "host"}, cmp.Or(n.lab.nodeOptions.CPUs, 2)
+		args = []string{"-accel", "kvm", "-cpu", "host"}
+		cpus = cmp.Or(n.lab.nodeOptions.CPUs, 2)
 	}
 	args = append(args, board.machine...)
 	args = append(args, "-smp", fmt.Sprint(cpus),
@@ -166,7 +167,8 @@ func (a *NodeArtifacts) probeKVM(ctx context.Context) bool {
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Env = append(os.Environ(), env...)
 	out := &watched{text: []byte("KVM internal error"), seen: cancel}
-	cmd.Stdout, cmd.Stderr = out, out
+	cmd.Stdout = out
+	cmd.Stderr = out
 	// The process must exit with this program, and the kernel ties that to the thread that started it.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

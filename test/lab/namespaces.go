@@ -72,15 +72,18 @@ func (n *Node) startNamespaces(ctx context.Context) error {
 
 // addVeth gives the node's process a NIC whose other end, the port, is on one of the lab's bridges.
 func (n *Node) addVeth(ctx context.Context, pid int, name, mac, port, bridge string) error {
-	network, arts := n.lab.network, n.lab.arts.Node
+	network := n.lab.network
+	arts := n.lab.arts.Node
 	// The port of the previous boot remains until the kernel has cleaned up that boot's network namespace.
 	if err := network.deleteTap(port); err != nil {
 		return err
 	}
 	err := netns.Do(network.path(), func() (err error) {
 		veth := netlink.NewVeth(linkAttrs(port))
-		veth.PeerName, veth.PeerNamespace = name, netlink.NsPid(pid)
-		if veth.PeerHardwareAddr, err = net.ParseMAC(mac); err != nil {
+		veth.PeerName = name
+		veth.PeerNamespace = netlink.NsPid(pid)
+		veth.PeerHardwareAddr, err = net.ParseMAC(mac)
+		if err != nil {
 			return err
 		}
 		if err := netlink.LinkAdd(veth); err != nil {

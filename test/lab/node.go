@@ -238,7 +238,8 @@ func (n *Node) WaitBooted(ctx context.Context, otherThan string) error {
 
 // waitBooted is like WaitBooted, but gives up if the machine is silent for too long.
 func (n *Node) waitBooted(ctx context.Context, otherThan string, silence time.Duration) error {
-	said, heard := int64(0), time.Now()
+	said := int64(0)
+	heard := time.Now()
 	for {
 		h, err := n.agent.health(ctx)
 		if info, statErr := os.Stat(n.ConsoleLog()); err == nil || statErr == nil && info.Size() != said {

@@ -96,7 +96,8 @@ func (b *builder) nodeArtifacts(ctx context.Context) (*NodeArtifacts, error) {
 	}
 	var model string
 	if b.opts.Arch == AMD64 && !b.opts.EmulatedOnly {
-		if model, err = b.program(ctx, "./test/hostnode/cmd/"+modelKubelet); err != nil {
+		model, err = b.program(ctx, "./test/hostnode/cmd/"+modelKubelet)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -128,18 +129,22 @@ func (b *builder) trees(ctx context.Context) (t trees, _ error) {
 	if err != nil {
 		return t, err
 	}
-	if t.qemu, err = p.tree(ctx, "qemu", p.archive.Newer, boards[b.opts.Arch].pkg, "busybox-static", "kmod"); err != nil {
+	t.qemu, err = p.tree(ctx, "qemu", p.archive.Newer, boards[b.opts.Arch].pkg, "busybox-static", "kmod")
+	if err != nil {
 		return t, err
 	}
 	if b.opts.Arch != AMD64 {
-		if p, err = b.packages(b.opts.Arch); err != nil {
+		p, err = b.packages(b.opts.Arch)
+		if err != nil {
 			return t, err
 		}
 	}
-	if t.kernel, err = p.kernel(ctx); err != nil {
+	t.kernel, err = p.kernel(ctx)
+	if err != nil {
 		return t, err
 	}
-	if t.busybox, err = p.tree(ctx, "busybox", p.archive.Newer, "busybox-static"); err != nil {
+	t.busybox, err = p.tree(ctx, "busybox", p.archive.Newer, "busybox-static")
+	if err != nil {
 		return t, err
 	}
 	t.base, err = p.tree(ctx, "base", p.archive.Release, nodePackages...)

@@ -92,10 +92,12 @@ func (o NodeOptions) withDefaults(containerd string) (NodeOptions, error) {
 	o.Virtio = o.Virtio || os.Getenv(VirtioEnv) != ""
 	o.DefaultNRITimeout = o.DefaultNRITimeout || os.Getenv(DefaultNRITimeoutEnv) != ""
 	var err error
-	if o.PFs, err = numberOf(o.PFs, PFsEnv, 1); err != nil {
+	o.PFs, err = numberOf(o.PFs, PFsEnv, 1)
+	if err != nil {
 		return o, err
 	}
-	if o.CPUs, err = numberOf(o.CPUs, CPUsEnv, 0); err != nil {
+	o.CPUs, err = numberOf(o.CPUs, CPUsEnv, 0)
+	if err != nil {
 		return o, err
 	}
 	switch {

@@ -24,9 +24,12 @@ type OwnLAN struct {
 // PlugIntoOwnLAN connects the node's first PF to the network namespace at a path, instead of to the uplinks' switch.
 // Unless vlan is 0, that host also gets an interface in the VLAN.
 func (n *Node) PlugIntoOwnLAN(host string, vlan int) (*OwnLAN, error) {
-	network, tap := n.lab.network, n.uplinks()[0].tap
-	bridge, port := "br-"+tap, tap+"-host"
-	lan, unplugVLAN := &OwnLAN{Untagged: "lan"}, func() {}
+	network := n.lab.network
+	tap := n.uplinks()[0].tap
+	bridge := "br-" + tap
+	port := tap + "-host"
+	lan := &OwnLAN{Untagged: "lan"}
+	unplugVLAN := func() {}
 	lan.Close = func() error {
 		unplugVLAN()
 		return errors.Join(network.addTap(tap, uplinkBridge), network.deleteTap(port), network.deleteTap(bridge))
@@ -41,7 +44,8 @@ func (n *Node) PlugIntoOwnLAN(host string, vlan int) (*OwnLAN, error) {
 		const tooSmallForIPv6 = 1279
 		own := &netlink.Bridge{LinkAttrs: linkAttrs(bridge), MulticastSnooping: new(false)}
 		veth := netlink.NewVeth(linkAttrs(port))
-		veth.PeerName, veth.PeerNamespace = lan.Untagged, netlink.NsFd(ns)
+		veth.PeerName = lan.Untagged
+		veth.PeerNamespace = netlink.NsFd(ns)
 		err = errors.Join(netlink.LinkAdd(own), netlink.LinkSetMTU(own, tooSmallForIPv6), netlink.LinkSetUp(own),
 			netlink.LinkAdd(veth))
 		if err != nil || vlan == 0 {

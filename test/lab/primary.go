@@ -107,7 +107,9 @@ func (l *Lab) shareKubeProxy(ctx context.Context, opts BuildOptions) error {
 		return err
 	}
 	c := b.kube()
-	c.packages, c.links, c.env = []string{kubeProxyPackage}, nil, []string{"GOARCH=" + b.opts.Arch}
+	c.packages = []string{kubeProxyPackage}
+	c.links = nil
+	c.env = []string{"GOARCH=" + b.opts.Arch}
 	dir, err := b.build(ctx, c)
 	if err != nil {
 		return err

@@ -87,7 +87,8 @@ func (l *Lab) writePrograms(ctx context.Context, p programs, file string) error 
 		Links: links,
 	}
 	loader, target := image.Loader(AMD64)
-	i.Links["bin/sh"], i.Links[loader] = "busybox", target
+	i.Links["bin/sh"] = "busybox"
+	i.Links[loader] = target
 	for _, f := range files {
 		i.Files[f] = filepath.Join(root, f)
 	}

@@ -22,14 +22,21 @@ const VLANRouterAddress = "10.1.0.254"
 // StartRouter serves DHCP and router advertisements on the uplinks' switch: in a VLAN, or untagged if vlan is 0. One
 // router of each of these two kinds can run. It keeps its files in dir.
 func (l *Lab) StartRouter(dir string, vlan int) (*Server, error) {
-	link, address, leases, prefix := uplinkBridge, DHCPServerAddress, "10.77.9.50,10.77.9.99", "fd00:9::"
+	link := uplinkBridge
+	address := DHCPServerAddress
+	leases := "10.77.9.50,10.77.9.99"
+	prefix := "fd00:9::"
 	unplug := func() {}
 	if vlan != 0 {
-		link, address, leases, prefix = "router", VLANRouterAddress, "10.1.0.200,10.1.0.249", "fd00:100::"
+		link = "router"
+		address = VLANRouterAddress
+		leases = "10.1.0.200,10.1.0.249"
+		prefix = "fd00:100::"
 	}
 	err := netns.Do(l.network.path(), func() (err error) {
 		if vlan != 0 {
-			if unplug, err = plugIntoVLAN(link, uplinkBridge, vlan); err != nil {
+			unplug, err = plugIntoVLAN(link, uplinkBridge, vlan)
+			if err != nil {
 				return err
 			}
 		}
@@ -110,7 +117,8 @@ func openTap(name string, master int) (*os.File, error) {
 // copyFrames replaces one tag with another, and drops the frames that lack the first.
 func copyFrames(from, to *os.File, remove, add []byte) {
 	const tagOffset = 12
-	frame, end := make([]byte, 1<<16), tagOffset+len(remove)
+	frame := make([]byte, 1<<16)
+	end := tagOffset + len(remove)
 	for {
 		n, err := from.Read(frame)
 		if err != nil {

@@ -86,7 +86,8 @@ func (b *builder) withServerDisk(ctx context.Context, arts Artifacts) (*Artifact
 // own. Each manager runs DHCP on all other NICs: NetworkManager by default, and netplan as on Debian's cloud images.
 func (n *Node) serverFiles() map[string]string {
 	address := fmt.Sprintf("%s/%d", n.Address(), managementPrefix)
-	files, units := map[string]string{}, n.Manager()+".service"
+	files := map[string]string{}
+	units := n.Manager() + ".service"
 	switch n.Manager() {
 	case Networkd:
 		files["/etc/netplan/50-lab.yaml"] = fmt.Sprintf(netplanConfig, n.managementMAC(), address)
@@ -108,11 +109,13 @@ func (n *Node) serverFiles() map[string]string {
 
 // addServerFiles adds a server's files to the contents of its directory and to its configuration.
 func (n *Node) addServerFiles(contents map[string][]byte, config *guest.Config) {
-	if config.Systemd = n.Manager() != ""; config.Systemd {
+	config.Systemd = n.Manager() != ""
+	if config.Systemd {
 		contents["kubelet.yaml"] = []byte(strings.Replace(kubeletConfig, "cgroupfs", "systemd", 1))
 	}
 	for path, content := range n.serverFiles() {
-		contents[filepath.Base(path)], config.Files[filepath.Base(path)] = []byte(content), path
+		contents[filepath.Base(path)] = []byte(content)
+		config.Files[filepath.Base(path)] = path
 	}
 }
 

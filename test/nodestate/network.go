@@ -126,7 +126,8 @@ func parseLinks(data []byte) (Network, error) {
 				MaxTxRate: vf.Rate.MaxTx, MinTxRate: vf.Rate.MinTx,
 			}
 			for _, v := range vf.VLANList {
-				row.VLAN, row.VLANQoS = v.VLAN, v.QoS
+				row.VLAN = v.VLAN
+				row.VLANQoS = v.QoS
 			}
 			network.VFs = append(network.VFs, row)
 		}

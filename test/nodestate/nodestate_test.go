@@ -57,7 +57,8 @@ func TestDifference(t *testing.T) {
 			}}}}
 	}
 	drivers := map[string]string{"0000:01:10.2": "igbvf"}
-	a, b := Snapshot{Network: before, Drivers: drivers, Slices: published("a")}, Snapshot{Network: now,
+	a := Snapshot{Network: before, Drivers: drivers, Slices: published("a")}
+	b := Snapshot{Network: now,
 		Drivers: drivers, Slices: published("a")}
 	require.Empty(t, Difference(a, b))
 	now.VFs[1].MAC = "02:00:00:00:00:0a"

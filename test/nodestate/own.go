@@ -30,7 +30,8 @@ type OwnNetwork struct {
 // RecordOwnNetwork takes the present state of a server as the one without the driver.
 func RecordOwnNetwork(ctx context.Context, n *lab.Node) (o *OwnNetwork, err error) {
 	o = &OwnNetwork{node: n, names: map[string]string{}}
-	if o.want, err = o.read(ctx); err == nil {
+	o.want, err = o.read(ctx)
+	if err == nil {
 		_, err = o.Gained()
 	}
 	return o, err

@@ -83,16 +83,20 @@ func (r *Reader) Read(ctx context.Context) (Snapshot, error) {
 	if err != nil {
 		return Snapshot{}, err
 	}
-	if s.Slices, err = r.Slices(ctx); err != nil {
+	s.Slices, err = r.Slices(ctx)
+	if err != nil {
 		return Snapshot{}, err
 	}
-	if s.Claims, err = r.claims(ctx); err != nil {
+	s.Claims, err = r.claims(ctx)
+	if err != nil {
 		return Snapshot{}, err
 	}
-	if s.Rows, err = r.Table(ctx, "networkdriver-dra-allocations"); err != nil {
+	s.Rows, err = r.Table(ctx, "networkdriver-dra-allocations")
+	if err != nil {
 		return Snapshot{}, err
 	}
-	if s.Journal, err = r.Table(ctx, "networkdriver-journal"); err != nil {
+	s.Journal, err = r.Table(ctx, "networkdriver-journal")
+	if err != nil {
 		return Snapshot{}, err
 	}
 	return s, nil
@@ -113,7 +117,8 @@ func readNode(ctx context.Context, n *lab.Node) (Snapshot, error) {
 			len(parts), out)
 	}
 	s := Snapshot{Drivers: map[string]string{}}
-	if s.Network, err = parseLinks([]byte(parts[0])); err != nil {
+	s.Network, err = parseLinks([]byte(parts[0]))
+	if err != nil {
 		return Snapshot{}, err
 	}
 	vf := ""

@@ -126,7 +126,8 @@ func prepare(t *testing.T, node v2alpha1.CiliumNetworkDriverNodeConfigSpec, clai
 	if err := dev.Validate(claim.Config); err != nil {
 		return nil, err
 	}
-	if dev, err = devicetest.From(dev.Remember(t.Context(), claim.Config)); err != nil {
+	dev, err = devicetest.From(dev.Remember(t.Context(), claim.Config))
+	if err != nil {
 		return nil, err
 	}
 	// A parent's first macvlan is created on the host. Most are created in their pod, so the cases have both.

@@ -162,7 +162,8 @@ func (g generator) attachment(n int) *attachment {
 		Element: element{Name: fmt.Sprint("network", n)}, Plugins: []object{g.mainPlugin(n)},
 		prefixes: pick(g, []string{v4}, []string{v4}, []string{v6}, []string{v4, v6}),
 	}
-	main, keeps := a.Plugins[0], a.plugin("amd-host-device") != nil && g.chance(80)
+	main := a.Plugins[0]
+	keeps := a.plugin("amd-host-device") != nil && g.chance(80)
 	if main["device"] != nil {
 		a.HostAddresses = g.addresses(a, 41, "/24", "/26", "/31", "/32")
 	}
@@ -205,14 +206,17 @@ func (g generator) mainPlugin(n int) object {
 	}
 	switch p["type"] {
 	case "macvlan":
-		p["master"], p["mode"] = "eth1", g.macvlanMode
+		p["master"] = "eth1"
+		p["mode"] = g.macvlanMode
 		if needsModule {
 			p["master"] = pick(g, "eth1.10", "vlan20")
 		}
 	case "ipvlan":
-		p["master"], p["mode"] = pick(g, "eth2", "eth1.30"), g.ipvlanMode
+		p["master"] = pick(g, "eth2", "eth1.30")
+		p["mode"] = g.ipvlanMode
 	case "vlan":
-		p["master"], p["vlanId"] = "eth3", 100+n
+		p["master"] = "eth3"
+		p["vlanId"] = 100 + n
 	case "bridge":
 		p["bridge"] = fmt.Sprint("br", n)
 		g.maybe(25, p, "hairpinMode", true)
@@ -308,7 +312,8 @@ func (g generator) routes(a *attachment) (routes []object) {
 }
 
 func (g generator) tuning(a *attachment, n int) object {
-	p, sysctls := object{"type": "tuning"}, object{}
+	p := object{"type": "tuning"}
+	sysctls := object{}
 	g.maybe(30, p, "mtu", 1300, 1350)
 	g.maybe(20, p, "promisc", true, false)
 	g.maybe(20, p, "allmulti", true, false)
@@ -333,7 +338,8 @@ func (g generator) sysctl(ifName string) (name, value string) {
 }
 
 func (g generator) element(a *attachment, n int) {
-	e, ipam := &a.Element, a.ipam()
+	e := &a.Element
+	ipam := a.ipam()
 	if g.chance(25) {
 		e.Interface = fmt.Sprint("data", n)
 	}

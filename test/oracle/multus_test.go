@@ -53,10 +53,12 @@ func runtimeConf(s *sandbox, a *attachment) *libcni.RuntimeConf {
 		Args: [][2]string{{"IgnoreUnknown", "true"}}, CapabilityArgs: object{},
 	}
 	if ips := a.Element.IPs; ips != nil {
-		conf.CapabilityArgs["ips"], conf.Args = ips, append(conf.Args, [2]string{"IP", strings.Join(ips, ",")})
+		conf.CapabilityArgs["ips"] = ips
+		conf.Args = append(conf.Args, [2]string{"IP", strings.Join(ips, ",")})
 	}
 	if mac := a.Element.MAC; mac != "" {
-		conf.CapabilityArgs["mac"], conf.Args = mac, append(conf.Args, [2]string{"MAC", mac})
+		conf.CapabilityArgs["mac"] = mac
+		conf.Args = append(conf.Args, [2]string{"MAC", mac})
 	}
 	return conf
 }
@@ -66,7 +68,8 @@ func (s *sandbox) deleteDefaultRoutes(ifName string) {
 		&netlink.Route{LinkIndex: s.link(ifName).Attrs().Index}, netlink.RT_FILTER_OIF)
 	require.NoError(s.t, err)
 	for _, r := range routes {
-		if r.Flags = 0; slices.Max(r.Dst.Mask) == 0 {
+		r.Flags = 0
+		if slices.Max(r.Dst.Mask) == 0 {
 			require.NoError(s.t, s.RouteDel(&r))
 		}
 	}

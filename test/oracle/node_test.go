@@ -69,7 +69,8 @@ func restartIsolated() error {
 		return err
 	}
 	child := exec.Command("/proc/self/exe", append(os.Args[1:], "-isolated", "-plugins", dir)...)
-	child.Stdout, child.Stderr = os.Stdout, os.Stderr
+	child.Stdout = os.Stdout
+	child.Stderr = os.Stderr
 	child.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS, Pdeathsig: unix.SIGKILL}
 	return child.Run()
 }
@@ -156,13 +157,15 @@ func (s *sandbox) link(name string) netlink.Link {
 
 func linkAttrs(name string) netlink.LinkAttrs {
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.Flags = name, net.FlagUp
+	attrs.Name = name
+	attrs.Flags = net.FlagUp
 	return attrs
 }
 
 func (s *sandbox) addPrimary(dualStack bool) {
 	veth := netlink.NewVeth(linkAttrs("lxc"))
-	veth.PeerName, veth.PeerNamespace = "eth0", netlink.NsFd(s.ns)
+	veth.PeerName = "eth0"
+	veth.PeerNamespace = netlink.NsFd(s.ns)
 	require.NoError(s.t, netlink.LinkAdd(veth))
 	eth0 := s.link("eth0")
 	require.NoError(s.t, errors.Join(s.LinkSetUp(s.link("lo")), s.LinkSetUp(eth0)))
@@ -170,7 +173,8 @@ func (s *sandbox) addPrimary(dualStack bool) {
 		if isIPv6(own) && !dualStack {
 			continue
 		}
-		index, gateway := eth0.Attrs().Index, netlink.NewIPNet(net.ParseIP(router))
+		index := eth0.Attrs().Index
+		gateway := netlink.NewIPNet(net.ParseIP(router))
 		require.NoError(s.t, errors.Join(
 			s.AddrAdd(eth0, &netlink.Addr{IPNet: netlink.NewIPNet(net.ParseIP(own)), Flags: unix.IFA_F_NODAD}),
 			s.RouteAdd(&netlink.Route{LinkIndex: index, Dst: gateway, Scope: netlink.SCOPE_LINK}),

@@ -32,7 +32,8 @@ type fact struct {
 type facts map[fact]string
 
 func (s *sandbox) observe(c *testCase) facts {
-	f, names := facts{}, map[int]string{}
+	f := facts{}
+	names := map[int]string{}
 	links, err := s.LinkList()
 	require.NoError(s.t, err)
 	for _, link := range links {
@@ -46,10 +47,11 @@ func (s *sandbox) observe(c *testCase) facts {
 		}
 		var texts []string
 		for _, a := range s.addresses(link) {
-			texts, origins = append(texts, fmt.Sprint(a.IPNet, " ", a.Broadcast)),
-				append(origins, fact{from: a.IP.String()})
+			texts = append(texts, fmt.Sprint(a.IPNet, " ", a.Broadcast))
+			origins = append(origins, fact{from: a.IP.String()})
 		}
-		if f[fact{topic: "addresses", ifName: name}] = fmt.Sprint(texts); len(texts) > 0 || link.Type() == "vrf" {
+		f[fact{topic: "addresses", ifName: name}] = fmt.Sprint(texts)
+		if len(texts) > 0 || link.Type() == "vrf" {
 			origins = append(origins, fact{ifName: name})
 		}
 	}
@@ -72,7 +74,9 @@ func (s *sandbox) observe(c *testCase) facts {
 	}
 	for _, lookup := range origins {
 		for _, to := range destinations {
-			if lookup.topic, lookup.name = "lookup", to; lookup.from == "" || isIPv6(lookup.from) == isIPv6(to) {
+			lookup.topic = "lookup"
+			lookup.name = to
+			if lookup.from == "" || isIPv6(lookup.from) == isIPv6(to) {
 				f[lookup] = s.lookUp(lookup, names)
 			}
 		}
@@ -115,14 +119,17 @@ func (s *sandbox) addPath(p object, link netlink.Link) {
 		s.addPath(p, lower)
 		return
 	}
-	if p["lower"] = lower.Attrs().Name; lower.Attrs().MasterIndex == 0 {
+	p["lower"] = lower.Attrs().Name
+	if lower.Attrs().MasterIndex == 0 {
 		return
 	}
 	bridge, bridgeErr := netlink.LinkByIndex(lower.Attrs().MasterIndex)
 	port, portErr := netlink.LinkGetProtinfo(lower)
 	vlans, err := netlink.BridgeVlanList()
 	require.NoError(s.t, errors.Join(bridgeErr, portErr, err))
-	p["lower"], p["hairpin"], p["isolated"] = bridge.Attrs().Name, port.Hairpin, port.Isolated
+	p["lower"] = bridge.Attrs().Name
+	p["hairpin"] = port.Hairpin
+	p["isolated"] = port.Isolated
 	for _, v := range vlans[int32(lower.Attrs().Index)] {
 		p[fmt.Sprint("vlan ", v.Vid)] = v.Flags
 	}
@@ -182,7 +189,8 @@ func describe(r netlink.Route, names map[int]string) string {
 	for _, hop := range r.MultiPath {
 		hops = append(hops, fmt.Sprintf("dev %s via %s", names[hop.LinkIndex], hop.Gw))
 	}
-	if slices.Sort(hops); len(hops) > 0 {
+	slices.Sort(hops)
+	if len(hops) > 0 {
 		return "multipath " + strings.Join(hops, ", ")
 	}
 	return fmt.Sprintf("dev %s via %s src %s mtu %d", names[r.LinkIndex], r.Gw, r.Src, r.MTU)

@@ -30,7 +30,8 @@ func BuildPlugins(ctx context.Context, repository, dir, arch string) error {
 		"test/lab/components/cni": standard} {
 		build := exec.CommandContext(ctx, "go",
 			append([]string{"build", "-ldflags=-s -w", "-o", dir + "/"}, packages...)...)
-		build.Dir, build.Env = filepath.Join(repository, module), append(os.Environ(), "CGO_ENABLED=0", "GOARCH="+arch)
+		build.Dir = filepath.Join(repository, module)
+		build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOARCH="+arch)
 		if out, err := build.CombinedOutput(); err != nil {
 			return fmt.Errorf("build the CNI plugins: %w\n%s", err, out)
 		}

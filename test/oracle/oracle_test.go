@@ -54,7 +54,9 @@ func compare(t *testing.T, c *testCase, mistake func(*types.DeviceConfig)) (unli
 
 func TestSameAsPlugins(t *testing.T) {
 	testenv.Privileged(t)
-	tried, refused, counts := 0, 0, map[string]int{}
+	tried := 0
+	refused := 0
+	counts := map[string]int{}
 	for ; tried-refused < *cases; tried++ {
 		seed := *firstSeed + uint64(tried)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -90,7 +92,8 @@ func TestRareCases(t *testing.T) {
 // TestPriorityOrdersEqualIPv6Routes follows the manual's advice for the difference "Order of equal IPv6 routes".
 func TestPriorityOrdersEqualIPv6Routes(t *testing.T) {
 	testenv.Privileged(t)
-	c, changed := generate(581, false), 0
+	c := generate(581, false)
+	changed := 0
 	for _, a := range c.Attachments {
 		for _, route := range a.ipam()["routes"].([]object) {
 			if route["gw"] == nil {

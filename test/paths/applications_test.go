@@ -28,9 +28,13 @@ func forEachGateway(t *testing.T, test func(*testing.T, scenario, *site)) {
 	t.Parallel()
 	both := []family{ipv4, ipv6}
 	static := scenario{plainPod: plainPod{families: both, rpFilter: 1}, kind: "macvlan", lanFamilies: both, routing: policyRouting}
-	leased, mixed := static, static
-	leased.dhcp, leased.routing, leased.lanFamilies = true, subnetOnly, both[:1]
-	mixed.dhcp, mixed.kind = true, "NIC"
+	leased := static
+	mixed := static
+	leased.dhcp = true
+	leased.routing = subnetOnly
+	leased.lanFamilies = both[:1]
+	mixed.dhcp = true
+	mixed.kind = "NIC"
 	for name, s := range map[string]scenario{"static": static, "lease": leased, "lease with policy routing": mixed} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -47,8 +51,12 @@ func runDaemon(t *testing.T, netns, pkg, command, config string) (stop func()) {
 	args := strings.Fields(strings.ReplaceAll(command, "DIR", dir))
 	program, err := lab.DebianCommand(t.Context(), pkg, "usr/sbin/"+args[0])
 	require.NoError(t, err)
-	cmd, log := testenv.Command(t, netns, append(program, args[1:]...)...), &testenv.LogBuffer{}
-	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = dir, log, log, *patience
+	cmd := testenv.Command(t, netns, append(program, args[1:]...)...)
+	log := &testenv.LogBuffer{}
+	cmd.Dir = dir
+	cmd.Stdout = log
+	cmd.Stderr = log
+	cmd.WaitDelay = *patience
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() {
@@ -174,7 +182,8 @@ func TestRoutedFeed(t *testing.T) {
 	forEachGateway(t, func(t *testing.T, s scenario, site *site) {
 		run := func(name string, multicast, arrives bool, edit func(*spec)) {
 			t.Run(name, func(t *testing.T) {
-				s.multicast, s.edit = multicast, edit
+				s.multicast = multicast
+				s.edit = edit
 				s.start(t, site)
 				site.requirePaths(t, path{ipv4, "tcp", remoteHost, false, s.lanAddress(), serverPort})
 				wait := map[bool]time.Duration{true: *patience, false: time.Second / 5}[arrives]

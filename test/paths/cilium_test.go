@@ -59,7 +59,8 @@ func newCiliumSiteWith(t *testing.T, values string) *site {
 	options, found := ciliumModes[*realCilium]
 	require.True(t, found, "-cilium must be tunnel or native")
 	options.CiliumValues = cmp.Or(options.CiliumValues, values)
-	options.Namespaces, options.PrimaryNetwork = true, lab.Cilium
+	options.Namespaces = true
+	options.PrimaryNetwork = lab.Cilium
 	l, err := lab.Up(t.Context(), lab.Options{NodeOptions: options, Nodes: 2, State: "../../_out/paths-" + *realCilium})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, l.Down()) })
@@ -109,7 +110,9 @@ func (c *ciliumCluster) addServices(t *testing.T) {
 		for i, port := range []corev1.ServicePort{
 			{Protocol: "TCP", Port: serverPort}, {Protocol: "UDP", Port: serverPort}, {Protocol: "UDP", Port: plainPort},
 		} {
-			port.Name, port.NodePort, port.TargetPort = fmt.Sprint("p", i), nodePorts+port.Port, intstr.FromInt32(port.Port)
+			port.Name = fmt.Sprint("p", i)
+			port.NodePort = nodePorts + port.Port
+			port.TargetPort = intstr.FromInt32(port.Port)
 			service.Spec.Ports = append(service.Spec.Ports, port)
 		}
 		service, err := c.Services("default").Create(t.Context(), service, metav1.CreateOptions{})
@@ -127,7 +130,8 @@ func (c *ciliumCluster) addServices(t *testing.T) {
 // newPod starts the pod that the tests know by an address, and returns its network namespace.
 func (c *ciliumCluster) newPod(t *testing.T, node int, address string, sysctls ...string) (netns string) {
 	c.pods++
-	n, pods := c.nodes[node-1], c.Pods("default")
+	n := c.nodes[node-1]
+	pods := c.Pods("default")
 	pod, err := pods.Create(t.Context(), &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("pod", c.pods), Labels: map[string]string{"address": address}},
 		Spec: corev1.PodSpec{
@@ -189,7 +193,8 @@ func (c *ciliumCluster) enter(t *testing.T, host string) {
 
 // onCilium returns the scenario that is closest on the real Cilium. Its pods have both families, and its NIC is no bridge.
 func (s scenario) onCilium() scenario {
-	s.overlay, s.families = false, bothFamilies
+	s.overlay = false
+	s.families = bothFamilies
 	if s.kind == "bridge port" {
 		s.kind = "NIC"
 	}

@@ -82,7 +82,8 @@ func hostileLANs(exact clusterranges.Exact) map[string]hostileLAN {
 	}
 	toRemote := func(f family) path { return path{f, "tcp", podAddress, false, remoteHost, serverPort} }
 	leased := base
-	leased.dhcp, leased.leasedRoutes = true, []string{"10.0.0.0/8", "10.128.0.0/9"}
+	leased.dhcp = true
+	leased.leasedRoutes = []string{"10.0.0.0/8", "10.128.0.0/9"}
 	for _, r := range own[0] {
 		leased.leasedRoutes = append(leased.leasedRoutes, r.String(), netip.PrefixFrom(r.Addr(), 25).String())
 	}

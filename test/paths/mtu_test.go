@@ -82,7 +82,8 @@ func TestRoutesSurviveCiliumsMTU(t *testing.T) {
 
 func TestRunningPodIsCorrectedForCilium(t *testing.T) {
 	t.Parallel()
-	site, s := newSite(t, false), besideCilium(convertedRoute)
+	site := newSite(t, false)
+	s := besideCilium(convertedRoute)
 	// start leaves the default routes of IPv4 as release 0.8.0 had them.
 	start := func(t *testing.T) (a attachment, pod string, want map[string]string) {
 		a = s.start(t, site)

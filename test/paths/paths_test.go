@@ -153,7 +153,9 @@ func (p plainPod) measure(t *testing.T, s *site) *baseline {
 }
 
 func TestSecondNetworkTakesNothing(t *testing.T) {
-	sites, baselines, counts := map[bool]*site{}, map[string]*baseline{}, map[string]int{}
+	sites := map[bool]*site{}
+	baselines := map[string]*baseline{}
+	counts := map[string]int{}
 	if *realCilium != "" {
 		sites[false] = newCiliumSite(t)
 	} else {
@@ -165,7 +167,8 @@ func TestSecondNetworkTakesNothing(t *testing.T) {
 			if *realCilium != "" {
 				s = s.onCilium()
 			}
-			site, key := sites[s.overlay], fmt.Sprint(s.plainPod)
+			site := sites[s.overlay]
+			key := fmt.Sprint(s.plainPod)
 			t.Logf("%+v", s)
 			if baselines[key] == nil {
 				baselines[key] = s.measure(t, site)
@@ -219,7 +222,9 @@ func requireDiscovery(t *testing.T, s *site, source string) {
 
 // This also shows that a probe can fail.
 func TestExceptionsAreReal(t *testing.T) {
-	site, both, names := newSite(t, false), []family{ipv4, ipv6}, map[string]bool{}
+	site := newSite(t, false)
+	both := []family{ipv4, ipv6}
+	names := map[string]bool{}
 	requireLost := func(s scenario, paths ...path) {
 		t.Run(s.workload, func(t *testing.T) {
 			before := s.measure(t, site)
@@ -244,7 +249,8 @@ func TestExceptionsAreReal(t *testing.T) {
 
 // The exception of UDP servers also applies to a path that the pod has gained.
 func TestPlainUDPServerAtTheLANAddress(t *testing.T) {
-	site, v4 := newSite(t, false), []family{ipv4}
+	site := newSite(t, false)
+	v4 := []family{ipv4}
 	for routing, answers := range map[routing]bool{policyRouting: false, remoteRoute: true} {
 		t.Run(string(routing), func(t *testing.T) {
 			s := scenario{plainPod: plainPod{families: v4}, kind: "macvlan", lanFamilies: v4, routing: routing}
@@ -260,7 +266,8 @@ func TestPlainUDPServerAtTheLANAddress(t *testing.T) {
 
 // That load balancer makes the pod connect to the backend itself, here a pod in the other node's network namespace.
 func TestSocketBalancer(t *testing.T) {
-	site, v4 := newSite(t, false), []family{ipv4}
+	site := newSite(t, false)
+	v4 := []family{ipv4}
 	for _, keepsNodes := range []bool{false, true} {
 		t.Run(fmt.Sprint(keepsNodes), func(t *testing.T) {
 			s := scenario{

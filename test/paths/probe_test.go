@@ -123,7 +123,8 @@ func (s *site) probe(t *testing.T, p path) (seen netip.Addr) {
 	s.cilium.enter(t, p.from)
 	// A Service refuses clients until it has the new pod.
 	for end := time.Now().Add(*patience); !seen.IsValid() && time.Now().Before(end); {
-		if seen = p.probe(s.hosts[p.from], time.Second); !seen.IsValid() {
+		seen = p.probe(s.hosts[p.from], time.Second)
+		if !seen.IsValid() {
 			concurrency.Sleep(t.Context(), 50*time.Millisecond)
 		}
 	}

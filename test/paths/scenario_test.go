@@ -92,7 +92,8 @@ func generate(seed uint64, modules bool) scenario {
 		keepsBalancer: pick(r, false, true),
 	}
 	if modules {
-		if s.kind = pick(r, "ipvlan", s.kind); s.kind != "ipvlan" {
+		s.kind = pick(r, "ipvlan", s.kind)
+		if s.kind != "ipvlan" {
 			s.routing = vrf
 		}
 	}
@@ -132,7 +133,8 @@ func (s scenario) routes(f family) []v2alpha1.NetworkRoute {
 func (s scenario) network() *v2alpha1.CiliumNetworkDriverNetwork {
 	network := &v2alpha1.CiliumNetworkDriverNetwork{}
 	spec := &network.Spec
-	network.Name, spec.NamespaceSelector = "lan", &v2alpha1.LabelSelector{}
+	network.Name = "lan"
+	spec.NamespaceSelector = &v2alpha1.LabelSelector{}
 	for _, f := range s.lanFamilies {
 		if s.keepsBalancer {
 			spec.KeepOnEth0 = append(spec.KeepOnEth0, f.of("10.88.0.235-10.88.0.245"))
@@ -238,7 +240,9 @@ func (a attachment) renew(t *testing.T, s scenario) {
 
 // attach gives the pod its second network.
 func (s scenario) attach(t *testing.T, site *site, pod string) attachment {
-	config, node, id := s.config(t), site.hosts[ownNode], nic.Identity{Kind: "veth", Alias: "lan"}
+	config := s.config(t)
+	node := site.hosts[ownNode]
+	id := nic.Identity{Kind: "veth", Alias: "lan"}
 	mac := fmt.Sprint(" address 02:00:00:00:04:0", slices.Index(kinds, s.kind))
 	switch s.kind {
 	case "macvlan":
@@ -270,7 +274,8 @@ func (s scenario) attach(t *testing.T, site *site, pod string) attachment {
 	attached, err := mover.Attach(t.Context(), pod, dev, 0, config)
 	require.NoError(t, err)
 	a := attachment{mover, types.Prepared{Device: dev, Config: config, Attachment: attached}}
-	if owner = pod; s.dhcp {
+	owner = pod
+	if s.dhcp {
 		a.renew(t, s)
 	}
 	return a

@@ -142,7 +142,8 @@ const proxyRules = `table ip cluster {
 }`
 
 func newSite(t *testing.T, overlay bool) *site {
-	s, both := &site{overlay: overlay, hosts: map[string]string{}, nic: "nic", lanSwitch: "switch"}, bothFamilies
+	s := &site{overlay: overlay, hosts: map[string]string{}, nic: "nic", lanSwitch: "switch"}
+	both := bothFamilies
 	for _, address := range []string{router, lanHost, remoteHost, ownNode, otherNode} {
 		s.hosts[address] = newHost(t, "ipv4/ip_forward=1", "ipv6/conf/all/forwarding=1")
 	}
@@ -158,7 +159,8 @@ func newSite(t *testing.T, overlay bool) *site {
 		ip(t, s.hosts[address], both, "address add "+address+"/24 dev nic\nroute add default via 10.88.0.1")
 	}
 	for n, address := range map[int]string{1: ownNode, 2: otherNode} {
-		node, numbered := s.hosts[address], strings.NewReplacer("N", fmt.Sprint(n), "O", fmt.Sprint(3-n)).Replace
+		node := s.hosts[address]
+		numbered := strings.NewReplacer("N", fmt.Sprint(n), "O", fmt.Sprint(3-n)).Replace
 		if overlay {
 			testenv.IP(t, node, "link add cni0 address 02:00:00:00:02:01 up type bridge mcast_snooping 0",
 				numbered("link add overlay up type vxlan id 1 dstport 8472 local 10.88.0.1N remote 10.88.0.1O"))
@@ -189,7 +191,8 @@ func (s *site) newPod(t *testing.T, node, host int, families []family, sysctls .
 	if s.cilium != nil {
 		return s.cilium.newPod(t, node, numbered("10.244.N.H"), sysctls...)
 	}
-	pod, onNode := newHost(t, sysctls...), s.hosts[numbered("10.88.0.1N")]
+	pod := newHost(t, sysctls...)
+	onNode := s.hosts[numbered("10.88.0.1N")]
 	peer := numbered(" up type veth peer name eth0 address 02:00:00:00:03:0H netns ") + pod
 	if s.overlay {
 		testenv.IP(t, onNode, numbered("link add vethH master cni0")+peer)

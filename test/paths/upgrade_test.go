@@ -39,7 +39,9 @@ func recordedScenarios() map[string]scenario {
 		s.families = s.lanFamilies
 		all[string(r)] = s
 		if r == subnetOnly || r == preferred {
-			s.dhcp, s.families, s.lanFamilies = true, s.families[:1], s.families[:1]
+			s.dhcp = true
+			s.lanFamilies = s.families[:1]
+			s.families = s.families[:1]
 			all[string(r)+" with a lease"] = s
 		}
 	}

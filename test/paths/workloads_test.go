@@ -72,10 +72,12 @@ func (s scenario) addRemedy(t *testing.T, site *site) {
 
 // requireOwnRules looks up the packets that the workload's rules select, with and without the LAN address.
 func (s scenario) requireOwnRules(t *testing.T, site *site) {
-	lookups, device := []string{"10.77.0.7"}, "own"
+	lookups := []string{"10.77.0.7"}
+	device := "own"
 	switch s.workload {
 	case istio:
-		lookups, device = nil, "lo"
+		lookups = nil
+		device = "lo"
 		for _, client := range []string{lanHost, ownNode, remoteHost, loadBalancer, "10.244.2.9"} {
 			lookups = append(lookups, client+" mark 0x111")
 		}

@@ -31,7 +31,8 @@ func BenchmarkPod(b *testing.B) {
 	for _, publish := range []string{v2alpha1.PublishPFs, v2alpha1.PublishVFs} {
 		c.clear()
 		both := rails(2, manyVFs, publish)
-		r, size := onRails("", both[1:], true), 0
+		r := onRails("", both[1:], true)
+		size := 0
 		c.addClasses(r)
 		c.each(nodes, func(i int) error { return c.addSlices(slicesOf(fmt.Sprint("node", i), both, "")) })
 		for _, slice := range slicesOf("node0", both, "") {

@@ -49,7 +49,8 @@ func startCluster(b *testing.B) *cluster {
 	require.NoError(b, plane.StopProgram(lab.ControllerManager))
 	config, err := plane.RESTConfig()
 	require.NoError(b, err)
-	config.ContentType, config.QPS = runtime.ContentTypeProtobuf, -1
+	config.ContentType = runtime.ContentTypeProtobuf
+	config.QPS = -1
 	c := &cluster{b: b, scheduler: plane.PID(lab.Scheduler)}
 	c.kube, err = kubernetes.NewForConfig(config)
 	require.NoError(b, err)
@@ -100,7 +101,10 @@ func (c *cluster) addClasses(r recipe) {
 
 // clear removes everything but the nodes.
 func (c *cluster) clear() {
-	ctx, now, all, api := c.b.Context(), *metav1.NewDeleteOptions(0), metav1.ListOptions{}, c.kube.ResourceV1()
+	ctx := c.b.Context()
+	now := *metav1.NewDeleteOptions(0)
+	all := metav1.ListOptions{}
+	api := c.kube.ResourceV1()
 	require.NoError(c.b, c.kube.CoreV1().Pods(namespace).DeleteCollection(ctx, now, all))
 	claims, err := api.ResourceClaims(namespace).List(ctx, all)
 	require.NoError(c.b, err)

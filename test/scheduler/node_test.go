@@ -45,10 +45,12 @@ type pool struct {
 func poolOf(config v2alpha1.CiliumNetworkDriverDevicePoolConfig, spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) pool {
 	p := pool{CiliumNetworkDriverDevicePoolConfig: config}
 	f := cmp.Or(config.Filter, &v2alpha1.CiliumNetworkDriverDeviceFilter{})
-	if p.ports = slices.Concat(f.IfNames, f.ParentIfNames); len(p.ports) > 0 {
+	p.ports = slices.Concat(f.IfNames, f.ParentIfNames)
+	if len(p.ports) > 0 {
 		return p
 	}
-	p.ports, p.vfs = []string{"ens1f0", "ens2f0"}, manyVFs
+	p.ports = []string{"ens1f0", "ens2f0"}
+	p.vfs = manyVFs
 	if len(f.DeviceManagers) > 0 && !slices.Contains(f.DeviceManagers, devicekind.SRIOV) {
 		p.vfs = 0
 	} else if len(f.PfNames) > 0 {
@@ -82,7 +84,8 @@ func root(i int) *string { return new(fmt.Sprintf("pci0000:%02x", i/2)) }
 
 // slicesOf returns what the agent's own code publishes for a node on which the named port, if any, has no carrier.
 func slicesOf(node string, all []pool, down string) (published []*resourceapi.ResourceSlice) {
-	assignment, faults := pools.Assignment{}, map[string]*tables.DeviceHealth{}
+	assignment := pools.Assignment{}
+	faults := map[string]*tables.DeviceHealth{}
 	var configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig
 	ports := 0
 	for _, p := range all {

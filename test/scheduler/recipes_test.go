@@ -83,20 +83,25 @@ func (o *objects) add(tb testing.TB, content map[string]any) {
 			spec.Pools[0].Attributes = map[string]v2alpha1.PoolAttribute{wish.Attribute: wishes.Marked}
 			addPools(spec)
 		}
-		if o.all = append(o.all, network); network.Spec.DeviceClass != nil {
+		o.all = append(o.all, network)
+		if network.Spec.DeviceClass != nil {
 			access := blueprint.AccessOf(network, driver)
 			o.classes = append(o.classes, access.Class())
 			o.templates = append(o.templates, blueprint.WithDefaults(access.Template("default")))
 		}
 	case "DeviceClass":
 		class := decode[resourceapi.DeviceClass](tb, content)
-		o.classes, o.all = append(o.classes, class), append(o.all, class)
+		o.classes = append(o.classes, class)
+		o.all = append(o.all, class)
 	case "ResourceClaimTemplate":
 		template := decode[resourceapi.ResourceClaimTemplate](tb, content)
-		o.templates, o.all = append(o.templates, template), append(o.all, template)
+		o.templates = append(o.templates, template)
+		o.all = append(o.all, template)
 	case "ResourceClaim":
-		claim, template := decode[resourceapi.ResourceClaim](tb, content), &resourceapi.ResourceClaimTemplate{}
-		template.Name, template.Spec.Spec = claim.Name, claim.Spec
+		claim := decode[resourceapi.ResourceClaim](tb, content)
+		template := &resourceapi.ResourceClaimTemplate{}
+		template.Name = claim.Name
+		template.Spec.Spec = claim.Spec
 		o.templates = append(o.templates, template)
 	case "Pod":
 		o.pods = append(o.pods, decode[corev1.Pod](tb, content))
@@ -134,7 +139,8 @@ func documented(tb testing.TB) (files []*objects) {
 // objectsOf returns the objects of a file. An object that replaces an earlier one starts another set, because a cluster
 // never has both.
 func objectsOf(tb testing.TB, file, text string) []*objects {
-	all, seen := []*objects{{file: file}}, sets.New[string]()
+	all := []*objects{{file: file}}
+	seen := sets.New[string]()
 	for document := range strings.SplitSeq(text, "\n---\n") {
 		var object unstructured.Unstructured
 		require.NoError(tb, utilyaml.Unmarshal([]byte(document), &object.Object), file)
@@ -158,7 +164,8 @@ func (o *objects) recipes(others []*objects) (all []recipe) {
 	known := *o
 	known.pools = append(slices.Clip(o.pools), largePool("sriov-pool"))
 	for _, other := range others {
-		known.pools, known.classes = slices.Concat(known.pools, other.pools), slices.Concat(known.classes, other.classes)
+		known.pools = slices.Concat(known.pools, other.pools)
+		known.classes = slices.Concat(known.classes, other.classes)
 		known.templates = slices.Concat(known.templates, other.templates)
 	}
 	for _, t := range o.templates {
@@ -297,7 +304,8 @@ func converted(tb testing.TB) (all []recipe) {
 
 // ours returns all recipes of the manual, the examples, the converter and the webhook.
 func ours(tb testing.TB) []recipe {
-	all, files := converted(tb), documented(tb)
+	all := converted(tb)
+	files := documented(tb)
 	// A file that names rails without configuring them means those of the manual.
 	slices.SortStableFunc(files, func(a, b *objects) int { return cmp.Compare(len(b.pools), len(a.pools)) })
 	for _, o := range files {
@@ -313,7 +321,8 @@ func onRails(name string, all []pool, byLimit bool) recipe {
 	for _, p := range all {
 		class := blueprint.DeviceClass(blueprint.ClassName(p.PoolName), driver, []string{p.PoolName})
 		class.Spec.ExtendedResourceName = new(driver + "/" + p.PoolName)
-		if r.classes = append(r.classes, class); byLimit {
+		r.classes = append(r.classes, class)
+		if byLimit {
 			r.limits[corev1.ResourceName(*class.Spec.ExtendedResourceName)] = resource.MustParse("1")
 		} else {
 			r.claims = append(r.claims, resourceapi.DeviceClaim{Requests: blueprint.OneDevice(class.Name)})

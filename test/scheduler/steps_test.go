@@ -83,7 +83,9 @@ func (r recipe) worstFault(tb testing.TB) (broken string, most int64) {
 	}
 	for _, fault := range slices.Backward(faults) {
 		if steps, fits := r.search(tb, r.slices("node", fault)); !fits && steps >= most {
-			if broken, most = fault, steps; most > maxSteps {
+			broken = fault
+			most = steps
+			if most > maxSteps {
 				break
 			}
 		}
@@ -108,11 +110,13 @@ func (r recipe) allClaims() (claims []*resourceapi.ResourceClaim) {
 		claim := &resourceapi.ResourceClaim{Spec: resourceapi.ResourceClaimSpec{Devices: *devices.DeepCopy()}}
 		for _, request := range claim.Spec.Devices.Requests {
 			if e := request.Exactly; e != nil && e.AllocationMode != resourceapi.DeviceAllocationModeAll {
-				e.AllocationMode, e.Count = resourceapi.DeviceAllocationModeExactCount, cmp.Or(e.Count, 1)
+				e.AllocationMode = resourceapi.DeviceAllocationModeExactCount
+				e.Count = cmp.Or(e.Count, 1)
 			}
 			for i := range request.FirstAvailable {
 				e := &request.FirstAvailable[i]
-				e.AllocationMode, e.Count = resourceapi.DeviceAllocationModeExactCount, cmp.Or(e.Count, 1)
+				e.AllocationMode = resourceapi.DeviceAllocationModeExactCount
+				e.Count = cmp.Or(e.Count, 1)
 			}
 		}
 		claims = append(claims, claim)
@@ -139,7 +143,8 @@ func (r recipe) search(tb testing.TB, published []*resourceapi.ResourceSlice) (s
 		cancel()
 	}()
 	results, err := allocator.Allocate(ctx, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node"}}, r.allClaims())
-	if steps = count(); steps <= maxSteps {
+	steps = count()
+	if steps <= maxSteps {
 		require.NoError(tb, err)
 	}
 	return steps, len(results) > 0

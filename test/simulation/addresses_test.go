@@ -49,7 +49,8 @@ func (s *sim) network() v2alpha1.CiliumNetworkDriverNetwork {
 		n.Spec.DuplicateAddressDetection = v2alpha1.DetectionPrevent
 	}
 	if s.usesDHCP() {
-		n.Spec.Subnets, n.Spec.DHCP = n.Spec.Subnets[2:], &v2alpha1.NetworkDHCP{}
+		n.Spec.Subnets = n.Spec.Subnets[2:]
+		n.Spec.DHCP = &v2alpha1.NetworkDHCP{}
 	}
 	return *n
 }
@@ -60,7 +61,8 @@ func (s *sim) chooseUse(c *claim, program bool) {
 	case program:
 		c.driver = v2alpha1.DriverVFIO
 	case s.chance(0.6):
-		c.network, c.vlan = theNetwork.Name, int(theNetwork.Spec.Vlan)
+		c.network = theNetwork.Name
+		c.vlan = int(theNetwork.Spec.Vlan)
 	}
 }
 
@@ -101,7 +103,8 @@ func (o objects) Create(ctx context.Context, address *v2alpha1.CiliumNetworkDriv
 		}
 		made := address.DeepCopy()
 		made.UID = kubetypes.UID(s.name("uid-address"))
-		s.api.addresses[address.Name], address.UID = made, made.UID
+		s.api.addresses[address.Name] = made
+		address.UID = made.UID
 		return nil
 	})
 }

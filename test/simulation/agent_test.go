@@ -95,7 +95,8 @@ func (s *sim) cdiDir() string     { return filepath.Join(s.dir, "cdi") }
 func (s *sim) startAgent() {
 	a := &agentRun{process: newProcess("agent"), sim: s, db: statedb.New(), changed: make(chan struct{}),
 		away: map[string]bool{}}
-	s.agent, a.kill = a, s.killAgent
+	s.agent = a
+	a.kill = s.killAgent
 	log := slog.New(&logHandler{sim: s, process: a.process})
 	a.client = client{sim: s, process: a.process, node: nodeName}
 	a.resolver = ipam.NewResolver(objects{a.client}, func() labels.Set { return nil }, l2segment.NewTable().Between)
@@ -291,7 +292,8 @@ func (a *agentRun) stayConnected() {
 func (a *agentRun) setConnected(connected bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.connected, a.since = connected, time.Now()
+	a.connected = connected
+	a.since = time.Now()
 	close(a.changed)
 	a.changed = make(chan struct{})
 }
@@ -310,7 +312,8 @@ func (a *agentRun) readySince() (since time.Time, ok bool) {
 func (a *agentRun) waitConnected(ctx context.Context) error {
 	for {
 		a.mu.Lock()
-		connected, changed := a.connected, a.changed
+		connected := a.connected
+		changed := a.changed
 		a.mu.Unlock()
 		if connected {
 			return nil

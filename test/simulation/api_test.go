@@ -170,7 +170,8 @@ func (a *apiServer) control() {
 		})
 		if len(c.object.Status.ReservedFor) == 0 && c.object.Status.Allocation != nil {
 			a.sim.note("  claim %s is deallocated", c.name)
-			c.object.Status.Allocation, c.object.Status.Devices = nil, nil
+			c.object.Status.Allocation = nil
+			c.object.Status.Devices = nil
 		}
 		if c.ofPod != nil && a.pods[c.ofPod.uid] == nil && c.object.Status.Allocation == nil {
 			delete(a.claims, c.name)
@@ -379,7 +380,8 @@ func (c client) ApplyClaimStatus(ctx context.Context, config *resourceapply.Reso
 		kept := slices.DeleteFunc(present.object.Status.Devices, func(entry resourceapi.AllocatedDeviceStatus) bool {
 			return entry.Driver == owner.Driver && strings.HasPrefix(entry.Pool, prefix)
 		})
-		present.object.Status.Devices, present.emptied = append(kept, status.Devices...), false
+		present.object.Status.Devices = append(kept, status.Devices...)
+		present.emptied = false
 		return nil
 	})
 }

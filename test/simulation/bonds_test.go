@@ -46,7 +46,9 @@ func (w *simNode) joinBond(ctx context.Context, netns string, dev types.Device, 
 	w.sim.do(&call{
 		process: w.process, key: actorOf(ctx) + ": add " + dev.IfName() + " to its bond", takes: w.kernelTime(),
 		effect: func() {
-			v, ns, name := k.vf(dev.IfName()), k.namespaces[netns], config.BondName()
+			v := k.vf(dev.IfName())
+			ns := k.namespaces[netns]
+			name := config.BondName()
 			if v.netns != netns || ns == nil {
 				err = errors.New("the link has disappeared")
 				return
@@ -60,10 +62,12 @@ func (w *simNode) joinBond(ctx context.Context, netns string, dev types.Device, 
 			bond := ns.bonds[name]
 			for row := range w.allocations.List(w.db.ReadTxn(), tables.AllocationsByPod(ns.pod.uid)) {
 				if row.Config.BondName() == name && row.Config.BondMember == 0 {
-					bond.name, bond.id = row.DeviceName, 100+k.vf(row.DeviceName).id
+					bond.name = row.DeviceName
+					bond.id = 100 + k.vf(row.DeviceName).id
 				}
 			}
-			if v.bond = name; len(config.Joined.Addresses) > 0 {
+			v.bond = name
+			if len(config.Joined.Addresses) > 0 {
 				bond.addresses = config.Joined.Addresses
 			}
 			found = k.describe(v)
@@ -93,7 +97,9 @@ func (k *kernel) describe(v *vf) *types.Attachment {
 
 // RemoveRules deletes a bond that has no members. Rules are not simulated.
 func (w *simNode) RemoveRules(netns string, dev types.Device, config types.DeviceConfig) error {
-	if k, name := w.sim.kernel, config.BondName(); name != "" {
+	k := w.sim.kernel
+	name := config.BondName()
+	if name != "" {
 		w.sim.do(&call{process: w.process, key: "remove the bond of " + dev.IfName(), effect: func() {
 			isMember := func(v *vf) bool { return v.bond == name }
 			if ns := k.namespaces[netns]; ns != nil && !slices.ContainsFunc(k.in(netns), isMember) {
@@ -157,9 +163,12 @@ func loseBondMembers(s *sim) {
 		v.unplugged = false
 	}
 
-	first.present, first.upset, first.netns = false, time.Now(), ""
+	first.present = false
+	first.upset = time.Now()
+	first.netns = ""
 	for _, when := range []string{"on the remaining member", "after a restart of the agent"} {
-		if s.runFor(2*leaseTime, func() bool { return !bond.leased.valid() }); !bond.leased.valid() {
+		s.runFor(2*leaseTime, func() bool { return !bond.leased.valid() })
+		if !bond.leased.valid() {
 			s.fail("the bond has lost its lease %s", when)
 		}
 		for _, c := range p.containers {
@@ -184,11 +193,13 @@ func TestKilledBeforeMemberJoins(t *testing.T) {
 		s.startKubelet(map[kubetypes.UID]*claimInfo{})
 		go s.controlPlane()
 		c := s.api.newPod("bonded", nil, 2).claims[0]
-		c.network, c.vlan = theNetwork.Name, int(theNetwork.Spec.Vlan)
+		c.network = theNetwork.Name
+		c.vlan = int(theNetwork.Spec.Vlan)
 		halfDone := func() bool {
 			return slices.ContainsFunc(s.kernel.vfs, func(v *vf) bool { return v.ifName == s.linkName(c, 1) && v.bond == "" })
 		}
-		if s.runFor(time.Minute, halfDone); !halfDone() {
+		s.runFor(time.Minute, halfDone)
+		if !halfDone() {
 			s.fail("member 1 was never in the pod without its bond")
 		}
 		s.killAgent()

@@ -64,7 +64,8 @@ func (s *sim) workload() {
 			case len(pods) < maxPods && s.chance(0.6):
 				s.makePod(shared)
 			case len(pods) > 0 && s.chance(0.5):
-				p, force := pods[s.rng.IntN(len(pods))], s.chance(0.4)
+				p := pods[s.rng.IntN(len(pods))]
+				force := s.chance(0.4)
 				s.note("  pod %s is deleted, by force: %v", p.name, force)
 				s.api.delete(p, force)
 			}
@@ -178,7 +179,9 @@ func (s *sim) goWrong() {
 		if !v.isVF() {
 			return
 		}
-		v.vlan, v.upset, v.retagged = 900+s.rng.IntN(10), time.Now(), time.Now()
+		v.vlan = 900 + s.rng.IntN(10)
+		v.upset = time.Now()
+		v.retagged = time.Now()
 		s.note("  an administrator changes %s", v)
 	case n < 78 && len(attached) > 0:
 		v := attached[s.rng.IntN(len(attached))]
@@ -187,7 +190,8 @@ func (s *sim) goWrong() {
 			if s.kernel.namespaces[own] == nil {
 				s.kernel.namespaces[own] = &namespace{path: own, pod: ns.pod, own: true}
 			}
-			v.netns, v.ifName = own, fmt.Sprintf("own%d", v.id)
+			v.netns = own
+			v.ifName = fmt.Sprintf("own%d", v.id)
 			s.note("  pod %s moves %s", ns.pod.name, v)
 		}
 	case n < 84 && len(running) > 0:
@@ -209,10 +213,12 @@ func (s *sim) goWrong() {
 		switch {
 		case v.present && !v.virtual && s.chance(0.25):
 			s.note("  somebody wants the driver %s for %s", othersDriver, v)
-			v.override, v.upset = othersDriver, time.Now()
+			v.override = othersDriver
+			v.upset = time.Now()
 			s.after("somebody does not want the driver for "+v.name+" any more", span{time.Second, 40 * time.Second}, func() {
 				if v.override == othersDriver {
-					v.override, v.upset = v.overrideOfNode(), time.Now()
+					v.override = v.overrideOfNode()
+					v.upset = time.Now()
 				}
 			})
 		case v.present && s.chance(0.3):
@@ -222,18 +228,22 @@ func (s *sim) goWrong() {
 		case v.present && v.driver == v2alpha1.DriverVFIO:
 			s.note("  %s is unbound", v)
 			s.lose(v)
-			v.driver, v.upset = "", time.Now()
+			v.driver = ""
+			v.upset = time.Now()
 			v.bindings++
 			if v.ofNode == v2alpha1.DriverVFIO {
 				s.after("driver of "+v.name+" is bound", span{time.Second, 40 * time.Second}, func() {
 					if v.present && v.driver == "" {
-						v.driver, v.upset = v.ofNode, time.Now()
+						v.driver = v.ofNode
+						v.upset = time.Now()
 						v.bindings++
 					}
 				})
 			}
 		case v.hasLink() && !v.virtual && v.netns != "" && v.netns != limbo:
-			v.driver, v.upset, v.netns = "", time.Now(), ""
+			v.driver = ""
+			v.upset = time.Now()
+			v.netns = ""
 			s.note("  the driver of %s is unbound", v)
 			s.after("driver of "+v.name+" is bound", span{time.Second, 40 * time.Second}, func() {
 				if v.driver == "" {
@@ -249,7 +259,8 @@ func (s *sim) goWrong() {
 		if claims := s.api.sortedClaims(); len(claims) > 0 {
 			c := claims[s.rng.IntN(len(claims))]
 			s.note("  somebody empties the status of claim %s", c.name)
-			c.object.Status.Devices, c.emptied = nil, true
+			c.object.Status.Devices = nil
+			c.emptied = true
 		}
 	default:
 		s.reboot()
@@ -307,7 +318,10 @@ func (s *sim) restartRuntime() {
 		r.remove(sb)
 		s.kernel.end(sb.netns)
 	}
-	r.process, r.requests, r.syncing, r.plugin = newProcess("runtime"), 0, false, nil
+	r.process = newProcess("runtime")
+	r.requests = 0
+	r.syncing = false
+	r.plugin = nil
 }
 
 // remakeVFs simulates a change of the VF count, which takes the given time.
@@ -316,7 +330,9 @@ func (s *sim) remakeVFs(takes span) {
 	vfs := slices.DeleteFunc(slices.Clone(s.kernel.vfs), func(v *vf) bool { return !v.isVF() })
 	for _, v := range vfs {
 		s.lose(v)
-		v.present, v.upset, v.netns = false, time.Now(), ""
+		v.present = false
+		v.upset = time.Now()
+		v.netns = ""
 	}
 	for _, v := range vfs {
 		s.after(v.name+" is back", takes, func() {
@@ -340,7 +356,8 @@ func (s *sim) reboot() {
 	}
 	for _, v := range s.kernel.vfs {
 		v.make()
-		v.upset, v.present = time.Now(), !v.virtual
+		v.upset = time.Now()
+		v.present = !v.virtual
 	}
 	vfs := slices.Clone(s.kernel.vfs[:vfCount])
 	s.rng.Shuffle(len(vfs), func(i, j int) { vfs[i].iommuGroup, vfs[j].iommuGroup = vfs[j].iommuGroup, vfs[i].iommuGroup })
@@ -367,5 +384,6 @@ func (s *sim) rest() {
 		}
 	}
 	clear(s.api.cutOff)
-	s.api.away, s.runtime.off = false, false
+	s.api.away = false
+	s.runtime.off = false
 }

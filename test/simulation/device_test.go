@@ -97,7 +97,9 @@ func (d *device) Free(context.Context, types.DeviceConfig) error {
 
 func (d *device) Merge(prepared types.Device) types.Device {
 	merged := *prepared.(*device)
-	merged.Original, merged.Made, merged.note = nil, 0, note{}
+	merged.Original = nil
+	merged.Made = 0
+	merged.note = note{}
 	return &merged
 }
 

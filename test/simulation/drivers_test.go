@@ -46,7 +46,9 @@ type drivers struct {
 
 // make resets the state to that of a new VF.
 func (d *drivers) make() {
-	d.driver, d.override, d.lentMAC = d.ofNode, d.overrideOfNode(), ""
+	d.override = d.overrideOfNode()
+	d.driver = d.ofNode
+	d.lentMAC = ""
 	d.bindings++
 }
 
@@ -79,7 +81,10 @@ func (k *kernel) group(v *vf) {
 
 // bindOwn binds the VF's kernel driver, which creates an interface.
 func (v *vf) bindOwn() {
-	v.driver, v.netns, v.ifName, v.addresses = ownDriver, "", v.hostName(), nil
+	v.ifName = v.hostName()
+	v.driver = ownDriver
+	v.netns = ""
+	v.addresses = nil
 	v.links++
 	v.bindings++
 	v.mac = v.permanentMAC()
@@ -201,7 +206,8 @@ func (w *simNode) change(ctx context.Context, device string, work func(context.C
 
 // bindAway binds the driver that the claim requests.
 func (w *simNode) bindAway(ctx context.Context, d *device, driver string) error {
-	v, bound := w.sim.kernel.vf(d.Name), false
+	v := w.sim.kernel.vf(d.Name)
+	bound := false
 	err := w.ask(ctx, "read the driver of "+d.Name, nil, func() error {
 		switch {
 		case !v.present:
@@ -242,9 +248,13 @@ func (w *simNode) bindBack(ctx context.Context, d *device) (*device, error) {
 	if d.Original == nil || !d.Original.Rebound {
 		return d, nil
 	}
-	home, original := *d, *d.Original
-	original.Rebound, home.Original = false, &original
-	v, done, lent := w.sim.kernel.vf(d.Name), false, false
+	home := *d
+	original := *d.Original
+	home.Original = &original
+	original.Rebound = false
+	v := w.sim.kernel.vf(d.Name)
+	done := false
+	lent := false
 	err := w.ask(ctx, "read the driver of "+d.Name, nil, func() error {
 		lent = v.lentMAC != "" && !w.sim.mutant.keepMAC
 		done = !v.present || v.driver == d.Driver && v.override == "" && !lent
@@ -353,7 +363,8 @@ func (s *sim) checkOpened() {
 			}
 			pods = append(pods, p.name)
 		}
-		if slices.Sort(pods); len(slices.Compact(pods)) > 1 {
+		slices.Sort(pods)
+		if len(slices.Compact(pods)) > 1 {
 			s.fail("%s is in several pods: %s", v, strings.Join(pods, ", "))
 		}
 	}
@@ -390,7 +401,9 @@ func (n *needs) add(c *claim, more int) {
 
 // met reports whether there are enough devices.
 func (n needs) met(k *kernel, free []string) bool {
-	virtual, userspace, both := 0, 0, 0
+	virtual := 0
+	userspace := 0
+	both := 0
 	for _, name := range free {
 		switch v := k.vf(name); {
 		case name == publishedPF:

@@ -53,7 +53,8 @@ func TestInterfaces(t *testing.T) {
 				dir := filepath.Join(stateDir(t), "node")
 				synctest.Test(t, func(t *testing.T) {
 					s := newSim(seed, dir, mutant{})
-					s.kernel, s.interfaceMutant = newKernel(s, vfs), m
+					s.kernel = newKernel(s, vfs)
+					s.interfaceMutant = m
 					s.startAgent()
 					s.startKubelet(map[kubetypes.UID]*claimInfo{})
 					go s.controlPlane()
@@ -64,7 +65,10 @@ func TestInterfaces(t *testing.T) {
 					s.shutdown()
 					if m == (interfaceMutant{}) {
 						result{seed: seed, steps: s.steps, failure: s.failure, trace: s.trace}.report(t)
-					} else if t.Logf("%+v: %s", m, s.failure); s.failure == "" {
+						return
+					}
+					t.Logf("%+v: %s", m, s.failure)
+					if s.failure == "" {
 						t.Error("the mutant was not found")
 					}
 				})
@@ -77,14 +81,16 @@ func TestInterfaces(t *testing.T) {
 func (s *sim) networkPod(name string, devices ...int) *pod {
 	p := s.api.newPod(name, nil, devices...)
 	for _, c := range p.claims {
-		c.network, c.vlan = theNetwork.Name, int(theNetwork.Spec.Vlan)
+		c.network = theNetwork.Name
+		c.vlan = int(theNetwork.Spec.Vlan)
 	}
 	return p
 }
 
 // within runs the simulation until the condition holds, and fails if that takes longer than limit.
 func (s *sim) within(limit time.Duration, what string, holds func() bool) {
-	if s.runFor(limit, holds); !holds() {
+	s.runFor(limit, holds)
+	if !holds() {
 		s.fail("expected within %s: %s", limit, what)
 	}
 }

@@ -30,7 +30,8 @@ func (s *sim) claimIn(p *pod, device string) (claim *claim) {
 	for _, c := range p.claims {
 		for _, n := range c.had[device] {
 			if n > last && (p.forgotten == 0 || n <= p.forgotten) {
-				claim, last = c, n
+				claim = c
+				last = n
 			}
 		}
 	}
@@ -140,7 +141,8 @@ func (s *sim) checkPrepared(c *claim, p *pod) {
 // If the pod was force-deleted, its claims may belong to another pod by now. The container must then have the devices
 // that were in its sandbox when it was created.
 func (s *sim) checkStarted(ctr *container, had []*vf, read []v1beta1.Device) {
-	p, sb := ctr.sandbox.pod, ctr.sandbox
+	p := ctr.sandbox.pod
+	sb := ctr.sandbox
 	if s.api.pods[p.uid] == nil {
 		for _, v := range had {
 			if len(ctr.claims) > 0 && v.netns != sb.netns && v.netns != sb.netns+"-own" && !s.lostUnseen(v) {

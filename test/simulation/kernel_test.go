@@ -127,10 +127,14 @@ func (v *vf) hostName() string {
 func (v *vf) make() {
 	v.incarnation++
 	v.links++
-	v.present, v.idle = true, false
-	v.vlan, v.netns, v.ifName = 0, "", v.hostName()
+	v.present = true
+	v.idle = false
+	v.ifName = v.hostName()
+	v.vlan = 0
+	v.netns = ""
 	v.drivers.make()
-	v.mac, v.marked = v.permanentMAC(), false
+	v.mac = v.permanentMAC()
+	v.marked = false
 	if v.kind == physicalNIC {
 		v.own = ownAddresses
 	}
@@ -216,7 +220,8 @@ func (k *kernel) loseNamespace(v *vf) {
 	v.netns = limbo
 	k.sim.after("the kernel brings "+v.name+" home", span{time.Millisecond, 300 * time.Millisecond}, func() {
 		if v.incarnation == incarnation && v.netns == limbo {
-			v.netns, v.ifName = "", k.nameIn("", v.ifName, v)
+			v.ifName = k.nameIn("", v.ifName, v)
+			v.netns = ""
 		}
 	})
 }
@@ -251,7 +256,9 @@ func (k *kernel) attach(actor, netns string, dev types.Device, link int, config 
 		return nil, &podnet.NameTakenError{Name: name}
 	}
 	entered := v.netns != netns
-	v.netns, v.ifName, v.addresses = netns, name, nil
+	v.netns = netns
+	v.ifName = name
+	v.addresses = nil
 	if config.Joined != nil && config.Bond == nil {
 		v.addresses = config.Joined.Addresses
 	}
@@ -259,7 +266,10 @@ func (k *kernel) attach(actor, netns string, dev types.Device, link int, config 
 		v.addresses = dev.(*device).note.Own
 	}
 	if entered {
-		v.own, v.probed, v.bond, v.leased = nil, false, "", leased{}
+		v.own = nil
+		v.probed = false
+		v.bond = ""
+		v.leased = leased{}
 		v.entered = time.Now()
 	}
 	if entered && netns == temporary {
@@ -275,7 +285,8 @@ func (k *kernel) attach(actor, netns string, dev types.Device, link int, config 
 }
 
 func (k *kernel) detach(dev types.Device) error {
-	v, d := k.vf(dev.IfName()), dev.(*device)
+	v := k.vf(dev.IfName())
+	d := dev.(*device)
 	if !v.hasLink() {
 		return nil
 	}
@@ -283,14 +294,16 @@ func (k *kernel) detach(dev types.Device) error {
 		k.sim.fail("%s is taken from its CNI plugin", v)
 	}
 	if d.Virtual {
-		v.netns, v.ifName = "", v.hostName()
+		v.ifName = v.hostName()
+		v.netns = ""
 		return nil
 	}
 	want := d.HostState()
 	if want.Name == "" {
 		want.Name = d.Kernel
 	}
-	v.netns, v.ifName = "", k.nameIn("", want.Name, v)
+	v.ifName = k.nameIn("", want.Name, v)
+	v.netns = ""
 	if want.MAC != "" && d.Original.Incarnation == v.incarnation {
 		v.mac = want.MAC // a recreated VF keeps its own MAC address
 	}
@@ -336,10 +349,14 @@ func (k *kernel) remember(dev types.Device, cfg types.DeviceConfig) (*device, er
 		}
 	}
 	found := *d
-	found.Driver, found.Group, found.note.Own = v.driver, v.iommuGroup, v.own
+	found.Driver = v.driver
+	found.Group = v.iommuGroup
+	found.note.Own = v.own
 	found.Original = &original{MAC: v.mac, VLAN: v.vlan, Incarnation: v.incarnation, Rebound: cfg.Driver != "" && cfg.Driver != v.driver}
 	if v.hasLink() {
-		found.Kernel, found.MAC, found.Original.Name = v.ifName, v.mac, v.ifName
+		found.Kernel = v.ifName
+		found.MAC = v.mac
+		found.Original.Name = v.ifName
 	}
 	return &found, nil
 }
@@ -369,9 +386,12 @@ func (k *kernel) setup(actor string, dev types.Device, cfg types.DeviceConfig) (
 		return nil, errors.New("no driver is bound to it")
 	}
 	if d.Original.Incarnation != v.incarnation {
-		recreated, o := *d, *d.Original
-		o.Incarnation, o.MAC = v.incarnation, v.mac
-		recreated.Original, recreated.MAC = &o, v.mac
+		recreated := *d
+		o := *d.Original
+		o.Incarnation = v.incarnation
+		o.MAC = v.mac
+		recreated.Original = &o
+		recreated.MAC = v.mac
 		if !k.sim.mutant.oldGroup {
 			recreated.Group = v.iommuGroup
 		}
@@ -380,7 +400,9 @@ func (k *kernel) setup(actor string, dev types.Device, cfg types.DeviceConfig) (
 	if d.Original.Rebound && v.isVF() {
 		v.lentMAC = d.Original.MAC
 	}
-	v.vlan, v.idle, v.checked[actor] = cfg.VLAN(), false, time.Now()
+	v.vlan = cfg.VLAN()
+	v.idle = false
+	v.checked[actor] = time.Now()
 	return d, nil
 }
 
@@ -396,7 +418,8 @@ func (k *kernel) free(dev types.Device) error {
 		v.own = d.note.Own
 	}
 	if d.Original != nil && v.present {
-		v.vlan, v.idle = d.Original.VLAN, false
+		v.vlan = d.Original.VLAN
+		v.idle = false
 	}
 	return nil
 }
@@ -440,7 +463,8 @@ func (k *kernel) snapshot(prepared, away, quarantined func(string) bool) types.S
 			s.Skipped = append(s.Skipped, types.Skipped{Device: v.name, Reason: "no driver"})
 			continue
 		case v.netns == "":
-			d.Kernel, d.MAC = v.ifName, v.mac
+			d.Kernel = v.ifName
+			d.MAC = v.mac
 		case !prepared(v.name):
 			s.Skipped = append(s.Skipped, types.Skipped{Device: v.name, Reason: "its interface is missing"})
 			continue

@@ -93,7 +93,8 @@ func (s *sim) chooseKind(c *claim) bool {
 }
 
 func (s *sim) askFor(c *claim, kind string) {
-	if c.kind = kind; kind == sharedNIC {
+	c.kind = kind
+	if kind == sharedNIC {
 		s.chooseUse(c, false)
 	} else {
 		c.vlan = 0
@@ -183,7 +184,8 @@ func (k *kernel) setUpShare(v *vf, d *device, cfg types.DeviceConfig) (types.Dev
 		return d, nil
 	}
 	v.make()
-	v.vlan, v.marked = cfg.VLAN(), true
+	v.vlan = cfg.VLAN()
+	v.marked = true
 	made := *d
 	made.Made = v.incarnation
 	return &made, nil
@@ -194,7 +196,8 @@ func (k *kernel) freeShare(v *vf) {
 		k.sim.fail("%s is freed and stays in its pod", v)
 	}
 	if v.present || !k.sim.mutant.endedIsFree {
-		v.present, v.marked = false, false
+		v.present = false
+		v.marked = false
 	}
 }
 
@@ -215,7 +218,9 @@ func (k *kernel) cniAdd(sb *sandbox) error {
 	if v.netns != "" || !c.reservedFor(sb.pod) {
 		return errors.New("the CNI plugin does not find the device")
 	}
-	v.netns, v.ifName, v.entered = sb.netns, c.ifName(0), time.Now()
+	v.netns = sb.netns
+	v.ifName = c.ifName(0)
+	v.entered = time.Now()
 	return nil
 }
 
@@ -223,7 +228,8 @@ func (k *kernel) cniAdd(sb *sandbox) error {
 // plugin that has lost its state.
 func (k *kernel) cniDel(sb *sandbox) {
 	if v := k.vf(takenNIC); v != nil && v.netns == sb.netns && k.sim.chance(0.7) {
-		v.netns, v.ifName = "", v.hostName()
+		v.ifName = v.hostName()
+		v.netns = ""
 	}
 }
 

@@ -202,7 +202,8 @@ func (k *kubelet) prepare(p *pod) error {
 
 // end terminates the pod and reports that to the API server.
 func (k *kubelet) end(p *pod) {
-	s, r := k.sim, k.sim.runtime
+	s := k.sim
+	r := k.sim.runtime
 	for {
 		var err error
 		for _, sb := range r.of(p.uid) {

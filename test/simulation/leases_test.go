@@ -50,7 +50,8 @@ func clientOf(row *tables.DRAAllocation) string { return string(row.PodUID) + "/
 
 // grant extends the client's lease, or gives it a new one if isNew is true.
 func (d *dhcpServer) grant(client string, isNew bool) (*types.Lease, error) {
-	now, host := time.Now(), 0
+	now := time.Now()
+	host := 0
 	for i := len(d.bindings) - 1; i > 1; i-- {
 		if b := d.bindings[i]; b.client == client && now.Before(b.expires) {
 			host = i
@@ -217,7 +218,8 @@ func keepLeases(s *sim) {
 	s.converge("after the start")
 	s.killAgent()
 	s.startAgent()
-	if s.runFor(3*leaseTime, func() bool { return leases() != 2 }); leases() != 2 {
+	s.runFor(3*leaseTime, func() bool { return leases() != 2 })
+	if leases() != 2 {
 		s.fail("%d leases are left after a restart of the agent", leases())
 	}
 

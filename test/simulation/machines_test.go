@@ -58,7 +58,8 @@ func (l *launcher) delete() {
 
 // launch creates a pod of the machine on a random device. It returns nil if that device is not available.
 func (s *sim) launch(m *machine, target bool) *launcher {
-	n, device := s.others[s.rng.IntN(len(s.others))], fmt.Sprint("vf", s.rng.IntN(otherDevices))
+	n := s.others[s.rng.IntN(len(s.others))]
+	device := fmt.Sprint("vf", s.rng.IntN(otherDevices))
 	if n.pods[device] != nil || !n.off.IsZero() || target && n == m.source.node {
 		return nil
 	}
@@ -75,7 +76,9 @@ func (s *sim) advance(m *machine) {
 	case s.faults.quiet || m.source != nil && (!m.source.exists() || s.chance(0.03)):
 		m.source.delete()
 		m.target.delete()
-		m.source, m.target, m.running = nil, nil, false
+		m.source = nil
+		m.target = nil
+		m.running = false
 	case m.source == nil:
 		m.UID = s.name("uid-" + m.Name)
 		m.source = s.launch(m, false)
@@ -84,7 +87,8 @@ func (s *sim) advance(m *machine) {
 		if m.Reserved && m.boots > 0 && !slices.Equal(m.addresses, m.source.addresses()) {
 			s.fail("%s had %v, and starts with %v", m.Name, m.addresses, m.source.addresses())
 		}
-		m.addresses, m.running = m.source.addresses(), true
+		m.addresses = m.source.addresses()
+		m.running = true
 		m.boots++
 	case !m.target.exists():
 		m.target = s.launch(m, true)
@@ -96,7 +100,8 @@ func (s *sim) advance(m *machine) {
 			s.fail("%s has %v, and migrates to a pod with %v", m.Name, m.addresses, m.target.addresses())
 		}
 		m.source.delete()
-		m.source, m.target = m.target, nil
+		m.source = m.target
+		m.target = nil
 		m.migrations++
 	}
 }
@@ -116,11 +121,13 @@ func simulateMachines(t *testing.T, seed uint64, m mutant) (r result, machines [
 			s.others = append(s.others, newOtherNode(s, fmt.Sprint("node", i+2)))
 			s.others[i].start()
 		}
-		s.faults.apiLost, s.faults.disk = 0.05, 0.02
+		s.faults.apiLost = 0.05
+		s.faults.disk = 0.02
 		go func() {
 			for {
 				s.do(&call{process: s.world, key: "KubeVirt", poll: true, takes: span{0, 3 * time.Second}, effect: func() {
-					if s.advance(s.machines[s.rng.IntN(len(s.machines))]); !s.faults.quiet && s.chance(0.1) {
+					s.advance(s.machines[s.rng.IntN(len(s.machines))])
+					if !s.faults.quiet && s.chance(0.1) {
 						s.goWrongElsewhere()
 					}
 				}})
@@ -130,7 +137,8 @@ func simulateMachines(t *testing.T, seed uint64, m mutant) (r result, machines [
 		s.rest()
 		s.converge("after all virtual machines have stopped")
 		s.shutdown()
-		r, machines = result{seed: seed, steps: s.steps, failure: s.failure, trace: s.trace}, s.machines
+		r = result{seed: seed, steps: s.steps, failure: s.failure, trace: s.trace}
+		machines = s.machines
 	})
 	return r, machines
 }
@@ -140,11 +148,14 @@ func TestMigrations(t *testing.T) {
 	var steps, boots, migrations, aborts int
 	for seed := uint64(1); steps < wantedSteps(t)/4 && !t.Failed(); seed++ {
 		r, machines := simulateMachines(t, seed, mutant{})
-		if steps += r.steps; r.failure != "" {
+		steps += r.steps
+		if r.failure != "" {
 			t.Errorf("%s\nseed %d: %s", r.log(lastLines), seed, r.failure)
 		}
 		for _, m := range machines {
-			boots, migrations, aborts = boots+m.boots, migrations+m.migrations, aborts+m.aborts
+			boots = boots + m.boots
+			migrations = migrations + m.migrations
+			aborts = aborts + m.aborts
 		}
 	}
 	t.Logf("%d steps with %d starts, %d migrations and %d aborted ones", steps, boots, migrations, aborts)

@@ -64,7 +64,8 @@ func (a *agentRun) describe(ctx context.Context, claim *resourceapi.ResourceClai
 // writeMetadata writes a request's files in kubeletplugin's format. That library writes them only inside its gRPC
 // server.
 func (a *agentRun) writeMetadata(claim *resourceapi.ResourceClaim, request string, devices []kubeletplugin.Device) error {
-	ops, path := a.metadata.Operations(), filepath.Join(a.sim.claimMetadataDir(claim.Name), request, "metadata.json")
+	ops := a.metadata.Operations()
+	path := filepath.Join(a.sim.claimMetadataDir(claim.Name), request, "metadata.json")
 	said := v1beta1.DeviceMetadata{
 		TypeMeta:   metav1.TypeMeta{APIVersion: v1beta1.SchemeGroupVersion.String(), Kind: "DeviceMetadata"},
 		ObjectMeta: metav1.ObjectMeta{Namespace: claim.Namespace, Name: claim.Name, UID: claim.UID, Generation: 1},
@@ -73,7 +74,8 @@ func (a *agentRun) writeMetadata(claim *resourceapi.ResourceClaim, request strin
 	for _, d := range devices {
 		m := v1beta1.Device{Driver: driverName, Pool: d.PoolName, Name: d.DeviceName}
 		if d.Metadata != nil {
-			m.NetworkData, m.Attributes = d.Metadata.NetworkData, map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{}
+			m.NetworkData = d.Metadata.NetworkData
+			m.Attributes = map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{}
 			for name, value := range d.Metadata.Attributes {
 				m.Attributes[resourceapi.QualifiedName(name)] = value
 			}
@@ -146,7 +148,8 @@ func (s *sim) checkRead(ctr *container, c *claim, read []v1beta1.Device) {
 		if c.driver == "" && v.netns != ctr.sandbox.netns {
 			continue // the pod has changed the interface
 		}
-		said, want := read[at], ""
+		said := read[at]
+		want := ""
 		if c.driver == "" {
 			var addresses []string
 			for _, a := range v.addresses {

@@ -66,7 +66,8 @@ func (m mutant) noted(row *tables.DRAAllocation) *tables.DRAAllocation {
 			r.ShareID = ""
 		}
 		if m.forgetPF && r.Config.PFShare != nil {
-			r.Config.PFShare, r.ShareID = nil, ""
+			r.Config.PFShare = nil
+			r.ShareID = ""
 		}
 		if m.forgetOwn {
 			d := *r.PreparedDevice.(*device)

@@ -190,7 +190,8 @@ func (w *simNode) ReleaseDevice(ctx context.Context, dev types.Device, config ty
 	if config.AllocateOnly {
 		return w.takeOver(ctx, dev)
 	}
-	home, err := dev, error(nil)
+	home := dev
+	err := error(nil)
 	if d, ok := dev.(*device); ok && !d.Share && !w.sim.mutant.keepDriver {
 		home, err = w.bindBack(ctx, d)
 	}
@@ -214,7 +215,8 @@ func (w *simNode) Check(ctx context.Context, rows []*tables.DRAAllocation) []err
 	}
 	err := w.ask(ctx, "check "+strings.Join(names, ","), nil, func() error {
 		for i, row := range rows {
-			if errs[i] = w.sim.kernel.check(actorOf(ctx), row); errs[i] != nil {
+			errs[i] = w.sim.kernel.check(actorOf(ctx), row)
+			if errs[i] != nil {
 				w.sim.note("  %s: %v", row.DeviceName, errs[i])
 			}
 		}

@@ -57,7 +57,9 @@ func newOtherNode(s *sim, name string) *otherNode {
 func (n *otherNode) forgetAll() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.pods, n.links, n.journal = map[string]*tables.DRAAllocation{}, map[string]*tables.DRAAllocation{}, map[string]*tables.DRAAllocation{}
+	n.pods = map[string]*tables.DRAAllocation{}
+	n.links = map[string]*tables.DRAAllocation{}
+	n.journal = map[string]*tables.DRAAllocation{}
 }
 
 func sortedRows(rows map[string]*tables.DRAAllocation) []*tables.DRAAllocation {
@@ -68,7 +70,8 @@ func sortedRows(rows map[string]*tables.DRAAllocation) []*tables.DRAAllocation {
 func (n *otherNode) start() {
 	s := n.sim
 	p := newProcess(n.name)
-	n.agent, p.kill = p, n.kill
+	n.agent = p
+	p.kill = n.kill
 	keeper := ipam.NewKeeper(ipam.Params{
 		Logger: slog.New(&logHandler{sim: s, process: p}), Objects: objects{client{sim: s, process: p, node: n.name}}, Node: n.name,
 		Held: func() []*tables.DRAAllocation {
@@ -146,7 +149,8 @@ func (n *otherNode) serve(p *process, keeper *ipam.Keeper, device string) {
 	for soon := (span{0, 200 * time.Millisecond}); ; soon = (span{200 * time.Millisecond, 15 * time.Second}) {
 		var prepare, release *tables.DRAAllocation
 		s.do(&call{process: p, key: "look at " + device, poll: true, takes: soon, effect: func() {
-			pod, entry := n.pods[device], n.journal[device]
+			pod := n.pods[device]
+			entry := n.journal[device]
 			switch {
 			case s.machines != nil:
 			case pod == nil && !s.faults.quiet && s.chance(0.5):

@@ -120,7 +120,8 @@ func (s *sim) setRolledBack(back bool) {
 		s.agentBack()
 	}
 	s.pf.rolledBack = back
-	from, to := unknownField, knownField
+	from := unknownField
+	to := knownField
 	if back {
 		from, to = to, from
 	}
@@ -134,7 +135,8 @@ func (s *sim) setRolledBack(back bool) {
 
 // asRead returns the claim as the running release understands it: the older one knows neither the PF nor its records.
 func (s *sim) asRead(claim *resourceapi.ResourceClaim) *resourceapi.ResourceClaim {
-	if claim = claim.DeepCopy(); !s.pf.rolledBack || claim.Status.Allocation == nil {
+	claim = claim.DeepCopy()
+	if !s.pf.rolledBack || claim.Status.Allocation == nil {
 		return claim
 	}
 	for i, result := range claim.Status.Allocation.Devices.Results {
@@ -149,7 +151,8 @@ func (s *sim) asRead(claim *resourceapi.ResourceClaim) *resourceapi.ResourceClai
 // one VF twice, once by its name and once as capacity. One of the two pods then waits.
 func (s *sim) deleteOverbookedPod() {
 	var named []string
-	shares, vfs := 0, 0
+	shares := 0
+	vfs := 0
 	for _, c := range s.api.sortedClaims() {
 		for _, result := range c.results() {
 			if pools.IsPFShare(result) {
@@ -192,7 +195,8 @@ func (s *sim) isHeldByShare(vf string) bool {
 
 // offerViolations checks that the scheduler can allocate exactly the PF's VFs that no claim has.
 func (s *sim) offerViolations(allocated map[string]*claim) (violations []string) {
-	unused, offered := 0, 0
+	unused := 0
+	offered := 0
 	for _, v := range s.kernel.vfs {
 		if s.pfOf(v) != "" && allocated[v.name] == nil {
 			unused++

@@ -146,7 +146,9 @@ func (p *player) play(lines []recorded) {
 
 // begins starts the event that the line describes.
 func (p *player) begins(line recorded) {
-	s, k, r := p.sim, p.sim.kubelet, p.sim.runtime
+	s := p.sim
+	k := p.sim.kubelet
+	r := p.sim.runtime
 	words := strings.Fields(line.what)
 	switch who := words[0]; {
 	case who == "claim" && words[2] == "gone":

@@ -30,7 +30,8 @@ func TestPodNeverGetsRoutersAddress(t *testing.T) {
 				result{seed: s.seed, steps: s.steps, failure: s.failure, trace: s.trace}.report(t)
 			})
 		}
-		if t.Logf("%s: killed at %d points", name, points-1); points < 20 {
+		t.Logf("%s: killed at %d points", name, points-1)
+		if points < 20 {
 			t.Error("the start of a pod has more calls")
 		}
 	}

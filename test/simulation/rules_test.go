@@ -88,7 +88,8 @@ func (s *sim) markViolations() (violations []string) {
 	}
 	rows, _ := s.agent.Manager.Executor.Rows()
 	for _, i := range podinterface.Of(rows) {
-		mark, failures := s.marks.inPods[markKey(i)], i.Stored().RuleFailures()
+		mark := s.marks.inPods[markKey(i)]
+		failures := i.Stored().RuleFailures()
 		if i.Link() != nil && (mark != s.marks.wanted || len(failures) > 0) {
 			violations = append(violations,
 				fmt.Sprintf("%s has mark %d instead of %d, and reports %q", markKey(i), mark, s.marks.wanted, failures))

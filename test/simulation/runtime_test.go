@@ -139,7 +139,8 @@ func (r *containerRuntime) hook(what string, work func(context.Context, *agentRu
 		return nil
 	}
 	return r.sim.ask(r.process, a, what, requestTimeout, func(ctx context.Context) error {
-		began, err := time.Now(), work(ctx, a)
+		began := time.Now()
+		err := work(ctx, a)
 		a.lockUse.add(began)
 		return err
 	})
@@ -147,7 +148,8 @@ func (r *containerRuntime) hook(what string, work func(context.Context, *agentRu
 
 // run creates a sandbox for the pod.
 func (r *containerRuntime) run(pod *pod) error {
-	s, p := r.sim, r.process
+	s := r.sim
+	p := r.process
 	var sb *sandbox
 	var err error
 	end := r.begin("run sandbox of "+pod.name, func() {
@@ -166,7 +168,8 @@ func (r *containerRuntime) run(pod *pod) error {
 	}
 	if err == nil {
 		s.do(&call{process: p, key: "sandbox of " + pod.name + " runs", takes: span{time.Millisecond, 30 * time.Millisecond}, effect: func() {
-			sb.listed, sb.ready = true, true
+			sb.listed = true
+			sb.ready = true
 			end()
 		}})
 		return nil
@@ -188,8 +191,10 @@ func (r *containerRuntime) resolve(c *container) (all specs.ContainerEdits, err 
 				if !ok {
 					return all, fmt.Errorf("unresolvable CDI devices %s", id)
 				}
-				all.Env, all.DeviceNodes = append(all.Env, edits.Env...), append(all.DeviceNodes, edits.DeviceNodes...)
-				all.Mounts, all.Hooks = append(all.Mounts, edits.Mounts...), append(all.Hooks, edits.Hooks...)
+				all.Env = append(all.Env, edits.Env...)
+				all.DeviceNodes = append(all.DeviceNodes, edits.DeviceNodes...)
+				all.Mounts = append(all.Mounts, edits.Mounts...)
+				all.Hooks = append(all.Hooks, edits.Hooks...)
 			}
 		}
 	}
@@ -210,7 +215,8 @@ func (r *containerRuntime) cdiDevice(id string) (edits specs.ContainerEdits, ok 
 		for _, d := range spec.Devices {
 			if spec.Kind+"="+d.Name == id {
 				edits = d.ContainerEdits
-				edits.Env, edits.Hooks = append(edits.Env, spec.ContainerEdits.Env...), spec.ContainerEdits.Hooks
+				edits.Env = append(edits.Env, spec.ContainerEdits.Env...)
+				edits.Hooks = spec.ContainerEdits.Hooks
 				return edits, true
 			}
 		}
@@ -220,7 +226,8 @@ func (r *containerRuntime) cdiDevice(id string) (edits specs.ContainerEdits, ok 
 
 // start creates and starts a container.
 func (r *containerRuntime) start(sb *sandbox, c *container) error {
-	s, p := r.sim, r.process
+	s := r.sim
+	p := r.process
 	var edits specs.ContainerEdits
 	var nodes []string
 	var had []*vf
@@ -228,7 +235,8 @@ func (r *containerRuntime) start(sb *sandbox, c *container) error {
 	var created time.Time
 	var err error
 	end := r.begin(fmt.Sprintf("create container %s of %s in %s", c.name, sb.pod.name, sb.id), func() {
-		had, created = s.kernel.in(sb.netns), time.Now()
+		had = s.kernel.in(sb.netns)
+		created = time.Now()
 		if !s.mutant.noCDI {
 			edits, err = r.resolve(c)
 		}
@@ -257,7 +265,8 @@ func (r *containerRuntime) start(sb *sandbox, c *container) error {
 		end = sync.OnceFunc(end)
 		sb.starting = append(sb.starting, c) // containerd lists a container from its creation on.
 		readFile, err = r.waitInHook(sb, edits, end)
-		had, created = s.kernel.in(sb.netns), time.Now()
+		had = s.kernel.in(sb.netns)
+		created = time.Now()
 	}
 	takes := span{time.Millisecond, 30 * time.Millisecond}
 	if s.chance(s.faults.starved) {
@@ -284,7 +293,9 @@ func (r *containerRuntime) start(sb *sandbox, c *container) error {
 		case !s.mutant.noGroups && !s.kernel.areNodesOf(nodes, edits.Env):
 			err = errors.New("createRuntime hook: the IOMMU groups no longer belong to the claims' devices")
 		default:
-			c.started, c.sandbox, c.opened = true, sb, has
+			c.started = true
+			c.sandbox = sb
+			c.opened = has
 			sb.containers = append(sb.containers, c)
 			s.checkStarted(c, had, read)
 			return
@@ -302,7 +313,8 @@ func (r *containerRuntime) otherSandbox(env []string, sb *sandbox) bool {
 
 // stop stops a sandbox.
 func (r *containerRuntime) stop(sb *sandbox) error {
-	s, p := r.sim, r.process
+	s := r.sim
+	p := r.process
 	withNetNS := false
 	end := r.begin("stop "+sb.id, func() { r.die(sb); withNetNS = s.chance(0.5) })
 	_ = r.hook("StopPodSandbox "+sb.id, func(ctx context.Context, a *agentRun) error {
@@ -318,7 +330,8 @@ func (r *containerRuntime) stop(sb *sandbox) error {
 
 // forget removes a stopped sandbox.
 func (r *containerRuntime) forget(sb *sandbox) error {
-	s, p := r.sim, r.process
+	s := r.sim
+	p := r.process
 	end := r.begin("remove "+sb.id, func() {})
 	_ = r.hook("RemovePodSandbox "+sb.id, func(ctx context.Context, a *agentRun) error {
 		return a.Hooks.RemovePodSandbox(ctx, sb.event(false))
@@ -354,7 +367,8 @@ func (r *containerRuntime) connect(a *agentRun) bool {
 	s.do(&call{process: a.process, key: "connected to the runtime", effect: func() {
 		r.syncing = false
 		if err == nil && !r.off {
-			connected, r.plugin = true, a
+			connected = true
+			r.plugin = a
 		}
 	}})
 	return connected

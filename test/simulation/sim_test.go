@@ -186,8 +186,10 @@ func (s *sim) run(until func() bool) {
 // admit queues the new calls, in an order that does not depend on goroutine scheduling.
 func (s *sim) admit() {
 	s.mu.Lock()
-	arrived, said := s.arrived, s.said
-	s.arrived, s.said = nil, nil
+	arrived := s.arrived
+	said := s.said
+	s.arrived = nil
+	s.said = nil
 	s.mu.Unlock()
 	slices.Sort(said)
 	for _, line := range said {
@@ -250,7 +252,8 @@ func (s *sim) idle() {
 
 func (s *sim) step(c *call) {
 	if p := c.process; p.crashIn > 0 {
-		if p.crashIn--; p.crashIn == 0 {
+		p.crashIn--
+		if p.crashIn == 0 {
 			s.note("%s is killed before: %s", p.name, c.key)
 			s.waiting = append(s.waiting, c)
 			p.kill()

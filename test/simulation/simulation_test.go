@@ -68,11 +68,15 @@ func TestSimulation(t *testing.T) {
 		return
 	}
 	wanted := wantedSteps(t)
-	steps, seeds, slowest := 0, 0, time.Duration(0)
+	steps := 0
+	seeds := 0
+	slowest := time.Duration(0)
 	for seed := uint64(1); steps < wanted && !t.Failed(); seed++ {
 		r := simulate(t, seed, mutant{})
 		r.report(t)
-		steps, seeds, slowest = steps+r.steps, seeds+1, max(slowest, r.recovery)
+		steps = steps + r.steps
+		seeds = seeds + 1
+		slowest = max(slowest, r.recovery)
 	}
 	t.Logf("%d steps of %d seeds; the longest recovery after the injected failures took %s", steps, seeds, slowest)
 }
@@ -238,7 +242,8 @@ func (s *sim) converge(when string) (took time.Duration) {
 		case time.Since(begin) > restTime:
 			s.fail("the system never converged, %s:\n  %s", when, strings.Join(violations, "\n  "))
 		default:
-			clean, took = 0, time.Since(begin)
+			clean = 0
+			took = time.Since(begin)
 		}
 	}
 	return took

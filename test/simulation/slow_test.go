@@ -26,7 +26,8 @@ const slowMove = 400 * time.Millisecond
 // awaitSlowMove passes the time that the card needs to move the link to the namespace. The kernel holds its RTNL lock
 // meanwhile, so concurrent moves take turns.
 func (w *simNode) awaitSlowMove(ctx context.Context, dev types.Device, to string) {
-	s, k := w.sim, w.sim.kernel
+	s := w.sim
+	k := w.sim.kernel
 	if to != "" {
 		w.awaitCard(ctx, k.vf(dev.IfName()), "restart", s.card().RestartTime)
 	}
@@ -84,7 +85,8 @@ func (w *simNode) Report(ctx context.Context, row *tables.DRAAllocation) (result
 	w.sim.do(&call{
 		process: w.process, key: actorOf(ctx) + ": probe", takes: span{0, time.Second}, poll: true,
 		effect: func() {
-			if w.sim.kernel.reports++; w.sim.chance(w.sim.faults.foreign) {
+			w.sim.kernel.reports++
+			if w.sim.chance(w.sim.faults.foreign) {
 				result.Conflicts = "another host has an address of " + row.DeviceName
 			}
 		},
@@ -98,7 +100,8 @@ func probeTwice(s *sim) {
 	s.within(time.Minute, "the first probe", func() bool { return s.kernel.reports == 1 })
 	s.runFor(30*time.Second, func() bool { return false })
 	early := s.kernel.reports
-	if s.runFor(20*time.Second, func() bool { return false }); early != 1 || s.kernel.reports != 2 {
+	s.runFor(20*time.Second, func() bool { return false })
+	if early != 1 || s.kernel.reports != 2 {
 		s.fail("%d probes ran within a forward delay, and %d in all", early, s.kernel.reports)
 	}
 }
@@ -153,7 +156,8 @@ func TestSlowDevices(t *testing.T) {
 					s.startKubelet(map[kubetypes.UID]*claimInfo{})
 					go s.controlPlane()
 					p := s.api.newPod("rails", nil, devices-2, 2)
-					p.claims[1].network, p.claims[1].vlan = theNetwork.Name, int(theNetwork.Spec.Vlan)
+					p.claims[1].network = theNetwork.Name
+					p.claims[1].vlan = int(theNetwork.Spec.Vlan)
 					s.runFor(time.Minute, func() bool { return len(s.runtime.sandboxes) > 0 })
 					sb := s.runtime.sandboxes[0]
 					s.runFor(requestTimeout, func() bool { return sb.ready })

@@ -47,7 +47,9 @@ func (w *simNode) WaitingHook(claim kubetypes.UID) *specs.Hook { return w.gate.W
 // gate hook do. It returns a reader of the mounted files, which does not see a file that was replaced meanwhile.
 func (r *containerRuntime) waitInHook(sb *sandbox, edits specs.ContainerEdits, endRequest func(),
 ) (readFile func(string) ([]byte, error), err error) {
-	s, gate, mounted := r.sim, r.sim.hookedGate(), map[string]string{}
+	s := r.sim
+	gate := r.sim.hookedGate()
+	mounted := map[string]string{}
 	s.do(&call{process: r.process, key: "mount in " + sb.id, effect: func() {
 		endRequest()
 		for _, m := range edits.Mounts {
@@ -63,7 +65,8 @@ func (r *containerRuntime) waitInHook(sb *sandbox, edits specs.ContainerEdits, e
 	for began, passed := time.Now(), false; err == nil && !passed; {
 		delay := max(time.Since(began)/10, 100*time.Millisecond)
 		s.do(&call{process: r.process, key: "gate hook in " + sb.id, poll: true, takes: span{delay, delay}, effect: func() {
-			if passed = open(); !passed && time.Since(began) > 45*time.Second {
+			passed = open()
+			if !passed && time.Since(began) > 45*time.Second {
 				err = errors.New("createRuntime hook: the devices are in no pod")
 			}
 		}})
@@ -105,7 +108,8 @@ func (s *sim) startTime(pods int) (total time.Duration) {
 
 // createWaitingPods stops the DHCP server, and creates 20 pods that need it.
 func (s *sim) createWaitingPods() {
-	s.dhcp.down, s.api.networks[0].Spec.Subnets[0].Ranges = true, nil // each pod needs an IPv6 address too
+	s.dhcp.down = true
+	s.api.networks[0].Spec.Subnets[0].Ranges = nil // each pod needs an IPv6 address too
 	for range 10 {
 		s.networkPod(s.name("job"), 1)
 		s.networkPod(s.name("app"), 1)
@@ -118,7 +122,8 @@ func waitWithoutSandbox(s *sim) {
 	s.within(time.Minute, "the devices ask for a server", func() bool { return len(s.kernel.in(temporary)) >= 10 })
 	s.killAgent()
 	s.startAgent()
-	if s.runFor(3*time.Minute, func() bool { return len(s.runtime.sandboxes) > 0 }); len(s.runtime.sandboxes) > 0 {
+	s.runFor(3*time.Minute, func() bool { return len(s.runtime.sandboxes) > 0 })
+	if len(s.runtime.sandboxes) > 0 {
 		s.fail("a waiting pod has a sandbox: %v", s.runtime.sandboxes)
 	}
 	s.dhcp.down = false

@@ -110,7 +110,8 @@ func (c cluster) runTests(ctx context.Context, tests, flags []string, all *resul
 	cmd := exec.CommandContext(ctx, filepath.Join(root, program), append([]string{
 		"-test.v", "-test.timeout=90m", fmt.Sprint("-test.parallel=", c.parallel), "-test.run=^(" + strings.Join(tests, "|") + ")$",
 	}, flags...)...)
-	cmd.Dir, cmd.Stderr = e2eDir, os.Stderr
+	cmd.Dir = e2eDir
+	cmd.Stderr = os.Stderr
 	cmd.Env = slices.Concat(os.Environ(), c.env, []string{
 		"NETWORKDRIVER_REQUIRE=lab", keepEnv + "=1", "NETWORKDRIVER_E2E_STATE=" + filepath.Join(root, c.stateDir()),
 	})

@@ -10,7 +10,8 @@ import (
 )
 
 func TestAlertsFollowValues(t *testing.T) {
-	values, rules := enabled(), map[string]any{"enabled": true}
+	values := enabled()
+	rules := map[string]any{"enabled": true}
 	values["prometheus"] = map[string]any{"rules": rules}
 	all := string(render(t, values, Options{}).YAML())
 	require.NotContains(t, all, "runbook_url")

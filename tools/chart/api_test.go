@@ -78,7 +78,8 @@ func (c *cluster) resource(t testing.TB, client dynamic.Interface, object *unstr
 // apply applies objects as Helm does, and returns the first refusal.
 func (c *cluster) apply(t testing.TB, release string, options metav1.PatchOptions, all ...*unstructured.Unstructured) error {
 	t.Helper()
-	options.FieldManager, options.FieldValidation = "helm", metav1.FieldValidationStrict
+	options.FieldManager = "helm"
+	options.FieldValidation = metav1.FieldValidationStrict
 	for _, object := range all {
 		client := c.resource(t, c.objects, object)
 		if client == nil {
@@ -122,7 +123,8 @@ func (c *cluster) agentClient(t *testing.T, namespace, account, node string) dyn
 	token, err := c.CoreV1().ServiceAccounts(namespace).CreateToken(t.Context(), account, request, metav1.CreateOptions{})
 	require.NoError(t, err)
 	config := rest.AnonymousClientConfig(c.config)
-	config.BearerToken, config.QPS = token.Status.Token, -1
+	config.BearerToken = token.Status.Token
+	config.QPS = -1
 	client, err := dynamic.NewForConfig(config)
 	require.NoError(t, err)
 	return client

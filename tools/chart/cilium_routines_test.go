@@ -119,8 +119,11 @@ func (r release) upgradeCilium(chart *chartv2.Chart, reuses bool, set string) er
 	values, err := strvals.Parse(set)
 	require.NoError(r, err)
 	upgrade := action.NewUpgrade(r.helm)
-	upgrade.Namespace, upgrade.WaitStrategy, upgrade.Timeout = "kube-system", kube.HookOnlyStrategy, testTimeout
-	upgrade.ReuseValues, upgrade.ResetThenReuseValues = reuses, !reuses
+	upgrade.Namespace = "kube-system"
+	upgrade.WaitStrategy = kube.HookOnlyStrategy
+	upgrade.Timeout = testTimeout
+	upgrade.ReuseValues = reuses
+	upgrade.ResetThenReuseValues = !reuses
 	_, err = upgrade.RunWithContext(r.Context(), r.name, chart, values)
 	return err
 }

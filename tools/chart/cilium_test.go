@@ -152,7 +152,8 @@ func TestInsideCilium(t *testing.T) {
 				NetworkDriver map[string]any `json:"networkDriver"`
 			}
 			require.NoError(t, yaml.Unmarshal(values, &parsed))
-			parsed.NetworkDriver["enabled"], parsed.NetworkDriver["multusAnnotations"] = true, map[string]bool{"enabled": true}
+			parsed.NetworkDriver["enabled"] = true
+			parsed.NetworkDriver["multusAnnotations"] = map[string]bool{"enabled": true}
 			require.NotContains(t, string(values), "multusAnnotations")
 			values, err = yaml.Marshal(parsed)
 			require.NoError(t, err)
@@ -215,8 +216,10 @@ func TestInsideCilium(t *testing.T) {
 
 func TestAPIInsideCilium(t *testing.T) {
 	_, _, pushed := ciliumCharts(t)
-	c, ctx := startCluster(t), t.Context()
-	inCluster, force := Options{Cluster: c.config}, metav1.PatchOptions{Force: new(true)}
+	c := startCluster(t)
+	ctx := t.Context()
+	inCluster := Options{Cluster: c.config}
+	force := metav1.PatchOptions{Force: new(true)}
 	crds := func(r *Rendered) int { return len(ofKind(t, r, "CustomResourceDefinition")) }
 
 	separate := render(t, enabled(), Options{})

@@ -28,7 +28,9 @@ import (
 // testClasses follows the manual's DPDK network through edits and obstacles.
 func (g *gitOps) testClasses() {
 	const name, class = "userplane", "userplane.networkdriver.cilium.io"
-	t, ctx, classes := g.t, g.t.Context(), g.ResourceV1().DeviceClasses()
+	t := g.t
+	ctx := g.t.Context()
+	classes := g.ResourceV1().DeviceClasses()
 	namespace := func(name, team string) {
 		g.write(object(t, "{apiVersion: v1, kind: Namespace, metadata: {name: %s, labels: {team: %s}}}", name, team))
 	}
@@ -110,8 +112,10 @@ func (g *gitOps) testClasses() {
 // testUnowned moves a network of release 0.10.0 into Git. A restore leaves the same objects without an owner.
 func (g *gitOps) testUnowned() {
 	const name, kind = "moved", v2alpha1.NetworkKind
-	t, ctx := g.t, g.t.Context()
-	classes, templates := g.ResourceV1().DeviceClasses(), g.ResourceV1().ResourceClaimTemplates("default")
+	t := g.t
+	ctx := g.t.Context()
+	classes := g.ResourceV1().DeviceClasses()
+	templates := g.ResourceV1().ResourceClaimTemplates("default")
 	access := blueprint.Access{Network: name, Driver: v2alpha1.DefaultDriverName, Pools: []string{"works"}, IfName: name}
 	for _, typed := range []runtime.Object{access.Class(), access.Template("default"), blueprint.Network(name,
 		v2alpha1.CiliumNetworkDriverNetworkSpec{

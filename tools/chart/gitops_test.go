@@ -156,7 +156,10 @@ func (g *gitOps) startOperator() (stop func()) {
 		cell.Provide(
 			func(jobs job.Registry, health cell.Health) job.Group { return jobs.NewGroup(health) },
 			func() (*rest.Config, prometheus.Registerer) { return restConfig, prometheus.NewRegistry() }))
-	hive.AddConfigOverride(h, func(c *config.Config) { c.EnableNetworkDriver, c.K8sNamespace = true, "kube-system" })
+	hive.AddConfigOverride(h, func(c *config.Config) {
+		c.EnableNetworkDriver = true
+		c.K8sNamespace = "kube-system"
+	})
 	log := slog.New(slog.DiscardHandler)
 	require.NoError(g.t, h.Start(log, g.t.Context()))
 	stop = sync.OnceFunc(func() { require.NoError(g.t, h.Stop(log, context.Background())) })
@@ -197,7 +200,8 @@ func ofRelease060(present nodeStatus) nodeStatus {
 func dead(last nodeStatus) nodeStatus {
 	return func(pool string) v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 		status := last(pool)
-		status.Conditions[0].Status, status.Conditions[0].Reason = metav1.ConditionUnknown, "AgentGone"
+		status.Conditions[0].Status = metav1.ConditionUnknown
+		status.Conditions[0].Reason = "AgentGone"
 		return status
 	}
 }

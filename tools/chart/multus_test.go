@@ -37,7 +37,8 @@ func TestMultusAnnotations(t *testing.T) {
 }
 
 func TestLiveNADs(t *testing.T) {
-	values, nads := enabled(), map[string]any{"namespaceSelector": "nads=live", "installCRD": true}
+	values := enabled()
+	nads := map[string]any{"namespaceSelector": "nads=live", "installCRD": true}
 	require.NotContains(t, string(render(t, values, Options{}).YAML()), "network-attachment-definitions")
 
 	values["multusAnnotations"] = map[string]any{"enabled": true, "nads": nads}

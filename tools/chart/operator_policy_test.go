@@ -21,7 +21,8 @@ func (c *cluster) testOperatorPolicy(t *testing.T) {
 		template  = "{apiVersion: resource.k8s.io/v1, kind: ResourceClaimTemplate, spec: {spec: {}}, " + metadata + "}"
 		pod       = "{apiVersion: v1, kind: Pod, spec: {containers: [{name: c, image: i}]}, " + metadata + "}"
 	)
-	ctx, values := t.Context(), enabled()
+	ctx := t.Context()
+	values := enabled()
 	values["multusAnnotations"] = map[string]any{"enabled": true}
 	c.install(t, values, Options{})
 	operator := c.agentClient(t, "kube-system", "cilium-network-driver-operator", "")

@@ -210,7 +210,8 @@ spec: {config: [{opaque: {driver: networkdriver.cilium.io, parameters: {vlna: 5}
 		_, err := classes.Create(t.Context(), old, metav1.CreateOptions{})
 		return err == nil
 	}, testTimeout, 50*time.Millisecond)
-	binding.ResourceVersion, binding.UID = "", ""
+	binding.ResourceVersion = ""
+	binding.UID = ""
 	_, err = bindings.Create(t.Context(), binding, metav1.CreateOptions{})
 	require.NoError(t, err)
 	patch := func(patch string, dryRun ...string) error {

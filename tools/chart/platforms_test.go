@@ -111,7 +111,8 @@ func TestSecurityContextConstraintsAllowTheAgent(t *testing.T) {
 	rendered := renderPlatform(t, "openshift", Options{Namespace: "networking"})
 	all := ofKind(t, rendered, "SecurityContextConstraints")
 	require.Len(t, all, 2)
-	scc, pod := all[0].Object, agentPod(t, rendered)
+	scc := all[0].Object
+	pod := agentPod(t, rendered)
 	require.ElementsMatch(t, []string{"system:serviceaccount:networking:" + pod.ServiceAccountName}, scc["users"])
 	require.Equal(t, pod.HostPID, scc["allowHostPID"])
 	require.Equal(t, pod.HostNetwork, scc["allowHostNetwork"])

@@ -197,7 +197,9 @@ func (c *cluster) testPolicies(t *testing.T) {
 		return err
 	}, "the agent of node worker1 may not write an address")
 
-	own, foreign, free := c.claim(t, "own", "worker1"), c.claim(t, "foreign", "worker2"), c.claim(t, "free", "")
+	own := c.claim(t, "own", "worker1")
+	foreign := c.claim(t, "foreign", "worker2")
+	free := c.claim(t, "free", "")
 	ourEntry := "[{driver: networkdriver.cilium.io, pool: worker1/a-pool, device: vf1, data: {a: b}}]"
 	t.Run("Accepted", func(t *testing.T) {
 		require.NoError(t, createSlice(t, agent, "own", "worker1"))

@@ -34,7 +34,9 @@ type release struct {
 
 func (c *cluster) newRelease(t *testing.T, name string) release {
 	flags := genericclioptions.NewConfigFlags(false)
-	flags.CacheDir, flags.APIServer, flags.KubeConfig = new(t.TempDir()), &c.config.Host, new("/dev/null")
+	flags.CacheDir = new(t.TempDir())
+	flags.APIServer = &c.config.Host
+	flags.KubeConfig = new("/dev/null")
 	flags.WrapConfigFn = func(*rest.Config) *rest.Config { return rest.CopyConfig(c.config) }
 	r := release{t, c, action.NewConfiguration(action.ConfigurationSetLogger(slog.DiscardHandler)), name}
 	require.NoError(t, r.helm.Init(flags, "kube-system", "secret"))
@@ -66,7 +68,9 @@ func (release) values() map[string]any {
 
 func (r release) newInstall() *action.Install {
 	install := action.NewInstall(r.helm)
-	install.ReleaseName, install.Namespace, install.WaitStrategy = r.name, "kube-system", kube.HookOnlyStrategy
+	install.ReleaseName = r.name
+	install.Namespace = "kube-system"
+	install.WaitStrategy = kube.HookOnlyStrategy
 	install.Timeout = testTimeout
 	return install
 }
@@ -79,7 +83,9 @@ func (r release) install(chart *chartv2.Chart) (manifest string) {
 
 func (r release) upgrade() {
 	upgrade := action.NewUpgrade(r.helm)
-	upgrade.Namespace, upgrade.WaitStrategy, upgrade.Timeout = "kube-system", kube.HookOnlyStrategy, testTimeout
+	upgrade.Namespace = "kube-system"
+	upgrade.WaitStrategy = kube.HookOnlyStrategy
+	upgrade.Timeout = testTimeout
 	_, err := upgrade.RunWithContext(r.Context(), r.name, r.chart(false), r.values())
 	require.NoError(r, err)
 }
@@ -87,8 +93,11 @@ func (r release) upgrade() {
 // rollBack returns to the first revision. It overrides other field managers, as Flux does.
 func (r release) rollBack() error {
 	rollback := action.NewRollback(r.helm)
-	rollback.Version, rollback.WaitStrategy, rollback.Timeout = 1, kube.HookOnlyStrategy, testTimeout
-	rollback.ServerSideApply, rollback.ForceConflicts = "true", true
+	rollback.Version = 1
+	rollback.WaitStrategy = kube.HookOnlyStrategy
+	rollback.Timeout = testTimeout
+	rollback.ServerSideApply = "true"
+	rollback.ForceConflicts = true
 	return rollback.Run(r.name)
 }
 
@@ -166,7 +175,8 @@ func (c *cluster) testNoHooks(t *testing.T) {
 func (c *cluster) testHelmWait(t *testing.T) {
 	for strategy, succeeds := range map[kube.WaitStrategy]bool{kube.StatusWatcherStrategy: false, kube.LegacyStrategy: true} {
 		install := c.newRelease(t, string(strategy)).newInstall()
-		if install.WaitStrategy = strategy; !succeeds {
+		install.WaitStrategy = strategy
+		if !succeeds {
 			install.Timeout = time.Second
 		}
 		network := strings.NewReplacer("backup", install.ReleaseName, "sriov-pool", install.ReleaseName).

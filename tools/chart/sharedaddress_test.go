@@ -19,7 +19,8 @@ import (
 func (c *cluster) checkSharedAddress(t *testing.T, agentClient dynamic.Interface) {
 	const name, refused = "storage.192.0.2.30", "the agent of node worker1 may not write an address"
 	resource := v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.AddressResource)
-	agent, other := agentClient.Resource(resource), c.objects.Resource(resource)
+	agent := agentClient.Resource(resource)
+	other := c.objects.Resource(resource)
 	user := func(node string) string {
 		return `"node": "` + node + `", "claim": {"name": "c", "uid": "` + node + `"}, "pod": {"name": "p", "uid": "` + node +
 			`"}, "request": "net", "device": "vf1"`

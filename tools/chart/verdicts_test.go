@@ -39,7 +39,8 @@ func (c *cluster) testVerdicts(t *testing.T) {
 			count, v2alpha1.DefaultDriverName, sample)).Do(t.Context()).Error())
 	}
 	verdicts.Require(t, "testdata/verdicts.txt", verdictsLegend, func(sample string) string {
-		row, pairs := class(sample), ""
+		row := class(sample)
+		pairs := ""
 		if row != verdicts.Mark(true) {
 			return row
 		}

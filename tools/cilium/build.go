@@ -43,7 +43,8 @@ func (s Source) Build(ctx context.Context, b Build, dir string) (agent, operator
 	ldflags := fmt.Sprintf("-s -w -X '%[1]s/pkg/version.ciliumVersion=%[2]s networkdriver-%[5]s unknown' "+
 		"-X %[1]s/pkg/envoy.requiredEnvoyVersionSHA=%[3]s -X %[4]s/pkg/version.Version=v%[5]s",
 		ciliumModule, s.Version, envoy, driverModule, b.DriverVersion)
-	agent, operator = Layer{}, Layer{}
+	agent = Layer{}
+	operator = Layer{}
 	for _, p := range []struct {
 		name, module, pkg, tags string
 		images                  []Layer

@@ -37,7 +37,8 @@ func addCell(program string) change {
 			{"\t\tControlPlane,", "networkdriver.Cell[k8sClient.Clientset](),"},
 		} {
 			var err error
-			if text, err = insertAfter(line.after, line.added)(text); err != nil {
+			text, err = insertAfter(line.after, line.added)(text)
+			if err != nil {
 				return "", err
 			}
 		}
@@ -116,7 +117,8 @@ func (f files) write() (err error) {
 
 // plan returns the files below dir before and after the edits. It writes nothing.
 func plan(dir string, edits []edit) (before, after files, _ error) {
-	before, after = files{}, files{}
+	before = files{}
+	after = files{}
 	for _, e := range edits {
 		path := filepath.Join(dir, e.path)
 		if _, isRead := before[path]; !isRead {
@@ -124,10 +126,12 @@ func plan(dir string, edits []edit) (before, after files, _ error) {
 			if err != nil {
 				return nil, nil, err
 			}
-			before[path], after[path] = string(data), string(data)
+			before[path] = string(data)
+			after[path] = string(data)
 		}
 		var err error
-		if after[path], err = e.change(after[path]); err != nil {
+		after[path], err = e.change(after[path])
+		if err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", path, err)
 		}
 	}

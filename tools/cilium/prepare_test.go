@@ -19,7 +19,8 @@ const repository = "../.."
 func shell(t *testing.T, dir, script string, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "bash", append([]string{"-euo", "pipefail", "-c", script, "-"}, args...)...)
-	cmd.Dir, cmd.Stderr = dir, t.Output()
+	cmd.Dir = dir
+	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
 	require.NoError(t, err, script)
 	return strings.TrimSpace(string(out))

@@ -123,7 +123,8 @@ func dropTools(text string) (string, error) {
 	for _, tool := range f.Tool {
 		_ = f.DropTool(tool.Path)
 	}
-	_, _ = f.DropRequire(forked), f.DropReplace(forked, "")
+	_ = f.DropRequire(forked)
+	_ = f.DropReplace(forked, "")
 	f.Cleanup()
 	return string(modfile.Format(f.Syntax)), nil
 }

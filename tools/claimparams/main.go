@@ -52,7 +52,9 @@ func writeChart(file string) error {
 func writeReference(file string) error {
 	table := "| Parameter | Type | Tenants | Survives | Description |\n|---|---|---|---|---|\n"
 	for p := range claimparams.All() {
-		kind, tenants, survives := string(p.Type), "No", "No"
+		kind := string(p.Type)
+		tenants := "No"
+		survives := "No"
 		if p.Max > 0 {
 			kind += fmt.Sprintf(", %d to %d", p.Min, p.Max)
 		}

@@ -119,7 +119,8 @@ func writeBaseline(ctx context.Context, repository, dir, previous string) error 
 func output(ctx context.Context, dir, program string, args ...string) (string, error) {
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Dir, cmd.Stderr = dir, &stderr
+	cmd.Dir = dir
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
 		return "", fmt.Errorf("%s: %w\n%s%s", cmd, err, out, &stderr)

@@ -92,7 +92,8 @@ func namesInHelp(ctx context.Context, bin string, command []string) ([]string, e
 		help += "\nShared Flags:\n" + shared
 	}
 	var names []string
-	path, section := strings.Join(command, " "), ""
+	path := strings.Join(command, " ")
+	section := ""
 	for line := range strings.SplitSeq(help, "\n") {
 		switch flag := flagLine.FindStringSubmatch(line); {
 		case !strings.HasPrefix(line, "  "):

@@ -256,7 +256,8 @@ func (c comparison) rules(was, is apiextensionsv1.ValidationRules) {
 // children compares the properties, list items and map values.
 func (c comparison) children(was, is *apiextensionsv1.JSONSchemaProps) {
 	for _, name := range slices.Sorted(maps.Keys(was.Properties)) {
-		old, at := was.Properties[name], c.within(name)
+		old := was.Properties[name]
+		at := c.within(name)
 		if now, there := is.Properties[name]; there {
 			at.schema(&old, &now)
 		} else {
@@ -309,11 +310,33 @@ func mapValues(s *apiextensionsv1.JSONSchemaProps) *apiextensionsv1.JSONSchemaPr
 
 // rest returns the schema without its documentation and without the keywords that have a rule of their own.
 func rest(s apiextensionsv1.JSONSchemaProps) *apiextensionsv1.JSONSchemaProps {
-	s.Description, s.Title, s.Example, s.ExternalDocs = "", "", nil, nil
-	s.Type, s.Nullable, s.XIntOrString, s.XPreserveUnknownFields = "", false, false, nil
-	s.Maximum, s.ExclusiveMaximum, s.Minimum, s.ExclusiveMinimum, s.MultipleOf = nil, false, nil, false, nil
-	s.MaxLength, s.MinLength, s.MaxItems, s.MinItems, s.UniqueItems, s.MaxProperties, s.MinProperties = nil, nil, nil, nil, false, nil, nil
-	s.Pattern, s.Format, s.Enum, s.Default, s.XValidations, s.Properties, s.Required = "", "", nil, nil, nil, nil, nil
+	s.Description = ""
+	s.Title = ""
+	s.Example = nil
+	s.ExternalDocs = nil
+	s.Type = ""
+	s.Nullable = false
+	s.XIntOrString = false
+	s.XPreserveUnknownFields = nil
+	s.Maximum = nil
+	s.ExclusiveMaximum = false
+	s.Minimum = nil
+	s.ExclusiveMinimum = false
+	s.MultipleOf = nil
+	s.MaxLength = nil
+	s.MinLength = nil
+	s.MaxItems = nil
+	s.MinItems = nil
+	s.UniqueItems = false
+	s.MaxProperties = nil
+	s.MinProperties = nil
+	s.Pattern = ""
+	s.Format = ""
+	s.Enum = nil
+	s.Default = nil
+	s.XValidations = nil
+	s.Properties = nil
+	s.Required = nil
 	if s.Items != nil && s.Items.Schema != nil {
 		s.Items = nil
 	}

@@ -172,13 +172,23 @@ func TestCompare(t *testing.T) {
 			[]string{field("spec.count", "the minimum is now exclusive")}},
 		{"multiple", at(func(s *schema) { s.MultipleOf = ptr.To(2.0) }, "spec", "count"),
 			[]string{field("spec.count", "multipleOf was none and is 2")}},
-		{"length", at(func(s *schema) { s.MaxLength, s.MinLength = ptr.To[int64](10), ptr.To[int64](2) }, "spec", "name"),
+		{"length", at(func(s *schema) {
+			s.MaxLength = ptr.To[int64](10)
+			s.MinLength = ptr.To[int64](2)
+		}, "spec", "name"),
 			[]string{field("spec.name", "the maximum length was 63 and is 10"), field("spec.name", "the minimum length was 1 and is 2")}},
-		{"items", at(func(s *schema) { s.MaxItems, s.MinItems, s.UniqueItems = ptr.To[int64](3), ptr.To[int64](1), true }, "spec", "list"),
+		{"items", at(func(s *schema) {
+			s.MaxItems = ptr.To[int64](3)
+			s.MinItems = ptr.To[int64](1)
+			s.UniqueItems = true
+		}, "spec", "list"),
 			[]string{field("spec.list", "the maximum number of items was 4 and is 3"),
 				field("spec.list", "the minimum number of items was none and is 1"),
 				field("spec.list", "items must now be unique")}},
-		{"map", at(func(s *schema) { s.MaxProperties, s.MinProperties = ptr.To[int64](3), ptr.To[int64](1) }, "spec", "map"),
+		{"map", at(func(s *schema) {
+			s.MaxProperties = ptr.To[int64](3)
+			s.MinProperties = ptr.To[int64](1)
+		}, "spec", "map"),
 			[]string{field("spec.map", "the maximum number of fields was 4 and is 3"),
 				field("spec.map", "the minimum number of fields was none and is 1")}},
 		{"no map", at(func(s *schema) { s.AdditionalProperties = nil }, "spec", "map"),
@@ -208,8 +218,18 @@ func TestCompare(t *testing.T) {
 				s.Description = "another"
 			}, "spec")(s)
 			at(func(s *schema) { s.Enum = append(s.Enum, raw(`"c"`)) }, "spec", "kind")(s)
-			at(func(s *schema) { s.MaxLength, s.MinLength, s.Pattern, s.Nullable = ptr.To[int64](64), nil, "", true }, "spec", "name")(s)
-			at(func(s *schema) { s.Maximum, s.Minimum, s.Format, s.ExclusiveMaximum = ptr.To(11.0), nil, "", true }, "spec", "count")(s)
+			at(func(s *schema) {
+				s.MaxLength = ptr.To[int64](64)
+				s.MinLength = nil
+				s.Pattern = ""
+				s.Nullable = true
+			}, "spec", "name")(s)
+			at(func(s *schema) {
+				s.Maximum = ptr.To(11.0)
+				s.Minimum = nil
+				s.Format = ""
+				s.ExclusiveMaximum = true
+			}, "spec", "count")(s)
 			at(func(s *schema) { s.Properties["new"] = schema{Type: "string"} }, "spec", "list", "[]")(s)
 		}, nil},
 		{"no rules", at(func(s *schema) { s.XValidations = nil }, "spec"), nil},

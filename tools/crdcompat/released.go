@@ -43,9 +43,11 @@ func Check(released, present, deliberate string) error {
 	var errs []error
 	matched := make([]bool, len(intended))
 	for i, version := range versions {
-		next, name := present, "the working tree"
+		next := present
+		name := "the working tree"
 		if i+1 < len(versions) {
-			next, name = filepath.Join(released, versions[i+1]), versions[i+1]
+			next = filepath.Join(released, versions[i+1])
+			name = versions[i+1]
 		}
 		former, err := Load(filepath.Join(released, version))
 		if err != nil {

@@ -20,7 +20,9 @@ func TestReleases(t *testing.T) {
 func TestCheck(t *testing.T) {
 	const fix = "; undo the change, or list it with a reason in deliberate.yaml"
 	dir := t.TempDir()
-	released, present, deliberate := filepath.Join(dir, "released"), filepath.Join(dir, "present"), filepath.Join(dir, "deliberate.yaml")
+	released := filepath.Join(dir, "released")
+	present := filepath.Join(dir, "present")
+	deliberate := filepath.Join(dir, "deliberate.yaml")
 	write := func(dir string, change func(*spec)) {
 		crd := load(t)
 		change(&crd.Spec)

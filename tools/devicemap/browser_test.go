@@ -218,7 +218,8 @@ func sample() *fakecluster.Cluster {
 	for n, node := range []string{"node1", "node2"} {
 		c.AddNode(node, "r12")
 		for p, pf := range []string{"ens1f0", "ens2f0"} {
-			pool, bus := []string{"sriov-pool", "fast-pool"}[p], []string{"03", "41"}[p]
+			pool := []string{"sriov-pool", "fast-pool"}[p]
+			bus := []string{"03", "41"}[p]
 			c.AddVFs(node, pool, pf, bus, 7)
 			for i := range 7 {
 				pod := pods[(i+3*n+2*p)%len(pods)]
@@ -247,7 +248,10 @@ func testLive(t *testing.T, browser context.Context) {
 	use := fakecluster.Use{Namespace: "team-b", Pod: "new-pod", Node: "node1", Pool: "fast-pool", Device: vf}
 	c.Claim(use)
 	p.until(tile + `.textContent.includes("Allotted")`)
-	use.State, use.Network, use.VLAN, use.Message = "Attached", "storage", 1001, "interface net1 is in the pod"
+	use.State = "Attached"
+	use.Network = "storage"
+	use.VLAN = 1001
+	use.Message = "interface net1 is in the pod"
 	c.Claim(use)
 	p.until(tile + `.textContent === 'new-podstorage'`)
 	p.until(`document.getElementById('said').textContent === '` + vf + ` on node1: Attached, team-b/new-pod'`)

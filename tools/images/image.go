@@ -81,7 +81,8 @@ func (i image) build() (v1.Image, error) {
 		return nil, err
 	}
 	built := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
-	if built, err = mutate.Append(built, mutate.Addendum{Layer: layer, MediaType: types.OCILayer}); err != nil {
+	built, err = mutate.Append(built, mutate.Addendum{Layer: layer, MediaType: types.OCILayer})
+	if err != nil {
 		return nil, err
 	}
 	config, err := built.ConfigFile()
@@ -89,8 +90,10 @@ func (i image) build() (v1.Image, error) {
 		return nil, err
 	}
 	config = config.DeepCopy()
-	config.OS, config.Architecture = "linux", i.arch
-	config.Created, config.History = v1.Time{Time: epoch}, nil
+	config.OS = "linux"
+	config.Architecture = i.arch
+	config.Created = v1.Time{Time: epoch}
+	config.History = nil
 	config.Config = v1.Config{
 		User: i.user, Entrypoint: []string{"/" + path.Join(binDir, i.program)}, Env: []string{"PATH=/" + binDir},
 		Labels: map[string]string{

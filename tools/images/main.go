@@ -34,7 +34,9 @@ func run(out io.Writer, dir, tag, revision string, archs []string) error {
 	for _, arch := range archs {
 		made := 0
 		for _, image := range images {
-			image.arch, image.tag, image.revision = arch, tag, revision
+			image.arch = arch
+			image.tag = tag
+			image.revision = revision
 			image.dir = filepath.Join(dir, "linux-"+arch)
 			if !image.has(image.program) {
 				continue

@@ -88,7 +88,8 @@ func (e *env) setNodes(nodes ...corev1.Node) {
 func (e *env) chart(version string) *chartv2.Chart {
 	c, err := chart.Load()
 	require.NoError(e, err)
-	c.Metadata.Version, c.Metadata.AppVersion = version, version
+	c.Metadata.Version = version
+	c.Metadata.AppVersion = version
 	return c
 }
 
@@ -151,7 +152,8 @@ func (e *env) requireRefused(o Options, refusal string) {
 		return secrets.Items
 	}
 	before := len(revisions())
-	o.Out, o.PluginDir = e.Output(), filepath.Join(e.TempDir(), "bin")
+	o.Out = e.Output()
+	o.PluginDir = filepath.Join(e.TempDir(), "bin")
 	o.Publish = func(context.Context) (*chartv2.Chart, error) {
 		e.Fatal("the images were published")
 		return nil, nil
@@ -195,7 +197,8 @@ func (e *env) helmUninstall(name, namespace string) {
 	config, err := e.helm(namespace)
 	require.NoError(e, err)
 	uninstall := action.NewUninstall(config)
-	uninstall.KeepHistory, uninstall.WaitStrategy = true, kube.HookOnlyStrategy
+	uninstall.KeepHistory = true
+	uninstall.WaitStrategy = kube.HookOnlyStrategy
 	_, err = uninstall.Run(name)
 	require.NoError(e, err)
 }
@@ -229,9 +232,11 @@ func (e *env) requireRefusedBesideCiliumsDriver(o Options) {
 		ObjectMeta: metav1.ObjectMeta{Name: "cilium-config"}, Data: map[string]string{"enable-network-driver": "true"},
 	}, metav1.CreateOptions{})
 	require.NoError(e, err)
-	labels, daemonSets := map[string]string{"k8s-app": "cilium"}, e.client.AppsV1().DaemonSets("cni")
+	labels := map[string]string{"k8s-app": "cilium"}
+	daemonSets := e.client.AppsV1().DaemonSets("cni")
 	cilium := &appsv1.DaemonSet{ObjectMeta: metav1.ObjectMeta{Name: "cilium", Labels: labels}}
-	cilium.Spec.Selector, cilium.Spec.Template.Labels = &metav1.LabelSelector{MatchLabels: labels}, labels
+	cilium.Spec.Selector = &metav1.LabelSelector{MatchLabels: labels}
+	cilium.Spec.Template.Labels = labels
 	cilium.Spec.Template.Spec = corev1.PodSpec{HostNetwork: true, Containers: []corev1.Container{{Name: "a", Image: "a"}}}
 	cilium, err = daemonSets.Create(e.Context(), cilium, metav1.CreateOptions{})
 	require.NoError(e, err)
@@ -338,7 +343,8 @@ func (e *env) testStalledRollout() {
 
 	var out strings.Builder
 	o := e.options(e.chart("0.7.1"), "")
-	o.Out, o.Timeout = &out, time.Millisecond
+	o.Out = &out
+	o.Timeout = time.Millisecond
 	require.ErrorContains(e, run(e.Context(), e.cluster, o), "made no progress", "the status is that of the old pods")
 	require.Contains(e, out.String(), "Waiting: a: cannot pull the image\n")
 	require.Contains(e, out.String(), "Waiting: a: install-gate-hook exited with code 1: mounted noexec\n")

@@ -19,7 +19,8 @@ func TestWarningOfAnOldCilium(t *testing.T) {
 		":v1.18.11": 0, ":v1.19.5": 0, ":v1.20.0": 0, ":v1.21.0-pre.1": 0, ":latest": 0, "@sha256:00": 0,
 	} {
 		ds := &appsv1.DaemonSet{ObjectMeta: metav1.ObjectMeta{Name: "cilium", Labels: map[string]string{"k8s-app": "cilium"}}}
-		ds.Status.CurrentNumberScheduled, ds.Spec.Template.Spec = 1, corev1.PodSpec{
+		ds.Status.CurrentNumberScheduled = 1
+		ds.Spec.Template.Spec = corev1.PodSpec{
 			HostNetwork: true, Containers: []corev1.Container{{Image: "registry.example.com:5000/cilium" + suffix}},
 		}
 		var p plan

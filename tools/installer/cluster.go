@@ -64,7 +64,8 @@ func connect() (*cluster, error) {
 	if c.context == "" {
 		return nil, errors.New("the kubeconfig has no current context: set KUBECONFIG, or run kubectl config use-context")
 	}
-	if c.config, err = loader.ClientConfig(); err != nil {
+	c.config, err = loader.ClientConfig()
+	if err != nil {
 		return nil, fmt.Errorf("read context %s of the kubeconfig: %w", c.context, err)
 	}
 	c.config.QPS = -1

@@ -40,7 +40,8 @@ func (c *cluster) reportFindings(ctx context.Context, out io.Writer, namespace s
 	if err != nil {
 		return fmt.Errorf("list the agents: %w", err)
 	}
-	reports, errs := make([]nodeReport, len(pods.Items)), make([]error, len(pods.Items))
+	reports := make([]nodeReport, len(pods.Items))
+	errs := make([]error, len(pods.Items))
 	var checks errgroup.Group
 	checks.SetLimit(parallelChecks)
 	for i := range pods.Items {
@@ -51,7 +52,10 @@ func (c *cluster) reportFindings(ctx context.Context, out io.Writer, namespace s
 	}
 	_ = checks.Wait() // The errors are in errs.
 
-	facts, warnings, failures, unconfigured := byNodes{}, byNodes{}, byNodes{}, 0
+	facts := byNodes{}
+	warnings := byNodes{}
+	failures := byNodes{}
+	unconfigured := 0
 	for i, report := range reports {
 		node := pods.Items[i].Spec.NodeName
 		if errs[i] != nil {

@@ -51,17 +51,26 @@ func (c *cluster) runHelm(ctx context.Context, chart *chartv2.Chart, p *plan, mo
 	var result release.Releaser
 	if p.upgrade {
 		helm := action.NewUpgrade(config)
-		helm.Namespace, helm.DryRunStrategy, helm.WaitStrategy = p.namespace, mode, kube.HookOnlyStrategy
-		helm.ResetValues, helm.MaxHistory = true, helmSettings().MaxHistory
+		helm.Namespace = p.namespace
+		helm.DryRunStrategy = mode
+		helm.WaitStrategy = kube.HookOnlyStrategy
+		helm.ResetValues = true
+		helm.MaxHistory = helmSettings().MaxHistory
 		if p.takeOver {
-			helm.TakeOwnership, helm.ForceConflicts, helm.ServerSideApply = true, true, "true"
+			helm.TakeOwnership = true
+			helm.ForceConflicts = true
+			helm.ServerSideApply = "true"
 		}
 		result, err = helm.RunWithContext(ctx, p.name, chart, p.values)
 	} else {
 		helm := action.NewInstall(config)
-		helm.Namespace, helm.DryRunStrategy, helm.WaitStrategy = p.namespace, mode, kube.HookOnlyStrategy
-		helm.ReleaseName, helm.Replace = p.name, true // "helm uninstall --keep-history" leaves the name in use
-		helm.TakeOwnership, helm.ForceConflicts = p.takeOver, p.takeOver
+		helm.Namespace = p.namespace
+		helm.DryRunStrategy = mode
+		helm.WaitStrategy = kube.HookOnlyStrategy
+		helm.ReleaseName = p.name
+		helm.Replace = true // "helm uninstall --keep-history" leaves the name in use
+		helm.TakeOwnership = p.takeOver
+		helm.ForceConflicts = p.takeOver
 		result, err = helm.RunWithContext(ctx, chart, p.values)
 	}
 	if err != nil {

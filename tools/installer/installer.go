@@ -78,7 +78,8 @@ func run(ctx context.Context, c *cluster, o Options) error {
 		return err
 	}
 	// A build can take many minutes, in which someone may change the release's values.
-	if p, err = c.plan(ctx, chart, o); err != nil {
+	p, err = c.plan(ctx, chart, o)
+	if err != nil {
 		return err
 	}
 	printNew(o.Out, shown, "", p.notes)

@@ -64,7 +64,8 @@ type nodeChecks struct{ refusals, warnings byNodes }
 // checkNodes checks the nodes on which the agent's pod would run.
 func checkNodes(nodes []corev1.Node, agent corev1.PodSpec, architectures []string) (warnings []string, _ error) {
 	selector := nodeaffinity.GetRequiredNodeAffinity(&corev1.Pod{Spec: agent})
-	checks, selected := nodeChecks{byNodes{}, byNodes{}}, 0
+	checks := nodeChecks{byNodes{}, byNodes{}}
+	selected := 0
 	for _, node := range nodes {
 		match, err := selector.Match(&node)
 		if err != nil {

@@ -50,7 +50,8 @@ func (c *cluster) plan(ctx context.Context, chart *chartv2.Chart, o Options) (*p
 	if err := p.chooseValues(chart, o); err != nil {
 		return nil, err
 	}
-	if p.takeOver, err = c.hasCiliumsCRDs(ctx); err != nil {
+	p.takeOver, err = c.hasCiliumsCRDs(ctx)
+	if err != nil {
 		return nil, err
 	} else if p.takeOver {
 		p.notef("CRDs: replacing the schemas of Cilium's own network driver; see Documentation/cilium.md#shared-crds.")

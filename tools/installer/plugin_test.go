@@ -46,7 +46,8 @@ func TestChoosePluginDir(t *testing.T) {
 }
 
 func TestInstallPlugin(t *testing.T) {
-	dir, other := filepath.Join(t.TempDir(), "new", "bin"), filepath.Dir(program(t, t.TempDir(), "other"))
+	dir := filepath.Join(t.TempDir(), "new", "bin")
+	other := filepath.Dir(program(t, t.TempDir(), "other"))
 	for _, tt := range []struct{ version, path, warning string }{
 		{"first", other, "export PATH=\"" + dir + `":"$PATH"`},
 		{"second", other + ":" + dir, "kubectl runs " + other},

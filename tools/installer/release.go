@@ -52,11 +52,14 @@ func (c *cluster) chooseRelease(ctx context.Context, p *plan, chart *chartv2.Cha
 		return err
 	}
 	if last == nil {
-		p.name, p.namespace = defaultName, defaultNamespace
+		p.name = defaultName
+		p.namespace = defaultNamespace
 		p.notef("Release: installing %s in %s.", p.name, p.namespace)
 		return nil
 	}
-	p.name, p.namespace, p.upgrade = last.Name, namespace, true
+	p.name = last.Name
+	p.namespace = namespace
+	p.upgrade = true
 	if last.Info.Status.IsPending() || last.Info.Status == common.StatusUninstalling {
 		return fmt.Errorf("release %s in %s is %s: wait for the other Helm command, or if it was killed, run "+
 			"helm rollback or helm uninstall", p.name, p.namespace, last.Info.Status)
@@ -142,7 +145,8 @@ func (c *cluster) reportLookalikes(ctx context.Context, p *plan, chart string) {
 		}
 	}
 	const shown = 5
-	if found = slices.Compact(slices.Sorted(slices.Values(found))); len(found) > shown {
+	found = slices.Compact(slices.Sorted(slices.Values(found)))
+	if len(found) > shown {
 		found = append(found[:shown], fmt.Sprintf("%d more", len(found)-shown))
 	}
 	if len(found) > 0 {
@@ -180,7 +184,8 @@ func checkUpgrade(installed, wanted string) error {
 	if err != nil {
 		return fmt.Errorf("read the chart's version: %w", err)
 	}
-	from, to = version.MajorMinor(from.Major(), from.Minor()), version.MajorMinor(to.Major(), to.Minor())
+	from = version.MajorMinor(from.Major(), from.Minor())
+	to = version.MajorMinor(to.Major(), to.Minor())
 	switch {
 	case to.LessThan(from):
 		return fmt.Errorf("the cluster has version %s, which is newer than %s: update this checkout, or see "+

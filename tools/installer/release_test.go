@@ -42,7 +42,9 @@ func TestDriverRelease(t *testing.T) {
 		}}
 	}
 	type releases = []*releasev1.Release
-	ours, disabled, parent := release("a", "net", "driver"), release("b", "net", "driver"), release("all", "net", "parent")
+	ours := release("a", "net", "driver")
+	disabled := release("b", "net", "driver")
+	parent := release("all", "net", "parent")
 	for name, tt := range map[string]struct {
 		releases releases
 		role     *rbacv1.ClusterRole

@@ -43,7 +43,8 @@ type rollout struct {
 // step takes less than maxWait.
 func (c *cluster) waitForRollout(ctx context.Context, out io.Writer, namespace string, maxWait time.Duration) error {
 	var last rollout
-	since, shown := time.Now(), map[string]bool{}
+	since := time.Now()
+	shown := map[string]bool{}
 	return wait.PollUntilContextCancel(ctx, pollInterval, true, func(ctx context.Context) (bool, error) {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
@@ -53,7 +54,8 @@ func (c *cluster) waitForRollout(ctx context.Context, out io.Writer, namespace s
 				fmt.Fprintln(out, "Ready:", now.progress)
 				since = time.Now()
 			}
-			if last = now; now.done {
+			last = now
+			if now.done {
 				return true, nil
 			}
 		}
@@ -99,9 +101,11 @@ func (c *cluster) readRollout(ctx context.Context, namespace string) (rollout, e
 	}
 	for _, ds := range agents.Items {
 		s := ds.Status
-		what, old := "agents", s.CurrentNumberScheduled-s.UpdatedNumberScheduled
+		what := "agents"
+		old := s.CurrentNumberScheduled - s.UpdatedNumberScheduled
 		if old > 0 && ds.Spec.UpdateStrategy.Type == appsv1.OnDeleteDaemonSetStrategyType {
-			what, old = fmt.Sprintf("agents (%d keep the old version until you delete their pods)", old), 0
+			what = fmt.Sprintf("agents (%d keep the old version until you delete their pods)", old)
+			old = 0
 		}
 		add(what, ds.ObjectMeta, s.ObservedGeneration, s.NumberAvailable, old, s.DesiredNumberScheduled)
 	}
@@ -110,7 +114,8 @@ func (c *cluster) readRollout(ctx context.Context, namespace string) (rollout, e
 		add("operators", d.ObjectMeta, s.ObservedGeneration, s.AvailableReplicas,
 			s.Replicas-s.UpdatedReplicas, ptr.Deref(d.Spec.Replicas, 1))
 	}
-	if r.done = r.done && observed; observed {
+	r.done = r.done && observed
+	if observed {
 		r.progress = strings.Join(parts, ", ")
 	}
 	return r, nil
@@ -128,7 +133,8 @@ func (c *cluster) obstacles(ctx context.Context, namespace string, workloads map
 	if err != nil {
 		return nil, fmt.Errorf("list the events: %w", err)
 	}
-	found, waiting := byNodes{}, map[types.UID]string{}
+	found := byNodes{}
+	waiting := map[types.UID]string{}
 	for _, pod := range pods.Items {
 		if isReady(&pod) {
 			continue

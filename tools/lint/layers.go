@@ -54,9 +54,11 @@ func layers() map[string]string {
 // rulesFor returns depguard's rules for a package of the module.
 func rulesFor(pkg string) depguard.LinterSettings {
 	const seeLayers = "see the layers in tools/lint/layers.go"
-	all, layer := layers(), pkg
+	all := layers()
+	layer := pkg
 	for _, found := all[layer]; !found; _, found = all[layer] {
-		if layer = path.Dir(layer); layer == "." {
+		layer = path.Dir(layer)
+		if layer == "." {
 			return nil
 		}
 	}
@@ -81,7 +83,8 @@ func rulesFor(pkg string) depguard.LinterSettings {
 		}
 	}
 	for _, rule := range rules {
-		rule.ListMode, rule.Files = "lax", []string{"!$test"}
+		rule.ListMode = "lax"
+		rule.Files = []string{"!$test"}
 	}
 	return rules
 }

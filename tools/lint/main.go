@@ -18,6 +18,7 @@ import (
 	"honnef.co/go/tools/unused"
 
 	"github.com/cilium/networkdriver/tools/lint/dumps"
+	"github.com/cilium/networkdriver/tools/lint/headers"
 	"github.com/cilium/networkdriver/tools/lint/links"
 )
 
@@ -28,7 +29,7 @@ func main() {
 	cmd := lintcmd.NewCommand("lint")
 	cmd.ParseFlags(os.Args[1:])
 	cmd.AddBareAnalyzers(vet.Suite...)
-	cmd.AddBareAnalyzers(dumps.Analyzer, links.Analyzer, layerAnalyzer())
+	cmd.AddBareAnalyzers(dumps.Analyzer, headers.Analyzer, links.Analyzer, layerAnalyzer())
 	cmd.AddAnalyzers(simple.Analyzers...)
 	cmd.AddAnalyzers(staticcheck.Analyzers...)
 	cmd.AddAnalyzers(stylecheck.Analyzers...)

@@ -88,7 +88,8 @@ func (s *source) readCommit(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("parse the time of commit %s: %w", revision, err)
 	}
-	s.revision, s.time = revision, time.Unix(at, 0).UTC()
+	s.revision = revision
+	s.time = time.Unix(at, 0).UTC()
 	return nil
 }
 

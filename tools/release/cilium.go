@@ -64,10 +64,12 @@ func (s *source) pushCilium(ctx context.Context, out io.Writer, o ciliumOptions,
 		if err != nil {
 			return err
 		}
-		if agents[i], err = withLayer(agents[i], agent); err != nil {
+		agents[i], err = withLayer(agents[i], agent)
+		if err != nil {
 			return err
 		}
-		if operators[i], err = withLayer(operators[i], operator); err != nil {
+		operators[i], err = withLayer(operators[i], operator)
+		if err != nil {
 			return err
 		}
 		agentDigest, agentErr := agents[i].Digest()
@@ -81,7 +83,8 @@ func (s *source) pushCilium(ctx context.Context, out io.Writer, o ciliumOptions,
 	build := fmt.Sprintf("networkdriver-%s-%.4x", s.version, digests.Sum(nil))
 	tag := ":v" + from.Version + "-" + build
 	images := cilium.Images{Agent: r.name(ciliumAgentRepository) + tag, Operator: r.name(ciliumOperatorRepository) + tag}
-	name, version := r.name(ciliumChartRepository), from.Version+"+"+build
+	name := r.name(ciliumChartRepository)
+	version := from.Version + "+" + build
 	reference := fmt.Sprintf("oci://%s --version %s", name, version)
 	if r.plainHTTP {
 		reference += " --plain-http"
@@ -111,7 +114,8 @@ func (s *source) pushCilium(ctx context.Context, out io.Writer, o ciliumOptions,
 
 // packCiliumChart gives the prepared chart its version, and packs it into dir.
 func (s *source) packCiliumChart(prepared, version, dir string) (f files, err error) {
-	if f.chart, err = loader.Load(prepared); err != nil {
+	f.chart, err = loader.Load(prepared)
+	if err != nil {
 		return f, fmt.Errorf("read %s: %w", prepared, err)
 	}
 	f.chart.Metadata.Version = version

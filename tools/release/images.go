@@ -46,7 +46,8 @@ func readImages(dir, tag string) ([]image, error) {
 		}
 		i := slices.IndexFunc(images, func(i image) bool { return i.repository == reference.Path(name) })
 		if i < 0 {
-			i, images = len(images), append(images, image{repository: reference.Path(name)})
+			i = len(images)
+			images = append(images, image{repository: reference.Path(name)})
 		}
 		images[i].platforms = append(images[i].platforms, p)
 	}

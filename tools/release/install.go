@@ -39,11 +39,15 @@ func install(ctx context.Context, o installer.Options, to, dir string, prebuilt 
 		return err
 	}
 	var result *pushed
-	o.Out, o.Registry, o.Repositories, o.Timeout = os.Stdout, r.prefix, r.helmValues(), maxWait
+	o.Out = os.Stdout
+	o.Registry = r.prefix
+	o.Repositories = r.helmValues()
+	o.Timeout = maxWait
 	o.Publish = func(ctx context.Context) (*chartv2.Chart, error) {
 		fmt.Println("Building. The first time, this takes several minutes.")
 		cmd := exec.CommandContext(ctx, build[0], build[1:]...)
-		cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+		cmd.Stdout = os.Stdout
+		cmd.Stderr = os.Stderr
 		if err := cmd.Run(); err != nil {
 			return nil, fmt.Errorf("build the images and the plugin: %w", err)
 		}

@@ -30,7 +30,8 @@ func checkOutLast(ctx context.Context, repository, dir string) (string, error) {
 	if err := os.RemoveAll(dir); err != nil {
 		return "", err
 	}
-	if repository, err = filepath.Abs(repository); err != nil {
+	repository, err = filepath.Abs(repository)
+	if err != nil {
 		return "", err
 	}
 	if _, err := git(ctx, ".", "clone", "--quiet", "--shared", "--no-checkout", repository, dir); err != nil {

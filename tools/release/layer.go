@@ -33,7 +33,8 @@ func openBases(ctx context.Context, name, mirror string, architectures []string)
 		}
 		host, _, _ := strings.Cut(prefix, "/")
 		_, path, _ := strings.Cut(name, "/")
-		name, from.plainHTTP = prefix+"/"+path, plainHTTP || isLocalWithoutTLS(ctx, host)
+		name = prefix + "/" + path
+		from.plainHTTP = plainHTTP || isLocalWithoutTLS(ctx, host)
 	}
 	var bases []v1.Image
 	for _, arch := range architectures {

@@ -22,7 +22,9 @@ import (
 
 // The base has an index of two architectures, as Cilium's published images do.
 func TestLayerOnPublishedImage(t *testing.T) {
-	ctx, mirror, host := t.Context(), serve(t, emptyRegistry()), serve(t, emptyRegistry())
+	ctx := t.Context()
+	mirror := serve(t, emptyRegistry())
+	host := serve(t, emptyRegistry())
 	require.NoError(t, push(ctx, io.Discard, releaseFiles(t, released.version), mirror))
 	r, err := openRepositories(ctx, host, ciliumAgentRepository)
 	require.NoError(t, err)

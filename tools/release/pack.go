@@ -57,7 +57,8 @@ func (s *source) packChart(dir string) error {
 	if err != nil {
 		return err
 	}
-	c.Metadata.Version, c.Metadata.AppVersion = s.version, s.version
+	c.Metadata.Version = s.version
+	c.Metadata.AppVersion = s.version
 	c.Metadata.Home = s.url
 	_, err = s.saveChart(c, dir)
 	return err
@@ -66,7 +67,8 @@ func (s *source) packChart(dir string) error {
 // saveChart packs a chart into dir, and returns the file. All times in it are the commit's.
 func (s *source) saveChart(c *chartv2.Chart, dir string) (string, error) {
 	for _, c := range append(c.Dependencies(), c) {
-		c.ModTime, c.SchemaModTime = s.time, s.time
+		c.ModTime = s.time
+		c.SchemaModTime = s.time
 		for _, f := range slices.Concat(c.Raw, c.Templates, c.Files) {
 			f.ModTime = s.time
 		}

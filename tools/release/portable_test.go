@@ -22,7 +22,8 @@ var gnuOnly = regexp.MustCompile(`\b(xargs -\w*[rd]|sha\d+sum|md5sum|sed -\w*[ir
 func TestInstallRecipesArePortable(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), "make", "-n", "SHELL=/bin/bash -x",
 		"REGISTRY=registry.example.com", "install", "install-files", "push", "images", "kind")
-	cmd.Dir, cmd.Env = repository, append(os.Environ(), "MAKEFLAGS=", "FROM=")
+	cmd.Dir = repository
+	cmd.Env = append(os.Environ(), "MAKEFLAGS=", "FROM=")
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, string(out))
 	for _, want := range []string{"bin/release install", "bin/images --dir", "+ git rev-parse"} {
@@ -48,7 +49,8 @@ func TestHostProgramsArePortable(t *testing.T) {
 		cmd := exec.CommandContext(t.Context(), "go", append([]string{
 			"list", "-deps", "-f", `{{range .Imports}}{{$.ImportPath}} imports {{.}}{{"\n"}}{{end}}`,
 		}, programs...)...)
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOOS=darwin", "GOARCH=arm64", "CGO_ENABLED=0")
+		cmd.Dir = dir
+		cmd.Env = append(os.Environ(), "GOOS=darwin", "GOARCH=arm64", "CGO_ENABLED=0")
 		out, err := cmd.CombinedOutput()
 		require.NoError(t, err, string(out))
 		return regexp.MustCompile(`(?m)^github.com/cilium/networkdriver/\S+ imports \S+/(sys/unix|netlink|netns)$`).
@@ -62,7 +64,8 @@ func TestHostProgramsArePortable(t *testing.T) {
 // The first build of bin/release takes minutes.
 func TestEmptyRegistryStopsBeforeAnyBuild(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), "make", "-n", "install", "REGISTRY=")
-	cmd.Dir, cmd.Env = repository, append(os.Environ(), "MAKEFLAGS=")
+	cmd.Dir = repository
+	cmd.Env = append(os.Environ(), "MAKEFLAGS=")
 	out, err := cmd.CombinedOutput()
 	require.Error(t, err)
 	require.Contains(t, string(out), "set REGISTRY")

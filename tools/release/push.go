@@ -44,7 +44,8 @@ type pushed struct {
 }
 
 func readFiles(dir string) (f files, err error) {
-	if f.file, f.chart, err = readChart(dir); err == nil {
+	f.file, f.chart, err = readChart(dir)
+	if err == nil {
 		f.images, err = readImages(dir, f.chart.Metadata.AppVersion)
 	}
 	return f, err

@@ -60,7 +60,8 @@ func emptyRegistry() http.Handler {
 }
 
 func TestPush(t *testing.T) {
-	host, dir := serve(t, emptyRegistry()), releaseFiles(t, released.version)
+	host := serve(t, emptyRegistry())
+	dir := releaseFiles(t, released.version)
 	var out strings.Builder
 	require.NoError(t, push(t.Context(), &out, dir, host+"/team/"))
 	chart := host + "/team/charts/cilium-network-driver"
@@ -107,7 +108,8 @@ func withLogin(registry http.Handler) http.Handler {
 func TestPushLogsIn(t *testing.T) {
 	files := map[string]string{"DOCKER_CONFIG": "config.json", "HELM_CONFIG_HOME": "registry/config.json"}
 	for variable, file := range files {
-		host, dir := serve(t, withLogin(emptyRegistry())), releaseFiles(t, released.version)
+		host := serve(t, withLogin(emptyRegistry()))
+		dir := releaseFiles(t, released.version)
 		require.ErrorContains(t, push(t.Context(), io.Discard, dir, host), "docker login")
 		file = filepath.Join(os.Getenv(variable), file)
 		require.NoError(t, os.MkdirAll(filepath.Dir(file), 0o700))

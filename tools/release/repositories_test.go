@@ -69,7 +69,8 @@ func TestUsualNamesAreTheChartsDefaults(t *testing.T) {
 }
 
 func TestPushWithTwoLevels(t *testing.T) {
-	host, dir := strictRegistry{twoLevels: true}.serve(t), releaseFiles(t, released.version)
+	host := strictRegistry{twoLevels: true}.serve(t)
+	dir := releaseFiles(t, released.version)
 	var out strings.Builder
 	require.NoError(t, push(t.Context(), &out, dir, host+"/alice"))
 	require.Contains(t, out.String(), "Pushed "+host+"/alice/cilium-agent:")
@@ -84,7 +85,8 @@ func TestPushWithTwoLevels(t *testing.T) {
 }
 
 func TestPushWithImmutableTags(t *testing.T) {
-	host, dir := strictRegistry{immutable: true}.serve(t), releaseFiles(t, released.version)
+	host := strictRegistry{immutable: true}.serve(t)
+	dir := releaseFiles(t, released.version)
 	require.NoError(t, push(t.Context(), io.Discard, dir, host))
 	var out strings.Builder
 	require.NoError(t, push(t.Context(), &out, dir, host))

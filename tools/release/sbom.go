@@ -51,7 +51,8 @@ func (s *source) sbom(programs string) (*spdx.Document, error) {
 		return nil, fmt.Errorf("%s has no programs: build them first", programs)
 	}
 	release := newPackage(product, s.version)
-	release.PackageHomePage, release.PackageSourceInfo = s.url, "commit "+s.revision
+	release.PackageHomePage = s.url
+	release.PackageSourceInfo = "commit " + s.revision
 	release.PackageLicenseDeclared = "Apache-2.0"
 	doc := &spdx.Document{
 		SPDXVersion: spdx.Version, DataLicense: spdx.DataLicense, SPDXIdentifier: "DOCUMENT",

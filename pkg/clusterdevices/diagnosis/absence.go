@@ -62,11 +62,13 @@ func (t *diagnoser) absence(d *demand, node *corev1.Node) (advice.Advice, distan
 // unmetWish explains why a node has no device for the class of a network that names its NIC. It returns the zero value
 // for another class, and for a node that serves the network.
 func (t *diagnoser) unmetWish(d *demand, node *corev1.Node) (advice.Advice, distance) {
-	n, config := t.generating(networkInClassName(d.Class)), t.configs[node.Name]
+	n := t.generating(networkInClassName(d.Class))
+	config := t.configs[node.Name]
 	if n == nil || n.Spec.Device == nil {
 		return advice.Advice{}, noSuchPool
 	}
-	wish, selector := n.Spec.Wish(), n.Spec.Device.NodeSelector.AsLabelSelector()
+	wish := n.Spec.Wish()
+	selector := n.Spec.Device.NodeSelector.AsLabelSelector()
 	switch {
 	case excludes(selector, node):
 		return advice.Advice{
@@ -95,12 +97,15 @@ func emptyPool(selector supply.Selector, config *v2alpha1.CiliumNetworkDriverNod
 	allEmpty := true
 	for _, pool := range wishes.Pools(config) {
 		verdict := serving.Devices(config, pool)
-		switch a, empty := supply.Advise(config, verdict), serving.PoolStatus(config, pool.PoolName).Devices == 0; {
+		a := supply.Advise(config, verdict)
+		empty := serving.PoolStatus(config, pool.PoolName).Devices == 0
+		switch {
 		case !selector.MayUse(pool):
 		case empty && selector.AsksFor(pool):
 			return a
 		default:
-			first, allEmpty = cmp.Or(first, a), allEmpty && empty
+			first = cmp.Or(first, a)
+			allEmpty = allEmpty && empty
 		}
 	}
 	if !allEmpty {
@@ -147,7 +152,8 @@ func excludes(selector *metav1.LabelSelector, node *corev1.Node) bool {
 // there is such a config.
 func (t *diagnoser) unappliedConfig(d *demand, node *corev1.Node) advice.Advice {
 	for _, c := range t.clusterConfigs {
-		forAll, group := slices.ContainsFunc(c.Spec.Spec.Pools, d.Selector.MayUse), groupFor(d.Selector, c)
+		forAll := slices.ContainsFunc(c.Spec.Spec.Pools, d.Selector.MayUse)
+		group := groupFor(d.Selector, c)
 		switch ready := meta.FindStatusCondition(c.Status.Conditions, v2alpha1.ConditionReady); {
 		case !forAll && group == nil:
 		case ready == nil || c.Status.ObservedGeneration != c.Generation:

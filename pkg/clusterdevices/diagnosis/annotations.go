@@ -72,7 +72,8 @@ func (t *diagnoser) joinedNetworks() (names []string, known bool) {
 
 // checkEditedAddresses quotes the agent's event about an edited annotation, unless the edit has been undone.
 func (t *diagnoser) checkEditedAddresses() {
-	e, choices := t.latest("AnnotationNotApplied"), podaddress.Parse(t.pod)
+	e := t.latest("AnnotationNotApplied")
+	choices := podaddress.Parse(t.pod)
 	for _, d := range t.devices {
 		if len(d.Use.Addresses) == 0 {
 			continue // Another member of its bond has the addresses, or a guest has them.

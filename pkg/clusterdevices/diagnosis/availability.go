@@ -157,7 +157,8 @@ func (t *diagnoser) addDemands() {
 
 // count counts the devices of all drivers, because a pod can wait for a GPU and a NIC together.
 func (t *diagnoser) count(ctx context.Context) {
-	taken, all := supply.NewTaken(), 0
+	taken := supply.NewTaken()
+	all := 0
 	if !t.wasRead("the devices of other claims", t.read.Claims(ctx, "", taken.Add)) {
 		return
 	}
@@ -173,7 +174,8 @@ func (t *diagnoser) count(ctx context.Context) {
 			d.Add(ctx, slice, taken)
 		}
 	})
-	if t.counted = t.wasRead("the published devices", err); !t.counted {
+	t.counted = t.wasRead("the published devices", err)
+	if !t.counted {
 		return
 	}
 	for _, d := range t.demands {
@@ -190,7 +192,10 @@ func availabilityOf(nodes map[string]supply.Stock, all int) *Availability {
 	a := &Availability{All: all}
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
 		s := nodes[node]
-		a.Matching, a.InUse, a.Tainted, a.Free = a.Matching+s.Matching(), a.InUse+s.InUse, a.Tainted+s.Tainted, a.Free+s.Free
+		a.Matching = a.Matching + s.Matching()
+		a.InUse = a.InUse + s.InUse
+		a.Tainted = a.Tainted + s.Tainted
+		a.Free = a.Free + s.Free
 		a.FreeOn += min(s.Free, 1)
 		if s.Err != nil && a.Error == "" {
 			a.Error = s.Err.Error()
@@ -221,7 +226,8 @@ func (t *diagnoser) tryNodes(ctx context.Context, taken *supply.Taken, rules []r
 		if err != nil {
 			return // The scheduler gets the same error, and reports it in the pod.
 		}
-		if t.fits[node.Name] = fits; fits {
+		t.fits[node.Name] = fits
+		if fits {
 			return
 		}
 	}

@@ -70,7 +70,8 @@ func (t *diagnoser) generating(name string) *v2alpha1.CiliumNetworkDriverNetwork
 
 // hasGeneratedTemplate goes by the content, because a user's own template can have a network's name.
 func (t *diagnoser) hasGeneratedTemplate(state *ClaimState) bool {
-	n, claim := t.generating(state.Template), t.claims[state.PodClaim]
+	n := t.generating(state.Template)
+	claim := t.claims[state.PodClaim]
 	if n == nil {
 		return false
 	}
@@ -102,13 +103,15 @@ func (t *diagnoser) explainUngenerated(network string, a advice.Advice) advice.A
 	if n := t.generating(network); n != nil {
 		trouble, _ := supply.ClassTrouble(n)
 		trouble = cmp.Or(trouble, advice.Advice{Cause: "the operator has not created it yet", Fix: CheckOperator})
-		a.Cause, a.Fix = a.Cause+"; network "+network+": "+trouble.Cause, trouble.Fix
+		a.Cause = a.Cause + "; network " + network + ": " + trouble.Cause
+		a.Fix = trouble.Fix
 		return a
 	}
 	// The operator's class could lack what an existing one sets, such as vfio-pci.
 	hasClass := slices.ContainsFunc(t.classes, func(c *resourceapi.DeviceClass) bool { return t.isClassOf(c, network) })
 	if fix := supply.AddDeviceClass(t.networks[network]); fix != "" && t.classesRead && !hasClass {
-		a.Cause, a.Fix = a.Cause+", and network "+network+" has no deviceClass", fix+"; or "+a.Fix
+		a.Cause = a.Cause + ", and network " + network + " has no deviceClass"
+		a.Fix = fix + "; or " + a.Fix
 	}
 	return a
 }
@@ -121,7 +124,8 @@ func (t *diagnoser) explainNoTemplate(name, create string) advice.Advice {
 		a.Fix = "if it is a network's template, ask an administrator to check that network's namespaceSelector and " +
 			"deviceClass; otherwise " + create
 	case n != nil && t.namespace != nil && !netpolicy.Selects(n, t.namespace.Labels):
-		a.Cause, a.Fix = a.Cause+", which may not join network "+name+t.selectorOf(name), t.admitNamespace(name)
+		a.Cause = a.Cause + ", which may not join network " + name + t.selectorOf(name)
+		a.Fix = t.admitNamespace(name)
 	default:
 		return t.explainUngenerated(name, a)
 	}

@@ -131,7 +131,8 @@ func (t *diagnoser) readConfigs(ctx context.Context, driver string) {
 	t.configs = map[string]*v2alpha1.CiliumNetworkDriverNodeConfig{}
 	t.drivers = []string{cmp.Or(driver, v2alpha1.DefaultDriverName)}
 	err := t.read.NodeConfigs(ctx, t.pod.Spec.NodeName, func(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
-		config.ManagedFields, config.Status.SkippedDevices = nil, nil // These are most of its size.
+		config.ManagedFields = nil
+		config.Status.SkippedDevices = nil // These are most of its size.
 		t.configs[config.Name] = config
 		if name := inventory.DriverOf(config); driver == "" && !t.isOurs(name) {
 			t.drivers = append(t.drivers, name)
@@ -342,7 +343,8 @@ func (t *diagnoser) namedNetworks() map[string]bool {
 }
 
 func (t *diagnoser) readNetworks(ctx context.Context) {
-	names, implied := t.namedNetworks(), t.impliedNetworks()
+	names := t.namedNetworks()
+	implied := t.impliedNetworks()
 	if len(names)+len(implied) == 0 {
 		return
 	}
@@ -352,7 +354,8 @@ func (t *diagnoser) readNetworks(ctx context.Context) {
 		if name == "" {
 			continue
 		}
-		if n, err = t.read.Network(ctx, name); err != nil {
+		n, err = t.read.Network(ctx, name)
+		if err != nil {
 			break
 		} else if n != nil {
 			t.networks[name] = n
@@ -380,12 +383,17 @@ func (t *diagnoser) describeNetworks(names map[string]bool, held map[string][]He
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		state := NetworkState{Name: name, Addresses: held[name], Unread: !t.networksRead}
 		if n := t.networks[name]; n != nil {
-			state.Found, state.VLAN, state.Pools = true, n.Spec.Vlan, n.Spec.AllowedPools()
+			state.Found = true
+			state.VLAN = n.Spec.Vlan
+			state.Pools = n.Spec.AllowedPools()
 			if config := t.configs[t.pod.Spec.NodeName]; config != nil && n.Spec.Device != nil {
 				state.Pools = []string{serving.WishOf(config, n.Spec.Wish()).Pool}
 			}
-			state.Used, state.Free, state.Conditions = n.Status.UsedAddresses, n.Status.FreeAddresses, n.Status.Conditions
-			state.FreeByFamily, state.DHCP = n.Status.Free, n.Spec.DHCP != nil
+			state.Used = n.Status.UsedAddresses
+			state.Free = n.Status.FreeAddresses
+			state.Conditions = n.Status.Conditions
+			state.FreeByFamily = n.Status.Free
+			state.DHCP = n.Spec.DHCP != nil
 		}
 		t.Networks = append(t.Networks, state)
 	}
@@ -400,7 +408,8 @@ func (t *diagnoser) readEvents(ctx context.Context) {
 	var events []Event
 	for uid, object := range subjects {
 		err := t.read.Events(ctx, t.pod.Namespace, uid, func(e *corev1.Event) { events = append(events, eventOf(e, object)) })
-		if t.eventsUnread = !t.wasRead("events", err); t.eventsUnread {
+		t.eventsUnread = !t.wasRead("events", err)
+		if t.eventsUnread {
 			break
 		}
 	}
@@ -411,7 +420,8 @@ func (t *diagnoser) setEvents(events []Event) {
 	slices.SortFunc(events, func(a, b Event) int {
 		return cmp.Or(a.Last.Compare(b.Last.Time), cmp.Compare(a.Object, b.Object), cmp.Compare(a.Message, b.Message))
 	})
-	t.events, t.Events = events, events[max(0, len(events)-maxEvents):]
+	t.events = events
+	t.Events = events[max(0, len(events)-maxEvents):]
 }
 
 func eventOf(e *corev1.Event, object string) Event {
@@ -420,7 +430,8 @@ func eventOf(e *corev1.Event, object string) Event {
 		Count: max(e.Count, 1), Message: e.Message,
 	}
 	if e.Series != nil {
-		event.Count, event.Last = e.Series.Count, metav1.NewTime(e.Series.LastObservedTime.Time)
+		event.Count = e.Series.Count
+		event.Last = metav1.NewTime(e.Series.LastObservedTime.Time)
 	}
 	if event.Last.IsZero() {
 		event.Last = metav1.NewTime(e.EventTime.Time)

@@ -132,7 +132,8 @@ func TestFindings(t *testing.T) {
 				status.State.Waiting = &corev1.ContainerStateWaiting{Reason: "CreateContainerError", Message: c.createError}
 			}
 			d.pod.Status.ContainerStatuses = []corev1.ContainerStatus{status}
-			if d.find(); c.want == "" {
+			d.find()
+			if c.want == "" {
 				require.Empty(t, d.Missing)
 				return
 			}

@@ -57,7 +57,8 @@ func (t *diagnoser) isOfDevicePlugin(l limit) bool {
 
 // addLimitsClaim adds the claim that the scheduler would create, so that the later steps treat limits like any claim.
 func (t *diagnoser) addLimitsClaim() {
-	claim, state := &resourceapi.ResourceClaim{}, ClaimState{PodClaim: limitsClaim}
+	claim := &resourceapi.ResourceClaim{}
+	state := ClaimState{PodClaim: limitsClaim}
 	requested := map[string]int64{}
 	for _, l := range t.limits {
 		class := t.classes.ForResource(l.resource)
@@ -79,6 +80,7 @@ func (t *diagnoser) addLimitsClaim() {
 		state.Requests = append(state.Requests, requestsOf(request)...)
 	}
 	if len(state.Requests) > 0 {
-		t.claims[limitsClaim], t.Claims = claim, append(t.Claims, state)
+		t.claims[limitsClaim] = claim
+		t.Claims = append(t.Claims, state)
 	}
 }

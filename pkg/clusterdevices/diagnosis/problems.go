@@ -106,7 +106,8 @@ func (t *diagnoser) adviceForReason(state *ClaimState, p problem.Problem) advice
 	if p.Fix != "" {
 		a.Fix = removeCause
 	}
-	edit, sources := t.editNetwork(p.Network), t.parameterSources(state)
+	edit := t.editNetwork(p.Network)
+	sources := t.parameterSources(state)
 	switch p.Reason {
 	case problem.InvalidClaim:
 		a.Fix = "correct " + sources + ", and recreate the pod"
@@ -120,9 +121,11 @@ func (t *diagnoser) adviceForReason(state *ClaimState, p problem.Problem) advice
 	case problem.InvalidNetwork:
 		a.Fix = "correct the network" + edit
 	case problem.NetworkConflict:
-		a.Cause, a.Fix = t.conflictOf(p.Network), "correct the network"+edit
+		a.Cause = t.conflictOf(p.Network)
+		a.Fix = "correct the network" + edit
 	case problem.NamespaceRefused:
-		a.Cause, a.Fix = t.selectorOf(p.Network), t.admitNamespace(p.Network)
+		a.Cause = t.selectorOf(p.Network)
+		a.Fix = t.admitNamespace(p.Network)
 	case problem.PoolRefused:
 		a.Fix = "use a class of those pools, or add the device's pool to the network" + edit
 	case problem.NoAddress:
@@ -148,7 +151,8 @@ func (t *diagnoser) adviceForReason(state *ClaimState, p problem.Problem) advice
 func (t *diagnoser) admitNamespace(network string) string {
 	fix := "make the network's namespaceSelector select the namespace " + t.pod.Namespace
 	if n := t.networks[network]; n != nil {
-		owner, names := managedby.Of(n), supply.NamedNamespaces(n.Spec.NamespaceSelector)
+		owner := managedby.Of(n)
+		names := supply.NamedNamespaces(n.Spec.NamespaceSelector)
 		// No label helps where the selector is missing or lists names.
 		if n.Spec.NamespaceSelector != nil && !strings.Contains(t.selectorOf(network), corev1.LabelMetadataName) {
 			fix = "label the namespace, or " + fix

@@ -31,10 +31,12 @@ func (t *diagnoser) readRefused(ctx context.Context) {
 			waiting = append(waiting, s.Waiting...)
 		}
 	}
-	if waiting = slices.DeleteFunc(waiting, func(h supply.Holder) bool { return h.Network == "" }); len(waiting) == 0 {
+	waiting = slices.DeleteFunc(waiting, func(h supply.Holder) bool { return h.Network == "" })
+	if len(waiting) == 0 {
 		return
 	}
-	networks, namespaces := map[string]*v2alpha1.CiliumNetworkDriverNetwork{}, map[string]labels.Set{}
+	networks := map[string]*v2alpha1.CiliumNetworkDriverNetwork{}
+	namespaces := map[string]labels.Set{}
 	t.wasRead("the networks of other claims", t.read.Networks(ctx, func(n *v2alpha1.CiliumNetworkDriverNetwork) {
 		networks[n.Name] = n
 	}))

@@ -106,10 +106,14 @@ func (s *Snapshot) Screen(ctx context.Context, read *reader.Reader, pods []*core
 
 func (s *Snapshot) diagnoserOf(pod *corev1.Pod, claims map[types.NamespacedName]*resourceapi.ResourceClaim) *diagnoser {
 	t := newDiagnoser(nil, pod)
-	t.drivers, t.limits = s.Drivers, limitsOf(pod)
-	t.configs, t.configsRead = s.Configs, s.Configs != nil
-	t.networks, t.networksRead = s.Networks, s.Networks != nil
-	t.classes, t.classesRead = s.Classes, s.Classes != nil
+	t.drivers = s.Drivers
+	t.limits = limitsOf(pod)
+	t.configs = s.Configs
+	t.configsRead = s.Configs != nil
+	t.networks = s.Networks
+	t.networksRead = s.Networks != nil
+	t.classes = s.Classes
+	t.classesRead = s.Classes != nil
 	t.describeNode()
 	t.listClaims()
 	var events []Event
@@ -134,7 +138,8 @@ func (s *Snapshot) diagnoserOf(pod *corev1.Pod, claims map[types.NamespacedName]
 // readPublished returns the devices of some nodes.
 func (s *Snapshot) readPublished(ctx context.Context, read *reader.Reader, nodes sets.Set[string],
 ) (map[inventory.Key]inventory.PublishedDevice, error) {
-	published, only := map[inventory.Key]inventory.PublishedDevice{}, ""
+	published := map[inventory.Key]inventory.PublishedDevice{}
+	only := ""
 	switch len(nodes) {
 	case 0:
 		return nil, nil

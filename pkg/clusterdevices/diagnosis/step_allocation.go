@@ -75,13 +75,14 @@ func (t *diagnoser) quoteScheduler() {
 	a := explainRefusal(message, "change the requirement of the pod that this message names, or add a node that meets it")
 	switch {
 	case len(t.pod.Spec.SchedulingGates) > 0:
-		a.Cause, a.Fix = "it has the scheduling gate "+t.pod.Spec.SchedulingGates[0].Name,
-			"wait for the controller that owns the gate, or remove it from spec.schedulingGates"
+		a.Cause = "it has the scheduling gate " + t.pod.Spec.SchedulingGates[0].Name
+		a.Fix = "wait for the controller that owns the gate, or remove it from spec.schedulingGates"
 	case message == "":
-		a.Cause, a.Fix = "the scheduler "+advice.Name(t.pod.Spec.SchedulerName)+" has not tried it yet",
-			"if this persists, check the pod's schedulerName, and that this scheduler runs"
+		a.Cause = "the scheduler " + advice.Name(t.pod.Spec.SchedulerName) + " has not tried it yet"
+		a.Fix = "if this persists, check the pod's schedulerName, and that this scheduler runs"
 	case len(t.nodes) > 0 && t.nodesRead && !slices.ContainsFunc(t.nodes, t.selects):
-		a.Cause, a.Fix = "no node matches its nodeSelector or affinity", "label a node, or recreate the pod without them"
+		a.Cause = "no node matches its nodeSelector or affinity"
+		a.Fix = "label a node, or recreate the pod without them"
 	case len(t.Unread) > 0 && len(t.fits) == 0 && aboutDevices.MatchString(message):
 		a.Fix = askViewer
 	case strings.Contains(message, "cannot allocate all claims"):

@@ -36,7 +36,8 @@ func (t *diagnoser) checkContainers() {
 				a.Fix = "the agent has started since, so wait up to five minutes for kubelet to retry, or recreate the pod"
 			}
 			if w := s.State.Waiting; w != nil && w.Reason == "CreateContainerError" && t.attachedAfterRefusal() {
-				a.Cause, a.Fix = "its devices were not in the pod yet", "they are now, so wait until kubelet retries"
+				a.Cause = "its devices were not in the pod yet"
+				a.Fix = "they are now, so wait until kubelet retries"
 			}
 			t.advise(seeGate, "container "+s.Name+" was refused", a)
 			t.checkAgent()
@@ -127,9 +128,11 @@ func explainHook(exitCode, message string) advice.Advice {
 	case problem.GateDeviceLost:
 		a.Cause = "one of its devices has left the pod, because the device was recreated or moved"
 	case problem.GateOtherDeviceFiles:
-		a.Cause, a.Fix = "its device files changed during the attach", "wait until kubelet restarts the container"
+		a.Cause = "its device files changed during the attach"
+		a.Fix = "wait until kubelet restarts the container"
 	default:
-		a.Cause, a.Fix = message, supply.CheckAgent
+		a.Cause = message
+		a.Fix = supply.CheckAgent
 	}
 	return a
 }

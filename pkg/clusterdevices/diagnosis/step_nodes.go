@@ -56,11 +56,16 @@ func (t *diagnoser) closed(node *corev1.Node) (o obstacle, found bool) {
 	}}
 	switch taint.Key {
 	case corev1.TaintNodeUnschedulable:
-		o.Cause, o.Fix, o.distance = "the node is cordoned", "run: kubectl uncordon "+node.Name, nodeDown
+		o.Cause = "the node is cordoned"
+		o.Fix = "run: kubectl uncordon " + node.Name
+		o.distance = nodeDown
 	case corev1.TaintNodeNotReady, corev1.TaintNodeUnreachable:
-		o.Cause, o.Fix, o.distance = "the node is not ready", "start the node and its kubelet", nodeDown
+		o.Cause = "the node is not ready"
+		o.Fix = "start the node and its kubelet"
+		o.distance = nodeDown
 	case "node.cilium.io/agent-not-ready": // A pod that tolerates this taint would start without its primary network.
-		o.Cause, o.distance = "Cilium's agent on the node is not ready", nodeDown
+		o.Cause = "Cilium's agent on the node is not ready"
+		o.distance = nodeDown
 		o.Fix = "wait for Cilium's agent; to see its state, run: kubectl get pods -A -o wide -l k8s-app=cilium"
 	case "node-role.kubernetes.io/control-plane":
 		o.distance = controlPlane
@@ -131,7 +136,8 @@ func (t *diagnoser) reportObstacles(nodes map[obstacle][]string, unselected []st
 		if o.distance >= nodeTainted && o.distance > sorted[0].distance {
 			return
 		}
-		subject, see := o.subject+" on "+advice.Some(nodes[o]), seePending
+		subject := o.subject + " on " + advice.Some(nodes[o])
+		see := seePending
 		if o.distance == poolEmpty || o.distance == noSuchPool || o.distance == noConfig {
 			see = seeNoDevices
 		}
@@ -149,7 +155,8 @@ func (t *diagnoser) reportObstacles(nodes map[obstacle][]string, unselected []st
 
 // shortage explains why a node does not meet a demand.
 func (t *diagnoser) shortage(d *demand, node *corev1.Node) (advice.Advice, distance) {
-	s, needed := d.Nodes[node.Name], int(d.Count)
+	s := d.Nodes[node.Name]
+	needed := int(d.Count)
 	if needed == 0 {
 		needed = s.Matching()
 	}
@@ -184,7 +191,8 @@ func (t *diagnoser) shortage(d *demand, node *corev1.Node) (advice.Advice, dista
 		a.Cause = fmt.Sprintf("%d of %s in use, and it needs %d", s.InUse, advice.Count(s.Matching(), "matching device"), needed)
 		more := "add devices, for example with vfCount"
 		if s.Shared {
-			a.Cause, more = "all subinterfaces that the NIC may have are in use", "raise the parent's links"
+			a.Cause = "all subinterfaces that the NIC may have are in use"
+			more = "raise the parent's links"
 		}
 		if s.PFs {
 			a.Cause = fmt.Sprintf("all VFs of %d of %s are in use", s.InUse, advice.Count(s.Matching(), "matching PF"))

@@ -41,7 +41,8 @@ func (t *diagnoser) checkRequest() {
 }
 
 func (t *diagnoser) checkClaimExists(state *ClaimState) {
-	claim, subject := t.claims[state.PodClaim], t.subject(state)
+	claim := t.claims[state.PodClaim]
+	subject := t.subject(state)
 	create := "create it in namespace " + t.pod.Namespace + ", or recreate the pod with the right name"
 	switch {
 	case claim != nil && claim.DeletionTimestamp != nil && t.pod.Spec.NodeName == "":

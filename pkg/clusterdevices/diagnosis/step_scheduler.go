@@ -44,7 +44,8 @@ func (t *diagnoser) checkSearch() {
 		pools = append(pools, d.Nodes[node.Name].PoolsOfVFs...)
 	}
 	prevention := "list the most specific requests first, or use one request with a count"
-	if pools = slices.Compact(slices.Sorted(slices.Values(pools))); len(pools) > 0 {
+	pools = slices.Compact(slices.Sorted(slices.Values(pools)))
+	if len(pools) > 0 {
 		prevention = "set publish: PFs in the pools " + advice.Some(pools)
 	}
 	a.Fix = prevention + "; until then, run: kubectl cordon " + node.Name + "; or " + a.Fix

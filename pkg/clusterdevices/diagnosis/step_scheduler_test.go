@@ -82,7 +82,8 @@ func TestLimitsOfScheduler(t *testing.T) {
 				pod:       &corev1.Pod{}, drivers: []string{"d"}, claims: map[string]*resourceapi.ResourceClaim{"net": {}},
 			}
 			d.pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodScheduled, Message: c.message}}
-			d.counted, d.nodesRead = true, true
+			d.counted = true
+			d.nodesRead = true
 			for _, node := range []string{"node1", "node2"} {
 				d.nodes = append(d.nodes, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}})
 			}

@@ -58,13 +58,16 @@ func (t *diagnoser) checkTraffic() {
 }
 
 func (t *diagnoser) reportCondition(d *inventory.Device, p inventory.Problem) {
-	see, fix := seeHealth, readAgentLog
+	see := seeHealth
+	fix := readAgentLog
 	switch p.Name {
 	case netpolicy.ConditionPolicyEnforced:
-		see, fix = seePolicy, "read the policies' events: kubectl describe multi-networkpolicies -n "+t.pod.Namespace
+		see = seePolicy
+		fix = "read the policies' events: kubectl describe multi-networkpolicies -n " + t.pod.Namespace
 	case claimdevices.ConditionFramesDropped:
 		if p.Value == traffic.ReasonGatewaySilent {
-			see, fix = seeGateway, "check the router, and that the switches carry the pod's VLAN to it"
+			see = seeGateway
+			fix = "check the router, and that the switches carry the pod's VLAN to it"
 			if advice.IsName(d.Use.Network) {
 				fix += "; to tell these apart, run: " + wiringCommand(d.Use.Network, t.pod.Namespace)
 			}
@@ -80,7 +83,8 @@ func (t *diagnoser) reportCondition(d *inventory.Device, p inventory.Problem) {
 			break
 		}
 		if p.Value == claimdevices.ReasonClusterOverlap {
-			see, fix = seeOverlap, clusterranges.OverlapFix
+			see = seeOverlap
+			fix = clusterranges.OverlapFix
 			break
 		}
 		switch p.Value {
@@ -129,7 +133,8 @@ func (t *diagnoser) checkRisks() {
 		reasonLeaseNotApplied, reasonNotReachable,
 	} {
 		if e := t.latest(reason); e.Message != "" && !t.contradicts(e) {
-			p, known := problem.Parse(e.Message), len(t.Missing)
+			p := problem.Parse(e.Message)
+			known := len(t.Missing)
 			t.adviseAs(kindOfRisk(e), "", "an event reports "+reason,
 				advice.QuoteParts(p.Cause, p.Fix, "correct the claim, and recreate the pod"))
 			t.dateFindings(known, e)

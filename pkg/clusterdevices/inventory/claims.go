@@ -74,12 +74,16 @@ func UsesOf(claim *resourceapi.ResourceClaim) map[Key]*Use {
 // for, if known.
 func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 	if n := s.NetworkData; n != nil {
-		u.Interface, u.MAC, u.Addresses = n.InterfaceName, n.HardwareAddress, n.IPs
+		u.Interface = n.InterfaceName
+		u.MAC = n.HardwareAddress
+		u.Addresses = n.IPs
 	}
 	for _, c := range s.Conditions {
 		if c.Type == conditionReady {
-			u.state, u.Message = intern(c.Reason), intern(c.Message)
-			u.ready, u.since = c.Status == metav1.ConditionTrue, c.LastTransitionTime
+			u.state = intern(c.Reason)
+			u.Message = intern(c.Message)
+			u.ready = c.Status == metav1.ConditionTrue
+			u.since = c.LastTransitionTime
 		}
 		if c.Type == claimdevices.ConditionLearnedAddresses {
 			u.Learned = valuesIn(c.Message, netip.ParsePrefix)
@@ -110,10 +114,14 @@ func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 	}
 	r := claimdevices.ReadRecord(s)
 	c := &r.Config
-	u.Network, u.Settings, u.vf, u.VLAN = intern(c.Network), settingsOf(c), c.PFShare.VF, int(c.VLAN)
+	u.Network = intern(c.Network)
+	u.Settings = settingsOf(c)
+	u.vf = c.PFShare.VF
+	u.VLAN = int(c.VLAN)
 	if c.Joined != nil {
 		u.VLAN = c.Joined.VLAN
-		u.EgressLimit, u.IngressLimit = c.Joined.Bandwidth.Egress, c.Joined.Bandwidth.Ingress
+		u.EgressLimit = c.Joined.Bandwidth.Egress
+		u.IngressLimit = c.Joined.Bandwidth.Ingress
 	}
 	return string(r.PodUID)
 }

@@ -225,7 +225,8 @@ func List(ctx context.Context, read *reader.Reader, o Options) (*DeviceList, err
 			list.Items = append(list.Items, d)
 		}
 	}
-	shares, published := SharesOf(uses), map[Key]bool{}
+	shares := SharesOf(uses)
+	published := map[Key]bool{}
 	for _, driver := range drivers {
 		if err := read.Slices(ctx, driver, o.Node, func(slice *resourceapi.ResourceSlice) {
 			if o.OnSlice != nil {

@@ -25,7 +25,9 @@ type PublishedDevice struct {
 // PublishedDevices returns the devices of a slice.
 func PublishedDevices(slice *resourceapi.ResourceSlice) []PublishedDevice {
 	devices := make([]PublishedDevice, 0, len(slice.Spec.Devices))
-	node, driver, published := "", intern(slice.Spec.Driver), intern(slice.Spec.Pool.Name)
+	node := ""
+	driver := intern(slice.Spec.Driver)
+	published := intern(slice.Spec.Pool.Name)
 	if slice.Spec.NodeName != nil {
 		node = intern(*slice.Spec.NodeName)
 	}
@@ -66,9 +68,12 @@ func (o PublishedDevice) Visit(uses map[Key]*Use, shares map[Key][]Key, add func
 // with returns the device, or one share of it, combined with its use, which may be nil.
 func (o PublishedDevice) with(k Key, use *Use) Device {
 	d := o.Device
-	d.Device, d.State = k.name(), StateFree
+	d.Device = k.name()
+	d.State = StateFree
 	if use != nil {
-		d.Device, d.Use, d.State = cmp.Or(use.vf, d.Device), use, use.state
+		d.Device = cmp.Or(use.vf, d.Device)
+		d.Use = use
+		d.State = use.state
 		d.Problems = append(slices.Clip(d.Problems), use.problems...) // Clip prevents writing to o.Problems.
 	}
 	return d

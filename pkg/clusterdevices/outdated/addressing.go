@@ -65,7 +65,8 @@ func (a addressing) routeDifferences(subnets []v2alpha1.NetworkSubnet) (found []
 	}
 	now := netsettings.Of(a.own)
 	now.Offer = offer
-	had, wanted := a.describe(a.Joined.Routes), a.describe(now.WithAddresses(a.Joined.Addresses, offer.Subnets).Routes)
+	had := a.describe(a.Joined.Routes)
+	wanted := a.describe(now.WithAddresses(a.Joined.Addresses, offer.Subnets).Routes)
 	for _, route := range had {
 		if !slices.Contains(wanted, route) {
 			found = append(found, fmt.Sprintf("it has a %s, which the network no longer has", route))
@@ -119,7 +120,8 @@ func (a addressing) subnetOf(address netip.Prefix) (_ *v2alpha1.NetworkSubnet, p
 		}
 		if subnet.PerNode != nil {
 			var err error
-			if subnet, _, err = subnet.ForPrefix(a.nodePrefix(&subnet, address)); err != nil {
+			subnet, _, err = subnet.ForPrefix(a.nodePrefix(&subnet, address))
+			if err != nil {
 				continue
 			}
 		}

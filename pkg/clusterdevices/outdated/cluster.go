@@ -63,11 +63,14 @@ func ReadCluster(ctx context.Context, read *reader.Reader, failed func(what stri
 }
 
 func cached[T any](what string, failed func(string, error), get func(name string) (T, error)) func(string) T {
-	known, hasFailed := map[string]T{}, false
+	known := map[string]T{}
+	hasFailed := false
 	return func(name string) T {
 		if _, found := known[name]; !found && !hasFailed {
 			value, err := get(name)
-			if known[name], hasFailed = value, err != nil; hasFailed {
+			known[name] = value
+			hasFailed = err != nil
+			if hasFailed {
 				failed(what, err)
 			}
 		}

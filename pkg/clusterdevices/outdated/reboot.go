@@ -85,7 +85,8 @@ func (d Device) deviceRefusal(spec *networkSpec, known Cluster) []string {
 			return []string{because("the network's device.nodeSelector no longer selects that node")}
 		}
 	}
-	config, wish := known.Config(node), spec.Wish()
+	config := known.Config(node)
+	wish := spec.Wish()
 	if config == nil {
 		return nil
 	}

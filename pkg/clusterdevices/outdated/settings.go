@@ -48,13 +48,18 @@ func (d Device) fieldsOf(n netsettings.Network, holder addressHolder) fields {
 	n = n.WithoutLive()
 	// The VLAN, the addresses and the routes have sentences of their own.
 	n.VLAN = 0
-	n.Addresses, n.OutsideRanges, n.Lacks = nil, false, ""
+	n.Addresses = nil
+	n.OutsideRanges = false
+	n.Lacks = ""
 	n.Routes = nil
 	// The agent adds these for each device.
-	n.Lease, n.Reservation, n.VirtualMachine = nil, nil, nil
+	n.Lease = nil
+	n.Reservation = nil
+	n.VirtualMachine = nil
 	if n.SLAAC != nil {
 		n.SLAAC = new(*n.SLAAC)
-		n.SLAAC.InterfaceID, n.SLAAC.Reuse = netip.Addr{}, false
+		n.SLAAC.InterfaceID = netip.Addr{}
+		n.SLAAC.Reuse = false
 	}
 	if n.Policy != nil {
 		n.Policy = netpolicy.VisibleTo(d.Claim.Namespace, n.Policy)

@@ -85,7 +85,8 @@ func each[L runtime.Object, T any](ctx context.Context, what string, where field
 		}
 	}
 	pages := pager.New(func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) { return list(ctx, o) })
-	pages.PageSize, pages.PageBufferSize = pageSize, 1
+	pages.PageSize = pageSize
+	pages.PageBufferSize = 1
 	options := metav1.ListOptions{FieldSelector: where.AsSelector().String()}
 	err := pages.EachListItem(ctx, options, func(object runtime.Object) error {
 		item, ok := any(object).(*T)

@@ -85,7 +85,9 @@ func UnmetField(n *v2alpha1.CiliumNetworkDriverNetwork, configs ...*v2alpha1.Cil
 	}
 	slices.Sort(pools)
 	pools = slices.Compact(pools)
-	field, listed, hasRails := "spec.pools", n.Spec.AllowedPools(), len(n.Spec.Rails) > 0
+	field := "spec.pools"
+	listed := n.Spec.AllowedPools()
+	hasRails := len(n.Spec.Rails) > 0
 	if hasRails {
 		field = "spec.rails"
 	}

@@ -36,7 +36,8 @@ type Selector struct {
 
 // NewSelector compiles the selectors of a class, and those that a request adds.
 func NewSelector(drivers []string, class *resourceapi.DeviceClass, more ...string) Selector {
-	s, compiler := Selector{drivers: drivers, AsksForRDMA: AsksForRDMA(class, drivers)}, cel.GetCompiler(celFeatures())
+	s := Selector{drivers: drivers, AsksForRDMA: AsksForRDMA(class, drivers)}
+	compiler := cel.GetCompiler(celFeatures())
 	for _, text := range append(Expressions(class.Spec.Selectors), more...) {
 		s.expressions = append(s.expressions, compiler.CompileCELExpression(text, cel.Options{DisableCostEstimation: true}))
 	}

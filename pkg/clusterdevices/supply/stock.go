@@ -80,7 +80,8 @@ func (t *Taken) Add(claim *resourceapi.ResourceClaim) {
 }
 
 func holderOf(claim *resourceapi.ResourceClaim, r resourceapi.DeviceRequestAllocationResult) Holder {
-	h, base := Holder{Namespace: claim.Namespace}, resourceclaim.BaseRequestRef(r.Request)
+	h := Holder{Namespace: claim.Namespace}
+	base := resourceclaim.BaseRequestRef(r.Request)
 	for _, request := range claim.Spec.Devices.Requests {
 		if request.Name == r.Request && request.Exactly != nil {
 			h.Class = request.Exactly.DeviceClassName
@@ -154,7 +155,8 @@ func (c *Counter) Add(ctx context.Context, slice *resourceapi.ResourceSlice, tak
 	for i := 0; i < len(slice.Spec.Devices) && s.Err == nil; i++ {
 		d := &slice.Spec.Devices[i]
 		var matches bool
-		if matches, s.Err = c.Selector.Matches(ctx, slice, d); !matches {
+		matches, s.Err = c.Selector.Matches(ctx, slice, d)
+		if !matches {
 			continue
 		}
 		_, s.Shared = d.Capacity[scheduling.CapacityLinks]
@@ -165,9 +167,11 @@ func (c *Counter) Add(ctx context.Context, slice *resourceapi.ResourceSlice, tak
 		id := structured.MakeDeviceID(slice.Spec.Driver, slice.Spec.Pool.Name, d.Name)
 		switch taint, tainted := TaintTrouble(d, c.Tolerations); {
 		case taken.claims[id] >= MaxClaims(d):
-			s.InUse, s.Waiting = s.InUse+1, append(s.Waiting, taken.waiting[id]...)
+			s.InUse = s.InUse + 1
+			s.Waiting = append(s.Waiting, taken.waiting[id]...)
 		case tainted:
-			s.Tainted, s.Taint = s.Tainted+1, cmp.Or(s.Taint, taint)
+			s.Tainted = s.Tainted + 1
+			s.Taint = cmp.Or(s.Taint, taint)
 		default:
 			s.Free++
 			if s.Free > 1 && !isPF && Attribute(d, "pfName") != "" {

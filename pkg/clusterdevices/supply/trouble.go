@@ -147,21 +147,27 @@ func TaintTrouble(d *resourceapi.Device, tolerations []resourceapi.DeviceTolerat
 
 // ExplainTaint puts the taint of a NIC's device into words.
 func ExplainTaint(key, nic string) advice.Advice {
-	cause, fix := "has a device with the taint "+key,
-		`delete the rule that sets it ("kubectl get devicetaintrules"), or tolerate the taint in the claim`
+	cause := "has a device with the taint " + key
+	fix := `delete the rule that sets it ("kubectl get devicetaintrules"), or tolerate the taint in the claim`
 	switch path.Base(key) {
 	case "pf-down":
-		cause, fix = "is down", "on the node, run: ip link set "+nic+" up"
+		cause = "is down"
+		fix = "on the node, run: ip link set " + nic + " up"
 	case "no-carrier":
-		cause, fix = "has no carrier", "check its cable and its switch port"
+		cause = "has no carrier"
+		fix = "check its cable and its switch port"
 	case "link-missing", "driver-gone":
-		cause, fix = "has a device without an interface or a driver", "read dmesg on the node, and bind the driver again"
+		cause = "has a device without an interface or a driver"
+		fix = "read dmesg on the node, and bind the driver again"
 	case "duplicate-mac":
-		cause, fix = "has two functions with one MAC address", "on the node, run: ip link set "+nic+" vf N mac ADDRESS"
+		cause = "has two functions with one MAC address"
+		fix = "on the node, run: ip link set " + nic + " vf N mac ADDRESS"
 	case "slow-link":
-		cause, fix = "has become slower", "check its cable, or restart the agent if the speed is intended"
+		cause = "has become slower"
+		fix = "check its cable, or restart the agent if the speed is intended"
 	case "lease-lost":
-		cause, fix = "has a device whose DHCP lease has ended", "check the DHCP server"
+		cause = "has a device whose DHCP lease has ended"
+		fix = "check the DHCP server"
 	case "failing", "vlan-filtered":
 		fix = `remove the cause that "kubectl describe ndnc" shows`
 	}

@@ -107,7 +107,8 @@ func callersOutside(prefix string) (names []string) {
 	frames := runtime.CallersFrames(counters[:runtime.Callers(1, counters)])
 	for more := true; more; {
 		var frame runtime.Frame
-		if frame, more = frames.Next(); !strings.HasPrefix(frame.Function, prefix) {
+		frame, more = frames.Next()
+		if !strings.HasPrefix(frame.Function, prefix) {
 			names = append(names, frame.Function)
 		}
 	}

@@ -21,7 +21,8 @@ func TestIntercept(t *testing.T) {
 	require.PanicsWithValue(t, "broken", panics.Guard(broken), "the driver's own programs still crash")
 	require.PanicsWithValue(t, "broken", func() { defer panics.Contain(); broken() })
 
-	reported, byHost := make(chan panics.Panic), make(chan any)
+	reported := make(chan panics.Panic)
+	byHost := make(chan any)
 	utilruntime.PanicHandlers = append(utilruntime.PanicHandlers, func(_ context.Context, value any) {
 		byHost <- value
 		select {} // Cilium's handler exits.

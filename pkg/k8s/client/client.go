@@ -79,7 +79,8 @@ func newRESTConfig(c Config, connect hostapi.Connect) (*rest.Config, error) {
 		return nil, err
 	}
 	cfg.UserAgent = fmt.Sprintf("%s (%s/%s)", filepath.Base(os.Args[0]), runtime.GOOS, runtime.GOARCH)
-	cfg.QPS, cfg.Burst = c.K8sClientQPS, c.K8sClientBurst
+	cfg.QPS = c.K8sClientQPS
+	cfg.Burst = c.K8sClientBurst
 	return cfg, nil
 }
 

@@ -69,7 +69,8 @@ func (l *FairLimiter) canBorrow(namespace string) bool {
 func (l *FairLimiter) countWaiting(namespace string, change int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.waiting[namespace] += change; l.waiting[namespace] == 0 {
+	l.waiting[namespace] += change
+	if l.waiting[namespace] == 0 {
 		delete(l.waiting, namespace)
 	}
 }

@@ -16,7 +16,8 @@ import (
 
 func TestBusyNamespacesDelayNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		limiter, began := NewFairLimiter(50, 100), time.Now()
+		limiter := NewFairLimiter(50, 100)
+		began := time.Now()
 		var busy sync.WaitGroup
 		for i := range 900 {
 			busy.Go(func() { assert.NoError(t, limiter.Wait(OnBehalfOf(t.Context(), fmt.Sprint(i%3)))) })

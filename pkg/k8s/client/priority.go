@@ -24,7 +24,9 @@ type PriorityClient struct{ kubernetes.Interface }
 // WithPriority returns a copy of the configuration with the rate limit of a [PriorityClient].
 func WithPriority(cfg *rest.Config) *rest.Config {
 	cfg = rest.CopyConfig(cfg)
-	cfg.QPS, cfg.Burst, cfg.RateLimiter = priorityQPS, priorityBurst, NewFairLimiter(priorityQPS, priorityBurst)
+	cfg.QPS = priorityQPS
+	cfg.Burst = priorityBurst
+	cfg.RateLimiter = NewFairLimiter(priorityQPS, priorityBurst)
 	return cfg
 }
 

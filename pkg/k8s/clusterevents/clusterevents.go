@@ -52,7 +52,8 @@ type CoreSink struct{ Next record.EventSink }
 func movedCore(event *corev1.Event) *corev1.Event {
 	if event.InvolvedObject.Namespace == "" {
 		event = event.DeepCopy()
-		event.Namespace, event.Action = Namespace, cmp.Or(event.Action, event.Reason)
+		event.Namespace = Namespace
+		event.Action = cmp.Or(event.Action, event.Reason)
 		event.EventTime = metav1.NewMicroTime(event.FirstTimestamp.Time)
 	}
 	return event

@@ -66,14 +66,17 @@ func (l *definitionList) DeepCopyObject() runtime.Object {
 
 // newListWatcher reads only the CRDs with the driver's label, so the load does not grow with the cluster's CRDs.
 func newListWatcher(config *rest.Config) (client.ListWatcher, error) {
-	version, scheme := Resource.GroupVersion(), runtime.NewScheme()
+	version := Resource.GroupVersion()
+	scheme := runtime.NewScheme()
 	scheme.AddKnownTypeWithName(version.WithKind("CustomResourceDefinition"), &definition{})
 	scheme.AddKnownTypeWithName(version.WithKind("CustomResourceDefinitionList"), &definitionList{})
 	metav1.AddToGroupVersion(scheme, version)
 	config = rest.CopyConfig(config)
-	config.APIPath, config.GroupVersion = "/apis", &version
+	config.APIPath = "/apis"
+	config.GroupVersion = &version
 	config.NegotiatedSerializer = serializer.NewCodecFactory(scheme).WithoutConversion()
-	config.ContentType, config.AcceptContentTypes = runtime.ContentTypeJSON, runtime.ContentTypeJSON
+	config.ContentType = runtime.ContentTypeJSON
+	config.AcceptContentTypes = runtime.ContentTypeJSON
 	api, err := rest.RESTClientFor(config)
 	if err != nil {
 		return client.ListWatcher{}, fmt.Errorf("create the client for CRDs: %w", err)

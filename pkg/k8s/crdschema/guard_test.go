@@ -88,7 +88,10 @@ func TestGuard(t *testing.T) {
 		var g Guard
 		var permitted atomic.Bool
 		var started, running atomic.Int32
-		ctx, events, good, pruned := t.Context(), watch.NewFake(), generated(t), &generated(t)[0]
+		ctx := t.Context()
+		events := watch.NewFake()
+		good := generated(t)
+		pruned := &generated(t)[0]
 		delete(pruned.root().Properties, "spec")
 		health, _ := cell.NewSimpleHealth()
 		go g.follow(ctx, health, slog.New(slog.DiscardHandler), client.ListWatcher{

@@ -73,7 +73,8 @@ func (s *store) summary() State {
 		if r.problem != "" {
 			return State{Known: true, Problem: fmt.Sprintf("the CRD of %s %s; %s", kind, r.problem, Repair)}
 		}
-		if absent = append(absent, r.absent...); len(r.absent) > 0 {
+		absent = append(absent, r.absent...)
+		if len(r.absent) > 0 {
 			names = append(names, kind)
 		}
 	}

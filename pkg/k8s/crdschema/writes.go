@@ -67,12 +67,14 @@ func (l limited) RoundTrip(request *http.Request) (*http.Response, error) {
 	if err := errors.Join(err, request.Body.Close()); err != nil {
 		return nil, err
 	}
-	if body, err = withoutFields(body, request.Header.Get("Content-Type"), absent); err != nil {
+	body, err = withoutFields(body, request.Header.Get("Content-Type"), absent)
+	if err != nil {
 		return nil, err
 	}
 	request = request.Clone(request.Context())
 	request.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
-	request.Body, request.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+	request.Body = io.NopCloser(bytes.NewReader(body))
+	request.ContentLength = int64(len(body))
 	return l.next.RoundTrip(request)
 }
 
@@ -98,7 +100,8 @@ func withoutFields(body []byte, contentType string, fields []absentField) ([]byt
 		return nil, fmt.Errorf("check the request for fields that the CRD lacks: %w", err)
 	}
 	for _, f := range fields {
-		path, wasSet := strings.Split(f.path, "."), false
+		path := strings.Split(f.path, ".")
+		wasSet := false
 		if operations, ok := document.([]any); ok && contentType == string(types.JSONPatchType) {
 			document, wasSet = removeFromPatch(operations, path)
 		} else {

@@ -68,7 +68,8 @@ func (s Scope) Peers(networks map[string]Network) ([]v2alpha1.PolicyPeer, error)
 		return nil, s.Refused
 	}
 	var peers []v2alpha1.PolicyPeer
-	names, matches := s.Networks(networks), 0
+	names := s.Networks(networks)
+	matches := 0
 	for _, name := range names {
 		selectors := s.selectorsOn(name)
 		if err := checkSelectors(selectors); err != nil {
@@ -87,7 +88,8 @@ func (s Scope) Peers(networks map[string]Network) ([]v2alpha1.PolicyPeer, error)
 				peer := s.matchPod(pod, keys, selectors)
 				if n := len(peer.Selectors) + len(peer.Ports); n > 0 {
 					peer.Address = addr.String()
-					peers, matches = append(peers, peer), matches+n
+					peers = append(peers, peer)
+					matches = matches + n
 				}
 				if matches > MaxMatches {
 					return nil, problem.Errorf("the selectors and port names of the namespace's policies match more "+

@@ -124,7 +124,8 @@ func Parse(object *unstructured.Unstructured) *Policy {
 	if err == nil {
 		err = p.read(spec)
 	}
-	if p.Invalid = cmp.Or(err, forErr); p.Invalid != nil || p.size > MaxSize {
+	p.Invalid = cmp.Or(err, forErr)
+	if p.Invalid != nil || p.size > MaxSize {
 		p.rules = [Directions][]rule{} // It allows nothing, so its rules need no memory.
 	}
 	return p

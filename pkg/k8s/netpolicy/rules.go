@@ -145,13 +145,15 @@ func newCompiler(peers []v2alpha1.PolicyPeer) *compiler {
 			g := c.bySelector[key]
 			if g == nil {
 				g = &grant{}
-				c.grants, c.bySelector[key] = append(c.grants, g), g
+				c.grants = append(c.grants, g)
+				c.bySelector[key] = g
 			}
 			g.ranges = append(g.ranges, single)
 		}
 		if len(peer.Ports) > 0 {
 			d := &destination{grant{ranges: []netipx.IPRange{single}}, peer}
-			c.grants, c.destinations = append(c.grants, &d.grant), append(c.destinations, d)
+			c.grants = append(c.grants, &d.grant)
+			c.destinations = append(c.destinations, d)
 		}
 	}
 	return c
@@ -173,7 +175,8 @@ func (c *compiler) allow(peers []peer, ports []PortRange) {
 
 // allowNamed resolves the port names of an egress rule in each destination.
 func (c *compiler) allowNamed(r rule) {
-	if c.steps += len(c.destinations) * len(r.peers) * len(r.named); len(r.named) == 0 || c.steps > maxSteps {
+	c.steps += len(c.destinations) * len(r.peers) * len(r.named)
+	if len(r.named) == 0 || c.steps > maxSteps {
 		return
 	}
 	for _, d := range c.destinations {
@@ -196,7 +199,8 @@ type edge struct {
 
 func (c *compiler) edges() (edges []edge) {
 	for i, g := range c.grants {
-		if g.ports = mergePorts(g.ports); len(g.ports) == 0 {
+		g.ports = mergePorts(g.ports)
+		if len(g.ports) == 0 {
 			continue
 		}
 		for _, r := range g.ranges {
@@ -214,10 +218,15 @@ func (c *compiler) edges() (edges []edge) {
 
 // filter sweeps over the address space. The same grants apply everywhere between two edges.
 func (c *compiler) filter() (Filter, error) {
-	f, edges, portRanges := Filter{Isolated: true}, c.edges(), 0
-	active, classOfGrants, classOfPorts := map[int]int{}, map[string]int{}, map[string]int{}
+	f := Filter{Isolated: true}
+	edges := c.edges()
+	portRanges := 0
+	active := map[int]int{}
+	classOfGrants := map[string]int{}
+	classOfPorts := map[string]int{}
 	for i, e := range edges {
-		if active[e.grant] += e.change; active[e.grant] == 0 {
+		active[e.grant] += e.change
+		if active[e.grant] == 0 {
 			delete(active, e.grant)
 		}
 		if len(active) == 0 || i+1 < len(edges) && edges[i+1].at == e.at {
@@ -227,19 +236,23 @@ func (c *compiler) filter() (Filter, error) {
 		class := memoized(classOfGrants, fmt.Sprint(grants), func() int {
 			ports := c.union(grants)
 			return memoized(classOfPorts, fmt.Sprint(ports), func() int {
-				f.Classes, portRanges = append(f.Classes, ports), portRanges+len(ports)
+				f.Classes = append(f.Classes, ports)
+				portRanges = portRanges + len(ports)
 				return len(f.Classes) - 1
 			})
 		})
-		if c.steps += len(grants); c.steps > maxSteps || len(f.Classes) > maxClasses || portRanges > maxPortRanges {
+		c.steps += len(grants)
+		if c.steps > maxSteps || len(f.Classes) > maxClasses || portRanges > maxPortRanges {
 			return Filter{}, errTooComplex
 		}
-		first, last := e.at, netipx.PrefixLastIP(netip.PrefixFrom(e.at, 0))
+		first := e.at
+		last := netipx.PrefixLastIP(netip.PrefixFrom(e.at, 0))
 		if i+1 < len(edges) && edges[i+1].at.Is4() == first.Is4() {
 			last = edges[i+1].at.Prev()
 		}
 		if n := len(f.Spans) - 1; n >= 0 && f.Spans[n].Class == class && f.Spans[n].To().Next() == first {
-			first, f.Spans = f.Spans[n].From(), f.Spans[:n]
+			first = f.Spans[n].From()
+			f.Spans = f.Spans[:n]
 		}
 		f.Spans = append(f.Spans, Span{netipx.IPRangeFrom(first, last), class})
 	}

@@ -40,12 +40,14 @@ type selector struct {
 
 func parseSelector(namespaces, pods *metav1.LabelSelector) (s *selector, err error) {
 	s = &selector{}
-	if s.pods, err = metav1.LabelSelectorAsSelector(cmp.Or(pods, &metav1.LabelSelector{})); err != nil {
+	s.pods, err = metav1.LabelSelectorAsSelector(cmp.Or(pods, &metav1.LabelSelector{}))
+	if err != nil {
 		return nil, fmt.Errorf("podSelector: %w", err)
 	}
 	text := canonical(s.pods)
 	if namespaces != nil {
-		if s.namespaces, err = metav1.LabelSelectorAsSelector(namespaces); err != nil {
+		s.namespaces, err = metav1.LabelSelectorAsSelector(namespaces)
+		if err != nil {
 			return nil, fmt.Errorf("namespaceSelector: %w", err)
 		}
 		text += canonical(s.namespaces)

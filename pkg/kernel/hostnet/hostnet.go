@@ -118,7 +118,8 @@ func Scan(src Source, nodeIPs []netip.Addr) (*View, error) {
 	names := make(map[int]string, len(links))
 	v.altNames = make(map[int]string, len(links))
 	for _, l := range links {
-		names[l.Index], v.altNames[l.Index] = l.Name, l.AltNames
+		names[l.Index] = l.Name
+		v.altNames[l.Index] = l.AltNames
 	}
 	for _, l := range links {
 		if l.Master != 0 {

@@ -64,8 +64,12 @@ func TestKernel(t *testing.T) {
 		require.NoError(t, err)
 		return view.Reason(index)
 	}
-	plain, port, uplink, uplink6, multi, node :=
-		addVeth(t, "plain"), addVeth(t, "port"), addVeth(t, "up4"), addVeth(t, "up6"), addVeth(t, "multi"), addVeth(t, "node")
+	plain := addVeth(t, "plain")
+	port := addVeth(t, "port")
+	uplink := addVeth(t, "up4")
+	uplink6 := addVeth(t, "up6")
+	multi := addVeth(t, "multi")
+	node := addVeth(t, "node")
 	for _, index := range []int{plain, port, uplink, uplink6, multi, node} {
 		require.Empty(t, reason(index), "nothing is configured yet")
 	}

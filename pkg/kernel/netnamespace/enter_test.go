@@ -27,7 +27,8 @@ func TestDoReturnsTheThread(t *testing.T) {
 	other, err := netnamespace.New()
 	require.NoError(t, err)
 	defer other.Close()
-	own, failure := current(), errors.New("the work has failed")
+	own := current()
+	failure := errors.New("the work has failed")
 
 	require.Equal(t, failure, other.Do(func() error {
 		require.Equal(t, other.ID, current())

@@ -106,7 +106,8 @@ func TestSearchWithoutDescriptors(t *testing.T) {
 		var failed error
 		withDescriptors(t, spare, func() {
 			for ns, err := range Reachable(t.Context(), ID{}) {
-				found, failed = found || err == nil && ns.ID == want, errors.Join(failed, err)
+				found = found || err == nil && ns.ID == want
+				failed = errors.Join(failed, err)
 			}
 		})
 		require.Equal(t, spare >= 2, found, "with %d", spare)

@@ -26,7 +26,8 @@ func TestOpenInAUserNamespace(t *testing.T) {
 	testenv.Privileged(t)
 	cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "-test.run=^"+t.Name()+"$")
 	root := []syscall.SysProcIDMap{{Size: 1}}
-	cmd.Env, cmd.SysProcAttr = append(os.Environ(), inside+"=1"), &syscall.SysProcAttr{
+	cmd.Env = append(os.Environ(), inside+"=1")
+	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: syscall.CLONE_NEWUSER | syscall.CLONE_NEWNET, UidMappings: root, GidMappings: root,
 	}
 	out, err := cmd.CombinedOutput()

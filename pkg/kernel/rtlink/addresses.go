@@ -47,7 +47,8 @@ func decodeAddr(msg []byte) netlink.Addr {
 			a.Flags = int(nl.NativeEndian().Uint32(value))
 		case unix.IFA_CACHEINFO:
 			lifetimes := nl.DeserializeIfaCacheInfo(value)
-			a.PreferedLft, a.ValidLft = int(lifetimes.Prefered), int(lifetimes.Valid)
+			a.PreferedLft = int(lifetimes.Prefered)
+			a.ValidLft = int(lifetimes.Valid)
 		}
 	}
 	if local != nil && (a.IPNet == nil || !local.Equal(a.IP)) { // IFA_ADDRESS and the prefix are those of a peer.

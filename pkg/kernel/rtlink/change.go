@@ -77,7 +77,8 @@ func (s Sizes) Differ(now Sizes) bool {
 // Change applies a change to a link. The error is or wraps the kernel's error.
 func (c *Conn) Change(index int, ch Change) error {
 	req, info := linkRequest(unix.RTM_NEWLINK, unix.NLM_F_ACK, index)
-	info.Flags, info.Change = ch.Flags&ch.Mask, ch.Mask // without a mask, the kernel would set all flags
+	info.Flags = ch.Flags & ch.Mask
+	info.Change = ch.Mask // without a mask, the kernel would set all flags
 	if ch.To != nil {
 		req.AddData(nl.NewRtAttr(unix.IFLA_NET_NS_FD, nl.Uint32Attr(uint32(ch.To.FD))))
 	}

@@ -59,7 +59,8 @@ func (c *Conn) NamespaceID(other *netnamespace.Namespace) (int, error) {
 
 // assignedID returns -1 for a namespace that has no ID.
 func (c *Conn) assignedID(fd *nl.RtAttr) (int, error) {
-	req, header := nl.NewNetlinkRequest(unix.RTM_GETNSID, 0), nl.NewRtGenMsg()
+	req := nl.NewNetlinkRequest(unix.RTM_GETNSID, 0)
+	header := nl.NewRtGenMsg()
 	req.Data = []nl.NetlinkRequestData{header, fd}
 	replies, err := c.execute(req, unix.RTM_NEWNSID)
 	for _, reply := range replies {

@@ -44,8 +44,10 @@ func (c *Conn) IPConf(index int) (conf IPConf, _ error) {
 	}
 	spec := Nested(msg[unix.SizeofIfInfomsg:], unix.IFLA_AF_SPEC)
 	conf.ARPAnnounce = value(Nested(spec, unix.AF_INET, unix.IFLA_INET_CONF), confARPAnnounce-1)
-	v6, mode := Nested(spec, unix.AF_INET6, unix.IFLA_INET6_CONF), Nested(spec, unix.AF_INET6, unix.IFLA_INET6_ADDR_GEN_MODE)
-	if conf.HasIPv6 = v6 != nil && value(v6, confDisableIPv6) == 0; conf.HasIPv6 {
+	v6 := Nested(spec, unix.AF_INET6, unix.IFLA_INET6_CONF)
+	mode := Nested(spec, unix.AF_INET6, unix.IFLA_INET6_ADDR_GEN_MODE)
+	conf.HasIPv6 = v6 != nil && value(v6, confDisableIPv6) == 0
+	if conf.HasIPv6 {
 		const modeNone = 1 // The modes above it hash a secret.
 		conf.RandomIPv6 = len(mode) > 0 && mode[0] > modeNone ||
 			value(v6, confUseTempaddr) > 0 && value(v6, confAcceptRA) != 0 && value(v6, confAutoconf) != 0

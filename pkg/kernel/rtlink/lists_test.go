@@ -63,7 +63,9 @@ func TestAddChangeDelete(t *testing.T) {
 	require.EqualValues(t, 7, link.Attrs().Group)
 
 	index := link.Attrs().Index
-	alias, group, length := "text", uint32(9), uint32(10)
+	alias := "text"
+	group := uint32(9)
+	length := uint32(10)
 	require.NoError(t, c.Change(index, Change{Alias: &alias, Group: &group, TxQLen: &length}))
 	link, err = c.ByIndex(index)
 	require.NoError(t, err)
@@ -157,7 +159,9 @@ func TestSubscribe(t *testing.T) {
 	require.NoError(t, err)
 	defer c.Close()
 	ctx, cancel := context.WithCancel(t.Context())
-	ready, seen, ended := make(chan struct{}), make(chan string, 100), make(chan error, 1)
+	ready := make(chan struct{})
+	seen := make(chan string, 100)
+	ended := make(chan error, 1)
 	go func() {
 		ended <- Subscribe(ctx, path, func() { close(ready) }, func(l netlink.Link) { seen <- l.Attrs().Name })
 	}()

@@ -22,7 +22,8 @@ func (c *Conn) SomeRules(family, limit int, wanted func(protocol uint8, priority
 		req.AddData(&nl.RtMsg{RtMsg: unix.RtMsg{Family: uint8(family)}})
 		c.prepare(req)
 		return req.ExecuteIter(unix.NETLINK_ROUTE, unix.RTM_NEWRULE, func(msg []byte) bool {
-			protocol, priority := uint8(0), 0
+			protocol := uint8(0)
+			priority := 0
 			for kind, value := range Walk(msg[unix.SizeofRtMsg:]) {
 				switch kind {
 				case unix.FRA_PROTOCOL:
@@ -33,7 +34,8 @@ func (c *Conn) SomeRules(family, limit int, wanted func(protocol uint8, priority
 			}
 			if wanted(protocol, priority) {
 				rule := decodeRule(msg)
-				rule.Protocol, rule.Priority = protocol, priority
+				rule.Protocol = protocol
+				rule.Priority = priority
 				rules = append(rules, *rule)
 			}
 			return len(rules) < limit
@@ -46,8 +48,10 @@ func (c *Conn) SomeRules(family, limit int, wanted func(protocol uint8, priority
 }
 
 func decodeRule(msg []byte) *netlink.Rule {
-	header, r := nl.DeserializeRtMsg(msg), netlink.NewRule()
-	r.Family, r.Invert = int(header.Family), header.Flags&unix.FIB_RULE_INVERT != 0
+	header := nl.DeserializeRtMsg(msg)
+	r := netlink.NewRule()
+	r.Family = int(header.Family)
+	r.Invert = header.Flags&unix.FIB_RULE_INVERT != 0
 	number := func(value []byte) int { return int(nl.NativeEndian().Uint32(value)) }
 	// The kernel reports a missing suppressor as -1, like the library.
 	signed := func(value []byte) int { return int(int32(nl.NativeEndian().Uint32(value))) }

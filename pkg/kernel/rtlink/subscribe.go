@@ -33,7 +33,8 @@ func Subscribe(ctx context.Context, path string, ready func(), changed func(netl
 func SubscribeRaw(ctx context.Context, path string, ready func(), changed func(syscall.NetlinkMessage)) (err error) {
 	ns := netns.None()
 	if path != "" {
-		if ns, err = netns.GetFromPath(path); err != nil {
+		ns, err = netns.GetFromPath(path)
+		if err != nil {
 			return fmt.Errorf("open network namespace %s: %w", path, err)
 		}
 		defer func() { _ = ns.Close() }()

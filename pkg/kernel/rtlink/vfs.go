@@ -42,7 +42,8 @@ func vfList(attrs []byte) ([]byte, error) {
 			offset += attrSize(value)
 			continue
 		}
-		list, size := attrs[offset+unix.SizeofRtAttr:], 0
+		list := attrs[offset+unix.SizeofRtAttr:]
+		size := 0
 		for attr, entry := range Walk(list) {
 			if attr != nl.IFLA_VF_INFO {
 				break
@@ -117,7 +118,8 @@ func parseVFList[T any](list []byte, vfs map[int]T, decode func([]syscall.Netlin
 		if err != nil {
 			return err
 		}
-		if vfs[index], err = decode(attrs); err != nil {
+		vfs[index], err = decode(attrs)
+		if err != nil {
 			return err
 		}
 	}

@@ -29,7 +29,8 @@ const (
 // needsNetwork reports whether the attachment has settings that claim parameters cannot express. Static addresses need
 // one for the probe, and to be in a subnet that another network has too. A live NAD's network would refuse its MAC address.
 func (a *attachment) needsNetwork() bool {
-	s, link := a.spec, a.spec.Interface
+	s := a.spec
+	link := a.spec.Interface
 	return a.isRestricted || a.policyMode != "" || a.forMachines || s.Bandwidth != nil ||
 		a.ipam != "" && (a.ipam != ipamStatic || !a.choosesMAC()) ||
 		s.PolicyRouting != nil || s.VF != nil || s.VlanPriority != 0 || s.VlanProtocol != "" || s.PartitionKey != 0 ||
@@ -70,10 +71,14 @@ func (a *attachment) completeAddressing(inUse []netip.Addr, isLive bool) {
 }
 
 func (a *attachment) moveTuningToClaim() {
-	a.parameters.MTU, a.spec.MTU = a.spec.MTU, 0
+	a.parameters.MTU = a.spec.MTU
+	a.spec.MTU = 0
 	if link := a.spec.Interface; link != nil {
-		a.parameters.SysctlIPv4, a.parameters.SysctlIPv6 = link.SysctlIPv4.Map(), link.SysctlIPv6.Map()
-		if link.SysctlIPv4, link.SysctlIPv6 = nil, nil; reflect.ValueOf(*link).IsZero() {
+		a.parameters.SysctlIPv4 = link.SysctlIPv4.Map()
+		a.parameters.SysctlIPv6 = link.SysctlIPv6.Map()
+		link.SysctlIPv4 = nil
+		link.SysctlIPv6 = nil
+		if reflect.ValueOf(*link).IsZero() {
 			a.spec.Interface = nil
 		}
 	}

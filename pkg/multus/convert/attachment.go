@@ -168,12 +168,16 @@ func (a *attachment) adaptTo(r *resource) {
 	if r.driver == "" {
 		return
 	}
-	a.parameters.KeepAddresses, a.spec.PolicyRouting = false, nil
+	a.parameters.KeepAddresses = false
+	a.spec.PolicyRouting = nil
 	if a.spec.DHCP != nil {
 		a.source.failf("DHCP needs an interface, which a device on vfio-pci does not have")
 	}
 	if a.spec.Interface != nil || a.cni.SourceRouting != nil || a.cni.TxQueueLength != nil || a.parameters.RDMA {
-		a.spec.Interface, a.cni.SourceRouting, a.cni.TxQueueLength, a.parameters.RDMA = nil, nil, nil, false
+		a.spec.Interface = nil
+		a.cni.SourceRouting = nil
+		a.cni.TxQueueLength = nil
+		a.parameters.RDMA = false
 		a.source.notef("not carried: its sysctls, link flags, vrf, sbr and rdma; a device on vfio-pci has no interface")
 	}
 }
@@ -287,8 +291,10 @@ func (a *attachment) annotatePodKeys(template *metav1.ObjectMeta) {
 // claimParameters returns the parameters of the template.
 func (a *attachment) claimParameters() parameters {
 	p := a.parameters
-	p.Addresses, p.CNI = a.static, a.cni
-	if p.CNI.Plugin = a.plugin; p.Network == "" {
+	p.Addresses = a.static
+	p.CNI = a.cni
+	p.CNI.Plugin = a.plugin
+	if p.Network == "" {
 		p.Vlan = a.spec.Vlan
 	}
 	return p

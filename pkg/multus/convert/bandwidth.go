@@ -24,7 +24,8 @@ func (a *attachment) readBandwidth(f *fields) {
 	}
 	rate := func(direction string) *apiresource.Quantity {
 		key := direction + "Rate"
-		text, hasBurst := f.rawText(key), f.has(direction+"Burst")
+		text := f.rawText(key)
+		hasBurst := f.has(direction + "Burst")
 		bits, err := strconv.ParseInt(text, 10, 64)
 		switch {
 		case text == "" || text == "0":

@@ -61,13 +61,16 @@ func (a *attachment) readBond(f *fields) {
 
 // adoptMembers gives a bond the VLAN and the VF settings of its members, because its claim configures them all.
 func (c *converter) adoptMembers(bond *attachment, members []*attachment) {
-	if bond.members = members; len(members) == 0 {
+	bond.members = members
+	if len(members) == 0 {
 		bond.source.notef("changed: the bond needs the VLAN and the VF settings of its members; " +
 			"to have them copied, include a pod and the members' networks in the input")
 		return
 	}
 	first := members[0].spec
-	bond.spec.Vlan, bond.spec.VlanPriority, bond.spec.VlanProtocol = first.Vlan, first.VlanPriority, first.VlanProtocol
+	bond.spec.Vlan = first.Vlan
+	bond.spec.VlanPriority = first.VlanPriority
+	bond.spec.VlanProtocol = first.VlanProtocol
 	bond.spec.VF = first.VF
 	port := func(s v2alpha1.CiliumNetworkDriverNetworkSpec) []any {
 		return []any{s.Vlan, s.VlanPriority, s.VlanProtocol, s.VF}

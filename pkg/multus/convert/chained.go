@@ -20,7 +20,8 @@ import (
 // readChainedPlugin reads a CNI plugin that changes the interface of the main plugin.
 func (a *attachment) readChainedPlugin(f *fields) {
 	plugin := f.text("type")
-	switch f.plugin = strings.TrimPrefix(plugin, "cnv-"); {
+	f.plugin = strings.TrimPrefix(plugin, "cnv-")
+	switch {
 	case f.plugin == "tuning":
 		a.readTuning(f)
 	case plugin == "sbr":
@@ -104,7 +105,8 @@ func (a *attachment) readTuning(f *fields) {
 var interfaceSysctl = regexp.MustCompile(`^net[./](ipv[46])[./]conf[./]([\w-]+)[./](\w+)$`)
 
 func (a *attachment) readSysctl(f *fields, key string) {
-	value, match := f.rawText(key), interfaceSysctl.FindStringSubmatch(key)
+	value := f.rawText(key)
+	match := interfaceSysctl.FindStringSubmatch(key)
 	if strings.ReplaceAll(key, "/", ".") == "net.ipv4.ip_forward" { // Linux has two names for this switch.
 		match = interfaceSysctl.FindStringSubmatch("net.ipv4.conf.all.forwarding")
 	}
@@ -113,7 +115,9 @@ func (a *attachment) readSysctl(f *fields, key string) {
 			"set others in the pod's securityContext.sysctls, or in an init container if they name the interface")
 		return
 	}
-	isIPv4, ifName, name := match[1] == "ipv4", match[2], match[3]
+	isIPv4 := match[1] == "ipv4"
+	ifName := match[2]
+	name := match[3]
 	allowed := ifsysctl.IPv6()
 	if isIPv4 {
 		allowed = ifsysctl.IPv4()

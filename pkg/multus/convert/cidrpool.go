@@ -23,7 +23,9 @@ func (c *converter) readCIDRPool(root *fields, name types.NamespacedName) {
 	s.perNode = &v2alpha1.SubnetPerNode{
 		PrefixLength: spec.number("perNodeNetworkPrefix"), GatewayOffset: spec.optionalNumber("gatewayIndex"),
 	}
-	if length, most := int(s.perNode.PrefixLength), s.cidr.Addr().BitLen()-1; length < s.cidr.Bits() || length > most {
+	length := int(s.perNode.PrefixLength)
+	most := s.cidr.Addr().BitLen() - 1
+	if length < s.cidr.Bits() || length > most {
 		spec.fail("perNodeNetworkPrefix", "must be %d to %d", s.cidr.Bits(), most)
 	}
 	for _, f := range spec.children("perNodeExclusions") {
@@ -55,7 +57,9 @@ func (s *subnet) readAllocations(entries []*fields) {
 	s.prefixes = map[string]v2alpha1.NodePrefix{}
 	owners := map[netip.Prefix]string{}
 	for _, f := range entries {
-		node, prefix, gateway := f.text("nodeName"), f.parsePrefix("prefix", f.text("prefix")).Masked(), f.router("gateway")
+		node := f.text("nodeName")
+		prefix := f.parsePrefix("prefix", f.text("prefix")).Masked()
+		gateway := f.router("gateway")
 		switch {
 		case !ipspec.Covers(s.cidr, prefix) || prefix.Bits() != int(s.perNode.PrefixLength):
 			f.fail("prefix", "%s is not a /%d in %s", prefix, s.perNode.PrefixLength, s.cidr)
@@ -66,7 +70,8 @@ func (s *subnet) readAllocations(entries []*fields) {
 		case len(validation.IsDNS1123Subdomain(node)) > 0:
 			f.fail("nodeName", "%.64q is not the name of a node", node)
 		default:
-			owners[prefix], s.prefixes[node] = node, v2alpha1.NodePrefix{CIDR: prefix.String(), Gateway: addressText(gateway)}
+			owners[prefix] = node
+			s.prefixes[node] = v2alpha1.NodePrefix{CIDR: prefix.String(), Gateway: addressText(gateway)}
 		}
 	}
 }
@@ -86,7 +91,8 @@ func (n *network) prefixSets() (objects []runtime.Object) {
 	}
 	for _, node := range slices.Sorted(maps.Keys(byNode)) {
 		set := v2alpha1.NewPrefixSet(n.name, node)
-		set.Labels, set.Spec.Prefixes = nil, byNode[node]
+		set.Labels = nil
+		set.Spec.Prefixes = byNode[node]
 		objects = append(objects, set)
 	}
 	return objects

@@ -79,7 +79,8 @@ func (c *Cluster) Objects(ctx context.Context) ([]manifest.Object, error) {
 		{Group: operatorGroup, Version: "v1", Resource: "sriovnetworkpoolconfigs"},
 	} {
 		states, err := c.list(ctx, resource, isInput)
-		if all = append(all, states...); err != nil && !apierrors.IsForbidden(err) { // The report then names the risk.
+		all = append(all, states...)
+		if err != nil && !apierrors.IsForbidden(err) { // The report then names the risk.
 			return nil, err
 		}
 	}
@@ -110,7 +111,8 @@ func (c *Cluster) list(ctx context.Context, r schema.GroupVersionResource, keep 
 	pages := pager.New(func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 		return c.objects.Resource(r).List(ctx, options)
 	})
-	pages.PageSize, pages.PageBufferSize = 200, 0 // Most pods and ConfigMaps are discarded.
+	pages.PageSize = 200
+	pages.PageBufferSize = 0 // Most pods and ConfigMaps are discarded.
 	err := pages.EachListItem(ctx, metav1.ListOptions{}, func(object runtime.Object) error {
 		if o := object.(*unstructured.Unstructured); keep(o) {
 			if o.GetKind() == "Node" {

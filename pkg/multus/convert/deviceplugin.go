@@ -39,7 +39,8 @@ func devicePluginKeys(data any) []string {
 
 // readConfigMap reads the ConfigMap of the SR-IOV device plugin or of the shared RDMA device plugin.
 func (c *converter) readConfigMap(root *fields, name types.NamespacedName) {
-	keys, data := devicePluginKeys(root.values["data"]), root.child("data")
+	keys := devicePluginKeys(root.values["data"])
+	data := root.child("data")
 	switch {
 	case name.Name == generatedConfigMap && !slices.Contains(keys, "config.json"):
 		data.ignore(keys...)
@@ -67,7 +68,8 @@ func (c *converter) readPluginConfig(config *fields, nodes map[string]string) {
 }
 
 func (c *converter) readPluginResource(f *fields, nodes map[string]string) {
-	name, selectors := f.text("resourceName"), f.children("selectors")
+	name := f.text("resourceName")
+	selectors := f.children("selectors")
 	switch deviceType := f.text("deviceType"); {
 	case name == "":
 		f.fail("resourceName", "is missing")

@@ -161,7 +161,8 @@ func (f *fields) get(key string) any {
 			}
 		}
 		if first != "" {
-			f.read[first], value = true, f.values[first]
+			f.read[first] = true
+			value = f.values[first]
 		}
 	}
 	if isEmpty(value) {

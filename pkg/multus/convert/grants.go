@@ -233,8 +233,12 @@ func (c *converter) ownClasses(attachments []*attachment) (classes []runtime.Obj
 		if a.ownClass == "" {
 			continue
 		}
-		r, p := a.resource, a.claimParameters()
-		p.MAC, p.Driver, p.RDMA, p.Vhost = "", r.driver, p.RDMA || r.rdma, r.vhost
+		r := a.resource
+		p := a.claimParameters()
+		p.MAC = ""
+		p.Driver = r.driver
+		p.RDMA = p.RDMA || r.rdma
+		p.Vhost = r.vhost
 		class := c.deviceClass(a.ownClass, r, p)
 		class.Annotations = map[string]string{multus.ClassPoolsAnnotation: strings.Join(r.poolNames(), ",")}
 		classes = append(classes, class)

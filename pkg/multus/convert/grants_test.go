@@ -167,13 +167,15 @@ func TestVerdicts(t *testing.T) {
 
 func TestPodsOfACluster(t *testing.T) {
 	for withAddresses, want := range map[bool]int{false: 0, true: 2} {
-		keep, kept := (&Cluster{WithPodAddresses: withAddresses}).podFilter(), read(t, macvlan("{}"))
+		keep := (&Cluster{WithPodAddresses: withAddresses}).podFilter()
+		kept := read(t, macvlan("{}"))
 		var addresses int
 		for _, ip := range []string{"10.1.0.5", "10.1.0.6"} {
 			replica := read(t, strings.Replace(pod("a", "", ""), "annotations: {",
 				`annotations: {k8s.v1.cni.cncf.io/network-status: '[{"ips": ["`+ip+`"]}]', `, 1))[0]
 			if keep(&unstructured.Unstructured{Object: replica.Content}) {
-				kept, addresses = append(kept, replica), addresses+len(addressesOfPod(replica))
+				kept = append(kept, replica)
+				addresses = addresses + len(addressesOfPod(replica))
 			}
 		}
 		require.Equal(t, want, addresses)

@@ -50,7 +50,8 @@ func parseAddresses(texts []string) (addresses []netip.Addr) {
 
 // findAddressesInUse collects the addresses of nodes, of running pods and of the IPAM plugin static.
 func (c *converter) findAddressesInUse(attachments []*attachment) {
-	used, requested := sets.New(c.podAddresses...), sets.New[netip.Addr]()
+	used := sets.New(c.podAddresses...)
+	requested := sets.New[netip.Addr]()
 	for _, a := range attachments {
 		used.Insert(a.cni.Gateways...)
 		for _, address := range a.static {
@@ -88,7 +89,8 @@ func within(subnet netip.Prefix, sorted []netip.Addr) []netip.Addr {
 // takenFrom returns those of the sorted addresses that the subnet could allocate. It returns none if they are all that
 // the subnet has, as for the one pod that is a gateway.
 func (a *attachment) takenFrom(s *subnet, inUse []netip.Addr) []netipx.IPRange {
-	if inUse = within(s.cidr, inUse); len(inUse) == 0 {
+	inUse = within(s.cidr, inUse)
+	if len(inUse) == 0 {
 		return nil
 	}
 	var free, taken netipx.IPSetBuilder
@@ -130,7 +132,8 @@ func (a *attachment) allowOutsideRanges(report *source, s multus.Selection) {
 // setAside keeps the addresses that the input fixes out of all dynamic ranges. Those that pods choose become the
 // staticRanges of their networks, and every other network excludes them.
 func (c *converter) setAside(networks []*network) {
-	chosen, fixed := map[string]*netipx.IPSetBuilder{}, c.definedAddresses()
+	chosen := map[string]*netipx.IPSetBuilder{}
+	fixed := c.definedAddresses()
 	for _, n := range networks {
 		chosen[n.name] = &netipx.IPSetBuilder{}
 	}
@@ -192,7 +195,8 @@ func (n *network) setAsideInside(chosen *netipx.IPSet) {
 		var inside netipx.IPSetBuilder
 		inside.AddSet(chosen)
 		inside.Intersect(dynamic)
-		s, ranges := &a.spec.Subnets[i], rangesOf(&inside)
+		s := &a.spec.Subnets[i]
+		ranges := rangesOf(&inside)
 		if len(ranges) == 0 || s.PerNode != nil {
 			continue
 		}

@@ -44,7 +44,8 @@ type subnet struct {
 
 func (c *converter) readIPAM(a *attachment, f *fields) {
 	a.ipam = f.text("type")
-	switch f.plugin = a.ipam; a.ipam {
+	f.plugin = a.ipam
+	switch a.ipam {
 	case "":
 		for _, key := range f.keys() {
 			f.ineffective(key, "an IPAM section without a type has no effect")
@@ -163,7 +164,8 @@ func (a *attachment) readStatic(f *fields) {
 		if slices.ContainsFunc(a.static, func(other netip.Prefix) bool { return other.Addr() == address.Addr() }) {
 			item.fail("address", "%s is repeated", address.Addr())
 		}
-		if a.static = append(a.static, address); len(a.static) > MaxStaticAddresses {
+		a.static = append(a.static, address)
+		if len(a.static) > MaxStaticAddresses {
 			f.fail("addresses", "has more than %d items", MaxStaticAddresses)
 			return
 		}

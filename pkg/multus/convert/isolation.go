@@ -58,7 +58,8 @@ func (c *converter) readIsolation(objects []manifest.Object) (others []manifest.
 		if c.NamespaceIsolation {
 			global = slices.DeleteFunc(global, func(name string) bool { return !slices.Contains(c.globalNamespaces, name) })
 		}
-		c.NamespaceIsolation, c.globalNamespaces = true, global
+		c.NamespaceIsolation = true
+		c.globalNamespaces = global
 		c.newSource(describe(o)).remarkf("it isolates namespaces, so a network admits only that of its definition, " +
 			"unless that namespace is global")
 	}

@@ -114,10 +114,21 @@ func (a *attachment) noteUngranted() {
 
 // Over returns the spec of a network after the NAD has changed it. What no NAD can express stays as it is.
 func (d *Definition) Over(s v2alpha1.CiliumNetworkDriverNetworkSpec) v2alpha1.CiliumNetworkDriverNetworkSpec {
-	own, before, link := d.Network, s.Subnets, ptr.Deref(s.Interface, v2alpha1.NetworkInterface{})
-	s.Pools, s.Vlan, s.VlanPriority, s.VlanProtocol = own.Pools, own.Vlan, own.VlanPriority, own.VlanProtocol
-	s.MTU, s.VF, s.PartitionKey, s.Interface = own.MTU, own.VF, own.PartitionKey, own.Interface
-	s.Subnets, s.DHCP, s.Routes, s.PolicyRouting = slices.Clone(own.Subnets), own.DHCP, own.Routes, own.PolicyRouting
+	own := d.Network
+	before := s.Subnets
+	link := ptr.Deref(s.Interface, v2alpha1.NetworkInterface{})
+	s.Pools = own.Pools
+	s.Vlan = own.Vlan
+	s.VlanPriority = own.VlanPriority
+	s.VlanProtocol = own.VlanProtocol
+	s.MTU = own.MTU
+	s.VF = own.VF
+	s.PartitionKey = own.PartitionKey
+	s.Interface = own.Interface
+	s.Subnets = slices.Clone(own.Subnets)
+	s.DHCP = own.DHCP
+	s.Routes = own.Routes
+	s.PolicyRouting = own.PolicyRouting
 	s.Bandwidth = cmp.Or(own.Bandwidth, s.Bandwidth) // A NAD without the plugin leaves an administrator's limit.
 	if ptr.Deref(link.Forwarding, false) {
 		s.Interface = withForwarding(s.Interface)
@@ -128,7 +139,8 @@ func (d *Definition) Over(s v2alpha1.CiliumNetworkDriverNetworkSpec) v2alpha1.Ci
 	for i := range s.Subnets {
 		for _, old := range before {
 			if subnet := &s.Subnets[i]; subnet.Prefix().Overlaps(old.Prefix()) {
-				subnet.StaticRanges, subnet.NodeSelector = old.StaticRanges, old.NodeSelector
+				subnet.StaticRanges = old.StaticRanges
+				subnet.NodeSelector = old.NodeSelector
 			}
 		}
 	}
@@ -175,7 +187,8 @@ func (d *Definition) chooseClass(classes []resourceapi.DeviceClass) (pools []str
 		return nil
 	}
 	class := &classes[0]
-	d.className, d.converter.DriverName = class.Name, driverOf(class)
+	d.className = class.Name
+	d.converter.DriverName = driverOf(class)
 	d.classHasRDMA = parametersOf(class).RDMA
 	if a.ownPool == nil && a.resourceName != "" {
 		d.converter.addPublishedResource(a.resourceName, class)
@@ -196,7 +209,8 @@ func (a *attachment) classFor(classes []resourceapi.DeviceClass, kept []string) 
 	if p := a.ownPool; p != nil && p.mode != "" && a.spec.Vlan != 0 {
 		tagged := &pool{resourceKey: fmt.Sprintf("%s.%d", p.resourceKey, a.spec.Vlan), mode: p.mode}
 		if j := find(tagged.device()); j >= 0 && (i < 0 || slices.Contains(kept, a.vlanInterface())) {
-			i, a.spec.Vlan = j, 0
+			i = j
+			a.spec.Vlan = 0
 		}
 	}
 	if i < 0 {

@@ -47,7 +47,8 @@ func TestLiveLimitsAreThoseOfTheCRD(t *testing.T) {
 		`policyRouting: {derive: {nexthopNetAddrOffset: 1, routeDstPrefixLen: %s}}`: {"32", "33"},
 	} {
 		for i, value := range values {
-			n, fields := &v2alpha1.CiliumNetworkDriverNetwork{}, fmt.Sprintf(format, value)
+			n := &v2alpha1.CiliumNetworkDriverNetwork{}
+			fields := fmt.Sprintf(format, value)
 			require.NoError(t, yaml.UnmarshalStrict([]byte("{namespaceSelector: {}, "+fields+"}"), &n.Spec), fields)
 			require.Equal(t, i == 1, crdvalidation.Network(n) != nil, "the CRD: %s", fields)
 			require.Equal(t, i == 1, validateLive(n) != nil, fields)

@@ -34,7 +34,8 @@ func (c *converter) hostOf(a *attachment) *pool {
 
 func (c *converter) addGuest(a *attachment, host *pool) {
 	a.resource, _ = c.resource(a.ownPool.resourceKey)
-	a.resource.host, a.resource.driver = c.resources[host.resourceKey], host.class.driver
+	a.resource.host = c.resources[host.resourceKey]
+	a.resource.driver = host.class.driver
 	// A pod may reserve the device with the host's limit. The webhook must replace that, or the pod would claim two.
 	a.resourceName = host.resourceKey
 	a.resource.address, _ = devicematch.ParsePCIAddress(a.ownPool.filter.PciAddrs[0]) // The host lists it.

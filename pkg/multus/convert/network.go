@@ -26,7 +26,8 @@ type network struct {
 // settings share a network, because separate networks would conflict or give out each address twice.
 func (c *converter) networks(attachments []*attachment) []runtime.Object {
 	var all []*network
-	taken, bySpec := names{}, map[string]*network{}
+	taken := names{}
+	bySpec := map[string]*network{}
 	for _, a := range attachments {
 		if !a.needsNetwork() {
 			continue
@@ -39,11 +40,13 @@ func (c *converter) networks(attachments []*attachment) []runtime.Object {
 				text = a.name.Name
 			}
 			n = &network{name: taken.take(text, a.name.String())}
-			all, bySpec[string(spec)] = append(all, n), n
+			all = append(all, n)
+			bySpec[string(spec)] = n
 		} else {
 			a.source.remarkf("changed: it shares the network %s, which has the same subnets and settings", n.name)
 		}
-		n.attachments, a.parameters.Network = append(n.attachments, a), n.name
+		n.attachments = append(n.attachments, a)
+		a.parameters.Network = n.name
 	}
 	c.setAside(all)
 	noteOverlaps(all)
@@ -64,7 +67,8 @@ func hasRanges(s v2alpha1.NetworkSubnet) bool { return len(s.Ranges)+len(s.Stati
 func (c *converter) networkObject(n *network) *v2alpha1.CiliumNetworkDriverNetwork {
 	object := blueprint.Network(n.name, n.attachments[0].spec)
 	object.Annotations = n.annotations()
-	object.Spec.Policy, object.Spec.AddressOwner = c.enforcement(n), n.addressOwner()
+	object.Spec.Policy = c.enforcement(n)
+	object.Spec.AddressOwner = n.addressOwner()
 	var pools []string
 	var namespaces []v2alpha1.LabelValue
 	anyPool := false
@@ -76,12 +80,14 @@ func (c *converter) networkObject(n *network) *v2alpha1.CiliumNetworkDriverNetwo
 		}
 		namespaces = append(namespaces, v2alpha1.LabelValue(a.name.Namespace))
 		// A pod chooses the members of a bond, and a resource outside the input can have any number of pools.
-		if anyPool = anyPool || a.resource == nil || a.resource.poolCount == 0; !anyPool {
+		anyPool = anyPool || a.resource == nil || a.resource.poolCount == 0
+		if !anyPool {
 			pools = append(pools, a.resource.poolNames()...)
 		}
 	}
 	slices.Sort(pools)
-	if pools = slices.Compact(pools); !anyPool && len(pools) <= maxPools {
+	pools = slices.Compact(pools)
+	if !anyPool && len(pools) <= maxPools {
 		object.Spec.Pools = pools
 	}
 	if !slices.ContainsFunc(n.attachments, c.isGlobal) {

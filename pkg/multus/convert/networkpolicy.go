@@ -49,7 +49,8 @@ type networkPolicy struct {
 
 // notePolicyNames reports the entries of policies that do not simply lead to the network of their definition.
 func (c *converter) notePolicyNames(objects []runtime.Object) {
-	attachments, isNetwork := netpolicy.Attachments{}, map[string]bool{}
+	attachments := netpolicy.Attachments{}
+	isNetwork := map[string]bool{}
 	for _, object := range objects {
 		if n, ok := object.(*v2alpha1.CiliumNetworkDriverNetwork); ok {
 			isNetwork[n.Name] = true

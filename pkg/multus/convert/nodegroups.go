@@ -68,7 +68,8 @@ func divide(pools []*pool, nodes []labels.Set, limit int) (done []nodeGroup, isC
 	pending := []nodeGroup{{equal: map[string]string{}, unequal: map[string][]string{}, pools: pools, nodes: nodes}}
 	for len(pending) > 0 && len(done)+len(pending) <= limit {
 		group := pending[0]
-		if pending = pending[1:]; len(group.pools) == 0 || len(nodes) > 0 && len(group.nodes) == 0 {
+		pending = pending[1:]
+		if len(group.pools) == 0 || len(nodes) > 0 && len(group.nodes) == 0 {
 			continue
 		}
 		if key, found := group.undecidedLabel(); found {
@@ -109,7 +110,8 @@ func (g nodeGroup) undecidedLabel() (best string, found bool) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(count)) {
 		if !found || count[key] > count[best] {
-			best, found = key, true
+			best = key
+			found = true
 		}
 	}
 	return best, found

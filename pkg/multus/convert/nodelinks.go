@@ -61,7 +61,8 @@ func (l *nodeLinks) read(o manifest.Object) {
 		}
 		for i, parent := range listAt(o.Content, "spec", "deviceManagerConfigs", kind.Name, "parents") {
 			name := textsAt(parent)["ifName"]
-			if l.parents = append(l.parents, name); kind.Name == devicekind.IPvlan {
+			l.parents = append(l.parents, name)
+			if kind.Name == devicekind.IPvlan {
 				l.ipvlan = append(l.ipvlan, name)
 			}
 			if strings.Contains(conditions, fmt.Sprintf("%s.parents[%d]", kind.Name, i)) {

@@ -11,7 +11,8 @@ func (c *converter) isOnNodeNIC(a *attachment) bool {
 	isOwn := a.hasDefaultMaster
 	for _, links := range c.links.states {
 		if link, exists := links[a.parent()]; exists {
-			if isOwn = c.links.isNodesOwn(link); !isOwn {
+			isOwn = c.links.isNodesOwn(link)
+			if !isOwn {
 				break
 			}
 		}

@@ -34,7 +34,8 @@ func (c *converter) unusedNVPools() (attachments []*attachment) {
 			continue
 		}
 		a := &attachment{source: pool.source, name: types.NamespacedName{Name: name.name}, addressing: pool.addressing}
-		a.ipam, a.spec.NamespaceSelector = ipamNVIDIA, &v2alpha1.LabelSelector{}
+		a.ipam = ipamNVIDIA
+		a.spec.NamespaceSelector = &v2alpha1.LabelSelector{}
 		a.completeAddressing(c.inUse, c.isLive)
 		if len(c.attachments) > 0 || c.NamespaceIsolation || len(a.cni.Routes) > 0 {
 			// A network for all pools could conflict with the others.
@@ -97,7 +98,8 @@ func (c *converter) readNVIPAM(a *attachment, f *fields) {
 			return
 		}
 		pool.isUsed = true
-		a.subnets, a.routes = append(a.subnets, pool.subnets...), append(a.routes, pool.routes...)
+		a.subnets = append(a.subnets, pool.subnets...)
+		a.routes = append(a.routes, pool.routes...)
 	}
 	checkRangeSets(f, "poolName", a.subnets)
 	f.changed("type", "the driver does not know the addresses that nv-ipam has given out; stop its pods first")

@@ -46,7 +46,8 @@ func (c *converter) readSriovIBNetwork(root *fields, name types.NamespacedName) 
 }
 
 func (c *converter) readVFNetwork(a *attachment, spec *fields) {
-	a.resourceName, a.prefixIsGuessed = c.ResourcePrefix+"/"+spec.required("resourceName"), true
+	a.resourceName = c.ResourcePrefix + "/" + spec.required("resourceName")
+	a.prefixIsGuessed = true
 	a.resourceName = cmp.Or(c.findResource(a.resourceName), a.resourceName)
 	a.readMainCapabilities(spec.embedded("capabilities"))
 	spec.ignore("logLevel", "logFile")
@@ -75,7 +76,8 @@ func (c *converter) readIPoIBNetwork(root *fields, name types.NamespacedName) {
 
 func (c *converter) readHostDeviceNetwork(root *fields, name types.NamespacedName) {
 	c.readGenerator(root, inDefaultNamespace(name), pluginHostDevice, func(a *attachment, spec *fields) {
-		if a.resourceName = spec.required("resourceName"); !strings.Contains(a.resourceName, "/") {
+		a.resourceName = spec.required("resourceName")
+		if !strings.Contains(a.resourceName, "/") {
 			a.resourceName = "nvidia.com/" + a.resourceName
 		}
 	})

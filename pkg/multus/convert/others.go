@@ -38,9 +38,12 @@ func (c *converter) readOthers(objects []manifest.Object) {
 	}
 	ignored := map[string]int{}
 	for _, o := range objects {
-		isWorkload, addresses := c.readWorkloads(o), addressesOfPod(o)
+		isWorkload := c.readWorkloads(o)
+		addresses := addressesOfPod(o)
 		c.podAddresses = append(c.podAddresses, addresses...)
-		switch kind, reason := o.Text("kind"), whyNotConverted(o); {
+		kind := o.Text("kind")
+		reason := whyNotConverted(o)
+		switch {
 		case o.Invalid != nil && (relatedText.MatchString(o.Invalid.Text) || len(c.sources) == 0):
 			c.newSource(o.File).failf("%v", o.Invalid.Err)
 		case o.Invalid != nil:
@@ -73,7 +76,8 @@ func (c *converter) readOthers(objects []manifest.Object) {
 
 // whyNotConverted returns "" unless an object of an unknown kind defines a network or a resource.
 func whyNotConverted(o manifest.Object) string {
-	name, group := o.Text("kind"), path.Dir(o.Text("apiVersion"))
+	name := o.Text("kind")
+	group := path.Dir(o.Text("apiVersion"))
 	i := slices.IndexFunc(kinds, func(k kind) bool { return strings.EqualFold(k.Kind, name) })
 	switch {
 	case strings.HasPrefix(name, "CiliumNetworkDriver"):
@@ -112,7 +116,8 @@ func definesNetwork(o manifest.Object) (found bool) {
 // noteQuotas reports the quotas on extended resources that the webhook removes from pods.
 func (c *converter) noteQuotas(attachments []*attachment) {
 	for _, quota := range c.quotas {
-		hard, s := textsAt(quota.Content, "spec", "hard"), c.newSource(describe(quota))
+		hard := textsAt(quota.Content, "spec", "hard")
+		s := c.newSource(describe(quota))
 		for _, a := range attachments {
 			if key := corev1.DefaultResourceRequestsPrefix + a.resourceName; hard[key] != "" && a.resource != nil {
 				s.remarkf("changed: %s no longer limits annotated pods; add %s%s: %s",

@@ -39,7 +39,8 @@ func listOverlap(outer, inner []string, contains func([]string, string) bool) ov
 	case len(inner) == 0:
 		return overlapsSome
 	}
-	hasSome, hasAll := false, true
+	hasSome := false
+	hasAll := true
 	for _, value := range inner {
 		name, wanted := splitVFs(value)
 		var has devicematch.VFs

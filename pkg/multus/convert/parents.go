@@ -40,18 +40,21 @@ func (a *attachment) readSubinterface(f *fields, defaultMaster string) {
 	if f.flag("linkInContainer") {
 		f.fail("linkInContainer", "the parent must be an interface of the node")
 	}
-	manager, mode := devicekind.Macvlan, "bridge"
+	manager := devicekind.Macvlan
+	mode := "bridge"
 	switch a.plugin {
 	case pluginMacvlan:
 		mode = cmp.Or(f.text("mode"), mode)
 	case pluginIPvlan:
-		manager, mode = devicekind.IPvlan, readIPvlanMode(f)
+		manager = devicekind.IPvlan
+		mode = readIPvlanMode(f)
 	case pluginVLAN:
 		a.spec.Vlan = f.number("vlanId")
 		f.changed("type", "the pod gets a macvlan interface in the VLAN, with its own MAC address")
 	}
 	if lower, vlan, isVLAN := splitVLAN(parent); isVLAN && a.plugin != pluginVLAN && mode != "L3" {
-		parent, a.spec.Vlan = lower, vlan
+		parent = lower
+		a.spec.Vlan = vlan
 		a.vlanMaster = fmt.Sprintf("%s.%d", lower, vlan)
 	}
 	a.setParent(manager, parent, mode)
@@ -71,7 +74,9 @@ func (a *attachment) replaceVirtualDevice(f *fields, keepsAddresses bool) {
 			"use a macvlan on it, or set pciBusID if it is hardware", name)
 		return
 	}
-	a.plugin, a.spec.Vlan, a.vlanMaster = pluginVLAN, vlan, name
+	a.plugin = pluginVLAN
+	a.spec.Vlan = vlan
+	a.vlanMaster = name
 	a.setParent(devicekind.Macvlan, parent, "bridge")
 	f.changed("device", "in place of %s itself, each pod gets a macvlan interface in VLAN %d of %s, with its own MAC "+
 		"address", name, vlan, parent)
@@ -84,7 +89,8 @@ func (a *attachment) readIPoIB(f *fields) {
 	parent := f.required("master")
 	if match := partitionInterface.FindStringSubmatch(parent); match != nil {
 		key, _ := strconv.ParseInt(match[2], 16, 32) // The pattern admits only numbers.
-		parent, a.spec.PartitionKey = match[1], int32(key)
+		parent = match[1]
+		a.spec.PartitionKey = int32(key)
 	}
 	a.setParent(devicekind.IPoIB, parent, "datagram")
 	a.source.advise("IPoIB children use the mode datagram. If a parent is in the mode connected, change its entry.")
@@ -124,11 +130,13 @@ func separateParents(attachments []*attachment) {
 	modes := map[string]string{}
 	for _, canMove := range []bool{false, true} {
 		for _, a := range attachments {
-			p, parent := a.ownPool, a.parent()
+			p := a.ownPool
+			parent := a.parent()
 			if parent == "" || p.mode == "" || canMove != (a.spec.Vlan != 0 && a.plugin != pluginVLAN) {
 				continue
 			}
-			if modes[parent] = cmp.Or(modes[parent], p.mode); modes[parent] != p.mode && canMove {
+			modes[parent] = cmp.Or(modes[parent], p.mode)
+			if modes[parent] != p.mode && canMove {
 				a.keepVLANInterface(parent + " has another kind or mode")
 			}
 		}

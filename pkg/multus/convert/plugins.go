@@ -57,7 +57,8 @@ func (c *converter) readMainPlugin(a *attachment, f *fields) {
 			"bridge, ipoib, host-device, amd-host-device and bond", a.plugin)
 	}
 	if a.resourceName != "" && (a.ownPool != nil || a.plugin == pluginBond) && a.plugin != pluginBridge {
-		a.otherResource, a.resourceName = a.resourceName, ""
+		a.otherResource = a.resourceName
+		a.resourceName = ""
 	}
 	if a.ignoresMAC || a.plugin == pluginBridge {
 		f.ineffective("mac", "the plugin ignores it too")
@@ -91,7 +92,8 @@ func (a *attachment) readHostDevice(f *fields) {
 	if a.plugin == pluginAMD && f.has("deviceID") {
 		addressKey = "deviceID"
 	}
-	hasIPAM, keepsAll := !isEmpty(valueAt(f.get("ipam"), "type")), f.flag("useInterfaceNetwork")
+	hasIPAM := !isEmpty(valueAt(f.get("ipam"), "type"))
+	keepsAll := f.flag("useInterfaceNetwork")
 	if a.resourceName == "" && virtualInterface.MatchString(f.text("device")) {
 		a.replaceVirtualDevice(f, keepsAll || !hasIPAM && a.plugin == pluginAMD)
 		return
@@ -149,7 +151,8 @@ func linkState(text string) string {
 type vfKeys struct{ spoofCheck, linkState, minTxRate, maxTxRate string }
 
 func (a *attachment) readVF(f *fields, keys vfKeys) {
-	a.spec.Vlan, a.spec.VlanPriority = f.number("vlan"), f.number("vlanQoS")
+	a.spec.Vlan = f.number("vlan")
+	a.spec.VlanPriority = f.number("vlanQoS")
 	if protocol := strings.ToLower(f.text("vlanProto")); protocol != "802.1q" {
 		a.spec.VlanProtocol = protocol
 	}
@@ -171,7 +174,8 @@ func (a *attachment) readDevice(f *fields, addressKey string) {
 	filter := v2alpha1.CiliumNetworkDriverDeviceFilter{DeviceManagers: []string{devicekind.SRIOV}}
 	fix := "add the annotation k8s.v1.cni.cncf.io/resourceName or set " + addressKey
 	if a.takesAnyNIC() {
-		filter.DeviceManagers, filter.IfNames = []string{devicekind.SRIOV, devicekind.Netdev}, f.texts("device")
+		filter.DeviceManagers = []string{devicekind.SRIOV, devicekind.Netdev}
+		filter.IfNames = f.texts("device")
 		fix += " or device"
 	}
 	if len(filter.IfNames) == 0 {

@@ -17,7 +17,8 @@ import (
 func (c *converter) readPolicy(root *fields, _ types.NamespacedName) {
 	spec := root.child("spec")
 	nic := spec.child("nicSelector")
-	name, count := spec.text("resourceName"), spec.number("numVfs")
+	name := spec.text("resourceName")
+	count := spec.number("numVfs")
 	p := &pool{
 		source: root.source, resourceKey: c.ResourcePrefix + "/" + name, nodes: readNodeSelector(spec),
 		priority: spec.number("priority"), mtu: spec.number("mtu"),
@@ -64,7 +65,8 @@ func (c *converter) readPolicy(root *fields, _ types.NamespacedName) {
 }
 
 func readNodeSelector(spec *fields) map[string]string {
-	selector, nodes := spec.child("nodeSelector"), map[string]string{}
+	selector := spec.child("nodeSelector")
+	nodes := map[string]string{}
 	for _, key := range selector.keys() {
 		nodes[key] = selector.text(key)
 	}
@@ -78,7 +80,8 @@ func (p *pool) declarePFs(count, mtu int32, waitForDrain bool) {
 	if count > 0 {
 		resize = v2alpha1.ResizeWhenFree
 	}
-	f, names := p.filter, withoutVFRanges(p.filter.PfNames)
+	f := p.filter
+	names := withoutVFRanges(p.filter.PfNames)
 	if len(f.VendorIDs)+len(f.PfDeviceIDs)+len(f.PfPciAddrs) > 0 {
 		p.pfs = &v2alpha1.SRIOVPFSelector{
 			VendorIDs: f.VendorIDs, DeviceIDs: f.PfDeviceIDs, PciAddrs: withoutVFRanges(f.PfPciAddrs), IfNames: names,

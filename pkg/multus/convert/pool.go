@@ -111,7 +111,8 @@ func validate(config *v2alpha1.CiliumNetworkDriverClusterConfig) error {
 // addTo adds the pool to a node's configuration, and enables its device managers.
 func (p *pool) addTo(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, name string) {
 	config := v2alpha1.CiliumNetworkDriverDevicePoolConfig{PoolName: name, Filter: &p.filter, AllowVFIO: p.allowsVFIO}
-	m, parents := spec.DeviceManagerConfigs, p.filter.ParentIfNames
+	m := spec.DeviceManagerConfigs
+	parents := p.filter.ParentIfNames
 	for _, manager := range p.filter.DeviceManagers {
 		blueprint.Enable(m, manager)
 		switch {
@@ -122,7 +123,8 @@ func (p *pool) addTo(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, name stri
 				blueprint.Parent{IfName: parents[0], Mode: p.mode, Create: p.createsBridge, RDMA: p.sharesRDMA})
 		}
 	}
-	if config.Claims = v2alpha1.ClaimsNetworkOnly; p.anyClaim {
+	config.Claims = v2alpha1.ClaimsNetworkOnly
+	if p.anyClaim {
 		config.Claims = v2alpha1.ClaimsAny
 	}
 	if p.netAdmin {
@@ -149,7 +151,8 @@ func (p *pool) addPFs(sriov *v2alpha1.SRIOVDeviceManagerConfig) {
 			continue
 		}
 		known := &sriov.Ifaces[i]
-		known.VfCount, known.MTU = max(known.VfCount, pf.VfCount), max(known.MTU, pf.MTU)
+		known.VfCount = max(known.VfCount, pf.VfCount)
+		known.MTU = max(known.MTU, pf.MTU)
 		known.Resize = cmp.Or(known.Resize, pf.Resize)
 	}
 	if p.pfs == nil {
@@ -159,7 +162,8 @@ func (p *pool) addPFs(sriov *v2alpha1.SRIOVDeviceManagerConfig) {
 		if known := &sriov.PFSelectors[i]; slices.Equal(known.VendorIDs, p.pfs.VendorIDs) &&
 			slices.Equal(known.DeviceIDs, p.pfs.DeviceIDs) && slices.Equal(known.PciAddrs, p.pfs.PciAddrs) &&
 			slices.Equal(known.IfNames, p.pfs.IfNames) {
-			known.VfCount, known.MTU = max(known.VfCount, p.pfs.VfCount), max(known.MTU, p.pfs.MTU)
+			known.VfCount = max(known.VfCount, p.pfs.VfCount)
+			known.MTU = max(known.MTU, p.pfs.MTU)
 			known.Resize = cmp.Or(known.Resize, p.pfs.Resize)
 			return
 		}
@@ -191,7 +195,8 @@ func (c *converter) clusterConfigs() ([]runtime.Object, error) {
 
 // fill adds pools to a node's configuration. If several pools have equal filters, it keeps the first.
 func (c *converter) fill(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, pools []*pool) supply {
-	count, s := map[*resource]int{}, supply{}
+	count := map[*resource]int{}
+	s := supply{}
 	var added []namedPool
 	for i, p := range pools {
 		if len(spec.Pools) > maxPools {

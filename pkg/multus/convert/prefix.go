@@ -39,7 +39,8 @@ func (c *converter) learnPrefixes() {
 		}
 	}
 	resolve := func(guess string) (name string, found bool) {
-		if name, found = find(guess); !found && operatorPrefix != "" && path.Dir(guess) == c.ResourcePrefix {
+		name, found = find(guess)
+		if !found && operatorPrefix != "" && path.Dir(guess) == c.ResourcePrefix {
 			return operatorPrefix + "/" + path.Base(guess), true
 		}
 		return name, found
@@ -52,7 +53,8 @@ func (c *converter) learnPrefixes() {
 			continue
 		}
 		if name, found := resolve(a.resourceName); found {
-			a.resourceName, a.prefixIsGuessed = name, false
+			a.resourceName = name
+			a.prefixIsGuessed = false
 		} else {
 			c.noteGuessedPrefix(a)
 		}

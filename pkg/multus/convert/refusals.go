@@ -33,7 +33,8 @@ func (c *converter) checkDevices(attachments []*attachment) {
 		c.links.hasExclusiveRDMA = c.links.hasExclusiveRDMA || a.movesHardware() && a.parameters.RDMA
 	}
 	for _, a := range attachments {
-		switch a.refusal = a.settingsRefusal(); {
+		a.refusal = a.settingsRefusal()
+		switch {
 		case a.parent() != "":
 			a.refusal = worse(a.refusal, c.parentRefusal(a))
 		case a.ownPool != nil:
@@ -69,7 +70,8 @@ var unusableParents = []struct {
 }
 
 func (c *converter) parentRefusal(a *attachment) shortage {
-	name, manager := a.parent(), a.ownPool.filter.DeviceManagers[0]
+	name := a.parent()
+	manager := a.ownPool.filter.DeviceManagers[0]
 	_, _, isVLAN := splitVLAN(name)
 	hasStates := len(c.links.states) > 0 && name != v2alpha1.DefaultParent
 	if hasStates {
@@ -209,7 +211,8 @@ func (c *converter) judgeRefusals(w *workload) {
 
 // podRefusal checks the network with that index in the pod's annotation.
 func (c *converter) podRefusal(w *workload, index int) shortage {
-	a, earlier := w.attachments[index], w.attachments[:index]
+	a := w.attachments[index]
+	earlier := w.attachments[:index]
 	isNodes := func(address netip.Addr) bool { return slices.Contains(c.links.addresses, address) }
 	hasDevice := func(other *attachment) bool { return other != nil && other.resource == a.resource }
 	switch {

@@ -35,7 +35,8 @@ const useRecreate = "set strategy: Recreate"
 
 // readController reads a pod, or an object with a pod template.
 func readController(object map[string]any) controller {
-	c, spec := controller{replicas: 1}, textsAt(object, "spec")
+	c := controller{replicas: 1}
+	spec := textsAt(object, "spec")
 	if count, err := strconv.ParseInt(cmp.Or(spec["replicas"], spec["parallelism"]), 10, 32); err == nil {
 		c.replicas = int(count)
 	}
@@ -58,7 +59,8 @@ func readController(object map[string]any) controller {
 	}
 	for _, item := range listAt(object, "metadata", "ownerReferences") {
 		if owner := textsAt(item); owner["controller"] == "true" {
-			c.isCopy, c.isDaemonSet = true, c.isDaemonSet || owner["kind"] == "DaemonSet"
+			c.isCopy = true
+			c.isDaemonSet = c.isDaemonSet || owner["kind"] == "DaemonSet"
 			if owner["kind"] == "ReplicaSet" {
 				c.stallFix = "unless its Deployment has it already, " + useRecreate
 			}
@@ -97,7 +99,8 @@ func (c *converter) podsOf(w *workload) (count int, isKnown bool) {
 
 // fixedAddresses returns the addresses that all pods of the workload have on the network with that index.
 func (w *workload) fixedAddresses(index int) []netip.Addr {
-	a, addresses := w.attachments[index], parseAddresses(w.selections[index].IPs)
+	a := w.attachments[index]
+	addresses := parseAddresses(w.selections[index].IPs)
 	switch {
 	case a.ipam == "" || a.ipam == ipamDHCP:
 		return nil
@@ -167,9 +170,12 @@ func (c *converter) judgeReplicas(w *workload, index int, demand int64) {
 	}
 	prefix := "network " + a.name.Name + ": "
 	change := func(format string, args ...any) { w.changes = append(w.changes, prefix+fmt.Sprintf(format, args...)) }
-	hasSeveral, isAllocated := pods > 1 || !isKnown, len(a.subnets) > 0
+	hasSeveral := pods > 1 || !isKnown
+	isAllocated := len(a.subnets) > 0
 	const report = "duplicateAddressDetection: Report in the network"
-	switch fixed, capacity := w.fixedAddresses(index), a.capacity(); {
+	fixed := w.fixedAddresses(index)
+	capacity := a.capacity()
+	switch {
 	case len(fixed) > 0 && isAllocated && hasSeveral:
 		w.failf("%sonly one pod in the cluster gets %s, so all its other pods wait; run one pod, remove the fixed "+
 			"address, or use the IPAM type static on a private bridge", prefix, fixed[0])

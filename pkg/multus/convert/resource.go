@@ -105,7 +105,8 @@ func (c *converter) opaque(p parameters) (resourceapi.DeviceConfiguration, bool)
 
 // resource returns the resource with a key, and creates it if needed. Its name omits the key's prefix.
 func (c *converter) resource(key string) (r *resource, isNew bool) {
-	if r = c.resources[key]; r != nil {
+	r = c.resources[key]
+	if r != nil {
 		return r, false
 	}
 	c.resources[key] = &resource{name: c.resourceNames.take(path.Base(key), key), device: key}
@@ -153,7 +154,9 @@ func readClass(f *fields, vfio bool) class {
 // setClass gives the resource the settings of its first pool.
 func (r *resource) setClass(p *pool, isNew bool) {
 	if isNew {
-		r.class, r.mtu, r.device = p.class, p.mtu, p.device()
+		r.class = p.class
+		r.mtu = p.mtu
+		r.device = p.device()
 	} else if !reflect.DeepEqual(r.class, p.class) || r.mtu != p.mtu {
 		p.source.notef("changed: resource %s has another device type, link type, RDMA, vhost or MTU setting "+
 			"elsewhere, which applies here too; give each kind of device its own resource", p.resourceKey)

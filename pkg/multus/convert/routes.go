@@ -25,7 +25,8 @@ type route struct {
 func (a *addressing) readRoutes(f *fields) {
 	for _, item := range f.children("routes") {
 		r := readRoute(item)
-		r.metric, r.table = item.number("priority"), item.table("table")
+		r.metric = item.number("priority")
+		r.table = item.table("table")
 		a.routes = append(a.routes, r)
 	}
 }
@@ -148,7 +149,8 @@ func (a *attachment) placeRoutesInNetwork() {
 			r.at.lost("", "a network with several gateways cannot have this route; add it in an init container")
 		}
 	}
-	if a.routes = kept; a.hasSourceTables() {
+	a.routes = kept
+	if a.hasSourceTables() {
 		a.spec.PolicyRouting = &v2alpha1.NetworkPolicyRouting{}
 		for _, s := range a.subnets {
 			for _, gateway := range a.cni.SourceRouting.Gateways {

@@ -80,7 +80,8 @@ func TestNumberOfPods(t *testing.T) {
 		}
 		return text
 	}
-	static, bridge := macvlan(staticIPAM), definition("red/a", "", "{type: bridge, bridge: br0, ipam: "+staticIPAM+"}")
+	static := macvlan(staticIPAM)
+	bridge := definition("red/a", "", "{type: bridge, bridge: br0, ipam: "+staticIPAM+"}")
 	nic := definition("red/a", "", "{type: host-device, device: ens9}")
 	ownedBy := func(kind string) string {
 		return strings.Replace(pod("a", "", ""), "name: p,", "name: p, ownerReferences: [{controller: true, kind: "+kind+"}],", 1)

@@ -86,7 +86,8 @@ func (c *converter) shortenSearches(attachments []*attachment) {
 // combinations estimates how many choices the scheduler tries before it finds that a pod's last request fails. Any
 // request can be the last one.
 func (c *converter) combinations(draws []draw) float64 {
-	total, least := 1.0, 0.0
+	total := 1.0
+	least := 0.0
 	for _, d := range draws {
 		vfs := 1
 		for _, p := range c.pools {
@@ -98,7 +99,8 @@ func (c *converter) combinations(draws []draw) float64 {
 		for i := range min(d.count, vfs-d.count) {
 			choices *= float64(vfs-i) / float64(i+1)
 		}
-		if total *= choices; least == 0 || choices < least {
+		total *= choices
+		if least == 0 || choices < least {
 			least = choices
 		}
 	}

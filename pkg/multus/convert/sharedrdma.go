@@ -17,7 +17,8 @@ type sharedRDMA struct {
 }
 
 func (c *converter) readSharedRDMA(f *fields) {
-	name, selectors := cmp.Or(f.text("resourcePrefix"), "rdma")+"/"+f.required("resourceName"), f.child("selectors")
+	name := cmp.Or(f.text("resourcePrefix"), "rdma") + "/" + f.required("resourceName")
+	selectors := f.child("selectors")
 	selectors.ignore(selectors.keys()...)
 	f.ignore("rdmaHcaMax")
 	c.definedBy[name] = f.source
@@ -28,7 +29,8 @@ func (c *converter) readSharedRDMA(f *fields) {
 // shareRDMA replaces each shared RDMA resource by the attachments on its NICs.
 func (c *converter) shareRDMA(attachments []*attachment) {
 	for _, r := range c.sharedRDMA {
-		requested, isUsed := map[*attachment]bool{}, false
+		requested := map[*attachment]bool{}
+		isUsed := false
 		for _, w := range c.workloads {
 			for _, a := range w.attachments {
 				requested[a] = requested[a] || slices.Contains(w.limits, r.name)
@@ -41,7 +43,10 @@ func (c *converter) shareRDMA(attachments []*attachment) {
 			if !isOnNIC || a.parent() == "" || a.plugin == pluginBridge || a.resourceName != "" {
 				continue
 			}
-			a.resourceName, a.parameters.RDMA, a.ownPool.sharesRDMA, isUsed = r.name, true, true, true
+			a.resourceName = r.name
+			a.parameters.RDMA = true
+			a.ownPool.sharesRDMA = true
+			isUsed = true
 			a.source.notef("changed: in place of %s, every pod on it gets the RDMA device of %s, and no other",
 				r.name, a.parent())
 		}

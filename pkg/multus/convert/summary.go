@@ -27,7 +27,8 @@ type verdict struct {
 
 // add lists a workload, with a line for each distinct detail.
 func (v *verdict) add(title string, details ...string) {
-	v.count, v.lines = v.count+1, append(v.lines, "  "+title)
+	v.count = v.count + 1
+	v.lines = append(v.lines, "  "+title)
 	for _, detail := range slices.Compact(slices.Sorted(slices.Values(details))) {
 		v.lines = append(v.lines, "    "+detail)
 	}

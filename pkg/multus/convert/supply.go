@@ -130,7 +130,9 @@ func (p *pool) vfShortage(sriov *v2alpha1.SRIOVDeviceManagerConfig) shortage {
 	if len(counts) == 0 {
 		return shortage{}
 	}
-	least, most, first := slices.Min(counts), slices.Max(counts), int32(firstVF(p.filter))
+	least := slices.Min(counts)
+	most := slices.Max(counts)
+	first := int32(firstVF(p.filter))
 	if p.pfs != nil && least < p.pfs.VfCount {
 		p.source.notef("changed: a PF that another policy selects too may get only %d VFs; give both the same numVfs", least)
 	}
@@ -191,7 +193,8 @@ func (c *converter) judgeSupply(w *workload) {
 				found = worse(found, s[r])
 			}
 		}
-		if worst = worse(worst, found); found.risk <= best.risk {
+		worst = worse(worst, found)
+		if found.risk <= best.risk {
 			best = found
 		}
 	}
@@ -219,7 +222,8 @@ func (c *converter) resourcesOf(w *workload) (needed []*resource, worksWithPF ma
 			w.doubts = append(w.doubts, "it needs a pool named "+r.name+", which the output lacks")
 			continue
 		}
-		needed, worksWithPF[r] = append(needed, r), worksWithPF[r] || !a.takesAnyNIC()
+		needed = append(needed, r)
+		worksWithPF[r] = worksWithPF[r] || !a.takesAnyNIC()
 	}
 	for _, limit := range w.limits {
 		if r := c.resources[c.findResource(limit)]; r != nil && r.extendedName == limit {

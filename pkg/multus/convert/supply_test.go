@@ -22,7 +22,8 @@ func TestPoolMustGetADevice(t *testing.T) {
 		return strings.Replace(policy(name, "resourceName: "+name+", nicSelector: {"+nics+"}"), "numVfs: 4", "numVfs: "+count, 1)
 	}
 	const both, first = "rootDevices: ['0000:03:00.0', '0000:04:00.0']", "rootDevices: ['03:00.0']"
-	limit, one := pod("", "intel.com/r: 1", ""), user("openshift.io/one")
+	limit := pod("", "intel.com/r: 1", "")
+	one := user("openshift.io/one")
 	requireOutcomes(t, map[string]outcome{
 		"a cloud NIC for DPDK": has(plugin(`"vendors": ["1d0f"], "drivers": ["vfio-pci"]`)+limit, may, "needs an IOMMU"),
 		"a cloud NIC on UIO":   has(plugin(`"vendors": ["1d0f"], "drivers": ["igb_uio"]`)+limit, stops, "shows no PF"),

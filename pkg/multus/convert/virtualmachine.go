@@ -61,7 +61,8 @@ func (w *workload) judgeMachine(a *attachment, binding string) {
 
 // hasStrayNetwork reports whether a machine names a network in a place where KubeVirt does not look for one.
 func hasStrayNetwork(o manifest.Object) bool {
-	content, stray := maps.Clone(o.Content), 0
+	content := maps.Clone(o.Content)
+	stray := 0
 	delete(content, "status")
 	walk(content, func(m map[string]any) bool {
 		if m["networkName"] != nil {

@@ -46,7 +46,8 @@ func (a *attachment) vlanInterface() string { return fmt.Sprintf("%s.%d", a.pare
 
 func (a *attachment) keepVLANInterface(because string) {
 	a.setParent(a.ownPool.filter.DeviceManagers[0], a.vlanInterface(), a.ownPool.mode)
-	a.spec.Vlan, a.vlanMaster = 0, ""
+	a.spec.Vlan = 0
+	a.vlanMaster = ""
 	a.source.remarkf("its parent is %s, which must stay on the nodes, because %s", a.parent(), because)
 }
 

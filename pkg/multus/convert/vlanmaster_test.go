@@ -16,7 +16,8 @@ import (
 func TestVLANMasters(t *testing.T) {
 	const split, kept = `"parentIfNames":["lan"]`, `"parentIfNames":["lan.50"]`
 	on := func(name, fields string) string { return definition("red/"+name, "", "{"+fields+"}") }
-	macvlan, ipvlan := on("a", "type: macvlan, master: lan.50")+deployment("a"), on("b", "type: ipvlan, master: lan.50")
+	macvlan := on("a", "type: macvlan, master: lan.50") + deployment("a")
+	ipvlan := on("b", "type: ipvlan, master: lan.50")
 	state := func(lower string) string {
 		return "\n---\n{apiVersion: nmstate.io/v1beta1, kind: NodeNetworkState, metadata: {name: node1}, " +
 			"status: {currentState: {interfaces: [{name: lan.50}, {name: " + lower + "}]}}}"

@@ -64,9 +64,13 @@ func (a *attachment) limitExclusions(s *subnet, ranges []netipx.IPRange) []netip
 
 // readWhereaboutsRange reads a range, which is SUBNET or FIRST-LAST/LENGTH.
 func (a *attachment) readWhereaboutsRange(f *fields) *subnet {
-	cidr, from, to := f.text("range"), f.address("range_start"), f.address("range_end")
+	cidr := f.text("range")
+	from := f.address("range_start")
+	to := f.address("range_end")
 	if first, last, found := strings.Cut(cidr, "-"); found {
-		cidr, from, to = last, f.parseAddress("range", first), f.parsePrefix("range", last).Addr()
+		cidr = last
+		from = f.parseAddress("range", first)
+		to = f.parsePrefix("range", last).Addr()
 	}
 	s := a.addRange(f, "range", cidr, from, to)
 	for _, text := range f.texts("exclude") {
@@ -96,7 +100,8 @@ func (a *attachment) setWhereaboutsGateway(f *fields, gateway netip.Addr) {
 // readIPPool reads the addresses that whereabouts has given out. The keys are offsets from the range's address.
 func (c *converter) readIPPool(root *fields, _ types.NamespacedName) {
 	spec := root.child("spec")
-	cidr, allocations := spec.parsePrefix("range", spec.text("range")), spec.child("allocations")
+	cidr := spec.parsePrefix("range", spec.text("range"))
+	allocations := spec.child("allocations")
 	defer func() { slices.SortFunc(c.allocated, netip.Addr.Compare) }()
 	for _, key := range allocations.keys() {
 		allocations.ignore(key)

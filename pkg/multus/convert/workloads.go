@@ -62,7 +62,8 @@ func (c *converter) readWorkloads(o manifest.Object) (found bool) {
 	doubts := sync.OnceValue(func() []string { return doubtsAbout(o) })
 	for _, w := range findPods(o.Content) {
 		pod := w.pod
-		w.name, pod.Namespace = describe(o)+w.name, cmp.Or(c.nameOf(o).Namespace, metav1.NamespaceDefault)
+		w.name = describe(o) + w.name
+		pod.Namespace = cmp.Or(c.nameOf(o).Namespace, metav1.NamespaceDefault)
 		if pod.Spec.HostNetwork {
 			pod.Annotations = nil // The runtime never called Multus for it.
 		}
@@ -97,7 +98,8 @@ func (c *converter) readWorkloads(o manifest.Object) (found bool) {
 			w.serveMachine()
 		}
 		w.doubts = append(w.doubts, doubts()...)
-		c.workloads, found = append(c.workloads, w), true
+		c.workloads = append(c.workloads, w)
+		found = true
 	}
 	return found
 }
@@ -156,7 +158,9 @@ func findPods(content map[string]any) (pods []*workload) {
 				w.doubts = []string{"only its network was checked; to have the rest checked, include a pod of Ceph"}
 			}
 		case m["domain"] != nil && len(listAt(m, "networks")) > 0:
-			annotations, core, choosesMAC := map[string]string{}, map[int]string{}, map[int]bool{}
+			annotations := map[string]string{}
+			core := map[int]string{}
+			choosesMAC := map[int]bool{}
 			interfaces := interfacesOf(m)
 			for _, network := range listAt(m, "networks") {
 				if n := textsAt(network, "multus"); n["default"] == "true" {
@@ -169,7 +173,10 @@ func findPods(content map[string]any) (pods []*workload) {
 				}
 			}
 			w := add(annotations, nil)
-			w.isMachine, w.bindings, w.coreBindings, w.choosesMAC = true, bindingPlugins(m), core, choosesMAC
+			w.isMachine = true
+			w.bindings = bindingPlugins(m)
+			w.coreBindings = core
+			w.choosesMAC = choosesMAC
 			w.hasExclusiveCPUs = textsAt(m, "domain", "cpu")["dedicatedCpuPlacement"] == "true"
 		default:
 			return true

@@ -110,7 +110,8 @@ func (r *reader) read(name string, from io.Reader) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	if r.remaining -= int64(len(data)); r.remaining < 0 {
+	r.remaining -= int64(len(data))
+	if r.remaining < 0 {
 		return fmt.Errorf("%s: the input is larger than %d MiB; leave out the unrelated objects", name, MaxMiB)
 	}
 	documents, err := decode(data)

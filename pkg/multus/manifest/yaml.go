@@ -35,7 +35,8 @@ func decodeYAML(data []byte) []any {
 	}
 	// The parser cannot continue after an error, so it gets the documents one by one.
 	e.budget = maxAliasGrowth
-	start, linesBefore := 0, 0
+	start := 0
+	linesBefore := 0
 	for _, next := range append(documentStart.FindAllIndex(data, -1), []int{len(data)}) {
 		part := data[start:next[0]]
 		decoded, err := e.decode(part)
@@ -43,7 +44,8 @@ func decodeYAML(data []byte) []any {
 			decoded = []any{&InvalidDocument{string(part), inFile(err, linesBefore)}}
 		}
 		documents = append(documents, decoded...)
-		start, linesBefore = next[0], linesBefore+bytes.Count(part, []byte("\n"))
+		start = next[0]
+		linesBefore = linesBefore + bytes.Count(part, []byte("\n"))
 	}
 	return documents
 }
@@ -85,7 +87,8 @@ func (e *expander) decode(data []byte) ([]any, error) {
 type expander struct{ budget int }
 
 func (e *expander) value(node *yaml.Node, depth int) (any, error) {
-	if e.budget -= 1 + len(node.Value); e.budget < 0 || depth > maxDepth {
+	e.budget -= 1 + len(node.Value)
+	if e.budget < 0 || depth > maxDepth {
 		return nil, fmt.Errorf("line %d: the document is nested too deeply, or its aliases expand too far", node.Line)
 	}
 	switch {
@@ -99,7 +102,8 @@ func (e *expander) value(node *yaml.Node, depth int) (any, error) {
 	children := make([]any, len(node.Content))
 	for i, child := range node.Content {
 		var err error
-		if children[i], err = e.value(child, depth+1); err != nil {
+		children[i], err = e.value(child, depth+1)
+		if err != nil {
 			return nil, err
 		}
 	}

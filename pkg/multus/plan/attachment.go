@@ -133,7 +133,8 @@ func (a *attachment) readParameters(class *resourceapi.DeviceClass) error {
 		}
 		a.fromClass = a.fromClass.Override(config)
 	}
-	a.driver, a.config = cmp.Or(a.driver, v2alpha1.DefaultDriverName), a.fromClass.Override(own)
+	a.driver = cmp.Or(a.driver, v2alpha1.DefaultDriverName)
+	a.config = a.fromClass.Override(own)
 	return nil
 }
 
@@ -188,7 +189,8 @@ func (a *attachment) claimParameters() ([]byte, error) {
 	var errs []error
 	set := func(name string, value any) {
 		raw, err := json.Marshal(value)
-		parameters[name], errs = raw, append(errs, err)
+		parameters[name] = raw
+		errs = append(errs, err)
 	}
 	if a.config.Driver == "" { // A device with a userspace driver has no interface to name.
 		set("podIfName", a.Interface)

@@ -64,8 +64,10 @@ func Claims(ctx context.Context, objects Objects, selections []multus.Selection,
 		if err != nil {
 			return Plan{}, fmt.Errorf("network %s: %w", s.Network, err)
 		}
-		a.later, a.podReplacesDefault = selections[i+1:], replacesDefault
-		attachments, p.Warnings = append(attachments, a), append(p.Warnings, a.dropIgnoredKeys()...)
+		a.later = selections[i+1:]
+		a.podReplacesDefault = replacesDefault
+		attachments = append(attachments, a)
+		p.Warnings = append(p.Warnings, a.dropIgnoredKeys()...)
 		maps.Copy(p.sysctls, s.Sysctls)
 		if name := corev1.ResourceName(a.template.Annotations[multus.ResourceNameAnnotation]); name != "" && !a.isBond() {
 			p.Replaced[name] = append(p.Replaced[name], a.ID)

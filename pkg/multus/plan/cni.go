@@ -42,7 +42,8 @@ func (a *attachment) addsIPs() bool { return a.template.Annotations[multus.AddIP
 // cni returns the template's parameter cni, completed with what depends on the pod.
 func (a *attachment) cni() types.CNIConfig {
 	cni := a.config.CNISettings()
-	cni.ReplaceDefaultRoutes, cni.Before = a.podReplacesDefault, nil
+	cni.ReplaceDefaultRoutes = a.podReplacesDefault
+	cni.Before = nil
 	for _, s := range a.later {
 		if types.ValidatePodIfName(s.Interface) == nil { // The selection itself reports an invalid name.
 			cni.Before = append(cni.Before, s.Interface)

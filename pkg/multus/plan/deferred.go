@@ -51,7 +51,8 @@ func (p Plan) TemplatesOf(pod *corev1.Pod) map[string]*resourceapi.ResourceClaim
 			templates[name] = p.Claims[j].Template
 		} else if sameEntries && strings.HasPrefix(name, deferredPrefix) {
 			t := p.Claims[i].Template.DeepCopy()
-			t.Name, t.Annotations = name, map[string]string{PlannedAnnotation: t.Name}
+			t.Annotations = map[string]string{PlannedAnnotation: t.Name}
+			t.Name = name
 			templates[name] = t
 		}
 	}

@@ -16,7 +16,8 @@ import (
 // that parameter, so it is requested only where the guest could lose its traffic, or the network allows it. In the
 // remaining cases, the agent warns.
 func (a *attachment) keepGuestMAC(namespace string) {
-	network, own := ptr.Deref(a.joined, v2alpha1.CiliumNetworkDriverNetwork{}), a.config.MAC
+	network := ptr.Deref(a.joined, v2alpha1.CiliumNetworkDriverNetwork{})
+	own := a.config.MAC
 	follows := network.Spec.AddressOwner == v2alpha1.AddressOwnerVirtualMachine
 	if follows && own == "" {
 		vm := v2alpha1.AddressVirtualMachine{Name: a.VM, Interface: a.Interface}

@@ -19,9 +19,12 @@ import (
 func (a *attachment) sysctlParameters() (map[string]map[string]string, error) {
 	parameters := map[string]map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(a.Sysctls)) {
-		s, parameter, inherited := multus.ParseSysctl(name), "interfaceSysctlIPv4", a.config.InterfaceSysctlIPv4
+		s := multus.ParseSysctl(name)
+		parameter := "interfaceSysctlIPv4"
+		inherited := a.config.InterfaceSysctlIPv4
 		if s.Directory == "ipv6/conf" {
-			parameter, inherited = "interfaceSysctlIPv6", a.config.InterfaceSysctlIPv6
+			parameter = "interfaceSysctlIPv6"
+			inherited = a.config.InterfaceSysctlIPv6
 		} else if s.Directory != "ipv4/conf" {
 			return nil, fmt.Errorf("the interface arrives too late for the sysctl %.128q, and a claim cannot set it; "+
 				"set it in an init container", name)

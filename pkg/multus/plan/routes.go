@@ -50,7 +50,8 @@ func (a *attachment) requestedDefaultRoutes() []route {
 	if len(routes) > 0 {
 		return routes
 	}
-	if routes = a.ownDefaultRoutes(); len(routes) == 0 {
+	routes = a.ownDefaultRoutes()
+	if len(routes) == 0 {
 		routes = a.gatewayRoutes()
 	}
 	slices.SortStableFunc(routes, func(x, y route) int { return x.To.Compare(y.To) })

@@ -69,7 +69,8 @@ type ByNode map[string][]Agent
 
 // List finds the agents of one node, or of all nodes if its name is empty.
 func (c Cluster) List(ctx context.Context, node string) (ByNode, error) {
-	found, onNode := ByNode{}, ""
+	found := ByNode{}
+	onNode := ""
 	if node != "" {
 		onNode = "spec.nodeName=" + node
 	}

@@ -85,7 +85,8 @@ func (w *Writer) writeFrame(f traffic.Frame) error {
 	if f.Outgoing {
 		options.Flags.Direction = pcapgo.NgEpbFlagDirectionOutbound
 	}
-	if w.Frames++; f.Dropped != 0 {
+	w.Frames++
+	if f.Dropped != 0 {
 		w.Dropped++
 		options.Comments = []string{fmt.Sprintf("DROPPED %s, because %s", f.Dropped, f.Dropped.Why())}
 	}

@@ -194,7 +194,8 @@ func TestFailuresAndSkipsDoNotPass(t *testing.T) {
 }
 
 func TestNothingRunsWithoutConfirmation(t *testing.T) {
-	s, refusal := newSite(), errors.New("no")
+	s := newSite()
+	refusal := errors.New("no")
 	out, _, err := s.run(t, t.Context(), Options{Devices: true, Wiring: true, Confirm: func(context.Context) error {
 		require.Contains(t, s.progress.String(), "Device secret1/secret-vf1 (igb 8086:10c9): take this VF")
 		require.Contains(t, s.progress.String(), "Network secret-open: start a pod")

@@ -98,7 +98,8 @@ func (c *checker) chooseVFs(all, named []inventory.Device, cards map[port]card) 
 		port
 		pool string
 	}
-	free, byCard := map[group]int{}, map[card][]inventory.Device{}
+	free := map[group]int{}
+	byCard := map[card][]inventory.Device{}
 	var kinds []card
 	for _, d := range all {
 		kind, isKnown := cards[portOf(d)]
@@ -122,7 +123,8 @@ func (c *checker) chooseVFs(all, named []inventory.Device, cards map[port]card) 
 		most := 0
 		for _, d := range slices.Backward(byCard[kind]) {
 			if n := free[group{portOf(d), d.Pool}]; isTestable(d) && n > most {
-				best, most = d, n
+				best = d
+				most = n
 			}
 		}
 		nic := slices.IndexFunc(byCard[kind], func(d inventory.Device) bool { return !isVF(d) && isTestable(d) })

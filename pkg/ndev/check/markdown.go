@@ -65,7 +65,8 @@ func seconds(s float64) string { return fmt.Sprintf("%.1f s", s) }
 func (p *page) nodes(results []Result) {
 	p.table("Nodes", "Agent", "Kubernetes", "Runtime", "Kernel", "Architecture", "IOMMU", "RDMA mode", "Result",
 		"Findings", "Nodes", "Longest time")
-	nodes, longest := map[string]int{}, map[string]float64{}
+	nodes := map[string]int{}
+	longest := map[string]float64{}
 	for _, r := range results {
 		n := cmp.Or(r.Node, &checkreport.Report{})
 		alike := line(n.Version, r.info.KubeletVersion, r.info.ContainerRuntimeVersion, n.Kernel, r.info.Architecture,

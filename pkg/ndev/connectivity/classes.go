@@ -90,7 +90,9 @@ func assignClasses(ports []*port, classOf map[deviceKey]*deviceClass) {
 	for _, p := range ports {
 		for _, d := range p.candidates {
 			if class := classOf[deviceKey{d.Driver, p.Node, d.Device}]; class != nil {
-				p.device, p.class, p.Pool = d, class, d.Pool
+				p.device = d
+				p.class = class
+				p.Pool = d.Pool
 				break
 			}
 		}

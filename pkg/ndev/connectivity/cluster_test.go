@@ -149,7 +149,8 @@ func TestPodThatDoesNotStart(t *testing.T) {
 				})
 				ctx, cancel := context.WithTimeout(t.Context(), test.limit)
 				defer cancel()
-				f, o := newFabric(3, 1), Options{Namespace: "ns", Timeout: 10 * time.Minute, Progress: io.Discard}
+				f := newFabric(3, 1)
+				o := Options{Namespace: "ns", Timeout: 10 * time.Minute, Progress: io.Discard}
 				var out strings.Builder
 				if report, err := (&pods{cluster: &cluster{kube: client, Options: o}, run: "run"}).test(ctx, f.ports, f); err != nil {
 					out.WriteString(err.Error())

@@ -61,7 +61,10 @@ type port struct {
 	cilium serving.Verdict
 }
 
-func (p *port) skip(reason string) { p.Result, p.Reason = Skipped, reason }
+func (p *port) skip(reason string) {
+	p.Result = Skipped
+	p.Reason = reason
+}
 
 // usable returns the ports that are still part of the test.
 func usable(ports []*port) []*port {
@@ -107,10 +110,12 @@ func Run(ctx context.Context, config *rest.Config, o Options) (report *Report, e
 	defer cancel()
 	c := &cluster{Options: o, config: rest.CopyConfig(config)}
 	c.config.QPS = -1 // parallelism limits the load instead
-	if c.kube, err = kubernetes.NewForConfig(c.config); err != nil {
+	c.kube, err = kubernetes.NewForConfig(c.config)
+	if err != nil {
 		return nil, err
 	}
-	if c.custom, _, err = client.NewCustom(c.config); err != nil {
+	c.custom, _, err = client.NewCustom(c.config)
+	if err != nil {
 		return nil, err
 	}
 	network, err := c.readNetwork(ctx)

@@ -59,7 +59,8 @@ func diagnose(network string, ports []*port, groups []*group) *Report {
 		default:
 			p.Result = Passed
 		}
-		p.Addresses, p.MTU = p.link.Addresses, p.link.MTU
+		p.Addresses = p.link.Addresses
+		p.MTU = p.link.MTU
 		report.Ports = append(report.Ports, p.Port)
 	}
 	for _, message := range slices.Sorted(maps.Keys(d.findings)) {
@@ -144,7 +145,8 @@ func (d diagnosis) explainPeers(g *group) {
 		for _, p := range s.ports {
 			p.Peers = Failed
 		}
-		first, advice := s.ports[0], "their switch ports and the links between the switches"
+		first := s.ports[0]
+		advice := "their switch ports and the links between the switches"
 		switch first.Gateway {
 		case Passed:
 			advice = "the routes and filters of the switches, because the gateway answers"
@@ -166,7 +168,8 @@ func (d diagnosis) explainPeers(g *group) {
 // explainIsolated suspects the cables if several rails of a node have a carrier but reach nothing.
 func (d diagnosis) explainIsolated() {
 	for key, ports := range d.isolated {
-		family, first := key[1], ports[0]
+		family := key[1]
+		first := ports[0]
 		if slices.ContainsFunc(ports, func(p *port) bool {
 			return p.segment != first.segment && p.Interface != first.Interface
 		}) {
@@ -207,9 +210,11 @@ func (d diagnosis) explainGateways(g *group) {
 
 func (d diagnosis) explainMTU(g *group) {
 	g.checks = filter(g.checks, func(c *check) bool { return c.Largest > 0 })
-	mtu, passes := 0, map[*port]int{}
+	mtu := 0
+	passes := map[*port]int{}
 	for _, c := range g.checks {
-		if mtu = max(mtu, c.from.link.MTU); !c.passesFullMTU() {
+		mtu = max(mtu, c.from.link.MTU)
+		if !c.passesFullMTU() {
 			passes[c.from], passes[c.to] = c.Largest, c.Largest
 		}
 	}

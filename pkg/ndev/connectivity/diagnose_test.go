@@ -46,7 +46,9 @@ func newFabric(nodes, rails int) *fabric {
 		hops := []netip.Addr{v6.Addr()}
 		for node := range nodes + 1 {
 			j := &jack{segment: rail, mtu: 9216}
-			f.rails[rail], f.jacks[v4.Addr()], f.jacks[v6.Addr()] = append(f.rails[rail], j), j, j
+			f.rails[rail] = append(f.rails[rail], j)
+			f.jacks[v4.Addr()] = j
+			f.jacks[v6.Addr()] = j
 			if own := []netip.Prefix{v4, v6}; node > 0 {
 				f.ports = append(f.ports, &port{
 					Port:    Port{PortID: PortID{fmt.Sprint("node", node), fmt.Sprint("rail", rail), fmt.Sprint("eth", rail)}},
@@ -61,7 +63,8 @@ func newFabric(nodes, rails int) *fabric {
 }
 
 func (f *fabric) probe(_ context.Context, p *port, request probe.Request) (probe.Response, error) {
-	response, from := probe.Response{Link: p.link}, f.jacks[p.link.Address(false)]
+	response := probe.Response{Link: p.link}
+	from := f.jacks[p.link.Address(false)]
 	for _, t := range request.Targets {
 		f.probes.Add(1)
 		to := f.jacks[t.Address]
@@ -95,7 +98,8 @@ func TestDiagnosis(t *testing.T) {
 		"one node":             {1, func(*fabric, []*jack) {}, nil},
 		"gateway without echo": {3, func(_ *fabric, r []*jack) { r[0].noEcho = true }, nil},
 		"subnets without routes": {3, func(f *fabric, r []*jack) {
-			f.ports[0].link.Destinations, r[1].blocks = nil, r[2]
+			f.ports[0].link.Destinations = nil
+			r[1].blocks = r[2]
 		}, nil},
 		"one of 1,000": {1000, func(_ *fabric, r []*jack) { r[617].segment = -1 },
 			[]string{"Isolated" + both + "node617 eth0: VLAN 1001 reaches no other node; check the switch port"}},
@@ -107,13 +111,18 @@ func TestDiagnosis(t *testing.T) {
 		"one family": {3, func(_ *fabric, r []*jack) { r[2].noIPv6 = true }, []string{"Isolated [IPv6] node2 eth0:"}},
 		"a routed port without its gateway": {3, func(f *fabric, r []*jack) {
 			gateway := netip.MustParseAddr("fd00::99")
-			f.ports[1].link.NextHops, f.jacks[gateway], r[2].noIPv6 = []netip.Addr{gateway}, r[0], true
+			f.ports[1].link.NextHops = []netip.Addr{gateway}
+			f.jacks[gateway] = r[0]
+			r[2].noIPv6 = true
 		}, []string{"node2 eth0: VLAN 1001 reaches no other node; check the switch port, and that it has the gateway address fd00::99"}},
 		"one pair": {4, func(_ *fabric, r []*jack) { r[1].blocks = r[3] },
 			[]string{"Unreachable" + both + "node1 eth0, node3 eth0:"}},
 		"one rack": {7, func(_ *fabric, r []*jack) { r[1].segment, r[2].segment = -1, -1 },
 			[]string{"node1 eth0, node2 eth0: VLAN 1001 does not reach node3 eth0, node4 eth0, node5 eth0, node6 eth0 and 1 more"}},
-		"swapped rails": {4, func(f *fabric, r []*jack) { r[3].segment, f.rails[1][3].segment = 1, 0 },
+		"swapped rails": {4, func(f *fabric, r []*jack) {
+			r[3].segment = 1
+			f.rails[1][3].segment = 0
+		},
 			[]string{"SwappedRails" + both + "node3 eth0, node3 eth1:"}},
 		"no gateway": {2, func(_ *fabric, r []*jack) { r[0].segment = -1 },
 			[]string{"NoGateway [IPv4] node1 eth0, node2 eth0: gateway 10.0.0.1", "gateway fd00::1 does not answer"}},
@@ -123,9 +132,15 @@ func TestDiagnosis(t *testing.T) {
 			[]string{"MTU of gateway 10.0.0.1", "MTU of gateway fd00::1"}},
 		"small device": {3, func(f *fabric, _ []*jack) { f.ports[1].link.MTU = 1500 },
 			[]string{"node2 eth0: pods get a smaller MTU than the 9000"}},
-		"two causes": {6, func(_ *fabric, r []*jack) { r[2].segment, r[3].mtu = -1, 1500 },
+		"two causes": {6, func(_ *fabric, r []*jack) {
+			r[2].segment = -1
+			r[3].mtu = 1500
+		},
 			[]string{"Isolated" + both + "node2 eth0:", "SmallMTU" + both + "node3 eth0:"}},
-		"pod is gone": {3, func(_ *fabric, r []*jack) { r[2].noExec, r[2].segment = true, -1 },
+		"pod is gone": {3, func(_ *fabric, r []*jack) {
+			r[2].noExec = true
+			r[2].segment = -1
+		},
 			[]string{"NotProbed [] node2 eth0: cannot run the probe"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -145,7 +160,8 @@ func TestDiagnosis(t *testing.T) {
 func TestCiliumIsNamed(t *testing.T) {
 	f := newFabric(4, 1)
 	f.ports[0].cilium = serving.Verdict{State: serving.Failed, Detail: "Cilium drops it"}
-	f.ports[1].cilium.Warning, f.rails[0][2].segment = "Cilium probably drops it", -1
+	f.ports[1].cilium.Warning = "Cilium probably drops it"
+	f.rails[0][2].segment = -1
 	f.ports[2].cilium.Warning = "the probes disprove this guess"
 	require.NotContains(t, usable(f.ports), f.ports[0], "that port needs no pod")
 	report := f.test(t)
@@ -189,6 +205,7 @@ node2 eth0: VLAN 1001 reaches no other node; check the switch port (IPv4, IPv6)
 
 func TestNothingToProbeIsNoSuccess(t *testing.T) {
 	f := newFabric(1, 1)
-	f.ports[0].segment.Subnets, f.ports[0].link.NextHops = nil, nil
+	f.ports[0].segment.Subnets = nil
+	f.ports[0].link.NextHops = nil
 	require.ErrorContains(t, f.test(t).Err(), "nothing was tested")
 }

@@ -19,7 +19,8 @@ import (
 func TestFindImage(t *testing.T) {
 	set := func(image, selector string, annotations map[string]string) runtime.Object {
 		s := &appsv1.DaemonSet{}
-		s.Name, s.Spec.Template.Annotations = image, annotations
+		s.Name = image
+		s.Spec.Template.Annotations = annotations
 		s.Labels, _ = labels.ConvertSelectorToLabelsMap(selector)
 		s.Spec.Template.Spec.Containers = []corev1.Container{{Image: image}}
 		return s

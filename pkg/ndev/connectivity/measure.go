@@ -56,7 +56,8 @@ func measure(ctx context.Context, prober prober, ports []*port, progress io.Writ
 	}
 	groups := append(groupsOf(usable(ports), false), groupsOf(usable(ports), true)...)
 	for _, plan := range []func(*group){(*group).planRing, (*group).planRetries} {
-		pending, count := map[*port][]*check{}, 0
+		pending := map[*port][]*check{}
+		count := 0
 		for _, g := range groups {
 			plan(g)
 			for _, c := range filter(g.checks, func(c *check) bool { return !c.done }) {
@@ -93,7 +94,8 @@ func send(ctx context.Context, prober prober, ports []*port, checks map[*port][]
 		}
 		p.link = response.Link
 		for i, c := range checks[p] {
-			c.Result, c.done = response.Results[i], true
+			c.Result = response.Results[i]
+			c.done = true
 		}
 		return nil
 	})
@@ -110,7 +112,8 @@ func groupsOf(ports []*port, ipv6 bool) (groups []*group) {
 			return first.segment == p.segment && first.link.HasRouteTo(address) && p.link.HasRouteTo(first.link.Address(ipv6))
 		})
 		if i < 0 {
-			i, groups = len(groups), append(groups, &group{ipv6: ipv6})
+			i = len(groups)
+			groups = append(groups, &group{ipv6: ipv6})
 		}
 		groups[i].ports = append(groups[i].ports, p)
 	}
@@ -123,7 +126,8 @@ func (g *group) keep(ports []*port) {
 	for _, p := range ports {
 		kept[p] = true
 	}
-	g.ports, g.checks = ports, filter(g.checks, func(c *check) bool { return kept[c.from] && (c.to == nil || kept[c.to]) })
+	g.ports = ports
+	g.checks = filter(g.checks, func(c *check) bool { return kept[c.from] && (c.to == nil || kept[c.to]) })
 }
 
 func (g *group) planRing() {
@@ -148,7 +152,8 @@ func (g *group) planRetries() {
 // planPeers lets a port probe the next candidates on other nodes, from an index on. Traffic within a node may never
 // reach the switch.
 func (g *group) planPeers(from *port, candidates []*port, start int) {
-	for i, planned := 0, 0; i < len(candidates) && planned < fanOut; i++ {
+	planned := 0
+	for i := 0; i < len(candidates) && planned < fanOut; i++ {
 		to := candidates[(start+i)%len(candidates)]
 		if address := to.link.Address(g.ipv6); to.Node != from.Node && from.link.HasRouteTo(address) {
 			target := probe.Target{Address: address, MTU: min(from.link.MTU, to.link.MTU)}

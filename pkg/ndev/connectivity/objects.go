@@ -27,9 +27,11 @@ func (s *pods) metaOf(p *port) metav1.ObjectMeta {
 
 // claimOf returns a claim for any device of the port.
 func (s *pods) claimOf(p *port) *resourceapi.ResourceClaim {
-	attribute, value := "ifName", p.device.Device
+	attribute := "ifName"
+	value := p.device.Device
 	if p.device.PF != "" {
-		attribute, value = "pfName", p.device.PF
+		attribute = "pfName"
+		value = p.device.PF
 	}
 	expression := fmt.Sprintf(
 		`device.driver == %q && device.attributes[%[1]q].pool == %q && device.attributes[%[1]q].?%[3]s.orValue("") == %q`,

@@ -99,7 +99,8 @@ func (s *pods) create(ctx context.Context, p *port) error {
 
 // awaitStart waits for the pods, and takes the ports of those that do not start out of the test.
 func (s *pods) awaitStart(ctx context.Context, ports []*port, deadline time.Time) error {
-	waiting, progressed := ports, time.Now()
+	waiting := ports
+	progressed := time.Now()
 	for len(waiting) > 0 && concurrency.Sleep(ctx, pollInterval) {
 		interfaces, err := s.runningInterfaces(ctx)
 		if err != nil {
@@ -109,7 +110,8 @@ func (s *pods) awaitStart(ctx context.Context, ports []*port, deadline time.Time
 			p.podIfName = interfaces[p.pod]
 		}
 		if left := filter(waiting, func(p *port) bool { return p.podIfName == "" }); len(left) < len(waiting) {
-			waiting, progressed = left, time.Now()
+			waiting = left
+			progressed = time.Now()
 			fmt.Fprintf(s.Progress, "%d of %d probe pods are running\n", len(ports)-len(waiting), len(ports))
 		}
 		late := time.Now().After(deadline)
@@ -140,7 +142,8 @@ func (s *pods) runningInterfaces(ctx context.Context) (map[string]string, error)
 	if err != nil {
 		return nil, fmt.Errorf("list the claims of the probe pods: %w", err)
 	}
-	running, interfaces := map[string]bool{}, map[string]string{}
+	running := map[string]bool{}
+	interfaces := map[string]string{}
 	for _, pod := range pods.Items {
 		running[pod.Name] = pod.Status.Phase == corev1.PodRunning
 	}
@@ -197,7 +200,8 @@ func (s *pods) cleanUp(ctx context.Context, ports []*port) error {
 	fmt.Fprintln(s.Progress, "Deleting the probe pods")
 	ctx, cancel := context.WithTimeout(ctx, cleanUpTimeout)
 	defer cancel()
-	pods, claims := s.kube.CoreV1().Pods(s.Namespace), s.kube.ResourceV1().ResourceClaims(s.Namespace)
+	pods := s.kube.CoreV1().Pods(s.Namespace)
+	claims := s.kube.ResourceV1().ResourceClaims(s.Namespace)
 	failures := make(chan error, len(ports))
 	err := forEach(ctx, ports, func(p *port) error {
 		if err := cmp.Or(

@@ -53,7 +53,8 @@ var ErrNotReady = errors.New("it is not ready")
 
 // CheckNetwork returns why no probe pod of the namespace could use the network, or nil.
 func CheckNetwork(network *v2alpha1.CiliumNetworkDriverNetwork, namespace *corev1.Namespace) error {
-	spec, ready := &network.Spec, meta.FindStatusCondition(network.Status.Conditions, v2alpha1.ConditionReady)
+	spec := &network.Spec
+	ready := meta.FindStatusCondition(network.Status.Conditions, v2alpha1.ConditionReady)
 	switch selector, err := metav1.LabelSelectorAsSelector(spec.NamespaceSelector.AsLabelSelector()); {
 	case err != nil:
 		return fmt.Errorf("namespaceSelector: %w", err)
@@ -73,10 +74,12 @@ func CheckNetwork(network *v2alpha1.CiliumNetworkDriverNetwork, namespace *corev
 
 // isFull reports whether pods have taken all addresses of an IP family.
 func isFull(subnets []v2alpha1.NetworkSubnetStatus) bool {
-	hasFree, hasTaken := map[bool]bool{}, map[bool]bool{}
+	hasFree := map[bool]bool{}
+	hasTaken := map[bool]bool{}
 	for _, s := range subnets {
 		isIPv6 := strings.Contains(s.CIDR, ":")
-		hasFree[isIPv6], hasTaken[isIPv6] = hasFree[isIPv6] || s.Free > 0, hasTaken[isIPv6] || s.Used+s.Reserved > 0
+		hasFree[isIPv6] = hasFree[isIPv6] || s.Free > 0
+		hasTaken[isIPv6] = hasTaken[isIPv6] || s.Used+s.Reserved > 0
 	}
 	return hasTaken[false] && !hasFree[false] || hasTaken[true] && !hasFree[true]
 }
@@ -109,11 +112,13 @@ func (c *cluster) findPorts(ctx context.Context, network *v2alpha1.CiliumNetwork
 	if err != nil {
 		return nil, err
 	}
-	selected, configs := sets.New[string](), map[string]*v2alpha1.CiliumNetworkDriverNodeConfig{}
+	selected := sets.New[string]()
+	configs := map[string]*v2alpha1.CiliumNetworkDriverNodeConfig{}
 	for _, node := range nodes.Items {
 		selected.Insert(node.Name)
 	}
-	wish, classOf := network.Wish(), map[deviceKey]*deviceClass{}
+	wish := network.Wish()
+	classOf := map[deviceKey]*deviceClass{}
 	o := inventory.Options{Pool: c.Pool, Driver: c.Driver}
 	if len(nodes.Items) == 1 {
 		o.Node = nodes.Items[0].Name
@@ -165,7 +170,8 @@ func (c *cluster) judgeVLANs(configs map[string]*v2alpha1.CiliumNetworkDriverNod
 	for _, p := range ports {
 		// A user who may not read the NodeConfigs still gets the probes' results.
 		if config := configs[p.Node]; config != nil {
-			if p.cilium = serving.VLANsOf(config, p.isOn).Judge(p.segment.Vlan); p.cilium.Warning != "" {
+			p.cilium = serving.VLANsOf(config, p.isOn).Judge(p.segment.Vlan)
+			if p.cilium.Warning != "" {
 				warned[p.cilium.Warning] = append(warned[p.cilium.Warning], p)
 			}
 		}
@@ -210,7 +216,8 @@ func portsOf(
 			}
 			for _, name := range slices.Sorted(maps.Keys(byInterface)) {
 				p := &port{segment: segment}
-				p.Node, p.Interface = node.Name, name
+				p.Node = node.Name
+				p.Interface = name
 				p.findCandidates(byInterface[name])
 				if !hasSubnetFor(segment, node.Labels) {
 					p.skip("no subnet selects the node")
@@ -242,7 +249,8 @@ func (p *port) findCandidates(devices []inventory.Device) {
 	})
 	switch {
 	case len(healthy) > 0:
-		p.candidates, p.Pool = healthy, healthy[0].Pool
+		p.candidates = healthy
+		p.Pool = healthy[0].Pool
 	case len(free) > 0:
 		p.Pool = free[0].Pool
 		p.err = fmt.Errorf("no free device is healthy (%s); see kubectl ndev --node %s", free[0].Health(), p.Node)

@@ -155,7 +155,8 @@ func (all findings) add(cause Cause, family string, ports []*port, format string
 	}
 	f := all[message]
 	for _, p := range ports {
-		if p.Result = Failed; !slices.Contains(f.Ports, p.PortID) {
+		p.Result = Failed
+		if !slices.Contains(f.Ports, p.PortID) {
 			f.Ports = append(f.Ports, p.PortID)
 		}
 	}

@@ -79,7 +79,8 @@ func (n *Network) add(e Effect) {
 		return
 	}
 	known := &n.Effects[i]
-	known.Nodes, known.Pods = append(known.Nodes, e.Nodes...), slices.Compact(append(known.Pods, e.Pods...))
+	known.Nodes = append(known.Nodes, e.Nodes...)
+	known.Pods = slices.Compact(append(known.Pods, e.Pods...))
 }
 
 // Compare judges the networks of the input as if all were applied together. It changes nothing.

@@ -24,7 +24,8 @@ func judge(r provision.Review, before, after *networkreport.Preview) *Network {
 		return n
 	}
 	n.Verdict = worse(n.Verdict, Safe)
-	had, has := &networkreport.Description{}, after.Networks[r.Name]
+	had := &networkreport.Description{}
+	has := after.Networks[r.Name]
 	if r.Before != nil {
 		had = before.Networks[r.Name]
 		n.Fields = changedFields(&r.Before.Spec, &r.After.Spec)
@@ -83,11 +84,14 @@ func (n *Network) compareNodes(r provision.Review, before, after []networkreport
 		case cause == "":
 			continue
 		case isKnown && old.Trouble.Cause == "":
-			e.Verdict, e.What = Harmful, "the node would stop serving: "+node.Trouble.String()
+			e.Verdict = Harmful
+			e.What = "the node would stop serving: " + node.Trouble.String()
 		case isKnown: // Its present trouble can hide another.
-			e.Verdict, e.What = Unknown, "the node does not serve now either: "+cause
+			e.Verdict = Unknown
+			e.What = "the node does not serve now either: " + cause
 		case !anyServes:
-			e.Verdict, e.What = Harmful, "no node would serve the network: "+node.Trouble.String()
+			e.Verdict = Harmful
+			e.What = "no node would serve the network: " + node.Trouble.String()
 		default:
 			e.What = "the node would not serve the network: " + cause
 		}

@@ -33,7 +33,8 @@ func ReadInput(names []string, recursive bool, stdin io.Reader) (*Input, error) 
 			builder.Path(recursive, name)
 		}
 	}
-	in, sources := &Input{Skipped: map[string]int{}}, map[string]string{}
+	in := &Input{Skipped: map[string]int{}}
+	sources := map[string]string{}
 	err := builder.Do().Visit(func(info *resource.Info, err error) error {
 		if err != nil {
 			return err

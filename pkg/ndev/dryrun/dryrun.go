@@ -78,7 +78,8 @@ func onAnyNode(network *v2alpha1.CiliumNetworkDriverNetwork) v2alpha1.CiliumNetw
 	for i := range network.Spec.Subnets {
 		s := &network.Spec.Subnets[i]
 		if s.PerNode != nil && s.PerNode.GatewayOffset != nil {
-			if s.Gateway = "fe80::1"; s.Prefix().Addr().Is4() {
+			s.Gateway = "fe80::1"
+			if s.Prefix().Addr().Is4() {
 				s.Gateway = "169.254.0.1"
 			}
 		}
@@ -147,8 +148,10 @@ func (c *Cluster) prepare(template *resourceapi.ResourceClaimTemplate, earlier [
 		}
 		d.Config = d.Config.Override(config)
 	}
-	if d.Config = d.Config.WithAllAddresses(); d.Config.Network != "" {
-		if d.Config, err = c.join(d, template.Namespace, earlier); err != nil {
+	d.Config = d.Config.WithAllAddresses()
+	if d.Config.Network != "" {
+		d.Config, err = c.join(d, template.Namespace, earlier)
+		if err != nil {
 			return d, err
 		}
 	}
@@ -179,7 +182,8 @@ func (c *Cluster) join(d Device, namespace string, earlier []Device) (types.Devi
 	if offer := found[0].Offer; offer != nil {
 		offer.AllowSpare = c.restrictedPool(d.Class) == ""
 	}
-	if config, err = admission.Join(config, found[0]); err != nil {
+	config, err = admission.Join(config, found[0])
+	if err != nil {
 		return config, err
 	}
 	var taken []netip.Addr

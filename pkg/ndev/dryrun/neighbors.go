@@ -32,7 +32,8 @@ func blocksOf(networks []v2alpha1.CiliumNetworkDriverNetwork) [][]*block {
 	slices.SortFunc(subnets, func(a, b *block) int {
 		return cmp.Or(a.prefix.Addr().Compare(b.prefix.Addr()), cmp.Compare(a.prefix.Bits(), b.prefix.Bits()))
 	})
-	blocks, last := make([][]*block, len(networks)), &block{}
+	blocks := make([][]*block, len(networks))
+	last := &block{}
 	for _, s := range subnets {
 		i := s.networks[0]
 		if last.prefix.Overlaps(s.prefix) {

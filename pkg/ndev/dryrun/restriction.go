@@ -67,7 +67,8 @@ func (c *Cluster) checkRequest(class string, opaque *resourceapi.OpaqueDeviceCon
 	for _, entry := range c.classes[class].Spec.Config {
 		asked.FromClass = append(asked.FromClass, entry.Opaque.Parameters.Raw)
 	}
-	ctx, hasParent := context.Background(), devicekind.OfPlugin(config.CNISettings().Plugin).HasParent
+	ctx := context.Background()
+	hasParent := devicekind.OfPlugin(config.CNISettings().Plugin).HasParent
 	return cmp.Or(admission.CheckPermission(ctx, c.pools, c, opaque.Driver, pool, asked),
 		admission.CheckGrant(ctx, c.pools, c, opaque.Driver, pool, asked, hasParent),
 		admission.CheckChosen(c.pools, pool, config, config, joined))

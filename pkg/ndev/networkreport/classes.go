@@ -190,7 +190,8 @@ func (s *selection) narrow() {
 		if len(o.pools) == 0 {
 			delete(s.offers, node)
 		}
-		pools, nics := map[string]serving.Verdict{}, map[string][]v2alpha1.NICStatus{}
+		pools := map[string]serving.Verdict{}
+		nics := map[string][]v2alpha1.NICStatus{}
 		for _, p := range o.pools {
 			name := p.config.PoolName
 			verdict := o.verdicts.Pools[name]
@@ -201,10 +202,12 @@ func (s *selection) narrow() {
 			if p.lacksDevices {
 				verdict = serving.Verdict{State: serving.Failed}
 			}
-			pools[name], nics[name] = verdict, p.nics
+			pools[name] = verdict
+			nics[name] = p.nics
 			p.describeByFilter()
 		}
-		o.verdicts.Pools, o.verdicts.NICs = pools, nics
+		o.verdicts.Pools = pools
+		o.verdicts.NICs = nics
 	}
 }
 
@@ -212,7 +215,8 @@ func (p *offeredPool) describeByFilter() {
 	named := poolfilter.NICs(p.config.Filter)
 	switch {
 	case !p.isPublished:
-		p.managers, p.names = p.config.Filter.DeviceManagers, named
+		p.managers = p.config.Filter.DeviceManagers
+		p.names = named
 	case len(named) == 1 && len(p.names) > 0: // Such a name, as "default" does, can stand for another NIC on each node.
 		p.names = named
 	}

@@ -32,7 +32,8 @@ type host struct {
 func (s *survey) readConfigs(ctx context.Context) {
 	configs := map[string]*nodeConfig{}
 	err := s.read.NodeConfigs(ctx, "", func(c *nodeConfig) {
-		c.ManagedFields, c.Status.SkippedDevices = nil, nil // These are most of its size.
+		c.ManagedFields = nil
+		c.Status.SkippedDevices = nil // These are most of its size.
 		configs[c.Name] = c
 		insert(&s.drivers, cmp.Or(s.Driver, c.Status.DriverName))
 	})
@@ -117,12 +118,14 @@ func (e *entry) judgeByWish(h host, isDetailed bool) (_ Node, isConfigured bool)
 	pool.PoolName = wish.Pool
 	for _, written := range h.config.Spec.Pools {
 		if written.PoolName == wish.Pool {
-			pool.Claims, pool.PodCapabilities = written.Claims, written.PodCapabilities
+			pool.Claims = written.Claims
+			pool.PodCapabilities = written.PodCapabilities
 		}
 	}
 	e.refusesNetRaw = e.refusesNetRaw || port.RefusesNetRaw(&pool) || supply.RefusesNetRaw(e.wish, wish)
 	if verdict.State == serving.Serves {
-		node.NIC, node.Pending = wish.NIC(port), pendingChange(h.config, pool)
+		node.NIC = wish.NIC(port)
+		node.Pending = pendingChange(h.config, pool)
 		node.IsFull = supply.IsFull(serving.PoolStatus(h.config, pool.PoolName))
 	}
 	return node, true
@@ -157,7 +160,8 @@ func (e *entry) addDetails(node *Node, config *nodeConfig, pools []*offeredPool)
 			e.refusesNetRaw = e.refusesNetRaw || poolfilter.Port{Manager: manager}.RefusesNetRaw(&p.config)
 		}
 		if nic := e.workingNIC(p); nic != "" {
-			node.NIC, node.Pending = cmp.Or(node.NIC, nic), cmp.Or(node.Pending, pendingChange(config, p.config))
+			node.NIC = cmp.Or(node.NIC, nic)
+			node.Pending = cmp.Or(node.Pending, pendingChange(config, p.config))
 			full = append(full, supply.IsFull(serving.PoolStatus(config, p.config.PoolName)))
 		}
 	}

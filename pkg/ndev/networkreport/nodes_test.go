@@ -16,7 +16,8 @@ import (
 // judgeWithDevices judges nodes on which each pool has a working device.
 func judgeWithDevices(n *network, class *resourceapi.DeviceClass, configs ...*nodeConfig) *entry {
 	s := &survey{only: "n", networks: map[string]*entry{}, drivers: []string{v2alpha1.DefaultDriverName}}
-	e, hosts := s.add("n"), hostsOf(configs)
+	e := s.add("n")
+	hosts := hostsOf(configs)
 	e.fill(n)
 	e.classes = append(e.classes, class)
 	s.selectPools(hosts)

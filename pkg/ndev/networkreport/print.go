@@ -67,7 +67,8 @@ func (n *Network) addresses() (sources []string) {
 }
 
 func (n *Network) counts() (pods, nodes string) {
-	pods, nodes = unknown, unknown
+	pods = unknown
+	nodes = unknown
 	if n.PodCount != nil {
 		pods = fmt.Sprint(*n.PodCount)
 	}
@@ -87,7 +88,8 @@ func (l *List) Print(w io.Writer, wide, headers bool) error {
 	for _, n := range l.Items {
 		pods, nodes := n.counts()
 		if n.hidden {
-			vlans, addresses := unknown, unknown
+			vlans := unknown
+			addresses := unknown
 			if n.hasSummary {
 				vlans, addresses = p.cell(n.vlans()), p.cell(n.addresses())
 			}
@@ -154,7 +156,8 @@ func (p page) nodes(nodes []Node) {
 	names := map[Node][]string{}
 	for _, n := range nodes {
 		group := Node{NIC: n.NIC, Trouble: n.Trouble, IsFull: n.IsFull, Pending: n.Pending, Warning: n.Warning}
-		if names[group] = append(names[group], n.Name); len(names[group]) == 1 {
+		names[group] = append(names[group], n.Name)
+		if len(names[group]) == 1 {
 			groups = append(groups, group)
 		}
 	}

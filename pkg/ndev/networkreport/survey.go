@@ -113,7 +113,8 @@ func Describe(ctx context.Context, read *reader.Reader, name string, scope Scope
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Interface, b.Interface))
 	})
 	e.Usage = s.usage(ctx, e)
-	e.Unread, e.Trouble = s.unread, cmp.Or(s.outage, e.Trouble)
+	e.Unread = s.unread
+	e.Trouble = cmp.Or(s.outage, e.Trouble)
 	return &e.Description, nil
 }
 
@@ -246,17 +247,25 @@ func insert[T cmp.Ordered](set *[]T, values ...T) {
 }
 
 func (e *entry) fill(n *v2alpha1.CiliumNetworkDriverNetwork) {
-	e.spec, e.DHCP, e.Free, e.Namespaces = n.Spec, n.Spec.DHCP != nil, n.Status.Free, namespacesOf(n.Spec.NamespaceSelector)
-	e.SLAAC, e.Bandwidth, e.ReachableFromNode = n.Spec.SLAAC != nil, n.Spec.Bandwidth.String(), n.Spec.ReachableFromNode
+	e.spec = n.Spec
+	e.DHCP = n.Spec.DHCP != nil
+	e.Free = n.Status.Free
+	e.Namespaces = namespacesOf(n.Spec.NamespaceSelector)
+	e.SLAAC = n.Spec.SLAAC != nil
+	e.Bandwidth = n.Spec.Bandwidth.String()
+	e.ReachableFromNode = n.Spec.ReachableFromNode
 	for _, segment := range n.Spec.Segments() {
 		insert(&e.VLANs, segment.Vlan)
 	}
 	for _, subnet := range n.Spec.Subnets {
 		e.Subnets = append(e.Subnets, subnet.CIDR)
-		e.Ranges, e.StaticRanges = appendRanges(e.Ranges, subnet.Ranges), appendRanges(e.StaticRanges, subnet.StaticRanges)
+		e.Ranges = appendRanges(e.Ranges, subnet.Ranges)
+		e.StaticRanges = appendRanges(e.StaticRanges, subnet.StaticRanges)
 	}
-	e.object, e.refusesNetRaw = n, n.Spec.Policy != nil && n.Spec.Policy.Mode == v2alpha1.PolicyStrict
-	e.wish, e.MTU = n.Spec.Wish(), n.Spec.MTU
+	e.object = n
+	e.refusesNetRaw = n.Spec.Policy != nil && n.Spec.Policy.Mode == v2alpha1.PolicyStrict
+	e.wish = n.Spec.Wish()
+	e.MTU = n.Spec.MTU
 	if retain := n.Spec.KeepFor(); retain > 0 {
 		e.Retain = retain.String()
 	}

@@ -134,7 +134,11 @@ func (s *survey) addNetworksOfTemplates(ctx context.Context) {
 func (e *entry) summarize(t *resourceapi.ResourceClaimTemplate) {
 	var s blueprint.Summary
 	if json.Unmarshal([]byte(t.Annotations[blueprint.SummaryAnnotation]), &s) == nil {
-		e.VLANs, e.Subnets, e.DHCP, e.MTU, e.hasSummary = s.VLANs, s.Subnets, s.DHCP, s.MTU, true
+		e.VLANs = s.VLANs
+		e.Subnets = s.Subnets
+		e.DHCP = s.DHCP
+		e.MTU = s.MTU
+		e.hasSummary = true
 		e.SLAAC = s.SLAAC
 	}
 }

@@ -40,7 +40,8 @@ func (d *Directory) PodOf(network, text string) string {
 
 // Read learns the addresses. It returns the nodes that have a pod on the network, in one namespace or in all.
 func (d *Directory) Read(ctx context.Context, network, namespace string) (nodes []string, _ error) {
-	pods, found := map[address]string{}, map[string]bool{}
+	pods := map[address]string{}
+	found := map[string]bool{}
 	note := func(object runtime.Object) error {
 		claim := object.(*resourceapi.ResourceClaim)
 		advice.Confine(claim)

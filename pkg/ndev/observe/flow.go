@@ -69,7 +69,8 @@ func (e End) String() string {
 
 // String returns the flow as one line.
 func (f Flow) String() string {
-	summary, verdict := strings.TrimSpace(f.Protocol+" "+f.Details), strings.TrimSpace(f.Verdict+" "+f.Cause)
+	summary := strings.TrimSpace(f.Protocol + " " + f.Details)
+	verdict := strings.TrimSpace(f.Verdict + " " + f.Cause)
 	if f.Packets > 0 {
 		return fmt.Sprintf("%s [%s %s] %s %s, because %s", f.Time.Format(time.StampMilli), f.Pod, f.Interface,
 			advice.Count(int(f.Packets), "packet"), verdict, f.Why)
@@ -88,8 +89,12 @@ func (f Flow) String() string {
 }
 
 func (f *Flow) setCause(cause traffic.Cause) {
-	if f.Verdict = Forwarded; cause != 0 {
-		f.Verdict, f.Cause, f.Why, f.Fix = Dropped, cause.String(), cause.Why(), cause.Fix()
+	f.Verdict = Forwarded
+	if cause != 0 {
+		f.Verdict = Dropped
+		f.Cause = cause.String()
+		f.Why = cause.Why()
+		f.Fix = cause.Fix()
 	}
 }
 
@@ -130,16 +135,20 @@ func flowOfFrame(frame traffic.Frame) Flow {
 		}
 	}
 	onPorts := func(protocol string, source, destination uint16) {
-		if f.Protocol = protocol; frame.Dropped != traffic.ForeignMAC {
+		f.Protocol = protocol
+		if frame.Dropped != traffic.ForeignMAC {
 			f.Source.Port, f.Destination.Port = source, destination
 		}
 	}
 	for _, layer := range gopacket.NewPacket(frame.Data, layers.LayerTypeEthernet, gopacket.NoCopy).Layers() {
 		switch l := layer.(type) {
 		case *layers.Ethernet:
-			f.Source.Address, f.Destination.Address, f.Protocol = l.SrcMAC.String(), l.DstMAC.String(), etherTypeName(l.EthernetType)
+			f.Source.Address = l.SrcMAC.String()
+			f.Destination.Address = l.DstMAC.String()
+			f.Protocol = etherTypeName(l.EthernetType)
 		case *layers.Dot1Q:
-			f.VLAN, f.Protocol = l.VLANIdentifier, etherTypeName(l.Type)
+			f.VLAN = l.VLANIdentifier
+			f.Protocol = etherTypeName(l.Type)
 		case *layers.ARP:
 			between(l.SourceProtAddress, l.DstProtAddress)
 			f.Details = map[uint16]string{layers.ARPRequest: "request", layers.ARPReply: "reply"}[l.Operation]
@@ -159,7 +168,8 @@ func flowOfFrame(frame traffic.Frame) Flow {
 		case *layers.ICMPv4:
 			f.Details = l.TypeCode.String()
 		case *layers.ICMPv6:
-			f.Protocol, f.Details = "ICMPv6", l.TypeCode.String()
+			f.Protocol = "ICMPv6"
+			f.Details = l.TypeCode.String()
 		}
 	}
 	return f

@@ -77,7 +77,9 @@ func (o *Observer) unanswered(f Flow, at traffic.Interface, frame traffic.Frame)
 	}
 	a.requests++
 	o.asked[key] = a
-	f.Verdict, f.Destination = Unanswered, End{Address: key.address}
-	f.Why, f.Fix = key.address+" does not answer", "check that it runs, and that the pod's VLAN reaches it"
+	f.Verdict = Unanswered
+	f.Destination = End{Address: key.address}
+	f.Why = key.address + " does not answer"
+	f.Fix = "check that it runs, and that the pod's VLAN reaches it"
 	return f, a.requests == unansweredAt
 }

@@ -75,7 +75,8 @@ func (o *Observer) Stream() func(traffic.Batch) error {
 	return func(b traffic.Batch) error {
 		o.mu.Lock()
 		defer o.mu.Unlock()
-		interfaces, o.missed = append(interfaces, b.Interfaces...), o.missed+b.Missed
+		interfaces = append(interfaces, b.Interfaces...)
+		o.missed = o.missed + b.Missed
 		var err error
 		for _, e := range b.Examples {
 			if f := flowOfExample(e); err == nil && o.Print != nil && o.selects(f) {
@@ -121,7 +122,8 @@ func (o *Observer) takeLimit(l traffic.LimitDrops, at traffic.Interface) error {
 	}
 	if o.Print == nil {
 		p := o.peer(peerKey{at, l.Cause.String()})
-		p.Limit, p.Peer = l.Cause.String(), End{}
+		p.Limit = l.Cause.String()
+		p.Peer = End{}
 		p.DroppedFrames += l.Packets
 		return nil
 	}
@@ -141,7 +143,9 @@ func (o *Observer) selects(f Flow) bool {
 }
 
 func (o *Observer) print(f Flow, at traffic.Interface, cause traffic.Cause) error {
-	f.Pod, f.Interface, f.Network = at.Pod, at.Name, at.Network
+	f.Pod = at.Pod
+	f.Interface = at.Name
+	f.Network = at.Network
 	f.Destination.Pod = o.PodOf(at.Network, f.Destination.Address)
 	// The owner of a forged address has not sent the frame.
 	if !slices.Contains([]traffic.Cause{traffic.ForeignSource, traffic.ForeignNeighbor, traffic.StrictSource}, cause) {
@@ -230,10 +234,12 @@ func PrintPeers(w io.Writer, peers []Peer) error {
 }
 
 func size(bytes uint64) string {
-	value, unit := float64(bytes), "B"
+	value := float64(bytes)
+	unit := "B"
 	for _, next := range []string{"kB", "MB", "GB", "TB"} {
 		if value >= 1000 {
-			value, unit = value/1000, next
+			value = value / 1000
+			unit = next
 		}
 	}
 	return fmt.Sprintf("%.4g %s", value, unit)

@@ -74,7 +74,8 @@ func mergeAsKubectl(current, file *unstructured.Unstructured) (*unstructured.Uns
 	}
 	last := []byte(current.GetAnnotations()[corev1.LastAppliedConfigAnnotation])
 	if len(last) == 0 && managedby.Tool(current) != "" { // Helm 3 keeps its last version elsewhere.
-		if last, err = json.Marshal(map[string]any{"spec": current.Object["spec"]}); err != nil {
+		last, err = json.Marshal(map[string]any{"spec": current.Object["spec"]})
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -37,7 +37,8 @@ func setBandwidth(spec *networkSpec, texts []string) error {
 			value = direction
 		}
 		rate, err := resource.ParseQuantity(value)
-		isEgress, isIngress := !isOneWay || direction == "egress", !isOneWay || direction == "ingress"
+		isEgress := !isOneWay || direction == "egress"
+		isIngress := !isOneWay || direction == "ingress"
 		switch {
 		case err != nil || !isEgress && !isIngress:
 			return fmt.Errorf("%q is not a rate in bits per second such as 100M, egress=100M or ingress=1G", text)
@@ -51,7 +52,8 @@ func setBandwidth(spec *networkSpec, texts []string) error {
 			limits.Ingress = &rate
 		}
 	}
-	if spec.Bandwidth = nil; len(texts) > 0 {
+	spec.Bandwidth = nil
+	if len(texts) > 0 {
 		spec.Bandwidth = &limits
 	}
 	return nil

@@ -30,7 +30,8 @@ type Change struct {
 }
 
 func (c Change) applyTo(spec *networkSpec) error {
-	spec.Vlan, spec.MTU = ptr.Deref(c.VLAN, spec.Vlan), ptr.Deref(c.MTU, spec.MTU)
+	spec.Vlan = ptr.Deref(c.VLAN, spec.Vlan)
+	spec.MTU = ptr.Deref(c.MTU, spec.MTU)
 	if c.Subnets == nil {
 		return c.Settings.applyTo(spec)
 	}
@@ -77,7 +78,8 @@ func (c Change) replaceSubnets(spec *networkSpec) error {
 		}
 		var subnet v2alpha1.NetworkSubnet
 		if i := slices.IndexFunc(present, func(s v2alpha1.NetworkSubnet) bool { return s.Prefix().Overlaps(cidr) }); i >= 0 {
-			subnet, present = present[i], slices.Concat(present[:i], present[i+1:])
+			subnet = present[i]
+			present = slices.Concat(present[:i], present[i+1:])
 		}
 		subnet.CIDR = cidr.Masked().String()
 		spec.Subnets = append(spec.Subnets, subnet)
@@ -100,12 +102,15 @@ func (c Change) replaceSubnets(spec *networkSpec) error {
 
 // checkMTU refuses an MTU that no device of the network can give, and warns of the nodes on which some cannot.
 func (c *Cluster) checkMTU(ctx context.Context, spec *networkSpec) (warnings []string, _ error) {
-	wish, pools := spec.Wish(), spec.AllowedPools()
+	wish := spec.Wish()
+	pools := spec.AllowedPools()
 	if wish != nil && wish.SRIOV != nil {
 		return []string{"If " + wish.SRIOV.IfName + " has a lower MTU, a node raises it only once no pod uses that PF. " +
 			"Until then, new pods may not start there."}, nil
 	}
-	nodes, cause, fits := sets.New[string](), "", false
+	nodes := sets.New[string]()
+	cause := ""
+	fits := false
 	err := c.read.Slices(ctx, "", "", func(s *resourceapi.ResourceSlice) {
 		for _, d := range s.Spec.Devices {
 			switch limit := serving.NICOf(supply.Attribute(&d, "deviceManager"), d.Attributes).MaxMTU; {

@@ -130,10 +130,12 @@ func (c *Cluster) checkAddresses(ctx context.Context, s *state, n *network) (war
 // protectHosts warns if other hosts are likely to have some of the pods' addresses. If those are in a range, which pods
 // would take without a probe, it sets the mode Prevent.
 func protectHosts(n *network, addresses map[netip.Addr]string) (warnings []string) {
-	spec, flags := &n.Spec, fixedFlagsOf(n)
+	spec := &n.Spec
+	flags := fixedFlagsOf(n)
 	// A subnet can be a part of the LAN without containing a node.
 	isOnLAN := spec.Vlan == 0 && cmp.Or(flags["macvlan"], flags["ipvlan"], flags["bridge"]) != ""
-	managed, nodes := spec.ManagedAddresses(), slices.SortedFunc(maps.Keys(addresses), netip.Addr.Compare)
+	managed := spec.ManagedAddresses()
+	nodes := slices.SortedFunc(maps.Keys(addresses), netip.Addr.Compare)
 	for _, subnet := range spec.Subnets {
 		cidr := subnet.Prefix()
 		i := slices.IndexFunc(nodes, func(a netip.Addr) bool {
@@ -178,7 +180,8 @@ func sharedVLANOf(n *network, networks []network, segment v2alpha1.SharedSegment
 	}
 	own := subnetsOf(n)
 	for _, other := range networks {
-		vlan, theirs := n.Spec.SharedVLAN(&other.Spec, segment), subnetsOf(&other)
+		vlan := n.Spec.SharedVLAN(&other.Spec, segment)
+		theirs := subnetsOf(&other)
 		if other.Name != n.Name && vlan != 0 && len(own) > 0 && len(theirs) > 0 && !slices.Equal(own, theirs) {
 			return fmt.Sprintf("the network %s has VLAN %d on the same NIC, with other namespaces and other subnets, so "+
 				"the pods of both would reach each other", other.Name, vlan)
@@ -234,7 +237,8 @@ func segmentsOf(configs map[string]*nodeConfig, added ...*plan) *l2segment.Table
 // conflictOf returns why a network would conflict with another, or "".
 func conflictOf(n *network, networks []network, segment v2alpha1.SharedSegment) string {
 	// Conflict considers only older networks, and the client's clock may be behind.
-	newest, others := *n, slices.Clone(networks)
+	newest := *n
+	others := slices.Clone(networks)
 	for i := range others {
 		others[i].CreationTimestamp = metav1.Time{}
 	}

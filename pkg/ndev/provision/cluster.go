@@ -149,7 +149,8 @@ func (c *Cluster) delete(ctx context.Context, object *unstructured.Unstructured,
 	}
 	verb := "Deleted"
 	if dryRun {
-		verb, options.DryRun = "Would delete", []string{metav1.DryRunAll}
+		verb = "Would delete"
+		options.DryRun = []string{metav1.DryRunAll}
 	}
 	err := c.client(object.GroupVersionKind(), object.GetNamespace()).Delete(ctx, object.GetName(), *options)
 	if err != nil && !apierrors.IsNotFound(err) {

@@ -110,7 +110,8 @@ func (c *Cluster) Create(ctx context.Context, r Request, o Options) (*unstructur
 		return nil, err
 	}
 	warn(c.progress, p.warnings)
-	stored, verb := existing, "Kept"
+	stored := existing
+	verb := "Kept"
 	if existing == nil {
 		verb = "Created"
 		// An interruption must not hide that the network exists.
@@ -162,7 +163,8 @@ func (p *plan) adopt(object *unstructured.Unstructured, r Request) error {
 	if has != wants {
 		return errOtherSettings(p.Name, has, wants)
 	}
-	p.network, p.wish = existing, existing.Spec.Wish()
+	p.network = existing
+	p.wish = existing.Spec.Wish()
 	return nil
 }
 
@@ -197,7 +199,8 @@ func (c *Cluster) advise(ctx context.Context, p *plan) {
 		r := p.Spec.Subnets[i].StaticRanges[0]
 		c.report("A pod chooses an address of %s-%s with the annotation %s.", r.From, r.To, podaddress.AddressKey(p.Name))
 	}
-	where, flags := "any namespace", fixedFlagsOf(p.network)
+	where := "any namespace"
+	flags := fixedFlagsOf(p.network)
 	if names, all := namespacesOf(&p.Spec); !all {
 		where = "the namespace " + strings.Join(names, " or ")
 	}

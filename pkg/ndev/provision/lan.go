@@ -31,7 +31,8 @@ func setMulticast(spec *networkSpec, wanted *bool) error {
 	if wanted == nil {
 		return nil
 	}
-	if spec.Routes = slices.DeleteFunc(spec.Routes, isDiscoveryRoute); !*wanted {
+	spec.Routes = slices.DeleteFunc(spec.Routes, isDiscoveryRoute)
+	if !*wanted {
 		return nil
 	}
 	if !spec.HasAddresses() {
@@ -55,7 +56,8 @@ func setSLAAC(spec *networkSpec, wanted *bool) {
 	if wanted == nil || *wanted == (spec.SLAAC != nil) {
 		return
 	}
-	if spec.SLAAC = nil; *wanted {
+	spec.SLAAC = nil
+	if *wanted {
 		spec.SLAAC = &v2alpha1.NetworkSLAAC{}
 	}
 	if slices.ContainsFunc(spec.Routes, isDiscoveryRoute) {
@@ -94,7 +96,8 @@ func (c *Cluster) checkLoadBalancers(ctx context.Context, s *state, spec *networ
 	if len(spec.Subnets) == 0 {
 		return nil
 	}
-	managed, kept := spec.ManagedAddresses(), ipspec.ValidSet(spec.KeepOnEth0)
+	managed := spec.ManagedAddresses()
+	kept := ipspec.ValidSet(spec.KeepOnEth0)
 	var inside []string
 	err := c.read.LoadBalancers(ctx, func(service *corev1.Service) {
 		for _, ingress := range service.Status.LoadBalancer.Ingress {

@@ -37,17 +37,20 @@ func (p *plan) copyFrom(networks []network, nodes map[string]labels.Set, configs
 	d := p.Spec.Device
 	hasCount := d.SRIOV == nil || d.SRIOV.VfCount != 0
 	if pool, vfs := p.writtenEverywhere(configs); pool != "" {
-		if d.Pool = cmp.Or(d.Pool, pool); !hasCount {
+		d.Pool = cmp.Or(d.Pool, pool)
+		if !hasCount {
 			d.SRIOV.VfCount = vfs
 		}
 	}
 	for _, n := range networks {
-		wish, selector := n.Spec.Wish(), nodesOf(&n)
+		wish := n.Spec.Wish()
+		selector := nodesOf(&n)
 		if wish == nil || wishes.PortOf(wish) != p.port ||
 			slices.ContainsFunc(p.nodes, func(node string) bool { return !selector.Matches(nodes[node]) }) {
 			continue
 		}
-		if d.Pool = cmp.Or(d.Pool, n.Spec.Device.Pool); !hasCount {
+		d.Pool = cmp.Or(d.Pool, n.Spec.Device.Pool)
+		if !hasCount {
 			d.SRIOV.VfCount = max(d.SRIOV.VfCount, wish.SRIOV.VfCount)
 		}
 	}
@@ -89,7 +92,8 @@ func (p *plan) checkNodes(configs map[string]*nodeConfig, isNew bool) error {
 	for _, node := range p.nodes {
 		config := cmp.Or(configs[node], &nodeConfig{})
 		driver := cmp.Or(config.Spec.DriverName, v2alpha1.DefaultDriverName)
-		if p.driver = cmp.Or(p.driver, driver); p.driver != driver {
+		p.driver = cmp.Or(p.driver, driver)
+		if p.driver != driver {
 			return fmt.Errorf("%s has the driver %s, not %s; choose the nodes of one driver with --selector, or set "+
 				"driverName in their config", node, driver, p.driver)
 		}
@@ -106,7 +110,8 @@ func (p *plan) checkWritten(config *nodeConfig, isNew bool) error {
 	var pool *v2alpha1.CiliumNetworkDriverDevicePoolConfig
 	for i, written := range config.Spec.Pools {
 		if p.port.In(written.Filter) >= poolfilter.Includes {
-			all, pool = append(all, written.PoolName), &config.Spec.Pools[i]
+			all = append(all, written.PoolName)
+			pool = &config.Spec.Pools[i]
 		}
 	}
 	if pool == nil {

@@ -116,7 +116,9 @@ func (r Request) device() (*v2alpha1.NetworkDevice, error) {
 			"and write a network with that pool and deviceClass: {}", DeviceFlags()[r.Manager])
 	}
 	d := &v2alpha1.NetworkDevice{}
-	d.Pool, d.PolicyRouted, d.AllowSharedRDMA = r.Pool, r.PolicyRouted, r.AllowSharedRDMA
+	d.Pool = r.Pool
+	d.PolicyRouted = r.PolicyRouted
+	d.AllowSharedRDMA = r.AllowSharedRDMA
 	if r.PublishPFs {
 		d.Publish = v2alpha1.PublishPFs
 	}
@@ -133,7 +135,8 @@ func (r Request) device() (*v2alpha1.NetworkDevice, error) {
 		d.NIC = &v2alpha1.PhysicalNIC{IfName: r.NIC}
 	}
 	var err error
-	if d.NodeSelector, err = parseSelector(r.Selector); err != nil {
+	d.NodeSelector, err = parseSelector(r.Selector)
+	if err != nil {
 		return nil, fmt.Errorf("--selector: %w", err)
 	}
 	return d, nil
@@ -164,7 +167,8 @@ func parseSelector(text string) (selector *v2alpha1.LabelSelector, _ error) {
 }
 
 func (r Request) networkSpec() (spec networkSpec, err error) {
-	spec.Vlan, spec.MTU = r.VLAN, r.MTU
+	spec.Vlan = r.VLAN
+	spec.MTU = r.MTU
 	if r.DHCP {
 		spec.DHCP = &v2alpha1.NetworkDHCP{}
 	}

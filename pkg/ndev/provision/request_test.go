@@ -23,8 +23,12 @@ func lanRequest() Request {
 
 func TestRequestBecomesNetwork(t *testing.T) {
 	r := lanRequest()
-	r.VLAN, r.Subnets, r.Gateways, r.Selector = 7, []string{"10.1.0.9/24"}, []string{"10.1.0.1"}, "rack=a"
-	r.Ranges, r.Bandwidth = []string{"10.1.0.100-10.1.0.199"}, []string{"egress=100M"}
+	r.VLAN = 7
+	r.Subnets = []string{"10.1.0.9/24"}
+	r.Gateways = []string{"10.1.0.1"}
+	r.Selector = "rack=a"
+	r.Ranges = []string{"10.1.0.100-10.1.0.199"}
+	r.Bandwidth = []string{"egress=100M"}
 	n, err := r.network()
 	require.NoError(t, err)
 	require.Equal(t, "--macvlan eth1 --vlan 7 --subnet 10.1.0.0/24 --gateway 10.1.0.1 --range 10.1.0.100-10.1.0.199 "+
@@ -110,7 +114,9 @@ func TestOtherHostsAreProtected(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := lanRequest()
-			r.Subnets, r.Ranges, r.VLAN = []string{test.subnet}, test.ranges, test.vlan
+			r.Subnets = []string{test.subnet}
+			r.Ranges = test.ranges
+			r.VLAN = test.vlan
 			n, err := r.network()
 			require.NoError(t, err)
 			if warnings := protectHosts(n, hosts); test.warning == "" {
@@ -127,7 +133,10 @@ func TestOtherHostsAreProtected(t *testing.T) {
 func TestMistypedVLAN(t *testing.T) {
 	networkOf := func(namespace, subnet string, vlan int32) *network {
 		r := lanRequest()
-		r.Name, r.Namespaces, r.Subnets, r.VLAN = namespace, []string{namespace}, []string{subnet}, vlan
+		r.Name = namespace
+		r.Namespaces = []string{namespace}
+		r.Subnets = []string{subnet}
+		r.VLAN = vlan
 		n, err := r.network()
 		require.NoError(t, err)
 		return n

@@ -40,7 +40,8 @@ func (c *Cluster) Review(ctx context.Context, files []*unstructured.Unstructured
 	var changed []*Review
 	for i, file := range files {
 		var err error
-		if reviews[i], err = c.dryRun(ctx, file); err != nil {
+		reviews[i], err = c.dryRun(ctx, file)
+		if err != nil {
 			return nil, err
 		}
 		if reviews[i].Changes() {
@@ -102,7 +103,8 @@ func (c *Cluster) checkTogether(ctx context.Context, changed []*Review) error {
 	for _, r := range changed {
 		next = append(slices.DeleteFunc(next, func(n network) bool { return n.Name == r.Name }), *r.After)
 	}
-	was, is := segmentsOf(configs).Between, segmentsOf(configs, plans...).Between
+	was := segmentsOf(configs).Between
+	is := segmentsOf(configs, plans...).Between
 	for _, r := range changed {
 		// A change that leaves an existing conflict as it is does not cause it.
 		conflict := conflictOf(r.After, next, is)

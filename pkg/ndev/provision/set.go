@@ -64,7 +64,8 @@ func (c *Cluster) Set(ctx context.Context, name string, to Change, dryRun bool) 
 		if err != nil || current == nil {
 			return cmp.Or(err, errNoNetwork(name))
 		}
-		if u, err = c.planUpdate(ctx, s, current, to); err != nil {
+		u, err = c.planUpdate(ctx, s, current, to)
+		if err != nil {
 			return err
 		}
 		if u.network != nil {
@@ -134,7 +135,8 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 	if err != nil {
 		return nil, err
 	}
-	u, after := &update{before: before}, before.DeepCopy()
+	u := &update{before: before}
+	after := before.DeepCopy()
 	if err := to.applyTo(&after.Spec); err != nil {
 		return nil, err
 	}
@@ -268,7 +270,8 @@ func decodeForUpdate(object *unstructured.Unstructured) (*v2alpha1.CiliumNetwork
 // changes.
 func (c *Cluster) checkHeldAddresses(ctx context.Context, before, after *network,
 ) (warnings []string, refusal string, _ error) {
-	was, is := before.Spec.ManagedAddresses(), after.Spec.ManagedAddresses()
+	was := before.Spec.ManagedAddresses()
+	is := after.Spec.ManagedAddresses()
 	var outside, cutOff, resized []string
 	err := c.read.AddressesOf(ctx, after.Name, func(held *v2alpha1.CiliumNetworkDriverAddress) {
 		a := held.Spec

@@ -180,7 +180,8 @@ func setGateways(spec *networkSpec, texts []string) error {
 			spec.Routes = append(spec.Routes, route)
 			spec.PolicyRouting = cmp.Or(spec.PolicyRouting, &v2alpha1.NetworkPolicyRouting{})
 		}
-		given[subnet.CIDR], subnet.Gateway = true, gateway.String()
+		given[subnet.CIDR] = true
+		subnet.Gateway = gateway.String()
 	}
 	return nil
 }
@@ -249,7 +250,8 @@ type fixedFlags map[string]string
 var poolFlags = []string{"publish-pfs", "policy-routed", "allow-shared-rdma"}
 
 func fixedFlagsOf(n *network) fixedFlags {
-	flags, d := fixedFlags{}, n.Spec.Device
+	flags := fixedFlags{}
+	d := n.Spec.Device
 	if d == nil {
 		for _, flag := range strings.Split(" "+n.Annotations[settingsAnnotation], " --")[1:] {
 			name, value, _ := strings.Cut(flag, " ")
@@ -262,7 +264,9 @@ func fixedFlagsOf(n *network) fixedFlags {
 	}
 	kind, _, nic := d.Kind()
 	class := cmp.Or(n.Spec.DeviceClass, &v2alpha1.NetworkDeviceClass{})
-	flags[kind], flags["pool"], flags["interface"] = nic, d.Pool, class.PodIfName
+	flags[kind] = nic
+	flags["pool"] = d.Pool
+	flags["interface"] = class.PodIfName
 	if d.SRIOV != nil && d.SRIOV.VfCount != 0 {
 		flags["vfs"] = fmt.Sprint(d.SRIOV.VfCount)
 	}

@@ -22,7 +22,8 @@ func TestGatewayChangesNoOtherRoute(t *testing.T) {
 		with    = `subnets: [{cidr: 10.1.0.0/24, gateway: 10.1.0.1}]`
 		routed  = `{to: 10.50.0.0/16, via: 10.1.0.254}`
 	)
-	add, remove := []string{"10.1.0.1"}, []string{}
+	add := []string{"10.1.0.1"}
+	remove := []string{}
 	for name, test := range map[string]struct {
 		before         string
 		gateways       []string

@@ -55,7 +55,9 @@ type result struct {
 // wait returns when all nodes have a result. It returns an error unless the network works on at least
 // one node, because its nodes may have different NICs.
 func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) error {
-	start, results, shown := time.Now(), map[string]result{}, map[string]result{}
+	start := time.Now()
+	results := map[string]result{}
+	shown := map[string]result{}
 	for confirmed := false; ; {
 		problem, err := c.poll(ctx, p, results)
 		if err != nil {
@@ -102,7 +104,9 @@ func (c *Cluster) reportNodes(results, shown map[string]result, phases ...phase)
 	groups := map[result][]string{}
 	for _, node := range slices.Sorted(maps.Keys(results)) {
 		if r := results[node]; r != shown[node] && slices.Contains(phases, r.phase) {
-			if shown[node], groups[r] = r, append(groups[r], node); len(groups[r]) == 1 {
+			shown[node] = r
+			groups[r] = append(groups[r], node)
+			if len(groups[r]) == 1 {
 				order = append(order, r)
 			}
 		}
@@ -181,8 +185,11 @@ func (p *plan) judge(n *nodeConfig) result {
 		return result{failed, status.Skipped}
 	}
 	own := wishes.PortOn(n, p.wish)
-	name, pool, pf := own.NIC, serving.PoolStatus(n, status.Pool), pfStatus(n, own.NIC)
-	nic, managed := serving.NICs(n, func(port poolfilter.Port) bool { return port == own }), serving.Managed(n, status.Pool)
+	name := own.NIC
+	pool := serving.PoolStatus(n, status.Pool)
+	pf := pfStatus(n, own.NIC)
+	nic := serving.NICs(n, func(port poolfilter.Port) bool { return port == own })
+	managed := serving.Managed(n, status.Pool)
 	wish := serving.WishOf(n, p.wish)
 	verdict := wish.Judge(&p.Spec)
 	p.refusesNetRaw = p.refusesNetRaw || supply.RefusesNetRaw(p.wish, wish)

@@ -214,11 +214,13 @@ func (n names) byPolicies(d netpolicy.Direction, self, peer endpoint, to service
 			},
 		}
 	}
-	deciding, search := map[Verdict][]string{}, ruleSearch{direction: d, self: self, peer: peer, to: to}
+	deciding := map[Verdict][]string{}
+	search := ruleSearch{direction: d, self: self, peer: peer, to: to}
 	for _, scope := range netpolicy.NewScope(self.policies, self.Network, n.attachments).Each() {
 		peers, _ := scope.Peers(members) // a refused scope has rules that allow nothing
 		rules, _ := scope.Rules(self.pod, peers)
-		policy, verdict := scope.Policies[0], Denied
+		policy := scope.Policies[0]
+		verdict := Denied
 		switch {
 		case !rules[d].Isolated:
 			continue
@@ -244,7 +246,8 @@ func (n names) byPolicies(d netpolicy.Direction, self, peer endpoint, to service
 		{Verdict: Unknown, Reason: hidden},
 		{Verdict: Denied, Reason: "the pod is isolated and no rule matches", NearestMiss: cmp.Or(search.forPeer, search.forPort)},
 	} {
-		if side.Policies = deciding[side.Verdict]; len(side.Policies) > 0 {
+		side.Policies = deciding[side.Verdict]
+		if len(side.Policies) > 0 {
 			return side
 		}
 	}

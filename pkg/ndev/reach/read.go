@@ -112,7 +112,8 @@ func (c Cluster) resolve(ctx context.Context, addr netip.Addr, namespace string)
 		case err != nil:
 			return nil, fmt.Errorf("read pod %s/%s, which has address %s: %w", h.namespace, h.name, addr, err)
 		default:
-			e.devices, ends = []claimdevices.Device{h.device}, append(ends, e)
+			ends = append(ends, e)
+			e.devices = []claimdevices.Device{h.device}
 		}
 	}
 	if len(ends) == 0 {
@@ -165,12 +166,14 @@ func (c Cluster) readNames(ctx context.Context, ends []*end) (names, error) {
 	err := c.each(ctx, networks, "", func(object *unstructured.Unstructured) error {
 		network := &v2alpha1.CiliumNetworkDriverNetwork{}
 		err := runtime.DefaultUnstructuredConverter.FromUnstructured(object.Object, network)
-		if n.networks[network.Name] = network; network.Spec.Policy != nil {
+		n.networks[network.Name] = network
+		if network.Spec.Policy != nil {
 			n.attachments.Add(network.Name, network.Spec.Policy.Attachments...)
 		}
 		return err
 	})
-	if n.hidden = apierrors.IsForbidden(err); err != nil && !n.hidden && !apierrors.IsNotFound(err) {
+	n.hidden = apierrors.IsForbidden(err)
+	if err != nil && !n.hidden && !apierrors.IsNotFound(err) {
 		return n, fmt.Errorf("list the networks: %w", err)
 	}
 	for _, e := range ends {
@@ -204,7 +207,8 @@ func (c Cluster) readNamespace(ctx context.Context, e *end) error {
 		e.policies = append(e.policies, netpolicy.Parse(object))
 		return nil
 	})
-	e.policiesHidden, e.lacksCRD = apierrors.IsForbidden(err), apierrors.IsNotFound(err)
+	e.policiesHidden = apierrors.IsForbidden(err)
+	e.lacksCRD = apierrors.IsNotFound(err)
 	if e.policiesHidden || e.lacksCRD {
 		return nil
 	}

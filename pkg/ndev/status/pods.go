@@ -146,7 +146,8 @@ func groupReplicas(waiting []diagnosis.Screening, now time.Time) [][]diagnosis.S
 		owner                             types.UID
 		hasDevices, isDeleted, isChanging bool
 	}
-	groups, turns := map[identity][]diagnosis.Screening{}, map[identity]int{}
+	groups := map[identity][]diagnosis.Screening{}
+	turns := map[identity]int{}
 	var order []identity
 	inNamespace := map[string]int{}
 	for _, s := range waiting {
@@ -155,7 +156,8 @@ func groupReplicas(waiting []diagnosis.Screening, now time.Time) [][]diagnosis.S
 			hasDevices: s.HasDevices, isDeleted: s.Pod.DeletionTimestamp != nil, isChanging: isInTransition(s.Pod, now),
 		}
 		if owner := metav1.GetControllerOf(s.Pod); owner != nil {
-			id.name, id.owner = owner.Name, owner.UID
+			id.name = owner.Name
+			id.owner = owner.UID
 		}
 		if groups[id] == nil {
 			order = append(order, id)

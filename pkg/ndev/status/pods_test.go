@@ -22,7 +22,8 @@ func TestUndiagnosedPodsFollowTheDiagnosed(t *testing.T) {
 			var all []diagnosis.Screening
 			for i := range maxScheduled + 1 {
 				pod := &corev1.Pod{Spec: corev1.PodSpec{NodeName: node}}
-				pod.Namespace, pod.Name = fmt.Sprint("team", i), "app"
+				pod.Namespace = fmt.Sprint("team", i)
+				pod.Name = "app"
 				all = append(all, diagnosis.Screening{Pod: pod, Waits: true, HasDevices: node != ""})
 			}
 			var found problems

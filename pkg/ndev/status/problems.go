@@ -56,7 +56,8 @@ func (f *problems) add(p Problem) { f.addAs(p.Cause, p) }
 func (f *problems) addAs(text string, p Problem) {
 	key := cause{p.Severity, text}
 	if known := f.byCause[key]; known != nil {
-		known.Networks, known.Nodes = append(known.Networks, p.Networks...), append(known.Nodes, p.Nodes...)
+		known.Networks = append(known.Networks, p.Networks...)
+		known.Nodes = append(known.Nodes, p.Nodes...)
 		known.Pods = append(known.Pods, p.Pods...)
 		return
 	}

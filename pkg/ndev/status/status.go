@@ -119,7 +119,8 @@ type workloads struct {
 
 // readWorkloads lists all pods, because a pod whose claim or class is missing appears in no object of the driver.
 func readWorkloads(ctx context.Context, read *reader.Reader, scope networkreport.Scope) workloads {
-	w, namespace := workloads{warnings: map[types.UID][]*corev1.Event{}}, scope.Namespace
+	w := workloads{warnings: map[types.UID][]*corev1.Event{}}
+	namespace := scope.Namespace
 	if scope.AllNamespaces {
 		namespace = ""
 	}

@@ -258,7 +258,8 @@ func (c *Checker) plan(ctx context.Context, claim *resourceapi.ResourceClaim,
 			}
 		}
 		var err error
-		if row.PodClaim, err = c.podClaimOf(ctx, claim, w); err != nil {
+		row.PodClaim, err = c.podClaimOf(ctx, claim, w)
+		if err != nil {
 			return nil, err
 		}
 		plan.SetUp = append(plan.SetUp, row)
@@ -297,7 +298,8 @@ func (c *Checker) wantedDevices(claim *resourceapi.ResourceClaim) ([]*wanted, er
 		return nil, err
 	}
 	for i, config := range configs {
-		devices[i].config, devices[i].asked = config.DeviceConfig, config
+		devices[i].config = config.DeviceConfig
+		devices[i].asked = config
 	}
 	setPositions(claim, results, devices)
 	return devices, numberBondMembers(devices)
@@ -314,7 +316,9 @@ func matchRows(rows []*tables.DRAAllocation, pod resourceapi.ResourceClaimConsum
 			stale = append(stale, row)
 			continue
 		}
-		devices[i].row, devices[i].name, devices[i].config.PFShare = row, row.DeviceName, row.Config.PFShare
+		devices[i].row = row
+		devices[i].name = row.DeviceName
+		devices[i].config.PFShare = row.Config.PFShare
 	}
 	return stale
 }

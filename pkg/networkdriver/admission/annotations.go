@@ -39,7 +39,8 @@ func (c *Checker) readChoices(ctx context.Context, claim tables.ClaimRef,
 		if err != nil {
 			return fmt.Errorf("read the annotations of pod %s: %w", pod.Name, err)
 		}
-		if w.choice = choices[w.config.Network]; w.choice.Err != nil {
+		w.choice = choices[w.config.Network]
+		if w.choice.Err != nil {
 			return problem.InvalidAnnotation.Wrap(w.choice.Err)
 		}
 		for _, row := range stale {
@@ -99,7 +100,8 @@ func (w *wanted) addChoice(network *types.Network) error {
 	if len(added.Addresses) == 0 && added.MAC == "" {
 		return nil
 	}
-	w.config.Annotated, w.config.Addresses = &added, slices.Concat(w.config.Addresses, added.Addresses)
+	w.config.Annotated = &added
+	w.config.Addresses = slices.Concat(w.config.Addresses, added.Addresses)
 	return w.config.CheckTogether()
 }
 

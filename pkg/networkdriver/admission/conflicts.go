@@ -59,8 +59,10 @@ func (c *Checker) reserve(claim tables.ClaimRef, pod resourceapi.ResourceClaimCo
 		if !found {
 			return nil, c.reportGone(claim, pod, w)
 		}
-		w.entry, w.manager = entry, entry.Manager
-		if w.device, err = shareOf(entry.Dev, claim, w); err != nil {
+		w.entry = entry
+		w.manager = entry.Manager
+		w.device, err = shareOf(entry.Dev, claim, w)
+		if err != nil {
 			return nil, permanentError{fmt.Errorf("request %q: device %s %w", w.request, w.published, err)}
 		}
 		if w.row != nil {
@@ -79,11 +81,13 @@ func (c *Checker) reserve(claim tables.ClaimRef, pod resourceapi.ResourceClaimCo
 		}
 		if w.name != entry.Name {
 			share := shareKey(entry.Name, w.name)
-			resources[share], clashes[share] = w.request, clashes[key]
+			resources[share] = w.request
+			clashes[share] = clashes[key]
 		}
 		if w.isAnnotated() {
 			key := "annotation/" + string(pod.UID) + "/" + w.config.Network
-			resources[key], clashes[key] = w.request, func(holder) error { return w.errSeveralDevices() }
+			resources[key] = w.request
+			clashes[key] = func(holder) error { return w.errSeveralDevices() }
 		}
 		for _, name := range ifNames(w.config, w.device) {
 			// The other claim belongs to the same pod, so the conflict is permanent and waiting would not help.

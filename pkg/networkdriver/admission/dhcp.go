@@ -14,7 +14,8 @@ import (
 // checkDHCP refuses a network with DHCP or SLAAC for a device that cannot get such an address. VFs with a userspace
 // driver and ipvlan subinterfaces in mode L3 refuse it themselves.
 func checkDHCP(w *wanted, info device.Info) error {
-	source, why := "DHCP", ""
+	source := "DHCP"
+	why := ""
 	if !w.config.UsesDHCP() {
 		source = "SLAAC"
 	}
@@ -22,7 +23,8 @@ func checkDHCP(w *wanted, info device.Info) error {
 	case !w.config.UsesDHCP() && w.config.SLAAC() == nil:
 		return nil
 	case w.config.SLAAC() != nil && w.config.CNISettings().SourceRouting != nil:
-		source, why = "SLAAC", problem.Sprintf("cni.sourceRouting needs addresses that do not change").Fix("remove that parameter")
+		source = "SLAAC"
+		why = problem.Sprintf("cni.sourceRouting needs addresses that do not change").Fix("remove that parameter")
 	case w.config.KeepAddresses:
 		why = problem.Sprintf("the claim sets keepAddresses").Fix("remove that parameter")
 	case info.Manager == types.DeviceManagerTypeDummy:

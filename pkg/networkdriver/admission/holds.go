@@ -16,7 +16,8 @@ import (
 
 // WaitingOf returns the claim with what is allocated to it on the node.
 func WaitingOf(claim *resourceapi.ResourceClaim, driver, node string) (w pools.Waiting) {
-	w.Claim.Namespace, w.Claim.Name = claim.Namespace, claim.Name
+	w.Claim.Namespace = claim.Namespace
+	w.Claim.Name = claim.Name
 	configs, err := ResolveConfigs(claim, driver)
 	for i, result := range claiminfo.Results(claim, driver) {
 		if pool, ours := pools.Configured(node, result.Pool); ours && err == nil && !ptr.Deref(result.AdminAccess, false) {

@@ -61,7 +61,8 @@ func withSubnetsOfRouters(n *types.Network, routes []types.Route) *types.Network
 	if n.Offer == nil {
 		return n
 	}
-	joined, offer := *n, *n.Offer
+	joined := *n
+	offer := *n.Offer
 	for _, r := range routes {
 		hasRouter := func(s types.Subnet) bool { return s.Prefix.Contains(r.Via) }
 		if slices.ContainsFunc(offer.Subnets, hasRouter) {
@@ -78,7 +79,8 @@ func withSubnetsOfRouters(n *types.Network, routes []types.Route) *types.Network
 // that owns the bond's addresses.
 func withoutAddresses(n *types.Network) *types.Network {
 	member := *n
-	member.Offer, member.FirstProbe = nil, nil
+	member.Offer = nil
+	member.FirstProbe = nil
 	return &member
 }
 

@@ -13,7 +13,8 @@ import (
 
 // Join returns the configuration with the settings of its network, adapted to the claim's addresses and routes.
 func Join(config types.DeviceConfig, network *types.Network) (_ types.DeviceConfig, err error) {
-	if config.Joined, err = adaptNetwork(config, network); err != nil {
+	config.Joined, err = adaptNetwork(config, network)
+	if err != nil {
 		return config, problem.InvalidClaim.Wrap(fmt.Errorf("network %s: parameters: %w", config.Network, err))
 	}
 	if err := config.CheckKept(); err != nil {

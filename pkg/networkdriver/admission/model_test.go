@@ -173,7 +173,8 @@ func (m *model) notePending() {
 func (m *model) noteReturning(pod modelPod) {
 	m.checker.Reservations.NoteWish(pod.network, m.named(pod.network).spec.Wish())
 	w := admission.WaitingOf(pod.claim, claimtest.Driver, claimtest.NodeName)
-	if w.IsReturning = true; pod.claim.Annotations != nil { // They stand for the record.
+	w.IsReturning = true
+	if pod.claim.Annotations != nil { // They stand for the record.
 		w.Allocations[0].Stage = wishes.Recorded
 	}
 	m.checker.Reservations.Await(pod.claim.UID, w)
@@ -262,7 +263,9 @@ func (m *model) stop(n *modelNetwork) {
 
 // reboot lets new pods compete for the devices before kubelet prepares the old ones.
 func (m *model) reboot() {
-	m.node, m.vfs, m.modes = claimtest.NewNode(m.t), 0, wishes.ReportedModes(&m.config)
+	m.node = claimtest.NewNode(m.t)
+	m.vfs = 0
+	m.modes = wishes.ReportedModes(&m.config)
 	m.checker = admission.New(admission.Params{
 		Logger: slog.New(slog.DiscardHandler), DB: m.node.DB, Devices: m.node.Devices, Allocations: m.node.Allocations,
 		Reservations: &pools.Reservations{}, Node: m, DriverName: claimtest.Driver, NodeName: claimtest.NodeName,
@@ -271,7 +274,8 @@ func (m *model) reboot() {
 	})
 	old := slices.Clone(m.pods)
 	for _, pod := range old {
-		if m.noteReturning(pod); pod.claim.Annotations == nil {
+		m.noteReturning(pod)
+		if pod.claim.Annotations == nil {
 			continue
 		}
 		if r := pod.result(); pools.IsPFShare(r) { // The restorer takes the VF from the record.
@@ -377,17 +381,22 @@ func (m *model) assignment() pools.Assignment {
 
 // offers returns each published device for the network, with whether the scheduler considers it free.
 func (m *model) offers(n *modelNetwork) iter.Seq2[resourceapi.DeviceRequestAllocationResult, bool] {
-	configs, describer := m.merged.Spec.Pools, pools.NewDescriber(claimtest.NodeName)
+	configs := m.merged.Spec.Pools
+	describer := pools.NewDescriber(claimtest.NodeName)
 	use := m.use().WithWaitingReserved(m.assignment(), configs)
-	describer.Shares, describer.Wishes, describer.Held = true, m.merged, use.PoolsByDevice()
+	describer.Shares = true
+	describer.Wishes = m.merged
+	describer.Held = use.PoolsByDevice()
 	offered, _ := use.GroupVFs(use.UnderHeldNames(m.assignment(), configs), pools.PublishingPFs(configs))
 	resources, _ := describer.Slices(offered, nil, nil)
 	return func(yield func(resourceapi.DeviceRequestAllocationResult, bool) bool) {
 		for _, pool := range slices.Sorted(maps.Keys(resources.Pools)) {
 			for _, d := range resources.Pools[pool].Slices[0].Devices {
-				r, free := resourceapi.DeviceRequestAllocationResult{Request: "net", Driver: claimtest.Driver, Pool: pool, Device: d.Name}, int64(1)
+				r := resourceapi.DeviceRequestAllocationResult{Request: "net", Driver: claimtest.Driver, Pool: pool, Device: d.Name}
+				free := int64(1)
 				for _, capacity := range d.Capacity {
-					free, r.ShareID = capacity.Value.Value(), new(kubetypes.UID(fmt.Sprintf("%08x", m.random.Uint32())))
+					free = capacity.Value.Value()
+					r.ShareID = new(kubetypes.UID(fmt.Sprintf("%08x", m.random.Uint32())))
 				}
 				for _, pod := range m.pods {
 					if pod.result().Pool == pool && pod.result().Device == d.Name {
@@ -430,7 +439,8 @@ func (m *model) prepare(pod modelPod) {
 	for range 2 { // kubelet tries again.
 		m.checker.AwaitDevices(impatient, pod.claim)
 		m.converge()
-		if request, err = m.checker.Admit(m.t.Context(), pod.claim, nil); err == nil {
+		request, err = m.checker.Admit(m.t.Context(), pod.claim, nil)
+		if err == nil {
 			break
 		}
 	}
@@ -465,7 +475,8 @@ func (m *model) checkVerdicts() {
 		err := errors.New("no device is published")
 		if pod, found := m.schedule(n); found {
 			var request admission.Request
-			if request, err = m.checker.Admit(m.t.Context(), pod.claim, nil); err == nil {
+			request, err = m.checker.Admit(m.t.Context(), pod.claim, nil)
+			if err == nil {
 				request.Done()
 			}
 		} else if len(maps.Collect(func(yield func(string, bool) bool) {

@@ -31,7 +31,8 @@ func numberInterfaces(claim *resourceapi.ResourceClaim, devices []*wanted) {
 		}
 		if c.PodIfName != "" || c.Numbered != nil || fromLimits && !w.isOnRail() && len(sharedRoutes(c)) > 0 {
 			key := sameInterface{w.asked.Class, c.Network, c.PodIfName}
-			if groups[key] = append(groups[key], w); len(groups[key]) == 1 {
+			groups[key] = append(groups[key], w)
+			if len(groups[key]) == 1 {
 				order = append(order, key)
 			}
 		}

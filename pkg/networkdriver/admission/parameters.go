@@ -80,7 +80,8 @@ func ResolveConfigs(claim *resourceapi.ResourceClaim, driver string) ([]Asked, e
 				continue
 			}
 			if !parsed {
-				if cfg, err = types.ParseDeviceConfig(entry.Opaque.Parameters.Raw); err != nil {
+				cfg, err = types.ParseDeviceConfig(entry.Opaque.Parameters.Raw)
+				if err != nil {
 					return nil, permanentError{fmt.Errorf("request %q: %s: %w", result.Request, origin, err)}
 				}
 				parsed = true
@@ -291,7 +292,8 @@ func misdirectedConfigs(claim *resourceapi.ResourceClaim, driver string, asked [
 		if entry.Opaque == nil || allocated[entry.Opaque.Driver] {
 			continue
 		}
-		where, byClaim := "parameters from the device class", entry.Source == resourceapi.AllocationConfigSourceClaim
+		where := "parameters from the device class"
+		byClaim := entry.Source == resourceapi.AllocationConfigSourceClaim
 		if byClaim {
 			where = "parameters"
 		}
@@ -334,7 +336,8 @@ func misdirectedConfigs(claim *resourceapi.ResourceClaim, driver string, asked [
 // both select the L2 segment.
 func covers(cfg, other types.DeviceConfig) bool {
 	if cfg.Network != "" || cfg.Vlan != nil {
-		other.Network, other.Vlan = "", nil
+		other.Network = ""
+		other.Vlan = nil
 	}
 	return reflect.DeepEqual(other.Override(cfg), cfg)
 }

@@ -218,7 +218,8 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 		if err := permission.check(ctx, w.pool, w.asked); err != nil {
 			return fmt.Errorf("request %q: %w", w.request, err)
 		}
-		if w.config.AllocateOnly = c.Pools.AllocateOnly(w.pool); w.config.AllocateOnly {
+		w.config.AllocateOnly = c.Pools.AllocateOnly(w.pool)
+		if w.config.AllocateOnly {
 			if err := checkAllocateOnly(claim, w.config); err != nil {
 				return permanentError{fmt.Errorf("request %q: %w", w.request, err)}
 			}
@@ -243,7 +244,8 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 	}
 	for i, network := range found {
 		w := places[i]
-		w.wish, network.Wish = network.Wish, nil
+		w.wish = network.Wish
+		network.Wish = nil
 		c.Reservations.NoteWish(w.config.Network, w.wish)
 		if err := w.addChoice(network); err != nil {
 			return w.annotationError(err)
@@ -267,7 +269,8 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 		if network.Interface.AcceptRA == nil && network.SLAAC == nil && claimChoosesPlugin(c.Pools, w) {
 			network.Interface.AcceptRA = new(0)
 		}
-		if w.config, err = Join(w.config, network); err != nil {
+		w.config, err = Join(w.config, network)
+		if err != nil {
 			return w.joinError(err)
 		}
 	}

@@ -72,7 +72,8 @@ func (c *Checker) chooseVF(claim tables.ClaimRef, pod resourceapi.ResourceClaimC
 			done()
 			continue
 		}
-		w.name, w.config.PFShare = vf.Name, &types.PFShare{Device: w.published, VF: vf.Name}
+		w.name = vf.Name
+		w.config.PFShare = &types.PFShare{Device: w.published, VF: vf.Name}
 		return func() {
 			row, _, found := c.Allocations.Get(c.DB.ReadTxn(), tables.AllocationsByDevice(vf.Name))
 			c.failed.record(vf.Name, !found || row.State.Releasing())

@@ -27,7 +27,8 @@ func setPositions(claim *resourceapi.ResourceClaim, results []resourceapi.Device
 	nameInPod := cmp.Or(claim.Annotations[resourceapi.PodResourceClaimAnnotation], claim.Name)
 	ofClass := map[string]int32{}
 	for i, w := range devices {
-		class, request := w.asked.Class, resourceclaim.BaseRequestRef(w.request)
+		class := w.asked.Class
+		request := resourceclaim.BaseRequestRef(w.request)
 		w.position = v2alpha1.AddressReservation{Claim: nameInPod, Request: request, Ordinal: w.ordinal}
 		if isFromLimits(claim) && !wasPreparedAt(claim, results[i], w.position) {
 			w.position = v2alpha1.AddressReservation{Claim: class, Request: limitsRequest, Ordinal: ofClass[class]}

@@ -50,7 +50,8 @@ func TestClaimsOfRelease0110ReturnAfterAReboot(t *testing.T) {
 			pod, found := m.schedule(n)
 			require.True(t, found)
 			result := &pod.claim.Status.Allocation.Devices.Results[0]
-			result.Pool, result.Device = claimtest.NodeName+"/"+c.pool, c.vf
+			result.Pool = claimtest.NodeName + "/" + c.pool
+			result.Device = c.vf
 			pod.claim.Status.Devices = []resourceapi.AllocatedDeviceStatus{{
 				Driver: result.Driver, Pool: result.Pool, Device: result.Device,
 				Data: &runtime.RawExtension{Raw: read("claim-status/version13-spoofing.json")},

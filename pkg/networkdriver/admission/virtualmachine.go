@@ -69,13 +69,14 @@ func (c *Checker) admitVirtualMachine(ctx context.Context, pod resourceapi.Resou
 		return errImmovable(w.config, vm)
 	}
 	owned := *network
-	owned.Reservation, owned.VirtualMachine = nil, &types.VirtualMachine{
+	owned.VirtualMachine = &types.VirtualMachine{
 		AddressVirtualMachine: v2alpha1.AddressVirtualMachine{
 			Name: vm.Name, UID: string(vm.UID), Interface: cmp.Or(name, guestPosition(w.position)),
 			Reserved: network.Reservation != nil,
 		},
 		Target: vm.Target,
 	}
+	owned.Reservation = nil
 	row.Config.Joined = &owned
 	return nil
 }

@@ -47,13 +47,15 @@ func (c *Checker) checkVLANs(ctx context.Context, namespace string, devices []*w
 		if gets := chosenVLANs(w.asked); gets != nil {
 			q := w.query(gets)
 			if w.asked.Network == "" {
-				q.ChoosesMAC, q.Addresses = own.MAC != "", own.Addresses
+				q.ChoosesMAC = own.MAC != ""
+				q.Addresses = own.Addresses
 			}
 			queries = append(queries, q)
 		}
 		if w.config.BringsAddresses() && len(own.Addresses) > 0 {
 			q := w.query(func(vlan int) bool { return vlan == w.config.VLAN() })
-			q.Joined, q.Addresses = w.config.Network, own.Addresses
+			q.Joined = w.config.Network
+			q.Addresses = own.Addresses
 			queries = append(queries, q)
 		}
 	}

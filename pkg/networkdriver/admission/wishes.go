@@ -46,7 +46,8 @@ func (c *Checker) poolFor(w *wanted) (pool v2alpha1.CiliumNetworkDriverDevicePoo
 	}
 	pool.Claims, _ = c.Pools.ClaimParameters(w.pool)
 	if own := cmp.Or(w.wish, &v2alpha1.Wish{}); pool.Wished {
-		pool.AllowVFIO, pool.AllowSharedRDMA = own.AllowVFIO, own.AllowSharedRDMA
+		pool.AllowVFIO = own.AllowVFIO
+		pool.AllowSharedRDMA = own.AllowSharedRDMA
 	}
 	return pool
 }

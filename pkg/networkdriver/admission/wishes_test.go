@@ -37,9 +37,12 @@ func TestOneNetworksWishWidensNoOther(t *testing.T) {
 		require.NoError(t, yaml.UnmarshalStrict([]byte(text), &spec))
 		return spec.Wish()
 	}
-	plain, dpdk := wish("device: {nic: {ifName: eth1}}"), wish("{device: {nic: {ifName: eth1}}, deviceClass: {driver: vfio-pci}}")
-	shared, otherNIC := wish("device: {nic: {ifName: eth1}, allowSharedRDMA: true}"), wish("device: {nic: {ifName: eth2}}")
-	elsewhere, skipped := wish("device: {nic: {ifName: eth1}, nodeSelector: {matchLabels: {a: b}}}"), wish("device: {macvlan: {ifName: eth1}}")
+	plain := wish("device: {nic: {ifName: eth1}}")
+	dpdk := wish("{device: {nic: {ifName: eth1}}, deviceClass: {driver: vfio-pci}}")
+	shared := wish("device: {nic: {ifName: eth1}, allowSharedRDMA: true}")
+	otherNIC := wish("device: {nic: {ifName: eth2}}")
+	elsewhere := wish("device: {nic: {ifName: eth1}, nodeSelector: {matchLabels: {a: b}}}")
+	skipped := wish("device: {macvlan: {ifName: eth1}}")
 	config := &v2alpha1.CiliumNetworkDriverNodeConfig{Wishes: []v2alpha1.Wish{*shared, *dpdk, *plain, *otherNIC, *skipped}}
 	config.Spec.Default()
 	merged := wishes.Merge(config, wishes.Node{})
@@ -49,7 +52,8 @@ func TestOneNetworksWishWidensNoOther(t *testing.T) {
 		RDMAMode: func() (string, error) { return rdma.ModeShared, nil },
 	})
 	const manager = "netdev"
-	vfio, withRDMA := types.DeviceConfig{Driver: v2alpha1.DriverVFIO}, types.DeviceConfig{RDMA: true}
+	vfio := types.DeviceConfig{Driver: v2alpha1.DriverVFIO}
+	withRDMA := types.DeviceConfig{RDMA: true}
 	for name, test := range map[string]struct {
 		wish    *v2alpha1.Wish
 		config  types.DeviceConfig

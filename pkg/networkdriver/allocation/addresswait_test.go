@@ -78,7 +78,8 @@ func TestRetriesDelayOnlyTheirNamespaceAndNetwork(t *testing.T) {
 				})
 			}
 			time.Sleep(firstAddressWait / 2)
-			claim, start := newClaim("other", with("net", "other")), time.Now()
+			claim := newClaim("other", with("net", "other"))
+			start := time.Now()
 			claim.Namespace = c.namespace
 			_, err := f.Prepare(t.Context(), claim)
 			require.NoError(t, err)

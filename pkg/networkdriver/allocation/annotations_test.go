@@ -88,8 +88,10 @@ func TestWrongAnnotationsKeepThePodWaiting(t *testing.T) {
 			require.NoError(t, err)
 		}},
 	} {
-		f, claim := newFixture(t, "a", "b"), lanClaim("c", "a")
-		if f.annotate(test.address, test.mac); test.change != nil {
+		f := newFixture(t, "a", "b")
+		claim := lanClaim("c", "a")
+		f.annotate(test.address, test.mac)
+		if test.change != nil {
 			test.change(f)
 		}
 		if test.option != nil {
@@ -160,7 +162,8 @@ func TestChoicesNeedThePoolsPermission(t *testing.T) {
 	prepare := func(rule string, optIn bool, mac string, options ...claimOption) error {
 		f := newFixture(t, "a")
 		f.annotate("", mac)
-		f.Networks.Rules["pool"], f.Networks.ByName["lan"].AllowsChosenMAC = rule, optIn
+		f.Networks.Rules["pool"] = rule
+		f.Networks.ByName["lan"].AllowsChosenMAC = optIn
 		f.Networks.Classes["lan"] = []string{`{"network":"lan"}`}
 		options = append(options, with("net", "a"), fromClass(`{"network":"lan"}`))
 		claim := newClaim("c", options...)

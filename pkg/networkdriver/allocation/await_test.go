@@ -130,7 +130,8 @@ func TestAwaitShare(t *testing.T) {
 	f.Admission.HolderTimeout = time.Hour
 	log := &testenv.LogBuffer{}
 	f.Admission.Logger = slog.New(slog.NewTextHandler(log, nil))
-	old, next := newClaim("old", withShare("net", "nic", share1)), newClaim("next", withShare("net", "nic", share3))
+	old := newClaim("old", withShare("net", "nic", share1))
+	next := newClaim("next", withShare("net", "nic", share3))
 	for _, claim := range []*resourceapi.ResourceClaim{old, newClaim("other", withShare("net", "nic", share2)), old} {
 		f.Admission.AwaitDevices(t.Context(), claim)
 		_, err := f.Prepare(t.Context(), claim)

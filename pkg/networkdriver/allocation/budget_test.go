@@ -55,10 +55,12 @@ func (s *slowServer) RoundTrip(r *http.Request) (*http.Response, error) {
 	s.requests[r.Method]++
 	s.mu.Unlock()
 	name := strings.TrimSuffix(r.URL.Path[strings.Index(r.URL.Path, "/resourceclaims/")+len("/resourceclaims/"):], "/status")
-	code, answer := http.StatusOK, any(s.claims[name])
+	code := http.StatusOK
+	answer := any(s.claims[name])
 	switch {
 	case r.Method == http.MethodPatch && s.refuse:
-		code, answer = http.StatusUnprocessableEntity, metav1.Status{
+		code = http.StatusUnprocessableEntity
+		answer = metav1.Status{
 			TypeMeta: metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}, Status: metav1.StatusFailure, Code: http.StatusUnprocessableEntity,
 			Reason:  metav1.StatusReasonInvalid,
 			Details: &metav1.StatusDetails{Causes: []metav1.StatusCause{{Field: "status.allocation"}}},
@@ -96,7 +98,10 @@ func clientsOf(t *testing.T, server http.RoundTripper) (background kubernetes.In
 			cfg.Transport = server
 			return cfg
 		}),
-		cell.Invoke(func(b kubernetes.Interface, p apiclient.PriorityClient) { background, priority = b, p }))
+		cell.Invoke(func(b kubernetes.Interface, p apiclient.PriorityClient) {
+			background = b
+			priority = p
+		}))
 	hive.AddConfigOverride(h, func(c *apiclient.Config) { c.K8sKubeconfigPath = config })
 	require.NoError(t, h.Populate(slog.New(slog.DiscardHandler)))
 	return background, priority

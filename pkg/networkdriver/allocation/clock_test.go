@@ -17,7 +17,8 @@ import (
 func TestOnlyAClassGivesAClock(t *testing.T) {
 	const read, steer = `{"clock":"Read"}`, `{"clock":"Steer"}`
 	f := newFixture(t, "a")
-	f.Networks.Rules["pool"], f.Networks.Classes["class"] = v2alpha1.ClaimsAny, []string{read}
+	f.Networks.Rules["pool"] = v2alpha1.ClaimsAny
+	f.Networks.Classes["class"] = []string{read}
 	_, err := f.Prepare(t.Context(), newClaim("c", with("net", "a"), fromClass(read), fromClaim(steer)))
 	require.ErrorContains(t, err, "clock: only a device class may set it")
 	_, err = f.Prepare(t.Context(), newClaim("c", with("net", "a"), fromClass(steer)))
@@ -35,7 +36,8 @@ func TestRecordAloneGivesNoClock(t *testing.T) {
 	for class, rows := range map[string]int{steer: 1, `{}`: 0} {
 		claim := newClaim("c", forPod("p"), with("net", "a"), fromClass(steer), recorded("a", record))
 		r := newRestored(t, claimtest.NewAPI(claim))
-		r.Networks.Rules["pool"], r.Networks.Classes["class"] = v2alpha1.ClaimsAny, []string{class}
+		r.Networks.Rules["pool"] = v2alpha1.ClaimsAny
+		r.Networks.Classes["class"] = []string{class}
 		require.NoError(t, r.restorer.Restore(t.Context(), []*corev1.Pod{podWith("p", "c")}))
 		require.Len(t, r.Rows(), rows, class)
 	}

@@ -173,7 +173,8 @@ type decision struct {
 
 // decide chooses the next background step for a claim. It is a pure function.
 func decide(c claimState, seen observed) decision {
-	phase, config := c.phase(), c.podInterface.config()
+	phase := c.phase()
+	config := c.podInterface.config()
 	// Reassignment also covers a claim that lost only some devices, or whose release for the former pod is stuck.
 	outOfPod := len(c.rows) > 0 && !slices.ContainsFunc(c.rows, isAttached)
 	needed := [numSteps]bool{
@@ -210,7 +211,8 @@ func decide(c claimState, seen observed) decision {
 		switch wait := t.due.Sub(seen.now); {
 		case d.step != noStep || c.podInterface.runs[step].cancel != nil:
 		case wait <= 0:
-			d.step, d.requeueAfter = step, 0
+			d.step = step
+			d.requeueAfter = 0
 		case d.requeueAfter == 0 || wait < d.requeueAfter:
 			d.requeueAfter = wait
 		}

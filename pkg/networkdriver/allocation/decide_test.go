@@ -33,7 +33,8 @@ func TestDecide(t *testing.T) {
 		}}
 		return claimState{podInterface: interfaceState{podinterface.Of(rows(row))[0], runs}}
 	}
-	running, final := run{cancel: func() {}}, run{final: true}
+	running := run{cancel: func() {}}
+	final := run{final: true}
 	for _, tt := range []struct {
 		name         string
 		state        claimState

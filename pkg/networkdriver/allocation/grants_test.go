@@ -17,7 +17,8 @@ import (
 func newOpenPool(t *testing.T, class string) *fixture {
 	f := newFixture(t)
 	f.AddDevice(&claimtest.Device{Name: "a", RDMA: rdma.Device{Name: "rxe0", Soft: true}})
-	f.Networks.Rules["pool"], f.Networks.Classes["class"] = v2alpha1.ClaimsAny, []string{class}
+	f.Networks.Rules["pool"] = v2alpha1.ClaimsAny
+	f.Networks.Classes["class"] = []string{class}
 	f.Networks.ByName["lan"] = &types.Network{}
 	return f
 }

@@ -76,10 +76,12 @@ func (m *Manager) SetFailedMembers(devices sets.Set[string]) {
 	if m.enabled[StepFailOver] && m.failedMembers.Equal(devices) {
 		return
 	}
-	m.enabled[StepFailOver], m.failedMembers = true, devices
+	m.enabled[StepFailOver] = true
+	m.failedMembers = devices
 	for key, t := range m.tracked {
 		if key.Rule == "" && t.podInterface.config().Bond != nil {
-			t.schedule[StepFailOver], t.podInterface.runs[StepFailOver].final = timer{}, false
+			t.schedule[StepFailOver] = timer{}
+			t.podInterface.runs[StepFailOver].final = false
 			m.tracked[key] = t
 			m.queue.Add(key)
 		}
@@ -91,10 +93,12 @@ func (m *Manager) SetFailedMembers(devices sets.Set[string]) {
 func (m *Manager) startInterfaceStep(ctx context.Context, step Step, key Key, i podinterface.Interface) {
 	ctx, cancel := context.WithCancel(ctx)
 	m.mu.Lock()
-	t, failed := m.tracked[key], m.failedMembers
+	t := m.tracked[key]
+	failed := m.failedMembers
 	// A switch port with spanning tree drops the first probes, although the interface has a carrier.
 	repeat := step == StepProbe && t.podInterface.runs[step].began.IsZero()
-	t.podInterface.runs[step].began, t.podInterface.runs[step].cancel = m.Now(), cancel
+	t.podInterface.runs[step].began = m.Now()
+	t.podInterface.runs[step].cancel = cancel
 	m.tracked[key] = t
 	m.mu.Unlock()
 
@@ -113,7 +117,9 @@ func (m *Manager) startInterfaceStep(ctx context.Context, step Step, key Key, i 
 			}
 			outdated := step == StepFailOver && !m.failedMembers.Equal(failed)
 			r := &t.podInterface.runs[step]
-			r.cancel, r.final, r.failed = nil, final && err == nil && !outdated && !repeat, err != nil
+			r.cancel = nil
+			r.final = final && err == nil && !outdated && !repeat
+			r.failed = err != nil
 			if !outdated {
 				t.schedule = t.schedule.afterAtMost(step, m.Now(), m.retryLimit(step, key))
 			}

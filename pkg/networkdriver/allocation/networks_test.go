@@ -178,12 +178,14 @@ func TestNetworkChangesBetweenTries(t *testing.T) {
 	f.Networks.ByName["storage"] = &types.Network{VLAN: 7}
 	claim := newClaim("c", with("net", "a"), fromClaim(`{"network":"storage"}`))
 	errTest := errors.New("test")
-	f.Status.Fail, f.Host.Fail["free a"] = errTest, errTest
+	f.Status.Fail = errTest
+	f.Host.Fail["free a"] = errTest
 	_, err := f.Prepare(t.Context(), claim)
 	require.ErrorIs(t, err, errTest)
 	require.True(t, f.Row("a").State.Releasing())
 
-	f.Status.Fail, f.Host.Fail = nil, map[string]error{}
+	f.Status.Fail = nil
+	f.Host.Fail = map[string]error{}
 	f.Host.TakeCalls()
 	f.Networks.ByName["storage"] = &types.Network{VLAN: 8}
 	_, err = f.Prepare(t.Context(), claim)

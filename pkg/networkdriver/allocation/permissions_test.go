@@ -51,7 +51,8 @@ func TestMayAsk(t *testing.T) {
 	} {
 		t.Run(tt.rule+tt.claim, func(t *testing.T) {
 			f := newFixture(t, "a")
-			f.Networks.Rules["pool"], f.Networks.ByName["storage"] = tt.rule, storage
+			f.Networks.Rules["pool"] = tt.rule
+			f.Networks.ByName["storage"] = storage
 			_, err := f.Prepare(t.Context(), newClaim("c", with("net", "a"), fromClaim(tt.claim)))
 			if tt.err == "" {
 				require.NoError(t, err)
@@ -79,14 +80,16 @@ func TestPluginOfRestrictedClaim(t *testing.T) {
 		"open pool":         {v2alpha1.ClaimsAny, `{}`, nil, nil},
 	} {
 		f := newFixture(t, "a")
-		f.Networks.Rules["pool"], f.Networks.Classes["class"] = tt.rule, []string{tt.class}
+		f.Networks.Rules["pool"] = tt.rule
+		f.Networks.Classes["class"] = []string{tt.class}
 		f.Networks.ByName["storage"] = &types.Network{Interface: types.InterfaceSettings{AcceptRA: tt.inNetwork}}
 		_, err := f.Prepare(t.Context(), newClaim("c", with("net", "a"), fromClass(tt.class), fromClaim(joined)))
 		require.NoError(t, err, name)
 		require.Equal(t, tt.want, f.Rows()[0].Config.Joined.Interface.AcceptRA, name)
 	}
 	f := newFixture(t, "a")
-	f.Networks.Rules["pool"], f.Networks.Classes["class"] = v2alpha1.ClaimsNetworkOnly, []string{`{"vlan":5}`}
+	f.Networks.Rules["pool"] = v2alpha1.ClaimsNetworkOnly
+	f.Networks.Classes["class"] = []string{`{"vlan":5}`}
 	_, err := f.Prepare(t.Context(), newClaim("c", with("net", "a"), fromClass(`{"vlan":5}`), fromClaim(plugin)))
 	require.ErrorContains(t, err, "cni.plugin: needs a network in pool pool")
 }
@@ -232,8 +235,10 @@ func TestRDMAAmongTenants(t *testing.T) {
 	} {
 		f := newFixture(t)
 		f.AddDevice(&claimtest.Device{Name: "a", RDMA: rdma.Device{Name: "mlx5_3", Soft: c.soft}})
-		f.Networks.Rules["pool"], f.Networks.Classes["class"] = c.rule, []string{parameters}
-		f.Admission.SharedRDMA, f.Admission.RDMAMode = c.allowed, func() (string, error) { return c.mode, nil }
+		f.Networks.Rules["pool"] = c.rule
+		f.Networks.Classes["class"] = []string{parameters}
+		f.Admission.SharedRDMA = c.allowed
+		f.Admission.RDMAMode = func() (string, error) { return c.mode, nil }
 		f.Admission.Pool = func(pool string) v2alpha1.CiliumNetworkDriverDevicePoolConfig {
 			return v2alpha1.CiliumNetworkDriverDevicePoolConfig{AllowSharedRDMA: pool == "pool" && c.allowedByPool}
 		}

@@ -63,7 +63,8 @@ func recordedVF(claim, vf, pf string, change func(*types.Record)) claimOption {
 
 func TestShareOfPFGetsAVF(t *testing.T) {
 	one := newClaim("one", withShare("x", pf0, share1), withShare("y", pf0, share2), fromClaim(`{"vlan":5}`))
-	exclusive, tooMany := newClaim("two", with("net", "b")), pfClaim("three")
+	exclusive := newClaim("two", with("net", "b"))
+	tooMany := pfClaim("three")
 	f := newWriterFixture(t, claimtest.NewAPI(one, exclusive, tooMany))
 	f.addVFs("a", "b", "c")
 	_, err := f.Prepare(t.Context(), exclusive)

@@ -99,7 +99,8 @@ func TestFailedBridgeTableIsRetried(t *testing.T) {
 
 func TestPolicyForDeviceWithoutRulesIsReported(t *testing.T) {
 	policyTest(t, func(t *testing.T, f *policyFixture) {
-		f.Networks.ByName["blue"].Policy, f.pod = nil, policytest.Annotated("storage")
+		f.Networks.ByName["blue"].Policy = nil
+		f.pod = policytest.Annotated("storage")
 		f.AddDevice(&claimtest.Device{Name: "c", NoLink: true})
 		_, err := f.Prepare(t.Context(), newClaim("a", with("net1", "a")))
 		require.NoError(t, errors.Join(err, f.start("a"), f.prepare("c"), f.start("c")))

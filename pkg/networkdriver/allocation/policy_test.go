@@ -66,10 +66,12 @@ func policyTest(t *testing.T, test func(*testing.T, *policyFixture)) {
 
 func testWithoutCRD(t *testing.T, test func(*testing.T, *policyFixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		f, node := &policyFixture{namespace: newClaim("a").Namespace}, claimtest.NewNode(t)
+		f := &policyFixture{namespace: newClaim("a").Namespace}
+		node := claimtest.NewNode(t)
 		f.enforcer = &policy.Enforcer{}
 		node.Rules = []podtraffic.Rule{f.enforcer}
-		f.fixture, node.Host.IfIndex = fixtureOn(node), 7
+		f.fixture = fixtureOn(node)
+		node.Host.IfIndex = 7
 		f.AddDevice(&claimtest.Device{Name: "a", Kernel: "eth1"})
 		f.AddDevice(&claimtest.Device{Name: "b", Kernel: "eth2"})
 		f.api = fake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), map[schema.GroupVersionResource]string{
@@ -152,7 +154,8 @@ func (f *policyFixture) Master(string, int) (firewall.Master, error) {
 func (f *policyFixture) setKernel(lacks map[firewall.Layer]error, isPort bool) {
 	f.kernel.Lock()
 	defer f.kernel.Unlock()
-	f.lacks, f.isPort = lacks, isPort
+	f.lacks = lacks
+	f.isPort = isPort
 }
 
 // scanned returns the state of device a after a scan.

@@ -42,7 +42,8 @@ func (m *Manager) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim)
 // prepareWithRetries tries again while the claim's network is full or its static IP is taken. The metrics count only
 // the last attempt.
 func (m *Manager) prepareWithRetries(ctx context.Context, claim *resourceapi.ResourceClaim) (admission.Result, error) {
-	first, wait := time.Now(), m.newAddressWait(claim.Namespace)
+	first := time.Now()
+	wait := m.newAddressWait(claim.Namespace)
 	defer wait.end()
 	for {
 		freeSlot, err := m.PrepareSlots.Take(ctx, claim.Namespace)

@@ -433,7 +433,8 @@ func TestPrepareLinklessOfAnEarlierPod(t *testing.T) {
 	require.NoError(t, err)
 	f.Insert(f.Row("a").With(func(r *tables.DRAAllocation) {
 		dev := *r.PreparedDevice.(*claimtest.Device)
-		dev.NoLink, r.PreparedDevice = true, &dev
+		r.PreparedDevice = &dev
+		dev.NoLink = true
 	}))
 	f.Host.StartSandbox("first", "s1")
 	f.Host.TakeCalls()

@@ -16,7 +16,8 @@ import (
 
 // Kubelet copies the error into the pod's events, so only the log may name a holder in another namespace.
 func TestHolderInAnotherNamespaceIsOnlyLogged(t *testing.T) {
-	f, log := newFixture(t, "a"), &testenv.LogBuffer{}
+	f := newFixture(t, "a")
+	log := &testenv.LogBuffer{}
 	f.Logger = slog.New(slog.NewTextHandler(log, nil))
 	_, err := f.Prepare(t.Context(), newClaim("secret", with("net", "a")))
 	require.NoError(t, err)

@@ -146,7 +146,10 @@ func (m *Manager) enqueueChanged(rows, others []*tables.DRAAllocation) {
 func (m *Manager) ScanForDrift(ctx context.Context) {
 	defer m.running.Begin("the scan for device drift")()
 	for _, row := range m.Executor.ScanForDrift(ctx) {
-		m.enqueue(Key{Claim: row.ClaimUID}, func(t *tracked) { t.drifted, t.driftedPod = true, row.PodUID })
+		m.enqueue(Key{Claim: row.ClaimUID}, func(t *tracked) {
+			t.drifted = true
+			t.driftedPod = row.PodUID
+		})
 	}
 }
 
@@ -215,7 +218,8 @@ func (m *Manager) reconcile(ctx context.Context, key Key) time.Duration {
 		t := m.tracked[key]
 		t.follow(state.podInterface.Interface)
 		seen := state.podInterface.Interface // Unlike t.podInterface, this also has an interface without a link.
-		state.schedule, state.podInterface = t.schedule, t.podInterface
+		state.schedule = t.schedule
+		state.podInterface = t.podInterface
 		d := decide(state, observed{now: m.Now(), enabled: m.enabled, drifted: t.drifted, sandboxEnded: t.sandboxEnded})
 		if d.schedule == (schedule{}) && state.unpreparedAt.IsZero() && !state.quarantined &&
 			t.podInterface.Members == nil && t.podInterface.runs[StepRules].cancel == nil {
@@ -263,7 +267,8 @@ func (m *Manager) stateOf(key Key) (state claimState, ref tables.ClaimRef) {
 	}
 	for _, claim := range m.Executor.ClaimsToReprepare() {
 		if claim.UID == key.Claim {
-			state.needsReprepare, ref = true, claim
+			state.needsReprepare = true
+			ref = claim
 		}
 	}
 	m.mu.Lock()

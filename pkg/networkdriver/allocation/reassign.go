@@ -30,7 +30,8 @@ const reassignTimeout = 30 * time.Second
 //
 // A pod has a sandbox only if kubelet believes that all of its claims are prepared.
 func (m *Manager) reassign(ctx context.Context, ref tables.ClaimRef, state claimState) error {
-	rows, reprepare := state.rows, state.mustReprepare()
+	rows := state.rows
+	reprepare := state.mustReprepare()
 	if len(rows) > 0 && m.Executor.Attaching(rows[0].PodUID) {
 		return nil
 	}

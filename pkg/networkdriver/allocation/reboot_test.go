@@ -31,11 +31,13 @@ func TestClaimThatCannotBePreparedAgainSaysSo(t *testing.T) {
 		claim := newClaim("c", forPod("p"), with("net", "a"), fromClaim(`{"network":"gone"}`), recorded("a", record))
 		r := newRestored(t, claimtest.NewAPI(claim))
 		observer := &causes{fakeObserver: r.observed}
-		r.restorer.Observer, r.Restorer = observer, r.restorer
+		r.Restorer = r.restorer
+		r.restorer.Observer = observer
 		require.NoError(t, r.restorer.Restore(t.Context(), []*corev1.Pod{podWith("p", "c")}))
 		_, err := r.Prepare(t.Context(), claim)
 		require.Error(t, err)
-		if require.Len(t, observer.reported, want); want > 0 {
+		require.Len(t, observer.reported, want)
+		if want > 0 {
 			require.Contains(t, observer.reported[1], "network gone: there is none")
 		}
 	}
@@ -62,7 +64,8 @@ func TestChangedClass(t *testing.T) {
 	} {
 		for _, rule := range []string{v2alpha1.ClaimsNetworkOnly, v2alpha1.ClaimsNone} {
 			f := newFixture(t, "a")
-			f.Networks.Rules["pool"], f.Networks.Classes["class"] = rule, []string{test.now}
+			f.Networks.Rules["pool"] = rule
+			f.Networks.Classes["class"] = []string{test.now}
 			f.Networks.ByName["data"] = &types.Network{}
 			_, err := f.Prepare(t.Context(), newClaim("c", with("net", "a"), fromClass(test.had)))
 			if test.accepted && rule == v2alpha1.ClaimsNetworkOnly {
@@ -78,7 +81,8 @@ func TestEmptyValueHidesNoForgedParameter(t *testing.T) {
 	const class = `{"vlan":100,"rdma":false}`
 	for _, forged := range []string{`{"ipv4Addr":"10.0.0.1/24"}`, `{"rdma":true}`} {
 		f := newFixture(t, "a")
-		f.Networks.Rules["pool"], f.Networks.Classes["class"] = v2alpha1.ClaimsNetworkOnly, []string{class}
+		f.Networks.Rules["pool"] = v2alpha1.ClaimsNetworkOnly
+		f.Networks.Classes["class"] = []string{class}
 		_, err := f.Prepare(t.Context(),
 			newClaim("c", with("net", "a"), fromClass(forged), fromClass(`{"ipv4Addr":""}`), fromClass(class)))
 		assert.ErrorContains(t, err, "the class was changed since", forged)

@@ -142,7 +142,8 @@ func TestRestoreFromTheJournal(t *testing.T) {
 				if tt.empty || tt.restored == "d" {
 					want.PreparedDevice.(*claimtest.Device).Checkpoint = "" // it comes from the record
 				}
-				want.ClaimName, want.ClaimUID = row.ClaimName, kubetypes.UID("uid-"+row.ClaimName)
+				want.ClaimUID = kubetypes.UID("uid-" + row.ClaimName)
+				want.ClaimName = row.ClaimName
 				want.State = tables.StateUnlocated
 				if row.State.Releasing() {
 					want.State = tables.StateReleasingUnlocated
@@ -278,7 +279,8 @@ func TestRestoreWithoutAPIServer(t *testing.T) {
 				before := r.restorer.Journal
 				calls := 0
 				r.restorer.Journal = lateJournal{before, func() {
-					if calls++; calls == 2 {
+					calls++
+					if calls == 2 {
 						require.NoError(t, r.Unprepare(t.Context(), "uid-c"))
 						require.NoError(t, before.Remove(claimtest.PreparedRow("a")))
 					}

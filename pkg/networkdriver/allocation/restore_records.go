@@ -88,7 +88,9 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 		}
 		row, err := r.restore(c, name, entry.Data.Raw)
 		if err == nil {
-			row.Pool, row.Request, row.ShareID = pool, result.Request, ptr.Deref(result.ShareID, "")
+			row.Pool = pool
+			row.Request = result.Request
+			row.ShareID = ptr.Deref(result.ShareID, "")
 			row.PodClaim = c.podClaim(row)
 			err = r.checkPFShare(row, result)
 		}
@@ -131,7 +133,8 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 			}
 		}
 		if err != nil {
-			c.left, reservation.InPod = true, true
+			c.left = true
+			reservation.InPod = true
 			r.Reservations.Make(name, reservation)
 			r.Addresses.Retain(claim.UID, name)
 			log.Warn("A device's claim status data is invalid; the device stays in its pod and may require manual cleanup",
@@ -223,14 +226,22 @@ func (r *Restorer) proveNetwork(ctx context.Context, row *tables.DRAAllocation, 
 		}
 	}
 	row.Config = row.ConfigWithInterfaceID() // The record's own could be that of another host.
-	now, recorded := *found[0], *row.Config.WithSLAAC(func(s *types.SLAAC) { s.InterfaceID = netip.Addr{} }).Joined
+	now := *found[0]
+	recorded := *row.Config.WithSLAAC(func(s *types.SLAAC) { s.InterfaceID = netip.Addr{} }).Joined
 	if now.Wish != nil && !r.isOnNICOf(now.Wish, row.PreparedDevice) {
 		return fmt.Errorf("the device is not of the NIC that network %s names", row.Config.Network)
 	}
 	now.Wish = nil
-	now.AllowsChosenMAC, recorded.OutsideRanges = false, false
-	now.Offer, now.Routes, recorded.Addresses, recorded.Routes, recorded.Reservation = nil, nil, nil, nil, nil
-	now.ForVirtualMachines, now.FirstProbe, recorded.VirtualMachine = false, nil, nil
+	now.AllowsChosenMAC = false
+	recorded.OutsideRanges = false
+	now.Offer = nil
+	now.Routes = nil
+	recorded.Addresses = nil
+	recorded.Routes = nil
+	recorded.Reservation = nil
+	now.ForVirtualMachines = false
+	now.FirstProbe = nil
+	recorded.VirtualMachine = nil
 	if strings.HasPrefix(recorded.RailIfName, now.RailIfName+"-") {
 		recorded.RailIfName = now.RailIfName // a further device on the rail
 	}
@@ -253,7 +264,8 @@ func (r *Restorer) isOnNICOf(wish *v2alpha1.Wish, d types.Device) bool {
 	var node wishes.Node
 	if r.NICs != nil {
 		var err error
-		if node, err = r.NICs(append([]string{wishes.PortOf(wish).NIC}, wish.OtherIfNames...)); err != nil {
+		node, err = r.NICs(append([]string{wishes.PortOf(wish).NIC}, wish.OtherIfNames...))
+		if err != nil {
 			r.Logger.Warn("Cannot resolve the names of a network's NIC", "error", err)
 		}
 	}
@@ -338,7 +350,8 @@ func (c *podClaim) user(uid kubetypes.UID) (name string, former bool, err error)
 		case use.pod.UID == uid && reserved:
 			return use.pod.Name, false, nil
 		case use.pod.UID == uid:
-			uses, name = true, use.pod.Name
+			uses = true
+			name = use.pod.Name
 			err = fmt.Errorf("the claim is not reserved for pod %s/%s (uid %s)", use.pod.Namespace, use.pod.Name, uid)
 		case reserved:
 			former = true

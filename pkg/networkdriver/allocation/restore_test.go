@@ -186,7 +186,8 @@ func TestRestoreMatrix(t *testing.T) {
 		{name: "another driver's entry", options: []claimOption{recorded("a", good), recorded("b", `"x"`), func(c *resourceapi.ResourceClaim) { c.Status.Devices[1].Driver = "gpu.example.com" }},
 			rows: []string{"a"}, quiet: true},
 		{name: "device on another node", options: []claimOption{recorded("a", good), func(c *resourceapi.ResourceClaim) {
-			c.Status.Allocation.Devices.Results[0].Pool, c.Status.Devices[0].Pool = "node-2/pool", "node-2/pool"
+			c.Status.Allocation.Devices.Results[0].Pool = "node-2/pool"
+			c.Status.Devices[0].Pool = "node-2/pool"
 		}}, quiet: true},
 		{name: "not allocated any more", options: []claimOption{recorded("a", good), func(c *resourceapi.ResourceClaim) { c.Status.Allocation = nil }}, quiet: true},
 		{name: "adminAccess", options: []claimOption{recorded("a", good), func(c *resourceapi.ResourceClaim) {
@@ -322,7 +323,8 @@ func TestRestoreOneDeviceTwice(t *testing.T) {
 		return c
 	}
 	otherPool := func(c *resourceapi.ResourceClaim) {
-		c.Status.Allocation.Devices.Results[0].Pool, c.Status.Devices[0].Pool = testNode+"/pool2", testNode+"/pool2"
+		c.Status.Allocation.Devices.Results[0].Pool = testNode + "/pool2"
+		c.Status.Devices[0].Pool = testNode + "/pool2"
 	}
 	old, young := time.Unix(1000, 0), time.Unix(2000, 0)
 
@@ -343,7 +345,8 @@ func TestRestoreWaitsForTheAPIServer(t *testing.T) {
 	api := claimtest.NewAPI(claim)
 	failures := 2
 	api.Fail = func(string, string) error {
-		if failures--; failures >= 0 {
+		failures--
+		if failures >= 0 {
 			return apierrors.NewForbidden(claimtest.ClaimsResource, "c", errors.New("not yet"))
 		}
 		return nil

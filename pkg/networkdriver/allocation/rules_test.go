@@ -46,7 +46,9 @@ func (r *fakeRule) Apply(t podtraffic.Target) (podinterface.Interface, error) {
 
 func TestSlowRuleIsReportedAndDelaysNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		slow, other, node := &fakeRule{name: "limit"}, &fakeRule{name: "mark"}, claimtest.NewNode(t, "a")
+		slow := &fakeRule{name: "limit"}
+		other := &fakeRule{name: "mark"}
+		node := claimtest.NewNode(t, "a")
 		node.Rules = []podtraffic.Rule{slow, other}
 		f := fixtureOn(node)
 		f.prepareEach("a")

@@ -103,7 +103,10 @@ func TestUnprepareTooLate(t *testing.T) {
 	f.Host.TakeCalls()
 	var present *tables.DRAAllocation
 	f.Host.OnDetach = func() {
-		present = f.Row("a").With(func(r *tables.DRAAllocation) { r.ClaimUID, r.ClaimName = "uid-new", "new" })
+		present = f.Row("a").With(func(r *tables.DRAAllocation) {
+			r.ClaimUID = "uid-new"
+			r.ClaimName = "new"
+		})
 		f.Insert(present)
 	}
 	require.NoError(t, f.Unprepare(t.Context(), "uid-old"))
@@ -125,7 +128,9 @@ func TestUnprepareSharedDevice(t *testing.T) {
 	_, err := f.Prepare(t.Context(), newClaim("one", with("ra", "a")))
 	require.NoError(t, err)
 	f.Insert(f.Row("a").With(func(r *tables.DRAAllocation) {
-		r.Pool, r.ClaimUID, r.ClaimName = "pool2", "uid-two", "two"
+		r.Pool = "pool2"
+		r.ClaimUID = "uid-two"
+		r.ClaimName = "two"
 	}))
 	f.Host.TakeCalls()
 	require.NoError(t, f.Unprepare(t.Context(), "uid-one"))

@@ -96,8 +96,10 @@ func prepareVerdicts(t *testing.T, rule, sample string) string {
 		f := newFixture(t, "a", "b")
 		f.annotate("", "")
 		f.Networks.ByName["lan"].AllowsChosenMAC = allowsMAC
-		f.Networks.Rules["pool"], f.Networks.Classes["class"] = rule, class
-		if options = append(options, forPod("p"), with("net", "a")); strings.HasPrefix(sample, `"bond"`) {
+		f.Networks.Rules["pool"] = rule
+		f.Networks.Classes["class"] = class
+		options = append(options, forPod("p"), with("net", "a"))
+		if strings.HasPrefix(sample, `"bond"`) {
 			options = append(options, with("net", "b"))
 		}
 		_, err := f.Prepare(t.Context(), newClaim("c", options...))

@@ -20,7 +20,8 @@ import (
 )
 
 func TestVirtualMachines(t *testing.T) {
-	source, target := kubevirt.VM{Name: "db", UID: "1"}, kubevirt.VM{Name: "db", UID: "1", Target: true}
+	source := kubevirt.VM{Name: "db", UID: "1"}
+	target := kubevirt.VM{Name: "db", UID: "1", Target: true}
 	owner := v2alpha1.AddressVirtualMachine{Name: "db", UID: "1", Interface: "pod0"}
 	reserved := owner
 	reserved.Reserved = true

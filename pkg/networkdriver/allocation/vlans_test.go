@@ -52,7 +52,8 @@ func TestAddressesThatAClaimBringsAreCheckedInItsNetworksVLAN(t *testing.T) {
 	const address = `"addresses":["192.0.2.1/24"],"cni":{}`
 	admit := func(vlan int, class, claim string) error {
 		f := newFixture(t, "a")
-		f.Networks.ClosedVLANs, f.Networks.ByName["lan"] = []int{304}, &types.Network{VLAN: vlan}
+		f.Networks.ClosedVLANs = []int{304}
+		f.Networks.ByName["lan"] = &types.Network{VLAN: vlan}
 		_, err := f.Admission.Admit(t.Context(),
 			newClaim("c", with("net", "a"), fromClass("{"+class+"}"), fromClaim("{"+claim+"}")), nil)
 		return err
@@ -63,7 +64,8 @@ func TestAddressesThatAClaimBringsAreCheckedInItsNetworksVLAN(t *testing.T) {
 }
 
 func TestPreparedDeviceKeepsItsVLAN(t *testing.T) {
-	f, claim := newFixture(t, "a"), newClaim("c", with("net", "a"), fromClaim(`{"vlan":304}`))
+	f := newFixture(t, "a")
+	claim := newClaim("c", with("net", "a"), fromClaim(`{"vlan":304}`))
 	for _, f.Networks.ClosedVLANs = range [][]int{nil, {304}} {
 		_, err := f.Prepare(t.Context(), claim)
 		require.NoError(t, err)
@@ -81,7 +83,8 @@ func TestNoOtherWayIntoAnUntaggedNetwork(t *testing.T) {
 	} {
 		f := newFixture(t)
 		f.AddDeviceOf(test.manager, &claimtest.Device{Name: "a"})
-		f.Networks.Rules["pool"], f.Networks.ClosedVLANs = test.rule, []int{0}
+		f.Networks.Rules["pool"] = test.rule
+		f.Networks.ClosedVLANs = []int{0}
 		request, err := f.Admission.Admit(t.Context(), newClaim("c", with("net", "a"), fromClaim(test.claim)), nil)
 		if test.refusal != "" {
 			assert.ErrorContains(t, err, test.refusal, test)

@@ -67,7 +67,8 @@ func TestStatusOfProbes(t *testing.T) {
 
 func TestLearnedAddressesAreNoEndpoints(t *testing.T) {
 	s := attachedStatus(t, types.Network{}, func(r *tables.DRAAllocation) {
-		r.Attachment.IPs, r.Attachment.Learned = []string{"192.0.2.5/24"}, []string{"2001:db8::1/64", "fd00::1/64"}
+		r.Attachment.IPs = []string{"192.0.2.5/24"}
+		r.Attachment.Learned = []string{"2001:db8::1/64", "fd00::1/64"}
 	})
 	entries, err := configured(applyConfigOf(tables.ClaimRef{}, testDriver, []deviceStatus{s}, nil))
 	require.NoError(t, err)
@@ -91,7 +92,8 @@ func TestSpoofingIsReportedOnlyWhileItIsPossible(t *testing.T) {
 }
 
 func TestHealthyDeviceSaysWhatItLacksOfItsLease(t *testing.T) {
-	healthy, partial := healthOf(nil), &types.Lease{NotApplied: "the router is not used"}
+	healthy := healthOf(nil)
+	partial := &types.Lease{NotApplied: "the router is not used"}
 	require.Equal(t, healthy, healthy.withLease(&types.Lease{}))
 	require.Equal(t, deviceHealth{"True", "LeaseNotApplied", partial.NotApplied}, healthy.withLease(partial))
 	down := deviceHealth{"False", "NoCarrier", ""}

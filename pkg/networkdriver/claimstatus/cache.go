@@ -58,6 +58,7 @@ func acceptsApply(claim *resourceapi.ResourceClaim) bool {
 // endsWithPod reports whether the claim was generated for the only pod that it is reserved for. When that pod has
 // terminated, Kubernetes deallocates the claim, which clears status.devices.
 func endsWithPod(claim *resourceapi.ResourceClaim) bool {
-	owner, consumers := metav1.GetControllerOfNoCopy(claim), claim.Status.ReservedFor
+	owner := metav1.GetControllerOfNoCopy(claim)
+	consumers := claim.Status.ReservedFor
 	return owner != nil && len(consumers) == 1 && consumers[0].UID == owner.UID
 }

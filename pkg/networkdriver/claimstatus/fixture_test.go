@@ -42,7 +42,8 @@ type fixture struct {
 
 func newFixture(t testing.TB, devices ...string) *fixture {
 	t.Helper()
-	node, log := claimtest.NewNode(t, devices...), slog.New(slog.DiscardHandler)
+	node := claimtest.NewNode(t, devices...)
+	log := slog.New(slog.DiscardHandler)
 	exec, checker := node.NewComponents(log)
 	return &fixture{Node: node, Manager: allocation.New(allocation.Params{
 		Logger: log, Executor: exec, Admission: checker,

@@ -24,6 +24,8 @@ func (s *deviceStatus) describeInterface(i podinterface.Interface) {
 
 func (s *deviceStatus) setNetworkData(n *resourceapi.NetworkDeviceData) {
 	if n != nil {
-		s.IfName, s.MAC, s.IPs = n.InterfaceName, n.HardwareAddress, n.IPs
+		s.IfName = n.InterfaceName
+		s.MAC = n.HardwareAddress
+		s.IPs = n.IPs
 	}
 }

@@ -127,7 +127,8 @@ func testOwners(t *testing.T, getter resourceclient.ResourceClaimsGetter, prefix
 		return []*tables.DRAAllocation{{DeviceName: "a", Pool: "pool", ClaimNamespace: claim.Namespace, ClaimName: claim.Name, ClaimUID: claim.UID,
 			PodUID: "uid", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &claimtest.Device{Name: "a"}, Attachment: attachment}}
 	}
-	net0, net1 := &types.Attachment{IfName: "net0"}, &types.Attachment{IfName: "net1"}
+	net0 := &types.Attachment{IfName: "net0"}
+	net1 := &types.Attachment{IfName: "net1"}
 
 	t.Run("two nodes", func(t *testing.T) {
 		claim, _ := create(t, "two", testNode, otherNode)

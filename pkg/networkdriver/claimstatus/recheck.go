@@ -89,7 +89,8 @@ func (w *Writer) verify(ctx context.Context, claim tables.ClaimRef, k *written) 
 	if err != nil {
 		w.swapDoubted(claim, true)
 	} else if !equalStatuses(server, k.server) {
-		k.known, k.wanted = false, nil
+		k.known = false
+		k.wanted = nil
 	}
 	return err
 }
@@ -97,7 +98,8 @@ func (w *Writer) verify(ctx context.Context, claim tables.ClaimRef, k *written) 
 func (w *Writer) swapDoubted(claim tables.ClaimRef, doubted bool) (before bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	before, w.doubted[claim.UID] = w.doubted[claim.UID], doubted
+	before = w.doubted[claim.UID]
+	w.doubted[claim.UID] = doubted
 	return before
 }
 
@@ -149,7 +151,8 @@ func withoutAddresses(data string) string {
 	if err != nil || record.Config.Joined == nil {
 		return data
 	}
-	record.Config.Joined.Addresses, record.Config.Joined.Routes = nil, nil
+	record.Config.Joined.Addresses = nil
+	record.Config.Joined.Routes = nil
 	record.Version = types.RecordVersion
 	raw, err := json.Marshal(record)
 	if err != nil {

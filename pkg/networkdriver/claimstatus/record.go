@@ -174,7 +174,8 @@ func statusOf(row *tables.DRAAllocation, nodeName, bootID, journal string) (devi
 		s.Message = "the pod has moved the interface into a network namespace of its own"
 	case a != nil && a.IfName != "":
 		s.Ready = metav1.ConditionTrue
-		s.Message, s.Learned = fmt.Sprintf("interface %s is in the pod", a.IfName), strings.Join(a.Learned, " ")
+		s.Message = fmt.Sprintf("interface %s is in the pod", a.IfName)
+		s.Learned = strings.Join(a.Learned, " ")
 		if a.Again {
 			s.Message += " again, after it was gone from there: addresses and routes that it had are lost"
 		}
@@ -241,7 +242,9 @@ func statusesIn(entries []resourceapi.AllocatedDeviceStatus, owner Owner) ([]dev
 		for _, c := range entry.Conditions {
 			switch c.Type {
 			case conditionReady:
-				s.Ready, s.Reason, s.Message = c.Status, c.Reason, c.Message
+				s.Ready = c.Status
+				s.Reason = c.Reason
+				s.Message = c.Message
 			case conditionHealthy:
 				s.Health = deviceHealth{c.Status, c.Reason, c.Message}
 			case netpolicy.ConditionPolicyEnforced:

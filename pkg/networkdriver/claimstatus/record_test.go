@@ -60,7 +60,8 @@ func TestStatusOf(t *testing.T) {
 	}
 	for reason, attachment := range map[string]*types.Attachment{"Prepared": nil, "Attached": {SandboxID: "sandbox", NetNS: "/run/netns/x"}} {
 		s := status(func(r *tables.DRAAllocation) {
-			r.PreparedDevice, r.Attachment = &claimtest.Device{Name: "a", NoLink: true}, attachment
+			r.PreparedDevice = &claimtest.Device{Name: "a", NoLink: true}
+			r.Attachment = attachment
 		})
 		require.Equal(t, metav1.ConditionTrue, s.Ready, "a device without a link is ready when it is set up")
 		require.Equal(t, reason, s.Reason)

@@ -82,10 +82,12 @@ func (s *apiServer) testRequests(t *testing.T) {
 
 // runPod runs the life of the claim's pod on a new node, whose user agent is the claim's name.
 func (s *apiServer) runPod(claim *resourceapi.ResourceClaim) {
-	t, log := s.t, slog.New(slog.DiscardHandler)
+	t := s.t
+	log := slog.New(slog.DiscardHandler)
 	config := s.protobufConfig()
 	config.UserAgent = claim.Name
-	clientset, cache := s.clientFor(config), NewCache()
+	clientset := s.clientFor(config)
+	cache := NewCache()
 	claims := cache.Client(clientset.ResourceV1())
 	objects, err := ipam.NewClient(config, clientset.CoreV1())
 	require.NoError(t, err)
@@ -96,7 +98,8 @@ func (s *apiServer) runPod(claim *resourceapi.ResourceClaim) {
 		DriverName: testDriver, NodeName: testNode, BootID: testBoot,
 	})
 	keeper := ipam.NewBackgroundKeeper(ipam.Params{Logger: log, Objects: objects, Node: claim.Name, Held: node.Rows})
-	node.Dependencies.StatusWriter, node.Dependencies.Addresses = writer, keeper
+	node.Dependencies.StatusWriter = writer
+	node.Dependencies.Addresses = keeper
 	exec, checker := node.NewComponents(log)
 	checker.Networks = ipam.NewResolver(objects, func() labels.Set { return nil }, l2segment.NewTable().Between)
 	podName := claim.Status.ReservedFor[0].Name
@@ -174,7 +177,9 @@ func (s *apiServer) createNetwork(name string, subnets ...string) {
 	require.NoError(s.t, err)
 	require.NoError(s.t, crds.Install(ctx, installer))
 	network := &v2alpha1.CiliumNetworkDriverNetwork{}
-	network.APIVersion, network.Kind, network.Name = v2alpha1.SchemeGroupVersion.String(), v2alpha1.NetworkKind, name
+	network.APIVersion = v2alpha1.SchemeGroupVersion.String()
+	network.Kind = v2alpha1.NetworkKind
+	network.Name = name
 	network.Spec.NamespaceSelector = &v2alpha1.LabelSelector{}
 	for _, cidr := range subnets {
 		network.Spec.Subnets = append(network.Spec.Subnets, v2alpha1.NetworkSubnet{CIDR: cidr})
@@ -202,7 +207,8 @@ func (s *apiServer) testStaleCache(t *testing.T) {
 	})
 	writer.Preparing(claim)
 
-	changed, gpu := claim.DeepCopy(), claim.Status.Allocation.Devices.Results[1]
+	changed := claim.DeepCopy()
+	gpu := claim.Status.Allocation.Devices.Results[1]
 	changed.Status.Devices = []resourceapi.AllocatedDeviceStatus{{Driver: otherDriver, Pool: gpu.Pool, Device: gpu.Device}}
 	_, err := s.client.ResourceV1().ResourceClaims("default").UpdateStatus(t.Context(), changed, metav1.UpdateOptions{})
 	require.NoError(t, err)

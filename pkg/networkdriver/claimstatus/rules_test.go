@@ -14,7 +14,8 @@ import (
 
 func TestDeviceSaysWhichRulesAreOutdated(t *testing.T) {
 	row := &tables.DRAAllocation{Attachment: &types.Attachment{}, PendingRules: tables.PendingRules{"mark": ""}}
-	rows, healthy := []*tables.DRAAllocation{row}, healthOf(nil)
+	rows := []*tables.DRAAllocation{row}
+	healthy := healthOf(nil)
 	require.Equal(t, healthy, healthy.withRules(row, rows), "a rule that is only due is no problem")
 
 	row.PendingRules = row.PendingRules.With("limit", "no module")

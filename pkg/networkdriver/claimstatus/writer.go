@@ -471,7 +471,8 @@ type claimLocks struct{ concurrency.KeyLocks[string] }
 
 // lock waits until no other call for the claim is running, or until the context ends.
 func (l *claimLocks) lock(ctx context.Context, uid string) (unlock func(), err error) {
-	if unlock, err = l.Lock(ctx, uid); err != nil {
+	unlock, err = l.Lock(ctx, uid)
+	if err != nil {
 		return nil, fmt.Errorf("wait for an earlier call for the same claim: %w", err)
 	}
 	return unlock, nil

@@ -185,7 +185,8 @@ func TestTransitionTimeIsStable(t *testing.T) {
 	s := []deviceStatus{{Pool: "p", Device: "a", Ready: metav1.ConditionFalse}}
 	first := transitionsOf(s, nil, t0)
 	require.Equal(t, first, transitionsOf(s, first, t0.Add(time.Hour)))
-	s[0].Message, s[0].Reason = "other words", "Other"
+	s[0].Message = "other words"
+	s[0].Reason = "Other"
 	require.Equal(t, first, transitionsOf(s, first, t0.Add(time.Hour)), "only the status counts")
 	s[0].Ready = metav1.ConditionTrue
 	require.Equal(t, metav1.NewTime(t0.Add(time.Hour).Truncate(time.Second)), transitionsOf(s, first, t0.Add(time.Hour))["p/a/Ready"].at)

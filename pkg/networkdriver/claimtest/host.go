@@ -46,7 +46,8 @@ type Host struct {
 func (h *Host) Enter(ctx context.Context, call string) error {
 	h.Mu.Lock()
 	h.Calls = append(h.Calls, call)
-	err, wait := h.Fail[call], h.Block[call]
+	err := h.Fail[call]
+	wait := h.Block[call]
 	h.Mu.Unlock()
 	if wait != nil {
 		select {

@@ -78,7 +78,8 @@ func NewNode(t testing.TB, names ...string) *Node {
 
 // ExecutorDependencies returns all dependencies of an executor that works on the node.
 func (n *Node) ExecutorDependencies() executor.Dependencies {
-	h, d := n.Host, n.Dependencies
+	h := n.Host
+	d := n.Dependencies
 	return fakenode.Complete(executor.Dependencies{
 		Links: h, Devices: h, Journal: h, Claims: h, Metadata: metadata{h}, Events: h, Clock: h,
 		Addresses: d, Status: d, Rules: n.Rules,

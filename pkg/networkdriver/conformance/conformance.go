@@ -78,7 +78,8 @@ func (s Suite) Run(ctx context.Context) []checkreport.Result {
 			break
 		}
 		r := s.test(ctx, f)
-		if results = append(results, r); !r.Restored {
+		results = append(results, r)
+		if !r.Restored {
 			break
 		}
 	}
@@ -90,7 +91,8 @@ func (s Suite) test(ctx context.Context, f feature) checkreport.Result {
 	err := s.claim(ctx, s.Device, f, &r, &r.Timings, func(d device.Device) error {
 		send := func(peer device.Device) error {
 			err := s.Node.Send(ctx, d, f.config, peer)
-			if r.FramePassed = err == nil; errors.Is(err, ErrCannotSend) {
+			r.FramePassed = err == nil
+			if errors.Is(err, ErrCannotSend) {
 				return nil
 			}
 			if err == nil && f.config.KeepsMAC {
@@ -107,7 +109,9 @@ func (s Suite) test(ctx context.Context, f feature) checkreport.Result {
 		return errors.Join(err, s.checkHealth(ctx, d, f.config))
 	})
 	if err != nil {
-		if r.Outcome, r.Reason = checkreport.Failed, err.Error(); r.Restored && errors.As(err, &refusal{}) && ctx.Err() == nil {
+		r.Outcome = checkreport.Failed
+		r.Reason = err.Error()
+		if r.Restored && errors.As(err, &refusal{}) && ctx.Err() == nil {
 			r.Outcome = checkreport.Refused
 		}
 	}
@@ -162,7 +166,8 @@ func (s Suite) claim(
 	d := device.From(found)
 	forget := func() error { return nil }
 	if s.Journal != nil {
-		if forget, err = s.Journal(d, f.config); err != nil {
+		forget, err = s.Journal(d, f.config)
+		if err != nil {
 			return fmt.Errorf("write the journal: %w", err)
 		}
 	}
@@ -173,10 +178,12 @@ func (s Suite) claim(
 		if cleanupErr == nil {
 			cleanupErr = errors.Join(forget(), s.compare(ctx, free, before))
 		}
-		r.Restored, err = r.Restored && cleanupErr == nil, errors.Join(err, cleanupErr)
+		r.Restored = r.Restored && cleanupErr == nil
+		err = errors.Join(err, cleanupErr)
 	}()
 	prepared, err := d.Setup(ctx, f.config)
-	if t.Prepare = time.Since(start); err != nil {
+	t.Prepare = time.Since(start)
+	if err != nil {
 		return refusal{err}
 	}
 	d = device.From(prepared)
@@ -198,7 +205,8 @@ func (s Suite) release(ctx context.Context, d device.Device, f feature, t *check
 		if f.rebind {
 			opts := device.RebindOptions{Releasing: &f.config}
 			opts.Checkpoint = func(next device.Device) error {
-				if d = next; s.BeginRebind == nil {
+				d = next
+				if s.BeginRebind == nil {
 					return nil
 				}
 				return s.BeginRebind(ctx, next)

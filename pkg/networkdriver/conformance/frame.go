@@ -103,7 +103,8 @@ func exchange(ctx context.Context, from, to *netlink.LinkAttrs, filter net.Hardw
 			return fmt.Errorf("add a MAC filter to %s: %w", to.Name, err)
 		}
 	}
-	payload, received := []byte(rand.Text()+rand.Text()), make([]byte, 128)
+	payload := []byte(rand.Text() + rand.Text())
+	received := make([]byte, 128)
 
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()

@@ -80,14 +80,17 @@ func (h *Host) State(ctx context.Context, dev device.Device) (map[string]string,
 		return state, err
 	}
 	bus := driverbind.Bus{Name: "pci", Root: h.sysfs}
-	if state["driver"], err = bus.Driver(d.PCI.Address); err != nil {
+	state["driver"], err = bus.Driver(d.PCI.Address)
+	if err != nil {
 		return nil, err
 	}
-	if state["driver_override"], err = bus.Override(d.PCI.Address); err != nil {
+	state["driver_override"], err = bus.Override(d.PCI.Address)
+	if err != nil {
 		return nil, err
 	}
 	rdmaDevice, err := rdma.Sysfs(h.sysfs).Of(d.PCI.Address, d.KernelIfName)
-	if state["RDMA device"] = rdmaDevice.Name; err != nil || d.VF.PFName == "" {
+	state["RDMA device"] = rdmaDevice.Name
+	if err != nil || d.VF.PFName == "" {
 		return state, err
 	}
 	return state, nicdriver.Retry(ctx, func() error { return readVFEntry(host, bus, d.VF, mac, state) })

@@ -30,11 +30,13 @@ func (w *dirWatch) Start() (stop func()) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.fd, w.watches = fd, map[string]int{}
+	w.fd = fd
+	w.watches = map[string]int{}
 	return func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.watches, _ = nil, unix.Close(fd)
+		w.watches = nil
+		_ = unix.Close(fd)
 	}
 }
 
@@ -48,7 +50,8 @@ func (w *dirWatch) Changed(dirs ...string) (changed bool) {
 	for _, dir := range dirs {
 		// The descriptor differs if the path now leads to another directory, which causes no event after a mount.
 		watch, err := unix.InotifyAddWatch(w.fd, dir, changes)
-		changed, w.watches[dir] = changed || err != nil || watch != w.watches[dir], watch
+		changed = changed || err != nil || watch != w.watches[dir]
+		w.watches[dir] = watch
 	}
 	var events [4096]byte
 	for {

@@ -99,7 +99,9 @@ func (s *Set) replace(key string, files []File, removed bool) error {
 		g = &group{}
 		s.groups[key] = g
 	}
-	g.files, g.removed, g.verified = files, removed, map[string]inode{}
+	g.files = files
+	g.removed = removed
+	g.verified = map[string]inode{}
 	for _, file := range files {
 		if dir := filepath.Dir(file.Path); !slices.Contains(s.dirs, dir) {
 			s.dirs = append(s.dirs, dir)

@@ -35,7 +35,8 @@ func TestSetKeepsOrderAndRetries(t *testing.T) {
 			return os.Remove(path)
 		},
 	}
-	a, b := File{kind, filepath.Join(dir, "a"), []byte("1")}, File{kind, filepath.Join(dir, "b"), []byte("2")}
+	a := File{kind, filepath.Join(dir, "a"), []byte("1")}
+	b := File{kind, filepath.Join(dir, "b"), []byte("2")}
 	changes := 0
 	s := NewSet(slog.New(slog.DiscardHandler), func() { changes++ })
 
@@ -49,14 +50,16 @@ func TestSetKeepsOrderAndRetries(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"a", "b"}, names, "desired files are listed even if they are missing")
 
-	calls, failure = nil, nil
+	calls = nil
+	failure = nil
 	s.Repair()
 	s.Repair()
 	require.Equal(t, []string{"write a", "write b"}, calls, "correct files are not rewritten")
 	require.NoError(t, s.Err())
 	require.Equal(t, 2, changes)
 
-	calls, failure = nil, errors.New("read-only")
+	calls = nil
+	failure = errors.New("read-only")
 	require.ErrorIs(t, s.Remove("key", a, b), failure)
 	failure = nil
 	s.Repair()

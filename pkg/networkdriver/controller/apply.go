@@ -29,7 +29,8 @@ const hasDevicesTimeout = 30 * time.Second
 
 // apply applies the newest node config if it is valid.
 func (c *Controller) apply(ctx context.Context) {
-	c.invalid, c.restart = nil, nil
+	c.invalid = nil
+	c.restart = nil
 	if c.config == nil {
 		c.Logger.Info("There is no node config: no devices are published, and running pods keep their devices")
 		c.active = nil
@@ -93,7 +94,8 @@ func (c *Controller) startFromLast(cause string) {
 	c.NodeMetrics.LastConfig.Set(1)
 	c.Node.Assume(last.Addresses)
 	c.Cluster.Assume(last.ClusterRanges)
-	c.config, c.active = last.Config, active
+	c.config = last.Config
+	c.active = active
 	c.startSession(active.merged.Spec, active.merged)
 }
 

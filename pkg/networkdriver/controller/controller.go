@@ -228,7 +228,9 @@ func (c *Controller) Run(ctx context.Context, health cell.Health) error {
 			}
 		case event := <-events:
 			maxWait.Stop()
-			c.config, c.last, c.waiting = event.Config, nil, nil
+			c.config = event.Config
+			c.last = nil
+			c.waiting = nil
 			c.NodeMetrics.LastConfig.Set(0)
 			if c.tooOld == nil {
 				c.apply(ctx)
@@ -268,7 +270,8 @@ func (c *Controller) followCRDs(ctx context.Context, watch *statedb.WatchSet) {
 	watch.Add(changed)
 	c.outdated = c.warnOnce(c.outdated, nodestatus.ReasonOutdatedCRD, state.Outdated)
 	earlier := c.foreign
-	if c.foreign = c.warnOnce(earlier, nodestatus.ReasonForeignCRD, state.Problem); c.foreign != nil && c.foreign != earlier {
+	c.foreign = c.warnOnce(earlier, nodestatus.ReasonForeignCRD, state.Problem)
+	if c.foreign != nil && c.foreign != earlier {
 		c.startFromLast("the CRDs are not usable")
 		if c.session == nil {
 			c.serveExisting(ctx, v2alpha1.DefaultDriverName)

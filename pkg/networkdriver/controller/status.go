@@ -101,7 +101,8 @@ func (c *Controller) report(watch *statedb.WatchSet, health cell.Health) {
 		duplicates, changed := c.session.Keeper.Keeper.Duplicates()
 		watch.Add(changed)
 		digest, unowned := duplicates.Summarize(v.Allocations)
-		status.AddressDigest, status.DuplicateAddresses = digest.String(), unowned
+		status.AddressDigest = digest.String()
+		status.DuplicateAddresses = unowned
 	}
 	routing, subnetsChanged := c.Cluster.Status(v.Allocations)
 	watch.Add(subnetsChanged)
@@ -125,7 +126,8 @@ func (c *Controller) view(watch *statedb.WatchSet) nodestatus.View {
 	allocations, allocationsChanged := c.Allocations.AllWatch(txn)
 	reports, reportsChanged := c.Reports.AllWatch(txn)
 	reasons, journalChanged := c.Quarantine()
-	restored, restoredChanged := c.Phases.Has(phase.Restored), c.Phases.Reached(phase.Restored)
+	restored := c.Phases.Has(phase.Restored)
+	restoredChanged := c.Phases.Reached(phase.Restored)
 	discovered, discoveredChanged := c.Devices.Initialized(txn)
 	runtime, runtimeChanged := c.session.NRI.Status()
 	kubelet, kubeletChanged := c.session.Kubelet.State()
@@ -143,7 +145,8 @@ func (c *Controller) view(watch *statedb.WatchSet) nodestatus.View {
 		},
 	}
 	var err error
-	if v.RDMAMode, err = rdma.Mode(); err != nil {
+	v.RDMAMode, err = rdma.Mode()
+	if err != nil {
 		v.Degraded = append(v.Degraded, nodestatus.Problem{Reason: nodestatus.ReasonRDMA, Message: err.Error()})
 	}
 	otherAgent, otherAgentChanged := c.Lock.Problem.Get()

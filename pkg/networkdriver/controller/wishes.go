@@ -73,9 +73,11 @@ func (c *Controller) refresh(m *merger, watch *statedb.WatchSet) bool {
 			if read, err := nodestate.ReadNICs(c.Logger, wishes.Names(m.config), use.Prepared); err != nil {
 				c.Logger.Warn("Cannot resolve the names of the NICs that networks ask for", "error", err)
 			} else {
-				now, m.scanned = read, scanned
+				now = read
+				m.scanned = scanned
 			}
-			if m.reread = nil; slices.ContainsFunc(m.config.Wishes, now.LacksAllOf) {
+			m.reread = nil
+			if slices.ContainsFunc(m.config.Wishes, now.LacksAllOf) {
 				reread := make(chan struct{})
 				m.reread = reread
 				time.AfterFunc(rereadDelay, panics.Guard(func() { close(reread) }))
@@ -89,7 +91,8 @@ func (c *Controller) refresh(m *merger, watch *statedb.WatchSet) bool {
 	}
 	before := m.merged
 	if before == nil || m.isRestored != wasRestored || !reflect.DeepEqual(now, m.node) {
-		m.node, m.merged = now, wishes.Merge(m.config, now)
+		m.node = now
+		m.merged = wishes.Merge(m.config, now)
 	}
 	if knowsPods {
 		c.modes = m.merged.Modes()

@@ -32,7 +32,8 @@ import (
 // startingController returns a controller that has not compared its claims yet, on a node with a pending pod for each
 // claim.
 func startingController(t *testing.T, claims ...kubetypes.NamespacedName) (*Controller, *fake.Clientset) {
-	db, client := statedb.New(), fake.NewClientset()
+	db := statedb.New()
+	client := fake.NewClientset()
 	allocations, err := tables.NewAllocationTable(db)
 	require.NoError(t, err)
 	c := New(Params{
@@ -80,7 +81,8 @@ func passesAfter(t *testing.T, syncs ...time.Duration) (passes []time.Duration) 
 		c, _ := startingController(t)
 		c.Phases.Complete(phase.Restored, phase.Compared)
 		began := time.Now()
-		synced, ended := make(chan bool), time.After(time.Hour)
+		synced := make(chan bool)
+		ended := time.After(time.Hour)
 		for _, delay := range syncs {
 			time.AfterFunc(delay, func() { synced <- true })
 		}

@@ -45,7 +45,8 @@ type Device struct {
 func Devices(db *statedb.DB) []Device {
 	txn := db.ReadTxn()
 	devices := []Device{}
-	seen, taken := map[string]bool{}, map[string]int{}
+	seen := map[string]bool{}
+	taken := map[string]int{}
 	inventoried := map[string]*tables.DRADevice{}
 	for row := range rows[*tables.DRADevice](db, txn, tables.DeviceTableName) {
 		inventoried[row.Name] = row
@@ -108,7 +109,8 @@ func Devices(db *statedb.DB) []Device {
 	}
 	for i := range devices {
 		if h := faults[devices[i].Device]; h != nil {
-			devices[i].Faults, devices[i].Fault = h.Causes(), h.Message()
+			devices[i].Faults = h.Causes()
+			devices[i].Fault = h.Message()
 		}
 	}
 	slices.SortFunc(devices, func(a, b Device) int {

@@ -23,7 +23,8 @@ type Taps interface {
 func (h *Handler) ServeTaps(taps Taps) {
 	h.HandleFunc("POST "+tapPath, func(w http.ResponseWriter, r *http.Request) {
 		var request traffic.Request
-		write, hasBegun := traffic.Writer(w), false
+		write := traffic.Writer(w)
+		hasBegun := false
 		err := decodeRequest(r, &request)
 		if err == nil {
 			err = taps.Stream(r.Context(), request, func(b traffic.Batch) error {

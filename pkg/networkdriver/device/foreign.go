@@ -56,7 +56,8 @@ func (m *foreignManager) Run(ctx context.Context, publish func(types.Snapshot)) 
 // Decode survives a panic, because untrusted data could otherwise keep the agent from ever starting.
 func (m *foreignManager) Decode(data []byte, from Store) (d types.Device, err error) {
 	defer m.recoverAs(&err)
-	if d, err = m.Manager.Decode(data, from); err == nil && d == nil {
+	d, err = m.Manager.Decode(data, from)
+	if err == nil && d == nil {
 		err = fmt.Errorf("device manager %s has restored no device", m.name)
 	}
 	return d, err

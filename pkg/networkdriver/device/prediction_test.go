@@ -30,12 +30,16 @@ func devicesOn(nic string) (all []device.Info) {
 		case types.DeviceManagerTypeDummy: // It is on no NIC.
 			continue
 		case types.DeviceManagerTypeSRIOV:
-			i.KernelIfName, i.AltNames, i.PCI, i.IgnoresParentIfNames = nic+"v0", nil, hardware, true
+			i.KernelIfName = nic + "v0"
+			i.AltNames = nil
+			i.PCI = hardware
+			i.IgnoresParentIfNames = true
 			i.VF = device.VF{PFName: nic, PFAltNames: alt, PF: hardware}
 		case netdev.Type:
 			i.PCI = hardware
 		default:
-			i.Shares, i.NewShare = 1, func(string, string) device.Device { return nil }
+			i.Shares = 1
+			i.NewShare = func(string, string) device.Device { return nil }
 		}
 		all = append(all, i)
 	}
@@ -98,11 +102,14 @@ func TestEveryFieldSelects(t *testing.T) {
 
 // TestPrediction compares package poolfilter with the agent's rule.
 func TestPrediction(t *testing.T) {
-	own, others, seen := devicesOn("eth0"), devicesOn("eth1"), map[poolfilter.Coverage]map[bool]bool{}
+	own := devicesOn("eth0")
+	others := devicesOn("eth1")
+	seen := map[poolfilter.Coverage]map[bool]bool{}
 	for _, f := range allFilters(t) {
 		for k, d := range own {
 			port := poolfilter.Port{Manager: d.Manager.String(), NIC: "eth0"}
-			coverage, matches := port.In(&f), d.Match(&f)
+			coverage := port.In(&f)
+			matches := d.Match(&f)
 			// A filter that names a NIC can still narrow its devices.
 			byName := f
 			if len(*port.Names(&f)) > 0 {
@@ -116,7 +123,8 @@ func TestPrediction(t *testing.T) {
 				}
 			}
 			plain := d
-			plain.AltNames, plain.VF.PFAltNames = nil, nil
+			plain.AltNames = nil
+			plain.VF.PFAltNames = nil
 			holds := true
 			switch coverage {
 			case poolfilter.Excludes:

@@ -52,7 +52,8 @@ func (e *entries) beginRebind(ctx context.Context, next device.Device) error {
 	if err != nil {
 		return fmt.Errorf("look for the link on the host: %w", err)
 	}
-	row.PreparedDevice, row.IndexBeforeRebind = next, index
+	row.PreparedDevice = next
+	row.IndexBeforeRebind = index
 	return e.write(&row)
 }
 

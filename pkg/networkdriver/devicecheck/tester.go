@@ -127,7 +127,9 @@ func (t *Tester) test(ctx context.Context, r checkreport.DeviceRequest) (checkre
 	names := []string{held.Name}
 	if peer, found := t.holdPeer(owner, held); found {
 		defer peer.Done()
-		suite.Peer, report.Peer, names = device.From(peer.Dev), peer.Name, append(names, peer.Name)
+		suite.Peer = device.From(peer.Dev)
+		report.Peer = peer.Name
+		names = append(names, peer.Name)
 	}
 	node, err := t.OpenNode()
 	if err != nil {

@@ -176,7 +176,8 @@ func (noClaims) GetClaim(_ context.Context, _, name string) (*resourceapi.Resour
 
 // afterCrash returns the prepared devices of an agent that starts with a copy of the journal.
 func (r *rig) afterCrash() *claimtest.Node {
-	dir, node := r.t.TempDir(), claimtest.NewNode(r.t)
+	dir := r.t.TempDir()
+	node := claimtest.NewNode(r.t)
 	require.NoError(r.t, os.CopyFS(dir, os.DirFS(r.journal.Dir)))
 	exec, _ := node.NewComponents(r.Logger)
 	require.NoError(r.t, allocation.NewRestorer(allocation.RestorerParams{
@@ -274,7 +275,8 @@ func TestInterruption(t *testing.T) {
 	for _, by := range []string{"client", "agent"} {
 		t.Run(by, func(t *testing.T) {
 			run(t, func(t *testing.T, r *rig) {
-				proceed, result := make(chan struct{}), make(chan error)
+				proceed := make(chan struct{})
+				result := make(chan error)
 				r.card.step = func(string, string) error { <-proceed; return nil }
 				ctx, disconnect := context.WithCancel(t.Context())
 				defer disconnect()

@@ -40,7 +40,8 @@ func (withoutPartner) FailedLinks(rows []*tables.DRAAllocation) (failed []Failed
 
 func TestNewBondHasTimeForLACP(t *testing.T) {
 	var c carriers
-	rows, began := []*tables.DRAAllocation{lacpMember("a", "pod", 1)}, time.Now()
+	rows := []*tables.DRAAllocation{lacpMember("a", "pod", 1)}
+	began := time.Now()
 	for _, elapsed := range []time.Duration{0, examineInterval} {
 		require.NoError(t, c.refresh(began.Add(elapsed), withoutPartner{}, rows))
 		require.Empty(t, c.faults)
@@ -56,7 +57,9 @@ func TestLabLACPProblems(t *testing.T) {
 	testenv.LabPF(t)
 	require.NoError(t, testenv.Command(t, "/proc/self/ns/net", "modprobe", "bonding", "max_bonds=0").Run())
 	const bond = " up type bond mode 802.3ad miimon 100 lacp_rate fast"
-	log, pod, switches := slog.New(slog.DiscardHandler), testenv.NetNS(t), testenv.NetNS(t)
+	log := slog.New(slog.DiscardHandler)
+	pod := testenv.NetNS(t)
+	switches := testenv.NetNS(t)
 	testenv.IP(t, pod, "link add name bond0"+bond,
 		"link add name one index 101 master bond0 type veth peer name port1 netns "+switches,
 		"link add name two index 102 master bond0 type veth peer name port2 netns "+switches)

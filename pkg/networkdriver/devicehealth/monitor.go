@@ -147,7 +147,8 @@ func (m *Monitor) Run(ctx context.Context) error {
 		for _, answer := range answers {
 			answer <- seen
 		}
-		answers, fresh = nil, false
+		answers = nil
+		fresh = false
 		select {
 		case <-seen.changes[0]:
 		case <-seen.changes[1]:
@@ -160,7 +161,8 @@ func (m *Monitor) Run(ctx context.Context) error {
 			fresh = true
 			continue
 		case answer := <-m.requests:
-			answers, fresh = append(answers, answer), true
+			answers = append(answers, answer)
+			fresh = true
 			continue
 		case <-ctx.Done():
 		}

@@ -399,7 +399,8 @@ func TestShareOfSkippedParent(t *testing.T) {
 func TestVanishedVFOfShare(t *testing.T) {
 	for want, left := range map[string][]types.Device{types.OfVF: {discoverytest.VF(0)}, types.OfPF: nil} {
 		synctest.Test(t, func(t *testing.T) {
-			w, vf := newWorld(t), discoverytest.VF(1)
+			w := newWorld(t)
+			vf := discoverytest.VF(1)
 			w.inventory.Publish(types.DeviceManagerTypeSRIOV, types.Snapshot{Devices: left})
 			txn := w.db.WriteTxn(w.allocations)
 			_, _, err := w.allocations.Insert(txn, &tables.DRAAllocation{

@@ -79,7 +79,8 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 		m.passedShares = make(sets.Set[string], len(m.passedShares))
 	}
 
-	skipped, reported := map[string]types.Skipped{}, map[types.DeviceManagerType]bool{}
+	skipped := map[string]types.Skipped{}
+	reported := map[types.DeviceManagerType]bool{}
 	for report := range reports {
 		reported[report.Manager] = true
 		for _, left := range report.Skipped {
@@ -98,9 +99,11 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 			e = &examined{devices: make([]types.Prepared, 0, len(m.devices))}
 			byManager[manager] = e
 		}
-		e.names, e.devices = append(e.names, name), append(e.devices, device)
+		e.names = append(e.names, name)
+		e.devices = append(e.devices, device)
 	}
-	inventoried, pfs := map[string]bool{}, sets.New[string]()
+	inventoried := map[string]bool{}
+	pfs := sets.New[string]()
 	for row := range devices {
 		inventoried[row.Name] = true
 		pfs.Insert(device.InfoOf(row.Dev).VF.PFName)
@@ -130,7 +133,8 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 			fault := types.Fault{Cause: types.CauseLinkMissing, Of: types.OfVF, Message: "the node does not have it any more"}
 			// Only a fault of the PF can evict the pod of a share.
 			if row.Config.PFShare != nil && !pfs.Has(device.InfoOf(row.PreparedDevice).VF.PFName) {
-				fault.Of, fault.Message = types.OfPF, "the node does not have any VF of its PF any more"
+				fault.Of = types.OfPF
+				fault.Message = "the node does not have any VF of its PF any more"
 			}
 			s.add(name, fault)
 		}

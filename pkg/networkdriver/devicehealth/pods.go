@@ -109,7 +109,8 @@ type carriers struct {
 func (c *carriers) refresh(now time.Time, pods Pods, rows []*tables.DRAAllocation) error {
 	failed, err := pods.FailedLinks(rows)
 	before := c.lost
-	c.lost, c.faults = map[attached]time.Time{}, map[string]types.Fault{}
+	c.lost = map[attached]time.Time{}
+	c.faults = map[string]types.Fault{}
 	for _, f := range failed {
 		at := attached{f.row.DeviceName, f.row.Attachment.SandboxID}
 		since, known := before[at]

@@ -63,7 +63,10 @@ func TestNewShareDoesNotQueryOthers(t *testing.T) {
 		var queries int
 		var faults []types.Fault
 		w.room.ExamineShare = func(types.Prepared) (found []types.Fault, _ error) {
-			w.with(func() { queries, found = queries+1, faults })
+			w.with(func() {
+				queries = queries + 1
+				found = faults
+			})
 			return found, nil
 		}
 		w.run()

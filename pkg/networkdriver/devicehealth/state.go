@@ -47,9 +47,11 @@ func (d conditions) step(now time.Time, seen []types.Fault) (changed bool, until
 			d[fault.Cause] = e
 		}
 		changed = changed || e.active && e.fault != fault
-		e.fault, e.gone = fault, time.Time{}
+		e.fault = fault
+		e.gone = time.Time{}
 		if due := e.since.Add(rules[fault.Cause].after); !e.active {
-			if e.active = !now.Before(due); e.active {
+			e.active = !now.Before(due)
+			if e.active {
 				changed = true
 			} else {
 				sooner(due)

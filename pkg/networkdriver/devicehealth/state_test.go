@@ -23,7 +23,8 @@ func fault(cause types.Cause) types.Fault {
 // again.
 func TestStates(t *testing.T) {
 	const second = time.Second
-	noCarrier, slow := []types.Fault{fault(types.CauseNoCarrier)}, []types.Fault{fault(types.CauseSlowLink)}
+	noCarrier := []types.Fault{fault(types.CauseNoCarrier)}
+	slow := []types.Fault{fault(types.CauseSlowLink)}
 	type at struct {
 		after   time.Duration // since the beginning
 		seen    []types.Fault
@@ -91,7 +92,8 @@ func TestStates(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			start, d := time.Unix(1000, 0), conditions{}
+			start := time.Unix(1000, 0)
+			d := conditions{}
 			for i, step := range steps {
 				changed, until := d.step(start.Add(step.after), step.seen)
 				require.Equal(t, step.changed, changed, "changed in step %d", i)
@@ -114,7 +116,9 @@ func TestStates(t *testing.T) {
 
 // 200 flaps in a minute: the link is down half of the time, but never for long.
 func TestFlaps(t *testing.T) {
-	d, start, changes := conditions{}, time.Unix(1000, 0), 0
+	d := conditions{}
+	start := time.Unix(1000, 0)
+	changes := 0
 	for i := range 400 {
 		var seen []types.Fault
 		if i%2 == 0 {

@@ -138,7 +138,9 @@ func (i *Inventory) applyClashing(txn statedb.WriteTxn, manager types.DeviceMana
 // apply updates the manager's rows and report to match its last snapshot.
 func (i *Inventory) apply(txn statedb.WriteTxn, manager types.DeviceManagerType) {
 	s := i.managers[manager]
-	s.byName, s.clashes, s.rejected = make(map[string]types.Device, len(s.Devices)), false, nil
+	s.byName = make(map[string]types.Device, len(s.Devices))
+	s.clashes = false
+	s.rejected = nil
 	prepared := i.prepared(txn, manager)
 
 	for _, dev := range s.Devices {
@@ -260,7 +262,8 @@ func (i *Inventory) merge(names map[string]struct{}) {
 		prepared := false
 		for allocation := range i.allocations.List(txn, tables.AllocationsByDevice(name)) {
 			if allocation.Manager == row.Manager {
-				dev, prepared = dev.Merge(allocation.PreparedDevice), true
+				dev = dev.Merge(allocation.PreparedDevice)
+				prepared = true
 				break
 			}
 		}

@@ -123,11 +123,13 @@ func (r *Runner) publish(ctx context.Context, config any, snapshots <-chan types
 			last = &s
 		case <-changed:
 			before := reasons
-			if reasons, changed = r.Quarantine(); last == nil || maps.Equal(before, reasons) {
+			reasons, changed = r.Quarantine()
+			if last == nil || maps.Equal(before, reasons) {
 				continue
 			}
 		case <-checkChanged:
-			if checked, checkChanged = r.Checked.Get(); last == nil {
+			checked, checkChanged = r.Checked.Get()
+			if last == nil {
 				continue
 			}
 		case <-ctx.Done():
@@ -152,7 +154,8 @@ func withoutQuarantined(s types.Snapshot, reasons map[string]string) types.Snaps
 		if reasons[skipped.Device] != "" {
 			// The inventory publishes an unhealthy device with a taint, which a claim can tolerate. Clear the cause,
 			// because no claim may get a quarantined device.
-			s.Skipped[i].Cause, s.Skipped[i].Of = "", ""
+			s.Skipped[i].Cause = ""
+			s.Skipped[i].Of = ""
 		}
 	}
 	s.Devices = slices.DeleteFunc(slices.Clone(s.Devices), func(dev types.Device) bool {

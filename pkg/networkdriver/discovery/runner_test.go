@@ -148,7 +148,8 @@ func TestCheckedDeviceIsUnpublished(t *testing.T) {
 			Inventory:  New(slog.New(slog.DiscardHandler), db, devices, reports, allocations),
 			Quarantine: func() (map[string]string, <-chan struct{}) { return nil, nil },
 		}
-		snapshots, all := make(chan types.Snapshot), discoverytest.Devices(r.Type, "d", 2)
+		snapshots := make(chan types.Snapshot)
+		all := discoverytest.Devices(r.Type, "d", 2)
 		go r.publish(t.Context(), nil, snapshots)
 		expect := func(published int, skipped ...types.Skipped) {
 			t.Helper()

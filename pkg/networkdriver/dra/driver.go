@@ -191,7 +191,10 @@ func (d *Driver) Run(ctx context.Context) error {
 		lost := server.watch(ctx)
 		server.stop()
 		d.metrics.setRegistered(false)
-		d.state.update(func(s *State) { s.Registered, s.RegistrationError = false, lost })
+		d.state.update(func(s *State) {
+			s.Registered = false
+			s.RegistrationError = lost
+		})
 		if ctx.Err() != nil {
 			return causeOf(ctx)
 		}

@@ -127,7 +127,8 @@ func TestRegistrationGivesUp(t *testing.T) {
 
 	// Kubelet is running when the driver starts again.
 	<-f.done
-	f.config.Timeout, f.config.MaxAttempts = 500*time.Millisecond, 100
+	f.config.Timeout = 500 * time.Millisecond
+	f.config.MaxAttempts = 100
 	f.start()
 	state = f.waitState("another failure", func(s State) bool { return s.Attempts == 2 })
 	assert.True(t, state.GaveUp, "GaveUp stays set until the driver is registered")

@@ -132,12 +132,14 @@ func TestHealthChangesAreRateLimited(t *testing.T) {
 		table, err := tables.NewHealthTable(db)
 		require.NoError(t, err)
 		p := &publisher{db: db, faults: table, describer: pools.NewDescriber(testNode)}
-		publishedFaults, changes := p.faultsToPublish(db.ReadTxn(), statedb.NewWatchSet()), 0
+		publishedFaults := p.faultsToPublish(db.ReadTxn(), statedb.NewWatchSet())
+		changes := 0
 		for i := range 600 {
 			time.Sleep(100 * time.Millisecond)
 			setFaults(t, db, table, fmt.Sprint("d", i), types.CauseNoCarrier)
 			if now := p.faultsToPublish(db.ReadTxn(), statedb.NewWatchSet()); len(now) != len(publishedFaults) {
-				publishedFaults, changes = now, changes+1
+				publishedFaults = now
+				changes = changes + 1
 			}
 		}
 		require.Equal(t, 30, changes, "in a minute")
@@ -173,7 +175,8 @@ func (l *fakeHealth) Look(context.Context) (map[string]error, error) {
 func (l *fakeHealth) fail(unknown map[string]error, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.unknown, l.err = unknown, err
+	l.unknown = unknown
+	l.err = err
 }
 
 func (l *fakeHealth) count() int {
@@ -200,7 +203,8 @@ func TestHealthReports(t *testing.T) {
 		txn.Commit()
 		health := &fakeHealth{}
 		plugin := &kubeletPlugin{reporter: newReporter(Params{DB: db, Allocations: allocations, Faults: faults, Health: health, Config: Config{NodeName: testNode}})}
-		reports, done := make(chan kubeletplugin.DeviceHealthReport), make(chan error)
+		reports := make(chan kubeletplugin.DeviceHealthReport)
+		done := make(chan error)
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() { done <- plugin.WatchHealthStatus(ctx, reports) }()
 		next := func() (report kubeletplugin.DeviceHealthReport, after time.Duration) {
@@ -223,14 +227,16 @@ func TestHealthReports(t *testing.T) {
 
 		time.Sleep(2 * reportPause)
 		setFaults(t, db, faults, "a", types.CauseNoCarrier)
-		a.Health, a.Message = kubeletplugin.HealthStatusUnhealthy, "message"
+		a.Health = kubeletplugin.HealthStatusUnhealthy
+		a.Message = "message"
 		report, after = next()
 		require.Equal(t, []kubeletplugin.DeviceHealth{a, b}, report.Devices)
 		require.LessOrEqual(t, after, debounceTime)
 		require.Equal(t, 2, health.count(), "a change does not query the kernel")
 
 		health.fail(map[string]error{"b": errors.New("its PF does not answer")}, nil)
-		b.Health, b.Message = kubeletplugin.HealthStatusUnknown, "its PF does not answer"
+		b.Health = kubeletplugin.HealthStatusUnknown
+		b.Message = "its PF does not answer"
 		report, _ = next()
 		require.Equal(t, []kubeletplugin.DeviceHealth{a, b}, report.Devices)
 

@@ -117,9 +117,11 @@ func (r *reporter) report(unknown map[string]error) (kubeletplugin.DeviceHealthR
 		if h != nil && h.Redundant {
 			device.Message = h.Message()
 		} else if h != nil {
-			device.Health, device.Message = kubeletplugin.HealthStatusUnhealthy, h.Message()
+			device.Health = kubeletplugin.HealthStatusUnhealthy
+			device.Message = h.Message()
 		} else if err := unknown[row.Inventoried()]; err != nil {
-			device.Health, device.Message = kubeletplugin.HealthStatusUnknown, err.Error()
+			device.Health = kubeletplugin.HealthStatusUnknown
+			device.Message = err.Error()
 		}
 		report.Devices = append(report.Devices, device)
 	}

@@ -52,7 +52,8 @@ func newClient() *fake.Clientset {
 		slice := action.(clienttesting.CreateAction).GetObject().(*resourceapi.ResourceSlice)
 		n := strconv.FormatInt(version.Add(1), 10)
 		if slice.Name == "" {
-			slice.Name, slice.UID = slice.GenerateName+n, kubetypes.UID(n)
+			slice.Name = slice.GenerateName + n
+			slice.UID = kubetypes.UID(n)
 		}
 		slice.ResourceVersion = n
 		return false, nil, nil

@@ -49,7 +49,8 @@ func (n pfNode) start(t *testing.T) *fixture {
 		PoolName: "fast", Filter: &v2alpha1.CiliumNetworkDriverDeviceFilter{}, Publish: n.publish,
 		FaultEffect: v2alpha1.FaultEffectNoExecute,
 	}})
-	f.publisher.describer.Shares, f.publisher.reservations = !n.withoutSharing, &pools.Reservations{}
+	f.publisher.describer.Shares = !n.withoutSharing
+	f.publisher.reservations = &pools.Reservations{}
 	devices := f.publisher.devices.(statedb.RWTable[*tables.DRADevice])
 	txn := f.db.WriteTxn(devices, f.allocations, f.faults)
 	defer txn.Commit()
@@ -62,7 +63,8 @@ func (n pfNode) start(t *testing.T) *fixture {
 		}
 		row := &tables.DRAAllocation{DeviceName: vf.Name, Pool: "fast", Manager: vf.Manager, PreparedDevice: vf}
 		if slices.Contains(n.shares, i) {
-			row.ShareID, row.Config.PFShare = kubetypes.UID(fmt.Sprint(i)), &types.PFShare{Device: publishedPF, VF: vf.Name}
+			row.ShareID = kubetypes.UID(fmt.Sprint(i))
+			row.Config.PFShare = &types.PFShare{Device: publishedPF, VF: vf.Name}
 		}
 		if slices.Contains(n.leaving, i) {
 			row.Advance(tables.BeginRelease)

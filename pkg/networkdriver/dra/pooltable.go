@@ -41,7 +41,8 @@ func (p *publisher) updatePoolTable(published []*tables.Pool) error {
 
 // hasFree reports whether the device, or one of its shares, is not prepared for any claim.
 func hasFree(row *tables.DRADevice, allocations statedb.Table[*tables.DRAAllocation], txn statedb.ReadTxn) bool {
-	shares, taken := 1, 0
+	shares := 1
+	taken := 0
 	if info := device.InfoOf(row.Dev); info.IsShared() {
 		shares = info.Shares
 	}

@@ -153,7 +153,8 @@ func TestPublicationPFs(t *testing.T) {
 func TestDroppedFieldsPersist(t *testing.T) {
 	f := newFixture(t, fakeClaims{}, nil)
 	dropped := &resourceslice.DroppedFieldsError{PoolName: testNode + "/fast"}
-	dropped.DesiredSlice, dropped.ActualSlice = &resourceapi.ResourceSlice{}, &resourceapi.ResourceSlice{}
+	dropped.DesiredSlice = &resourceapi.ResourceSlice{}
+	dropped.ActualSlice = &resourceapi.ResourceSlice{}
 	f.writer.handleError(context.Background(), dropped, "create ResourceSlice")
 	f.writer.syncDone(testNode+"/fast", false)
 	state, _ := f.State()

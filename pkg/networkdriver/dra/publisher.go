@@ -93,7 +93,8 @@ func (p *publisher) run(ctx context.Context) error {
 		return err
 	}
 	var err error
-	if p.taintTimes, err = p.waitForAccess(ctx); err != nil {
+	p.taintTimes, err = p.waitForAccess(ctx)
+	if err != nil {
 		return err
 	}
 	features, err := p.features(ctx)
@@ -174,9 +175,11 @@ func (p *publisher) build(txn statedb.ReadTxn, waiting map[kubetypes.UID]*pools.
 	if p.pfsOf == configsChanged {
 		keepMissingPFs(pfs, p.pfs)
 	}
-	p.pfs, p.pfsOf = pfs, configsChanged
+	p.pfs = pfs
+	p.pfsOf = configsChanged
 	faults := p.faultsToPublish(txn, watch)
-	effects, hasTaints := pools.FaultEffectsOf(configs), true
+	effects := pools.FaultEffectsOf(configs)
+	hasTaints := true
 	select {
 	case <-p.taintless:
 		hasTaints = false
@@ -206,7 +209,8 @@ func (p *publisher) build(txn statedb.ReadTxn, waiting map[kubetypes.UID]*pools.
 	}
 	var taints func(pool, device string) []resourceapi.DeviceTaint
 	if hasTaints {
-		now, added := metav1.NewTime(time.Now().Truncate(time.Second)), taintTimes{}
+		now := metav1.NewTime(time.Now().Truncate(time.Second))
+		added := taintTimes{}
 		taints = func(pool, device string) []resourceapi.DeviceTaint {
 			taints := devicehealth.Taints(healthOf(pool, device), effects[cmp.Or(governing[device], pool)])
 			for i := range taints {
@@ -238,7 +242,8 @@ func (p *publisher) build(txn statedb.ReadTxn, waiting map[kubetypes.UID]*pools.
 		slices.Sort(pool.Devices)
 		slices.Sort(pool.Free)
 		published = append(published, pool)
-		publication.Pools[name], publication.Free[name] = len(pool.Devices), len(pool.Free)
+		publication.Pools[name] = len(pool.Devices)
+		publication.Free[name] = len(pool.Free)
 	}
 	return resources, publication, published
 }

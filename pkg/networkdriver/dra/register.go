@@ -62,7 +62,10 @@ func (d *Driver) register(ctx context.Context) (*server, error) {
 		if err != nil && ctx.Err() == nil {
 			d.metrics.attempted(err)
 			log.Warn("Registration with kubelet failed", slog.String("error", err.Error()))
-			d.state.update(func(s *State) { s.RegistrationError, s.GaveUp = err, s.GaveUp || gaveUp })
+			d.state.update(func(s *State) {
+				s.RegistrationError = err
+				s.GaveUp = s.GaveUp || gaveUp
+			})
 			if r.pause(ctx, gaveUp) {
 				err = nil
 			}
@@ -75,7 +78,12 @@ func (d *Driver) register(ctx context.Context) (*server, error) {
 			d.metrics.attempted(nil)
 			log.Info("Registered with kubelet")
 			d.metrics.setRegistered(true)
-			d.state.update(func(s *State) { s.Registered, s.Attempts, s.RegistrationError, s.GaveUp = true, 0, nil, false })
+			d.state.update(func(s *State) {
+				s.Registered = true
+				s.Attempts = 0
+				s.RegistrationError = nil
+				s.GaveUp = false
+			})
 			return r.server, nil
 		case gaveUp:
 			r.stop()
@@ -94,7 +102,8 @@ type registration struct {
 // attempt creates the sockets unless they exist, and waits for kubelet.
 func (r *registration) attempt(ctx context.Context) (err error) {
 	if r.server == nil {
-		if r.server, err = r.startServer(ctx); err != nil {
+		r.server, err = r.startServer(ctx)
+		if err != nil {
 			return err
 		}
 	}

@@ -63,7 +63,9 @@ func newEngine(t testing.TB, _ []string) *script.Engine {
 			cell.Provide(job.Registry.NewGroup, tables.NewDeviceTable, tables.NewAllocationTable, discovery.NewReportTable),
 			cell.Invoke(func(db *statedb.DB, devices statedb.RWTable[*tables.DRADevice],
 				allocations statedb.RWTable[*tables.DRAAllocation], reports statedb.RWTable[*discovery.Report], jobs job.Group) {
-				c.db, c.devices, c.allocations = db, devices, allocations
+				c.db = db
+				c.devices = devices
+				c.allocations = allocations
 				c.inventory = discovery.New(log, db, devices, reports, allocations)
 				c.driver = New(Params{
 					Logger: log, Config: Config{DriverName: testDriver, NodeName: testNode}, Client: c.client,

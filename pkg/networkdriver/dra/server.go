@@ -134,7 +134,8 @@ func (d *Driver) startServer(ctx context.Context) (*server, error) {
 		return nil, fmt.Errorf("create the kubelet plugin sockets: %w", err)
 	}
 	for _, path := range []string{registrar, plugin} {
-		if s.sockets[path], err = os.Lstat(path); err != nil {
+		s.sockets[path], err = os.Lstat(path)
+		if err != nil {
 			s.helper.Stop()
 			return nil, fmt.Errorf("stat the kubelet plugin socket: %w", err)
 		}

@@ -32,7 +32,8 @@ type shared struct{ *discoverytest.Device }
 
 func (s shared) Info() device.Info {
 	info := s.Device.Info()
-	info.Shares, info.NewShare = 2, func(string, string) device.Device { return nil }
+	info.Shares = 2
+	info.NewShare = func(string, string) device.Device { return nil }
 	return info
 }
 

@@ -66,7 +66,8 @@ func (w *sliceWriter) write(ctx context.Context, resources *resourceslice.Driver
 // followNode replaces the controller whenever the Node's UID changes, until the context ends. It does so after a lost
 // connection too, because the controller's caches assume that resource versions never go back.
 func (w *sliceWriter) followNode(ctx context.Context) {
-	reconnected, stale := w.reconnected(), false
+	reconnected := w.reconnected()
+	stale := false
 	for c := &w.controller; ; {
 		c.mu.Lock()
 		owner, changed := w.nodeUID()
@@ -80,7 +81,8 @@ func (w *sliceWriter) followNode(ctx context.Context) {
 		case <-changed:
 			stale = false
 		case <-reconnected:
-			reconnected, stale = w.reconnected(), true
+			reconnected = w.reconnected()
+			stale = true
 		case <-ctx.Done():
 			return
 		}

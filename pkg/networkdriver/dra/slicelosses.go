@@ -48,7 +48,8 @@ func (p poolLosses) recent() int {
 func (l *sliceLosses) synced(pool string, creations int64, expired func()) {
 	p := l.pools[pool]
 	if p.complete && creations > l.creations {
-		p.count, p.last = p.recent()+1, time.Now()
+		p.count = p.recent() + 1
+		p.last = time.Now()
 		l.stopTimer()
 		l.expiry = time.AfterFunc(lossInterval, panics.Guard(expired))
 	}
@@ -56,7 +57,8 @@ func (l *sliceLosses) synced(pool string, creations int64, expired func()) {
 		l.pools = map[string]poolLosses{}
 	}
 	p.complete = true
-	l.pools[pool], l.creations = p, creations
+	l.pools[pool] = p
+	l.creations = creations
 }
 
 // expectCreations records that the desired slices have changed.

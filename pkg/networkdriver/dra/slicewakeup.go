@@ -28,7 +28,8 @@ type wakeUp struct {
 
 // afterSync only logs a failure, because the scheduler tries every pod again after some minutes.
 func (u *wakeUp) afterSync(ctx context.Context, pool string) {
-	controller, before := u.writer.controller.current.Load(), u.seen
+	controller := u.writer.controller.current.Load()
+	before := u.seen
 	if controller == nil {
 		return
 	}

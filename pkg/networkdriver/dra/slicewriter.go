@@ -165,7 +165,8 @@ func (w *sliceWriter) selector() string {
 
 // checkAccess returns the node's slices if they can be listed and watched.
 func (w *sliceWriter) checkAccess(ctx context.Context) ([]resourceapi.ResourceSlice, error) {
-	selector, client := w.selector(), w.client.ResourceV1().ResourceSlices()
+	selector := w.selector()
+	client := w.client.ResourceV1().ResourceSlices()
 	list, err := client.List(ctx, metav1.ListOptions{FieldSelector: selector})
 	if err != nil {
 		return nil, fmt.Errorf("list ResourceSlices of the node: %w", err)

@@ -75,7 +75,8 @@ func (p *publisher) faultsToPublish(txn statedb.ReadTxn, watch *statedb.WatchSet
 		return p.publishedFaults
 	}
 	watch.Add(changed)
-	p.publishedFaults, p.faultsChangedAt = now, time.Now()
+	p.publishedFaults = now
+	p.faultsChangedAt = time.Now()
 	return now
 }
 
@@ -105,7 +106,8 @@ func (p *publisher) addVanished(txn statedb.ReadTxn, assignment pools.Assignment
 func unpublishUnusable(assignment pools.Assignment, faults map[string]*tables.DeviceHealth) {
 	for pool, devices := range assignment {
 		devices = slices.DeleteFunc(devices, func(d *tables.DRADevice) bool { return devicehealth.CannotServe(faults[d.Name]) })
-		if assignment[pool] = devices; len(devices) == 0 {
+		assignment[pool] = devices
+		if len(devices) == 0 {
 			delete(assignment, pool)
 		}
 	}

@@ -88,7 +88,8 @@ func TestPublishedOnChangeOnly(t *testing.T) {
 	links := &scripted{events: make(chan struct{})}
 	m := newManager(&v2alpha1.DummyDeviceManagerConfig{Enabled: true, Count: 2}, links)
 	ctx, cancel := context.WithCancel(t.Context())
-	published, ended := make(chan types.Snapshot, 10), make(chan error)
+	published := make(chan types.Snapshot, 10)
+	ended := make(chan error)
 	go func() { ended <- m.Run(ctx, func(s types.Snapshot) { published <- s }) }()
 	require.Len(t, (<-published).Devices, 2)
 	// Each event is received only after the scan for the previous one has finished.

@@ -81,7 +81,8 @@ func (k kernelLinks) describe(l netlink.Link) link {
 	attrs := l.Attrs()
 	d := link{name: attrs.Name, index: attrs.Index, mtu: attrs.MTU, mac: attrs.HardwareAddr.String()}
 	if owner := k.ownerOf(l); owner != "" {
-		d.name, d.ours = owner, true
+		d.name = owner
+		d.ours = true
 	}
 	return d
 }
@@ -139,10 +140,13 @@ func (k kernelLinks) create(name string, keep int) (link, error) {
 			return link{}, fmt.Errorf("delete link %s, left by a previous run: %w", l.Attrs().Name, err)
 		}
 	}
-	if l, err = k.add(h, name); err != nil {
+	l, err = k.add(h, name)
+	if err != nil {
 		return link{}, err
 	}
-	index, alias, group := l.Attrs().Index, aliasOf(name), uint32(0)
+	index := l.Attrs().Index
+	alias := aliasOf(name)
+	group := uint32(0)
 	if err := h.Change(index, rtlink.Change{Alias: &alias, Group: &group}); err != nil {
 		return link{}, fmt.Errorf("mark link %s: %w", name, errors.Join(err, h.Delete(index)))
 	}

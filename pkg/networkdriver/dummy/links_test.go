@@ -163,7 +163,8 @@ func TestPrepareReplacesWhatWasLeft(t *testing.T) {
 
 		// The agent was killed between creating a link and marking it.
 		attrs := netlink.NewLinkAttrs()
-		attrs.Name, attrs.Group = "dummy0", unfinishedGroup
+		attrs.Name = "dummy0"
+		attrs.Group = unfinishedGroup
 		require.NoError(t, h.LinkAdd(&netlink.GenericLink{LinkAttrs: attrs, LinkType: k.kind}))
 		_, err = dev.Setup(t.Context(), types.DeviceConfig{})
 		require.NoError(t, err)

@@ -89,7 +89,9 @@ func (e *Executor) configuresAfterMove(row *tables.DRAAllocation) bool {
 func withoutAddresses(config types.DeviceConfig) types.DeviceConfig {
 	if config.Joined != nil {
 		network := *config.Joined
-		network.Addresses, network.Routes, network.Lease = nil, nil, nil
+		network.Addresses = nil
+		network.Routes = nil
+		network.Lease = nil
 		config.Joined = &network
 	}
 	return config.WithSLAAC(func(s *types.SLAAC) { s.Advertised = nil })

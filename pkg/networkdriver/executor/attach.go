@@ -177,7 +177,8 @@ func (e *Executor) moveIn(ctx context.Context, m *move, s types.Sandbox) {
 		return
 	}
 	m.confirmed = e.isConfirmed(m.now)
-	config, incomplete := configWithMAC(m.now), e.configuresAfterMove(m.now)
+	config := configWithMAC(m.now)
+	incomplete := e.configuresAfterMove(m.now)
 	if s.ID == "" { // Nothing uses RDMA in a temporary namespace, and such a device is slow to move.
 		config.RDMA = false
 	}
@@ -204,7 +205,8 @@ func (e *Executor) moveIn(ctx context.Context, m *move, s types.Sandbox) {
 		m.err = problem.InStage("move", err)
 		return
 	}
-	m.now.Attachment, m.now.Progress = inSandbox(s, attachment), tables.Progress{Incomplete: incomplete}
+	m.now.Attachment = inSandbox(s, attachment)
+	m.now.Progress = tables.Progress{Incomplete: incomplete}
 	m.now.Attachment.Again = m.now.LostFrom == s.ID
 }
 

@@ -342,7 +342,8 @@ func TestClaimPreparedWhileAnEventWaits(t *testing.T) {
 	a := f.prepare("pod", "a", 1)
 	first, err := f.Lock(t.Context(), "claim-of-pod")
 	require.NoError(t, err)
-	done, waits := make(chan error), make(chan struct{})
+	done := make(chan error)
+	waits := make(chan struct{})
 	go func() {
 		done <- f.AttachFor(asked{t.Context(), sync.OnceFunc(func() { close(waits) })}, newSandbox("pod", "s1"), Caller{})
 	}()
@@ -407,7 +408,11 @@ func TestUpdate(t *testing.T) {
 	f := newFixture(t)
 	f.prepare("pod", "a", 1)
 	row := f.row("a")
-	foreign := row.With(func(r *tables.DRAAllocation) { r.ClaimUID, r.ClaimName, r.Error = "other", "other", "e" })
+	foreign := row.With(func(r *tables.DRAAllocation) {
+		r.ClaimUID = "other"
+		r.ClaimName = "other"
+		r.Error = "e"
+	})
 	for _, stranger := range []*tables.DRAAllocation{foreign, row.With(func(r *tables.DRAAllocation) { r.PodUID = "other"; r.Error = "e" })} {
 		now, err := f.edit(stranger, func(r *tables.DRAAllocation) { r.Error = "changed" })
 		require.NoError(t, err)

@@ -36,7 +36,10 @@ func newBondFixture(t *testing.T) bondFixture {
 	for number, dev := range []fakeDevice{f.a, f.b} {
 		f.node.put(dev.ID, "")
 		f.insert(f.row("a").With(func(r *tables.DRAAllocation) {
-			r.DeviceName, r.PreparedDevice, r.Config.Bond, r.Config.BondMember = dev.Name, dev, &types.Bond{}, number
+			r.DeviceName = dev.Name
+			r.PreparedDevice = dev
+			r.Config.Bond = &types.Bond{}
+			r.Config.BondMember = number
 		}))
 	}
 	require.NoError(t, f.AttachFor(t.Context(), f.pod, Caller{}))
@@ -88,7 +91,8 @@ func TestBondKeepsItsAddressesWhileAMemberIsInThePod(t *testing.T) {
 		f.insert(row.With(func(r *tables.DRAAllocation) { r.Attachment = nil; r.Advance(tables.BeginRelease) }))
 	}
 	f.node.put(f.a.ID, "")
-	claim, running := f.row("a").ClaimUID, []types.Sandbox{f.pod}
+	claim := f.row("a").ClaimUID
+	running := []types.Sandbox{f.pod}
 	sandboxesOf := func(kubetypes.UID) ([]types.Sandbox, error) { return running, nil }
 	require.ErrorContains(t, f.RetryRelease(t.Context(), claim, sandboxesOf), "its bond still has device b")
 	require.Len(t, f.rows(), 2)

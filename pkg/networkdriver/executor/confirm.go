@@ -145,7 +145,9 @@ func (e *Executor) confirm(ctx context.Context, m *move, podWaits bool, letGo fu
 	}
 	m.err = cmp.Or(m.err, stepErr)
 	e.editOrLog(m.row, func(r *tables.DRAAllocation) {
-		r.PreparedDevice, r.Config.Joined, r.State = m.now.PreparedDevice, m.now.Config.Joined, m.now.State
+		r.PreparedDevice = m.now.PreparedDevice
+		r.Config.Joined = m.now.Config.Joined
+		r.State = m.now.State
 		setError(r, m.err)
 		r.PodFault = isPodFault(m.err)
 	})
@@ -219,7 +221,9 @@ func (e *Executor) takeOver(ctx context.Context, running []*attempt, moves []*mo
 	}
 	for _, m := range moves {
 		if row := e.existing(m.row); row != nil {
-			m.now.PreparedDevice, m.now.Config.Joined, m.now.State = row.PreparedDevice, row.Config.Joined, row.State
+			m.now.PreparedDevice = row.PreparedDevice
+			m.now.Config.Joined = row.Config.Joined
+			m.now.State = row.State
 			m.now.Progress.ConfirmedUntil = row.Progress.ConfirmedUntil
 		}
 	}

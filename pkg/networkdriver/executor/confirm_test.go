@@ -38,7 +38,8 @@ func newProbeFixture(t *testing.T, usesDHCP bool) *probeFixture {
 		f.deps.AddressSteps = nil
 		f.insert(f.row("a").With(func(r *tables.DRAAllocation) { r.Config.Joined = networkWith("192.0.2.1/24") }))
 	}
-	f.deps.Links, f.deps.Clock = slowLinks{Links: f.node}, SystemClock{}
+	f.deps.Links = slowLinks{Links: f.node}
+	f.deps.Clock = SystemClock{}
 	f.deps.Restarts = func(kubetypes.UID) bool { return true }
 	f.deps.AddressSteps = append(f.deps.AddressSteps, stepFunc(
 		func(ctx context.Context, row *tables.DRAAllocation, save func(*types.Network) error) error {
@@ -82,7 +83,8 @@ func TestAttachFindsTheAnswer(t *testing.T) {
 	} {
 		for usesDHCP, address := range map[bool]string{false: "192.0.2.9/24", true: "192.0.2.50/24"} {
 			synctest.Test(t, func(t *testing.T) {
-				f, pod := newProbeFixture(t, usesDHCP), newSandbox("pod", "s1")
+				f := newProbeFixture(t, usesDHCP)
+				pod := newSandbox("pod", "s1")
 				c.arrange(&f.deps)
 				require.Equal(t, c.waits, f.mustConfirm(t), name)
 				require.NoError(t, f.Redescribe(t.Context(), "claim-of-pod"))
@@ -108,10 +110,13 @@ func TestAttachFindsTheAnswer(t *testing.T) {
 
 func TestAttachJoinsARunningProbe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, pod, began := newProbeFixture(t, false), newSandbox("pod", "s1"), time.Now()
+		f := newProbeFixture(t, false)
+		pod := newSandbox("pod", "s1")
+		began := time.Now()
 		f.mustConfirm(t)
 		time.Sleep(probeTime / 2)
-		goesOn, done := make(chan struct{}), make(chan error)
+		goesOn := make(chan struct{})
+		done := make(chan error)
 		go func() { done <- f.AttachFor(t.Context(), pod, Caller{StopWaiting: func() { close(goesOn) }}) }()
 		<-goesOn
 		require.Equal(t, probeTime/2, time.Since(began), "the runtime must not wait for the network")
@@ -149,7 +154,8 @@ func TestAttachProbesWithoutAnAnswer(t *testing.T) {
 			synctest.Wait()
 			f.at(f.row("a").PreparedDevice, "", "")
 			clear(f.node.fail)
-			f.result, f.probedIn = nil, nil
+			f.result = nil
+			f.probedIn = nil
 			require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}), name)
 			require.Equal(t, []string{"/run/netns/s1"}, f.probedIn, name)
 		})
@@ -223,7 +229,9 @@ func TestDevicesThatAreNotConfirmedAhead(t *testing.T) {
 			"a physical NIC": edit(func(r *tables.DRAAllocation) { r.Manager = netdev.Type }),
 			"a bond":         edit(func(r *tables.DRAAllocation) { r.Config.Bond = &types.Bond{} }),
 			"its own address": edit(func(r *tables.DRAAllocation) {
-				r.Config.Joined, r.Config.CNI, r.Config.Network = networkWith("192.0.2.1/24"), &types.CNIConfig{}, "lan"
+				r.Config.Joined = networkWith("192.0.2.1/24")
+				r.Config.CNI = &types.CNIConfig{}
+				r.Config.Network = "lan"
 				r.Config.Addresses = []types.Address{{Addr: netip.MustParseAddr("192.0.2.1"), Bits: 24}}
 			}),
 			"a sandbox": func(*fixture) []types.Sandbox { return []types.Sandbox{pod} },

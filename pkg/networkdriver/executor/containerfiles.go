@@ -58,7 +58,8 @@ func (e *Executor) gateOf(claim kubetypes.UID, rows []*tables.DRAAllocation, in 
 	gate := cdi.Gate{Claim: claim, Sandbox: in.SandboxID, NetNS: in.NetNS}
 	for _, row := range rows {
 		gate.Requests = append(gate.Requests, row.Request)
-		gate.ClaimName, gate.Pod = row.Claim(), row.Pod()
+		gate.ClaimName = row.Claim()
+		gate.Pod = row.Pod()
 		if err := e.addClock(&gate, row); err != nil {
 			return gate, err
 		}
@@ -162,7 +163,8 @@ func (e *Executor) syncGates(pod kubetypes.UID) error {
 				e.deps.Events.Warn(podOf(e.rowsOf(claim, nil)[0]), types.ReasonFailedAttach,
 					problem.Report(err).Error())
 			} else if err != nil {
-				in, failed = nil, errors.Join(failed, err)
+				in = nil
+				failed = errors.Join(failed, err)
 			}
 		}
 		if in != nil {

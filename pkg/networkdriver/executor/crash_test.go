@@ -51,10 +51,12 @@ func (n *crashNode) step(effect func() error) error {
 	if n.killed {
 		return errKilled
 	}
-	if n.calls--; n.calls != 0 {
+	n.calls--
+	if n.calls != 0 {
 		return effect()
 	}
-	if n.killed = true; n.after {
+	n.killed = true
+	if n.after {
 		_ = effect()
 	}
 	return errKilled
@@ -230,7 +232,9 @@ func killOneAtATime(t *testing.T, call int, after, lost, gone bool) (killed bool
 	if !node.live(t, node.start(t, ref.UID), claimVLAN) {
 		return false
 	}
-	node.calls, node.lost, node.killed = 0, false, false
+	node.calls = 0
+	node.lost = false
+	node.killed = false
 	if gone {
 		exec := node.start(t)
 		require.Empty(t, exec.deps.Journal.(agentRun).Entries(), name)

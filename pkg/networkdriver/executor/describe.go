@@ -22,13 +22,15 @@ func (e *Executor) mayDescribe(row *tables.DRAAllocation) bool {
 
 // recordLink records a link that was found in a sandbox.
 func (e *Executor) recordLink(m *move, s types.Sandbox, found *types.Attachment) {
-	earlier, isFollowed := preparedOf(m.now), attachedTo(m.row, s.ID)
+	earlier := preparedOf(m.now)
+	isFollowed := attachedTo(m.row, s.ID)
 	earlier.Attachment = m.row.Attachment
 	if !isFollowed {
 		earlier.Attachment = beforeRestart(m.row, found)
 	}
 	a := inSandbox(s, podnet.WithGivenAddresses(found, earlier))
-	m.now.Attachment, m.now.FormerIPs = a, nil
+	m.now.Attachment = a
+	m.now.FormerIPs = nil
 	if !isFollowed {
 		return
 	}

@@ -33,7 +33,8 @@ type runningPod struct {
 
 func newRunningPod(t *testing.T) *runningPod {
 	p := &runningPod{fixture: newFixture(t), hostNetNS: testenv.NetNS(t), sandbox: newSandbox("pod", "one")}
-	p.sandbox.NetNS, p.sandbox.Populated = testenv.NetNS(t), true
+	p.sandbox.NetNS = testenv.NetNS(t)
+	p.sandbox.Populated = true
 	testenv.IP(t, p.hostNetNS, "link add name sub address "+firstMAC+" type veth peer name router",
 		"link set sub alias ours", "link set router up", "address add fe80::1/64 dev router nodad")
 	p.startAgent()
@@ -59,11 +60,14 @@ func (p *runningPod) startAgent() {
 		Mover:     podnet.New(log, podnet.Config{HostNetNS: p.hostNetNS, Sysfs: p.tb.TempDir()}),
 		Announcer: podnet.NewAnnouncer(log),
 	})
-	p.deps.Links, p.deps.Devices = host, host
+	p.deps.Links = host
+	p.deps.Devices = host
 	p.tb.Cleanup(p.Executor.FollowPods())
 	for _, row := range p.rows() {
 		p.insert(row.With(func(r *tables.DRAAllocation) {
-			r.Attachment, r.Progress, r.FormerIPs = nil, tables.Progress{}, row.NetworkData().IPs
+			r.Attachment = nil
+			r.Progress = tables.Progress{}
+			r.FormerIPs = row.NetworkData().IPs
 		}))
 	}
 	p.SynchronizeFor(p.tb.Context(), []types.Sandbox{p.sandbox}, func() {})
@@ -113,7 +117,8 @@ func TestRowFollowsTheInterface(t *testing.T) {
 }
 
 func TestOnlyGivenAddressesAreEndpoints(t *testing.T) {
-	p, given := newRunningPod(t), []string{"192.0.2.10/24"}
+	p := newRunningPod(t)
+	given := []string{"192.0.2.10/24"}
 	p.learn("2001:db8:1::/64")
 	p.ip("address add 198.51.100.7/24 dev net1", "address add 2001:db8:2::7/64 dev net1",
 		"address add 192.0.2.10/8 dev net1")
@@ -124,7 +129,8 @@ func TestOnlyGivenAddressesAreEndpoints(t *testing.T) {
 
 	// The addresses of an AllocateOnly device are its CNI plugin's.
 	p.insert(p.row("sub").With(func(r *tables.DRAAllocation) {
-		r.Config, r.Attachment = types.DeviceConfig{AllocateOnly: true}, nil
+		r.Config = types.DeviceConfig{AllocateOnly: true}
+		r.Attachment = nil
 	}))
 	require.NoError(t, p.AttachFor(t.Context(), p.sandbox, Caller{Exists: func() bool { return true }}))
 	given = append(given, "198.51.100.7/24", "192.0.2.10/8", "2001:db8:2::7/64")
@@ -156,13 +162,15 @@ func TestKeptAndLeasedAddressesAreEndpoints(t *testing.T) {
 			WithLease(&types.Lease{Address: netip.MustParsePrefix("203.0.113.7/24")}),
 	} {
 		p.insert(original.With(func(r *tables.DRAAllocation) {
-			r.Config, r.PreparedDevice = config, nicWithAddress{device.From(r.PreparedDevice)}
+			r.Config = config
+			r.PreparedDevice = nicWithAddress{device.From(r.PreparedDevice)}
 		}))
 		p.startAgent()
 		require.Equal(t, []string{want}, p.row("sub").NetworkData().IPs)
 
 		p.insert(p.row("sub").With(func(r *tables.DRAAllocation) {
-			if r.PreparedDevice = original.PreparedDevice; config.Lease() != nil {
+			r.PreparedDevice = original.PreparedDevice
+			if config.Lease() != nil {
 				r.Config = config.WithLease(nil)
 			}
 		}))
@@ -177,7 +185,8 @@ func TestAddressOfALostLeaseEnds(t *testing.T) {
 	p.ip("address add " + former + " dev net1 valid_lft 600 preferred_lft 600")
 	config := types.DeviceConfig{PodIfName: "net1", Network: "lan", Joined: &types.Network{DHCP: &v2alpha1.NetworkDHCP{}}}
 	p.insert(p.row("sub").With(func(r *tables.DRAAllocation) {
-		r.Config, r.Attachment = config, new(*r.Attachment)
+		r.Config = config
+		r.Attachment = new(*r.Attachment)
 		r.Attachment.IPs = []string{former}
 	}))
 	p.startAgent()

@@ -106,7 +106,9 @@ func (e *Executor) moveOut(ctx context.Context, m *move, netns string) error {
 }
 
 func (m *move) recordReturn() {
-	m.now.Probe, m.now.Progress, m.now.Spoofing = tables.ProbeResult{}, tables.Progress{}, tables.SpoofingState{}
+	m.now.Probe = tables.ProbeResult{}
+	m.now.Progress = tables.Progress{}
+	m.now.Spoofing = tables.SpoofingState{}
 	m.now.Attachment = nil
 	if !m.now.Config.AllocateOnly { // The release must restore what a CNI plugin has returned.
 		m.now.Advance(tables.ReturnLink)

@@ -47,7 +47,8 @@ func (e *Executor) verifyBeforeMove(ctx context.Context, moves []*move) {
 		if id := m.now.PreparedDevice.Link(); id.IsZero() || !id.Physical() {
 			continue
 		}
-		if m.link, m.err = e.deps.Links.HostIndex(ctx, m.now.PreparedDevice); m.err != nil {
+		m.link, m.err = e.deps.Links.HostIndex(ctx, m.now.PreparedDevice)
+		if m.err != nil {
 			m.err = fmt.Errorf("look for the link on the host: %w", m.err)
 		}
 	}
@@ -72,7 +73,8 @@ func (e *Executor) drifted(ctx context.Context, moves []*move) iter.Seq2[*move, 
 	var of []*move
 	for _, m := range moves {
 		if !m.row.State.Releasing() && m.err == nil {
-			rows, of = append(rows, m.now), append(of, m)
+			rows = append(rows, m.now)
+			of = append(of, m)
 		}
 	}
 	return func(yield func(*move, error) bool) {
@@ -91,7 +93,8 @@ func (e *Executor) repair(ctx context.Context, m *move, drift error) {
 	if _, found := errors.AsType[device.InterceptError](drift); found {
 		drift = problem.Errorf("%w", drift).
 			Fix("exclude that address from the network and recreate the pod, or remove the address or route from the node")
-		m.err, m.harm = problem.InStage("setup", driftError{drift: drift}), intercepts
+		m.err = problem.InStage("setup", driftError{drift: drift})
+		m.harm = intercepts
 		return
 	}
 	correct := func(ctx context.Context) error { return e.setUpAgain(ctx, m) }

@@ -17,7 +17,11 @@ func TestDropClosesGate(t *testing.T) {
 	f.prepare("pod", "a", 1)
 	require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}))
 	require.Len(t, f.node.gates, 1)
-	f.insert(f.row("a").With(func(r *tables.DRAAllocation) { r.Pool, r.PodUID, r.ClaimUID = "pool2", "other", "other" }))
+	f.insert(f.row("a").With(func(r *tables.DRAAllocation) {
+		r.Pool = "pool2"
+		r.PodUID = "other"
+		r.ClaimUID = "other"
+	}))
 	require.NoError(t, f.release(t.Context(), "pod"))
 	require.Empty(t, f.node.gates)
 }

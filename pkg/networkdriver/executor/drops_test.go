@@ -20,7 +20,8 @@ func (d *recordedDrops) Resume(i podinterface.Interface) {
 func (d *recordedDrops) End(i podinterface.Interface) { *d = append(*d, "end in "+i.Link().NetNS) }
 
 func TestDropsAreReadWhenALinkIsFoundAndBeforeItLeaves(t *testing.T) {
-	f, pod := newFixture(t), newSandbox("pod", "s1")
+	f := newFixture(t)
+	pod := newSandbox("pod", "s1")
 	var calls recordedDrops
 	f.deps.Drops = &calls
 	f.prepareVF("vf", "0000:03:00.1")

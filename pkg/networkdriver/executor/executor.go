@@ -178,7 +178,8 @@ func (e *Executor) lockPodWith(ctx context.Context, pod kubetypes.UID,
 ) (rows []*tables.DRAAllocation, unlock func(), err error) {
 	for {
 		claims := claimsOf(e.RowsOfPod(pod))
-		if unlock, err = lock(ctx, claims); err != nil {
+		unlock, err = lock(ctx, claims)
+		if err != nil {
 			return nil, nil, fmt.Errorf("%w: %w", errPodBusy, err)
 		}
 		rows = e.RowsOfPod(pod)
@@ -198,7 +199,8 @@ func (e *Executor) RowsOfPod(pod kubetypes.UID) []*tables.DRAAllocation {
 // lockAll takes the claims' locks once none of the claims has a confirmation. It holds no lock while it waits for one.
 func (e *Executor) lockAll(ctx context.Context, claims []kubetypes.UID) (unlock func(), err error) {
 	for {
-		if unlock, err = e.takeLocks(ctx, claims); err != nil {
+		unlock, err = e.takeLocks(ctx, claims)
+		if err != nil {
 			return nil, err
 		}
 		running := e.attempts.confirming(claims...)
@@ -326,7 +328,9 @@ func (e *Executor) editOrLog(row *tables.DRAAllocation, edit func(*tables.DRAAll
 
 // setError records in the row why the last step failed.
 func setError(row *tables.DRAAllocation, err error) {
-	row.Error, row.PodFault, row.Drifted = "", false, false
+	row.Error = ""
+	row.PodFault = false
+	row.Drifted = false
 	if err != nil {
 		row.Error = problem.Report(err).Error()
 	}

@@ -118,7 +118,8 @@ func (w *fakeNode) enter(call string) error {
 	w.write().Abort()
 	w.mu.Lock()
 	w.calls = append(w.calls, call)
-	err, block := w.fail[call], w.block[call]
+	err := w.fail[call]
+	block := w.block[call]
 	w.mu.Unlock()
 	if block != nil {
 		<-block

@@ -154,7 +154,9 @@ func TestGateOfUserspaceDevice(t *testing.T) {
 	f := newFixture(t)
 	f.prepare("pod", "a", 1)
 	row, dev := f.newRow("pod", "vfio", -1)
-	row.PreparedDevice, row.Config, row.PodClaim = driven{fakeDevice: dev}, types.DeviceConfig{Driver: v2alpha1.DriverVFIO}, "nets"
+	row.PreparedDevice = driven{fakeDevice: dev}
+	row.Config = types.DeviceConfig{Driver: v2alpha1.DriverVFIO}
+	row.PodClaim = "nets"
 	f.insert(row)
 	plain, dev := f.newRow("pod", "bound", -1)
 	plain.PreparedDevice = driven{fakeDevice: dev}
@@ -183,7 +185,8 @@ func TestGateOfUserspaceDevice(t *testing.T) {
 func TestGateOfRecreatedDevice(t *testing.T) {
 	f := newFixture(t)
 	row, dev := f.newRow("pod", "vf", -1)
-	row.PreparedDevice, row.Config = driven{fakeDevice: dev}, types.DeviceConfig{Driver: v2alpha1.DriverVFIO}
+	row.PreparedDevice = driven{fakeDevice: dev}
+	row.Config = types.DeviceConfig{Driver: v2alpha1.DriverVFIO}
 	f.insert(row)
 	f.node.fail["check vf"] = errors.New("it was recreated")
 	require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}))
@@ -195,7 +198,8 @@ func TestGateOfRecreatedDevice(t *testing.T) {
 func TestGateWithoutDeviceFiles(t *testing.T) {
 	f := newFixture(t)
 	row, dev := f.newRow("pod", "vf", -1)
-	row.PreparedDevice, row.Config = driven{fakeDevice: dev, missing: errors.New("no device node for verbs")}, types.DeviceConfig{Driver: v2alpha1.DriverVFIO}
+	row.PreparedDevice = driven{fakeDevice: dev, missing: errors.New("no device node for verbs")}
+	row.Config = types.DeviceConfig{Driver: v2alpha1.DriverVFIO}
 	f.insert(row)
 	require.ErrorContains(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}), "no device node for verbs")
 	require.Empty(t, f.gate("pod"))

@@ -151,7 +151,8 @@ func (h *Host) Rebind(ctx context.Context, row *tables.DRAAllocation,
 	}
 	var why string
 	if row.IndexBeforeRebind == 0 {
-		if why = h.RebindReason(ctx, row); why == "" {
+		why = h.RebindReason(ctx, row)
+		if why == "" {
 			return row, nil
 		}
 	}
@@ -172,7 +173,10 @@ func (h *Host) Rebind(ctx context.Context, row *tables.DRAAllocation,
 		return row, nil // The link no longer exists, and neither does anything that was stacked on it.
 	default:
 		opts.Checkpoint = func(rebound device.Device) error {
-			row = row.With(func(r *tables.DRAAllocation) { r.PreparedDevice, r.IndexBeforeRebind = rebound, index })
+			row = row.With(func(r *tables.DRAAllocation) {
+				r.PreparedDevice = rebound
+				r.IndexBeforeRebind = index
+			})
 			return beginRebind(row, why)
 		}
 	}
@@ -226,9 +230,11 @@ func (h *Host) Attach(
 	var err error
 	if config.AllocateOnly {
 		a, err = h.findTaken(ctx, netns, dev)
-	} else if a, err = h.Mover.AttachWithUndo(ctx, netns, dev, link, config, undo); err == nil &&
-		a.IfIndex != 0 && config.InPod() != nil && !h.IsTemporary(netns) {
-		h.Survey.Attached(h.Mover, a)
+	} else {
+		a, err = h.Mover.AttachWithUndo(ctx, netns, dev, link, config, undo)
+		if err == nil && a.IfIndex != 0 && config.InPod() != nil && !h.IsTemporary(netns) {
+			h.Survey.Attached(h.Mover, a)
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -246,7 +252,8 @@ func (h *Host) askManagers(ctx context.Context, rows []*tables.DRAAllocation) []
 		}
 	}
 	for manager, places := range byManager {
-		checker, devices := h.Checkers[manager], make([]types.Prepared, len(places))
+		checker := h.Checkers[manager]
+		devices := make([]types.Prepared, len(places))
 		for i, place := range places {
 			devices[i] = preparedOf(rows[place])
 		}

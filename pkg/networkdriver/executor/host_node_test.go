@@ -99,19 +99,23 @@ func (s *rebindSpy) Rebind(_ context.Context, opts device.RebindOptions) error {
 // Only with the configuration can a VF leave its claim's VLAN before it has a new interface.
 func TestRebindIsToldOfTheRelease(t *testing.T) {
 	host := NewHost(HostParams{Mover: podnet.New(slog.New(slog.DiscardHandler), podnet.Config{HostNetNS: testenv.NetNS(t)})})
-	spy, config := &rebindSpy{}, types.DeviceConfig{Vlan: new(100)}
+	spy := &rebindSpy{}
+	config := types.DeviceConfig{Vlan: new(100)}
 	_, err := host.Rebind(t.Context(), &tables.DRAAllocation{PreparedDevice: spy, Config: config, IndexBeforeRebind: 7}, nil)
 	require.ErrorIs(t, err, errors.ErrUnsupported)
 	require.Equal(t, &config, spy.opts.Releasing)
 }
 
 func TestReconnectSkipsUnchangedPods(t *testing.T) {
-	node, log, db := testenv.NetNS(t), slog.New(slog.DiscardHandler), statedb.New()
+	node := testenv.NetNS(t)
+	log := slog.New(slog.DiscardHandler)
+	db := statedb.New()
 	testenv.IP(t, node, "link add name nic up type veth")
 	var rows []*tables.DRAAllocation
 	pods := map[kubetypes.UID][]types.Sandbox{}
 	for _, name := range []string{"unchanged", "restored", "failed", "deleted", "recreated", "stopped"} {
-		netns, uid := testenv.NetNS(t), kubetypes.UID(name)
+		netns := testenv.NetNS(t)
+		uid := kubetypes.UID(name)
 		testenv.IP(t, node, "link add link nic name net1 index 77 netns "+netns+" type macvlan")
 		testenv.IP(t, netns, "link set net1 alias ours")
 		row := &tables.DRAAllocation{
@@ -131,7 +135,8 @@ func TestReconnectSkipsUnchangedPods(t *testing.T) {
 		case "stopped":
 			sandbox.NetNS = ""
 		}
-		rows, pods[uid] = append(rows, row), []types.Sandbox{sandbox}
+		rows = append(rows, row)
+		pods[uid] = []types.Sandbox{sandbox}
 	}
 	table, err := tables.NewAllocationTable(db)
 	require.NoError(t, err)

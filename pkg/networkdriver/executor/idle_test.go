@@ -42,7 +42,8 @@ func (d idleDevices) Examine(ctx context.Context, rows []*tables.DRAAllocation) 
 }
 
 func TestOnlyAnAttachAppliesTheVLANAgain(t *testing.T) {
-	f, pod := newFixture(t), newSandbox("pod", "s1")
+	f := newFixture(t)
+	pod := newSandbox("pod", "s1")
 	vf := f.prepareVF("vf", "0000:03:00.1")
 	f.deps.Devices = idleDevices{f.deps.Devices, func() {
 		f.at(vf, pod.NetNS, "s1")
@@ -60,7 +61,8 @@ func TestOnlyAnAttachAppliesTheVLANAgain(t *testing.T) {
 
 // A tenant can make each attach fail after the move, for example with a conflicting route.
 func TestFailedAttachLeavesTheVLAN(t *testing.T) {
-	f, hasLeft := newFixture(t), false
+	f := newFixture(t)
+	hasLeft := false
 	f.prepareVF("vf", "0000:03:00.1")
 	f.deps.Devices = idleDevices{f.deps.Devices, func() { hasLeft = true }}
 	f.node.fail["attach vf"] = errors.New("the route exists")
@@ -82,7 +84,9 @@ func (l conflictingLinks) Attach(_ context.Context, _ string, _ types.Device, _ 
 }
 
 func TestFailedAttachLeavesTheVLANInThePod(t *testing.T) {
-	f, hasLeft, returnedOutside := newFixture(t), false, false
+	f := newFixture(t)
+	hasLeft := false
+	returnedOutside := false
 	f.prepareVF("vf", "0000:03:00.1")
 	f.deps.Devices = idleDevices{f.deps.Devices, func() { hasLeft = true }}
 	f.deps.Links = conflictingLinks{f.deps.Links, func() { returnedOutside = hasLeft }}

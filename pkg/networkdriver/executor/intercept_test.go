@@ -16,7 +16,8 @@ import (
 
 func TestDeviceLeavesPodWhileNodeNeedsItsAddress(t *testing.T) {
 	for _, restarts := range []bool{false, true} {
-		f, pod := newFixture(t), newSandbox("pod", "s1")
+		f := newFixture(t)
+		pod := newSandbox("pod", "s1")
 		vf := f.prepareVF("vf", "0000:03:00.1")
 		require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 		f.node.fail["check vf"] = device.InterceptError{Address: netip.MustParseAddr("192.0.2.5"), Why: "is the node's own"}

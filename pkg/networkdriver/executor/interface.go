@@ -49,11 +49,14 @@ func (e *Executor) apply(ctx context.Context, i podinterface.Interface, former t
 ) (podinterface.Interface, error) {
 	if addsAddress(i, former.Lease()) {
 		var err error
-		if i, err = e.applyRules(e.targetOf(i, podtraffic.Addressing)); err != nil {
+		i, err = e.applyRules(e.targetOf(i, podtraffic.Addressing))
+		if err != nil {
 			return podinterface.Interface{}, err
 		}
 	}
-	link, config, member := i.Link(), i.Config(), i.Present()[0]
+	link := i.Link()
+	config := i.Config()
+	member := i.Present()[0]
 	lease := config.Lease()
 	steerErr := e.steer(i)
 	err := e.removeFormerAddresses(link, former, config)
@@ -76,7 +79,9 @@ func (e *Executor) apply(ctx context.Context, i podinterface.Interface, former t
 		return podinterface.Interface{}, err
 	}
 	if member == i.Stored() {
-		described.SandboxID, described.NetNS, described.Again = link.SandboxID, link.NetNS, link.Again
+		described.SandboxID = link.SandboxID
+		described.NetNS = link.NetNS
+		described.Again = link.Again
 		i = i.With(func(r *tables.DRAAllocation) { r.Attachment = described })
 	}
 	return i, steerErr
@@ -121,7 +126,8 @@ func (e *Executor) removeFormerAddresses(a *types.Attachment, former, config typ
 // address. Only the attachment has that one after the loss of the journal.
 func withLeasedAddress(a *types.Attachment, former *types.Lease, config types.DeviceConfig) *types.Attachment {
 	lease := config.Lease()
-	if a = new(*a); former == lease {
+	a = new(*a)
+	if former == lease {
 		return a
 	}
 	a.IPs = slices.DeleteFunc(slices.Clone(a.IPs), func(ip string) bool {

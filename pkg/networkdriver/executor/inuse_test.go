@@ -18,7 +18,9 @@ import (
 func (w *fakeNode) IsHeld(_ context.Context, row *tables.DRAAllocation) (bool, error) {
 	w.mu.Lock()
 	w.reads++
-	held, during, err := !w.unheld[row.ClaimUID], w.duringRead, w.fail["read "+row.ClaimName]
+	held := !w.unheld[row.ClaimUID]
+	during := w.duringRead
+	err := w.fail["read "+row.ClaimName]
 	w.mu.Unlock()
 	if during != nil {
 		during()

@@ -148,7 +148,8 @@ func TestReleaseLeftovers(t *testing.T) {
 	unknown := errors.New("not connected")
 	of := func(pod kubetypes.UID) ([]types.Sandbox, error) { return sandboxesOf(running...)(pod), unknown }
 	require.Equal(t, 1, f.retryReleases(t.Context(), of), "a container may be about to start where it is")
-	unknown, running = nil, []types.Sandbox{{ID: "s1", PodUID: row.PodUID, NetNS: "/run/netns/s1"}}
+	unknown = nil
+	running = []types.Sandbox{{ID: "s1", PodUID: row.PodUID, NetNS: "/run/netns/s1"}}
 	require.Equal(t, 1, f.retryReleases(t.Context(), of))
 	f.node.fail["where a"] = errors.New("cannot be looked at")
 	require.Equal(t, 1, f.retryReleases(t.Context(), of), "where it is has to be known")
@@ -198,7 +199,10 @@ func TestEntryGoesToTheOtherClaim(t *testing.T) {
 		DeviceName: "a", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: newVF("a", new(0)), Pool: "pool", PodUID: "pod",
 		ClaimUID: ref.UID, ClaimNamespace: ref.Namespace, ClaimName: ref.Name, PodName: "pod", Request: "net",
 	}
-	other := mine.With(func(r *tables.DRAAllocation) { r.Pool, r.ClaimUID = "pool2", "other" })
+	other := mine.With(func(r *tables.DRAAllocation) {
+		r.Pool = "pool2"
+		r.ClaimUID = "other"
+	})
 	require.NoError(t, exec.update(put(mine), put(other)))
 	require.NoError(t, exec.deps.Journal.Save(mine, true))
 	claim, err := exec.Lock(t.Context(), ref.UID)

@@ -54,7 +54,8 @@ func (e *Executor) setLease(ctx context.Context, seen podinterface.Interface, le
 // recordLease writes a changed lease to the node's files, and announces a new address. The pod keeps its address even
 // if the disk is full. The agent's next run would merely ask the server for the address earlier.
 func (e *Executor) recordLease(i podinterface.Interface, former *types.Lease) {
-	row, lease := i.Stored(), i.Config().Lease()
+	row := i.Stored()
+	lease := i.Config().Lease()
 	if lease == former {
 		return
 	}
@@ -124,7 +125,8 @@ func (e *Executor) releaseWithoutPod(ctx context.Context, i podinterface.Interfa
 	}
 	var unsent error
 	err := e.outsidePod(ctx, m, func() {
-		if unsent = e.deps.Leases.AwaitCarrier(ctx, m.now.Attachment); unsent == nil {
+		unsent = e.deps.Leases.AwaitCarrier(ctx, m.now.Attachment)
+		if unsent == nil {
 			unsent = e.deps.Leases.Release(ctx, i.Stored().With(func(r *tables.DRAAllocation) { r.Attachment = m.now.Attachment }))
 		}
 	})
@@ -139,7 +141,8 @@ func (e *Executor) releaseUnusedLease(ctx context.Context, row *tables.DRAAlloca
 	}
 	m := e.forGuest(begin(row))
 	e.logUnreleased(i, e.releaseWithoutPod(ctx, i, m))
-	m.now.Config, m.now.Progress = m.now.Config.WithLease(nil), tables.Progress{}
+	m.now.Config = m.now.Config.WithLease(nil)
+	m.now.Progress = tables.Progress{}
 	e.commit([]*move{m})
 }
 

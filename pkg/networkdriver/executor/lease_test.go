@@ -83,14 +83,16 @@ func newLeaseFixture(t *testing.T) *fixture {
 	f.deps.AddressSteps = []AddressStep{dhcp.Step{Servers: fakeServers{fakeLeases: fakeLeases{f.node}}}}
 	f.prepare("pod", "a", 1)
 	f.insert(f.row("a").With(func(r *tables.DRAAllocation) {
-		r.Config.PodIfName, r.Config.Joined = "net1", &types.Network{DHCP: &v2alpha1.NetworkDHCP{}}
+		r.Config.PodIfName = "net1"
+		r.Config.Joined = &types.Network{DHCP: &v2alpha1.NetworkDHCP{}}
 	}))
 	return f
 }
 
 func TestLifeOfLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
+		f := newLeaseFixture(t)
+		pod := newSandbox("pod", "s1")
 		current := func() podinterface.Interface { return podinterface.Of([]*tables.DRAAllocation{f.row("a")})[0] }
 		require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 		require.Contains(t, f.node.takeCalls(), "apply 192.0.2.50/24 to net1")
@@ -134,9 +136,11 @@ func TestFailedAttachReleasesLease(t *testing.T) {
 
 // CRI-O deletes the network namespace, and with it a virtual link, before it reports the stop.
 func TestLeaseIsReleasedWithoutThePod(t *testing.T) {
-	f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
+	f := newLeaseFixture(t)
+	pod := newSandbox("pod", "s1")
 	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
-	f.node.gone[pod.NetNS], f.node.fail["remove 192.0.2.50/24"] = true, errors.New("no such namespace")
+	f.node.gone[pod.NetNS] = true
+	f.node.fail["remove 192.0.2.50/24"] = errors.New("no such namespace")
 	f.node.end(f.row("a").PreparedDevice.Link())
 	require.NoError(t, f.Detach(t.Context(), pod))
 	calls := f.node.takeCalls()
@@ -146,7 +150,8 @@ func TestLeaseIsReleasedWithoutThePod(t *testing.T) {
 }
 
 func TestProbeResultEndsWithAttachment(t *testing.T) {
-	f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
+	f := newLeaseFixture(t)
+	pod := newSandbox("pod", "s1")
 	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	f.node.takeCalls()
 	result := tables.ProbeResult{Conflicts: "another host has it"}
@@ -160,11 +165,13 @@ func TestProbeResultEndsWithAttachment(t *testing.T) {
 // The successor of such a pod may hold the same lease on another node.
 func TestLeaseOfChosenMACIsNeverReleased(t *testing.T) {
 	for _, isNamespaceGone := range []bool{false, true} {
-		f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
+		f := newLeaseFixture(t)
+		pod := newSandbox("pod", "s1")
 		f.insert(f.row("a").With(func(r *tables.DRAAllocation) { r.Config.MAC = "02:00:5e:10:00:07" }))
 		require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 		if isNamespaceGone {
-			f.node.gone[pod.NetNS], f.node.fail["remove 192.0.2.50/24"] = true, errors.New("no such namespace")
+			f.node.gone[pod.NetNS] = true
+			f.node.fail["remove 192.0.2.50/24"] = errors.New("no such namespace")
 			f.node.end(f.row("a").PreparedDevice.Link())
 		}
 		require.NoError(t, f.Detach(t.Context(), pod))
@@ -192,7 +199,8 @@ func TestRenewalIsApplied(t *testing.T) {
 }
 
 func TestLogHasATrailOfAddresses(t *testing.T) {
-	f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
+	f := newLeaseFixture(t)
+	pod := newSandbox("pod", "s1")
 	var log strings.Builder
 	f.log = slog.New(slog.NewTextHandler(&log, nil))
 	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))

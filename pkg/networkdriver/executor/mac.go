@@ -32,7 +32,8 @@ func configWithMAC(row *tables.DRAAllocation) types.DeviceConfig {
 	default:
 		seed = row.ReservationSeed()
 	}
-	config.MAC, config.MACIsDerived = macseed.Address(seed), config.Bond == nil
+	config.MAC = macseed.Address(seed)
+	config.MACIsDerived = config.Bond == nil
 	if info := device.InfoOf(row.PreparedDevice); !info.Supports("mac") || info.Validate(config) != nil {
 		return row.Config
 	}

@@ -34,7 +34,10 @@ func TestMACOfAddressReuse(t *testing.T) {
 	macAfter := func(change func(*tables.DRAAllocation)) string { return configWithMAC(row.With(change)).MAC }
 	mac, err := types.CanonicalMAC(configWithMAC(row).MAC)
 	require.NoError(t, err)
-	require.Equal(t, mac, macAfter(func(r *tables.DRAAllocation) { r.PodUID, r.DeviceName = "second", "other" }))
+	require.Equal(t, mac, macAfter(func(r *tables.DRAAllocation) {
+		r.PodUID = "second"
+		r.DeviceName = "other"
+	}))
 	require.NotEqual(t, mac, macAfter(func(r *tables.DRAAllocation) { r.PodName = "db-1" }))
 	require.NotEqual(t, mac, macAfter(func(r *tables.DRAAllocation) { r.ClaimNamespace = "other" }))
 	require.Equal(t, "02:00:00:00:00:01", macAfter(func(r *tables.DRAAllocation) { r.Config.MAC = "02:00:00:00:00:01" }))
@@ -72,14 +75,17 @@ func (w *lastWarning) Warn(_ types.Sandbox, _, message string) { w.message = mes
 
 func TestTargetWithAnotherMACIsWarned(t *testing.T) {
 	vm := &types.VirtualMachine{Target: true}
-	vm.Name, vm.Interface = "db", "pod0"
+	vm.Name = "db"
+	vm.Interface = "pod0"
 	row := &tables.DRAAllocation{
 		PreparedDevice: supporting("mac", "network"),
 		Config:         types.DeviceConfig{Network: "lan", Joined: &types.Network{VirtualMachine: vm}},
 	}
 	for guest, want := range map[string]string{configWithMAC(row).MAC: "^$", "02:00:00:00:00:07": "07.*restart", "": "unknown"} {
-		f, events := newFixture(t), &lastWarning{}
-		f.deps.Events, f.deps.VM = events, func(kubetypes.UID) kubevirt.VM {
+		f := newFixture(t)
+		events := &lastWarning{}
+		f.deps.Events = events
+		f.deps.VM = func(kubetypes.UID) kubevirt.VM {
 			return kubevirt.VM{Guest: kubevirt.Guest{MACs: map[string]string{"pod0": guest}}}
 		}
 		f.warnIfNotInherited(row)

@@ -103,7 +103,8 @@ func (e *Executor) commit(moves []*move) (lost []*move) {
 				m.now.PodFault = m.now.Attachment == nil && isPodFault(m.err)
 				_, m.now.Drifted = errors.AsType[driftError](m.err)
 			case m.now.Error == "":
-				m.now.PodFault, m.now.Drifted = false, false
+				m.now.PodFault = false
+				m.now.Drifted = false
 			}
 			if m.now.Attachment != nil {
 				m.now.LostFrom = ""

@@ -132,7 +132,8 @@ func (c *Claim) rollBack(ctx context.Context, claim tables.ClaimRef, done []*tab
 
 // setUpAll sets the devices up side by side. It returns the first error, and the devices that then need a release.
 func (e *Executor) setUpAll(ctx context.Context, rows []*tables.DRAAllocation) ([]*tables.DRAAllocation, error) {
-	done, errs := make([]*tables.DRAAllocation, len(rows)), make([]error, len(rows))
+	done := make([]*tables.DRAAllocation, len(rows))
+	errs := make([]error, len(rows))
 	concurrently(rows, func(row *tables.DRAAllocation) {
 		i := slices.Index(rows, row)
 		err := e.deps.RDMAFiles.Check(row)

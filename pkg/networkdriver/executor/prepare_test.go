@@ -316,7 +316,11 @@ func TestPrepareOfDeviceHeldByAnotherClaim(t *testing.T) {
 func TestReleaseOfDeviceHeldByAnotherClaim(t *testing.T) {
 	f := newFixture(t)
 	f.prepare("pod", "a", 1)
-	f.insert(f.row("a").With(func(r *tables.DRAAllocation) { r.Pool, r.PodUID, r.ClaimUID = "pool2", "other", "claim-of-other" }))
+	f.insert(f.row("a").With(func(r *tables.DRAAllocation) {
+		r.Pool = "pool2"
+		r.PodUID = "other"
+		r.ClaimUID = "claim-of-other"
+	}))
 	require.NoError(t, f.release(t.Context(), "pod"))
 	require.Empty(t, f.node.takeCalls())
 	require.NoError(t, f.release(t.Context(), "other"))

@@ -18,7 +18,8 @@ import (
 )
 
 func TestGateFollowsClock(t *testing.T) {
-	f, name := newFixture(t), ""
+	f := newFixture(t)
+	name := ""
 	f.deps.FindPTPClock = func(*tables.DRAAllocation) (clockhold.Clock, error) {
 		if name == "" {
 			return clockhold.Clock{}, errors.New("no clock")

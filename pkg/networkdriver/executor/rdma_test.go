@@ -58,7 +58,8 @@ func (h *heldFiles) Hold(_ *tables.DRAAllocation, sandbox string, _ types.Exposu
 }
 
 func (h *heldFiles) Check(*tables.DRAAllocation) error {
-	if h.checks++; h.checks >= h.refuseFrom {
+	h.checks++
+	if h.checks >= h.refuseFrom {
 		return errors.New("held")
 	}
 	return nil
@@ -66,7 +67,8 @@ func (h *heldFiles) Check(*tables.DRAAllocation) error {
 
 func TestRDMAFilesAreCheckedAroundTheSetup(t *testing.T) {
 	for refuseFrom, want := range map[int][]string{1: nil, 2: {"setup a", "free a"}, 3: {"setup a", "apply claim"}} {
-		f, files := newFixture(t), &heldFiles{refuseFrom: refuseFrom}
+		f := newFixture(t)
+		files := &heldFiles{refuseFrom: refuseFrom}
 		f.deps.RDMAFiles = files
 		row, _ := f.newRow("pod", "a", 1)
 		claim := f.lock()

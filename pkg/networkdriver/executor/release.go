@@ -159,7 +159,8 @@ func (e *Executor) beginRebind(row *tables.DRAAllocation, why string) error {
 	}
 	e.log.Info("Rebinding the driver of a device to recreate its interface", "device", row.DeviceName, "claim", row.Claim(), "pod", row.Pod(), "reason", why)
 	_, err := e.edit(row, func(r *tables.DRAAllocation) {
-		r.PreparedDevice, r.IndexBeforeRebind = row.PreparedDevice, row.IndexBeforeRebind
+		r.PreparedDevice = row.PreparedDevice
+		r.IndexBeforeRebind = row.IndexBeforeRebind
 		r.Advance(tables.BeginRelease)
 		r.Advance(tables.ChangeLink)
 	})
@@ -173,7 +174,8 @@ func (e *Executor) freeAndForget(ctx context.Context, row *tables.DRAAllocation)
 	defer func() { e.metrics.observe("free", e.deps.Clock.Now().Sub(start), err) }()
 	crashpoint.Here(crashpoint.FreeBefore)
 	if e.existing(row) != nil { // without a row, no pod has had the device
-		if row, err = e.deps.Devices.Rebind(ctx, row, e.beginRebind); err != nil {
+		row, err = e.deps.Devices.Rebind(ctx, row, e.beginRebind)
+		if err != nil {
 			return problem.InStage("free", err)
 		}
 	}

@@ -15,7 +15,8 @@ import (
 
 // Drift that brings its own repair neither sets the device up again nor moves it.
 func TestRepairableDrift(t *testing.T) {
-	f, pod := newFixture(t), newSandbox("pod", "s1")
+	f := newFixture(t)
+	pod := newSandbox("pod", "s1")
 	vf := f.prepareVF("vf", "0000:03:00.1")
 	require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 	f.node.takeCalls()

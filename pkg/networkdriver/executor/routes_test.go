@@ -19,7 +19,8 @@ import (
 func TestRoutesThatFollowThePodAreNoWarning(t *testing.T) {
 	for cause, warns := range map[error]bool{podnet.ErrRoutesOutdated: false, nil: true} {
 		var log strings.Builder
-		e, repaired := &Executor{log: slog.New(slog.NewTextHandler(&log, nil))}, false
+		e := &Executor{log: slog.New(slog.NewTextHandler(&log, nil))}
+		repaired := false
 		e.repair(t.Context(), begin(&tables.DRAAllocation{}), device.RepairableDrift{
 			Cause: cause, Repair: func(context.Context) error { repaired = true; return nil },
 		})

@@ -55,7 +55,8 @@ func (f *fixture) updateRule(ctx context.Context) error {
 }
 
 func TestRulesAgainstSpoofingPrecedeEachAddress(t *testing.T) {
-	f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
+	f := newLeaseFixture(t)
+	pod := newSandbox("pod", "s1")
 	f.deps.Rules = []podtraffic.Rule{fakeSpoofFilter{f.node}}
 	requireInOrder := func(want ...string) {
 		t.Helper()
@@ -104,7 +105,8 @@ func TestPrepareReadiesTheRules(t *testing.T) {
 
 func TestRestartCreatesRulesOnlyBehindAClosedGate(t *testing.T) {
 	for _, wasOpened := range []bool{false, true} {
-		f, pod := newFixture(t), newSandbox("pod", "s1")
+		f := newFixture(t)
+		pod := newSandbox("pod", "s1")
 		dev := f.prepare("pod", "a", 1)
 		if before := f.row("a"); wasOpened {
 			require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
@@ -156,7 +158,8 @@ func (l *fakeLimiter) Apply(t podtraffic.Target) (podinterface.Interface, error)
 }
 
 func TestRulePrecedesTheGateAndFollowsItsNetwork(t *testing.T) {
-	f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
+	f := newLeaseFixture(t)
+	pod := newSandbox("pod", "s1")
 	limiter := &fakeLimiter{fakeNode: f.node, wanted: 2}
 	f.deps.Rules = []podtraffic.Rule{limiter}
 	require.False(t, f.isRuleOutdated(), "the device is in no pod")
@@ -199,7 +202,8 @@ func TestRevertedChangeThatWasNotSavedIsUndone(t *testing.T) {
 	f.deps.Rules = []podtraffic.Rule{limiter}
 	require.NoError(t, f.AttachFor(t.Context(), newSandbox("pod", "s1"), Caller{}))
 
-	f.deps.Journal, limiter.wanted = fullDisk{f.deps.Journal}, 10
+	f.deps.Journal = fullDisk{f.deps.Journal}
+	limiter.wanted = 10
 	require.ErrorContains(t, f.updateRule(t.Context()), "no space left")
 	require.EqualValues(t, 10, limiter.applied)
 
@@ -211,7 +215,8 @@ func TestRevertedChangeThatWasNotSavedIsUndone(t *testing.T) {
 }
 
 func TestEveryRuleIsAppliedOnceAfterARestart(t *testing.T) {
-	f, pod := newFixture(t), newSandbox("pod", "s1")
+	f := newFixture(t)
+	pod := newSandbox("pod", "s1")
 	f.deps.Rules = []podtraffic.Rule{&fakeLimiter{fakeNode: f.node}}
 	f.prepare("pod", "a", 1)
 	restored := f.row("a")

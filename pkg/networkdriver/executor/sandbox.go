@@ -22,7 +22,8 @@ func (e *Executor) HoldNetNS(s types.Sandbox) (held types.Sandbox, release func(
 // inSandbox adds the sandbox's identity to a link's attachment.
 func inSandbox(s types.Sandbox, found *types.Attachment) *types.Attachment {
 	a := *found
-	a.SandboxID, a.NetNS = s.ID, s.NetNS
+	a.SandboxID = s.ID
+	a.NetNS = s.NetNS
 	return &a
 }
 

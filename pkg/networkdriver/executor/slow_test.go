@@ -51,7 +51,8 @@ func TestDevicesMoveConcurrently(t *testing.T) {
 		for i := range 8 {
 			f.prepare("pod", fmt.Sprint("rail", i), i+1)
 		}
-		pod, start := newSandbox("pod", "s1"), time.Now()
+		pod := newSandbox("pod", "s1")
+		start := time.Now()
 		require.NoError(t, f.AttachFor(t.Context(), pod, Caller{}))
 		require.True(t, f.InPlace("pod", "s1"))
 		require.Equal(t, delay, time.Since(start))
@@ -90,7 +91,8 @@ func networkWith(address string) *types.Network {
 // newStepFixture prepares devices a and b of one pod, in a network that the step applies to.
 func newStepFixture(t *testing.T, step stepFunc) (f *fixture, a, b fakeDevice) {
 	f = newFixture(t)
-	f.deps.Links, f.deps.AddressSteps = slowLinks{Links: f.node}, []AddressStep{step}
+	f.deps.Links = slowLinks{Links: f.node}
+	f.deps.AddressSteps = []AddressStep{step}
 	f.deps.Interfaces = f.node
 	a, b = f.prepare("pod", "a", 1), f.prepare("pod", "b", 2)
 	for _, row := range f.rows() {
@@ -101,10 +103,12 @@ func newStepFixture(t *testing.T, step stepFunc) (f *fixture, a, b fakeDevice) {
 
 func TestAddressStepRunsBeforeAddressesAndGate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		seen, proceed := make(chan *types.Attachment, 2), make(chan struct{})
+		seen := make(chan *types.Attachment, 2)
+		proceed := make(chan struct{})
 		f, _, _ := newStepFixture(t, func(_ context.Context, row *tables.DRAAllocation, save func(*types.Network) error) error {
 			seen <- row.Attachment
-			if <-proceed; row.DeviceName == "a" {
+			<-proceed
+			if row.DeviceName == "a" {
 				return nil
 			}
 			return save(networkWith("192.0.2.9/24"))
@@ -145,7 +149,9 @@ func TestAddressStepFails(t *testing.T) {
 			time.Sleep(time.Second)
 			return errConflict
 		})
-		pod, start, first := newSandbox("pod", "s1"), time.Now(), make(chan error)
+		pod := newSandbox("pod", "s1")
+		start := time.Now()
+		first := make(chan error)
 		go func() { first <- f.AttachFor(t.Context(), pod, Caller{}) }()
 		synctest.Wait()
 		require.ErrorIs(t, f.AttachFor(t.Context(), pod, Caller{}), errConflict)
@@ -210,7 +216,8 @@ func TestStopCancelsAttach(t *testing.T) {
 // The agent was killed between the move of a link and that of its RDMA device.
 func TestInterruptedRDMAAttachIsFinished(t *testing.T) {
 	f := newFixture(t)
-	a, pod := f.prepare("pod", "a", 1), newSandbox("pod", "s1")
+	a := f.prepare("pod", "a", 1)
+	pod := newSandbox("pod", "s1")
 	f.insert(f.row("a").With(func(r *tables.DRAAllocation) { r.Config.RDMA = true }))
 	f.node.put(a.ID, pod.NetNS)
 	f.SynchronizeFor(t.Context(), []types.Sandbox{pod}, func() {})

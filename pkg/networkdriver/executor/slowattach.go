@@ -122,7 +122,10 @@ func (e *Executor) markDelayed(gates []cdi.Gate, moves []*move, s types.Sandbox)
 		}
 	}
 	for _, m := range moves {
-		e.editOrLog(m.row, func(r *tables.DRAAllocation) { r.Progress.AttachingTo, r.Progress.HookWaits = s.ID, hookWaits })
+		e.editOrLog(m.row, func(r *tables.DRAAllocation) {
+			r.Progress.AttachingTo = s.ID
+			r.Progress.HookWaits = hookWaits
+		})
 	}
 }
 

@@ -22,7 +22,9 @@ import (
 func TestNoContainerWaitsBrieflyForNetwork(t *testing.T) {
 	for _, givesUp := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			answer, done, pod := make(chan error), make(chan error), newSandbox("pod", "s1")
+			answer := make(chan error)
+			done := make(chan error)
+			pod := newSandbox("pod", "s1")
 			f, _, _ := newStepFixture(t,
 				func(context.Context, *tables.DRAAllocation, func(*types.Network) error) error { return <-answer })
 			f.deps.Restarts = func(kubetypes.UID) bool { return true }

@@ -73,7 +73,8 @@ func (e *Executor) omitUnchanged(ctx context.Context, pods map[kubetypes.UID][]t
 	}
 	changed := map[kubetypes.UID]bool{}
 	for i, found := range e.deps.Devices.Examine(ctx, rows) {
-		row, sandboxes := rows[i], pods[rows[i].PodUID]
+		row := rows[i]
+		sandboxes := pods[rows[i].PodUID]
 		if !found.InPod || found.Drift != nil || row.Error != "" || row.State.Releasing() || row.Progress.Incomplete ||
 			len(sandboxes) != 1 || sandboxes[0].NetNS == "" || !attachedTo(row, sandboxes[0].ID) {
 			changed[row.PodUID] = true
@@ -149,7 +150,8 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 	for _, m := range moves {
 		loss := e.restoreLoss(m.now) // This comes first, because locate reads the addresses.
 		var err error
-		if inPlace[m], err = e.locate(ctx, m, sandboxes); err != nil {
+		inPlace[m], err = e.locate(ctx, m, sandboxes)
+		if err != nil {
 			m.err = errors.Join(m.err, err)
 		}
 		// A previous run may have exited between the move and the rules.
@@ -246,7 +248,8 @@ func (e *Executor) locate(ctx context.Context, m *move, sandboxes []types.Sandbo
 			}
 			continue
 		}
-		if seen, err = e.deps.Links.Locate(ctx, s.NetNS, dev); err != nil {
+		seen, err = e.deps.Links.Locate(ctx, s.NetNS, dev)
+		if err != nil {
 			return false, err
 		}
 		if seen.Place == podnet.InPod && m.row.Attachment == nil && e.mayBeUnconfigured(m.row, s, seen) {
@@ -270,7 +273,9 @@ func (e *Executor) locate(ctx context.Context, m *move, sandboxes []types.Sandbo
 		}
 	case slices.ContainsFunc(sandboxes, func(s types.Sandbox) bool { return s.NetNS != "" && attachedTo(m.row, s.ID) }):
 		// The device was in the pod, which is still running.
-		m.now.Attachment, m.now.LostFrom, m.now.Progress = nil, m.row.Attachment.SandboxID, tables.Progress{}
+		m.now.Attachment = nil
+		m.now.LostFrom = m.row.Attachment.SandboxID
+		m.now.Progress = tables.Progress{}
 	}
 	m.absent = looked
 	if looked {

@@ -22,7 +22,8 @@ func tunedNetwork() *types.Network {
 
 // A card can refuse one setting after it has taken another.
 func TestRefusedTuningReleasesDevice(t *testing.T) {
-	f, refusal := newFixture(t), errors.New("refused")
+	f := newFixture(t)
+	refusal := errors.New("refused")
 	f.deps.Tune = func(*tables.DRAAllocation) ([]tuning.Deviation, error) { return nil, refusal }
 	row, _ := f.newRow("pod", "a", 1)
 	row.Config.Joined = tunedNetwork()
@@ -32,7 +33,8 @@ func TestRefusedTuningReleasesDevice(t *testing.T) {
 }
 
 func TestOnlyHardwareHasTuningAndClock(t *testing.T) {
-	hardware, share := device.Info{Traits: device.Traits{Rebindable: true}}, device.Info{ShareOf: "eth1"}
+	hardware := device.Info{Traits: device.Traits{Rebindable: true}}
+	share := device.Info{ShareOf: "eth1"}
 	for want, config := range map[string]types.DeviceConfig{
 		"no hardware queues": {Joined: tunedNetwork()}, "clock: ": {Clock: v2alpha1.ClockRead},
 	} {

@@ -115,7 +115,8 @@ func (o *Owner) Run(ctx context.Context) {
 	defer o.XDP.Close()
 	tick := time.NewTicker(o.interval)
 	defer tick.Stop()
-	last, complete := make([]lastPass, len(o.parts)), o.Complete
+	last := make([]lastPass, len(o.parts))
+	complete := o.Complete
 	for isDue := true; ctx.Err() == nil; {
 		changed := o.pass(ctx, last, isDue)
 		isDue = false

@@ -61,7 +61,8 @@ func newNode(t *testing.T) *node {
 	n := &node{T: t, netns: testenv.NetNS(t), complete: make(chan struct{}), changed: make(chan string)}
 	testenv.IP(t, n.netns, fmt.Sprint("link add name nic index ", parentIndex, " up type veth peer name switch"),
 		"link set switch up")
-	log, db := slog.New(slog.NewTextHandler(t.Output(), nil)), statedb.New()
+	log := slog.New(slog.NewTextHandler(t.Output(), nil))
+	db := statedb.New()
 	var err error
 	n.table, err = tables.NewAllocationTable(db)
 	require.NoError(t, err)

@@ -163,7 +163,8 @@ func (a *allocation) allocateInSubnet(ctx context.Context, subnet types.Subnet) 
 		// Two nodes that allocate for the same pod at the same time pick the same address, so one of them has to wait.
 		seed = fmt.Sprintf("%s/%s", owner, subnet.Prefix)
 	}
-	seen, taken := map[netip.Prefix]bool{}, map[netip.Addr]bool{}
+	seen := map[netip.Prefix]bool{}
+	taken := map[netip.Addr]bool{}
 	if ok, err := a.probe(ctx, subnet, seed, taken); ok || err != nil {
 		return err
 	}
@@ -318,7 +319,8 @@ func (a *allocation) checkOverlap(ctx context.Context, addr netip.Addr) error {
 	objects, known := a.blocks[block]
 	if !known {
 		var err error
-		if objects, err = a.objects.InBlock(ctx, "", block, true); err != nil {
+		objects, err = a.objects.InBlock(ctx, "", block, true)
+		if err != nil {
 			return fmt.Errorf("check whether another network uses address %s: %w", addr, err)
 		}
 		a.blocks[block] = objects

@@ -132,7 +132,9 @@ func TestOverlapCheck(t *testing.T) {
 	n := newNode(objects, "node1")
 	row := func(claim, network string, vlan int, unchecked bool) *tables.DRAAllocation {
 		row := rowFor(claim, subnet(t, "192.0.2.6/31", ""))
-		row.Config.Network, row.Config.Joined.VLAN, row.Config.Joined.Offer.NeedsOverlapCheck = network, vlan, unchecked
+		row.Config.Network = network
+		row.Config.Joined.VLAN = vlan
+		row.Config.Joined.Offer.NeedsOverlapCheck = unchecked
 		return row
 	}
 	gone, err := n.Allocate(t.Context(), row("a", "gone", 7, false), n.save)
@@ -165,7 +167,8 @@ func TestOverlapCheckListsOnce(t *testing.T) {
 		n := newNode(objects, "node1")
 		row := func(claim, network string, unchecked bool) *tables.DRAAllocation {
 			row := rowFor(claim, subnet(t, "192.0.2.0/28", ""))
-			row.Config.Network, row.Config.Joined.Offer.NeedsOverlapCheck = network, unchecked
+			row.Config.Network = network
+			row.Config.Joined.Offer.NeedsOverlapCheck = unchecked
 			return row
 		}
 		var last *tables.DRAAllocation
@@ -291,7 +294,8 @@ func TestCandidates(t *testing.T) {
 	n := 0
 	for addr := range draws(wide.Addresses, "seed") {
 		require.True(t, wide.Addresses.Contains(addr))
-		if n++; n == 100 {
+		n++
+		if n == 100 {
 			break
 		}
 	}

@@ -79,8 +79,10 @@ func withoutAddresses(n *types.Network, addrs []netip.Addr) (*types.Network, err
 
 // without returns a copy of the network in which remove has reduced the dynamic addresses of each subnet.
 func without(n *types.Network, remove func(*netipx.IPSetBuilder)) (*types.Network, error) {
-	rest, offer := *n, *n.Offer
-	rest.Offer, offer.Subnets = &offer, slices.Clone(offer.Subnets)
+	rest := *n
+	offer := *n.Offer
+	rest.Offer = &offer
+	offer.Subnets = slices.Clone(offer.Subnets)
 	for i, subnet := range offer.Subnets {
 		if subnet.Certain {
 			continue
@@ -89,7 +91,8 @@ func without(n *types.Network, remove func(*netipx.IPSetBuilder)) (*types.Networ
 		set.AddSet(subnet.Addresses)
 		remove(&set)
 		var err error
-		if offer.Subnets[i].Addresses, err = set.IPSet(); err != nil {
+		offer.Subnets[i].Addresses, err = set.IPSet()
+		if err != nil {
 			return nil, fmt.Errorf("subnet %s: %w", subnet.Prefix, err)
 		}
 	}

@@ -44,7 +44,8 @@ func besideBalancers(t *testing.T, first, last int) *types.Network {
 }
 
 func TestLoadBalancerAddressesAreSkipped(t *testing.T) {
-	n, network := newNode(newObjects(), "node1"), besideBalancers(t, 1, 251)
+	n := newNode(newObjects(), "node1")
+	network := besideBalancers(t, 1, 251)
 	preview, err := Preview(network, nil)
 	require.NoError(t, err)
 	require.Equal(t, "10.88.0.252/24", preview.Addresses[0].String())
@@ -84,7 +85,8 @@ func TestLoadBalancerStopsNoPodWithItsOwnAddress(t *testing.T) {
 		"after a reboot":           {nextClaim: "first"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n, s := newNode(newObjects(), "node1"), subnet(t, "10.88.0.0/24", "")
+			n := newNode(newObjects(), "node1")
+			s := subnet(t, "10.88.0.0/24", "")
 			before, next := rowFor("first", s), rowFor(tt.nextClaim, s)
 			if tt.retains {
 				before, next = podRow("db-0", "first", s), podRow("db-0", tt.nextClaim, s)

@@ -107,7 +107,8 @@ func (c *Client) Create(ctx context.Context, address *v2alpha1.CiliumNetworkDriv
 	created := &v2alpha1.CiliumNetworkDriverAddress{}
 	err := c.custom.Post().Resource(v2alpha1.AddressResource).Body(address).Do(ctx).Into(created)
 	if err == nil {
-		address.UID, address.ResourceVersion = created.UID, created.ResourceVersion
+		address.UID = created.UID
+		address.ResourceVersion = created.ResourceVersion
 	}
 	return err
 }

@@ -39,7 +39,8 @@ func (o *fakeObjects) takeVerbs() map[string]int {
 func TestAllocationCostDependsOnlyOnFill(t *testing.T) {
 	for _, cidr := range []string{"10.0.0.0/20", "10.0.0.0/18", "2001:db8::/115"} {
 		t.Run(cidr, func(t *testing.T) {
-			objects, s := newObjects(), subnet(t, cidr, "")
+			objects := newObjects()
+			s := subnet(t, cidr, "")
 			n := newNode(objects, "node1")
 			allocate := func(claim string) netip.Addr {
 				row, err := n.Allocate(t.Context(), rowFor(claim, s), func(*tables.DRAAllocation) error { return nil })
@@ -74,8 +75,10 @@ func (c *emptyCache) GetCached(_ context.Context, name string) (*v2alpha1.Cilium
 }
 
 func TestStaleProbesGiveNoAddressTwice(t *testing.T) {
-	objects, s := newObjects(), subnet(t, "192.0.2.0/27", "")
-	n, cache := newNode(objects, "node1"), &emptyCache{fakeObjects: objects}
+	objects := newObjects()
+	s := subnet(t, "192.0.2.0/27", "")
+	n := newNode(objects, "node1")
+	cache := &emptyCache{fakeObjects: objects}
 	n.Keeper.objects = cache
 	given := map[netip.Prefix]bool{}
 	for i := range 30 {
@@ -89,7 +92,8 @@ func TestStaleProbesGiveNoAddressTwice(t *testing.T) {
 
 func TestWaitingClaimsShareOneSearch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		objects, s := newObjects(), subnet(t, "192.0.2.0/30", "")
+		objects := newObjects()
+		s := subnet(t, "192.0.2.0/30", "")
 		n, other := newNode(objects, "node1"), newNode(objects, "node2")
 		allocate := func(n *node, claim string, s types.Subnet) (*tables.DRAAllocation, error) {
 			return n.Allocate(t.Context(), rowFor(claim, s), n.save)
@@ -134,7 +138,8 @@ func TestWaitingClaimsShareOneSearch(t *testing.T) {
 
 func TestFullSubnetIsNotProbedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		objects, s := newObjects(), subnet(t, "192.0.2.0/26", "")
+		objects := newObjects()
+		s := subnet(t, "192.0.2.0/26", "")
 		n := newNode(objects, "node1")
 		for i := range 62 {
 			_, err := n.Allocate(t.Context(), rowFor(fmt.Sprint(i), s), n.save)

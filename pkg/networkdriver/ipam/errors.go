@@ -78,7 +78,8 @@ func overlapError(row *tables.DRAAllocation, holder *v2alpha1.CiliumNetworkDrive
 // heldError reports that the pod's reserved address is still in use. A reservation is limited to one namespace, so the
 // holder is the requester's own tenant.
 func heldError(object *v2alpha1.CiliumNetworkDriverAddress) error {
-	spec, too := &object.Spec, ""
+	spec := &object.Spec
+	too := ""
 	if spec.IsShared() {
 		too = fmt.Sprintf(", and so does claim %s on node %s", spec.SecondUser.Claim.Name, spec.SecondUser.Node)
 	}

@@ -76,7 +76,8 @@ func (o *fakeObjects) Create(_ context.Context, a *v2alpha1.CiliumNetworkDriverA
 		}
 		o.uids++
 		made := *a
-		made.UID, made.ResourceVersion = kubetypes.UID(fmt.Sprint("uid", o.uids)), "1"
+		made.UID = kubetypes.UID(fmt.Sprint("uid", o.uids))
+		made.ResourceVersion = "1"
 		o.objects[a.Name] = made
 		key := a.Labels[v2alpha1.LabelNetwork] + "/" + a.Labels[v2alpha1.LabelBlock]
 		if o.blocks[key] == nil {

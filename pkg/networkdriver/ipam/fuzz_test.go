@@ -59,15 +59,19 @@ func requireSound(t *testing.T, spec *v2alpha1.CiliumNetworkDriverNetworkSpec, c
 				requireAssignable(t, spec, s.Prefix, other)
 				require.Equal(t, blockOf(addr), blockOf(other))
 			}
-			if drawn++; drawn == 3 {
+			drawn++
+			if drawn == 3 {
 				break
 			}
 		}
-		blocks, before := 0, netip.Prefix{}
+		blocks := 0
+		before := netip.Prefix{}
 		for block := range blocksOf(s.Addresses) {
 			require.True(t, !before.IsValid() || before.Addr().Less(block.Addr()), "each once, in their order")
 			require.NotEmpty(t, freeIn(s.Addresses, block, nil, claim))
-			if before, blocks = block, blocks+1; blocks == 3 {
+			before = block
+			blocks = blocks + 1
+			if blocks == 3 {
 				break
 			}
 		}

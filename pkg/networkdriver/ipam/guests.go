@@ -60,7 +60,8 @@ func (a *allocation) checkFormerPods(ctx context.Context) error {
 // has. It makes no request for the address of any other pod.
 func (k *Keeper) leaveToGuest(ctx context.Context, present *v2alpha1.CiliumNetworkDriverAddress) (bool, error) {
 	spec := &present.Spec
-	vm, instance := k.guestOf(kubetypes.UID(spec.Pod.UID)), present.Labels[kubevirt.InstanceLabel]
+	vm := k.guestOf(kubetypes.UID(spec.Pod.UID))
+	instance := present.Labels[kubevirt.InstanceLabel]
 	if vm.Exists() { // An earlier release sets no label.
 		instance = vm.Label(spec.Namespace)
 	}

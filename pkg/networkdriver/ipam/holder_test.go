@@ -39,12 +39,17 @@ func TestTakenAddressNamesTheWayOut(t *testing.T) {
 		"node is not ready":     func(_ *corev1.Pod, n *corev1.Node) { n.Status.Conditions = nil },
 		"the operator releases": func(_ *corev1.Pod, n *corev1.Node) { n.Name = "another" },
 	} {
-		objects, s := newObjects(), subnet(t, "192.0.2.7/32", "")
+		objects := newObjects()
+		s := subnet(t, "192.0.2.7/32", "")
 		s.Certain = true
-		n, other, old, row := newNode(objects, "node1"), newNode(objects, "node2"), rowFor("old", s), rowFor("new", s)
+		n := newNode(objects, "node1")
+		other := newNode(objects, "node2")
+		old := rowFor("old", s)
+		row := rowFor("new", s)
 		_, err := other.Allocate(t.Context(), old, other.save)
 		require.NoError(t, err)
-		holder, node := replicaOf(old, "old"), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node2"}}
+		holder := replicaOf(old, "old")
+		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node2"}}
 		node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
 		change(holder, node)
 		api := fake.NewClientset(holder, node, replicaOf(row, "new"))
@@ -63,7 +68,8 @@ func TestTakenAddressNamesTheWayOut(t *testing.T) {
 
 func TestAnnotationCannotChooseTheNodesAddress(t *testing.T) {
 	for own, isRefused := range map[string]bool{"192.0.2.7": true, "192.0.2.8": false} {
-		n, s := newNode(newObjects(), "node1"), subnet(t, "192.0.2.7/32", "")
+		n := newNode(newObjects(), "node1")
+		s := subnet(t, "192.0.2.7/32", "")
 		s.Certain = true
 		n.nodeAddresses = func() ([]netip.Addr, error) { return []netip.Addr{netip.MustParseAddr(own)}, nil }
 		row := rowFor("a", s)

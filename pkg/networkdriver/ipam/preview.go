@@ -32,7 +32,8 @@ func Preview(n *types.Network, taken []netip.Addr) (*types.Network, error) {
 			return nil, err
 		}
 		if family := types.FamilyOf(s.Prefix.Addr()); !served[family] {
-			if served[family] = !isEmpty(free); served[family] {
+			served[family] = !isEmpty(free)
+			if served[family] {
 				addresses = append(addresses, netip.PrefixFrom(free.Ranges()[0].From(), s.Prefix.Bits()))
 				subnets = append(subnets, s)
 			}

@@ -21,13 +21,15 @@ import (
 func TestErrorsDoNotNameOtherTenants(t *testing.T) {
 	for name, network := range map[string]string{"same network": "storage", "overlapping network": "secret-network"} {
 		t.Run(name, func(t *testing.T) {
-			objects, s := newObjects(), subnet(t, "192.0.2.7/32", "")
+			objects := newObjects()
+			s := subnet(t, "192.0.2.7/32", "")
 			s.Certain = true
 			n, other := newNode(objects, "node1"), newNode(objects, "secret-node")
 			log := &testenv.LogBuffer{}
 			n.log = slog.New(slog.NewTextHandler(log, nil))
 			holder := rowFor("secret-claim", s)
-			holder.ClaimNamespace, holder.Config.Network = "secret-namespace", network
+			holder.ClaimNamespace = "secret-namespace"
+			holder.Config.Network = network
 			held, err := other.Allocate(t.Context(), holder, other.save)
 			require.NoError(t, err)
 
@@ -81,7 +83,8 @@ func TestLeftoverAddressOnlyNeedsTheOverlapCheck(t *testing.T) {
 }
 
 func TestResolveNamesNoOtherTenant(t *testing.T) {
-	reader, subnets := newReader(), []v2alpha1.NetworkSubnet{{CIDR: "192.0.2.0/24"}}
+	reader := newReader()
+	subnets := []v2alpha1.NetworkSubnet{{CIDR: "192.0.2.0/24"}}
 	reader.networks["a-secret"] = &v2alpha1.CiliumNetworkDriverNetworkSpec{
 		NamespaceSelector: selecting("secret"), Subnets: subnets,
 	}

@@ -25,7 +25,8 @@ const (
 // probe tries the seed's candidates one by one, and adds the unavailable ones to the set taken. The API server finds an
 // object by name at a constant cost, whereas any list makes the API server scan all addresses of the cluster.
 func (a *allocation) probe(ctx context.Context, subnet types.Subnet, seed string, taken map[netip.Addr]bool) (bool, error) {
-	left, key := maxProbes, networkSubnet{a.row.Config.Network, subnet.Prefix}
+	left := maxProbes
+	key := networkSubnet{a.row.Config.Network, subnet.Prefix}
 	if a.full.has(key) {
 		left = 1
 	}
@@ -45,7 +46,8 @@ func (a *allocation) probe(ctx context.Context, subnet types.Subnet, seed string
 			if ok || err != nil {
 				return ok, err
 			}
-			if taken[addr] = true; len(taken) == crowdedAfter {
+			taken[addr] = true
+			if len(taken) == crowdedAfter {
 				a.crowded.add(key, nil)
 			}
 		}
@@ -68,7 +70,8 @@ func (a *allocation) tryCandidate(ctx context.Context, subnet types.Subnet, addr
 		if ownerLabel(a.row) == "" {
 			get = a.objects.GetCached
 		}
-		if present, err = a.readWith(ctx, get, addr); err != nil {
+		present, err = a.readWith(ctx, get, addr)
+		if err != nil {
 			return false, err
 		}
 	}
@@ -79,7 +82,8 @@ func (a *allocation) tryCandidate(ctx context.Context, subnet types.Subnet, addr
 		if ok, err := a.tryAddress(ctx, subnet, addr); ok || err != nil {
 			return ok, err
 		}
-		if present, err = a.read(ctx, addr); present == nil {
+		present, err = a.read(ctx, addr)
+		if present == nil {
 			return false, err
 		}
 	}

@@ -42,7 +42,8 @@ func newFabric(t *testing.T, spec string) *fabric {
 
 func (f *fabric) add(t *testing.T, name, spec string) {
 	n := v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: name, Generation: 1}}
-	n.Spec.NamespaceSelector, n.Status.ObservedGeneration = &v2alpha1.LabelSelector{}, 1
+	n.Spec.NamespaceSelector = &v2alpha1.LabelSelector{}
+	n.Status.ObservedGeneration = 1
 	require.NoError(t, yaml.UnmarshalStrict([]byte(spec), &n.Spec))
 	f.all = append(f.all, n)
 }
@@ -59,14 +60,16 @@ func (f *fabric) ListNetwork(_ context.Context, name string) ([]v2alpha1.CiliumN
 }
 
 func (f *fabric) GetPrefixSet(_ context.Context, name string) (*v2alpha1.CiliumNetworkDriverPrefixSet, error) {
-	if f.reads = append(f.reads, name); f.set == nil {
+	f.reads = append(f.reads, name)
+	if f.set == nil {
 		return nil, apierrors.NewNotFound(v2alpha1.Resource(v2alpha1.PrefixSetResource), name)
 	}
 	return f.set.DeepCopy(), nil
 }
 
 func (f *fabric) SavePrefixSet(_ context.Context, set *v2alpha1.CiliumNetworkDriverPrefixSet) error {
-	f.reads, f.set = append(f.reads, "save"), set
+	f.reads = append(f.reads, "save")
+	f.set = set
 	return nil
 }
 
@@ -87,7 +90,8 @@ func (f *fabric) join(t *testing.T, pools ...string) ([]*types.Network, error) {
 }
 
 func allocateOn(t *testing.T, n *types.Network) *types.Network {
-	node, row := newNode(newObjects(), "node1"), rowFor("claim")
+	node := newNode(newObjects(), "node1")
+	row := rowFor("claim")
 	row.Config.Joined = n
 	row, err := node.Allocate(t.Context(), row, node.save)
 	require.NoError(t, err)

@@ -43,7 +43,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 	retry := concurrency.NewBackoff(minRetry, maxRetry)
 	var nextList time.Time // zero if a list is due now
 	for ctx.Err() == nil {
-		woken, doubted := k.wake.Changed(), k.doubt.Changed()
+		woken := k.wake.Changed()
+		doubted := k.doubt.Changed()
 		wait := reconcileInterval
 		var err error
 		if !time.Now().Before(nextList) || !k.ownsAll(ctx) {
@@ -51,7 +52,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 			err = k.reconcile(ctx)
 		}
 		if err != nil || k.hasPendingRelease() {
-			wait, nextList = retry.Next(), time.Time{}
+			wait = retry.Next()
+			nextList = time.Time{}
 		} else {
 			retry.Reset()
 		}

@@ -129,7 +129,8 @@ func (k *Keeper) releaseObject(ctx context.Context, present *v2alpha1.CiliumNetw
 		return k.objects.Delete(ctx, present)
 	}
 	released := present.DeepCopy()
-	released.Spec.State, released.Spec.ReleasedAt = v2alpha1.AddressReleased, metav1.Now()
+	released.Spec.State = v2alpha1.AddressReleased
+	released.Spec.ReleasedAt = metav1.Now()
 	err = k.objects.Update(ctx, released)
 	if apierrors.IsNotFound(err) {
 		return nil

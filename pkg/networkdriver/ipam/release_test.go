@@ -135,7 +135,8 @@ func TestAllocateDuringRelease(t *testing.T) {
 	other := newNode(objects, "node2")
 	saves := 0
 	again, err = n.Allocate(t.Context(), row, func(row *tables.DRAAllocation) error {
-		if saves++; saves == 2 {
+		saves++
+		if saves == 2 {
 			now := objects.objects[name]
 			require.NoError(t, objects.Delete(t.Context(), &now))
 			_, err := other.Allocate(t.Context(), rowFor("b", subnet(t, addr.String()+"/32", "")), other.save)

@@ -60,7 +60,9 @@ func (r Replacer) offer(ctx context.Context, row *tables.DRAAllocation, addr net
 		return nil, err
 	}
 	network := *row.Config.Joined
-	network.Offer, network.Addresses, network.Routes = found[0].Offer, nil, nil
+	network.Offer = found[0].Offer
+	network.Addresses = nil
+	network.Routes = nil
 	if network.Offer != nil {
 		// The claim's own routes were checked against the subnet that the device is in. Another prefix of the node
 		// may belong to another parent.
@@ -82,10 +84,12 @@ func (r Replacer) offer(ctx context.Context, row *tables.DRAAllocation, addr net
 // withFamilyOf returns a copy of the network in which the only address of the network other replaces the address of the
 // same IP family. If the subnet differs, that family's routes are replaced too.
 func withFamilyOf(n, other *types.Network) *types.Network {
-	merged, address := *n, other.Addresses[0]
+	merged := *n
+	address := other.Addresses[0]
 	merged.Addresses = slices.Clone(n.Addresses)
 	i := slices.IndexFunc(n.Addresses, func(a netip.Prefix) bool { return a.Addr().Is4() == address.Addr().Is4() })
-	if merged.Addresses[i] = address; n.Addresses[i].Masked() != address.Masked() {
+	merged.Addresses[i] = address
+	if n.Addresses[i].Masked() != address.Masked() {
 		merged.Routes = append(slices.DeleteFunc(slices.Clone(n.Routes), func(r types.Route) bool {
 			return r.To.Addr().Is4() == address.Addr().Is4()
 		}), other.Routes...)

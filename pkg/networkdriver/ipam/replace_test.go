@@ -89,7 +89,8 @@ func TestReplace(t *testing.T) {
 
 	spec.Vlan = 9
 	require.ErrorContains(t, replace(), "the network has changed")
-	spec.Vlan, spec.Pools = 0, []string{"present"}
+	spec.Vlan = 0
+	spec.Pools = []string{"present"}
 	require.ErrorContains(t, replace(), "spec.pools allows only present")
 	r.Governing = func(*tables.DRAAllocation) string { return "present" }
 	require.NoError(t, replace())
@@ -123,10 +124,12 @@ func TestFirstProbeFollowsTheNetworkAndIsNotStored(t *testing.T) {
 				CIDR: "10.0.0.0/24", Ranges: []v2alpha1.AddressRange{{From: "10.0.0.10", To: "10.0.0.19"}},
 				StaticRanges: []v2alpha1.AddressRange{{From: "10.0.0.53", To: "10.0.0.53"}},
 			}}}
-		config, address := types.DeviceConfig{Joined: netsettings.Of(spec)}, netip.MustParsePrefix(test.address)
+		config := types.DeviceConfig{Joined: netsettings.Of(spec)}
+		address := netip.MustParsePrefix(test.address)
 		data, err := json.Marshal(config)
 		require.NoError(t, err)
-		stored[string(data)], config.Joined.Addresses = true, []netip.Prefix{address}
+		stored[string(data)] = true
+		config.Joined.Addresses = []netip.Prefix{address}
 		require.Equal(t, test.probes, config.ProbesFirst(), test)
 		reader := &fakeReader{networks: map[string]*v2alpha1.CiliumNetworkDriverNetworkSpec{"lan": spec}}
 		require.Equal(t, test.probes, newResolver(reader).FirstProbe(t.Context(), "lan").Covers(address), test)

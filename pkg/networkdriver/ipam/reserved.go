@@ -86,7 +86,8 @@ func (a *allocation) takeOver(ctx context.Context, subnet types.Subnet, addr net
 	if err := a.save(row); err != nil {
 		return err
 	}
-	taken, want := released.DeepCopy(), a.object(row, addr)
+	taken := released.DeepCopy()
+	want := a.object(row, addr)
 	taken.Spec = want.Spec
 	taken.Labels = labels.Merge(taken.Labels, want.Labels)
 	err := a.objects.Update(ctx, taken)

@@ -67,7 +67,9 @@ func TestReuse(t *testing.T) {
 
 	objects.calls = nil
 	second := podRow("db-0", "second", subnets...)
-	second.DeviceName, second.Pool, second.Request = "vf5", "other-pool", "net/vf"
+	second.DeviceName = "vf5"
+	second.Pool = "other-pool"
+	second.Request = "net/vf"
 	objects.answer = func(call string, done bool) error {
 		if name, ok := strings.CutPrefix(call, "update "); ok && !done {
 			addr := netip.MustParseAddr(objects.objects[name].Spec.Address)
@@ -266,7 +268,8 @@ func TestReuseReleasedByOthers(t *testing.T) {
 	require.NoError(t, err)
 	release := func() {
 		object := objects.objects["storage.192.0.2.7"]
-		object.Spec.State, object.Spec.ReleasedAt = v2alpha1.AddressReleased, metav1.Now()
+		object.Spec.State = v2alpha1.AddressReleased
+		object.Spec.ReleasedAt = metav1.Now()
 		require.NoError(t, objects.Update(t.Context(), &object))
 	}
 	release()
@@ -401,16 +404,19 @@ func TestReuseAtRandom(t *testing.T) {
 
 // The network moves to the L2 segment of a deleted network, one of whose pods has the reserved address.
 func TestReuseChecksOverlap(t *testing.T) {
-	n, s := newNode(newObjects(), "node1"), subnet(t, "192.0.2.6/32", "")
+	n := newNode(newObjects(), "node1")
+	s := subnet(t, "192.0.2.6/32", "")
 	first, err := n.Allocate(t.Context(), podRow("db-0", "first", s), n.save)
 	require.NoError(t, err)
 	n.release(t, first)
 	other := rowFor("other", s)
-	other.Config.Network, other.Config.Joined.VLAN = "gone", 20
+	other.Config.Network = "gone"
+	other.Config.Joined.VLAN = 20
 	_, err = n.Allocate(t.Context(), other, n.save)
 	require.NoError(t, err)
 	second := podRow("db-0", "second", s)
-	second.Config.Joined.VLAN, second.Config.Joined.Offer.NeedsOverlapCheck = 20, true
+	second.Config.Joined.VLAN = 20
+	second.Config.Joined.Offer.NeedsOverlapCheck = true
 	_, err = n.Allocate(t.Context(), second, n.save)
 	require.ErrorIs(t, err, errUsed)
 }

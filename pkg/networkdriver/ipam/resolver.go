@@ -119,7 +119,8 @@ func (r *Resolver) answer(ctx context.Context, network *v2alpha1.CiliumNetworkDr
 ) (err error) {
 	var prefixes *ownPrefixes
 	if network.Spec.HasPerNodeSubnets() {
-		if prefixes, err = r.Prefixes.read(ctx, network.Name); err != nil {
+		prefixes, err = r.Prefixes.read(ctx, network.Name)
+		if err != nil {
 			return err
 		}
 	}
@@ -132,10 +133,13 @@ func (r *Resolver) answer(ctx context.Context, network *v2alpha1.CiliumNetworkDr
 		if q.Network != network.Name {
 			continue
 		}
-		if found[i], err = r.deviceSettings(&network.Spec, q, prefixes); err != nil {
+		found[i], err = r.deviceSettings(&network.Spec, q, prefixes)
+		if err != nil {
 			first = cmp.Or(first, err)
 		} else if offer := found[i].Offer; offer != nil {
-			offer.NeedsOverlapCheck, offer.Spare, offer.LoadBalancers = needsCheck, spare, balancers
+			offer.NeedsOverlapCheck = needsCheck
+			offer.Spare = spare
+			offer.LoadBalancers = balancers
 		}
 	}
 	return cmp.Or(prefixes.save(ctx), first)
@@ -198,7 +202,8 @@ func (r *Resolver) checkNamespace(ctx context.Context, network *v2alpha1.CiliumN
 		// The API server keeps this label equal to the namespace's name, so a request could not tell more.
 		set = labels.Set{corev1.LabelMetadataName: namespace}
 	} else if !ok {
-		if set, err = r.reader.NamespaceLabels(ctx, namespace); err != nil {
+		set, err = r.reader.NamespaceLabels(ctx, namespace)
+		if err != nil {
 			return fmt.Errorf("%w %s to check spec.namespaceSelector: %w", errUnreadNamespace, namespace,
 				client.Unanswered(err))
 		}

@@ -36,7 +36,9 @@ func (r *fakeReader) ListNetworks(context.Context) ([]v2alpha1.CiliumNetworkDriv
 	var all []v2alpha1.CiliumNetworkDriverNetwork
 	for name, spec := range r.networks {
 		network := v2alpha1.CiliumNetworkDriverNetwork{Spec: *spec}
-		network.Name, network.Generation, network.Annotations = name, r.generation, r.annotations
+		network.Name = name
+		network.Generation = r.generation
+		network.Annotations = r.annotations
 		network.Labels = r.networkLabels
 		all = append(all, network)
 	}
@@ -128,7 +130,8 @@ func TestResolveByNamespaceName(t *testing.T) {
 // A device gets one address of each IP family that has a subnet for its node. The result names a family that only other
 // nodes have.
 func TestResolveForTheNode(t *testing.T) {
-	here, elsewhere := map[string]v2alpha1.LabelValue{"rack": "r1"}, map[string]v2alpha1.LabelValue{"rack": "r2"}
+	here := map[string]v2alpha1.LabelValue{"rack": "r1"}
+	elsewhere := map[string]v2alpha1.LabelValue{"rack": "r2"}
 	for _, tt := range []struct {
 		v4, v6 map[string]v2alpha1.LabelValue
 		lacks  types.Family

@@ -53,7 +53,8 @@ func (a *allocation) trySpares(ctx context.Context, subnet types.Subnet) (bool, 
 // keepSpares searches for spares after allocations, until the context ends. An idle node makes no request.
 func (k *Keeper) keepSpares(ctx context.Context) {
 	for {
-		used, due := k.spares.used.Changed(), k.spares.takeDue()
+		used := k.spares.used.Changed()
+		due := k.spares.takeDue()
 		for _, key := range slices.SortedFunc(maps.Keys(due), func(a, b networkSubnet) int {
 			return strings.Compare(fmt.Sprint(a), fmt.Sprint(b))
 		}) {

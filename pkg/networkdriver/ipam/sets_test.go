@@ -18,7 +18,8 @@ import (
 // resolveSubnet resolves a network with one subnet, which is given in YAML.
 func resolveSubnet(t *testing.T, subnet string) *types.Network {
 	t.Helper()
-	reader, spec := newReader(), &v2alpha1.CiliumNetworkDriverNetworkSpec{}
+	reader := newReader()
+	spec := &v2alpha1.CiliumNetworkDriverNetworkSpec{}
 	require.NoError(t, yaml.UnmarshalStrict([]byte("{namespaceSelector: {}, subnets: [{"+subnet+"}]}"), spec))
 	reader.networks["n"] = spec
 	found, err := newResolver(reader).Resolve(t.Context(), []Query{{"n", "team-a", "fast", ""}})
@@ -91,7 +92,8 @@ func TestStaticIPsBesideRange(t *testing.T) {
 		require.Equal(t, tt.addr+"/24", address)
 	}
 
-	n, network := newNode(newObjects(), "node1"), resolveSubnet(t, subnet)
+	n := newNode(newObjects(), "node1")
+	network := resolveSubnet(t, subnet)
 	address, err := n.allocateFrom(t, "a", network)
 	require.NoError(t, err)
 	require.Equal(t, "10.80.0.10/24", address)

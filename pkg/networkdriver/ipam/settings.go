@@ -31,11 +31,13 @@ func (r *Resolver) deviceSettings(network *v2alpha1.CiliumNetworkDriverNetworkSp
 		return nil, problem.Errorf("no subnet selects this node").Fix("check spec.subnets[].nodeSelector")
 	}
 	if prefixes != nil {
-		if own, err = prefixes.resolve(own, q.Parent); err != nil {
+		own, err = prefixes.resolve(own, q.Parent)
+		if err != nil {
 			return nil, err
 		}
 	}
-	if n.Offer, err = netsettings.OfferOf(network, spec, own); err != nil {
+	n.Offer, err = netsettings.OfferOf(network, spec, own)
+	if err != nil {
 		return nil, err
 	}
 	n.Lacks = missingFamily(spec, n.Offer)

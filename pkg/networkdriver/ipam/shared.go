@@ -27,7 +27,8 @@ const confirmedAnnotation = "networkdriver.cilium.io/confirmed"
 // sameInstance reports whether the object present is in use by the interface of the running virtual machine that the
 // object other names.
 func sameInstance(present, other *v2alpha1.CiliumNetworkDriverAddress) bool {
-	a, b := present.Spec.VirtualMachine, other.Spec.VirtualMachine
+	a := present.Spec.VirtualMachine
+	b := other.Spec.VirtualMachine
 	return a.UID != "" && a.UID == b.UID && a.Name == b.Name && a.Interface == b.Interface &&
 		present.Spec.Namespace == other.Spec.Namespace && present.Spec.State != v2alpha1.AddressReleased
 }
@@ -50,7 +51,8 @@ func (a *allocation) allocateShared(ctx context.Context, objects []v2alpha1.Cili
 			return false, problem.Errorf("%w: the virtual machine has both %s and %s", ErrUnavailable, addr, next).
 				Fix("check the agent's log on node %s", found.Spec.Node)
 		}
-		found, addr = &objects[i], next
+		found = &objects[i]
+		addr = next
 	}
 	if found == nil {
 		return false, nil
@@ -69,7 +71,8 @@ func (a *allocation) allocateShared(ctx context.Context, objects []v2alpha1.Cili
 // share makes the device a user of an address of its virtual machine, or confirms that it is one.
 func (a *allocation) share(ctx context.Context, subnet types.Subnet, addr netip.Addr,
 	present *v2alpha1.CiliumNetworkDriverAddress) error {
-	want, next := a.object(a.row, addr), present.DeepCopy()
+	want := a.object(a.row, addr)
+	next := present.DeepCopy()
 	switch {
 	case sameHolder(present, want):
 		metav1.SetMetaDataAnnotation(&next.ObjectMeta, confirmedAnnotation, present.ResourceVersion)
@@ -79,8 +82,10 @@ func (a *allocation) share(ctx context.Context, subnet types.Subnet, addr netip.
 		next.Spec.SecondUser = want.Spec.FirstUser()
 	}
 	if next.Spec.IsShared() {
-		network, vm := *a.network, *a.network.VirtualMachine
-		network.VirtualMachine, vm.Inherited = &vm, true
+		network := *a.network
+		vm := *a.network.VirtualMachine
+		network.VirtualMachine = &vm
+		vm.Inherited = true
 		a.network = &network
 	}
 	if err := a.save(a.with(a.plus(subnet, addr))); err != nil {

@@ -204,8 +204,11 @@ func breakSharingRules(m *migrationTest) {
 	m.migrate(source, m.two, "b")
 	type spec = v2alpha1.CiliumNetworkDriverAddressSpec
 	for message, change := range map[string]func(*spec){
-		"release it one at a time":                   func(s *spec) { s.SecondUser.Node = "other" },
-		"is its device's until it is Released":       func(s *spec) { s.SecondUser, s.Node = v2alpha1.AddressUser{}, "other" },
+		"release it one at a time": func(s *spec) { s.SecondUser.Node = "other" },
+		"is its device's until it is Released": func(s *spec) {
+			s.SecondUser = v2alpha1.AddressUser{}
+			s.Node = "other"
+		},
 		"virtual machine of an address is immutable": func(s *spec) { s.VirtualMachine.UID = "other" },
 		"that is InUse can have a second user":       func(s *spec) { s.State = v2alpha1.AddressReleased },
 	} {

@@ -65,7 +65,8 @@ func (s *spares) with(key networkSubnet, use func(*stock)) {
 func (s *spares) take(key networkSubnet) (addr netip.Addr) {
 	s.with(key, func(k *stock) {
 		if len(k.free) > 0 {
-			addr, k.free = k.free[0], k.free[1:]
+			addr = k.free[0]
+			k.free = k.free[1:]
 		}
 	})
 	return addr
@@ -73,7 +74,10 @@ func (s *spares) take(key networkSubnet) (addr netip.Addr) {
 
 // discard drops spares that have turned out to be outdated.
 func (s *spares) discard(key networkSubnet) {
-	s.with(key, func(k *stock) { k.free, k.misses = nil, 0 })
+	s.with(key, func(k *stock) {
+		k.free = nil
+		k.misses = 0
+	})
 }
 
 // add keeps addresses that were found to be free.
@@ -91,12 +95,14 @@ func (s *spares) add(key networkSubnet, free ...netip.Addr) {
 func (s *spares) noteRead(key networkSubnet, isFree bool) {
 	s.with(key, func(k *stock) {
 		if !isFree {
-			k.misses, k.hits = k.misses+1, 0
+			k.misses = k.misses + 1
+			k.hits = 0
 			return
 		}
 		k.hits++
 		if k.hits >= crowdedAfter {
-			k.misses, k.wanted = 0, 0
+			k.misses = 0
+			k.wanted = 0
 		}
 	})
 }
@@ -104,7 +110,8 @@ func (s *spares) noteRead(key networkSubnet, isFree bool) {
 // beginList reports whether the caller should list a block instead of reading more addresses.
 func (s *spares) beginList(key networkSubnet) (isDue bool) {
 	s.with(key, func(k *stock) {
-		if isDue = k.misses >= missesPerList && key.prefix.Addr().BitLen()-key.prefix.Bits() <= maxListedBits; isDue {
+		isDue = k.misses >= missesPerList && key.prefix.Addr().BitLen()-key.prefix.Bits() <= maxListedBits
+		if isDue {
 			k.misses = 0
 		}
 	})
@@ -115,10 +122,13 @@ func (s *spares) beginList(key networkSubnet) (isDue bool) {
 // subnet itself.
 func (s *spares) allocated(key networkSubnet, subnet types.Subnet, searched bool) {
 	s.with(key, func(k *stock) {
-		if k.subnet, k.usedAt = subnet, time.Now(); searched {
+		k.subnet = subnet
+		k.usedAt = time.Now()
+		if searched {
 			k.wanted = min(k.wanted+1, maxWanted)
 		}
-		if k.isDue = len(k.free) < k.wanted; k.isDue {
+		k.isDue = len(k.free) < k.wanted
+		if k.isDue {
 			s.used.Notify()
 		}
 	})
@@ -131,7 +141,8 @@ func (s *spares) takeDue() map[networkSubnet]types.Subnet {
 	due := map[networkSubnet]types.Subnet{}
 	for key, k := range s.subnets {
 		if k.isDue {
-			due[key], k.isDue = k.subnet, false
+			due[key] = k.subnet
+			k.isDue = false
 		}
 	}
 	return due

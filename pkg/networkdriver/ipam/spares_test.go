@@ -40,7 +40,8 @@ func newSpareNode(t *testing.T, name string, objects *fakeObjects, s types.Subne
 }
 
 func filledNode(t *testing.T, cidr string, percent int) *spareNode {
-	objects, s := newObjects(), subnet(t, cidr, "")
+	objects := newObjects()
+	s := subnet(t, cidr, "")
 	other := newNode(objects, "other")
 	for i := range percent << (32 - s.Prefix.Bits()) / 100 {
 		_, err := other.Allocate(t.Context(), rowFor(fmt.Sprint("other", i), s), discardRow)
@@ -76,7 +77,8 @@ func TestSearchLeavesThePodsStart(t *testing.T) {
 			n := filledNode(t, cidr, 80)
 			n.warmUp()
 			const pods = 200
-			searched, all := 0, map[string]int{}
+			searched := 0
+			all := map[string]int{}
 			for i := range pods {
 				addr, during, after := n.start(rowFor(fmt.Sprint("claim", i), n.subnet))
 				searched += min(1, during["get"]+during["list"])
@@ -116,7 +118,8 @@ func TestSpareIsOnlyAFirstChoice(t *testing.T) {
 		},
 		"another network has it": func(n *spareNode, row *tables.DRAAllocation, spare netip.Addr) {
 			rival := rowFor("rival")
-			rival.Config.Network, row.Config.Joined.Offer.NeedsOverlapCheck = "overlapping", true
+			rival.Config.Network = "overlapping"
+			row.Config.Joined.Offer.NeedsOverlapCheck = true
 			require.NoError(n.t, n.objects.Create(n.t.Context(), n.object(rival, spare)))
 		},
 		"the device has an owner": func(_ *spareNode, row *tables.DRAAllocation, _ netip.Addr) {
@@ -140,7 +143,8 @@ func TestSpareIsOnlyAFirstChoice(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := filledNode(t, "10.0.0.0/22", 80)
-			row, spare := rowFor("claim", n.subnet), n.warmUp()
+			row := rowFor("claim", n.subnet)
+			spare := n.warmUp()
 			if change != nil {
 				change(n, row, spare)
 			}
@@ -152,7 +156,8 @@ func TestSpareIsOnlyAFirstChoice(t *testing.T) {
 
 func TestNodesWithSparesShareTheLastAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		objects, s := newObjects(), subnet(t, "10.0.0.0/22", "")
+		objects := newObjects()
+		s := subnet(t, "10.0.0.0/22", "")
 		var running sync.WaitGroup
 		const nodes, podsPerNode = 7, 146 // as many as the subnet has addresses
 		for i := range nodes {

@@ -38,7 +38,8 @@ func WithStaticIPs(n *types.Network, asked []types.Address) (*types.Network, err
 		return nil, problem.Errorf("addresses: the network has no subnets, so it cannot assign addresses").
 			Fix("remove the parameter")
 	}
-	chosen, offer := *n, *n.Offer
+	chosen := *n
+	offer := *n.Offer
 	for i, a := range asked {
 		var inFamily []string
 		var subnet *types.Subnet
@@ -74,7 +75,8 @@ func WithStaticIPs(n *types.Network, asked []types.Address) (*types.Network, err
 		default:
 			// When the operator looks for addresses that pods still have from another network, it checks only the
 			// ranges.
-			chosen.OutsideRanges, offer.NeedsOverlapCheck = true, true
+			chosen.OutsideRanges = true
+			offer.NeedsOverlapCheck = true
 		}
 		var only netipx.IPSetBuilder
 		only.Add(a.Addr)
@@ -82,7 +84,8 @@ func WithStaticIPs(n *types.Network, asked []types.Address) (*types.Network, err
 		if err != nil {
 			return nil, StaticIPError{i, err}
 		}
-		subnet.Addresses, subnet.Certain = set, true
+		subnet.Addresses = set
+		subnet.Certain = true
 		offer.Subnets = append(others, *subnet)
 	}
 	chosen.Offer = &offer

@@ -66,7 +66,8 @@ func (j *Journal) remove(path string) error {
 // remember records the content of a file of Dir. The caller must hold j.mu.
 func (j *Journal) remember(name string, data []byte) {
 	if known, ok := j.files[name]; !ok || !bytes.Equal(known, data) {
-		j.files[name], j.outdated[name] = data, true
+		j.files[name] = data
+		j.outdated[name] = true
 	}
 }
 
@@ -151,7 +152,8 @@ func (j *Journal) Repair() error {
 		return nil
 	}
 	err := errors.Join(j.repair(j.Dir), j.repair(j.Backup))
-	if j.repaired = (dirStamps{}); err == nil && isReliable && j.isInUse() {
+	j.repaired = (dirStamps{})
+	if err == nil && isReliable && j.isInUse() {
 		j.repaired = now
 	}
 	return err
@@ -171,7 +173,8 @@ func (j *Journal) stampDirs() (stamps dirStamps, isReliable bool) {
 		if unix.Stat(dir, &st) != nil || time.Since(time.Unix(st.Ctim.Unix())) < time.Second {
 			return stamps, false
 		}
-		stamps[i].inode, stamps[i].changed = st.Ino, st.Ctim
+		stamps[i].inode = st.Ino
+		stamps[i].changed = st.Ctim
 	}
 	return stamps, true
 }

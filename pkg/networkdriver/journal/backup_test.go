@@ -200,7 +200,8 @@ func TestUnusableBackupStopsNothing(t *testing.T) {
 
 func TestDeletedMount(t *testing.T) {
 	testenv.Privileged(t)
-	onNode, p := t.TempDir(), Params{Dir: t.TempDir()}
+	onNode := t.TempDir()
+	p := Params{Dir: t.TempDir()}
 	require.NoError(t, unix.Mount(onNode, p.Dir, "", unix.MS_BIND, ""))
 	defer func() { require.NoError(t, unix.Unmount(p.Dir, 0)) }()
 	require.NoError(t, p.CheckMounts())

@@ -69,7 +69,8 @@ func TestJournal(t *testing.T) {
 	require.Len(t, a.TableHeader(), len(a.TableRow()))
 
 	driven := row("c").With(func(r *tables.DRAAllocation) {
-		r.Config, r.PodClaim = types.DeviceConfig{Driver: v2alpha1.DriverVFIO}, "nets"
+		r.Config = types.DeviceConfig{Driver: v2alpha1.DriverVFIO}
+		r.PodClaim = "nets"
 	})
 	require.NoError(t, j.Save(driven, true))
 	require.Equal(t, driven, open(t, dir, "boot", log).Entries()[2].Row(fakeDevice{}))

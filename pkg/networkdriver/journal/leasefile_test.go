@@ -32,7 +32,8 @@ func leased() *tables.DRAAllocation {
 }
 
 func TestLeaseSurvivesARestartWhole(t *testing.T) {
-	dir, log := filepath.Join(t.TempDir(), "journal"), slog.New(slog.DiscardHandler)
+	dir := filepath.Join(t.TempDir(), "journal")
+	log := slog.New(slog.DiscardHandler)
 	require.NoError(t, open(t, dir, "boot", log).Save(leased(), true))
 	j := open(t, dir, "boot", log)
 	require.Equal(t, leased().Config.Lease(), j.Entries()[0].Config.Lease())
@@ -55,8 +56,10 @@ func TestLeaseFileOfAnotherLeaseIsDiscarded(t *testing.T) {
 		"a renewal":     func(_ *Journal, r *tables.DRAAllocation) { r.Config.Lease().Expires = time.Now() },
 		"no lease":      func(_ *Journal, r *tables.DRAAllocation) { r.Config.Joined.Lease = nil },
 	} {
-		dir, log := filepath.Join(t.TempDir(), "journal"), slog.New(slog.DiscardHandler)
-		j, changed := open(t, dir, "boot", log), leased()
+		dir := filepath.Join(t.TempDir(), "journal")
+		log := slog.New(slog.DiscardHandler)
+		j := open(t, dir, "boot", log)
+		changed := leased()
 		change(j, changed)
 		require.NoError(t, j.Save(changed, true))
 		stale, err := os.ReadFile("testdata/a.lease")

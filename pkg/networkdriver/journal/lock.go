@@ -69,7 +69,8 @@ func (j *Journal) Lock(ctx context.Context, report func(problem string)) (unlock
 func (j *Journal) swapLocks(files []*os.File) (earlier []*os.File) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	earlier, j.locks = j.locks, files
+	earlier = j.locks
+	j.locks = files
 	return earlier
 }
 
@@ -149,7 +150,8 @@ func (j *Journal) relock(dir string) error {
 		if err != nil {
 			return err
 		}
-		i, j.locks = len(j.locks), append(j.locks, f)
+		i = len(j.locks)
+		j.locks = append(j.locks, f)
 	}
 	held, err := tryLock(j.locks[i])
 	if err == nil && !held {

@@ -27,7 +27,9 @@ import (
 // BenchmarkLabAttach measures moving a physical NIC into a pod, including the final check that the node does not use
 // the NIC. It compares that with the single netlink request that moves the interface.
 func BenchmarkLabAttach(b *testing.B) {
-	name, log, ctx := testenv.LabPF(b), slog.New(slog.DiscardHandler), b.Context()
+	name := testenv.LabPF(b)
+	log := slog.New(slog.DiscardHandler)
+	ctx := b.Context()
 	m := newManager(types.Node{Logger: log, SysfsPath: "/sys", Addresses: func() ([]netip.Addr, <-chan struct{}) {
 		return []netip.Addr{netip.MustParseAddr("192.0.2.1")}, nil
 	}}, nil, &nic.Speeds{}, newDrivers(nil), ownership.NICs{Dir: nicowner.Dir(b.TempDir())})

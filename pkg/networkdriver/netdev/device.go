@@ -98,7 +98,8 @@ func (d *Device) Info() device.Info {
 		info.ExtraAttributes["allowVFIO"] = resourceapi.DeviceAttribute{BoolValue: new(true)}
 	}
 	if d.Original != nil && d.Original.Own != nil {
-		info.Addressing, info.HostConfig = d.Original.Own.Addressing, d.Original.Own.Config
+		info.Addressing = d.Original.Own.Addressing
+		info.HostConfig = d.Original.Own.Config
 	}
 	return info
 }
@@ -178,6 +179,7 @@ func (d *Device) Merge(prepared types.Device) types.Device {
 func (d *Device) withAttributesOf(prepared *Device) *Device {
 	merged := *prepared
 	merged.Original = nil
-	merged.manager, merged.LinkSpeed = d.manager, d.LinkSpeed
+	merged.manager = d.manager
+	merged.LinkSpeed = d.LinkSpeed
 	return &merged
 }

@@ -67,7 +67,8 @@ func (d *Device) restoreWithDriver(ctx context.Context, restoreLink device.Resto
 	if isInstalled, err := d.isInstalled(); !isInstalled {
 		return err
 	}
-	d, m := d.beforeRebind(), d.manager
+	m := d.manager
+	d = d.beforeRebind()
 	m.drivers.originals.Keep(d.Addr, d)
 	if err := m.binder().Restore(ctx, d.Addr, d.pciDriver(), nil); err != nil {
 		return fmt.Errorf("bind the driver %s back: %w", d.pciDriver(), err)

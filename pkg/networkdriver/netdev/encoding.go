@@ -33,7 +33,8 @@ func (d *Device) Encode(to device.Store) ([]byte, error) {
 		journalData
 	}{fields: (*fields)(d)}
 	if d.Original != nil {
-		n.Own, n.Bindable = d.Original.Own, d.isBindable
+		n.Own = d.Original.Own
+		n.Bindable = d.isBindable
 	}
 	if d.rdma.Soft {
 		n.SoftRDMA = d.rdma.Name
@@ -53,8 +54,10 @@ func (d *Device) withJournalData(data []byte) (types.Device, error) {
 	if err := errors.Join(n.Own.Addressing.Validate(), n.Own.Settings.Validate(), n.Own.Sysctls.validate()); err != nil {
 		return nil, fmt.Errorf("decode NIC: own: %w", err)
 	}
-	complete, original := *d, *d.Original
-	original.Own, complete.Original = n.Own, &original
+	complete := *d
+	original := *d.Original
+	complete.Original = &original
+	original.Own = n.Own
 	complete.isBindable = n.Bindable
 	if n.SoftRDMA != "" {
 		complete.rdma = rdma.Device{Name: n.SoftRDMA, Soft: true}
@@ -98,7 +101,9 @@ func (m *Manager) decodeRecord(data []byte) (*Device, error) {
 	case errors.Is(err, errVF):
 		return nil, fmt.Errorf("%s: %w", d.Addr, err)
 	case err != nil: // the NIC was removed or has lost its driver
-		d.id, d.manager, d.rdmaOnly = nic.PCI(d.Addr), m, d.Original.RDMAOnly
+		d.id = nic.PCI(d.Addr)
+		d.manager = m
+		d.rdmaOnly = d.Original.RDMAOnly
 		return d, nil
 	}
 	if d.Original.RDMAOnly && !c.rdmaOnly && c.linkType != device.LinkInfiniBand {
@@ -106,8 +111,12 @@ func (m *Manager) decodeRecord(data []byte) (*Device, error) {
 	}
 	seen := m.device(c)
 	seen.rdmaOnly = d.Original.RDMAOnly // the module ib_ipoib can be loaded or unloaded during a claim
-	seen.KernelIfaceName, seen.MTU, seen.MAC = d.KernelIfaceName, d.MTU, d.MAC
-	seen.PolicyRouted, seen.Original, seen.altNames = d.PolicyRouted, d.Original, d.altNames
+	seen.KernelIfaceName = d.KernelIfaceName
+	seen.MTU = d.MTU
+	seen.MAC = d.MAC
+	seen.PolicyRouted = d.PolicyRouted
+	seen.Original = d.Original
+	seen.altNames = d.altNames
 	return seen, nil
 }
 

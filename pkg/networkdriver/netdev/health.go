@@ -24,7 +24,8 @@ const linkTrainingTime = 30 * time.Second
 // Examine implements [device.Manager] for unprepared NICs on the host, and for NICs on vfio-pci. It reports nothing
 // for a NIC that is down, because unused NICs normally are.
 func (m *Manager) Examine(_ context.Context, devices []types.Prepared, _ bool) ([][]types.Fault, []error) {
-	faults, errs := make([][]types.Fault, len(devices)), make([]error, len(devices))
+	faults := make([][]types.Fault, len(devices))
+	errs := make([]error, len(devices))
 	host, err := m.open()
 	if err != nil {
 		return faults, slices.Repeat([]error{err}, len(devices))
@@ -43,7 +44,8 @@ func (m *Manager) Examine(_ context.Context, devices []types.Prepared, _ bool) (
 		}
 		var link netlink.Link
 		if d.Original == nil {
-			if link, err = host.Find(d.Link(), nil); err != nil {
+			link, err = host.Find(d.Link(), nil)
+			if err != nil {
 				errs[i] = fmt.Errorf("inspect NIC %s: %w", d.Addr, err)
 				continue
 			}

@@ -34,7 +34,9 @@ func Kind(managers *netmanager.Host, bindings *vfio.Node) device.Kind {
 			return &config{needed: neededBy(all), sriov: all.SRIOV}
 		},
 		func(node types.Node) func(*config) device.Manager {
-			speeds, drivers, owners := &nic.Speeds{}, newDrivers(bindings), ownership.NICs{Dir: nicowner.Default}
+			speeds := &nic.Speeds{}
+			drivers := newDrivers(bindings)
+			owners := ownership.NICs{Dir: nicowner.Default}
 			return func(c *config) device.Manager {
 				m := newManager(node, c, speeds, drivers, owners)
 				m.managers = managers

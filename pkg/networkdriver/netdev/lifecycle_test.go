@@ -52,7 +52,8 @@ func newNode(t *testing.T) *node {
 	fake.card("0000:03:00.0", "", "pci", "0000:03:00.0")
 	n := &node{Manager: fake.manager(nil), Handle: h, path: path}
 	n.open = func() (*nic.Place, error) { return nic.Open(slog.New(slog.DiscardHandler), path, fake.root) }
-	n.readHost, n.isHardware = n.readHostNetwork, isRail
+	n.readHost = n.readHostNetwork
+	n.isHardware = isRail
 
 	link := n.link(t, "rail0")
 	addr, err := netlink.ParseAddr("10.1.2.5/31")
@@ -115,7 +116,8 @@ func TestLife(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "a claim that has device 0000-03-00-0", owner.For)
 
-	state, own := nic.Read(n.link(t, "rail0")), n.addressing(t)
+	state := nic.Read(n.link(t, "rail0"))
+	own := n.addressing(t)
 	require.Len(t, own.Routes, 2)
 	check := func() error {
 		return n.Check(t.Context(), []types.Prepared{{Device: prepared, Config: cfg}})[0]
@@ -231,13 +233,15 @@ func TestRoutesComeBack(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n, cfg := newNode(t), types.DeviceConfig{}
+			n := newNode(t)
+			cfg := types.DeviceConfig{}
 			add(t, n)
 			before := n.addressing(t)
 			n.nic.PolicyRouted = true
 			prepared, err := devicetest.From(n.nic.Setup(t.Context(), cfg))
 			require.NoError(t, err)
-			pod, mover := testenv.NetNS(t), podnet.New(n.log, podnet.Config{HostNetNS: n.path, Sysfs: t.TempDir()})
+			pod := testenv.NetNS(t)
+			mover := podnet.New(n.log, podnet.Config{HostNetNS: n.path, Sysfs: t.TempDir()})
 			_, err = mover.Attach(t.Context(), pod, prepared, 0, cfg)
 			require.NoError(t, err)
 			require.NoError(t, mover.Detach(t.Context(), pod, prepared))

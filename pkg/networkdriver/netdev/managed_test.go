@@ -19,9 +19,11 @@ import (
 )
 
 func TestKeepAddressesWaitsForTheLease(t *testing.T) {
-	h, run := newRealHost(t), t.TempDir()
+	h := newRealHost(t)
+	run := t.TempDir()
 	h.ip("address flush dev rail0")
-	d, dir := h.nic(), filepath.Join(run, "systemd/netif/links")
+	d := h.nic()
+	dir := filepath.Join(run, "systemd/netif/links")
 	d.manager.managers = netmanager.New(run)
 	require.NoError(t, os.MkdirAll(dir, 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, fmt.Sprint(h.rail().Attrs().Index)), []byte("ADMIN_STATE=configuring"), 0o600))

@@ -72,7 +72,8 @@ func newManager(node types.Node, c *config, speeds *nic.Speeds, drivers *drivers
 		open:        func() (*nic.Place, error) { return nic.OpenOwn(node.Logger, node.SysfsPath) },
 	}
 	m.isHardware = func(l netlink.Link) bool { return l.Attrs().ParentDev != "" }
-	m.readHost, m.inSwitchdevMode = m.readHostNetwork, m.devlinkSwitchdev
+	m.readHost = m.readHostNetwork
+	m.inSwitchdevMode = m.devlinkSwitchdev
 	if c != nil {
 		m.config = *c
 	}

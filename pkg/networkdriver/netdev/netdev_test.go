@@ -76,7 +76,10 @@ func (h *host) card(addr, name, bus, device string) {
 
 func (h *host) link(name string, l netlink.Link) int {
 	a := l.Attrs()
-	a.Name, a.Index, a.MTU, a.NetNsID = name, len(h.links)+2, 9000, -1
+	a.Name = name
+	a.Index = len(h.links) + 2
+	a.MTU = 9000
+	a.NetNsID = -1
 	a.HardwareAddr = net.HardwareAddr{2, 0, 0, 0, 0, byte(a.Index)}
 	h.links = append(h.links, l)
 	return a.Index
@@ -112,7 +115,8 @@ func (h *host) scan(m *Manager) (devices map[string]*Device, skipped map[string]
 	h.tb.Helper()
 	s, err := m.scan()
 	require.NoError(h.tb, err)
-	devices, skipped = map[string]*Device{}, map[string]string{}
+	devices = map[string]*Device{}
+	skipped = map[string]string{}
 	for _, d := range s.Devices {
 		devices[device.InfoOf(d).Name] = d.(*Device)
 	}
@@ -209,7 +213,8 @@ func TestPolicyRouted(t *testing.T) {
 	require.False(t, devices["0000-03-00-0"].Info().Match(&v2alpha1.CiliumNetworkDriverDeviceFilter{}))
 
 	// A NIC that is back from a pod but not released yet still counts as having that route.
-	h.routes, h.prepared["0000-03-00-0"] = nil, true
+	h.routes = nil
+	h.prepared["0000-03-00-0"] = true
 	devices, _ = h.scan(m)
 	require.Empty(t, devices["0000-03-00-0"].Info().KernelIfName, "by which the inventory keeps what it has until the next scan")
 }
@@ -225,7 +230,8 @@ func TestAlternativeNames(t *testing.T) {
 	for _, l := range h.links {
 		l.Attrs().AltNames = []string{"alt-" + l.Attrs().Name}
 	}
-	h.shared, h.prepared["0000-06-00-0"] = "macvlan-alt-shared0", true
+	h.shared = "macvlan-alt-shared0"
+	h.prepared["0000-06-00-0"] = true
 	filter := &v2alpha1.CiliumNetworkDriverDeviceFilter{
 		DeviceManagers: []string{"netdev"}, IfNames: []string{"alt-rail0", "alt-rail1", "alt-bond0"},
 	}
@@ -264,7 +270,8 @@ func TestMatch(t *testing.T) {
 
 // A physical NIC cannot be confined to a VLAN.
 func TestValidate(t *testing.T) {
-	d, five := &Device{Addr: "0000:03:00.0"}, 5
+	d := &Device{Addr: "0000:03:00.0"}
+	five := 5
 	for want, cfg := range map[string]types.DeviceConfig{
 		"vlan: a physical NIC does not support this parameter":                        {Vlan: &five},
 		"network: storage is VLAN 5, but a physical NIC cannot be confined to a VLAN": {Network: "storage", Joined: &types.Network{VLAN: 5}},

@@ -83,10 +83,12 @@ func (d *Device) removeHops() error {
 // readOwn reads everything but the ethtool settings. The error wraps errTooLarge if the result cannot be stored.
 func (m *Manager) readOwn(host *nic.Place, link netlink.Link) (own *Own, err error) {
 	own = &Own{Sysctls: Sysctls{}}
-	if own.Addressing, err = host.Addressing(link.Attrs().Index); err != nil {
+	own.Addressing, err = host.Addressing(link.Attrs().Index)
+	if err != nil {
 		return nil, err
 	}
-	if own.Config, err = m.linkConfigs(host).Read(link); err != nil {
+	own.Config, err = m.linkConfigs(host).Read(link)
+	if err != nil {
 		return nil, err
 	}
 	data, err := json.Marshal(own)

@@ -65,7 +65,9 @@ func newRealHost(t *testing.T) *realHost {
 	fake.card("0000:03:00.0", "", "pci", "0000:03:00.0")
 	h.Manager = fake.manager(nil)
 	h.log = slog.New(slog.NewTextHandler(h.warnings, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	h.readHost, h.isHardware, h.node.NetSysctls = h.readHostNetwork, isRail, netSysctls
+	h.readHost = h.readHostNetwork
+	h.isHardware = isRail
+	h.node.NetSysctls = netSysctls
 	h.mover = podnet.New(h.log, podnet.Config{HostNetNS: h.path, Sysfs: t.TempDir()})
 	return h
 }
@@ -135,7 +137,8 @@ func (h *realHost) nic() *Device {
 	require.NoError(h.t, err)
 	d := h.device(c)
 	h.describe(d, h.rail())
-	d.id, d.PolicyRouted = nic.Identity{Kind: "veth", Index: h.rail().Attrs().Index}, true
+	d.id = nic.Identity{Kind: "veth", Index: h.rail().Attrs().Index}
+	d.PolicyRouted = true
 	d.id.MAC = d.MAC
 	return d
 }
@@ -143,7 +146,8 @@ func (h *realHost) nic() *Device {
 // lend gives the NIC to a pod and calls inPod in the pod's namespace. It then releases the NIC twice, with only the
 // journal's record as edited by edit.
 func (h *realHost) lend(cfg types.DeviceConfig, edit func(*Own), inPod func()) {
-	stored, pod := h.prepareAndStore(h.nic(), cfg, edit), testenv.NetNS(h.t)
+	stored := h.prepareAndStore(h.nic(), cfg, edit)
+	pod := testenv.NetNS(h.t)
 	for range 2 { // the second time, the link is in the pod already
 		_, err := h.mover.Attach(h.t.Context(), pod, stored, 0, cfg)
 		require.NoError(h.t, err)
@@ -170,7 +174,8 @@ func (h *realHost) prepareAndStore(found *Device, cfg types.DeviceConfig, edit f
 }
 
 func (h *realHost) release(stored device.Device, pod string, cfg types.DeviceConfig) {
-	t, ctx := h.t, h.t.Context()
+	t := h.t
+	ctx := h.t.Context()
 	require.NoError(t, h.mover.Detach(ctx, pod, stored))
 	require.NoError(t, h.mover.RemoveRules(pod, stored, cfg))
 	for range 2 {
@@ -447,7 +452,8 @@ func TestRecordWithoutConfig(t *testing.T) {
 		"route add default via 10.0.0.1 table 101 metric 5 proto static", "route add fd10::/48 via fd00::1 src fd00::5")
 	before := h.dump("rail0")
 	withoutConfig := func(own *Own) {
-		own.Sysctls, own.Config = maps.Clone(Sysctls(own.Config.Sysctls)), nil
+		own.Sysctls = maps.Clone(Sysctls(own.Config.Sysctls))
+		own.Config = nil
 		maps.DeleteFunc(own.Sysctls, func(key, _ string) bool { return !sysctlKey.MatchString(key) })
 	}
 	h.lend(types.DeviceConfig{PodIfName: "net1", KeepAddresses: true}, withoutConfig, func() {

@@ -29,13 +29,15 @@ func (d *Device) Remember(ctx context.Context, cfg types.DeviceConfig) (types.De
 	}
 	if err == nil && cfg.Driver != "" {
 		var bound *boundNIC
-		if bound, err = d.snapshotForVFIO(ctx, cfg); err == nil {
+		bound, err = d.snapshotForVFIO(ctx, cfg)
+		if err == nil {
 			return bound, nil
 		}
 	}
 	if err == nil {
 		var found *Device
-		if found, err = d.snapshot(ctx, cfg); err == nil {
+		found, err = d.snapshot(ctx, cfg)
+		if err == nil {
 			return found, nil
 		}
 	}
@@ -57,7 +59,8 @@ func (d *Device) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Devic
 	first, err := d.manager.owners.Take(d.ownerKey(), d.name())
 	if err == nil {
 		var prepared *Device
-		if prepared, err = d.snapshot(ctx, cfg); err == nil {
+		prepared, err = d.snapshot(ctx, cfg)
+		if err == nil {
 			err = prepared.removeHops()
 		}
 		if err == nil {
@@ -97,7 +100,8 @@ func (d *Device) snapshot(ctx context.Context, cfg types.DeviceConfig) (*Device,
 	if err := host.CheckUnshared(ctx, link, netnamespace.Reachable); err != nil {
 		return nil, err
 	}
-	prepared, original := *d, Original{Link: nic.Read(link), PermMAC: host.Identify(link).PermMAC}
+	prepared := *d
+	original := Original{Link: nic.Read(link), PermMAC: host.Identify(link).PermMAC}
 	if d.Original != nil {
 		original = *d.Original // recorded before a reboot; the NIC has been on the host since then
 	} else {
@@ -110,7 +114,8 @@ func (d *Device) snapshot(ctx context.Context, cfg types.DeviceConfig) (*Device,
 	if err != nil {
 		return nil, err
 	}
-	if own.Settings, err = host.Settings(link); err != nil {
+	own.Settings, err = host.Settings(link)
+	if err != nil {
 		return nil, err
 	}
 	original.Own = own
@@ -124,7 +129,8 @@ func (d *Device) snapshot(ctx context.Context, cfg types.DeviceConfig) (*Device,
 	if err != nil {
 		return nil, err
 	}
-	if prepared.Original.TrafficClass, err = prepared.Info().ReadTrafficClass(cfg); err != nil {
+	prepared.Original.TrafficClass, err = prepared.Info().ReadTrafficClass(cfg)
+	if err != nil {
 		return nil, err
 	}
 	return &prepared, nil

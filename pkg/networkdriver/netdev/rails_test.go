@@ -26,7 +26,8 @@ func newRailHost(t *testing.T) *realHost {
 	h := newRealHost(t)
 	h.isHardware = func(l netlink.Link) bool { return strings.HasPrefix(l.Attrs().Name, "rail") }
 	h.ip("link delete rail0")
-	four, six := "route add 10.9.0.0/16 proto static mtu 1400", "route add fd09::/48 table 7"
+	four := "route add 10.9.0.0/16 proto static mtu 1400"
+	six := "route add fd09::/48 table 7"
 	for i := range 3 {
 		numbered := strings.NewReplacer("#", fmt.Sprint(i)).Replace
 		h.ip(numbered("link add rail# type veth peer name spine#\nlink set spine# up\nlink set rail# up"))
@@ -49,7 +50,8 @@ func (h *realHost) paths() []string {
 
 // take gives a rail to a pod, and returns the function that releases it with only the journal's record.
 func (h *realHost) take(name, pod string) (release func()) {
-	t, cfg := h.t, types.DeviceConfig{KeepAddresses: true}
+	t := h.t
+	cfg := types.DeviceConfig{KeepAddresses: true}
 	link, err := netlink.LinkByName(name)
 	require.NoError(t, err)
 	c, err := h.sysfs.card("0000:03:00.0")
@@ -67,8 +69,10 @@ func (h *realHost) take(name, pod string) (release func()) {
 func TestRailsReturnInAnyOrder(t *testing.T) {
 	for _, order := range []string{"1010", "012012", "012120", "012201", "0102101202"} {
 		t.Run(order, func(t *testing.T) {
-			h, pod := newRailHost(t), testenv.NetNS(t)
-			before, taken := h.paths(), map[string]func(){}
+			h := newRailHost(t)
+			pod := testenv.NetNS(t)
+			before := h.paths()
+			taken := map[string]func(){}
 			requireRails := func(inPod bool) {
 				paths := strings.Join(h.paths(), "\n")
 				for _, to := range []string{"10.9.0.0/16", "fd09::/48", "10.7.0.0/16", "fd07::/48"} {

@@ -15,8 +15,10 @@ import (
 // beforeRebind returns the device without its permanent MAC address. The NIC of a virtual machine may be a VF, which
 // gets a new permanent address each time its driver starts.
 func (d *Device) beforeRebind() *Device {
-	next, original := *d, *d.Original
-	original.PermMAC, next.Original = "", &original
+	next := *d
+	original := *d.Original
+	next.Original = &original
+	original.PermMAC = ""
 	return &next
 }
 

@@ -157,7 +157,8 @@ func (m *Manager) devlinkSwitchdev(addr string) bool {
 // virtual returns a skip reason for each virtual interface that a pool of physical NICs names.
 func (m *Manager) virtual(links []netlink.Link) (skipped []types.Skipped) {
 	for _, l := range links {
-		name, kind := l.Attrs().Name, l.Type()
+		name := l.Attrs().Name
+		kind := l.Type()
 		if kind == "device" {
 			continue
 		}
@@ -177,7 +178,8 @@ func (m *Manager) virtual(links []netlink.Link) (skipped []types.Skipped) {
 // device returns an unprepared device with everything that is known without the card's interface.
 func (m *Manager) device(c card) *Device {
 	d := &Device{Addr: c.addr, Vendor: c.vendor, DeviceID: c.deviceID, Driver: c.driver, id: c.id, manager: m}
-	d.linkType, d.rdmaOnly = c.linkType, c.rdmaOnly
+	d.linkType = c.linkType
+	d.rdmaOnly = c.rdmaOnly
 	d.LinkSpeed = m.speeds.Observe(c.addr, 0)
 	d.PCIeRoot, d.NUMANode = device.Topology(string(m.sysfs), c.addr)
 	d.rdma, _ = m.rdma.Of(c.addr, "")
@@ -188,7 +190,9 @@ func (m *Manager) device(c card) *Device {
 // describe adds the data of the NIC's interface on the host.
 func (m *Manager) describe(d *Device, link netlink.Link) {
 	state := nic.Read(link)
-	d.KernelIfaceName, d.MTU, d.MAC = state.Name, state.MTU, state.MAC
+	d.KernelIfaceName = state.Name
+	d.MTU = state.MTU
+	d.MAC = state.MAC
 	d.altNames = state.AltNames
 	d.LinkSpeed = m.speeds.Observe(d.Addr, nicsysfs.Speed(filepath.Join(string(m.sysfs), "class/net", state.Name)))
 	d.rdma, _ = m.rdma.Of(d.Addr, state.Name)

@@ -93,7 +93,8 @@ func (s sysfs) card(addr string) (card, error) {
 			of = filepath.Dir(virtio[0])
 			c.id = nic.Identity{Bus: "virtio", Device: filepath.Base(of)}
 		} else if _, err := os.Stat(filepath.Join(dir, "infiniband")); err == nil {
-			c.rdmaOnly, c.linkType = true, device.LinkOther
+			c.rdmaOnly = true
+			c.linkType = device.LinkOther
 		} else {
 			return card{}, errNoCard
 		}
@@ -114,10 +115,12 @@ func (s sysfs) complete(c card, deviceDir string) (card, error) {
 	}
 	c.driver, _ = nicsysfs.Target(filepath.Join(deviceDir, "driver"))
 	var err error
-	if c.vendor, err = nicsysfs.Attribute(filepath.Join(dir, "vendor")); err != nil {
+	c.vendor, err = nicsysfs.Attribute(filepath.Join(dir, "vendor"))
+	if err != nil {
 		return card{}, err
 	}
-	if c.deviceID, err = nicsysfs.Attribute(filepath.Join(dir, "device")); err != nil {
+	c.deviceID, err = nicsysfs.Attribute(filepath.Join(dir, "device"))
+	if err != nil {
 		return card{}, err
 	}
 	// Reading sriov_numvfs would block for as long as the kernel creates VFs (sriov_numvfs_show).

@@ -102,7 +102,10 @@ func (m *Manager) snapshotPrebound(addr string) (*boundNIC, error) {
 func (b *boundNIC) Info() device.Info {
 	published := b.snapshot.withAttributesOf(b.snapshot)
 	info := published.Info()
-	info.ReadRDMADevice, info.RDMAName, info.FreeWith, info.ForNewInterface = nil, "", b.freeWith, nil
+	info.ReadRDMADevice = nil
+	info.RDMAName = ""
+	info.FreeWith = b.freeWith
+	info.ForNewInterface = nil
 	info.CheckConfig = func(cfg types.DeviceConfig) error {
 		if cfg.Driver == "" {
 			return errors.New("driver: the NIC was prepared for " + v2alpha1.DriverVFIO)
@@ -146,11 +149,13 @@ func (b *boundNIC) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Dev
 
 func (b *boundNIC) bind(ctx context.Context) (_ *boundNIC, err error) {
 	bound := newBoundNIC(b.snapshot, b.vfioState)
-	d, m := bound.snapshot, b.snapshot.manager
+	d := bound.snapshot
+	m := b.snapshot.manager
 	if isInstalled, err := d.isInstalled(); !isInstalled {
 		return nil, cmp.Or(err, errors.New("it was removed, or replaced with another card"))
 	}
-	if d.iommuGroup, err = m.binder().Group(d.Addr); err != nil { // A NIC that was plugged in again has a new group.
+	d.iommuGroup, err = m.binder().Group(d.Addr)
+	if err != nil { // A NIC that was plugged in again has a new group.
 		return nil, err
 	}
 	if _, err := m.owners.Take(d.ownerKey(), d.name()); err != nil {
@@ -204,7 +209,8 @@ func (b *boundNIC) Free(ctx context.Context, cfg types.DeviceConfig) error {
 }
 
 func (b *boundNIC) freeWith(ctx context.Context, cfg types.DeviceConfig, restoreLink device.RestoreLink) error {
-	d, m := b.snapshot, b.snapshot.manager
+	d := b.snapshot
+	m := b.snapshot.manager
 	m.drivers.DropMinors(d.Addr) // the claim's containers have exited
 	if _, isTaken := errors.AsType[*nicowner.TakenError](m.owners.CheckFree(d.ownerKey())); isTaken {
 		return nil // Setup has failed for that reason, before any change.

@@ -63,7 +63,8 @@ func (h *host) prebind() {
 // simulateBus makes the manager's writes act as in the kernel. After the given number of writes, all others fail.
 func (h *host) simulateBus(m *Manager, writes int, addLink, deleteLink func()) {
 	m.bus.Write = func(path, value string) error {
-		if writes--; writes < 0 {
+		writes--
+		if writes < 0 {
 			return errors.New("the agent has exited")
 		}
 		now, _ := m.bus.Driver(nicAddr)
@@ -73,13 +74,15 @@ func (h *host) simulateBus(m *Manager, writes int, addLink, deleteLink func()) {
 			h.write(nicDir+file, strings.TrimSpace(value))
 		case file == "unbind":
 			h.remove(nicDir + "driver")
-			if h.remove(nicDir + "net"); now == "igb" {
+			h.remove(nicDir + "net")
+			if now == "igb" {
 				deleteLink()
 			}
 		case now != "", override != driver && (override != "" || driver != "igb"):
 			return unix.ENODEV
 		default:
-			if h.symlink(driver, nicDir+"driver"); driver == "igb" {
+			h.symlink(driver, nicDir+"driver")
+			if driver == "igb" {
 				h.write(nicDir+"net/rail0", "")
 				addLink()
 			}
@@ -220,7 +223,8 @@ func newBindableHost(t *testing.T) *bindableHost {
 	h.ip("link set rail0 mtu 1400")
 	h.sysctl("ipv4/conf/rail0/arp_ignore=2")
 	h.free = h.nic()
-	h.free.id.Name, h.free.PolicyRouted = "rail0", false
+	h.free.id.Name = "rail0"
+	h.free.PolicyRouted = false
 	return h
 }
 
@@ -259,7 +263,8 @@ func TestBindCutOff(t *testing.T) {
 		entry, err := found.Encode(device.Journal)
 		require.NoError(t, err)
 		prepared, err := devicetest.From(found.Setup(t.Context(), onVFIO()))
-		if require.Equal(t, writes >= 3, err == nil, err); err == nil {
+		require.Equal(t, writes >= 3, err == nil, err)
+		if err == nil {
 			requireBinding(t, h.Manager, v2alpha1.DriverVFIO, v2alpha1.DriverVFIO)
 			exposure, err := device.ExposureOf(prepared, onVFIO())
 			require.NoError(t, err)

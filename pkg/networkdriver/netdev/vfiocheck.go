@@ -95,7 +95,8 @@ func (m *Manager) cardsInUse(published []types.Device, cards []card, links []net
 			continue
 		}
 		for _, dev := range published {
-			info, name := device.InfoOf(dev), links[own].Attrs().Name
+			info := device.InfoOf(dev)
+			name := links[own].Attrs().Name
 			if pool := device.PoolOf(info, m.pools()); pool.AllowVFIO && slotOf(info.PCI.Address) == slotOf(c.addr) {
 				notices = append(notices, v2alpha1.Problem{
 					Reason: problem.ReasonCardInUse, Impact: v2alpha1.ImpactNotice, Manager: Type.String(), Interface: name,
@@ -121,7 +122,8 @@ func (m *Manager) scanLinkless(addr string) (_ *Device, reason string) {
 	if err != nil {
 		return nil, m.sysfs.whyNoCard(addr)
 	}
-	d, snapshot := m.device(c), m.drivers.originals.Of(addr)
+	d := m.device(c)
+	snapshot := m.drivers.originals.Of(addr)
 	switch isHeld := m.owns(addr); {
 	case isHeld && snapshot != nil:
 		return d.withAttributesOf(snapshot), ""

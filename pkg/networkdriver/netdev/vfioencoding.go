@@ -73,11 +73,14 @@ func (m *Manager) decodeSnapshot(record boundRecord, from device.Store) (*Device
 		if err := errors.Join(err, m.checkBoundByAgent(d)); err != nil {
 			return nil, err
 		}
-		d.Vendor, d.DeviceID = c.vendor, c.deviceID
+		d.Vendor = c.vendor
+		d.DeviceID = c.deviceID
 	}
 	if err == nil {
 		seen := m.device(c)
-		d.PCIeRoot, d.NUMANode, d.linkType = seen.PCIeRoot, seen.NUMANode, seen.linkType
+		d.PCIeRoot = seen.PCIeRoot
+		d.NUMANode = seen.NUMANode
+		d.linkType = seen.linkType
 		d.iommuGroup = cmp.Or(seen.iommuGroup, d.iommuGroup)
 	}
 	d.altNames = d.Original.Link.AltNames

@@ -141,7 +141,8 @@ func (h Host) checkSRIOV(r *checkreport.Report) {
 
 func (h Host) checkRDMA(r *checkreport.Report) {
 	mode, err := h.Kernel.RDMAMode()
-	if r.RDMAMode = cmp.Or(mode, "not loaded"); err != nil {
+	r.RDMAMode = cmp.Or(mode, "not loaded")
+	if err != nil {
 		r.RDMAMode = "unknown"
 		r.Add(checkreport.Warning, "RDMA", err.Error())
 	}

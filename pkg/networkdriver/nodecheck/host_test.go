@@ -51,9 +51,11 @@ func (h *testHost) remove(addr, pattern string) {
 func TestCards(t *testing.T) {
 	for _, card := range cardmodel.All() {
 		t.Run(card.Name, func(t *testing.T) {
-			h, mode := newHost(t, card), "legacy"
+			h := newHost(t, card)
+			mode := "legacy"
 			if card.Switchdev {
-				h.eswitch, mode = "switchdev", "switchdev"
+				h.eswitch = "switchdev"
+				mode = "switchdev"
 			} else if card.InfiniBand {
 				mode = "infiniband"
 			}
@@ -83,7 +85,10 @@ func TestFindings(t *testing.T) {
 		"no vfio-pci": {func(h *testHost) { h.remove("../drivers", "vfio-pci") }, "modprobe vfio-pci"},
 		"no verbs":    {func(h *testHost) { h.remove(cardmodel.PFAddr, "infiniband_verbs") }, "modprobe ib_uverbs"},
 		"shared RDMA": {func(h *testHost) { h.rdmaMode = rdma.ModeShared }, "netns_mode=0"},
-		"allowed":     {func(h *testHost) { h.rdmaMode, h.SharedRDMA = rdma.ModeShared, true }, ""},
+		"allowed": {func(h *testHost) {
+			h.rdmaMode = rdma.ModeShared
+			h.SharedRDMA = true
+		}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHost(t, cardmodel.MLX5())

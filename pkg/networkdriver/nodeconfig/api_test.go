@@ -175,7 +175,8 @@ func connect(t *testing.T, server *lab.ControlPlane) *cluster {
 
 	ctx, cancel := context.WithCancel(t.Context())
 	health, _ := cell.NewSimpleHealth()
-	watched, written := make(chan error), make(chan error)
+	watched := make(chan error)
+	written := make(chan error)
 	go func() { watched <- c.watcher.Run(ctx, health) }()
 	go func() { written <- c.writer.Run(ctx, health) }()
 	t.Cleanup(func() {

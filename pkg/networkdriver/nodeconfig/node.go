@@ -54,7 +54,8 @@ type Node struct {
 
 // NewNode returns a Node that knows nothing before it runs.
 func NewNode(log *slog.Logger, core corev1client.CoreV1Interface, name string) *Node {
-	n, nodes := &Node{pods: core.Pods(metav1.NamespaceAll)}, core.Nodes()
+	n := &Node{pods: core.Pods(metav1.NamespaceAll)}
+	nodes := core.Nodes()
 	list := func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) { return nodes.List(ctx, o) }
 	n.Follower = client.Follower[*corev1.Node]{
 		Logger: log.With("node", name), What: "the Node", Resource: corev1.Resource("nodes"), Name: name,
@@ -97,7 +98,8 @@ func (n *Node) update(node *corev1.Node) {
 	if n.known && slices.Equal(n.ips, ips) {
 		return
 	}
-	n.known, n.ips = true, ips
+	n.known = true
+	n.ips = ips
 	n.changed.Notify()
 }
 
@@ -134,7 +136,8 @@ func (n *Node) Labels() labels.Set {
 // Wait returns once the Node is known, or the context has ended.
 func (n *Node) Wait(ctx context.Context) {
 	n.mu.Lock()
-	known, changed := n.known, n.changed.Changed()
+	known := n.known
+	changed := n.changed.Changed()
 	n.mu.Unlock()
 	if !known {
 		concurrency.Wait(ctx, changed)

@@ -88,7 +88,8 @@ func TestNodeFollowsAddresses(t *testing.T) {
 }
 
 func TestNodeFollowsUIDAndCordon(t *testing.T) {
-	n, own := NewNode(slog.New(slog.DiscardHandler), fake.NewClientset().CoreV1(), ownNodeName), ownNode()
+	n := NewNode(slog.New(slog.DiscardHandler), fake.NewClientset().CoreV1(), ownNodeName)
+	own := ownNode()
 	own.UID = "first"
 	n.update(own)
 	uid, uidChanged := n.UID.Get()

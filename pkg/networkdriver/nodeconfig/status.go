@@ -188,7 +188,8 @@ func (w *StatusWriter) Run(ctx context.Context, health cell.Health) error {
 			}
 			continue
 		}
-		if usageDue = nil; !changes {
+		usageDue = nil
+		if !changes {
 			continue
 		}
 		if err := limiter.Wait(ctx); err != nil {
@@ -239,7 +240,9 @@ func (w *StatusWriter) pendingChanges() (changes, onlyUsage bool) {
 // withoutUsage returns a copy of the status without the fields that each pod's start and termination change.
 func withoutUsage(status *v2alpha1.CiliumNetworkDriverNodeConfigStatus) *v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 	status = status.DeepCopy()
-	status.AllocatedDevices, status.PoolUse, status.AddressDigest = 0, "", ""
+	status.AllocatedDevices = 0
+	status.PoolUse = ""
+	status.AddressDigest = ""
 	if status.Routing != nil {
 		status.Routing.PodSubnets = nil
 	}

@@ -259,7 +259,8 @@ func TestStatusWhenAgentStops(t *testing.T) {
 		server.advance(time.Minute)
 		require.Equal(t, 1, server.tries, "the writer ignores its own write")
 
-		seen.Status.Conditions[0].Status, seen.Status.Conditions[0].Reason = metav1.ConditionUnknown, "AgentGone"
+		seen.Status.Conditions[0].Status = metav1.ConditionUnknown
+		seen.Status.Conditions[0].Reason = "AgentGone"
 		writer.Observe(seen)
 		server.advance(time.Minute)
 		require.Len(t, server.writes, 2)

@@ -16,11 +16,13 @@ import (
 
 func TestUsageChangesShareOneWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		server, config := &recorder{}, nodeConfig("a")
+		server := &recorder{}
+		config := nodeConfig("a")
 		writer := startWriter(t, server)
 		report := func(allocated int32, isReady bool) {
 			status := ready(1, isReady)
-			status.AllocatedDevices, status.PoolUse = allocated, fmt.Sprint("pool ", allocated)
+			status.AllocatedDevices = allocated
+			status.PoolUse = fmt.Sprint("pool ", allocated)
 			status.Pools = []v2alpha1.DevicePoolStatus{{Name: "pool", Devices: 8, Allocated: allocated, Free: 8 - allocated}}
 			writer.Update(config, status)
 			server.advance(time.Second)

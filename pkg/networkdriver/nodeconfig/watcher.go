@@ -79,7 +79,9 @@ func (w *Watcher) deliver(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
 		observe(config)
 	}
 	same := w.synced && isSame(w.last, config)
-	if w.synced, w.last = true, config; same {
+	w.synced = true
+	w.last = config
+	if same {
 		return
 	}
 	select {

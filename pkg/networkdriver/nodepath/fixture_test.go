@@ -97,7 +97,8 @@ func (s *site) sysctl(ns, name, value string) {
 // newClusterPod returns a namespace that has only eth0, and the address of that interface.
 func (s *site) newClusterPod() (ns, address string) {
 	s.pods++
-	ns, address = s.newNamespace(), fmt.Sprint("10.244.0.", s.pods)
+	ns = s.newNamespace()
+	address = fmt.Sprint("10.244.0.", s.pods)
 	peer := fmt.Sprint("lxc", s.pods)
 	s.ip(s.node, "link add name "+peer+" up type veth peer name eth0 netns "+ns,
 		"address add 169.254.1.1/32 dev "+peer+" scope link", "route add "+address+" dev "+peer)
@@ -130,7 +131,8 @@ func (s *site) mover() *podnet.Mover {
 func (s *site) newPod(addresses ...string) *tables.DRAAllocation {
 	s.Helper()
 	ns, _ := s.newClusterPod()
-	name, index := fmt.Sprint("pod", s.pods), 1000*s.pods
+	name := fmt.Sprint("pod", s.pods)
+	index := 1000 * s.pods
 	mode := map[string]string{"macvlan": "bridge", "ipvlan": "l2"}[s.kind.String()]
 	out, err := testenv.Command(s, s.node, strings.Fields(
 		fmt.Sprintf("ip link add name sub index %d link nic type %s mode %s", index, s.kind, mode))...).CombinedOutput()

@@ -89,7 +89,9 @@ func bringUp(h *rtlink.Conn, link *netlink.LinkAttrs, mtu int) error {
 // addLink returns a link that is down and has no alias yet.
 func (k *Keeper) addLink(h *rtlink.Conn, s *segment) (netlink.Link, error) {
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.ParentIndex, attrs.Group = s.linkName(), s.lower.Attrs().Index, linkmark.UnfinishedGroup
+	attrs.Name = s.linkName()
+	attrs.ParentIndex = s.lower.Attrs().Index
+	attrs.Group = linkmark.UnfinishedGroup
 	var link netlink.Link = &netlink.IPVlan{LinkAttrs: attrs, Mode: netlink.IPVLAN_MODE_L2}
 	isMacvlan := s.kind == types.DeviceManagerTypeMacvlan.String()
 	if isMacvlan {

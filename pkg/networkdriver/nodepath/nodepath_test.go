@@ -33,7 +33,8 @@ func TestNodeReachesItsPods(t *testing.T) {
 	forBothKinds(t, func(s *site) {
 		s.sysctl(s.node, "ipv4/conf/all/arp_ignore", "1") // as with strictARP of kube-proxy
 		first, second := s.newPod(pod4+"/24", pod6+"/64"), s.newPod("192.0.2.11/24")
-		pod, before := first.Attachment.NetNS, s.state()
+		pod := first.Attachment.NetNS
+		before := s.state()
 		toRouter := s.keepOpen(s.node, s.lan, "192.0.2.1")
 		s.requireNoPath(s.node, pod, pod4)
 		s.requireNoPath(s.node, pod, pod6)
@@ -147,7 +148,8 @@ func TestForeignAddressesAreNotRouted(t *testing.T) {
 	leased := func(address string) *tables.DRAAllocation {
 		return row.With(func(r *tables.DRAAllocation) {
 			attachment := *r.Attachment
-			attachment.IPs, r.Attachment = []string{address}, &attachment
+			r.Attachment = &attachment
+			attachment.IPs = []string{address}
 			lease := &types.Lease{Address: netip.MustParsePrefix(address)}
 			r.Config.Joined = &types.Network{ReachableFromNode: true, Lease: lease, Detection: v2alpha1.DetectionOff}
 		})
@@ -217,7 +219,8 @@ func TestPathFollowsTheNodesAddress(t *testing.T) {
 func TestPassRepairs(t *testing.T) {
 	forBothKinds(t, func(s *site) {
 		row := s.newPod(pod4+"/24", pod6+"/64")
-		pod, before := row.Attachment.NetNS, s.state()
+		pod := row.Attachment.NetNS
+		before := s.state()
 		toRouter := s.keepOpen(s.node, s.lan, "192.0.2.1")
 		unfinished := fmt.Sprintf("link add name %s group %d link nic type %s",
 			linkName, linkmark.UnfinishedGroup, s.kind)

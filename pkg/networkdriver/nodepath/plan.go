@@ -48,7 +48,8 @@ func (p *pod) addresses() (addrs []netip.Prefix) {
 
 // plan decides on the pods' paths, and returns their segments.
 func (k *Keeper) plan(h *rtlink.Conn, pods []*pod, present routes, isComplete bool) (segments, error) {
-	all, taken := segments{}, map[netip.Addr]bool{}
+	all := segments{}
+	taken := map[netip.Addr]bool{}
 	undecided := k.undecided(pods, present, isComplete)
 	for _, p := range pods {
 		if p.Attachment == nil || p.State.Releasing() {
@@ -85,7 +86,8 @@ func (k *Keeper) plan(h *rtlink.Conn, pods []*pod, present routes, isComplete bo
 // planPaths decides on the paths of one pod, and adds their destinations to taken.
 func (k *Keeper) planPaths(s *segment, p *pod, present routes, taken map[netip.Addr]bool) {
 	for _, a := range p.addresses() {
-		to, from := a.Addr(), s.sourcesFor(a)
+		to := a.Addr()
+		from := s.sourcesFor(a)
 		_, isRouted := present[to]
 		switch err := k.refusal(s, p, to, len(from) > 0, taken[to]); {
 		case err != nil:
@@ -104,7 +106,9 @@ func (k *Keeper) planPaths(s *segment, p *pod, present routes, taken map[netip.A
 // refusal returns why the node must not or cannot route an address to the pod.
 func (k *Keeper) refusal(s *segment, p *pod, to netip.Addr, hasSource, isTaken bool) error {
 	const another = "give the pod another address"
-	switch name, why := s.lower.Attrs().Name, s.needed.Why(to); {
+	name := s.lower.Attrs().Name
+	why := s.needed.Why(to)
+	switch {
 	case why != "":
 		return problem.Errorf("that address %s", why).Fix(another)
 	case !hasSource && s.isIsolatedVLAN():

@@ -76,7 +76,8 @@ func TestRestartKeepsPaths(t *testing.T) {
 		row.Config.Joined.SLAAC = &types.SLAAC{InterfaceID: netip.MustParseAddr("::10")}
 		s.mustPass(probed(row, ""))
 		before := s.state()
-		over4, over6 := s.keepOpen(s.node, row.Attachment.NetNS, pod4), s.keepOpen(s.node, row.Attachment.NetNS, pod6)
+		over4 := s.keepOpen(s.node, row.Attachment.NetNS, pod4)
+		over6 := s.keepOpen(s.node, row.Attachment.NetNS, pod6)
 		s.restartAgent()
 		withoutLease := unlocated(row).With(func(r *tables.DRAAllocation) {
 			r.Config.Joined = &types.Network{ReachableFromNode: true}

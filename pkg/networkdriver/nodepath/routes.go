@@ -80,8 +80,13 @@ func keepRules(h *rtlink.Conn, all segments) error {
 			err = errors.Join(err, h.DeleteRule(newRule(rule.Family)))
 		}
 	}
-	own4, own6, marked := newRule(netlink.FAMILY_V4), newRule(netlink.FAMILY_V6), newRule(netlink.FAMILY_V4)
-	own4.IifName, own6.IifName, marked.Mark, marked.Mask = "lo", "lo", receivedMark, new(uint32(receivedMask))
+	own4 := newRule(netlink.FAMILY_V4)
+	own6 := newRule(netlink.FAMILY_V6)
+	marked := newRule(netlink.FAMILY_V4)
+	own4.IifName = "lo"
+	own6.IifName = "lo"
+	marked.Mark = receivedMark
+	marked.Mask = new(uint32(receivedMask))
 	for _, rule := range []*netlink.Rule{own4, own6, marked} {
 		if !wanted[rule.Family] {
 			continue
@@ -99,6 +104,9 @@ func keepRules(h *rtlink.Conn, all segments) error {
 // newRule uses the kernel's protocol, as Cilium does, because systemd-networkd deletes all other foreign rules.
 func newRule(family int) *netlink.Rule {
 	rule := netlink.NewRule()
-	rule.Family, rule.Priority, rule.Table, rule.Protocol = family, rulePriority, linkmark.NodeTable, unix.RTPROT_KERNEL
+	rule.Family = family
+	rule.Priority = rulePriority
+	rule.Table = linkmark.NodeTable
+	rule.Protocol = unix.RTPROT_KERNEL
 	return rule
 }

@@ -241,7 +241,8 @@ func ReadNICs(log *slog.Logger, names []string, prepared []*tables.DRAAllocation
 	}
 	found := wishes.Node{NICs: map[string]string{}, Hardware: map[string]wishes.Hardware{}}
 	add := func(name string, others []string, hardware wishes.Hardware) {
-		found.Hardware[name], found.NICs[name] = hardware, name
+		found.Hardware[name] = hardware
+		found.NICs[name] = name
 		for _, other := range others {
 			found.NICs[other] = name
 		}
@@ -278,7 +279,8 @@ func hardwareOf(conn *rtlink.Conn, link *netlink.LinkAttrs) (h wishes.Hardware) 
 			number, _ := nicsysfs.Number(path.Join("/sys/bus/pci/devices", link.ParentDev, file))
 			return int32(number)
 		}
-		h.PCIAddress, h.MaxVFs = link.ParentDev, read("sriov_totalvfs")
+		h.MaxVFs = read("sriov_totalvfs")
+		h.PCIAddress = link.ParentDev
 		h.VFOffset, h.VFStride = read("sriov_offset"), read("sriov_stride")
 	}
 	return h

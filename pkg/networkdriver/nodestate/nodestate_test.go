@@ -74,7 +74,11 @@ func TestHeldByTwoClaims(t *testing.T) {
 		DeviceName: "vf0", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &sriov.Device{}, Pool: "a", PodUID: "p", ClaimUID: "one",
 		ClaimNamespace: "default", ClaimName: "one", PodName: "p", Request: "net",
 	}
-	two := one.With(func(r *tables.DRAAllocation) { r.Pool, r.ClaimUID, r.ClaimName = "b", "two", "two" })
+	two := one.With(func(r *tables.DRAAllocation) {
+		r.Pool = "b"
+		r.ClaimUID = "two"
+		r.ClaimName = "two"
+	})
 	require.NoError(t, records.Save(one, true))
 	txn := db.WriteTxn(allocations)
 	for _, row := range []*tables.DRAAllocation{one, two} {

@@ -74,7 +74,8 @@ func ExportState(m *Metrics, awaitsConfig bool, conditions []metav1.Condition) {
 
 // CountDevices counts devices by their states and pools.
 func (m *Metrics) CountDevices(rows []*tables.DRAAllocation, pools []v2alpha1.DevicePoolStatus) {
-	states, failed := map[string]int{}, 0.0
+	states := map[string]int{}
+	failed := 0.0
 	for _, row := range rows {
 		states[row.Summary()]++
 		if failedByNode(row) {

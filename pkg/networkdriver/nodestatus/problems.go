@@ -23,7 +23,9 @@ import (
 
 // problems returns all problems with their impact, the most severe first.
 func (v View) problems() (all []Problem) {
-	degraded, waiting, notices := slices.Clone(v.Degraded), slices.Clone(v.Waiting), slices.Clone(v.Notices)
+	degraded := slices.Clone(v.Degraded)
+	waiting := slices.Clone(v.Waiting)
+	notices := slices.Clone(v.Notices)
 	for _, r := range v.Reports {
 		manager := r.Manager.String()
 		for _, p := range r.Problems {
@@ -67,7 +69,8 @@ func (v View) problems() (all []Problem) {
 // degradedCondition returns a condition with the reason of the first failure and the messages of all. It shows the
 // changes that are under way if there is no failure to report.
 func degradedCondition(problems []Problem) metav1.Condition {
-	messages, reason := map[v2alpha1.ProblemImpact][]string{}, ""
+	messages := map[v2alpha1.ProblemImpact][]string{}
+	reason := ""
 	for _, p := range problems {
 		if p.Impact == v2alpha1.ImpactDegraded && reason == "" {
 			reason = p.Reason
@@ -125,7 +128,8 @@ func (v *View) AddUnhealthyPools(configs []v2alpha1.CiliumNetworkDriverDevicePoo
 			}
 		}
 	}
-	if v.faults = causes; len(causes) == 0 {
+	v.faults = causes
+	if len(causes) == 0 {
 		return
 	}
 	assignment, _ := pools.Assign(slices.Values(devices), slices.Values(v.Allocations), configs)

@@ -132,7 +132,8 @@ func (v *View) AddKubelet(k dra.State) {
 		return
 	}
 	v.PFs = k.Publication.PFs
-	v.Advertised, v.Free = k.Publication.Pools, k.Publication.Free
+	v.Advertised = k.Publication.Pools
+	v.Free = k.Publication.Free
 	for _, c := range k.Publication.Conflicts {
 		if c.Prepared {
 			v.Degraded = append(v.Degraded, Problem{Reason: ReasonPoolConflict, Pools: c.Pools,
@@ -182,7 +183,9 @@ func (v *View) KeepPFs(before []v2alpha1.DevicePoolStatus) {
 // the node Degraded. Call it after [View.AddUnhealthyPools].
 func (v *View) AddWishes(merged *wishes.Merged, devices []*tables.DRADevice) {
 	assignment, _ := pools.Assign(slices.Values(devices), slices.Values(v.Allocations), merged.Spec.Pools)
-	v.merged, v.wishes, v.nics = merged, assignment.Wishes(merged, v.nicsOf), map[string][]v2alpha1.NICStatus{}
+	v.merged = merged
+	v.wishes = assignment.Wishes(merged, v.nicsOf)
+	v.nics = map[string][]v2alpha1.NICStatus{}
 	for pool, members := range assignment {
 		v.nics[pool] = v.nicsOf(members)
 	}
@@ -268,7 +271,9 @@ func (v View) gateCondition() metav1.Condition {
 	}
 	c := nodeconfig.Condition(v2alpha1.ConditionContainerGate, true, ReasonGateHolds, "containers that list a claim start only once its devices are in their pod")
 	if !v.Gate.Resolved {
-		c.Status, c.Reason, c.Message = metav1.ConditionUnknown, ReasonGateNotSeen, "the runtime has not created a container that lists a claim since the agent was started"
+		c.Status = metav1.ConditionUnknown
+		c.Reason = ReasonGateNotSeen
+		c.Message = "the runtime has not created a container that lists a claim since the agent was started"
 	}
 	if v.NoMetadata != nil {
 		c.Message += "; " + v.NoMetadata.Error()
@@ -310,7 +315,8 @@ func (v View) PoolStatus() []v2alpha1.DevicePoolStatus {
 		pool(name).Message = v.PoolMessages[name]
 	}
 	for name, n := range v.Advertised {
-		pool(name).Devices, pool(name).Free = int32(n), int32(v.Free[name])
+		pool(name).Devices = int32(n)
+		pool(name).Free = int32(v.Free[name])
 	}
 	for _, a := range v.Allocations {
 		pool(a.Pool).Allocated++

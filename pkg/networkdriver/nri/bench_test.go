@@ -146,7 +146,8 @@ func lend(b *testing.B, configs ...types.DeviceConfig) *lending {
 		Checkers: map[types.DeviceManagerType]executor.DriftChecker{types.DeviceManagerTypeSRIOV: checker{hostPath, parent}},
 	})
 	deps := claimtest.NewNode(b).ExecutorDependencies()
-	deps.Links, deps.Devices = kernel, kernel
+	deps.Links = kernel
+	deps.Devices = kernel
 	deps.Gate = cdi.NewFiles(cdi.Params{Logger: log, Dir: b.TempDir(), Driver: "networkdriver.cilium.io"})
 	l.plugin = b.TempDir()
 	devices, err := tables.NewDeviceTable(db)
@@ -180,7 +181,9 @@ func (l *lending) use(b *testing.B, pod *api.PodSandbox, sum *times) {
 		b.Fatal(err)
 	}
 	l.hooks.Wait()
-	sum.run, sum.ensure, sum.stop = sum.run+ran.Sub(start), sum.ensure+ensured.Sub(ran), sum.stop+time.Since(ensured)
+	sum.run = sum.run + ran.Sub(start)
+	sum.ensure = sum.ensure + ensured.Sub(ran)
+	sum.stop = sum.stop + time.Since(ensured)
 }
 
 func (t times) report(b *testing.B, suffix string) {

@@ -36,7 +36,8 @@ const testRelistDelay = 20 * time.Millisecond
 
 // startModel connects a plugin to a runtime with the name. The pod "pod" is the only one that can have devices.
 func startModel(t *testing.T, f *fixture, name string) (*model, *Plugin) {
-	dir, m := t.TempDir(), &model{}
+	dir := t.TempDir()
+	m := &model{}
 	socket := filepath.Join(dir, "nri.sock")
 	list := func(ctx context.Context, sync adaptation.SyncCB) error {
 		var pods []*api.PodSandbox

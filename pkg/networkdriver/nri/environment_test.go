@@ -27,7 +27,8 @@ func TestEnvironment(t *testing.T) {
 }
 
 func TestResourceVariables(t *testing.T) {
-	f, pod := newFixture(t), newSandbox("pod", "s1")
+	f := newFixture(t)
+	pod := newSandbox("pod", "s1")
 	f.hooks.PCIAddresses = func(kubetypes.UID) map[string]string { return map[string]string{"net1": "a", "net2": "b"} }
 	for annotation, want := range map[string][]*api.KeyValue{
 		`{"my-site.io/vf": {"*": ["net2", "net9", "net1"]}}`: {{Key: "PCIDEVICE_MY-SITE_IO_VF", Value: "b,a"}},

@@ -48,7 +48,8 @@ func (p *fakePods) enter(ctx context.Context, call string, seen ...types.Sandbox
 	p.mu.Lock()
 	p.calls = append(p.calls, call)
 	p.seen = seen
-	block, err := p.block[call], p.fail[call]
+	block := p.block[call]
+	err := p.fail[call]
 	p.mu.Unlock()
 	if block == nil {
 		return err

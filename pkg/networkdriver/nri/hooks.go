@@ -213,7 +213,8 @@ func (h *Hooks) CreateContainer(ctx context.Context, pod *api.PodSandbox, ctr *a
 	if len(devices) > 0 {
 		h.Created(s, ctr, devices)
 	}
-	locksMemory, variables := h.Devices.LocksMemory(ctr.GetEnv()), h.resourceVariables(pod, ctr)
+	locksMemory := h.Devices.LocksMemory(ctr.GetEnv())
+	variables := h.resourceVariables(pod, ctr)
 	merged := h.MergedVariables(devices)
 	if !locksMemory && len(hooks)+len(variables)+len(merged) == 0 {
 		return nil, nil, nil

@@ -130,7 +130,8 @@ func TestSlowAttachContinues(t *testing.T) {
 		f.pods.prepare("pod")
 		f.pods.prepare("other")
 		release := f.pods.hold("attach s1")
-		pod, start := newSandbox("pod", "s1"), time.Now()
+		pod := newSandbox("pod", "s1")
+		start := time.Now()
 		request, endRequest := context.WithCancel(t.Context())
 		require.NoError(t, f.hooks.RunPodSandbox(request, pod))
 		endRequest()
@@ -154,7 +155,8 @@ func TestHooksDoNotWaitForLateAttach(t *testing.T) {
 		f := newFixture(t)
 		f.pods.prepare("pod")
 		release := f.pods.hold("attach s1")
-		pod, sidecar := newSandbox("pod", "s1"), &api.Container{Name: "lists-no-claim"}
+		pod := newSandbox("pod", "s1")
+		sidecar := &api.Container{Name: "lists-no-claim"}
 		require.NoError(t, f.hooks.RunPodSandbox(t.Context(), pod))
 		start := time.Now()
 		_, _, err := f.hooks.CreateContainer(t.Context(), pod, sidecar)
@@ -170,7 +172,8 @@ func TestHooksDoNotWaitForLateAttach(t *testing.T) {
 
 func TestAllPodsShareOneBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, start := newFixture(t), time.Now()
+		f := newFixture(t)
+		start := time.Now()
 		for i := range 50 {
 			id := fmt.Sprint("s", i)
 			f.pods.prepare(kubetypes.UID(id))
@@ -199,7 +202,8 @@ func TestAttachFailure(t *testing.T) {
 				f := newFixture(t)
 				f.pods.prepare("pod")
 				f.pods.failWith("attach s1", errors.New("no"))
-				pod, release := newSandbox("pod", "s1"), func() {}
+				pod := newSandbox("pod", "s1")
+				release := func() {}
 				if tt.slow {
 					release = f.pods.hold("attach s1")
 				}
@@ -218,14 +222,17 @@ func TestAttachFailure(t *testing.T) {
 // A pod decides how long its detach takes, so the stop hook holds its network namespace and does not wait.
 func TestStopDoesNotWaitForTheDetach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, start := newFixture(t), time.Now()
+		f := newFixture(t)
+		start := time.Now()
 		f.pods.prepare("pod")
 		pod := newSandbox("pod", "s1")
 		require.NoError(t, f.hooks.RunPodSandbox(t.Context(), pod))
 		release := f.pods.hold("detach s1")
 		require.NoError(t, f.hooks.StopPodSandbox(t.Context(), pod))
 		synctest.Wait()
-		waited, place, held := time.Since(start), f.pods.where("pod"), f.pods.heldNetNS.Load()
+		waited := time.Since(start)
+		place := f.pods.where("pod")
+		held := f.pods.heldNetNS.Load()
 		release()
 		f.hooks.Wait()
 		require.Zero(t, waited)
@@ -239,7 +246,8 @@ func TestStopDoesNotWaitForTheDetach(t *testing.T) {
 func TestNextSandboxDoesNotWaitForTheDetach(t *testing.T) {
 	for pod, want := range map[string]time.Duration{"pod": 0, "other": HookTimeout} {
 		synctest.Test(t, func(t *testing.T) {
-			f, start := newFixture(t), time.Now()
+			f := newFixture(t)
+			start := time.Now()
 			f.pods.prepare("pod")
 			f.pods.prepare("other")
 			defer f.pods.hold("detach s1")()
@@ -253,7 +261,8 @@ func TestNextSandboxDoesNotWaitForTheDetach(t *testing.T) {
 
 func TestSlowSynchronizeContinuesInBackground(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, start := newFixture(t), time.Now()
+		f := newFixture(t)
+		start := time.Now()
 		f.pods.prepare("pod")
 		release := f.pods.hold("synchronize")
 		_, err := f.hooks.Synchronize(t.Context(), []*api.PodSandbox{newSandbox("pod", "s1")}, nil)
@@ -288,7 +297,8 @@ func BenchmarkHookWithoutClaim(b *testing.B) {
 	require.NoError(b, exec.Restore(rows))
 	hooks := New(fakenode.Complete(Params{Logger: log, Devices: exec}))
 	pod := &api.PodSandbox{Id: "s", Uid: "2c4a1f3e-9f39-4d9c-9d6e-1f2a3b4c5d6e"}
-	ctx, container := b.Context(), &api.Container{Id: "c", Env: []string{"PATH=/bin"}}
+	ctx := b.Context()
+	container := &api.Container{Id: "c", Env: []string{"PATH=/bin"}}
 	b.ReportAllocs()
 	for b.Loop() {
 		started := hooks.RunPodSandbox(ctx, pod)

@@ -81,7 +81,8 @@ func (c *Checker) Review() {
 // check accepts a container that spans several NUMA nodes if it has both CPUs and a device on each.
 func (c *Checker) check(ctr *container, devices []Device) {
 	cpus := exclusiveCPUs(ctr.spec)
-	remote, isAligned := cpus, true
+	remote := cpus
+	isAligned := true
 	var places []string
 	for _, d := range devices {
 		if cpus.IsEmpty() || !slices.Contains(ctr.cdiDevices, d.CDI) {
@@ -89,7 +90,8 @@ func (c *Checker) check(ctr *container, devices []Device) {
 		}
 		list, _ := sysfs.Attribute(fmt.Sprintf("%s/devices/system/node/node%d/cpulist", c.Sysfs, d.Node))
 		if local, _ := cpuset.Parse(list); !local.IsEmpty() {
-			remote, isAligned = remote.Difference(local), isAligned && !cpus.Intersection(local).IsEmpty()
+			remote = remote.Difference(local)
+			isAligned = isAligned && !cpus.Intersection(local).IsEmpty()
 			places = append(places, fmt.Sprintf("device %s is on NUMA node %d", d.Name, d.Node))
 		}
 	}
@@ -114,7 +116,8 @@ func exclusiveCPUs(spec *api.Container) (cpus cpuset.CPUSet) {
 		return cpus
 	}
 	assigned := spec.GetLinux().GetResources().GetCpu()
-	if cpus, _ = cpuset.Parse(assigned.GetCpus()); uint64(cpus.Size())*sharesPerCPU != assigned.GetShares().GetValue() {
+	cpus, _ = cpuset.Parse(assigned.GetCpus())
+	if uint64(cpus.Size())*sharesPerCPU != assigned.GetShares().GetValue() {
 		return cpuset.New()
 	}
 	return cpus

@@ -88,7 +88,8 @@ func open(netns string, index, kind int, etherType uint16, filters ...Filter) (*
 		file:    os.NewFile(uintptr(fd), "packet socket"),
 		address: unix.SockaddrLinklayer{Ifindex: index, Protocol: networkOrder(etherType)},
 	}
-	if c.raw, err = c.file.SyscallConn(); err == nil && len(filters) > 0 {
+	c.raw, err = c.file.SyscallConn()
+	if err == nil && len(filters) > 0 {
 		program := program(filters)
 		err = unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER,
 			&unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})

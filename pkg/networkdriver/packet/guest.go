@@ -39,7 +39,8 @@ func OpenAs(netns string, index int, mac net.HardwareAddr, etherType uint16, fil
 	}
 	c, err := open(netns, index, unix.SOCK_RAW, unix.ETH_P_ALL, inFrame)
 	if err == nil {
-		c.address.Protocol, c.headerTail = networkOrder(etherType), slices.Concat(mac, kind)
+		c.address.Protocol = networkOrder(etherType)
+		c.headerTail = slices.Concat(mac, kind)
 	}
 	return c, err
 }

@@ -42,7 +42,8 @@ func UDP(from, to netip.AddrPort, payload []byte) []byte {
 // of the multicast group that the packet is for.
 func NDP(from, group netip.Addr, message []byte) (to net.HardwareAddr, packet []byte) {
 	const hopLimit = 255 // receivers accept no other value
-	addresses, length := slices.Concat(from.AsSlice(), group.AsSlice()), uint16(len(message))
+	addresses := slices.Concat(from.AsSlice(), group.AsSlice())
+	length := uint16(len(message))
 	packet = slices.Concat(uint16s(0x6000, 0, length, unix.IPPROTO_ICMPV6<<8|hopLimit), addresses, message)
 	copy(packet[IPv6HeaderLen+2:], checksum(addresses, uint16s(length, unix.IPPROTO_ICMPV6), message))
 	return append(net.HardwareAddr{0x33, 0x33}, group.AsSlice()[12:]...), packet

@@ -86,7 +86,8 @@ const lacpTime = 10 * time.Second
 func AwaitCarrier(ctx context.Context, pod *rtlink.Conn, a *types.Attachment, limit time.Duration,
 ) (link netlink.Link, err error) {
 	poll(ctx, limit, func() bool {
-		if link, err = Find(pod, a); err == nil && !HasBroadcast(link) {
+		link, err = Find(pod, a)
+		if err == nil && !HasBroadcast(link) {
 			err = ErrNoBroadcast
 		} else if err == nil {
 			err = CheckCarrier(pod, link)

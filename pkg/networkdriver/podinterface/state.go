@@ -34,7 +34,8 @@ const (
 func (i Interface) Status() (_ State, nextStep string) {
 	type member = *tables.DRAAllocation
 	has := func(test func(member) bool) bool { return slices.ContainsFunc(i.Members, test) }
-	config, inPlace := i.Config(), i.Place() != nil
+	config := i.Config()
+	inPlace := i.Place() != nil
 	failing := has(func(m member) bool { return m.Error != "" })
 	switch {
 	case has(func(m member) bool { return m.State.Releasing() }):

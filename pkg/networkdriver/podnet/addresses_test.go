@@ -122,7 +122,8 @@ func TestAddresses(t *testing.T) {
 func TestInterfaceSettings(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("v0")
-	one, yes := 1, true
+	one := 1
+	yes := true
 	config := types.DeviceConfig{PodIfName: "net1", Network: "storage", Joined: &types.Network{
 		Interface: types.InterfaceSettings{ARPIgnore: &one, RPFilter: new(int), Forwarding: &yes, AcceptRA: &one},
 	}}
@@ -215,7 +216,8 @@ func TestAddressesFail(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := setup(t)
-			dev, other := f.host.addLink("v0"), f.pod.addLink("eth0")
+			dev := f.host.addLink("v0")
+			other := f.pod.addLink("eth0")
 			require.NoError(t, f.pod.LinkSetUp(f.pod.link("eth0")))
 			require.NoError(t, f.pod.RouteAdd(&netlink.Route{LinkIndex: other.id.Index, Scope: netlink.SCOPE_LINK,
 				Dst: netipx.PrefixIPNet(netip.MustParsePrefix("10.0.0.0/8"))}))
@@ -269,7 +271,8 @@ func TestInlineAddresses(t *testing.T) {
 
 	second := f.host.addLink("v1")
 	require.NoError(t, f.host.LinkSetUp(f.host.link(second.peer)))
-	config.PodIfName, config.Addresses = "net2", config.Addresses[1:2]
+	config.PodIfName = "net2"
+	config.Addresses = config.Addresses[1:2]
 	_, err = f.Attach(f.ctx, f.pod.path, second, config)
 	require.ErrorContains(t, err, "route to 10.0.0.0/8: the pod has one already")
 	f.host.requireRestored(second)

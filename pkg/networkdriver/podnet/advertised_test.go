@@ -30,7 +30,8 @@ func TestLearnedRouteIsNoConflict(t *testing.T) {
 			f := setupLAN(t)
 			f.pod.ip("route delete ::/0")
 			accepting := func(name string, config types.DeviceConfig) types.DeviceConfig {
-				if config.PodIfName = name; name == c.learner {
+				config.PodIfName = name
+				if name == c.learner {
 					config.Joined.Interface.AcceptRA = new(1)
 				}
 				return config
@@ -38,9 +39,11 @@ func TestLearnedRouteIsNoConflict(t *testing.T) {
 			for _, name := range []string{"net2", "net1"} {
 				f.attach("macvlan", accepting(name, types.DeviceConfig{Network: "storage", Joined: &types.Network{}}))
 			}
-			router, link := f.neighbor, "lan"
+			router := f.neighbor
+			link := "lan"
 			if c.learner == "eth0" {
-				router, link = f.host, "lxc"
+				router = f.host
+				link = "lxc"
 			}
 			router.ip("address add fe80::99/64 dev " + link)
 			learned := "default via fe80::99 dev " + c.learner

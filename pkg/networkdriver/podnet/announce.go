@@ -182,7 +182,9 @@ func (p *announcement) checkCarrier(log *slog.Logger, ns *netnamespace.Namespace
 // announce sends the frame that announces an address: an ARP request whose sender and target are the address (RFC 5227,
 // 3), or an advertisement to all nodes that overrides their cached entry (RFC 4861, 4.4).
 func (p *announcement) announce(addr netip.Addr) error {
-	etherType, to, frame := uint16(unix.ETH_P_ARP), packet.Broadcast(), packet.ARPRequest(p.mac, addr, addr)
+	etherType := uint16(unix.ETH_P_ARP)
+	to := packet.Broadcast()
+	frame := packet.ARPRequest(p.mac, addr, addr)
 	if addr.Is6() {
 		const advertisement, override, targetMAC = 136, 0x20, 2
 		etherType = unix.ETH_P_IPV6

@@ -254,7 +254,8 @@ func (m *Mover) describeAttachment(pod *nic.Place, link netlink.Link) (*types.At
 	}
 	memberIndex := 0
 	if bond != nil {
-		link, memberIndex = bond, link.Attrs().Index
+		memberIndex = link.Attrs().Index
+		link = bond
 	}
 	guest, err := packet.Guest(pod.Conn, link)
 	if err != nil {
@@ -266,7 +267,9 @@ func (m *Mover) describeAttachment(pod *nic.Place, link netlink.Link) (*types.At
 		return nil, err
 	}
 	att := attachment(pod.NS.Path, shown, ips)
-	att.IfIndex, att.MemberIndex, att.Learned = link.Attrs().Index, memberIndex, learned
+	att.IfIndex = link.Attrs().Index
+	att.MemberIndex = memberIndex
+	att.Learned = learned
 	return att, nil
 }
 
@@ -295,7 +298,8 @@ func (m *Mover) moveIn(
 	}
 	if device.Deferred(dev) != nil {
 		// With an earlier alias, the next run of the agent would accept a link that lacks the other settings.
-		into.Alias, into.Group = new(dev.Link().Alias), new(uint32(0))
+		into.Alias = new(dev.Link().Alias)
+		into.Group = new(uint32(0))
 	}
 	crashpoint.Here(crashpoint.AttachBefore)
 	err := host.Change(attrs.Index, into)

@@ -35,7 +35,8 @@ func BenchmarkAttachDetach(b *testing.B) {
 		}
 		half := time.Now()
 		bare(dev.id.Index)
-		ours, theirs = ours+half.Sub(start), theirs+time.Since(half)
+		ours = ours + half.Sub(start)
+		theirs = theirs + time.Since(half)
 	}
 	b.ReportMetric(float64(ours.Nanoseconds())/float64(b.N), "attach+detach-ns/op")
 	b.ReportMetric(float64(theirs.Nanoseconds())/float64(b.N), "bare-ns/op")
@@ -87,7 +88,8 @@ func BenchmarkBareNetlink(b *testing.B) {
 // bare returns a function that moves the link into the pod and back with two requests.
 func (f *fixture) bare(b *testing.B) func(index int) {
 	b.Helper()
-	host, pod := f.host.dial(), f.pod.dial()
+	host := f.host.dial()
+	pod := f.pod.dial()
 	hostNS, err := netnamespace.Open(f.host.path)
 	require.NoError(b, err)
 	podNS, err := netnamespace.Open(f.pod.path)

@@ -67,14 +67,18 @@ func bondOwnedBy(pod *nic.Place, link netlink.Link) (netlink.Link, error) {
 // bondOf returns the bond that the configuration asks for.
 func bondOf(config types.DeviceConfig, memberMTU int) *netlink.Bond {
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.MTU = config.BondName(), cmp.Or(config.MTU(), memberMTU)
+	attrs.Name = config.BondName()
+	attrs.MTU = cmp.Or(config.MTU(), memberMTU)
 	bond := netlink.NewLinkBond(attrs)
-	bond.Miimon, bond.NumPeerNotif = bondMonitorInterval, bondAnnouncements
+	bond.Miimon = bondMonitorInterval
+	bond.NumPeerNotif = bondAnnouncements
 	switch config.Bond.Mode {
 	case types.BondBalanceXOR:
-		bond.Mode, bond.XmitHashPolicy = netlink.BOND_MODE_BALANCE_XOR, netlink.BOND_XMIT_HASH_POLICY_LAYER3_4
+		bond.Mode = netlink.BOND_MODE_BALANCE_XOR
+		bond.XmitHashPolicy = netlink.BOND_XMIT_HASH_POLICY_LAYER3_4
 	case types.Bond8023AD:
-		bond.Mode, bond.XmitHashPolicy = netlink.BOND_MODE_802_3AD, netlink.BOND_XMIT_HASH_POLICY_LAYER3_4
+		bond.Mode = netlink.BOND_MODE_802_3AD
+		bond.XmitHashPolicy = netlink.BOND_XMIT_HASH_POLICY_LAYER3_4
 		bond.LacpRate = netlink.BOND_LACP_RATE_FAST
 	default:
 		bond.Mode = netlink.BOND_MODE_ACTIVE_BACKUP

@@ -32,7 +32,8 @@ func (eth0 primary) ciliumDefaults() []netlink.Route {
 // hasOverwritten reports whether Cilium has turned a device's default route into a second one of eth0. If it has
 // listed the routes just before the agent raised the metric, the two differ by one.
 func (eth0 primary) hasOverwritten() bool {
-	own, all := eth0.ciliumDefaults(), eth0.defaultRoutes(netlink.FAMILY_V4, unix.RT_TABLE_MAIN)
+	own := eth0.ciliumDefaults()
+	all := eth0.defaultRoutes(netlink.FAMILY_V4, unix.RT_TABLE_MAIN)
 	return len(own) > 0 && len(all) > 1 && all[1].Gw.Equal(own[0].Gw) && all[1].Priority <= own[0].Priority+1
 }
 

@@ -67,7 +67,8 @@ func (m *Mover) protectCluster(pod *nic.Place, link int, config types.DeviceConf
 
 // familiesOf returns the families in which a link has or gets an address.
 func familiesOf(config types.DeviceConfig) sets.Set[int] {
-	n, families := config.InPod(), sets.New[int]()
+	n := config.InPod()
+	families := sets.New[int]()
 	for _, a := range n.Addresses {
 		families.Insert(familyOf(a.Addr()))
 	}
@@ -154,7 +155,8 @@ func (eth0 primary) routesBack(taken []netip.Prefix, link int) (routes []netlink
 	}
 	for _, to := range append(destinations, taken...) {
 		if route := eth0.routeTo(to, firstClusterTable+link); route != nil && len(routes) < maxListedRoutes {
-			route.Priority, route.Protocol = link, clusterProtocol
+			route.Priority = link
+			route.Protocol = clusterProtocol
 			routes = append(routes, *route)
 		}
 	}

@@ -180,7 +180,8 @@ func TestPreferredRouteFollowsTheRanges(t *testing.T) {
 func TestPodsThatGetNoProtection(t *testing.T) {
 	wide := withAddresses(false, route("10.0.0.0/8", "192.0.2.1", 0))
 	t.Run("converted network", func(t *testing.T) {
-		f, config := setupCluster(t), wide
+		f := setupCluster(t)
+		config := wide
 		config.CNI = &types.CNIConfig{Plugin: "macvlan"}
 		f.attach("macvlan", config)
 		f.requireVia("net1", "10.96.0.1")

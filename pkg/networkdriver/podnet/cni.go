@@ -25,7 +25,8 @@ import (
 
 // pluginSysctls returns the sysctls that a CNI plugin writes, keyed like the result of [sysctls].
 func pluginSysctls(name string, config types.DeviceConfig) map[string]string {
-	n, files := config.InPod(), sysctlsForIPv6(name, config)
+	n := config.InPod()
+	files := sysctlsForIPv6(name, config)
 	if len(n.Addresses) == 0 && n.DHCP == nil {
 		return files
 	}
@@ -33,7 +34,8 @@ func pluginSysctls(name string, config types.DeviceConfig) map[string]string {
 	case "macvlan", "ipvlan":
 		maps.Copy(files, notifySysctls(name))
 	case "bridge":
-		files["ipv4/conf/"+name+"/arp_notify"], files["ipv6/conf/"+name+"/accept_dad"] = "1", "0"
+		files["ipv4/conf/"+name+"/arp_notify"] = "1"
+		files["ipv6/conf/"+name+"/accept_dad"] = "0"
 	}
 	return files
 }
@@ -44,24 +46,28 @@ func withKeptAddresses(log *slog.Logger, dev types.Device, config types.DeviceCo
 	if !config.KeepAddresses || config.CNISettings().Plugin != types.PluginAMDHostDevice {
 		return config
 	}
-	n, addrs := ptr.Deref(config.Joined, types.Network{}), hostAddressing(dev, config).Addresses
+	n := ptr.Deref(config.Joined, types.Network{})
+	addrs := hostAddressing(dev, config).Addresses
 	if slices.ContainsFunc(addrs, func(a nic.Address) bool { return !a.Subnet().Contains(a.Local) }) {
 		return config // a prefix cannot express an address whose peer is in another subnet
 	}
-	n.Addresses, n.Routes = nil, nil
+	n.Addresses = nil
+	n.Routes = nil
 	for _, a := range addrs {
 		n.Addresses = append(n.Addresses, netip.PrefixFrom(a.Local, a.PrefixLen))
 	}
 	for _, r := range derive(log, n.Derive, addrs, 0) {
 		n.Routes = append(n.Routes, types.Route{To: r.To, Via: r.Via})
 	}
-	config.Joined, config.KeepAddresses = &n, false
+	config.Joined = &n
+	config.KeepAddresses = false
 	return config
 }
 
 // routeLikeCNI plans the routes of a link with the parameter cni.
 func (p *plan) routeLikeCNI(config types.DeviceConfig, eth0 primary, cluster *netipx.IPSet) {
-	sbr, replace := sourceRouting(config), config.CNI.ReplaceDefaultRoutes
+	sbr := sourceRouting(config)
+	replace := config.CNI.ReplaceDefaultRoutes
 	var bySource []types.Route
 	for _, r := range config.InPod().Routes {
 		if sbr != nil && sbr.Table == 0 && r.Table == 0 && !r.Preferred {
@@ -133,7 +139,10 @@ func splitIPv6Multipath(routes []netlink.Route) (single []netlink.Route) {
 			continue
 		}
 		for _, hop := range r.MultiPath {
-			r.LinkIndex, r.Gw, r.Flags, r.MultiPath = hop.LinkIndex, hop.Gw, hop.Flags, nil
+			r.LinkIndex = hop.LinkIndex
+			r.Gw = hop.Gw
+			r.Flags = hop.Flags
+			r.MultiPath = nil
 			single = append(single, r)
 		}
 	}

@@ -62,15 +62,18 @@ func (eth0 primary) copyOfDefault(r netlink.Route) netlink.Route {
 	case r.Table != primaryTable:
 		overhead = max(0, eth0.mtu-r.MTU)
 	default:
-		if overhead = r.Priority - overheadMetric; overhead < 0 { // Release 0.8.0 has kept the original's metric.
-			if overhead = eth0.mtu - r.MTU; overhead < 0 || overhead > maxOverhead { // The MTU has changed since.
+		overhead = r.Priority - overheadMetric
+		if overhead < 0 { // Release 0.8.0 has kept the original's metric.
+			overhead = eth0.mtu - r.MTU
+			if overhead < 0 || overhead > maxOverhead { // The MTU has changed since.
 				overhead = maxOverhead
 			}
 		}
 		lowest := map[int]int{netlink.FAMILY_V4: 68, netlink.FAMILY_V6: 1280}[r.Family]
 		r.MTU = min(max(eth0.mtu-overhead, lowest), highestMTU)
 	}
-	r.Table, r.Priority = primaryTable, overheadMetric+overhead
+	r.Table = primaryTable
+	r.Priority = overheadMetric + overhead
 	return r
 }
 

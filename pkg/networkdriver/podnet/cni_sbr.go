@@ -32,7 +32,8 @@ func sourceRouting(config types.DeviceConfig) *types.SourceRouting {
 
 // routeBySource gives each address of a link a rule and a table with those of the routes that the address can use.
 func (p *plan) routeBySource(config types.DeviceConfig, routes []types.Route) {
-	sbr, positions := sourceRouting(config), map[int]int{}
+	sbr := sourceRouting(config)
+	positions := map[int]int{}
 	for _, a := range p.addresses {
 		family := familyOf(a.Addr())
 		table := cmp.Or(sbr.Table, sourceTable(p.link.Index, positions[family]))
@@ -53,7 +54,8 @@ func (p *plan) removeSubnetRoutes(withSource bool) {
 	for _, a := range p.addresses {
 		route := p.subnetRoute(unix.RT_TABLE_MAIN, a.Addr(), a.Masked())
 		replacement := *route
-		route.Protocol, replacement.Src = unix.RTPROT_KERNEL, a.Addr().AsSlice()
+		route.Protocol = unix.RTPROT_KERNEL
+		replacement.Src = a.Addr().AsSlice()
 		p.route(remove, route)
 		if withSource {
 			p.route(prepend, &replacement)

@@ -35,7 +35,8 @@ func (m *Mover) isCrowded(netns string) bool {
 		{unix.RTM_GETLINK, unix.RTM_NEWLINK, nl.NewIfInfomsg(unix.AF_UNSPEC)},
 	} {
 		_, err := rtlink.Dump(conn, dump.request, dump.answer, func([]byte) ([]struct{}, error) {
-			if count++; count > maxPodObjects {
+			count++
+			if count > maxPodObjects {
 				conn.Close() // Nothing else ends a dump early.
 				return nil, errEnough
 			}

@@ -76,7 +76,8 @@ func TestDefaultSysctls(t *testing.T) {
 		"the plugin vlan":    {func(c *types.DeviceConfig) { c.CNI = &types.CNIConfig{Plugin: "vlan"} }, "001"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f, config := setupLAN(t), withAddresses(false)
+			f := setupLAN(t)
+			config := withAddresses(false)
 			c.change(&config)
 			f.attach("macvlan", config)
 			require.Equal(t, c.want, f.pod.defaultSysctls())

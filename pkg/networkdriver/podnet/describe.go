@@ -105,7 +105,8 @@ func without(ips []string, omit func(string) bool) (rest []string) {
 // can change without harm, and as often as a pod or a router likes.
 func AsDescribed(now, earlier *types.Attachment, config types.DeviceConfig) (_ *types.Attachment, differs bool) {
 	a := *now
-	a.MAC, a.Learned = earlier.MAC, earlier.Learned
+	a.MAC = earlier.MAC
+	a.Learned = earlier.Learned
 	if config.SLAAC() != nil {
 		a.IPs = append(without(now.IPs, isIPv6), without(earlier.IPs, func(ip string) bool { return !isIPv6(ip) })...)
 	}

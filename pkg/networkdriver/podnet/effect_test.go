@@ -55,7 +55,8 @@ func TestForwarding(t *testing.T) {
 	prefix := netip.MustParsePrefix
 	var ends [2][]*net.UDPConn
 	for i, n := range []string{"1", "2"} {
-		dev, forwarding := f.host.addLink("v"+n), true
+		dev := f.host.addLink("v" + n)
+		forwarding := true
 		config := types.DeviceConfig{PodIfName: "net" + n, Network: "n", Joined: &types.Network{
 			Addresses: []netip.Prefix{prefix("10.0." + n + ".1/24"), prefix("fd01:" + n + "::1/64")},
 			Interface: types.InterfaceSettings{Forwarding: &forwarding},
@@ -64,9 +65,11 @@ func TestForwarding(t *testing.T) {
 		_, err := f.Attach(f.ctx, f.pod.path, dev, config)
 		require.NoError(t, err)
 
-		end, peer := newNS(t), f.host.link(dev.peer)
+		end := newNS(t)
+		peer := f.host.link(dev.peer)
 		require.NoError(t, f.host.LinkSetAlias(peer, dev.peer))
-		dev.id.Index, dev.id.Alias = peer.Attrs().Index, dev.peer
+		dev.id.Index = peer.Attrs().Index
+		dev.id.Alias = dev.peer
 		config.Joined = &types.Network{
 			Addresses: []netip.Prefix{prefix("10.0." + n + ".2/24"), prefix("fd01:" + n + "::2/64")},
 			Routes:    []types.Route{route("0.0.0.0/0", "10.0."+n+".1", 0), route("::/0", "fd01:"+n+"::1", 0)},

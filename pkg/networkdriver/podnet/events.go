@@ -106,9 +106,11 @@ func (e *podEvents) renew() {
 			"Cannot follow the changes in pods, so each scan examines all pods", "error", err)
 	default:
 		e.problems.Solved()
-		e.left, e.complete = eventsPerScan, e.tick()
+		e.complete = e.tick()
+		e.left = eventsPerScan
 		if e.changed == nil {
-			e.changed, e.wentDown = map[int]moment{}, map[linkInNamespace]moment{}
+			e.changed = map[int]moment{}
+			e.wentDown = map[linkInNamespace]moment{}
 		}
 	}
 }
@@ -128,7 +130,8 @@ func (e *podEvents) read() {
 		if !found {
 			return
 		}
-		if e.changed[event.Namespace] = at; event.IsAddress {
+		e.changed[event.Namespace] = at
+		if event.IsAddress {
 			e.addresses = at
 		}
 		if !e.followed[event.Namespace] {
@@ -190,7 +193,8 @@ func (e *podEvents) lastChange(netns string) moment {
 func (e *podEvents) follow(namespaceOf map[string]int, before moment) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.namespaceOf, e.followed = namespaceOf, make(map[int]bool, len(namespaceOf))
+	e.namespaceOf = namespaceOf
+	e.followed = make(map[int]bool, len(namespaceOf))
 	for _, namespace := range namespaceOf {
 		e.followed[namespace] = true
 	}

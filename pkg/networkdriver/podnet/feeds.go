@@ -18,7 +18,8 @@ const strictFilter, looseFilter = 1, 2
 
 // expectsFeeds reports whether a network routes IPv4 multicast.
 func expectsFeeds(config types.DeviceConfig) bool {
-	n, cni := config.InPod(), config.CNISettings()
+	n := config.InPod()
+	cni := config.CNISettings()
 	return cni.Plugin == "" && cni.SourceRouting == nil && slices.ContainsFunc(n.Routes, func(r types.Route) bool {
 		return r.To.Addr().Is4() && ipspec.IsMulticast(r.To)
 	})

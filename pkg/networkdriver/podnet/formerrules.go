@@ -42,7 +42,9 @@ func keepFormerRules(present []ownRule, wanted []*netlink.Rule) ([]ownRule, []*n
 	}
 	var placed []*netlink.Rule
 	place := func(r netlink.Rule, priority int) {
-		if r.Priority, r.Protocol = priority, formerProtocol; !exists[ruleKey(&r)] {
+		r.Priority = priority
+		r.Protocol = formerProtocol
+		if !exists[ruleKey(&r)] {
 			placed = append(placed, &r)
 		}
 	}

@@ -36,7 +36,8 @@ const gatewayGroup = 79
 // joinGatewayGroup marks a link that can get a table of its own. A converted network gets only what its plugins would
 // give it, and a VRF needs no rules.
 func joinGatewayGroup(pod *nic.Place, link netlink.LinkAttrs, config types.DeviceConfig, resuming bool) error {
-	n, cni := config.InPod(), config.CNISettings()
+	n := config.InPod()
+	cni := config.CNISettings()
 	hasTable := n.PolicyRouting || n.SLAAC != nil || config.CNI == nil && (n.DHCP != nil || config.KeepAddresses)
 	if !hasTable || cni.SourceRouting != nil || cni.Plugin == types.PluginAMDHostDevice ||
 		config.LinkSettings().VRF.Name != "" {
@@ -76,7 +77,8 @@ func (u *update) planGateways(pod *nic.Place, lister *routeLister, addrs []netli
 	if err != nil {
 		return nil, err
 	}
-	all, given := podLinks{links, addrs}, given[:min(len(given), maxGatewayRules)]
+	all := podLinks{links, addrs}
+	given = given[:min(len(given), maxGatewayRules)]
 	examined := 0
 	for _, l := range links {
 		link := l.Attrs().Index
@@ -125,20 +127,24 @@ func (p podLinks) forAddedAddresses(link int, selecting, given []*netlink.Rule, 
 		for _, r := range given {
 			if r.Protocol == model.Protocol && sourceOf(r) == sourceOf(model) {
 				rule := *r
-				rule.Src, rule.IifName, rule.Protocol = netipx.PrefixIPNet(from), "lo", uint8(s)
+				rule.Src = netipx.PrefixIPNet(from)
+				rule.IifName = "lo"
+				rule.Protocol = uint8(s)
 				rules = append(rules, &rule)
 			}
 		}
 	}
 	selecting = selecting[:min(len(selecting), 2*types.MaxAddresses)] // a pod can forge any number
-	subnets, shared := p.subnets(link), map[netip.Prefix]bool{}
+	subnets := p.subnets(link)
+	shared := map[netip.Prefix]bool{}
 	for _, r := range selecting {
 		covered = append(covered, sourceOf(r))
 		for _, subnet := range subnets {
 			if !subnet.Contains(sourceOf(r).Addr()) || slices.Contains(covered, subnet) || shared[subnet] {
 				continue
 			}
-			if shared[subnet] = p.isShared(subnet, link); !shared[subnet] {
+			shared[subnet] = p.isShared(subnet, link)
+			if !shared[subnet] {
 				repeat(r, subnet)
 				break
 			}
@@ -174,7 +180,8 @@ func (p podLinks) pastOtherNetworks(link int, candidates []*netlink.Rule) (rules
 			for _, r := range selecting[:min(len(selecting), 1+maxAdvertised)] {
 				if familyOf(subnet.Addr()) == r.Family && !slices.ContainsFunc(own, subnet.Overlaps) {
 					rule := *r
-					rule.Dst, rule.Protocol = netipx.PrefixIPNet(subnet), uint8(addedLeaseStage)
+					rule.Dst = netipx.PrefixIPNet(subnet)
+					rule.Protocol = uint8(addedLeaseStage)
 					rules = append(rules, &rule)
 				}
 			}
@@ -187,7 +194,8 @@ func (p podLinks) pastOtherNetworks(link int, candidates []*netlink.Rule) (rules
 // own, whose neighbors the link's table would look for behind the gateway.
 func (p podLinks) stackedAddresses(link int) (found []netip.Addr) {
 	own := p.links[slices.IndexFunc(p.links, func(l netlink.Link) bool { return l.Attrs().Index == link })]
-	stacked, subnets := map[int]bool{}, p.subnets(link)
+	stacked := map[int]bool{}
+	subnets := p.subnets(link)
 	for _, l := range p.links {
 		attrs := l.Attrs()
 		isSibling := own.Type() == "macvlan" && attrs.ParentIndex == own.Attrs().ParentIndex

@@ -19,7 +19,8 @@ import (
 
 func withGateway(name, address string, routes ...types.Route) types.DeviceConfig {
 	config := withAddresses(true, append(routes, route("0.0.0.0/0", "192.0.2.1", 0))...)
-	config.PodIfName, config.Joined.Addresses = name, []netip.Prefix{netip.MustParsePrefix(address + "/24")}
+	config.PodIfName = name
+	config.Joined.Addresses = []netip.Prefix{netip.MustParsePrefix(address + "/24")}
 	return config
 }
 
@@ -130,7 +131,8 @@ func TestPlanIsLinearInWhatThePodCreates(t *testing.T) {
 	workWith := func(links int) float64 {
 		var script []string
 		for ; created < links; created++ {
-			index, host := 1000+created, fmt.Sprintf("100.64.%d.%d", created/256, created%256)
+			index := 1000 + created
+			host := fmt.Sprintf("100.64.%d.%d", created/256, created%256)
 			script = append(script,
 				fmt.Sprintf("link add name x%d index %[1]d link net1 group %d type macvlan", index, gatewayGroup),
 				fmt.Sprintf("address add %s/32 dev x%d", host, index),
@@ -175,7 +177,8 @@ func TestWorkloadRulesAreNotDecoded(t *testing.T) {
 		return testing.AllocsPerRun(1, func() { require.NoError(t, f.Mover.RouteDrift(f.dev, f.attached)) })
 	}
 	const rules = 2000
-	before, script := work(), []string(nil)
+	before := work()
+	script := []string(nil)
 	for i := range rules {
 		script = append(script, fmt.Sprintf("rule add priority 100 to 11.0.%d.%d lookup 7", i/256, i%256))
 	}

@@ -31,18 +31,23 @@ func silenced(config types.DeviceConfig) types.DeviceConfig {
 	}
 	ipv4 := map[string]string{}
 	maps.Copy(ipv4, config.InterfaceSysctlIPv4)
-	ipv4["arp_ignore"], ipv4["arp_notify"], ipv4["forwarding"] = "8", "0", "0"
-	config.InterfaceSysctlIPv4, config.InterfaceSysctlIPv6 = ipv4, map[string]string{"disable_ipv6": "1"}
+	ipv4["arp_ignore"] = "8"
+	ipv4["arp_notify"] = "0"
+	ipv4["forwarding"] = "0"
+	config.InterfaceSysctlIPv4 = ipv4
+	config.InterfaceSysctlIPv6 = map[string]string{"disable_ipv6": "1"}
 	config.Addresses = slices.DeleteFunc(slices.Clone(config.Addresses), func(a types.Address) bool { return a.Addr.Is6() })
 	config.Routes = onlyIPv4(config.Routes)
 	if config.Joined != nil {
 		n := *config.Joined
 		n.Addresses = slices.DeleteFunc(slices.Clone(n.Addresses), func(a netip.Prefix) bool { return a.Addr().Is6() })
-		n.Routes, config.Joined = onlyIPv4(n.Routes), &n
+		config.Joined = &n
+		n.Routes = onlyIPv4(n.Routes)
 	}
 	if config.CNI != nil {
 		cni := *config.CNI
-		cni.Routes, config.CNI = onlyIPv4(cni.Routes), &cni
+		config.CNI = &cni
+		cni.Routes = onlyIPv4(cni.Routes)
 	}
 	return config
 }
@@ -109,7 +114,9 @@ func (p *plan) offerToGuest(config types.DeviceConfig) {
 			isDefault(r) && !isPreferred(c) && !takesAnyDefault {
 			continue
 		}
-		r.Table, r.Priority, r.Src = unix.RT_TABLE_MAIN, guestMetric+p.link.Index, nil
+		r.Table = unix.RT_TABLE_MAIN
+		r.Priority = guestMetric + p.link.Index
+		r.Src = nil
 		p.route(addIfMissing, &r)
 	}
 }
@@ -122,7 +129,8 @@ func hasPreferredIPv4(config types.DeviceConfig) bool {
 // HasOnlyReplyRoute reports whether the interface's only IPv4 default route is that of policy routing, which a guest
 // with the pod network does not get.
 func HasOnlyReplyRoute(config types.DeviceConfig) bool {
-	n, cni := config.InPod(), config.CNISettings()
+	n := config.InPod()
+	cni := config.CNISettings()
 	if n == nil || config.Userspace || !n.PolicyRouting || cni.SourceRouting != nil || hasPreferredIPv4(config) {
 		return false
 	}

@@ -72,7 +72,8 @@ func TestSilentInterface(t *testing.T) {
 			}
 		}
 		require.Eventually(t, func() bool { return packet.HasCarrier(f.host.link(dev.peer)) }, time.Minute, time.Millisecond)
-		if provoke(); !silent {
+		provoke()
+		if !silent {
 			require.True(t, heard(time.Minute), "the control")
 			continue
 		}
@@ -124,7 +125,8 @@ func TestRoutesOfGuest(t *testing.T) {
 			},
 		}}
 	}
-	both, office := []string{toAll, toOffice}, []string{toOffice}
+	both := []string{toAll, toOffice}
+	office := []string{toOffice}
 	type offers = map[types.Guest][]string
 	const pod, beside, alone = types.NoGuest, types.GuestWithPodNetwork, types.GuestWithoutPodNetwork
 	for name, c := range map[string]struct {
@@ -145,7 +147,8 @@ func TestRoutesOfGuest(t *testing.T) {
 				f.cfg.ClusterCIDRs = &netipx.IPSet{}
 				testenv.IP(t, f.pod.path, "link add name eth0 up type veth peer name node", "link set node up",
 					"address add 10.244.0.2/24 dev eth0", "route add default via 10.244.0.1")
-				c.config.Guest, c.config.Silent = guest, guest == alone
+				c.config.Guest = guest
+				c.config.Silent = guest == alone
 				_, err := f.Attach(f.ctx, f.pod.path, f.host.addLink("v0"), c.config)
 				require.NoError(t, err)
 				lease, err := kubevirttest.Answer(address, kubevirttest.Run(t, f.pod.path, binding.Discover()))

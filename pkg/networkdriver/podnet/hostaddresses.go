@@ -46,7 +46,8 @@ func keptSysctls(name string, dev types.Device, config types.DeviceConfig) map[s
 	if !config.KeepAddresses {
 		return nil
 	}
-	files, configured := hostConfig(dev).PodSysctls(name), sysctls(name, config)
+	files := hostConfig(dev).PodSysctls(name)
+	configured := sysctls(name, config)
 	maps.DeleteFunc(files, func(file, _ string) bool { return configured[file] != "" })
 	return files
 }

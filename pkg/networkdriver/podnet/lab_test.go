@@ -151,7 +151,8 @@ func TestLabVFOfDestroyedNamespace(t *testing.T) {
 func TestLabRenamesDuringAttach(t *testing.T) {
 	f, devs := labVFs(t)
 	dev, other := devs[0], devs[1]
-	stop, stopped := make(chan struct{}), make(chan error, 1)
+	stop := make(chan struct{})
+	stopped := make(chan error, 1)
 	go func() {
 		rename := func(d fakeDevice, name string) {
 			links, _ := f.host.LinkList()

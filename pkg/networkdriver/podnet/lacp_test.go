@@ -19,7 +19,8 @@ import (
 func TestLabLACP(t *testing.T) {
 	testenv.LabPF(t)
 	require.NoError(t, testenv.Command(t, "/proc/self/ns/net", "modprobe", "bonding", "max_bonds=0").Run())
-	f, partner := setup(t), newNS(t)
+	f := setup(t)
+	partner := newNS(t)
 	for number := range 2 {
 		near := f.host.addLink(numbered("nic", number))
 		require.NoError(t, f.host.LinkSetAlias(f.host.link(near.peer), near.peer))

@@ -34,7 +34,8 @@ func (m *Mover) routeThroughRouter(pod *nic.Place, link netlink.LinkAttrs, confi
 	}
 	lister := m.routesOf(pod.NS)
 	defer lister.close()
-	p, table := &plan{link: link}, firstLeaseTable+link.Index
+	p := &plan{link: link}
+	table := firstLeaseTable + link.Index
 	present, err := lister.list(routeFilter{family: netlink.FAMILY_V4, table: table, limit: maxListedRoutes})
 	if err != nil {
 		return err

@@ -45,7 +45,8 @@ func TestRefusedMACAndMTU(t *testing.T) {
 	parent := f.host.addLink("parent0")
 	require.NoError(t, f.host.LinkSetUp(f.host.link("parent0")))
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.ParentIndex = "sub0", parent.id.Index
+	attrs.Name = "sub0"
+	attrs.ParentIndex = parent.id.Index
 	require.NoError(t, f.host.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs}))
 	require.NoError(t, f.host.LinkSetAlias(f.host.link("sub0"), "sub"))
 	id := nic.Identity{Kind: "macvlan", Index: f.host.link("sub0").Attrs().Index, Alias: "sub"}
@@ -83,12 +84,14 @@ func (v *staleVF) ChangeInPlace(_ int, change rtlink.Change) error {
 		v.mac = change.MAC
 	}
 	up := change.Flags&unix.IFF_UP != 0
-	v.up, v.wasReset = up, v.wasReset || v.up && !up
+	v.wasReset = v.wasReset || v.up && !up
+	v.up = up
 	return nil
 }
 
 func TestMACAfterResetOfPF(t *testing.T) {
-	vf, change := &staleVF{}, rtlink.Change{MAC: net.HardwareAddr{2, 0, 0, 0, 0, 1}, Mask: unix.IFF_UP}
+	vf := &staleVF{}
+	change := rtlink.Change{MAC: net.HardwareAddr{2, 0, 0, 0, 0, 1}, Mask: unix.IFF_UP}
 	require.ErrorIs(t, retryAfterMove(vf, 1, change, unix.EINVAL), unix.EINVAL)
 	require.Equal(t, &staleVF{}, vf, "another error causes no reset")
 
@@ -176,7 +179,8 @@ func TestBond(t *testing.T) {
 	var att *types.Attachment
 	for _, i := range []int{1, 0, 0} { // any order, and twice
 		configs[i] = withAddresses(false)
-		configs[i].Bond, configs[i].BondMember = &types.Bond{Mode: types.BondActiveBackup}, i
+		configs[i].Bond = &types.Bond{Mode: types.BondActiveBackup}
+		configs[i].BondMember = i
 		var err error
 		att, err = f.Attach(f.ctx, f.pod.path, devices[i], configs[i])
 		f.skipWithoutKind(t, err, devices[i])
@@ -199,7 +203,8 @@ func TestBond(t *testing.T) {
 
 func TestVRF(t *testing.T) {
 	f := setup(t)
-	dev, config := f.host.addLink("nic0"), withLink(types.LinkSettings{VRF: types.VRF{Name: "red", Table: 7}})
+	dev := f.host.addLink("nic0")
+	config := withLink(types.LinkSettings{VRF: types.VRF{Name: "red", Table: 7}})
 	config.Joined.Routes = []types.Route{{To: netip.MustParsePrefix("0.0.0.0/0"), Via: netip.MustParseAddr("192.0.2.1")}}
 	att, err := f.Attach(f.ctx, f.pod.path, dev, config)
 	f.skipWithoutKind(t, err, dev)

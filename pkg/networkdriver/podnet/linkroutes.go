@@ -29,19 +29,22 @@ func (u *update) planLinkRoutes(lister *routeLister, pod podLinks, link int, sel
 		func(l netlink.Link) bool { return l.Attrs().Index != link && l.Attrs().Group != 0 })
 	if !needsCopies && len(selecting) > 0 {
 		var err error
-		if needsCopies, err = lister.hasRejectRoute(); err != nil {
+		needsCopies, err = lister.hasRejectRoute()
+		if err != nil {
 			return nil, err
 		}
 	}
 	if needsCopies && link != index {
 		return nil, nil
 	}
-	tables, subnets := map[routeFilter][]netlink.Route{}, pod.subnets(link)
+	tables := map[routeFilter][]netlink.Route{}
+	subnets := pod.subnets(link)
 	for _, r := range selecting {
 		f := routeFilter{family: r.Family, table: r.Table, link: link, limit: 2 * maxListedRoutes}
 		if _, known := tables[f]; !known {
 			var err error
-			if tables[f], err = u.planCopies(lister, f, needsCopies); err != nil {
+			tables[f], err = u.planCopies(lister, f, needsCopies)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -69,13 +72,16 @@ func (u *update) planCopies(lister *routeLister, table routeFilter, needed bool)
 		if r.Priority == copyMetric {
 			present = append(present, r)
 		} else {
-			own, taken[destination(r)] = append(own, r), true
+			own = append(own, r)
+			taken[destination(r)] = true
 		}
 	}
 	for _, r := range inMain { // The kernel lists the lowest metric first.
 		if to := destination(r); r.LinkIndex == table.link && isSpecific(to) && !taken[to] {
-			r.Table, r.Priority = table.table, copyMetric
-			wanted, taken[to] = append(wanted, r), true
+			r.Table = table.table
+			r.Priority = copyMetric
+			wanted = append(wanted, r)
+			taken[to] = true
 		}
 	}
 	u.routes = append(u.routes, changeRoutes(present, wanted)...)
@@ -102,8 +108,11 @@ func prefixLengths(routes []netlink.Route, subnets []netip.Prefix) (lengths []in
 // that table lets the longest prefix of both tables win.
 func rulesBefore(own netlink.Rule, lengths []int) (rules []*netlink.Rule) {
 	for _, length := range slices.Backward(lengths) {
-		longer, asLong := onLinkRule(own, lengthStage), own
-		longer.SuppressPrefixlen, asLong.SuppressPrefixlen, asLong.Protocol = length, length-1, uint8(lengthStage)
+		longer := onLinkRule(own, lengthStage)
+		asLong := own
+		longer.SuppressPrefixlen = length
+		asLong.SuppressPrefixlen = length - 1
+		asLong.Protocol = uint8(lengthStage)
 		rules = append(rules, longer, &asLong)
 	}
 	return append(rules, onLinkRule(own, onLinkStage))
@@ -111,6 +120,8 @@ func rulesBefore(own netlink.Rule, lengths []int) (rules []*netlink.Rule) {
 
 // onLinkRule selects the main table for the packets of a rule, unless its route is on eth0 or on a tunnel.
 func onLinkRule(r netlink.Rule, s stage) *netlink.Rule {
-	r.Table, r.SuppressIfgroup, r.Protocol = unix.RT_TABLE_MAIN, 0, uint8(s)
+	r.Table = unix.RT_TABLE_MAIN
+	r.SuppressIfgroup = 0
+	r.Protocol = uint8(s)
 	return &r
 }

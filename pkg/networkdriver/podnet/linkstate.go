@@ -40,8 +40,11 @@ func readLinkState(host *nic.Place, pod *netnamespace.Namespace, index int) (s l
 	if err != nil {
 		return s, fmt.Errorf("read link %d of a pod: %w", index, err)
 	}
-	flags, attributes := nl.DeserializeIfInfomsg(message).Flags, message[unix.SizeofIfInfomsg:]
-	s.link, s.up, s.running = linkInNamespace{namespace, index}, flags&unix.IFF_UP != 0, flags&unix.IFF_RUNNING != 0
+	flags := nl.DeserializeIfInfomsg(message).Flags
+	attributes := message[unix.SizeofIfInfomsg:]
+	s.link = linkInNamespace{namespace, index}
+	s.up = flags&unix.IFF_UP != 0
+	s.running = flags&unix.IFF_RUNNING != 0
 	s.hasMaster = rtlink.Nested(attributes, unix.IFLA_MASTER) != nil
 	if count := rtlink.Nested(attributes, unix.IFLA_CARRIER_DOWN_COUNT); len(count) >= 4 {
 		s.carrierLosses = nl.NativeEndian().Uint32(count)

@@ -59,7 +59,8 @@ func (s *Survey) Restore(m *Mover, p types.Prepared) types.Loss {
 	var found shortfall
 	err := m.inPod(p.Attachment.NetNS, func(host, pod *nic.Place) (err error) {
 		var h history
-		if found, h, err = s.compare(m, host, pod, p); err != nil || !h.wasDown || !h.state.up {
+		found, h, err = s.compare(m, host, pod, p)
+		if err != nil || !h.wasDown || !h.state.up {
 			return err
 		}
 		failure := m.restoreDropped(p, found, h.removed)
@@ -91,11 +92,15 @@ func (s *Survey) compare(m *Mover, host, pod *nic.Place, p types.Prepared) (shor
 	if state.hasMaster && p.Config.LinkSettings().VRF.Name == "" {
 		found = shortfall{} // The pod has made it a port, and has taken over its configuration.
 	}
-	found.name, found.down = p.Attachment.IfName, !state.up
+	found.name = p.Attachment.IfName
+	found.down = !state.up
 	next := h
-	next.at, next.state = s.events.now(), state
-	if next.wasDown = h.wasDown || !state.up || h.at != 0 && s.wasDownSince(h, state); !next.wasDown {
-		next.removed, next.wasDown = found.names().Delete(found.overwritten), found.overwritten != ""
+	next.at = s.events.now()
+	next.state = state
+	next.wasDown = h.wasDown || !state.up || h.at != 0 && s.wasDownSince(h, state)
+	if !next.wasDown {
+		next.removed = found.names().Delete(found.overwritten)
+		next.wasDown = found.overwritten != ""
 	}
 	s.losses.replace(p.Attachment, h, next)
 	return found, next, nil
@@ -138,7 +143,8 @@ func (l *histories) storeLocked(a *types.Attachment, h history) {
 		l.links = map[linkInPod]history{}
 	}
 	link := linkInPod{a.NetNS, a.IfIndex}
-	h.used, h.version = time.Now(), l.links[link].version+1
+	h.used = time.Now()
+	h.version = l.links[link].version + 1
 	l.links[link] = h
 }
 
@@ -146,7 +152,8 @@ func (l *histories) storeLocked(a *types.Attachment, h history) {
 func (l *histories) keep(devices []Subject) map[linkInNamespace]bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now, kept := time.Now(), make(map[linkInNamespace]bool, len(l.links))
+	now := time.Now()
+	kept := make(map[linkInNamespace]bool, len(l.links))
 	for i := range devices {
 		if a := devices[i].Attachment; a != nil {
 			if h, found := l.links[linkInPod{a.NetNS, a.IfIndex}]; found {

@@ -135,7 +135,8 @@ func TestWhatThePodRemovesIsOnlyReported(t *testing.T) {
 
 func TestRoutesOutsideThePlanAreFollowed(t *testing.T) {
 	config := withAddresses(false)
-	config.Joined.Addresses, config.Joined.DHCP = nil, &v2alpha1.NetworkDHCP{}
+	config.Joined.Addresses = nil
+	config.Joined.DHCP = &v2alpha1.NetworkDHCP{}
 	f := setupLosses(t, config)
 	f.device.Config = config.WithLease(&types.Lease{
 		Address: netip.MustParsePrefix("192.0.2.10/24"), Router: netip.MustParseAddr(lan4.neighbor),

@@ -55,11 +55,13 @@ func (u *update) planNode(hidden []hiddenAddress, lister *routeLister, eth0 prim
 		present = append(present, routes...)
 	}
 	add := func(r netlink.Route) {
-		r.Priority, r.Protocol = nodeMetric, nodeProtocol
+		r.Priority = nodeMetric
+		r.Protocol = nodeProtocol
 		wanted = append(wanted, r)
 	}
 	for _, h := range hidden[:min(len(hidden), maxListedRoutes/2)] {
-		to, table := netip.PrefixFrom(h.node, h.node.BitLen()), firstExemptTable+h.link
+		to := netip.PrefixFrom(h.node, h.node.BitLen())
+		table := firstExemptTable + h.link
 		route := eth0.routeTo(to, unix.RT_TABLE_MAIN)
 		if route == nil {
 			continue
@@ -82,7 +84,8 @@ func (m *Mover) hiddenAddresses(host, pod *nic.Place, ofPod []netlink.Addr) (hid
 		return nil, err
 	}
 	ofHost, err := host.Addrs(0)
-	parents, bonds := linksWithUnicast(ofHost, netlink.FAMILY_ALL), bondsOf(links)
+	parents := linksWithUnicast(ofHost, netlink.FAMILY_ALL)
+	bonds := bondsOf(links)
 	candidates := slices.DeleteFunc(slices.Clone(links), func(l netlink.Link) bool {
 		return l == links[eth0] || !isSubinterface(l.Type()) || routedLink(l, bonds) == 0 ||
 			!parents.Has(l.Attrs().ParentIndex)
@@ -190,7 +193,8 @@ func (m *Mover) hasDirectPath(host *nic.Place, link netlink.Link, own []netip.Ad
 	var ofAll, ofSibling int
 	err := host.NS.Do(func() (err error) {
 		arpIgnore := confSysctl{filepath.Join(m.cfg.NetSysctls, "ipv4/conf"), "arp_ignore"}
-		if ofAll, err = arpIgnore.read("all"); err == nil {
+		ofAll, err = arpIgnore.read("all")
+		if err == nil {
 			ofSibling, err = arpIgnore.read(sibling.Attrs().Name)
 		}
 		return err

@@ -65,8 +65,12 @@ func setupLAN(tb testing.TB) *lanFixture {
 		"route add ::/0 via fe80::1 dev eth0 mtu 1450")
 	addRule := func(family, priority int, action uint8, iif, from string) {
 		rule := netlink.NewRule()
-		rule.Family, rule.Priority, rule.Type, rule.IifName = family, priority, action, iif
-		if _, rule.Src, _ = net.ParseCIDR(from); action == unix.FR_ACT_TO_TBL {
+		rule.Family = family
+		rule.Priority = priority
+		rule.Type = action
+		rule.IifName = iif
+		_, rule.Src, _ = net.ParseCIDR(from)
+		if action == unix.FR_ACT_TO_TBL {
 			rule.Table = unix.RT_TABLE_LOCAL
 		}
 		require.NoError(tb, f.host.RuleAdd(rule))
@@ -80,7 +84,9 @@ func setupLAN(tb testing.TB) *lanFixture {
 		addRule(family, 2, unix.FR_ACT_BLACKHOLE, "lxc", "")
 		addRule(family, 3, unix.FR_ACT_TO_TBL, "", "")
 		local := netlink.NewRule()
-		local.Family, local.Priority, local.Table = family, 0, unix.RT_TABLE_LOCAL
+		local.Family = family
+		local.Priority = 0
+		local.Table = unix.RT_TABLE_LOCAL
 		require.NoError(tb, f.host.RuleDel(local))
 	}
 	return f
@@ -103,7 +109,8 @@ func (f *lanFixture) requireKind(link netlink.Link) {
 // attach gives the pod a subinterface of the node's NIC.
 func (f *lanFixture) attach(kind string, config types.DeviceConfig) {
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.ParentIndex = "sub", f.host.link("nic").Attrs().Index
+	attrs.Name = "sub"
+	attrs.ParentIndex = f.host.link("nic").Attrs().Index
 	f.requireKind(map[string]netlink.Link{
 		"macvlan": &netlink.Macvlan{LinkAttrs: attrs, Mode: netlink.MACVLAN_MODE_BRIDGE},
 		"ipvlan":  &netlink.IPVlan{LinkAttrs: attrs, Mode: netlink.IPVLAN_MODE_L2},
@@ -220,7 +227,8 @@ func TestLANFixtureChecksSources(t *testing.T) {
 
 func TestPodKeepsItsNode(t *testing.T) {
 	converted := func(config types.DeviceConfig, cni types.CNIConfig) types.DeviceConfig {
-		cni.Plugin, config.CNI = "macvlan", &cni
+		config.CNI = &cni
+		cni.Plugin = "macvlan"
 		return config
 	}
 	defaults := withAddresses(false, route("0.0.0.0/0", lan4.neighbor, 0), route("::/0", lan6.neighbor, 0))
@@ -282,7 +290,8 @@ func TestPodWithLeaseKeepsItsNode(t *testing.T) {
 func TestPodFollowsItsNodesAddresses(t *testing.T) {
 	f := setupLAN(t)
 	f.attach("macvlan", withAddresses(false))
-	moved4, moved6 := lan4, lan6
+	moved4 := lan4
+	moved6 := lan6
 	moved4.node, moved6.node = "192.0.2.3", "2001:db8::3"
 	f.host.ip("address flush dev nic scope global", "address add 192.0.2.3/24 dev nic", "address add 2001:db8::3/64 dev nic")
 	f.neighbor.ip("address add 192.0.2.2/24 dev lan", "address add 2001:db8::2/64 dev lan")
@@ -312,7 +321,8 @@ func TestPodWithItsOwnAddressKeepsItsNode(t *testing.T) {
 func TestSecondSubinterfaceKeepsTheNode(t *testing.T) {
 	f := setupLAN(t)
 	second := withAddresses(false)
-	second.PodIfName, second.Joined.Addresses = "net2", []netip.Prefix{netip.MustParsePrefix("192.0.2.11/24")}
+	second.PodIfName = "net2"
+	second.Joined.Addresses = []netip.Prefix{netip.MustParsePrefix("192.0.2.11/24")}
 	f.attach("macvlan", second)
 	leaving := f.dev
 	f.attach("macvlan", withAddresses(false))
@@ -375,15 +385,18 @@ func TestPodsThatNeedNoRouteToTheirNode(t *testing.T) {
 		require.NotContains(t, strings.Join(f.nodeRoutes(), "\n"), lan6.node)
 	})
 	t.Run("the node has its own ipvlan", func(t *testing.T) {
-		f, attrs := setupLAN(t), netlink.NewLinkAttrs()
-		attrs.Name, attrs.ParentIndex = "shim", f.host.link("nic").Attrs().Index
+		f := setupLAN(t)
+		attrs := netlink.NewLinkAttrs()
+		attrs.Name = "shim"
+		attrs.ParentIndex = f.host.link("nic").Attrs().Index
 		f.requireKind(&netlink.IPVlan{LinkAttrs: attrs, Mode: netlink.IPVLAN_MODE_L2})
 		f.host.ip("link set shim up", "address add 192.0.2.254/32 dev shim", "route add 192.0.2.8/29 dev shim")
 		f.attach("ipvlan", withAddresses(false))
 		require.Equal(t, lan4.podLAN, connect(f.pod, "", f.host, lan4.node))
 	})
 	t.Run("VRF", func(t *testing.T) {
-		f, config := setupLAN(t), withAddresses(false)
+		f := setupLAN(t)
+		config := withAddresses(false)
 		f.requireKind(&netlink.Vrf{LinkAttrs: netlink.LinkAttrs{Name: "probe"}, Table: 7})
 		config.Joined.Link = &types.LinkSettings{VRF: types.VRF{Name: "blue"}}
 		f.attach("macvlan", config)

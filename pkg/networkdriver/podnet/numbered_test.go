@@ -24,7 +24,9 @@ func TestNumberedInterfaces(t *testing.T) {
 		"routes": routed, "preferred route": func() types.DeviceConfig { return preferred(false) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			f, first, further := setupLAN(t), config(), config()
+			f := setupLAN(t)
+			first := config()
+			further := config()
 			f.cfg.ClusterCIDRs = &netipx.IPSet{}
 			first.Numbered, further.Numbered = &types.Numbered{}, &types.Numbered{Index: 1, IfName: "net1-1"}
 			further.PodIfName = "net1-1" // the fixture identifies a link by this name

@@ -60,14 +60,17 @@ func (p *plan) route(action routeAction, route *netlink.Route) {
 func changeRoutes(present, wanted []netlink.Route) (changes []routeChange) {
 	place := func(r netlink.Route) string { return fmt.Sprint(r.Dst, r.Priority, r.LinkIndex, r.Gw) }
 	key := func(r netlink.Route) string { return fmt.Sprint(place(r), " ", r.MTU) }
-	exists, stays, missing := map[string]bool{}, map[string]bool{}, map[string]int{}
+	exists := map[string]bool{}
+	stays := map[string]bool{}
+	missing := map[string]int{}
 	for _, r := range present {
 		exists[key(r)] = true
 	}
 	var additions []routeChange
 	for _, r := range wanted {
 		if !exists[key(r)] && !stays[key(r)] {
-			missing[place(r)], additions = len(additions), append(additions, routeChange{prepend, &r})
+			missing[place(r)] = len(additions)
+			additions = append(additions, routeChange{prepend, &r})
 		}
 		stays[key(r)] = true
 	}

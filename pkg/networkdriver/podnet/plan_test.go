@@ -55,8 +55,10 @@ func TestPlans(t *testing.T) {
 			Dst: netipx.PrefixIPNet(everything.To), Gw: net.ParseIP("169.254.1.1"),
 		}},
 	}
-	favored, rail := everything, route("10.0.0.0/16", "192.0.2.1", 0)
-	favored.Preferred, rail.AlsoInMain = true, true
+	favored := everything
+	rail := route("10.0.0.0/16", "192.0.2.1", 0)
+	favored.Preferred = true
+	rail.AlsoInMain = true
 	for name, c := range map[string]struct {
 		network types.Network
 		cni     *types.CNIConfig

@@ -48,14 +48,17 @@ func (r *podReads[T]) run(reads map[linkInPod]func() T) map[linkInPod]T {
 	readPod := func(pod string) timed[T] {
 		read := timed[T]{values: map[linkInPod]T{}, began: time.Now()}
 		for _, link := range pods[pod] {
-			if read.values[link] = reads[link](); time.Since(read.began) > readBudget {
+			read.values[link] = reads[link]()
+			if time.Since(read.began) > readBudget {
 				break
 			}
 		}
 		read.end = time.Now()
 		return read
 	}
-	results, late, resting := map[linkInPod]T{}, map[string]chan timed[T]{}, map[string]time.Time{}
+	results := map[linkInPod]T{}
+	late := map[string]chan timed[T]{}
+	resting := map[string]time.Time{}
 	collect := func(pod string, read timed[T]) {
 		maps.Copy(results, read.values)
 		if took := read.end.Sub(read.began); took > readTimeout {
@@ -92,7 +95,8 @@ func (r *podReads[T]) run(reads map[linkInPod]func() T) map[linkInPod]T {
 			delete(late, pod)
 		}
 	}
-	r.late, r.resting = late, resting
+	r.late = late
+	r.resting = resting
 	// A late result can be of a link that has left since.
 	maps.DeleteFunc(results, func(link linkInPod, _ T) bool { return reads[link] == nil })
 	return results

@@ -33,7 +33,9 @@ func TestSlowPodHoldsUpNoOther(t *testing.T) {
 				return count
 			}
 		}
-		quick, busy, router := linkInPod{netns: "a"}, linkInPod{netns: "b"}, linkInPod{netns: "c"}
+		quick := linkInPod{netns: "a"}
+		busy := linkInPod{netns: "b"}
+		router := linkInPod{netns: "c"}
 		all := map[linkInPod]func() int{quick: counting(0), busy: counting(time.Second), router: counting(time.Minute)}
 		var reads podReads[int]
 		require.Equal(t, map[linkInPod]int{quick: 1, busy: 1}, reads.run(all))

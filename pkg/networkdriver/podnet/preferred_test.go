@@ -55,7 +55,8 @@ func TestPreferredRoute(t *testing.T) {
 		f.pod.addPrimary()
 		before, err := f.pod.RuleList(netlink.FAMILY_ALL)
 		require.NoError(t, err)
-		dev, config := f.host.addLink("nic0"), preferred(policyRouting)
+		dev := f.host.addLink("nic0")
+		config := preferred(policyRouting)
 		require.NoError(t, f.host.LinkSetUp(f.host.link(dev.peer)))
 		for range 2 {
 			_, err := f.Attach(f.ctx, f.pod.path, dev, config)

@@ -40,14 +40,16 @@ type primary struct {
 }
 
 func readPrimary(pod *nic.Place, lister *routeLister) (eth0 primary, err error) {
-	if eth0.ofPod, err = pod.Addrs(0); err != nil {
+	eth0.ofPod, err = pod.Addrs(0)
+	if err != nil {
 		return eth0, err
 	}
 	link, err := pod.ByName(primaryInterface)
 	if err != nil || link == nil {
 		return eth0, err
 	}
-	eth0.index, eth0.mtu = link.Attrs().Index, link.Attrs().MTU
+	eth0.index = link.Attrs().Index
+	eth0.mtu = link.Attrs().MTU
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
 		own := unicast(eth0.ofPod, eth0.index, family)
 		slices.SortFunc(own, netip.Addr.Compare)
@@ -79,7 +81,8 @@ func readPrimary(pod *nic.Place, lister *routeLister) (eth0 primary, err error) 
 func (eth0 primary) routeTo(to netip.Prefix, table int) *netlink.Route {
 	for _, r := range eth0.routes {
 		if ipspec.Covers(destination(r), to) {
-			r.Dst, r.Table = netipx.PrefixIPNet(to), table
+			r.Dst = netipx.PrefixIPNet(to)
+			r.Table = table
 			return &r
 		}
 	}

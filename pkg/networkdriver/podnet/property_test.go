@@ -141,8 +141,10 @@ func TestAcceptedConfigurationsRouteAsSpecified(t *testing.T) {
 		var object any = spec
 		configure := joinNetwork
 		if seed%2 == 1 {
-			configure, object = parseClaim, map[string]any{"podIfName": "net1", "addresses": addresses, "routes": spec.Routes}
-			spec.Subnets, spec.PolicyRouting = nil, nil
+			configure = parseClaim
+			object = map[string]any{"podIfName": "net1", "addresses": addresses, "routes": spec.Routes}
+			spec.Subnets = nil
+			spec.PolicyRouting = nil
 		}
 		text, err := json.Marshal(object)
 		require.NoError(t, err)
@@ -185,9 +187,11 @@ func specifiedRoutes(spec v2alpha1.CiliumNetworkDriverNetworkSpec, own netip.Pre
 			gateway = s.Gateway
 		}
 	}
-	routes, defaultMetric := []specifiedRoute{{to: own.Masked()}}, int32(0)
+	routes := []specifiedRoute{{to: own.Masked()}}
+	defaultMetric := int32(0)
 	if own.Addr().Is6() {
-		routes[0].metric, defaultMetric = 256, 1024
+		routes[0].metric = 256
+		defaultMetric = 1024
 	}
 	for _, r := range spec.Routes {
 		to, err := netip.ParsePrefix(r.To)
@@ -210,7 +214,8 @@ func specifiedRoutes(spec v2alpha1.CiliumNetworkDriverNetworkSpec, own netip.Pre
 
 // requireRoutes asks the kernel for its route to an address in each destination.
 func (ns *testNS) requireRoutes(spec v2alpha1.CiliumNetworkDriverNetworkSpec, own netip.Prefix, about string) {
-	routes, options := specifiedRoutes(spec, own), &netlink.RouteGetOptions{}
+	routes := specifiedRoutes(spec, own)
+	options := &netlink.RouteGetOptions{}
 	if spec.PolicyRouting != nil {
 		options.SrcAddr = own.Addr().AsSlice()
 	}

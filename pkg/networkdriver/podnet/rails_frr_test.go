@@ -80,12 +80,14 @@ func TestRailsThroughFRR(t *testing.T) {
 	for rail := range 2 {
 		var links [2]lab.RailLink
 		for i, f := range nodes {
-			dev, config := f.host.addLink(numbered("v", rail)), exampleRail(t, i, rail)
+			dev := f.host.addLink(numbered("v", rail))
+			config := exampleRail(t, i, rail)
 			_, err := f.Attach(f.ctx, f.pod.path, dev, config)
 			require.NoError(t, err)
 			links[i] = lab.RailLink{NetNS: f.host.path, Name: dev.peer}
 			for _, a := range config.Joined.Addresses {
-				links[i].Gateways, addresses[i] = append(links[i].Gateways, a.Masked()), append(addresses[i], a.Addr())
+				links[i].Gateways = append(links[i].Gateways, a.Masked())
+				addresses[i] = append(addresses[i], a.Addr())
 			}
 		}
 		routers := &lab.Rail{}

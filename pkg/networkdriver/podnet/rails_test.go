@@ -24,7 +24,9 @@ func TestRailRoutes(t *testing.T) {
 		dev := f.host.addLink("v" + rail.name)
 		require.NoError(t, f.host.LinkSetUp(f.host.link(dev.peer)))
 		config := withAddresses(true, route(rail.to, rail.via, 0))
-		config.PodIfName, config.Joined.RailIfName, config.Joined.Routes[0].AlsoInMain = "", rail.name, true
+		config.PodIfName = ""
+		config.Joined.RailIfName = rail.name
+		config.Joined.Routes[0].AlsoInMain = true
 		config.Joined.Addresses = []netip.Prefix{netip.MustParsePrefix(rail.address)}
 		for range 2 {
 			_, err := f.Attach(f.ctx, f.pod.path, dev, config)

@@ -72,13 +72,15 @@ func (m *Mover) moveWithRDMA(
 	if err := m.leaveRDMA(host, dev); err != nil {
 		return nil, err
 	}
-	from, soft := host, device.InfoOf(dev).RDMADevice().Soft
+	from := host
+	soft := device.InfoOf(dev).RDMADevice().Soft
 	if config.RDMA && !soft {
 		if err := m.enterRDMA(host, pod, dev, "", config); err != nil {
 			return nil, err
 		}
 		old := link
-		if link, err = host.Find(dev.Link(), nil); link == nil && err == nil {
+		link, err = host.Find(dev.Link(), nil)
+		if link == nil && err == nil {
 			from = pod
 			link, err = pod.Find(dev.Link(), nil)
 		}
@@ -91,7 +93,8 @@ func (m *Mover) moveWithRDMA(
 			return nil, ErrLinkReplaced // a recreated VF, which is not in its VLAN
 		}
 	}
-	if att, err = m.moveAndConfigure(from, pod, link, name, dev, config); err != nil {
+	att, err = m.moveAndConfigure(from, pod, link, name, dev, config)
+	if err != nil {
 		return nil, blameParameters(err, config)
 	}
 	if soft {

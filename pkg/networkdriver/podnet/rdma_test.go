@@ -122,7 +122,8 @@ func TestRDMAMoveRecreatesLink(t *testing.T) {
 				require.NoError(t, ns.LinkSetAlias(ns.link("ib0"), dev.id.Alias))
 			}
 		}
-		if follower.moved = recreateIn(f.host); recreatedInPod {
+		follower.moved = recreateIn(f.host)
+		if recreatedInPod {
 			follower.moved = recreateIn(f.pod)
 		}
 		att, err := f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{PodIfName: "net1", RDMA: true})

@@ -51,9 +51,11 @@ func (m *Mover) RemoveFormerRoutes(a *types.Attachment, former, config types.Dev
 // ApplyLease gives an attached interface the address and the routes of the configuration's lease. The address gets the
 // lease's lifetime, so that the kernel removes it in time even if the agent is down.
 func (m *Mover) ApplyLease(a *types.Attachment, config types.DeviceConfig) error {
-	lease, leased := config.Lease(), *config.Joined
+	lease := config.Lease()
+	leased := *config.Joined
 	// The kernel removes a link's IPv4 routes with its last address. The pod may have changed what it has in IPv6.
-	leased.Addresses, leased.Routes = nil, onlyIPv4(leased.Routes)
+	leased.Addresses = nil
+	leased.Routes = onlyIPv4(leased.Routes)
 	config.Joined = &leased
 	seconds := int(time.Until(lease.Expires).Seconds())
 	if seconds <= 0 {

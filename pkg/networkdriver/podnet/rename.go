@@ -80,7 +80,8 @@ func (m *Mover) targetFor(device string, id nic.Identity, want nic.State) restor
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if rename, ok := m.renames[id]; ok && (!rename.done || nic.IsTempName(want.Name)) {
-		want.Name, want.AltNames = rename.want.Name, rename.want.AltNames
+		want.Name = rename.want.Name
+		want.AltNames = rename.want.AltNames
 	}
 	return restoreTarget{device: device, id: id, want: want}
 }
@@ -160,7 +161,8 @@ func (m *Mover) repair(host *nic.Place, to restoreTarget) error {
 		return nil
 	}
 	names := nic.Read(link)
-	names.Name, names.AltNames = to.want.Name, to.want.AltNames
+	names.Name = to.want.Name
+	names.AltNames = to.want.AltNames
 	to.want = names
 	return m.restore(host, link, to)
 }

@@ -79,7 +79,9 @@ func (eth0 primary) repliesBeside(lister *routeLister, family, link int) (replie
 }
 
 func asReply(r netlink.Route, link int) netlink.Route {
-	r.Table, r.Priority, r.Protocol = firstReplyTable+destination(r).Bits(), link, replyProtocol
+	r.Table = firstReplyTable + destination(r).Bits()
+	r.Priority = link
+	r.Protocol = replyProtocol
 	return r
 }
 
@@ -136,7 +138,8 @@ func (eth0 primary) skipRules(others []*netlink.Rule) (rules []*netlink.Rule) {
 			return r.Family == familyOf(a) && s > skipStage && s != clusterStage && (r.Src == nil || r.Invert)
 		}) {
 			jump := ruleFrom(a, skipStage, unix.RT_TABLE_UNSPEC)
-			jump.Goto, rules = mainPriority, append(rules, jump)
+			rules = append(rules, jump)
+			jump.Goto = mainPriority
 		}
 	}
 	return rules

@@ -61,11 +61,14 @@ func TestRunningPodGetsReplyRoutes(t *testing.T) {
 }
 
 func TestReplyRoutesFollowTheDevices(t *testing.T) {
-	f, second := setupLAN(t), withAddresses(false, route("198.18.0.0/15", "198.51.100.1", 0))
+	f := setupLAN(t)
+	second := withAddresses(false, route("198.18.0.0/15", "198.51.100.1", 0))
 	before := f.pod.ip("rule")
-	second.PodIfName, second.Joined.Addresses = "net2", []netip.Prefix{netip.MustParsePrefix("198.51.100.9/25")}
+	second.PodIfName = "net2"
+	second.Joined.Addresses = []netip.Prefix{netip.MustParsePrefix("198.51.100.9/25")}
 	f.attachNIC(second)
-	leaving, attached := f.dev, f.attached
+	leaving := f.dev
+	attached := f.attached
 	f.attachNIC(withAddresses(false))
 	require.NoError(t, f.Mover.RouteDrift(leaving, attached))
 	require.Equal(t, "eth0", f.pod.interfaceFor("198.18.0.1", lan4.podEth0))
@@ -161,7 +164,8 @@ func TestLeasedAddressAnswersAnotherNetworkThroughItsRouter(t *testing.T) {
 func TestListRoutesOfMissingObjects(t *testing.T) {
 	lister := newNS(t).routeLister()
 	for _, filter := range []routeFilter{{table: 77}, {link: 77}} {
-		filter.family, filter.limit = netlink.FAMILY_V4, 1
+		filter.family = netlink.FAMILY_V4
+		filter.limit = 1
 		routes, err := lister.list(filter)
 		require.NoError(t, err)
 		require.Empty(t, routes)
@@ -195,7 +199,9 @@ func TestListRoutesStopsAtTheLimit(t *testing.T) {
 }
 
 func TestLeaseBesideAnotherDevice(t *testing.T) {
-	f, other, multicast := setupLAN(t), preferred(false), types.Route{To: netip.MustParsePrefix("224.0.0.0/4")}
+	f := setupLAN(t)
+	other := preferred(false)
+	multicast := types.Route{To: netip.MustParsePrefix("224.0.0.0/4")}
 	f.cfg.ClusterCIDRs = &netipx.IPSet{}
 	other.Joined.Routes = append(other.Joined.Routes, multicast)
 	f.attachNIC(other)

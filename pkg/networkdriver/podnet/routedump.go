@@ -71,7 +71,8 @@ func (l *routeLister) list(f routeFilter) ([]netlink.Route, error) {
 // have a million.
 func dumpRoutes[T any](l *routeLister, f routeFilter, decode func(msg []byte) (T, error)) (routes []T, err error) {
 	if l.conn == nil {
-		if l.conn, err = l.dial(); err != nil {
+		l.conn, err = l.dial()
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -112,7 +113,8 @@ var errEnough = errors.New("the limit of the dump is reached")
 
 // decodeRoute keeps what a copy of the route needs, such as the MTU of an overlay.
 func decodeRoute(msg []byte) (netlink.Route, error) {
-	header, size := nl.DeserializeRtMsg(msg), net.IPv4len
+	header := nl.DeserializeRtMsg(msg)
+	size := net.IPv4len
 	if header.Family == unix.AF_INET6 {
 		size = net.IPv6len
 	}

@@ -29,7 +29,8 @@ func (m *Mover) configure(pod *nic.Place, link netlink.LinkAttrs, config types.D
 		return err
 	}
 	defer unlock()
-	cni, eth0 := config.CNISettings(), primary{}
+	cni := config.CNISettings()
+	eth0 := primary{}
 	if cni.TxQueueLength != nil {
 		if err := pod.Change(link.Index, rtlink.Change{TxQLen: new(uint32(*cni.TxQueueLength))}); err != nil {
 			return podConflict{fmt.Errorf("set cni.txQueueLength: %w", err)}
@@ -39,7 +40,8 @@ func (m *Mover) configure(pod *nic.Place, link netlink.LinkAttrs, config types.D
 	if len(n.KeepOnEth0) > 0 || slices.ContainsFunc(n.Routes, func(r types.Route) bool { return r.To.Bits() == 0 }) {
 		lister := m.routesOf(pod.NS)
 		defer lister.close()
-		if eth0, err = readPrimary(pod, lister); err != nil {
+		eth0, err = readPrimary(pod, lister)
+		if err != nil {
 			return err
 		}
 	}
@@ -117,8 +119,10 @@ func (p *plan) yieldSubnets(table int) {
 		if a.IsSingleIP() {
 			continue
 		}
-		later, kernels := p.subnetRoute(table, a.Addr(), a.Masked()), p.subnetRoute(table, a.Addr(), a.Masked())
-		later.Priority, kernels.Protocol = firstTable+p.link.Index, unix.RTPROT_KERNEL
+		later := p.subnetRoute(table, a.Addr(), a.Masked())
+		kernels := p.subnetRoute(table, a.Addr(), a.Masked())
+		later.Priority = firstTable + p.link.Index
+		kernels.Protocol = unix.RTPROT_KERNEL
 		p.route(addIfMissing, later)
 		p.route(remove, kernels)
 	}
@@ -162,7 +166,8 @@ func (p *plan) kernelRoute(r types.Route, table int) *netlink.Route {
 		route.Table = preferredTable
 	case table == 0 && r.To.Addr().Is6() && ipspec.IsMulticast(r.To):
 		// The kernel has a route to ff00::/8 for each interface in the local table, which precedes the main table.
-		route.Table, route.Priority = unix.RT_TABLE_LOCAL, cmp.Or(r.Metric, ipspec.SubnetMetricIPv6-1)
+		route.Table = unix.RT_TABLE_LOCAL
+		route.Priority = cmp.Or(r.Metric, ipspec.SubnetMetricIPv6-1)
 	}
 	return route
 }

@@ -50,7 +50,8 @@ func ownRules(all []netlink.Rule) (own []ownRule) {
 			from := r.Src.String()
 			jumps[from] = jumps[from] || r.Priority == formerLeasePriority
 			// Release 0.5.0 had an exception for each address of eth0, which skipStage replaces.
-			if s = formerStages[r.Priority]; r.Src != nil && (s == exceptionStage || s == primaryStage) {
+			s = formerStages[r.Priority]
+			if r.Src != nil && (s == exceptionStage || s == primaryStage) {
 				s = 0
 			} else if s == lastStage && jumps[from] {
 				s = leaseStage
@@ -58,7 +59,8 @@ func ownRules(all []netlink.Rule) (own []ownRule) {
 		case !isOwnRule(r.Protocol, r.Priority):
 			continue
 		}
-		if own = append(own, ownRule{&r, s}); len(own) > maxOwnRules {
+		own = append(own, ownRule{&r, s})
+		if len(own) > maxOwnRules {
 			break
 		}
 	}
@@ -70,7 +72,8 @@ func keptRules(own []ownRule, except ...stage) (kept []*netlink.Rule) {
 	for _, r := range own {
 		if r.stage != 0 && r.Table != unix.RT_TABLE_UNSPEC && !slices.Contains(except, r.stage) {
 			rule := *r.Rule
-			rule.Priority, rule.Protocol = rulePriority, uint8(r.stage)
+			rule.Priority = rulePriority
+			rule.Protocol = uint8(r.stage)
 			kept = append(kept, &rule)
 		}
 	}
@@ -98,7 +101,8 @@ func (u *update) changeRules(family int, present []ownRule, wanted []*netlink.Ru
 		return cmp.Or(a.Priority-b.Priority, stage(a.Protocol).position()-stage(b.Protocol).position())
 	})
 	for len(present) > 0 && len(wanted) > 0 && ruleKey(present[0].Rule) == ruleKey(wanted[0]) {
-		present, wanted = present[1:], wanted[1:]
+		present = present[1:]
+		wanted = wanted[1:]
 	}
 	u.missing = append(u.missing, wanted...)
 	var targets []*netlink.Rule // A jump of release 0.6.0 works only while the rule that it leads to exists.

@@ -22,7 +22,8 @@ import (
 // A running pod has a macvlan with a preferred route and keepOnEth0, and a NIC with a lease. Each step of the change
 // from the rules of release 0.6.0 routes its packets as before.
 func TestRulesOfRelease060KeepTheirPaths(t *testing.T) {
-	f, first := setupLAN(t), preferred(false)
+	f := setupLAN(t)
+	first := preferred(false)
 	var cluster netipx.IPSetBuilder
 	cluster.AddPrefix(netip.MustParsePrefix("10.96.0.0/12"))
 	f.cfg.ClusterCIDRs, _ = cluster.IPSet()

@@ -80,7 +80,10 @@ var derivedStages = []stage{
 
 func newRule(family int, s stage, table int) *netlink.Rule {
 	rule := netlink.NewRule()
-	rule.Family, rule.Priority, rule.Table, rule.Protocol = family, rulePriority, table, uint8(s)
+	rule.Family = family
+	rule.Priority = rulePriority
+	rule.Table = table
+	rule.Protocol = uint8(s)
 	return rule
 }
 

@@ -119,7 +119,8 @@ func appliedConfig(p types.Prepared) types.DeviceConfig {
 
 // findShortfall compares a link with its plan.
 func (m *Mover) findShortfall(pod *nic.Place, p types.Prepared) (s shortfall, _ error) {
-	a, config := p.Attachment, appliedConfig(p)
+	a := p.Attachment
+	config := appliedConfig(p)
 	if config.InPod() == nil || config.VirtualMachine() != nil { // A guest has its own addresses and routes.
 		return s, nil
 	}
@@ -138,7 +139,8 @@ func (m *Mover) findShortfall(pod *nic.Place, p types.Prepared) (s shortfall, _ 
 		addr, _ := netipx.FromStdIP(p.IP)
 		links[addr] = append(links[addr], p.LinkIndex)
 	}
-	addresses, moved := slices.Clone(wanted.addresses), map[int]bool{}
+	addresses := slices.Clone(wanted.addresses)
+	moved := map[int]bool{}
 	for _, kept := range hostAddressing(p.Device, config).Addresses {
 		addresses = append(addresses, netip.PrefixFrom(kept.Local, kept.PrefixLen))
 	}
@@ -148,7 +150,8 @@ func (m *Mover) findShortfall(pod *nic.Place, p types.Prepared) (s shortfall, _ 
 		if slices.Contains(on, a.IfIndex) {
 			continue
 		}
-		if s.keepsIPv4 = s.keepsIPv4 && address.Addr().Is6(); on == nil {
+		s.keepsIPv4 = s.keepsIPv4 && address.Addr().Is6()
+		if on == nil {
 			s.addresses = append(s.addresses, address)
 		} else {
 			moved[familyOf(address.Addr())] = true
@@ -182,7 +185,8 @@ func (m *Mover) findOverwritten(pod *nic.Place, missing []routeChange) (string, 
 
 // withoutPresent omits the routes that the link has. The pod may have given one another next hop or metric.
 func (m *Mover) withoutPresent(pod *nic.Place, link int, planned []routeChange) (missing []routeChange, err error) {
-	lister, byFamily := m.routesOf(pod.NS), map[int][]netlink.Route{}
+	lister := m.routesOf(pod.NS)
+	byFamily := map[int][]netlink.Route{}
 	defer lister.close()
 	for _, c := range planned {
 		present, listed := byFamily[c.route.Family]

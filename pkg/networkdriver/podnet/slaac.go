@@ -112,7 +112,8 @@ func adoptAdvertised(pod *nic.Place, link int, config types.DeviceConfig) error 
 				err = pod.AddAddr(link, address)
 			}
 		}
-		if isAdopted = isAdopted || err == nil; err != nil && !errors.Is(err, unix.EEXIST) {
+		isAdopted = isAdopted || err == nil
+		if err != nil && !errors.Is(err, unix.EEXIST) {
 			return fmt.Errorf("add address %s: %w", a.Prefix, err)
 		}
 	}

@@ -111,7 +111,8 @@ func (f *twoHosts) send(all []testenv.Advertisement) {
 
 func (f *twoHosts) awaitMark() {
 	f.marks++
-	to, from := fmt.Sprintf("fd99:%d::", f.marks), routerAddress(offeringRouters)
+	to := fmt.Sprintf("fd99:%d::", f.marks)
+	from := routerAddress(offeringRouters)
 	mark := testenv.Advertisement{Routes: prefixList(to + "/64"), IsNoDefault: true}
 	require.Eventually(f.tb, func() bool {
 		mark.Send(f.tb, f.neighbor.path, "lan", from)
@@ -204,7 +205,8 @@ func TestSLAACChoosesLikeAPlainHost(t *testing.T) {
 	for seed := range uint64(seeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
-			r, f := rand.New(rand.NewPCG(seed, 0)), setupTwoHosts(t, types.SLAAC{DefaultRoute: seed%2 == 1})
+			r := rand.New(rand.NewPCG(seed, 0))
+			f := setupTwoHosts(t, types.SLAAC{DefaultRoute: seed%2 == 1})
 			first := randomAdvertisements(r)
 			f.learnAndMove(first)
 			f.requireSameHops("after the move")

@@ -45,7 +45,8 @@ func prefixList(text string) []netip.Prefix { return []netip.Prefix{netip.MustPa
 func TestSLAACTakesOnlyReplies(t *testing.T) {
 	for name, hasDefault := range map[string]bool{"eth0 with IPv6": true, "eth0 without IPv6": false} {
 		t.Run(name, func(t *testing.T) {
-			f, config := setupLAN(t), withSLAAC(types.SLAAC{})
+			f := setupLAN(t)
+			config := withSLAAC(types.SLAAC{})
 			if !hasDefault {
 				f.pod.ip("route delete ::/0", "address delete fd00:1::5/128 dev eth0")
 			}
@@ -53,7 +54,8 @@ func TestSLAACTakesOnlyReplies(t *testing.T) {
 				out, _ := testenv.Command(t, f.pod.path, "ip", "route", "get", farAway).CombinedOutput()
 				return string(out)
 			}
-			before, rules := unbound(), f.pod.ip("rule")
+			before := unbound()
+			rules := f.pod.ip("rule")
 			f.attach("macvlan", config)
 			f.advertise("fe80::99", testenv.Advertisement{Prefixes: prefixList("2001:db8:a::/64")}, "local "+slaacAddress)
 			f.repair()
@@ -99,7 +101,8 @@ func TestSLAACDefaultRoute(t *testing.T) {
 }
 
 func TestOnlyStableAddressesCount(t *testing.T) {
-	f, config := setupLAN(t), withSLAAC(types.SLAAC{})
+	f := setupLAN(t)
+	config := withSLAAC(types.SLAAC{})
 	f.attach("macvlan", config)
 	first := testenv.Advertisement{Prefixes: prefixList("2001:db8:a::/64")}
 	f.advertise("fe80::99", first, "local "+slaacAddress)
@@ -125,7 +128,8 @@ func TestOnlyStableAddressesCount(t *testing.T) {
 }
 
 func TestAdoptedAddressWorksBeforeAnyAdvertisement(t *testing.T) {
-	f, end := setupLAN(t), time.Now().Add(time.Minute)
+	f := setupLAN(t)
+	end := time.Now().Add(time.Minute)
 	f.pod.setSysctl("ipv6/conf/default/accept_dad", "1")
 	config := withSLAAC(types.SLAAC{Advertised: &types.Advertised{
 		Addresses: []types.AdvertisedAddress{{Prefix: netip.MustParsePrefix(slaacAddress + "/64"), Preferred: end, Valid: end}},

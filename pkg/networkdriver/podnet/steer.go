@@ -28,7 +28,8 @@ func (m *Mover) SteerBond(working, failed []*types.Attachment) (changed bool, _ 
 	defer pod.Close()
 	for _, a := range slices.Concat(working, failed) {
 		steered, failure := steerMember(pod, a, working)
-		changed, err = changed || steered, errors.Join(err, failure)
+		changed = changed || steered
+		err = errors.Join(err, failure)
 	}
 	return changed, err
 }
@@ -43,7 +44,9 @@ func steerMember(pod *rtlink.Conn, a *types.Attachment, working []*types.Attachm
 	if !inBond {
 		return false, err
 	}
-	works, index, flags := slices.Contains(working, a), member.Attrs().Index, member.Attrs().RawFlags
+	works := slices.Contains(working, a)
+	index := member.Attrs().Index
+	flags := member.Attrs().RawFlags
 	// balance-xor uses every member that has a carrier, and LACP finds a failed member by itself.
 	switch xor := bond.Mode == netlink.BOND_MODE_BALANCE_XOR; {
 	case xor && works && flags&unix.IFF_UP == 0:

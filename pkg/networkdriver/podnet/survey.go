@@ -108,7 +108,9 @@ func (s *Survey) LastChange(netns string) uint64 { return uint64(s.events.lastCh
 func (s *Survey) Examine(m *Mover, devices []Subject) []Finding {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now, findings, before := s.events.beginScan(), make([]Finding, len(devices)), s.passed
+	now := s.events.beginScan()
+	findings := make([]Finding, len(devices))
+	before := s.passed
 	s.passed = make(map[linkInPod]pass, len(before))
 	if ranges := m.cfg.FoundRanges(); ranges != s.ranges {
 		s.ranges = ranges
@@ -124,8 +126,10 @@ func (s *Survey) Examine(m *Mover, devices []Subject) []Finding {
 			s.node = nodeState{} // It differs from every state that was read, so its pods are examined.
 		}
 	}
-	reads, places := map[linkInPod]func() verdict{}, map[linkInPod]int{}
-	followed, crowded := map[string]int{}, map[string]func() bool{}
+	reads := map[linkInPod]func() verdict{}
+	places := map[linkInPod]int{}
+	followed := map[string]int{}
+	crowded := map[string]func() bool{}
 	for i := range devices {
 		d := &devices[i]
 		if d.Attachment == nil || d.Attachment.Moved {
@@ -133,7 +137,9 @@ func (s *Survey) Examine(m *Mover, devices []Subject) []Finding {
 		}
 		link := linkInPod{d.Attachment.NetNS, d.Attachment.DeviceIndex()}
 		if last, found := before[link]; found && s.stillPasses(last, d) {
-			findings[i].InPod, s.passed[link], followed[link.netns] = true, last, last.namespace
+			findings[i].InPod = true
+			s.passed[link] = last
+			followed[link.netns] = last.namespace
 			continue
 		}
 		if d.Device.Link().IsZero() || openHost() != nil {
@@ -149,19 +155,22 @@ func (s *Survey) Examine(m *Mover, devices []Subject) []Finding {
 			crowded[link.netns] = sync.OnceValue(func() bool { return m.isCrowded(link.netns) })
 		}
 		isCrowded := crowded[link.netns]
-		places[link], reads[link] = i, func() verdict {
+		reads[link] = func() verdict {
 			if isCrowded() {
 				return m.glanceAt(*d)
 			}
 			return s.read(m, *d, current)
 		}
+		places[link] = i
 	}
 	if host != nil {
 		host.Close()
 	}
 	for link, v := range s.reads.run(reads) {
 		found := &findings[places[link]]
-		found.Drift, found.NeedsRestore, found.IsOutdated = v.drift, v.needsRestore, v.isOutdated
+		found.Drift = v.drift
+		found.NeedsRestore = v.needsRestore
+		found.IsOutdated = v.isOutdated
 		if v.pass != nil && v.pass.inPod {
 			s.passed[link] = *v.pass
 		}
@@ -180,7 +189,8 @@ func (s *Survey) stillPasses(last pass, d *Subject) bool {
 func (s *Survey) read(m *Mover, d Subject, current pass) (v verdict) {
 	err := m.inPod(d.Attachment.NetNS, func(host, pod *nic.Place) (err error) {
 		if current.inPod {
-			if v.isOutdated, err = m.isOutdated(pod, d.Prepared); err != nil {
+			v.isOutdated, err = m.isOutdated(pod, d.Prepared)
+			if err != nil {
 				return err
 			}
 		}
@@ -228,17 +238,21 @@ func (s *Survey) readNode(host *nic.Place, now moment) error {
 			list = fmt.Appendln(list, a.LinkIndex, a.IPNet)
 		}
 	}
-	node, period := nodeState{string(list), s.node.period}, time.Now().Truncate(recheckInterval)
+	node := nodeState{string(list), s.node.period}
+	period := time.Now().Truncate(recheckInterval)
 	if node != s.node || !period.Equal(s.nodePeriod) {
 		links, err := host.List()
 		if err != nil {
 			return err
 		}
-		if node.period = (time.Time{}); slices.ContainsFunc(links, isOwnSubinterface) {
+		node.period = (time.Time{})
+		if slices.ContainsFunc(links, isOwnSubinterface) {
 			node.period = period
 		}
 	}
-	s.node, s.nodeRead, s.nodePeriod = node, now, period
+	s.node = node
+	s.nodeRead = now
+	s.nodePeriod = period
 	return nil
 }
 
@@ -257,7 +271,8 @@ func findInPod(host *nic.Place, a *types.Attachment, id nic.Identity) (namespace
 	if ns.ID == host.NS.ID {
 		return 0, false
 	}
-	if namespace, err = host.NamespaceID(ns); err != nil {
+	namespace, err = host.NamespaceID(ns)
+	if err != nil {
 		return 0, false
 	}
 	link, _, _ := host.Counters(namespace, a.DeviceIndex())

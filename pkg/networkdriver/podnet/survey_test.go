@@ -20,7 +20,8 @@ import (
 
 // entersPod reports whether a scan makes a request in the pod.
 func (f *lanFixture) entersPod() bool {
-	log, before := &testenv.LogBuffer{}, f.Mover.log
+	log := &testenv.LogBuffer{}
+	before := f.Mover.log
 	f.Mover.log = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	defer func() { f.Mover.log = before }()
 	require.Equal(f.tb, Finding{InPod: true}, f.examine())

@@ -26,7 +26,8 @@ import (
 // of netlink because accept_ra has no netlink request, and because the kernel does more on a write to a file than on
 // the equivalent request.
 func sysctls(name string, config types.DeviceConfig) map[string]string {
-	s, link := config.InPod().Interface, config.LinkSettings()
+	s := config.InPod().Interface
+	link := config.LinkSettings()
 	files := map[string]string{"ipv6/conf/" + name + "/accept_ra": "0"}
 	if config.CNISettings().Plugin != "" {
 		files = pluginSysctls(name, config)
@@ -69,7 +70,8 @@ func (m *Mover) setSysctls(pod *nic.Place, link netlink.LinkAttrs, dev types.Dev
 	if err != nil {
 		return err
 	}
-	files, kept := sysctls(link.Name, config), keptSysctls(link.Name, dev, config)
+	files := sysctls(link.Name, config)
+	kept := keptSysctls(link.Name, dev, config)
 	m.copyHostSysctls(pod.NS, dev, kept)
 	for file, value := range defaultSysctls(link.Name, config) {
 		if isNew && files[file] == "" && kept[file] == "" {

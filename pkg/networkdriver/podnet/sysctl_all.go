@@ -48,7 +48,8 @@ type confSysctl struct{ conf, name string }
 // makeEffective ensures that the value just written to the file FAMILY/conf/INTERFACE/NAME takes effect.
 func makeEffective(file, value string) error {
 	dir, name := filepath.Split(file)
-	own, s := filepath.Base(dir), confSysctl{filepath.Dir(filepath.Clean(dir)), name}
+	own := filepath.Base(dir)
+	s := confSysctl{filepath.Dir(filepath.Clean(dir)), name}
 	how := combinationOf(filepath.Base(filepath.Dir(s.conf)), name)
 	want, err := strconv.Atoi(value)
 	if err != nil || how == interfaceOnly {
@@ -85,7 +86,8 @@ func (s confSysctl) setAll(value int, except string, keep func(int) int) error {
 	}
 	former := make([]int, len(dirs))
 	for i, dir := range dirs {
-		if former[i], err = s.read(dir); err != nil && !errors.Is(err, os.ErrNotExist) {
+		former[i], err = s.read(dir)
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
 	}

@@ -47,7 +47,8 @@ func (m *Mover) InTemporaryNetNS(purpose string, use func(netns string) error) e
 	ns := m.temporaries.take(purpose)
 	if ns == nil {
 		var err error
-		if ns, err = m.newTemporary(purpose); err != nil {
+		ns, err = m.newTemporary(purpose)
+		if err != nil {
 			return fmt.Errorf("create a temporary network namespace: %w", err)
 		}
 	}

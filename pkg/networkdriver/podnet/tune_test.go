@@ -34,7 +34,8 @@ func (v *igbVF) Ethtool(_ string, data []byte) error {
 }
 
 func TestRoundedValueIsNotWrittenAgain(t *testing.T) {
-	m, vf := New(slog.New(slog.DiscardHandler), Config{}), &igbVF{}
+	m := New(slog.New(slog.DiscardHandler), Config{})
+	vf := &igbVF{}
 	config := types.DeviceConfig{Joined: &types.Network{Link: &types.LinkSettings{}}}
 	config.Joined.Link.Tuning.Coalescing.RxUsecs = new(int32(0))
 	for range 3 {

@@ -35,7 +35,8 @@ func vrfTable(vrf types.VRF) int {
 
 // joinVRF adds a link in the pod to the VRF. Call it before the link gets addresses, which the kernel would drop.
 func (m *Mover) joinVRF(pod *nic.Place, link netlink.Link, vrf types.VRF) error {
-	attrs, table := netlink.NewLinkAttrs(), vrfTable(vrf)
+	attrs := netlink.NewLinkAttrs()
+	table := vrfTable(vrf)
 	attrs.Name = vrf.Name
 	master, err := m.joinMaster(pod, link, &netlink.Vrf{LinkAttrs: attrs, Table: uint32(table)}, "vrf")
 	if err != nil {

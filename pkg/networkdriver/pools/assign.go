@@ -23,7 +23,8 @@ type Assignment map[string][]*tables.DRADevice
 // PFs returns the sorted names of the host interfaces, such as PFs, that carry each pool's traffic. It omits pools
 // without any. A pool also has those of the devices that were prepared under its name, because their addresses name it.
 func (a Assignment) PFs(prepared ...*tables.DRAAllocation) map[string][]string {
-	pfs, held := map[string][]string{}, map[string][]string{}
+	pfs := map[string][]string{}
+	held := map[string][]string{}
 	for _, row := range prepared {
 		held[row.Inventoried()] = append(held[row.Inventoried()], row.Pool)
 	}

@@ -52,7 +52,8 @@ func Explain(configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig, node Node) 
 			notes = slices.Concat(invalidRanges(pool.Filter), unusedValues(pool.Filter, members),
 				node.ineffective(pool, members))
 		}
-		if notes = append(notes, withheld...); len(notes) > 0 {
+		notes = append(notes, withheld...)
+		if len(notes) > 0 {
 			messages[pool.PoolName] = strings.Join(notes, "; ")
 		}
 	}
@@ -104,7 +105,8 @@ func (n Node) whyEmpty(f *filter, assignment Assignment) string {
 	enabled := false
 	for _, manager := range slices.Sorted(maps.Keys(n.Skipped)) {
 		if len(f.DeviceManagers) == 0 || slices.Contains(f.DeviceManagers, manager.String()) {
-			enabled, skipped = true, append(skipped, n.Skipped[manager]...)
+			enabled = true
+			skipped = append(skipped, n.Skipped[manager]...)
 		}
 	}
 	if !enabled {

@@ -27,7 +27,8 @@ func typicalNode() Node {
 			&tables.DRADevice{Name: i.Name, Manager: i.Manager, Dev: devicetest.Device{Description: i}})
 	}
 	for n := range 4 {
-		pf, address := n/2, fmt.Sprintf("0000:03:10.%d", n)
+		pf := n / 2
+		address := fmt.Sprintf("0000:03:10.%d", n)
 		add(device.Info{
 			Traits: device.Traits{Manager: "sr-iov", Noun: "a VF", IgnoresParentIfNames: true},
 			Name:   device.PCIName(address), KernelIfName: fmt.Sprintf("ens1f%dv%d", pf, n%2),
@@ -94,9 +95,11 @@ func TestExplainNamesPolicyRoutedNICs(t *testing.T) {
 
 func TestExplainSettings(t *testing.T) {
 	all := pool("a", &filter{})
-	all.Mode, all.FaultEffect = v2alpha1.ModeAllocateOnly, v2alpha1.FaultEffectNoExecute
+	all.Mode = v2alpha1.ModeAllocateOnly
+	all.FaultEffect = v2alpha1.FaultEffectNoExecute
 	all.Attributes = Attributes{"eswitchMode": "x", "rack": "r1"}
-	configs, node := []v2alpha1.CiliumNetworkDriverDevicePoolConfig{all, pool("b", &filter{})}, typicalNode()
+	configs := []v2alpha1.CiliumNetworkDriverDevicePoolConfig{all, pool("b", &filter{})}
+	node := typicalNode()
 	require.Equal(t, map[string]string{
 		"a": "attributes: the device's own eswitchMode replaces the pool's, so choose another name; " +
 			"mode: AllocateOnly gives a CNI plugin only devices with a PCI address, which a dummy interface lacks",

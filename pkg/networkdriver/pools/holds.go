@@ -94,7 +94,8 @@ func (p *Reservations) changeWaiting(change func(map[kubetypes.UID]*Waiting)) {
 	before, _ := p.waiting.Get()
 	after := map[kubetypes.UID]*Waiting{}
 	maps.Copy(after, before)
-	if change(after); !maps.Equal(before, after) {
+	change(after)
+	if !maps.Equal(before, after) {
 		p.waiting.Set(after)
 	}
 }
@@ -187,16 +188,19 @@ func (u Use) PoolsByDevice() map[string][]string {
 // WithWaitingReserved reserves for each waiting claim its VF, or one for its share of a PF. That VF is then published under
 // the claim's names, whatever its pool publishes now. The result is only for the ResourceSlices.
 func (u Use) WithWaitingReserved(a Assignment, configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig) Use {
-	reserved, unmatched := Reserved{}, map[Reservation]int{}
+	reserved := Reserved{}
+	unmatched := map[Reservation]int{}
 	for vf, reservation := range u.Reserved {
 		reserved[vf] = reservation
 		unmatched[Reservation{Claim: reservation.Claim, Pool: reservation.Pool, PF: reservation.PF}]++
 	}
 	for claim, allocated := range u.unprepared() {
-		vf, reservation := allocated.Device, Reservation{Claim: claim, Pool: allocated.Pool}
+		vf := allocated.Device
+		reservation := Reservation{Claim: claim, Pool: allocated.Pool}
 		if allocated.Share != "" {
 			reservation.PF = allocated.Device
-			if unmatched[reservation]--; unmatched[reservation] >= 0 || !strings.HasPrefix(reservation.PF, pfPrefix) {
+			unmatched[reservation]--
+			if unmatched[reservation] >= 0 || !strings.HasPrefix(reservation.PF, pfPrefix) {
 				continue
 			}
 			vf = u.vfFor(reservation, reserved, a, configs)
@@ -249,7 +253,8 @@ func Governing(configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig, held stri
 // UnderHeldNames moves each device to the pool's name under which claims have it. If there are several, which only a
 // change during the scheduling of pods causes, a prepared claim's name comes first.
 func (u Use) UnderHeldNames(a Assignment, configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig) Assignment {
-	prepared, waiting := map[string][]string{}, map[string][]string{}
+	prepared := map[string][]string{}
+	waiting := map[string][]string{}
 	for _, row := range u.Prepared {
 		prepared[row.Inventoried()] = append(prepared[row.Inventoried()], row.Pool)
 	}

@@ -132,10 +132,12 @@ func (u Use) GroupVFs(assignment Assignment, pools []string,
 			pfs[[2]string{pool, name}] = p
 			published[pool] = append(published[pool], &tables.DRADevice{Name: name, Manager: vf.Manager, Dev: p})
 		}
-		p.vfs, p.names = append(p.vfs, vf.Dev), append(p.names, vf.Name)
+		p.vfs = append(p.vfs, vf.Dev)
+		p.names = append(p.names, vf.Name)
 		return p
 	}
-	prepared, scanned := map[string]*tables.DRAAllocation{}, map[string]*tables.DRADevice{}
+	prepared := map[string]*tables.DRAAllocation{}
+	scanned := map[string]*tables.DRADevice{}
 	for _, row := range u.Prepared {
 		prepared[row.DeviceName] = row
 	}
@@ -177,12 +179,14 @@ func (u Use) GroupVFs(assignment Assignment, pools []string,
 // that shares hold and the named ones. A taint cannot tell the shares of a device apart, so the PF is redundant only if
 // every pod that uses it has a bond that works.
 func (u Use) PFHealth(pool, name string, vfs ...string) *tables.DeviceHealth {
-	users, bonded := 0, 0
+	users := 0
+	bonded := 0
 	for _, row := range u.Prepared {
 		if row.Pool != pool || row.Published() != name {
 			continue
 		}
-		if vfs = append(slices.Clip(vfs), row.DeviceName); !row.State.Releasing() {
+		vfs = append(slices.Clip(vfs), row.DeviceName)
+		if !row.State.Releasing() {
 			users++
 			if u.hasWorkingPeer(row) {
 				bonded++

@@ -32,7 +32,8 @@ func newVF(addr string) types.Device { return &sriov.Device{Addr: addr, PFName: 
 
 // After a restart, the agent knows no RDMA device of a VF that is bound to vfio-pci.
 func TestHeldVFTakesNoAttributeFromItsPF(t *testing.T) {
-	held, free := newVF("0000:03:00.1"), rdmaVF{device.From(newVF("0000:03:00.2"))}
+	held := newVF("0000:03:00.1")
+	free := rdmaVF{device.From(newVF("0000:03:00.2"))}
 	use := Use{Prepared: []*tables.DRAAllocation{{
 		Pool: "a", DeviceName: "held", PreparedDevice: held, Config: types.DeviceConfig{PFShare: &types.PFShare{Device: PFOf(held)}},
 	}}}

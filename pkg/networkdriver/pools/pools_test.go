@@ -150,7 +150,8 @@ func TestOf(t *testing.T) {
 	configs := []v2alpha1.CiliumNetworkDriverDevicePoolConfig{
 		pool("b", &v2alpha1.CiliumNetworkDriverDeviceFilter{}), pool("a", &v2alpha1.CiliumNetworkDriverDeviceFilter{IfNames: []string{"dummy0"}}),
 	}
-	one, two := rows(dummy("dummy0"))[0], rows(dummy("dummy1"))[0]
+	one := rows(dummy("dummy0"))[0]
+	two := rows(dummy("dummy1"))[0]
 	none := slices.Values([]*tables.DRAAllocation(nil))
 	assert.Equal(t, "a", Of(one, none, configs))
 	assert.Equal(t, "b", Of(two, none, configs))

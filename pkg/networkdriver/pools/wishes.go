@@ -45,7 +45,8 @@ func (a Assignment) Wishes(m *wishes.Merged, nicsOf func([]*tables.DRADevice) []
 		return nil
 	}
 	for i := range m.Outcomes {
-		o, own := &m.Outcomes[i], Assignment{}
+		o := &m.Outcomes[i]
+		own := Assignment{}
 		s := v2alpha1.WishStatus{Key: o.Wish.Key, Pool: o.Pool, Skipped: o.Skipped, Warning: o.Warning}
 		if name := m.IfName(o); name != wishes.PortOf(&o.Wish).NIC {
 			s.IfName = name
@@ -53,11 +54,14 @@ func (a Assignment) Wishes(m *wishes.Merged, nicsOf func([]*tables.DRADevice) []
 		for _, pool := range slices.Backward(slices.Sorted(maps.Keys(a))) {
 			for _, d := range a[pool] {
 				if Serves(m, o, pool, d.Dev) {
-					s.Pool, s.HasDevices, own[""] = pool, true, append(own[""], d)
+					s.Pool = pool
+					s.HasDevices = true
+					own[""] = append(own[""], d)
 				}
 			}
 		}
-		s.PFs, s.NICs = own.PFs()[""], nicsOf(own[""])
+		s.PFs = own.PFs()[""]
+		s.NICs = nicsOf(own[""])
 		all = append(all, s)
 	}
 	return all

@@ -56,9 +56,11 @@ func TestWhoGetsAClock(t *testing.T) {
 		row.PreparedDevice = devicetest.Device{Description: device.Info{
 			Traits: device.Traits{Manager: tt.manager}, PCI: device.PCI{Address: tt.address, Driver: tt.driver},
 		}, ID: nic.Identity{Bus: "pci", Device: tt.address}}
-		c.kernel, c.hooked = tt.kernel, false
+		c.kernel = tt.kernel
+		c.hooked = false
 		require.ErrorContains(t, c.Permit(row), "needs the gate hook")
-		c.hooked, c.rebinds = true, false
+		c.hooked = true
+		c.rebinds = false
 		require.True(t, c.Permit(row) != nil || tt.access == read && tt.kernel == newer, "nothing would reset it: %+v", tt)
 		c.rebinds = true
 		clock, err := c.Find(row)
@@ -74,7 +76,8 @@ func TestWhoGetsAClock(t *testing.T) {
 }
 
 func TestTimestampingOnKernel(t *testing.T) {
-	netns, veth := testenv.NetNS(t), &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "data"}, PeerName: "peer"}
+	netns := testenv.NetNS(t)
+	veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "data"}, PeerName: "peer"}
 	_, err := testenv.InNetNS(netns, func() (any, error) { return nil, netlink.LinkAdd(veth) })
 	require.NoError(t, err)
 	info, err := timestamping(slog.New(slog.DiscardHandler), netns, nic.Identity{Kind: "veth", Index: veth.Index})

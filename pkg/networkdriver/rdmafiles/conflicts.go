@@ -78,7 +78,8 @@ func (e examiner) Examine(ctx context.Context, devices []types.Prepared, fresh b
 	faults, errs := e.Examiner.Examine(ctx, devices, fresh)
 	holders, err := e.holders.holders()
 	for i, d := range devices {
-		if errs[i] = cmp.Or(errs[i], err); len(holders) == 0 {
+		errs[i] = cmp.Or(errs[i], err)
+		if len(holders) == 0 {
 			continue
 		}
 		if message := describeChange(holders, d); message != "" {

@@ -15,7 +15,8 @@ import (
 func BenchmarkClaim(b *testing.B) {
 	node := newNode(b)
 	devices, _ := node.scan(node.manager(Params{}))
-	ctx, cfg := b.Context(), withVLAN(5)
+	ctx := b.Context()
+	cfg := withVLAN(5)
 	node.kernel.scans = 0
 	for b.Loop() {
 		found, err := devicetest.From(devices[vf0].Remember(ctx, cfg))

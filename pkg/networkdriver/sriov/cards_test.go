@@ -122,10 +122,12 @@ func TestSwitchdev(t *testing.T) {
 func TestInfiniBand(t *testing.T) {
 	cfg := types.DeviceConfig{RDMA: true}
 	bare := cardmodel.MLX5InfiniBand()
-	bare.Name, bare.NoIPoIB = "without IPoIB", true
+	bare.Name = "without IPoIB"
+	bare.NoIPoIB = true
 	for _, card := range []cardmodel.Card{cardmodel.MLX5InfiniBand(), bare} {
 		onCard(t, card, func(t *testing.T, m *model) {
-			free, before := m.vf(t, 0), m.Node.State(0)
+			free := m.vf(t, 0)
+			before := m.Node.State(0)
 			require.Equal(t, "infiniband", plainAttrs(free.Info().Attributes())["linkType"])
 			require.ErrorContains(t, free.Validate(withVLAN(5)), "is an InfiniBand VF, which has no VLANs")
 			require.Equal(t, card.NoIPoIB, free.Validate(types.DeviceConfig{}) != nil)

@@ -33,7 +33,10 @@ func TestCheck(t *testing.T) {
 	all := []types.Prepared{prepared(t, d, withVLAN(5)), prepared(t, devices["0000-03-10-2"], types.DeviceConfig{}), {Device: d}}
 	require.Len(t, all, 3, "the last one is not prepared")
 	check := func() []error {
-		node.kernel.with(func() { node.kernel.reads, node.kernel.scans = 0, 0 })
+		node.kernel.with(func() {
+			node.kernel.reads = 0
+			node.kernel.scans = 0
+		})
 		defer func() {
 			require.LessOrEqual(t, node.kernel.reads, 1, "looks at the PF's record")
 			require.Zero(t, node.kernel.scans, "looks at the node's network")
@@ -103,8 +106,10 @@ func TestVFRecreated(t *testing.T) {
 	node.kernel.vfs[pf][0] = VFSettings{MAC: l.MAC}
 	inPod, err := devicetest.From(p.Device.Setup(t.Context(), p.Config))
 	require.NoError(t, err)
-	unknown, original := *recreated.(*Device), *recreated.(*Device).Original
-	original.Settings, unknown.Original = nil, &original // the host's settings are unknown for an interface that is in a pod
+	unknown := *recreated.(*Device)
+	original := *recreated.(*Device).Original
+	unknown.Original = &original
+	original.Settings = nil // the host's settings are unknown for an interface that is in a pod
 	require.Equal(t, &unknown, inPod)
 	require.Equal(t, VFSettings{VLAN: 5, MAC: l.MAC}, node.kernel.vfs[pf][0])
 	node.showNetdev(l)

@@ -128,7 +128,8 @@ func (d *Device) unbinds() bool {
 // before returns the VF table entry to restore after a claim with the configuration, without the MAC address.
 func (o *Original) before(cfg types.DeviceConfig) VFSettings {
 	was := o.VF
-	was.MAC, was.Rights = "", was.Rights.Of(cfg.Rights())
+	was.MAC = ""
+	was.Rights = was.Rights.Of(cfg.Rights())
 	if cfg.AllocateOnly {
 		was.Rights = o.Rights
 	}
@@ -272,8 +273,11 @@ func (d *Device) Merge(prepared types.Device) types.Device {
 		return d
 	}
 	merged := *p
-	merged.Original, merged.Rates = nil, nil
-	merged.manager, merged.LinkSpeed, merged.pfMTU = d.manager, d.LinkSpeed, d.pfMTU
+	merged.Original = nil
+	merged.Rates = nil
+	merged.manager = d.manager
+	merged.LinkSpeed = d.LinkSpeed
+	merged.pfMTU = d.pfMTU
 	if d.facts != nil && p.Original != nil {
 		facts := *d.facts
 		facts.altNames = p.Original.Link.AltNames
@@ -289,7 +293,8 @@ func (d *Device) Exposure(cfg types.DeviceConfig) (e types.Exposure, err error) 
 	if cfg.RDMA {
 		e.Nodes, err = d.manager.rdma.DeviceFiles(cmp.Or(d.currentRDMADevice(), d.rdma), d.Addr)
 	} else {
-		e.Nodes, e.IOMMUGroup = vfio.Files(*d.IOMMUGroup), d.IOMMUGroup
+		e.Nodes = vfio.Files(*d.IOMMUGroup)
+		e.IOMMUGroup = d.IOMMUGroup
 	}
 	if cfg.Vhost {
 		e.Nodes = append(e.Nodes, vfio.VhostFiles()...)

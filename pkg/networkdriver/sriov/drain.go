@@ -64,13 +64,15 @@ func (p *provisioner) awaitDrain(pf *pfState, t target, change string, vfUsers [
 		if pf.atCordon == nil {
 			pf.atCordon = sets.New(users...)
 		}
-		if users = slices.DeleteFunc(users, func(u string) bool { return !pf.atCordon.Has(u) }); len(users) == 0 {
+		users = slices.DeleteFunc(users, func(u string) bool { return !pf.atCordon.Has(u) })
+		if len(users) == 0 {
 			return finding{}
 		}
 		return t.in(v2alpha1.PFWaiting, "%s waits until these pods have stopped (%s); a drain does not delete the pods "+
 			"of DaemonSets", change, listUsers(users))
 	}
-	if users = append(vfUsers, users...); len(users) == 0 {
+	users = append(vfUsers, users...)
+	if len(users) == 0 {
 		return finding{}
 	}
 	return t.in(v2alpha1.PFWaiting, "%s waits for a drain of the node (waitForDrain), because the PF is in use (%s); "+

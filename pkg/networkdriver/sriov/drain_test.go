@@ -45,7 +45,9 @@ func (w *workloads) params(entry v2alpha1.SRIOVDeviceConfig) Params {
 // The node has the pods of a DaemonSet and of a Deployment. It serves until its drain, and changes after it.
 func TestResizeFollowsDrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, cfg, w := newModel(t, cardmodel.I40E(), 4), types.DeviceConfig{}, &workloads{}
+		m := newModel(t, cardmodel.I40E(), 4)
+		cfg := types.DeviceConfig{}
+		w := &workloads{}
 		params := w.params(v2alpha1.SRIOVDeviceConfig{VfCount: 6, Resize: v2alpha1.ResizeWhenFree, WaitForDrain: true})
 		params.Owners = m.manager.owners
 		m.start(params)
@@ -94,7 +96,8 @@ func TestResizeFollowsDrain(t *testing.T) {
 func TestResetsFollowWaitForDrain(t *testing.T) {
 	const vf, parent = "0000-03-10-0", "macvlan-" + pfName
 	type entry = v2alpha1.SRIOVDeviceConfig
-	resize, mtu := entry{VfCount: 6, Resize: v2alpha1.ResizeWhenFree}, entry{MTU: 9000}
+	resize := entry{VfCount: 6, Resize: v2alpha1.ResizeWhenFree}
+	mtu := entry{MTU: 9000}
 	// The stages begin with the change, the cordon, and the end of the pod.
 	const atOnce, whenFree = 0, 2
 	for name, test := range map[string]struct {
@@ -116,7 +119,9 @@ func TestResetsFollowWaitForDrain(t *testing.T) {
 		for waitForDrain, want := range map[bool]int{true: test.with, false: test.without} {
 			t.Run(name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					node, w, numVFs := newNode(t), &workloads{}, filepath.Join(bus, pfAddr, "sriov_numvfs")
+					node := newNode(t)
+					w := &workloads{}
+					numVFs := filepath.Join(bus, pfAddr, "sriov_numvfs")
 					node.write(numVFs, map[bool]string{true: "0", false: "2"}[test.noVFs])
 					node.mkdir(filepath.Join("class/net", pfName, "upper_"+pfName+".100"))
 					w.byDevice.Store(test.used, "a/app")
@@ -147,7 +152,8 @@ func TestResetsFollowWaitForDrain(t *testing.T) {
 
 func TestImpossibleMTUAsksForNoDrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node, w := newNode(t), &workloads{}
+		node := newNode(t)
+		w := &workloads{}
 		node.write(filepath.Join(bus, pfAddr, "sriov_numvfs"), "2")
 		r := run(t, node.manager(w.params(v2alpha1.SRIOVDeviceConfig{MTU: 9700, WaitForDrain: true})))
 		after(2 * rescan.PollInterval)
@@ -161,7 +167,8 @@ func TestImpossibleMTUAsksForNoDrain(t *testing.T) {
 // The parent of a DaemonSet's pod stays published, so that pod returns at once.
 func TestReplacedSubinterfaceDoesNotHoldUpAReset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node, w := newNode(t), &workloads{}
+		node := newNode(t)
+		w := &workloads{}
 		node.write(filepath.Join(bus, pfAddr, "sriov_numvfs"), "0")
 		w.cordoned.Set(true)
 		w.byDevice.Store("macvlan-"+pfName, "a/daemon-1")
@@ -176,7 +183,8 @@ func TestReplacedSubinterfaceDoesNotHoldUpAReset(t *testing.T) {
 
 func TestLostVFsReturnWithoutADrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node, w := newNode(t), &workloads{}
+		node := newNode(t)
+		w := &workloads{}
 		count := filepath.Join(bus, pfAddr, "sriov_numvfs")
 		node.write(count, "0")
 		w.byDevice.Store("macvlan-"+pfName, "a/app")
@@ -201,7 +209,8 @@ func TestLostVFsReturnWithoutADrain(t *testing.T) {
 func TestBootCreatesVFsBesideASubinterface(t *testing.T) {
 	for boot, want := range map[time.Duration]v2alpha1.PFState{time.Minute: v2alpha1.PFConfigured, time.Hour: v2alpha1.PFWaiting} {
 		synctest.Test(t, func(t *testing.T) {
-			node, w := newNode(t), &workloads{}
+			node := newNode(t)
+			w := &workloads{}
 			node.write(filepath.Join(bus, pfAddr, "sriov_numvfs"), "0")
 			w.byDevice.Store("macvlan-"+pfName, "a/app")
 			params := w.params(v2alpha1.SRIOVDeviceConfig{VfCount: 6, WaitForDrain: true})

@@ -113,8 +113,10 @@ func (m *Manager) bindRequestedDriver(ctx context.Context, vf *virtFn, d *Device
 	if err != nil {
 		return nil, err
 	}
-	updated, original := *d, *d.Original
-	original.Minors, updated.Original = minors, &original
+	updated := *d
+	original := *d.Original
+	updated.Original = &original
+	original.Minors = minors
 	return &updated, nil
 }
 
@@ -134,8 +136,11 @@ func (d *Device) restoreDriver(ctx context.Context, releasing *types.DeviceConfi
 	if d.Original == nil || !d.unbinds() && !d.hasLostDriver() {
 		return d, nil
 	}
-	restored, original := *d, *d.Original
-	original.Rebound, original.AssignedMAC, restored.Original = false, "", &original
+	restored := *d
+	original := *d.Original
+	restored.Original = &original
+	original.Rebound = false
+	original.AssignedMAC = ""
 	if err := d.manager.bindOriginalDriver(ctx, d, releasing); err != nil {
 		return nil, fmt.Errorf("bind the driver %s back to VF %s: %w", d.Driver, d.Addr, err)
 	}

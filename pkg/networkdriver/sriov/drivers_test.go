@@ -85,7 +85,8 @@ func (t *tree) writeSysfs(path, value string) error {
 	if driver == "igbvf" {
 		index := t.netdev(addr, "eth7")
 		t.kernel.with(func() {
-			l, pf := t.kernel.links[index], t.kernel.vfs[2][0]
+			l := t.kernel.links[index]
+			pf := t.kernel.vfs[2][0]
 			if pf.MAC != "" {
 				l.MAC = pf.MAC
 			}
@@ -343,7 +344,8 @@ func TestDriverInterrupted(t *testing.T) {
 
 			left := step
 			die := func() error {
-				if left--; left < 0 {
+				left--
+				if left < 0 {
 					return killed
 				}
 				return nil
@@ -361,7 +363,8 @@ func TestDriverInterrupted(t *testing.T) {
 			} else {
 				err = node.release(t.Context(), dev, cfg)
 			}
-			node.kernel.setVLAN, node.kernel.setMAC = nil, nil
+			node.kernel.setVLAN = nil
+			node.kernel.setMAC = nil
 			if err == nil {
 				require.Greater(t, step, 3, "there were steps to interrupt")
 				break
@@ -449,7 +452,8 @@ func TestDriverInUse(t *testing.T) {
 		m, d, _ := rebindable(t, node)
 		dev, err := devicetest.From(d.Setup(t.Context(), onVFIO(7)))
 		require.NoError(t, err)
-		closed, unbound := make(chan struct{}), 0
+		closed := make(chan struct{})
+		unbound := 0
 		m.sysfs.write = func(path, value string) error {
 			if strings.HasSuffix(path, "/unbind") {
 				unbound++

@@ -60,8 +60,11 @@ func (d *Device) Encode(to device.Store) ([]byte, error) {
 		journalData
 	}{fields: (*fields)(d)}
 	if d.Original != nil {
-		n.Settings, n.Rights, n.Minors = d.Original.Settings, d.Original.Rights, d.Original.Minors
-		n.NoOverride, n.Addresses = d.Original.NoOverride, d.Original.Addresses
+		n.Settings = d.Original.Settings
+		n.Rights = d.Original.Rights
+		n.Minors = d.Original.Minors
+		n.NoOverride = d.Original.NoOverride
+		n.Addresses = d.Original.Addresses
 		n.IgnoresRouters = d.Original.ignoresRouters
 		n.FixedMAC = d.Original.isMACFixed
 		n.StaysTrusted = d.Original.staysTrusted
@@ -90,9 +93,14 @@ func (d *Device) withJournalData(data []byte) (types.Device, error) {
 	if d.Original == nil {
 		return d, nil
 	}
-	complete, original := *d, *d.Original
-	original.Settings, original.Rights, original.Minors, complete.Original = n.Settings, n.Rights, n.Minors, &original
-	original.NoOverride, original.Addresses = n.NoOverride, n.Addresses
+	complete := *d
+	original := *d.Original
+	complete.Original = &original
+	original.Settings = n.Settings
+	original.Rights = n.Rights
+	original.Minors = n.Minors
+	original.NoOverride = n.NoOverride
+	original.Addresses = n.Addresses
 	original.ignoresRouters = n.IgnoresRouters
 	original.isMACFixed = n.FixedMAC
 	original.staysTrusted = n.StaysTrusted
@@ -134,9 +142,17 @@ func (m *Manager) decodeRecord(data []byte, from device.Store) (*Device, error) 
 		return nil, fmt.Errorf("%s: %w", d.Addr, errNotVF)
 	case err == nil:
 		seen := m.device(vf)
-		d.VFID, d.Vendor, d.DeviceID, d.PCIeRoot, d.NUMANode = seen.VFID, seen.Vendor, seen.DeviceID, seen.PCIeRoot, seen.NUMANode
-		d.IOMMUGroup, d.rdma = seen.IOMMUGroup, seen.rdma
-		d.infiniBand, d.rdmaOnly, d.representor, d.pfMTU = seen.infiniBand, seen.rdmaOnly, seen.representor, seen.pfMTU
+		d.VFID = seen.VFID
+		d.Vendor = seen.Vendor
+		d.DeviceID = seen.DeviceID
+		d.PCIeRoot = seen.PCIeRoot
+		d.NUMANode = seen.NUMANode
+		d.IOMMUGroup = seen.IOMMUGroup
+		d.rdma = seen.rdma
+		d.infiniBand = seen.infiniBand
+		d.rdmaOnly = seen.rdmaOnly
+		d.representor = seen.representor
+		d.pfMTU = seen.pfMTU
 		d.pfDriver = seen.pfDriver
 		// If the VF has no driver or the PF has no interface now, use the values from Setup. Only the record knows
 		// the original driver of a rebound VF. That is safe, because only a driver that matches the VF can be bound
@@ -146,9 +162,11 @@ func (m *Manager) decodeRecord(data []byte, from device.Store) (*Device, error) 
 		if !d.Original.Rebound && !isReboundByPod {
 			d.Driver = cmp.Or(seen.Driver, d.Driver)
 		}
-		d.PFName, d.facts = cmp.Or(seen.PFName, d.PFName), &filterFacts{pf: m.sysfs.identify(vf.pf.addr)}
+		d.PFName = cmp.Or(seen.PFName, d.PFName)
+		d.facts = &filterFacts{pf: m.sysfs.identify(vf.pf.addr)}
 		if from == device.ClaimStatus { // a journal entry is trusted, so no filter is compared with it
-			d.facts.altNames, d.facts.pfAltNames = d.Original.Link.AltNames, m.altNamesOf(vf.pf)
+			d.facts.altNames = d.Original.Link.AltNames
+			d.facts.pfAltNames = m.altNamesOf(vf.pf)
 		}
 		d.linkMoved = d.Original.Link.Name == "" && vf.linkMissing()
 	}

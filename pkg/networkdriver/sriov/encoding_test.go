@@ -64,7 +64,8 @@ func TestRestoreForgedPF(t *testing.T) {
 	dev, err := devicetest.From(d.Setup(t.Context(), withVLAN(5)))
 	require.NoError(t, err)
 	forged := *dev.(*Device)
-	forged.PFName, forged.VFID = "ens2f0", 1
+	forged.PFName = "ens2f0"
+	forged.VFID = 1
 	data, err := json.Marshal(&forged)
 	require.NoError(t, err)
 	restored, err := devicetest.From(m.Decode(data, device.ClaimStatus))

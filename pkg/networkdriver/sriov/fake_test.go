@@ -197,7 +197,8 @@ func (t *tree) scan(m *Manager) (devices map[string]*Device, skipped map[string]
 	t.tb.Helper()
 	s, err := m.scan()
 	require.NoError(t.tb, err)
-	devices, skipped = map[string]*Device{}, map[string]string{}
+	devices = map[string]*Device{}
+	skipped = map[string]string{}
 	for _, d := range s.Devices {
 		devices[device.InfoOf(d).Name] = d.(*Device)
 	}
@@ -381,7 +382,8 @@ func (k *fakeKernel) PortState(index int) (PortState, error) {
 func (k *fakeKernel) VFs(pfIndex int) (map[int]VFSettings, string, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.reads++; k.noTable {
+	k.reads++
+	if k.noTable {
 		return nil, k.links[pfIndex].parent, nil
 	}
 	return maps.Clone(k.vfs[pfIndex]), k.links[pfIndex].parent, nil
@@ -396,7 +398,8 @@ func (k *fakeKernel) SetVFVLAN(pfIndex, vf int, s VFSettings) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.changes = append(k.changes, fmt.Sprintf("vf %d vlan %d qos %d proto %d", vf, s.VLAN, s.QoS, s.VLANProto))
-	s.MAC, s.Rights = k.vfs[pfIndex][vf].MAC, k.vfs[pfIndex][vf].Rights
+	s.MAC = k.vfs[pfIndex][vf].MAC
+	s.Rights = k.vfs[pfIndex][vf].Rights
 	k.vfs[pfIndex][vf] = s
 	return nil
 }
@@ -434,7 +437,8 @@ func (k *fakeKernel) SetVFRates(pfIndex, vf, minTx, maxTx int) error {
 		if k.round != nil {
 			minTx, maxTx = k.round(minTx), k.round(maxTx)
 		}
-		r.MinTxRate, r.MaxTxRate = &minTx, &maxTx
+		r.MinTxRate = &minTx
+		r.MaxTxRate = &maxTx
 	})
 }
 
@@ -459,7 +463,10 @@ func (k *fakeKernel) HostNetwork(nodeIPs []netip.Addr) (*hostnet.View, error) {
 }
 
 func (k *fakeKernel) Namespaces() (named []netnamespace.ID, err error) {
-	k.with(func() { named, err = slices.Clone(k.named), k.namesErr })
+	k.with(func() {
+		named = slices.Clone(k.named)
+		err = k.namesErr
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -476,11 +483,13 @@ func (k *fakeKernel) CheckUnshared(ctx context.Context, index int, searched []ne
 func (k *fakeKernel) Shared(_ context.Context, searched []netnamespace.ID) (map[int]string, error) {
 	k.mu.Lock()
 	k.searches++
-	shared, ending := maps.Clone(k.shared), k.searchEnds
+	shared := maps.Clone(k.shared)
+	ending := k.searchEnds
 	if k.sharer != (netnamespace.ID{}) && (!slices.Contains(k.named, k.sharer) || slices.Contains(searched, k.sharer)) {
 		shared = nil
 	}
-	k.searchEnds, k.leftOut = nil, searched
+	k.searchEnds = nil
+	k.leftOut = searched
 	k.mu.Unlock()
 	if ending != nil {
 		return shared, ending()

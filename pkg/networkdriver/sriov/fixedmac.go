@@ -88,7 +88,8 @@ func (m *Manager) tryOtherMAC(ctx context.Context, l link) (refusal, _ error) {
 
 // withFixedMAC moves what [Manager.noteFixedMAC] has found into the device that Setup returns, for the journal.
 func (m *Manager) withFixedMAC(d *Device) *Device {
-	prepared, original := *d, *d.Original
+	prepared := *d
+	original := *d.Original
 	original.isMACFixed = d.hadFixedMAC()
 	prepared.Original = &original
 	m.drivers.fixedMACs.Delete(d.Addr)

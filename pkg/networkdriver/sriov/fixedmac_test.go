@@ -73,7 +73,8 @@ func TestMACIsFixedAfterClaimOnlyIfItWasBefore(t *testing.T) {
 func TestSilentPFIsNotTakenForFixedMAC(t *testing.T) {
 	onCard(t, cardmodel.IGB(), func(t *testing.T, m *model) {
 		m.showOwnMAC(t, false)
-		before, cfg := m.Node.State(0), types.DeviceConfig{KeepsMAC: true}
+		before := m.Node.State(0)
+		cfg := types.DeviceConfig{KeepsMAC: true}
 		m.manager.kernel = refusingKernel{modelKernel: m.kernel, isPFSilent: true}
 		d := m.restart(t, m.claim(t, 0, cfg), device.Journal)
 		require.NoError(t, m.release(t.Context(), d, cfg))
@@ -84,7 +85,8 @@ func TestSilentPFIsNotTakenForFixedMAC(t *testing.T) {
 func TestFailedSetupKeepsFixedMAC(t *testing.T) {
 	onCardsThatPin(t, func(t *testing.T, m *model) {
 		m.showOwnMAC(t, true)
-		before, cfg := m.Node.State(0), types.DeviceConfig{MAC: claimsMAC}
+		before := m.Node.State(0)
+		cfg := types.DeviceConfig{MAC: claimsMAC}
 		snapshot, err := devicetest.From(m.vf(t, 0).Remember(t.Context(), cfg))
 		require.NoError(t, err)
 		m.manager.sysfs.write = func(path, value string) error {

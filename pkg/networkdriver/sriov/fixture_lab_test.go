@@ -92,9 +92,11 @@ func (l *lab) waitFor(t testing.TB, what string, ok func(devices map[string]*Dev
 	timeout := time.After(6 * rescan.PollInterval)
 	for {
 		l.mu.Lock()
-		s, next := l.last, l.published
+		s := l.last
+		next := l.published
 		l.mu.Unlock()
-		devices, skipped := map[string]*Device{}, map[string]string{}
+		devices := map[string]*Device{}
+		skipped := map[string]string{}
 		for _, d := range s.Devices {
 			if dev := d.(*Device); dev.PFName == l.pfName {
 				devices[device.InfoOf(d).Name] = dev

@@ -108,7 +108,8 @@ func (p *provisioner) setGUID(ctx context.Context, vf *virtFn, blocks map[int]ui
 		return problem.Errorf("this program cannot reserve GUIDs").Fix("remove the range")
 	}
 	if blocks[firstVF] == 0 {
-		if blocks[firstVF], err = p.reserveGUIDs(ctx, *p.config.GUIDRange, vf.pf.addr, firstVF); err != nil {
+		blocks[firstVF], err = p.reserveGUIDs(ctx, *p.config.GUIDRange, vf.pf.addr, firstVF)
+		if err != nil {
 			return err
 		}
 	}

@@ -32,7 +32,8 @@ func TestGUIDs(t *testing.T) {
 	card := cardmodel.MLX5InfiniBand()
 	card.NoGUIDs = true
 	onCard(t, card, func(t *testing.T, m *model) {
-		reservations, refusal := 0, errors.New("the range is full")
+		reservations := 0
+		refusal := errors.New("the range is full")
 		params := Params{
 			Owners: m.manager.owners,
 			Config: &v2alpha1.SRIOVDeviceManagerConfig{

@@ -32,8 +32,10 @@ type port struct {
 // Examine implements [device.Manager]. It queries each PF once. It rereads a PF's VF table only if fresh is true
 // or the cached table shows a condition, because that can involve the card's firmware.
 func (m *Manager) Examine(ctx context.Context, devices []types.Prepared, fresh bool) ([][]types.Fault, []error) {
-	faults, errs := make([][]types.Fault, len(devices)), make([]error, len(devices))
-	ports, pfErrors := map[string]*port{}, map[string]error{} // keyed by PF name
+	faults := make([][]types.Fault, len(devices))
+	errs := make([]error, len(devices))
+	ports := map[string]*port{}
+	pfErrors := map[string]error{} // keyed by PF name
 	bound := bindings{sysfs: m.sysfs, byDriver: map[string]map[string]bool{}}
 	for i, p := range devices {
 		d, ok := p.Device.(*Device)
@@ -41,29 +43,34 @@ func (m *Manager) Examine(ctx context.Context, devices []types.Prepared, fresh b
 			continue
 		}
 		key := cmp.Or(d.PFName, d.Addr) // an InfiniBand PF may have no interface
-		if errs[i] = cmp.Or(ctx.Err(), pfErrors[key]); errs[i] != nil {
+		errs[i] = cmp.Or(ctx.Err(), pfErrors[key])
+		if errs[i] != nil {
 			continue
 		}
 		pf := ports[key]
 		if pf == nil {
 			var err error
-			if pf, err = m.examinePort(d, fresh); errors.Is(err, errGone) {
+			pf, err = m.examinePort(d, fresh)
+			if errors.Is(err, errGone) {
 				// The next scan reports the missing VF. Another VF of the PF may still exist.
 				continue
 			} else if err != nil {
-				errs[i], pfErrors[key] = err, err
+				errs[i] = err
+				pfErrors[key] = err
 				continue
 			}
 			ports[key] = pf
 		}
-		if faults[i], errs[i] = m.faultsOn(pf, d, p.Config); errs[i] != nil {
+		faults[i], errs[i] = m.faultsOn(pf, d, p.Config)
+		if errs[i] != nil {
 			continue
 		}
 		if !fresh && slices.ContainsFunc(faults[i], func(f types.Fault) bool { return f.Of == types.OfVF }) {
 			return m.Examine(ctx, devices, true) // a claim may have changed the table
 		}
 		var driver *types.Fault
-		if driver, errs[i] = bound.fault(d, p.Config); driver != nil {
+		driver, errs[i] = bound.fault(d, p.Config)
+		if driver != nil {
 			faults[i] = append(faults[i], *driver)
 		}
 	}
@@ -88,7 +95,8 @@ func (m *Manager) examinePort(d *Device, fresh bool) (*port, error) {
 		pf.fault = new(noInterface(addr))
 		return pf, nil
 	}
-	if pf.fault, err = m.linkFault(fn); err != nil {
+	pf.fault, err = m.linkFault(fn)
+	if err != nil {
 		return nil, fmt.Errorf("inspect PF %s: %w", fn.ifName, err)
 	}
 	pf.vfs, err = m.tables.of(addr, fresh, func() (map[int]VFSettings, error) { return m.readVFTable(fn) })
@@ -193,7 +201,8 @@ func (m *Manager) faultsOn(pf *port, d *Device, cfg types.DeviceConfig) (faults 
 
 // representorDown reports whether the VF has a representor on the host that is down.
 func (m *Manager) representorDown(pf *physFn, id int) (name string, down bool, err error) {
-	if name = pf.representors[id]; name == "" {
+	name = pf.representors[id]
+	if name == "" {
 		return "", false, nil
 	}
 	index, err := nicsysfs.Number(m.sysfs.path(pf.addr, "net", name, "ifindex"))

@@ -45,7 +45,10 @@ func TestExamine(t *testing.T) {
 	all := []types.Prepared{{Device: d}, {Device: other}}
 	examine := func(fresh bool) [][]types.Fault {
 		t.Helper()
-		node.kernel.with(func() { node.kernel.reads, node.kernel.scans = 0, 0 })
+		node.kernel.with(func() {
+			node.kernel.reads = 0
+			node.kernel.scans = 0
+		})
 		faults, errs := m.Examine(t.Context(), all, fresh)
 		require.Equal(t, []error{nil, nil}, errs)
 		require.LessOrEqual(t, node.kernel.reads, 1, "looks at the PF's record")

@@ -15,7 +15,8 @@ import (
 
 func TestPrepareRepeatsOnlyAStaleHostCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node, cfg := newNode(t), withVLAN(5)
+		node := newNode(t)
+		cfg := withVLAN(5)
 		_, d, _ := discovered(t, node, Params{})
 		node.kernel.scans = 0
 		found, err := devicetest.From(d.Remember(t.Context(), cfg))

@@ -79,7 +79,8 @@ func isConfigured(a nic.Address) bool { return !isLearned(a) && a.Scope != unix.
 
 // withoutLearned keeps the release from restoring what the host had learned in the claim's VLAN before a driver rebind.
 func (d *Device) withoutLearned() *Device {
-	next, original := *d, *d.Original
+	next := *d
+	original := *d.Original
 	original.Addresses = nic.Addressing{}
 	next.Original = &original
 	return &next
@@ -114,7 +115,8 @@ func (m *Manager) removeHostFromVLAN(ctx context.Context, d *Device) (replugged 
 	if err := m.kernel.Replug(l.index); err != nil {
 		return false, fmt.Errorf("remove what the node has learned on %s: %w", l.Name, err)
 	}
-	if l, err = m.hostLink(ctx, d.Addr); err != nil || wasInVLAN { // A lease without an end looks like a static address.
+	l, err = m.hostLink(ctx, d.Addr)
+	if err != nil || wasInVLAN { // A lease without an end looks like a static address.
 		return true, err
 	}
 	own.Addresses = slices.DeleteFunc(own.Addresses, func(a nic.Address) bool { return !isConfigured(a) })

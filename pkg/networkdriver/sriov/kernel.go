@@ -258,7 +258,8 @@ func (k rtnetlink) VFs(pfIndex int) (vfs map[int]VFSettings, parent string, err 
 		if err != nil {
 			return err
 		}
-		if vfs, err = parseVFs(msg); err != nil {
+		vfs, err = parseVFs(msg)
+		if err != nil {
 			return err
 		}
 		for attr, value := range rtlink.Walk(msg[unix.SizeofIfInfomsg:]) {
@@ -279,7 +280,8 @@ func (k rtnetlink) SetVFMAC(pfIndex, vf int, mac string) error {
 	addr := make(net.HardwareAddr, 6)
 	if mac != "" {
 		var err error
-		if addr, err = net.ParseMAC(mac); err != nil {
+		addr, err = net.ParseMAC(mac)
+		if err != nil {
 			return err
 		}
 	}
@@ -332,7 +334,8 @@ func parseVF(attrs []syscall.NetlinkRouteAttr) (s VFSettings, err error) {
 		case nl.IFLA_VF_VLAN:
 			if len(a.Value) >= nl.SizeofVfVlan {
 				v := nl.DeserializeVfVlan(a.Value)
-				s.VLAN, s.QoS = int(v.Vlan), int(v.Qos)
+				s.VLAN = int(v.Vlan)
+				s.QoS = int(v.Qos)
 			}
 		case nl.IFLA_VF_VLAN_LIST:
 			s.VLANProto = vlanProto(a.Value)
@@ -349,7 +352,8 @@ func parseVF(attrs []syscall.NetlinkRouteAttr) (s VFSettings, err error) {
 		case nl.IFLA_VF_RATE:
 			if len(a.Value) >= nl.SizeofVfRate {
 				rate := nl.DeserializeVfRate(a.Value)
-				s.Rights.MinTxRate, s.Rights.MaxTxRate = ptr.To(int(rate.MinTxRate)), ptr.To(int(rate.MaxTxRate))
+				s.Rights.MinTxRate = ptr.To(int(rate.MinTxRate))
+				s.Rights.MaxTxRate = ptr.To(int(rate.MaxTxRate))
 			}
 		}
 	}

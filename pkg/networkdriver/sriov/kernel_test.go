@@ -103,7 +103,9 @@ func TestRtnetlink(t *testing.T) {
 	defer ns.Close()
 
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.MTU, attrs.HardwareAddr = "br0", 1400, net.HardwareAddr{2, 0, 0, 0, 0, 1}
+	attrs.Name = "br0"
+	attrs.MTU = 1400
+	attrs.HardwareAddr = net.HardwareAddr{2, 0, 0, 0, 0, 1}
 	bridge := &netlink.Bridge{LinkAttrs: attrs}
 	require.NoError(t, netlink.LinkAdd(bridge))
 	require.NoError(t, netlink.LinkAddAltName(bridge, "a-long-alternative-name"))

@@ -31,13 +31,15 @@ func overhears(d device.Device, cfg types.DeviceConfig) string { return d.(*Devi
 func TestPinRefusesMACFilters(t *testing.T) {
 	onCardsThatPin(t, func(t *testing.T, m *model) {
 		require.NoError(t, m.kernel.SetUp(m.LinkOf(0).Index)) // The table now has a copy of the address.
-		before, index := m.Node.State(0), m.LinkOf(0).Index
+		before := m.Node.State(0)
+		index := m.LinkOf(0).Index
 		var took [2]time.Duration
 		for i, cfg := range []types.DeviceConfig{{}, {KeepsMAC: true}} {
 			start := time.Now()
 			d := m.claim(t, 0, cfg)
 			took[i] = time.Since(start)
-			d, stored := m.restart(t, d, device.Journal), types.DeviceConfig{}
+			d = m.restart(t, d, device.Journal)
+			stored := types.DeviceConfig{}
 			require.Equal(t, !cfg.KeepsMAC, m.AcceptsMACFilter(0))
 			require.Equal(t, !cfg.KeepsMAC, overhears(d, stored) != "")
 			require.NoError(t, m.drift(t, d, stored))

@@ -38,7 +38,8 @@ func TestDerivedMACSurvivesRollback(t *testing.T) {
 			if m.vf(t, 0).Validate(cfg) != nil { // InfiniBand
 				return
 			}
-			before, ownMAC := m.Node.State(0), m.LinkOf(0).MAC
+			before := m.Node.State(0)
+			ownMAC := m.LinkOf(0).MAC
 			d := m.claim(t, 0, cfg)
 			require.Equal(t, cfg.MAC, m.LinkOf(0).MAC)
 			require.NoError(t, m.Send(t.Context(), d, cfg, m.claim(t, 1, types.DeviceConfig{})))

@@ -136,7 +136,9 @@ func newManager(p Params, k kernel) *Manager {
 		m.speeds = &nic.Speeds{}
 	}
 	m.provisioner = &provisioner{Manager: m, write: nicsysfs.SetAttribute, work: p.Work, shared: p.Shared}
-	m.provisioner.reserveGUIDs, m.provisioner.cordoned, m.provisioner.pods = p.ReserveGUIDs, p.cordoned, p.pods
+	m.provisioner.reserveGUIDs = p.ReserveGUIDs
+	m.provisioner.cordoned = p.cordoned
+	m.provisioner.pods = p.pods
 	m.provisioner.talosLeasesVFs = p.talosLeasesVFs
 	if p.cordoned == nil {
 		m.provisioner.cordoned = func() (bool, <-chan struct{}) { return false, nil }
@@ -210,13 +212,15 @@ func (m *Manager) scanAndProvision(ctx context.Context, last *types.Snapshot) (t
 		m.log.Error("Cannot scan for SR-IOV VFs; keeping the previous inventory", "problems", problems, "error", err)
 		next = types.Snapshot{Devices: last.Devices, Skipped: last.Skipped}
 	}
-	next.PFs, next.Problems = pfs, problems
+	next.PFs = pfs
+	next.Problems = problems
 	return next, nil
 }
 
 // logChanges warns about newly skipped devices and new problems, so that they are not logged at every scan.
 func (m *Manager) logChanges(last *types.Snapshot, next types.Snapshot) {
-	skipped, problems := map[types.Skipped]bool{}, map[types.Problem]bool{}
+	skipped := map[types.Skipped]bool{}
+	problems := map[types.Problem]bool{}
 	if last != nil {
 		for _, s := range last.Skipped {
 			skipped[s] = true

@@ -404,7 +404,8 @@ func TestHungPF(t *testing.T) {
 		node := newNode(t)
 		node.pf(otherAddr, other, 7)
 		node.kernel.events = make(chan error)
-		hung, work := make(chan struct{}), NewPFWork()
+		hung := make(chan struct{})
+		work := NewPFWork()
 		var mu sync.Mutex // guards writes
 		var writes []string
 		start := func(count int32) (r *running, stop func()) {

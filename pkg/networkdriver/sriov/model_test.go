@@ -60,7 +60,10 @@ func (k modelKernel) Restore(index int, want nic.State) error {
 	if mac := nic.Difference(&netlink.Device{LinkAttrs: netlink.LinkAttrs{HardwareAddr: address}}, want).MAC; mac != nil {
 		l.MAC = mac.String()
 	}
-	l.Namespace, l.Name, l.MTU, l.Up = "", want.Name, want.MTU, want.Up
+	l.Namespace = ""
+	l.Name = want.Name
+	l.MTU = want.MTU
+	l.Up = want.Up
 	return k.node.SetLink(l)
 }
 
@@ -131,7 +134,8 @@ func newModel(t *testing.T, card cardmodel.Card, vfs int) *model {
 
 // start replaces the manager, as a restart of the agent does.
 func (m *model) start(p Params) {
-	p.Logger, p.SysfsPath = slog.New(slog.DiscardHandler), m.Sysfs
+	p.Logger = slog.New(slog.DiscardHandler)
+	p.SysfsPath = m.Sysfs
 	m.manager = newManager(p, m.kernel)
 	m.manager.sysfs.write, m.manager.provisioner.write = m.WriteAttribute, m.WriteAttribute
 	m.manager.rdmaNames.Dial = func() (rdmaname.Socket, error) { return modelSocket{node: m.Node}, nil }
@@ -182,7 +186,9 @@ func (m *model) Attach(ctx context.Context, d device.Device, cfg types.DeviceCon
 		return nil
 	}
 	l := m.LinkOf(info.VF.Index)
-	l.Namespace, l.Up, l.MAC = m.pod.Path, true, cmp.Or(cfg.MAC, l.MAC)
+	l.Namespace = m.pod.Path
+	l.Up = true
+	l.MAC = cmp.Or(cfg.MAC, l.MAC)
 	return nicdriver.Retry(ctx, func() error { return m.SetLink(l) })
 }
 

@@ -93,12 +93,14 @@ func (w *PFWork) begin(t target, vfs int, apply func(*pfState) result) []finding
 		w.pfs[t.addr] = pf
 	}
 	if !pf.running || pf.vfs != vfs {
-		pf.vfs, pf.progressAt = vfs, time.Now()
+		pf.vfs = vfs
+		pf.progressAt = time.Now()
 	}
 	switch {
 	case !pf.running:
 		if pf.want != t.want {
-			pf.want, pf.found = t.want, nil
+			pf.want = t.want
+			pf.found = nil
 		}
 		pf.running = true
 		go panics.Guard(func() { w.finish(pf, apply(pf)) })()
@@ -137,14 +139,17 @@ func (w *PFWork) finish(pf *pfState, r result) {
 		pf.withdrawnAt = time.Now()
 		time.AfterFunc(withdrawDelay, panics.Guard(w.notify))
 	}
-	pf.found, pf.running, pf.step = r.found, false, ""
+	pf.found = r.found
+	pf.running = false
+	pf.step = ""
 }
 
 // beginStep records that the PF's goroutine is about to write sriov_numvfs.
 func (w *PFWork) beginStep(pf *pfState, step string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	pf.step, pf.progressAt = step, time.Now()
+	pf.step = step
+	pf.progressAt = time.Now()
 }
 
 // withdrawnAt returns when the free VFs of the PF at the address were unpublished for a reset, or zero.
@@ -164,7 +169,8 @@ func (w *PFWork) keepOnly(targets []target) {
 	for addr, pf := range w.pfs {
 		isTarget := slices.ContainsFunc(targets, func(t target) bool { return t.addr == addr && t.unusable == finding{} })
 		if !isTarget && !pf.running && !pf.withdrawnAt.IsZero() {
-			pf.withdrawnAt, pf.found = time.Time{}, nil
+			pf.withdrawnAt = time.Time{}
+			pf.found = nil
 			w.notify()
 		}
 	}

@@ -54,8 +54,12 @@ func (s sysfs) physFn(addr string) (*physFn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if pf.representors = representors; dev != nil {
-		pf.ifName, pf.ifIndex, pf.mtu, pf.mac = dev.name, dev.index, dev.mtu, dev.mac
+	pf.representors = representors
+	if dev != nil {
+		pf.ifName = dev.name
+		pf.ifIndex = dev.index
+		pf.mtu = dev.mtu
+		pf.mac = dev.mac
 	}
 	pf.speed = sync.OnceValue(func() int {
 		if pf.ifName == "" {
@@ -63,7 +67,8 @@ func (s sysfs) physFn(addr string) (*physFn, error) {
 		}
 		return nicsysfs.Speed(s.path(addr, "net", pf.ifName))
 	})
-	if pf.driver, err = s.linkBase(addr, "driver"); err != nil {
+	pf.driver, err = s.linkBase(addr, "driver")
+	if err != nil {
 		return nil, err
 	}
 	class, err := nicsysfs.Attribute(s.path(addr, "class"))

@@ -87,7 +87,8 @@ func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig
 	if recreated {
 		prepared.Original.VF.MAC = found.MAC
 		if prepared.MAC == "" {
-			prepared.MAC, prepared.Original.Link.MAC = cmp.Or(found.MAC, prepared.Original.LentMAC), found.MAC
+			prepared.MAC = cmp.Or(found.MAC, prepared.Original.LentMAC)
+			prepared.Original.Link.MAC = found.MAC
 		}
 		m.log.Warn("A VF was recreated while it was prepared; it keeps its new MAC address when it is released", "device", device.PCIName(vf.addr),
 			"pf", vf.pf.ifName, "vf", vf.id, "mac", prepared.MAC, "before", d.MAC)
@@ -98,7 +99,8 @@ func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig
 		}
 	}
 	want := prepared.settingsFor(cfg, vf.pf, found)
-	bind, mac := m.mustBind(vf, prepared, cfg), want.MAC
+	bind := m.mustBind(vf, prepared, cfg)
+	mac := want.MAC
 	if bind {
 		want.MAC = "" // the address is set while the VF has no driver
 	}
@@ -127,7 +129,8 @@ func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig
 		back.MAC = "" // Setting a copy of the interface's address would pin it.
 	}
 	undo := func(now VFSettings) error { return m.changeAll(ctx, vf, now, back) }
-	if prepared, err = m.withRates(ctx, vf, prepared, want, undo); err != nil {
+	prepared, err = m.withRates(ctx, vf, prepared, want, undo)
+	if err != nil {
 		return nil, err
 	}
 	if (first || recreated) && prepared.onlyPinsMAC() && vf.netdev != nil && !prepared.hadFixedMAC() {
@@ -231,8 +234,11 @@ func (m *Manager) adoptRecreated(ctx context.Context, vf *virtFn, d *Device) (pr
 	if err != nil || !d.predates(now) {
 		return d, false, err
 	}
-	another, original := *d, *d.Original
-	original.Incarnation, original.Link.MAC, original.Settings = now, "", nil
+	another := *d
+	original := *d.Original
+	original.Incarnation = now
+	original.Link.MAC = ""
+	original.Settings = nil
 	original.isMACFixed = false
 	m.drivers.fixedMACs.Delete(d.Addr)
 	if vf.netdev != nil {
@@ -241,17 +247,20 @@ func (m *Manager) adoptRecreated(ctx context.Context, vf *virtFn, d *Device) (pr
 			return nil, false, err
 		}
 		original.Link.MAC = l.MAC
-		if original.Settings, err = m.kernel.Settings(l.index); err != nil {
+		original.Settings, err = m.kernel.Settings(l.index)
+		if err != nil {
 			return nil, false, err
 		}
 	}
 	if d.onlyPinsMAC() {
 		original.AssignedMAC = original.Link.MAC
 	}
-	if another.IOMMUGroup, err = m.binder().Group(vf.addr); err != nil {
+	another.IOMMUGroup, err = m.binder().Group(vf.addr)
+	if err != nil {
 		return nil, false, err
 	}
-	another.Original, another.MAC = &original, original.Link.MAC
+	another.Original = &original
+	another.MAC = original.Link.MAC
 	return &another, true, nil
 }
 

@@ -150,9 +150,17 @@ func TestPrepareUserspaceDriver(t *testing.T) {
 func TestPrepareRemembersWholeState(t *testing.T) {
 	node := newNode(t)
 	m, d, _ := discovered(t, node, Params{})
-	alias, group, txQLen := "rack 7", uint32(4), uint32(0)
+	alias := "rack 7"
+	group := uint32(4)
+	txQLen := uint32(0)
 	l := node.kernel.links[3]
-	l.Alias, l.Group, l.TxQLen, l.Promisc, l.AllMulti, l.NoARP, l.XDP = &alias, &group, &txQLen, true, true, true, 11
+	l.Alias = &alias
+	l.Group = &group
+	l.TxQLen = &txQLen
+	l.Promisc = true
+	l.AllMulti = true
+	l.NoARP = true
+	l.XDP = 11
 	node.kernel.set(l)
 	dev, err := devicetest.From(d.Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
@@ -282,7 +290,8 @@ func TestBusyIsRetried(t *testing.T) {
 		_, d, _ := discovered(t, node, Params{})
 		calls := 0
 		node.kernel.setVLAN = func(int, int, VFSettings) error {
-			if calls++; calls < 5 {
+			calls++
+			if calls < 5 {
 				return unix.EBUSY
 			}
 			return nil

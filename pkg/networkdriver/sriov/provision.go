@@ -81,7 +81,8 @@ func (p *provisioner) provision(ctx context.Context) (pfs []v2alpha1.PFStatus, p
 				problems = append(problems, types.Problem{Field: t.pathOf(f.field), Message: f.message, Interface: t.name})
 			}
 		}
-		if status.Message = problem.Join(messages); found != nil {
+		status.Message = problem.Join(messages)
+		if found != nil {
 			pfs = append(pfs, status)
 		}
 	}
@@ -128,7 +129,8 @@ func (p *provisioner) applyMTU(ctx context.Context, pf *pfState, t target) (_ fi
 	if refusal := p.protect(ctx, t, "mtu"); refusal != (finding{}) {
 		return refusal, false
 	}
-	change, wait := fmt.Sprintf("raising its MTU from %d to %d", l.MTU, t.want.mtu), finding{}
+	change := fmt.Sprintf("raising its MTU from %d to %d", l.MTU, t.want.mtu)
+	wait := finding{}
 	if t.want.waitForDrain && p.sysfs.countVFs(t.addr) > 0 {
 		wait, withdraw = p.awaitIdle(ctx, pf, t, "mtu", change)
 	} else {
@@ -179,7 +181,9 @@ func (p *provisioner) applyVFCount(ctx context.Context, pf *pfState, t target) (
 	case want > limit:
 		return t.failed("vfCount", "%d VFs are wanted, it supports at most %d (sriov_totalvfs)", want, limit), false
 	case have == want:
-		pf.applied, pf.created, pf.resized = present, attempt{}, attempt{}
+		pf.applied = present
+		pf.created = attempt{}
+		pf.resized = attempt{}
 		return finding{}, false
 	case p.talosLeasesVFs:
 		return t.failed("vfCount", "no VFs are created, because Talos runs DHCP on each, which can change the node's address").
@@ -219,7 +223,8 @@ func (p *provisioner) create(ctx context.Context, pf *pfState, t target, limit i
 			"making %d VFs (its limit is %d) failed: %v%s", t.want.vfCount, limit, err, likelyCause(err))}
 		return pf.created.finding
 	}
-	pf.applied, pf.created = present, attempt{}
+	pf.applied = present
+	pf.created = attempt{}
 	return finding{}
 }
 

@@ -14,7 +14,8 @@ import (
 
 // The first RDMA claim of a ConnectX VF rebinds its driver, which recreates its RDMA device.
 func TestRDMANamesStayUnique(t *testing.T) {
-	cfg, card := types.DeviceConfig{RDMA: true}, cardmodel.MLX5()
+	cfg := types.DeviceConfig{RDMA: true}
+	card := cardmodel.MLX5()
 	onCard(t, card, func(t *testing.T, m *model) {
 		m.claim(t, 0, cfg)
 		require.Equal(t, "mlx5_2", m.claim(t, 1, cfg).Info().RDMAPort().Device, "an older kernel needs no rename")

@@ -15,7 +15,8 @@ import (
 // beforeRebind returns the device with the interface's current addresses. A CNI plugin may have restored them, and the
 // next pod must get them too.
 func (d *Device) beforeRebind(ctx context.Context) (*Device, error) {
-	next, original := *d, *d.Original
+	next := *d
+	original := *d.Original
 	l, err := d.manager.hostLink(ctx, d.Addr)
 	if err == nil {
 		original.Addresses, err = d.manager.kernel.Addressing(l.index)
@@ -30,7 +31,8 @@ func (d *Device) beforeRebind(ctx context.Context) (*Device, error) {
 // Rebind implements [device.Device]. The VF stays in its VLAN for as long as its old interface exists.
 func (d *Device) Rebind(ctx context.Context, opts device.RebindOptions) (err error) {
 	if opts.Checkpoint != nil {
-		if d, err = d.beforeRebind(ctx); err != nil {
+		d, err = d.beforeRebind(ctx)
+		if err != nil {
 			return err
 		}
 		if err := opts.Checkpoint(d); err != nil {

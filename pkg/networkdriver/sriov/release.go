@@ -55,7 +55,8 @@ func (d *Device) restoreState(ctx context.Context, cfg types.DeviceConfig) error
 	}
 	if err == nil && d.changesVLAN(cfg) { // A manager may have got a lease just before the VF left the VLAN.
 		var replugged bool
-		if replugged, err = d.manager.removeHostFromVLAN(ctx, d); err == nil && replugged { // A replug resets sysctls.
+		replugged, err = d.manager.removeHostFromVLAN(ctx, d)
+		if err == nil && replugged { // A replug resets sysctls.
 			err = d.manager.restoreInterface(ctx, d)
 		}
 	}

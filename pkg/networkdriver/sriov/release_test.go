@@ -142,8 +142,10 @@ func TestReleasePutsSettingsBack(t *testing.T) {
 		}, false, ""},
 		"parked": {func(n *tree, d *Device) *Device { n.hideNetdev(addr, "ens1f0v0"); n.bind(addr, "pci-stub"); return d }, false, ""},
 		"not known": {func(_ *tree, d *Device) *Device {
-			before, original := *d, *d.Original
-			original.Settings, before.Original = nil, &original
+			before := *d
+			original := *d.Original
+			before.Original = &original
+			original.Settings = nil
 			return &before
 		}, false, "keeps the ethtool settings of a pod"},
 	} {

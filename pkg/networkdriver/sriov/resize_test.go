@@ -30,13 +30,15 @@ func TestResizeWhenFree(t *testing.T) {
 	for _, card := range cardmodel.All() {
 		t.Run(card.Name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m, cfg := newModel(t, card, 4), types.DeviceConfig{}
+				m := newModel(t, card, 4)
+				cfg := types.DeviceConfig{}
 				owners := m.manager.owners
 				m.start(Params{Config: resizeTo(6), NodeIPs: knownNodeIPs, Owners: owners, Prepared: func(name string) bool {
 					owner, _ := owners.Owner(nic.PCI(cardmodel.VFAddr(1)).Key())
 					return owner != nil && name == "0000-03-01-1"
 				}})
-				held, allocated := m.claim(t, 1, cfg), m.vf(t, 2)
+				held := m.claim(t, 1, cfg)
+				allocated := m.vf(t, 2)
 				snapshot, err := devicetest.From(m.vf(t, 3).Remember(t.Context(), cfg))
 				require.NoError(t, err)
 				before := m.LinkOf(1)
@@ -75,7 +77,8 @@ func TestResizeWhenFree(t *testing.T) {
 // resizing returns a manager that is to change the two VFs of the node to six, and its writes to sriov_numvfs.
 // answer returns the number of VFs that a write leaves.
 func resizing(node *tree, work *PFWork, answer func(string) (string, error)) (*Manager, chan string) {
-	numVFs, writes := filepath.Join(bus, pfAddr, "sriov_numvfs"), make(chan string, 100)
+	numVFs := filepath.Join(bus, pfAddr, "sriov_numvfs")
+	writes := make(chan string, 100)
 	node.write(numVFs, "2")
 	m := node.manager(Params{Config: resizeTo(6), NodeIPs: knownNodeIPs, Work: work})
 	m.provisioner.write = func(_, value string) error {
@@ -195,7 +198,8 @@ func TestResizeCanceled(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				node, work := newNode(t), NewPFWork()
+				node := newNode(t)
+				work := NewPFWork()
 				m, writes := resizing(node, work, accept)
 				provision(t, m)
 				devices, _ := node.scan(m)

@@ -31,13 +31,15 @@ func (m *Manager) scan() (types.Snapshot, error) {
 	}
 	var s types.Snapshot
 	var seen []seenVF
-	pfs, pfFacts := map[string]*physFn{}, map[string]filterFacts{}
+	pfs := map[string]*physFn{}
+	pfFacts := map[string]filterFacts{}
 	for _, addr := range addrs {
 		vf, err := m.sysfs.virtFn(addr, pfs)
 		if errors.Is(err, errNotVF) || errors.Is(err, errGone) {
 			continue
 		}
-		reason, fault := "", types.Fault{}
+		reason := ""
+		fault := types.Fault{}
 		var d *Device
 		switch {
 		case err != nil:
@@ -62,7 +64,8 @@ func (m *Manager) scan() (types.Snapshot, error) {
 			reason = cmp.Or(fault.Message, m.sysfs.missingGUID(vf))
 			// A withdrawn VF gets no cause, because a claim can tolerate the taint of an unhealthy one.
 			if err := m.checkNotWithdrawn(vf.pf.addr, vf.pf.ifName); err != nil && !m.isPrepared(vf) {
-				reason, fault = err.Error(), types.Fault{}
+				reason = err.Error()
+				fault = types.Fault{}
 			}
 		}
 		if reason == "" && !m.isLearnedWhileHeld(vf, view) {
@@ -172,12 +175,16 @@ func (m *Manager) deviceWith(v *virtFn, topology topology, linkSpeed int) *Devic
 		infiniBand: v.pf.infiniBand, rdmaOnly: v.pf.rdmaOnly, representor: v.pf.representors[v.id],
 	}
 	if v.netdev != nil {
-		d.KernelIfaceName, d.MTU, d.MAC = v.netdev.name, v.netdev.mtu, v.netdev.mac
+		d.KernelIfaceName = v.netdev.name
+		d.MTU = v.netdev.mtu
+		d.MAC = v.netdev.mac
 	}
 	// These calls fail if the value is unknown. The device is still published, without that attribute.
 	d.IOMMUGroup, _ = m.binder().Group(v.addr)
 	d.rdma, _ = m.rdma.Of(v.addr, d.KernelIfaceName)
-	d.PCIeRoot, d.NUMANode, d.LinkSpeed = topology.pcieRoot, topology.numaNode, linkSpeed
+	d.PCIeRoot = topology.pcieRoot
+	d.NUMANode = topology.numaNode
+	d.LinkSpeed = linkSpeed
 	return d
 }
 

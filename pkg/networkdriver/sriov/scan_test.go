@@ -128,7 +128,8 @@ func TestVFsOfUplinkAreOffered(t *testing.T) {
 func TestPolicyRoutedVF(t *testing.T) {
 	node := newNode(t)
 	vf := node.kernelVF(pfAddr, 6, "0000:03:11.4", pfName+"v6")
-	node.kernel.routes, node.kernel.policyRoutes = []int{vf}, true
+	node.kernel.routes = []int{vf}
+	node.kernel.policyRoutes = true
 	filter := &v2alpha1.CiliumNetworkDriverDeviceFilter{}
 	m := node.manager(Params{Selected: func(d types.Device) bool { return device.InfoOf(d).Match(filter) }})
 	_, skipped := node.scan(m)

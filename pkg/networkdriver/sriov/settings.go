@@ -87,7 +87,8 @@ var pfSettings = []pfSetting{
 		describe: describeRates,
 		same:     sameRates,
 		set: func(k kernel, pf, vf int, now, want VFSettings) error {
-			lowest, highest := cmp.Or(want.Rights.MinTxRate, now.Rights.MinTxRate), cmp.Or(want.Rights.MaxTxRate, now.Rights.MaxTxRate)
+			lowest := cmp.Or(want.Rights.MinTxRate, now.Rights.MinTxRate)
+			highest := cmp.Or(want.Rights.MaxTxRate, now.Rights.MaxTxRate)
 			if lowest == nil || highest == nil {
 				return errors.New("the PF does not report the VF's rate limits")
 			}
@@ -112,7 +113,8 @@ const rateStep = 50
 // expected returns the entry that the VF table shows after want is applied, including rounded rates.
 func (d *Device) expected(want VFSettings) VFSettings {
 	if d.Rates != nil {
-		want.Rights.MinTxRate, want.Rights.MaxTxRate = roundedRate(d.Rates.MinTx, want.Rights.MinTxRate), roundedRate(d.Rates.MaxTx, want.Rights.MaxTxRate)
+		want.Rights.MinTxRate = roundedRate(d.Rates.MinTx, want.Rights.MinTxRate)
+		want.Rights.MaxTxRate = roundedRate(d.Rates.MaxTx, want.Rights.MaxTxRate)
 	}
 	return want
 }
@@ -190,22 +192,27 @@ func settingsToRestore(found, wanted types.VFRights) (types.VFRights, error) {
 	var was types.VFRights
 	var missing []string
 	if wanted.Trust != nil {
-		if was.Trust = found.Trust; was.Trust == nil {
+		was.Trust = found.Trust
+		if was.Trust == nil {
 			missing = append(missing, "trust")
 		}
 	}
 	if wanted.SpoofCheck != nil {
-		if was.SpoofCheck = found.SpoofCheck; was.SpoofCheck == nil {
+		was.SpoofCheck = found.SpoofCheck
+		if was.SpoofCheck == nil {
 			missing = append(missing, "spoofCheck")
 		}
 	}
 	if wanted.LinkState != "" {
-		if was.LinkState = found.LinkState; was.LinkState == "" {
+		was.LinkState = found.LinkState
+		if was.LinkState == "" {
 			missing = append(missing, "linkState")
 		}
 	}
 	if wanted.MinTxRate != nil || wanted.MaxTxRate != nil {
-		if was.MinTxRate, was.MaxTxRate = found.MinTxRate, found.MaxTxRate; was.MinTxRate == nil || was.MaxTxRate == nil {
+		was.MinTxRate = found.MinTxRate
+		was.MaxTxRate = found.MaxTxRate
+		if was.MinTxRate == nil || was.MaxTxRate == nil {
 			missing = append(missing, "minTxRate and maxTxRate")
 		}
 	}

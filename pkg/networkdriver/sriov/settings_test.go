@@ -82,7 +82,8 @@ func TestRatesInSteps(t *testing.T) {
 		"the PF has it with minTxRate 0 Mbit/s and maxTxRate 90 Mbit/s instead of minTxRate as it is and maxTxRate 100 Mbit/s")
 	forged := *restored.(*Device)
 	for _, rate := range []int{0, 4000} {
-		forged.Rates, changed = &Rates{MaxTx: rate}, rate
+		forged.Rates = &Rates{MaxTx: rate}
+		changed = rate
 		require.ErrorContains(t, m.Check(t.Context(), []types.Prepared{{Device: &forged, Config: cfg}})[0], "maxTxRate 120 Mbit/s")
 	}
 
@@ -150,7 +151,9 @@ func TestForgedRights(t *testing.T) {
 		require.NoError(t, err)
 		forged := *prepared.(*Device)
 		original := *forged.Original
-		original.VF.Rights.Trust, original.VF.Rights.SpoofCheck, original.VF.Rights.LinkState = ptr.To(true), ptr.To(false), "Disable"
+		original.VF.Rights.Trust = ptr.To(true)
+		original.VF.Rights.SpoofCheck = ptr.To(false)
+		original.VF.Rights.LinkState = "Disable"
 		forged.Original = &original
 		data, err := forged.Encode(device.ClaimStatus)
 		require.NoError(t, err)

@@ -51,7 +51,8 @@ func (m *Manager) snapshot(ctx context.Context, d *Device, cfg types.DeviceConfi
 	if err != nil {
 		return nil, err
 	}
-	prepared.PolicyRouted, prepared.checked = d.PolicyRouted, checked
+	prepared.PolicyRouted = d.PolicyRouted
+	prepared.checked = checked
 	// The driver may have changed since the scheduler allocated the device.
 	if err := prepared.Validate(cfg); err != nil {
 		return nil, err
@@ -65,7 +66,8 @@ func (m *Manager) snapshot(ctx context.Context, d *Device, cfg types.DeviceConfi
 	if err != nil {
 		return nil, err
 	}
-	if prepared.Original.TrafficClass, err = prepared.Info().ReadTrafficClass(cfg); err != nil {
+	prepared.Original.TrafficClass, err = prepared.Info().ReadTrafficClass(cfg)
+	if err != nil {
 		return nil, err
 	}
 	prepared.Original.Rebound = cfg.Driver != "" && cfg.Driver != vf.driver
@@ -94,12 +96,14 @@ func (m *Manager) snapshot(ctx context.Context, d *Device, cfg types.DeviceConfi
 		}
 	}
 	if cfg.Driver == vf.driver && !vf.pf.infiniBand {
-		if prepared.MAC = found.MAC; found.MAC == "" {
+		prepared.MAC = found.MAC
+		if found.MAC == "" {
 			prepared.MAC = randomMAC()
 			prepared.Original.LentMAC = prepared.MAC
 		}
 	}
-	if prepared.Original.VF.Rights, err = settingsToRestore(found.Rights, cfg.Rights()); err != nil {
+	prepared.Original.VF.Rights, err = settingsToRestore(found.Rights, cfg.Rights())
+	if err != nil {
 		return nil, err
 	}
 	if cfg.AllocateOnly {
@@ -160,9 +164,13 @@ func (m *Manager) snapshotLink(ctx context.Context, vf *virtFn, scanned *Device)
 	if err != nil {
 		return nil, err
 	}
-	prepared.Original.Link, prepared.Original.PermMAC, prepared.Original.Settings = l.State, l.permMAC, settings
+	prepared.Original.Link = l.State
+	prepared.Original.PermMAC = l.permMAC
+	prepared.Original.Settings = settings
 	prepared.Original.ignoresRouters = m.sysctls.ignoresRouters(l.Name)
-	prepared.KernelIfaceName, prepared.MTU, prepared.MAC = l.Name, l.MTU, l.MAC
+	prepared.KernelIfaceName = l.Name
+	prepared.MTU = l.MTU
+	prepared.MAC = l.MAC
 	return prepared, nil
 }
 

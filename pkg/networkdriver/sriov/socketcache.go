@@ -29,7 +29,8 @@ type socketCache struct {
 func (s *socketCache) use(open func() (*nic.Place, error), do func(*nic.Place) error) (err error) {
 	host := s.swap(nil)
 	if host == nil {
-		if host, err = open(); err != nil {
+		host, err = open()
+		if err != nil {
 			return err
 		}
 	}
@@ -51,7 +52,8 @@ func (s *socketCache) replace(host *nic.Place) {
 func (s *socketCache) swap(host *nic.Place) (former *nic.Place) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	former, s.idle = s.idle, host
+	former = s.idle
+	s.idle = host
 	switch {
 	case host == nil:
 	case s.expiry == nil:

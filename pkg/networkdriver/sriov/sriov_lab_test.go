@@ -151,8 +151,14 @@ func (l *lab) testVLAN(t *testing.T) {
 func requireSameSettings(t *testing.T, want, have netlink.VfInfo) {
 	t.Helper()
 	for _, v := range []*netlink.VfInfo{&want, &have} {
-		v.RxPackets, v.TxPackets, v.RxBytes, v.TxBytes = 0, 0, 0, 0
-		v.Multicast, v.Broadcast, v.RxDropped, v.TxDropped = 0, 0, 0, 0
+		v.RxPackets = 0
+		v.TxPackets = 0
+		v.RxBytes = 0
+		v.TxBytes = 0
+		v.Multicast = 0
+		v.Broadcast = 0
+		v.RxDropped = 0
+		v.TxDropped = 0
 	}
 	require.Equal(t, want, have)
 }
@@ -280,7 +286,8 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 	// A link is created in an unnamed namespace and then moved, which causes no event for the VF.
 	await("known ahead", byRenewal, unshared)
 	held := testenv.HeldNetNS(t)
-	inHeld, nameless := in(held), attrs
+	inHeld := in(held)
+	nameless := attrs
 	nameless.Namespace = netlink.NsFd(held)
 	require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: nameless}))
 	await("a namespace without a name is searched", byEvent, func(shared, _ bool) bool { return shared })

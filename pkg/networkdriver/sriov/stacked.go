@@ -42,7 +42,8 @@ type stackedLinks struct {
 func (s *stackedLinks) reset(receiving bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.shared, s.steady = nil, nil
+	s.shared = nil
+	s.steady = nil
 	if receiving {
 		s.shared = map[int]bool{}
 	}

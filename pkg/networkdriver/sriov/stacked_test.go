@@ -64,13 +64,17 @@ func TestSharingIsKnownAhead(t *testing.T) {
 // after a scan.
 func TestSharingInNamespaceNamedLater(t *testing.T) {
 	const upper = "a pod's link"
-	old, late, harmless := netnamespace.ID{Ino: 1}, netnamespace.ID{Ino: 2}, netnamespace.ID{Ino: 3}
+	old := netnamespace.ID{Ino: 1}
+	late := netnamespace.ID{Ino: 2}
+	harmless := netnamespace.ID{Ino: 3}
 	for name, wait := range map[string]time.Duration{"just now": 0, "before the last scan": rescan.PollInterval} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				node := newNode(t)
 				k := node.kernel
-				k.named, k.sharer, k.shared = []netnamespace.ID{old}, late, map[int]string{3: upper}
+				k.named = []netnamespace.ID{old}
+				k.sharer = late
+				k.shared = map[int]string{3: upper}
 				d := run(t, node.manager(Params{})).published()[0].Devices[0].(*Device)
 				after(rescan.PollInterval / 2)
 

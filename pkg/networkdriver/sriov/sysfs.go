@@ -113,25 +113,30 @@ func (s sysfs) readVirtFn(addr string, likelyID int, pfs map[string]*physFn) (*v
 	}
 	v := &virtFn{addr: addr}
 	for file, value := range map[string]*string{"class": &v.class, "vendor": &v.vendor, "device": &v.deviceID} {
-		if *value, err = nicsysfs.Attribute(s.path(addr, file)); err != nil {
+		*value, err = nicsysfs.Attribute(s.path(addr, file))
+		if err != nil {
 			return nil, err
 		}
 	}
-	if v.driver, err = s.linkBase(addr, "driver"); err != nil {
+	v.driver, err = s.linkBase(addr, "driver")
+	if err != nil {
 		return nil, err
 	}
-	if v.netdev, err = s.netdev(addr); err != nil {
+	v.netdev, err = s.netdev(addr)
+	if err != nil {
 		return nil, err
 	}
 	pf, known := pfs[pfAddr]
 	if !known {
-		if pf, err = s.physFn(pfAddr); err != nil {
+		pf, err = s.physFn(pfAddr)
+		if err != nil {
 			return nil, fmt.Errorf("read its physical function: %w", err)
 		}
 		pfs[pfAddr] = pf
 	}
 	v.pf = pf
-	if v.id, err = s.vfID(pf, addr, likelyID); err != nil {
+	v.id, err = s.vfID(pf, addr, likelyID)
+	if err != nil {
 		return nil, err
 	}
 	return v, nil
@@ -144,7 +149,8 @@ func (s sysfs) vfID(pf *physFn, addr string, likely int) (_ int, err error) {
 		if vf, _ := s.linkBase(pf.addr, "virtfn"+strconv.Itoa(likely)); vf == addr {
 			return likely, nil
 		}
-		if pf.vfIDs, err = s.vfIDs(pf.addr); err != nil {
+		pf.vfIDs, err = s.vfIDs(pf.addr)
+		if err != nil {
 			return 0, fmt.Errorf("read its physical function: %w", err)
 		}
 	}
@@ -222,11 +228,13 @@ func (s sysfs) netdev(addr string) (*netdev, error) {
 func (s sysfs) interfaces(addr string) (dev *netdev, representors map[int]string, err error) {
 	for range netdevAttempts {
 		var names []string
-		if names, representors, err = s.netdevNames(addr); err != nil || len(names) == 0 {
+		names, representors, err = s.netdevNames(addr)
+		if err != nil || len(names) == 0 {
 			return nil, representors, err
 		}
 		// ErrNotExist means that the interface was just renamed, moved or deleted.
-		if dev, err = s.readFirstPort(addr, names); !errors.Is(err, fs.ErrNotExist) {
+		dev, err = s.readFirstPort(addr, names)
+		if !errors.Is(err, fs.ErrNotExist) {
 			break
 		}
 	}
@@ -259,7 +267,8 @@ func (s sysfs) netdevNames(addr string) (own []string, representors map[int]stri
 // readFirstPort reads the interface with the lowest dev_port. It fails on a tie, because the choice must be the same
 // every time.
 func (s sysfs) readFirstPort(addr string, names []string) (*netdev, error) {
-	first, lowest := names[0], -1
+	first := names[0]
+	lowest := -1
 	for _, name := range names {
 		if len(names) == 1 {
 			break
@@ -271,7 +280,8 @@ func (s sysfs) readFirstPort(addr string, names []string) (*netdev, error) {
 		case port == lowest:
 			return nil, fmt.Errorf("the interfaces %s and %s are ambiguous, because both are for port %d (dev_port)", first, name, port)
 		case lowest < 0 || port < lowest:
-			first, lowest = name, port
+			first = name
+			lowest = port
 		}
 	}
 	return s.readNetdev(addr, first)
@@ -280,13 +290,16 @@ func (s sysfs) readFirstPort(addr string, names []string) (*netdev, error) {
 func (s sysfs) readNetdev(addr, name string) (*netdev, error) {
 	dev := &netdev{name: name}
 	var err error
-	if dev.mac, err = nicsysfs.Attribute(s.path(addr, "net", name, "address")); err != nil {
+	dev.mac, err = nicsysfs.Attribute(s.path(addr, "net", name, "address"))
+	if err != nil {
 		return nil, err
 	}
-	if dev.mtu, err = nicsysfs.Number(s.path(addr, "net", name, "mtu")); err != nil {
+	dev.mtu, err = nicsysfs.Number(s.path(addr, "net", name, "mtu"))
+	if err != nil {
 		return nil, err
 	}
-	if dev.index, err = nicsysfs.Number(s.path(addr, "net", name, "ifindex")); err != nil {
+	dev.index, err = nicsysfs.Number(s.path(addr, "net", name, "ifindex"))
+	if err != nil {
 		return nil, err
 	}
 	return dev, nil

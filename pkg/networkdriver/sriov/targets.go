@@ -78,7 +78,8 @@ func (p *provisioner) targets() []target {
 			return t.unusable == finding{} && other.unusable == finding{} && other.addr == t.addr
 		})
 		if i < 0 {
-			i, targets = len(targets), append(targets, t)
+			i = len(targets)
+			targets = append(targets, t)
 		}
 		targets[i].want.fill(pf)
 	}
@@ -88,11 +89,16 @@ func (p *provisioner) targets() []target {
 // fill sets from a wish what is still unset.
 func (c *pfConfig) fill(wish v2alpha1.SRIOVDeviceConfig) {
 	if c.vfCount == 0 && wish.VfCount > 0 {
-		c.vfCount, c.wishedCount, c.waitForDrain = int(wish.VfCount), true, true
-		c.resize, c.grow = wish.Resize == v2alpha1.ResizeWhenFree, wish.Resize == ""
+		c.vfCount = int(wish.VfCount)
+		c.wishedCount = true
+		c.waitForDrain = true
+		c.resize = wish.Resize == v2alpha1.ResizeWhenFree
+		c.grow = wish.Resize == ""
 	}
 	if c.mtu == 0 && wish.MTU > 0 {
-		c.mtu, c.wishedMTU, c.waitForDrain = int(wish.MTU), true, true
+		c.mtu = int(wish.MTU)
+		c.wishedMTU = true
+		c.waitForDrain = true
 	}
 }
 
@@ -201,7 +207,9 @@ func (p *provisioner) findByAltName(t *target) error {
 			continue
 		}
 		if l, err := p.kernel.Link(dev.index); err == nil && slices.Contains(l.AltNames, t.name) {
-			t.addr, t.name, t.index = pf.Address, dev.name, dev.index
+			t.addr = pf.Address
+			t.name = dev.name
+			t.index = dev.index
 			return nil
 		}
 	}
@@ -217,7 +225,8 @@ func (p *provisioner) selectedTarget(t target, addr string) target {
 	case !pf.reachable():
 		t.unusable = t.in(v2alpha1.PFSkipped, "it has no interface in the host's network namespace")
 	default:
-		t.name, t.index = pf.ifName, pf.ifIndex
+		t.name = pf.ifName
+		t.index = pf.ifIndex
 	}
 	return t
 }

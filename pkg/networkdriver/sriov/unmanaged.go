@@ -133,7 +133,8 @@ func (h *hider) examine(s *types.Snapshot, vf seenVF, view *hostnet.View, pool p
 	if vf.netdev == nil || h.isPrepared(vf.virtFn) {
 		return p, false
 	}
-	manager, isTaken := h.managerOf(vf.netdev), view.IsOnlyLearned(vf.netdev.index)
+	manager := h.managerOf(vf.netdev)
+	isTaken := view.IsOnlyLearned(vf.netdev.index)
 	p = v2alpha1.Problem{
 		Impact: v2alpha1.ImpactNotice, Manager: h.Type().String(), Interface: vf.pf.ifName, Pools: []string{pool.PoolName},
 	}
@@ -158,8 +159,11 @@ func (h *hider) examine(s *types.Snapshot, vf seenVF, view *hostnet.View, pool p
 	case !isCovered:
 		p.Message = text.Fix("if the node needs the VF, leave it out of the pool's filter; otherwise %s", netmanager.ManualFix)
 	case h.managers.Enabled() && h.replugged[vf.addr] != incarnation && isSpare():
-		p.Impact, p.Message = v2alpha1.ImpactWaiting, cause+"; the agent is taking it back"
-		h.pending, h.replugged[vf.addr], isTaken = append(h.pending, vf), incarnation, true
+		p.Impact = v2alpha1.ImpactWaiting
+		p.Message = cause + "; the agent is taking it back"
+		h.pending = append(h.pending, vf)
+		h.replugged[vf.addr] = incarnation
+		isTaken = true
 	default:
 		p.Message = text.Fix("%s", h.managers.Fix(manager, vf.netdev.name))
 	}
@@ -186,7 +190,8 @@ func (h *hider) managerOf(dev *netdev) netmanager.Manager {
 func (h *hider) replugPending(ctx context.Context) {
 	const prepareTime = 2 * time.Second // A Setup that began while a VF was published owns it by then.
 	pending := h.pending
-	if h.pending = nil; len(pending) == 0 || !concurrency.Sleep(ctx, prepareTime) || !h.managers.AwaitVFRules(ctx) {
+	h.pending = nil
+	if len(pending) == 0 || !concurrency.Sleep(ctx, prepareTime) || !h.managers.AwaitVFRules(ctx) {
 		return
 	}
 	defer h.provisioner.work.notify()

@@ -29,7 +29,8 @@ func (k *fakeKernel) Replug(indexes ...int) error {
 		k.with(func() {
 			l := k.links[index]
 			l.Up = false
-			k.links[index], k.changes = l, append(k.changes, "replug "+l.Name)
+			k.links[index] = l
+			k.changes = append(k.changes, "replug "+l.Name)
 			k.learned = slices.DeleteFunc(k.learned, func(i int) bool { return i == index })
 			delete(k.addressing, index)
 		})
@@ -52,8 +53,10 @@ type managedNode struct {
 func newManagedNode(t *testing.T) *managedNode {
 	n := &managedNode{tree: newTree(t), pool: poolConfig{PoolName: "vfs", Unmanaged: new(true),
 		Filter: &v2alpha1.CiliumNetworkDriverDeviceFilter{PfNames: []string{pfName + "#0-0"}, DeviceIDs: []string{"10ca"}}}}
-	n.kernel.routes, n.kernel.addressing = []int{n.pf("0000:01:00.0", "eno1", 0)}, map[int]nic.Addressing{}
-	n.pfIndex, n.managers = n.pf(pfAddr, pfName, 7), netmanager.New(n.path("run"))
+	n.kernel.routes = []int{n.pf("0000:01:00.0", "eno1", 0)}
+	n.kernel.addressing = map[int]nic.Addressing{}
+	n.pfIndex = n.pf(pfAddr, pfName, 7)
+	n.managers = netmanager.New(n.path("run"))
 	for file, value := range map[string]string{"sriov_offset": "128", "sriov_stride": "2", "sriov_vf_device": "10ca"} {
 		n.write(filepath.Join(bus, pfAddr, file), value)
 	}
@@ -80,7 +83,8 @@ func (n *managedNode) addVFs() int {
 func (n *managedNode) lease(index int) {
 	l := n.kernel.links[index]
 	l.Up = true
-	n.kernel.links[index], n.kernel.learned = l, append(n.kernel.learned, index)
+	n.kernel.links[index] = l
+	n.kernel.learned = append(n.kernel.learned, index)
 	n.kernel.addressing[index] = nic.Addressing{Addresses: []nic.Address{{Local: netip.MustParseAddr("10.0.0.9"), Valid: 60}}}
 	n.write(fmt.Sprint("run/NetworkManager/devices/", index), "[device]\nmanaged=true")
 }
@@ -109,7 +113,8 @@ func TestRulesPrecedeVFsAndOutlastTheirPool(t *testing.T) {
 		n.mkdir("run/systemd/netif/links")
 		n.write(fmt.Sprint("run/systemd/netif/links/", n.addVFs()), "ADMIN_STATE=pending")
 		require.Contains(t, n.round(), "Waiting systemd-networkd", "create must not say ready yet")
-		n.held, n.pool = true, poolConfig{}
+		n.held = true
+		n.pool = poolConfig{}
 		n.round()
 		require.Equal(t, []string{firstVF}, n.managers.VFs())
 		n.held = false
@@ -179,12 +184,14 @@ func (n *managedNode) prepare(cfg types.DeviceConfig) device.Device {
 	devices, _ := n.scan(n.m)
 	dev, err := devicetest.From(devices[vf0].Setup(n.tb.Context(), cfg))
 	require.NoError(n.tb, err)
-	n.held, n.kernel.changes = true, nil
+	n.held = true
+	n.kernel.changes = nil
 	return dev
 }
 
 func TestVFLeavesItsVLANUntilTheNextAttach(t *testing.T) {
-	n, cfg := newManagedNode(t), withVLAN(100)
+	n := newManagedNode(t)
+	cfg := withVLAN(100)
 	vf := n.addVFs()
 	dev := n.prepare(cfg)
 	drift := func() error {
@@ -206,7 +213,8 @@ func TestVFLeavesItsVLANUntilTheNextAttach(t *testing.T) {
 }
 
 func TestReleaseRemovesWhatTheHostHasLearned(t *testing.T) {
-	n, cfg := newManagedNode(t), withVLAN(100)
+	n := newManagedNode(t)
+	cfg := withVLAN(100)
 	vf := n.addVFs()
 	n.write("ipv6/conf/vf0/accept_ra", "0")
 	stored, err := n.prepare(cfg).Encode(device.Journal)
@@ -216,7 +224,8 @@ func TestReleaseRemovesWhatTheHostHasLearned(t *testing.T) {
 	n.write("ipv6/conf/vf0/accept_ra", "1")
 	n.lease(vf)
 	dev.(*Device).Original.Addresses = n.kernel.addressing[vf] // as after a rebind
-	n.kernel.settings[vf], dev.(*Device).Original.Settings = nic.Settings{}, nic.Settings{}
+	n.kernel.settings[vf] = nic.Settings{}
+	dev.(*Device).Original.Settings = nic.Settings{}
 	require.NoError(t, dev.Free(t.Context(), cfg))
 	require.Equal(t, []string{"vf 0 vlan 0 qos 0 proto 0", "replug vf0"}, n.kernel.changes)
 	require.Empty(t, n.kernel.addressing[vf].Addresses)
@@ -225,11 +234,13 @@ func TestReleaseRemovesWhatTheHostHasLearned(t *testing.T) {
 
 // A VF that has returned in its claim's VLAN may still be down when the release begins.
 func TestReleaseRemovesALeaseThatArrivesMeanwhile(t *testing.T) {
-	n, cfg := newManagedNode(t), withVLAN(100)
+	n := newManagedNode(t)
+	cfg := withVLAN(100)
 	vf := n.addVFs()
 	n.write("ipv6/conf/vf0/accept_ra", "0")
 	dev := n.prepare(cfg)
-	n.kernel.settings[vf], dev.(*Device).Original.Settings = nic.Settings{}, nic.Settings{}
+	n.kernel.settings[vf] = nic.Settings{}
+	dev.(*Device).Original.Settings = nic.Settings{}
 	n.kernel.setVLAN = func(int, int, VFSettings) error {
 		n.lease(vf)
 		n.write("ipv6/conf/vf0/accept_ra", "1") // as after the replug

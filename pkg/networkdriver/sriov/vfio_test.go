@@ -95,14 +95,16 @@ func TestRevokeCutOff(t *testing.T) {
 		note, err := dev.Encode(device.Journal)
 		require.NoError(t, err)
 		m.sysfs.write = func(path, value string) error {
-			if writes--; writes < 0 {
+			writes--
+			if writes < 0 {
 				return errors.New("ended")
 			}
 			return node.writeSysfs(path, value)
 		}
 		require.ErrorContains(t, release(t.Context(), dev, onVFIO(7)), "ended")
 
-		m.sysfs.write, m.drivers = node.writeSysfs, &Drivers{}
+		m.sysfs.write = node.writeSysfs
+		m.drivers = &Drivers{}
 		dev, err = devicetest.From(m.Decode(note, device.Journal))
 		require.NoError(t, err)
 		require.NoError(t, release(t.Context(), dev, onVFIO(7)))

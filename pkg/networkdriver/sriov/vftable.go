@@ -40,7 +40,8 @@ func (m *Manager) askPF(ctx context.Context, vf *virtFn, request func() error) e
 // awaitEntry returns the PF's VF table once the table has the VF's entry. The result is nil if the PF has no VF table.
 func (m *Manager) awaitEntry(ctx context.Context, vf *virtFn) (table map[int]VFSettings, err error) {
 	err = m.askPF(ctx, vf, func() error {
-		if table, err = m.readVFTable(vf.pf); err == nil && inReset(table, vf.id) {
+		table, err = m.readVFTable(vf.pf)
+		if err == nil && inReset(table, vf.id) {
 			return fmt.Errorf("read VF %d of PF %s: %w", vf.id, vf.pf.ifName, errInReset)
 		}
 		return err

@@ -18,9 +18,11 @@ import (
 func TestWishedCountOnlyGrowsAndWaits(t *testing.T) {
 	for wished, want := range map[int32]int{2: 4, 6: 6} {
 		synctest.Test(t, func(t *testing.T) {
-			m, w := newModel(t, cardmodel.I40E(), 4), &workloads{}
+			m := newModel(t, cardmodel.I40E(), 4)
+			w := &workloads{}
 			params := w.params(v2alpha1.SRIOVDeviceConfig{})
-			params.Config.Ifaces, params.Config.Wished = nil, []v2alpha1.SRIOVDeviceConfig{{IfName: pfName, VfCount: wished}}
+			params.Config.Ifaces = nil
+			params.Config.Wished = []v2alpha1.SRIOVDeviceConfig{{IfName: pfName, VfCount: wished}}
 			params.Owners = m.manager.owners
 			m.start(params)
 			held := m.claim(t, 0, types.DeviceConfig{})

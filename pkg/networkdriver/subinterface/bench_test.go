@@ -20,7 +20,8 @@ import (
 // BenchmarkLabAttach measures moving a macvlan link into a pod. It compares that with the single netlink request, and
 // with the sequence that also opens sockets, finds the link and reads it in the pod.
 func BenchmarkLabAttach(b *testing.B) {
-	h, ctx := newHost(b, types.DeviceManagerTypeMacvlan), b.Context()
+	h := newHost(b, types.DeviceManagerTypeMacvlan)
+	ctx := b.Context()
 	h.needs("macvlan")
 	cfg := types.DeviceConfig{PodIfName: "net1"}
 	dev, err := devicetest.From(h.share("bridge", "a", "claim").Setup(ctx, cfg))

@@ -42,7 +42,8 @@ func Bridge(managers *netmanager.Host, cilium *ciliumvlan.Node) device.Kind {
 		}
 		parents := make([]Parent, len(all.Bridge.Parents))
 		for i, p := range all.Bridge.Parents {
-			if parents[i] = (Parent{IfName: p.IfName, Links: int(p.Links)}); p.Create {
+			parents[i] = (Parent{IfName: p.IfName, Links: int(p.Links)})
+			if p.Create {
 				parents[i].Mode = modeCreate
 			}
 		}
@@ -89,7 +90,8 @@ func bridgeFault(bridge *netlink.LinkAttrs, uplinks []netlink.Link) (fault types
 		return stateFault("bridge", bridge)
 	}
 	for _, uplink := range uplinks {
-		if fault, found = stateFault("bridge's uplink", uplink.Attrs()); !found {
+		fault, found = stateFault("bridge's uplink", uplink.Attrs())
+		if !found {
 			break
 		}
 	}

@@ -37,7 +37,8 @@ func (o observedPort) uplinkFaults() (faults []types.Fault, _ error) {
 
 // uplinkFault returns why one uplink does not pass the port's frames, or zero.
 func (o observedPort) uplinkFault(uplink netlink.Link) (types.Fault, error) {
-	port, name := bridgeport.Port{Conn: o.own.Conn, Index: uplink.Attrs().Index}, uplink.Attrs().Name
+	port := bridgeport.Port{Conn: o.own.Conn, Index: uplink.Attrs().Index}
+	name := uplink.Attrs().Name
 	switch option, state, err := port.Obstacle(o.flags()); {
 	case err != nil:
 		return types.Fault{}, err
@@ -62,7 +63,8 @@ func (o observedPort) uplinkFault(uplink netlink.Link) (types.Fault, error) {
 		return types.Fault{}, err
 	}
 	// A trunk may list more VLANs than the site has, so one of them is enough.
-	vlan, options := o.config.VLAN(), ""
+	vlan := o.config.VLAN()
+	options := ""
 	if trunk := o.settings().Trunk; vlan == 0 && len(trunk) > 0 {
 		vlan = trunk[0].First
 		for id, membership := range wanted {
@@ -73,7 +75,8 @@ func (o observedPort) uplinkFault(uplink netlink.Link) (types.Fault, error) {
 	} else if vlan == 0 && !slices.Contains(carried[:], bridgeport.Untagged) {
 		options = " pvid untagged"
 	}
-	if vlan = cmp.Or(vlan, int(ptr.Deref(o.bridge.VlanDefaultPVID, 0))); carried[vlan] != 0 {
+	vlan = cmp.Or(vlan, int(ptr.Deref(o.bridge.VlanDefaultPVID, 0)))
+	if carried[vlan] != 0 {
 		return types.Fault{}, nil
 	}
 	return types.Fault{Cause: types.CauseVLANFiltered, Of: types.OfPF, Message: problem.Sprintf(

@@ -51,11 +51,13 @@ func (m bridgeManager) eachPort(devices []types.Prepared, visit func(i int, o ob
 	})
 	for i, d := range devices {
 		l, ok := d.Device.(*link)
-		if errs[i] = err; !ok || err != nil {
+		errs[i] = err
+		if !ok || err != nil {
 			continue
 		}
 		o := observedPort{port: port{l, d.Config}}
-		if errs[i] = o.read(h, uplinks); errs[i] == nil && o.end != nil {
+		errs[i] = o.read(h, uplinks)
+		if errs[i] == nil && o.end != nil {
 			errs[i] = visit(i, o)
 		}
 	}
@@ -63,7 +65,8 @@ func (m bridgeManager) eachPort(devices []types.Prepared, visit func(i int, o ob
 }
 
 func (o *observedPort) read(h *rtlink.Conn, uplinks func() (map[int][]netlink.Link, error)) (err error) {
-	if o.end, err = o.hostEnd(h); o.end == nil || o.end.Attrs().MasterIndex == 0 {
+	o.end, err = o.hostEnd(h)
+	if o.end == nil || o.end.Attrs().MasterIndex == 0 {
 		return err
 	}
 	o.own = bridgeport.Port{Conn: h, Index: o.end.Attrs().Index}
@@ -76,7 +79,8 @@ func (o *observedPort) read(h *rtlink.Conn, uplinks func() (map[int][]netlink.Li
 	if b, ok := bridge.(*netlink.Bridge); ok && b.Index == o.end.Attrs().MasterIndex {
 		var byBridge map[int][]netlink.Link
 		byBridge, err = uplinks()
-		o.bridge, o.uplinks = b, byBridge[b.Index]
+		o.bridge = b
+		o.uplinks = byBridge[b.Index]
 	}
 	return err
 }
@@ -149,23 +153,28 @@ func (p port) repair(ctx context.Context) error {
 
 // Examine implements [device.Manager]. It reports what the driver cannot repair.
 func (m bridgeManager) Examine(_ context.Context, devices []types.Prepared, _ bool) ([][]types.Fault, []error) {
-	faults, watched := make([][]types.Fault, len(devices)), map[int]bool{}
-	lastMTUs, mtus := ptr.Deref(m.kernel.state.podMTUs.Load(), nil), podMTUs{}
+	faults := make([][]types.Fault, len(devices))
+	watched := map[int]bool{}
+	lastMTUs := ptr.Deref(m.kernel.state.podMTUs.Load(), nil)
+	mtus := podMTUs{}
 	var firewall *hostfilter.Rules
 	if slices.ContainsFunc(devices, func(d types.Prepared) bool { return d.Attachment != nil }) {
-		if firewall = m.kernel.openFirewall(); firewall != nil {
+		firewall = m.kernel.openFirewall()
+		if firewall != nil {
 			defer m.kernel.closeFirewall(firewall)
 		}
 	}
 	errs := m.eachPort(devices, func(i int, o observedPort) (err error) {
-		if watched[o.end.Attrs().Index] = true; o.bridge == nil {
+		watched[o.end.Attrs().Index] = true
+		if o.bridge == nil {
 			return nil // Check reports this.
 		}
 		watched[o.bridge.Index] = true
 		for _, uplink := range o.uplinks {
 			watched[uplink.Attrs().Index] = true
 		}
-		if faults[i], err = o.faults(); firewall != nil {
+		faults[i], err = o.faults()
+		if firewall != nil {
 			faults[i] = append(faults[i], o.firewallFaults(firewall)...)
 		}
 		lost, mtuErr := o.lostMTUFault(devices[i].Attachment, lastMTUs, mtus)

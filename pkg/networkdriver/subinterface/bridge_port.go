@@ -48,7 +48,9 @@ func (p port) needsFiltering() bool { return p.config.VLAN() != 0 || len(p.setti
 // vlans returns the VLANs that the port must have, or nil if the bridge ignores VLANs and the claim needs none.
 func (p port) vlans(bridge *netlink.Bridge) (*bridgeport.VLANs, error) {
 	untagged := cmp.Or(p.config.VLAN(), int(ptr.Deref(bridge.VlanDefaultPVID, 0)))
-	switch filters, needed := filtersVLANs(bridge), p.needsFiltering(); {
+	filters := filtersVLANs(bridge)
+	needed := p.needsFiltering()
+	switch {
 	case !filters && needed:
 		return nil, problem.Errorf("the bridge %s does not separate VLANs", bridge.Name).
 			Fix("on the node, run: ip link set %s type bridge vlan_filtering 1", bridge.Name)
@@ -98,7 +100,8 @@ func (p port) add(ctx context.Context) (index int, err error) {
 			end = nil
 		}
 		if end == nil {
-			if end, err = p.createPair(h, bridge); err != nil {
+			end, err = p.createPair(h, bridge)
+			if err != nil {
 				return fmt.Errorf("create a veth pair: %w", err)
 			}
 		}
@@ -152,9 +155,12 @@ func (p port) createPair(h *rtlink.Conn, bridge *netlink.Bridge) (netlink.Link, 
 		return nil, err
 	}
 	pair := netlink.NewVeth(netlink.NewLinkAttrs())
-	pair.Name, pair.Group, pair.MTU = p.hostEndName(), unfinishedGroup, bridge.MTU
+	pair.Name = p.hostEndName()
+	pair.Group = unfinishedGroup
+	pair.MTU = bridge.MTU
 	pair.HardwareAddr = net.HardwareAddr{0xfe, 0xff, mac[2], mac[3], mac[4], ^mac[5]} // above those of cards
-	pair.PeerName, pair.PeerHardwareAddr = hostName(p.name), mac
+	pair.PeerName = hostName(p.name)
+	pair.PeerHardwareAddr = mac
 	if isOurBridge(bridge.Attrs()) {
 		pair.MTU = cmp.Or(p.config.MTU(), defaultVethMTU)
 	}

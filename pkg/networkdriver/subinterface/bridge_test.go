@@ -121,7 +121,8 @@ func (p *pod) mustReach(n int) {
 
 func TestBridgeIsCreatedAndRemoved(t *testing.T) {
 	h := newBridgeHost(t, modeCreate)
-	names, published := h.names(), h.scan()
+	names := h.names()
+	published := h.scan()
 	one, two := h.start(h.claim(1, `"mtu": 1300,`)), h.start(h.claim(2, `"mtu": 9000,`))
 	one.mustReach(2)
 	require.Equal(t, 9000, two.link().Attrs().MTU)
@@ -147,7 +148,8 @@ func TestBridgeOfTheNodeStaysUnchanged(t *testing.T) {
 		attrs := h.link("br0").Attrs()
 		return fmt.Sprint(attrs.MTU, attrs.HardwareAddr, attrs.Alias, attrs.Promisc)
 	}
-	names, before := h.names(), state()
+	names := h.names()
+	before := state()
 	p := h.start(h.claim(1, `"mtu": 1300, "mac": "02:00:00:00:00:01",`))
 	require.Equal(t, before, state())
 	p.stop()
@@ -264,7 +266,9 @@ func TestBridgeAfterCrash(t *testing.T) {
 func TestBridgeVLANs(t *testing.T) {
 	h := newBridgeHost(t, modeCreate)
 	h.needsVLANFiltering()
-	plain, blue, red := h.start(h.claim(1, "")), h.start(h.claim(2, `"vlan": 10,`)), h.start(h.claim(3, `"vlan": 20,`))
+	plain := h.start(h.claim(1, ""))
+	blue := h.start(h.claim(2, `"vlan": 10,`))
+	red := h.start(h.claim(3, `"vlan": 20,`))
 	trunk := h.start(h.claim(4, `"vlan": 10, "bridgePort": {"trunk": [5, "15-4094"]},`))
 	blue.mustReach(4)
 	testenv.IP(t, trunk.Attachment.NetNS, "link add red up link net1 type vlan id 20", "address flush dev net1",

@@ -13,7 +13,8 @@ import (
 
 func TestBridgeLosesItsLastUplink(t *testing.T) {
 	const lost = "BridgeFiltered pf the bridge br0 has lost its last uplink, up0"
-	h, dir := newBridgeHost(t, ""), filepath.Join(t.TempDir(), "uplinks")
+	h := newBridgeHost(t, "")
+	dir := filepath.Join(t.TempDir(), "uplinks")
 	restartAgent := func() { h.k.state.uplinks = lastUplinks{dir: dir} }
 	restartAgent()
 	first := h.start(h.claim(1, ""))

@@ -78,10 +78,12 @@ func (k kernel) judgeUplinks(h *rtlink.Conn, view *ciliumvlan.View, bridge *netl
 	if err != nil || !slices.ContainsFunc(uplinks, func(l netlink.Link) bool { return !view.Through(l, nil).IsOpen() }) {
 		return nil, err
 	}
-	paths, carried := make([]ciliumvlan.Path, len(uplinks)), make([]*bridgeport.VLANs, len(uplinks))
+	paths := make([]ciliumvlan.Path, len(uplinks))
+	carried := make([]*bridgeport.VLANs, len(uplinks))
 	for i, uplink := range uplinks {
 		paths[i] = view.Through(uplink, nil)
-		if carried[i], err = carriedBy(bridgeport.Port{Conn: h, Index: uplink.Attrs().Index}, bridge); err != nil {
+		carried[i], err = carriedBy(bridgeport.Port{Conn: h, Index: uplink.Attrs().Index}, bridge)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -121,7 +123,8 @@ func tagOn(carried *bridgeport.VLANs, vlan int, bridge *netlink.Bridge) (tag int
 	if carried == nil {
 		return vlan, true
 	}
-	if vlan = cmp.Or(vlan, int(ptr.Deref(bridge.VlanDefaultPVID, 0))); carried[vlan] == bridgeport.Tagged {
+	vlan = cmp.Or(vlan, int(ptr.Deref(bridge.VlanDefaultPVID, 0)))
+	if carried[vlan] == bridgeport.Tagged {
 		return vlan, true
 	}
 	return 0, carried[vlan] != 0
@@ -169,7 +172,9 @@ func (k kernel) ciliumProblems(parents []scannedParent) (problems []v2alpha1.Pro
 			})
 		}
 		for _, f := range found {
-			f.Impact, f.Manager, f.Interface = v2alpha1.ImpactNotice, k.kind, p.name
+			f.Impact = v2alpha1.ImpactNotice
+			f.Manager = k.kind
+			f.Interface = p.name
 			problems = append(problems, f)
 		}
 	}
@@ -178,14 +183,19 @@ func (k kernel) ciliumProblems(parents []scannedParent) (problems []v2alpha1.Pro
 
 // groupVerdicts returns a problem for each reason that some VLAN has.
 func groupVerdicts(untagged, tagged vlanJudge) (problems []v2alpha1.Problem) {
-	for vlan, judge := int32(0), untagged; vlan <= types.MaxVLAN; vlan, judge = vlan+1, tagged {
+	for vlan := int32(0); vlan <= types.MaxVLAN; vlan++ {
+		judge := tagged
+		if vlan == 0 {
+			judge = untagged
+		}
 		verdict := judge.of(int(vlan))
 		if verdict.Reason == "" {
 			continue
 		}
 		i := slices.IndexFunc(problems, func(p v2alpha1.Problem) bool { return p.Reason == verdict.Reason })
 		if i < 0 {
-			i, problems = len(problems), append(problems,
+			i = len(problems)
+			problems = append(problems,
 				v2alpha1.Problem{Reason: verdict.Reason, Message: verdict.Message(0)})
 		}
 		if ranges := problems[i].VLANs; len(ranges) > 0 && ranges[len(ranges)-1].To == vlan-1 {
@@ -214,7 +224,8 @@ func CiliumVLANFilter() func(types.Prepared) ([]types.Fault, error) {
 			return nil, nil
 		}
 		if time.Since(began) > roundLength {
-			found, began = map[lower][]types.Fault{}, time.Now()
+			found = map[lower][]types.Fault{}
+			began = time.Now()
 		}
 		key := lower{l.of, l.placement.Parent, prepared.Config.VLAN(), ""}
 		settings := port{l, prepared.Config}.settings()

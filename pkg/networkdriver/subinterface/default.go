@@ -81,7 +81,8 @@ func (k kernel) routeNIC(nics map[string]nicInfo) (name string, metric uint32, r
 	case isTunnel(nics[names[0]]):
 		refusal = names[0] + " is a tunnel"
 	case k.isWireless(names[0]) && !k.isForIPvlan():
-		refusal, fix = names[0]+" uses Wi-Fi, which carries only one MAC address", "use ipvlan, or "+fix
+		refusal = names[0] + " uses Wi-Fi, which carries only one MAC address"
+		fix = "use ipvlan, or " + fix
 	case nics[names[0]].unsuitable != "":
 		refusal = names[0] + " " + nics[names[0]].unsuitable
 	default:
@@ -128,7 +129,8 @@ func (l *link) trunkOf(h *rtlink.Conn, parent netlink.Link) (netlink.Link, error
 	}
 	for parent.Type() == "vlan" {
 		attrs := parent.Attrs()
-		if parent, err = h.ByIndex(attrs.ParentIndex); err != nil {
+		parent, err = h.ByIndex(attrs.ParentIndex)
+		if err != nil {
 			return nil, err
 		} else if parent == nil || attrs.NetNsID >= 0 {
 			return nil, fmt.Errorf("%w: to put the claim's VLAN on %s as a second tag, name it as the parent",

@@ -24,7 +24,8 @@ func TestStopSearchesOnlyIfTheNamespaceSurvives(t *testing.T) {
 	for survives, want := range map[bool]podnet.Place{true: podnet.Gone, false: podnet.InPod} {
 		t.Run(fmt.Sprint(survives), func(t *testing.T) {
 			p := deferredPod(t, network(0, 0))
-			mover, netns := p.h.mover(), testenv.NetNS(t)
+			mover := p.h.mover()
+			netns := testenv.NetNS(t)
 			_, err := mover.Attach(t.Context(), netns, p.Device, 0, p.Config)
 			require.NoError(t, err)
 			testenv.IP(t, p.h.k.netns, "link add witness type veth peer name eth0 netns "+netns)

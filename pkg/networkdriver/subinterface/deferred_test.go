@@ -71,7 +71,8 @@ func TestDeferredLifeCycle(t *testing.T) {
 			cfg := network(vlan, 1400)
 			cfg.MAC = "02:00:00:00:00:07"
 			p := deferredPod(t, cfg)
-			h, lower := p.h, map[int]string{0: "nic0", 7: "nic0.7"}[vlan]
+			h := p.h
+			lower := map[int]string{0: "nic0", 7: "nic0.7"}[vlan]
 			prepared := h.names()
 			for range 2 { // The second sandbox needs no new Setup.
 				netns := h.newNamespace()

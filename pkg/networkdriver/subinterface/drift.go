@@ -127,7 +127,8 @@ func (o *observed) isExclusive(ctx context.Context, test func(users) bool) bool 
 	if err == nil {
 		defer h.Close()
 		var u users
-		if u, err = o.kernel.usersOf(ctx, h, o.lower()); err == nil {
+		u, err = o.kernel.usersOf(ctx, h, o.lower())
+		if err == nil {
 			return test(u)
 		}
 	}
@@ -140,7 +141,8 @@ func (o *observed) isExclusive(ctx context.Context, test func(users) bool) bool 
 // macvlan interface when the lower interface's MTU drops, but never raises it again. An ipvlan interface follows in
 // both directions. Any other MTU is the pod's own choice.
 func (o *observed) noteForcedMTU() {
-	mtu, wanted := o.own.Attrs().MTU, o.config.MTU()
+	mtu := o.own.Attrs().MTU
+	wanted := o.config.MTU()
 	_, follows := o.own.(*netlink.IPVlan)
 	switch {
 	case wanted == 0 || o.attachment == nil || o.kernel.isForIPoIB():

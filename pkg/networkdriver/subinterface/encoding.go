@@ -38,7 +38,8 @@ type record struct {
 func (l *link) Encode(to device.Store) ([]byte, error) {
 	r := record{Name: l.name, Of: l.of, Owner: l.owner, IfIndex: l.index, MTU: l.mtu, MAC: l.mac}
 	if to != device.ClaimStatus {
-		r.On, r.RDMA = l.placement, l.rdma
+		r.On = l.placement
+		r.RDMA = l.rdma
 	}
 	return json.Marshal(r)
 }
@@ -77,7 +78,8 @@ func (l *link) withJournalData(data []byte) (types.Device, error) {
 		return nil, fmt.Errorf("%s link %s: the field on is missing or is not the link's parent", l.manager, l.name)
 	}
 	restored := *l
-	restored.placement, restored.rdma = r.On, r.RDMA
+	restored.placement = r.On
+	restored.rdma = r.RDMA
 	return &restored, nil
 }
 

@@ -18,7 +18,8 @@ import (
 
 // watch calls notify for the link events that can change the result of a scan.
 func (m *Manager) watch(ctx context.Context, notify func()) error {
-	links, parents := &m.kernel.state.links, parentStates{}
+	links := &m.kernel.state.links
+	parents := parentStates{}
 	defer links.outdate(false)
 	ready := func() {
 		links.outdate(true)
@@ -53,7 +54,8 @@ type parentStates map[int]string
 // update reports whether the event differs from the parent's last one in more than its counters.
 func (p parentStates) update(event syscall.NetlinkMessage) (changed bool) {
 	info := nl.DeserializeIfInfomsg(event.Data)
-	index, state := int(info.Index), fmt.Append(nil, event.Header.Type, info.Family, info.Flags)
+	index := int(info.Index)
+	state := fmt.Append(nil, event.Header.Type, info.Family, info.Flags)
 	for kind, value := range rtlink.Walk(event.Data[unix.SizeofIfInfomsg:]) {
 		switch kind {
 		case unix.IFLA_STATS, unix.IFLA_STATS64, unix.IFLA_AF_SPEC, unix.IFLA_PROMISCUITY, unix.IFLA_ALLMULTI:

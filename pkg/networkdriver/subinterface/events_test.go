@@ -16,7 +16,8 @@ import (
 func TestRepeatedStateOfAParentIsNoChange(t *testing.T) {
 	event := func(kind uint16, flags, mtu, promiscuity uint32) syscall.NetlinkMessage {
 		info := nl.NewIfInfomsg(unix.AF_UNSPEC)
-		info.Index, info.Flags = 2, flags
+		info.Index = 2
+		info.Flags = flags
 		return syscall.NetlinkMessage{Header: syscall.NlMsghdr{Type: kind}, Data: slices.Concat(info.Serialize(),
 			nl.NewRtAttr(unix.IFLA_MTU, nl.Uint32Attr(mtu)).Serialize(),
 			nl.NewRtAttr(unix.IFLA_PROMISCUITY, nl.Uint32Attr(promiscuity)).Serialize())}

@@ -58,16 +58,21 @@ func (k kernel) chooseDefault(nics map[string]nicInfo) (_ defaultChoice, refusal
 	}
 	if !isFailover {
 		if routed != c.intended {
-			if c.former, err = k.nextFormer(c, routed, nics); err != nil {
+			c.former, err = k.nextFormer(c, routed, nics)
+			if err != nil {
 				return c, "", err
 			}
 		}
-		if c.addresses, err = k.nodeAddressesOn(nics[routed], c.addresses); err != nil {
+		c.addresses, err = k.nodeAddressesOn(nics[routed], c.addresses)
+		if err != nil {
 			return c, "", err
 		}
-		c.intended, c.routedAt, c.metric = routed, time.Now(), metric
+		c.intended = routed
+		c.routedAt = time.Now()
+		c.metric = metric
 	}
-	c.inUse, c.trunk = cmp.Or(pinned, c.intended), ""
+	c.inUse = cmp.Or(pinned, c.intended)
+	c.trunk = ""
 	if found, exists := nics[c.inUse]; exists {
 		c.trunk = trunkAmong(nics, found).attrs.Name
 	}

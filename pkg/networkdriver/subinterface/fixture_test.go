@@ -49,7 +49,8 @@ func (h *host) search(context.Context, netnamespace.ID) iter.Seq2[*netnamespace.
 			ns, err := netnamespace.Open(path)
 			require.NoError(h.t, err)
 			more := yield(ns, nil)
-			if ns.Close(); !more {
+			ns.Close()
+			if !more {
 				return
 			}
 		}
@@ -89,7 +90,8 @@ func (h *host) link(name string) netlink.Link {
 // on returns the attributes of a new interface on top of another one.
 func (h *host) on(lower, name string) netlink.LinkAttrs {
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.ParentIndex = name, h.link(lower).Attrs().Index
+	attrs.Name = name
+	attrs.ParentIndex = h.link(lower).Attrs().Index
 	return attrs
 }
 

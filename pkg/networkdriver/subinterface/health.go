@@ -20,7 +20,8 @@ func (m *Manager) ReportsHealth() bool { return true }
 // Examine implements [device.Manager]. It examines prepared subinterfaces. The scan reports the health of parents.
 func (m *Manager) Examine(_ context.Context, devices []types.Prepared, _ bool) ([][]types.Fault, []error) {
 	seen, errs := m.observeAll(devices)
-	faults, watched := make([][]types.Fault, len(devices)), map[int]bool{}
+	faults := make([][]types.Fault, len(devices))
+	watched := map[int]bool{}
 	for i, o := range seen {
 		if o == nil {
 			continue
@@ -57,7 +58,8 @@ func (m *Manager) observeAll(devices []types.Prepared) ([]*observed, []error) {
 		h, err = m.kernel.open()
 		return err
 	})
-	seen, errs := make([]*observed, len(devices)), make([]error, len(devices))
+	seen := make([]*observed, len(devices))
+	errs := make([]error, len(devices))
 	below := sharedLinks{}
 	for i, p := range devices {
 		l, ok := p.Device.(*link)

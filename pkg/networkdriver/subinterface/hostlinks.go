@@ -29,18 +29,21 @@ type hostLinks struct {
 func (c *hostLinks) outdate(isFollowed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.isFollowed, c.links = isFollowed, nil
+	c.isFollowed = isFollowed
+	c.links = nil
 	c.events++
 }
 
 // list returns all interfaces. It rereads those that are down, because some of their changes cause no event.
 func (c *hostLinks) list(h *rtlink.Conn) ([]netlink.Link, error) {
 	c.mu.Lock()
-	links, events := slices.Clone(c.links), c.events
+	links := slices.Clone(c.links)
+	events := c.events
 	c.mu.Unlock()
 	for i, l := range links {
 		if !isUp(l.Attrs()) {
-			if links[i], _ = h.ByIndex(l.Attrs().Index); links[i] == nil {
+			links[i], _ = h.ByIndex(l.Attrs().Index)
+			if links[i] == nil {
 				links = nil
 				break
 			}

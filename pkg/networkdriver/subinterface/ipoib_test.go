@@ -26,7 +26,8 @@ func joined(n types.Network) types.DeviceConfig { return types.DeviceConfig{Netw
 
 func TestIPoIBChild(t *testing.T) {
 	card := cardmodel.NewNode(t, cardmodel.MLX5InfiniBand(), 0)
-	port, l := card.IPoIBPort(), shareOfKind(types.DeviceManagerTypeIPoIB, "datagram")
+	port := card.IPoIBPort()
+	l := shareOfKind(types.DeviceManagerTypeIPoIB, "datagram")
 	require.Empty(t, l.kernel.unsuitable(port, nil))
 	require.NotEmpty(t, kernel{kind: "macvlan"}.unsuitable(port, nil))
 	attrs := netlink.LinkAttrs{ParentIndex: port.Index, Alias: l.Link().Alias}
@@ -75,7 +76,8 @@ func TestIPoIBRefusals(t *testing.T) {
 func TestIPoIBChildHasItsPartitionsMTU(t *testing.T) {
 	const small, large = 2044, 4092
 	card := cardmodel.NewNode(t, cardmodel.MLX5InfiniBand(), 0)
-	port, l := card.IPoIBPort(), shareOfKind(types.DeviceManagerTypeIPoIB, "datagram")
+	port := card.IPoIBPort()
+	l := shareOfKind(types.DeviceManagerTypeIPoIB, "datagram")
 	port.MTU = small
 	cfg := joined(types.Network{PartitionKey: 1, MTU: large})
 	require.NoError(t, l.Validate(cfg))

@@ -27,7 +27,8 @@ func (h *host) writeSysctl(name, value string) (path string) {
 }
 
 func TestHostStaysOffTheDriversLinks(t *testing.T) {
-	h, run := newBridgeHost(t, modeCreate), t.TempDir()
+	h := newBridgeHost(t, modeCreate)
+	run := t.TempDir()
 	h.hasNodeAndPods("192.0.2.1")
 	h.m.kernel = h.k
 	h.k.state.managers = netmanager.New(run)
@@ -128,7 +129,8 @@ func TestFirewallCutsPortOff(t *testing.T) {
 		{"ip6", "drop", false},
 	} {
 		t.Log(tc)
-		if load(tc.family, tc.rules); tc.drops {
+		load(tc.family, tc.rules)
+		if tc.drops {
 			require.False(t, connects(100*time.Millisecond))
 			h.runFix(one)
 		}

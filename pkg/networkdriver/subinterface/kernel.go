@@ -188,14 +188,16 @@ func (k kernel) add(ctx context.Context, l *link, cfg types.DeviceConfig, create
 
 // preparePath returns the interfaces below the subinterface once they can carry the claim's frames.
 func (k kernel) preparePath(ctx context.Context, h *nic.Place, l *link, cfg types.DeviceConfig) (p path, err error) {
-	if p.parent, err = l.findParent(h.Conn); err != nil {
+	p.parent, err = l.findParent(h.Conn)
+	if err != nil {
 		return path{}, err
 	} else if p.parent == nil {
 		return path{}, problem.NoParent.Wrap(errors.New("there is no such interface on the node"))
 	}
 	if cfg.VLAN() != 0 {
 		untagged := p.parent
-		if p.parent, err = l.trunkOf(h.Conn, untagged); err != nil {
+		p.parent, err = l.trunkOf(h.Conn, untagged)
+		if err != nil {
 			return path{}, err
 		}
 		if err := checkOwnVLAN(untagged, p.parent, cfg.VLAN()); err != nil {
@@ -205,7 +207,8 @@ func (k kernel) preparePath(ctx context.Context, h *nic.Place, l *link, cfg type
 	if err := p.check(cfg); err != nil || cfg.VLAN() == 0 {
 		return p, err
 	}
-	if p.vlan, err = k.joinVLAN(ctx, h, p.parent, cfg.VLAN(), l.name); err != nil {
+	p.vlan, err = k.joinVLAN(ctx, h, p.parent, cfg.VLAN(), l.name)
+	if err != nil {
 		return path{}, err
 	}
 	return p, p.check(cfg)
@@ -227,13 +230,15 @@ func checkOwnVLAN(parent, trunk netlink.Link, vlan int) error {
 
 // createOnHost is the [creator] of a subinterface that is moved into its pod later.
 func (l *link) createOnHost(ctx context.Context, h *nic.Place, p path, cfg types.DeviceConfig) (at location, err error) {
-	k, lower := l.kernel, p.lower()
+	k := l.kernel
+	lower := p.lower()
 	attrs := l.newAttrs(lower)
 	if l.manager == types.DeviceManagerTypeMacvlan {
 		err = l.addMacvlan(h.Conn, attrs)
 	} else if k.isForIPoIB() {
 		var child netlink.Link
-		if child, err = l.ipoibChild(attrs, lower, cfg); err == nil {
+		child, err = l.ipoibChild(attrs, lower, cfg)
+		if err == nil {
 			err = h.AddLink(child)
 		}
 	} else {
@@ -267,12 +272,15 @@ func (l *link) createOnHost(ctx context.Context, h *nic.Place, p path, cfg types
 // newAttrs returns the attributes with which the subinterface is created.
 func (l *link) newAttrs(lower netlink.Link) netlink.LinkAttrs {
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.ParentIndex, attrs.Group = hostName(l.name), lower.Attrs().Index, unfinishedGroup
+	attrs.Name = hostName(l.name)
+	attrs.ParentIndex = lower.Attrs().Index
+	attrs.Group = unfinishedGroup
 	return attrs
 }
 
 func (l *link) addMacvlan(h *rtlink.Conn, attrs netlink.LinkAttrs) (err error) {
-	if attrs.HardwareAddr, err = net.ParseMAC(l.mac); err != nil {
+	attrs.HardwareAddr, err = net.ParseMAC(l.mac)
+	if err != nil {
 		return err
 	}
 	return h.AddLink(&netlink.Macvlan{LinkAttrs: attrs, Mode: macvlanModes[l.placement.Mode]})

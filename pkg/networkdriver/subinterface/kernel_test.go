@@ -41,7 +41,8 @@ func newHost(t testing.TB, kind types.DeviceManagerType) *host {
 	require.NoError(t, err)
 	t.Cleanup(h.Close)
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.Flags = "nic0", net.FlagUp
+	attrs.Name = "nic0"
+	attrs.Flags = net.FlagUp
 	require.NoError(t, h.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "switch"}))
 	require.NoError(t, h.LinkSetUp(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "switch"}}))
 	node := &host{Handle: h, t: t}
@@ -78,7 +79,8 @@ func (h *host) needs(kind string) {
 	nic, err := h.LinkByName("nic0")
 	require.NoError(h.t, err)
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.ParentIndex = "probe", nic.Attrs().Index
+	attrs.Name = "probe"
+	attrs.ParentIndex = nic.Attrs().Index
 	var probe netlink.Link = &netlink.GenericLink{LinkAttrs: attrs, LinkType: kind}
 	if kind == "vlan" {
 		probe = &netlink.Vlan{LinkAttrs: attrs, VlanId: 9}
@@ -151,7 +153,9 @@ func TestUnfinishedLink(t *testing.T) {
 	require.NoError(t, err)
 	add := func(group uint32) {
 		attrs := netlink.NewLinkAttrs()
-		attrs.Name, attrs.ParentIndex, attrs.Group = dev.Info().KernelIfName, nic.Attrs().Index, group
+		attrs.Name = dev.Info().KernelIfName
+		attrs.ParentIndex = nic.Attrs().Index
+		attrs.Group = group
 		require.NoError(t, h.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs, Mode: netlink.MACVLAN_MODE_BRIDGE}))
 	}
 	add(unfinishedGroup)
@@ -182,14 +186,18 @@ func TestScan(t *testing.T) {
 	attrs.Name = "br0"
 	bridge := &netlink.Bridge{LinkAttrs: attrs}
 	require.NoError(t, h.LinkAdd(bridge))
-	attrs.Name, attrs.MasterIndex = "port", bridge.Index
+	attrs.Name = "port"
+	attrs.MasterIndex = bridge.Index
 	require.NoError(t, h.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "portpeer"}))
 	nic, err := h.LinkByName("nic0")
 	require.NoError(t, err)
-	attrs.Name, attrs.MasterIndex, attrs.ParentIndex = "mv", 0, nic.Attrs().Index
+	attrs.Name = "mv"
+	attrs.MasterIndex = 0
+	attrs.ParentIndex = nic.Attrs().Index
 	require.NoError(t, h.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs, Mode: netlink.MACVLAN_MODE_BRIDGE}))
 
-	attrs.Name, attrs.ParentIndex = "dummy0", 0
+	attrs.Name = "dummy0"
+	attrs.ParentIndex = 0
 	ours := &netlink.Veth{LinkAttrs: attrs, PeerName: "dummypeer"} // not every kernel has dummy links
 	require.NoError(t, h.LinkAdd(ours))
 	require.NoError(t, h.LinkSetAlias(ours, aliasOf("dummy0")))
@@ -270,7 +278,9 @@ func TestVLAN(t *testing.T) {
 	nic, err := conn.ByName("nic0")
 	require.NoError(t, err)
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.ParentIndex, attrs.Group = "nic0.7", nic.Attrs().Index, unfinishedGroup
+	attrs.Name = "nic0.7"
+	attrs.ParentIndex = nic.Attrs().Index
+	attrs.Group = unfinishedGroup
 	require.NoError(t, h.LinkAdd(&netlink.Vlan{LinkAttrs: attrs, VlanId: vlan}))
 	require.NoError(t, one.Free(t.Context(), cfg))
 	require.Equal(t, before, h.names())
@@ -279,7 +289,9 @@ func TestVLAN(t *testing.T) {
 	require.NoError(t, one.Free(t.Context(), cfg))
 	require.Equal(t, before, h.names())
 
-	attrs.Name, attrs.Group, attrs.Flags = "storage", 0, net.FlagUp
+	attrs.Name = "storage"
+	attrs.Group = 0
+	attrs.Flags = net.FlagUp
 	require.NoError(t, h.LinkAdd(&netlink.Vlan{LinkAttrs: attrs, VlanId: vlan}))
 	one, err = devicetest.From(one.Setup(t.Context(), cfg))
 	require.NoError(t, err)
@@ -292,7 +304,8 @@ func TestSmallerMTU(t *testing.T) {
 	h := newHost(t, types.DeviceManagerTypeMacvlan)
 	dev, err := devicetest.From(h.share("bridge", "one", "1").Setup(t.Context(), types.DeviceConfig{}))
 	require.NoError(t, err)
-	pod, mover := testenv.NetNS(t), podnet.New(h.k.log, podnet.Config{HostNetNS: h.k.netns, Sysfs: h.k.sysfs})
+	pod := testenv.NetNS(t)
+	mover := podnet.New(h.k.log, podnet.Config{HostNetNS: h.k.netns, Sysfs: h.k.sysfs})
 	_, err = mover.Attach(t.Context(), pod, dev, 0, types.DeviceConfig{PodIfName: "net1"})
 	require.NoError(t, err)
 	nic, err := h.LinkByName("nic0")

@@ -48,7 +48,9 @@ func withHeldNames(manager types.DeviceManagerType, parents *[]Parent, held map[
 	for i, p := range *parents {
 		for j, name := range held[nameOf(manager, p.IfName)] {
 			renamed := p
-			if renamed.IfName, renamed.listedAs = name, p.IfName; j == 0 {
+			renamed.listedAs = p.IfName
+			renamed.IfName = name
+			if j == 0 {
 				all[i] = renamed
 			} else {
 				all = append(all, renamed)

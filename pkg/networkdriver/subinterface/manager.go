@@ -65,7 +65,9 @@ func (m *Manager) scan() (types.Snapshot, error) {
 	configured := map[int]string{} // the first name under which the configuration lists each interface
 	var published []scannedParent
 	for i, p := range m.parents {
-		ifName, subject, isDefault := p.IfName, p.IfName, m.followsDefaultRoute(p, nics)
+		ifName := p.IfName
+		subject := p.IfName
+		isDefault := m.followsDefaultRoute(p, nics)
 		listed := cmp.Or(p.listedAs, p.IfName)
 		unmet := func(field, message string) {
 			s.Problems = append(s.Problems, types.Problem{
@@ -155,7 +157,8 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		}
 		published = append(published, scanned)
 		p.IfName = found.attrs.Name // sysfs does not know alternative names
-		if dev.hardware = m.kernel.hardwareOf(p, found.cards); p.RDMA && dev.hardware.rdma.Name == "" {
+		dev.hardware = m.kernel.hardwareOf(p, found.cards)
+		if p.RDMA && dev.hardware.rdma.Name == "" {
 			unmet("rdma", problem.Sprintf("has no RDMA device").Fix("load the NIC's RDMA kernel module on the node"))
 		}
 		s.Devices = append(s.Devices, dev)

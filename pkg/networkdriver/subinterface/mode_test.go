@@ -13,7 +13,8 @@ import (
 )
 
 func TestExcludes(t *testing.T) {
-	l2, bridge := mode{ipvlan, "L2"}, mode{macvlan, "bridge"}
+	l2 := mode{ipvlan, "L2"}
+	bridge := mode{macvlan, "bridge"}
 	for _, c := range []struct {
 		present            netlink.Link
 		excludesL2, bridge bool

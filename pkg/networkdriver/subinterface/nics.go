@@ -90,7 +90,8 @@ func (k kernel) nics() (map[string]nicInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	names, uppers := map[int]string{}, map[int][]netlink.Link{}
+	names := map[int]string{}
+	uppers := map[int][]netlink.Link{}
 	for _, l := range links {
 		names[l.Attrs().Index] = l.Attrs().Name
 		if lower := l.Attrs().ParentIndex; nic.IsOn(l, lower) {
@@ -101,14 +102,16 @@ func (k kernel) nics() (map[string]nicInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	ports, uplinks := portsOf(links, "device"), uplinksOf(links)
+	ports := portsOf(links, "device")
+	uplinks := uplinksOf(links)
 	nics := make(map[string]nicInfo, len(links))
 	for _, l := range links {
 		attrs := l.Attrs()
 		unsuitable := k.unsuitable(l, names)
 		cards := ports[attrs.Index]
 		if l.Type() == "vlan" && attrs.NetNsID < 0 {
-			if cards = ports[attrs.ParentIndex]; cards == nil {
+			cards = ports[attrs.ParentIndex]
+			if cards == nil {
 				cards = []string{names[attrs.ParentIndex]}
 			}
 		}

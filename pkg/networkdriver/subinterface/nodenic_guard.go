@@ -81,7 +81,8 @@ func (o *observed) checkInterception() error {
 	if !k.isForIPvlan() {
 		return nil
 	}
-	g, lower := &k.state.guard, o.lower().Attrs()
+	g := &k.state.guard
+	lower := o.lower().Attrs()
 	if own := k.state.nodeNICs.Load(); own == nil || (*own)[lower.Index] == "" {
 		g.forget(o.name)
 		return nil
@@ -93,7 +94,8 @@ func (o *observed) checkInterception() error {
 	if o.attachment == nil {
 		g.setPassed(o.name, 0)
 		// Each attach gets a new lease. The runtime waits for this check, so it reads routes only to confirm an error.
-		if addrs = addressesOf(o.config.WithLease(nil)); isKnown && checkNeeded(last.Needed, addrs) == nil {
+		addrs = addressesOf(o.config.WithLease(nil))
+		if isKnown && checkNeeded(last.Needed, addrs) == nil {
 			return nil
 		}
 	}

@@ -57,7 +57,8 @@ func TestPoolsOnNodeNIC(t *testing.T) {
 		t.Run(c.mode+" "+c.claims+" "+c.capabilities, func(t *testing.T) {
 			pool := poolConfig{PoolName: "p", Claims: c.claims, PodCapabilities: c.capabilities}
 			h := newNodeNIC(t, pool)
-			m, share := h.manager(Parent{IfName: "nic0", Mode: c.mode, Links: 2}), h.share(c.mode, "one", "1")
+			m := h.manager(Parent{IfName: "nic0", Mode: c.mode, Links: 2})
+			share := h.share(c.mode, "one", "1")
 			s, err := m.scan()
 			require.NoError(t, err)
 			err = Permit(share, network(0, 0), pool)
@@ -103,7 +104,8 @@ func TestIPvlanFollowsDefaultRouteToWiFi(t *testing.T) {
 func TestPrepareRefusesNeededAddresses(t *testing.T) {
 	h := newNodeNIC(t, restrictedPool())
 	testenv.IP(t, h.k.netns, "route add 192.0.2.64/28 dev switch")
-	before, share := h.names(), h.share("L2", "one", "1")
+	before := h.names()
+	share := h.share("L2", "one", "1")
 	for address, want := range map[string]string{
 		"192.0.2.11": "is the node's own", "192.0.2.1": "is a gateway", "192.0.2.65": "is in 192.0.2.64/28",
 	} {
@@ -148,7 +150,8 @@ func TestNodeGetsAddressOfPod(t *testing.T) {
 	waiting.attachment = nil
 	check := (*observed).checkInterception
 	defer h.k.state.guard.forget(running.name)
-	survey, mover := &podnet.Survey{}, podnet.New(h.k.log, podnet.Config{HostNetNS: h.k.netns})
+	survey := &podnet.Survey{}
+	mover := podnet.New(h.k.log, podnet.Config{HostNetNS: h.k.netns})
 	defer survey.Listen(mover)()
 	running.kernel.node = &types.Node{LastChange: survey.LastChange}
 	p.Attachment.IfIndex = running.own.Attrs().Index

@@ -24,15 +24,20 @@ func checkReachable(dev types.Device, cfg types.DeviceConfig) error {
 	var cause, fix string
 	switch l, ok := dev.(*link); {
 	case !ok || l.isPort() || l.kernel.isForIPoIB() || l.placement == nil:
-		cause, fix = "is only for macvlan and ipvlan", "use such a device"
+		cause = "is only for macvlan and ipvlan"
+		fix = "use such a device"
 	case l.placement.Mode != "bridge" && l.placement.Mode != "L2":
-		cause, fix = "does not work in "+l.mode().String(), "use the mode bridge for macvlan and L2 for ipvlan"
+		cause = "does not work in " + l.mode().String()
+		fix = "use the mode bridge for macvlan and L2 for ipvlan"
 	case cfg.Bond != nil:
-		cause, fix = "does not work for a bond", "use one device"
+		cause = "does not work for a bond"
+		fix = "use one device"
 	case cfg.Guest != types.NoGuest:
-		cause, fix = "does not work for a virtual machine", "use a bridge"
+		cause = "does not work for a virtual machine"
+		fix = "use a bridge"
 	case cfg.AllocateOnly, cfg.KeepAddresses, cfg.BringsAddresses():
-		cause, fix = "is only for addresses that the network assigns", "let it assign the pod's address"
+		cause = "is only for addresses that the network assigns"
+		fix = "let it assign the pod's address"
 	default:
 		return nil
 	}

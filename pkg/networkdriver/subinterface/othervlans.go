@@ -167,7 +167,8 @@ func (u *untagged) needsRecall(name string, isByName bool) bool {
 // pod. The parent's name then stands in, so that the claim's condition is right from the start. After a failure, the next
 // check tries again.
 func (s share) recallVLANFilter(ctx context.Context, seen *observed) {
-	u, isByName := s.kernel.state.untagged, seen == nil
+	u := s.kernel.state.untagged
+	isByName := seen == nil
 	if u == nil || s.config.VLAN() != 0 || !u.needsRecall(s.name, isByName) {
 		return
 	}

@@ -57,7 +57,8 @@ func TestUntaggedHearsNoVLAN(t *testing.T) {
 		t.Run(kind.String(), func(t *testing.T) {
 			h := newHost(t, kind)
 			h.needs(kind.String())
-			all, control := []string{"0", "30", "4094", "ad30"}, h.foreign(mode)
+			all := []string{"0", "30", "4094", "ad30"}
+			control := h.foreign(mode)
 			require.ElementsMatch(t, all, control.heard())
 
 			first, second := h.run("first", mode, network(0, 0)), h.run("second", mode, network(0, 0))
@@ -85,7 +86,8 @@ func TestFilterYieldsToPodWithAllowSpoofing(t *testing.T) {
 			before := h.run("before", mode, network(0, 0))
 			require.NotContains(t, before.heard(), "30")
 
-			router, second := h.run("router", mode, allowingSpoofing()), h.run("second", mode, allowingSpoofing())
+			router := h.run("router", mode, allowingSpoofing())
+			second := h.run("second", mode, allowingSpoofing())
 			after := h.run("after", mode, network(0, 0))
 			require.Contains(t, router.heard(), "30")
 			require.Equal(t, []string{hearsByChoice, hearsByChoice, ""},
@@ -145,7 +147,8 @@ func TestFilterCountsEachDropOnce(t *testing.T) {
 func TestFilterLeavesParentWhoseNameIsTaken(t *testing.T) {
 	for _, restarts := range []bool{false, true} {
 		h := newHost(t, macvlan)
-		control, plain := h.foreign("bridge"), h.run("plain", "bridge", network(0, 0))
+		control := h.foreign("bridge")
+		plain := h.run("plain", "bridge", network(0, 0))
 		h.replaceNIC()
 		if restarts {
 			h.restartAgent()
@@ -158,7 +161,8 @@ func TestFilterLeavesParentWhoseNameIsTaken(t *testing.T) {
 
 func TestFilterFollowsPodToAnotherParent(t *testing.T) {
 	h := newHost(t, macvlan)
-	control, plain := h.foreign("bridge"), h.run("plain", "bridge", network(0, 0))
+	control := h.foreign("bridge")
+	plain := h.run("plain", "bridge", network(0, 0))
 	require.NoError(t, h.mover().Detach(t.Context(), plain.Attachment.NetNS, plain.Device))
 	require.NoError(t, h.LinkDel(h.link(plain.Device.KernelIfName())))
 	h.replaceNIC()
@@ -202,7 +206,8 @@ func TestSweepRemovesFilterOfFormerPodWithTheSameName(t *testing.T) {
 	control := h.foreign("bridge")
 	require.NotContains(t, control.heard(), "30")
 	tagged := &pod{h: h}
-	tagged.Device, tagged.Config = former.Device, network(30, 0)
+	tagged.Device = former.Device
+	tagged.Config = network(30, 0)
 	require.True(t, h.sweep(tagged))
 	require.Contains(t, control.heard(), "30")
 }
@@ -221,7 +226,8 @@ func TestSweepKeepsFilterOfDeviceThatIsInNoPodYet(t *testing.T) {
 
 func TestSweepKeepsFilterOfPodThatIsNotRestored(t *testing.T) {
 	h := newHost(t, macvlan)
-	control, unknown := h.foreign("bridge"), h.run("unknown", "bridge", network(0, 0))
+	control := h.foreign("bridge")
+	unknown := h.run("unknown", "bridge", network(0, 0))
 	h.restartAgent()
 	require.False(t, h.sweep())
 	require.NotContains(t, unknown.heard(), "30")
@@ -243,7 +249,8 @@ func TestOlderPodReportsOtherVLANs(t *testing.T) {
 
 func TestVLANInterfacesLoseNoFrame(t *testing.T) {
 	forBothKinds(t, func(t *testing.T, h *host, mode string) {
-		plain, trunk := h.run("plain", mode, network(0, 0)), h.foreign(mode)
+		plain := h.run("plain", mode, network(0, 0))
+		trunk := h.foreign(mode)
 		foreign := h.newNamespace()
 		gets := func(netns, link string, protocol, vlan int) {
 			t.Helper()

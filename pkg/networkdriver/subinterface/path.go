@@ -133,14 +133,16 @@ func (s share) observe(h *rtlink.Conn, below sharedLinks) (_ *observed, err erro
 	case a.Moved:
 		return s.observeByName(h)
 	default:
-		if o.own = s.recall(h, below); o.own == nil {
+		o.own = s.recall(h, below)
+		if o.own == nil {
 			o.own, _, err = h.InNamespace(a.NetNS, a.DeviceIndex())
 		}
 	}
 	if err != nil || o.own == nil || !s.Link().Matches(o.own) {
 		return nil, err
 	}
-	if o.path, err = pathFrom(h, below, o.own.Attrs().ParentIndex, s.config); o.parent == nil {
+	o.path, err = pathFrom(h, below, o.own.Attrs().ParentIndex, s.config)
+	if o.parent == nil {
 		return nil, err
 	}
 	o.noteForcedMTU()
@@ -154,14 +156,17 @@ func (s share) observeByName(h *rtlink.Conn) (_ *observed, err error) {
 		return nil, nil
 	}
 	o := &observed{share: s}
-	if o.parent, err = s.findParent(h); o.parent == nil {
+	o.parent, err = s.findParent(h)
+	if o.parent == nil {
 		return nil, err
 	}
 	if vlan := s.config.VLAN(); vlan != 0 {
-		if o.parent, err = s.trunkOf(h, o.parent); err != nil {
+		o.parent, err = s.trunkOf(h, o.parent)
+		if err != nil {
 			return nil, err
 		}
-		if o.vlan, err = vlanOf(h, o.parent.Attrs().Index, vlan); o.vlan == nil {
+		o.vlan, err = vlanOf(h, o.parent.Attrs().Index, vlan)
+		if o.vlan == nil {
 			return nil, err
 		}
 	}

@@ -55,7 +55,8 @@ func TestParentHealth(t *testing.T) {
 	require.Empty(t, p.health())
 
 	ctx, cancel := context.WithCancel(t.Context())
-	events, done := make(chan struct{}, 100), make(chan error)
+	events := make(chan struct{}, 100)
+	done := make(chan error)
 	go func() { done <- h.manager().WatchLinks(ctx, func() { events <- struct{}{} }) }()
 	<-events // it has subscribed
 	require.NoError(t, h.LinkSetDown(h.link("nic0")))

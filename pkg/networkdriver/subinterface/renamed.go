@@ -26,7 +26,8 @@ func (m *Manager) podsElsewhere(p Parent, named nicInfo, nics map[string]nicInfo
 		return ""
 	}
 	defer h.Close()
-	below, device := sharedLinks{}, nameOf(m.kind, p.IfName)
+	below := sharedLinks{}
+	device := nameOf(m.kind, p.IfName)
 	for s := range m.kernel.eachShare {
 		if s.of != device {
 			continue
@@ -54,7 +55,8 @@ func (k kernel) pinnedNIC(nics map[string]nicInfo, routed string) (name string) 
 		if s.of != k.defaultDevice() {
 			continue
 		}
-		if name = s.placement.Parent; nics[name].attrs == nil && s.isOn(routed) {
+		name = s.placement.Parent
+		if nics[name].attrs == nil && s.isOn(routed) {
 			return routed
 		}
 	}

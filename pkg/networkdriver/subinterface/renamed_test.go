@@ -33,7 +33,8 @@ func TestRenamedParentLeavesPodsHealthy(t *testing.T) {
 	}{"macvlan": {macvlan, "bridge", 0}, "ipvlan": {ipvlan, "L2", 0}, "VLAN": {macvlan, "bridge", 40}} {
 		t.Run(name, func(t *testing.T) {
 			h := newHost(t, c.kind)
-			if h.needs(c.kind.String()); c.vlan != 0 {
+			h.needs(c.kind.String())
+			if c.vlan != 0 {
 				h.needs("vlan")
 			}
 			ip := func(commands ...string) { testenv.IP(t, h.k.netns, commands...) }

@@ -41,7 +41,9 @@ func TestNames(t *testing.T) {
 // A subinterface gets the same MAC address for the same allocation, and never the address of a physical NIC.
 func TestAddress(t *testing.T) {
 	p := macvlanParent()
-	one, again, other := p.newShare("macvlan-bond0-v7-0", "uid/net/0").(*link), p.newShare("macvlan-bond0-v7-1", "uid/net/0").(*link), p.newShare("macvlan-bond0-v7-1", "uid/net/1").(*link)
+	one := p.newShare("macvlan-bond0-v7-0", "uid/net/0").(*link)
+	again := p.newShare("macvlan-bond0-v7-1", "uid/net/0").(*link)
+	other := p.newShare("macvlan-bond0-v7-1", "uid/net/1").(*link)
 	require.Equal(t, one.mac, again.mac)
 	require.NotEqual(t, one.mac, other.mac)
 	one.index = 7
@@ -70,7 +72,8 @@ func TestMatch(t *testing.T) {
 
 func TestValidate(t *testing.T) {
 	l := macvlanParent().newShare("macvlan-bond0-v7-0", "")
-	vlan, trust := 7, true
+	vlan := 7
+	trust := true
 	for want, cfg := range map[string]types.DeviceConfig{
 		"driver":        {Driver: v2alpha1.DriverVFIO},
 		"keepAddresses": {KeepAddresses: true},
@@ -180,7 +183,8 @@ func TestWire(t *testing.T) {
 // All tenants know the names of numbered shares, and a pod can set the alias of its own link.
 func TestAliasIsTheClaims(t *testing.T) {
 	p := macvlanParent()
-	earlier, present := p.newShare("macvlan-bond0-v7-0", "one/net/0").Link(), p.newShare("macvlan-bond0-v7-0", "other/net/0").Link()
+	earlier := p.newShare("macvlan-bond0-v7-0", "one/net/0").Link()
+	present := p.newShare("macvlan-bond0-v7-0", "other/net/0").Link()
 	left := &netlink.Macvlan{LinkAttrs: netlink.LinkAttrs{Alias: earlier.Alias}}
 	require.True(t, earlier.Matches(left))
 	require.False(t, present.Matches(left))

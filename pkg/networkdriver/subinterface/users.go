@@ -29,7 +29,8 @@ type users struct {
 // usersOf returns the users of a host interface. It enters all network namespaces, so call it only in rare steps: a
 // repair, or the release of a VLAN's last subinterface.
 func (k kernel) usersOf(ctx context.Context, h *nic.Place, lower netlink.Link) (u users, err error) {
-	if u.foreign, err = k.hostUseOf(h.Conn, lower); err != nil {
+	u.foreign, err = k.hostUseOf(h.Conn, lower)
+	if err != nil {
 		return users{}, err
 	}
 	for upper, err := range h.Uppers(ctx, lower.Attrs().Index, k.state.namespaces) {

@@ -29,7 +29,10 @@ import (
 
 // linkReaders returns the real code of each feature that reads or changes the link of a running pod.
 func (p *pod) linkReaders(manager device.Manager) map[string]func(context.Context) error {
-	a, log, mover, all := p.Attachment, p.h.k.log, p.h.mover(), []types.Prepared{p.Prepared}
+	a := p.Attachment
+	log := p.h.k.log
+	mover := p.h.mover()
+	all := []types.Prepared{p.Prepared}
 	address := netip.MustParsePrefix("10.0.0.77/24")
 	leased := types.DeviceConfig{Joined: &types.Network{DHCP: &v2alpha1.NetworkDHCP{}, Lease: &types.Lease{
 		Address: address, Server: address.Addr().Next(), ServerMAC: "02:00:00:00:00:01", Expires: time.Now().Add(time.Hour),
@@ -89,12 +92,16 @@ func TestWhateverVanishesUnderPod(t *testing.T) {
 				parent := "nic0"
 				if kind == "bridge" {
 					h := newBridgeHost(t, "")
-					p, manager, parent = h.start(h.claim(1, "")), h.m, "br0"
+					p = h.start(h.claim(1, ""))
+					manager = h.m
+					parent = "br0"
 				} else {
 					h := newHost(t, macvlan)
-					p, manager = h.run("one", "bridge", network(0, 0)), h.manager()
+					p = h.run("one", "bridge", network(0, 0))
+					manager = h.manager()
 				}
-				netns, readers := p.Attachment.NetNS, p.linkReaders(manager)
+				netns := p.Attachment.NetNS
+				readers := p.linkReaders(manager)
 				testenv.IP(t, netns, "link add name guests up type bridge", "link set net1 master guests")
 				for name, read := range readers {
 					require.NoError(t, read(t.Context()), "the control of %s", name)

@@ -97,7 +97,8 @@ func (k kernel) joinVLAN(
 			return nil, err
 		}
 	}
-	if l, err = h.ByIndex(attrs.Index); err != nil || l == nil {
+	l, err = h.ByIndex(attrs.Index)
+	if err != nil || l == nil {
 		return nil, errors.Join(err, fmt.Errorf("VLAN link %s is gone", attrs.Name))
 	}
 	return l, nil
@@ -107,7 +108,8 @@ func (k kernel) joinVLAN(
 func (k kernel) createVLAN(h *rtlink.Conn, parent netlink.Link, vlan int) (netlink.Link, error) {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = vlanName(parent.Attrs().Name, vlan)
-	attrs.ParentIndex, attrs.Group = parent.Attrs().Index, unfinishedGroup
+	attrs.ParentIndex = parent.Attrs().Index
+	attrs.Group = unfinishedGroup
 	if taken, err := h.ByName(attrs.Name); err != nil {
 		return nil, err
 	} else if taken != nil { // the name is taken, for example by an 802.1ad interface
@@ -137,7 +139,8 @@ func (k kernel) configureVLAN(h *rtlink.Conn, l netlink.Link) error {
 	attrs := l.Attrs()
 	change := rtlink.Change{Mask: unix.IFF_NOARP}
 	if attrs.Alias == "" {
-		change.Alias, change.Group = new(aliasOf("vlan-"+attrs.Name)), new(uint32(0))
+		change.Alias = new(aliasOf("vlan-" + attrs.Name))
+		change.Group = new(uint32(0))
 		change.Mask |= unix.IFF_UP
 	} else if use, err := k.hostUseOf(h, l); err != nil || use != "" {
 		return err
@@ -155,8 +158,10 @@ func (k kernel) configureVLAN(h *rtlink.Conn, l netlink.Link) error {
 // repairVLAN brings our VLAN interface up and raises its MTU to that of the parent, which the kernel does not do. It
 // does not change an interface that other programs created or use. The caller must hold the VLAN's lock.
 func (k kernel) repairVLAN(ctx context.Context, h *nic.Place, p path) error {
-	attrs, parent := p.vlan.Attrs(), p.parent.Attrs()
-	down, small := !isUp(attrs) && isUp(parent), attrs.MTU < parent.MTU
+	attrs := p.vlan.Attrs()
+	parent := p.parent.Attrs()
+	down := !isUp(attrs) && isUp(parent)
+	small := attrs.MTU < parent.MTU
 	if !isOurVLAN(p.vlan) || !down && !small {
 		return nil
 	}
@@ -208,7 +213,8 @@ func (k kernel) leaveVLAN(ctx context.Context, h *nic.Place, l *link, vlan int) 
 	if err == nil && v == nil && l.placement != nil {
 		// The agent may have crashed before it added the mark.
 		var parent netlink.Link
-		if parent, err = l.findParent(h.Conn); err == nil && parent != nil {
+		parent, err = l.findParent(h.Conn)
+		if err == nil && parent != nil {
 			parent, err = l.trunkOf(h.Conn, parent)
 		}
 		if errors.Is(err, errNoTrunk) {

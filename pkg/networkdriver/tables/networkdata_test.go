@@ -14,7 +14,8 @@ import (
 )
 
 func TestTargetReportsTheIPv6AddressOfItsGuest(t *testing.T) {
-	all, vm := []string{"192.0.2.1/24", "2001:db8::1/64"}, &types.VirtualMachine{}
+	all := []string{"192.0.2.1/24", "2001:db8::1/64"}
+	vm := &types.VirtualMachine{}
 	row := &DRAAllocation{
 		PreparedDevice: withLink{}, Attachment: &types.Attachment{IfName: "net1", IPs: all[:1]},
 		Config: types.DeviceConfig{Joined: &types.Network{

@@ -13,7 +13,8 @@ import (
 // as long as the pod, or with address reuse as long as its name. No tenant can choose it.
 func (a *DRAAllocation) ConfigWithInterfaceID() types.DeviceConfig {
 	return a.Config.WithSLAAC(func(s *types.SLAAC) {
-		if s.InterfaceID = types.InterfaceIDOf(string(a.PodUID) + "/" + a.DeviceName); a.Config.Joined.Reservation != nil {
+		s.InterfaceID = types.InterfaceIDOf(string(a.PodUID) + "/" + a.DeviceName)
+		if a.Config.Joined.Reservation != nil {
 			s.InterfaceID = types.InterfaceIDOf(a.ReservationSeed())
 		}
 	})

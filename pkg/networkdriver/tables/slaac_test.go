@@ -20,8 +20,12 @@ func TestInterfaceID(t *testing.T) {
 			Config: types.DeviceConfig{Network: "lan", Joined: &types.Network{SLAAC: forged, Reservation: r}}}
 		return row.With(change).ConfigWithInterfaceID().SLAAC().InterfaceID
 	}
-	same, reused := func(*DRAAllocation) {}, &v2alpha1.AddressReservation{Claim: "lan"}
-	nextPod := func(a *DRAAllocation) { a.PodUID, a.DeviceName = "second", "vf2" }
+	same := func(*DRAAllocation) {}
+	reused := &v2alpha1.AddressReservation{Claim: "lan"}
+	nextPod := func(a *DRAAllocation) {
+		a.PodUID = "second"
+		a.DeviceName = "vf2"
+	}
 	require.NotEqual(t, forged.InterfaceID, idOf(nil, same))
 	require.NotEqual(t, idOf(nil, same), idOf(nil, nextPod))
 	require.NotEqual(t, idOf(nil, same), idOf(nil, func(a *DRAAllocation) { a.DeviceName = "vf2" }))

@@ -62,7 +62,8 @@ func TestStateInJSON(t *testing.T) {
 
 func TestQuestionsAboutRow(t *testing.T) {
 	type answers struct{ inService, leaving, waitsOnHost, needsSetup bool }
-	link, moved := &types.Attachment{}, &types.Attachment{Moved: true}
+	link := &types.Attachment{}
+	moved := &types.Attachment{Moved: true}
 	for name, tt := range map[string]struct {
 		row     DRAAllocation
 		summary string

@@ -69,7 +69,8 @@ func (c DeviceConfig) addressing() *Network {
 	switch {
 	case c.Joined != nil && c.BringsAddresses():
 		*n = *c.Joined
-		n.Addresses, n.Routes = nil, nil
+		n.Addresses = nil
+		n.Routes = nil
 	case c.Joined != nil || len(c.Addresses) == 0 && len(c.Routes) == 0 && !c.KeepAddresses && !c.setsInterface():
 		return includingLease(c.Joined)
 	}

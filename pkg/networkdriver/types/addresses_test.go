@@ -170,7 +170,8 @@ func TestRecordWithAddresses(t *testing.T) {
 // A device's main-table routes are known for inline configuration and allocated addresses. Before allocation, only the
 // routes that do not depend on the addresses are known.
 func TestMainRoutes(t *testing.T) {
-	prefix, addr := netip.MustParsePrefix, netip.MustParseAddr
+	prefix := netip.MustParsePrefix
+	addr := netip.MustParseAddr
 	byHand, err := ParseDeviceConfig([]byte(`{"routes":[{"to":"10.0.0.0/8","via":"192.0.2.1"},{"to":"::/0","via":"fe80::1"},{"to":"2001:db8::/32","via":"fe80::1","metric":7}]}`))
 	require.NoError(t, err)
 	require.Equal(t, []RouteKey{{To: prefix("10.0.0.0/8"), Metric: 0}, {To: prefix("::/0"), Metric: 1024}, {To: prefix("2001:db8::/32"), Metric: 7}}, byHand.MainRoutes())

@@ -130,7 +130,9 @@ func parseCNI(raw json.RawMessage) (*CNIConfig, error) {
 		return nil, fmt.Errorf("%.200s", err)
 	}
 	// A stored configuration has no empty lists, and must equal the parsed one.
-	c.Gateways, c.Routes, c.Before = slices.Concat(c.Gateways), slices.Concat(c.Routes), slices.Concat(c.Before)
+	c.Gateways = slices.Concat(c.Gateways)
+	c.Routes = slices.Concat(c.Routes)
+	c.Before = slices.Concat(c.Before)
 	if c.SourceRouting != nil {
 		c.SourceRouting.Gateways = slices.Concat(c.SourceRouting.Gateways)
 	}

@@ -114,11 +114,16 @@ func (c DeviceConfig) VLAN() int { return c.Tag().VLAN }
 
 // Asked returns only the claim's parameters, without the fields that the agent looked up.
 func (c DeviceConfig) Asked() DeviceConfig {
-	c.Joined, c.AllocateOnly, c.BondMember, c.Userspace, c.PFShare = nil, false, 0, false, nil
+	c.Joined = nil
+	c.AllocateOnly = false
+	c.BondMember = 0
+	c.Userspace = false
+	c.PFShare = nil
 	c.Numbered = nil
 	if a := c.Annotated; a != nil {
 		all := c.Addresses
-		c.Annotated, c.Addresses = nil, nil
+		c.Annotated = nil
+		c.Addresses = nil
 		for _, address := range all {
 			if !slices.Contains(a.Addresses, address) {
 				c.Addresses = append(c.Addresses, address)

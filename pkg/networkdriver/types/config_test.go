@@ -115,7 +115,8 @@ func TestParseDeviceConfig(t *testing.T) {
 }
 
 func TestOverride(t *testing.T) {
-	ten, zero := 10, 0
+	ten := 10
+	zero := 0
 	base := DeviceConfig{PodIfName: "a", Vlan: &ten}
 	require.Equal(t, base, base.Override(DeviceConfig{}))
 	require.Equal(t, base, DeviceConfig{}.Override(base))
@@ -134,7 +135,8 @@ func TestOverride(t *testing.T) {
 
 // The network's settings take precedence, and are validated again when they are decoded.
 func TestJoined(t *testing.T) {
-	yes, rate := true, 100
+	yes := true
+	rate := 100
 	whole := DeviceConfig{Network: "storage", Joined: &Network{VLAN: 7, VLANPriority: 3, VLANProtocol: "802.1ad", MTU: 9000, VF: VFRights{Trust: &yes}}}
 	require.NoError(t, whole.Check())
 	require.Equal(t, Tag{VLAN: 7, Priority: 3, Protocol: "802.1ad"}, whole.Tag())

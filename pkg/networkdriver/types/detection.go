@@ -16,7 +16,9 @@ func (c DeviceConfig) ProbesFirst() bool {
 	if mode := c.Detection(); mode != v2alpha1.DetectionReport {
 		return mode == v2alpha1.DetectionPrevent
 	}
-	first, vm, addresses := c.Joined.FirstProbe, c.VirtualMachine(), c.onNetwork()
+	first := c.Joined.FirstProbe
+	vm := c.VirtualMachine()
+	addresses := c.onNetwork()
 	switch {
 	case vm != nil && vm.Target && c.guestMayHaveAddresses():
 		return false

@@ -31,7 +31,8 @@ func TestKeepAddresses(t *testing.T) {
 	require.Equal(t, "keepAddresses", claimparams.Reserved(cfg, false)[0].Name, "a pool that has claims name networks refuses it")
 	require.NoError(t, cfg.CheckKept())
 
-	derives, gives := &Network{Derive: &policyroute.Config{}}, &Network{Offer: &Offer{}}
+	derives := &Network{Derive: &policyroute.Config{}}
+	gives := &Network{Offer: &Offer{}}
 	cfg.Joined = derives
 	require.NoError(t, cfg.CheckKept())
 	cfg.Joined = gives

@@ -62,6 +62,7 @@ func includingLease(n *Network) *Network {
 	}
 	all := *n
 	all.Addresses = slices.Concat([]netip.Prefix{n.Lease.Address}, n.Addresses)
-	all.Routes, all.Lease = slices.Concat(n.Lease.Routes, n.Routes), nil
+	all.Routes = slices.Concat(n.Lease.Routes, n.Routes)
+	all.Lease = nil
 	return &all
 }

@@ -47,13 +47,15 @@ func (n *Numbered) adapt(network *Network) *Network {
 	if !n.isFurther() {
 		return &own
 	}
-	own.Routes, own.KeepOnEth0 = nil, nil
+	own.Routes = nil
+	own.KeepOnEth0 = nil
 	if own.Link != nil && own.Link.VRF.Name != "" { // the devices share the VRF's table
 		return &own
 	}
 	own.PolicyRouting = true
 	for _, r := range network.Routes {
-		r.Preferred, r.AlsoInMain = false, false
+		r.Preferred = false
+		r.AlsoInMain = false
 		isListed := slices.ContainsFunc(own.Routes, func(listed Route) bool { return listed.Key() == r.Key() })
 		if !isListed && r.Table == 0 && !ipspec.IsMulticastOrBroadcast(r.To) {
 			own.Routes = append(own.Routes, r)

@@ -63,7 +63,8 @@ func commonRoutes(o *Offer) []Route {
 		for _, s := range o.Subnets {
 			if s.Prefix.Addr().Is4() == r.To.Addr().Is4() {
 				_, gets := s.Route(r)
-				of, all = of+1, all && gets
+				of = of + 1
+				all = all && gets
 			}
 		}
 		if of > 0 && all {
@@ -88,12 +89,14 @@ func parseRoute(raw json.RawMessage, r *Route) error {
 	if fields["to"] == nil {
 		return errors.New(".to: is missing")
 	}
-	if r.To, err = parseText(fields["to"], ipspec.ParseDestination); err != nil {
+	r.To, err = parseText(fields["to"], ipspec.ParseDestination)
+	if err != nil {
 		return fmt.Errorf(".to: %w", err)
 	}
 	// A Go program that encodes a Route without a next hop writes an empty string.
 	if via, ok := fields["via"]; ok && string(via) != `""` {
-		if r.Via, err = parseText(via, ipspec.ParseAddress); err != nil {
+		r.Via, err = parseText(via, ipspec.ParseAddress)
+		if err != nil {
 			return fmt.Errorf(".via: %w", err)
 		}
 	}
@@ -111,7 +114,8 @@ func parseText[T any](raw json.RawMessage, parse func(string) (T, error)) (value
 	if err != nil {
 		return value, err
 	}
-	if value, err = parse(text); err != nil {
+	value, err = parse(text)
+	if err != nil {
 		return value, fmt.Errorf("%.64q %w", text, err)
 	}
 	return value, nil

@@ -180,7 +180,8 @@ func (c DeviceConfig) checkAddressing() error {
 		case !a.IsInline() && families[a.Addr.Is4()]:
 			return errors.New("addresses: a device on a network can have at most one address of each family")
 		}
-		seen[a.Addr], families[a.Addr.Is4()] = true, true
+		seen[a.Addr] = true
+		families[a.Addr.Is4()] = true
 	}
 	return c.checkRoutes()
 }

@@ -122,7 +122,8 @@ func inOrderOfAdding(addrs []address) []address {
 
 func addressFrom(from nic.Address) address {
 	a := address{newMessage(unix.SizeofIfAddrmsg)}
-	a.Header[0], a.Header[addrPrefixLen] = familyOf(from.Local), uint8(from.PrefixLen)
+	a.Header[0] = familyOf(from.Local)
+	a.Header[addrPrefixLen] = uint8(from.PrefixLen)
 	a.Header[addrScope] = uint8(from.Scope)
 	a.setIP(unix.IFA_LOCAL, from.Local)
 	a.setIP(unix.IFA_ADDRESS, cmp.Or(from.Peer, from.Local))

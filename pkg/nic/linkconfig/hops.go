@@ -63,7 +63,8 @@ func (s hopSet) with(recorded []hop, wanted func(hop) bool) hopSet {
 				present.message = present.clone()
 				present.Header[hopWeight] = h.Header[hopWeight]
 			}
-			s.Hops, rest = append(s.Hops, present), slices.Delete(rest, i, i+1)
+			s.Hops = append(s.Hops, present)
+			rest = slices.Delete(rest, i, i+1)
 		} else if wanted(h) {
 			s.Hops = append(s.Hops, h)
 		}

@@ -46,7 +46,8 @@ func (h Host) withRouting(index int, do func(routing, hopFiles) error) error {
 
 // Read returns the configuration of a link.
 func (h Host) Read(link netlink.Link) (*Config, error) {
-	conn, attrs := h.Place.Conn, link.Attrs()
+	conn := h.Place.Conn
+	attrs := link.Attrs()
 	r := record{Name: attrs.Name, Time: nic.SinceBoot(), HasPrefixRoutes: attrs.RawFlags&unix.IFF_UP != 0}
 	var errs [7]error
 	r.Addresses, errs[0] = readAddresses(conn, attrs.Index)
@@ -107,7 +108,8 @@ func each[T any](items []T, do func(T) error) (err error) {
 // is about addresses and settings. Other failures are only logged, because they must not block the release: another
 // interface may have taken over a route, the link may be down, and the kernel manages some sysctls itself.
 func (h Host) Restore(ctx context.Context, link netlink.Link, c *Config, settings nic.Settings) error {
-	conn, index := h.Place.Conn, link.Attrs().Index
+	conn := h.Place.Conn
+	index := link.Attrs().Index
 	warn := func(part string, err error) {
 		if err != nil {
 			h.Log.Warn("Cannot restore a part of the configuration of a NIC that returned from a pod",

@@ -29,7 +29,8 @@ func (r route) hops() (hops []message) {
 		size := min(max(int(binary.NativeEndian.Uint16(rest)), sizeofHop), len(rest))
 		h := message{Header: bytes.Clone(rest[:sizeofHop]), Attrs: maps.Collect(rtlink.Walk(rest[sizeofHop:size]))}
 		h.Header[hopFlags] &= unix.RTNH_F_ONLINK // the other flags report a state
-		hops, rest = append(hops, h), rest[size:]
+		hops = append(hops, h)
+		rest = rest[size:]
 	}
 	if hops != nil {
 		return hops

@@ -138,7 +138,9 @@ func (c *Config) AddMACs(conn *rtlink.Conn, index int) error {
 	var errs []error
 	for _, mac := range c.MACs {
 		n := neighbor{newMessage(unix.SizeofNdMsg).onLink(index)}
-		n.Header[0], n.Header[neighborFlags], n.Attrs[unix.NDA_LLADDR] = unix.AF_BRIDGE, unix.NTF_SELF, mac
+		n.Header[0] = unix.AF_BRIDGE
+		n.Header[neighborFlags] = unix.NTF_SELF
+		n.Attrs[unix.NDA_LLADDR] = mac
 		n.setState(unix.NUD_PERMANENT)
 		err := conn.Request(unix.RTM_NEWNEIGH, unix.NLM_F_CREATE|unix.NLM_F_EXCL, n)
 		if err != nil && !errors.Is(err, unix.EEXIST) {

@@ -103,9 +103,11 @@ func (t routing) addNexthop(recorded message) error {
 
 // joinGroup returns the link's objects to a group. It leaves IDs alone that have been reused meanwhile.
 func (t routing) joinGroup(recorded hopSet) error {
-	now, flags := t.nexthops.groupOf(recorded.number(unix.NHA_ID), t.index), uint16(unix.NLM_F_REPLACE)
+	now := t.nexthops.groupOf(recorded.number(unix.NHA_ID), t.index)
+	flags := uint16(unix.NLM_F_REPLACE)
 	if !now.isRelated(recorded) {
-		now, flags = hopSet{message: recorded.clone()}, unix.NLM_F_CREATE|unix.NLM_F_EXCL
+		now = hopSet{message: recorded.clone()}
+		flags = unix.NLM_F_CREATE | unix.NLM_F_EXCL
 	}
 	isRestored := func(h hop) bool { return h.Own && t.nexthops.linkOf(binary.NativeEndian.Uint32(h.Header)) == t.index }
 	members := now.with(recorded.Hops, isRestored).Hops

@@ -155,8 +155,10 @@ func byKey(routes []route) map[routeKey][]route {
 
 func routeFrom(from nic.Route) route {
 	r := route{message: newMessage(unix.SizeofRtMsg)}
-	r.Header[0], r.Header[routeDstLen] = familyOf(from.To.Addr()), uint8(from.To.Bits())
-	r.Header[routeProtocol], r.Header[routeScope] = uint8(from.Protocol), uint8(from.Scope)
+	r.Header[0] = familyOf(from.To.Addr())
+	r.Header[routeDstLen] = uint8(from.To.Bits())
+	r.Header[routeProtocol] = uint8(from.Protocol)
+	r.Header[routeScope] = uint8(from.Scope)
 	r.Header[routeType] = unix.RTN_UNICAST
 	if from.OnLink {
 		r.setOnLink()

@@ -96,7 +96,8 @@ func (f Findings) surveyRoute(r route, t routing) {
 	isShared := len(hops) > 1 || r.has(rtaNexthopID)
 	for _, h := range hops {
 		index := indexIn(h.Header)
-		switch f.Entries[index] += len(hops); {
+		f.Entries[index] += len(hops)
+		switch {
 		case r.family() == unix.AF_MPLS:
 			f.lose(index, "carries an MPLS route")
 		case !isIP(r.family()):

@@ -35,7 +35,8 @@ func MayNeedVFReset(err error) bool {
 // Retry repeats a request to a NIC driver while its error is transient, for a few seconds at most. It returns the last
 // error.
 func Retry(ctx context.Context, request func() error) error {
-	delay, start := concurrency.NewBackoff(firstDelay, firstDelay<<maxAttempts), time.Now()
+	delay := concurrency.NewBackoff(firstDelay, firstDelay<<maxAttempts)
+	start := time.Now()
 	for attempt := 1; ; attempt++ {
 		err := request()
 		if !IsTransient(err) || attempt == maxAttempts || time.Since(start) >= retryTimeout {

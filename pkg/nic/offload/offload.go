@@ -84,7 +84,8 @@ func Set(e Ethtool, ifName string, features map[string]bool) error {
 	// After the command and the number of blocks, each block of 32 features has a mask and the requested values.
 	blocks := (len(known) + 31) / 32
 	set := make([]uint32, 2+2*blocks)
-	set[0], set[1] = unix.ETHTOOL_SFEATURES, uint32(blocks)
+	set[0] = unix.ETHTOOL_SFEATURES
+	set[1] = uint32(blocks)
 	for name, on := range features {
 		for _, bit := range bits[name] {
 			set[2+bit/32*2] |= 1 << (bit % 32)
@@ -95,7 +96,8 @@ func Set(e Ethtool, ifName string, features map[string]bool) error {
 	}
 	// In this request, each block has four masks. The third mask holds the active features.
 	get := make([]uint32, 2+4*blocks)
-	get[0], get[1] = unix.ETHTOOL_GFEATURES, uint32(blocks)
+	get[0] = unix.ETHTOOL_GFEATURES
+	get[1] = uint32(blocks)
 	for _, request := range [][]uint32{set, get} {
 		if err := exchange(e, ifName, request); err != nil {
 			return err

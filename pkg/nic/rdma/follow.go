@@ -140,7 +140,8 @@ func (f *Follower) replaceNamesake(onHost Socket, found *netlink.RdmaLink, host,
 func (f *Follower) takeFrom(ns *netnamespace.Namespace, d Device, host *netnamespace.Namespace) (found bool, err error) {
 	err = f.in(ns, func(s Socket) error {
 		device, err := s.Find(d.Name)
-		if found = device != nil; !found || err != nil {
+		found = device != nil
+		if !found || err != nil {
 			return err
 		}
 		return s.Move(device, host)

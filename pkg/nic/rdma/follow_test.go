@@ -83,7 +83,8 @@ var (
 // In shared mode, a NIC's RDMA device does not move.
 func TestSharedStays(t *testing.T) {
 	k := &fakeKernel{devices: map[string]*netnamespace.Namespace{"mlx5_3": host}}
-	f, d := k.follower(), Device{Name: "mlx5_3"}
+	f := k.follower()
+	d := Device{Name: "mlx5_3"}
 	require.NoError(t, f.Leave(d, host))
 	require.NoError(t, f.Enter(d, host, pod, "net1"))
 	require.NoError(t, f.Return(d, host, pod, "ens1f0v0"))
@@ -93,7 +94,8 @@ func TestSharedStays(t *testing.T) {
 // In exclusive mode, the device leaves and returns with its interface. Both steps are idempotent.
 func TestExclusiveMoves(t *testing.T) {
 	k := &fakeKernel{exclusive: true, devices: map[string]*netnamespace.Namespace{"mlx5_3": host}}
-	f, d := k.follower(), Device{Name: "mlx5_3"}
+	f := k.follower()
+	d := Device{Name: "mlx5_3"}
 	require.NoError(t, f.Leave(d, host))
 	for _, want := range [][]string{{"mlx5_3 from host to pod"}, nil} {
 		require.NoError(t, f.Enter(d, host, pod, "net1"))
@@ -121,7 +123,8 @@ func TestExclusiveMoves(t *testing.T) {
 // and always recreated on the host.
 func TestSoftRoCEIsRecreated(t *testing.T) {
 	k := &fakeKernel{devices: map[string]*netnamespace.Namespace{"rxe0": host}}
-	f, d := k.follower(), Device{Name: "rxe0", Soft: true}
+	f := k.follower()
+	d := Device{Name: "rxe0", Soft: true}
 	for _, want := range [][]string{{"remove rxe0"}, nil} {
 		require.NoError(t, f.Leave(d, host))
 		require.Equal(t, want, k.took())
@@ -140,7 +143,8 @@ func TestSoftRoCEIsRecreated(t *testing.T) {
 // In exclusive mode, a new Soft-RoCE device appears on the host, where an interrupted Enter can also leave it.
 func TestSoftRoCEInExclusiveMode(t *testing.T) {
 	k := &fakeKernel{exclusive: true, devices: map[string]*netnamespace.Namespace{}, refuse: errors.New("interrupted")}
-	f, d := k.follower(), Device{Name: "rxe0", Soft: true}
+	f := k.follower()
+	d := Device{Name: "rxe0", Soft: true}
 	require.ErrorIs(t, f.Enter(d, host, pod, "net1"), k.refuse)
 	require.Equal(t, []string{"make rxe0 of net1 in pod", "rxe0 from host to pod"}, k.took())
 	k.refuse = nil

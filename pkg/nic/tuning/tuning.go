@@ -59,7 +59,8 @@ func groupsOf(t v2alpha1.NetworkTuning) (groups []group) {
 			{"adaptiveTx", 10, adaptive(c.AdaptiveTx, c.TxUsecs, c.TxFrames)},
 		}},
 	} {
-		if g.fields = slices.DeleteFunc(g.fields, func(f field) bool { return f.value == nil }); len(g.fields) > 0 {
+		g.fields = slices.DeleteFunc(g.fields, func(f field) bool { return f.value == nil })
+		if len(g.fields) > 0 {
 			groups = append(groups, g)
 		}
 	}
@@ -94,7 +95,8 @@ func (d Deviation) String() string {
 // Apply checks all limits that the card reports before the first change. After any other failure, the caller must
 // restore the link. An error starts with the network's field.
 func Apply(host Host, link netlink.Link, t v2alpha1.NetworkTuning, known []Deviation) (all []Deviation, _ error) {
-	c, groups := card{host, link.Attrs().Name}, groupsOf(t)
+	c := card{host, link.Attrs().Name}
+	groups := groupsOf(t)
 	for _, g := range groups {
 		if err := c.checkLimits(g); err != nil {
 			return nil, err
@@ -152,9 +154,12 @@ func (c card) apply(g group, known []Deviation) ([]Deviation, error) {
 		var deviations []Deviation
 		var changes []string
 		for _, f := range g.fields {
-			if want, got := uint32(*f.value), numbers[f.index]; got != want {
+			want := uint32(*f.value)
+			got := numbers[f.index]
+			if got != want {
 				deviations = append(deviations, Deviation{"interface." + g.name + "." + f.name, want, got})
-				numbers[f.index], changes = want, append(changes, fmt.Sprint(f.name, " ", want))
+				numbers[f.index] = want
+				changes = append(changes, fmt.Sprint(f.name, " ", want))
 			}
 		}
 		if attempts == 0 || !slices.ContainsFunc(deviations, isNew) {
@@ -168,19 +173,24 @@ func (c card) apply(g group, known []Deviation) ([]Deviation, error) {
 
 // refusal advises other values only if they can help.
 func (c card) refusal(g group, changes string, err error) error {
-	cause, fix := "the card refuses "+changes, "choose values that ethtool can set on this card"
+	cause := "the card refuses " + changes
+	fix := "choose values that ethtool can set on this card"
 	switch {
 	case errors.Is(err, unix.EBUSY) && g.set == unix.ETHTOOL_SCHANNELS && c.driver() == "ice": // ice_set_channels
 		cause = "the driver ice changes no channels while the RDMA driver irdma uses the card"
 		fix = "remove channels, or unload and blacklist the kernel module irdma on the node"
 	case nicdriver.IsTransient(err):
-		cause, fix = "the card is too busy to set "+changes, "if this lasts, look for the cause in the node's kernel log"
+		cause = "the card is too busy to set " + changes
+		fix = "if this lasts, look for the cause in the node's kernel log"
 	case errors.Is(err, unix.ENOMEM):
-		cause, fix = "the node lacks the memory for "+changes, "lower the values"
+		cause = "the node lacks the memory for " + changes
+		fix = "lower the values"
 	case errors.Is(err, unix.EOPNOTSUPP):
-		cause, fix = "the card's driver does not support one or all of "+changes, "remove them, or use another card"
+		cause = "the card's driver does not support one or all of " + changes
+		fix = "remove them, or use another card"
 	case !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ERANGE):
-		cause, fix = "the card fails to set "+changes, "look for the cause in the node's kernel log"
+		cause = "the card fails to set " + changes
+		fix = "look for the cause in the node's kernel log"
 	}
 	return problem.Errorf("interface.%s: %s: %w", g.name, cause, err).Fix("%s", fix)
 }

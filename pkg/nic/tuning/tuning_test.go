@@ -52,7 +52,8 @@ func (m *model) Ethtool(_ string, data []byte) error {
 		_, err = binary.Encode(data[4:], binary.NativeEndian, m.coalescing)
 	case unix.ETHTOOL_SRINGPARAM:
 		sent[4] = (sent[4] + 7) &^ 7
-		m.rings, m.writes = sent, m.writes+1
+		m.rings = sent
+		m.writes = m.writes + 1
 	case unix.ETHTOOL_SCOALESCE:
 		if sent[0] > 8160 || sent[9] != 0 && sent[0] != m.coalescing[0] {
 			return unix.EINVAL
@@ -60,7 +61,8 @@ func (m *model) Ethtool(_ string, data []byte) error {
 		if sent[9] != m.coalescing[9] {
 			sent[0] = 8
 		}
-		m.coalescing, m.writes = sent, m.writes+1
+		m.coalescing = sent
+		m.writes = m.writes + 1
 	case unix.ETHTOOL_GDRVINFO:
 		copy(data[4:], m.driver)
 	case unix.ETHTOOL_GCHANNELS:
@@ -103,7 +105,8 @@ func TestRefusals(t *testing.T) {
 }
 
 func TestRoundedAndIgnoredValues(t *testing.T) {
-	m, tuning := newModel(), parse(t, "{channels: {combined: 2}, rings: {rx: 100, tx: 64}}")
+	m := newModel()
+	tuning := parse(t, "{channels: {combined: 2}, rings: {rx: 100, tx: 64}}")
 	m.driver = "deaf"
 	want := []Deviation{{"interface.channels.combined", 2, 8}, {"interface.rings.rx", 100, 104}}
 	requireDeviations := func(known []Deviation) {
@@ -138,7 +141,8 @@ func TestRefusalHasTrueCause(t *testing.T) {
 
 // A veth has channels and busy polling, but no rings.
 func TestApplyAndRestoreOnKernel(t *testing.T) {
-	netns, root := testenv.NetNS(t), t.TempDir()
+	netns := testenv.NetNS(t)
+	root := t.TempDir()
 	host, err := testenv.InNetNS(netns, func() (*nic.Place, error) {
 		attrs := netlink.LinkAttrs{Name: "data", NumRxQueues: 4, NumTxQueues: 4}
 		if err := netlink.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "peer"}); err != nil {

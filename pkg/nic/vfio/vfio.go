@@ -59,7 +59,8 @@ func (b Binder) CheckUsable(addr string) error {
 
 // CheckOverride returns the function's driver_override, and an error if it names anything but the allowed driver.
 func (b Binder) CheckOverride(addr, allowed string) (override string, err error) {
-	if override, err = b.Bus.Override(addr); err == nil && override != "" && override != allowed {
+	override, err = b.Bus.Override(addr)
+	if err == nil && override != "" && override != allowed {
 		err = problem.Errorf("driver: driver_override of the %s is %.64q, which somebody else has set", b.Noun, override).
 			Fix("clear it (echo > /sys/bus/pci/devices/%s/driver_override)", addr)
 	}
@@ -143,7 +144,8 @@ func (b Binder) Restore(ctx context.Context, addr, driver string, whileUnbound f
 			err = b.Bus.SetOverride(addr, "")
 		}
 		now, driverErr := b.Bus.Driver(addr)
-		isBound, hadDriver = now == driver && whileUnbound == nil, now != ""
+		isBound = now == driver && whileUnbound == nil
+		hadDriver = now != ""
 		if err := errors.Join(err, driverErr); err != nil || isBound {
 			return err
 		}

@@ -49,12 +49,15 @@ func Count(n int, noun string) string {
 // Similar is like [Some], but starts with the names that differ least from a mistyped one.
 func Similar(typed string, names []string) string {
 	difference := func(name string) int {
-		a, b := typed, name
+		a := typed
+		b := name
 		for a != "" && b != "" && a[0] == b[0] {
-			a, b = a[1:], b[1:]
+			a = a[1:]
+			b = b[1:]
 		}
 		for a != "" && b != "" && a[len(a)-1] == b[len(b)-1] {
-			a, b = a[:len(a)-1], b[:len(b)-1]
+			a = a[:len(a)-1]
+			b = b[:len(b)-1]
 		}
 		return len(a) + len(b)
 	}

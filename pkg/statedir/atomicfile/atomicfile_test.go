@@ -50,7 +50,9 @@ func TestFailedWriteLeavesNoTemporaryFile(t *testing.T) {
 
 func TestWriteDoesNotFollowSymlinkAtTempPath(t *testing.T) {
 	dir := t.TempDir()
-	path, tmp, other := filepath.Join(dir, "file"), filepath.Join(dir, "tmp"), filepath.Join(dir, "other")
+	path := filepath.Join(dir, "file")
+	tmp := filepath.Join(dir, "tmp")
+	other := filepath.Join(dir, "other")
 	must(t, os.WriteFile(other, []byte("other"), 0o600))
 	must(t, os.Symlink(other, tmp))
 	if Write(path, []byte("new"), 0o600, TempPath(tmp)) == nil {

@@ -122,7 +122,8 @@ func MLX5() Card {
 // (esw_offloads_enable), and a VF has a link while its representor is up (mlx5e_rep_open).
 func MLX5Switchdev() Card {
 	c := MLX5()
-	c.Name, c.Switchdev = "mlx5-switchdev", true
+	c.Name = "mlx5-switchdev"
+	c.Switchdev = true
 	c.Refuses[VLAN] = unix.EOPNOTSUPP       // mlx5_eswitch_set_vport_vlan
 	c.Refuses[Trust] = unix.EOPNOTSUPP      // mlx5_eswitch_set_vport_trust
 	c.Refuses[SpoofCheck] = unix.EOPNOTSUPP // mlx5_eswitch_set_vport_spoofchk
@@ -134,7 +135,9 @@ func MLX5Switchdev() Card {
 // address (ipoib_get_vf_config). Moving an RDMA device recreates its interface (rdma_dev_change_netns).
 func MLX5InfiniBand() Card {
 	c := MLX5()
-	c.Name, c.InfiniBand, c.GUIDFromMAC = "mlx5-ib", true, false
+	c.Name = "mlx5-ib"
+	c.InfiniBand = true
+	c.GUIDFromMAC = false
 	for _, s := range []Setting{VLAN, Priority, QinQ, MAC, Trust, SpoofCheck, MinRate, MaxRate} {
 		c.Refuses[s] = unix.EOPNOTSUPP // ipoib_netdev_ops_pf
 	}

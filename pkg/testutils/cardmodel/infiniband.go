@@ -51,7 +51,9 @@ func (n *Node) IPoIBChild(request netlink.IPoIB, partitions ...uint16) (*netlink
 		return nil, unix.EINVAL
 	}
 	child := request
-	child.Pkey, child.EncapType, child.RawFlags = request.Pkey|fullMember, "infiniband", unix.IFF_UP
+	child.Pkey = request.Pkey | fullMember
+	child.EncapType = "infiniband"
+	child.RawFlags = unix.IFF_UP
 	if slices.Contains(partitions, child.Pkey) {
 		child.RawFlags |= unix.IFF_LOWER_UP
 	}

@@ -42,7 +42,8 @@ func (n *Node) addOwnLink(f *function) {
 	if n.Card.NoIPoIB {
 		return
 	}
-	name, mac := fmt.Sprint(PFName, "v", f.id), cmp.Or(f.entry.MAC, n.randomMAC())
+	name := fmt.Sprint(PFName, "v", f.id)
+	mac := cmp.Or(f.entry.MAC, n.randomMAC())
 	if f == n.pf {
 		name = PFName
 	}
@@ -61,7 +62,8 @@ func (n *Node) removeOwnLink(f *function) {
 	n.hide(f.link)
 	n.remove(f.path("net"))
 	delete(n.links, f.link.Index)
-	f.link, f.lacksFilter = nil, false
+	f.link = nil
+	f.lacksFilter = false
 }
 
 // show adds an interface to sysfs if it is in the host's namespace, and hide removes it.
@@ -134,7 +136,8 @@ func (n *Node) SetLink(want Link) error {
 		}
 		l.MAC = want.MAC
 	}
-	l.MTU, l.Name = want.MTU, want.Name
+	l.MTU = want.MTU
+	l.Name = want.Name
 	if want.Up && !l.Up && time.Now().Before(l.of.busyUntil) {
 		return unix.EBUSY
 	}
@@ -163,7 +166,8 @@ func (n *Node) chooseMAC(f *function, mac string) error {
 	case f.entry.Pinned && !f.entry.Trust && f.entry.MAC != mac:
 		return unix.EACCES
 	default:
-		f.entry.MAC, f.lacksFilter = mac, false
+		f.entry.MAC = mac
+		f.lacksFilter = false
 	}
 	return nil
 }

@@ -113,7 +113,8 @@ func (n *Node) addVF() {
 	n.symlink(f.path(), n.pf.path(fmt.Sprint("virtfn", id)))
 	f.entry.SpoofCheck = n.Card.InitialSpoofCheck
 	if n.Card.InitialMAC {
-		f.entry.MAC, f.entry.Pinned = n.randomMAC(), true
+		f.entry.MAC = n.randomMAC()
+		f.entry.Pinned = true
 	}
 	if n.Card.NoGUIDs {
 		f.entry.LinkState = linkDisable
@@ -156,7 +157,8 @@ func (n *Node) unbind(f *function) {
 	n.removeRDMA(f)
 	n.remove(f.path("driver"))
 	n.remove(filepath.Join("bus/pci/drivers", f.driver, f.addr))
-	f.driver, f.resetUntil = "", time.Now().Add(n.Card.ResetTime)
+	f.driver = ""
+	f.resetUntil = time.Now().Add(n.Card.ResetTime)
 }
 
 // WriteAttribute writes to a file in sysfs: driver_override, a driver's bind or unbind, or sriov_numvfs.
@@ -168,7 +170,8 @@ func (n *Node) WriteAttribute(path, value string) error {
 		return n.setVFCount(value)
 	case "driver_override":
 		return n.withVF(dir, func(f *function) error {
-			if f.override = value; value == "" {
+			f.override = value
+			if value == "" {
 				value = "(null)"
 			}
 			n.write(f.path(file), value)

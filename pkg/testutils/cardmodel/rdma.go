@@ -81,7 +81,8 @@ func (n *Node) removeRDMA(f *function) {
 func (n *Node) FindRDMA(name, namespace string) (vf int, found bool) {
 	n.locked(func() {
 		if f := n.findRDMA(name, namespace); f != nil {
-			vf, found = f.id, true
+			vf = f.id
+			found = true
 		}
 	})
 	return vf, found
@@ -122,7 +123,8 @@ func (n *Node) MoveRDMA(name, from, to string) error {
 		return unix.EEXIST
 	}
 	n.remove(f.path("infiniband", name))
-	if f.rdma.namespace = to; to == "" {
+	f.rdma.namespace = to
+	if to == "" {
 		n.showRDMA(f)
 	}
 	if n.Card.InfiniBand {

@@ -69,14 +69,19 @@ func (n *Node) set(vf int, kind Setting, uses map[Setting]bool, change func(*Ent
 // SetVLAN sets a VF's port VLAN.
 func (n *Node) SetVLAN(vf, vlan, priority int, qinq bool) error {
 	return n.set(vf, VLAN, map[Setting]bool{VLAN: vlan != 0, Priority: priority != 0, QinQ: qinq},
-		func(e *Entry) { e.VLAN, e.Priority, e.QinQ = vlan, priority, qinq })
+		func(e *Entry) {
+			e.VLAN = vlan
+			e.Priority = priority
+			e.QinQ = qinq
+		})
 }
 
 // SetMAC sets a VF's administrative MAC address, or clears it if mac is empty.
 func (n *Node) SetMAC(vf int, mac string) error {
 	return n.set(vf, MAC, map[Setting]bool{MAC: true}, func(e *Entry) {
 		if e.MAC != mac || !n.Card.IgnoresSameMAC {
-			e.MAC, e.Pinned = mac, mac != ""
+			e.MAC = mac
+			e.Pinned = mac != ""
 		}
 	})
 }
@@ -99,7 +104,10 @@ func (n *Node) SetLinkState(vf int, state uint32) error {
 // SetRates sets a VF's transmit rates.
 func (n *Node) SetRates(vf, minRate, maxRate int) error {
 	return n.set(vf, MaxRate, map[Setting]bool{MinRate: minRate != 0, MaxRate: maxRate != 0},
-		func(e *Entry) { e.MinRate, e.MaxRate = minRate, maxRate })
+		func(e *Entry) {
+			e.MinRate = minRate
+			e.MaxRate = maxRate
+		})
 }
 
 // PFMessage returns the PF's rtnetlink message with its VF table, as rtnl_fill_vf builds it.
@@ -107,7 +115,8 @@ func (n *Node) PFMessage() []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	header := nl.NewIfInfomsg(unix.AF_UNSPEC)
-	if header.Type = unix.ARPHRD_ETHER; n.Card.InfiniBand {
+	header.Type = unix.ARPHRD_ETHER
+	if n.Card.InfiniBand {
 		header.Type = unix.ARPHRD_INFINIBAND
 	}
 	list := nl.NewRtAttr(unix.IFLA_VFINFO_LIST, nil)

@@ -90,7 +90,8 @@ func (h Host) Discovery(kind byte, target netip.Addr) Frame {
 
 // Cases returns by name the frames that a pod with the addresses own may send, and those that it must not.
 func Cases(own, other Host) (honest, forged map[string]Frame) {
-	otherMAC, otherIP := Host{other.MAC, own.IPv4, own.IPv6}, Host{own.MAC, other.IPv4, other.IPv6}
+	otherMAC := Host{other.MAC, own.IPv4, own.IPv6}
+	otherIP := Host{own.MAC, other.IPv4, other.IPv6}
 	honest = map[string]Frame{
 		"ipv4": own.UDP4(), "ipv6": own.UDP6(), "arp": own.ARP(own), "na": own.Discovery(NeighborAdvertisement, own.IPv6),
 	}

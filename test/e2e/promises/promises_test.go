@@ -102,7 +102,8 @@ func TestEachFieldHasACase(t *testing.T) {
 
 func TestFixedSeedsHaveEachCase(t *testing.T) {
 	const seeds = 200
-	fixed, reported := fixedPlans(), sets.New[Name]()
+	fixed := fixedPlans()
+	reported := sets.New[Name]()
 	for seed := range uint64(seeds) {
 		for _, c := range slices.Concat(networksOf(Generate(seed))...) {
 			if !reported.Has(c.Name) && !slices.ContainsFunc(fixed, func(p Plan) bool { return p.Has(c.Name) }) {

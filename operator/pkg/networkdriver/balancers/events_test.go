@@ -16,7 +16,8 @@ import (
 
 func TestEachConflictIsNamedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		recorder, n := events.NewFakeRecorder(100), networkOf(t, "subnets: [{cidr: 10.88.0.0/24}]")
+		recorder := events.NewFakeRecorder(100)
+		n := networkOf(t, "subnets: [{cidr: 10.88.0.0/24}]")
 		a := &announcer{events: recorder, byNetwork: map[string]*announced{}}
 		named := func() (addrs []netip.Addr) {
 			for len(recorder.Events) > 0 {

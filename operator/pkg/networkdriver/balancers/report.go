@@ -167,9 +167,11 @@ func usedUpFinding(subnet netip.Prefix) finding {
 
 // findBlindSpots reports the objects that the operator cannot list.
 func (v view) findBlindSpots(n *network) []finding {
-	state, what := v.services, "Services, so pods may get the addresses of LoadBalancer Services"
+	state := v.services
+	what := "Services, so pods may get the addresses of LoadBalancer Services"
 	if state == summaries.Listed && v.needsClaims(n) {
-		state, what = v.claims, "ResourceClaims, so it cannot compare their addresses with those of LoadBalancer Services"
+		state = v.claims
+		what = "ResourceClaims, so it cannot compare their addresses with those of LoadBalancer Services"
 	}
 	var message string
 	switch state {
@@ -213,7 +215,8 @@ func fairShare(all []entry, limit int) []entry {
 	if len(all) <= limit {
 		return all
 	}
-	turns, counts := make(map[netip.Addr]int, len(all)), map[string]int{}
+	turns := make(map[netip.Addr]int, len(all))
+	counts := map[string]int{}
 	for _, e := range all {
 		turns[e.addr] = counts[e.group]
 		counts[e.group]++

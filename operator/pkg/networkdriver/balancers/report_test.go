@@ -82,7 +82,8 @@ func TestReport(t *testing.T) {
 		{netip.MustParseAddr("10.88.0.240"), "lan"}, {netip.MustParseAddr("10.88.0.7"), "lan"},
 		{netip.MustParseAddr("10.88.0.20"), "other"},
 	})
-	skipped, stored := []string{"10.88.0.20", "10.88.0.100", "10.88.0.240", "fd88::1"}, []string{"10.88.0.50"}
+	skipped := []string{"10.88.0.20", "10.88.0.100", "10.88.0.240", "fd88::1"}
+	stored := []string{"10.88.0.50"}
 	const small = "subnets: [{cidr: 10.88.0.0/24, ranges: [{from: 10.88.0.20, to: 10.88.0.21}]}]"
 	for name, tt := range map[string]struct {
 		spec             string
@@ -154,14 +155,16 @@ func TestReport(t *testing.T) {
 
 func TestOneTenantWithManyServices(t *testing.T) {
 	const prefix, count = "fd88:aaaa:bbbb:cccc:dddd:eeee:ffff:", 20_000
-	services, allocated := storeOf(t, service("admin", prefix+"ffff")), map[netip.Addr]bool{}
+	services := storeOf(t, service("admin", prefix+"ffff"))
+	allocated := map[netip.Addr]bool{}
 	for i := range count {
 		s := service("tenant", fmt.Sprintf("%s%x", prefix, 0x1000+2*i))
 		s.Name = fmt.Sprint("s", i)
 		services.Put(s.Name, ofService(s))
 		allocated[netip.MustParseAddr(s.Status.LoadBalancer.Ingress[0].IP)] = true
 	}
-	v, n := newView(services, &store{}), networkOf(t, "subnets: [{cidr: 'fd88:aaaa:bbbb:cccc::/64'}]")
+	v := newView(services, &store{})
+	n := networkOf(t, "subnets: [{cidr: 'fd88:aaaa:bbbb:cccc::/64'}]")
 	v.report(n, maps.All(map[netip.Addr]bool{}))
 	require.Len(t, n.Status.LoadBalancerAddresses, maxSkipped)
 	require.Contains(t, n.Status.LoadBalancerAddresses, prefix+"ffff", "the tenant displaces nobody")

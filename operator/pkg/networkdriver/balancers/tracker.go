@@ -68,7 +68,8 @@ func Add(mgr manager.Manager, log *slog.Logger) (*Tracker, error) {
 		return nil, err
 	}
 	t := &Tracker{log: log, networks: mgr.GetClient(), api: api, needsClaims: make(chan struct{})}
-	t.announcer.events, t.announcer.byNetwork = mgr.GetEventRecorder("cilium-operator"), map[string]*announced{}
+	t.announcer.events = mgr.GetEventRecorder("cilium-operator")
+	t.announcer.byNetwork = map[string]*announced{}
 	t.services.Changed, t.claims.Changed = t.changed.Notify, t.changed.Notify
 	return t, mgr.Add(manager.RunnableFunc(panics.Guard(t.run)))
 }

@@ -34,7 +34,8 @@ func (p Parts) Strip(object any) (any, error) {
 		return object, nil
 	}
 	if p.has(Generated) && claim.Labels[multus.GeneratedLabel] == "true" {
-		claim.ManagedFields, claim.Annotations = nil, nil // A tenant can set the label too.
+		claim.ManagedFields = nil
+		claim.Annotations = nil // A tenant can set the label too.
 		return claim, nil
 	}
 	kept := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{
@@ -49,7 +50,8 @@ func (p Parts) Strip(object any) (any, error) {
 func (p Parts) stripAllocated(status *resourceapi.ResourceClaimStatus) (kept resourceapi.ResourceClaimStatus) {
 	keepsDevices := p.has(Devices) && len(status.Devices) > 0
 	if keepsDevices {
-		kept.ReservedFor, kept.Devices = status.ReservedFor, slices.Clone(status.Devices)
+		kept.ReservedFor = status.ReservedFor
+		kept.Devices = slices.Clone(status.Devices)
 		for i := range kept.Devices {
 			kept.Devices[i].Conditions = nil
 		}
@@ -60,7 +62,8 @@ func (p Parts) stripAllocated(status *resourceapi.ResourceClaimStatus) (kept res
 			Request: r.Request, Driver: r.Driver, Pool: r.Pool, Device: r.Device, ShareID: r.ShareID,
 		}
 		if p.has(Shares) {
-			result.ConsumedCapacity, result.AdminAccess = r.ConsumedCapacity, r.AdminAccess
+			result.ConsumedCapacity = r.ConsumedCapacity
+			result.AdminAccess = r.AdminAccess
 		}
 		if keepsDevices || len(result.ConsumedCapacity) > 0 {
 			results = append(results, result)

@@ -63,8 +63,10 @@ func TestGeneratedClaimStaysWhole(t *testing.T) {
 }
 
 func TestTenantsCannotPadAClaim(t *testing.T) {
-	claim, padding := preparedShare(t), strings.Repeat("x", 250_000)
-	claim.Annotations, claim.Finalizers = map[string]string{"pad": padding}, []string{padding}
+	claim := preparedShare(t)
+	padding := strings.Repeat("x", 250_000)
+	claim.Annotations = map[string]string{"pad": padding}
+	claim.Finalizers = []string{padding}
 	claim.Spec.Devices.Requests = []resourceapi.DeviceRequest{{Name: padding}}
 	claim.Status.Devices[0].Conditions = []metav1.Condition{{Type: "Ready", Message: padding}}
 	kept := strip(t, Devices|Shares|Generated, claim)

@@ -30,7 +30,8 @@ type classState struct {
 
 // keepClass creates, updates or deletes the class. access is nil if the network needs none.
 func (w owner) keepClass(ctx context.Context, access *blueprint.Access) (s classState) {
-	all, name := &resourceapi.DeviceClassList{}, blueprint.ClassName(w.network.Name)
+	all := &resourceapi.DeviceClassList{}
+	name := blueprint.ClassName(w.network.Name)
 	if s.err = w.client.List(ctx, all, client.UnsafeDisableDeepCopy); s.err != nil {
 		return s
 	}
@@ -38,12 +39,14 @@ func (w owner) keepClass(ctx context.Context, access *blueprint.Access) (s class
 	if i := slices.IndexFunc(all.Items, func(c resourceapi.DeviceClass) bool { return c.Name == name }); i >= 0 {
 		existing = all.Items[i].DeepCopy()
 		isUsable := true
-		if s.isUnowned = ownerOf(existing, w.network.Name) == ""; s.isUnowned && access != nil {
+		s.isUnowned = ownerOf(existing, w.network.Name) == ""
+		if s.isUnowned && access != nil {
 			isUsable = slices.ContainsFunc(access.Classes(), func(c *resourceapi.DeviceClass) bool { return sameClass(existing, c) })
 			s.isForeign = !namesNetwork(existing, access)
 		}
 		var kept bool
-		if kept, s.err = w.keepOrDelete(ctx, existing, access != nil, isUsable); !kept {
+		kept, s.err = w.keepOrDelete(ctx, existing, access != nil, isUsable)
+		if !kept {
 			existing = nil
 		}
 	}
@@ -56,7 +59,8 @@ func (w owner) keepClass(ctx context.Context, access *blueprint.Access) (s class
 	for _, other := range all.Items {
 		if other.Name != name && ptr.Deref(other.Spec.ExtendedResourceName, "") == limit {
 			// The newest class gets a limit, so ours would take it from the user's.
-			rivals, wanted.Spec.ExtendedResourceName = append(rivals, other.Name), nil
+			rivals = append(rivals, other.Name)
+			wanted.Spec.ExtendedResourceName = nil
 		}
 	}
 	switch {
@@ -65,11 +69,13 @@ func (w owner) keepClass(ctx context.Context, access *blueprint.Access) (s class
 		s.err = w.create(ctx, existing)
 	case s.isUnowned:
 	case !equality.Semantic.DeepEqual(existing.Spec, wanted.Spec), existing.Labels[blueprint.SkipLimitCheckLabel] == "":
-		existing.Spec, existing.TypeMeta = wanted.Spec, metav1.TypeMeta{}
+		existing.Spec = wanted.Spec
+		existing.TypeMeta = metav1.TypeMeta{}
 		existing.Labels = labels.Merge(existing.Labels, wanted.Labels)
 		s.err = w.client.Update(ctx, existing)
 	}
-	if s.hasLimit = existing.Spec.ExtendedResourceName != nil; s.err == nil && len(rivals) > 0 {
+	s.hasLimit = existing.Spec.ExtendedResourceName != nil
+	if s.err == nil && len(rivals) > 0 {
 		s.err = fmt.Errorf("the class %s has the limit %s, %w", slices.Min(rivals), limit, errLimitTaken)
 	}
 	return s

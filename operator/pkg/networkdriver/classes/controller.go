@@ -62,7 +62,8 @@ func Add(mgr manager.Manager) (*Controller, error) {
 		For(&network{}, builder.WithPredicates(predicate.Funcs{UpdateFunc: concernsClass})).
 		WithOptions(controller.Options{MaxConcurrentReconciles: workers})
 	var err error
-	if c.pools, err = poolindex.Watch(mgr, b); err != nil {
+	c.pools, err = poolindex.Watch(mgr, b)
+	if err != nil {
 		return nil, err
 	}
 	classes, err := b.Build(reconcile.Func(c.reconcileClass))
@@ -90,7 +91,8 @@ func Add(mgr manager.Manager) (*Controller, error) {
 }
 
 func concernsClass(e event.UpdateEvent) bool {
-	before, now := e.ObjectOld.(*network), e.ObjectNew.(*network)
+	before := e.ObjectOld.(*network)
+	now := e.ObjectNew.(*network)
 	return before.Generation != now.Generation || before.UID != now.UID || awaitsStatus(before) != awaitsStatus(now)
 }
 
@@ -117,10 +119,12 @@ func (c *Controller) SetCondition(n *network) {
 		if old := meta.FindStatusCondition(n.Status.Conditions, kind); old != nil && old.ObservedGeneration == n.Generation {
 			return
 		}
-		condition.Status, condition.Reason = metav1.ConditionUnknown, reasonPending
+		condition.Status = metav1.ConditionUnknown
+		condition.Reason = reasonPending
 		condition.Message = "The operator is writing the class and the claim templates"
 	}
-	condition.Type, condition.ObservedGeneration = kind, n.Generation
+	condition.Type = kind
+	condition.ObservedGeneration = n.Generation
 	condition.Message = problem.Truncate(condition.Message, 2*v2alpha1.MaxReasonLength)
 	meta.SetStatusCondition(&n.Status.Conditions, condition)
 }
@@ -156,10 +160,15 @@ func (c *Controller) reconcileClass(ctx context.Context, request reconcile.Reque
 	class := classState{err: c.watches.start(ctx)}
 	if class.err != nil {
 		p = c.ledger.start(n.Name, goalOf(n, access, class))
-	} else if class = c.ownerFor(n).keepClass(ctx, access); isStale(class.err) {
-		return retryAfter(ctx, class.err), nil
-	} else if p, err = c.pursue(ctx, n.Name, goalOf(n, access, class)); err != nil {
-		return reconcile.Result{}, err
+	} else {
+		class = c.ownerFor(n).keepClass(ctx, access)
+		if isStale(class.err) {
+			return retryAfter(ctx, class.err), nil
+		}
+		p, err = c.pursue(ctx, n.Name, goalOf(n, access, class))
+		if err != nil {
+			return reconcile.Result{}, err
+		}
 	}
 	if c.watches.hasStarted() {
 		send(ctx, c.selected, client.ObjectKey{Name: blueprint.SelectorsName})

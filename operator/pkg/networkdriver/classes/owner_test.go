@@ -29,7 +29,8 @@ func TestOutdatedNetworkGetsNoObject(t *testing.T) {
 	} {
 		api := fake.NewClientBuilder().WithScheme(scheme).WithObjects(&network{ObjectMeta: stored}).
 			WithIndex(&network{}, metav1.ObjectNameField, func(o client.Object) []string { return []string{o.GetName()} }).Build()
-		w, access := owner{api, api, cached}, &blueprint.Access{Network: "lan"}
+		w := owner{api, api, cached}
+		access := &blueprint.Access{Network: "lan"}
 		template := access.Template("red")
 		for object, err := range map[client.Object]error{
 			access.Class(): w.keepClass(t.Context(), access).err,
@@ -50,7 +51,8 @@ func TestChangedSummaryKeepsTheTemplate(t *testing.T) {
 		WithIndex(&network{}, metav1.ObjectNameField, func(client.Object) []string { return []string{n.Name} }).Build()
 	key := client.ObjectKey{Namespace: "red", Name: "lan"}
 	keep := func(summary, request string) *resourceapi.ResourceClaimTemplate {
-		wanted, stored := (&blueprint.Access{Network: "lan"}).Template("red"), &resourceapi.ResourceClaimTemplate{}
+		wanted := (&blueprint.Access{Network: "lan"}).Template("red")
+		stored := &resourceapi.ResourceClaimTemplate{}
 		wanted.Annotations = map[string]string{blueprint.SummaryAnnotation: summary}
 		wanted.Spec.Spec.Devices.Requests[0].Name = request
 		require.NoError(t, owner{api, api, n}.keepTemplate(t.Context(), key, wanted))

@@ -40,7 +40,8 @@ func (l *ledger) start(network string, g goal) *progress {
 	p := &progress{goal: g, admitted: sets.New[string](), obstacles: map[string]string{}}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.byNetwork[network] = p; g.access == nil {
+	l.byNetwork[network] = p
+	if g.access == nil {
 		delete(l.byNetwork, network)
 	}
 	return p
@@ -100,7 +101,8 @@ func (p *progress) await(namespaces sets.Set[string]) {
 func (p *progress) setClass(c metav1.Condition) (changed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	changed, p.class = p.class != c, c
+	changed = p.class != c
+	p.class = c
 	return changed
 }
 
@@ -108,7 +110,8 @@ func (p *progress) setClass(c metav1.Condition) (changed bool) {
 func (p *progress) setTemplate(namespace string, isAdmitted bool, err error) (changed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	before, wasPending := p.obstacles[namespace], p.pending.Has(namespace)
+	before := p.obstacles[namespace]
+	wasPending := p.pending.Has(namespace)
 	hadNone := len(p.admitted) == 0
 	p.admitted.Delete(namespace)
 	if isAdmitted {
@@ -132,13 +135,17 @@ func (p *progress) condition() (c metav1.Condition, known bool) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if c = p.class; c.Reason != reasonCreated {
+	c = p.class
+	if c.Reason != reasonCreated {
 		return c, c.Reason != ""
 	}
 	if len(p.obstacles) > 0 {
-		c.Status, c.Reason, c.Message = metav1.ConditionFalse, blueprint.ReasonTemplateBlocked, p.describeObstacles()
+		c.Status = metav1.ConditionFalse
+		c.Reason = blueprint.ReasonTemplateBlocked
+		c.Message = p.describeObstacles()
 	} else if len(p.admitted) == 0 {
-		c.Reason, c.Message = blueprint.ReasonNoNamespaces, "No pod can join, because namespaceSelector matches no namespace"
+		c.Reason = blueprint.ReasonNoNamespaces
+		c.Message = "No pod can join, because namespaceSelector matches no namespace"
 	}
 	return c, len(p.pending) == 0
 }

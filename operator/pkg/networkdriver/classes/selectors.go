@@ -51,9 +51,11 @@ func (c *Controller) selectors(ctx context.Context) (map[string]string, error) {
 		return nil, err
 	}
 	slices.SortFunc(networks.Items, func(a, b network) int { return strings.Compare(a.Name, b.Name) })
-	annotations, room := map[string]string{}, validation.TotalAnnotationSizeLimitB
+	annotations := map[string]string{}
+	room := validation.TotalAnnotationSizeLimitB
 	for i := range networks.Items {
-		n, class := &networks.Items[i], &resourceapi.DeviceClass{}
+		n := &networks.Items[i]
+		class := &resourceapi.DeviceClass{}
 		terms := termsOf(n.Spec.NamespaceSelector.AsLabelSelector())
 		if n.Spec.DeviceClass == nil || terms == "" {
 			continue
@@ -64,7 +66,8 @@ func (c *Controller) selectors(ctx context.Context) (map[string]string, error) {
 		}
 		name := key.Name + "/namespaces"
 		if size := len(name) + len(terms); size <= room && networkOf(class) == n.Name {
-			annotations[name], room = terms, room-size
+			annotations[name] = terms
+			room = room - size
 		}
 	}
 	return annotations, nil
@@ -99,7 +102,9 @@ func (c *Controller) writeSelectors(ctx context.Context, annotations map[string]
 		maps.Equal(set.Annotations, annotations) && set.Labels[parameterLabel] == blueprint.SelectorsName:
 		return nil
 	}
-	set.Name, set.Annotations, set.Spec.Network = blueprint.SelectorsName, annotations, "*"
+	set.Name = blueprint.SelectorsName
+	set.Annotations = annotations
+	set.Spec.Network = "*"
 	metav1.SetMetaDataLabel(&set.ObjectMeta, parameterLabel, blueprint.SelectorsName)
 	if exists {
 		return c.watches.client.Update(ctx, set)

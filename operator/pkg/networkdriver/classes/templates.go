@@ -57,7 +57,8 @@ func (c *Controller) pursue(ctx context.Context, network string, g goal) (*progr
 	}
 	// The goal is set before the lists, so that no namespace is missed by both the lists and the watches.
 	p := c.ledger.start(network, g)
-	namespaces, templates := namespaceList(), &resourceapi.ResourceClaimTemplateList{}
+	namespaces := namespaceList()
+	templates := &resourceapi.ResourceClaimTemplateList{}
 	if err := errors.Join(c.watches.client.List(ctx, namespaces, client.UnsafeDisableDeepCopy),
 		c.watches.client.List(ctx, templates, client.MatchingFields{nameField: network})); err != nil {
 		return nil, err
@@ -126,7 +127,8 @@ func (w owner) keepTemplate(ctx context.Context, key client.ObjectKey, wanted *r
 		}
 		metav1.SetMetaDataAnnotation(&wanted.ObjectMeta, digestAnnotation, fmt.Sprintf("%.8x", sha256.Sum256(spec)))
 	}
-	existing, kept := &resourceapi.ResourceClaimTemplate{}, false
+	existing := &resourceapi.ResourceClaimTemplate{}
+	kept := false
 	err := w.client.Get(ctx, key, existing)
 	if err == nil {
 		kept, err = w.keepOrDelete(ctx, existing, wanted != nil, wanted != nil && sameTemplate(existing, wanted))

@@ -72,9 +72,11 @@ func strip(object any) (any, error) {
 	case *resourceapi.DeviceClass:
 		o.ManagedFields = nil
 	case *metav1.PartialObjectMetadata:
-		o.ManagedFields, o.Annotations = nil, nil
+		o.ManagedFields = nil
+		o.Annotations = nil
 	case *resourceapi.ResourceClaimTemplate:
-		o.ManagedFields, o.Labels = nil, nil
+		o.ManagedFields = nil
+		o.Labels = nil
 		o.Annotations = map[string]string{
 			digestAnnotation:            o.Annotations[digestAnnotation],
 			blueprint.SummaryAnnotation: strings.Clone(problem.Truncate(o.Annotations[blueprint.SummaryAnnotation], blueprint.MaxSummarySize)),

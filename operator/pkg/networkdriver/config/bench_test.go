@@ -59,7 +59,9 @@ func (l testTracker) wrote(c change, answer *nodeConfig) work {
 }
 
 func (l testTracker) workOf(call func()) work {
-	nodes, configs, before := l.tables.nodeConfigs, l.tables.clusterConfigs, l.tables.db.ReadTxn()
+	nodes := l.tables.nodeConfigs
+	configs := l.tables.clusterConfigs
+	before := l.tables.db.ReadTxn()
 	call()
 	after := l.tables.db.ReadTxn()
 	w := work{
@@ -150,7 +152,8 @@ func BenchmarkRelabel(b *testing.B) {
 			for i, e := range events {
 				e.nodes["node-000007"] = nodeEvent(7, 8-i)
 			}
-			version, writes := 1, 0
+			version := 1
+			writes := 0
 			for b.Loop() {
 				w := l.apply(events[version%2])
 				version++
@@ -193,7 +196,8 @@ func BenchmarkAPI(b *testing.B) {
 		r, err := c.startReplica(b, func(config *Config) {
 			*config = defaultConfig
 			config.EnableNetworkDriver = true
-			config.NetworkDriverWriteQPS, config.NetworkDriverWriteBurst = 2000, 2000
+			config.NetworkDriverWriteQPS = 2000
+			config.NetworkDriverWriteBurst = 2000
 		})
 		require.NoError(b, err)
 		return r
@@ -201,7 +205,8 @@ func BenchmarkAPI(b *testing.B) {
 	// report reports the metrics of one phase instead of those of the benchmark loop.
 	report := func(name string, run func(b *testing.B) (r *replica, n int)) {
 		b.Run(name, func(b *testing.B) {
-			before, began := cpu(), time.Now()
+			before := cpu()
+			began := time.Now()
 			r, n := run(b)
 			b.ReportMetric(float64(time.Since(began).Microseconds())/float64(n), "µs/op")
 			b.ReportMetric(float64((cpu()-before).Microseconds())/float64(n), "cpu-µs/op")

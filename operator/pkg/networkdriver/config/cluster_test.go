@@ -272,7 +272,10 @@ func (c *cluster) startReplica(tb testing.TB, change func(*Config)) (*replica, e
 	r.hive = hive.NewWithOptions(opts, job.Cell, cell.SimpleHealthCell, statedb.Cell, metricsserver.Cell, health.Cell,
 		Cell(DefaultConfig()),
 		cell.Provide(func() *rest.Config { return config }),
-		cell.Invoke(func(db *statedb.DB, checks *health.Checks) { r.db, r.checks = db, checks }),
+		cell.Invoke(func(db *statedb.DB, checks *health.Checks) {
+			r.db = db
+			r.checks = checks
+		}),
 	)
 	hive.AddConfigOverride(r.hive, func(c *Config) {
 		testConfig(c)

@@ -37,7 +37,8 @@ func (t *term) addControllers() error {
 		return err
 	}
 	throttle := newThrottle(t.log, t.o.Config.NetworkDriverWriteQPS, t.o.Config.NetworkDriverWriteBurst)
-	recorder, tables := t.manager.GetEventRecorder("cilium-operator"), t.o.Tables
+	recorder := t.manager.GetEventRecorder("cilium-operator")
+	tables := t.o.Tables
 	nodes := &writer{
 		log: t.log, tracker: t.tracker, throttle: throttle, client: unlimited, events: recorder, metrics: t.o.metrics,
 	}

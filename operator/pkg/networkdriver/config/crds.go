@@ -49,7 +49,8 @@ func readDefinitions(ctx context.Context, config *rest.Config) (found definition
 	if err != nil {
 		return definitions{}, fmt.Errorf("metadata client: %w", err)
 	}
-	if found.nodes, err = readDefinition(ctx, client, v2alpha1.CiliumNodeResource); err != nil {
+	found.nodes, err = readDefinition(ctx, client, v2alpha1.CiliumNodeResource)
+	if err != nil {
 		return definitions{}, err
 	}
 	found.clusterConfigs, err = readDefinition(ctx, client, v2alpha1.ClusterConfigResource)

@@ -110,7 +110,8 @@ func handler[T client.Object](i *inbox, events func(*batch) map[string]event[T],
 			name := ""
 			switch deleted := obj.(type) {
 			case T:
-				gone.object, name = deleted, deleted.GetName()
+				gone.object = deleted
+				name = deleted.GetName()
 			case cache.DeletedFinalStateUnknown:
 				name = deleted.Key // The objects are cluster-scoped, so the key is the name.
 			}

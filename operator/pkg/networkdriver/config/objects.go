@@ -108,7 +108,8 @@ func (c *clusterConfig) validate() error {
 // transformClusterConfig drops managed fields and annotations before a cluster config enters the cache.
 func transformClusterConfig(object any) (any, error) {
 	if c, ok := object.(*clusterConfig); ok {
-		c.ManagedFields, c.Annotations = nil, nil
+		c.ManagedFields = nil
+		c.Annotations = nil
 	}
 	return object, nil
 }

@@ -63,7 +63,8 @@ func (o *operator) component() runner.Component {
 }
 
 func (o *operator) setup(ctx context.Context, mgr manager.Manager) (err error) {
-	if o.term, err = newTerm(o, mgr, o.definitions); err != nil {
+	o.term, err = newTerm(o, mgr, o.definitions)
+	if err != nil {
 		return err
 	}
 	return o.term.setup(ctx, func() { o.notReady.Store(nil) })

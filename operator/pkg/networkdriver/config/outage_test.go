@@ -98,7 +98,10 @@ func TestAPIOutage(t *testing.T) {
 	require.NoError(t, c.installCRDs(context.Background()))
 	c.nodes(t, count, 1)
 	c.config(t, "all", 0, 1)
-	r, err := c.startReplica(t, func(config *Config) { config.NetworkDriverWriteQPS, config.NetworkDriverWriteBurst = 200, 1 })
+	r, err := c.startReplica(t, func(config *Config) {
+		config.NetworkDriverWriteQPS = 200
+		config.NetworkDriverWriteBurst = 1
+	})
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		require.NoError(t, r.stop())

@@ -59,12 +59,14 @@ func (l *tracker) diff(node string) change {
 		c.wishes = c.actual.Wishes
 	}
 	if g := l.configs[c.clusterConfig]; g != nil {
-		c.nodeSpec, c.clusterConfigUID = g.specFor(set), g.object.UID
+		c.nodeSpec = g.specFor(set)
+		c.clusterConfigUID = g.object.UID
 	}
 	isManaged := c.clusterConfig != ""
 	if c.actual == nil {
 		if isManaged || len(c.wishes) > 0 {
-			c.operation, c.writesSpec = opCreate, true
+			c.operation = opCreate
+			c.writesSpec = true
 		}
 		return c
 	}
@@ -99,7 +101,8 @@ func (g *trackedConfig) specFor(node labels.Set) nodeSpec {
 	var patches [][]byte
 	for i, group := range g.groups {
 		if group.Selector.Matches(node) {
-			key, patches = append(key, byte(i)), append(patches, group.Patch)
+			key = append(key, byte(i))
+			patches = append(patches, group.Patch)
 		}
 	}
 	if len(patches) == 0 {

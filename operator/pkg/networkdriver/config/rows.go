@@ -25,7 +25,9 @@ func (l *tracker) updateNodeRow(txn statedb.WriteTxn, node string, drift bool) {
 	row := &NodeConfig{Node: node, ClusterConfig: c.clusterConfig, State: StateInSync}
 	switch {
 	case c.frozenBy != "":
-		row.ClusterConfig, row.Spec, row.State = c.frozenBy, c.actual.Digest.String(), StateFrozen
+		row.ClusterConfig = c.frozenBy
+		row.Spec = c.actual.Digest.String()
+		row.State = StateFrozen
 	case c.clusterConfig != "":
 		row.Spec = c.digest.String()
 		if c.writesSpec || c.actual.DeletionTimestamp != nil {
@@ -67,7 +69,8 @@ func (l *tracker) setVerdict(row *NodeConfig, verdict serving.Verdict) {
 	if l.verdicts[row.ClusterConfig] == nil {
 		l.verdicts[row.ClusterConfig] = map[string]serving.Verdict{}
 	}
-	l.verdicts[row.ClusterConfig][row.Node], l.touched[row.ClusterConfig] = verdict, struct{}{}
+	l.verdicts[row.ClusterConfig][row.Node] = verdict
+	l.touched[row.ClusterConfig] = struct{}{}
 }
 
 // put replaces old with row and updates the counters. Either may be nil.

@@ -38,7 +38,8 @@ func (s *scripted) clusters(state *script.State, _ []string) (string, error) {
 			out += config.Name + " not observed\n"
 			continue
 		}
-		ready, conflict := metav1.Condition{}, metav1.Condition{}
+		ready := metav1.Condition{}
+		conflict := metav1.Condition{}
 		for _, c := range config.Status.Conditions {
 			if c.ObservedGeneration != config.Generation {
 				return "", fmt.Errorf("condition %s of %s describes generation %d", c.Type, config.Name,

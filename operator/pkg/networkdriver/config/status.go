@@ -115,7 +115,8 @@ func (l *tracker) wroteStatus(object *clusterConfig) {
 	defer l.mu.Unlock()
 	if g := l.configs[object.Name]; g != nil && g.object.UID == object.UID && older(g.object.ResourceVersion, object.ResourceVersion) {
 		status := *g.object
-		status.Status, status.ResourceVersion = object.Status, object.ResourceVersion
+		status.Status = object.Status
+		status.ResourceVersion = object.ResourceVersion
 		g.object = &status
 	}
 }
@@ -147,7 +148,8 @@ func (v *summary) status() v2alpha1.CiliumNetworkDriverClusterConfigStatus {
 		}
 		meta.SetStatusCondition(&status.Conditions, condition)
 	}
-	conflict, frozen := v.conflict(), v.frozenMessage()
+	conflict := v.conflict()
+	frozen := v.frozenMessage()
 	switch {
 	case v.invalid != nil:
 		set(v2alpha1.ConditionReady, false, reasonInvalid, v.invalid.Error()+". It configures no node until that is corrected."+frozen)

@@ -61,10 +61,12 @@ func (s *statusWriter) Reconcile(ctx context.Context, name string) (reconcile.Re
 	if err := s.throttle.wait(ctx); err != nil {
 		return reconcile.Result{}, nil // The operator is stopping.
 	}
-	if v = s.tracker.summary(name); v == nil {
+	v = s.tracker.summary(name)
+	if v == nil {
 		return reconcile.Result{}, nil
 	}
-	if status, result = s.wanted(v); equality.Semantic.DeepEqual(status, v.object.Status) {
+	status, result = s.wanted(v)
+	if equality.Semantic.DeepEqual(status, v.object.Status) {
 		return result, nil
 	}
 	answer, err := s.write(ctx, v.object, status)
@@ -100,7 +102,8 @@ func (s *statusWriter) delay(name string, v *summary) time.Duration {
 	interval := progressInterval
 	if v.isFinal() {
 		status := v.status()
-		if status.ServingNodes = v.object.Status.ServingNodes; !equality.Semantic.DeepEqual(status, v.object.Status) {
+		status.ServingNodes = v.object.Status.ServingNodes
+		if !equality.Semantic.DeepEqual(status, v.object.Status) {
 			delete(s.waitingSince, name)
 			return 0
 		}

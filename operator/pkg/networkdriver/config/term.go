@@ -182,7 +182,8 @@ func (t *term) report(ctx context.Context) error {
 		switch {
 		case totals.pending >= manyPending && time.Since(logged) >= progressLogInterval:
 			t.log.Info("Node configs are being written", "pending", totals.pending, "nodes", totals.nodes)
-			logged, many = time.Now(), true
+			logged = time.Now()
+			many = true
 		case totals.pending == 0 && many:
 			t.log.Info("All node configs are written", "nodes", totals.nodes)
 			many = false
@@ -222,7 +223,8 @@ func (t *term) list(ctx context.Context) (*listing, error) {
 			}
 			list.items = append(list.items, &page.Items[i])
 		}
-		list.resourceVersion, next = page.ResourceVersion, page.Continue
+		list.resourceVersion = page.ResourceVersion
+		next = page.Continue
 		if next == "" {
 			return list, nil
 		}

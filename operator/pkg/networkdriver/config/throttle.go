@@ -62,7 +62,8 @@ func (g *throttle) report(ctx context.Context, err error) {
 		if g.down {
 			g.log.Info("Kubernetes API answers again")
 		}
-		g.down, g.blockedUntil = false, time.Time{}
+		g.down = false
+		g.blockedUntil = time.Time{}
 		g.backoff.Reset()
 		return
 	}

@@ -246,7 +246,9 @@ func (l *tracker) observeConfig(name string, object *clusterConfig, gone bool) b
 	}
 	g := &trackedConfig{object: object, failed: btree.NewOrderedG[string](8), frozen: btree.NewOrderedG[string](8)}
 	if known != nil {
-		g.inSync, g.failed, g.frozen = known.inSync, known.failed, known.frozen
+		g.inSync = known.inSync
+		g.failed = known.failed
+		g.frozen = known.frozen
 	}
 	l.configs[name] = g
 	selector, err := object.selector()
@@ -290,7 +292,8 @@ func (l *tracker) wrote(c change, answer *nodeConfig) {
 			l.deleted[c.node] = c.actual.UID
 		}
 	} else {
-		if answer.WrittenDigest = c.digest; !c.writesSpec {
+		answer.WrittenDigest = c.digest
+		if !c.writesSpec {
 			answer.WrittenDigest = c.actual.WrittenDigest
 		}
 		// The node or the cluster config may have been deleted while the request was in flight.
@@ -335,7 +338,8 @@ func (l *tracker) failed(c change, err error) {
 		row, _, ok := l.tables.nodeConfigs.Get(txn, NodeConfigByNode(c.node))
 		if ok && row.ClusterConfig == c.clusterConfig && (row.State == StatePending || row.State == StateFailed) {
 			failed := *row
-			failed.State, failed.Error = StateFailed, err.Error()
+			failed.State = StateFailed
+			failed.Error = err.Error()
 			l.put(txn, row, &failed)
 		}
 	})

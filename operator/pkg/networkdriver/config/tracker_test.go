@@ -258,7 +258,8 @@ func TestConditions(t *testing.T) {
 	}
 	first.Conditions = append(first.Conditions, metav1.Condition{Type: "Theirs", Status: metav1.ConditionTrue})
 	written := *l.summary("a").object
-	written.Status, written.ResourceVersion = first, "2"
+	written.Status = first
+	written.ResourceVersion = "2"
 	l.wroteStatus(&written)
 	require.Equal(t, first, l.summary("a").status())
 	require.Equal(t, 5, len(shorten(strings.Repeat("ä", 10), 5)))
@@ -370,7 +371,8 @@ func TestInvalidKeepsWhatItSelected(t *testing.T) {
 	status := l.summary("b").status()
 	require.Equal(t, "b=1", *status.LastValidSelector)
 	bad := clusterConfigEvent("b", 1, nil, 2)
-	bad.object.Generation, bad.object.Status = 2, status
+	bad.object.Generation = 2
+	bad.object.Status = status
 	bad.object.Spec.NodeSelector.MatchExpressions = []v2alpha1.LabelSelectorRequirement{{Key: "b", Operator: "?"}}
 	b := newBatch()
 	b.clusterConfigs["b"] = bad
@@ -397,7 +399,8 @@ func TestInvalidKeepsWhatItSelected(t *testing.T) {
 	}
 
 	unknown := clusterConfigEvent("b", 1, nil, 2)
-	unknown.object.UID, unknown.object.Generation = "other", 3
+	unknown.object.UID = "other"
+	unknown.object.Generation = 3
 	unknown.object.Spec.NodeSelector = bad.object.Spec.NodeSelector
 	b = newBatch()
 	b.clusterConfigs["b"] = unknown
@@ -465,7 +468,8 @@ func TestCiliumNodeCRDRecreated(t *testing.T) {
 func TestChurnLeavesNothingBehind(t *testing.T) {
 	l := newTestTracker(t)
 	for i := range 3 {
-		name, unselected := "autoscaled-"+strconv.Itoa(i), "unselected-"+strconv.Itoa(i)
+		name := "autoscaled-" + strconv.Itoa(i)
+		unselected := "unselected-" + strconv.Itoa(i)
 		b := newBatch()
 		b.clusterConfigs[name] = clusterConfigEvent(name, 0, map[string]v2alpha1.LabelValue{"a": "1"}, 1)
 		b.nodes[name], b.nodes[unselected] = labelled(name, "1"), labelled(unselected, "2")

@@ -43,23 +43,28 @@ func (w *wishList) apply(events map[string]event[*network]) bool {
 		w.byNetwork = map[string]networkWish{}
 	}
 	for name, e := range events {
-		if delete(w.byNetwork, name); !e.gone && e.object.DeletionTimestamp == nil {
+		delete(w.byNetwork, name)
+		if !e.gone && e.object.DeletionTimestamp == nil {
 			w.byNetwork[name] = wishOf(e.object)
 		}
 	}
-	distinct, listed, seen := []networkWish{}, sets.New[string](), sets.New[string]()
+	distinct := []networkWish{}
+	listed := sets.New[string]()
+	seen := sets.New[string]()
 	for _, n := range slices.SortedFunc(maps.Values(w.byNetwork), func(a, b networkWish) int {
 		return cmp.Or(a.network.CreationTimestamp.Compare(b.network.CreationTimestamp.Time), cmp.Compare(a.network.Name, b.network.Name))
 	}) {
 		if n.network.Spec.Device == nil {
 			listed.Insert(n.network.Spec.AllowedPools()...)
 		} else if n.wish != nil && !seen.Has(n.wish.Key) {
-			distinct, _ = append(distinct, n), seen.Insert(n.wish.Key)
+			distinct = append(distinct, n)
+			_ = seen.Insert(n.wish.Key)
 		}
 	}
 	isSame := listed.Equal(w.listed) &&
 		slices.EqualFunc(distinct, w.distinct, func(a, b networkWish) bool { return a.wish.Key == b.wish.Key })
-	w.distinct, w.listed = distinct, listed
+	w.distinct = distinct
+	w.listed = listed
 	return !isSame
 }
 

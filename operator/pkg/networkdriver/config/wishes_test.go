@@ -121,7 +121,9 @@ func TestAPIWishesFollowFromWhatExists(t *testing.T) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	pick := func(from ...string) string { return from[random.IntN(len(from))] }
 	// The ClusterConfig selects only the rack a, and people write only the config of the node m, which is never in it.
-	racks, hasClusterConfig, written := map[string]string{}, false, ""
+	racks := map[string]string{}
+	hasClusterConfig := false
+	written := ""
 	var steps []string
 	for step := range 150 {
 		network, node := pick("x", "y", "z"), pick("m", "n", "o")
@@ -133,7 +135,8 @@ func TestAPIWishesFollowFromWhatExists(t *testing.T) {
 		case "-network":
 			c.delete(networkResource, network)
 		case "node":
-			if racks[node] = pick("a", "b", "c"); node == "m" {
+			racks[node] = pick("a", "b", "c")
+			if node == "m" {
 				racks[node] = pick("b", "c")
 			}
 			c.node(node, racks[node])
@@ -163,16 +166,19 @@ func TestAPIWishesFollowFromWhatExists(t *testing.T) {
 		})
 		want := map[string]seenConfig{}
 		for _, node := range []string{"m", "n", "o"} {
-			s, asked := seenConfig{Generated: hasClusterConfig && racks[node] == "a"}, map[string]bool{}
+			s := seenConfig{Generated: hasClusterConfig && racks[node] == "a"}
+			asked := map[string]bool{}
 			if s.Generated {
 				s.Pool = "mirrored"
 			} else if node == "m" {
 				s.Pool = written
 			}
 			for _, n := range networks {
-				nic, rack := n.Spec.Device.Macvlan.IfName, string(cmp.Or(n.Spec.Device.NodeSelector, &v2alpha1.LabelSelector{}).MatchLabels["rack"])
+				nic := n.Spec.Device.Macvlan.IfName
+				rack := string(cmp.Or(n.Spec.Device.NodeSelector, &v2alpha1.LabelSelector{}).MatchLabels["rack"])
 				if racks[node] != "" && (rack == "" || rack == racks[node]) && !asked[nic+rack] {
-					s.NICs, asked[nic+rack] = append(s.NICs, nic), true
+					s.NICs = append(s.NICs, nic)
+					asked[nic+rack] = true
 				}
 			}
 			if s.Pool != "" || len(s.NICs) > 0 {
@@ -252,7 +258,8 @@ func TestAPIEqualWishWritesNothing(t *testing.T) {
 
 func TestKeptWishKeepsItsPlace(t *testing.T) {
 	wish := func(name string) (w v2alpha1.Wish) {
-		w.Key, w.Pool = name, name
+		w.Key = name
+		w.Pool = name
 		return w
 	}
 	older, kept, newer := wish("a"), wish("b"), wish("c")

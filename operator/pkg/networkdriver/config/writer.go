@@ -113,7 +113,8 @@ func (w *writer) write(ctx context.Context, c change) (*nodeConfig, error) {
 		err = w.client.Create(ctx, object, client.FieldOwner(fieldManager))
 	case opUpdate:
 		var patch []byte
-		if patch, err = updatePatch(c); err == nil {
+		patch, err = updatePatch(c)
+		if err == nil {
 			err = w.client.Patch(ctx, object, client.RawPatch(types.JSONPatchType, patch), client.FieldOwner(fieldManager))
 		}
 	case opDelete:

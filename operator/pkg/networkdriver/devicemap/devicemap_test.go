@@ -91,7 +91,8 @@ func (v *viewer) until(isSeen func() bool) {
 		}
 		require.LessOrEqual(v.tb, len(update.Nodes), nodesAtOnce)
 		for _, n := range update.Nodes {
-			if v.nodes[n.Name] = n; n.Gone {
+			v.nodes[n.Name] = n
+			if n.Gone {
 				delete(v.nodes, n.Name)
 			}
 		}
@@ -132,7 +133,9 @@ func TestLive(t *testing.T) {
 	use := fakecluster.Use{Namespace: "team-a", Pod: "app", Node: "node1", Pool: "blue", Device: vf}
 	c.Claim(use)
 	v.until(func() bool { return v.device("node1", vf).State == "Allotted" })
-	use.State, use.Network, use.VLAN = "Attached", "storage", 1001
+	use.State = "Attached"
+	use.Network = "storage"
+	use.VLAN = 1001
 	c.Claim(use)
 	v.until(func() bool { return v.device("node1", vf).State == "Attached" })
 	require.Equal(t, "app", v.device("node1", vf).Use.Pod)
@@ -293,7 +296,8 @@ func BenchmarkMap(b *testing.B) {
 			data, err := json.Marshal(update)
 			require.NoError(b, err)
 			sent += len(data)
-			if seen += len(update.Nodes); !update.More && seen < nodes {
+			seen += len(update.Nodes)
+			if !update.More && seen < nodes {
 				<-changed
 			}
 		}

@@ -98,7 +98,8 @@ func (m *model) since(c *cursor) (Update, <-chan struct{}) {
 	}
 	slices.SortFunc(names, func(a, b string) int { return cmp.Compare(m.nodes[a].version, m.nodes[b].version) })
 	if len(names) > nodesAtOnce {
-		names, update.More = names[:nodesAtOnce], true
+		names = names[:nodesAtOnce]
+		update.More = true
 	}
 	for _, name := range names {
 		c.nodes = m.nodes[name].version
@@ -120,7 +121,8 @@ func (m *model) join(name string) Node {
 	if n.agent != nil {
 		joined.Agent = n.agent.Problem
 	}
-	shares, offered := inventory.SharesOf(n.uses), map[inventory.Key]bool{}
+	shares := inventory.SharesOf(n.uses)
+	offered := map[inventory.Key]bool{}
 	for _, offers := range n.offers {
 		for _, offer := range offers {
 			offered[offer.Key()] = true

@@ -84,7 +84,8 @@ func (w *watches) close() {
 
 func (w *watches) drop() {
 	w.stop()
-	w.model, w.stop = nil, nil
+	w.model = nil
+	w.stop = nil
 }
 
 func (w *watches) count() int {

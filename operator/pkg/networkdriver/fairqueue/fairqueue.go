@@ -43,8 +43,10 @@ func (r *roundRobin[T]) Push(item T) {
 func (r *roundRobin[T]) Pop() T {
 	namespace := r.order[0]
 	items := r.items[namespace]
-	if r.order = r.order[1:]; len(items) > 1 {
-		r.order, r.items[namespace] = append(r.order, namespace), items[1:]
+	r.order = r.order[1:]
+	if len(items) > 1 {
+		r.order = append(r.order, namespace)
+		r.items[namespace] = items[1:]
 	} else {
 		delete(r.items, namespace)
 	}

@@ -115,7 +115,10 @@ func newAddressIndex() *addressIndex {
 
 func (l *addressIndex) clear() {
 	l.spans = map[string]map[bool]netipx.IPRange{}
-	l.byName, l.byNetwork, l.byNode, l.claims = map[string]*address{}, map[string]map[string]*address{}, map[string]map[string]*address{}, map[string]map[string]int{}
+	l.byName = map[string]*address{}
+	l.byNetwork = map[string]map[string]*address{}
+	l.byNode = map[string]map[string]*address{}
+	l.claims = map[string]map[string]int{}
 }
 
 // run watches the addresses until ctx is canceled.
@@ -227,7 +230,8 @@ func (l *addressIndex) usedOn(node string) (used []*address) {
 
 // usedByNode returns a network's addresses in use on each node, or false until the initial list has been loaded.
 func (l *addressIndex) usedByNode(network string) (map[string][]netip.Addr, bool) {
-	ready, used := l.ready(), map[string][]netip.Addr{}
+	ready := l.ready()
+	used := map[string][]netip.Addr{}
 	for a := range l.ofNetwork(network) {
 		if a.inUse() {
 			used[a.node] = append(used[a.node], a.addr)
@@ -252,7 +256,8 @@ func (l *addressIndex) matching(test func(netip.Addr) bool) (found []netip.Addr,
 func (l *addressIndex) put(name string, a *address) {
 	if before := l.byName[name]; before != nil {
 		delete(l.byName, name)
-		if drop(l.byNetwork, before.network, name); l.byNetwork[before.network] == nil {
+		drop(l.byNetwork, before.network, name)
+		if l.byNetwork[before.network] == nil {
 			delete(l.spans, before.network)
 		}
 		drop(l.byNode, before.node, name)

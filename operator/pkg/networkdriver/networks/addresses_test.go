@@ -33,7 +33,8 @@ func addressObject(network, addr, node, claim string) *v2alpha1.CiliumNetworkDri
 func reserve(a *v2alpha1.CiliumNetworkDriverAddress, released time.Time) *v2alpha1.CiliumNetworkDriverAddress {
 	a.Spec.Reservation = v2alpha1.AddressReservation{Claim: "net", Request: "net"}
 	if !released.IsZero() {
-		a.Spec.State, a.Spec.ReleasedAt = v2alpha1.AddressReleased, metav1.NewTime(released)
+		a.Spec.State = v2alpha1.AddressReleased
+		a.Spec.ReleasedAt = metav1.NewTime(released)
 	}
 	return a
 }
@@ -94,7 +95,8 @@ func BenchmarkAddressIndex(b *testing.B) {
 	runtime.ReadMemStats(&before)
 	for i := range hosts {
 		a := addressObject("storage", fmt.Sprintf("10.%d.%d.%d", i>>16, i>>8&255, i&255), fmt.Sprint("node", i%1000), fmt.Sprint("claim", i))
-		a.UID, a.ResourceVersion = types.UID(fmt.Sprintf("00000000-0000-0000-0000-%012d", i)), fmt.Sprint(i)
+		a.UID = types.UID(fmt.Sprintf("00000000-0000-0000-0000-%012d", i))
+		a.ResourceVersion = fmt.Sprint(i)
 		if err := l.store().Update(a); err != nil {
 			b.Fatal(err)
 		}
@@ -120,7 +122,8 @@ func TestOnlyNearbyAddressesAreWalked(t *testing.T) {
 		l.put(name, &address{name: name, network: network, addr: netip.MustParseAddr(name)})
 	}
 	n := &v2alpha1.CiliumNetworkDriverNetwork{}
-	n.Name, n.Spec.Subnets = "own", []v2alpha1.NetworkSubnet{{CIDR: "10.1.0.0/24"}}
+	n.Name = "own"
+	n.Spec.Subnets = []v2alpha1.NetworkSubnet{{CIDR: "10.1.0.0/24"}}
 	require.ElementsMatch(t, []*address{l.byName["10.0.0.5"], l.byName["10.2.0.5"]}, slices.Collect(l.near(n)))
 	l.put("10.3.0.5", nil)
 	l.put("2001:db8::5", nil)

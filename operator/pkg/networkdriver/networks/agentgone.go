@@ -43,7 +43,8 @@ func addAgentGone(mgr manager.Manager, pods cache.Cache, m *metrics) error {
 
 // Reconcile implements [reconcile.Reconciler]. The request names a node.
 func (r agentGoneReconciler) Reconcile(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
-	config, pods := &nodeconfigs.NodeConfig{}, &corev1.PodList{}
+	config := &nodeconfigs.NodeConfig{}
+	pods := &corev1.PodList{}
 	err := r.configs.Get(ctx, request.NamespacedName, config)
 	isGone := err == nil && config.Verdicts.Config.State == serving.Gone
 	if isGone && r.pods != nil {

@@ -50,7 +50,8 @@ func TestAPINetworks(t *testing.T) {
 	require.NoError(t, err)
 	m.showsNames = true
 	var p Params
-	p.Logger, p.RESTConfig = slog.New(slog.DiscardHandler), restConfig
+	p.Logger = slog.New(slog.DiscardHandler)
+	p.RESTConfig = restConfig
 	p.Config = config.Config{K8sNamespace: "kube-system", LeaderElectionLeaseDuration: 3 * time.Second, LeaderElectionRenewDeadline: 2 * time.Second, LeaderElectionRetryPeriod: 500 * time.Millisecond,
 		NetworkDriverAddressGracePeriod: 2 * time.Second, NetworkDriverAgentSelector: "app=agent"}
 	apitest.RunControllers(t, p.Config, restConfig, func(controllers *runner.Manager) {
@@ -133,7 +134,9 @@ func TestAPINetworks(t *testing.T) {
 
 	// The next pod's node takes one address over. Then the network stops reserving addresses, and the last one is
 	// released.
-	first.Spec.State, first.Spec.ReleasedAt, first.Spec.Node = v2alpha1.AddressInUse, metav1.Time{}, "node3"
+	first.Spec.State = v2alpha1.AddressInUse
+	first.Spec.ReleasedAt = metav1.Time{}
+	first.Spec.Node = "node3"
 	require.NoError(t, c.Update(t.Context(), first))
 	require.NoError(t, c.Get(t.Context(), client.ObjectKey{Name: "kept"}, &kept))
 	kept.Spec.AddressReuse.Mode = v2alpha1.AddressReuseNone

@@ -27,7 +27,8 @@ import (
 
 // TestAPILoadBalancers runs the operator with the chart's RBAC permissions, at first without those for Services.
 func TestAPILoadBalancers(t *testing.T) {
-	c, ctx := apitest.Start(t), t.Context()
+	c := apitest.Start(t)
+	ctx := t.Context()
 	c.Apply(t, manifests.OperatorRBAC)
 	binding := &rbacv1.ClusterRoleBinding{ObjectMeta: metav1.ObjectMeta{Name: "cilium-network-driver-services"}}
 	require.NoError(t, c.Delete(ctx, binding))

@@ -144,7 +144,8 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 		WatchesRawSource(loadBalancers.Changes()).
 		WatchesRawSource(clusterRanges.Changes()).
 		WatchesRawSource(ownClasses.Reported())
-	if statuses.pools, err = poolindex.Watch(mgr, status); err != nil {
+	statuses.pools, err = poolindex.Watch(mgr, status)
+	if err != nil {
 		return err
 	}
 	if err := status.Complete(statuses); err != nil {

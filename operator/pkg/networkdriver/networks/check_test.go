@@ -37,7 +37,8 @@ func newCheckedNode(t *testing.T) *checkedNode {
 		ObjectMeta: metav1.ObjectMeta{Name: "data.10.0.0.1"},
 		Spec:       v2alpha1.CiliumNetworkDriverAddressSpec{Node: "node1", Claim: v2alpha1.AddressOwner{UID: "claim"}},
 	}}
-	n.config.Name, n.config.Status.AddressDigest = "node1", "acf90e1ef4a5cf7c" // Released agents compute this value.
+	n.config.Name = "node1"
+	n.config.Status.AddressDigest = "acf90e1ef4a5cf7c" // Released agents compute this value.
 	n.reconciler = &checkReconciler{
 		log: slog.New(slog.DiscardHandler), client: n, index: newAddressIndex(), mismatches: map[string]mismatch{},
 	}

@@ -32,7 +32,8 @@ type subnetCount struct {
 
 // subnetCounts returns a count for each valid subnet. The Ready condition reports the invalid subnets.
 func subnetCounts(network *v2alpha1.CiliumNetworkDriverNetwork, assigned *netipx.IPSet) (counts []*subnetCount) {
-	spec, skipped := &network.Spec, ipspec.ValidSet(network.Status.LoadBalancerAddresses)
+	spec := &network.Spec
+	skipped := ipspec.ValidSet(network.Status.LoadBalancerAddresses)
 	for i := range spec.Subnets {
 		prefix, prefixErr := netip.ParsePrefix(spec.Subnets[i].CIDR)
 		if set, err := spec.Addresses(i); err == nil && prefixErr == nil {
@@ -69,7 +70,10 @@ func count(network *v2alpha1.CiliumNetworkDriverNetwork, addresses iter.Seq[*add
 	assigned *netipx.IPSet,
 ) {
 	status := &network.Status
-	status.UsedAddresses, status.ReservedAddresses, status.FreeAddresses, status.Subnets = 0, 0, 0, nil
+	status.UsedAddresses = 0
+	status.ReservedAddresses = 0
+	status.FreeAddresses = 0
+	status.Subnets = nil
 	status.Claims = int32(min(claims, math.MaxInt32))
 	subnets := subnetCounts(network, assigned)
 	for a := range addresses {

@@ -30,7 +30,8 @@ type limitReconciler struct {
 }
 
 func addLimits(ctx context.Context, mgr manager.Manager, addresses *addressIndex) error {
-	network, r := &v2alpha1.CiliumNetworkDriverNetwork{}, limitReconciler{mgr.GetClient(), addresses}
+	network := &v2alpha1.CiliumNetworkDriverNetwork{}
+	r := limitReconciler{mgr.GetClient(), addresses}
 	if err := mgr.GetFieldIndexer().IndexField(ctx, network, liveField, hasLiveSetting); err != nil {
 		return err
 	}
@@ -67,7 +68,8 @@ func (r limitReconciler) Reconcile(ctx context.Context, request reconcile.Reques
 	if !r.addresses.ready() {
 		return reconcile.Result{RequeueAfter: countDelay}, nil
 	}
-	config, networks := &nodeconfigs.NodeConfig{}, &v2alpha1.CiliumNetworkDriverNetworkList{}
+	config := &nodeconfigs.NodeConfig{}
+	networks := &v2alpha1.CiliumNetworkDriverNetworkList{}
 	err := r.client.Get(ctx, request.NamespacedName, config)
 	if err == nil {
 		err = r.client.List(ctx, networks, client.MatchingFields{liveField: "true"}, client.UnsafeDisableDeepCopy)
@@ -75,7 +77,8 @@ func (r limitReconciler) Reconcile(ctx context.Context, request reconcile.Reques
 	if err != nil {
 		return reconcile.Result{}, client.IgnoreNotFound(err)
 	}
-	settings, used := map[string]map[string]string{}, r.addresses.usedOn(config.Name)
+	settings := map[string]map[string]string{}
+	used := r.addresses.usedOn(config.Name)
 	for i := range networks.Items {
 		n := &networks.Items[i]
 		if mayHavePods(config, n, used) {

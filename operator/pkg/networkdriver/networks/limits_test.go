@@ -26,7 +26,8 @@ func TestLimitReachesNodesThatAreNoLongerSelected(t *testing.T) {
 	byWish := &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "lan"}}
 	byWish.Spec.Device = &v2alpha1.NetworkDevice{}
 	byPool := byWish.DeepCopy()
-	byPool.Spec.Device, byPool.Spec.Pools = nil, []string{"new"}
+	byPool.Spec.Device = nil
+	byPool.Spec.Pools = []string{"new"}
 	wished := byWish.Spec.Wish().Pool
 	for name, c := range map[string]struct {
 		network          *v2alpha1.CiliumNetworkDriverNetwork

@@ -74,7 +74,8 @@ func (m *metrics) setAgentGone(node string, isGone bool) {
 
 func (m *metrics) set(network *v2alpha1.CiliumNetworkDriverNetwork) {
 	label := m.relabel(network.Name, network.UID)
-	conditions, number := network.Status.Conditions, map[bool]float64{true: 1}
+	conditions := network.Status.Conditions
+	number := map[bool]float64{true: 1}
 	m.servingNodes.WithLabelValues(label).Set(float64(ptr.Deref(network.Status.ServingNodes, 0)))
 	m.stalled.WithLabelValues(label).Set(number[meta.IsStatusConditionTrue(conditions, v2alpha1.ConditionStalled)])
 	m.down.WithLabelValues(label).Set(number[serving.IsDown(conditions)])
@@ -120,11 +121,13 @@ func (m *metrics) setMissing(network string, isUsed bool) {
 func (m *metrics) relabel(name string, uid types.UID) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	former, label := m.labels[name], name
+	former := m.labels[name]
+	label := name
 	if !m.showsNames {
 		label = cmp.Or(string(uid), former, string(uuid.NewUUID()))
 	}
-	if m.labels[name] = label; former != "" && former != label {
+	m.labels[name] = label
+	if former != "" && former != label {
 		m.deleteSeries(former)
 	}
 	return label

@@ -25,7 +25,8 @@ func TestMetricsNameNetworksOnlyOnRequest(t *testing.T) {
 			return fmt.Sprint(families)
 		}
 		n := &v2alpha1.CiliumNetworkDriverNetwork{}
-		n.Name, n.UID = "secret", "uid-1"
+		n.Name = "secret"
+		n.UID = "uid-1"
 		for _, change := range []func(){func() { m.set(n) }, func() { m.setMissing(n.Name, true) }} {
 			change()
 			require.Contains(t, series(), want[0])

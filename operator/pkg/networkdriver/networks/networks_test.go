@@ -103,8 +103,8 @@ func TestConflict(t *testing.T) {
 // TestConflictOnSharedSegment checks that pools that share a PF, even through other pools, are on one L2 segment,
 // whichever pools the networks list.
 func TestConflictOnSharedSegment(t *testing.T) {
-	old, newer := network("old", 9, 7, []string{"a"}, "192.0.2.0/24"),
-		network("young", 1, 7, []string{"c", "d"}, "192.0.2.128/25")
+	old := network("old", 9, 7, []string{"a"}, "192.0.2.0/24")
+	newer := network("young", 1, 7, []string{"c", "d"}, "192.0.2.128/25")
 	all := []v2alpha1.CiliumNetworkDriverNetwork{old, newer}
 	conflict := func(n v2alpha1.CiliumNetworkDriverNetwork, table *l2segment.Table, addresses ...*address) string {
 		setConditions(&n, all, slices.Values(addresses), table.Between)

@@ -67,7 +67,8 @@ func (r *orphanReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 		return reconcile.Result{RequeueAfter: left}, nil
 	}
 	// Confirm with the API server, because the cache may be stale and a release cannot be undone.
-	if why, err = goneNode(ctx, r.live, request.Name); err != nil || why == "" {
+	why, err = goneNode(ctx, r.live, request.Name)
+	if err != nil || why == "" {
 		r.seen(request.Name, false)
 		return reconcile.Result{}, err
 	}

@@ -22,7 +22,8 @@ import (
 func testPrefixes(t *testing.T, c client.Client) {
 	ctx := t.Context()
 	fabric := network("fabric", 0, 7, nil, "10.0.0.0/30")
-	fabric.ObjectMeta, fabric.Spec.Rails = metav1.ObjectMeta{Name: "fabric"}, []v2alpha1.NetworkRail{{Pool: "rail0"}}
+	fabric.ObjectMeta = metav1.ObjectMeta{Name: "fabric"}
+	fabric.Spec.Rails = []v2alpha1.NetworkRail{{Pool: "rail0"}}
 	fabric.Spec.Subnets[0].Pool = "rail0"
 	fabric.Spec.Subnets[0].PerNode = &v2alpha1.SubnetPerNode{PrefixLength: 31, GatewayOffset: new(int32)}
 	fabric.Spec.Subnets[0].NodeSelector = &v2alpha1.SubnetNodeSelector{MatchLabels: map[string]v2alpha1.LabelValue{"gpu": ""}}
@@ -41,7 +42,9 @@ func testPrefixes(t *testing.T, c client.Client) {
 	await := func(prefixes, condition string, used, free int64) {
 		t.Helper()
 		apitest.Eventually(t, func(t *assert.CollectT) {
-			sets, n, assigned := &v2alpha1.CiliumNetworkDriverPrefixSetList{}, &v2alpha1.CiliumNetworkDriverNetwork{}, ""
+			sets := &v2alpha1.CiliumNetworkDriverPrefixSetList{}
+			n := &v2alpha1.CiliumNetworkDriverNetwork{}
+			assigned := ""
 			require.NoError(t, c.List(ctx, sets))
 			for _, set := range sets.Items {
 				assigned += fmt.Sprint(set.Spec.Node, set.Status.Assigned)
@@ -65,7 +68,8 @@ func testPrefixes(t *testing.T, c client.Client) {
 	await("a[10.0.0.0/31]b[10.0.0.2/31]c[]", "Exhausted: node c: subnet 10.0.0.0/30 has no free /31", 1, 1)
 
 	listed := v2alpha1.NewPrefixSet("fabric", "d")
-	listed.Labels, listed.Spec.Prefixes = nil, []v2alpha1.NodePrefix{{CIDR: "10.0.0.0/31"}}
+	listed.Labels = nil
+	listed.Spec.Prefixes = []v2alpha1.NodePrefix{{CIDR: "10.0.0.0/31"}}
 	require.NoError(t, c.Create(ctx, listed))
 	require.NoError(t, c.Delete(ctx, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "b"}}))
 	await("a[10.0.0.0/31]c[10.0.0.2/31]d[]", "Overlap: node d: prefix 10.0.0.0/31 overlaps prefix 10.0.0.0/31 of node a", 1, 1)

@@ -72,7 +72,8 @@ func (c rangesCluster) awaitList(pattern string) {
 func (c rangesCluster) awaitCondition(name, pattern string) {
 	c.t.Helper()
 	apitest.Eventually(c.t, func(collect *assert.CollectT) {
-		n, text := &v2alpha1.CiliumNetworkDriverNetwork{}, ""
+		n := &v2alpha1.CiliumNetworkDriverNetwork{}
+		text := ""
 		require.NoError(collect, c.Get(c.t.Context(), client.ObjectKey{Name: name}, n))
 		require.True(collect, meta.IsStatusConditionTrue(n.Status.Conditions, v2alpha1.ConditionReady))
 		if found := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionClusterOverlap); found != nil {

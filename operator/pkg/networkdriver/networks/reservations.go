@@ -41,7 +41,9 @@ func (r *reservationReconciler) Reconcile(ctx context.Context, request reconcile
 		return reconcile.Result{RequeueAfter: countDelay}, nil
 	}
 	network := &v2alpha1.CiliumNetworkDriverNetwork{}
-	keep, limit, why := keepWithoutNetwork, 0, "the network does not exist"
+	keep := keepWithoutNetwork
+	limit := 0
+	why := "the network does not exist"
 	switch err := r.client.Get(ctx, request.NamespacedName, network); {
 	case err == nil:
 		delete(r.missingSince, request.Name)
@@ -60,7 +62,8 @@ func (r *reservationReconciler) Reconcile(ctx context.Context, request reconcile
 	}
 	over, next := overdue(r.index.ofNetwork(request.Name), time.Now().Add(-keep), limit)
 	if len(over) > maxDeletes {
-		over, next = over[:maxDeletes], time.Millisecond
+		over = over[:maxDeletes]
+		next = time.Millisecond
 	}
 	for _, a := range over {
 		// The preconditions protect an address that was taken over in the meantime.
@@ -122,7 +125,8 @@ func (a *address) object() *v2alpha1.CiliumNetworkDriverAddress {
 // meantime.
 func (a *address) release(ctx context.Context, c client.Client, node string) error {
 	before, after := a.object(), a.object()
-	before.ResourceVersion, after.UID = a.version, a.uid
+	before.ResourceVersion = a.version
+	after.UID = a.uid
 	patch := client.MergeFromWithOptions(before, client.MergeFromWithOptimisticLock{})
 	var err error
 	switch {
@@ -134,7 +138,8 @@ func (a *address) release(ctx context.Context, c client.Client, node string) err
 		before.Spec, after.Spec = *a.shared, a.shared.Without(gone)
 		err = c.Patch(ctx, after, patch)
 	case a.reserved:
-		after.Spec.State, after.Spec.ReleasedAt = v2alpha1.AddressReleased, metav1.Now()
+		after.Spec.State = v2alpha1.AddressReleased
+		after.Spec.ReleasedAt = metav1.Now()
 		err = c.Patch(ctx, after, patch)
 	default:
 		err = c.Delete(ctx, after, client.Preconditions{UID: &a.uid, ResourceVersion: &a.version})

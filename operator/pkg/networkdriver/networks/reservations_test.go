@@ -38,7 +38,8 @@ func TestReservationWaitsForItsNetwork(t *testing.T) {
 	scheme := runtime.NewScheme()
 	require.NoError(t, v2alpha1.AddToScheme(scheme))
 	synctest.Test(t, func(t *testing.T) {
-		c, ctx := fake.NewClientBuilder().WithScheme(scheme).Build(), t.Context()
+		c := fake.NewClientBuilder().WithScheme(scheme).Build()
+		ctx := t.Context()
 		restored := reserve(addressObject("data", "192.0.2.1", "node1", "a"), time.Now().Add(-72*time.Hour))
 		require.NoError(t, c.Create(ctx, restored))
 		r := &reservationReconciler{log: slog.New(slog.DiscardHandler), client: c, index: newAddressIndex()}

@@ -40,9 +40,13 @@ func TestCountAfterRangeHasMoved(t *testing.T) {
 func TestCountsAddUp(t *testing.T) {
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		format, bits, last := "10.0.0.%d", 26, 62
+		format := "10.0.0.%d"
+		bits := 26
+		last := 62
 		if seed%2 == 1 {
-			format, bits, last = "FD00:0::%X", 122, 63
+			format = "FD00:0::%X"
+			bits = 122
+			last = 63
 		}
 		text := func(i int) string { return fmt.Sprintf(format, i) }
 		var isSet [3][64]bool
@@ -60,7 +64,9 @@ func TestCountsAddUp(t *testing.T) {
 		gateway := 1 + random.IntN(62)
 		n := network("n", 1, 7, nil, fmt.Sprintf("%s/%d", text(0), bits))
 		subnet := &n.Spec.Subnets[0]
-		subnet.Gateway, subnet.Ranges, subnet.StaticRanges = text(gateway), spans[0], spans[1]
+		subnet.Gateway = text(gateway)
+		subnet.Ranges = spans[0]
+		subnet.StaticRanges = spans[1]
 		for _, r := range spans[2] {
 			subnet.Exclude = append(subnet.Exclude, r.From+"-"+r.To)
 		}
@@ -79,7 +85,8 @@ func TestCountsAddUp(t *testing.T) {
 			if random.IntN(4) == 0 {
 				a.released = time.Now()
 			}
-			if addresses = append(addresses, a); !isDynamic {
+			addresses = append(addresses, a)
+			if !isDynamic {
 				outside++
 			}
 		}

@@ -21,7 +21,8 @@ func testSharedAddresses(t *testing.T, c client.Client) {
 		"203.0.113.1": {"node1", "node3"}, "203.0.113.2": {"node3", "node1"}, "203.0.113.3": {"node1", "node2"},
 	} {
 		a := addressObject("machines", addr, nodes[0], "source")
-		a.Spec.Pool, a.Spec.Vlan = "former", 12
+		a.Spec.Pool = "former"
+		a.Spec.Vlan = 12
 		a.Spec.VirtualMachine = v2alpha1.AddressVirtualMachine{Name: "db", UID: addr, Interface: "pod0"}
 		a.Spec.SecondUser = addressObject("machines", addr, nodes[1], "target").Spec.FirstUser()
 		require.NoError(t, c.Create(t.Context(), a))
@@ -32,7 +33,8 @@ func testSharedAddresses(t *testing.T, c client.Client) {
 		}
 	}
 	require.EventuallyWithT(t, func(collect *assert.CollectT) {
-		list, users := &v2alpha1.CiliumNetworkDriverAddressList{}, map[string][]v2alpha1.AddressUser{}
+		list := &v2alpha1.CiliumNetworkDriverAddressList{}
+		users := map[string][]v2alpha1.AddressUser{}
 		require.NoError(collect, c.List(t.Context(), list))
 		for _, a := range list.Items {
 			if a.Spec.Network == "machines" {

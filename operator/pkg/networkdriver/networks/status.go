@@ -254,17 +254,24 @@ func setConditions(network *v2alpha1.CiliumNetworkDriverNetwork, all []v2alpha1.
 	ready := metav1.Condition{Type: v2alpha1.ConditionReady, Status: metav1.ConditionTrue, Reason: reasonReady, Message: "claims can join"}
 	conflicting := metav1.Condition{Type: v2alpha1.ConditionNetworkConflicting, Status: metav1.ConditionFalse, Reason: reasonReady}
 	if err := network.Validate(); err != nil {
-		ready.Status, ready.Reason, ready.Message = metav1.ConditionFalse, reasonInvalid, truncated(err.Error())
+		ready.Status = metav1.ConditionFalse
+		ready.Reason = reasonInvalid
+		ready.Message = truncated(err.Error())
 	} else if message := network.Conflict(all, segments); message != "" {
 		message = truncated(message)
-		ready.Status, ready.Reason, ready.Message = metav1.ConditionFalse, reasonConflicting, message
-		conflicting.Status, conflicting.Reason, conflicting.Message = metav1.ConditionTrue, reasonConflicting, message
+		ready.Status = metav1.ConditionFalse
+		ready.Reason = reasonConflicting
+		ready.Message = message
+		conflicting.Status = metav1.ConditionTrue
+		conflicting.Reason = reasonConflicting
+		conflicting.Message = message
 	} else if notes := withoutEffect(&network.Spec); len(notes) > 0 {
 		ready.Message = truncated(ready.Message + ", but " + strings.Join(notes, "; "))
 	}
 	if ready.Status == metav1.ConditionTrue {
 		if message := truncated(stillUsed(network, addresses, segments)); message != "" {
-			conflicting.Status, conflicting.Message = metav1.ConditionTrue, message
+			conflicting.Status = metav1.ConditionTrue
+			conflicting.Message = message
 			conflicting.Reason = l2segment.ReasonAddressesInUse
 		}
 	}
@@ -275,7 +282,8 @@ func setConditions(network *v2alpha1.CiliumNetworkDriverNetwork, all []v2alpha1.
 	untagged := metav1.Condition{Type: v2alpha1.ConditionNetworkUntagged, Status: metav1.ConditionFalse, Reason: reasonVLAN}
 	isUntagged := func(s *v2alpha1.CiliumNetworkDriverNetworkSpec) bool { return s.Vlan == 0 }
 	if slices.ContainsFunc(network.Spec.Segments(), isUntagged) {
-		untagged.Status, untagged.Reason = metav1.ConditionTrue, reasonNoVLAN
+		untagged.Status = metav1.ConditionTrue
+		untagged.Reason = reasonNoVLAN
 		untagged.Message = "The network has no VLAN, so a pod that is allowed to forge frames can add VLAN tags " +
 			"and reach every VLAN that the NIC's switch port carries"
 	}

@@ -32,7 +32,8 @@ func (r *statusReconciler) withoutSubnet(ctx context.Context, n *v2alpha1.Cilium
 	if !dependsOnLabels(n) {
 		return nil
 	}
-	nodes, names := &corev1.NodeList{}, sets.New[string]()
+	nodes := &corev1.NodeList{}
+	names := sets.New[string]()
 	if err := r.client.List(ctx, nodes, client.UnsafeDisableDeepCopy); err != nil {
 		r.log.Error("Cannot list nodes", "error", err)
 	}

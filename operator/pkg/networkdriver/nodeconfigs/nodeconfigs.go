@@ -123,12 +123,15 @@ func (n *NodeConfig) Trim() error {
 		return nil
 	}
 	var err error
-	if n.Digest, err = DigestOf(n.Spec); err != nil {
+	n.Digest, err = DigestOf(n.Spec)
+	if err != nil {
 		return fmt.Errorf("spec of %s %s: %w", v2alpha1.NodeConfigKind, n.Name, err)
 	}
 	typed := &v2alpha1.CiliumNetworkDriverNodeConfig{ObjectMeta: n.ObjectMeta, Wishes: n.Wishes, Status: n.Status}
 	_ = json.Unmarshal(n.Spec, &typed.Spec) // The CRD has checked the types, and the agent reports an invalid spec.
-	n.Verdicts, n.HasDefaults, n.Spec = serving.Of(typed), hasOnlyDefaults(n.Spec), nil
+	n.Verdicts = serving.Of(typed)
+	n.HasDefaults = hasOnlyDefaults(n.Spec)
+	n.Spec = nil
 	for _, pool := range typed.Spec.Pools {
 		n.SpecPools = append(n.SpecPools, pool.PoolName)
 	}

@@ -78,7 +78,9 @@ func join(t *testing.T, c *apitest.Cluster, name, address string) (*corev1.Pod, 
 
 // TestAPIPolicies connects the operator with an agent's enforcer.
 func TestAPIPolicies(t *testing.T) {
-	c, ctx, log := apitest.Start(t), t.Context(), slog.New(slog.DiscardHandler)
+	c := apitest.Start(t)
+	ctx := t.Context()
+	log := slog.New(slog.DiscardHandler)
 	c.Apply(t, []byte("{apiVersion: v1, kind: ServiceAccount, metadata: {name: default, namespace: default}}"))
 	rules := installedRules{}
 	agent := &policy.Enforcer{

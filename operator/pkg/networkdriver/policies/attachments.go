@@ -61,7 +61,9 @@ func (in *cluster) attachments() map[string]netpolicy.Attachments {
 func (in *cluster) retained() map[string]netpolicy.Attachments {
 	all := map[string]netpolicy.Attachments{}
 	for _, set := range in.stored {
-		network, namespace, listed := set.Spec.Network, set.Spec.Namespace, set.Annotations[netpolicy.AttachmentsAnnotation]
+		network := set.Spec.Network
+		namespace := set.Spec.Namespace
+		listed := set.Annotations[netpolicy.AttachmentsAnnotation]
 		if listed == "" || !multus.IsLiveNetworkName(network) || !in.hasMember(network, namespace) {
 			continue
 		}

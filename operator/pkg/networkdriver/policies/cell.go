@@ -103,7 +103,8 @@ func (p params) setup(_ context.Context, mgr manager.Manager) error {
 	claimChanged := predicate.NewPredicateFuncs(matters)
 	claimChanged.UpdateFunc = func(e event.UpdateEvent) bool { return matters(e.ObjectOld) || matters(e.ObjectNew) }
 	podChanged := predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) bool {
-		before, after := e.ObjectOld.(*corev1.Pod), e.ObjectNew.(*corev1.Pod)
+		before := e.ObjectOld.(*corev1.Pod)
+		after := e.ObjectNew.(*corev1.Pod)
 		return before.UID != after.UID || isMember(before) != isMember(after) || !maps.Equal(before.Labels, after.Labels)
 	}}
 	networkChanged := predicate.Or[client.Object](predicate.GenerationChangedPredicate{}, predicate.AnnotationChangedPredicate{})

@@ -103,7 +103,8 @@ func (c *controller) Reconcile(ctx context.Context, _ reconcile.Request) (reconc
 }
 
 func (c *controller) plan(in *cluster) plan {
-	recorded, listed := owners{}, sets.New[address]()
+	recorded := owners{}
+	listed := sets.New[address]()
 	for _, set := range in.stored {
 		for _, peer := range set.Spec.Peers {
 			for ip := range addressesOf(peer) {
@@ -145,13 +146,15 @@ func (c *controller) keepOwners(wanted, recorded owners, listed sets.Set[address
 			leaving.add(address{ip: a.ip}, recorded[a].UnsortedList()...)
 		}
 	}
-	now, unlisted := c.now(), map[address]time.Time{}
+	now := c.now()
+	unlisted := map[address]time.Time{}
 	for a, pods := range recorded {
 		if wanted[a] != nil {
 			continue
 		}
 		if !leaving[address{ip: a.ip}].HasAny(pods.UnsortedList()...) {
-			if unlisted[a] = cmp.Or(c.unlisted[a], now); now.Sub(unlisted[a]) >= reuseDelay {
+			unlisted[a] = cmp.Or(c.unlisted[a], now)
+			if now.Sub(unlisted[a]) >= reuseDelay {
 				continue
 			}
 		}
@@ -182,7 +185,8 @@ func (p plan) addPeers(in *cluster, recorded owners) {
 					p.refused[policy] = err
 				}
 			}
-			searched, own := scope.Networks(networks), specs{}
+			searched := scope.Networks(networks)
+			own := specs{}
 			for _, peer := range peers {
 				own.add(netpolicy.PeerSetName(network, namespace, peer.Address), network, namespace, peer)
 				i := slices.IndexFunc(searched, func(name string) bool { return holders[address{name, peer.Address}] != nil })
@@ -196,7 +200,8 @@ func (p plan) addPeers(in *cluster, recorded owners) {
 				if other := latest[first]; other != nil && reflect.DeepEqual(other.Spec.Peers, set.Spec.Peers) {
 					set.Spec.Peers = other.Spec.Peers
 				}
-				p.sets.get(name, network, namespace).Spec.Peers, latest[first] = set.Spec.Peers, set
+				latest[first] = set
+				p.sets.get(name, network, namespace).Spec.Peers = set.Spec.Peers
 			}
 		}
 	}
@@ -221,15 +226,18 @@ func (in *cluster) candidates(recorded owners) (map[string]netpolicy.Network, ma
 			}
 		}
 	}
-	networks, holders := map[string]netpolicy.Network{}, map[address][]string{}
+	networks := map[string]netpolicy.Network{}
+	holders := map[address][]string{}
 	podsIn := map[[2]string]map[netip.Addr]netpolicy.Pod{}
 	for at, all := range users {
 		first := slices.MinFunc(all, func(a, b user) int { return cmp.Compare(a.Pod, b.Pod) })
-		a, disputed := address{at.network, at.addr.String()}, false
+		a := address{at.network, at.addr.String()}
+		disputed := false
 		var uids []string
 		for _, u := range all {
 			sameVM := netpolicy.VMOf(u.pod) != "" && netpolicy.VMOf(u.pod) == netpolicy.VMOf(first.pod) && u.namespace == first.namespace
-			uids, disputed = append(uids, string(u.Pod)), disputed || u.Pod != first.Pod && !sameVM
+			uids = append(uids, string(u.Pod))
+			disputed = disputed || u.Pod != first.Pod && !sameVM
 		}
 		network := networks[at.network]
 		if network.Used == nil {
@@ -244,7 +252,8 @@ func (in *cluster) candidates(recorded owners) (map[string]netpolicy.Network, ma
 				network.Namespaces = append(network.Namespaces,
 					netpolicy.Namespace{Name: first.namespace, Labels: in.labels[first.namespace], Pods: podsIn[key]})
 			}
-			podsIn[key][at.addr], holders[a] = first.pod, uids
+			podsIn[key][at.addr] = first.pod
+			holders[a] = uids
 		}
 		networks[at.network] = network
 	}

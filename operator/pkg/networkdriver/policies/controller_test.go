@@ -231,7 +231,8 @@ func TestPodWithoutPolicyCausesNoPass(t *testing.T) {
 }
 
 func TestTenantsCannotPadAPolicy(t *testing.T) {
-	policy, padding := policytest.Object(t, "x", "p", "blue", fromClients), strings.Repeat("x", 250_000)
+	policy := policytest.Object(t, "x", "p", "blue", fromClients)
+	padding := strings.Repeat("x", 250_000)
 	policy.SetAnnotations(map[string]string{"pad": padding, netpolicy.ForAnnotation: "blue"})
 	kept, err := stripPolicy(policy)
 	require.NoError(t, err)

@@ -23,7 +23,8 @@ import (
 )
 
 func TestAPIForbiddenClaimsStopOnlyPolicies(t *testing.T) {
-	c, ctx := apitest.Start(t), t.Context()
+	c := apitest.Start(t)
+	ctx := t.Context()
 	c.Apply(t, manifests.OperatorRBAC)
 	roles := &rbacv1.ClusterRoleList{}
 	require.NoError(t, c.List(ctx, roles))

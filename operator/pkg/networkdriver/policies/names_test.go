@@ -17,7 +17,8 @@ import (
 // addNetwork adds the network of a definition. It enforces policy if it lists definitions.
 func (f *fixture) addNetwork(name, definition string, listed ...string) {
 	n := &v2alpha1.CiliumNetworkDriverNetwork{}
-	n.Name, n.Annotations = name, map[string]string{multus.DefinitionsAnnotation: definition}
+	n.Name = name
+	n.Annotations = map[string]string{multus.DefinitionsAnnotation: definition}
 	n.Spec.NamespaceSelector = &v2alpha1.LabelSelector{}
 	if len(listed) > 0 {
 		n.Spec.Policy = &v2alpha1.PolicyEnforcement{Attachments: listed}
@@ -42,7 +43,8 @@ func TestDefinitionThatDoesNotEnforce(t *testing.T) {
 	f.pass()
 	require.Regexp(t, "x/blue does not enforce policy: ask .* applies to the network blue instead\n$", f.warnings())
 
-	f.network, f.annotation = "", "plain"
+	f.network = ""
+	f.annotation = "plain"
 	f.pod("y", "user", "10.0.0.5")
 	f.create(policytest.Object(t, "y", "p", "plain", ""))
 	f.pass()

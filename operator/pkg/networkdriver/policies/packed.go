@@ -22,7 +22,8 @@ func packedSpec(set *peerSet) v2alpha1.CiliumNetworkDriverPeerSetSpec {
 	if spec.Namespace == "" || len(spec.Peers) == 0 || spec.Peers[0].Pod != "" {
 		return spec
 	}
-	addresses, digest := make([]string, len(spec.Peers)), sha256.New()
+	addresses := make([]string, len(spec.Peers))
+	digest := sha256.New()
 	for i, peer := range spec.Peers {
 		addresses[i] = peer.Address
 	}
@@ -34,7 +35,8 @@ func packedSpec(set *peerSet) v2alpha1.CiliumNetworkDriverPeerSetSpec {
 // packPeerSet is a cache transform.
 func packPeerSet(object any) (any, error) {
 	if set, ok := object.(*peerSet); ok {
-		set.Spec, set.ManagedFields = packedSpec(set), nil
+		set.Spec = packedSpec(set)
+		set.ManagedFields = nil
 	}
 	return object, nil
 }

@@ -92,10 +92,12 @@ func (r *reader) read(ctx context.Context) (*cluster, error) {
 		members: map[string][]member{}, stored: map[string]*v2alpha1.CiliumNetworkDriverPeerSet{},
 	}
 	former := *r
-	r.policies, r.devices = parsed[*netpolicy.Policy]{}, parsed[[]claimdevices.Device]{}
+	r.policies = parsed[*netpolicy.Policy]{}
+	r.devices = parsed[[]claimdevices.Device]{}
 	for _, object := range policies.Items {
 		p := r.policies.carry(former.policies, &object, func() *netpolicy.Policy { return netpolicy.Parse(&object) })
-		c.policies[p.Namespace], c.objects[p] = append(c.policies[p.Namespace], p), &object
+		c.policies[p.Namespace] = append(c.policies[p.Namespace], p)
+		c.objects[p] = &object
 	}
 	for i := range networks.Items {
 		c.networks[networks.Items[i].Name] = &networks.Items[i]
@@ -121,12 +123,14 @@ func (r *reader) addMembers(ctx context.Context, c *cluster, former parsed[[]cla
 			return err
 		}
 	}
-	devices, namespaces := make([][]claimdevices.Device, len(claims.Items)), sets.New[string]()
+	devices := make([][]claimdevices.Device, len(claims.Items))
+	namespaces := sets.New[string]()
 	for i := range claims.Items {
 		claim := &claims.Items[i]
 		for _, d := range r.devices.carry(former, claim, func() []claimdevices.Device { return claimdevices.Of(claim) }) {
 			if filter.passes(claim.Namespace, d) {
-				devices[i], namespaces = append(devices[i], d), namespaces.Insert(claim.Namespace)
+				devices[i] = append(devices[i], d)
+				namespaces = namespaces.Insert(claim.Namespace)
 			}
 		}
 	}

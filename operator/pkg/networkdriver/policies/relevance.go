@@ -25,7 +25,8 @@ type relevance struct {
 type deviceFilter struct{ namespaces, networks sets.Set[string] }
 
 func (in *cluster) deviceFilter() *deviceFilter {
-	f, definitions := &deviceFilter{sets.KeySet(in.policies), sets.New[string]()}, sets.New[string]()
+	f := &deviceFilter{sets.KeySet(in.policies), sets.New[string]()}
+	definitions := sets.New[string]()
 	for p := range in.objects {
 		for _, entry := range p.For {
 			f.networks.Insert(entry)

@@ -40,7 +40,8 @@ type warning struct {
 func (r *reporter) report(in *cluster, planned plan, now time.Time) {
 	current := map[warning]time.Time{}
 	warn := func(w warning) {
-		if current[w] = r.reported[w]; now.Sub(current[w]) >= repeatEvents {
+		current[w] = r.reported[w]
+		if now.Sub(current[w]) >= repeatEvents {
 			current[w] = now
 			// The recorder merges events that differ only in their message, so the action names the problem too.
 			action, _, _ := strings.Cut(w.message, ":")
@@ -95,7 +96,8 @@ func (in *cluster) unenforcedEntry(p *netpolicy.Policy, attachments netpolicy.At
 	admits := func(name string) bool { return in.admits(name, p.Namespace) }
 	isNetwork := func(name string) bool { return in.networks[name] != nil }
 	for _, entry := range p.For {
-		definition, enforced := p.Attachment(entry), slices.ContainsFunc(attachments.Networks(p, entry), isNetwork)
+		definition := p.Attachment(entry)
+		enforced := slices.ContainsFunc(attachments.Networks(p, entry), isNetwork)
 		network, exists := definitions[definition]
 		switch {
 		case exists && len(attachments[definition]) == 0 && network != entry:

@@ -30,13 +30,15 @@ func stripPod(object any) (any, error) {
 		return kept
 	}
 	if hasClaims(pod) {
-		kept.Labels, kept.Spec.ResourceClaims = pod.Labels, pod.Spec.ResourceClaims
+		kept.Labels = pod.Labels
+		kept.Spec.ResourceClaims = pod.Spec.ResourceClaims
 		kept.OwnerReferences = pod.OwnerReferences
 		if networks := multus.AdmittedNetworks(pod.Annotations); networks != "" {
 			kept.Annotations = map[string]string{multus.AdmittedAnnotation: networks}
 		}
 		kept.Spec.Containers, kept.Spec.InitContainers = ports(pod.Spec.Containers), ports(pod.Spec.InitContainers)
-		kept.Status.Phase, kept.Status.ExtendedResourceClaimStatus = pod.Status.Phase, pod.Status.ExtendedResourceClaimStatus
+		kept.Status.Phase = pod.Status.Phase
+		kept.Status.ExtendedResourceClaimStatus = pod.Status.ExtendedResourceClaimStatus
 	}
 	return kept, nil
 }

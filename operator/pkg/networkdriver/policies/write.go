@@ -55,7 +55,8 @@ func (w *writer) write(ctx context.Context, stored map[string]*peerSet, wanted s
 			failed = errors.Join(failed, fmt.Errorf("peer set %s: %w", name, err))
 			return
 		}
-		w.replaced[name], w.wroteAt = versionOf(stored[name]), now()
+		w.replaced[name] = versionOf(stored[name])
+		w.wroteAt = now()
 	}
 	for _, owners := range []bool{true, false} {
 		if failed != nil {

@@ -39,7 +39,8 @@ func (s nodeGroups) add(name string, node serving.Node) {
 	}
 	g := s.groups[key]
 	i, _ := slices.BinarySearch(g.names, name)
-	g.names, s.byName[name] = slices.Insert(g.names, i, name), g
+	s.byName[name] = g
+	g.names = slices.Insert(g.names, i, name)
 }
 
 // remove returns the verdicts that the node had, or the zero value.
@@ -50,7 +51,8 @@ func (s nodeGroups) remove(name string) serving.Node {
 	}
 	delete(s.byName, name)
 	i, _ := slices.BinarySearch(g.names, name)
-	if g.names = slices.Delete(g.names, i, i+1); len(g.names) == 0 {
+	g.names = slices.Delete(g.names, i, i+1)
+	if len(g.names) == 0 {
 		delete(s.groups, g.key)
 	}
 	return g.Node

@@ -148,7 +148,8 @@ func concerns(spec *networkSpec) func(string) bool {
 func (x *Index) setNode(name string, o client.Object) (changed []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	before, now := x.nodes.remove(name), serving.Node{}
+	before := x.nodes.remove(name)
+	now := serving.Node{}
 	if o != nil {
 		now = o.(*nodeconfigs.NodeConfig).Verdicts
 		x.nodes.add(name, now)
@@ -173,7 +174,8 @@ func (x *Index) setNode(name string, o client.Object) (changed []string) {
 func (x *Index) setConfig(name string, o client.Object) (changed []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	before, now := cmp.Or(x.configs[name], &clusterConfig{}), &clusterConfig{}
+	before := cmp.Or(x.configs[name], &clusterConfig{})
+	now := &clusterConfig{}
 	delete(x.configs, name)
 	if o != nil && o.GetDeletionTimestamp() == nil {
 		now = summarize(o)
@@ -213,7 +215,9 @@ func summarize(o client.Object) *clusterConfig {
 func (x *Index) Tally(spec *networkSpec, withoutSubnet sets.Set[string]) *serving.Tally {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	tally, isAllowed, wish := &serving.Tally{}, allowedBy(spec), spec.Wish()
+	tally := &serving.Tally{}
+	isAllowed := allowedBy(spec)
+	wish := spec.Wish()
 	for _, g := range x.nodes.groups {
 		switch pool, verdict := g.Network(spec, wish); {
 		case pool == "":
@@ -250,7 +254,8 @@ func (x *Index) Tally(spec *networkSpec, withoutSubnet sets.Set[string]) *servin
 			Fix("correct the name, or add the pool to a ClusterConfig")
 		tally.NeedsPool = len(missing) == len(allowed) || len(spec.Rails) > 0
 	case x.driverOf(isAllowed) == "":
-		tally.NoPool, tally.NeedsPool = problem.Sprintf("no config has a pool").Fix("add one to a ClusterConfig"), true
+		tally.NoPool = problem.Sprintf("no config has a pool").Fix("add one to a ClusterConfig")
+		tally.NeedsPool = true
 	}
 	return tally
 }
@@ -274,7 +279,8 @@ func (x *Index) VFPools(spec *networkSpec) (pools []string) {
 func (x *Index) Driver(spec *networkSpec) string {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	wish, first := spec.Wish(), ""
+	wish := spec.Wish()
+	first := ""
 	if wish == nil {
 		return cmp.Or(x.driverOf(allowedBy(spec)), v2alpha1.DefaultDriverName)
 	}

@@ -31,7 +31,8 @@ type managerOf struct {
 func (m managerOf) GetClient() client.Client { return m.client }
 
 func TestStalledNetworkDoesNotWait(t *testing.T) {
-	scheme, stalled := runtime.NewScheme(), blueprint.Network("stalled", networkSpec{})
+	scheme := runtime.NewScheme()
+	stalled := blueprint.Network("stalled", networkSpec{})
 	require.NoError(t, v2alpha1.AddToScheme(scheme))
 	stalled.Status.Conditions = []metav1.Condition{{Type: v2alpha1.ConditionStalled, Status: metav1.ConditionTrue}}
 	networks := fake.NewClientBuilder().WithScheme(scheme).WithObjects(stalled, blueprint.Network("other", networkSpec{}))

@@ -36,7 +36,8 @@ func (s *subnet) carve(held *holders) (netip.Prefix, bool) {
 	}
 	for len(s.free) > 0 {
 		prefix := netip.PrefixFrom(s.free[0].From(), int(s.PerNode.PrefixLength))
-		if s.free[0] = netipx.IPRangeFrom(netipx.PrefixLastIP(prefix).Next(), s.free[0].To()); !s.free[0].IsValid() {
+		s.free[0] = netipx.IPRangeFrom(netipx.PrefixLastIP(prefix).Next(), s.free[0].To())
+		if !s.free[0].IsValid() {
 			s.free = s.free[1:]
 		}
 		if s.allows(prefix) {

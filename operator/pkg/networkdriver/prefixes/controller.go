@@ -123,14 +123,16 @@ func (c *Controller) publish(ctx context.Context, network *v2alpha1.CiliumNetwor
 
 // load reads the network's sets and the nodes from the cache.
 func (c *Controller) load(ctx context.Context, s *state) error {
-	sets, configs := &v2alpha1.CiliumNetworkDriverPrefixSetList{}, &nodeconfigs.List{}
+	sets := &v2alpha1.CiliumNetworkDriverPrefixSetList{}
+	configs := &nodeconfigs.List{}
 	nodes := &corev1.NodeList{}
 	for _, list := range []client.ObjectList{sets, configs, nodes} {
 		if err := c.client.List(ctx, list, client.UnsafeDisableDeepCopy); err != nil {
 			return err
 		}
 	}
-	s.sets, s.nodes = map[string]*prefixSet{}, map[string]node{}
+	s.sets = map[string]*prefixSet{}
+	s.nodes = map[string]node{}
 	for i := range sets.Items {
 		if set := &sets.Items[i]; set.Spec.Network == s.network.Name {
 			s.sets[set.Spec.Node] = set
@@ -164,25 +166,29 @@ func poolsOf(config *nodeconfigs.NodeConfig) []string {
 // deleteUnneeded deletes the generated sets whose node or network has been gone for the grace period, unless a pod still
 // has an address. It reports whether such sets remain.
 func (c *Controller) deleteUnneeded(ctx context.Context, s state) (remain bool, _ error) {
-	since, isPerNode := map[string]time.Time{}, s.network.Spec.HasPerNodeSubnets()
+	since := map[string]time.Time{}
+	isPerNode := s.network.Spec.HasPerNodeSubnets()
 	var errs []error
 	for name, set := range s.sets {
 		if _, exists := s.nodes[name]; exists && isPerNode || !isGenerated(set) {
 			continue
 		}
-		if since[name] = c.unneededSince[s.network.Name][name]; since[name].IsZero() {
+		since[name] = c.unneededSince[s.network.Name][name]
+		if since[name].IsZero() {
 			since[name] = time.Now()
 		}
 		if time.Since(since[name]) < c.GracePeriod || len(s.used[name]) > 0 || len(errs) == maxWrites {
 			continue
 		}
 		err := c.client.Delete(ctx, set.DeepCopy(), client.Preconditions{ResourceVersion: &set.ResourceVersion})
-		if errs = append(errs, client.IgnoreNotFound(err)); err == nil {
+		errs = append(errs, client.IgnoreNotFound(err))
+		if err == nil {
 			c.Logger.Info("Released the prefixes of a deleted node or network", "network", s.network.Name, "node", name,
 				"prefixes", set.Status.Assigned)
 		}
 	}
-	if c.unneededSince[s.network.Name] = since; len(since) == 0 {
+	c.unneededSince[s.network.Name] = since
+	if len(since) == 0 {
 		delete(c.unneededSince, s.network.Name)
 	}
 	return len(since) > 0, errors.Join(errs...)
@@ -211,7 +217,8 @@ func (c *Controller) apply(ctx context.Context, writes []write) error {
 				break // the other writes would fail too
 			}
 		} else if w.set.ResourceVersion != version {
-			last, replaced = client.ObjectKeyFromObject(w.set), version
+			last = client.ObjectKeyFromObject(w.set)
+			replaced = version
 		}
 	}
 	if last.Name != "" {

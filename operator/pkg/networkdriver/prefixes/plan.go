@@ -114,7 +114,9 @@ func condition(kind string, generation int64, problems []fault) metav1.Condition
 	c := metav1.Condition{Type: kind, Status: metav1.ConditionTrue, Reason: reasonAssigned, ObservedGeneration: generation}
 	if len(problems) > 0 {
 		first := problems[max(0, slices.IndexFunc(problems, func(p fault) bool { return p.reason != reasonPending }))]
-		c.Status, c.Reason, c.Message = metav1.ConditionFalse, first.reason, first.message
+		c.Status = metav1.ConditionFalse
+		c.Reason = first.reason
+		c.Message = first.message
 	}
 	if len(problems) > 1 {
 		c.Message += fmt.Sprintf(" (and %d more)", len(problems)-1)
@@ -177,7 +179,8 @@ func (p *planner) needsOf(n node) (needs [][]*subnet) {
 			return group[0].Pool == s.Pool && group[0].cidr.Addr().Is4() == s.cidr.Addr().Is4()
 		})
 		if i < 0 {
-			i, needs = len(needs), append(needs, nil)
+			i = len(needs)
+			needs = append(needs, nil)
 		}
 		needs[i] = append(needs[i], s)
 	}

@@ -45,7 +45,8 @@ func (s state) join(nodes ...string) {
 // list replaces the spec of a node's set, as an administrator does.
 func (s state) list(name string, cidrs ...string) {
 	set := v2alpha1.NewPrefixSet("net", name)
-	if set.Labels = nil; s.sets[name] != nil {
+	set.Labels = nil
+	if s.sets[name] != nil {
 		set.Status = s.sets[name].Status
 	}
 	for _, cidr := range cidrs {
@@ -70,7 +71,8 @@ func (s state) converge(tb testing.TB) Report {
 
 func (s state) requireResult(t *testing.T, prefixes, condition string) {
 	t.Helper()
-	c, assigned := s.converge(t).Condition, map[string][]string{}
+	c := s.converge(t).Condition
+	assigned := map[string][]string{}
 	for name, set := range s.sets {
 		assigned[name] = set.Status.Assigned
 	}
@@ -148,7 +150,8 @@ func TestNodeKeepsItsPrefix(t *testing.T) {
 func TestStalePlansAssignNothingTwice(t *testing.T) {
 	compared := 0
 	for seed := range uint64(100) {
-		random, s := rand.New(rand.NewPCG(seed, 0)), newState(t, oneRail)
+		random := rand.New(rand.NewPCG(seed, 0))
+		s := newState(t, oneRail)
 		var history []state
 		for range 60 {
 			switch name := fmt.Sprint(random.IntN(4)); random.IntN(8) {

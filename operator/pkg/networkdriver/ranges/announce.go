@@ -33,7 +33,8 @@ func addAnnouncer(mgr manager.Manager, f *Finder) error {
 
 // announce writes the list of the node that the request names.
 func (f *Finder) announce(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
-	v, config := f.current.Load(), &nodeconfigs.NodeConfig{}
+	v := f.current.Load()
+	config := &nodeconfigs.NodeConfig{}
 	if err := f.client.Get(ctx, request.NamespacedName, config); err != nil || v == nil {
 		return reconcile.Result{}, client.IgnoreNotFound(err)
 	}

@@ -32,7 +32,8 @@ func (f *Finder) addBalancers(next *view, networks []network, nodes int) (isFina
 	}
 	ofPods, knowsPods := f.Allocated(func(addr netip.Addr) bool { return all.Has(addr) || before.Has(addr) })
 	isFree := func(addr netip.Addr) bool { return !slices.Contains(ofPods, addr) }
-	next.balancers, next.knowsBalancers = all.Only(isFree), knowsServices && knowsPods
+	next.balancers = all.Only(isFree)
+	next.knowsBalancers = knowsServices && knowsPods
 	// The delay is only for changes of Services. A new node, gateway or pod gets its address back at once.
 	before = before.Only(isFree)
 	switch {

@@ -88,7 +88,9 @@ func (f *Finder) Reconcile(ctx context.Context, _ reconcile.Request) (reconcile.
 	if !isSettled {
 		return reconcile.Result{RequeueAfter: settleDelay / 10}, nil
 	}
-	nodes, configs, networks := &corev1.NodeList{}, &nodeconfigs.List{}, &v2alpha1.CiliumNetworkDriverNetworkList{}
+	nodes := &corev1.NodeList{}
+	configs := &nodeconfigs.List{}
+	networks := &v2alpha1.CiliumNetworkDriverNetworkList{}
 	for _, list := range []client.ObjectList{nodes, configs, networks} {
 		if err := f.client.List(ctx, list, client.UnsafeDisableDeepCopy); err != nil {
 			return reconcile.Result{}, err

@@ -43,7 +43,9 @@ func newView(exact clusterranges.Exact, networks []network, configs []nodeconfig
 		exact:  exact,
 		ofPods: map[netip.Prefix]clusterranges.Overlap{}, ofNetworks: map[string]clusterranges.Overlap{},
 	}
-	nodeSubnets, podSubnets, lacksValue := map[string]bool{}, map[v2alpha1.PodSubnet]bool{}, false
+	nodeSubnets := map[string]bool{}
+	podSubnets := map[v2alpha1.PodSubnet]bool{}
+	lacksValue := false
 	for i := range configs {
 		routing := configs[i].Status.Routing
 		if routing == nil {
@@ -96,7 +98,8 @@ func (v *view) hasReportsOf(other *view) bool {
 
 // listFor returns a node's list.
 func (v *view) listFor(config *nodeconfigs.NodeConfig) clusterranges.List {
-	list, routing := v.list, ptr.Deref(config.Status.Routing, v2alpha1.RoutingStatus{})
+	list := v.list
+	routing := ptr.Deref(config.Status.Routing, v2alpha1.RoutingStatus{})
 	if v.knowsBalancers {
 		list.Balancers = v.balancers.Within(clusterranges.ParsePrefixes(routing.NodeSubnets), clusterranges.MaxBalancers)
 	} else if stored := clusterranges.Parse(config.Annotations); stored != nil {
@@ -126,9 +129,12 @@ func (f *Finder) Report(n *network) {
 	}
 	c := metav1.Condition{Type: v2alpha1.ConditionClusterOverlap, ObservedGeneration: n.Generation}
 	if overlap, found := v.ofNetworks[n.Name]; found {
-		c.Status, c.Reason, c.Message = metav1.ConditionTrue, reasonSubnetOverlaps, overlap.Message()
+		c.Status = metav1.ConditionTrue
+		c.Reason = reasonSubnetOverlaps
+		c.Message = overlap.Message()
 	} else if v.needsPodRange && v.followsLearnedRoutes(&n.Spec) {
-		c.Status, c.Reason = metav1.ConditionUnknown, reasonPodRangeUnknown
+		c.Status = metav1.ConditionUnknown
+		c.Reason = reasonPodRangeUnknown
 		c.Message = problem.Sprintf("the cluster's pod range is unknown, so a route from a DHCP server or a router " +
 			"can cut the network's pods off from other pods").Fix("list that range in the Helm value clusterCIDRs")
 	} else {

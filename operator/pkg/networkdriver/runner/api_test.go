@@ -30,7 +30,8 @@ import (
 // TestAPIManager checks when components run: never beside another leader or with an outdated CRD, but also
 // while another component waits.
 func TestAPIManager(t *testing.T) {
-	c, ctx := apitest.Start(t), t.Context()
+	c := apitest.Start(t)
+	ctx := t.Context()
 	c.Apply(t, manifests.OperatorRBAC)
 	old := &coordinationv1.Lease{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "cilium-network-driver-operator"},

@@ -73,7 +73,8 @@ func cacheOptions(scheme *runtime.Scheme, components []Component) (cache.Options
 			if other, taken := owners[kind]; taken {
 				return options, fmt.Errorf("components %s and %s both configure the cache of %s", other, c.Name, kind.Kind)
 			}
-			owners[kind], options.ByObject[object] = c.Name, settings
+			owners[kind] = c.Name
+			options.ByObject[object] = settings
 		}
 	}
 	if claimParts != 0 {
@@ -85,7 +86,9 @@ func cacheOptions(scheme *runtime.Scheme, components []Component) (cache.Options
 // Selecting returns a view of mgr that reads a selection of objects, such as the pods with a label. One cache cannot
 // hold two selections of a kind, and watching all pods instead would be expensive.
 func Selecting(mgr manager.Manager, options cache.Options) (manager.Manager, error) {
-	options.Scheme, options.Mapper, options.HTTPClient = mgr.GetScheme(), mgr.GetRESTMapper(), mgr.GetHTTPClient()
+	options.Scheme = mgr.GetScheme()
+	options.Mapper = mgr.GetRESTMapper()
+	options.HTTPClient = mgr.GetHTTPClient()
 	selected, err := cache.New(mgr.GetConfig(), options)
 	if err != nil {
 		return nil, err

@@ -37,7 +37,8 @@ func TestAPIClusterEvents(t *testing.T) {
 	apitest.Eventually(t, func(collect *assert.CollectT) {
 		agent.WarnNode("Agent", "text")
 		agent.Warn(types.Sandbox{PodNamespace: "default", PodName: "a"}, "Agent", "text")
-		events, stored := &corev1.EventList{}, map[string]string{}
+		events := &corev1.EventList{}
+		stored := map[string]string{}
 		require.NoError(collect, c.List(t.Context(), events, client.MatchingFields{"involvedObject.name": "a"}))
 		for _, e := range events.Items {
 			stored[e.Reason+" "+e.InvolvedObject.Kind] = e.Namespace

@@ -83,7 +83,8 @@ func NewManager(s Settings, log *slog.Logger, jobs job.Group, restConfig *rest.C
 
 // Add adds a component. Call it before the Hive starts.
 func (m *Manager) Add(c Component) {
-	if m.components = append(m.components, c); len(m.components) > 1 {
+	m.components = append(m.components, c)
+	if len(m.components) > 1 {
 		return
 	}
 	m.jobs.Add(
@@ -179,10 +180,13 @@ func (m *Manager) newManager(components []Component) (manager.Manager, error) {
 		return nil, err
 	}
 	restConfig := m.CRDs.LimitWrites(m.restConfig)
-	restConfig.QPS, restConfig.Burst, restConfig.RateLimiter = float32(m.settings.QPS), m.settings.Burst, nil
+	restConfig.QPS = float32(m.settings.QPS)
+	restConfig.Burst = m.settings.Burst
+	restConfig.RateLimiter = nil
 	// Neither the components' requests nor the state of the CRDs may keep the leader from renewing its lease.
 	leaseConfig := rest.CopyConfig(m.restConfig)
-	leaseConfig.QPS, leaseConfig.RateLimiter = -1, nil
+	leaseConfig.QPS = -1
+	leaseConfig.RateLimiter = nil
 	return manager.New(restConfig, manager.Options{
 		Scheme:                        scheme,
 		Logger:                        logr.FromSlogHandler(m.log.Handler()),

@@ -45,14 +45,16 @@ func (c podWatchCounter) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // TestAPIServices runs the cell with the operator's RBAC permissions.
 func TestAPIServices(t *testing.T) {
-	c, ctx := apitest.Start(t), t.Context()
+	c := apitest.Start(t)
+	ctx := t.Context()
 	c.Apply(t, manifests.OperatorRBAC)
 	p := params{Operator: apitest.OperatorConfig(), Logger: slog.New(slog.DiscardHandler), RESTConfig: c.AsOperator(t)}
 	var podWatches atomic.Int32
 	p.RESTConfig.Wrap(func(next http.RoundTripper) http.RoundTripper { return podWatchCounter{next, &podWatches} })
 	start := func() (stop func()) {
 		return apitest.RunControllers(t, p.Operator, p.RESTConfig, func(m *runner.Manager) {
-			p.Controllers, p.Config = m, Config{NetworkDriverServices: true}
+			p.Controllers = m
+			p.Config = Config{NetworkDriverServices: true}
 			register(p)
 		})
 	}

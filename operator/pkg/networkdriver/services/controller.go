@@ -226,7 +226,8 @@ func (c *controller) watch(ctx context.Context, name cache.ObjectName, t target)
 	if !ok {
 		enqueue := func(service string) { c.queue.Add(cache.NewObjectName(name.Namespace, service)) }
 		var err error
-		if w.namespaceWatch, err = newNamespaceWatch(c.client, name.Namespace, enqueue); err != nil {
+		w.namespaceWatch, err = newNamespaceWatch(c.client, name.Namespace, enqueue)
+		if err != nil {
 			return nil, err
 		}
 		ctx, w.stop = context.WithCancel(ctx)

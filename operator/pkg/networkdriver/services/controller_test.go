@@ -71,7 +71,8 @@ func newClient() *fake.Clientset {
 // inVirtualTime runs a test beside a controller.
 func inVirtualTime(t *testing.T, test func(*testing.T, *fake.Clientset)) {
 	synctest.Test(t, func(t *testing.T) {
-		client, done := newClient(), make(chan error)
+		client := newClient()
+		done := make(chan error)
 		go func() { done <- runController(t.Context(), slog.New(slog.DiscardHandler), slowClient{client}) }()
 		t.Cleanup(func() { assert.NoError(t, <-done) })
 		synctest.Wait()

@@ -135,7 +135,8 @@ func stripSlice(obj any) (any, error) {
 		return obj, nil
 	}
 	stripped := &discoveryv1.EndpointSlice{ObjectMeta: identity(slice)}
-	stripped.Labels, stripped.Endpoints = slice.Labels, make([]discoveryv1.Endpoint, min(len(slice.Endpoints), 1))
+	stripped.Labels = slice.Labels
+	stripped.Endpoints = make([]discoveryv1.Endpoint, min(len(slice.Endpoints), 1))
 	return stripped, nil
 }
 
@@ -192,7 +193,8 @@ func stripPod(obj any) (any, error) {
 		},
 		Status: corev1.PodStatus{Phase: pod.Status.Phase},
 	}
-	stripped.Labels, stripped.DeletionTimestamp = pod.Labels, pod.DeletionTimestamp
+	stripped.Labels = pod.Labels
+	stripped.DeletionTimestamp = pod.DeletionTimestamp
 	for _, c := range pod.Status.Conditions {
 		if c.Type == corev1.PodReady {
 			stripped.Status.Conditions = []corev1.PodCondition{{Type: c.Type, Status: c.Status}}

@@ -37,7 +37,8 @@ func startScaleCluster(tb testing.TB, services, pods int) *scaleCluster {
 	for i := range services {
 		name := fmt.Sprint("app", i)
 		service := newService("default", name, "storage", "app="+name)
-		service.UID, service.Spec.IPFamilies = types.UID(name), []corev1.IPFamily{corev1.IPv4Protocol}
+		service.UID = types.UID(name)
+		service.Spec.IPFamilies = []corev1.IPFamily{corev1.IPv4Protocol}
 		objects = append(objects, service)
 	}
 	for i := range pods {
@@ -47,7 +48,8 @@ func startScaleCluster(tb testing.TB, services, pods int) *scaleCluster {
 		claim.Status = statustest.Status(tb, pod, statustest.Device{
 			Request: "net", Network: "storage", Allocated: []string{fmt.Sprintf("10.77.%d.%d/16", i/256, i%256)},
 		})
-		objects, c.pods = append(objects, pod, claim), append(c.pods, pod)
+		objects = append(objects, pod, claim)
+		c.pods = append(c.pods, pod)
 	}
 	c.client = fake.NewSimpleClientset(objects...)
 	// The fake's watches panic when 100 events are pending, so slices take a path without that limit.

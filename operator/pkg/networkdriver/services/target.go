@@ -56,7 +56,8 @@ func targetOf(service *corev1.Service) (target, error) {
 
 // parseSelector accepts kubectl's syntax, and the JSON form of a Service's spec.selector.
 func parseSelector(text string) (selector labels.Selector, err error) {
-	switch text = strings.TrimSpace(text); {
+	text = strings.TrimSpace(text)
+	switch {
 	case len(text) > maxSelectorLen:
 		return nil, fmt.Errorf("it is longer than %d bytes", maxSelectorLen)
 	case strings.HasPrefix(text, "{"):

@@ -64,7 +64,8 @@ func TestStorePassesSummaries(t *testing.T) {
 
 func TestOnlyLastingRefusalCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o, content := &Optional[string]{Changed: func() {}}, map[string][]string{"key": {"a"}}
+		o := &Optional[string]{Changed: func() {}}
+		content := map[string][]string{"key": {"a"}}
 		refuseAfter := func(d time.Duration) Access {
 			time.Sleep(d)
 			o.Fail(errRefusal)

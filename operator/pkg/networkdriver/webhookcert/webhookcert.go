@@ -89,7 +89,8 @@ func (k *Keeper) sync(ctx context.Context, now time.Time) error {
 	pair, err := k.load(secret, now)
 	if err != nil {
 		k.Logger.Info("Issuing a certificate for the webhook", "reason", err)
-		if pair, err = k.issue(secret); err != nil {
+		pair, err = k.issue(secret)
+		if err != nil {
 			return fmt.Errorf("issue a certificate: %w", err)
 		}
 		if _, err = secrets.Update(ctx, secret, metav1.UpdateOptions{}); err != nil {

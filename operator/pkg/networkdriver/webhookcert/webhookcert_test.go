@@ -19,7 +19,8 @@ import (
 )
 
 func TestKeeper(t *testing.T) {
-	ctx, now := t.Context(), time.Now()
+	ctx := t.Context()
+	now := time.Now()
 	client := fake.NewSimpleClientset(&corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "hook"},
 		Data:       map[string][]byte{corev1.TLSCertKey: []byte("damaged")},
@@ -78,7 +79,8 @@ func TestKeeper(t *testing.T) {
 }
 
 func TestSecretPath(t *testing.T) {
-	ctx, now := t.Context(), time.Now()
+	ctx := t.Context()
+	now := time.Now()
 	webhook := func(policy admissionv1.FailurePolicyType, path *string) admissionv1.MutatingWebhook {
 		return admissionv1.MutatingWebhook{
 			FailurePolicy: &policy,

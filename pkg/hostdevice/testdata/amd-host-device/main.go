@@ -15,6 +15,7 @@ import (
 func main() {
 	plugin := hostdevice.New()
 	dir := filepath.Dir(os.Args[0])
-	plugin.NodeConfig, plugin.Owners = filepath.Join(dir, "node.json"), nicowner.Dir(filepath.Join(dir, "owners"))
+	plugin.NodeConfig = filepath.Join(dir, "node.json")
+	plugin.Owners = nicowner.Dir(filepath.Join(dir, "owners"))
 	plugin.Main("under test")
 }

@@ -88,7 +88,9 @@ type Device struct {
 func Of(claim *resourceapi.ResourceClaim) []Device {
 	var devices []Device
 	for _, status := range claim.Status.Devices {
-		if request, record := requestOf(claim, status), ReadRecord(&status); request != "" && record.PodUID != "" {
+		request := requestOf(claim, status)
+		record := ReadRecord(&status)
+		if request != "" && record.PodUID != "" {
 			devices = append(devices, newDevice(request, record, status))
 		}
 	}
@@ -102,7 +104,8 @@ func Of(claim *resourceapi.ResourceClaim) []Device {
 
 func newDevice(request string, record Record, status resourceapi.AllocatedDeviceStatus) Device {
 	joined := ptr.Deref(record.Config.Joined, netsettings.Network{})
-	config, link := record.Config, ptr.Deref(status.NetworkData, resourceapi.NetworkDeviceData{})
+	config := record.Config
+	link := ptr.Deref(status.NetworkData, resourceapi.NetworkDeviceData{})
 	d := Device{
 		Pod: record.PodUID, Request: request, Pool: status.Pool, Network: config.Network, PCIAddress: record.Device.PCIAddr,
 		Interface: link.InterfaceName, MAC: link.HardwareAddress, BondMember: config.BondMember,

@@ -93,13 +93,15 @@ func (c *continuity) watch(ctx context.Context, options metav1.ListOptions) (wat
 		c.current = true
 		return nil, err
 	case err != nil:
-		c.current, c.timeout = false, time.Time{}
+		c.current = false
+		c.timeout = time.Time{}
 		return nil, err
 	case lost:
 		w.Stop()
 		return nil, expire(ctx)
 	}
-	c.current, c.timeout = false, time.Now().Add(time.Duration(ptr.Deref(options.TimeoutSeconds, 0))*time.Second)
+	c.current = false
+	c.timeout = time.Now().Add(time.Duration(ptr.Deref(options.TimeoutSeconds, 0)) * time.Second)
 	return w, nil
 }
 

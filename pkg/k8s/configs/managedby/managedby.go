@@ -19,7 +19,9 @@ const NAD = "a NetworkAttachmentDefinition"
 
 // Of names the program that would revert a change to the object, or returns "".
 func Of(object metav1.Object) string {
-	switch tool, controller := Tool(object), metav1.GetControllerOf(object); {
+	tool := Tool(object)
+	controller := metav1.GetControllerOf(object)
+	switch {
 	case tool != "":
 		return tool
 	case object.GetLabels()[v2alpha1.LiveNADLabel] != "":
@@ -71,6 +73,7 @@ func IsApplied(object metav1.Object) bool {
 // KeepBesideNAD returns spec with the allowChosenMAC and keepOnEth0 of from. NADs can use an administrator's network
 // whatever these fields say. The operator's own networks cannot have them, because any tenant can join those.
 func KeepBesideNAD(spec, from v2alpha1.CiliumNetworkDriverNetworkSpec) v2alpha1.CiliumNetworkDriverNetworkSpec {
-	spec.AllowChosenMAC, spec.KeepOnEth0 = from.AllowChosenMAC, from.KeepOnEth0
+	spec.AllowChosenMAC = from.AllowChosenMAC
+	spec.KeepOnEth0 = from.KeepOnEth0
 	return spec
 }

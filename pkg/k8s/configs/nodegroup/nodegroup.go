@@ -65,7 +65,8 @@ func check(spec, patch []byte) error {
 	}
 	// Under the CRDs of the previous release, the groups read as unset. That must not lift a restriction.
 	for i, pool := range common.Pools {
-		if pool.Attributes = result.Pools[i].Attributes; !equality.Semantic.DeepEqual(pool, result.Pools[i]) {
+		pool.Attributes = result.Pools[i].Attributes
+		if !equality.Semantic.DeepEqual(pool, result.Pools[i]) {
 			return fmt.Errorf("can change only the attributes of pool %s, which spec.spec has; remove its other fields "+
 				"from the patch", pool.PoolName)
 		}

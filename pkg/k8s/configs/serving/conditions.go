@@ -130,7 +130,9 @@ func (s Status) Report(t *Tally) (nodes int32, changesIn time.Duration) {
 	case reasonNoPool, reasonPending:
 		abnormal = v2alpha1.ConditionReconciling
 	case reasonNodesFailed:
-		if abnormal, changesIn = v2alpha1.ConditionStalled, s.timeUntilStalled(); changesIn > 0 {
+		abnormal = v2alpha1.ConditionStalled
+		changesIn = s.timeUntilStalled()
+		if changesIn > 0 {
 			abnormal = v2alpha1.ConditionReconciling
 		}
 	}
@@ -183,7 +185,8 @@ func (s Status) set(abnormal, reason, message string) {
 		}
 	}
 	if abnormal != "" {
-		c.Type, c.Status = abnormal, metav1.ConditionTrue
+		c.Type = abnormal
+		c.Status = metav1.ConditionTrue
 		meta.SetStatusCondition(s.Conditions, c)
 	}
 }

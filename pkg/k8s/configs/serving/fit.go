@@ -39,7 +39,9 @@ func Fit(spec *networkSpec, vlan int32, nics ...v2alpha1.NICStatus) (first Verdi
 		switch {
 		case v.Detail != "":
 		case nic.Fault != "":
-			v.Cause, v.Subject, v.Detail = Unhealthy, nic.Name+" has no healthy device", nic.Fault
+			v.Cause = Unhealthy
+			v.Subject = nic.Name + " has no healthy device"
+			v.Detail = nic.Fault
 		default:
 			return Verdict{}
 		}
@@ -50,8 +52,10 @@ func Fit(spec *networkSpec, vlan int32, nics ...v2alpha1.NICStatus) (first Verdi
 
 // misfit returns why Prepare refuses the network's pods on the NIC, with the fix, or "".
 func misfit(spec *networkSpec, vlan int32, nic v2alpha1.NICStatus) string {
-	kind, class := devicekind.Of(nic.Manager), ptr.Deref(spec.DeviceClass, v2alpha1.NetworkDeviceClass{})
-	link, vf := ptr.Deref(spec.Interface, v2alpha1.NetworkInterface{}), ptr.Deref(spec.VF, v2alpha1.NetworkVF{})
+	kind := devicekind.Of(nic.Manager)
+	class := ptr.Deref(spec.DeviceClass, v2alpha1.NetworkDeviceClass{})
+	link := ptr.Deref(spec.Interface, v2alpha1.NetworkInterface{})
+	vf := ptr.Deref(spec.VF, v2alpha1.NetworkVF{})
 	needs := devicekind.Needs{
 		VLAN: int(vlan), HasVLANDetails: spec.VlanPriority != 0 || spec.VlanProtocol == v2alpha1.VlanProtocol8021ad,
 		HasPartitionKey: spec.PartitionKey != 0, HasVFSettings: vf != v2alpha1.NetworkVF{},

@@ -73,7 +73,8 @@ func Of(config *nodeConfig) Node {
 }
 
 func publishesVFs(config *nodeConfig, pool poolConfig) bool {
-	status, managers := PoolStatus(config, pool.PoolName), config.Spec.DeviceManagerConfigs
+	status := PoolStatus(config, pool.PoolName)
+	managers := config.Spec.DeviceManagerConfigs
 	return pool.Publish != v2alpha1.PublishPFs && pool.Mode != v2alpha1.ModeAllocateOnly &&
 		managers != nil && managers.SRIOV != nil && mayHaveVFs(pool) && int(status.Devices) > max(1, len(status.PFs))
 }
@@ -89,13 +90,15 @@ func (n Node) Network(spec *networkSpec, wish *v2alpha1.Wish) (pool string, v Ve
 		w := n.Wishes[wish.Key]
 		return w.Pool, w.Judge(spec)
 	}
-	pools, segments := map[string]Verdict{}, spec.Segments()
+	pools := map[string]Verdict{}
+	segments := spec.Segments()
 	for name, v := range n.Pools {
 		for _, segment := range segments {
 			if len(segment.Pools) > 0 && !slices.Contains(segment.Pools, name) {
 				continue
 			}
-			if v = cmp.Or(v, Fit(spec, segment.Vlan, n.NICs[name]...)); needsRDMA(spec) {
+			v = cmp.Or(v, Fit(spec, segment.Vlan, n.NICs[name]...))
+			if needsRDMA(spec) {
 				v = cmp.Or(v, n.WithoutRDMA[name])
 			}
 			pools[name] = cmp.Or(v, n.Unsupported.Judge(spec), n.VLANs[name].Judge(segment.Vlan))
@@ -107,7 +110,8 @@ func (n Node) Network(spec *networkSpec, wish *v2alpha1.Wish) (pool string, v Ve
 // Network judges a network by the verdicts of a node's pools. One pool must serve, or with rails, all of them. It
 // returns the pool that decides, or "" if the node has none of the network's pools and so does not count.
 func Network(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, pools map[string]Verdict) (pool string, v Verdict) {
-	names, hasRails := spec.AllowedPools(), len(spec.Rails) > 0
+	names := spec.AllowedPools()
+	hasRails := len(spec.Rails) > 0
 	if len(names) == 0 {
 		names = slices.Sorted(maps.Keys(pools))
 	}
@@ -118,7 +122,8 @@ func Network(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, pools map[string]Ver
 		case !found:
 			missing = cmp.Or(missing, name)
 		case pool == "", hasRails && next.State > v.State, !hasRails && next.State < v.State:
-			pool, v = name, next
+			pool = name
+			v = next
 		}
 	}
 	if hasRails && pool != "" && missing != "" && v.State != Gone {

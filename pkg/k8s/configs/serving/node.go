@@ -125,7 +125,8 @@ func Applied(config *nodeConfig) Verdict {
 
 // Pool judges one of a node's pools. An agent keeps serving its devices while it applies or refuses a new spec.
 func Pool(config *nodeConfig, pool poolConfig) Verdict {
-	agent, devices := Agent(config), Devices(config, pool)
+	agent := Agent(config)
+	devices := Devices(config, pool)
 	if devices.State == Serves && agent.Reason == problem.ReasonInvalidConfig && agent.State != Gone {
 		return Verdict{}
 	}

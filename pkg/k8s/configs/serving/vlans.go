@@ -25,7 +25,8 @@ type VLANProblems struct {
 
 // VLANsOf returns what the agent reports about the VLANs on the ports that matter, or nil.
 func VLANsOf(config *nodeConfig, matters func(poolfilter.Port) bool) *VLANProblems {
-	found, ports := &VLANProblems{}, portsOf(config)
+	found := &VLANProblems{}
+	ports := portsOf(config)
 	for _, p := range config.Status.Problems {
 		port := poolfilter.Port{Manager: p.Manager, NIC: p.Interface}
 		if len(p.VLANs) > 0 && matters(port) {

@@ -28,7 +28,8 @@ type Wish struct {
 
 // WishOf judges one of a node's wishes.
 func WishOf(config *nodeConfig, wish *v2alpha1.Wish) Wish {
-	pool, s := wishes.Pool(wish), wishes.StatusOf(config, wish.Key)
+	pool := wishes.Pool(wish)
+	s := wishes.StatusOf(config, wish.Key)
 	switch {
 	case s == nil:
 		return Wish{Pool: pool.PoolName, Verdict: cmp.Or(Agent(config),
@@ -38,7 +39,8 @@ func WishOf(config *nodeConfig, wish *v2alpha1.Wish) Wish {
 			Verdict{State: Failed, Cause: Skipped, Detail: s.Skipped})}
 	}
 	port := wishes.PortOn(config, wish)
-	pool.PoolName, *port.Names(pool.Filter) = s.Pool, []string{port.NIC}
+	pool.PoolName = s.Pool
+	*port.Names(pool.Filter) = []string{port.NIC}
 	isPort := func(p poolfilter.Port) bool { return p == port }
 	w := Wish{Pool: s.Pool, Verdict: Pool(config, pool), VLANs: VLANsOf(config, isPort), NICs: s.NICs}
 	w.Unsupported = UnsupportedOn(config)

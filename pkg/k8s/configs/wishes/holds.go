@@ -61,8 +61,11 @@ type use struct {
 
 // With returns the node with its holds. The result changes only if a merge may, and not with each pod.
 func (n Node) With(holds []Hold) Node {
-	n.uses, n.needs = map[use]bool{}, map[poolfilter.Port]int32{}
-	ports, held, highest := n.portsByDevice(), map[poolfilter.Port]int32{}, map[poolfilter.Port]int32{}
+	n.uses = map[use]bool{}
+	n.needs = map[poolfilter.Port]int32{}
+	ports := n.portsByDevice()
+	held := map[poolfilter.Port]int32{}
+	highest := map[poolfilter.Port]int32{}
 	counted := map[string]bool{}
 	for _, h := range holds {
 		port, index, found := n.locate(h.Device, ports)
@@ -74,7 +77,8 @@ func (n Node) With(holds []Hold) Node {
 		if _, isShared := ports[h.Device]; isShared || !counted[h.Device] {
 			held[port]++
 		}
-		counted[h.Device], highest[port] = true, max(highest[port], index+1)
+		counted[h.Device] = true
+		highest[port] = max(highest[port], index+1)
 		if h.IsReturning {
 			n.needs[port] = 0
 		}
@@ -118,7 +122,8 @@ func (n Node) locate(device string, ports map[string]poolfilter.Port) (_ poolfil
 	vf, isPCI := routingID(device, "%x-%x-%x-%x")
 	for name, nic := range n.Hardware {
 		if pf, _ := routingID(nic.PCIAddress, "%x:%x:%x.%x"); isPCI {
-			distance, stride := vf-pf-int64(nic.VFOffset), int64(max(nic.VFStride, 1))
+			distance := vf - pf - int64(nic.VFOffset)
+			stride := int64(max(nic.VFStride, 1))
 			if distance >= 0 && distance%stride == 0 && distance/stride < int64(nic.MaxVFs) {
 				return poolfilter.Port{Manager: devicekind.SRIOV, NIC: name}, int32(distance / stride), true
 			}
@@ -177,7 +182,8 @@ func (n Node) right(o Outcome) int {
 	var ofPort, ofMode, ofWish int
 	for u := range n.uses {
 		if n.samePort(u.port, o.Port) {
-			if ofPort = max(ofPort, 1+int(u.stage)); u.wish.Key == o.Wish.Key {
+			ofPort = max(ofPort, 1+int(u.stage))
+			if u.wish.Key == o.Wish.Key {
 				ofWish = max(ofWish, 1+int(u.stage))
 			}
 			if u.stage > Allocated && n.hasModeOf(o) {

@@ -128,7 +128,9 @@ func mergeInOrder(config *nodeConfig, node Node, order []Outcome) *Merged {
 		next := &nodeConfig{Spec: *m.Spec.DeepCopy()}
 		next.Name = config.Name
 		if err := m.add(&o, next); err != nil {
-			o.Pool, o.Warning, o.Skipped = "", "", err.Error()
+			o.Pool = ""
+			o.Warning = ""
+			o.Skipped = err.Error()
 		} else {
 			m.Spec = &next.Spec
 		}
@@ -200,7 +202,8 @@ func (m *Merged) isWritten(p poolfilter.Port) bool {
 
 // isListedByAddress reports whether a written pool has the port as a physical NIC, by its PCI address.
 func (m *Merged) isListedByAddress(p poolfilter.Port) bool {
-	s, address := sectionOf(m.written, devicekind.Netdev), m.node.Hardware[m.node.kernelName(p)].PCIAddress
+	s := sectionOf(m.written, devicekind.Netdev)
+	address := m.node.Hardware[m.node.kernelName(p)].PCIAddress
 	return p.Manager == devicekind.Netdev && s != nil && s.enabled && address != "" &&
 		slices.ContainsFunc(m.written.Pools, func(pool poolConfig) bool {
 			return p.In(pool.Filter) >= poolfilter.MayInclude && devicematch.HasPCIAddress(pool.Filter.PciAddrs, address)
@@ -219,7 +222,8 @@ func (m *Merged) authorOf(p poolfilter.Port) string {
 
 // checkAttributes refuses a wish for whose attribute the port's devices have no room.
 func (m *Merged) checkAttributes(o *Outcome, port poolfilter.Port, spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) error {
-	attributes, ofPool := sets.New(o.Wish.Attribute), 0
+	attributes := sets.New(o.Wish.Attribute)
+	ofPool := 0
 	for _, older := range m.Outcomes {
 		if older.Skipped == "" && older.Port == port {
 			attributes.Insert(older.Wish.Attribute)

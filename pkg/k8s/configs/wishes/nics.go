@@ -90,7 +90,8 @@ func (m *Merged) addNIC(o *Outcome, port poolfilter.Port, spec *v2alpha1.CiliumN
 			Fix("set enabled: true there, or remove that section")
 	}
 	spec.DeviceManagerConfigs = cmp.Or(spec.DeviceManagerConfigs, &managerConfigs{})
-	all, w := spec.DeviceManagerConfigs, o.Wish.DeviceChoice.DeepCopy()
+	all := spec.DeviceManagerConfigs
+	w := o.Wish.DeviceChoice.DeepCopy()
 	blueprint.Enable(all, port.Manager)
 	need := m.node.need(port)
 	switch {
@@ -98,7 +99,8 @@ func (m *Merged) addNIC(o *Outcome, port poolfilter.Port, spec *v2alpha1.CiliumN
 		w.SRIOV.IfName = port.NIC
 		addPF(o, all.SRIOV, *w.SRIOV, need)
 	case w.Macvlan != nil:
-		w.Macvlan.IfName, w.Macvlan.Links = port.NIC, max(w.Macvlan.Links, need)
+		w.Macvlan.IfName = port.NIC
+		w.Macvlan.Links = max(w.Macvlan.Links, need)
 		if i := slices.IndexFunc(all.Macvlan.Ifaces, func(p v2alpha1.MacvlanDeviceConfig) bool { return p.ParentIfName == port.NIC }); i >= 0 && all.Macvlan.Ifaces[i].Count > 0 {
 			return m.shareParent(o, port, parent{&all.Macvlan.Ifaces[i].Mode, &all.Macvlan.Ifaces[i].Count, new(false)}, macvlan(w.Macvlan))
 		}
@@ -107,13 +109,15 @@ func (m *Merged) addNIC(o *Outcome, port poolfilter.Port, spec *v2alpha1.CiliumN
 		}
 		all.Macvlan.Parents = append(all.Macvlan.Parents, *w.Macvlan)
 	case w.IPvlan != nil:
-		w.IPvlan.IfName, w.IPvlan.Links = port.NIC, max(w.IPvlan.Links, need)
+		w.IPvlan.IfName = port.NIC
+		w.IPvlan.Links = max(w.IPvlan.Links, need)
 		if i := slices.IndexFunc(all.IPvlan.Parents, func(p v2alpha1.IPvlanParent) bool { return p.IfName == port.NIC }); i >= 0 {
 			return m.shareParent(o, port, ipvlan(&all.IPvlan.Parents[i]), ipvlan(w.IPvlan))
 		}
 		all.IPvlan.Parents = append(all.IPvlan.Parents, *w.IPvlan)
 	case w.Bridge != nil:
-		w.Bridge.IfName, w.Bridge.Links = port.NIC, max(w.Bridge.Links, need)
+		w.Bridge.IfName = port.NIC
+		w.Bridge.Links = max(w.Bridge.Links, need)
 		if i := slices.IndexFunc(all.Bridge.Parents, func(p v2alpha1.BridgeParent) bool { return p.IfName == port.NIC }); i >= 0 {
 			return m.shareParent(o, port, bridge(&all.Bridge.Parents[i]), bridge(w.Bridge))
 		}
@@ -151,7 +155,8 @@ func (m *Merged) shareParent(o *Outcome, port poolfilter.Port, has, wants parent
 	case *wants.rdma && !*has.rdma && (isWritten || !isWished(m.Spec, o.Pool)):
 		return errRDMA(port)
 	case !isWritten:
-		*has.links, *has.rdma = max(*has.links, *wants.links), *has.rdma || *wants.rdma
+		*has.links = max(*has.links, *wants.links)
+		*has.rdma = *has.rdma || *wants.rdma
 	case *has.mode != *wants.mode:
 		o.warnf("the node's config gives %s the mode %q", port.NIC, *has.mode)
 	case *has.links < *wants.links && *wants.links != v2alpha1.NetworkLinks:
@@ -192,6 +197,7 @@ func addPF(o *Outcome, sriov *v2alpha1.SRIOVDeviceManagerConfig, wants v2alpha1.
 	if has.Resize != "" && wants.Resize != "" && has.Resize != wants.Resize {
 		o.warnf("resize has no effect, because another network sets %s for %s", has.Resize, has.IfName)
 	}
-	has.VfCount, has.MTU = max(has.VfCount, wants.VfCount), max(has.MTU, wants.MTU)
+	has.VfCount = max(has.VfCount, wants.VfCount)
+	has.MTU = max(has.MTU, wants.MTU)
 	has.Resize = cmp.Or(has.Resize, wants.Resize)
 }

@@ -53,7 +53,8 @@ func (m *Merged) addPool(o *Outcome, port poolfilter.Port, spec *v2alpha1.Cilium
 			pool = &spec.Pools[len(spec.Pools)-1]
 		}
 	}
-	if o.Pool = pool.PoolName; !pool.Wished {
+	o.Pool = pool.PoolName
+	if !pool.Wished {
 		return useWritten(o, pool)
 	}
 	m.share(o, pool)

@@ -111,8 +111,10 @@ func Pools(config *nodeConfig) []poolConfig {
 		}
 		at := slices.IndexFunc(pools, func(p poolConfig) bool { return p.PoolName == s.Pool })
 		if at < 0 {
-			at, pools = len(pools), append(pools, Pool(w))
-			pools[at].PoolName, pools[at].Filter = s.Pool, devicesOn(w, PortOn(config, w))
+			at = len(pools)
+			pools = append(pools, Pool(w))
+			pools[at].PoolName = s.Pool
+			pools[at].Filter = devicesOn(w, PortOn(config, w))
 		}
 		if pools[at].Attributes == nil {
 			pools[at].Attributes = map[string]v2alpha1.PoolAttribute{}

@@ -48,7 +48,8 @@ func AccessOf(network *v2alpha1.CiliumNetworkDriverNetwork, driver string) Acces
 	}
 	if wish := spec.Wish(); wish != nil {
 		// Each node decides which pool has the NIC.
-		a.Pools, a.Conditions = nil, []string{Equals(wish.Attribute, "true")}
+		a.Pools = nil
+		a.Conditions = []string{Equals(wish.Attribute, "true")}
 	}
 	if !a.Rails {
 		slices.Sort(a.Pools)
@@ -66,7 +67,8 @@ func Equals(attribute, value string) string {
 
 // Class returns a DeviceClass with all parameters, so that a pod needs only its name or its limit.
 func (a Access) Class() *resourceapi.DeviceClass {
-	conditions, parameters := slices.Clone(a.Conditions), map[string]any{"network": a.Network}
+	conditions := slices.Clone(a.Conditions)
+	parameters := map[string]any{"network": a.Network}
 	if a.IfName != "" {
 		parameters["podIfName"] = a.IfName
 	}
@@ -82,7 +84,8 @@ func (a Access) Class() *resourceapi.DeviceClass {
 		parameters["clock"] = a.Clock
 	}
 	if a.RDMA {
-		parameters["rdma"], conditions = true, append(conditions, "?rdma.orValue(false)")
+		parameters["rdma"] = true
+		conditions = append(conditions, "?rdma.orValue(false)")
 	}
 	class := DeviceClass(ClassName(a.Network), a.Driver, a.Pools, conditions...)
 	class.Labels = map[string]string{SkipLimitCheckLabel: "true"}
@@ -126,7 +129,8 @@ func (a Access) railRequests() (requests []resourceapi.DeviceRequest) {
 	numbered := slices.ContainsFunc(a.Pools, func(pool string) bool { return len(validation.IsDNS1123Label(pool)) > 0 })
 	for i, pool := range a.Pools {
 		request := OneDevice(ClassName(a.Network))[0]
-		if request.Name = pool; numbered {
+		request.Name = pool
+		if numbered {
 			request.Name = fmt.Sprint("rail", i)
 		}
 		request.Exactly.Selectors = []resourceapi.DeviceSelector{{CEL: &resourceapi.CELDeviceSelector{

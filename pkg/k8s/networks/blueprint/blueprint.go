@@ -160,7 +160,8 @@ func WithDefaults(template *resourceapi.ResourceClaimTemplate) *resourceapi.Reso
 }
 
 func setCountDefaults(mode *resourceapi.DeviceAllocationMode, count *int64) {
-	if *mode = cmp.Or(*mode, resourceapi.DeviceAllocationModeExactCount); *mode != resourceapi.DeviceAllocationModeAll {
+	*mode = cmp.Or(*mode, resourceapi.DeviceAllocationModeExactCount)
+	if *mode != resourceapi.DeviceAllocationModeAll {
 		*count = cmp.Or(*count, 1)
 	}
 }

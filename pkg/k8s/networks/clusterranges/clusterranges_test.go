@@ -79,7 +79,8 @@ func TestListIsShortAndCoversAllNodes(t *testing.T) {
 }
 
 func TestMostNewNodesChangeNoList(t *testing.T) {
-	exact, lists := Exact{Services: prefixes("10.96.0.0/12")}, map[string]bool{}
+	exact := Exact{Services: prefixes("10.96.0.0/12")}
+	lists := map[string]bool{}
 	for i := range 160 {
 		exact.Pods = append(exact.Pods, netip.MustParsePrefix(fmt.Sprintf("10.244.%d.0/24", i)))
 		exact.Nodes = append(exact.Nodes, netip.MustParseAddr(fmt.Sprint("192.168.1.", i+2)))
@@ -136,7 +137,8 @@ func TestPodsDecideWhoseRangesCount(t *testing.T) {
 		"Cilium chained on AWS":      {hasCilium: true, pods: "192.168.7.7"},
 		"Cilium was removed":         {hasCilium: true, pods: "10.244.1.2", want: ofKubernetes},
 	} {
-		api, sources := fake.NewClientset(), &Sources{}
+		api := fake.NewClientset()
+		sources := &Sources{}
 		for node, cidr := range map[string]string{"a": ofKubernetes, "b": "10.244.2.0/24"} {
 			sources.AddNode(&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}, Spec: corev1.NodeSpec{PodCIDRs: []string{cidr}}})
 		}

@@ -70,7 +70,8 @@ func (t *Table) Set(node string, pfs map[string][]string) (changed bool) {
 		t.sharing[key][p] = struct{}{}
 		changed = t.relink(key, p) || changed
 	}
-	if t.ofNode[node] = now; len(now) == 0 {
+	t.ofNode[node] = now
+	if len(now) == 0 {
 		delete(t.ofNode, node)
 	}
 	return changed

@@ -46,7 +46,8 @@ func TestBetween(t *testing.T) {
 
 // TestSetIsQuiet checks that Set reports a change only if a result changes, which is rare among identical nodes.
 func TestSetIsQuiet(t *testing.T) {
-	table, told := NewTable(), 0
+	table := NewTable()
+	told := 0
 	nodes := rand.New(rand.NewPCG(1, 2)).Perm(5000)
 	for range 2 {
 		for _, n := range nodes {

@@ -56,7 +56,8 @@ type Subnet struct {
 // network, and onPool is the result of [OnPool] for the device.
 func OfferOf(spec, onPool *v2alpha1.CiliumNetworkDriverNetworkSpec, own []v2alpha1.NetworkSubnet) (*Offer, error) {
 	// The subnets of other nodes and rails count too: their gateways are never allocated, and routes may be for them.
-	local, known := *spec, slices.Concat(own, spec.Subnets)
+	local := *spec
+	known := slices.Concat(own, spec.Subnets)
 	local.Subnets = own
 	var managed netipx.IPSetBuilder
 	managed.AddSet(local.ManagedAddresses())

@@ -52,7 +52,8 @@ func (s Subnet) Route(r Route) (Route, bool) {
 	case r.Via.IsUnspecified() || !r.Via.IsValid() && ipspec.IsMulticast(r.To):
 		return r.Resolve(nil), true
 	case !r.Via.IsValid():
-		r.Via, r.OnLink = s.Gateway, !s.Prefix.Contains(s.Gateway)
+		r.Via = s.Gateway
+		r.OnLink = !s.Prefix.Contains(s.Gateway)
 		return r, r.Via.IsValid()
 	}
 	return r, r.OnLink || s.Prefix.Contains(r.Via)
@@ -78,7 +79,8 @@ func (r Route) Key() RouteKey {
 func offeredRoute(written v2alpha1.NetworkRoute, subnets []v2alpha1.NetworkSubnet) (Route, error) {
 	route := Route{Metric: int(written.Metric), Preferred: written.Preferred}
 	var err error
-	if route.To, err = ipspec.ParseDestination(written.To); err != nil {
+	route.To, err = ipspec.ParseDestination(written.To)
+	if err != nil {
 		return route, fmt.Errorf("to: %w", err)
 	}
 	if written.Via == "" {
@@ -91,7 +93,8 @@ func offeredRoute(written v2alpha1.NetworkRoute, subnets []v2alpha1.NetworkSubne
 		}
 		return route, nil
 	}
-	if route.Via, err = ipspec.ParseAddress(written.Via); err != nil {
+	route.Via, err = ipspec.ParseAddress(written.Via)
+	if err != nil {
 		return route, fmt.Errorf("via: %w", err)
 	}
 	route.OnLink = !slices.ContainsFunc(subnets, func(s v2alpha1.NetworkSubnet) bool {
@@ -119,7 +122,8 @@ func withPerNodeRoutes(routes []Route, spec *v2alpha1.CiliumNetworkDriverNetwork
 		route := Route{To: to}
 		i := slices.IndexFunc(routes, func(listed Route) bool { return listed.Key() == route.Key() })
 		if i < 0 {
-			i, routes = len(routes), append(routes, route)
+			i = len(routes)
+			routes = append(routes, route)
 		}
 		routes[i].AlsoInMain = spec.PolicyRouting != nil
 	}
@@ -130,7 +134,8 @@ func withPerNodeRoutes(routes []Route, spec *v2alpha1.CiliumNetworkDriverNetwork
 // subnets[i] is the subnet of addrs[i].
 func (n *Network) WithAddresses(addrs []netip.Prefix, subnets []Subnet) *Network {
 	done := *n
-	done.Offer, done.Addresses = nil, addrs
+	done.Offer = nil
+	done.Addresses = addrs
 	for _, route := range n.Offer.Routes {
 		i := slices.IndexFunc(subnets, func(s Subnet) bool { return s.Prefix.Addr().Is4() == route.To.Addr().Is4() })
 		if i < 0 {

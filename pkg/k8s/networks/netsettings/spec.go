@@ -77,7 +77,8 @@ func Of(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) *Network {
 	n.ReachableFromNode = spec.ReachableFromNode
 	n.KeepOnEth0 = ipspec.ValidRanges(spec.KeepOnEth0)
 	n.Policy = spec.Policy
-	n.AllowSpoofing, n.AllowInfrastructure = spec.AllowSpoofing, spec.AllowInfrastructure
+	n.AllowSpoofing = spec.AllowSpoofing
+	n.AllowInfrastructure = spec.AllowInfrastructure
 	n.AllowsChosenMAC = spec.AllowChosenMAC
 	n.ForVirtualMachines = spec.AddressOwner == v2alpha1.AddressOwnerVirtualMachine
 	if spec.DuplicateAddressDetection != v2alpha1.DetectionReport {

@@ -36,7 +36,8 @@ func (r VFRights) Of(wanted VFRights) VFRights {
 		r.LinkState = ""
 	}
 	if wanted.MinTxRate == nil && wanted.MaxTxRate == nil {
-		r.MinTxRate, r.MaxTxRate = nil, nil
+		r.MinTxRate = nil
+		r.MaxTxRate = nil
 	}
 	return r
 }

@@ -15,7 +15,8 @@ func TestOf(t *testing.T) {
 		return []metav1.OwnerReference{{APIVersion: apiVersion, Kind: kind, Name: "db", UID: "1", Controller: &controller}}
 	}
 	instance := owned("kubevirt.io/v1", InstanceKind, true)
-	migration, switched := map[string]string{MigrationLabel: "2"}, map[string]string{SwitchedAnnotation: "now"}
+	migration := map[string]string{MigrationLabel: "2"}
+	switched := map[string]string{SwitchedAnnotation: "now"}
 	for name, c := range map[string]struct {
 		pod  metav1.ObjectMeta
 		want VM

@@ -66,7 +66,8 @@ func ParseNetworks(text, namespace string) ([]Selection, error) {
 	for i := range selections {
 		s := &selections[i]
 		s.ID = fmt.Sprint("net", i+1)
-		s.Interface, s.Network.Namespace = cmp.Or(s.Interface, s.ID), cmp.Or(s.Network.Namespace, namespace)
+		s.Interface = cmp.Or(s.Interface, s.ID)
+		s.Network.Namespace = cmp.Or(s.Network.Namespace, namespace)
 		if err := s.check(selections[:i]); err != nil {
 			return nil, fmt.Errorf("element %d: %w", i+1, err)
 		}
@@ -122,7 +123,8 @@ func splitName(text string) types.NamespacedName {
 func parseJSONForm(text string) ([]Selection, error) {
 	var before, after string
 	if strings.HasPrefix(text, "{") {
-		before, after = "[", "]"
+		before = "["
+		after = "]"
 	}
 	var elements []map[string]json.RawMessage
 	if err := json.Unmarshal([]byte(before+text+after), &elements); err != nil {

@@ -60,9 +60,11 @@ func selectionsIn(networks string, pod *corev1.Pod, namespace string) ([]Selecti
 		}
 		byInterface[ifName][name] = value
 	}
-	vm, guest := kubevirt.Of(pod), kubevirt.GuestOf(pod)
+	vm := kubevirt.Of(pod)
+	guest := kubevirt.GuestOf(pod)
 	for i := range selections {
-		selections[i].VM, selections[i].GuestMAC = vm.Name, guest.MACs[selections[i].Interface]
+		selections[i].VM = vm.Name
+		selections[i].GuestMAC = guest.MACs[selections[i].Interface]
 		selections[i].Sysctls = byInterface[selections[i].Interface]
 	}
 	return selections, nil

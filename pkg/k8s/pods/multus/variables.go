@@ -39,7 +39,8 @@ func ResourceDevicesIn(annotations map[string]string) ResourceDevices {
 // Variables returns the PCIDEVICE_<RESOURCE> variables that the SR-IOV device plugin would give a container. addresses
 // maps the pod's requests to PCI addresses.
 func (d ResourceDevices) Variables(container string, addresses map[string]string) map[string]string {
-	variables, underscores := map[string]string{}, strings.NewReplacer(".", "_", "/", "_")
+	variables := map[string]string{}
+	underscores := strings.NewReplacer(".", "_", "/", "_")
 	for resource, byContainer := range d {
 		requests, found := byContainer[container]
 		if !found {

@@ -45,7 +45,8 @@ func chooseAddresses(value string, labels map[string]string) (chosen []Address, 
 	}
 	var ordinal uint64
 	if strings.Contains(value, "-") || slices.ContainsFunc(lists, func(l list) bool { return len(l) > 1 }) {
-		if ordinal, err = strconv.ParseUint(labels[appsv1.PodIndexLabel], 10, 32); err != nil {
+		ordinal, err = strconv.ParseUint(labels[appsv1.PodIndexLabel], 10, 32)
+		if err != nil {
 			return nil, problem.Errorf("has several addresses of one IP family, but the pod has no ordinal in its label %s",
 				appsv1.PodIndexLabel).Fix("write one address of each family, or use a StatefulSet")
 		}

@@ -150,14 +150,16 @@ func (s *echoSocket) largest(mtu int, wait time.Duration) (largest int) {
 
 // answers repeats an echo request in an IP packet of the given size until a reply of that size arrives.
 func (s *echoSocket) answers(size int, wait time.Duration) bool {
-	request, reply := make([]byte, size-s.headerSize), make([]byte, size)
+	request := make([]byte, size-s.headerSize)
+	reply := make([]byte, size)
 	request[0] = s.echoRequest
 	for range max(1, wait/repeatInterval) {
 		// A packet that cannot be sent, for example without a carrier, counts as lost.
 		_ = unix.Sendto(s.fd, request, 0, s.to)
 		for err := s.SetReadDeadline(time.Now().Add(repeatInterval)); err == nil; {
 			var n int
-			if n, err = s.Read(reply); n == len(request) {
+			n, err = s.Read(reply)
+			if n == len(request) {
 				return true
 			}
 		}

@@ -18,10 +18,13 @@ import (
 
 func TestAnnotationsAheadOfWatchAndEdited(t *testing.T) {
 	const mac = "02:00:5e:10:00:07"
-	g, pod, warned := newGuard(t, discoverytest.VF(0)), podWith("holder", "shared"), events{}
+	g := newGuard(t, discoverytest.VF(0))
+	pod := podWith("holder", "shared")
+	warned := events{}
 	pod.Annotations = map[string]string{podaddress.MACKey("lan"): mac}
 	api := fake.NewClientset(pod)
-	g.PriorityClient, g.Events = api.CoreV1(), warned
+	g.PriorityClient = api.CoreV1()
+	g.Events = warned
 	annotations := g.WatchAnnotations()
 	require.NoError(t, g.pods.Replace(nil, ""))
 	row, _, _ := g.Allocations.Get(g.DB.ReadTxn(), tables.AllocationsByPod(pod.UID))
@@ -55,7 +58,9 @@ func TestAnnotationWithoutEffect(t *testing.T) {
 		"no claim":             {network: "lan", want: ReasonAnnotationNotApplied},
 	} {
 		t.Run(name, func(t *testing.T) {
-			g, pod, warned := newGuard(t, discoverytest.VF(0)), podWith("holder", "shared"), events{}
+			g := newGuard(t, discoverytest.VF(0))
+			pod := podWith("holder", "shared")
+			warned := events{}
 			g.Events = warned
 			pod.Namespace = "ns"
 			g.WatchAnnotations()
@@ -63,7 +68,8 @@ func TestAnnotationWithoutEffect(t *testing.T) {
 			row, _, _ := g.Allocations.Get(g.DB.ReadTxn(), tables.AllocationsByPod(pod.UID))
 			row.Config = types.DeviceConfig{Network: "lan", MAC: mac}
 			if !c.hasClaim {
-				pod.UID, pod.Spec.ResourceClaims = "plain", nil
+				pod.UID = "plain"
+				pod.Spec.ResourceClaims = nil
 			}
 			pod.Annotations = map[string]string{podaddress.MACKey(c.network): mac}
 			require.NoError(t, g.pods.Update(pod))

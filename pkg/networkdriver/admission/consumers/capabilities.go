@@ -59,7 +59,8 @@ func containersOf(pod *corev1.Pod) (all []container) {
 			return s.Name == c.Name && s.State.Running != nil
 		})
 		added := newContainer(pod, c.Name, c.SecurityContext)
-		added.ephemeral, added.idle = true, !runs
+		added.ephemeral = true
+		added.idle = !runs
 		all = append(all, added)
 	}
 	return all
@@ -71,7 +72,8 @@ func capabilityOf(pod *corev1.Pod, s *corev1.SecurityContext) capability {
 	if s == nil {
 		return netRaw
 	}
-	privileged, lists := ptr.Deref(s.Privileged, false), ptr.Deref(s.Capabilities, corev1.Capabilities{})
+	privileged := ptr.Deref(s.Privileged, false)
+	lists := ptr.Deref(s.Capabilities, corev1.Capabilities{})
 	switch {
 	case privileged && ptr.Deref(pod.Spec.HostUsers, true):
 		return none
@@ -166,11 +168,14 @@ func (g *Guard) check(c container, row *tables.DRAAllocation) error {
 	if c.has <= most {
 		return nil
 	}
-	name, remedy := "NET_ADMIN", "do without it"
+	name := "NET_ADMIN"
+	remedy := "do without it"
 	if c.has == netRaw {
-		name, remedy = "NET_RAW", "name it in the container's securityContext.capabilities.drop"
+		name = "NET_RAW"
+		remedy = "name it in the container's securityContext.capabilities.drop"
 	}
-	pool, setting := g.poolName(row), "the pool's podCapabilities"
+	pool := g.poolName(row)
+	setting := "the pool's podCapabilities"
 	if g.Pool(pool).Wished || ofNetwork(row) == most.String() {
 		setting = "the network's device.podCapabilities"
 	}

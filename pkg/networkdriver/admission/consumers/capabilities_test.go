@@ -68,7 +68,8 @@ func TestPermit(t *testing.T) {
 		for has, context := range contexts {
 			for _, heard := range []bool{true, false} {
 				pod := podWith("holder", "shared")
-				pod.Namespace, pod.Name = "ns", "holder"
+				pod.Namespace = "ns"
+				pod.Name = "holder"
 				pod.Spec.Containers[0].SecurityContext = contexts[none]
 				pod.Spec.InitContainers = []corev1.Container{{Name: "init", SecurityContext: context}}
 				pod.Spec.EphemeralContainers = ephemeral(contexts[netAdmin])
@@ -116,7 +117,8 @@ func TestEphemeralContainers(t *testing.T) {
 	require.ErrorContains(t, admit("debug"), "container debug has NET_ADMIN")
 
 	next := podWith("next", "shared", "gpu")
-	next.Spec.Containers[0].SecurityContext, next.Spec.EphemeralContainers = dropping("ALL"), pod.Spec.EphemeralContainers
+	next.Spec.Containers[0].SecurityContext = dropping("ALL")
+	next.Spec.EphemeralContainers = pod.Spec.EphemeralContainers
 	require.NoError(t, g.pods.Update(next))
 	_, err := g.CheckContainer(sandboxOf("ns", "next"), "debug", nil)
 	require.ErrorContains(t, err, "container debug has NET_ADMIN", "the device may be passed on to its pod")

@@ -117,8 +117,10 @@ func TestUnknownPod(t *testing.T) {
 		return err
 	}
 	fresh := sandboxOf("ns", "new")
-	ran, onHost := fresh, fresh
-	ran.Ran, onHost.NetNS = true, ""
+	ran := fresh
+	onHost := fresh
+	ran.Ran = true
+	onHost.NetNS = ""
 	require.NoError(t, admit(sandboxOf("ns", "holder")), "its sandbox is recreated while the API server is unreachable")
 	for range 2 { // before the pods are listed, and after
 		require.ErrorContains(t, admit(fresh), "has not yet read the pod")

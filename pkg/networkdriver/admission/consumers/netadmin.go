@@ -79,8 +79,11 @@ func (g *Guard) Administered(ctx context.Context, row *tables.DRAAllocation) str
 		defer cancel()
 		if pod, err := g.ask(ctx, row); err == nil {
 			container = administrator(pod)
-		} else if container, known = g.pods.administratorOf(row.PodUID); !known { // the pod may just have been deleted
-			return "its pod's capabilities are unknown: " + err.Error()
+		} else {
+			container, known = g.pods.administratorOf(row.PodUID) // the pod may just have been deleted
+			if !known {
+				return "its pod's capabilities are unknown: " + err.Error()
+			}
 		}
 	}
 	if container == "" {

@@ -44,11 +44,13 @@ func TestAdministrator(t *testing.T) {
 
 func TestAdministered(t *testing.T) {
 	plain := podWith("holder", "shared")
-	plain.Namespace, plain.Name = "ns", "holder"
+	plain.Namespace = "ns"
+	plain.Name = "holder"
 	debugged := plain.DeepCopy()
 	debugged.Spec.EphemeralContainers = ephemeral(adding("NET_ADMIN"))
 	ending, successor := plain.DeepCopy(), plain.DeepCopy()
-	ending.DeletionTimestamp, successor.UID = new(metav1.Now()), "another"
+	ending.DeletionTimestamp = new(metav1.Now())
+	successor.UID = "another"
 	notReady := func(pod *corev1.Pod, phase corev1.PodPhase, reason string) func(*store) error {
 		pod = pod.DeepCopy()
 		pod.Status.Phase = phase

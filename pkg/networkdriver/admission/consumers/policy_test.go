@@ -21,8 +21,10 @@ func TestPolicyBypasses(t *testing.T) {
 	} {
 		pod := podWith("holder", "shared")
 		pod.Labels = map[string]string{"role": "db"}
-		pod.Spec.Containers[0].SecurityContext, pod.Spec.EphemeralContainers = dropping("ALL"), ephemeral(context)
-		g, changes := &Guard{Pool: func(string) poolConfig { return poolConfig{} }}, 0
+		pod.Spec.Containers[0].SecurityContext = dropping("ALL")
+		pod.Spec.EphemeralContainers = ephemeral(context)
+		g := &Guard{Pool: func(string) poolConfig { return poolConfig{} }}
+		changes := 0
 		g.OnPodChange(func(string) { changes++ })
 		require.NoError(t, g.pods.Replace([]any{pod}, ""))
 		described, bypass, known := g.PolicyPod(pod.UID)

@@ -22,7 +22,8 @@ func TestOnlyCapabilitiesLetAPodSpoof(t *testing.T) {
 		"privileged": {&corev1.SecurityContext{Privileged: new(true)}, "container first is privileged", true},
 	} {
 		for _, isInit := range []bool{false, true} {
-			pod, g := podWith("holder", "shared"), &Guard{}
+			pod := podWith("holder", "shared")
+			g := &Guard{}
 			pod.Labels = map[string]string{"kubevirt.io": "virt-launcher"}
 			pod.Spec.Containers[0].SecurityContext = dropping("ALL")
 			if first := (corev1.Container{Name: "first", SecurityContext: test.context}); isInit {

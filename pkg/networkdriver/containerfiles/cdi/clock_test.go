@@ -25,7 +25,8 @@ func TestClocks(t *testing.T) {
 	var spec specs.Spec
 	require.NoError(t, json.Unmarshal(content, &spec))
 	require.Equal(t, []string{"ptp1=7", "ptp2=8"}, spec.ContainerEdits.Hooks[0].Args[2:])
-	lan, wan := spec.Devices[0].ContainerEdits, spec.Devices[1].ContainerEdits
+	lan := spec.Devices[0].ContainerEdits
+	wan := spec.Devices[1].ContainerEdits
 	require.Equal(t, []*specs.DeviceNode{{Path: "/dev/ptp1", Permissions: "r"}}, lan.DeviceNodes)
 	require.Equal(t, []*specs.DeviceNode{{Path: "/dev/ptp2", Permissions: "rw"}}, wan.DeviceNodes)
 	require.Equal(t, []string{"PTP_CLOCK_FEED_A=/dev/ptp1"}, lan.Env[1:])

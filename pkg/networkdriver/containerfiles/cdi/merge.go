@@ -20,11 +20,13 @@ func (f *Files) MergedVariables(cdiDevices []string) map[string]string {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	addresses, devices := map[string][]string{}, map[string]int{}
+	addresses := map[string][]string{}
+	devices := map[string]int{}
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(cdiDevices))) {
 		_, name, _ := strings.Cut(id, "=")
 		claim, request, _ := strings.Cut(name, "_")
-		gate, variable := f.open[kubetypes.UID(claim)], ""
+		gate := f.open[kubetypes.UID(claim)]
+		variable := ""
 		if gate == nil || id != ID(f.Driver, kubetypes.UID(claim), request) {
 			continue
 		}

@@ -21,7 +21,8 @@ const createRuntime = "createRuntime"
 // contents builds the contents of a claim's files.
 func (f *Files) contents(g Gate) (o *openGate, err error) {
 	o = &openGate{sandbox: g.Sandbox, exposed: g.Exposed}
-	edits, marker := specs.ContainerEdits{}, Marker{g.Claim, g.Sandbox}.variable()
+	edits := specs.ContainerEdits{}
+	marker := Marker{g.Claim, g.Sandbox}.variable()
 	if f.Hook != "" {
 		ns, err := netnamespace.Open(g.NetNS)
 		if err != nil {
@@ -32,11 +33,13 @@ func (f *Files) contents(g Gate) (o *openGate, err error) {
 			NetNS: ns.ID, Sandbox: g.Sandbox, Hardware: g.Hardware, Bonds: g.Bonds, DeviceFiles: g.deviceFiles(),
 			Claim: g.ClaimName, Pod: g.Pod,
 		}
-		if o.place, err = json.Marshal(place); err != nil {
+		o.place, err = json.Marshal(place)
+		if err != nil {
 			return nil, err
 		}
 		edits.Hooks = []*specs.Hook{f.hook(g, gatehook.Timeout)}
-		if o.hooked, err = f.spec(g, edits, marker); err != nil {
+		o.hooked, err = f.spec(g, edits, marker)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -78,7 +81,8 @@ func (f *Files) spec(g Gate, common specs.ContainerEdits, env string) ([]byte, e
 		spec.Devices = append(spec.Devices, specs.Device{Name: name, ContainerEdits: g.edits(name, env)})
 	}
 	var err error
-	if spec.Version, err = specs.MinimumRequiredVersion(spec); err != nil {
+	spec.Version, err = specs.MinimumRequiredVersion(spec)
+	if err != nil {
 		return nil, err
 	}
 	return json.Marshal(spec)
@@ -92,7 +96,8 @@ func (g Gate) edits(device, env string) specs.ContainerEdits {
 	variable := ""
 	for _, e := range g.Exposed {
 		if deviceName(g.Claim, e.Request) == device {
-			addresses, deviceFiles = append(addresses, e.Address), append(deviceFiles, e.Nodes...)
+			addresses = append(addresses, e.Address)
+			deviceFiles = append(deviceFiles, e.Nodes...)
 			variable = addressVariable(e.PodClaim, device[len(g.Claim)+1:])
 		}
 	}

@@ -49,10 +49,12 @@ func (f *Files) ReadMarkers(environment, devices []string) []Marker {
 	defer f.mu.Unlock()
 	switch {
 	case len(markers) == 0 && f.unresolved == nil:
-		f.resolved, f.unresolved = false, errUnresolved
+		f.resolved = false
+		f.unresolved = errUnresolved
 		f.changed.Notify()
 	case !f.resolved && slices.ContainsFunc(markers, f.matchesOpenGate):
-		f.resolved, f.unresolved = true, nil
+		f.resolved = true
+		f.unresolved = nil
 		f.changed.Notify()
 	}
 	return markers

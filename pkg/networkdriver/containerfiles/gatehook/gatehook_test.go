@@ -113,7 +113,8 @@ func TestLateAttach(t *testing.T) {
 		begin(file)
 		checks := 0
 		require.NoError(t, run(strings.NewReader(one), file, nil, "/sys", time.Hour, func(time.Duration) {
-			if checks++; checks == 3 {
+			checks++
+			if checks == 3 {
 				put(t, file, in)
 			}
 		}), name)
@@ -125,13 +126,15 @@ func TestLateAttach(t *testing.T) {
 // other network namespace counts as being in the pod.
 func TestLostDevice(t *testing.T) {
 	state, in := newContainer(t, "s1")
-	file, root := newFile(t), t.TempDir()
+	file := newFile(t)
+	root := t.TempDir()
 	in.Hardware = []Device{{"pci", "0000:03:00.1"}, {"pci", "0000:03:00.2"}}
 	put(t, file, in)
 	decide := func() error { return run(strings.NewReader(state), file, nil, root, 0, nil) }
 	require.NoError(t, decide(), "without sysfs nothing is known")
 
-	one, two := filepath.Join(root, "bus/pci/devices/0000:03:00.1"), filepath.Join(root, "bus/pci/devices/0000:03:00.2")
+	one := filepath.Join(root, "bus/pci/devices/0000:03:00.1")
+	two := filepath.Join(root, "bus/pci/devices/0000:03:00.2")
 	require.NoError(t, os.MkdirAll(filepath.Join(one, "net"), 0o755))
 	require.ErrorContains(t, decide(), "device 0000:03:00.2 of claim default/shared is lost: the device is not on the pci bus any more")
 	require.NoError(t, os.MkdirAll(two, 0o755))
@@ -153,7 +156,8 @@ func TestLostDevice(t *testing.T) {
 // A container is rejected if it got the device file of an IOMMU group that does not belong to the claim's device.
 func TestAnotherGroup(t *testing.T) {
 	state, in := newContainer(t, "s1")
-	file, root := newFile(t), t.TempDir()
+	file := newFile(t)
+	root := t.TempDir()
 	put(t, file, in)
 	// The hook must not wait, so sleep is nil.
 	decide := func(groups ...string) error { return run(strings.NewReader(state), file, groups, root, time.Hour, nil) }
@@ -251,7 +255,8 @@ func BenchmarkProgram(b *testing.B) {
 
 func TestBondNeedsOneMember(t *testing.T) {
 	state, in := newContainer(t, "s1")
-	file, root := newFile(t), t.TempDir()
+	file := newFile(t)
+	root := t.TempDir()
 	in.Bonds = [][]Device{{{"pci", "0000:03:00.1"}, {"pci", "0000:04:00.1"}}}
 	put(t, file, in)
 	second := filepath.Join(root, "bus/pci/devices/0000:04:00.1/net")
@@ -267,7 +272,8 @@ func TestContainerCreatedDuringAttach(t *testing.T) {
 	for got, want := range map[string]error{"": nil, "same": nil, "other": errOtherDeviceFiles} {
 		synctest.Test(t, func(t *testing.T) {
 			const attach = 30 * time.Second
-			file, start := newFile(t), time.Now()
+			file := newFile(t)
+			start := time.Now()
 			time.AfterFunc(attach, func() { put(t, file, in) })
 			require.ErrorIs(t, Run(strings.NewReader(state), file, []string{EarlyOption + got}), want)
 			require.WithinRange(t, time.Now(), start.Add(attach), start.Add(attach+time.Second))
@@ -279,7 +285,8 @@ func TestBriefWait(t *testing.T) {
 	state, in := newContainer(t, "s1")
 	for attach, starts := range map[time.Duration]bool{5 * time.Second: true, 30 * time.Second: false} {
 		synctest.Test(t, func(t *testing.T) {
-			file, start := newFile(t), time.Now()
+			file := newFile(t)
+			start := time.Now()
 			defer time.AfterFunc(attach, func() { put(t, file, in) }).Stop()
 			err := Run(strings.NewReader(state), file, []string{BriefOption})
 			require.Equal(t, starts, err == nil, err)

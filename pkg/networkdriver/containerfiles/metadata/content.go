@@ -52,7 +52,8 @@ func (f *Files) metadataOf(row *tables.DRAAllocation) *kubeletplugin.DeviceMetad
 	if vlan := row.Config.VLAN(); vlan != 0 {
 		m.Attributes[AttributeVLAN] = resourceapi.DeviceAttribute{IntValue: new(int64(vlan))}
 	}
-	if m.NetworkData = row.NetworkData(); m.NetworkData == nil {
+	m.NetworkData = row.NetworkData()
+	if m.NetworkData == nil {
 		return m
 	}
 	for name, value := range settingsOf(row.Config) {
@@ -160,7 +161,8 @@ func (f *Files) Update(rows []*tables.DRAAllocation) error {
 // rewrite makes kubeletplugin write the file, through a temporary helper that has no sockets. The helper that kubelet
 // calls exists only after registration, and devices can be attached before that.
 func (f *Files) rewrite(rows []*tables.DRAAllocation, request string, devices []kubeletplugin.Device) error {
-	ctx, claim := context.Background(), rows[0].ClaimRef()
+	ctx := context.Background()
+	claim := rows[0].ClaimRef()
 	helper, err := kubeletplugin.Start(ctx, nil, append(f.Options(),
 		kubeletplugin.DriverName(f.Driver), kubeletplugin.NodeName(f.Node), kubeletplugin.KubeClient(f.Client),
 		kubeletplugin.PluginDataDirectoryPath(f.PluginDir), kubeletplugin.MetadataFileOps(f.operationsFor(rows)),

@@ -23,7 +23,8 @@ func TestVersionsInFile(t *testing.T) {
 		f := newFixture(t)
 		f.VMOf = func(kubetypes.UID) kubevirt.VM { return *vm }
 		f.Files = New(f.Params)
-		k, row := newKubelet(t, f), f.row("net", "uid-1", "lan", "vf1")
+		k := newKubelet(t, f)
+		row := f.row("net", "uid-1", "lan", "vf1")
 		check := func(hasNetworkData bool) {
 			data, err := os.ReadFile(f.pathOf(row.ClaimRef(), "lan"))
 			require.NoError(t, err)

@@ -45,10 +45,13 @@ func (f *fixture) rdmaRow(claim, request, name string, env bool, class *uint8) *
 }
 
 func TestEnvironment(t *testing.T) {
-	f, class := newFixture(t), new(uint8(106))
+	f := newFixture(t)
+	class := new(uint8(106))
 	id := func(row *tables.DRAAllocation) string { return cdi.ID(testDriver, row.ClaimUID, row.Request) }
-	first, second := id(f.rdmaRow("a", "rail", "mlx5_2", true, class)), id(f.rdmaRow("b", "rail", "mlx5_1", true, class))
-	storage, classless := id(f.rdmaRow("a", "disk", "mlx5_3", false, nil)), id(f.rdmaRow("b", "x", "mlx5_4", true, nil))
+	first := id(f.rdmaRow("a", "rail", "mlx5_2", true, class))
+	second := id(f.rdmaRow("b", "rail", "mlx5_1", true, class))
+	storage := id(f.rdmaRow("a", "disk", "mlx5_3", false, nil))
+	classless := id(f.rdmaRow("b", "x", "mlx5_4", true, nil))
 
 	require.Equal(t, map[string]string{
 		"NCCL_IB_HCA": "=mlx5_1:1,mlx5_2:1", "UCX_NET_DEVICES": "mlx5_1:1,mlx5_2:1",
@@ -62,7 +65,8 @@ func TestEnvironment(t *testing.T) {
 
 // The GID table is that of a ConnectX card, which has an entry for each version of RoCE.
 func TestGIDIndex(t *testing.T) {
-	f, dir := newFixture(t), t.TempDir()
+	f := newFixture(t)
+	dir := t.TempDir()
 	f.RDMADevices = func(_ string, read func(rdmaport.Devices) error) error { return read(rdmaport.Devices(dir)) }
 	write := func(name, text string) {
 		file := filepath.Join(dir, "mlx5_1/ports/1", name)

@@ -20,7 +20,9 @@ func TestSELinuxLabel(t *testing.T) {
 		"no policy": {"unlabeled\x00", ""},
 		"disabled":  {"", ""},
 	} {
-		f, file, labels := newFixture(t), filepath.Join(t.TempDir(), fileName), map[string]string{}
+		f := newFixture(t)
+		file := filepath.Join(t.TempDir(), fileName)
+		labels := map[string]string{}
 		f.xattrs = xattrs{
 			get: func(_, _ string, value []byte) (int, error) {
 				if c.inherited == "" {

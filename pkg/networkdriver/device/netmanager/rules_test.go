@@ -21,7 +21,8 @@ func TestRulesHoldOnlyPCIAddresses(t *testing.T) {
 
 func TestFailedWriteIsAProblemUntilItSucceeds(t *testing.T) {
 	dir := t.TempDir()
-	h, obstacle := New(dir), filepath.Join(dir, "udev")
+	h := New(dir)
+	obstacle := filepath.Join(dir, "udev")
 	require.NoError(t, os.WriteFile(obstacle, nil, 0o600))
 	h.CoverLinks()
 	problems, changed := h.Problems()

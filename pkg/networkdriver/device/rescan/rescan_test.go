@@ -34,7 +34,8 @@ func script(steps <-chan error) func(context.Context, func()) error {
 func TestRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		steps, done := make(chan error), make(chan error)
+		steps := make(chan error)
+		done := make(chan error)
 		scans := make(chan time.Duration, 10)
 		start := time.Now()
 		// came asserts the times of the scans since its last call.

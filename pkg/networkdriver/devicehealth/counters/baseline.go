@@ -59,7 +59,8 @@ func (c *Collector) takeBaselines() <-chan struct{} {
 	c.turn <- struct{}{}
 	defer func() { <-c.turn }()
 	all, changed := c.Allocations.AllWatch(c.DB.ReadTxn())
-	rows, current := statedb.Collect(all), map[use]bool{}
+	rows := statedb.Collect(all)
+	current := map[use]bool{}
 	for _, row := range rows {
 		current[useOf(row)] = true
 	}

@@ -149,30 +149,37 @@ func (c *Collector) collect(kernel Kernel, rows []*tables.DRAAllocation,
 		if c.baselines[useOf(row)] == nil {
 			c.baselines[useOf(row)] = baseline{}
 		}
-		base, exported := c.baselines[useOf(row)], families
+		base := c.baselines[useOf(row)]
+		exported := families
 		info := device.InfoOf(row.PreparedDevice)
-		pf, vf := info.VF.PFName, info.VF.Index
+		pf := info.VF.PFName
+		vf := info.VF.Index
 		values := []string{row.DeviceName, pf, row.Pool, row.Config.Network, row.ClaimNamespace, row.PodName, row.ClaimName}
 		ofRDMA, rdmaErr := c.collectRDMA(row, values)
-		if metrics = append(metrics, ofRDMA...); rdmaErr != nil {
+		metrics = append(metrics, ofRDMA...)
+		if rdmaErr != nil {
 			problems = append(problems, rdmaErr.Error())
 		}
 		var counters rtlink.Counters
-		found, isSilent, err := false, false, error(nil)
+		found := false
+		isSilent := false
+		err := error(nil)
 		switch {
 		case isInPod(row):
 			counters, found, err = link(kernel, row)
 			exported = linkFamilies
 		case needsPFCounters(row) && pf != "":
 			if _, asked := pfs[pf]; !asked {
-				if pfs[pf], err = kernel.VFs(pf); err != nil {
+				pfs[pf], err = kernel.VFs(pf)
+				if err != nil {
 					err = fmt.Errorf("counters of the VFs of PF %s: %w", pf, err)
 				}
 				c.reportsTraffic[pf] = c.reportsTraffic[pf] || slices.ContainsFunc(slices.Collect(maps.Values(pfs[pf])), func(c rtlink.Counters) bool { return c != rtlink.Counters{} })
 			}
 			counters, found = pfs[pf][vf]
 			if !found || !c.reportsTraffic[pf] {
-				silent[pf], isSilent = true, true
+				silent[pf] = true
+				isSilent = true
 			}
 		}
 		if err != nil {

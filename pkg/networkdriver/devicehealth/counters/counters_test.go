@@ -232,7 +232,8 @@ func TestTotalsOutlastPods(t *testing.T) {
 	f := newFixture(t, vf("0000:03:00.1", "pf0", 0, attached("a")))
 	totals := NewTotals(f.Params)
 	received := func(bytes uint64) float64 {
-		if f.links["a"] = (rtlink.Counters{RxBytes: bytes}); bytes == 0 {
+		f.links["a"] = (rtlink.Counters{RxBytes: bytes})
+		if bytes == 0 {
 			delete(f.links, "a")
 		}
 		f.now = f.now.Add(totalsTTL)

@@ -94,6 +94,7 @@ func (t *Totals) refresh() error {
 			add(t.packets, "transmit", before.TxPackets, now.TxPackets)
 		}
 	}
-	t.last, t.read = current, t.Now()
+	t.read = t.Now()
+	t.last = current
 	return nil
 }

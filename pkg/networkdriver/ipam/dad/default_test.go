@@ -32,7 +32,8 @@ func (n *node) request(address netip.Prefix) *node {
 // attach does what the executor does.
 func (n *node) attach(t *testing.T) error {
 	p := n.preventer()
-	if p.Leased = (nextLease{}); !p.Applies(n.row) {
+	p.Leased = (nextLease{})
+	if !p.Applies(n.row) {
 		return nil
 	}
 	return p.Run(t.Context(), n.row, n.save)
@@ -67,7 +68,8 @@ func TestDefaultStartsAPodWithAnAllocatedAddress(t *testing.T) {
 	require.Len(t, n.probed, maxOfOneHost)
 
 	n = withoutMode(taken[:1])
-	n.errReplace, n.answers = ipam.ErrUnavailable, func(netip.Addr) bool { return true }
+	n.errReplace = ipam.ErrUnavailable
+	n.answers = func(netip.Addr) bool { return true }
 	require.NoError(t, n.attach(t), "that host has used up a small subnet")
 	n.answers = func(a netip.Addr) bool { return a == taken[0].Addr() }
 	require.ErrorContains(t, n.attach(t), "cannot get another address", "a host really has the last address")
@@ -77,7 +79,8 @@ func TestDefaultStartsAPodWithAnAllocatedAddress(t *testing.T) {
 	require.NoError(t, n.attach(t))
 
 	n = withoutMode(nil)
-	n.row.Config.Joined.DHCP, n.row.Config.Joined.Lease = &v2alpha1.NetworkDHCP{}, &types.Lease{Address: taken[0]}
+	n.row.Config.Joined.DHCP = &v2alpha1.NetworkDHCP{}
+	n.row.Config.Joined.Lease = &types.Lease{Address: taken[0]}
 	require.NoError(t, n.attach(t))
 	require.Len(t, n.events, maxDeclinesForHost, "each event is a declined lease")
 }
@@ -93,7 +96,8 @@ func TestRequestedAddressWaitsForAConclusiveProbe(t *testing.T) {
 	require.NoError(t, n.attach(t), "the network has the mode Report")
 
 	n = withoutMode(free[:1]).request(free[0])
-	n.answers, n.err = func(netip.Addr) bool { return false }, packet.ErrNoCarrier
+	n.answers = func(netip.Addr) bool { return false }
+	n.err = packet.ErrNoCarrier
 	require.ErrorIs(t, n.attach(t), packet.ErrNoCarrier)
 	n.err = nil
 	require.NoError(t, n.attach(t))
@@ -101,13 +105,15 @@ func TestRequestedAddressWaitsForAConclusiveProbe(t *testing.T) {
 
 func TestPodCannotEvadeTheProbe(t *testing.T) {
 	n := withoutMode(taken[:1]).request(taken[0])
-	n.row.Config.Silent, n.row.Config.Joined.VirtualMachine = true, &types.VirtualMachine{Target: true}
+	n.row.Config.Silent = true
+	n.row.Config.Joined.VirtualMachine = &types.VirtualMachine{Target: true}
 	require.ErrorContains(t, n.attach(t), "the claim requests that address", "it only says that it is a migration's target")
 	n.row.Config.Joined.VirtualMachine.Inherited = true
 	require.NoError(t, n.attach(t))
 
 	n = withoutMode(nil)
-	n.row.Config.CNI, n.row.Config.Addresses = &types.CNIConfig{}, []types.Address{{Addr: taken[0].Addr(), Bits: taken[0].Bits()}}
+	n.row.Config.CNI = &types.CNIConfig{}
+	n.row.Config.Addresses = []types.Address{{Addr: taken[0].Addr(), Bits: taken[0].Bits()}}
 	require.ErrorContains(t, n.attach(t), "the claim requests that address", "it brings its own address")
 	n.row.Config.Joined.FirstProbe.Never = true
 	require.NoError(t, n.attach(t))

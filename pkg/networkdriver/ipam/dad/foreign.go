@@ -42,7 +42,8 @@ type foreignAddress struct {
 func (f *foreignAddresses) add(network string, c Conflict) (all []netip.Addr, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	now, addr := time.Now(), c.Address
+	now := time.Now()
+	addr := c.Address
 	maps.DeleteFunc(f.expires, func(_ foreignAddress, a answer) bool { return !now.Before(a.until) })
 	for known := range f.expires {
 		if known.network == network && known.addr != addr {

@@ -52,7 +52,8 @@ func (n *node) Probe(_ context.Context, _ *types.Attachment, addresses []netip.P
 ) (found []Conflict, _ error) {
 	n.timeouts = cmp.Or(n.timeouts, timeouts)
 	for _, a := range addresses {
-		if n.probed = append(n.probed, a.Addr().String()); n.answers(a.Addr()) {
+		n.probed = append(n.probed, a.Addr().String())
+		if n.answers(a.Addr()) {
 			found = append(found, Conflict{a.Addr(), net.HardwareAddr{2, 0, 0, 0, 0, 0x99}})
 		}
 	}
@@ -131,7 +132,8 @@ func (nextLease) Replace(_ context.Context, row *tables.DRAAllocation, save func
 
 func TestPreventReplacesLease(t *testing.T) {
 	n := newNode(v2alpha1.DetectionPrevent, free[1:])
-	n.row.Config.Joined.DHCP, n.row.Config.Joined.Lease = &v2alpha1.NetworkDHCP{}, &types.Lease{Address: taken[0]}
+	n.row.Config.Joined.DHCP = &v2alpha1.NetworkDHCP{}
+	n.row.Config.Joined.Lease = &types.Lease{Address: taken[0]}
 	n.answers = func(a netip.Addr) bool { return a == taken[0].Addr() }
 	p := n.preventer()
 	p.Leased = nextLease{}
@@ -219,7 +221,8 @@ func TestReportWithoutProbes(t *testing.T) {
 func TestHostCannotUseUpDHCPPool(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(v2alpha1.DetectionPrevent, nil)
-		n.row.Config.Joined.DHCP, n.row.Config.Joined.Lease = &v2alpha1.NetworkDHCP{}, &types.Lease{Address: taken[0]}
+		n.row.Config.Joined.DHCP = &v2alpha1.NetworkDHCP{}
+		n.row.Config.Joined.Lease = &types.Lease{Address: taken[0]}
 		p := n.preventer()
 		p.Leased = nextLease{}
 		for start := time.Now(); time.Since(start) < time.Hour; time.Sleep(15 * time.Second) {

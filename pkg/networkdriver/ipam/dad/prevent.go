@@ -91,7 +91,8 @@ func (p *Preventer) Run(ctx context.Context, row *tables.DRAAllocation, save fun
 		if err != nil {
 			return fmt.Errorf("network %s: probe for duplicate addresses: %w", row.Config.Network, err)
 		}
-		if families, err = a.replaceAll(ctx, conflicts); err != nil {
+		families, err = a.replaceAll(ctx, conflicts)
+		if err != nil {
 			return err
 		}
 	}
@@ -112,10 +113,12 @@ type attempt struct {
 
 // probe fails only if the pod needs a conclusive probe. The [Reporter] records a skipped probe in the claim's status.
 func (a *attempt) probe(ctx context.Context, addresses []netip.Prefix) ([]Conflict, error) {
-	if a.rounds++; len(addresses) == 0 {
+	a.rounds++
+	if len(addresses) == 0 {
 		return nil, nil
 	}
-	timeouts, mustConclude := brief, a.isStrict || slices.ContainsFunc(addresses, a.row.Config.Requests)
+	timeouts := brief
+	mustConclude := a.isStrict || slices.ContainsFunc(addresses, a.row.Config.Requests)
 	if a.isStrict {
 		timeouts = thorough
 	} else if mustConclude {

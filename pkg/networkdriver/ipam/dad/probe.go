@@ -117,11 +117,13 @@ func (p Prober) originOf(ctx context.Context, a *types.Attachment, timeouts Time
 		return nil, err
 	}
 	o := &origin{netns: a.NetNS, index: link.Attrs().Index, mac: link.Attrs().HardwareAddr}
-	o.interval, o.yields = timeouts.Answers/probeCount, timeouts.Yields
+	o.interval = timeouts.Answers / probeCount
+	o.yields = timeouts.Yields
 	if link.Type() == "ipvlan" {
 		// ipvlan delivers by IP address. The answer to an ARP probe has no destination IP address, so only the parent
 		// receives the answer.
-		o.netns, o.index = cmp.Or(p.hostNetNS, ownNetNS), link.Attrs().ParentIndex
+		o.netns = cmp.Or(p.hostNetNS, ownNetNS)
+		o.index = link.Attrs().ParentIndex
 	}
 	o.own, err = pod.List()
 	return o, err
@@ -230,7 +232,8 @@ func neighbourProbe(addr netip.Addr) question {
 		target, option              = kind + 8, kind + 24
 		targetMAC                   = 2
 	)
-	none, group := netip.IPv6Unspecified(), [16]byte{0: 0xff, 1: 0x02, 11: 0x01, 12: 0xff}
+	none := netip.IPv6Unspecified()
+	group := [16]byte{0: 0xff, 1: 0x02, 11: 0x01, 12: 0xff}
 	copy(group[13:], addr.AsSlice()[13:])
 	to, payload := packet.NDP(none, netip.AddrFrom16(group),
 		append([]byte{solicitation, 0, 0, 0, 0, 0, 0, 0}, addr.AsSlice()...))

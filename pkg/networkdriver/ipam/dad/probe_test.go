@@ -89,7 +89,8 @@ func TestPodDoesNotConflictWithItself(t *testing.T) {
 // A bridge with ARP suppression answers for a host that no longer has the address.
 func TestStaleSwitchEntryIsNoConflict(t *testing.T) {
 	pod, bridge := testenv.Segment(t)
-	a, far := &types.Attachment{NetNS: pod, IfName: "net1"}, testenv.NetNS(t)
+	a := &types.Attachment{NetNS: pod, IfName: "net1"}
+	far := testenv.NetNS(t)
 	testenv.IP(t, bridge, "link add name switch up type bridge", "link set lan master switch",
 		"link add name vtep up master switch type veth peer name far address "+peerMAC+" netns "+far,
 		"link set vtep type bridge_slave neigh_suppress on", "neighbour add 192.0.2.5 lladdr "+peerMAC+" dev switch")
@@ -104,7 +105,8 @@ func TestStaleSwitchEntryIsNoConflict(t *testing.T) {
 		require.NoError(t, err)
 		return owner
 	}
-	if q.to = ask(); q.to == nil || ask() != nil {
+	q.to = ask()
+	if q.to == nil || ask() != nil {
 		t.Skip("needs a kernel whose bridge answers broadcast probes and forwards unicast ones")
 	}
 
@@ -209,7 +211,8 @@ func TestHostsThatProbeTogether(t *testing.T) {
 	}
 	// passed counts the pods that find no conflict. Each probes for one address, and with takes, then uses it.
 	passed := func(takes bool, addresses ...netip.Prefix) (count int) {
-		timeouts, results := brief, make(chan bool)
+		timeouts := brief
+		results := make(chan bool)
 		timeouts.Yields = true
 		for i, a := range pods {
 			defer testenv.IP(t, a.NetNS, "address flush dev sub scope global")

@@ -21,7 +21,8 @@ func answersEveryProbe(ctx context.Context, probes Probes, row *tables.DRAAlloca
 		return false
 	}
 	own := addresses[i]
-	samples, subnet := otherQuarters(own), own.Masked()
+	samples := otherQuarters(own)
+	subnet := own.Masked()
 	quarters := len(samples)
 	if c.Address.Is4() && !slices.Contains(samples, subnet) {
 		samples = append(samples, subnet)

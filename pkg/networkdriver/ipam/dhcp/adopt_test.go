@@ -14,7 +14,8 @@ import (
 
 // All links have the same index in their temporary namespaces, so the routes of a pod's two leases would collide.
 func TestAdoptedLeaseGetsTheMetricOfItsInterface(t *testing.T) {
-	all, row := netip.MustParsePrefix("0.0.0.0/0"), newRow(true)
+	all := netip.MustParsePrefix("0.0.0.0/0")
+	row := newRow(true)
 	row.Attachment.IfIndex = 7
 	row.Config = row.Config.WithLease(&types.Lease{Routes: []types.Route{{To: all, Preferred: true}, {To: all, Metric: 1002}}})
 	var saved *types.Network

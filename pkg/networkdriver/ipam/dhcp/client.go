@@ -133,7 +133,9 @@ func (c *Client) Acquire(ctx context.Context, row *tables.DRAAllocation) (*types
 // complete turns an acknowledged lease into what the pod gets.
 func (c *Client) complete(row *tables.DRAAllocation, a *acquisition, lease *types.Lease) *types.Lease {
 	sent := lease.Routes
-	lease.ByMAC, lease.Hostname, lease.Routes = a.byMAC, a.hostname, c.outsideCluster(row, sent)
+	lease.ByMAC = a.byMAC
+	lease.Hostname = a.hostname
+	lease.Routes = c.outsideCluster(row, sent)
 	if lease.SameAddressing(row.Config.Lease()) { // The first lease has had the warnings.
 		return lease
 	}
@@ -255,7 +257,8 @@ func (a *acquisition) usable(r *reply, sent time.Time) *types.Lease {
 func (a *acquisition) notApplied(r *reply, lease *types.Lease) string {
 	useRoutes := a.config.Joined.DHCP.UseRoutes
 	mtu, _ := dhcpv4.GetUint16(dhcpv4.OptionInterfaceMTU, r.Options)
-	sent, usable := len(r.ClasslessStaticRoute()), len(r.routes(lease.Address, a.index))
+	sent := len(r.ClasslessStaticRoute())
+	usable := len(r.routes(lease.Address, a.index))
 	switch {
 	case mtu != 0 && int(mtu) < a.mtu:
 		return problem.Sprintf("server %s announces the MTU %d, but the interface has %d, so large packets may be lost",
@@ -324,11 +327,13 @@ func (c *Client) Renew(ctx context.Context, row *tables.DRAAllocation) (*types.L
 	if err != nil {
 		return nil, err
 	}
-	if lease = c.complete(row, a, lease); a.forGuest && !lease.SameAddressing(held) {
+	lease = c.complete(row, a, lease)
+	if a.forGuest && !lease.SameAddressing(held) {
 		// KubeVirt has copied the address and the routes when the guest started.
 		lease.NotApplied = problem.Sprintf("server %s has changed the subnet or the routes, but the guest keeps those "+
 			"of its start", lease.Server).Fix("restart the virtual machine")
-		lease.Address, lease.Routes = held.Address, held.Routes
+		lease.Address = held.Address
+		lease.Routes = held.Routes
 	}
 	return lease, nil
 }
@@ -374,7 +379,8 @@ func (a *acquisition) renew(ctx context.Context, held *types.Lease) (*types.Leas
 			failure = refusal(answer, held)
 			return true
 		case answer.MessageType() == dhcpv4.MessageTypeAck && ipv4(answer.YourIPAddr) == r.from:
-			if lease = a.usable(answer, sent); lease == nil {
+			lease = a.usable(answer, sent)
+			if lease == nil {
 				failure = fmt.Errorf("%w: %w", types.ErrUnusableRenewal, a.problem)
 			}
 		}

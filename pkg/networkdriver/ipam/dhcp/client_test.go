@@ -82,7 +82,8 @@ func (s *server) Receive(ctx context.Context, deadline time.Time) (frame *packet
 		concurrency.Sleep(ctx, time.Until(deadline))
 		return nil, ctx.Err()
 	}
-	frame, s.replies = s.replies[0], s.replies[1:]
+	frame = s.replies[0]
+	s.replies = s.replies[1:]
 	return frame, nil
 }
 
@@ -219,7 +220,8 @@ func TestSuccessors(t *testing.T) {
 		},
 		"the server refuses the address": {
 			func(_ time.Duration, r *dhcpv4.DHCPv4) bool {
-				if r.YourIPAddr[3] = 51; r.MessageType() == dhcpv4.MessageTypeOffer {
+				r.YourIPAddr[3] = 51
+				if r.MessageType() == dhcpv4.MessageTypeOffer {
 					return true
 				}
 				refuse(r)
@@ -247,7 +249,9 @@ func TestSuccessors(t *testing.T) {
 
 func TestPauseAfterDecline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		row, step, start := newRow(false), Step{answerWith().client()}, time.Now()
+		row := newRow(false)
+		step := Step{answerWith().client()}
+		start := time.Now()
 		require.NoError(t, step.Run(t.Context(), row, func(n *types.Network) error { row.Config.Joined = n; return nil }))
 		require.NoError(t, step.Replace(t.Context(), row, func(*types.Network) error { return nil }))
 		require.Equal(t, 10*time.Second, time.Since(start))
@@ -258,7 +262,8 @@ func TestPauseAfterDecline(t *testing.T) {
 func TestRestoredLeaseKeepsItsIdentity(t *testing.T) {
 	for _, byMAC := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			row, s := newRow(false), answerWith()
+			row := newRow(false)
+			s := answerWith()
 			lease, err := s.client().Acquire(t.Context(), row)
 			require.NoError(t, err)
 			row.Config = row.Config.WithLease(lease)
@@ -279,7 +284,8 @@ func TestRestoredLeaseKeepsItsIdentity(t *testing.T) {
 
 func TestPreferredRouteOfLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		row, all := newRow(false), netip.MustParsePrefix("0.0.0.0/0")
+		row := newRow(false)
+		all := netip.MustParsePrefix("0.0.0.0/0")
 		row.Config.Routes = []types.Route{{To: all, Preferred: true}}
 		lease, err := acquire(t.Context(), answerWith().client(), row)
 		require.NoError(t, err)
@@ -380,7 +386,8 @@ func TestLeaseSaysWhatThePodLacks(t *testing.T) {
 
 func TestSilenceNamesAServerOnTheParent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		row, s := newRow(false), &server{answer: func(*dhcpv4.DHCPv4) bool { return false }}
+		row := newRow(false)
+		s := &server{answer: func(*dhcpv4.DHCPv4) bool { return false }}
 		row.Manager = types.DeviceManagerTypeMacvlan
 		require.ErrorContains(t, Step{s.client()}.Run(t.Context(), row, nil), "must listen on a macvlan interface")
 	})

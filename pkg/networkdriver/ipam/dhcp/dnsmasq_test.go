@@ -57,7 +57,8 @@ func TestLeaseFromDnsmasq(t *testing.T) {
 	testenv.IP(t, pod, "link add name eth0 up type veth", "link set veth0 up", "route add default dev eth0")
 	log := slog.New(slog.DiscardHandler)
 	clusterCIDRs := []netip.Prefix{netip.MustParsePrefix("172.20.0.0/16")}
-	client, mover := NewClient(log, clusterCIDRs), podnet.New(log, podnet.Config{})
+	client := NewClient(log, clusterCIDRs)
+	mover := podnet.New(log, podnet.Config{})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	row := newRow(true)
@@ -79,7 +80,8 @@ func TestLeaseFromDnsmasq(t *testing.T) {
 
 	// Another device with the same MAC address, as with ipvlan, gets another address.
 	other := newRow(false)
-	other.DeviceName, other.Attachment = "other", row.Attachment
+	other.DeviceName = "other"
+	other.Attachment = row.Attachment
 	second, err := client.Acquire(ctx, other)
 	require.NoError(t, err)
 	require.NotEqual(t, lease.Address, second.Address)
@@ -112,7 +114,8 @@ func TestLeaseFromDnsmasq(t *testing.T) {
 func TestDeclinedAddressIsReplaced(t *testing.T) {
 	pod, peer := testenv.Segment(t)
 	awaitLog := startDnsmasq(t, peer)
-	row, step := newRow(false), Step{NewClient(slog.New(slog.DiscardHandler), nil)}
+	row := newRow(false)
+	step := Step{NewClient(slog.New(slog.DiscardHandler), nil)}
 	row.Attachment.NetNS = pod
 	require.NoError(t, step.Run(t.Context(), row, func(n *types.Network) error { row.Config.Joined = n; return nil }))
 	require.NoError(t, step.Decline(t.Context(), row))
@@ -123,7 +126,8 @@ func TestDeclinedAddressIsReplaced(t *testing.T) {
 }
 
 func TestInterfaceWithoutServer(t *testing.T) {
-	row, client := newRow(false), NewClient(slog.New(slog.DiscardHandler), nil)
+	row := newRow(false)
+	client := NewClient(slog.New(slog.DiscardHandler), nil)
 	row.Attachment.NetNS, _ = testenv.Segment(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
@@ -143,13 +147,15 @@ func TestInterfaceWithoutServer(t *testing.T) {
 func TestClientsWithOneMACStartTogether(t *testing.T) {
 	const clients = 30
 	pod, peer := testenv.Segment(t)
-	awaitLog, client := startDnsmasq(t, peer), NewClient(slog.New(slog.DiscardHandler), nil)
+	awaitLog := startDnsmasq(t, peer)
+	client := NewClient(slog.New(slog.DiscardHandler), nil)
 	awaitLog("IP range", 1)
 	results := make(chan error)
 	for i := range clients {
 		go func() {
 			row := newRow(false)
-			row.DeviceName, row.Attachment.NetNS = fmt.Sprint("share", i), pod
+			row.DeviceName = fmt.Sprint("share", i)
+			row.Attachment.NetNS = pod
 			_, err := acquire(t.Context(), client, row)
 			results <- err
 		}()

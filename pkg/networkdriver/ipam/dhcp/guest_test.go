@@ -42,8 +42,10 @@ func TestLeaseOfBridgedGuest(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	row, mover := newRow(true), podnet.New(log, podnet.Config{})
-	row.Attachment.NetNS, row.Attachment.IfIndex = pod, link.Attrs().Index
+	row := newRow(true)
+	mover := podnet.New(log, podnet.Config{})
+	row.Attachment.NetNS = pod
+	row.Attachment.IfIndex = link.Attrs().Index
 	lease, err := NewClient(log, nil).Acquire(ctx, row)
 	require.NoError(t, err)
 	row.Config = row.Config.WithLease(lease)

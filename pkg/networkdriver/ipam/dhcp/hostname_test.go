@@ -24,9 +24,12 @@ import (
 func TestDnsmasqResolvesHostname(t *testing.T) {
 	pod, peer := testenv.Segment(t)
 	log := slog.New(slog.DiscardHandler)
-	client, mover, row := NewClient(log, nil), podnet.New(log, podnet.Config{}), newRow(false)
+	client := NewClient(log, nil)
+	mover := podnet.New(log, podnet.Config{})
+	row := newRow(false)
 	client.Hostnames = func(kubetypes.UID) string { return "media" }
-	row.PodName, row.Attachment.NetNS = "media-7d9f", pod
+	row.PodName = "media-7d9f"
+	row.Attachment.NetNS = pod
 	resolver := net.Resolver{PreferGo: true, Dial: func(_ context.Context, network, _ string) (net.Conn, error) {
 		return testenv.InNetNS(pod, func() (net.Conn, error) { return net.Dial(network, "192.0.2.1:53") })
 	}}
@@ -60,7 +63,8 @@ func TestDnsmasqResolvesHostname(t *testing.T) {
 	// A restarted agent has the configuration from its journal, and has not read the pod yet.
 	stored, err := json.Marshal(row.Config)
 	require.NoError(t, err)
-	row.Config, client = types.DeviceConfig{}, NewClient(log, nil)
+	row.Config = types.DeviceConfig{}
+	client = NewClient(log, nil)
 	client.Hostnames = func(kubetypes.UID) string { return "" }
 	require.NoError(t, json.Unmarshal(stored, &row.Config))
 	exchange("renewal after a restart", true)
@@ -70,7 +74,8 @@ func TestHostnameOfUnknownPod(t *testing.T) {
 	long := strings.Repeat("a", 62)
 	for podName, want := range map[string]string{"db-0": "db-0", long + "bc": long + "b", long + "-c": long} {
 		row := newRow(false)
-		row.PodName, row.Config.Joined.DHCP.SendHostname = podName, true
+		row.PodName = podName
+		row.Config.Joined.DHCP.SendHostname = true
 		require.Equal(t, want, new(Client).hostname(row))
 	}
 }

@@ -36,7 +36,8 @@ func (i interceptor) NeededByNode(types.DeviceConfig) (hostnet.Needed, error) { 
 
 func ipvlanRow(name string, needed hostnet.Needed) *tables.DRAAllocation {
 	return newRow(false).With(func(r *tables.DRAAllocation) {
-		r.DeviceName, r.Manager = name, types.DeviceManagerTypeIPvlan
+		r.DeviceName = name
+		r.Manager = types.DeviceManagerTypeIPvlan
 		r.PreparedDevice = interceptor{needed: needed}
 	})
 }

@@ -119,7 +119,8 @@ func acquire(ctx context.Context, servers Servers, row *tables.DRAAllocation) (*
 // Successor makes one attempt to get what replaces the row's lease: the renewed lease, no lease once the lease has
 // expired or is refused, or a new lease after that.
 func (s Step) Successor(ctx context.Context, row *tables.DRAAllocation) (*types.Lease, error) {
-	held, now := row.Config.Lease(), time.Now()
+	held := row.Config.Lease()
+	now := time.Now()
 	switch {
 	case held == nil:
 		return acquire(ctx, s.Servers, row)

@@ -45,7 +45,8 @@ func (r *reply) lease(sent time.Time) (*types.Lease, error) {
 		mask = r.YourIPAddr.DefaultMask()
 	}
 	bits, _ := mask.Size() // 0 if the mask is not contiguous
-	address, duration := netip.PrefixFrom(addr, bits), min(r.IPAddressLeaseTime(0), maxLeaseTime)
+	address := netip.PrefixFrom(addr, bits)
+	duration := min(r.IPAddressLeaseTime(0), maxLeaseTime)
 	switch {
 	case !isRoutable(server) && !server.IsLinkLocalUnicast():
 		return nil, fmt.Errorf("%s sent no valid server identifier", r.from)
@@ -58,9 +59,11 @@ func (r *reply) lease(sent time.Time) (*types.Lease, error) {
 		return nil, fmt.Errorf("server %s offered a lease of %s, but the minimum is %s", server, duration, minLeaseTime)
 	}
 	// The defaults are those of RFC 2131, 4.4.5.
-	renew, rebind := r.IPAddressRenewalTime(duration/2), r.IPAddressRebindingTime(duration/8*7)
+	renew := r.IPAddressRenewalTime(duration / 2)
+	rebind := r.IPAddressRebindingTime(duration / 8 * 7)
 	if renew < minLeaseTime/2 || rebind < renew || rebind >= duration {
-		renew, rebind = duration/2, duration/8*7
+		renew = duration / 2
+		rebind = duration / 8 * 7
 	}
 	return &types.Lease{
 		Address: address, Server: server, ServerMAC: r.from.String(), Router: r.router(address, r.routes(address, 0)),

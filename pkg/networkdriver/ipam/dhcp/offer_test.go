@@ -53,7 +53,8 @@ func TestOfferThatCoversTheCluster(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				offer, row := netip.MustParsePrefix(c.offer), newRow(false)
+				offer := netip.MustParsePrefix(c.offer)
+				row := newRow(false)
 				mask := dhcpv4.WithNetmask(net.CIDRMask(offer.Bits(), 32))
 				if offer.Bits() == 0 {
 					mask = dhcpv4.WithoutOption(dhcpv4.OptionSubnetMask)
@@ -61,7 +62,8 @@ func TestOfferThatCoversTheCluster(t *testing.T) {
 				client := answerWith(dhcpv4.WithYourIP(offer.Addr().AsSlice()), mask).client()
 				log := &testenv.LogBuffer{}
 				client.log = slog.New(slog.NewTextHandler(log, nil))
-				if client.clusterCIDRs = cluster; c.change != nil {
+				client.clusterCIDRs = cluster
+				if c.change != nil {
 					c.change(&row.Config)
 				}
 				lease, err := acquire(t.Context(), client, row)
@@ -100,13 +102,15 @@ func TestRequestRepeatsTheSecondsOfDiscover(t *testing.T) {
 			delay := map[bool]time.Duration{true: 3 * time.Second, false: 6 * time.Second}
 			return time.Since(start) >= delay[r.MessageType() == dhcpv4.MessageTypeOffer]
 		}}
-		recorder, client := secondsRecorder{s, map[dhcpv4.MessageType][]uint16{}}, s.client()
+		recorder := secondsRecorder{s, map[dhcpv4.MessageType][]uint16{}}
+		client := s.client()
 		client.begin = func(*tables.DRAAllocation) (*transaction, error) {
 			return &transaction{conn: recorder, began: start}, nil
 		}
 		_, err := acquire(t.Context(), client, newRow(false))
 		require.NoError(t, err)
-		discovers, requests := recorder.seconds[dhcpv4.MessageTypeDiscover], recorder.seconds[dhcpv4.MessageTypeRequest]
+		discovers := recorder.seconds[dhcpv4.MessageTypeDiscover]
+		requests := recorder.seconds[dhcpv4.MessageTypeRequest]
 		answered := discovers[len(discovers)-1]
 		require.NotZero(t, answered)
 		require.Greater(t, len(requests), 1)

@@ -51,14 +51,18 @@ func TestReservationSurvivesReplacedPod(t *testing.T) {
 			step := Step{NewClient(slog.New(slog.DiscardHandler), nil)}
 			for i, mac := range []string{"", reservedMAC, reservedMAC} {
 				row := newRow(false)
-				row.PodUID, row.Config.MAC, row.Attachment.NetNS = kubetypes.UID(fmt.Sprint("pod", i)), mac, pod
+				row.PodUID = kubetypes.UID(fmt.Sprint("pod", i))
+				row.Config.MAC = mac
+				row.Attachment.NetNS = pod
 				for _, exchange := range []string{"first lease", "renewal", "renewal after a restart or a rollback"} {
 					lease, err := step.Successor(t.Context(), row)
 					require.NoError(t, err)
 					require.NotNil(t, lease, "pod %d, %s", i, exchange)
 					require.Equal(t, "192.0.2.7/24", lease.Address.String(), "pod %d, %s", i, exchange)
-					if row.Config = row.Config.WithLease(lease); exchange == "renewal" {
-						lease.ByMAC, row.Config.MAC = false, ""
+					row.Config = row.Config.WithLease(lease)
+					if exchange == "renewal" {
+						lease.ByMAC = false
+						row.Config.MAC = ""
 					}
 				}
 			}

@@ -22,9 +22,11 @@ const maxSplitRoutes = 128
 
 // wantedRoutes returns the claim's preferred routes, followed by the reply's routes if the network uses them.
 func (r *reply) wantedRoutes(config types.DeviceConfig, address netip.Prefix, index int) ([]types.Route, error) {
-	sent, routes := r.routes(address, index), config.PreferredLeaseRoutes()
+	sent := r.routes(address, index)
+	routes := config.PreferredLeaseRoutes()
 	for i, route := range routes {
-		if route.Via = cmp.Or(route.Via, r.router(address, sent)); !route.Via.IsValid() {
+		route.Via = cmp.Or(route.Via, r.router(address, sent))
+		if !route.Via.IsValid() {
 			return nil, fmt.Errorf("server %s sent no router for the claim's preferred route, which has no via",
 				ipv4(r.ServerIdentifier()))
 		}
@@ -65,7 +67,8 @@ func (r *reply) routes(address netip.Prefix, index int) (routes []types.Route) {
 	}
 	for _, s := range sent {
 		bits, _ := s.Dest.Mask.Size()
-		to, via := netip.PrefixFrom(ipv4(s.Dest.IP), bits).Masked(), ipv4(s.Router)
+		to := netip.PrefixFrom(ipv4(s.Dest.IP), bits).Masked()
+		via := ipv4(s.Router)
 		if !via.IsUnspecified() && !isNeighbour(address, via) { // without a router, the destination is on the segment
 			continue
 		}

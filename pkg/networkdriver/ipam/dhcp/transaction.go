@@ -91,7 +91,8 @@ func begin(log *slog.Logger, row *tables.DRAAllocation) (*transaction, error) {
 	case err != nil:
 		return nil, err
 	case guest != nil:
-		t.mac, t.forGuest = guest.Attrs().HardwareAddr, true
+		t.mac = guest.Attrs().HardwareAddr
+		t.forGuest = true
 		t.conn, err = packet.OpenAs(row.Attachment.NetNS, t.index, t.mac, unix.ETH_P_IP, replies)
 		return t, err
 	}
@@ -137,15 +138,19 @@ func (t *transaction) send(r request) error {
 	if t.hostname != "" {
 		message.UpdateOption(dhcpv4.OptHostName(t.hostname))
 	}
-	from, to, mac := netip.IPv4Unspecified(), ipv4(net.IPv4bcast), packet.Broadcast()
+	from := netip.IPv4Unspecified()
+	to := ipv4(net.IPv4bcast)
+	mac := packet.Broadcast()
 	if r.from.IsValid() {
-		from, message.ClientIPAddr = r.from, r.from.AsSlice()
+		from = r.from
+		message.ClientIPAddr = r.from.AsSlice()
 	} else if asks {
 		message.SetBroadcast() // ipvlan delivers unicast frames only for addresses that a subinterface has
 	}
 	if r.to != nil {
 		if known, err := net.ParseMAC(r.to.ServerMAC); err == nil {
-			to, mac = r.to.Server, known
+			to = r.to.Server
+			mac = known
 		}
 	}
 	return t.Send(mac, packet.UDP(

@@ -69,7 +69,8 @@ func (b Blocks) create(
 	ctx context.Context, owner v2alpha1.CiliumNetworkDriverGUIDBlockSpec, first, count uint64,
 ) (uint64, error) {
 	sum := sha256.Sum256(fmt.Append(nil, owner))
-	start, taken := binary.BigEndian.Uint64(sum[:])%count, map[string]bool{}
+	start := binary.BigEndian.Uint64(sum[:]) % count
+	taken := map[string]bool{}
 	for try := range count {
 		if try == blindTries {
 			all, err := b.list(ctx, fields.Everything())

@@ -36,7 +36,8 @@ func rowIn(pod string) *tables.DRAAllocation {
 
 func TestRun(t *testing.T) {
 	const address = "2001:db8:a:0:8001:2:3:4"
-	router, offer := netip.MustParseAddr("fe80::99"), []netip.Prefix{netip.MustParsePrefix("2001:db8:a::/64")}
+	router := netip.MustParseAddr("fe80::99")
+	offer := []netip.Prefix{netip.MustParsePrefix("2001:db8:a::/64")}
 	for name, c := range map[string]struct {
 		advertisement *testenv.Advertisement
 		isTaken       bool
@@ -78,7 +79,8 @@ func TestRun(t *testing.T) {
 					}
 				}
 			}
-			if require.ErrorIs(t, err, c.want); err != nil {
+			require.ErrorIs(t, err, c.want)
+			if err != nil {
 				return
 			}
 			require.Equal(t, []netip.Addr{router}, saved.Routers())

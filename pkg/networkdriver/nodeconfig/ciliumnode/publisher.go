@@ -92,7 +92,9 @@ func (p *Publisher) Run(ctx context.Context, health cell.Health) error {
 	var failing logging.Problems[metav1.StatusReason]
 	for {
 		p.mu.Lock()
-		node, published, changed := p.node, p.published, p.changed.Changed()
+		node := p.node
+		published := p.published
+		changed := p.changed.Changed()
 		p.mu.Unlock()
 		var again <-chan time.Time
 		if node.events > 0 && published.events > 0 {

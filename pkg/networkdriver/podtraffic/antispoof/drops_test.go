@@ -39,7 +39,8 @@ type watched struct {
 }
 
 func (w *watched) Warn(_ types.Sandbox, _, message string) {
-	w.writes, w.events = append(w.writes, w.now), append(w.events, message)
+	w.writes = append(w.writes, w.now)
+	w.events = append(w.events, message)
 }
 
 func watch(t *testing.T, kernel firewall.Kernel) *watched {
@@ -128,7 +129,8 @@ func TestCatalogueOfDrops(t *testing.T) {
 		covered = append(covered, c.cause)
 		t.Run(fmt.Sprint(c.cause, "-", n), func(t *testing.T) {
 			t.Parallel()
-			w, frame := watch(t, recording), frames{"frame": c.frame}
+			w := watch(t, recording)
+			frame := frames{"frame": c.frame}
 			w.require(nil, frame)
 			reason, message := w.scan()
 			require.Equal(t, c.cause.String(), reason)
@@ -143,7 +145,8 @@ func TestCatalogueOfDrops(t *testing.T) {
 }
 
 func TestDropsSurviveAnUpdateAndEnd(t *testing.T) {
-	w, forged := watch(t, recording), from("10.1.0.99").UDP4()
+	w := watch(t, recording)
+	forged := from("10.1.0.99").UDP4()
 	w.send(own.UDP4())
 	_, message := w.scan()
 	require.Empty(t, message)
@@ -247,7 +250,8 @@ func TestClaimsOfAPodShareItsWrites(t *testing.T) {
 		w.siblings = append(w.siblings, w.row.With(func(r *tables.DRAAllocation) {
 			link := *r.Attachment
 			link.SandboxID = fmt.Sprint(n)
-			r.ClaimName, r.Attachment = fmt.Sprint("claim", n), &link
+			r.ClaimName = fmt.Sprint("claim", n)
+			r.Attachment = &link
 		}))
 	}
 	w.send(from("10.1.0.99").UDP4())

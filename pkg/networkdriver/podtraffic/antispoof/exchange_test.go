@@ -58,15 +58,18 @@ func zoned(addr netip.Addr, link string) netip.Addr {
 // dial connects from the endpoint. With options, the packets have IP options or the highest hop limit.
 func (e endpoint) dial(network string, to netip.AddrPort, options bool, deadline time.Time) (net.Conn, error) {
 	return testenv.InNetNS(e.netns, func() (net.Conn, error) {
-		local, remote := netip.AddrPortFrom(zoned(e.addr, e.link), 0), netip.AddrPortFrom(zoned(to.Addr(), e.link), to.Port())
-		dialer, address := net.Dialer{Deadline: deadline}, remote.String()
+		local := netip.AddrPortFrom(zoned(e.addr, e.link), 0)
+		remote := netip.AddrPortFrom(zoned(to.Addr(), e.link), to.Port())
+		dialer := net.Dialer{Deadline: deadline}
+		address := remote.String()
 		switch network {
 		case "tcp":
 			dialer.LocalAddr = net.TCPAddrFromAddrPort(local)
 		case "udp":
 			dialer.LocalAddr = net.UDPAddrFromAddrPort(local)
 		default:
-			dialer.LocalAddr, address = &net.IPAddr{IP: e.addr.AsSlice(), Zone: local.Addr().Zone()}, remote.Addr().String()
+			dialer.LocalAddr = &net.IPAddr{IP: e.addr.AsSlice(), Zone: local.Addr().Zone()}
+			address = remote.Addr().String()
 		}
 		dialer.Control = func(_, _ string, c syscall.RawConn) (err error) {
 			_ = c.Control(func(fd uintptr) {
@@ -147,9 +150,13 @@ func echo(from, to endpoint, size int, deadline time.Time) error {
 }
 
 func ping(from, to endpoint, size int, deadline time.Time) error {
-	network, request, reply := "ip4:icmp", icmp.Type(ipv4.ICMPTypeEcho), byte(ipv4.ICMPTypeEchoReply)
+	network := "ip4:icmp"
+	request := icmp.Type(ipv4.ICMPTypeEcho)
+	reply := byte(ipv4.ICMPTypeEchoReply)
 	if from.addr.Is6() {
-		network, request, reply = "ip6:ipv6-icmp", ipv6.ICMPTypeEchoRequest, byte(ipv6.ICMPTypeEchoReply)
+		network = "ip6:ipv6-icmp"
+		request = ipv6.ICMPTypeEchoRequest
+		reply = byte(ipv6.ICMPTypeEchoReply)
 	}
 	conn, err := from.dial(network, netip.AddrPortFrom(to.addr, 0), isLarge(size), deadline)
 	if err != nil {

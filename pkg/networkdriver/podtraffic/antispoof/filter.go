@@ -54,7 +54,8 @@ func (f *Filter) plan(i podinterface.Interface, pod []*tables.DRAAllocation) (p 
 	if i.Config().AllocateOnly { // A CNI plugin is in charge of the device.
 		return p
 	}
-	if p.exemption, p.known = f.exemption(i.Stored()); p.exemption == (gap{}) && i.Link() != nil {
+	p.exemption, p.known = f.exemption(i.Stored())
+	if p.exemption == (gap{}) && i.Link() != nil {
 		p.wanted = new(wantedOf(i, pod))
 	}
 	return p
@@ -63,7 +64,8 @@ func (f *Filter) plan(i podinterface.Interface, pod []*tables.DRAAllocation) (p 
 // expected returns the state of an interface that is as planned, and has the gaps that only its kernel shows. The digest
 // covers what memory says, because an ordinary pod cannot change the rest.
 func (f *Filter) expected(row *tables.DRAAllocation, p plan, found ...gap) tables.SpoofingState {
-	state, hash := withoutRules(p.exemption), fnv.New64a()
+	state := withoutRules(p.exemption)
+	hash := fnv.New64a()
 	if p.wanted != nil {
 		gaps := f.gapsBesideRules(row, *p.wanted)
 		state = stateOf(append(found, gaps...)...)
@@ -78,7 +80,8 @@ func (f *Filter) expected(row *tables.DRAAllocation, p plan, found ...gap) table
 // entered the pod. The caller must hold the lock of the interface's claim.
 func (f *Filter) update(i podinterface.Interface, pod []*tables.DRAAllocation, isNew bool,
 ) (tables.SpoofingState, error) {
-	row, p := i.Stored(), f.plan(i, pod)
+	row := i.Stored()
+	p := f.plan(i, pod)
 	before := row.Spoofing
 	mayStillRun := !p.known && before.Exempt // A force-deleted pod keeps its exemption.
 	if !isNew && (mayStillRun || f.expected(row, p).Digest == before.Digest) {
@@ -107,7 +110,8 @@ func (f *Filter) update(i podinterface.Interface, pod []*tables.DRAAllocation, i
 // resume is for an interface that the agent finds in a running pod after a start. It refuses AF_XDP at once if the pod
 // has rules. It leaves their update to [Filter.update], because the rows do not have all addresses yet.
 func (f *Filter) resume(i podinterface.Interface, pod []*tables.DRAAllocation) tables.SpoofingState {
-	row, p := i.Stored(), f.plan(i, pod)
+	row := i.Stored()
+	p := f.plan(i, pod)
 	if p.wanted != nil {
 		if found, _ := f.Rules.HasSources(i.Link().NetNS, i.ID()); !found { // The update reports the same error.
 			return tables.SpoofingState{}

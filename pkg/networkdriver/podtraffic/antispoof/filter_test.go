@@ -103,7 +103,8 @@ func onSegment(t testing.TB) *fixture {
 	testenv.IP(t, f.pod, "link set net1 down", "link set net1 address "+own.MAC.String(), "link set net1 up")
 	link, err := testenv.InNetNS(f.pod, func() (*net.Interface, error) { return net.InterfaceByName("net1") })
 	require.NoError(t, err)
-	f.row.Attachment.NetNS, f.row.Attachment.IfIndex = f.pod, link.Index
+	f.row.Attachment.NetNS = f.pod
+	f.row.Attachment.IfIndex = link.Index
 	return f
 }
 
@@ -252,7 +253,8 @@ func TestForwardingAllowsOnlyOtherIPSources(t *testing.T) {
 
 func TestTrunkAllowsOnlyItsTags(t *testing.T) {
 	f := onSegment(t)
-	f.row.Config.Joined.VLAN, f.row.Config.BridgePort = 15, &types.BridgePort{Trunk: []types.VLANRange{{First: 10, Last: 20}}}
+	f.row.Config.Joined.VLAN = 15
+	f.row.Config.BridgePort = &types.BridgePort{Trunk: []types.VLANRange{{First: 10, Last: 20}}}
 	f.apply(true)
 	tagged := func(frame forge.Frame, vlan int) forge.Frame { return frame.Tagged(unix.ETH_P_8021Q, vlan) }
 	foreign := from("198.51.100.1").UDP4()
@@ -297,7 +299,8 @@ func TestExemptions(t *testing.T) {
 }
 
 func TestGuestIsExemptOnceBridged(t *testing.T) {
-	f, guest := onSegment(t), testenv.NetNS(t)
+	f := onSegment(t)
+	guest := testenv.NetNS(t)
 	f.apply(true)
 	testenv.IP(t, f.pod, "link add name br0 up type bridge", "link set net1 master br0",
 		"link add name tap up master br0 type veth peer lower netns "+guest)

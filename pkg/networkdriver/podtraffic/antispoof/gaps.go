@@ -126,11 +126,13 @@ func stateOf(gaps ...gap) (state tables.SpoofingState) {
 			continue
 		}
 		if state.Reason == "" || !state.NeedsFix && !g.isChosen {
-			state.Reason, state.NeedsFix = g.reason, !g.isChosen
+			state.Reason = g.reason
+			state.NeedsFix = !g.isChosen
 		}
 		messages = append(messages, g.message)
 	}
-	state.Message, state.OnlyReceives = problem.Join(messages), len(messages) == 1 && state.Reason == reasonOverhears
+	state.Message = problem.Join(messages)
+	state.OnlyReceives = len(messages) == 1 && state.Reason == reasonOverhears
 	return state
 }
 

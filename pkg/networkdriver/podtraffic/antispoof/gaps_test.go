@@ -36,7 +36,8 @@ func TestGapsBesideTheRules(t *testing.T) {
 	f.row.PreparedDevice = overhearing{}
 	require.Equal(t, "it overhears", requireGap(reasonOverhears, true))
 	require.True(t, f.row.Spoofing.OnlyReceives)
-	f.row.PreparedDevice, f.row.Config.RDMA = linked{}, true
+	f.row.PreparedDevice = linked{}
+	f.row.Config.RDMA = true
 	requireGap(reasonRawQueuePairs, false)
 	f.xdp.gap = errors.New("no program")
 	require.Regexp(t, "AF_XDP socket: no program.*raw queue pairs", requireGap(reasonXDPAllowed, true))
@@ -47,7 +48,8 @@ func TestGapsBesideTheRules(t *testing.T) {
 
 func TestUserspaceDriverIsReported(t *testing.T) {
 	f := newFixture(t)
-	f.row.Config.Driver, f.row.Attachment = v2alpha1.DriverVFIO, &types.Attachment{}
+	f.row.Config.Driver = v2alpha1.DriverVFIO
+	f.row.Attachment = &types.Attachment{}
 	f.Prepare(f.RowsOf("pod"))
 	require.Zero(t, f.xdp.loads)
 	f.requireExempt(reasonUserspaceDriver)
@@ -68,7 +70,8 @@ func TestOneInterfaceWithRulesKeepsXDPRefused(t *testing.T) {
 func TestResumeRefusesXDPOnlyWithRules(t *testing.T) {
 	f := onSegment(t)
 	restart := func() {
-		f.xdp, f.row.Spoofing = fakeXDP{}, tables.SpoofingState{}
+		f.xdp = fakeXDP{}
+		f.row.Spoofing = tables.SpoofingState{}
 		f.row.Spoofing = f.resume(f.podInterface(), f.RowsOf("pod"))
 		require.True(t, f.outdated())
 	}

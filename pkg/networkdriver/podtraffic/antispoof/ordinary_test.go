@@ -96,7 +96,8 @@ func (s *site) namespace(sysctls ...string) string {
 
 func newSite(t *testing.T, seed uint64) *site {
 	s := &site{t: t, random: rand.New(rand.NewPCG(seed, 0))}
-	s.node, s.router = s.namespace(), s.namespace("ipv4/ip_forward=1", "ipv6/conf/all/forwarding=1")
+	s.node = s.namespace()
+	s.router = s.namespace("ipv4/ip_forward=1", "ipv6/conf/all/forwarding=1")
 	s.pod = s.namespace(oneOf(s, nil, nil, nil, []string{"ipv6/conf/default/use_tempaddr=2"})...)
 	s.mover = podnet.New(slog.New(slog.DiscardHandler), podnet.Config{HostNetNS: s.node, Sysfs: t.TempDir()})
 	testenv.IP(t, s.node, "link add name pod up type veth peer name eth0 netns "+s.pod)
@@ -124,7 +125,9 @@ func (d preparedLink) KernelIfName() string { return d.id.Alias }
 func (preparedLink) HostState() nic.State   { return nic.State{} }
 
 func (s *site) addNetwork(n int) {
-	t, name, client := s.t, fmt.Sprint("net", n), s.namespace("ipv6/conf/default/accept_ra=0")
+	t := s.t
+	name := fmt.Sprint("net", n)
+	client := s.namespace("ipv6/conf/default/accept_ra=0")
 	s.clients = append(s.clients, client)
 	router4, router6 := hostIn(n, 1)
 	client4, client6 := hostIn(n, 9)
@@ -142,7 +145,8 @@ func (s *site) addNetwork(n int) {
 		plug()
 	}
 
-	kind, link := oneOf(s, "veth", "macvlan", "ipvlan"), fmt.Sprint("nic", n)
+	kind := oneOf(s, "veth", "macvlan", "ipvlan")
+	link := fmt.Sprint("nic", n)
 	if kind != "veth" {
 		testenv.IP(t, s.node, "link set "+link+" up")
 		if testenv.Command(t, s.node, "ip", "link", "add", "link", link, "name", name, "type", kind).Run() != nil {
@@ -197,7 +201,8 @@ func (s *site) config(n int) types.DeviceConfig {
 	case "subnet":
 		config.Joined.Addresses = addresses
 	case "gateway":
-		config.Joined.Addresses, config.Joined.PolicyRouting = addresses, true
+		config.Joined.Addresses = addresses
+		config.Joined.PolicyRouting = true
 		for _, a := range addresses {
 			route := types.Route{To: prefix("0.0.0.0/0"), Via: router4.Addr()}
 			if a.Addr().Is6() {
@@ -208,7 +213,8 @@ func (s *site) config(n int) types.DeviceConfig {
 	case "DHCP":
 		config.Joined.DHCP = &v2alpha1.NetworkDHCP{}
 	case "inline":
-		config.Network, config.Joined = "", nil
+		config.Network = ""
+		config.Joined = nil
 		for _, a := range addresses {
 			config.Addresses = append(config.Addresses, types.Address{Addr: a.Addr(), Bits: a.Bits()})
 		}
@@ -254,7 +260,8 @@ func (s *site) exchanges() (all []*exchange) {
 		for c, client := range s.clients {
 			client4, client6 := hostIn(c, 9)
 			for _, a := range addrs {
-				own, peer := endpoint{s.pod, name, prefix(a.String()).Addr()}, endpoint{client, "lan", client6.Addr()}
+				own := endpoint{s.pod, name, prefix(a.String()).Addr()}
+				peer := endpoint{client, "lan", client6.Addr()}
 				if own.addr.Is4() {
 					peer.addr = client4.Addr()
 				}

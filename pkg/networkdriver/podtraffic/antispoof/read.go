@@ -104,17 +104,20 @@ func (o sibling) addSLAAC(c *rtlink.Conn, addrs []netip.Addr, to *firewall.Elsew
 // readLinks adds the links' names and MAC addresses, and returns the link that has the IP addresses.
 func (w wanted) readLinks(c *rtlink.Conn, s *firewall.Sources) (upper netlink.Link, err error) {
 	for _, l := range w.links {
-		if upper, err = c.RequireIndex(l.index); err != nil {
+		upper, err = c.RequireIndex(l.index)
+		if err != nil {
 			return nil, err
 		}
 		attrs := upper.Attrs()
 		if attrs.EncapType != "ether" {
 			return nil, errNotEthernet
 		}
-		s.Links, s.MACs = append(s.Links, attrs.Name), append(s.MACs, attrs.HardwareAddr)
+		s.Links = append(s.Links, attrs.Name)
+		s.MACs = append(s.MACs, attrs.HardwareAddr)
 		// LACP and some bond modes send from a member's own MAC address.
 		if member, isMember := attrs.Slave.(*netlink.BondSlave); isMember {
-			if upper, err = c.RequireIndex(attrs.MasterIndex); err != nil {
+			upper, err = c.RequireIndex(attrs.MasterIndex)
+			if err != nil {
 				return nil, err
 			}
 			bond, _ := upper.(*netlink.Bond)

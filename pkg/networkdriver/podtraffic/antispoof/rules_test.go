@@ -138,7 +138,8 @@ func TestExtensionHeadersHideNothing(t *testing.T) {
 }
 
 func TestOnlyABondSendsLACP(t *testing.T) {
-	f, all := onSegment(t), forTheSwitch()
+	f := onSegment(t)
+	all := forTheSwitch()
 	sources := firewall.Sources{Links: []string{"net1"}, MACs: []net.HardwareAddr{own.MAC}, LACP: true}
 	_, err := firewall.Kernel{}.InstallSources(f.pod, "a", sources)
 	require.NoError(t, err)
@@ -178,7 +179,8 @@ func (f *fixture) sysctl(name, value string) (before string) {
 
 func TestRandomAddressesFollowTheKernel(t *testing.T) {
 	f := onSegment(t)
-	random, asRouter := frames{"random": from("2001:db8::1234:5678").UDP6()}, frames{"router": from("fe80::1").UDP6()}
+	random := frames{"random": from("2001:db8::1234:5678").UDP6()}
+	asRouter := frames{"router": from("fe80::1").UDP6()}
 	f.sysctl("ipv6/conf/net1/use_tempaddr", "2")
 	f.sysctl("ipv6/conf/net1/accept_ra", "0")
 	f.apply(true)

@@ -59,7 +59,8 @@ type link struct {
 }
 
 func wantedOf(i podinterface.Interface, pod []*tables.DRAAllocation) wanted {
-	config, own := i.Config(), prefixesOf(i)
+	config := i.Config()
+	own := prefixesOf(i)
 	w := wanted{learned: i.Link().Learned, hasSLAAC: config.SLAAC() != nil, sources: firewall.Sources{
 		Addresses: addressesIn(own), Routers: config.Routers(), Tags: tagsOf(config),
 		Infrastructure: config.Joined != nil && config.Joined.AllowInfrastructure,
@@ -79,16 +80,21 @@ func wantedOf(i podinterface.Interface, pod []*tables.DRAAllocation) wanted {
 	s.IPv4.Assigned = slices.ContainsFunc(s.Addresses, netip.Addr.Is4) || config.UsesDHCP()
 	s.IPv6.Assigned = slices.ContainsFunc(s.Addresses, func(a netip.Addr) bool { return a.Is6() && !a.IsLinkLocalUnicast() })
 	if slaac := config.SLAAC(); slaac != nil {
-		s.IPv6.Assigned, s.InterfaceIDs = true, [][8]byte{slaac.ID()}
+		s.IPv6.Assigned = true
+		s.InterfaceIDs = [][8]byte{slaac.ID()}
 	}
 	s.IPv4.OnlyOwn = s.IPv4.Assigned || s.IPv6.Assigned
 	s.IPv6.OnlyOwn = s.IPv4.OnlyOwn
 
 	// A claim's own sysctls count only without a network, or a tenant could lift the network's check.
-	forwards, v4, v6 := false, config.InterfaceSysctlIPv4, config.InterfaceSysctlIPv6
+	forwards := false
+	v4 := config.InterfaceSysctlIPv4
+	v6 := config.InterfaceSysctlIPv6
 	if n := config.Joined; n != nil {
 		settings := config.LinkSettings()
-		forwards, v4, v6 = ptr.Deref(n.Interface.Forwarding, false), settings.SysctlIPv4, settings.SysctlIPv6
+		forwards = ptr.Deref(n.Interface.Forwarding, false)
+		v4 = settings.SysctlIPv4
+		v6 = settings.SysctlIPv6
 	}
 	isOn := func(value string) bool { return value != "" && value != "0" && value != "-1" }
 	s.IPv4.Forwards, s.IPv6.Forwards = forwards || isOn(v4["forwarding"]), forwards || isOn(v6["forwarding"])
@@ -104,7 +110,8 @@ func wantedOf(i podinterface.Interface, pod []*tables.DRAAllocation) wanted {
 // addOther allows the addresses of another interface of the pod, because Linux sends from any of its addresses through
 // the interface that has the route.
 func (w *wanted) addOther(i, own podinterface.Interface) {
-	s, config := &w.sources, i.Config()
+	s := &w.sources
+	config := i.Config()
 	addrs := slices.DeleteFunc(addressesIn(prefixesOf(i)), netip.Addr.IsLinkLocalUnicast)
 	if config.Network == own.Config().Network {
 		s.Former = append(s.Former, addrs...)
@@ -172,7 +179,8 @@ func subnetsOf(config types.DeviceConfig, own []netip.Prefix) []netip.Prefix {
 
 // sharesSegment reports whether the pod could as well send through the other interface.
 func sharesSegment(own, other podinterface.Interface) bool {
-	a, b := own.Stored(), other.Stored()
+	a := own.Stored()
+	b := other.Stored()
 	switch {
 	case a.Pool == b.Pool && a.Config.VLAN() == b.Config.VLAN():
 		return true

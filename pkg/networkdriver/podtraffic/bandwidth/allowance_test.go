@@ -38,7 +38,8 @@ func (h *host) saturate(to *host, rate int) {
 	require.NoError(h.tb, err)
 	var sender sync.WaitGroup
 	sender.Go(func() {
-		start, interval := time.Now(), 8*size*time.Second/time.Duration(rate)
+		start := time.Now()
+		interval := 8 * size * time.Second / time.Duration(rate)
 		for n := time.Duration(0); h.tb.Context().Err() == nil; n++ {
 			time.Sleep(time.Until(start.Add(n * interval)))
 			_, _ = out.Write(make([]byte, size))
@@ -56,7 +57,8 @@ func controlFrames(isOutgoing bool) map[string]forge.Frame {
 	from := forge.Host{
 		MAC: net.HardwareAddr{2, 0, 0, 0, 0, 1}, IPv4: netip.IPv4Unspecified(), IPv6: netip.IPv6Unspecified(),
 	}
-	ports, address := []byte{0, 67, 0, 68, 0, 8, 0, 0}, netip.MustParseAddr("2001:db8::1")
+	ports := []byte{0, 67, 0, 68, 0, 8, 0, 0}
+	address := netip.MustParseAddr("2001:db8::1")
 	if isOutgoing {
 		ports[1], ports[3] = ports[3], ports[1]
 	}
@@ -151,7 +153,8 @@ func TestLookalikesKeepTheLimit(t *testing.T) {
 	padded := func(f forge.Frame) forge.Frame { return slices.Concat(f, make([]byte, size-len(f))) }
 	t.Run("egress", func(t *testing.T) {
 		pod, _, peer := newLAN(t)
-		start, before := time.Now(), peer.received()
+		start := time.Now()
+		before := peer.received()
 		pod.limit(rate, 0)
 		frames := controlFrames(true)
 		frames["ping"] = forge.Host{MAC: net.HardwareAddr{2, 0, 0, 0, 0, 1}, IPv4: netip.IPv4Unspecified()}.
@@ -171,7 +174,8 @@ func TestLookalikesKeepTheLimit(t *testing.T) {
 		start := time.Now()
 		pod.limit(0, rate)
 		for name, frame := range controlFrames(false) {
-			has, got := pod.listen(frame), 0
+			has := pod.listen(frame)
+			got := 0
 			frame = padded(pod.addressed(frame.Marked(name)))
 			for range 25 {
 				require.NoError(t, peer.floodWith(frame, forge.Packet, 20*size))

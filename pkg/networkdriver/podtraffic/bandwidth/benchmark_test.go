@@ -77,7 +77,8 @@ func BenchmarkDelay(b *testing.B) {
 	var delays []float64
 	for n := range byte(pings) {
 		time.Sleep(53 * time.Millisecond)
-		request, reply := make([]byte, 64), make([]byte, 1500)
+		request := make([]byte, 64)
+		reply := make([]byte, 1500)
 		copy(request, []byte{8, 0, 0xf7, 0xff - n, 0, 0, 0, n})
 		start := time.Now()
 		require.NoError(b, socket.SetDeadline(start.Add(150*time.Millisecond)))

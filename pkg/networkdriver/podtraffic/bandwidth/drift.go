@@ -20,7 +20,8 @@ import (
 
 // scan finds the interfaces whose kernel has another limit than their rows. It enters only the pods that have a limit.
 func (l *Limiter) scan() {
-	drifted, namespaces := sets.New[string](), sets.New[string]()
+	drifted := sets.New[string]()
+	namespaces := sets.New[string]()
 	for _, i := range podinterface.Of(l.Rows()) {
 		if valueOf(i) != "" && canLimit(i) && !targetOf(i).has(l.Logger, i.Config().Bandwidth()) {
 			drifted.Insert(i.ID())

@@ -64,9 +64,12 @@ func (l *Limiter) announce(value string) {
 }
 
 func TestMissingModuleRefusesOnlyItsDirection(t *testing.T) {
-	l, tries, hasIFB := newLimiter(nil), 0, false
+	l := newLimiter(nil)
+	tries := 0
+	hasIFB := false
 	l.try = func(limit types.Bandwidth) error {
-		if tries++; limit.Ingress != 0 && !hasIFB {
+		tries++
+		if limit.Ingress != 0 && !hasIFB {
 			return errors.New("no module ifb")
 		}
 		return nil
@@ -119,7 +122,9 @@ func TestTheNetworkDecides(t *testing.T) {
 		NamespaceSelector: &v2alpha1.LabelSelector{},
 		Bandwidth:         &v2alpha1.NetworkBandwidth{Ingress: new(resource.MustParse("7k"))},
 	}}}}
-	l, limited, unlimited := newLimiter(api), inPod(rowWith(1000, 0)), inPod(rowWith(0, 0))
+	l := newLimiter(api)
+	limited := inPod(rowWith(1000, 0))
+	unlimited := inPod(rowWith(0, 0))
 	require.False(t, l.Outdated(limited), "nothing is announced yet")
 	l.announce("")
 	require.True(t, l.Outdated(limited))
@@ -147,7 +152,8 @@ func TestDeletedNetworkIsRarelyRead(t *testing.T) { synctest.Test(t, testDeleted
 
 func testDeletedNetwork(t *testing.T) {
 	api := &networks{}
-	l, pod := newLimiter(api), inPod(rowWith(5000, 0))
+	l := newLimiter(api)
+	pod := inPod(rowWith(5000, 0))
 	l.announce("")
 	for range 3 {
 		update, err := l.Fetch(t.Context(), pod)

@@ -107,7 +107,8 @@ func setQueue(c *rtlink.Conn, index int, b bucket) error {
 		return nil
 	}
 	parameters := nl.TcTbfQopt{Limit: b.queue}
-	parameters.Rate.Rate, parameters.Rate.Linklayer = uint32(min(b.rate, 1<<32-1)), nl.LINKLAYER_ETHERNET
+	parameters.Rate.Rate = uint32(min(b.rate, 1<<32-1))
+	parameters.Rate.Linklayer = nl.LINKLAYER_ETHERNET
 	options := nl.NewRtAttr(nl.TCA_OPTIONS, nil)
 	options.AddRtAttr(nl.TCA_TBF_PARMS, parameters.Serialize())
 	options.AddRtAttr(nl.TCA_TBF_RATE64, nl.Uint64Attr(b.rate))
@@ -184,7 +185,8 @@ func (t target) queues(c *rtlink.Conn, link netlink.Link) (found queues, _ error
 		}
 	}
 	_, err := rtlink.Dump(c, unix.RTM_GETQDISC, unix.RTM_NEWQDISC, func(msg []byte) ([]struct{}, error) {
-		qdisc, attributes := nl.DeserializeTcMsg(msg), msg[nl.SizeofTcMsg:]
+		qdisc := nl.DeserializeTcMsg(msg)
+		attributes := msg[nl.SizeofTcMsg:]
 		switch q := byIndex[int(qdisc.Ifindex)]; {
 		case q != nil && qdisc.Handle == queueHandle:
 			*q = parseQueue(attributes)

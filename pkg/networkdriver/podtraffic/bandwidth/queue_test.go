@@ -54,7 +54,8 @@ func newLAN(tb testing.TB) (pod, second, peer *host) {
 			testenv.IP(tb, node, "link add link net1 name child netns "+h.netns+" type macvlan mode bridge")
 			testenv.IP(tb, h.netns, "link set child name net1")
 		}
-		h.tb, h.address = tb, fmt.Sprint("192.0.2.", n+1)
+		h.tb = tb
+		h.address = fmt.Sprint("192.0.2.", n+1)
 		testenv.IP(tb, h.netns, "address add "+h.address+"/24 dev net1", "link set net1 up")
 		h.row = &tables.DRAAllocation{
 			DeviceName: "device", PreparedDevice: withLink{}, Config: types.DeviceConfig{Joined: &types.Network{}},
@@ -93,7 +94,8 @@ func (h *host) transfer(to *host, bytes int) float64 {
 	listener, err := testenv.InNetNS(to.netns, func() (net.Listener, error) { return net.Listen("tcp4", ":0") })
 	require.NoError(h.tb, err)
 	defer listener.Close()
-	start, port := time.Now(), fmt.Sprint(listener.Addr().(*net.TCPAddr).Port)
+	start := time.Now()
+	port := fmt.Sprint(listener.Addr().(*net.TCPAddr).Port)
 	out, err := testenv.InNetNS(h.netns, func() (net.Conn, error) {
 		return net.DialTimeout("tcp4", net.JoinHostPort(to.address, port), time.Minute)
 	})
@@ -211,7 +213,8 @@ func TestBothPathsShareTheLimit(t *testing.T) {
 	if peer.received() < mega/2 {
 		t.Skip("this kernel drops the frames of a socket with PACKET_QDISC_BYPASS")
 	}
-	start, before := time.Now(), peer.received()
+	start := time.Now()
+	before := peer.received()
 	pod.limit(rate, 0)
 	var senders errgroup.Group
 	for _, socket := range []forge.Socket{forge.Bypass, forge.Packet} {
@@ -294,7 +297,8 @@ func TestDriftIsFoundAndRepaired(t *testing.T) {
 	pod, _, _ := newLAN(t)
 	pod.row.ClaimNamespace = "team"
 	pod.limit(2*mega, 5*mega)
-	intact, ifb := pod.run(state), targetOf(pod.podInterface()).ifbName()
+	intact := pod.run(state)
+	ifb := targetOf(pod.podInterface()).ifbName()
 	var changed []string
 	l := New(Params{
 		Logger: quiet, Networks: &live.Networks{},

@@ -56,7 +56,8 @@ func (l *Limiter) Fetch(ctx context.Context, t podtraffic.Target) (podtraffic.Up
 
 // Apply implements [podtraffic.Rule]. It gives the interface the limit of its rows, or removes a former one.
 func (l *Limiter) Apply(t podtraffic.Target) (podinterface.Interface, error) {
-	link, limit := targetOf(t.Interface), t.Config().Bandwidth()
+	link := targetOf(t.Interface)
+	limit := t.Config().Bandwidth()
 	if t.At == podtraffic.Changed && link.has(l.Logger, limit) {
 		l.forgetDrift(t.Interface)
 		return t.Interface, nil

@@ -53,7 +53,8 @@ func gatewaysOf(config types.DeviceConfig) []netip.Addr {
 // the suspects and of those whose turn it is, and sends nothing.
 func (m *Monitor) silentGateways(all []podinterface.Interface) map[key]silence {
 	m.turn = (m.turn + 1) % gatewayTurns
-	silent, buffer := map[key]silence{}, make([]byte, 1024)
+	silent := map[key]silence{}
+	buffer := make([]byte, 1024)
 	err := kernel.OnOwnThread(func() (errs error) {
 		for n, i := range all {
 			if h := m.histories[keyOf(i)]; n%gatewayTurns != m.turn && (h == nil || !h.suspect.IsValid()) {

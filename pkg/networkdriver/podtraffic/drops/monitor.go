@@ -214,7 +214,8 @@ func (m *Monitor) readNamespaces(namespaces ...string) map[string]firewall.Count
 // countsOf returns the counters of an interface's rules and of its bandwidth limit, or nil.
 func (m *Monitor) countsOf(i podinterface.Interface, counts map[string]firewall.Counts) map[traffic.Cause]uint64 {
 	inPod, wasRead := counts[i.Link().NetNS]
-	byRules, limit := inPod.Of(TablesOf(i)), i.Config().Bandwidth()
+	byRules := inPod.Of(TablesOf(i))
+	limit := i.Config().Bandwidth()
 	if limit == (types.Bandwidth{}) || limit.Egress != 0 && !wasRead { // A partial sum would look like a new counter.
 		return byRules
 	}
@@ -243,7 +244,8 @@ func (m *Monitor) Scan(now time.Time) []tables.ClaimRef {
 	awaiting := m.awaitingBaseline(rows)
 	all := slices.DeleteFunc(located(rows), func(i podinterface.Interface) bool { return awaiting.Has(keyOf(i)) })
 	m.reportEnded(awaiting, now)
-	histories, budgets := map[key]*history{}, map[kubetypes.UID]budget{}
+	histories := map[key]*history{}
+	budgets := map[kubetypes.UID]budget{}
 	for _, row := range rows {
 		if b, found := m.budgets[row.PodUID]; found {
 			budgets[row.PodUID] = b
@@ -253,7 +255,8 @@ func (m *Monitor) Scan(now time.Time) []tables.ClaimRef {
 	silent := m.silentGateways(all)
 	var due []podinterface.Interface
 	for _, i := range all {
-		h, current := m.histories[keyOf(i)], m.countsOf(i, counts)
+		h := m.histories[keyOf(i)]
+		current := m.countsOf(i, counts)
 		if h == nil && current == nil && !silent[keyOf(i)].gateway.IsValid() {
 			continue
 		} else if h == nil {
@@ -266,7 +269,8 @@ func (m *Monitor) Scan(now time.Time) []tables.ClaimRef {
 			due = append(due, i)
 		}
 	}
-	m.histories, m.budgets = histories, budgets
+	m.histories = histories
+	m.budgets = budgets
 
 	// The oldest report goes first, so the claims of a pod take turns.
 	slices.SortStableFunc(due, func(a, b podinterface.Interface) int {
@@ -317,12 +321,15 @@ func (h *history) isDue(now time.Time) bool {
 
 // review updates the interface's report if its pod's budget allows that, and returns whether the report has changed.
 func (m *Monitor) review(i podinterface.Interface, now time.Time) (hasChanged bool) {
-	row, h := i.Stored(), m.histories[keyOf(i)]
-	b, before := m.budgets[row.PodUID], h.report.message
+	row := i.Stored()
+	h := m.histories[keyOf(i)]
+	b := m.budgets[row.PodUID]
+	before := h.report.message
 	if !b.allows(row.ClaimRef(), now) {
 		return false
 	}
-	h.report, h.reportedAt = reportOf(h.episodes, m.examples(i)), now
+	h.report = reportOf(h.episodes, m.examples(i))
+	h.reportedAt = now
 	if h.report.message == before {
 		return false
 	}
@@ -330,7 +337,8 @@ func (m *Monitor) review(i podinterface.Interface, now time.Time) (hasChanged bo
 		b.warnedAt = now
 		m.warn(i, h.report)
 	}
-	b.claim, b.wroteAt = row.ClaimRef(), now
+	b.claim = row.ClaimRef()
+	b.wroteAt = now
 	m.budgets[row.PodUID] = b
 	return true
 }

@@ -40,13 +40,16 @@ func (n *noticed) noteGateway(found silence, now time.Time) {
 	case hasAskedAgain:
 		n.silent = found.gateway
 	}
-	n.suspect, n.scannedAt = found.gateway, now
+	n.suspect = found.gateway
+	n.scannedAt = now
 }
 
 // resume takes over what the claim said before a restart, as if the last scan had found it.
 func (n *noticed) resume(former traffic.Notices, now time.Time) {
-	n.shown, n.shownAt = former, now
-	n.suspect, n.silent = former.SilentGateway, former.SilentGateway
+	n.shown = former
+	n.shownAt = now
+	n.suspect = former.SilentGateway
+	n.silent = former.SilentGateway
 	if former.Egress > 0 {
 		n.limitedAt[traffic.BandwidthEgress] = now
 	}
@@ -79,13 +82,17 @@ func (m *Monitor) reviewNotices(all []podinterface.Interface, now time.Time) (ch
 		return m.histories[keyOf(a)].shownAt.Compare(m.histories[keyOf(b)].shownAt)
 	})
 	for _, i := range due {
-		row, h := i.Stored(), m.histories[keyOf(i)]
+		row := i.Stored()
+		h := m.histories[keyOf(i)]
 		b := m.budgets[row.PodUID]
 		if !b.allows(row.ClaimRef(), now) || !b.noticedAt.Equal(now) && now.Sub(b.noticedAt) < refreshTime {
 			continue
 		}
-		h.shown, h.shownAt = h.notices(now), now
-		b.claim, b.wroteAt, b.noticedAt = row.ClaimRef(), now, now
+		h.shown = h.notices(now)
+		h.shownAt = now
+		b.claim = row.ClaimRef()
+		b.wroteAt = now
+		b.noticedAt = now
 		m.budgets[row.PodUID] = b
 		changed = append(changed, row.ClaimRef())
 	}

@@ -166,7 +166,9 @@ func TestOldFailureSaysNothing(t *testing.T) {
 }
 
 func TestOneFailedRequestIsNoSilence(t *testing.T) {
-	gateway, now, h := netip.MustParseAddr("10.1.0.1"), time.Now(), newHistory()
+	gateway := netip.MustParseAddr("10.1.0.1")
+	now := time.Now()
+	h := newHistory()
 	isSilentAt := func(age time.Duration) bool {
 		now = now.Add(ScanInterval)
 		h.noteGateway(silence{gateway, age}, now)

@@ -52,15 +52,20 @@ func reportOf(episodes map[traffic.Cause]episode, examples []traffic.Example) re
 }
 
 func describe(cause traffic.Cause, packets uint64, examples []traffic.Example) string {
-	source, hasOthers := "", len(examples) >= firewall.MaxExamples
+	source := ""
+	hasOthers := len(examples) >= firewall.MaxExamples
 	for _, e := range examples {
 		if e.Cause == cause {
-			source, hasOthers = e.Source, hasOthers || source != "" && source != e.Source
+			hasOthers = hasOthers || source != "" && source != e.Source
+			source = e.Source
 		}
 	}
-	noun, verb, from := "packets", "were", ""
+	noun := "packets"
+	verb := "were"
+	from := ""
 	if packets == 1 {
-		noun, verb = "packet", "was"
+		noun = "packet"
+		verb = "was"
 	}
 	switch {
 	case source != "" && hasOthers && packets > 1:

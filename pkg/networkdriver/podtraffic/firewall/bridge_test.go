@@ -37,7 +37,8 @@ func TestBridgedGuest(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, master.IsBridge)
 		s.requireAll(outcome("+*"))
-		if s.enforce(); guest.closed {
+		s.enforce()
+		if guest.closed {
 			t.Log("the kernel cannot filter bridged frames, so all are dropped")
 			s.pinNeighbors()
 			s.requireAll(outcome("-x/a, -* x/a"))
@@ -57,7 +58,8 @@ func TestBridgedGuest(t *testing.T) {
 }
 
 func ipPacket(source, destination string, protocol byte, payload ...[]byte) []byte {
-	from, body := netip.MustParseAddr(source), slices.Concat(payload...)
+	from := netip.MustParseAddr(source)
+	body := slices.Concat(payload...)
 	addresses := slices.Concat(from.AsSlice(), netip.MustParseAddr(destination).AsSlice())
 	if from.Is6() {
 		return slices.Concat(bigEndian(unix.ETH_P_IPV6), []byte{0x60, 0, 0, 0}, bigEndian(uint16(len(body))),
@@ -110,10 +112,12 @@ func (h *host) packetSocket(t *testing.T) (fd int) {
 // delivers broadcasts a frame, which starts with its EtherType, and reports whether it arrives before a second frame
 // that no rule drops.
 func delivers(t *testing.T, from, to *host, frame []byte) (arrived bool) {
-	sender, receiver := from.packetSocket(t), to.packetSocket(t)
+	sender := from.packetSocket(t)
+	receiver := to.packetSocket(t)
 	defer unix.Close(sender)
 	defer unix.Close(receiver)
-	first, second := []byte{255, 255, 255, 255, 255, 255, 2, 0, 0, 0, 0, 1}, []byte{255, 255, 255, 255, 255, 255, 2, 0, 0, 0, 0, 2}
+	first := []byte{255, 255, 255, 255, 255, 255, 2, 0, 0, 0, 0, 1}
+	second := []byte{255, 255, 255, 255, 255, 255, 2, 0, 0, 0, 0, 2}
 	for _, f := range [][]byte{slices.Concat(first, frame), slices.Concat(second, arpRequest(unix.ETH_P_RARP, "0.0.0.0"))} {
 		_, err := unix.Write(sender, append(f, make([]byte, max(0, 64-len(f)))...))
 		require.NoError(t, err)
@@ -178,7 +182,8 @@ func TestGuestFrames(t *testing.T) {
 			s.enforce(map[string][]string{"policy": {"x: ingress: " + port80 + ", egress: " + port80}}[stage]...)
 			s.needBridgeConntrack()
 			for _, f := range frames {
-				from, to := guest, outside
+				from := guest
+				to := outside
 				if f.inbound {
 					from, to = to, from
 				}

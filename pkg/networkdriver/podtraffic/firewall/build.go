@@ -210,7 +210,9 @@ func (b *builder) class(d netpolicy.Direction, name string, ports []netpolicy.Po
 	if ports[0].Protocol == netpolicy.AnyProtocol {
 		return &expr.Verdict{Kind: expr.VerdictAccept}
 	}
-	chain, toServer, toClient := b.chain(name), arriving(), leaving()
+	chain := b.chain(name)
+	toServer := arriving()
+	toClient := leaving()
 	if d == netpolicy.Egress {
 		toServer, toClient = toClient, toServer
 	}
@@ -270,12 +272,17 @@ func (b *builder) rule(chain *nftables.Chain, parts ...part) {
 // set adds a set of intervals. It chooses the ID itself, because the library's counter is not safe for concurrent use.
 func (b *builder) set(set *nftables.Set, elements iter.Seq[nftables.SetElement]) *nftables.Set {
 	b.sets++
-	set.Table, set.ID, set.Name, set.Interval = b.table, b.sets, set.Name+b.suffix, true
+	set.Table = b.table
+	set.ID = b.sets
+	set.Name = set.Name + b.suffix
+	set.Interval = true
 	b.err = cmp.Or(b.err, b.AddSet(set, nil))
 	var chunk []nftables.SetElement
 	for element := range elements {
-		if chunk = append(chunk, element); len(chunk) == elementsPerMessage {
-			b.err, chunk = cmp.Or(b.err, b.SetAddElements(set, chunk)), chunk[:0] // The library has encoded them.
+		chunk = append(chunk, element)
+		if len(chunk) == elementsPerMessage {
+			b.err = cmp.Or(b.err, b.SetAddElements(set, chunk))
+			chunk = chunk[:0] // The library has encoded them.
 		}
 	}
 	if len(chunk) > 0 {

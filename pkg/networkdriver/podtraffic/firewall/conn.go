@@ -73,7 +73,8 @@ func (c *conn) transact(batch []netlink.Message) error {
 	for i := range batch {
 		header := &batch[i].Header
 		header.Flags &^= netlink.Acknowledge | netlink.Echo
-		header.Sequence, header.PID = 0, 0 // The socket fills them in.
+		header.Sequence = 0
+		header.PID = 0 // The socket fills them in.
 	}
 	// The kernel reports all failures unasked, and before this acknowledgement.
 	batch[len(batch)-2].Header.Flags |= netlink.Acknowledge

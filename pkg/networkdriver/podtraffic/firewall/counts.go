@@ -52,7 +52,8 @@ func (c Counts) Of(tables Tables) (byCause map[traffic.Cause]uint64) {
 // Counts reads the counters of each network namespace. The result lacks those that have an error. An idle agent calls
 // it for all pods, so one thread makes one request in each, without the library's connections.
 func (Kernel) Counts(namespaces ...string) (map[string]Counts, error) {
-	all, buffer := map[string]Counts{}, make([]byte, 32<<10)
+	all := map[string]Counts{}
+	buffer := make([]byte, 32<<10)
 	err := kernel.OnOwnThread(func() (errs error) {
 		for _, netns := range namespaces {
 			counts, err := readCounts(netns, buffer)
@@ -91,7 +92,8 @@ func parseCount(object []byte) (c count) {
 		return c
 	}
 	text := func(kind int) string { return strings.TrimSuffix(string(attributes[kind]), "\x00") }
-	c.table, c.packets = text(unix.NFTA_OBJ_TABLE), binary.BigEndian.Uint64(packets)
+	c.table = text(unix.NFTA_OBJ_TABLE)
+	c.packets = binary.BigEndian.Uint64(packets)
 	for _, cause := range traffic.Causes() {
 		if counterName(cause) == text(unix.NFTA_OBJ_NAME) {
 			c.cause = cause
@@ -103,7 +105,8 @@ func parseCount(object []byte) (c count) {
 // attributesOf indexes the first kinds of netlink attributes without allocating.
 func attributesOf(data []byte) (byKind [8][]byte) {
 	for len(data) >= unix.NLA_HDRLEN {
-		length, kind := int(binary.NativeEndian.Uint16(data)), int(binary.NativeEndian.Uint16(data[2:])&^netlink.Nested)
+		length := int(binary.NativeEndian.Uint16(data))
+		kind := int(binary.NativeEndian.Uint16(data[2:]) &^ netlink.Nested)
 		if length < unix.NLA_HDRLEN || length > len(data) {
 			break
 		}

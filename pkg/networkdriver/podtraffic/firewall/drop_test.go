@@ -34,7 +34,8 @@ func TestPoliciesRecordTheirDrops(t *testing.T) {
 	pod, peer := testenv.Segment(t)
 	testenv.IP(t, pod, "address add 192.0.2.1/24 dev net1", "address add 192.0.2.9/24 dev net1")
 	testenv.IP(t, peer, "address add 192.0.2.2/24 dev lan")
-	own, tables := netip.MustParseAddr("192.0.2.1"), Tables{Policy: "net1"}
+	own := netip.MustParseAddr("192.0.2.1")
+	tables := Tables{Policy: "net1"}
 	install := func(layer Layer) {
 		_, err := recording.Install(pod, Table{
 			Layer: layer, Interface: "net1", Addresses: []netip.Addr{own}, CheckSource: true,

@@ -31,12 +31,14 @@ func (s *segment) enforce(policies ...string) {
 		p := netpolicy.Parse(policytest.Object(s.tb, namespace, fmt.Sprint("p", i), cmp.Or(names, "blue"), spec))
 		parsed[namespace] = append(parsed[namespace], p)
 	}
-	attachments, networks := netpolicy.Attachments{}, map[string]netpolicy.Network{}
+	attachments := netpolicy.Attachments{}
+	networks := map[string]netpolicy.Network{}
 	for network, listed := range s.attachments {
 		attachments.Add(network, listed...)
 	}
 	for _, h := range s.pods() {
-		pod, network := netpolicy.Pod{Labels: h.labels, Ports: h.ports}, networks[h.network]
+		pod := netpolicy.Pod{Labels: h.labels, Ports: h.ports}
+		network := networks[h.network]
 		network.Used = sets.New(h.table.Addresses...).Union(network.Used)
 		network.Namespaces = append(network.Namespaces, netpolicy.Namespace{
 			Name: h.namespace, Labels: s.namespaces[h.namespace],
@@ -73,7 +75,8 @@ func (h *host) install() error {
 	bridged := h.table
 	bridged.Layer = Bridge
 	if _, err = recording.Install(h.podNetNS, bridged); errors.Is(err, ErrNoBridgeConntrack) {
-		h.closed, bridged.Layer = true, ClosedBridge
+		h.closed = true
+		bridged.Layer = ClosedBridge
 		_, err = recording.Install(h.podNetNS, bridged)
 	}
 	return err

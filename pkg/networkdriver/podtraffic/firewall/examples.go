@@ -93,9 +93,11 @@ func keyOf(kind byte, source, destination, protocol, port part) (key part) {
 			case *expr.Payload:
 				moved := *load
 				moved.DestRegister = at(offset)
-				key, offset = append(key, &moved), offset+(load.Len+3)&^3
+				key = append(key, &moved)
+				offset = offset + (load.Len+3)&^3
 			case *expr.Meta:
-				key, offset = append(key, &expr.Meta{Key: load.Key, Register: at(offset)}), offset+4
+				key = append(key, &expr.Meta{Key: load.Key, Register: at(offset)})
+				offset = offset + 4
 			}
 		}
 		if offset < end {
@@ -115,23 +117,31 @@ func keyOf(kind byte, source, destination, protocol, port part) (key part) {
 // checksum, with which one client would fill the set.
 func (b *builder) keepExamples(chain *nftables.Chain) {
 	const arpSender, arpTarget = 14, 24
-	isFrame, f := b.table.Family == nftables.TableFamilyNetdev, frames{builder: b, payload: untaggedPayload}
-	network, macs := networkHeader, keyOf(ofMACs, frameBytes(sourceMAC, 6), frameBytes(0, 6), f.etherType(), nil)
+	isFrame := b.table.Family == nftables.TableFamilyNetdev
+	f := frames{builder: b, payload: untaggedPayload}
+	network := networkHeader
+	macs := keyOf(ofMACs, frameBytes(sourceMAC, 6), frameBytes(0, 6), f.etherType(), nil)
 	if isFrame {
 		network = f.at
 		b.rule(chain, meta(expr.MetaKeyMARK, markOf(traffic.ForeignMAC)...), macs, discard())
 	}
 	for n, of := range families {
-		match, protocol, port := b.only(of), part{&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: register}}, header(destinationPort, 2)
+		match := b.only(of)
+		protocol := part{&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: register}}
+		port := header(destinationPort, 2)
 		hasPort := part{}
 		if isFrame {
 			u := f.upperLayerAt(nextHeader, afterIPv6)
 			if of == ipv4 {
-				u, hasPort = f.upperLayerAt(ipv4Protocol, afterIPv4), f.has(0, ipv4WithoutOptions)
+				u = f.upperLayerAt(ipv4Protocol, afterIPv4)
+				hasPort = f.has(0, ipv4WithoutOptions)
 			}
-			match, protocol, port = f.isType(of.etherType), u.protocol, u.bytes(destinationPort, 2)
+			match = f.isType(of.etherType)
+			protocol = u.protocol
+			port = u.bytes(destinationPort, 2)
 		}
-		kind, size := byte(ofIPv4+n), of.key.Bytes
+		kind := byte(ofIPv4 + n)
+		size := of.key.Bytes
 		source, destination := network(of.sourceOffset, size), network(of.sourceOffset+size, size)
 		b.rule(chain, match, hasPort, protocol, differs(unix.IPPROTO_ICMP), differs(unix.IPPROTO_ICMPV6),
 			keyOf(kind, source, destination, protocol, port), discard())
@@ -148,22 +158,28 @@ func (b *builder) keepExamples(chain *nftables.Chain) {
 
 func exampleOf(key []byte, last time.Time) traffic.Example {
 	e := traffic.Example{Cause: traffic.Cause(binary.NativeEndian.Uint32(key)), Last: last}
-	port, size := binary.BigEndian.Uint16(key[keyPort:]), net.IPv4len
+	port := binary.BigEndian.Uint16(key[keyPort:])
+	size := net.IPv4len
 	switch key[keyKind] {
 	case ofMACs:
-		e.Source, e.Destination = net.HardwareAddr(key[keySource:][:6]).String(), net.HardwareAddr(key[keyDestination:][:6]).String()
-		e.EtherType, e.VLAN = binary.BigEndian.Uint16(key[keyProtocol:]), port&0x0fff
+		e.Source = net.HardwareAddr(key[keySource:][:6]).String()
+		e.Destination = net.HardwareAddr(key[keyDestination:][:6]).String()
+		e.EtherType = binary.BigEndian.Uint16(key[keyProtocol:])
+		e.VLAN = port & 0x0fff
 		return e
 	case ofIPv4:
 		e.EtherType = unix.ETH_P_IP
 	case ofIPv6:
-		e.EtherType, size = unix.ETH_P_IPV6, net.IPv6len
+		e.EtherType = unix.ETH_P_IPV6
+		size = net.IPv6len
 	case ofARP:
 		e.EtherType = unix.ETH_P_ARP
 	}
 	source, _ := netip.AddrFromSlice(key[keySource:][:size])
 	destination, _ := netip.AddrFromSlice(key[keyDestination:][:size])
-	e.Source, e.Destination, e.Protocol = source.String(), destination.String(), key[keyProtocol]
+	e.Source = source.String()
+	e.Destination = destination.String()
+	e.Protocol = key[keyProtocol]
 	if slices.Contains([]byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP, unix.IPPROTO_SCTP}, e.Protocol) {
 		e.Port = port
 	}
@@ -240,7 +256,8 @@ func parseExamples(list []byte, now time.Time) (examples []traffic.Example) {
 	elements, _ := netlink.UnmarshalAttributes(attributesOf(list)[unix.NFTA_SET_ELEM_LIST_ELEMENTS])
 	for _, element := range elements {
 		attributes := attributesOf(element.Data)
-		key, expiration := attributesOf(attributes[unix.NFTA_SET_ELEM_KEY])[unix.NFTA_DATA_VALUE], attributes[unix.NFTA_SET_ELEM_EXPIRATION]
+		key := attributesOf(attributes[unix.NFTA_SET_ELEM_KEY])[unix.NFTA_DATA_VALUE]
+		expiration := attributes[unix.NFTA_SET_ELEM_EXPIRATION]
 		if len(key) == keyLength && len(expiration) == 8 {
 			left := time.Duration(binary.BigEndian.Uint64(expiration)) * time.Millisecond
 			examples = append(examples, exampleOf(key, now.Add(left-exampleLifetime)))

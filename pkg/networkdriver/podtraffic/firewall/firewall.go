@@ -108,7 +108,8 @@ func (k Kernel) Install(netns string, t Table) (Generation, error) {
 	installed, err := k.update(netns, t)
 	if err != nil && !errors.Is(err, unix.EPROTO) {
 		// Someone may have changed the table in a way that an update cannot undo. Only an update adds the examples.
-		if installed, err = recreate(netns, t); err == nil && k != (Kernel{}) {
+		installed, err = recreate(netns, t)
+		if err == nil && k != (Kernel{}) {
 			installed, err = k.update(netns, t)
 		}
 	}

@@ -65,7 +65,9 @@ func send(from, to net.Conn) error {
 
 func TestOtherPaths(t *testing.T) {
 	s := newSegment(t, "x/a /outside")
-	pod, outside, node := s.hosts[0], s.hosts[1], &host{name: "node", netns: testenv.NetNS(t)}
+	pod := s.hosts[0]
+	outside := s.hosts[1]
+	node := &host{name: "node", netns: testenv.NetNS(t)}
 	s.enforce(onlyPort80)
 	s.hosts = append(s.hosts, node)
 	testenv.IP(t, pod.netns, "link add name eth0 up type veth peer lxc netns "+node.netns,
@@ -74,7 +76,8 @@ func TestOtherPaths(t *testing.T) {
 	testenv.IP(t, outside.netns, "route add default via 192.0.2.1")
 	require.NoError(t, testenv.Command(t, pod.netns, "sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_forward").Run())
 	forged := tcp(pod, outside, "net1", "2001:db8::2")[:1]
-	forged[0].source, forged[0].freebind = netip.MustParseAddr("2001:db8::7"), true
+	forged[0].source = netip.MustParseAddr("2001:db8::7")
+	forged[0].freebind = true
 	for _, c := range []struct {
 		name, outcome string
 		probes        []probe
@@ -212,11 +215,14 @@ func TestLabStacks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newSegment(t, "x/a x/b", stack...)
 			for _, h := range s.hosts {
-				if h.table.InVRF = strings.Contains(name, "vrf"); strings.Contains(name, "bond") {
+				h.table.InVRF = strings.Contains(name, "vrf")
+				if strings.Contains(name, "bond") {
 					h.table.Members = []string{"lower"}
 				}
 				if strings.HasPrefix(name, "bridge") { // the pod has moved its addresses to a bridge
-					h.table.Name, h.table.Interface, h.port = "net1", "lower", "lower"
+					h.table.Name = "net1"
+					h.table.Interface = "lower"
+					h.port = "lower"
 					h.useBridgeNetfilter(t, name != "bridge")
 				}
 			}

@@ -38,7 +38,8 @@ type frames struct {
 // withFormerRules leaves out the checks that a running pod has not had. Its network could not allow what they drop when
 // the pod joined it.
 func (f frames) withFormerRules() frames {
-	f.former, f.Addresses = true, slices.Concat(f.Addresses, f.Former)
+	f.former = true
+	f.Addresses = slices.Concat(f.Addresses, f.Former)
 	f.IPv4.OnlyOwn, f.IPv6.OnlyOwn = f.IPv4.OnlyOwn && f.IPv4.Assigned, f.IPv6.OnlyOwn && f.IPv6.Assigned
 	return f
 }
@@ -147,7 +148,8 @@ func (f frames) forSwitch() *nftables.Chain {
 }
 
 func (f frames) tag() *nftables.Chain {
-	chain, cause := f.chain("tag"), traffic.VLANTag
+	chain := f.chain("tag")
+	cause := traffic.VLANTag
 	if f.payload == taggedPayload { // No trunk allows a second tag.
 		cause = traffic.Uncheckable
 	}
@@ -204,7 +206,8 @@ func (f frames) requireOwn(chain *nftables.Chain, of family, offset uint32, othe
 
 func (f frames) arp() *nftables.Chain {
 	const senderMAC, senderIP = 8, 14
-	chain, sender := f.chain("arp"), f.requireOwn(f.chain("arp-sender"), ipv4, senderIP, Elsewhere{}, traffic.ForeignNeighbor)
+	chain := f.chain("arp")
+	sender := f.requireOwn(f.chain("arp-sender"), ipv4, senderIP, Elsewhere{}, traffic.ForeignNeighbor)
 	for _, mac := range f.MACs { // Only the lengths of Ethernet and IPv4 give these offsets.
 		f.rule(chain, f.has(4, 6, 4), f.has(senderMAC, mac...), goTo(sender))
 	}

@@ -131,7 +131,8 @@ func (b *builder) police(prefix string, p Policer) *nftables.Chain {
 		b.rule(first, setPriority(0))
 	}
 	f := frames{builder: b, payload: untaggedPayload}
-	isIPv4, isIPv6 := slices.Concat(f.isType(unix.ETH_P_IP), f.has(0, ipv4WithoutOptions)), f.isType(unix.ETH_P_IPV6)
+	isIPv4 := slices.Concat(f.isType(unix.ETH_P_IP), f.has(0, ipv4WithoutOptions))
+	isIPv6 := f.isType(unix.ETH_P_IPV6)
 	in4, in6 := f.upperLayerAt(ipv4Protocol, afterIPv4), f.upperLayerAt(nextHeader, afterIPv6)
 	for _, allowed := range []part{
 		slices.Concat(isIPv4, in4.isUDPTo(dhcpServer, dhcpServer)),

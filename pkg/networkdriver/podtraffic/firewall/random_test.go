@@ -153,9 +153,13 @@ func (e evaluator) allows(p probe) bool {
 }
 
 func (e evaluator) passes(p probe, direction networkingv1.PolicyType) bool {
-	self, other, address := p.to, p.from, p.source
+	self := p.to
+	other := p.from
+	address := p.source
 	if direction == "Egress" {
-		self, other, address = p.from, p.to, p.target
+		self = p.from
+		other = p.to
+		address = p.target
 	}
 	inCIDR := func(cidr string) bool {
 		_, network, _ := net.ParseCIDR(cidr)
@@ -190,7 +194,8 @@ func (e evaluator) passes(p probe, direction networkingv1.PolicyType) bool {
 		}
 		return int(port.Port.IntVal) <= p.port && p.port <= int(ptr.Deref(port.EndPort, port.Port.IntVal))
 	}
-	isolated, allowed := false, false
+	isolated := false
+	allowed := false
 	try := func(of networkingv1.PolicyType, peers []networkingv1.NetworkPolicyPeer, ports []networkingv1.NetworkPolicyPort) {
 		allowed = allowed || of == direction &&
 			(len(peers) == 0 || slices.ContainsFunc(peers, isPeer)) && (len(ports) == 0 || slices.ContainsFunc(ports, isPort))

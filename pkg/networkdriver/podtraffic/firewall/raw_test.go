@@ -19,7 +19,8 @@ import (
 
 func TestPacketSocketsSendNoIP(t *testing.T) {
 	testenv.Privileged(t)
-	pod, peer := &host{netns: testenv.NetNS(t)}, &host{netns: testenv.NetNS(t)}
+	pod := &host{netns: testenv.NetNS(t)}
+	peer := &host{netns: testenv.NetNS(t)}
 	testenv.IP(t, pod.netns, "link add name net1 type veth peer net1 netns "+peer.netns)
 	for n, h := range map[string]*host{"1": pod, "2": peer} {
 		h.table.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2." + n), netip.MustParseAddr("2001:db8::" + n)}

@@ -70,7 +70,8 @@ func (f frames) rolesIPv4() *nftables.Chain {
 		igmpQuery, igmpRouterAdvertisement              = 0x11, 0x30
 		bootReply                                       = 2
 	)
-	chain, plain := f.chain("roles4"), f.upperLayerAt(ipv4Protocol, afterIPv4)
+	chain := f.chain("roles4")
+	plain := f.upperLayerAt(ipv4Protocol, afterIPv4)
 	hasWords := func(words uint32) part { return slices.Concat(f.at(0, 1), masked(0x0f), equals(byte(words))) }
 	f.rule(chain, f.at(ipv4Fragment, 2), anyBit(0x1f, 0xff), leave()) // Only the first fragment has the type or port.
 	lastType := byte(icmpRouterAdvertisement)
@@ -86,10 +87,12 @@ func (f frames) rolesIPv4() *nftables.Chain {
 	// The header has 5 words without options, 6 with the one of IGMP, and at most 15.
 	options := f.chain("options")
 	for words := uint32(5); words <= 15; words++ {
-		in, u := options, f.upperLayerAt(ipv4Protocol, 4*words)
+		in := options
+		u := f.upperLayerAt(ipv4Protocol, 4*words)
 		cause := traffic.Uncheckable
 		if words == 5 {
-			in, cause = chain, traffic.Redirect
+			in = chain
+			cause = traffic.Redirect
 		}
 		if words == 5 && !f.Infrastructure {
 			f.rule(in, hasWords(words), u.isType(unix.IPPROTO_ICMP, lastType, lastType), f.drop(traffic.RouterRole))
@@ -126,7 +129,8 @@ func isNoExtension() (p part) {
 
 func (f frames) rolesIPv6() *nftables.Chain {
 	const relayReply = 13
-	chain, plain := f.chain("roles6"), f.upperLayerAt(nextHeader, afterIPv6)
+	chain := f.chain("roles6")
+	plain := f.upperLayerAt(nextHeader, afterIPv6)
 	if f.former {
 		f.rule(chain, f.at(hopLimit, 1), differs(255), leave())
 	}
@@ -137,7 +141,8 @@ func (f frames) rolesIPv6() *nftables.Chain {
 	f.rule(unextended, f.has(nextHeader, unix.IPPROTO_ICMPV6, 255), goTo(f.neighborDiscovery()))
 
 	// Fragments and MLD have one extension header of 8 bytes.
-	isFragment, once := f.has(nextHeader, unix.IPPROTO_FRAGMENT), f.upperLayerAt(afterIPv6, afterIPv6+8)
+	isFragment := f.has(nextHeader, unix.IPPROTO_FRAGMENT)
+	once := f.upperLayerAt(afterIPv6, afterIPv6+8)
 	f.rule(chain, isFragment, f.at(afterIPv6+2, 2), anyBit(0xff, 0xf8), leave())
 	extendedOnce := f.extended("extended-once", once)
 	f.rule(chain, isFragment, once.protocol, isNoExtension(), goTo(extendedOnce))

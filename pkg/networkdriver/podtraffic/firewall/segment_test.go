@@ -70,8 +70,10 @@ func newSegment(tb testing.TB, names string, stack ...string) *segment {
 	for i, name := range strings.Fields(names) {
 		h := &host{netns: testenv.NetNS(tb), ports: map[string]int32{"TCP/web": 80, "UDP/dns": 82}}
 		name, kind, isGuest := strings.Cut(name, "+")
-		h.network, h.podNetNS = "blue", h.netns
-		if h.namespace, h.name, _ = strings.Cut(name, "/"); h.name == "b" {
+		h.network = "blue"
+		h.podNetNS = h.netns
+		h.namespace, h.name, _ = strings.Cut(name, "/")
+		if h.name == "b" {
 			h.ports["TCP/web"] = 81
 		}
 		v4, v6 := fmt.Sprint("192.0.2.", i+1), fmt.Sprint("2001:db8::", i+1)
@@ -95,7 +97,8 @@ func newSegment(tb testing.TB, names string, stack ...string) *segment {
 
 // moveBehindBridge renames and bridges the pod's link as KubeVirt does, and gives the guest the interface lower.
 func (h *host) moveBehindBridge(tb testing.TB, netfilter bool) {
-	h.netns, h.port = testenv.NetNS(tb), "net1-nic"
+	h.netns = testenv.NetNS(tb)
+	h.port = "net1-nic"
 	testenv.IP(tb, h.podNetNS, "link add name k6t up type bridge mcast_snooping 0",
 		"link set lower name net1-nic master k6t", "link set net1-nic up",
 		"link add name tap up master k6t type veth peer lower netns "+h.netns)
@@ -280,7 +283,9 @@ func (s *segment) flows() []probe { return s.probes([]string{"UDP"}, sharedPort)
 // require waits until each allowed probe has its answer and a drop was counted for each of the others.
 func (s *segment) require(allowed func(probe) bool, probes ...probe) {
 	s.tb.Helper()
-	wantDrops, want, sockets := s.drops(), make([]bool, len(probes)), make([]unix.PollFd, len(probes))
+	wantDrops := s.drops()
+	want := make([]bool, len(probes))
+	sockets := make([]unix.PollFd, len(probes))
 	for _, h := range s.hosts {
 		h.enter(s.tb, func() error {
 			for i, p := range probes {
@@ -291,7 +296,9 @@ func (s *segment) require(allowed func(probe) bool, probes ...probe) {
 				if err != nil {
 					return fmt.Errorf("%s: %w", p, err)
 				}
-				if sockets[i], want[i] = (unix.PollFd{Fd: int32(fd), Events: unix.POLLIN}), allowed(p); !want[i] {
+				want[i] = allowed(p)
+				sockets[i] = (unix.PollFd{Fd: int32(fd), Events: unix.POLLIN})
+				if !want[i] {
 					wantDrops++
 				}
 			}

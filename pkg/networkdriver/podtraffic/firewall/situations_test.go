@@ -34,7 +34,8 @@ func outcome(patterns string) func(probe) bool {
 		compiled = append(compiled, regexp.MustCompile("^"+strings.ReplaceAll(text[1:], "*", `\S*`)))
 	}
 	return func(p probe) bool {
-		allowed, text := true, p.String()
+		allowed := true
+		text := p.String()
 		for i, pattern := range compiled {
 			if pattern.MatchString(text) {
 				allowed = texts[i][0] == '+'
@@ -126,7 +127,8 @@ func TestSituations(t *testing.T) {
 	} {
 		if !t.Run(c.name, func(t *testing.T) {
 			s.tb = t
-			if s.resetLabels(); relabel[c.name] != nil {
+			s.resetLabels()
+			if relabel[c.name] != nil {
 				relabel[c.name]()
 			}
 			s.enforce(expand(c.policies)...)

@@ -73,7 +73,8 @@ func sourcesTable(name string) *nftables.Table {
 func (Kernel) HasSources(netns, name string) (found bool, _ error) {
 	err := inSourcesTable(netns, name, func(c *conn, chains []*nftables.Chain) error {
 		// Only a transaction shows whether the kernel has the hook. This one leaves nothing.
-		if found = len(chains) > 0; !found {
+		found = len(chains) > 0
+		if !found {
 			c.AddTable(c.table)
 			c.hookEgress("lo")
 			c.DelTable(c.table)
@@ -93,7 +94,8 @@ func (k Kernel) InstallSources(netns, name string, s Sources) (isFormer bool, _ 
 			}
 		}
 		f := frames{builder: &builder{conn: c, kernel: k}, Sources: s, payload: untaggedPayload}
-		if isFormer = areFormerRules(chains); isFormer {
+		isFormer = areFormerRules(chains)
+		if isFormer {
 			f = f.withFormerRules()
 		}
 		c.AddTable(c.table)

@@ -71,17 +71,20 @@ func (e *Enforcer) coverBridge(in input, table firewall.Table, last bridgeState,
 	if now.index == 0 {
 		var bond firewall.Master
 		bond, now.cause = e.Firewall.Master(in.netns, in.link.memberIndex)
-		if now.index = bond.Index; now.index == 0 {
+		now.index = bond.Index
+		if now.index == 0 {
 			now.cause = cmp.Or(now.cause, errNoBond)
 		}
 	}
-	table.Layer, table.Index = firewall.Bridge, now.index
+	table.Layer = firewall.Bridge
+	table.Index = now.index
 	switch {
 	case now.cause != nil:
 	case last.kernelLacksFeature() && !last.retry:
 		now.cause = last.cause // each attempt makes the kernel search for the module
 	default:
-		if now.cause = install(table, last.table); now.cause == nil {
+		now.cause = install(table, last.table)
+		if now.cause == nil {
 			now.table = table
 		}
 	}

@@ -15,7 +15,8 @@ import (
 
 // A bond without its first member is found through another one, which can vanish too.
 func TestBondWithoutMembers(t *testing.T) {
-	pod, e := testenv.NetNS(t), &Enforcer{Firewall: firewall.Kernel{}}
+	pod := testenv.NetNS(t)
+	e := &Enforcer{Firewall: firewall.Kernel{}}
 	// Any master will do, and not every kernel has bonds.
 	testenv.IP(t, pod, "link add name bond index 20 type bridge", "link add name member index 21 master bond type veth")
 	cover := func() (bridgeState, error) {

@@ -55,7 +55,8 @@ func (w *namespaceWatch) selectFor(row *tables.DRAAllocation, pod netpolicy.Pod)
 			s.scope.Refused = errors.New(set.Refused)
 		}
 		if readsPeers {
-			s.sets, key = append(s.sets, set), fmt.Appendf(key, "%p ", set)
+			s.sets = append(s.sets, set)
+			key = fmt.Appendf(key, "%p ", set)
 			s.size += len(set.Peers)
 		}
 	}
@@ -90,7 +91,8 @@ func (r *compiledRules) of(s selection) *compiled {
 			r.byKey = map[string]weak.Pointer[compiled]{}
 		}
 		maps.DeleteFunc(r.byKey, func(_ string, p weak.Pointer[compiled]) bool { return p.Value() == nil })
-		if c = (&compiled{}); s.key != "" {
+		c = (&compiled{})
+		if s.key != "" {
 			c.from = s
 		}
 		r.byKey[s.key] = weak.Make(c)

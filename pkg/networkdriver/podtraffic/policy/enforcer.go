@@ -218,7 +218,8 @@ func (e *Enforcer) catchUp(ctx context.Context, namespace string) error {
 	if w.currentAt.After(asked) {
 		return nil
 	}
-	before, began := w.policies.currentVersion(), time.Now()
+	before := w.policies.currentVersion()
+	began := time.Now()
 	current, err := e.API.Resource(netpolicy.Resource).Namespace(namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return client.Unanswered(err)
@@ -299,9 +300,13 @@ func (e *Enforcer) inputOf(netns string, i podinterface.Interface) (in input, _ 
 	if !listed || w == nil && modeOf(row) == "" {
 		return input{}, selection{}, listed
 	}
-	last, known := e.recall(row), false
-	if in.pod, in.bypass, known = e.Pod(row.PodUID); !known && (last.input.isFiltered || last.input.pod.Labels != nil) {
-		in.pod, in.bypass, known = last.input.pod, last.input.bypass, true // a force-deleted pod may still run
+	last := e.recall(row)
+	known := false
+	in.pod, in.bypass, known = e.Pod(row.PodUID)
+	if !known && (last.input.isFiltered || last.input.pod.Labels != nil) {
+		in.pod = last.input.pod
+		in.bypass = last.input.bypass
+		known = true // a force-deleted pod may still run
 	}
 	selected := w.selectFor(row, in.pod)
 	in.gap = w.gap(row, in.pod)
@@ -310,7 +315,11 @@ func (e *Enforcer) inputOf(netns string, i podinterface.Interface) (in input, _ 
 	if !in.held && !asksForRules(row, w != nil) && len(selected.scope.Policies) == 0 {
 		return in, selected, true
 	}
-	in.isFiltered, in.netns, in.link, in.rules, in.mode = true, netns, linkOf(i), selected.key, modeOf(row)
+	in.isFiltered = true
+	in.netns = netns
+	in.link = linkOf(i)
+	in.rules = selected.key
+	in.mode = modeOf(row)
 	in.table = firewall.Table{
 		Name: TableName(i), Interface: i.Name(), Addresses: addressesOf(i), InVRF: row.Config.LinkSettings().VRF.Name != "",
 		CheckSource: in.mode == v2alpha1.PolicyStrict, Routers: linkLocalRouters(i.Config()), UsesDHCP: i.Config().UsesDHCP(),
@@ -373,12 +382,14 @@ func (e *Enforcer) enforce(netns string, i podinterface.Interface) (tables.Polic
 	if !in.isFiltered {
 		return e.leaveOpen(netns, i, in)
 	}
-	table, rules := in.table, e.compiled.of(selected)
+	table := in.table
+	rules := e.compiled.of(selected)
 	found := findings{input: in, table: &table, refusal: rules.refusal, policies: selected.policies}
 	if cause := deviceBypass(row); cause != "" {
 		found.bypass = netpolicy.Bypass{Cause: cause}
 	}
-	if table.Rules = rules.Rules; in.held {
+	table.Rules = rules.Rules
+	if in.held {
 		table.Rules = netpolicy.Rules{{Isolated: true}, {Isolated: true}}
 	}
 	if netpolicy.VMOf(in.pod) != "" {
@@ -390,7 +401,9 @@ func (e *Enforcer) enforce(netns string, i podinterface.Interface) (tables.Polic
 	last := e.recall(row)
 	generation, err := e.Firewall.Generation(netns)
 	if generation != last.generation || netns != last.input.netns {
-		last.table, last.bridge, last.raw = firewall.Table{}, bridgeState{}, rawState{isAbsent: last.isBare || last.raw.isAbsent}
+		last.table = firewall.Table{}
+		last.bridge = bridgeState{}
+		last.raw = rawState{isAbsent: last.isBare || last.raw.isAbsent}
 	}
 	install := func(wanted, present firewall.Table) error {
 		if reflect.DeepEqual(wanted, present) {
@@ -409,17 +422,28 @@ func (e *Enforcer) enforce(netns string, i podinterface.Interface) (tables.Polic
 	if err == nil && in.link != (link{}) {
 		found.bridge, err = e.coverBridge(in, table, last.bridge, install)
 	}
-	if found.raw = last.raw; err == nil && in.link != (link{}) {
+	found.raw = last.raw
+	if err == nil && in.link != (link{}) {
 		found.raw, err = e.coverRaw(in, table, last.raw, install)
 	}
 	if err != nil {
-		e.remember(row, func(m *memory) { m.generation, m.isBare, m.raw = 0, false, rawState{} })
+		e.remember(row, func(m *memory) {
+			m.generation = 0
+			m.isBare = false
+			m.raw = rawState{}
+		})
 		return tables.PolicyState{}, err
 	}
 	state := found.state()
 	e.remember(row, func(m *memory) {
-		m.input, m.table, m.bridge, m.state, m.generation = in, table, found.bridge, state, generation
-		m.rules, m.raw, m.isBare = rules, found.raw, false
+		m.input = in
+		m.table = table
+		m.bridge = found.bridge
+		m.state = state
+		m.generation = generation
+		m.rules = rules
+		m.raw = found.raw
+		m.isBare = false
 	})
 	return state, nil
 }
@@ -463,14 +487,16 @@ func (e *Enforcer) Scan(rows []*tables.DRAAllocation) {
 		if !isCovered(row) {
 			continue
 		}
-		last, damaged := e.recall(row), false
+		last := e.recall(row)
+		damaged := false
 		if last.generation != 0 {
 			current, err := e.Firewall.Generation(last.input.netns)
 			damaged = err == nil && current != last.generation
 		}
 		isPort, retry := e.scanBridge(last)
 		e.remember(row, func(m *memory) {
-			m.isPort, m.bridge.retry = isPort, retry
+			m.isPort = isPort
+			m.bridge.retry = retry
 			if damaged && m.generation == last.generation {
 				m.generation = 0
 			}

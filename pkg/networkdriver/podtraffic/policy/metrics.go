@@ -41,7 +41,8 @@ func (c *Drops) Collect(out chan<- prometheus.Metric) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if time.Since(c.readAt) >= minReadInterval {
-		c.series, c.readAt = c.read(), time.Now()
+		c.series = c.read()
+		c.readAt = time.Now()
 	}
 	for _, series := range c.series {
 		out <- series

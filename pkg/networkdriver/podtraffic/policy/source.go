@@ -47,11 +47,15 @@ func watchNamespace(log *slog.Logger, api dynamic.Interface, namespace string, c
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	w := &namespaceWatch{stop: func() { cancel(); running.Wait() }}
-	w.policies.parse, w.policies.changed = netpolicy.Parse, changed
-	w.sets.parse, w.sets.changed = parseSet, changed
+	w.policies.parse = netpolicy.Parse
+	w.policies.changed = changed
+	w.sets.parse = parseSet
+	w.sets.changed = changed
 	follow := func(resource schema.GroupVersionResource, in string, r client.Reflector) {
 		objects := api.Resource(resource).Namespace(in)
-		r.Logger, r.Resource, r.Watch = log.With("namespace", namespace), resource.GroupResource(), objects.Watch
+		r.Logger = log.With("namespace", namespace)
+		r.Resource = resource.GroupResource()
+		r.Watch = objects.Watch
 		r.List = func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) { return objects.List(ctx, o) }
 		health, _ := cell.NewSimpleHealth() // one tenant's watch does not decide the node's health
 		running.Go(panics.Guard(func() { _ = r.Run(ctx, health) }))

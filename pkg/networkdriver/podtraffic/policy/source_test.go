@@ -17,7 +17,8 @@ import (
 
 func watchWith(t *testing.T, policies ...any) *namespaceWatch {
 	w := &namespaceWatch{}
-	w.policies.parse, w.policies.changed = netpolicy.Parse, func() {}
+	w.policies.parse = netpolicy.Parse
+	w.policies.changed = func() {}
 	require.NoError(t, w.policies.Replace(policies, "10"))
 	return w
 }

@@ -27,9 +27,11 @@ type findings struct {
 
 // state names all problems in the message, and gives the most urgent one as the reason.
 func (f findings) state() tables.PolicyState {
-	reason, facts := netpolicy.ReasonEnforced, []string{}
+	reason := netpolicy.ReasonEnforced
+	facts := []string{}
 	add := func(next, fact string) {
-		if facts = append(facts, fact); reason == netpolicy.ReasonEnforced {
+		facts = append(facts, fact)
+		if reason == netpolicy.ReasonEnforced {
 			reason = next
 		}
 	}
@@ -53,9 +55,11 @@ func (f findings) state() tables.PolicyState {
 		add(netpolicy.ReasonNotEnforced, f.gap)
 	}
 	if cause := f.bridge.cause; cause != nil {
-		next, effect := netpolicy.ReasonBridgeNotFiltered, "not filtered"
+		next := netpolicy.ReasonBridgeNotFiltered
+		effect := "not filtered"
 		if f.bridge.isClosed() {
-			next, effect = netpolicy.ReasonBridgeBlocked, "dropped"
+			next = netpolicy.ReasonBridgeBlocked
+			effect = "dropped"
 		}
 		fact := fmt.Sprintf("frames that are bridged in the pod are %s: %v", effect, cause)
 		if !f.hasGuest {

@@ -58,7 +58,8 @@ type listener struct {
 func (d *dropLogs) find(netns string) (log *dropLog, listeners []*listener) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if log = d.byNetNS[netns]; log != nil {
+	log = d.byNetNS[netns]
+	if log != nil {
 		listeners = log.listeners
 	}
 	return log, listeners
@@ -70,7 +71,9 @@ func (d *dropLogs) set(netns string, log *dropLog, listeners []*listener) {
 	if d.byNetNS == nil {
 		d.byNetNS = map[string]*dropLog{}
 	}
-	if d.byNetNS[netns], log.listeners = log, listeners; len(listeners) == 0 {
+	d.byNetNS[netns] = log
+	log.listeners = listeners
+	if len(listeners) == 0 {
 		delete(d.byNetNS, netns)
 	}
 }
@@ -94,7 +97,8 @@ func (d *dropLogs) listen(netns string, memory int, l *listener) (leave func(), 
 		defer unlock()
 		_, listeners := d.find(netns)
 		listeners = slices.DeleteFunc(slices.Clone(listeners), func(other *listener) bool { return other == l })
-		if d.set(netns, log, listeners); len(listeners) == 0 {
+		d.set(netns, log, listeners)
+		if len(listeners) == 0 {
 			_ = log.socket.Close()
 			<-log.done
 		}
@@ -165,7 +169,8 @@ func parseDrop(message []byte) (f traffic.Frame, table string, sequence uint32) 
 	if err != nil {
 		return f, "", 0
 	}
-	d.ByteOrder, f.UnixNano = binary.BigEndian, time.Now().UnixNano()
+	d.ByteOrder = binary.BigEndian
+	f.UnixNano = time.Now().UnixNano()
 	var header, linkLayer []byte
 	for d.Next() {
 		switch d.Type() {
@@ -190,7 +195,8 @@ func parseDrop(message []byte) (f traffic.Frame, table string, sequence uint32) 
 	if len(header) < 3 || len(f.Data) == 0 {
 		return traffic.Frame{}, table, sequence
 	}
-	etherType, hook := binary.BigEndian.Uint16(header), header[2]
+	etherType := binary.BigEndian.Uint16(header)
+	hook := header[2]
 	switch family := message[0]; {
 	case family == unix.NFPROTO_NETDEV: // The egress hook has the whole frame.
 	case len(linkLayer) == ethernetLength:
@@ -202,6 +208,7 @@ func parseDrop(message []byte) (f traffic.Frame, table string, sequence uint32) 
 	default:
 		f.Data = withEthernet(etherType, f.Data)
 	}
-	f.Outgoing, f.Length = hook != unix.NF_INET_PRE_ROUTING, len(f.Data)
+	f.Outgoing = hook != unix.NF_INET_PRE_ROUTING
+	f.Length = len(f.Data)
 	return f, table, sequence
 }

@@ -114,7 +114,8 @@ func (s *stream) readLimit(t target) (map[traffic.Cause]uint64, error) {
 	var counts map[string]firewall.Counts
 	if limit.Egress != 0 {
 		var err error
-		if counts, err = s.rules.Counts(t.netns); err != nil {
+		counts, err = s.rules.Counts(t.netns)
+		if err != nil {
 			return nil, err
 		}
 	}

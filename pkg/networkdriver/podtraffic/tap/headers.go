@@ -20,7 +20,8 @@ const neighborSolicitation, neighborAdvertisement = 135, 136
 // networkLayer returns the EtherType behind any VLAN tags, and the offset of what follows.
 func networkLayer(frame []byte) (etherType uint16, offset int) {
 	for offset = ethernetLength; offset <= len(frame); offset += tagLength {
-		if etherType = binary.BigEndian.Uint16(frame[offset-2:]); etherType != unix.ETH_P_8021Q && etherType != unix.ETH_P_8021AD {
+		etherType = binary.BigEndian.Uint16(frame[offset-2:])
+		if etherType != unix.ETH_P_8021Q && etherType != unix.ETH_P_8021AD {
 			return etherType, offset
 		}
 	}
@@ -52,9 +53,12 @@ func transportEnd(frame []byte, protocol byte, offset int) int {
 	for offset+shortest <= len(frame) {
 		switch header := frame[offset:]; protocol {
 		case unix.IPPROTO_HOPOPTS, unix.IPPROTO_ROUTING, unix.IPPROTO_DSTOPTS:
-			protocol, offset = header[0], offset+shortest*(1+int(header[1]))
+			protocol = header[0]
+			offset = offset + shortest*(1+int(header[1]))
 		case unix.IPPROTO_FRAGMENT:
-			if protocol, offset = header[0], offset+shortest; binary.BigEndian.Uint16(header[2:])>>3 != 0 {
+			protocol = header[0]
+			offset = offset + shortest
+			if binary.BigEndian.Uint16(header[2:])>>3 != 0 {
 				return offset
 			}
 		case unix.IPPROTO_TCP:

@@ -47,7 +47,8 @@ func (q *queue) kernelSnapLength() int { return max(q.snapLength, headersLength)
 
 // add copies what the client may have of the frame. netns tells apart the pods that get one broadcast.
 func (q *queue) add(f traffic.Frame, netns string) {
-	item, length := queued{Frame: f}, q.snapLength
+	item := queued{Frame: f}
+	length := q.snapLength
 	if !f.Outgoing {
 		item.packet = identify(f.Data, netns)
 	}
@@ -62,7 +63,8 @@ func (q *queue) add(f traffic.Frame, netns string) {
 		return
 	}
 	item.Data = slices.Clone(f.Data[:length])
-	q.frames, q.memory = append(q.frames, item), q.memory+length+frameMemory
+	q.frames = append(q.frames, item)
+	q.memory = q.memory + length + frameMemory
 }
 
 func (q *queue) miss(frames uint64) {
@@ -103,8 +105,11 @@ func (q *queue) takeNews() traffic.Batch {
 func (q *queue) take() (frames []queued, missed uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	frames, missed = q.frames, q.missed
-	q.frames, q.memory, q.missed = nil, 0, 0
+	frames = q.frames
+	missed = q.missed
+	q.frames = nil
+	q.memory = 0
+	q.missed = 0
 	return frames, missed
 }
 
@@ -123,8 +128,10 @@ func (q *queue) forward(ctx context.Context, send func(traffic.Batch) error) err
 		}
 		fresh, missed := q.take()
 		batch := q.takeNews() // It has the interfaces of all frames so far.
-		batch.Missed, batch.End = missed, end
-		all, haveWaited := append(held, fresh...), len(held)
+		batch.Missed = missed
+		batch.End = end
+		all := append(held, fresh...)
+		haveWaited := len(held)
 		held = nil
 		for n, f := range withoutDropped(all) {
 			switch {
@@ -157,8 +164,10 @@ func withoutDropped(frames []queued) []queued {
 	for n, f := range frames {
 		if twins := dropped[f.packet]; f.Dropped == 0 && len(twins) > 0 {
 			// The socket's frame has the real device and link layer. Neither is matched again.
-			frames[n].Dropped, frames[n].packet = twins[0].Dropped, packetID{}
-			twins[0].Data, dropped[f.packet] = nil, twins[1:]
+			frames[n].Dropped = twins[0].Dropped
+			frames[n].packet = packetID{}
+			dropped[f.packet] = twins[1:]
+			twins[0].Data = nil
 		}
 	}
 	return frames

@@ -18,7 +18,8 @@ import (
 var host = forge.Host{MAC: make([]byte, 6), IPv4: netip.MustParseAddr("192.0.2.1"), IPv6: netip.MustParseAddr("2001:db8::1")}
 
 func TestOnlyHeadersLeave(t *testing.T) {
-	tcp, laterFragment := []byte{12: 6 << 4, 23: 0}, host.Packet4(unix.IPPROTO_UDP)
+	tcp := []byte{12: 6 << 4, 23: 0}
+	laterFragment := host.Packet4(unix.IPPROTO_UDP)
 	laterFragment[21] = 1
 	for name, headers := range map[string]forge.Frame{
 		"UDP": host.UDP4(), "tagged": host.UDP6().Tagged(unix.ETH_P_8021Q, 7), "ARP": host.ARP(host),
@@ -26,7 +27,8 @@ func TestOnlyHeadersLeave(t *testing.T) {
 		"extension": host.Packet6(unix.IPPROTO_DSTOPTS, 1, slices.Concat([]byte{0: unix.IPPROTO_TCP, 7: 0}, tcp)...),
 		"fragment":  laterFragment, "GRE": host.Packet4(unix.IPPROTO_GRE), "unknown": host.Ethernet(0x88b5),
 	} {
-		q, frame := newQueue(0), headers.Marked("payload")
+		q := newQueue(0)
+		frame := headers.Marked("payload")
 		q.add(traffic.Frame{Data: frame}, "")
 		require.Equal(t, []byte(headers), q.frames[0].Data, name)
 		for n := range frame { // A pod can send any part of a frame.
@@ -36,7 +38,8 @@ func TestOnlyHeadersLeave(t *testing.T) {
 }
 
 func TestSlowClientMissesFrames(t *testing.T) {
-	q, frame := newQueue(traffic.MaxSnapLength), traffic.Frame{Data: make([]byte, 64<<10)}
+	q := newQueue(traffic.MaxSnapLength)
+	frame := traffic.Frame{Data: make([]byte, 64<<10)}
 	for range 100 {
 		q.add(frame, "")
 	}

@@ -71,7 +71,8 @@ func (s *packetSocket) copyTo(ctx context.Context, q *queue, number int) {
 	defer s.file.Close()
 	defer context.AfterFunc(ctx, panics.Guard(func() { _ = s.file.SetReadDeadline(time.Now()) }))()
 	raw, err := s.file.SyscallConn()
-	data, control := make([]byte, s.snapLength), make([]byte, 128)
+	data := make([]byte, s.snapLength)
+	control := make([]byte, 128)
 	for err == nil {
 		err = raw.Read(func(fd uintptr) (hasMore bool) {
 			defer func() {
@@ -102,7 +103,8 @@ func frameOf(data, control []byte, from *unix.SockaddrLinklayer) traffic.Frame {
 	var aux unix.TpacketAuxdata
 	for len(control) > 0 {
 		header, content, rest, err := unix.ParseOneSocketControlMessage(control)
-		switch control = rest; {
+		control = rest
+		switch {
 		case err != nil:
 		case header.Level == unix.SOL_PACKET && len(content) >= int(unsafe.Sizeof(aux)):
 			aux = *(*unix.TpacketAuxdata)(unsafe.Pointer(&content[0]))

@@ -73,7 +73,8 @@ func (t *Taps) Stream(ctx context.Context, r traffic.Request, send func(traffic.
 	defer end(nil)
 
 	s := &stream{Taps: t, queue: newQueue(r.SnapLength), running: &running}
-	s.memory, s.rules = max(socketMemory/len(targets), minSocketMemory), t.Rules()
+	s.memory = max(socketMemory/len(targets), minSocketMemory)
+	s.rules = t.Rules()
 	s.queue.warn(warnings...)
 	if r.Pod == "" {
 		s.openNew(ctx, targets)

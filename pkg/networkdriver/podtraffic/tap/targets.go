@@ -71,7 +71,9 @@ func choose(r traffic.Request, rows []*tables.DRAAllocation) (targets []target, 
 				l.name = m.Config.LinkName()
 			}
 			if matches(r.Interface, i.Name()) || r.Interface == l.name {
-				t.links, t.netns, t.sandbox = append(t.links, l), m.Attachment.NetNS, m.Attachment.SandboxID
+				t.links = append(t.links, l)
+				t.netns = m.Attachment.NetNS
+				t.sandbox = m.Attachment.SandboxID
 			}
 		}
 		if len(t.links) > 0 {

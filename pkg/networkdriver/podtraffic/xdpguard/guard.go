@@ -70,7 +70,8 @@ func (g *Guard) Deny(uid kubetypes.UID, netns string) {
 	g.change(func() {
 		g.load()
 		p := cmp.Or(g.pods[uid], &pod{})
-		if g.pods[uid] = p; p.netns != netns || p.gap != nil {
+		g.pods[uid] = p
+		if p.netns != netns || p.gap != nil {
 			p.netns = netns
 			g.list(uid, p)
 		}
@@ -165,7 +166,8 @@ func (g *Guard) publish() {
 func (g *Guard) load() {
 	dir, err := findPinDir(g.bpffs)
 	if g.program == nil && g.failure == nil && (err != nil || !g.adopt(dir)) {
-		if g.program, g.failure = g.loader.attach(); g.failure != nil {
+		g.program, g.failure = g.loader.attach()
+		if g.failure != nil {
 			g.log.Warn("Cannot load the BPF program that refuses AF_XDP sockets", "error", g.failure)
 		}
 	}
@@ -175,7 +177,8 @@ func (g *Guard) load() {
 	if err == nil && (!g.isPinned || !hasPins(dir)) {
 		err = g.program.pin(dir)
 	}
-	if g.isPinned = err == nil; !g.isPinned {
+	g.isPinned = err == nil
+	if !g.isPinned {
 		err = problem.Errorf("the agent refuses AF_XDP only while it runs, because %w", err).
 			Fix("mount a writable one there with `mount -t bpf bpffs /sys/fs/bpf`, and restart the agent if this lasts")
 	}
@@ -197,13 +200,16 @@ func (g *Guard) adopt(dir string) (found bool) {
 		}
 		return false
 	}
-	g.program, g.isPinned = earlier, true
+	g.program = earlier
+	g.isPinned = true
 	for cookie, l := range listings {
 		p := cmp.Or(g.pods[l.pod()], &pod{})
 		if p.cookie != 0 { // The earlier agent exited while the pod changed its sandbox. Deny lists the right one.
 			g.unlist(p)
 		}
-		if g.pods[l.pod()], p.cookie = p, cookie; l.Unverified {
+		g.pods[l.pod()] = p
+		p.cookie = cookie
+		if l.Unverified {
 			p.gap = openSocket()
 		}
 	}
@@ -245,7 +251,8 @@ func (g *Guard) list(uid kubetypes.UID, p *pod) {
 		}
 		return nil
 	})
-	if p.gap = gap; err != nil {
+	p.gap = gap
+	if err != nil {
 		p.gap = fmt.Errorf("the agent has not yet added the pod's network namespace to its BPF map: %w", err)
 	}
 }
@@ -284,7 +291,9 @@ func (g *Guard) release() {
 	if g.program != nil {
 		g.program.close()
 	}
-	g.program, g.isPinned, g.pinFailure = nil, false, nil
+	g.program = nil
+	g.isPinned = false
+	g.pinFailure = nil
 	clear(g.pods)
 }
 

@@ -61,7 +61,10 @@ func requireGone(t *testing.T, id ebpf.ProgramID) {
 
 func TestOnlyTheListedNamespaceIsRefused(t *testing.T) {
 	mountBPFFS(t)
-	g, a, b, next := newGuard(t), testenv.NetNS(t), testenv.NetNS(t), testenv.NetNS(t)
+	g := newGuard(t)
+	a := testenv.NetNS(t)
+	b := testenv.NetNS(t)
+	next := testenv.NetNS(t)
 	g.Deny("a", a)
 	require.NoError(t, g.Gap("a"))
 	require.True(t, isRefused(t, a))
@@ -76,7 +79,9 @@ func TestOnlyTheListedNamespaceIsRefused(t *testing.T) {
 
 func TestProgramGoesWithTheLastPod(t *testing.T) {
 	mountBPFFS(t)
-	g, a, b := newGuard(t), testenv.NetNS(t), testenv.NetNS(t)
+	g := newGuard(t)
+	a := testenv.NetNS(t)
+	b := testenv.NetNS(t)
 	for _, restarts := range []bool{false, true} {
 		g.Deny("a", a)
 		g.Deny("b", b)
@@ -98,7 +103,9 @@ func TestProgramGoesWithTheLastPod(t *testing.T) {
 
 func TestNextPodGetsTheLoadedProgram(t *testing.T) {
 	mountBPFFS(t)
-	g, first, next := newGuard(t), testenv.NetNS(t), testenv.NetNS(t)
+	g := newGuard(t)
+	first := testenv.NetNS(t)
+	next := testenv.NetNS(t)
 	g.Deny("first", first)
 	loaded := pinnedProgram(t)
 	g.Sweep(only())
@@ -123,7 +130,8 @@ func TestNextPodGetsTheLoadedProgram(t *testing.T) {
 
 func TestRemovedPinsReturn(t *testing.T) {
 	mountBPFFS(t)
-	g, pod := newGuard(t), testenv.NetNS(t)
+	g := newGuard(t)
+	pod := testenv.NetNS(t)
 	g.Deny("pod", pod)
 	attached := pinnedProgram(t)
 	require.NoError(t, os.RemoveAll(filepath.Join(bpffs, pinDir)))
@@ -133,7 +141,8 @@ func TestRemovedPinsReturn(t *testing.T) {
 
 func TestCloseGapsForgetsNoPod(t *testing.T) {
 	mountBPFFS(t)
-	g, unknown := newGuard(t), testenv.NetNS(t)
+	g := newGuard(t)
+	unknown := testenv.NetNS(t)
 	g.Deny("unknown", unknown)
 	g.Close()
 
@@ -151,7 +160,9 @@ func TestCloseGapsForgetsNoPod(t *testing.T) {
 
 func TestOnlyAnEarlierSocketIsAGap(t *testing.T) {
 	mountBPFFS(t)
-	g, early, late := newGuard(t), testenv.NetNS(t), testenv.NetNS(t)
+	g := newGuard(t)
+	early := testenv.NetNS(t)
+	late := testenv.NetNS(t)
 	fd := socketIn(t, early, unix.AF_XDP, unix.SOCK_RAW)
 	g.Deny("early", early)
 	g.Deny("late", late)
@@ -173,10 +184,13 @@ func TestOnlyAnEarlierSocketIsAGap(t *testing.T) {
 func TestFailuresAreGaps(t *testing.T) {
 	mountBPFFS(t)
 	for failure, isRetried := range map[error]bool{ebpf.ErrNotSupported: false, unix.ENOMEM: true} {
-		g, pod, attempts := newGuard(t), testenv.NetNS(t), 0
+		g := newGuard(t)
+		pod := testenv.NetNS(t)
+		attempts := 0
 		load := g.loader.load
 		g.loader.load = func() (*ebpf.Collection, error) {
-			if attempts++; attempts == 1 {
+			attempts++
+			if attempts == 1 {
 				return nil, failure
 			}
 			return load()
@@ -195,7 +209,8 @@ func TestFailuresAreGaps(t *testing.T) {
 
 func TestOnlyATemporaryFailureEndsWithTheLastPod(t *testing.T) {
 	for failure, want := range map[error]int{ebpf.ErrNotSupported: 1, unix.ENOMEM: 2} {
-		g, attempts := New(slog.New(slog.DiscardHandler)), 0
+		g := New(slog.New(slog.DiscardHandler))
+		attempts := 0
 		g.loader.load = func() (*ebpf.Collection, error) {
 			attempts++
 			return nil, failure
@@ -216,7 +231,8 @@ func TestKernelTypesAreNotKept(t *testing.T) {
 		runtime.ReadMemStats(&stats)
 		return int(stats.HeapAlloc)
 	}
-	g, before := newGuard(t), heap()
+	g := newGuard(t)
+	before := heap()
 	g.loader = newLoader()
 	g.Load()
 	require.Equal(t, hasHook(), g.failure == nil, "%v", g.failure) // A refused attempt has read the types too.
@@ -231,7 +247,8 @@ func TestKernelTypesAreNotKept(t *testing.T) {
 // BenchmarkDeny measures what the attach of a pod pays, and BenchmarkLoad what the first pod's Prepare pays.
 func BenchmarkDeny(b *testing.B) {
 	onNode(b)
-	g, pod := newGuard(b), testenv.NetNS(b)
+	g := newGuard(b)
+	pod := testenv.NetNS(b)
 	g.Load()
 	for b.Loop() {
 		g.Deny("pod", pod)

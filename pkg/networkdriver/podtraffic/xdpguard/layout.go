@@ -51,7 +51,8 @@ func follow(pointer btf.Type, path ...string) (found btf.Member, _ error) {
 		if !ok {
 			return btf.Member{}, errors.New("the kernel's BTF lacks the member " + name)
 		}
-		found.Offset, found.Type = found.Offset+inner.Offset, inner.Type
+		found.Offset = found.Offset + inner.Offset
+		found.Type = inner.Type
 	}
 	return found, nil
 }

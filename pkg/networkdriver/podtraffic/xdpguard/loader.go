@@ -36,7 +36,8 @@ func (l *loader) attach() (_ *program, err error) {
 		}
 		l.close() // The kernel refuses a second link until the former one has gone.
 	}
-	if l.loaded, err = l.load(); err != nil {
+	l.loaded, err = l.load()
+	if err != nil {
 		return nil, err
 	}
 	return l.attachLoaded()

@@ -48,7 +48,9 @@ func TestMain(m *testing.M) {
 		}
 	default:
 		node := exec.Command("/proc/self/exe", os.Args[1:]...)
-		node.Env, node.Stdout, node.Stderr = append(os.Environ(), roleVariable+"=node"), os.Stdout, os.Stderr
+		node.Env = append(os.Environ(), roleVariable+"=node")
+		node.Stdout = os.Stdout
+		node.Stderr = os.Stderr
 		node.SysProcAttr = &syscall.SysProcAttr{
 			Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNET, Unshareflags: unix.CLONE_NEWNS, Pdeathsig: unix.SIGKILL,
 		}
@@ -104,14 +106,18 @@ func enterContainer(set string) error {
 
 func startAgent(t *testing.T, set uint64) (ask func(line string) string, kill func()) {
 	cmd := exec.Command("/proc/self/exe", strconv.FormatUint(set, 10))
-	cmd.Env, cmd.Stderr = append(os.Environ(), roleVariable+"=container"), os.Stderr
+	cmd.Env = append(os.Environ(), roleVariable+"=container")
+	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNS}
 	in, err := cmd.StdinPipe()
 	require.NoError(t, err)
 	out, err := cmd.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
-	kill = func() { _, _ = cmd.Process.Kill(), cmd.Wait() }
+	kill = func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
+	}
 	t.Cleanup(kill)
 	answers := bufio.NewScanner(out)
 	return func(line string) string {

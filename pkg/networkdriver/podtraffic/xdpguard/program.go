@@ -45,7 +45,10 @@ func listingOf(pod kubetypes.UID, unverified bool) listing {
 
 func (l listing) pod() kubetypes.UID { return kubetypes.UID(bytes.TrimRight(l.Pod[:], "\x00")) }
 
-func (p *program) close() { _, _ = p.link.Close(), p.namespaces.Close() }
+func (p *program) close() {
+	_ = p.link.Close()
+	_ = p.namespaces.Close()
+}
 
 // instructions returns the program for this kernel's structures. In C, it would be:
 //

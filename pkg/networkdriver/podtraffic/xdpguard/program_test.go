@@ -97,7 +97,9 @@ func isListed(t testing.TB, netns string) (listed bool) {
 
 func TestProgramRefusesOnlyXDP(t *testing.T) {
 	requireHook(t)
-	g, pod, control := newGuard(t), testenv.NetNS(t), testenv.NetNS(t)
+	g := newGuard(t)
+	pod := testenv.NetNS(t)
+	control := testenv.NetNS(t)
 	g.Deny("pod", pod)
 	require.NoError(t, g.failure)
 	require.True(t, isRefused(t, pod))

@@ -70,7 +70,9 @@ func (h *host) HasProgram(index int) (bool, error) {
 func (h *host) add(l netlink.Link, name string) netlink.Link {
 	h.lock.Lock()
 	defer h.lock.Unlock()
-	l.Attrs().Name, l.Attrs().Index, l.Attrs().NetNsID = name, len(h.links)+1, -1
+	l.Attrs().Name = name
+	l.Attrs().Index = len(h.links) + 1
+	l.Attrs().NetNsID = -1
 	h.links = append(h.links, l)
 	return l
 }

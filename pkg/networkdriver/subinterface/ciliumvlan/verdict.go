@@ -35,7 +35,8 @@ type Verdict struct {
 // Message returns the cause and the fix. With the VLAN 0, the message suits any network that the verdict concerns.
 func (v Verdict) Message(id int) string {
 	vlan := "the network's VLAN"
-	if id = cmp.Or(v.Tag, id); id != 0 {
+	id = cmp.Or(v.Tag, id)
+	if id != 0 {
 		vlan = fmt.Sprint("VLAN ", id)
 	}
 	switch v.Reason {
@@ -119,7 +120,8 @@ func (v *View) judge(f filter, tag int) (reason string) {
 	if tag == 0 || v.settings().bypasses(0) {
 		return ""
 	}
-	s, existing := v.settings(), v.vlans()[vlanOnLink{f.link.Attrs().Index, tag}]
+	s := v.settings()
+	existing := v.vlans()[vlanOnLink{f.link.Attrs().Index, tag}]
 	isNew := existing == nil && f.nameOf != nil
 	switch {
 	case isNew && v.wouldStopCilium(f.link, tag, f.nameOf(tag)):

@@ -53,7 +53,9 @@ func (n *Node) View(k Kernel) *View {
 		v.err = cmp.Or(v.err, err)
 		return links
 	})
-	v.vlans, v.settings, v.counted = sync.OnceValue(v.findVLANs), sync.OnceValue(n.settings), sync.OnceValue(v.count)
+	v.vlans = sync.OnceValue(v.findVLANs)
+	v.settings = sync.OnceValue(n.settings)
+	v.counted = sync.OnceValue(v.count)
 	v.firstStart = sync.OnceValue(func() int {
 		if i := slices.IndexFunc(v.links(), func(l netlink.Link) bool { return l.Attrs().Name == hostInterface }); i >= 0 {
 			return v.links()[i].Attrs().Index
@@ -70,7 +72,8 @@ func (v *View) hasProgram(l netlink.Link) bool {
 	has, isKnown := v.programs[l.Attrs().Index]
 	if !isKnown && v.node != nil {
 		var err error
-		if has, err = v.kernel.HasProgram(l.Attrs().Index); err != nil {
+		has, err = v.kernel.HasProgram(l.Attrs().Index)
+		if err != nil {
 			v.err = cmp.Or(v.err, fmt.Errorf("list the BPF programs on %s: %w", l.Attrs().Name, err))
 		}
 		v.programs[l.Attrs().Index] = has

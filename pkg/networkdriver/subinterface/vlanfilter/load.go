@@ -43,7 +43,8 @@ func (k *Kernel) takeLoaded(p place) *attached {
 func (k *Kernel) keepLoaded(p place, a *attached) {
 	k.mu.Lock()
 	former := k.loaded
-	k.loaded, k.loadedFor = a, p
+	k.loaded = a
+	k.loadedFor = p
 	k.mu.Unlock()
 	if former != nil {
 		former.close()

@@ -124,7 +124,8 @@ func (f Filter) attach(user User) error {
 	a := f.Kernel.takeLoaded(f.place())
 	if a == nil {
 		var err error
-		if a, err = f.load(); err != nil {
+		a, err = f.load()
+		if err != nil {
 			return err
 		}
 	}

@@ -45,7 +45,8 @@ func newNode(t *testing.T) node {
 
 func (n node) hears(t *testing.T, protocol, vlan int) bool {
 	t.Helper()
-	from, to := forgetest.Port{NetNS: n.host, Link: "switch"}, forgetest.Port{NetNS: n.pod, Link: "net1"}
+	from := forgetest.Port{NetNS: n.host, Link: "switch"}
+	to := forgetest.Port{NetNS: n.pod, Link: "net1"}
 	return len(forgetest.Heard(t, from, to, map[string]forge.Frame{"tagged": forge.Plain().Tagged(protocol, vlan)})) > 0
 }
 
@@ -62,11 +63,14 @@ func TestSearchFindsInterface(t *testing.T) {
 	for _, c := range []struct{ protocol, part, row int }{
 		{unix.ETH_P_8021Q, 0, 0}, {unix.ETH_P_8021Q, 7, 0}, {unix.ETH_P_8021AD, 3, 1},
 	} {
-		n, vlan := newNode(t), c.part*partLen+entry
+		n := newNode(t)
+		vlan := c.part*partLen + entry
 		_, err = n.Kernel.readLayout()
 		require.NoError(t, err)
 		l := &n.Kernel.layout
-		l.hasVLANs, l.vlanInfo, l.table = true, inDevice, back-int32(c.row*8+c.part)*8
+		l.hasVLANs = true
+		l.vlanInfo = inDevice
+		l.table = back - int32(c.row*8+c.part)*8
 		require.NoError(t, n.Join(UserOf("pod")))
 		for netns, name := range map[string]string{n.host: "nic0", n.pod: "net1", n.otherPod: "net1"} {
 			require.False(t, n.hears(t, c.protocol, vlan))
@@ -79,7 +83,8 @@ func TestSearchFindsInterface(t *testing.T) {
 }
 
 func TestFailedReadOfBTFIsRepeated(t *testing.T) {
-	n, reads := newNode(t), 0
+	n := newNode(t)
+	reads := 0
 	n.Kernel.readBTF = func() (*btf.Spec, error) {
 		reads++
 		if reads == 1 {

@@ -65,8 +65,11 @@ func run(ctx context.Context, k *hostnode.Kubelet, kubeconfig, ipv6 string) erro
 		return fmt.Errorf("read --kubeconfig: %w", err)
 	}
 	// Unlike HTTP/2, HTTP/1.1 replaces a connection after a timeout, so a node that was cut off recovers at once.
-	config.Timeout, config.NextProtos, config.QPS = apiTimeout, []string{"http/1.1"}, -1
-	if k.Client, err = kubernetes.NewForConfig(config); err != nil {
+	config.Timeout = apiTimeout
+	config.NextProtos = []string{"http/1.1"}
+	config.QPS = -1
+	k.Client, err = kubernetes.NewForConfig(config)
+	if err != nil {
 		return fmt.Errorf("use --kubeconfig: %w", err)
 	}
 	for _, dir := range []string{netnsDir, kubeletDir + "/plugins", kubeletDir + "/plugins_registry"} {
@@ -75,7 +78,8 @@ func run(ctx context.Context, k *hostnode.Kubelet, kubeconfig, ipv6 string) erro
 		}
 	}
 	adaptation.SetPluginRequestTimeout(nriTimeout)
-	if k.NRI, err = hostnode.ServeNRI("/var/run/nri", &k.Running); err != nil {
+	k.NRI, err = hostnode.ServeNRI("/var/run/nri", &k.Running)
+	if err != nil {
 		return fmt.Errorf("serve NRI: %w", err)
 	}
 	for err := createNode(ctx, k, ipv6); err != nil && !apierrors.IsAlreadyExists(err); err = createNode(ctx, k, ipv6) {

@@ -24,7 +24,8 @@ func probeReadiness(s *hostnode.Sandbox, c hostnode.Container, p *hostnode.Proce
 		ctx, cancel := context.WithTimeout(p.Alive, time.Duration(c.ReadinessProbe.TimeoutSeconds)*time.Second)
 		failures++
 		if probe(ctx, s, c, p, env) {
-			failures, period = 0, 4*time.Second
+			failures = 0
+			period = 4 * time.Second
 			p.Ready.Store(true)
 		} else if failures >= c.ReadinessProbe.FailureThreshold {
 			period = time.Second
@@ -37,7 +38,8 @@ func probeReadiness(s *hostnode.Sandbox, c hostnode.Container, p *hostnode.Proce
 func probe(ctx context.Context, s *hostnode.Sandbox, c hostnode.Container, p *hostnode.Process, env []string) bool {
 	if action := c.ReadinessProbe.Exec; action != nil {
 		cmd := exec.CommandContext(ctx, "nsenter", "-t", strconv.Itoa(p.PID), "-m", "-n", "-p", "-u", "--")
-		cmd.Args, cmd.Env = append(cmd.Args, action.Command...), env
+		cmd.Args = append(cmd.Args, action.Command...)
+		cmd.Env = env
 		return cmd.Run() == nil
 	}
 	action := c.ReadinessProbe.HTTPGet

@@ -96,7 +96,8 @@ func (r *runtime) describe(ctx context.Context, s *hostnode.Sandbox, c hostnode.
 	}
 	for _, v := range c.Env {
 		if v.ValueFrom != nil {
-			if v.Value, err = r.valueFrom(ctx, s.Pod, v.ValueFrom); err != nil {
+			v.Value, err = r.valueFrom(ctx, s.Pod, v.ValueFrom)
+			if err != nil {
 				return nil, fmt.Errorf("variable %s: %w", v.Name, err)
 			}
 		}

@@ -35,11 +35,13 @@ func (r *runtime) volume(ctx context.Context, pod *corev1.Pod, v corev1.Volume) 
 	case v.EmptyDir != nil:
 		kind = "empty-dir"
 	case v.ConfigMap != nil:
-		kind, sources = "configmap", []corev1.VolumeProjection{{
+		kind = "configmap"
+		sources = []corev1.VolumeProjection{{
 			ConfigMap: &corev1.ConfigMapProjection{LocalObjectReference: v.ConfigMap.LocalObjectReference},
 		}}
 	case v.Projected != nil:
-		kind, sources = "projected", v.Projected.Sources
+		kind = "projected"
+		sources = v.Projected.Sources
 	default:
 		return "", errors.New("its type is not modelled: use hostPath, emptyDir, configMap or projected")
 	}

@@ -60,7 +60,8 @@ func ask(args []string) error {
 		if !isInclude || strings.HasPrefix(dir, sources) {
 			continue
 		}
-		r.Args[i], r.Headers[i] = "-I", map[string][]byte{} // The directory's name must not prevent a reuse.
+		r.Args[i] = "-I"
+		r.Headers[i] = map[string][]byte{} // The directory's name must not prevent a reuse.
 		files, _ := filepath.Glob(dir + "/*.h")
 		for _, file := range files {
 			data, err := os.ReadFile(file)
@@ -120,7 +121,8 @@ func (c *compiler) compile(body []byte, result string) error {
 	for i := range r.Args {
 		if files, ok := r.Headers[i]; ok {
 			dir := fmt.Sprintf("/%s/%d", filepath.Base(temp), i)
-			r.Args[i], err = "-I"+dir, errors.Join(err, os.Mkdir(c.root+dir, 0o755))
+			r.Args[i] = "-I" + dir
+			err = errors.Join(err, os.Mkdir(c.root+dir, 0o755))
 			for name, data := range files {
 				err = errors.Join(err, os.WriteFile(filepath.Join(c.root, dir, filepath.Base(name)), data, 0o644))
 			}
@@ -131,7 +133,8 @@ func (c *compiler) compile(body []byte, result string) error {
 	}
 	var messages bytes.Buffer
 	clang := exec.Command("/usr/lib/llvm-19/bin/clang", r.Args...)
-	clang.Dir, clang.Stderr = "/", &messages
+	clang.Dir = "/"
+	clang.Stderr = &messages
 	clang.SysProcAttr = &syscall.SysProcAttr{Chroot: c.root, Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	object, err := clang.Output()
 	if err != nil {

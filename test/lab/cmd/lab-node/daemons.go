@@ -62,7 +62,8 @@ func (ds *daemons) start(spec guest.Daemon) (*daemon, error) {
 	d := &daemon{spec: spec, done: make(chan struct{})}
 	d.cmd = exec.Command(spec.Args[0], spec.Args[1:]...)
 	d.cmd.Env = append(environment, spec.Env...)
-	d.cmd.Stdout, d.cmd.Stderr = log, log
+	d.cmd.Stdout = log
+	d.cmd.Stderr = log
 	d.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := d.cmd.Start(); err != nil {
 		return nil, fmt.Errorf("daemon %s: %w", spec.Name, err)

@@ -34,7 +34,8 @@ func initProcess(prepare func() (*guest.Config, error)) error {
 	for {
 		agent := exec.Command(self, "agent")
 		agent.Env = environment
-		agent.Stdout, agent.Stderr = os.Stdout, os.Stderr
+		agent.Stdout = os.Stdout
+		agent.Stderr = os.Stderr
 		if err := agent.Start(); err != nil {
 			return fmt.Errorf("starting the agent: %w", err)
 		}

@@ -64,7 +64,8 @@ func addDeviceFiles() error {
 		"null": {1, 3}, "zero": {1, 5}, "full": {1, 7}, "random": {1, 8}, "urandom": {1, 9}, "tty": {5, 0},
 		"net/tun": {10, 200},
 	} {
-		path, device := "/dev/"+name, int(unix.Mkdev(number[0], number[1]))
+		path := "/dev/" + name
+		device := int(unix.Mkdev(number[0], number[1]))
 		errs = append(errs, unix.Mknod(path, unix.S_IFCHR, device), os.Chmod(path, 0o666))
 	}
 	return errors.Join(errs...)

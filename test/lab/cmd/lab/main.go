@@ -187,7 +187,8 @@ func execCommand(opts *lab.Options) *cobra.Command {
 			}
 			var stdin []byte
 			if useStdin {
-				if stdin, err = io.ReadAll(os.Stdin); err != nil {
+				stdin, err = io.ReadAll(os.Stdin)
+				if err != nil {
 					return err
 				}
 			}

@@ -41,7 +41,8 @@ var servers = map[string]func() *cobra.Command{
 func main() {
 	name := filepath.Base(os.Args[0])
 	if name != "kubectl" && servers[name] == nil && len(os.Args) > 1 {
-		name, os.Args = os.Args[1], os.Args[1:]
+		name = os.Args[1]
+		os.Args = os.Args[1:]
 	}
 	if name == "kubectl" {
 		logs.GlogSetter(kubectl.GetLogVerbosity(os.Args)) //nolint:errcheck // a bad level is reported by the command itself

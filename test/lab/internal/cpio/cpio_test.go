@@ -31,7 +31,8 @@ func TestWriter(t *testing.T) {
 	}
 	dir := t.TempDir()
 	cmd := exec.Command(program, "-i", "--quiet")
-	cmd.Dir, cmd.Stdin = dir, &buf
+	cmd.Dir = dir
+	cmd.Stdin = &buf
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	data, err := os.ReadFile(filepath.Join(dir, "d", "file"))

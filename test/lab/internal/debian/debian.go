@@ -182,7 +182,8 @@ func (a *Archive) apt(ctx context.Context, dir, program string, args ...string) 
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "LC_ALL=C", "DEBIAN_FRONTEND=noninteractive")
 	var stdout, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
 	if err := cmd.Run(); err != nil {
 		text := strings.TrimSpace(stderr.String() + stdout.String())
 		return "", fmt.Errorf("%s %s: %w\n%s", program, args[0], err, text[:min(len(text), 4000)])
@@ -214,7 +215,8 @@ func Unpack(ctx context.Context, dir, root string) error {
 		tar := exec.CommandContext(ctx, "tar", "--extract", "--keep-directory-symlink", "--directory", root)
 		var ofUnpack, ofTar bytes.Buffer
 		unpack.Stderr, tar.Stderr = &ofUnpack, &ofTar
-		if tar.Stdin, err = unpack.StdoutPipe(); err != nil {
+		tar.Stdin, err = unpack.StdoutPipe()
+		if err != nil {
 			return err
 		}
 		err := errors.Join(unpack.Start(), tar.Run(), unpack.Wait())

@@ -68,7 +68,9 @@ func parseList(text string) []source {
 		if len(fields) < 3 {
 			continue
 		}
-		s.uris, s.suites, s.components = fields[:1], fields[1:2], fields[2:]
+		s.uris = fields[:1]
+		s.suites = fields[1:2]
+		s.components = fields[2:]
 		out = append(out, s)
 	}
 	return out

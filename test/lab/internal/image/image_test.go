@@ -17,7 +17,8 @@ import (
 
 func entries(t *testing.T, data []byte) (names []string, content map[string][]byte, headers map[string]*tar.Header) {
 	t.Helper()
-	content, headers = map[string][]byte{}, map[string]*tar.Header{}
+	content = map[string][]byte{}
+	headers = map[string]*tar.Header{}
 	for r := tar.NewReader(bytes.NewReader(data)); ; {
 		h, err := r.Next()
 		if err == io.EOF {

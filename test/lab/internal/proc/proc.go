@@ -100,7 +100,8 @@ func (s *Spawner) Start(c Command) (*Process, error) {
 	defer log.Close()
 	cmd := exec.Command(c.Args[0], c.Args[1:]...)
 	cmd.Env = append(os.Environ(), c.Env...)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Cloneflags: c.Namespaces}
 	if !s.detach {
 		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL

@@ -31,7 +31,8 @@ func main() {
 		err = cilium.AdaptVendored(dir)
 	case *module:
 		var source cilium.Source
-		if source, err = cilium.OpenSource(ctx, "", repository); err == nil {
+		source, err = cilium.OpenSource(ctx, "", repository)
+		if err == nil {
 			err = source.PrepareCopy(ctx, dir)
 		}
 	default:

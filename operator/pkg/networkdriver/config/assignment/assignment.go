@@ -85,7 +85,8 @@ func (a *Assignment) DeleteNode(name string) {
 }
 
 func (a *Assignment) match(c matchedConfig, node string, matches bool) {
-	if a.isStale = a.isStale || c.nodes.Has(node) != matches; matches {
+	a.isStale = a.isStale || c.nodes.Has(node) != matches
+	if matches {
 		c.nodes.Insert(node)
 	} else {
 		c.nodes.Delete(node)
@@ -95,7 +96,8 @@ func (a *Assignment) match(c matchedConfig, node string, matches bool) {
 // SetConfig adds a config or changes it.
 func (a *Assignment) SetConfig(config Config) {
 	c := matchedConfig{config, sets.New[string]()}
-	a.configs[c.Name], a.isStale = c, true
+	a.configs[c.Name] = c
+	a.isStale = true
 	for name, set := range a.nodes {
 		a.match(c, name, c.Selector.Matches(set))
 	}
@@ -116,7 +118,8 @@ func (a *Assignment) Resolve() Changes {
 		return Changes{}
 	}
 	order := slices.SortedFunc(maps.Values(a.configs), func(x, y matchedConfig) int { return x.before(y.Config) })
-	owners, verdicts := make(map[string]string, len(a.nodes)), map[string]Verdict{}
+	owners := make(map[string]string, len(a.nodes))
+	verdicts := map[string]Verdict{}
 	for _, c := range order {
 		contested := map[string][]string{}
 		for node := range c.nodes {
@@ -128,7 +131,9 @@ func (a *Assignment) Resolve() Changes {
 		if i := slices.IndexFunc(order, func(earlier matchedConfig) bool { return contested[earlier.Name] != nil }); i >= 0 {
 			nodes := contested[order[i].Name]
 			slices.Sort(nodes)
-			v.Winner, v.Contested, v.Sample = order[i].Name, len(nodes), slices.Clone(nodes[:min(len(nodes), sampleSize)])
+			v.Winner = order[i].Name
+			v.Contested = len(nodes)
+			v.Sample = slices.Clone(nodes[:min(len(nodes), sampleSize)])
 		} else {
 			for node := range c.nodes {
 				owners[node] = c.Name
@@ -140,7 +145,9 @@ func (a *Assignment) Resolve() Changes {
 		Nodes:   changedKeys(a.owners, owners, func(x, y string) bool { return x == y }),
 		Configs: changedKeys(a.verdicts, verdicts, func(x, y Verdict) bool { return reflect.DeepEqual(x, y) }),
 	}
-	a.owners, a.verdicts, a.isStale = owners, verdicts, false
+	a.owners = owners
+	a.verdicts = verdicts
+	a.isStale = false
 	return changes
 }
 

@@ -151,7 +151,8 @@ func TestNodeComesBack(t *testing.T) {
 
 // reference states the assignment rule without remembering what each selector matches.
 func reference(nodes map[string]map[string]string, configs []Config) (owners map[string]string, winners map[string]string) {
-	owners, winners = map[string]string{}, map[string]string{}
+	owners = map[string]string{}
+	winners = map[string]string{}
 	configs = slices.SortedFunc(slices.Values(configs), Config.before)
 	rank := map[string]int{}
 	for i, c := range configs {
@@ -183,7 +184,8 @@ func TestAgainstReference(t *testing.T) {
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		a := New()
-		nodes, configs := map[string]map[string]string{}, map[string]Config{}
+		nodes := map[string]map[string]string{}
+		configs := map[string]Config{}
 		told := map[string]string{}
 		verdicts := map[string]Verdict{}
 		for range 150 {

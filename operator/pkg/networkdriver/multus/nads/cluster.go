@@ -76,12 +76,16 @@ type nadVersion struct{ object, namespace, options string }
 
 // read reads the objects from the cache, with the reconciler's own writes.
 func (r *reconciler) read(ctx context.Context) (*cluster, error) {
-	templates, networks := &resourceapi.ResourceClaimTemplateList{}, &v2alpha1.CiliumNetworkDriverNetworkList{}
-	classes, namespaces, nads := &resourceapi.DeviceClassList{}, &metav1.PartialObjectMetadataList{},
-		&unstructured.UnstructuredList{}
+	templates := &resourceapi.ResourceClaimTemplateList{}
+	networks := &v2alpha1.CiliumNetworkDriverNetworkList{}
+	classes := &resourceapi.DeviceClassList{}
+	namespaces := &metav1.PartialObjectMetadataList{}
+	nads := &unstructured.UnstructuredList{}
 	namespaces.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("NamespaceList"))
 	nads.SetGroupVersionKind(groupVersion.WithKind(kind + "List"))
-	from, nodes, shared := r.cache, &nodeconfigs.List{}, client.UnsafeDisableDeepCopy
+	from := r.cache
+	nodes := &nodeconfigs.List{}
+	shared := client.UnsafeDisableDeepCopy
 	if err := cmp.Or(
 		from.List(ctx, templates, shared, client.MatchingLabels{multus.AttachmentLabel: "true"}),
 		from.List(ctx, networks, shared), from.List(ctx, classes, shared),
@@ -169,7 +173,8 @@ func tenantsOf(namespaces []metav1.PartialObjectMetadata, classes []resourceapi.
 		allowed := multus.SplitList(class.Annotations[multus.ClassNamespacesAnnotation])
 		for name, t := range tenants {
 			if slices.Contains(allowed, name) || slices.Contains(allowed, "*") {
-				t.classes, t.version = append(t.classes, class), t.version+" "+class.ResourceVersion
+				t.classes = append(t.classes, class)
+				t.version = t.version + " " + class.ResourceVersion
 			}
 		}
 	}
@@ -186,7 +191,8 @@ func (r *reconciler) convertAll(
 	for i := range objects {
 		o := &objects[i]
 		key := client.ObjectKeyFromObject(o)
-		t, n := tenants[key.Namespace], r.converted[key]
+		t := tenants[key.Namespace]
+		n := r.converted[key]
 		if t == nil {
 			continue
 		}
@@ -197,7 +203,8 @@ func (r *reconciler) convertAll(
 				err: errWaiting,
 			}
 		}
-		nads, converted[key] = append(nads, n), n
+		nads = append(nads, n)
+		converted[key] = n
 	}
 	r.converted = converted
 	slices.SortFunc(nads, func(a, b *nad) int {
@@ -209,7 +216,8 @@ func (r *reconciler) convertAll(
 			n.convert(options)
 		}
 		if err := n.omitNewerFields(r.crds); err != nil {
-			n.forms, n.err = nil, err
+			n.forms = nil
+			n.err = err
 		}
 	}
 	return nads
@@ -218,13 +226,16 @@ func (r *reconciler) convertAll(
 func (n *nad) convert(options convert.Options) {
 	object := manifest.Object{Content: n.object.Object}
 	d, err := convert.NewDefinition(object, n.classes, options)
-	if n.digest, n.err = convert.Digest(object), err; err != nil {
+	n.digest = convert.Digest(object)
+	n.err = err
+	if err != nil {
 		return
 	}
 	if d.Network != nil {
 		n.subnets = subnetsOf(d.Network)
 	}
-	if n.forms = []*convert.Definition{d}; d.Sharing != nil {
+	n.forms = []*convert.Definition{d}
+	if d.Sharing != nil {
 		n.forms = append(n.forms, d.Sharing)
 	}
 }
@@ -243,7 +254,8 @@ func (n *nad) omitNewerFields(crds CRDs) error {
 		}
 		for _, path := range omitted {
 			d = new(*d) // The memos know a form by its address.
-			n.forms[i], d.Network = d, &wanted.Spec
+			n.forms[i] = d
+			d.Network = &wanted.Spec
 			d.Notes = append(slices.Clip(d.Notes), "its network lacks "+path+" until the driver's CRDs are upgraded")
 		}
 	}

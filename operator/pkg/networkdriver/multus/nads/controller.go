@@ -105,7 +105,8 @@ func setup(shared manager.Manager, settings Settings, crds CRDs) error {
 	})
 	// The status of a network changes with every pod.
 	statusChanged := predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) bool {
-		a, b := e.ObjectOld.(*network), e.ObjectNew.(*network)
+		a := e.ObjectOld.(*network)
+		b := e.ObjectNew.(*network)
 		return a.UID != b.UID || countsAddresses(a) != countsAddresses(b) || isConflicting(a) != isConflicting(b) ||
 			refusesClaims(a) != refusesClaims(b)
 	}}

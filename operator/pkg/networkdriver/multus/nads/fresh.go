@@ -26,7 +26,8 @@ type recent map[client.ObjectKey]string
 
 func (r recent) add(written client.Object, err error) {
 	key := client.ObjectKeyFromObject(written)
-	if r[key] = ""; err == nil {
+	r[key] = ""
+	if err == nil {
 		r[key] = written.GetResourceVersion()
 	}
 }
@@ -37,7 +38,8 @@ func catchUp[T any, P interface {
 	client.Object
 }](ctx context.Context, api client.Reader, writes recent, cached map[client.ObjectKey]P, counts func(P) bool) error {
 	for key, written := range writes {
-		old, now := cached[key], P(new(T))
+		old := cached[key]
+		now := P(new(T))
 		if old != nil && old.GetResourceVersion() == written {
 			delete(writes, key)
 			continue
@@ -46,7 +48,8 @@ func catchUp[T any, P interface {
 		case client.IgnoreNotFound(err) != nil:
 			return err
 		case err == nil && counts(now):
-			cached[key], writes[key] = now, now.GetResourceVersion()
+			cached[key] = now
+			writes[key] = now.GetResourceVersion()
 		case old != nil:
 			delete(cached, key)
 		default:

@@ -38,7 +38,8 @@ func TestEditKeepsTheAdministratorsSettings(t *testing.T) {
 	f := newFixture(t, false)
 	f.migrate(true, f.put("red/a", inRange("10.1.0.0/24"), ""))
 	n := f.networkOf("red/a")
-	n.Spec.AddressOwner, n.Spec.DuplicateAddressDetection = v2alpha1.AddressOwnerVirtualMachine, v2alpha1.DetectionPrevent
+	n.Spec.AddressOwner = v2alpha1.AddressOwnerVirtualMachine
+	n.Spec.DuplicateAddressDetection = v2alpha1.DetectionPrevent
 	n.Spec.Subnets[0].StaticRanges = []v2alpha1.AddressRange{{From: "10.1.0.5", To: "10.1.0.9"}}
 	require.NoError(t, f.Update(t.Context(), n))
 
@@ -230,7 +231,8 @@ func (c *countedGets) Get(ctx context.Context, key client.ObjectKey, into client
 
 // A pass must not try each edit of a backlog whose NADs have been deleted meanwhile.
 func TestOutdatedBacklog(t *testing.T) {
-	f, cached := newFixture(t, false), &unstructured.UnstructuredList{}
+	f := newFixture(t, false)
+	cached := &unstructured.UnstructuredList{}
 	for i := range 2 * maxExchange {
 		f.put(fmt.Sprint("blue/a", i), `"mtu": 1400`, "")
 	}
@@ -241,7 +243,8 @@ func TestOutdatedBacklog(t *testing.T) {
 	}
 	require.NoError(t, f.DeleteAllOf(t.Context(), newNAD(), client.InNamespace("blue")))
 	api := &countedGets{Reader: f}
-	f.reconciler.cache, f.reconciler.api = frozen{f, []client.ObjectList{cached}}, api
+	f.reconciler.cache = frozen{f, []client.ObjectList{cached}}
+	f.reconciler.api = api
 	f.pass()
 	require.Positive(t, api.count)
 	require.Less(t, api.count, maxExchange)
@@ -313,7 +316,8 @@ func TestEditsThatNeedEachOtherTakeTurns(t *testing.T) {
 		"each takes the next range": func(i, version int) string { return fmt.Sprintf("10.1.%d.0/24", (i+version)%nads) },
 		"all share a range":         func(_, version int) string { return fmt.Sprintf("10.1.0.0/%d", 24-version) },
 	} {
-		f, writes := newFixture(t, false), 0
+		f := newFixture(t, false)
+		writes := 0
 		f.reconciler.writer = countedWrites{f, &writes}
 		f.reconciler.dryRunner = countedWrites{f.reconciler.dryRunner, &writes}
 		for version := range 2 {
@@ -387,7 +391,8 @@ func TestEditKeepsButCannotMoveLiftedCheck(t *testing.T) {
 		f := newFixture(t, false)
 		f.migrate(true, f.put("red/a", inRange("10.1.0.0/24"), ""))
 		n := f.networkOf("red/a")
-		n.Spec.AllowSpoofing, n.Spec.Interface = lifted.AllowSpoofing, lifted.Interface
+		n.Spec.AllowSpoofing = lifted.AllowSpoofing
+		n.Spec.Interface = lifted.Interface
 		n.Spec.AllowInfrastructure = lifted.AllowInfrastructure
 		require.NoError(t, f.Update(t.Context(), n))
 		f.put("red/a", inRange("10.1.0.0/23"), "")

@@ -70,7 +70,9 @@ func refusesClaims(n *network) bool {
 
 // sameSettings compares all but the namespaces, the pools and the policy, which have their own rules.
 func sameSettings(a, b networkSpec) bool {
-	a.NamespaceSelector, a.Pools, a.Policy = b.NamespaceSelector, b.Pools, b.Policy
+	a.NamespaceSelector = b.NamespaceSelector
+	a.Pools = b.Pools
+	a.Policy = b.Policy
 	return equality.Semantic.DeepEqual(a, b)
 }
 
@@ -141,7 +143,8 @@ func (s Settings) forNADs(n *network, nads []client.ObjectKey) *network {
 	var names []string
 	namespaces := sets.New[v2alpha1.LabelValue]()
 	for _, nad := range nads {
-		names, namespaces = append(names, nad.String()), namespaces.Insert(v2alpha1.LabelValue(nad.Namespace))
+		names = append(names, nad.String())
+		namespaces = namespaces.Insert(v2alpha1.LabelValue(nad.Namespace))
 	}
 	// A new NAD never takes the place of one for which policies are enforced.
 	kept := sets.List(sets.New(attachmentsOf(n)...).Intersection(sets.New(names...)))

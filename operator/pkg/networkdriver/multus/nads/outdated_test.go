@@ -20,7 +20,8 @@ func (withoutHostname) Omit(_ string, object runtime.Object) ([]string, error) {
 		return nil, nil
 	}
 	stored := *dhcp
-	stored.SendHostname, object.(*network).Spec.DHCP = false, &stored
+	stored.SendHostname = false
+	object.(*network).Spec.DHCP = &stored
 	return []string{"spec.dhcp.sendHostname"}, nil
 }
 

@@ -77,7 +77,10 @@ func (p *placer) place() {
 	p.reset()
 	var changed, added, outdated []*request
 	for _, r := range p.requests {
-		r.form, r.slot, r.refusal, r.keepsTemplate = nil, nil, r.invalid, false
+		r.form = nil
+		r.slot = nil
+		r.refusal = r.invalid
+		r.keepsTemplate = false
 		switch {
 		case r.refusal != nil:
 		case r.current != nil && p.join(r, p.slotOf[r.current]), !r.hasChanged && r.forms[0].Network == nil && p.provide(r) == nil:
@@ -113,12 +116,14 @@ func (p *placer) place() {
 }
 
 func (p *placer) reset() {
-	p.slots, p.slotOf = nil, make(map[*network]*slot, len(p.networks))
+	p.slots = nil
+	p.slotOf = make(map[*network]*slot, len(p.networks))
 	p.bySubnet = make(map[netip.Prefix][]*slot, len(p.networks))
 	for _, n := range p.networks {
 		if p.byName[n.Name] != nil {
 			s := &slot{present: n, wanted: n, facts: p.memos.factsOf(n)}
-			p.slots, p.slotOf[n] = append(p.slots, s), s
+			p.slots = append(p.slots, s)
+			p.slotOf[n] = s
 			p.index(s)
 		}
 	}
@@ -185,7 +190,9 @@ func (r *request) mayEnter(s *slot) bool {
 
 func (r *request) take(s *slot, form *convert.Definition) bool {
 	if form != nil {
-		r.form, r.slot, s.isFixed = form, s, true
+		r.form = form
+		r.slot = s
+		s.isFixed = true
 	}
 	return form != nil
 }
@@ -207,7 +214,8 @@ func (p *placer) formFor(r *request, n *network) *convert.Definition {
 	}
 	for _, d := range r.forms {
 		hasPools := n.Spec.Device == nil && (len(n.Spec.Pools) == 0 || sets.New(n.Spec.Pools...).HasAll(d.Network.Pools...))
-		wanted, e := managedby.KeepBesideNAD(*d.Network, n.Spec), enforcementOf(&n.Spec)
+		wanted := managedby.KeepBesideNAD(*d.Network, n.Spec)
+		e := enforcementOf(&n.Spec)
 		if lists(n, r.key) {
 			wanted = d.Over(n.Spec)
 		}
@@ -260,7 +268,8 @@ func (p *placer) provide(r *request) error {
 		return errOverlap
 	}
 	s := &slot{wanted: liveNetwork(p.freeName(r), d)}
-	p.slots, s.facts = append(p.slots, s), &facts{subnets: subnetsOf(d.Network)}
+	p.slots = append(p.slots, s)
+	s.facts = &facts{subnets: subnetsOf(d.Network)}
 	p.index(s)
 	r.take(s, d)
 	return nil
@@ -303,7 +312,9 @@ func (p *placer) obstacles(d *convert.Definition) (obstacles []*slot) {
 	}
 	for s := range p.neighbors(d) {
 		if p.overlaps(d, s) && p.stays(s) {
-			if obstacles, *last = append(obstacles, s), s.wanted.Name; s.isFixed || len(obstacles) > 1 {
+			obstacles = append(obstacles, s)
+			*last = s.wanted.Name
+			if s.isFixed || len(obstacles) > 1 {
 				break
 			}
 		}
@@ -352,7 +363,8 @@ func (p *placer) change(s *slot, r *request, d *convert.Definition) bool {
 		!r.take(s, p.formFor(r, n)) {
 		return false
 	}
-	s.wanted, s.facts = n, &facts{listed: s.listed, subnets: subnetsOf(&n.Spec)}
+	s.wanted = n
+	s.facts = &facts{listed: s.listed, subnets: subnetsOf(&n.Spec)}
 	p.index(s)
 	return true
 }
@@ -372,7 +384,8 @@ func (p *placer) hasOtherForm(r *request) bool {
 
 // movesPermission reports whether a form would take the administrator's permission to another L2 segment.
 func movesPermission(n *network, d *convert.Definition) bool {
-	from, to := &n.Spec, d.Network
+	from := &n.Spec
+	to := d.Network
 	return (from.AllowChosenMAC || liftedCheck(from) != "") && (from.Vlan != to.Vlan ||
 		from.VlanProtocol != to.VlanProtocol || len(from.Pools) > 0 && !sets.New(from.Pools...).HasAll(to.Pools...))
 }
@@ -408,7 +421,8 @@ func (p *placer) freeName(r *request) string {
 		return former
 	}
 	for name := r.key.String(); ; {
-		if name = multus.LiveNetworkPrefix + digest(name); !isTaken(name) {
+		name = multus.LiveNetworkPrefix + digest(name)
+		if !isTaken(name) {
 			return name
 		}
 	}

@@ -72,7 +72,9 @@ func newPlan(s Settings, c *cluster, blocked map[client.ObjectKey]error, t passL
 			}
 		}
 	}
-	p.statics, p.reserving, p.nadsByName = p.findStatics(), sync.OnceValue(c.findReserving), sync.OnceValue(c.indexNADs)
+	p.statics = p.findStatics()
+	p.reserving = sync.OnceValue(c.findReserving)
+	p.nadsByName = sync.OnceValue(c.indexNADs)
 	result := &plan{waiting: sets.New[string]()}
 	for _, nad := range c.nads {
 		// The output of kubectl ndev convert stays until its NAD changes, because that command had more input.
@@ -201,14 +203,16 @@ func (p *placer) newRequest(nad *nad, blocked error) *request {
 	n := p.byName[name]
 	if n != nil && (isOwn(n) && slices.Contains(p.memos.factsOf(n).listed, nad.name) && isLive(t) ||
 		!isOwn(n) && netpolicy.Selects(n, nad.namespaceLabels)) {
-		r.current, r.forMachines = n, n.Spec.AddressOwner == v2alpha1.AddressOwnerVirtualMachine
+		r.current = n
+		r.forMachines = n.Spec.AddressOwner == v2alpha1.AddressOwnerVirtualMachine
 		// A lenient spec.policy on the operator's network may be only the cluster's default.
 		if e := enforcementOf(&n.Spec); e == strict || !isOwn(n) {
 			r.least = e
 		}
 	}
 	if t != nil && (!isLive(t) || nad.mayUseClasses(t) && (name == "" || n != nil && r.current == n)) {
-		r.previous, r.previousNetwork = t, name
+		r.previous = t
+		r.previousNetwork = name
 	}
 	if r.invalid == nil {
 		r.invalid = p.checkStatics(r)
@@ -226,7 +230,8 @@ func (r *request) needsCurrent() bool {
 func (p *placer) holdPreviousVersions() (again bool) {
 	for _, r := range p.requests {
 		if r.refusal != nil && !r.holds && r.needsCurrent() {
-			r.holds, again = true, true
+			r.holds = true
+			again = true
 			if errors.Is(r.refusal, errWaiting) {
 				p.hasWaited.Insert(r.key.Namespace)
 			}
@@ -261,19 +266,23 @@ func (p *placer) complete(result *plan) {
 	}
 	needed := make(map[client.ObjectKey]bool, len(p.requests))
 	for _, r := range p.requests {
-		o, name := &outcome{nad: r.nad, template: r.previous, form: r.form, refusal: r.refusal}, ""
+		o := &outcome{nad: r.nad, template: r.previous, form: r.form, refusal: r.refusal}
+		name := ""
 		if r.slot != nil {
-			o.network, name = r.slot.wanted, r.slot.wanted.Name
+			o.network = r.slot.wanted
+			name = r.slot.wanted.Name
 		}
 		if r.keepsTemplate || errors.Is(r.refusal, errWaiting) {
 			o.refusal = errWaiting
 			result.waiting.Insert(r.key.Namespace)
 		} else if r.form != nil {
-			if o.template = p.memos.liveTemplate(r.form, name); digestOf(o.template) == digestOf(p.templates[r.key]) {
+			o.template = p.memos.liveTemplate(r.form, name)
+			if digestOf(o.template) == digestOf(p.templates[r.key]) {
 				o.template = p.templates[r.key]
 			}
 		}
-		result.outcomes, needed[r.key] = append(result.outcomes, o), o.template != nil
+		result.outcomes = append(result.outcomes, o)
+		needed[r.key] = o.template != nil
 	}
 	for key, t := range p.templates {
 		if isLive(t) && !needed[key] && t.DeletionTimestamp == nil {
@@ -295,6 +304,7 @@ func (p *placer) finish(s *slot, users []client.ObjectKey, bestEffort bool) {
 		}
 	}
 	if equality.Semantic.DeepEqual(s.wanted, s.present) {
-		s.wanted, s.rightFor = s.present, users
+		s.wanted = s.present
+		s.rightFor = users
 	}
 }

@@ -56,7 +56,8 @@ func (r *reconciler) Reconcile(ctx context.Context, _ reconcile.Request) (reconc
 		return reconcile.Result{}, err
 	}
 	// No watch reports that the nodes' L2 segments have changed, or that an event is about to expire.
-	result, p := reconcile.Result{RequeueAfter: lastRetry}, r.admit(ctx, c)
+	result := reconcile.Result{RequeueAfter: lastRetry}
+	p := r.admit(ctx, c)
 	if c.differsFrom(p) {
 		err = r.apply(ctx, c, p)
 		// Each write causes another pass. Without one, a network may be waiting for its status to count an address.
@@ -106,10 +107,12 @@ func (r *reconciler) blocked(c *cluster) map[client.ObjectKey]error {
 // admit returns a plan that has passed a dry run. A template's spec is immutable, so the working one has to be deleted
 // before its successor is created, and must not be if admission would reject the successor.
 func (r *reconciler) admit(ctx context.Context, c *cluster) *plan {
-	blocked, passed := r.blocked(c), map[client.ObjectKey]string{}
+	blocked := r.blocked(c)
+	passed := map[client.ObjectKey]string{}
 	maps.DeleteFunc(r.pausedUntil, func(_ string, end time.Time) bool { return time.Now().After(end) })
 	for paused := sets.KeySet(r.pausedUntil); ; {
-		p, before := newPlan(r.Settings, c, blocked, passLimits{paused: paused}), len(blocked)
+		p := newPlan(r.Settings, c, blocked, passLimits{paused: paused})
+		before := len(blocked)
 		for _, o := range p.outcomes {
 			if !c.needsTemplate(o) || passed[o.key] == digestOf(o.template) {
 				continue
@@ -120,7 +123,8 @@ func (r *reconciler) admit(ctx context.Context, c *cluster) *plan {
 			} else if err != nil {
 				paused.Insert(o.key.Namespace)
 				delay := min(max(2*r.rejected[o.key].delay, firstRetry), lastRetry)
-				blocked[o.key], r.rejected[o.key] = err, rejection{err, o.version, time.Now(), delay}
+				blocked[o.key] = err
+				r.rejected[o.key] = rejection{err, o.version, time.Now(), delay}
 			} else {
 				passed[o.key] = digestOf(o.template)
 				delete(r.rejected, o.key)
@@ -161,7 +165,8 @@ func (r *reconciler) apply(ctx context.Context, c *cluster, p *plan) error {
 	pauseAfter := func(err error, namespace string) {
 		if err != nil {
 			// Extending a pause would let the passes of a busy namespace keep this one's NADs from being converted.
-			errs, r.pausedUntil[namespace] = append(errs, err), cmp.Or(r.pausedUntil[namespace], time.Now().Add(firstRetry))
+			errs = append(errs, err)
+			r.pausedUntil[namespace] = cmp.Or(r.pausedUntil[namespace], time.Now().Add(firstRetry))
 		}
 	}
 	failed := map[*network]error{}
@@ -179,7 +184,8 @@ func (r *reconciler) apply(ctx context.Context, c *cluster, p *plan) error {
 			pauseAfter(err, o.key.Namespace)
 		}
 		if err != nil {
-			o.refusal, stillUsed[networkOf(c.templates[o.key])] = cmp.Or(o.refusal, err), true
+			o.refusal = cmp.Or(o.refusal, err)
+			stillUsed[networkOf(c.templates[o.key])] = true
 		}
 	}
 	for _, t := range p.obsolete {

@@ -47,7 +47,8 @@ func (noNodes) List(_ context.Context, list client.ObjectList, _ ...client.ListO
 }
 
 func newFixture(t *testing.T, policies bool) *fixture {
-	scheme, builder := runtime.NewScheme(), runtime.NewSchemeBuilder(corev1.AddToScheme, resourceapi.AddToScheme, v2alpha1.AddToScheme)
+	scheme := runtime.NewScheme()
+	builder := runtime.NewSchemeBuilder(corev1.AddToScheme, resourceapi.AddToScheme, v2alpha1.AddToScheme)
 	require.NoError(t, builder.AddToScheme(scheme))
 	f := &fixture{
 		T: t, Client: fake.NewClientBuilder().WithScheme(scheme).WithGlobalResourceVersionCounter().Build(),
@@ -77,7 +78,8 @@ func newFixture(t *testing.T, policies bool) *fixture {
 func (f *fixture) Eventf(regarding, _ runtime.Object, _, reason, action, note string, args ...any) {
 	name := client.ObjectKeyFromObject(regarding.(client.Object)).String()
 	if f.actions[name] != action {
-		f.events[name], f.actions[name] = "", action
+		f.events[name] = ""
+		f.actions[name] = action
 	}
 	f.events[name] += reason + ": " + fmt.Sprintf(note, args...) + "\n"
 }
@@ -145,7 +147,8 @@ func (f *fixture) converge() []*network {
 
 // networkOf returns the network that new pods of a NAD join.
 func (f *fixture) networkOf(name string) *network {
-	t, n := &template{}, &network{}
+	t := &template{}
+	n := &network{}
 	require.NoError(f, f.Get(f.Context(), keyOf(name), t))
 	require.NoError(f, f.Get(f.Context(), client.ObjectKey{Name: networkOf(t)}, n))
 	return n
@@ -197,7 +200,8 @@ func TestNetworksOfEarlierRelease(t *testing.T) {
 		require.NoError(t, err)
 		f.create(liveTemplate(d, name))
 	}
-	before, after := &resourceapi.ResourceClaimTemplateList{}, &resourceapi.ResourceClaimTemplateList{}
+	before := &resourceapi.ResourceClaimTemplateList{}
+	after := &resourceapi.ResourceClaimTemplateList{}
 	require.NoError(t, f.List(t.Context(), before))
 	networks := f.converge()
 	require.NoError(t, f.List(t.Context(), after))
@@ -208,7 +212,8 @@ func TestNetworksOfEarlierRelease(t *testing.T) {
 		networks[0].Spec.Policy)
 
 	t.Log("Without the feature, the network costs nothing again.")
-	f.reconciler.Policies, f.reconciler.memos = false, memos{}
+	f.reconciler.Policies = false
+	f.reconciler.memos = memos{}
 	networks = f.converge()
 	require.Equal(t, old.UID, networks[0].UID)
 	require.Nil(t, networks[0].Spec.Policy)
@@ -222,7 +227,8 @@ func (f *fixture) classes() []resourceapi.DeviceClass {
 
 func TestConvertedNetworkThatNADsShare(t *testing.T) {
 	f := newFixture(t, false)
-	small, large := `"mtu": 1400, `, `"mtu": 9000, `
+	small := `"mtu": 1400, `
+	large := `"mtu": 9000, `
 	f.migrate(false, f.put("red/a", small+inRange("10.1.0.0/24"), v2alpha1.PolicyStrict),
 		f.put("red/b", large+inRange("10.1.0.0/24"), v2alpha1.PolicyStrict))
 	applied := f.converge()[0]
@@ -328,9 +334,11 @@ func TestNADsThatPoliciesCannotName(t *testing.T) {
 func TestTemplateGivesNoAccess(t *testing.T) {
 	f := newFixture(t, false)
 	f.put("red/a", inRange("10.1.0.0/24"), "")
-	want, copied := f.converge(), &template{}
+	want := f.converge()
+	copied := &template{}
 	require.NoError(t, f.Get(t.Context(), keyOf("red/a"), copied))
-	copied.Namespace, copied.ResourceVersion = "blue", ""
+	copied.Namespace = "blue"
+	copied.ResourceVersion = ""
 	f.create(copied)
 	f.put("blue/a", "invalid", "")
 	require.Equal(t, want, f.converge())

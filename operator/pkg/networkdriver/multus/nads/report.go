@@ -52,7 +52,8 @@ func (r *reporter) report(s Settings, p *plan, now time.Time) {
 	isIncomplete := slices.ContainsFunc(p.outcomes, func(o *outcome) bool { return o.network != nil && errors.Is(o.refusal, errWaiting) })
 	for _, o := range p.outcomes {
 		uid := o.uid
-		last, next := r.reported[uid], report{o.generation, digestOf(o.template), s.notesOf(o), now}
+		last := r.reported[uid]
+		next := report{o.generation, digestOf(o.template), s.notesOf(o), now}
 		isDue := now.Sub(last.at) >= repeatProblems && slices.ContainsFunc(next.notes, func(n note) bool {
 			return n.reason == reasonFailed || n.reason == reasonNotReady
 		})

@@ -42,7 +42,8 @@ func BenchmarkFirstPass(b *testing.B) {
 				objects = append(objects, *nad)
 			}
 			pass := func(count int) time.Duration {
-				start, r := time.Now(), &reconciler{crds: &crdschema.Guard{}}
+				start := time.Now()
+				r := &reconciler{crds: &crdschema.Guard{}}
 				c := &cluster{nads: r.convertAll(objects[:count], tenants, convert.Options{}), memos: &r.memos}
 				newPlan(r.Settings, c, map[client.ObjectKey]error{}, passLimits{paused: sets.New[string]()})
 				return time.Since(start)

@@ -58,7 +58,8 @@ func (p *placer) findStatics() map[int32][]*static {
 func sortStatics(statics []*static) {
 	slices.SortFunc(statics, func(a, b *static) int { return a.Addr.Compare(b.Addr) })
 	for i, s := range slices.Backward(statics) {
-		if s.followers = 0; i+1 < len(statics) && s.Namespace == statics[i+1].Namespace {
+		s.followers = 0
+		if i+1 < len(statics) && s.Namespace == statics[i+1].Namespace {
 			s.followers = statics[i+1].followers + 1
 		}
 	}

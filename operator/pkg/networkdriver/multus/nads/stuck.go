@@ -24,7 +24,8 @@ func (p *placer) resolveStuck() {
 	p.unlimited = nil
 	if first := p.firstToGiveWay(stuck); first != nil {
 		// Its range is now free for the next NAD, whose range is then free for another, until its own turn comes.
-		first.previous, first.previousNetwork = nil, ""
+		first.previous = nil
+		first.previousNetwork = ""
 		p.placeAgain()
 		return
 	}
@@ -48,7 +49,8 @@ func (r *request) isProceeding() bool { return r.refusal == nil && r.hasChanged 
 
 // stuckNamespaces returns those whose backlog has only edits left that fail one by one.
 func (p *placer) stuckNamespaces() sets.Set[string] {
-	refused, moving := sets.New[string](), sets.New[string]()
+	refused := sets.New[string]()
+	moving := sets.New[string]()
 	for _, r := range p.requests {
 		if r.isProceeding() || errors.Is(r.refusal, errWaiting) {
 			moving.Insert(r.key.Namespace)

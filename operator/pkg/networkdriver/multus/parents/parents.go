@@ -98,7 +98,8 @@ func (a Allocator) search(
 	ctx context.Context, node string, claims []*resourceapi.ResourceClaim, features structured.Features,
 	used structured.ConsumedCapacityCollection, rules []resourceapi.DeviceTaintRule,
 ) ([]resourceapi.AllocationResult, error) {
-	published, classes := &resourceapi.ResourceSliceList{}, &resourceapi.DeviceClassList{}
+	published := &resourceapi.ResourceSliceList{}
+	classes := &resourceapi.DeviceClassList{}
 	err := errors.Join(a.objects.List(ctx, published, client.MatchingFields{NodeField: node}),
 		a.objects.List(ctx, classes, client.UnsafeDisableDeepCopy))
 	if err != nil {

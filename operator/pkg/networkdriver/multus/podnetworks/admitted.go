@@ -18,7 +18,8 @@ import (
 // keepAdmitted carries the admitted networks over an update, also for a pod of an earlier release, which has no record
 // of them. It warns if the update changes the networks annotation.
 func keepAdmitted(pod, stored *corev1.Pod) (warnings []string) {
-	admitted, requested := multus.AdmittedNetworks(stored.Annotations), pod.Annotations[multus.NetworksAnnotation]
+	admitted := multus.AdmittedNetworks(stored.Annotations)
+	requested := pod.Annotations[multus.NetworksAnnotation]
 	if admitted != "" {
 		metav1.SetMetaDataAnnotation(&pod.ObjectMeta, multus.AdmittedAnnotation, admitted)
 	}

@@ -25,11 +25,13 @@ func (c cluster) attachTwo(t *testing.T, pod *corev1.Pod) {
 	c.awaitTemplates(t, pod)
 	pod.Status.PodIPs = []corev1.PodIP{{IP: "10.244.1.2"}}
 	for i, entry := range pod.Spec.ResourceClaims {
-		template, request := &resourceapi.ResourceClaimTemplate{}, fmt.Sprint("net", i+1)
+		template := &resourceapi.ResourceClaimTemplate{}
+		request := fmt.Sprint("net", i+1)
 		key := client.ObjectKey{Namespace: pod.Namespace, Name: *entry.ResourceClaimTemplateName}
 		require.NoError(t, c.Get(t.Context(), key, template))
 		claim := &resourceapi.ResourceClaim{ObjectMeta: template.Spec.ObjectMeta, Spec: template.Spec.Spec}
-		claim.Namespace, claim.Name = pod.Namespace, pod.Name+"-"+request
+		claim.Namespace = pod.Namespace
+		claim.Name = pod.Name + "-" + request
 		claim.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(pod, corev1.SchemeGroupVersion.WithKind("Pod"))}
 		require.NoError(t, c.Create(t.Context(), claim))
 		claim.Status = statustest.Status(t, pod, statustest.Device{

@@ -75,7 +75,8 @@ func (c cluster) startOperator(t *testing.T) (stop func()) {
 		var err error
 		o, err = newOperator(c.params(t, jobs))
 		require.NoError(t, err)
-		o.host, o.templateGrace = "127.0.0.1", time.Second
+		o.host = "127.0.0.1"
+		o.templateGrace = time.Second
 		require.Error(t, o.ready())
 	})
 	c.awaitAdmission(t, "storage", "")
@@ -139,12 +140,14 @@ func (c cluster) requireStatus(t *testing.T, pod *corev1.Pod, want string) {
 }
 
 func TestAPIMultusAnnotations(t *testing.T) {
-	c, ctx := startCluster(t), t.Context()
+	c := startCluster(t)
+	ctx := t.Context()
 
 	t.Log("While the operator is down, only pods that need it are refused.")
 	c.awaitAdmission(t, "storage", "failed calling webhook")
 	plain, host := newPod("plain", "", 0), newPod("host", "storage", 0)
-	plain.Annotations, host.Spec.HostNetwork = nil, true
+	plain.Annotations = nil
+	host.Spec.HostNetwork = true
 	plain.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "multus-net1", ResourceClaimTemplateName: new("multus-own")}}
 	for _, pod := range []*corev1.Pod{plain, host, newPod("blank", " ", 0)} {
 		require.NoError(t, c.Create(ctx, pod))

@@ -166,7 +166,8 @@ func newOperator(p params) (*operator, error) {
 		settings := nads.Settings{
 			Isolation: p.Config.NetworkDriverNADIsolation, Policies: p.Policies.NetworkDriverPolicies,
 		}
-		if settings.Namespaces, err = labels.Parse(text); err != nil {
+		settings.Namespaces, err = labels.Parse(text)
+		if err != nil {
 			return nil, fmt.Errorf("--network-driver-nad-namespaces: %w", err)
 		}
 		o.Controllers.Add(nads.Component(settings, &o.Controllers.CRDs, p.RESTConfig))
@@ -240,7 +241,8 @@ func (o *operator) newWebhookCache(ctx context.Context) (cache.Cache, error) {
 
 func (o *operator) serve(ctx context.Context, objects client.Reader) error {
 	unlimited := rest.CopyConfig(o.RESTConfig) // earlyTemplates has its own limit
-	unlimited.QPS, unlimited.RateLimiter = -1, nil
+	unlimited.QPS = -1
+	unlimited.RateLimiter = nil
 	writer, err := client.New(unlimited, client.Options{Scheme: o.scheme})
 	if err != nil {
 		return err

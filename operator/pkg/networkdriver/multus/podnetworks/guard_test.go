@@ -27,7 +27,8 @@ import (
 )
 
 func TestGuardRefusesWhatTheMutatorMissed(t *testing.T) {
-	g, m := guard{runsMultus: func(context.Context) bool { return false }}, mutator{objects: fakeObjects(t)}
+	g := guard{runsMultus: func(context.Context) bool { return false }}
+	m := mutator{objects: fakeObjects(t)}
 	pod := newPod("pod", "storage", 0)
 	for _, change := range []func(){
 		func() {},
@@ -51,7 +52,8 @@ func (c cluster) mutatorConfig(t *testing.T) registrationv1.WebhookClientConfig 
 
 // testCallers calls the test's own webhook directly, with and without the secret path.
 func (c cluster) testCallers(t *testing.T) {
-	config, roots := c.mutatorConfig(t), x509.NewCertPool()
+	config := c.mutatorConfig(t)
+	roots := x509.NewCertPool()
 	require.True(t, roots.AppendCertsFromPEM(config.CABundle))
 	caller := &http.Client{Transport: &http.Transport{
 		TLSClientConfig: &tls.Config{RootCAs: roots, ServerName: objectName + ".kube-system.svc"},
@@ -104,7 +106,8 @@ func TestAPIWebhookUpgrade(t *testing.T) {
 		require.Len(t, applied.Webhooks, len(webhooks))
 	}
 	reapply := *present.Webhooks[2].DeepCopy()
-	reapply.Name, reapply.ClientConfig.Service.Path = "multus-reapply.networkdriver.cilium.io", new("/pod-updates")
+	reapply.Name = "multus-reapply.networkdriver.cilium.io"
+	reapply.ClientConfig.Service.Path = new("/pod-updates")
 	ofRelease10 := []registrationv1.MutatingWebhook{present.Webhooks[1], reapply}
 
 	apply(ofRelease10...)

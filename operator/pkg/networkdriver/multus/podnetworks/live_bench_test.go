@@ -26,12 +26,14 @@ import (
 // refused, and while that tenant's NADs are edited and deleted. The operator has its default rate limit.
 func BenchmarkAPINADBesideMany(b *testing.B) {
 	const many, samples = 1000, 31
-	c, ctx := startLiveCluster(b, corev1.LabelMetadataName), b.Context()
+	c := startLiveCluster(b, corev1.LabelMetadataName)
+	ctx := b.Context()
 	require.NoError(b, c.Create(ctx, classOf("eth1", "*")))
 	defer c.runControllers(b, apitest.OperatorConfig(), false)()
 	mirror := c.startMirror(b)
 	isReady := func(key client.ObjectKey) bool {
-		template, n := &resourceapi.ResourceClaimTemplate{}, &network{}
+		template := &resourceapi.ResourceClaimTemplate{}
+		n := &network{}
 		return mirror.Get(ctx, key, template) == nil &&
 			mirror.Get(ctx, client.ObjectKey{Name: parametersOf(template).Network}, n) == nil &&
 			meta.IsStatusConditionTrue(n.Status.Conditions, v2alpha1.ConditionReady)

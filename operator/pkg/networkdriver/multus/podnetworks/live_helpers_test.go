@@ -36,7 +36,8 @@ func startLiveCluster(t testing.TB, namespaces string) cluster {
 	permissions, err := os.ReadFile("../../../../../install/kubernetes/live-nads.yaml")
 	require.NoError(t, err)
 	c.Apply(t, permissions)
-	c.config.NetworkDriverNADNamespaces, c.config.NetworkDriverNADIsolation = namespaces, true
+	c.config.NetworkDriverNADNamespaces = namespaces
+	c.config.NetworkDriverNADIsolation = true
 	return c
 }
 
@@ -45,7 +46,8 @@ func (c cluster) createClaimFrom(
 	t *testing.T, pod *corev1.Pod, template *resourceapi.ResourceClaimTemplate,
 ) *resourceapi.ResourceClaim {
 	claim := &resourceapi.ResourceClaim{ObjectMeta: template.Spec.ObjectMeta, Spec: template.Spec.Spec}
-	claim.Namespace, claim.Name = pod.Namespace, pod.Name
+	claim.Namespace = pod.Namespace
+	claim.Name = pod.Name
 	claim.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(pod, corev1.SchemeGroupVersion.WithKind("Pod"))}
 	require.NoError(t, c.Create(t.Context(), claim))
 	pod.Status.ResourceClaimStatuses = []corev1.PodResourceClaimStatus{
@@ -89,7 +91,8 @@ func (c cluster) createAddress(t *testing.T, n *network, addr netip.Addr, node s
 
 // runControllers runs the webhook and the controllers of NADs, networks, prefixes and policies.
 func (c cluster) runControllers(t testing.TB, flags config.Config, withPolicies bool) (stop func()) {
-	restConfig, log := c.AsOperator(t), slog.New(slog.DiscardHandler)
+	restConfig := c.AsOperator(t)
+	log := slog.New(slog.DiscardHandler)
 	h := hive.New(job.Cell, cell.SimpleHealthCell, networks.Cell, policies.Cell,
 		cell.Provide(config.Config.ManagerSettings, runner.NewManager,
 			func(jobs job.Registry, health cell.Health) job.Group { return jobs.NewGroup(health) },
@@ -103,7 +106,8 @@ func (c cluster) runControllers(t testing.TB, flags config.Config, withPolicies 
 			p.Policies.NetworkDriverPolicies = withPolicies
 			o, err := newOperator(p)
 			if err == nil {
-				o.host, o.templateGrace = "127.0.0.1", time.Second
+				o.host = "127.0.0.1"
+				o.templateGrace = time.Second
 			}
 			return err
 		}))

@@ -49,13 +49,15 @@ func (c cluster) put(t *testing.T, object *unstructured.Unstructured) *unstructu
 func (c cluster) awaitNetworks(t *testing.T, want ...string) (names []string) {
 	t.Helper()
 	apitest.Eventually(t, func(collect *assert.CollectT) {
-		list, got := &v2alpha1.CiliumNetworkDriverNetworkList{}, []string{}
+		list := &v2alpha1.CiliumNetworkDriverNetworkList{}
+		got := []string{}
 		require.NoError(collect, c.List(t.Context(), list))
 		names = nil
 		for _, n := range list.Items {
 			if users := n.Annotations[multus.DefinitionsAnnotation]; users != "" {
 				require.Equal(collect, []string{"macvlan-eth1"}, n.Spec.Pools)
-				got, names = append(got, users+" "+n.Spec.Subnets[0].CIDR), append(names, n.Name)
+				got = append(got, users+" "+n.Spec.Subnets[0].CIDR)
+				names = append(names, n.Name)
 			}
 		}
 		require.ElementsMatch(collect, want, got)
@@ -64,7 +66,8 @@ func (c cluster) awaitNetworks(t *testing.T, want ...string) (names []string) {
 }
 
 func TestAPILiveNADs(t *testing.T) {
-	c, ctx := startLiveCluster(t, "tenant"), t.Context()
+	c := startLiveCluster(t, "tenant")
+	ctx := t.Context()
 	stop := c.startOperator(t)
 
 	t.Log("A migration has converted one NAD. Its class serves other NADs once it is published.")

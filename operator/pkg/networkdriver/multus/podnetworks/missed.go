@@ -65,12 +65,14 @@ func (m missedPods) run(ctx context.Context) error {
 
 func (m missedPods) report(ctx context.Context) (found bool, _ error) {
 	var missed []corev1.Pod
-	for next, more := "", true; more; more = next != "" {
+	next := ""
+	for more := true; more; more = next != "" {
 		pods := &corev1.PodList{}
 		if err := m.api.List(ctx, pods, client.Limit(podsPerPage), client.Continue(next)); err != nil {
 			return false, err
 		}
-		next, missed = pods.Continue, append(missed, slices.DeleteFunc(pods.Items, isServed)...)
+		next = pods.Continue
+		missed = append(missed, slices.DeleteFunc(pods.Items, isServed)...)
 	}
 	// While Multus runs, it serves these pods. It writes their status only once they have a sandbox.
 	if len(missed) > 0 && refuseBesideMultus(ctx, m.api, m.multusNamespaces) == nil {

@@ -24,8 +24,10 @@ func TestMissedPodsAreReported(t *testing.T) {
 		"host network": func(p *corev1.Pod) { p.Spec.HostNetwork = true },
 		"finished":     func(p *corev1.Pod) { p.Status.Phase = corev1.PodSucceeded },
 	} {
-		pod, recorder := &corev1.Pod{}, events.NewFakeRecorder(1)
-		pod.Name, pod.Annotations = "p", map[string]string{multus.NetworksAnnotation: "lan"}
+		pod := &corev1.Pod{}
+		recorder := events.NewFakeRecorder(1)
+		pod.Name = "p"
+		pod.Annotations = map[string]string{multus.NetworksAnnotation: "lan"}
 		change(pod)
 		found, err := missedPods{api: fake.NewClientBuilder().WithObjects(pod).Build(), events: recorder}.report(t.Context())
 		require.NoError(t, err)

@@ -147,7 +147,8 @@ func (m *model) putNAD(key client.ObjectKey, spec nadSpec) {
 	for _, n := range m.networks {
 		if slices.Contains(multus.SplitList(n.Annotations[multus.DefinitionsAnnotation]), key.String()) &&
 			(m.templates[key] == nil || m.templates[key].hasEditedNAD) {
-			n.hasEditedNAD, n.hasNamedOwner = true, n.hasNamedOwner || spec.owner != ""
+			n.hasEditedNAD = true
+			n.hasNamedOwner = n.hasNamedOwner || spec.owner != ""
 		}
 	}
 	m.versions++
@@ -157,7 +158,8 @@ func (m *model) putNAD(key client.ObjectKey, spec nadSpec) {
 	} else {
 		m.create(nad)
 	}
-	m.nads[key], m.stored[key] = spec, nad
+	m.nads[key] = spec
+	m.stored[key] = nad
 }
 
 func (m *model) replaceNAD(nad *unstructured.Unstructured) {
@@ -224,7 +226,8 @@ func (m *model) migrate() {
 	}
 	nadsFirst := pick(m, true, false)
 	for _, key := range sortedKeys(nads) {
-		if m.deleteNAD(key); nadsFirst {
+		m.deleteNAD(key)
+		if nadsFirst {
 			m.putNAD(key, nads[key])
 		}
 	}
@@ -245,7 +248,8 @@ func (m *model) migrate() {
 
 // addOwnSettings adds what the converter derives from a virtual machine in its input, and what no NAD can express.
 func addOwnSettings(n *network) {
-	n.Spec.AddressOwner, n.Spec.DuplicateAddressDetection = v2alpha1.AddressOwnerVirtualMachine, v2alpha1.DetectionPrevent
+	n.Spec.AddressOwner = v2alpha1.AddressOwnerVirtualMachine
+	n.Spec.DuplicateAddressDetection = v2alpha1.DetectionPrevent
 }
 
 // writeNetwork applies a network that a NAD can be equal to, for the namespaces with a label.
@@ -319,7 +323,8 @@ func (m *model) anyLabels() map[string]string {
 }
 
 func (m *model) label(namespace string, labels map[string]string) {
-	if labels[corev1.LabelMetadataName] = namespace; maps.Equal(m.labels[namespace], labels) {
+	labels[corev1.LabelMetadataName] = namespace
+	if maps.Equal(m.labels[namespace], labels) {
 		return
 	}
 	m.t.Log("label namespace", labels)
@@ -329,7 +334,8 @@ func (m *model) label(namespace string, labels map[string]string) {
 
 func (m *model) recreateNamespace(name string) {
 	m.t.Log("recreate namespace", name)
-	ctx, namespace := m.t.Context(), namespaceNamed(name)
+	ctx := m.t.Context()
+	namespace := namespaceNamed(name)
 	m.delete(namespace)
 	m.stopPods(func(p *runningPod) bool { return p.claim.Namespace == name })
 	for _, key := range sortedKeys(m.nads) {

@@ -158,7 +158,8 @@ func (m *model) checkAdministrator(s *snapshot) (problems []error) {
 			strings.Contains(m.networks[name].Annotations[multus.DefinitionsAnnotation], key.String())
 	}
 	for name, applied := range m.networks {
-		want, n := applied.DeepCopy(), s.networks[name]
+		want := applied.DeepCopy()
+		n := s.networks[name]
 		if n != nil && applied.hasEditedNAD && !inUse[name] {
 			want.Spec = *n.Spec.DeepCopy()
 			want.Spec.NamespaceSelector = applied.Spec.NamespaceSelector
@@ -198,7 +199,8 @@ func (m *model) checkAddresses() (problems []error) {
 	if m.networks["fabric"] == nil {
 		return problems
 	}
-	sets, assigned := &v2alpha1.CiliumNetworkDriverPrefixSetList{}, []netip.Prefix{}
+	sets := &v2alpha1.CiliumNetworkDriverPrefixSetList{}
+	assigned := []netip.Prefix{}
 	require.NoError(m.t, m.mirror.List(m.t.Context(), sets))
 	for _, set := range sets.Items {
 		for _, text := range set.Status.Assigned {
@@ -226,8 +228,11 @@ func (m *model) checkVerdicts(s *snapshot) (problems []error) {
 		if !m.isManaged(s, key) {
 			continue
 		}
-		problem, p := "", parametersOf(s.templates[key])
-		switch n, reason := s.networks[p.Network], s.verdicts[key].reason; {
+		problem := ""
+		p := parametersOf(s.templates[key])
+		n := s.networks[p.Network]
+		reason := s.verdicts[key].reason
+		switch {
 		case reason == "":
 			problem = "has no event"
 		case reason == "NotConverted":

@@ -85,7 +85,8 @@ func (m *model) checkClasses() []error {
 		for namespace := range m.labels {
 			if template := access.Template(namespace); m.selects(n, namespace) {
 				for _, request := range template.Spec.Spec.Devices.Requests {
-					request.Exactly.AllocationMode, request.Exactly.Count = resourceapi.DeviceAllocationModeExactCount, 1
+					request.Exactly.AllocationMode = resourceapi.DeviceAllocationModeExactCount
+					request.Exactly.Count = 1
 				}
 				want = append(want, line(template, n.UID, template.Spec))
 			}
@@ -96,7 +97,8 @@ func (m *model) checkClasses() []error {
 			got = append(got, line(o, owner.UID, spec))
 		}
 	}
-	classes, templates := &resourceapi.DeviceClassList{}, &resourceapi.ResourceClaimTemplateList{}
+	classes := &resourceapi.DeviceClassList{}
+	templates := &resourceapi.ResourceClaimTemplateList{}
 	require.NoError(m.t, m.mirror.List(m.t.Context(), classes))
 	require.NoError(m.t, m.mirror.List(m.t.Context(), templates))
 	for _, class := range classes.Items {
@@ -106,7 +108,8 @@ func (m *model) checkClasses() []error {
 		add(&template, template.Spec)
 	}
 	slices.Sort(want)
-	if slices.Sort(got); !slices.Equal(want, got) {
+	slices.Sort(got)
+	if !slices.Equal(want, got) {
 		return []error{fmt.Errorf("classes: want %q, but the networks own %q", want, got)}
 	}
 	return nil

@@ -53,11 +53,13 @@ func (m *model) writeSharedNode(namesParent bool) {
 func (m *model) checkSharedNode() (free []string) {
 	now := &v2alpha1.CiliumNetworkDriverNodeConfig{}
 	require.NoError(m.t, m.Get(m.t.Context(), client.ObjectKeyFromObject(m.shared), now))
-	parents, want := now.Spec.DeviceManagerConfigs.Macvlan.Parents, m.shared.Spec.Pools[0]
+	parents := now.Spec.DeviceManagerConfigs.Macvlan.Parents
+	want := m.shared.Spec.Pools[0]
 	require.Subset(m.t, parents, m.shared.Spec.DeviceManagerConfigs.Macvlan.Parents, "administrator: a parent is lost")
 	var pools []string
 	for _, pool := range now.Spec.Pools {
-		if pools = append(pools, pool.PoolName); pool.PoolName == want.PoolName {
+		pools = append(pools, pool.PoolName)
+		if pool.PoolName == want.PoolName {
 			require.Equal(m.t, []any{want.Claims, want.Filter}, []any{pool.Claims, pool.Filter}, "administrator")
 		}
 		for _, parent := range parents {
@@ -79,7 +81,8 @@ func (m *model) checkSharedNode() (free []string) {
 // anyCommand runs a command, which may refuse.
 func (m *model) anyCommand() author {
 	i := m.random.IntN(len(commandNetworks))
-	name, namespaces := commandNetworks[i], "--namespaces="+pick(m, "green", "amber", "default,green")
+	name := commandNetworks[i]
+	namespaces := "--namespaces=" + pick(m, "green", "amber", "default,green")
 	switch {
 	case m.networks[name] == nil:
 		_ = m.command("create", name, namespaces, "--wait=false", "--macvlan="+pick(m, "eth0", sharedNIC),
@@ -98,7 +101,8 @@ func (m *model) command(verb, name string, flags ...string) error {
 	cmd := ndev.Command(genericiooptions.NewTestIOStreamsDiscard())
 	cmd.SetArgs(append([]string{verb, name, "--kubeconfig", m.Kubeconfig()}, flags...))
 	err := cmd.ExecuteContext(m.t.Context())
-	if m.t.Log("kubectl ndev", verb, name, flags, err); err != nil {
+	m.t.Log("kubectl ndev", verb, name, flags, err)
+	if err != nil {
 		return err
 	}
 	if verb == "delete" {

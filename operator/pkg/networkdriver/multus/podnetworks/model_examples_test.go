@@ -206,7 +206,8 @@ func (m *model) runCommands() {
 func (m *model) nameNADAfterNetwork() {
 	m.setPolicies(true)
 	m.writeGuarded()
-	p, key := m.startMember("green", m.rest().networks[guarded]), client.ObjectKey{Namespace: "green", Name: guarded}
+	p := m.startMember("green", m.rest().networks[guarded])
+	key := client.ObjectKey{Namespace: "green", Name: guarded}
 	require.False(m.t, m.observe().filters[p].Isolated, "the control")
 	m.createPolicy(key, policySpec{networks: guarded})
 	now := m.step(m.observe(), func() author { m.putNAD(key, lan); return author{} })

@@ -90,7 +90,8 @@ func (m *model) setTaint(node string, tainted bool) {
 		return
 	}
 	m.t.Log("node", node, "is tainted:", tainted)
-	if m.tainted[node] = tainted; tainted {
+	m.tainted[node] = tainted
+	if tainted {
 		m.create(taintOf(node))
 	} else {
 		m.delete(taintOf(node))
@@ -103,7 +104,8 @@ func (m *model) startPod(s *snapshot) {
 	if len(usable) == 0 || len(m.nodes) == 0 {
 		return
 	}
-	key, nodes := pick(m, usable...), slices.Sorted(maps.Keys(m.nodes))
+	key := pick(m, usable...)
+	nodes := slices.Sorted(maps.Keys(m.nodes))
 	p := &runningPod{node: pick(m, nodes[0], pick(m, nodes...)), parent: m.nads[key].parent}
 	switch {
 	case pick(m, true, false):
@@ -137,11 +139,13 @@ func (m *model) usedLinks(node, parent string) (used int) {
 // bypassScheduler creates a pod that names its node, and reports whether the operator has allocated its claim.
 func (m *model) bypassScheduler(p *runningPod, nad client.ObjectKey) bool {
 	m.t.Log("start a pod for", nad, "on", p.node)
-	ctx, template := m.t.Context(), &resourceapi.ResourceClaimTemplate{}
+	ctx := m.t.Context()
+	template := &resourceapi.ResourceClaimTemplate{}
 	m.until(func() error { // The webhook has its own cache.
 		m.stop(p)
 		p.pod = newPod("pod-"+string(uuid.NewUUID()), nad.Name, 0)
-		p.pod.Namespace, p.pod.Spec.NodeName = nad.Namespace, p.node
+		p.pod.Namespace = nad.Namespace
+		p.pod.Spec.NodeName = p.node
 		if err := m.Create(ctx, p.pod); err != nil || p.pod.Spec.NodeName == "" {
 			return errors.Join(err, errors.New("a pod of a NAD that says Converted is not admitted to its node"))
 		}

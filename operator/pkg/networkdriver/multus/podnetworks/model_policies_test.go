@@ -100,10 +100,12 @@ func (m *model) startAnyMember(s *snapshot) {
 // startMember gives the pod an address that no other has had, as a DHCP server could.
 func (m *model) startMember(namespace string, n *network) *member {
 	m.versions++
-	name, address := fmt.Sprint("member", m.versions), fmt.Sprintf("2001:db8::%x:%x/64", m.versions>>16, m.versions&0xffff)
+	name := fmt.Sprint("member", m.versions)
+	address := fmt.Sprintf("2001:db8::%x:%x/64", m.versions>>16, m.versions&0xffff)
 	meta := metav1.ObjectMeta{Namespace: namespace, Name: name, Labels: map[string]string{"role": pick(m, roles...)}}
 	p := &member{Pod: newPod(name, "", 0), claim: &resourceapi.ResourceClaim{ObjectMeta: meta}}
-	p.ObjectMeta, p.Spec.ResourceClaims = meta, []corev1.PodResourceClaim{{Name: "net", ResourceClaimName: &name}}
+	p.ObjectMeta = meta
+	p.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "net", ResourceClaimName: &name}}
 	p.claim.Spec.Devices.Requests = []resourceapi.DeviceRequest{
 		{Name: "net", Exactly: &resourceapi.ExactDeviceRequest{DeviceClassName: "vf"}},
 	}
@@ -133,7 +135,8 @@ func (m *model) relabelMember() author {
 
 func (m *model) editPolicy() author {
 	p := pick(m, m.members...)
-	key, names := client.ObjectKey{Namespace: p.Namespace, Name: pick(m, "p", "q")}, []string{"a", "b", "default/a", guarded}
+	key := client.ObjectKey{Namespace: p.Namespace, Name: pick(m, "p", "q")}
+	names := []string{"a", "b", "default/a", guarded}
 	own := guarded
 	if p.network() != guarded {
 		own = pick(m, append(names[:2:2], p.row.Enforcement().Attachments...)...)
@@ -142,7 +145,8 @@ func (m *model) editPolicy() author {
 	if name := pick(m, m.members...).network(); strings.HasPrefix(name, "nad-") {
 		other = pick(m, other, name)
 	}
-	if m.deletePolicy(key); pick(m, true, true, true, false) {
+	m.deletePolicy(key)
+	if pick(m, true, true, true, false) {
 		m.createPolicy(key, policySpec{pick(m, own, own+","+other), pick(m, "", "", "db"), pick(m, "", "app", "db")})
 	}
 	return author{policiesOf: key.Namespace}
@@ -209,7 +213,8 @@ func (m *model) enforce(s *snapshot) map[*member]netpolicy.Filter {
 		return nil
 	}
 	m.awaitPeerSets()
-	rules, filters := &ingressRules{}, map[*member]netpolicy.Filter{}
+	rules := &ingressRules{}
+	filters := map[*member]netpolicy.Filter{}
 	agent := &policy.Enforcer{
 		Logger: slog.New(slog.DiscardHandler), API: dynamic.NewForConfigOrDie(m.RESTConfig), Firewall: rules,
 		Changed: func(string) {},
@@ -226,11 +231,13 @@ func (m *model) enforce(s *snapshot) map[*member]netpolicy.Filter {
 		_, err := agent.Fetch(m.t.Context(), target)
 		require.NoError(m.t, err)
 		rules.last = netpolicy.Filter{}
-		target.At, target.NetNS = podtraffic.Entering, p.Name
+		target.At = podtraffic.Entering
+		target.NetNS = p.Name
 		applied, err := agent.Apply(target)
 		require.NoError(m.t, err)
 		state := applied.Stored().Policy
-		if filters[p] = rules.last; state.Reason == netpolicy.ReasonEnforced || state.Reason == "" {
+		filters[p] = rules.last
+		if state.Reason == netpolicy.ReasonEnforced || state.Reason == "" {
 			m.checkEnforced(s, p, rules.last)
 		}
 	}
@@ -240,7 +247,8 @@ func (m *model) enforce(s *snapshot) map[*member]netpolicy.Filter {
 // checkEnforced checks that each policy that names a pod's network or one of its NADs isolates the pod, and that only the
 // peers of its policies pass, from networks that its namespace may use.
 func (m *model) checkEnforced(s *snapshot, p *member, filter netpolicy.Filter) {
-	names, peers := sets.New(p.row.Enforcement().Attachments...).Insert(p.network()), sets.New[string]()
+	names := sets.New(p.row.Enforcement().Attachments...).Insert(p.network())
+	peers := sets.New[string]()
 	if n := s.networks[p.network()]; n != nil && n.Spec.Policy != nil {
 		names.Insert(n.Spec.Policy.Attachments...)
 	}

@@ -94,7 +94,8 @@ func (c cluster) startMirror(t testing.TB) cache.Cache {
 
 func (m *model) watch() {
 	mirror := m.startMirror(m.root)
-	m.mirror, m.events = mirror, &eventLog{}
+	m.mirror = mirror
+	m.events = &eventLog{}
 	events, err := mirror.GetInformer(m.root.Context(), &corev1.Event{})
 	require.NoError(m.t, err)
 	_, err = events.AddEventHandler(toolscache.ResourceEventHandlerFuncs{AddFunc: m.events.add})
@@ -105,7 +106,8 @@ func (m *model) read(from client.Reader) *snapshot {
 		networks: map[string]*network{}, templates: map[client.ObjectKey]*resourceapi.ResourceClaimTemplate{},
 		verdicts: map[client.ObjectKey]verdict{},
 	}
-	networks, templates := &v2alpha1.CiliumNetworkDriverNetworkList{}, &resourceapi.ResourceClaimTemplateList{}
+	networks := &v2alpha1.CiliumNetworkDriverNetworkList{}
+	templates := &resourceapi.ResourceClaimTemplateList{}
 	require.NoError(m.t, from.List(m.t.Context(), templates, client.HasLabels{multus.AttachmentLabel}))
 	require.NoError(m.t, from.List(m.t.Context(), networks))
 	for i, n := range networks.Items {

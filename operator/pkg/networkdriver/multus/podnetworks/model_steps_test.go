@@ -68,7 +68,8 @@ func (m *model) step(before access, change func() author) access {
 // the peer's network has just admitted the pod's namespace. The name must not have meant a network before.
 func (m *model) wasInvited(to, from *member, before, after access) bool {
 	gained := func(p *member, has func(*network) bool) bool {
-		was, is := before.networks[p.network()], after.networks[p.network()]
+		was := before.networks[p.network()]
+		is := after.networks[p.network()]
 		return is != nil && has(is) && (was == nil || !has(was))
 	}
 	for key, spec := range m.rules {
@@ -79,7 +80,8 @@ func (m *model) wasInvited(to, from *member, before, after access) bool {
 			lists := func(n *network) bool {
 				return n.Spec.Policy != nil && sets.New(n.Spec.Policy.Attachments...).HasAny(entry, key.Namespace+"/"+entry)
 			}
-			if key.Name = entry; !m.hasNamesake(before.snapshot, key) && (gained(to, lists) || gained(from, lists)) {
+			key.Name = entry
+			if !m.hasNamesake(before.snapshot, key) && (gained(to, lists) || gained(from, lists)) {
 				return true
 			}
 		}

@@ -78,7 +78,8 @@ type model struct {
 // TestAPIModel changes a cluster in random order, and checks the invariants of model_checks_test.go whenever the
 // operator has come to rest. A seed determines the changes, but not how the operator's work interleaves with them.
 func TestAPIModel(t *testing.T) {
-	first, seeds := numberFromEnv(t, "NETWORKDRIVER_MODEL_SEED", 1), numberFromEnv(t, "NETWORKDRIVER_MODEL_SEEDS", defaultSeeds)
+	first := numberFromEnv(t, "NETWORKDRIVER_MODEL_SEED", 1)
+	seeds := numberFromEnv(t, "NETWORKDRIVER_MODEL_SEEDS", defaultSeeds)
 	m := newModel(t)
 	if first == 1 {
 		m.runExamples(t)
@@ -119,7 +120,8 @@ func newModel(t *testing.T) *model {
 
 // start gives a test the same cluster, whatever the earlier ones have done.
 func (m *model) start(t *testing.T, seed int) {
-	m.t, m.random = t, rand.New(rand.NewPCG(uint64(seed), 0))
+	m.t = t
+	m.random = rand.New(rand.NewPCG(uint64(seed), 0))
 	m.clear()
 	for _, node := range nodeNames {
 		m.setNode(node, true)
@@ -172,9 +174,12 @@ func (m *model) resumeOperator() {
 		return
 	}
 	flags := apitest.OperatorConfig()
-	flags.NetworkDriverWriteQPS, flags.NetworkDriverWriteBurst = 1000, 1000
-	flags.LeaderElectionLeaseDuration, flags.LeaderElectionRenewDeadline = time.Minute, 50*time.Second
-	flags.LeaderElectionRetryPeriod, flags.NetworkDriverAddressGracePeriod = 10*time.Second, time.Second
+	flags.NetworkDriverWriteQPS = 1000
+	flags.NetworkDriverWriteBurst = 1000
+	flags.LeaderElectionLeaseDuration = time.Minute
+	flags.LeaderElectionRenewDeadline = 50 * time.Second
+	flags.LeaderElectionRetryPeriod = 10 * time.Second
+	flags.NetworkDriverAddressGracePeriod = time.Second
 	m.stopOperator = m.runControllers(m.root, flags, m.policies)
 }
 
@@ -253,7 +258,8 @@ func (m *model) clear() {
 // compareWithEmptyCluster checks that the present objects give the same result if they are applied in another order.
 func (m *model) compareWithEmptyCluster() {
 	s := m.forgetHistory()
-	want, nads := s.result(), maps.Clone(m.nads)
+	want := s.result()
+	nads := maps.Clone(m.nads)
 	m.t.Log("Applying the final objects to an empty cluster")
 	var steps, refused []func()
 	for _, key := range sortedKeys(nads) {
@@ -276,7 +282,9 @@ func (m *model) compareWithEmptyCluster() {
 		steps = append(steps, func() { m.applyFromGit(name, spec) })
 	}
 	for _, key := range sortedKeys(m.templates) {
-		if template, source := s.templates[key], m.templates[key].source; template != nil && !isLive(template) {
+		template := s.templates[key]
+		source := m.templates[key].source
+		if template != nil && !isLive(template) {
 			steps = append(steps, func() { m.applyTemplate(template, source) })
 		}
 	}

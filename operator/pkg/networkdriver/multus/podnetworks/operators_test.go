@@ -27,7 +27,8 @@ import (
 )
 
 func TestTenantCannotPoseAsMultus(t *testing.T) {
-	objects, daemonSet := fakeObjects(t), multusDaemonSet()
+	objects := fakeObjects(t)
+	daemonSet := multusDaemonSet()
 	daemonSet.Namespace = "blue"
 	require.NoError(t, objects.Create(t.Context(), daemonSet))
 	daemonSet.Status = multusDaemonSet().Status
@@ -115,7 +116,8 @@ func (c cluster) testApplyTwice(t *testing.T) {
 	require.Equal(t, "newer", pod.Spec.Containers[0].Image)
 	manifest.Spec.NodeName = "node2"
 	require.ErrorContains(t, apply(), "pod updates may not change")
-	manifest.Spec.NodeName, manifest.Spec.SecurityContext.Sysctls[0].Value = "node1", "0"
+	manifest.Spec.NodeName = "node1"
+	manifest.Spec.SecurityContext.Sysctls[0].Value = "0"
 	require.ErrorContains(t, apply(), "pod updates may not change")
 	require.NoError(t, c.Delete(t.Context(), pod))
 }

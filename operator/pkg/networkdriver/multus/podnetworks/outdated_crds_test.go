@@ -24,7 +24,8 @@ import (
 
 // testOutdatedCRDs starts the operator under the CRDs of the previous release.
 func (c cluster) testOutdatedCRDs(t *testing.T) {
-	ctx, definitions := t.Context(), apiextensionsclient.NewForConfigOrDie(c.RESTConfig).CustomResourceDefinitions()
+	ctx := t.Context()
+	definitions := apiextensionsclient.NewForConfigOrDie(c.RESTConfig).CustomResourceDefinitions()
 	for _, crd := range crdtest.Outdated(t, "../../../../..") {
 		current, err := definitions.Get(ctx, crd.Name, metav1.GetOptions{})
 		require.NoError(t, err)

@@ -15,7 +15,8 @@ import (
 
 // A DPDK pod gets the injector's volume, and its status while its VF is only prepared.
 func (c cluster) testNetInfo(t *testing.T) {
-	pod, size := newPod("forwarder", "storage", 0), resource.MustParse("1Gi")
+	pod := newPod("forwarder", "storage", 0)
+	size := resource.MustParse("1Gi")
 	pod.Spec.Containers[0].Resources.Limits = corev1.ResourceList{"hugepages-1Gi": size, "memory": size}
 	require.NoError(t, c.Create(t.Context(), pod))
 	var files []string
@@ -54,7 +55,8 @@ func TestNetInfoYieldsToThePod(t *testing.T) {
 
 // The API server calls the webhook, the injector, and the webhook again.
 func TestNetInfoBesideInjector(t *testing.T) {
-	m, pod := mutator{objects: fakeObjects(t)}, newPod("forwarder", "storage", 0)
+	m := mutator{objects: fakeObjects(t)}
+	pod := newPod("forwarder", "storage", 0)
 	_, err := m.mutate(t.Context(), pod, "red")
 	require.NoError(t, err)
 	app := &pod.Spec.Containers[0]
@@ -73,14 +75,16 @@ func TestNetInfoBesideInjector(t *testing.T) {
 // A manifest can be applied again to a pod from before a change of the flag.
 func TestNetInfoCanBeOmitted(t *testing.T) {
 	for omits, volumes := range map[bool]int{true: 0, false: 1} {
-		m, stored := mutator{objects: fakeObjects(t), omitsNetInfo: omits}, newPod("forwarder", "storage", 0)
+		m := mutator{objects: fakeObjects(t), omitsNetInfo: omits}
+		stored := newPod("forwarder", "storage", 0)
 		stored.Namespace = "red"
 		again := stored.DeepCopy()
 		_, err := m.mutate(t.Context(), stored, "red")
 		require.NoError(t, err)
 		require.Len(t, stored.Spec.Volumes, volumes)
 		require.Len(t, stored.Spec.Containers[0].VolumeMounts, volumes)
-		m.omitsNetInfo, again.Annotations = !omits, stored.Annotations
+		m.omitsNetInfo = !omits
+		again.Annotations = stored.Annotations
 		m.reapply(t.Context(), again, stored)
 		require.Equal(t, stored.Spec.Volumes, again.Spec.Volumes)
 	}

@@ -18,14 +18,16 @@ import (
 
 // testRestoredPod creates pods from a backup before the template of their network.
 func (c cluster) testRestoredPod(t *testing.T) {
-	ctx, original := t.Context(), newPod("original", "private", 0)
+	ctx := t.Context()
+	original := newPod("original", "private", 0)
 	require.NoError(t, c.Create(ctx, original))
 	want := c.awaitTemplates(t, original)[0].Spec
 	restore := func(namespace, name, networks string) *corev1.Pod {
 		pod := original.DeepCopy()
 		pod.ObjectMeta = metav1.ObjectMeta{Namespace: namespace, Name: name, Labels: pod.Labels, Annotations: pod.Annotations}
 		pod.Annotations[multus.NetworksAnnotation], pod.Annotations[multus.AdmittedAnnotation] = networks, networks
-		pod.Annotations[multus.AllocatedAnnotation], pod.Spec.NodeName = "false", "node1"
+		pod.Annotations[multus.AllocatedAnnotation] = "false"
+		pod.Spec.NodeName = "node1"
 		require.NoError(t, c.Create(ctx, pod))
 		t.Cleanup(func() { require.NoError(t, c.Delete(context.WithoutCancel(ctx), pod)) })
 		require.NotEqual(t, generatedTemplates(original), generatedTemplates(pod), "it must not use what exists")

@@ -69,7 +69,8 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	devices := map[string][]claimdevices.Device{}
 	// KubeVirt ignores readiness gates, and reads the PCI addresses of VFs when the guest boots. A virtual machine's pod
 	// therefore gets its status once its devices are prepared. So does a DPDK pod that can read its annotations.
-	isPending, isVM := pod.Status.Phase == corev1.PodPending, kubevirt.Of(pod).Exists()
+	isPending := pod.Status.Phase == corev1.PodPending
+	isVM := kubevirt.Of(pod).Exists()
 	for _, claim := range claims {
 		own := claimdevices.Of(claim.ResourceClaim)
 		for i := range own {
@@ -157,7 +158,8 @@ func selectionStatus(s multus.Selection, devices map[string][]claimdevices.Devic
 		if !d.Attached || d.BondMember > 0 { // The first member of a bond has the bond's addresses.
 			continue
 		}
-		status.Interface, status.MAC = s.Interface, d.MAC
+		status.Interface = s.Interface
+		status.MAC = d.MAC
 		if d.Bond == "" {
 			status.DeviceInfo = deviceInfoOf(d)
 		}

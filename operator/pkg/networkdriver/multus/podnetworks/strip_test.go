@@ -14,7 +14,8 @@ import (
 )
 
 func TestCachedPodLacksPadding(t *testing.T) {
-	padding, pod := strings.Repeat("x", 250_000), &corev1.Pod{}
+	padding := strings.Repeat("x", 250_000)
+	pod := &corev1.Pod{}
 	pod.Annotations = map[string]string{"example.com/pad": padding, multus.AdmittedAnnotation: "lan"}
 	pod.Spec.Containers = []corev1.Container{{Args: []string{padding}}}
 	kept, err := stripPod(pod)

@@ -28,7 +28,8 @@ func (m mutator) reapply(ctx context.Context, pod, stored *corev1.Pod) {
 	addReadinessGate(again)
 	if node := pod.Spec.NodeName; isScheduledTo(stored, node) {
 		scheduleToNamedNode(again)
-		pod.Spec.NodeName, pod.Spec.Tolerations = stored.Spec.NodeName, again.Spec.Tolerations
+		pod.Spec.NodeName = stored.Spec.NodeName
+		pod.Spec.Tolerations = again.Spec.Tolerations
 	}
 	keepStored(&pod.Spec.Affinity, again.Spec.Affinity, stored.Spec.Affinity)
 	if again.Annotations[multus.SysctlsAnnotation] == stored.Annotations[multus.SysctlsAnnotation] {

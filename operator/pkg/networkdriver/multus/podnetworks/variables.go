@@ -17,7 +17,8 @@ import (
 // still has its limits. Containers with a limit get distinct devices, as from kubelet. The others see all devices,
 // because an injector may have added their limit under Multus.
 func assignResourceDevices(pod *corev1.Pod, replaced map[corev1.ResourceName][]string) error {
-	earlier, devices := multus.ResourceDevicesIn(pod.Annotations), multus.ResourceDevices{}
+	earlier := multus.ResourceDevicesIn(pod.Annotations)
+	devices := multus.ResourceDevices{}
 	for name, requests := range replaced {
 		assigned := earlier[string(name)] // an earlier call has removed the limits
 		if !slices.Equal(assigned[multus.OtherContainers], requests) {
@@ -26,7 +27,8 @@ func assignResourceDevices(pod *corev1.Pod, replaced map[corev1.ResourceName][]s
 		for _, c := range pod.Spec.Containers {
 			limit := c.Resources.Limits[name]
 			if n := min(limit.Value(), int64(len(requests))); n > 0 {
-				assigned[c.Name], requests = requests[:n], requests[n:]
+				assigned[c.Name] = requests[:n]
+				requests = requests[n:]
 			}
 		}
 		devices[string(name)] = assigned

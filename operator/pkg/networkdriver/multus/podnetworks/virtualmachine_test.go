@@ -56,7 +56,9 @@ func TestTargetGetsTheMACOfItsGuest(t *testing.T) {
 		"unreadable for a source": {fields: spoofCheck, unreadable: true, source: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			nad, objects, instance := newNAD("red", "lan", ""), fakeObjects(t), &unstructured.Unstructured{}
+			nad := newNAD("red", "lan", "")
+			objects := fakeObjects(t)
+			instance := &unstructured.Unstructured{}
 			nad.Object["spec"] = map[string]any{"config": `{"type": "bridge", "bridge": "br0", ` + c.fields + "}"}
 			nad.SetAnnotations(map[string]string{multus.AddressOwnerAnnotation: c.owner})
 			result, err := convert.Convert([]manifest.Object{{Content: nad.Object}},

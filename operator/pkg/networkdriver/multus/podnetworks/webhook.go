@@ -62,10 +62,14 @@ func (m mutator) Handle(ctx context.Context, request admission.Request) admissio
 		}
 		p.Warnings = keepAdmitted(pod, stored)
 		m.reapply(ctx, pod, stored)
-	} else if p, err = m.mutate(ctx, pod, request.Namespace); errors.Is(err, multus.ErrDefaultNetwork) {
-		return admission.Denied(err.Error())
-	} else if err != nil {
-		return admission.Denied(fmt.Sprintf("annotation %s: %v", multus.NetworksAnnotation, err))
+	} else {
+		p, err = m.mutate(ctx, pod, request.Namespace)
+		if errors.Is(err, multus.ErrDefaultNetwork) {
+			return admission.Denied(err.Error())
+		}
+		if err != nil {
+			return admission.Denied(fmt.Sprintf("annotation %s: %v", multus.NetworksAnnotation, err))
+		}
 	}
 	if !ptr.Deref(request.DryRun, false) {
 		m.early.create(ctx, p.Claims)

@@ -38,7 +38,8 @@ func fakeObjects(t *testing.T) client.Client {
 	scheme := runtime.NewScheme()
 	require.NoError(t, clientscheme.AddToScheme(scheme))
 	require.NoError(t, v2alpha1.AddToScheme(scheme))
-	builder, decoder := fake.NewClientBuilder().WithScheme(scheme), serializer.NewCodecFactory(scheme).UniversalDeserializer()
+	builder := fake.NewClientBuilder().WithScheme(scheme)
+	decoder := serializer.NewCodecFactory(scheme).UniversalDeserializer()
 	for document := range strings.SplitSeq(string(networksManifest(t)), "\n---") {
 		object, _, err := decoder.Decode([]byte("# YAML\n"+document), nil, nil)
 		require.NoError(t, err)
@@ -156,7 +157,8 @@ func TestMutate(t *testing.T) {
 	pod.Spec.NodeName = "node1"
 	pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: new("gpu")}}
 	app := &pod.Spec.Containers[0].Resources
-	app.Claims, app.Limits[corev1.ResourceCPU] = []corev1.ResourceClaim{{Name: "gpu"}}, resource.MustParse("1")
+	app.Claims = []corev1.ResourceClaim{{Name: "gpu"}}
+	app.Limits[corev1.ResourceCPU] = resource.MustParse("1")
 
 	p, err := m.mutate(t.Context(), pod, "red")
 	require.NoError(t, err)

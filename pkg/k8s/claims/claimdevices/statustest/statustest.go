@@ -47,7 +47,9 @@ func Status(tb testing.TB, pod *corev1.Pod, devices ...Device) resourceapi.Resou
 	for i, d := range devices {
 		config := types.DeviceConfig{Network: d.Network, Driver: d.Driver}
 		if d.Bond != "" {
-			config.PodIfName, config.Bond, config.BondMember = d.Bond, &types.Bond{Mode: types.BondActiveBackup}, i
+			config.PodIfName = d.Bond
+			config.Bond = &types.Bond{Mode: types.BondActiveBackup}
+			config.BondMember = i
 		}
 		if d.Network != "" {
 			config.Joined = &types.Network{Policy: d.Policy}
@@ -81,7 +83,8 @@ func Status(tb testing.TB, pod *corev1.Pod, devices ...Device) resourceapi.Resou
 func condition(kind string, holds bool, reasonIfFalse string) metav1.Condition {
 	c := metav1.Condition{Type: kind, Status: metav1.ConditionTrue, Reason: kind, LastTransitionTime: metav1.Now()}
 	if !holds {
-		c.Status, c.Reason = metav1.ConditionFalse, reasonIfFalse
+		c.Status = metav1.ConditionFalse
+		c.Reason = reasonIfFalse
 	}
 	return c
 }

@@ -27,14 +27,16 @@ func (b Binding) Discover() string { return fmt.Sprintf("ip -4 route show table 
 // the first route. Other than a default route, a route that covers the address is left out.
 func Answer(address, discovered string) (Lease, error) {
 	lease := Lease{Address: netip.MustParsePrefix(address)}
-	if discovered = strings.TrimSpace(discovered); discovered == "" {
+	discovered = strings.TrimSpace(discovered)
+	if discovered == "" {
 		return lease, errors.New("the link has an address but no route")
 	}
 	for i, line := range strings.Split(discovered, "\n") {
 		words := strings.Fields(line)
 		route := words[0]
 		if via := slices.Index(words, "via"); via >= 0 {
-			if route += " via " + words[via+1]; i == 0 {
+			route += " via " + words[via+1]
+			if i == 0 {
 				lease.Router = words[via+1]
 			}
 		}

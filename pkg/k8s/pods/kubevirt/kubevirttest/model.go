@@ -39,7 +39,8 @@ func Launcher(pod *corev1.Pod, vm kubevirt.VM) *corev1.Pod {
 			}},
 		}
 	}
-	pod.GenerateName, pod.Name = pod.Name+"-", ""
+	pod.GenerateName = pod.Name + "-"
+	pod.Name = ""
 	pod.Spec.ReadinessGates = append(pod.Spec.ReadinessGates,
 		corev1.PodReadinessGate{ConditionType: "kubevirt.io/virtual-machine-unpaused"})
 	pod.Spec.RestartPolicy = corev1.RestartPolicyNever

@@ -41,7 +41,9 @@ func (h *Hooks) forwardChains(conn *nftables.Conn, netns string) (chains []*nfta
 		return nil, err
 	}
 	h.mu.Lock()
-	known, isCurrent, rests := h.forward, generation == h.generation, time.Now().Before(h.restUntil)
+	known := h.forward
+	isCurrent := generation == h.generation
+	rests := time.Now().Before(h.restUntil)
 	h.mu.Unlock()
 	if isCurrent {
 		return known, nil
@@ -62,7 +64,9 @@ func (h *Hooks) forwardChains(conn *nftables.Conn, netns string) (chains []*nfta
 	chains = slices.Clone(slices.DeleteFunc(all, func(c *nftables.Chain) bool { return !isForward(c) }))
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.forward, h.generation, h.restUntil = chains, generation, time.Now().Add(rest)
+	h.forward = chains
+	h.generation = generation
+	h.restUntil = time.Now().Add(rest)
 	return chains, nil
 }
 

@@ -47,10 +47,12 @@ func (h *Hooks) Open(netns, sysfs, sysctls string) (_ *Rules, err error) {
 	}
 	defer ns.Close()
 	r := &Rules{sysfs: sysfs, sysctls: sysctls, chains: map[chainKey][]*nftables.Rule{}}
-	if r.conn, err = nftables.New(nftables.AsLasting(), nftables.WithNetNSFd(ns.FD)); err != nil {
+	r.conn, err = nftables.New(nftables.AsLasting(), nftables.WithNetNSFd(ns.FD))
+	if err != nil {
 		return nil, fmt.Errorf("connect to nftables: %w", err)
 	}
-	if r.forward, err = h.forwardChains(r.conn, ns.Path); err != nil {
+	r.forward, err = h.forwardChains(r.conn, ns.Path)
+	if err != nil {
 		r.Close()
 		return nil, err
 	}
@@ -158,7 +160,8 @@ func (w walk) chain(name string) (e ends) {
 	rules, known := w.chains[key]
 	if !known {
 		var err error
-		if rules, err = w.conn.GetRules(w.table, &nftables.Chain{Name: name}); err != nil {
+		rules, err = w.conn.GetRules(w.table, &nftables.Chain{Name: name})
+		if err != nil {
 			w.err = cmp.Or(w.err, fmt.Errorf("read the chain %s of the table %s: %w", name, w.table.Name, err))
 			return ends{accepted: true}
 		}

@@ -20,7 +20,9 @@ func (w walk) rule(exprs []expr.Any) (_ expr.Verdict, certain bool) {
 	certain = true
 	var value []byte // what the previous expression has loaded, or nil if that is unknown
 	for _, e := range exprs {
-		loaded, matches, known := value, true, true
+		loaded := value
+		matches := true
+		known := true
 		value = nil
 		switch e := e.(type) {
 		case *expr.Verdict:
@@ -37,7 +39,8 @@ func (w walk) rule(exprs []expr.Any) (_ expr.Verdict, certain bool) {
 			}
 		case *expr.Counter, *expr.Log:
 		case *expr.Meta:
-			if value = w.meta(e.Key); e.SourceRegister {
+			value = w.meta(e.Key)
+			if e.SourceRegister {
 				return expr.Verdict{Kind: expr.VerdictAccept}, false
 			}
 		case *expr.Ct:
@@ -52,7 +55,8 @@ func (w walk) rule(exprs []expr.Any) (_ expr.Verdict, certain bool) {
 			known = len(loaded) >= len(e.Data) && (e.Op == expr.CmpOpEq || e.Op == expr.CmpOpNeq)
 			matches = bytes.HasPrefix(loaded, e.Data) == (e.Op == expr.CmpOpEq)
 		case *expr.Lookup:
-			if matches, known = w.lookUp(e, loaded); e.IsDestRegSet && (matches || !known) { // a map, such as a vmap
+			matches, known = w.lookUp(e, loaded)
+			if e.IsDestRegSet && (matches || !known) { // a map, such as a vmap
 				return expr.Verdict{Kind: expr.VerdictAccept}, false
 			}
 		case *expr.Match:
@@ -79,14 +83,17 @@ func (w walk) meta(key expr.MetaKey) []byte {
 	}
 	if w.table.Family != nftables.TableFamilyBridge { // There, the interfaces are the ports.
 		family, _ := w.family()
-		values[expr.MetaKeyIIFNAME], values[expr.MetaKeyOIFNAME], values[expr.MetaKeyNFPROTO] = name, name, []byte{byte(family)}
+		values[expr.MetaKeyIIFNAME] = name
+		values[expr.MetaKeyOIFNAME] = name
+		values[expr.MetaKeyNFPROTO] = []byte{byte(family)}
 	}
 	return values[key]
 }
 
 // payload knows the protocol and the addresses in the IP header.
 func (w walk) payload(p *expr.Payload) []byte {
-	addr, tcp := w.Address.AsSlice(), []byte{unix.IPPROTO_TCP}
+	addr := w.Address.AsSlice()
+	tcp := []byte{unix.IPPROTO_TCP}
 	fields := map[uint32][]byte{9: tcp, 12: addr, 16: addr}
 	if w.IPv6 {
 		fields = map[uint32][]byte{6: tcp, 8: addr, 24: addr}
