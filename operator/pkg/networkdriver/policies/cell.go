@@ -83,7 +83,11 @@ func (p params) needs(ctx context.Context) error {
 	if err := runner.Served(p.RESTConfig, netpolicy.Resource)(ctx); err != nil {
 		return err
 	}
-	return runner.Listable(p.RESTConfig, netpolicy.Resource, corev1.SchemeGroupVersion.WithResource("pods"),
+	return runner.Listable(p.RESTConfig,
+		netpolicy.Resource,
+		v2alpha1.SchemeGroupVersion.WithResource("ciliumnetworkdriverpeersets"),
+		corev1.SchemeGroupVersion.WithResource("namespaces"),
+		corev1.SchemeGroupVersion.WithResource("pods"),
 		resourceapi.SchemeGroupVersion.WithResource("resourceclaims"))(ctx)
 }
 

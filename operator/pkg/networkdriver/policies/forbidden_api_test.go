@@ -7,6 +7,7 @@ import (
 	"context"
 	"log/slog"
 	"os"
+	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -22,19 +23,10 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/netpolicy/policytest"
 )
 
-func TestAPIForbiddenClaimsStopOnlyPolicies(t *testing.T) {
+func TestAPIForbiddenListStopsOnlyPolicies(t *testing.T) {
 	c := apitest.Start(t)
 	ctx := t.Context()
 	c.Apply(t, manifests.OperatorRBAC)
-	roles := &rbacv1.ClusterRoleList{}
-	require.NoError(t, c.List(ctx, roles))
-	for _, role := range roles.Items {
-		for _, rule := range role.Rules {
-			if len(rule.Resources) == 1 && rule.Resources[0] == "resourceclaims" && role.Labels[bootstrapLabel] == "" {
-				require.NoError(t, c.Delete(ctx, &role))
-			}
-		}
-	}
 	crd, err := os.ReadFile("../../../../install/helm/cilium-network-driver/files/multinetworkpolicy-crd.yaml")
 	require.NoError(t, err)
 	c.Apply(t, crd)
@@ -44,7 +36,21 @@ func TestAPIForbiddenClaimsStopOnlyPolicies(t *testing.T) {
 		Config: Config{NetworkDriverPolicies: true}, Operator: apitest.OperatorConfig(),
 		Logger: slog.New(slog.DiscardHandler), RESTConfig: c.AsOperator(t),
 	}
-	apitest.Eventually(t, func(t *assert.CollectT) { require.True(t, apierrors.IsForbidden(p.needs(ctx))) })
+	const withdrawn = "withdrawn"
+	forbid := func(resource string) {
+		apitest.Eventually(t, func(t *assert.CollectT) { require.NoError(t, p.needs(ctx)) })
+		replaceInRoles(t, c, resource, withdrawn)
+		apitest.Eventually(t, func(t *assert.CollectT) {
+			err := p.needs(ctx)
+			require.True(t, apierrors.IsForbidden(err))
+			require.ErrorContains(t, err, `cannot list resource "`+resource+`"`)
+		})
+	}
+	for _, resource := range []string{"namespaces", "ciliumnetworkdriverpeersets", "pods"} {
+		forbid(resource)
+		replaceInRoles(t, c, withdrawn, resource)
+	}
+	forbid("resourceclaims")
 
 	var otherRuns atomic.Bool
 	apitest.RunControllers(t, p.Operator, p.RESTConfig, func(m *runner.Manager) {
@@ -56,8 +62,25 @@ func TestAPIForbiddenClaimsStopOnlyPolicies(t *testing.T) {
 	})
 	apitest.Eventually(t, func(t *assert.CollectT) { require.True(t, otherRuns.Load()) })
 
-	c.Apply(t, manifests.OperatorRBAC)
+	replaceInRoles(t, c, withdrawn, "resourceclaims")
 	c.RequireEvent(t, policy, reasonNotEnforced, `"red"`)
+}
+
+// replaceInRoles makes the driver's ClusterRoles name another resource.
+func replaceInRoles(t *testing.T, c *apitest.Cluster, from, to string) {
+	roles := &rbacv1.ClusterRoleList{}
+	require.NoError(t, c.List(t.Context(), roles))
+	for _, role := range roles.Items {
+		if role.Labels[bootstrapLabel] != "" {
+			continue
+		}
+		for _, rule := range role.Rules {
+			if at := slices.Index(rule.Resources, from); at >= 0 {
+				rule.Resources[at] = to
+			}
+		}
+		require.NoError(t, c.Update(t.Context(), &role))
+	}
 }
 
 // bootstrapLabel marks Kubernetes' own roles.

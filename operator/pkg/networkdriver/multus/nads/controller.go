@@ -18,6 +18,7 @@ import (
 	"errors"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -63,11 +64,21 @@ type CRDs interface {
 	Omit(kind string, object runtime.Object) ([]string, error)
 }
 
-// Component returns the controller, which waits until the cluster has the CRD of NADs.
+// Component returns the controller, which waits until the cluster has the CRD of NADs and lets it list its inputs.
 func Component(settings Settings, crds CRDs, restConfig *rest.Config) runner.Component {
 	return runner.Component{
-		Name:  "definitions",
-		Needs: runner.Served(restConfig, groupVersion.WithResource("network-attachment-definitions")),
+		Name: "definitions",
+		Needs: func(ctx context.Context) error {
+			definitions := groupVersion.WithResource("network-attachment-definitions")
+			if err := runner.Served(restConfig, definitions)(ctx); err != nil {
+				return err
+			}
+			return runner.Listable(restConfig,
+				definitions,
+				corev1.SchemeGroupVersion.WithResource("namespaces"),
+				resourceapi.SchemeGroupVersion.WithResource("deviceclasses"),
+				resourceapi.SchemeGroupVersion.WithResource("resourceclaimtemplates"))(ctx)
+		},
 		Setup: func(ctx context.Context, mgr manager.Manager) error {
 			ofTerm := settings // A new term begins when the CRD is installed.
 			if err := runner.Served(restConfig, netpolicy.Resource)(ctx); errors.Is(err, runner.ErrNotServed) {

@@ -160,7 +160,8 @@ func newOperator(p params) (*operator, error) {
 		// Every claim can hold a link of a parent.
 		Name: "multus", Setup: o.setup, Claims: claimcache.Generated | claimcache.Shares,
 		Needs: runner.Listable(p.RESTConfig, corev1.SchemeGroupVersion.WithResource("pods"),
-			resourceapi.SchemeGroupVersion.WithResource("resourceclaims")),
+			resourceapi.SchemeGroupVersion.WithResource("resourceclaims"),
+			resourceapi.SchemeGroupVersion.WithResource("resourceclaimtemplates")),
 	})
 	if text := p.Config.NetworkDriverNADNamespaces; text != "" {
 		settings := nads.Settings{
