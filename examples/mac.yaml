@@ -24,4 +24,4 @@ spec:
             vlan: 1001
             podIfName: net1
             mac: "02:00:5e:10:00:01"
-            ipv4Addr: 10.77.1.20/24
+            addresses: [10.77.1.20/24]

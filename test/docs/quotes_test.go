@@ -172,11 +172,11 @@ func (v *vocabulary) checkMake(script string) error {
 }
 
 // checkSpan returns an error if a code span has the form of a flag, path, make target, field or other name, and no such
-// thing exists. Pages for contributors may also quote Go identifiers and the flags of test tools.
-func (v *vocabulary) checkSpan(span string, forContributors bool) error {
+// thing exists. With mayQuoteGo, it also accepts Go identifiers and the flags of test tools.
+func (v *vocabulary) checkSpan(span string, mayQuoteGo bool) error {
 	if flag := quotedFlag.FindString(span); flag != "" {
 		if v.flags[flag] != "" || slices.Contains(foreignNames, flag) ||
-			forContributors && strings.Contains(v.testCode, `"`+flag[2:]+`"`) {
+			mayQuoteGo && strings.Contains(v.testCode, `"`+flag[2:]+`"`) {
 			return nil
 		}
 		return fmt.Errorf("no program has the flag %s", flag)
@@ -196,7 +196,7 @@ func (v *vocabulary) checkSpan(span string, forContributors bool) error {
 	case plainWord.MatchString(name), fileName.MatchString(name), slices.Contains(foreignNames, name):
 	case v.fields.contains(path), v.words[name], v.untaggedFields[name], v.metrics[name] != "":
 	case len(path) > 1 && strings.Contains(v.text, name): // a domain name, for example
-	case forContributors && (v.identifiers[last] || strings.Contains(v.testCode, "func "+last+"(")):
+	case mayQuoteGo && (v.identifiers[last] || strings.Contains(v.testCode, "func "+last+"(")):
 	default:
 		return fmt.Errorf("%s is not a field, Helm value, metric or reason; if it belongs to other software, "+
 			"add it to foreignNames", name)
@@ -207,7 +207,7 @@ func (v *vocabulary) checkSpan(span string, forContributors bool) error {
 // checkPage returns one error for each quotation of a page that the code lacks. A page marks a message of the product
 // with quotation marks around the code span.
 func (v *vocabulary) checkPage(p page) []error {
-	forContributors := p.file == "CONTRIBUTING.md" || strings.HasPrefix(p.file, "Documentation/contributing/")
+	mayQuoteGo := isForContributors(p.file) || p.file == "Documentation/reference/go-api.md"
 	var errs []error
 	report := func(line int, err error) {
 		if err != nil {
@@ -223,7 +223,7 @@ func (v *vocabulary) checkPage(p page) []error {
 		if strings.HasSuffix(before, `"`) && strings.HasPrefix(after, `"`) {
 			report(line, v.checkMessage(span))
 		} else {
-			report(line, v.checkSpan(span, forContributors))
+			report(line, v.checkSpan(span, mayQuoteGo))
 		}
 	}
 	for _, b := range p.blocks {

@@ -153,7 +153,8 @@ func (e servers) commandIn(message string) string {
 }
 
 func (e servers) create() {
-	e.Log(e.mustShell(e.readmeBlock("ndev create lan") + e.readmeBlock("ndev create storage") +
+	e.Log(e.mustShell(e.readmeBlock("ndev create lan") +
+		e.pageBlock("Documentation/quickstart.md", "ndev create storage") +
 		"kubectl ndev create tagged --macvlan ens2f0 --vlan 100 --dhcp"))
 	e.requireOwnNetwork(e.nodes[1])
 	version, err := strconv.Atoi(strings.Fields(e.onNode(e.node, "networkctl --version"))[1])

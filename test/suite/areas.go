@@ -57,7 +57,8 @@ func clusters() []cluster {
 			{name: "operations", tests: []string{"TestBackup", "TestAlerts"}},
 			{name: "records", tests: []string{"TestRecovery", "TestBothWaysToJoin"}},
 			{name: "lan", tests: []string{
-				"TestLAN", "TestLANBehindRouter", "TestFixedAddresses", "TestServicesWithIPTables", "TestSLAAC", "TestNodePath",
+				"TestLAN", "TestLANBehindRouter", "TestDHCPServerGuide",
+				"TestFixedAddresses", "TestServicesWithIPTables", "TestSLAAC", "TestNodePath",
 			}},
 			{name: "ranges", tests: []string{"TestClusterRanges"}},
 			{name: "bridges", tests: []string{
