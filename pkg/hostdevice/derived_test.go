@@ -125,7 +125,7 @@ func TestDerivedRoutesMatchTheDriver(t *testing.T) {
 			joined, err := ipam.NewResolver(api, func() labels.Set { return nil }, l2segment.NewTable().Between).Resolve(t.Context(), []ipam.Query{{Network: "fabric"}})
 			require.NoError(t, err)
 			log := slog.New(slog.DiscardHandler)
-			row, err := ipam.NewKeeper(ipam.Params{
+			row, err := ipam.NewAllocator(ipam.Params{
 				Logger: log, Objects: api, Node: "node1",
 				Held: func() []*tables.DRAAllocation { return nil },
 			}).Allocate(t.Context(),

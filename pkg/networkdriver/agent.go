@@ -88,7 +88,7 @@ type Params struct {
 	Faults      statedb.RWTable[*tables.DeviceHealth]
 	Kinds       []DeviceKind `group:"network-driver-device-kinds"`
 	NetManagers *netmanager.Host
-	Cilium      *ciliumvlan.Node
+	Cilium      *ciliumvlan.Detector
 }
 
 // agent holds the components that do not depend on the driver's name. Those that the controller uses are its fields.
@@ -177,7 +177,7 @@ func newAgent(p Params) (_ *agent, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("register metrics: %w", err)
 	}
-	crds := &crdschema.Guard{}
+	crds := &crdschema.Watcher{}
 	flags := p.Config
 	protected := crds.Protect(p.RESTConfig)
 	configClient, err := nodeconfig.NewClient(protected)
@@ -211,7 +211,7 @@ func newAgent(p Params) (_ *agent, err error) {
 		KubeletRootDir: flags.KubeletRootDir, SysfsPath: flags.SysfsPath, NRISocketPath: flags.NRISocketPath,
 		AllowSharedRDMA: flags.AllowSharedRDMA,
 
-		Node: nodeconfig.NewNode(p.Logger, p.Clientset.CoreV1(), flags.NodeName),
+		Node: nodeconfig.NewNodeWatcher(p.Logger, p.Clientset.CoreV1(), flags.NodeName),
 		Configs: nodeconfig.NewWatcher(p.Logger, configClient, flags.NodeName,
 			statuses.Observe, cluster.Observe, a.observeAnnotations),
 		Statuses: statuses, Cluster: cluster, CRDs: crds, Events: events,

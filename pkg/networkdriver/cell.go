@@ -41,7 +41,7 @@ var Cell = cell.Module(
 	cell.Config(defaultConfig),
 
 	// The device kinds. The manager of each kind discovers its devices, sets them up for a claim, and frees them.
-	cell.ProvidePrivate(func(managers *netmanager.Host, cilium *ciliumvlan.Node) builtinKindsOut {
+	cell.ProvidePrivate(func(managers *netmanager.Host, cilium *ciliumvlan.Detector) builtinKindsOut {
 		bindings := &vfio.Node{}
 		return builtinKinds(
 			sriov.Kind(managers, bindings),         // SR-IOV virtual functions (VFs), and their VLANs
@@ -56,7 +56,7 @@ var Cell = cell.Module(
 	// The node's network managers, such as NetworkManager, which the kinds keep off their interfaces.
 	cell.ProvidePrivate(func(c Config) *netmanager.Host { return netmanager.New(c.HostRunDir) }),
 	// The node's Cilium, whose VLAN filter applies to subinterfaces and bridge ports, but not to VFs.
-	cell.ProvidePrivate(func(log *slog.Logger, c Config) *ciliumvlan.Node { return ciliumvlan.New(log, c.CiliumVLANBypass) }),
+	cell.ProvidePrivate(func(log *slog.Logger, c Config) *ciliumvlan.Detector { return ciliumvlan.New(log, c.CiliumVLANBypass) }),
 
 	// The StateDB tables.
 	cell.ProvidePrivate(

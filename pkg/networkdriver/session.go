@@ -116,13 +116,13 @@ func (a *agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, fro
 		State: a.State, agent: a, log: a.Logger.With("driver", spec.DriverName), changes: allocation.NewChanges(),
 	}
 	managers := s.buildManagers()
-	s.Guard = &consumers.Guard{
+	s.Consumers = &consumers.Checker{
 		Driver: spec.DriverName, Node: s.NodeName, Client: a.Clientset.CoreV1(), PriorityClient: a.PriorityClient.CoreV1(),
 		DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, ClaimsToReprepare: s.Journal.ClaimsToReprepare,
 		Events: a.Events, Pool: s.Pools.Named, Governing: s.Governing, HostNetNS: a.hostNetNS,
 	}
-	s.Guard.OnPodChange(s.changes.Add)
-	s.Reservations = &pools.Reservations{IsListed: s.Guard.Lists}
+	s.Consumers.OnPodChange(s.changes.Add)
+	s.Reservations = &pools.Reservations{IsListed: s.Consumers.Lists}
 	s.clocks = ptp.New(s.log, a.Config.GateHookPath != "", a.Config.RenewInterfaces != rebindNever)
 	s.numa = &numa.Checker{
 		Sysfs: a.Config.SysfsPath, Events: a.Events,
@@ -179,7 +179,7 @@ func (s *session) buildContainerFiles() {
 		Client: a.Clientset, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations,
 		ClaimsToReprepare: s.Journal.ClaimsToReprepare, Attributes: s.Pools.Attributes, GateOpened: s.Gate.WasOpened,
 		RDMADevices: rdmaport.In,
-		VMOf:        consumers.VMs{Guard: s.Guard}.Of, FindClock: s.clocks.Find,
+		VMOf:        consumers.VMs{Checker: s.Consumers}.Of, FindClock: s.clocks.Find,
 	})
 }
 
@@ -194,25 +194,25 @@ type addressing struct {
 // buildAddresses builds IPAM, the DHCP client and the detection of duplicate addresses.
 func (s *session) buildAddresses() addressing {
 	a := s.agent
-	s.Keeper = ipam.NewBackgroundKeeper(ipam.Params{
+	s.IPAM = ipam.NewBackgroundAllocator(ipam.Params{
 		Logger: s.log, Objects: a.networks, Node: s.NodeName, Held: s.Held, Metrics: a.metrics.ipam,
 		NodeAddresses: hostnet.OwnAddresses(s.log),
 		Cluster:       a.Clientset.CoreV1(),
-		VMOf:          consumers.VMs{Guard: s.Guard}.Of,
+		VMOf:          consumers.VMs{Checker: s.Consumers}.Of,
 	})
 	resolver := ipam.NewResolver(a.networks, a.Node.Labels, s.SharedSegment)
 	resolver.Prefixes = &ipam.Prefixes{Sets: a.networks, Node: s.NodeName, AddressesOf: hostnet.InterfaceAddresses(s.log)}
 	clusterCIDRs, _ := a.Config.clusterEntries() // Config.complete has checked the flag
 	servers := dhcp.NewClient(s.log, clusterCIDRs)
 	prober := dad.Prober{Logger: s.log}
-	servers.Hostnames = s.Guard.Hostnames()
+	servers.Hostnames = s.Consumers.Hostnames()
 	servers.Siblings = s.Siblings
 	return addressing{
 		resolver: resolver, leases: dhcp.Step{Servers: servers},
 		reporter: dad.Reporter{Logger: s.log, Probes: prober, Events: a.Events},
 		preventer: &dad.Preventer{
 			Probes: prober, Networks: resolver, Leased: dhcp.Step{Servers: servers}, Events: a.Events,
-			Allocated: ipam.Replacer{Keeper: s.Keeper.Keeper, Resolver: resolver, Governing: s.Governing},
+			Allocated: ipam.Replacer{Allocator: s.IPAM.Allocator, Resolver: resolver, Governing: s.Governing},
 		},
 	}
 }
@@ -234,7 +234,7 @@ func (s *session) buildHost(managers []device.Manager) *executor.Host {
 		Mover: s.mover, Announcer: s.announcer, Survey: &a.survey,
 		Checkers: checkers, Owners: nicOwners,
 		HostNetNS: a.hostNetNS, RebindReason: a.Config.rebindReason(s.whyRebind),
-		RestoreVLAN: sriov.LeaveVLAN, MayStack: s.Guard.MayStack(),
+		RestoreVLAN: sriov.LeaveVLAN, MayStack: s.Consumers.MayStack(),
 	})
 }
 
@@ -244,19 +244,19 @@ func (s *session) buildRules() {
 	kernel := s.agent.rules()
 	rows := func() []*tables.DRAAllocation { return statedb.Collect(a.Allocations.All(a.DB.ReadTxn())) }
 	s.live = &live.Networks{API: a.networks, Changed: s.changes.Add}
-	s.Limits = bandwidth.New(bandwidth.Params{Logger: s.log, Networks: s.live, Rows: rows, Changed: s.changes.Add})
+	s.Bandwidth = bandwidth.New(bandwidth.Params{Logger: s.log, Networks: s.live, Rows: rows, Changed: s.changes.Add})
 	s.drops = &drops.Monitor{
 		Logger: s.log, Rules: kernel, Limits: bandwidth.Counters{Logger: s.log}, Metric: a.metrics.drops,
 		Events: a.Events, Rows: rows,
 	}
 	s.enforcer = &policy.Enforcer{
-		Logger: s.log, API: a.policyAPI, Firewall: kernel, Pod: s.Guard.PolicyPod,
+		Logger: s.log, API: a.policyAPI, Firewall: kernel, Pod: s.Consumers.PolicyPod,
 		Audits: a.Config.ReportUnenforcedPolicies, Changed: s.changes.Add,
 	}
 	s.xdp = xdpguard.New(s.log, a.Config.bpffsPaths()...)
-	s.spoofing = &antispoof.Filter{Logger: s.log, Rules: kernel, XDP: s.xdp, Pods: s.Guard}
+	s.spoofing = &antispoof.Filter{Logger: s.log, Rules: kernel, XDP: s.xdp, Pods: s.Consumers}
 	// The policy must know a new address before the pod may send from it.
-	s.rules = []podtraffic.Rule{s.enforcer, s.spoofing, s.Limits}
+	s.rules = []podtraffic.Rule{s.enforcer, s.spoofing, s.Bandwidth}
 }
 
 // buildExecutor builds the executor, which makes all changes to devices and pods.
@@ -264,20 +264,20 @@ func (s *session) buildExecutor(managers []device.Manager, addresses addressing,
 ) *executor.Executor {
 	a := s.agent
 	host := s.buildHost(managers)
-	vms := consumers.VMs{Guard: s.Guard}
+	vms := consumers.VMs{Checker: s.Consumers}
 	mayChangeMAC := func(ctx context.Context, row *tables.DRAAllocation) bool {
 		_, err := choicesOf(ctx, row) // It fetches a pod that the watch has not delivered yet.
-		cause, _ := s.Guard.MaySpoof(row.PodUID)
+		cause, _ := s.Consumers.MaySpoof(row.PodUID)
 		return err == nil && cause != ""
 	}
 	routers := slaac.Step{Logger: s.log, Links: s.mover}
 	return executor.New(s.log, a.DB, a.Allocations, executor.Dependencies{
 		Links: host, Devices: host, Interfaces: host, Journal: s.Journal, Status: s.writer, Claims: s.writer,
-		Addresses: s.Keeper, Leases: addresses.leases, Prober: addresses.reporter, Drops: s.drops,
+		Addresses: s.IPAM, Leases: addresses.leases, Prober: addresses.reporter, Drops: s.drops,
 		AddressSteps: []executor.AddressStep{addresses.leases, addresses.preventer, routers},
 		Gate:         s.Gate, EarlyGate: s.Gate, Metadata: s.Metadata,
 		HookGivesUp: func() bool { return a.Config.GateHookPath == "" || s.hookBlocks.Load() },
-		Rules:       s.rules, Restarts: s.Guard.Restarts, VM: vms.Of,
+		Rules:       s.rules, Restarts: s.Consumers.Restarts, VM: vms.Of,
 		MayChangeMAC: mayChangeMAC, RefusedHandlers: executor.Handlers(a.Config.RefusedRuntimeHandlers),
 		Events: a.Events, Clock: executor.SystemClock{}, Tune: s.tune, FindPTPClock: s.clocks.Find,
 		RDMAFiles: s.rdmaFiles,
@@ -297,11 +297,11 @@ func (s *session) buildAllocation(managers []device.Manager, addresses addressin
 		DriverName: driver, NodeName: s.NodeName, BootID: a.bootID, JournalID: s.Journal.ID, Drops: s.drops.Describe,
 		Overlap: a.Cluster.Overlap,
 	})
-	annotations := s.Guard.WatchAnnotations()
+	annotations := s.Consumers.WatchAnnotations()
 	exec := s.buildExecutor(managers, addresses, annotations.Read)
 	s.hooks = nri.New(nri.Params{
 		Logger: s.log, Events: a.Events, Devices: exec, PreparedPods: exec.PreparedPods,
-		AdmitBySpec: s.Guard.CheckContainer, Created: s.numa.Note, MergedVariables: s.Gate.MergedVariables,
+		AdmitBySpec: s.Consumers.CheckContainer, Created: s.numa.Note, MergedVariables: s.Gate.MergedVariables,
 		Environment: s.Metadata.Environment, PCIAddresses: s.PCIAddresses,
 	})
 	s.Returning = allocation.ReturningClaims{
@@ -311,7 +311,7 @@ func (s *session) buildAllocation(managers []device.Manager, addresses addressin
 	restorer := allocation.NewRestorer(allocation.RestorerParams{
 		Logger: s.log, Executor: exec, Claims: s.Returning, Managers: managers, Observer: s.writer,
 		Journal: s.Journal, DriverName: driver, NodeName: s.NodeName, BootID: a.bootID, Reservations: s.Reservations,
-		Networks: addresses.resolver, Pools: s.Pools, Classes: classes, Addresses: s.Keeper, Restored: s.noteRestored,
+		Networks: addresses.resolver, Pools: s.Pools, Classes: classes, Addresses: s.IPAM, Restored: s.noteRestored,
 		NICs: func(names []string) (wishes.Node, error) { return nodestate.ReadNICs(s.log, names, nil) },
 	})
 	s.Startup = &allocation.Startup{
@@ -324,12 +324,12 @@ func (s *session) buildAllocation(managers []device.Manager, addresses addressin
 		Networks: addresses.resolver, Pools: s.Pools, Pool: s.Pools.Named, Wishes: s.Pools.Merged.Load,
 		Classes: classes, Reservations: s.Reservations, Permit: s.permit, Events: a.Events,
 		Unhooked: a.Config.GateHookPath == "", RDMAMode: rdma.Mode, SharedRDMA: a.Config.AllowSharedRDMA,
-		KnowsCluster: a.Cluster.IsComplete, VirtualMachineOf: consumers.VMs{Guard: s.Guard}.Read,
+		KnowsCluster: a.Cluster.IsComplete, VirtualMachineOf: consumers.VMs{Checker: s.Consumers}.Read,
 		ChoicesOf: annotations.Read,
 	})
 	s.manager = allocation.New(allocation.Params{
 		Logger: s.log, Executor: exec, Admission: checker, Restorer: restorer, Claims: claims, Status: s.writer,
-		Sandboxes: s.hooks, SandboxesOf: s.hooks.KnownSandboxesOf, MayUse: s.Guard.MayUse,
+		Sandboxes: s.hooks, SandboxesOf: s.hooks.KnownSandboxesOf, MayUse: s.Consumers.MayUse,
 		Events: a.Events, Metrics: a.metrics.claims,
 	})
 }
@@ -377,16 +377,16 @@ func (s *session) permit(ctx context.Context, row *tables.DRAAllocation) error {
 	if err := s.agent.CRDs.Check(ctx); err != nil {
 		return err
 	}
-	if err := subinterface.Permit(row.PreparedDevice, row.Config, s.Guard.PoolOf(row)); err != nil {
+	if err := subinterface.Permit(row.PreparedDevice, row.Config, s.Consumers.PoolOf(row)); err != nil {
 		return err
 	}
-	if err := s.Guard.Permit(ctx, row); err != nil {
+	if err := s.Consumers.Permit(ctx, row); err != nil {
 		return err
 	}
 	if err := s.clocks.Permit(row); err != nil {
 		return err
 	}
-	if err := s.Limits.Permit(row); err != nil {
+	if err := s.Bandwidth.Permit(row); err != nil {
 		return err
 	}
 	return s.enforcer.Permit(ctx, row)
@@ -396,7 +396,7 @@ func (s *session) permit(ctx context.Context, row *tables.DRAAllocation) error {
 func (s *session) listPods(ctx context.Context) ([]*corev1.Pod, error) {
 	pods, err := s.agent.Node.ListPods(ctx)
 	if err == nil {
-		s.Guard.Assume(pods)
+		s.Consumers.Assume(pods)
 		s.agent.Cilium.NotePods(pods)
 	}
 	return pods, err
@@ -421,5 +421,5 @@ func (s *session) whyRebind(ctx context.Context, row *tables.DRAAllocation) stri
 	if s.clocks.MayChange(row.Config) {
 		return "its pod could change its PTP clock"
 	}
-	return s.Guard.Administered(ctx, row)
+	return s.Consumers.Administered(ctx, row)
 }

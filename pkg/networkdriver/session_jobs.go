@@ -64,7 +64,7 @@ func sessionJobs(kinds []device.Kind) []sessionJob {
 		{"addresses", phase.Compared, (*session).keepAddresses, external},
 		{"reconnections", phase.Started, (*session).followReconnections, internal},
 		{"operator-notes", phase.Compared, (*session).followOperator, internal},
-		{"limits", phase.Started, (*session).recheckLimits, internal},
+		{"limits", phase.Started, (*session).recheckBandwidth, internal},
 		{"duplicates", phase.Compared, (*session).reportDuplicates, internal},
 		{"overlaps", phase.Compared, (*session).reportOverlaps, internal},
 		{"announce", phase.Started, (*session).announce, internal},
@@ -98,14 +98,14 @@ func (s *session) runInventory(ctx context.Context, _ cell.Health) error { retur
 func (s *session) writeClaims(ctx context.Context, _ cell.Health) error  { return s.writer.Run(ctx) }
 func (s *session) restore(ctx context.Context, h cell.Health) error      { return s.Startup.Run(ctx, h) }
 func (s *session) followPods(ctx context.Context, h cell.Health) error {
-	return s.Guard.Follow(ctx, h, s.log)
+	return s.Consumers.Follow(ctx, h, s.log)
 }
 func (s *session) keepConfig(ctx context.Context, h cell.Health) error {
 	return s.agent.KeepConfig(ctx, h)
 }
 func (s *session) keepGates(ctx context.Context, _ cell.Health) error     { return s.Gate.Run(ctx) }
 func (s *session) keepMetadata(ctx context.Context, _ cell.Health) error  { return s.Metadata.Run(ctx) }
-func (s *session) keepAddresses(ctx context.Context, _ cell.Health) error { return s.Keeper.Run(ctx) }
+func (s *session) keepAddresses(ctx context.Context, _ cell.Health) error { return s.IPAM.Run(ctx) }
 func (s *session) announce(ctx context.Context, _ cell.Health) error      { return s.announcer.Run(ctx) }
 func (s *session) checkHealth(ctx context.Context, _ cell.Health) error   { return s.health.Run(ctx) }
 
@@ -134,7 +134,7 @@ func (s *session) followQuarantine(ctx context.Context, _ cell.Health) error {
 func (s *session) followReconnections(ctx context.Context, _ cell.Health) error {
 	s.agent.Node.Reconnected.OnChange(ctx, func() {
 		s.log.Info("The connection to the API server is back; comparing its records with the node")
-		s.Keeper.Keeper.Recheck()
+		s.IPAM.Recheck()
 		s.writer.Recheck()
 	})
 	return nil
@@ -143,19 +143,19 @@ func (s *session) followReconnections(ctx context.Context, _ cell.Health) error 
 // followOperator passes on what the operator writes in the annotations of the NodeConfig.
 func (s *session) followOperator(ctx context.Context, _ cell.Health) error {
 	concurrency.Follow(ctx, s.agent.annotations.Get, func(annotations map[string]string) {
-		s.Keeper.Keeper.FollowOperator(annotations)
+		s.IPAM.FollowOperator(annotations)
 		s.live.Follow(annotations)
 	})
 	return nil
 }
 
-func (s *session) recheckLimits(ctx context.Context, _ cell.Health) error {
-	s.Limits.Run(ctx)
+func (s *session) recheckBandwidth(ctx context.Context, _ cell.Health) error {
+	s.Bandwidth.Run(ctx)
 	return nil
 }
 
 func (s *session) reportDuplicates(ctx context.Context, _ cell.Health) error {
-	concurrency.Follow(ctx, s.Keeper.Keeper.Duplicates, func(duplicates ipam.Duplicates) {
+	concurrency.Follow(ctx, s.IPAM.Duplicates, func(duplicates ipam.Duplicates) {
 		s.writer.SetDuplicates(duplicates.Describe)
 	})
 	return nil
@@ -197,7 +197,7 @@ func (s *session) scanForDrift(ctx context.Context, _ cell.Health) error {
 		s.manager.ScanForDrift(ctx)
 		rows, _ := s.manager.Executor.Rows()
 		s.enforcer.Scan(rows)
-		s.Guard.Review(s.hooks.Running())
+		s.Consumers.Review(s.hooks.Running())
 		s.numa.Review()
 	})
 	return nil

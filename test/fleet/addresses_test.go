@@ -47,8 +47,8 @@ func BenchmarkAddresses(b *testing.B) {
 			c.install(fmt.Sprintf(`subnets: [{cidr: 10.0.0.0/14, ranges: [{from: %s, to: %s}]}]`, nth(0), nth(size-1)))
 			c.awaitUsed(len(used))
 			groups := []*agentGroup{
-				c.startGroup("search", backgroundKeeper, nodes, rounds),
-				c.startGroup("no-search", plainKeeper, nodes, rounds),
+				c.startGroup("search", backgroundAllocator, nodes, rounds),
+				c.startGroup("no-search", plainAllocator, nodes, rounds),
 			}
 
 			millis := c.serverMillis(func() {
@@ -81,10 +81,10 @@ func BenchmarkAddresses(b *testing.B) {
 	}
 }
 
-// plainKeeper does nothing in the background. It also reads an address before it releases it, which Prepare does not
+// plainAllocator does nothing in the background. It also reads an address before it releases it, which Prepare does not
 // wait for.
-func plainKeeper(p ipam.Params) (addressKeeper, *ipam.Keeper) {
-	k := ipam.NewKeeper(p)
+func plainAllocator(p ipam.Params) (addressAllocator, *ipam.Allocator) {
+	k := ipam.NewAllocator(p)
 	return k, k
 }
 
@@ -96,9 +96,9 @@ type agentGroup struct {
 	rounds   [][]*pod
 }
 
-func (c *cluster) startGroup(name string, keeper newKeeper, nodes, rounds int) *agentGroup {
+func (c *cluster) startGroup(name string, allocator newAllocator, nodes, rounds int) *agentGroup {
 	g := &agentGroup{name: name, requests: newRequests()}
-	g.agents = c.newAgentsWith(keeper, name+"-", nodes, g.requests)
+	g.agents = c.newAgentsWith(allocator, name+"-", nodes, g.requests)
 	c.start(g.agents, g.requests)
 	require.Eventually(c.tb, func() bool { return g.requests.count("list "+v2alpha1.AddressResource) >= nodes },
 		patience, tick)

@@ -62,7 +62,7 @@ type agent struct {
 	manager     *allocation.Manager
 	driver      *dra.Driver
 	networks    *ipam.Client
-	keeper      *ipam.Keeper
+	allocator   *ipam.Allocator
 	connections *connrotation.Dialer
 	configs     *nodeconfig.Watcher
 	statuses    *nodeconfig.StatusWriter
@@ -73,33 +73,33 @@ type agent struct {
 
 // newAgents creates the nodes and returns their agents, which are not started.
 func (c *cluster) newAgents(n int, requests *requests) []*agent {
-	return c.newAgentsWith(backgroundKeeper, "node-", n, requests)
+	return c.newAgentsWith(backgroundAllocator, "node-", n, requests)
 }
 
-// newKeeper returns an agent's IPAM, and the Keeper in it.
-type newKeeper func(ipam.Params) (addressKeeper, *ipam.Keeper)
+// newAllocator returns an agent's IPAM, and the Allocator in it.
+type newAllocator func(ipam.Params) (addressAllocator, *ipam.Allocator)
 
-type addressKeeper interface {
+type addressAllocator interface {
 	executor.Addresses
 	Run(context.Context) error
 }
 
-// backgroundKeeper is that of a real agent.
-func backgroundKeeper(p ipam.Params) (addressKeeper, *ipam.Keeper) {
-	k := ipam.NewBackgroundKeeper(p)
-	return k, k.Keeper
+// backgroundAllocator is that of a real agent.
+func backgroundAllocator(p ipam.Params) (addressAllocator, *ipam.Allocator) {
+	k := ipam.NewBackgroundAllocator(p)
+	return k, k.Allocator
 }
 
-func (c *cluster) newAgentsWith(keeper newKeeper, prefix string, n int, requests *requests) []*agent {
+func (c *cluster) newAgentsWith(allocator newAllocator, prefix string, n int, requests *requests) []*agent {
 	agents := make([]*agent, n)
 	for i := range agents {
-		agents[i] = c.newAgent(fmt.Sprint(prefix, i), keeper, requests)
+		agents[i] = c.newAgent(fmt.Sprint(prefix, i), allocator, requests)
 	}
 	each(c.tb, agents, 8, func(a *agent) error { return c.addNode(a.name) })
 	return agents
 }
 
-func (c *cluster) newAgent(name string, newKeeper newKeeper, requests *requests) *agent {
+func (c *cluster) newAgent(name string, newAllocator newAllocator, requests *requests) *agent {
 	tb := c.tb
 	log := slog.New(slog.DiscardHandler)
 	config, connections := c.connect(requests)
@@ -119,10 +119,10 @@ func (c *cluster) newAgent(name string, newKeeper newKeeper, requests *requests)
 	a.configs = nodeconfig.NewWatcher(log, configClient, name, a.statuses.Observe, a.stored.Store,
 		func(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
 			if config != nil {
-				a.keeper.FollowOperator(config.Annotations)
+				a.allocator.FollowOperator(config.Annotations)
 			}
 		})
-	guard := &consumers.Guard{Node: name, Client: background.CoreV1()}
+	guard := &consumers.Checker{Node: name, Client: background.CoreV1()}
 	nodes := background.CoreV1().Nodes()
 	ownNode := &client.Follower[*corev1.Node]{
 		Logger: log, Resource: corev1.Resource("nodes"), Name: name, Changed: func(*corev1.Node) {},
@@ -138,13 +138,13 @@ func (c *cluster) newAgent(name string, newKeeper newKeeper, requests *requests)
 		Logger: log, DB: a.node.DB, Allocations: a.node.Allocations, Cache: cache, Client: claims,
 		Background: cache.Client(background.ResourceV1()), DriverName: claimtest.Driver, NodeName: name, BootID: claimtest.BootID,
 	})
-	keeper, inner := newKeeper(ipam.Params{Logger: log, Objects: a.networks, Node: name, Held: a.node.Rows})
+	allocator, inner := newAllocator(ipam.Params{Logger: log, Objects: a.networks, Node: name, Held: a.node.Rows})
 	a.node.Dependencies.StatusWriter = writer
-	a.node.Dependencies.Addresses = keeper
-	a.keeper = inner
+	a.node.Dependencies.Addresses = allocator
+	a.allocator = inner
 	var reconnected concurrency.Signal
 	ownNode.List = relist.Notifying(ownNode.List, func() {
-		a.keeper.Recheck()
+		a.allocator.Recheck()
 		writer.Recheck()
 		reconnected.Notify()
 	})
@@ -173,7 +173,7 @@ func (c *cluster) newAgent(name string, newKeeper newKeeper, requests *requests)
 
 	health, _ := cell.NewSimpleHealth()
 	a.jobs = []func(context.Context) error{
-		writer.Run, keeper.Run, manager.Run, a.driver.Run, a.report,
+		writer.Run, allocator.Run, manager.Run, a.driver.Run, a.report,
 		func(ctx context.Context) error {
 			// An agent lists its node's pods to restore their claims. This node has none yet.
 			err := wait.PollUntilContextCancel(ctx, 2*time.Second, true, func(ctx context.Context) (bool, error) {

@@ -89,7 +89,7 @@ func startFabric(b *testing.B, nodes int) *fabric {
 	require.NoError(b, syscall.Kill(f.operatorPID, syscall.SIGKILL))
 	f.occupy(names[measuredNodes:])
 	for _, name := range names[:measuredNodes] {
-		f.pods = append(f.pods, railPod(f.newAgent(name, backgroundKeeper, f.requests)))
+		f.pods = append(f.pods, railPod(f.newAgent(name, backgroundAllocator, f.requests)))
 	}
 	f.createClaims(f.pods)
 	return f

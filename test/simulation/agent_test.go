@@ -69,7 +69,7 @@ type agentRun struct {
 	gate        *cdi.Files
 	metadata    *metadata.Files
 	writer      *claimstatus.Writer
-	keeper      *ipam.BackgroundKeeper
+	allocator   *ipam.BackgroundAllocator
 	resolver    *ipam.Resolver
 	client      client
 	// drivers serializes the driver changes of each VF. away lists the VFs that are not bound to their original driver.
@@ -100,7 +100,7 @@ func (s *sim) startAgent() {
 	log := slog.New(&logHandler{sim: s, process: a.process})
 	a.client = client{sim: s, process: a.process, node: nodeName}
 	a.resolver = ipam.NewResolver(objects{a.client}, func() labels.Set { return nil }, l2segment.NewTable().Between)
-	a.keeper = ipam.NewBackgroundKeeper(ipam.Params{
+	a.allocator = ipam.NewBackgroundAllocator(ipam.Params{
 		Logger: log, Objects: objects{a.client}, Node: nodeName, Held: a.held,
 	})
 
@@ -133,7 +133,7 @@ func (s *sim) startAgent() {
 		Logger: log, Executor: exec, Claims: a.client, Observer: a.writer, Reservations: a.Reservations,
 		Managers: []agentdevice.Manager{manager{kernel: s.kernel}, virtualManager{}},
 		Journal:  restoredJournal{a.journal, node}, DriverName: driverName, NodeName: nodeName, BootID: s.bootID,
-		Networks: a.resolver, Pools: node, Addresses: a.keeper,
+		Networks: a.resolver, Pools: node, Addresses: a.allocator,
 		NICs: func(names []string) (wishes.Node, error) { return nodestate.ReadNICs(log, names, nil) },
 	})
 	checker := admission.New(admission.Params{
@@ -219,7 +219,7 @@ func (a *agentRun) session() {
 	a.Manager.Enable(allocation.StepRelease, allocation.StepRepair)
 	go func() { _ = a.Manager.Run(ctx("queue")) }()
 	if !s.mutant.keepAll {
-		go func() { _ = a.keeper.Run(ctx("addresses")) }()
+		go func() { _ = a.allocator.Run(ctx("addresses")) }()
 	}
 	go a.watchMembers()
 	go a.discover()

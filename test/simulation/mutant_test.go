@@ -131,12 +131,12 @@ type noSandboxes struct{}
 func (noSandboxes) Sandboxes(string) []types.Sandbox { return nil }
 
 // take allocates the device's addresses.
-func (m mutant) take(ctx context.Context, keeper executor.Addresses, row *tables.DRAAllocation, note func(*tables.DRAAllocation) error,
+func (m mutant) take(ctx context.Context, allocator executor.Addresses, row *tables.DRAAllocation, note func(*tables.DRAAllocation) error,
 ) (*tables.DRAAllocation, error) {
 	if !m.noteLate {
-		return keeper.Allocate(ctx, row, note)
+		return allocator.Allocate(ctx, row, note)
 	}
-	taken, err := keeper.Allocate(ctx, row, func(*tables.DRAAllocation) error { return nil })
+	taken, err := allocator.Allocate(ctx, row, func(*tables.DRAAllocation) error { return nil })
 	if err == nil {
 		err = note(taken)
 	}

@@ -99,7 +99,7 @@ func (w *simNode) Detach(ctx context.Context, netns string, dev types.Device) er
 	if w.sim.mutant.returnFirst {
 		for row := range w.allocations.List(w.db.ReadTxn(), tables.AllocationsByDevice(dev.IfName())) {
 			if row.State.Releasing() {
-				w.keeper.Keeper.Release(ctx, row)
+				w.allocator.Allocator.Release(ctx, row)
 			}
 		}
 	}
@@ -121,18 +121,18 @@ func (w *simNode) ClaimParameters(string) (string, bool) { return v2alpha1.Claim
 func (w *simNode) AllocateOnly(pool string) bool         { return pool == takenNIC }
 
 func (w *simNode) Allocate(ctx context.Context, row *tables.DRAAllocation, note func(*tables.DRAAllocation) error) (*tables.DRAAllocation, error) {
-	return w.sim.mutant.take(ctx, w.keeper, row, note)
+	return w.sim.mutant.take(ctx, w.allocator, row, note)
 }
 
 func (w *simNode) Release(ctx context.Context, row *tables.DRAAllocation) {
-	if w.sim.mutant.keepAll { // The keeper does not run, and this mutant is about the addresses that leak.
-		w.keeper.Keeper.Release(ctx, row)
+	if w.sim.mutant.keepAll { // The allocator does not run, and this mutant is about the addresses that leak.
+		w.allocator.Allocator.Release(ctx, row)
 		return
 	}
-	w.keeper.Release(ctx, row)
+	w.allocator.Release(ctx, row)
 }
 
-func (w *simNode) ReleaseRetained(claim kubetypes.UID) { w.keeper.ReleaseRetained(claim) }
+func (w *simNode) ReleaseRetained(claim kubetypes.UID) { w.allocator.ReleaseRetained(claim) }
 
 func (w *simNode) Locate(ctx context.Context, netns string, dev types.Device) (seen podnet.Location, err error) {
 	err = w.ask(ctx, "where is "+dev.IfName()+", "+netns, nil, func() error {
@@ -438,8 +438,9 @@ func (w *simNode) dependencies() executor.Dependencies {
 		Links: w, Devices: w, Journal: w, Addresses: w, Status: w.writer, Claims: w.writer, Gate: w,
 		Metadata: simMetadata{w}, Events: w, Clock: executor.SystemClock{},
 		AddressSteps: []executor.AddressStep{leases, &dad.Preventer{
-			Probes: w, Networks: w.resolver, Allocated: ipam.Replacer{Keeper: w.keeper.Keeper, Resolver: w.resolver},
-			Leased: leases, Events: w,
+			Probes: w, Networks: w.resolver,
+			Allocated: ipam.Replacer{Allocator: w.allocator.Allocator, Resolver: w.resolver},
+			Leased:    leases, Events: w,
 		}},
 		Interfaces: w, EarlyGate: w, Restarts: w.restarts, Prober: w, Leases: leases, Rules: w.rules(),
 	})

@@ -30,8 +30,8 @@ const (
 	outOfService = 5 * time.Minute
 )
 
-// otherNode simulates the address handling of another node. It runs the real IPAM keeper, with a minimal model of the
-// driver, kubelet and the kernel.
+// otherNode simulates the address handling of another node. It runs the real IPAM allocator, with a minimal model of
+// the driver, kubelet and the kernel.
 type otherNode struct {
 	sim  *sim
 	name string
@@ -72,7 +72,7 @@ func (n *otherNode) start() {
 	p := newProcess(n.name)
 	n.agent = p
 	p.kill = n.kill
-	keeper := ipam.NewKeeper(ipam.Params{
+	allocator := ipam.NewAllocator(ipam.Params{
 		Logger: slog.New(&logHandler{sim: s, process: p}), Objects: objects{client{sim: s, process: p, node: n.name}}, Node: n.name,
 		Held: func() []*tables.DRAAllocation {
 			n.mu.Lock()
@@ -81,10 +81,10 @@ func (n *otherNode) start() {
 		},
 	})
 	if !s.mutant.keepAll {
-		go func() { _ = keeper.Run(withActor(p.ctx, "addresses")) }()
+		go func() { _ = allocator.Run(withActor(p.ctx, "addresses")) }()
 	}
 	for i := range otherDevices {
-		go n.serve(p, keeper, fmt.Sprint("vf", i))
+		go n.serve(p, allocator, fmt.Sprint("vf", i))
 	}
 }
 
@@ -143,7 +143,7 @@ func (n *otherNode) orphan() {
 }
 
 // serve starts and stops pods on one device, and does the driver's work for them.
-func (n *otherNode) serve(p *process, keeper *ipam.Keeper, device string) {
+func (n *otherNode) serve(p *process, allocator *ipam.Allocator, device string) {
 	s := n.sim
 	ctx := withActor(p.ctx, device)
 	for soon := (span{0, 200 * time.Millisecond}); ; soon = (span{200 * time.Millisecond, 15 * time.Second}) {
@@ -173,9 +173,9 @@ func (n *otherNode) serve(p *process, keeper *ipam.Keeper, device string) {
 		}})
 		switch {
 		case prepare != nil:
-			n.prepare(ctx, p, keeper, prepare)
+			n.prepare(ctx, p, allocator, prepare)
 		case release != nil:
-			n.release(ctx, p, keeper, release)
+			n.release(ctx, p, allocator, release)
 		}
 	}
 }
@@ -223,32 +223,32 @@ func (n *otherNode) forget(p *process, row *tables.DRAAllocation) {
 }
 
 // prepare sets a device up as the executor does. The device moves into its pod in the next round.
-func (n *otherNode) prepare(ctx context.Context, p *process, keeper *ipam.Keeper, row *tables.DRAAllocation) {
+func (n *otherNode) prepare(ctx context.Context, p *process, allocator *ipam.Allocator, row *tables.DRAAllocation) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	note := func(row *tables.DRAAllocation) error { return n.note(p, row, false) }
 	if note(row) != nil {
 		return
 	}
-	taken, err := n.sim.mutant.take(ctx, keeper, row, note)
+	taken, err := n.sim.mutant.take(ctx, allocator, row, note)
 	if err == nil {
 		row = taken
 		err = n.note(p, row, true)
 	}
 	if err != nil {
-		keeper.Release(context.WithoutCancel(ctx), row)
+		allocator.Release(context.WithoutCancel(ctx), row)
 		n.forget(p, row)
 	}
 }
 
 // release releases a device as the executor does.
-func (n *otherNode) release(ctx context.Context, p *process, keeper *ipam.Keeper, row *tables.DRAAllocation) {
+func (n *otherNode) release(ctx context.Context, p *process, allocator *ipam.Allocator, row *tables.DRAAllocation) {
 	_ = n.note(p, row, false)
 	if n.sim.mutant.returnFirst {
-		keeper.Release(ctx, row)
+		allocator.Release(ctx, row)
 	}
 	n.sim.do(&call{process: p, key: row.DeviceName + " comes back to the host", takes: span{time.Millisecond, time.Second}, effect: func() { delete(n.links, row.DeviceName) }})
-	keeper.Release(ctx, row)
+	allocator.Release(ctx, row)
 	n.forget(p, row)
 }
 

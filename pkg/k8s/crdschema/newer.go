@@ -14,7 +14,7 @@ type onWrite int
 
 const (
 	// omit removes the field from the request. It suits a field without which the object still works.
-	// A controller that sets such a field calls [Guard.Omit] before it compares.
+	// A controller that sets such a field calls [Watcher.Omit] before it compares.
 	omit onWrite = iota + 1
 	// refuse fails the request. It suits a field that is written only after a user has asked for a new feature.
 	refuse

@@ -22,17 +22,17 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
-// LimitWrites returns a copy of config whose requests never set a field that an outdated CRD would silently drop.
-func (g *Guard) LimitWrites(config *rest.Config) *rest.Config {
+// RestrictWrites returns a copy of config whose requests never set a field that an outdated CRD would silently drop.
+func (w *Watcher) RestrictWrites(config *rest.Config) *rest.Config {
 	config = rest.CopyConfig(config)
-	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return limited{g, next} })
+	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return restricted{w, next} })
 	return config
 }
 
 // Omit removes from an object the fields that a write would omit, and returns their paths. A controller that compares a
 // wanted object with the stored one needs it, or it would repeat the write indefinitely.
-func (g *Guard) Omit(kind string, object runtime.Object) (omitted []string, _ error) {
-	state, _ := g.State()
+func (w *Watcher) Omit(kind string, object runtime.Object) (omitted []string, _ error) {
+	state, _ := w.State()
 	if len(state.absent) == 0 {
 		return nil, nil
 	}
@@ -51,14 +51,14 @@ func (g *Guard) Omit(kind string, object runtime.Object) (omitted []string, _ er
 	return omitted, runtime.DefaultUnstructuredConverter.FromUnstructured(content, object)
 }
 
-type limited struct {
-	guard *Guard
-	next  http.RoundTripper
+type restricted struct {
+	watcher *Watcher
+	next    http.RoundTripper
 }
 
 // RoundTrip implements [http.RoundTripper].
-func (l limited) RoundTrip(request *http.Request) (*http.Response, error) {
-	state, _ := l.guard.State()
+func (l restricted) RoundTrip(request *http.Request) (*http.Response, error) {
+	state, _ := l.watcher.State()
 	absent := slices.DeleteFunc(slices.Clone(state.absent), func(f absentField) bool { return !f.canBeSetBy(request) })
 	if len(absent) == 0 {
 		return l.next.RoundTrip(request)
@@ -79,7 +79,7 @@ func (l limited) RoundTrip(request *http.Request) (*http.Response, error) {
 }
 
 // WrappedRoundTripper lets client-go close the connections of the next transport.
-func (l limited) WrappedRoundTripper() http.RoundTripper { return l.next }
+func (l restricted) WrappedRoundTripper() http.RoundTripper { return l.next }
 
 // canBeSetBy reports whether the request writes the part of an object that has the field.
 func (f absentField) canBeSetBy(request *http.Request) bool {

@@ -23,8 +23,8 @@ func (echo) RoundTrip(request *http.Request) (*http.Response, error) {
 	return &http.Response{Body: request.Body, ContentLength: request.ContentLength}, nil
 }
 
-func TestLimitWrites(t *testing.T) {
-	var g Guard
+func TestRestrictWrites(t *testing.T) {
+	var g Watcher
 	g.state.Set(State{Known: true, absent: []absentField{
 		{newerField{"Thing", "spec.items.new", refuse}, "things"}, {newerField{"Thing", "status.note", omit}, "things"},
 	}})
@@ -54,7 +54,7 @@ func TestLimitWrites(t *testing.T) {
 			if strings.HasPrefix(test.body, "[") {
 				request.Header.Set("Content-Type", string(types.JSONPatchType))
 			}
-			response, err := limited{&g, echo{}}.RoundTrip(request)
+			response, err := restricted{&g, echo{}}.RoundTrip(request)
 			if test.want == refused {
 				require.ErrorContains(t, err, "the CRD of Thing is outdated and would drop the field spec.items.new; repair")
 				return
@@ -69,7 +69,7 @@ func TestLimitWrites(t *testing.T) {
 }
 
 func TestOmit(t *testing.T) {
-	var g Guard
+	var g Watcher
 	g.state.Set(State{Known: true, absent: []absentField{
 		{newerField: newerField{v2alpha1.NetworkKind, "spec.dhcp.useRoutes", omit}},
 		{newerField: newerField{v2alpha1.NetworkKind, "spec.vlan", refuse}},

@@ -105,7 +105,7 @@ func (a *attachment) networkSubnet(s *subnet, inUse []netip.Addr) v2alpha1.Netwo
 	}
 	whole.AddPrefix(s.cidr)
 	excluded.Intersect(setOf(&whole))
-	for _, r := range a.limitExclusions(s, rangesOf(&excluded)) {
+	for _, r := range a.capExclusions(s, rangesOf(&excluded)) {
 		text := r.String()
 		if r.From() == r.To() {
 			text = r.From().String()

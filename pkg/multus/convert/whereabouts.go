@@ -48,13 +48,13 @@ func (c *converter) allocatedIn(a *attachment, s *subnet) []netipx.IPRange {
 		for _, address := range within(s.cidr, c.allocated) {
 			inUse.Add(address)
 		}
-		c.allocatedBySubnet[s.cidr] = a.limitExclusions(s, rangesOf(&inUse))
+		c.allocatedBySubnet[s.cidr] = a.capExclusions(s, rangesOf(&inUse))
 	}
 	return c.allocatedBySubnet[s.cidr]
 }
 
-// limitExclusions reduces sorted ranges to as many as a subnet can exclude.
-func (a *attachment) limitExclusions(s *subnet, ranges []netipx.IPRange) []netipx.IPRange {
+// capExclusions reduces sorted ranges to as many as a subnet can exclude.
+func (a *attachment) capExclusions(s *subnet, ranges []netipx.IPRange) []netipx.IPRange {
 	if len(ranges) > maxExcluded {
 		a.source.remarkf("changed: a subnet has at most %d exclusions, so those of %s also cover free addresses",
 			maxExcluded, s.cidr)

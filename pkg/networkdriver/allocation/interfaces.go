@@ -121,16 +121,16 @@ func (m *Manager) startInterfaceStep(ctx context.Context, step Step, key Key, i 
 			r.final = final && err == nil && !outdated && !repeat
 			r.failed = err != nil
 			if !outdated {
-				t.schedule = t.schedule.afterAtMost(step, m.Now(), m.retryLimit(step, key))
+				t.schedule = t.schedule.afterAtMost(step, m.Now(), m.maxRetryDelay(step, key))
 			}
 		})
 	})()
 }
 
-// retryLimit returns the longest pause between two runs of the step.
-func (m *Manager) retryLimit(step Step, key Key) time.Duration {
+// maxRetryDelay returns the longest pause between two runs of the step.
+func (m *Manager) maxRetryDelay(step Step, key Key) time.Duration {
 	if step == StepRules {
-		return cmp.Or(m.Executor.Rule(key.Rule).Traits().RetryLimit, policies[step].limit)
+		return cmp.Or(m.Executor.Rule(key.Rule).Traits().MaxRetryDelay, policies[step].limit)
 	}
 	return policies[step].limit
 }

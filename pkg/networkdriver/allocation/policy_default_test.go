@@ -62,7 +62,7 @@ func TestPodWithoutPolicyInheritsNoAccess(t *testing.T) {
 		require.Equal(t, netpolicy.ReasonAddressHeld, f.Row("a").Policy.Reason)
 
 		require.NoError(t, f.api.Tracker().Delete(peerSets, "", owners.GetName()))
-		time.Sleep(f.enforcer.Traits().RetryLimit)
+		time.Sleep(f.enforcer.Traits().MaxRetryDelay)
 		require.True(t, f.accepts("eth1", 80))
 		require.Zero(t, f.Row("a").Policy)
 	})

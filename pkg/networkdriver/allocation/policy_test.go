@@ -161,7 +161,7 @@ func (f *policyFixture) setKernel(lacks map[firewall.Layer]error, isPort bool) {
 // scanned returns the state of device a after a scan.
 func (f *policyFixture) scanned() tables.PolicyState {
 	f.enforcer.Scan(f.Rows())
-	time.Sleep(f.enforcer.Traits().RetryLimit)
+	time.Sleep(f.enforcer.Traits().MaxRetryDelay)
 	synctest.Wait()
 	return f.Row("a").Policy
 }
@@ -260,7 +260,7 @@ func TestAddressOfFormerPeerIsHeld(t *testing.T) {
 		require.False(t, f.accepts("eth1", 80))
 		require.Equal(t, netpolicy.ReasonAddressHeld, f.Row("a").Policy.Reason)
 		require.NoError(t, f.api.Resource(peerSets).Delete(t.Context(), owners.GetName(), metav1.DeleteOptions{}))
-		time.Sleep(f.enforcer.Traits().RetryLimit)
+		time.Sleep(f.enforcer.Traits().MaxRetryDelay)
 		require.True(t, f.accepts("eth1", 80))
 	})
 }

@@ -97,9 +97,11 @@ func (s *apiServer) runPod(claim *resourceapi.ResourceClaim) {
 		Logger: log, DB: node.DB, Allocations: node.Allocations, Client: claims, Cache: cache,
 		DriverName: testDriver, NodeName: testNode, BootID: testBoot,
 	})
-	keeper := ipam.NewBackgroundKeeper(ipam.Params{Logger: log, Objects: objects, Node: claim.Name, Held: node.Rows})
+	allocator := ipam.NewBackgroundAllocator(ipam.Params{
+		Logger: log, Objects: objects, Node: claim.Name, Held: node.Rows,
+	})
 	node.Dependencies.StatusWriter = writer
-	node.Dependencies.Addresses = keeper
+	node.Dependencies.Addresses = allocator
 	exec, checker := node.NewComponents(log)
 	checker.Networks = ipam.NewResolver(objects, func() labels.Set { return nil }, l2segment.NewTable().Between)
 	podName := claim.Status.ReservedFor[0].Name
@@ -113,7 +115,7 @@ func (s *apiServer) runPod(claim *resourceapi.ResourceClaim) {
 	var jobs sync.WaitGroup
 	defer jobs.Wait()
 	defer stop()
-	for _, run := range []func(context.Context) error{writer.Run, keeper.Run, manager.Run} {
+	for _, run := range []func(context.Context) error{writer.Run, allocator.Run, manager.Run} {
 		jobs.Go(func() { _ = run(ctx) })
 	}
 	require.Eventually(t, func() bool { return len(s.auditLog(claim.Name)) == startRequests }, waitFor, 100*tick)
@@ -139,7 +141,7 @@ func (s *apiServer) runPod(claim *resourceapi.ResourceClaim) {
 	time.Sleep(detachedTime)
 }
 
-// startRequests are the keeper's lists of the addresses of which its node has the first or the second user.
+// startRequests are the allocator's lists of the addresses of which its node has the first or the second user.
 const startRequests = 2
 
 // audited returns the requests of the user agent, without those at its start.

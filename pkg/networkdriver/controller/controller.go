@@ -61,13 +61,13 @@ type Params struct {
 	KubeletRootDir, SysfsPath, NRISocketPath string
 	AllowSharedRDMA                          bool
 
-	Node     *nodeconfig.Node
+	Node     *nodeconfig.NodeWatcher
 	Configs  *nodeconfig.Watcher
 	Statuses *nodeconfig.StatusWriter
 	Cluster  *clusterview.View
 	// CRDs makes unusable CRDs look like an unreachable API server to the components that use custom resources. They
 	// keep what they know and retry, so running pods are not affected.
-	CRDs          *crdschema.Guard
+	CRDs          *crdschema.Watcher
 	Events        *nodestatus.Events
 	NodeMetrics   *nodestatus.Metrics
 	ForeignMounts *nodestatus.ForeignMounts
@@ -101,9 +101,9 @@ type Session struct {
 	Returning allocation.ReturningClaims
 	// Reservations are the VFs that belong to claims which the agent has not prepared yet.
 	Reservations *pools.Reservations
-	Guard        *consumers.Guard
-	Keeper       *ipam.BackgroundKeeper
-	Limits       *bandwidth.Limiter
+	Consumers    *consumers.Checker
+	IPAM         *ipam.BackgroundAllocator
+	Bandwidth    *bandwidth.Limiter
 	Gate         *cdi.Files
 	Metadata     *metadata.Files
 	NRI          *nri.Plugin

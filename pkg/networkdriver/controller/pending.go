@@ -86,7 +86,7 @@ func (c *Controller) followPublication(watch *statedb.WatchSet, kubelet func() (
 func (c *Controller) notePending(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, allocation.APITimeout)
 	defer cancel()
-	claims := c.session.Guard.PendingClaims()
+	claims := c.session.Consumers.PendingClaims()
 	for row := range c.Allocations.All(c.DB.ReadTxn()) {
 		delete(claims, kubetypes.NamespacedName{Namespace: row.ClaimNamespace, Name: row.ClaimName})
 	}

@@ -98,7 +98,7 @@ func (c *Controller) report(watch *statedb.WatchSet, health cell.Health) {
 	status := v.Status()
 	nodestatus.ExportState(c.NodeMetrics, false, status.Conditions)
 	if c.session != nil {
-		duplicates, changed := c.session.Keeper.Keeper.Duplicates()
+		duplicates, changed := c.session.IPAM.Duplicates()
 		watch.Add(changed)
 		digest, unowned := duplicates.Summarize(v.Allocations)
 		status.AddressDigest = digest.String()
@@ -178,7 +178,7 @@ func (c *Controller) view(watch *statedb.WatchSet) nodestatus.View {
 	managed, managedChanged := c.NetManagers.Problems()
 	watch.Add(managedChanged)
 	v.Add(managed)
-	unlimited, unlimitedChanged := c.session.Limits.Problems()
+	unlimited, unlimitedChanged := c.session.Bandwidth.Problems()
 	watch.Add(unlimitedChanged)
 	v.Add(unlimited)
 

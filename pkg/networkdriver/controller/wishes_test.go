@@ -40,7 +40,7 @@ func startingController(t *testing.T, claims ...kubetypes.NamespacedName) (*Cont
 		Logger: slog.New(slog.DiscardHandler), PriorityClient: client, Phases: phase.NewTracker(),
 		State: nodestate.State{DB: db, Allocations: allocations, Pools: &pools.Applied{}},
 	})
-	c.session = &Session{Guard: &consumers.Guard{}}
+	c.session = &Session{Consumers: &consumers.Checker{}}
 	c.Phases.Complete(phase.Alone, phase.Started, phase.Locked)
 	var pods []*corev1.Pod
 	for _, claim := range claims {
@@ -50,7 +50,7 @@ func startingController(t *testing.T, claims ...kubetypes.NamespacedName) (*Cont
 			Status:     corev1.PodStatus{Phase: corev1.PodPending},
 		})
 	}
-	c.session.Guard.Assume(pods)
+	c.session.Consumers.Assume(pods)
 	return c, client
 }
 

@@ -96,7 +96,7 @@ type Owner struct {
 // New returns an owner.
 func New(p Params) *Owner {
 	return &Owner{Params: p, interval: checkInterval, parts: []part{
-		paths{&nodepath.Keeper{Logger: p.Logger, Events: p.Events, Sysctls: p.Sysctls}},
+		paths{&nodepath.Reconciler{Logger: p.Logger, Events: p.Events, Sysctls: p.Sysctls}},
 		newParents(p.Logger, p.Managers),
 		openParents{p.GapsChanged},
 		pins{guard: p.XDP, filteredPods: p.FilteredPods, gapsChanged: p.GapsChanged},

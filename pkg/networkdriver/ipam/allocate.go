@@ -28,13 +28,13 @@ import (
 //
 // Allocate never waits for an address. If waiting could help, the error wraps [ErrUnavailable]. After an error the
 // device has no address.
-func (k *Keeper) Allocate(ctx context.Context, row *tables.DRAAllocation, save func(*tables.DRAAllocation) error,
+func (al *Allocator) Allocate(ctx context.Context, row *tables.DRAAllocation, save func(*tables.DRAAllocation) error,
 ) (*tables.DRAAllocation, error) {
 	network := row.Config.Joined
 	if network == nil || network.Offer == nil {
 		return row, nil
 	}
-	network, err := k.withoutUsedAddresses(network, row.Config.Annotated)
+	network, err := al.withoutUsedAddresses(network, row.Config.Annotated)
 	if err == nil {
 		network, err = withoutNeededAddresses(network, row)
 	}
@@ -42,11 +42,11 @@ func (k *Keeper) Allocate(ctx context.Context, row *tables.DRAAllocation, save f
 		return nil, problem.InNetwork(row.Config.Network, err)
 	}
 	a := &allocation{
-		Keeper: k, row: row, network: network, blocks: map[string][]v2alpha1.CiliumNetworkDriverAddress{},
-		mayHaveObject: k.mayHaveObject(row),
+		Allocator: al, row: row, network: network, blocks: map[string][]v2alpha1.CiliumNetworkDriverAddress{},
+		mayHaveObject: al.mayHaveObject(row),
 	}
 	// Two nodes must try the same addresses for an owner.
-	a.usesSpares = k.spares != nil && ownerLabel(row) == "" && !a.mayHaveObject
+	a.usesSpares = al.spares != nil && ownerLabel(row) == "" && !a.mayHaveObject
 	saved := false
 	a.save = func(row *tables.DRAAllocation) error {
 		saved = true
@@ -54,34 +54,34 @@ func (k *Keeper) Allocate(ctx context.Context, row *tables.DRAAllocation, save f
 	}
 	start := time.Now()
 	allocated, err := a.allocateAll(ctx)
-	k.Metrics.observe(start, err)
+	al.Metrics.observe(start, err)
 	if err == nil {
-		k.setPendingRelease(row, false)
+		al.setPendingRelease(row, false)
 		return allocated, nil
 	}
-	k.logHolder(row, err)
+	al.logHolder(row, err)
 	a.rollBack(context.WithoutCancel(ctx))
 	// The API server may have created an object without answering, and the caller may fail to remove the journal entry.
 	if saved || a.mayHaveObject {
-		k.setPendingRelease(row, true)
-		k.reconcileSoon()
+		al.setPendingRelease(row, true)
+		al.reconcileSoon()
 	}
 	return nil, problem.InNetwork(row.Config.Network, err)
 }
 
 // mayHaveObject reports whether an earlier attempt for the row's device may have created an Address object.
-func (k *Keeper) mayHaveObject(row *tables.DRAAllocation) bool {
-	k.mu.Lock()
-	hasFailed := k.pendingRelease[claimDevice{row.ClaimUID, row.DeviceName}]
-	k.mu.Unlock()
-	return hasFailed || k.held != nil && slices.ContainsFunc(k.held(), func(held *tables.DRAAllocation) bool {
+func (al *Allocator) mayHaveObject(row *tables.DRAAllocation) bool {
+	al.mu.Lock()
+	hasFailed := al.pendingRelease[claimDevice{row.ClaimUID, row.DeviceName}]
+	al.mu.Unlock()
+	return hasFailed || al.held != nil && slices.ContainsFunc(al.held(), func(held *tables.DRAAllocation) bool {
 		return held.ClaimUID == row.ClaimUID && held.DeviceName == row.DeviceName
 	})
 }
 
-// allocation holds the state of one call of [Keeper.Allocate].
+// allocation holds the state of one call of [Allocator.Allocate].
 type allocation struct {
-	*Keeper
+	*Allocator
 	row     *tables.DRAAllocation
 	save    func(*tables.DRAAllocation) error
 	network *types.Network

@@ -20,13 +20,13 @@ import (
 
 // withoutUsedAddresses returns a copy of the network that offers neither the node's own addresses nor the next hops of
 // the network's routes, including routes that the claim adds. It refuses an annotation with an address of the node.
-func (k *Keeper) withoutUsedAddresses(n *types.Network, annotated *types.Annotated) (*types.Network, error) {
+func (al *Allocator) withoutUsedAddresses(n *types.Network, annotated *types.Annotated) (*types.Network, error) {
 	var used []netip.Addr
 	for _, route := range n.Offer.Routes {
 		used = append(used, route.Via)
 	}
-	if k.nodeAddresses != nil {
-		own, err := k.nodeAddresses()
+	if al.nodeAddresses != nil {
+		own, err := al.nodeAddresses()
 		if err != nil {
 			return nil, fmt.Errorf("read the node's own addresses: %w", err)
 		}

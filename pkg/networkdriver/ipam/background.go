@@ -23,11 +23,11 @@ import (
 // long, because giving up on a busy API server adds to that server's load: the retry needs a read, and then a list.
 const backgroundTimeout = 30 * time.Second
 
-// BackgroundKeeper is a [Keeper] whose Release does not wait for the API server, so that Unprepare does not wait
+// BackgroundAllocator is an [Allocator] whose Release does not wait for the API server, so that Unprepare does not wait
 // either. If the agent is killed first, its next run finds the addresses unused and releases them. It also
 // searches for [spares].
-type BackgroundKeeper struct {
-	*Keeper
+type BackgroundAllocator struct {
+	*Allocator
 	created *createdObjects
 	// flushing has a lock for each claim whose queued addresses are being released.
 	flushing concurrency.KeyLocks[kubetypes.UID]
@@ -37,17 +37,19 @@ type BackgroundKeeper struct {
 	queued   map[kubetypes.UID][]*tables.DRAAllocation
 }
 
-// NewBackgroundKeeper returns the BackgroundKeeper of one node.
-func NewBackgroundKeeper(p Params) *BackgroundKeeper {
+// NewBackgroundAllocator returns the BackgroundAllocator of one node.
+func NewBackgroundAllocator(p Params) *BackgroundAllocator {
 	created := &createdObjects{Objects: p.Objects, byName: map[string]*v2alpha1.CiliumNetworkDriverAddress{}}
 	p.Objects = created
-	keeper := NewKeeper(p)
-	keeper.spares = &spares{subnets: map[networkSubnet]*stock{}}
-	return &BackgroundKeeper{Keeper: keeper, created: created, queued: map[kubetypes.UID][]*tables.DRAAllocation{}}
+	allocator := NewAllocator(p)
+	allocator.spares = &spares{subnets: map[networkSubnet]*stock{}}
+	return &BackgroundAllocator{
+		Allocator: allocator, created: created, queued: map[kubetypes.UID][]*tables.DRAAllocation{},
+	}
 }
 
-// Release queues the release of the row's addresses for [BackgroundKeeper.Run].
-func (b *BackgroundKeeper) Release(_ context.Context, row *tables.DRAAllocation) {
+// Release queues the release of the row's addresses for [BackgroundAllocator.Run].
+func (b *BackgroundAllocator) Release(_ context.Context, row *tables.DRAAllocation) {
 	if row.Config.Joined == nil || len(row.Config.Joined.Addresses) == 0 {
 		return
 	}
@@ -57,19 +59,19 @@ func (b *BackgroundKeeper) Release(_ context.Context, row *tables.DRAAllocation)
 	b.added.Notify()
 }
 
-// Allocate is [Keeper.Allocate], after the claim's queued releases. Otherwise, the claim could adopt its former address
-// and then lose it to the queued release.
-func (b *BackgroundKeeper) Allocate(ctx context.Context, row *tables.DRAAllocation,
+// Allocate is [Allocator.Allocate], after the claim's queued releases. Otherwise, the claim could adopt its former
+// address and then lose it to the queued release.
+func (b *BackgroundAllocator) Allocate(ctx context.Context, row *tables.DRAAllocation,
 	save func(*tables.DRAAllocation) error) (*tables.DRAAllocation, error) {
 	if err := b.flush(ctx, row.ClaimUID); err != nil {
 		return nil, err
 	}
-	return b.Keeper.Allocate(ctx, row, save)
+	return b.Allocator.Allocate(ctx, row, save)
 }
 
-// Run releases the queued addresses and runs [Keeper.Run]. When the context ends, Run continues to process the queue
+// Run releases the queued addresses and runs [Allocator.Run]. When the context ends, Run continues to process the queue
 // for a short time.
-func (b *BackgroundKeeper) Run(ctx context.Context) error {
+func (b *BackgroundAllocator) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(panics.Guard(func() { b.keepSpares(ctx) }))
@@ -86,10 +88,10 @@ func (b *BackgroundKeeper) Run(ctx context.Context) error {
 		defer cancel()
 		b.flushAll(last)
 	}))
-	return b.Keeper.Run(ctx)
+	return b.Allocator.Run(ctx)
 }
 
-func (b *BackgroundKeeper) flushAll(ctx context.Context) {
+func (b *BackgroundAllocator) flushAll(ctx context.Context) {
 	b.queuedMu.Lock()
 	claims := slices.Sorted(maps.Keys(b.queued))
 	b.queuedMu.Unlock()
@@ -100,9 +102,9 @@ func (b *BackgroundKeeper) flushAll(ctx context.Context) {
 	}
 }
 
-// flush makes one attempt to release the claim's queued addresses, or waits for a running attempt. [Keeper.Run] retries
-// a release that fails, so flush fails only if the context ends.
-func (b *BackgroundKeeper) flush(ctx context.Context, claim kubetypes.UID) error {
+// flush makes one attempt to release the claim's queued addresses, or waits for a running attempt. [Allocator.Run]
+// retries a release that fails, so flush fails only if the context ends.
+func (b *BackgroundAllocator) flush(ctx context.Context, claim kubetypes.UID) error {
 	unlock, err := b.flushing.Lock(ctx, claim)
 	if err != nil {
 		return err
@@ -114,7 +116,7 @@ func (b *BackgroundKeeper) flush(ctx context.Context, claim kubetypes.UID) error
 	b.queuedMu.Unlock()
 	for _, row := range rows {
 		if !b.releaseCreated(ctx, row) {
-			b.Keeper.Release(context.WithoutCancel(ctx), row)
+			b.Allocator.Release(context.WithoutCancel(ctx), row)
 		}
 	}
 	return nil
@@ -122,7 +124,7 @@ func (b *BackgroundKeeper) flush(ctx context.Context, claim kubetypes.UID) error
 
 // releaseCreated releases the row's addresses without reading them first. It returns false unless this run of the agent
 // has created all of their objects and nobody has changed them since.
-func (b *BackgroundKeeper) releaseCreated(ctx context.Context, row *tables.DRAAllocation) bool {
+func (b *BackgroundAllocator) releaseCreated(ctx context.Context, row *tables.DRAAllocation) bool {
 	ctx, cancel := context.WithTimeout(ctx, backgroundTimeout)
 	defer cancel()
 	for _, a := range row.Config.Joined.Addresses {

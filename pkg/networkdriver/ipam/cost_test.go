@@ -79,7 +79,7 @@ func TestStaleProbesGiveNoAddressTwice(t *testing.T) {
 	s := subnet(t, "192.0.2.0/27", "")
 	n := newNode(objects, "node1")
 	cache := &emptyCache{fakeObjects: objects}
-	n.Keeper.objects = cache
+	n.Allocator.objects = cache
 	given := map[netip.Prefix]bool{}
 	for i := range 30 {
 		row, err := n.Allocate(t.Context(), rowFor(fmt.Sprint(i), s), n.save)
@@ -209,12 +209,12 @@ func (o busyObjects) Delete(ctx context.Context, a *v2alpha1.CiliumNetworkDriver
 func TestBackgroundReleaseWaitsForBusyServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		objects := newObjects()
-		keeper := NewBackgroundKeeper(Params{Logger: slog.New(slog.DiscardHandler), Objects: busyObjects{objects}, Node: "node1"})
-		row, err := keeper.Allocate(t.Context(), rowFor("a", subnet(t, "192.0.2.0/24", "")),
+		allocator := NewBackgroundAllocator(Params{Logger: slog.New(slog.DiscardHandler), Objects: busyObjects{objects}, Node: "node1"})
+		row, err := allocator.Allocate(t.Context(), rowFor("a", subnet(t, "192.0.2.0/24", "")),
 			func(*tables.DRAAllocation) error { return nil })
 		require.NoError(t, err)
-		keeper.Release(t.Context(), row)
-		keeper.flushAll(t.Context())
+		allocator.Release(t.Context(), row)
+		allocator.flushAll(t.Context())
 		require.Equal(t, map[string]int{"create": 1, "delete": 1}, objects.takeVerbs())
 		require.Empty(t, objects.names())
 	})

@@ -31,8 +31,8 @@ type duplicate struct {
 	want, owner *v2alpha1.CiliumNetworkDriverAddress
 }
 
-// Duplicates returns the keeper's duplicates, and a channel that is closed when they change.
-func (k *Keeper) Duplicates() (Duplicates, <-chan struct{}) { return k.duplicates.Get() }
+// Duplicates returns the allocator's duplicates, and a channel that is closed when they change.
+func (al *Allocator) Duplicates() (Duplicates, <-chan struct{}) { return al.duplicates.Get() }
 
 // ownerOf returns the named object if it belongs to another device than the row's, and otherwise nil.
 func (d Duplicates) ownerOf(name string, row *tables.DRAAllocation) *v2alpha1.CiliumNetworkDriverAddress {
@@ -78,51 +78,51 @@ func (d Duplicates) Summarize(rows []*tables.DRAAllocation) (digest addresscheck
 	return digest, unowned[:min(len(unowned), addresscheck.MaxDuplicates)]
 }
 
-// Recheck makes the keeper read the objects of its devices' addresses by name, and repair them. All nodes do that at
+// Recheck makes the allocator read the objects of its devices' addresses by name, and repair them. All nodes do that at
 // once, and a list would scan all Addresses for each. The operator finds the objects that no device has.
-func (k *Keeper) Recheck() { k.doubt.Notify() }
+func (al *Allocator) Recheck() { al.doubt.Notify() }
 
-// FollowOperator passes the annotations of the node's NodeConfig to the keeper. See package addresscheck.
-func (k *Keeper) FollowOperator(annotations map[string]string) {
-	rows := k.held()
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	d, _ := k.duplicates.Get()
+// FollowOperator passes the annotations of the node's NodeConfig to the allocator. See package addresscheck.
+func (al *Allocator) FollowOperator(annotations map[string]string) {
+	rows := al.held()
+	al.mu.Lock()
+	defer al.mu.Unlock()
+	d, _ := al.duplicates.Get()
 	if owned := strings.Fields(annotations[addresscheck.DuplicatesAnnotation]); !slices.Equal(owned, d.owned) {
-		k.duplicates.Set(Duplicates{d.unowned, owned})
+		al.duplicates.Set(Duplicates{d.unowned, owned})
 	}
-	if request := annotations[addresscheck.RequestAnnotation]; request != k.request {
-		k.request = request
+	if request := annotations[addresscheck.RequestAnnotation]; request != al.request {
+		al.request = request
 		if digest, _ := d.Summarize(rows); !digest.Satisfies(request) {
-			k.reconcileSoon()
+			al.reconcileSoon()
 		}
 	}
 }
 
-func (k *Keeper) setUnowned(unowned []duplicate) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	before, _ := k.duplicates.Get()
+func (al *Allocator) setUnowned(unowned []duplicate) {
+	al.mu.Lock()
+	defer al.mu.Unlock()
+	before, _ := al.duplicates.Get()
 	for _, d := range unowned {
 		if !slices.ContainsFunc(before.unowned, func(b duplicate) bool { return b.want.Spec == d.want.Spec }) {
 			other := &d.owner.Spec
-			k.log.With(logFields(d.want)...).Error(
+			al.log.With(logFields(d.want)...).Error(
 				"Address was released externally and now two devices use it; delete one of the pods",
 				"otherNode", other.Node, "otherPod", other.Namespace+"/"+other.Pod.Name)
 		}
 	}
 	if len(before.unowned)+len(unowned) > 0 {
-		k.duplicates.Set(Duplicates{unowned, before.owned})
+		al.duplicates.Set(Duplicates{unowned, before.owned})
 	}
 }
 
 // anyEnded reports whether one of the two devices of a duplicate has released the address.
-func (k *Keeper) anyEnded(ctx context.Context, unowned []duplicate) bool {
+func (al *Allocator) anyEnded(ctx context.Context, unowned []duplicate) bool {
 	return slices.ContainsFunc(unowned, func(d duplicate) bool {
-		if !k.uses(d.want) {
+		if !al.uses(d.want) {
 			return true
 		}
-		present, err := k.objects.Get(ctx, d.want.Name)
+		present, err := al.objects.Get(ctx, d.want.Name)
 		return apierrors.IsNotFound(err) || err == nil && !sameHolder(present, d.owner)
 	})
 }

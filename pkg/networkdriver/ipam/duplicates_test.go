@@ -36,7 +36,7 @@ func (o *fakeObjects) listsOfNode1() int {
 	return len(slices.DeleteFunc(slices.Clone(o.calls), func(call string) bool { return call != "node node1" }))
 }
 
-func TestOperatorWakesTheKeeper(t *testing.T) {
+func TestOperatorWakesTheAllocator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		objects := newObjects()
 		n := newNode(objects, "node1")
@@ -45,7 +45,7 @@ func TestOperatorWakesTheKeeper(t *testing.T) {
 		defer end()
 		ask := func(stored addresscheck.Digest) {
 			synctest.Wait()
-			n.Keeper.FollowOperator(map[string]string{addresscheck.RequestAnnotation: addresscheck.Request(stored, time.Now())})
+			n.Allocator.FollowOperator(map[string]string{addresscheck.RequestAnnotation: addresscheck.Request(stored, time.Now())})
 			time.Sleep(2 * time.Second)
 		}
 		right, _ := Duplicates{}.Summarize(n.held())
@@ -58,11 +58,11 @@ func TestOperatorWakesTheKeeper(t *testing.T) {
 		time.Sleep(30 * time.Minute)
 		require.Equal(t, 2, objects.listsOfNode1(), "a repair costs one list")
 
-		n.Keeper.Recheck()
+		n.Allocator.Recheck()
 		time.Sleep(time.Minute)
 		require.Equal(t, 2, objects.listsOfNode1(), "a mere reconnection costs none")
 		objects.lose()
-		n.Keeper.Recheck()
+		n.Allocator.Recheck()
 		synctest.Wait()
 		require.NoError(t, n.CheckOwnership(t.Context(), row))
 	})
@@ -104,20 +104,20 @@ func TestDuplicateIsReportedToBothTenants(t *testing.T) {
 		defer end()
 		synctest.Wait()
 
-		found, _ := one.Keeper.Duplicates()
+		found, _ := one.Allocator.Duplicates()
 		require.Contains(t, found.Describe(first), "192.0.2.7 is also allocated to a pod in another namespace")
 		require.NotRegexp(t, "secret|node2", found.Describe(first))
 		digest, names := found.Summarize(one.held())
 		require.Zero(t, digest, "the operator has nothing to ask for")
 		require.Equal(t, []string{onlyObject}, names)
 
-		two.Keeper.FollowOperator(map[string]string{addresscheck.DuplicatesAnnotation: onlyObject})
-		found, _ = two.Keeper.Duplicates()
+		two.Allocator.FollowOperator(map[string]string{addresscheck.DuplicatesAnnotation: onlyObject})
+		found, _ = two.Allocator.Duplicates()
 		require.Contains(t, found.Describe(second), "192.0.2.7 is also allocated to another pod")
 
 		two.release(t, second)
 		time.Sleep(2 * followUpInterval)
-		found, _ = one.Keeper.Duplicates()
+		found, _ = one.Allocator.Duplicates()
 		require.Empty(t, found.Describe(first))
 		require.NoError(t, one.CheckOwnership(t.Context(), first))
 	})

@@ -13,8 +13,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// ErrUnavailable matches the errors of [Keeper.Allocate] for which waiting can help: the network is full, a static IP
-// is taken, or the pod's reserved address is not released yet.
+// ErrUnavailable matches the errors of [Allocator.Allocate] for which waiting can help: the network is full, a static
+// IP is taken, or the pod's reserved address is not released yet.
 var ErrUnavailable = errors.New("no address is available yet")
 
 // unavailableError is a reason for [ErrUnavailable].
@@ -35,7 +35,7 @@ const (
 var errUsed = errors.New("address is in use in another network")
 
 // holderError reports that another device has an address. Its message reaches the requester's events, so it names the
-// holder only within the requester's own namespace. [Keeper.logHolder] logs the holder for the administrator.
+// holder only within the requester's own namespace. [Allocator.logHolder] logs the holder for the administrator.
 type holderError struct {
 	message string
 	cause   error
@@ -56,12 +56,12 @@ func describeHolder(row *tables.DRAAllocation, holder *v2alpha1.CiliumNetworkDri
 
 // takenError reports that an address belongs to another device. It wraps errFull, because a request for a static IP has
 // no other address to choose from.
-func (k *Keeper) takenError(ctx context.Context, row *tables.DRAAllocation, holder *v2alpha1.CiliumNetworkDriverAddress,
-) error {
+func (al *Allocator) takenError(ctx context.Context, row *tables.DRAAllocation,
+	holder *v2alpha1.CiliumNetworkDriverAddress) error {
 	taken := fmt.Sprintf("address %s is taken by %s", holder.Spec.Address, describeHolder(row, holder))
 	message := problem.Sprintf("%s", taken).
 		Fix("request another address, or ask an administrator to check %s %s", v2alpha1.AddressKind, holder.Name)
-	if why := k.explainHolder(ctx, row, holder); why != "" {
+	if why := al.explainHolder(ctx, row, holder); why != "" {
 		message = taken + "; " + why
 	}
 	return &holderError{message, problem.Refusal(errFull), holder}
@@ -89,10 +89,10 @@ func heldError(object *v2alpha1.CiliumNetworkDriverAddress) error {
 }
 
 // logHolder logs who has the address if err is a holderError.
-func (k *Keeper) logHolder(row *tables.DRAAllocation, err error) {
+func (al *Allocator) logHolder(row *tables.DRAAllocation, err error) {
 	if e, ok := errors.AsType[*holderError](err); ok {
 		spec := &e.holder.Spec
-		k.log.Info("Requested address belongs to another device", "claim", row.Claim(), "addressObject", e.holder.Name,
+		al.log.Info("Requested address belongs to another device", "claim", row.Claim(), "addressObject", e.holder.Name,
 			"holderPod", spec.Namespace+"/"+spec.Pod.Name, "holderClaim", spec.Claim.Name, "holderNode", spec.Node)
 	}
 }

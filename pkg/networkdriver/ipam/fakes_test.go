@@ -218,16 +218,16 @@ func (o *fakeObjects) names() []string {
 	return names
 }
 
-// node is one node's Keeper with a fake journal.
+// node is one node's Allocator with a fake journal.
 type node struct {
-	*Keeper
+	*Allocator
 	mu      sync.Mutex // guards the fields below
 	journal map[string]*tables.DRAAllocation
 }
 
 func newNode(objects Objects, name string) *node {
 	n := &node{journal: map[string]*tables.DRAAllocation{}}
-	n.Keeper = NewKeeper(Params{
+	n.Allocator = NewAllocator(Params{
 		Logger: slog.New(slog.DiscardHandler), Objects: objects, Node: name, Metrics: NewMetrics(),
 		Held: func() []*tables.DRAAllocation {
 			n.mu.Lock()
@@ -251,7 +251,7 @@ func (n *node) remove(row *tables.DRAAllocation) {
 	delete(n.journal, string(row.ClaimUID)+"/"+row.DeviceName)
 }
 
-// start runs the node's Keeper until the returned function is called.
+// start runs the node's Allocator until the returned function is called.
 func (n *node) start(t *testing.T) (ctx context.Context, end func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)

@@ -25,11 +25,11 @@ import (
 const maxFormerPods = 8
 
 // guestOf returns the virtual machine that a pod of this node runs. It is zero if the pod is unknown.
-func (k *Keeper) guestOf(pod kubetypes.UID) kubevirt.VM {
-	if k.vmOf == nil {
+func (al *Allocator) guestOf(pod kubetypes.UID) kubevirt.VM {
+	if al.vmOf == nil {
 		return kubevirt.VM{}
 	}
-	return k.vmOf(pod)
+	return al.vmOf(pod)
 }
 
 // checkFormerPods refuses another pod of a virtual machine that already keeps as many addresses as it may.
@@ -58,9 +58,9 @@ func (a *allocation) checkFormerPods(ctx context.Context) error {
 
 // leaveToGuest marks the address of an ended pod if the pod's guest may run on in another pod, and reports whether it
 // has. It makes no request for the address of any other pod.
-func (k *Keeper) leaveToGuest(ctx context.Context, present *v2alpha1.CiliumNetworkDriverAddress) (bool, error) {
+func (al *Allocator) leaveToGuest(ctx context.Context, present *v2alpha1.CiliumNetworkDriverAddress) (bool, error) {
 	spec := &present.Spec
-	vm := k.guestOf(kubetypes.UID(spec.Pod.UID))
+	vm := al.guestOf(kubetypes.UID(spec.Pod.UID))
 	instance := present.Labels[kubevirt.InstanceLabel]
 	if vm.Exists() { // An earlier release sets no label.
 		instance = vm.Label(spec.Namespace)
@@ -69,7 +69,7 @@ func (k *Keeper) leaveToGuest(ctx context.Context, present *v2alpha1.CiliumNetwo
 	if instance == "" || vm.Target || spec.VirtualMachine.UID != "" {
 		return false, nil
 	}
-	objects, err := k.objects.OfGuest(ctx, spec.Network, instance)
+	objects, err := al.objects.OfGuest(ctx, spec.Network, instance)
 	if err != nil {
 		return false, fmt.Errorf("check whether the pod's virtual machine has migrated: %w", err)
 	}
@@ -82,19 +82,19 @@ func (k *Keeper) leaveToGuest(ctx context.Context, present *v2alpha1.CiliumNetwo
 	left := present.DeepCopy()
 	metav1.SetMetaDataLabel(&left.ObjectMeta, kubevirt.InstanceLabel, instance)
 	metav1.SetMetaDataLabel(&left.ObjectMeta, kubevirt.LeftLabel, "true")
-	return true, k.objects.Update(ctx, left)
+	return true, al.objects.Update(ctx, left)
 }
 
 // labelGuest adds the label of its virtual machine to an address from an earlier release, or from a time when the pod
 // was unknown. Otherwise the VM would seem to have stopped, and its former addresses would be released.
-func (k *Keeper) labelGuest(ctx context.Context, present, want *v2alpha1.CiliumNetworkDriverAddress) error {
+func (al *Allocator) labelGuest(ctx context.Context, present, want *v2alpha1.CiliumNetworkDriverAddress) error {
 	instance := want.Labels[kubevirt.InstanceLabel]
 	if instance == "" || present.Labels[kubevirt.InstanceLabel] != "" || present.Spec.VirtualMachine.UID != "" {
 		return nil
 	}
 	labeled := present.DeepCopy()
 	metav1.SetMetaDataLabel(&labeled.ObjectMeta, kubevirt.InstanceLabel, instance)
-	if err := k.objects.Update(ctx, labeled); err != nil {
+	if err := al.objects.Update(ctx, labeled); err != nil {
 		return fmt.Errorf("label address %s with its virtual machine: %w", present.Spec.Address, err)
 	}
 	return nil

@@ -32,10 +32,10 @@ type Cluster interface {
 
 // explainHolder returns why the holder still has an address, and the fix. It returns "" if it cannot find out, or if
 // the holder is another tenant.
-func (k *Keeper) explainHolder(ctx context.Context, row *tables.DRAAllocation,
+func (al *Allocator) explainHolder(ctx context.Context, row *tables.DRAAllocation,
 	holder *v2alpha1.CiliumNetworkDriverAddress) string {
 	spec := &holder.Spec
-	if k.cluster == nil || spec.Namespace != row.ClaimNamespace {
+	if al.cluster == nil || spec.Namespace != row.ClaimNamespace {
 		return ""
 	}
 	if spec.State == v2alpha1.AddressReleased {
@@ -48,7 +48,7 @@ func (k *Keeper) explainHolder(ctx context.Context, row *tables.DRAAllocation,
 	}
 	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
 	defer cancel()
-	switch node, err := k.cluster.Nodes().Get(ctx, spec.Node, metav1.GetOptions{ResourceVersion: "0"}); {
+	switch node, err := al.cluster.Nodes().Get(ctx, spec.Node, metav1.GetOptions{ResourceVersion: "0"}); {
 	case apierrors.IsNotFound(err) || err == nil && isOutOfService(node):
 		return problem.Sprintf("that node is deleted or out of service").
 			Fix("wait until the operator releases its addresses")
@@ -57,7 +57,7 @@ func (k *Keeper) explainHolder(ctx context.Context, row *tables.DRAAllocation,
 			Fix("start the node, or, if it is powered off, delete the Node or taint it with %s",
 				corev1.TaintNodeOutOfService)
 	}
-	pod, err := k.readPod(ctx, spec.Namespace, spec.Pod.Name)
+	pod, err := al.readPod(ctx, spec.Namespace, spec.Pod.Name)
 	switch {
 	case err != nil:
 		return ""
@@ -67,7 +67,7 @@ func (k *Keeper) explainHolder(ctx context.Context, row *tables.DRAAllocation,
 	case pod.DeletionTimestamp != nil:
 		return problem.Sprintf("that pod is terminating").Fix("wait until it has stopped")
 	}
-	own, err := k.readPod(ctx, row.ClaimNamespace, row.PodName)
+	own, err := al.readPod(ctx, row.ClaimNamespace, row.PodName)
 	if err != nil {
 		return ""
 	}
@@ -75,8 +75,8 @@ func (k *Keeper) explainHolder(ctx context.Context, row *tables.DRAAllocation,
 }
 
 // readPod returns an empty pod if none has the name. The agent may list pods, but not get them.
-func (k *Keeper) readPod(ctx context.Context, namespace, name string) (*corev1.Pod, error) {
-	list, err := k.cluster.Pods(namespace).List(ctx,
+func (al *Allocator) readPod(ctx context.Context, namespace, name string) (*corev1.Pod, error) {
+	list, err := al.cluster.Pods(namespace).List(ctx,
 		metav1.SingleObject(metav1.ObjectMeta{Name: name, ResourceVersion: "0"}))
 	if err != nil {
 		return nil, err

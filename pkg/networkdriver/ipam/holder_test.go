@@ -53,7 +53,7 @@ func TestTakenAddressNamesTheWayOut(t *testing.T) {
 		node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
 		change(holder, node)
 		api := fake.NewClientset(holder, node, replicaOf(row, "new"))
-		n.Keeper.cluster = api.CoreV1()
+		n.Allocator.cluster = api.CoreV1()
 		_, err = n.Allocate(t.Context(), row, n.save)
 		assert.ErrorContains(t, err, want)
 		assert.ErrorIs(t, err, ErrUnavailable)

@@ -22,45 +22,45 @@ import (
 )
 
 // prune clears the pending release of each device that has no Address object in use any more.
-func (k *Keeper) prune(objects []v2alpha1.CiliumNetworkDriverAddress) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	maps.DeleteFunc(k.pendingRelease, func(d claimDevice, _ bool) bool {
+func (al *Allocator) prune(objects []v2alpha1.CiliumNetworkDriverAddress) {
+	al.mu.Lock()
+	defer al.mu.Unlock()
+	maps.DeleteFunc(al.pendingRelease, func(d claimDevice, _ bool) bool {
 		return !slices.ContainsFunc(objects, func(o v2alpha1.CiliumNetworkDriverAddress) bool {
-			return slices.ContainsFunc(k.ownUsers(&o), func(u v2alpha1.AddressUser) bool {
+			return slices.ContainsFunc(al.ownUsers(&o), func(u v2alpha1.AddressUser) bool {
 				return u.Claim.UID == string(d.claim) && u.Device == d.device
 			})
 		})
 	})
 }
 
-// reconcileSoon wakes [Keeper.Run].
-func (k *Keeper) reconcileSoon() { k.wake.Notify() }
+// reconcileSoon wakes [Allocator.Run].
+func (al *Allocator) reconcileSoon() { al.wake.Notify() }
 
 // Run keeps the node's Address objects in line with its devices, until the context is done. Call Run only after the
 // journal has been restored completely.
-func (k *Keeper) Run(ctx context.Context) error {
+func (al *Allocator) Run(ctx context.Context) error {
 	retry := concurrency.NewBackoff(minRetry, maxRetry)
 	var nextList time.Time // zero if a list is due now
 	for ctx.Err() == nil {
-		woken := k.wake.Changed()
-		doubted := k.doubt.Changed()
+		woken := al.wake.Changed()
+		doubted := al.doubt.Changed()
 		wait := reconcileInterval
 		var err error
-		if !time.Now().Before(nextList) || !k.ownsAll(ctx) {
+		if !time.Now().Before(nextList) || !al.ownsAll(ctx) {
 			nextList = time.Now().Add(listInterval)
-			err = k.reconcile(ctx)
+			err = al.reconcile(ctx)
 		}
-		if err != nil || k.hasPendingRelease() {
+		if err != nil || al.hasPendingRelease() {
 			wait = retry.Next()
 			nextList = time.Time{}
 		} else {
 			retry.Reset()
 		}
 		if err != nil {
-			k.log.Warn("Cannot reconcile the node's addresses with its devices, retrying", "after", wait, "error", err)
+			al.log.Warn("Cannot reconcile the node's addresses with its devices, retrying", "after", wait, "error", err)
 		}
-		if k.awaitChange(ctx, woken, doubted, wait) {
+		if al.awaitChange(ctx, woken, doubted, wait) {
 			nextList = time.Time{}
 		}
 	}
@@ -68,16 +68,16 @@ func (k *Keeper) Run(ctx context.Context) error {
 }
 
 // awaitChange returns true as soon as there is a reason to reconcile, and false after a doubt or the limit.
-func (k *Keeper) awaitChange(ctx context.Context, woken, doubted <-chan struct{}, limit time.Duration) bool {
+func (al *Allocator) awaitChange(ctx context.Context, woken, doubted <-chan struct{}, limit time.Duration) bool {
 	for timeout := time.After(limit); ; {
 		var followUp <-chan time.Time
-		duplicates, _ := k.duplicates.Get()
-		if len(k.restored)+len(duplicates.unowned) > 0 {
+		duplicates, _ := al.duplicates.Get()
+		if len(al.restored)+len(duplicates.unowned) > 0 {
 			followUp = time.After(followUpInterval)
 		}
 		select {
 		case <-followUp:
-			if k.forgetRestored() || k.anyEnded(ctx, duplicates.unowned) {
+			if al.forgetRestored() || al.anyEnded(ctx, duplicates.unowned) {
 				return true
 			}
 		case <-woken:
@@ -93,55 +93,55 @@ func (k *Keeper) awaitChange(ctx context.Context, woken, doubted <-chan struct{}
 }
 
 // forgetRestored forgets the recreated objects that their devices no longer use, and reports whether there were any.
-func (k *Keeper) forgetRestored() bool {
-	before := len(k.restored)
-	maps.DeleteFunc(k.restored, func(_ string, o *v2alpha1.CiliumNetworkDriverAddress) bool { return !k.uses(o) })
-	return len(k.restored) < before
+func (al *Allocator) forgetRestored() bool {
+	before := len(al.restored)
+	maps.DeleteFunc(al.restored, func(_ string, o *v2alpha1.CiliumNetworkDriverAddress) bool { return !al.uses(o) })
+	return len(al.restored) < before
 }
 
-// uses reports whether the device for which [Keeper.object] built the object still has the address.
-func (k *Keeper) uses(o *v2alpha1.CiliumNetworkDriverAddress) bool {
-	return k.inUse(o.Spec.FirstUser(), o.Spec.Network, netip.MustParseAddr(o.Spec.Address))
+// uses reports whether the device for which [Allocator.object] built the object still has the address.
+func (al *Allocator) uses(o *v2alpha1.CiliumNetworkDriverAddress) bool {
+	return al.inUse(o.Spec.FirstUser(), o.Spec.Network, netip.MustParseAddr(o.Spec.Address))
 }
 
 // ownsAll reports whether the API server confirms each address of the node's devices.
-func (k *Keeper) ownsAll(ctx context.Context) bool {
-	return !slices.ContainsFunc(k.held(), func(row *tables.DRAAllocation) bool {
-		return row.Config.Joined != nil && !row.State.Releasing() && k.CheckOwnership(ctx, row) != nil
+func (al *Allocator) ownsAll(ctx context.Context) bool {
+	return !slices.ContainsFunc(al.held(), func(row *tables.DRAAllocation) bool {
+		return row.Config.Joined != nil && !row.State.Releasing() && al.CheckOwnership(ctx, row) != nil
 	})
 }
 
 // reconcile releases the node's addresses that no device has. It also restores the Address objects that someone else
 // deleted or released while a device has the address.
-func (k *Keeper) reconcile(ctx context.Context) error {
-	objects, err := k.objects.OfNode(ctx, k.node)
+func (al *Allocator) reconcile(ctx context.Context) error {
+	objects, err := al.objects.OfNode(ctx, al.node)
 	if err != nil {
 		return err
 	}
-	k.prune(objects)
+	al.prune(objects)
 	var errs []error
 	listed := map[string]*v2alpha1.CiliumNetworkDriverAddress{}
 	// The releases come first, because an object from a backup can name the former user of an address that is in use.
 	for _, object := range objects {
 		listed[object.Name] = &object
-		if err := k.releaseUnused(ctx, &object); err != nil {
+		if err := al.releaseUnused(ctx, &object); err != nil {
 			errs = append(errs, fmt.Errorf("release address %s of network %s: %w", object.Spec.Address, object.Spec.Network, err))
 		}
 	}
 	var unowned []duplicate
-	for row, addr := range addressesOf(k.held()) {
-		want := k.object(row, addr)
+	for row, addr := range addressesOf(al.held()) {
+		want := al.object(row, addr)
 		if present := listed[want.Name]; present != nil && sameHolder(present, want) {
-			errs = append(errs, k.labelGuest(ctx, present, want))
+			errs = append(errs, al.labelGuest(ctx, present, want))
 			continue
 		}
-		if owner, err := k.restoreObject(ctx, want); err != nil {
+		if owner, err := al.restoreObject(ctx, want); err != nil {
 			errs = append(errs, fmt.Errorf("allocate address %s of network %s again: %w", addr, want.Spec.Network, err))
 		} else if owner != nil {
 			unowned = append(unowned, duplicate{want, owner})
 		}
 	}
-	k.setUnowned(unowned)
+	al.setUnowned(unowned)
 	return errors.Join(errs...)
 }
 
@@ -164,48 +164,49 @@ func addressesOf(rows []*tables.DRAAllocation) iter.Seq2[*tables.DRAAllocation, 
 
 // restoreObject recreates the object of an address that a device has. If another device got the address in the
 // meantime, it returns that device's object.
-func (k *Keeper) restoreObject(ctx context.Context, want *v2alpha1.CiliumNetworkDriverAddress,
+func (al *Allocator) restoreObject(ctx context.Context, want *v2alpha1.CiliumNetworkDriverAddress,
 ) (owner *v2alpha1.CiliumNetworkDriverAddress, _ error) {
-	present, err := k.objects.Get(ctx, want.Name)
+	present, err := al.objects.Get(ctx, want.Name)
 	switch {
 	case apierrors.IsNotFound(err):
-		err = k.objects.Create(ctx, want)
+		err = al.objects.Create(ctx, want)
 	case err != nil || sameHolder(present, want):
 		return nil, err
 	case present.Spec.State == v2alpha1.AddressReleased && present.Spec.ReservedAs(&want.Spec):
 		present.Spec = want.Spec
-		err = k.objects.Update(ctx, present)
+		err = al.objects.Update(ctx, present)
 	case present.Spec.State == v2alpha1.AddressReleased:
-		err = k.replaceReservation(ctx, present, want)
+		err = al.replaceReservation(ctx, present, want)
 	case sameInstance(present, want) && !present.Spec.IsShared():
 		present.Spec.SecondUser = want.Spec.FirstUser()
-		err = k.objects.Update(ctx, present)
+		err = al.objects.Update(ctx, present)
 	default:
 		return present, nil
 	}
-	k.restored[want.Name] = want // A write may have taken effect despite its error.
+	al.restored[want.Name] = want // A write may have taken effect despite its error.
 	if err == nil {
-		k.log.Warn("Address was released externally while a device uses it; allocated it again", logFields(want)...)
+		al.log.Warn("Address was released externally while a device uses it; allocated it again", logFields(want)...)
 	}
 	return nil, err
 }
 
 // replaceReservation ends another pod's reservation of an address that a device has, because that pod would get a
 // duplicate. A reservation is immutable, and an agent may delete only its node's objects, so it takes the object first.
-func (k *Keeper) replaceReservation(ctx context.Context, released, want *v2alpha1.CiliumNetworkDriverAddress) error {
+func (al *Allocator) replaceReservation(ctx context.Context,
+	released, want *v2alpha1.CiliumNetworkDriverAddress) error {
 	released.Spec = released.Spec.Holder()
-	released.Spec.Node = k.node
-	if err := k.objects.Update(ctx, released); err != nil {
+	released.Spec.Node = al.node
+	if err := al.objects.Update(ctx, released); err != nil {
 		return err
 	}
-	taken, err := k.objects.Get(ctx, want.Name)
+	taken, err := al.objects.Get(ctx, want.Name)
 	if err == nil && sameHolder(taken, released) {
-		err = k.objects.Delete(ctx, taken)
+		err = al.objects.Delete(ctx, taken)
 	}
 	if err != nil {
 		return err
 	}
-	return k.objects.Create(ctx, want)
+	return al.objects.Create(ctx, want)
 }
 
 func logFields(o *v2alpha1.CiliumNetworkDriverAddress) []any {
@@ -214,27 +215,27 @@ func logFields(o *v2alpha1.CiliumNetworkDriverAddress) []any {
 }
 
 // ownUsers returns the users of an address that are on this node. An address that was left to a guest has none.
-func (k *Keeper) ownUsers(object *v2alpha1.CiliumNetworkDriverAddress) []v2alpha1.AddressUser {
+func (al *Allocator) ownUsers(object *v2alpha1.CiliumNetworkDriverAddress) []v2alpha1.AddressUser {
 	if kubevirt.IsLeftToGuest(object.Labels) {
 		return nil
 	}
-	return slices.DeleteFunc(object.Spec.Users(), func(u v2alpha1.AddressUser) bool { return u.Node != k.node })
+	return slices.DeleteFunc(object.Spec.Users(), func(u v2alpha1.AddressUser) bool { return u.Node != al.node })
 }
 
-func (k *Keeper) releaseUnused(ctx context.Context, object *v2alpha1.CiliumNetworkDriverAddress) error {
+func (al *Allocator) releaseUnused(ctx context.Context, object *v2alpha1.CiliumNetworkDriverAddress) error {
 	addr, err := netip.ParseAddr(object.Spec.Address)
 	if err != nil {
 		return err
 	}
-	for _, user := range k.ownUsers(object) {
-		if k.mayBeUsed(user, object.Spec.Network, addr) {
+	for _, user := range al.ownUsers(object) {
+		if al.mayBeUsed(user, object.Spec.Network, addr) {
 			continue
 		}
 		// If the address is allocated in the meantime, its object changes, and this request does not match it.
-		if err := k.releaseObject(ctx, object, user); err != nil {
+		if err := al.releaseObject(ctx, object, user); err != nil {
 			return err
 		}
-		k.log.Info("Released an address that no device uses", "network", object.Spec.Network,
+		al.log.Info("Released an address that no device uses", "network", object.Spec.Network,
 			"address", object.Spec.Address, "claim", object.Spec.Namespace+"/"+user.Claim.Name)
 	}
 	return nil

@@ -16,8 +16,8 @@ import (
 
 // Replacer gives a prepared device another address.
 type Replacer struct {
-	Keeper   *Keeper
-	Resolver *Resolver
+	Allocator *Allocator
+	Resolver  *Resolver
 	// Governing returns the pool whose rules apply to a device. If it is nil, that is the pool of the allocation.
 	Governing func(*tables.DRAAllocation) string
 }
@@ -33,10 +33,10 @@ func (r Replacer) Replace(ctx context.Context, row *tables.DRAAllocation, addr n
 	}
 	// The journal must not list an address before the device owns it, because the agent's next run would configure that
 	// address. Until the journal lists the address, retain it, so that the reconciliation does not release it.
-	k := r.Keeper
-	k.Retain(row.ClaimUID, row.DeviceName)
-	defer k.endRetention(row)
-	allocated, err := k.Allocate(ctx, row.With(func(r *tables.DRAAllocation) { r.Config.Joined = offered }),
+	al := r.Allocator
+	al.Retain(row.ClaimUID, row.DeviceName)
+	defer al.endRetention(row)
+	allocated, err := al.Allocate(ctx, row.With(func(r *tables.DRAAllocation) { r.Config.Joined = offered }),
 		func(*tables.DRAAllocation) error { return nil })
 	if err != nil {
 		return err
@@ -44,7 +44,7 @@ func (r Replacer) Replace(ctx context.Context, row *tables.DRAAllocation, addr n
 	if err = save(withFamilyOf(row.Config.Joined, allocated.Config.Joined)); err != nil {
 		addr = allocated.Config.Joined.Addresses[0].Addr()
 	}
-	k.discard(ctx, row, addr)
+	al.discard(ctx, row, addr)
 	return err
 }
 
@@ -97,28 +97,28 @@ func withFamilyOf(n, other *types.Network) *types.Network {
 	return &merged
 }
 
-func (k *Keeper) endRetention(row *tables.DRAAllocation) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	delete(k.retained, claimDevice{row.ClaimUID, row.DeviceName})
+func (al *Allocator) endRetention(row *tables.DRAAllocation) {
+	al.mu.Lock()
+	defer al.mu.Unlock()
+	delete(al.retained, claimDevice{row.ClaimUID, row.DeviceName})
 }
 
 // discard releases an address that the row's device does not use. It does not reserve the address for the pod, because
 // a host that answers every probe could otherwise fill the network with reservations.
-func (k *Keeper) discard(ctx context.Context, row *tables.DRAAllocation, addr netip.Addr) {
+func (al *Allocator) discard(ctx context.Context, row *tables.DRAAllocation, addr netip.Addr) {
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
-	present, err := k.objects.Get(ctx, v2alpha1.AddressName(row.Config.Network, addr))
-	switch want := k.object(row, addr); {
+	present, err := al.objects.Get(ctx, v2alpha1.AddressName(row.Config.Network, addr))
+	switch want := al.object(row, addr); {
 	case err != nil || !sameHolder(present, want):
 	case present.Spec.IsShared():
-		err = k.leave(ctx, present, want.Spec.FirstUser())
+		err = al.leave(ctx, present, want.Spec.FirstUser())
 	default:
-		err = k.objects.Delete(ctx, present)
+		err = al.objects.Delete(ctx, present)
 	}
 	if err != nil {
-		k.log.Warn("Cannot release a replaced address, retrying in the background", "network", row.Config.Network,
+		al.log.Warn("Cannot release a replaced address, retrying in the background", "network", row.Config.Network,
 			"address", addr, "claim", row.Claim(), "error", err)
-		k.reconcileSoon()
+		al.reconcileSoon()
 	}
 }

@@ -50,7 +50,8 @@ func TestReplace(t *testing.T) {
 	}
 	objects := newObjects()
 	n := newNode(objects, "node1")
-	r := Replacer{Keeper: n.Keeper, Resolver: NewResolver(onlyNetwork{spec: spec}, func() labels.Set { return nil },
+	r := Replacer{Allocator: n.Allocator, Resolver: NewResolver(onlyNetwork{spec: spec},
+		func() labels.Set { return nil },
 		l2segment.NewTable().Between)}
 	found, err := r.Resolver.Resolve(t.Context(), []Query{{Network: "storage"}})
 	require.NoError(t, err)

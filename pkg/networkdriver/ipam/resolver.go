@@ -2,8 +2,8 @@
 // Copyright Authors of the Cilium Network Driver
 
 // Package ipam manages the IP addresses of devices. [Resolver] looks up the network that a claim names and checks that
-// the claim may join it, before any device is changed. [Keeper] allocates and releases addresses, each of which is one
-// CiliumNetworkDriverAddress object.
+// the claim may join it, before any device is changed. [Allocator] allocates and releases addresses, each of which is
+// one CiliumNetworkDriverAddress object.
 package ipam
 
 import (

@@ -51,15 +51,16 @@ func (a *allocation) trySpares(ctx context.Context, subnet types.Subnet) (bool, 
 }
 
 // keepSpares searches for spares after allocations, until the context ends. An idle node makes no request.
-func (k *Keeper) keepSpares(ctx context.Context) {
+func (al *Allocator) keepSpares(ctx context.Context) {
 	for {
-		used := k.spares.used.Changed()
-		due := k.spares.takeDue()
+		used := al.spares.used.Changed()
+		due := al.spares.takeDue()
 		for _, key := range slices.SortedFunc(maps.Keys(due), func(a, b networkSubnet) int {
 			return strings.Compare(fmt.Sprint(a), fmt.Sprint(b))
 		}) {
-			if err := k.searchSpares(ctx, key, due[key], fmt.Sprint(k.node, time.Now().UnixNano())); err != nil {
-				k.log.Debug("Cannot search for free addresses; the next pod will", "network", key.network, "error", err)
+			if err := al.searchSpares(ctx, key, due[key], fmt.Sprint(al.node, time.Now().UnixNano())); err != nil {
+				al.log.Debug("Cannot search for free addresses; the next pod will",
+					"network", key.network, "error", err)
 			}
 		}
 		select {
@@ -73,38 +74,39 @@ func (k *Keeper) keepSpares(ctx context.Context) {
 }
 
 // searchSpares reads until the subnet has enough spares. It gives up after one list, or where an allocation would list.
-func (k *Keeper) searchSpares(ctx context.Context, key networkSubnet, subnet types.Subnet, seed string) error {
+func (al *Allocator) searchSpares(ctx context.Context, key networkSubnet, subnet types.Subnet, seed string) error {
 	ctx, cancel := context.WithTimeout(ctx, backgroundTimeout)
 	defer cancel()
 	left := maxProbes
 	for addr := range draws(subnet.Addresses, seed) {
 		left--
-		if left < 0 || !k.spares.isShort(key) {
+		if left < 0 || !al.spares.isShort(key) {
 			break
 		}
-		if k.spares.beginList(key) {
+		if al.spares.beginList(key) {
 			taken := map[netip.Addr]bool{}
-			if err := k.markTaken(ctx, key.network, blockOf(addr), taken); err != nil {
+			if err := al.markTaken(ctx, key.network, blockOf(addr), taken); err != nil {
 				return err
 			}
-			k.spares.add(key, freeIn(subnet.Addresses, blockOf(addr), taken, seed)...)
+			al.spares.add(key, freeIn(subnet.Addresses, blockOf(addr), taken, seed)...)
 			break
 		}
-		_, err := k.objects.GetCached(ctx, v2alpha1.AddressName(key.network, addr))
+		_, err := al.objects.GetCached(ctx, v2alpha1.AddressName(key.network, addr))
 		if err != nil && !apierrors.IsNotFound(err) {
 			return err
 		}
-		k.spares.noteRead(key, err != nil)
+		al.spares.noteRead(key, err != nil)
 		if err != nil {
-			k.spares.add(key, addr)
+			al.spares.add(key, addr)
 		}
 	}
 	return nil
 }
 
 // markTaken adds the block's addresses that have an object to the set taken.
-func (k *Keeper) markTaken(ctx context.Context, network string, block netip.Prefix, taken map[netip.Addr]bool) error {
-	names, err := k.objects.NamesInBlock(ctx, network, v2alpha1.AddressBlock(block.Addr()))
+func (al *Allocator) markTaken(ctx context.Context, network string, block netip.Prefix,
+	taken map[netip.Addr]bool) error {
+	names, err := al.objects.NamesInBlock(ctx, network, v2alpha1.AddressBlock(block.Addr()))
 	if err != nil {
 		return fmt.Errorf("list the addresses in %s: %w", block, err)
 	}

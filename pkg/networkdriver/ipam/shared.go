@@ -104,9 +104,9 @@ func (a *allocation) share(ctx context.Context, subnet types.Subnet, addr netip.
 
 // leave removes one of the two users of a shared address. It returns an error if the object has changed since it was
 // read.
-func (k *Keeper) leave(ctx context.Context, present *v2alpha1.CiliumNetworkDriverAddress, user v2alpha1.AddressUser,
+func (al *Allocator) leave(ctx context.Context, present *v2alpha1.CiliumNetworkDriverAddress, user v2alpha1.AddressUser,
 ) error {
 	rest := present.DeepCopy()
 	rest.Spec = rest.Spec.Without(user)
-	return k.objects.Update(ctx, rest)
+	return al.objects.Update(ctx, rest)
 }

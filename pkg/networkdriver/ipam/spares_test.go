@@ -23,7 +23,7 @@ import (
 
 // spareNode is a node that searches for spares, in a subnet that another node has filled.
 type spareNode struct {
-	*BackgroundKeeper
+	*BackgroundAllocator
 	t       *testing.T
 	objects *fakeObjects
 	subnet  types.Subnet
@@ -34,7 +34,7 @@ func discardRow(*tables.DRAAllocation) error { return nil }
 func newSpareNode(t *testing.T, name string, objects *fakeObjects, s types.Subnet) *spareNode {
 	n := &spareNode{t: t, objects: objects, subnet: s}
 	params := Params{Logger: slog.New(slog.DiscardHandler), Objects: objects, Node: name}
-	n.BackgroundKeeper = NewBackgroundKeeper(params)
+	n.BackgroundAllocator = NewBackgroundAllocator(params)
 	go n.keepSpares(t.Context())
 	return n
 }

@@ -2,7 +2,7 @@
 // Copyright Authors of the Cilium Network Driver
 
 // Package nodeconfig connects the agent to the CiliumNetworkDriverNodeConfig that is named after its node. A [Watcher]
-// delivers changes of the spec, and a [StatusWriter] writes the agent's status. [Node] watches the Node itself.
+// delivers changes of the spec, and a [StatusWriter] writes the agent's status. [NodeWatcher] watches the Node itself.
 //
 // The load on the API server does not grow with the cluster. The watch selects a single name. The status is written
 // only when it changes, at a limited rate, and without reading it first.

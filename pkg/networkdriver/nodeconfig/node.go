@@ -29,9 +29,9 @@ import (
 // listRetryDelay is the pause after the node's pods could not be listed.
 const listRetryDelay = 2 * time.Second
 
-// Node watches the agent's own Node. A device that has one of its IP addresses must never be published. An external
-// cloud provider sets the addresses some time after the Node is created.
-type Node struct {
+// NodeWatcher watches the agent's own Node. A device that has one of its IP addresses must never be published. An
+// external cloud provider sets the addresses some time after the Node is created.
+type NodeWatcher struct {
 	client.Follower[*corev1.Node]
 	pods corev1client.PodInterface
 
@@ -52,9 +52,9 @@ type Node struct {
 	changed concurrency.Signal // fires when the addresses change
 }
 
-// NewNode returns a Node that knows nothing before it runs.
-func NewNode(log *slog.Logger, core corev1client.CoreV1Interface, name string) *Node {
-	n := &Node{pods: core.Pods(metav1.NamespaceAll)}
+// NewNodeWatcher returns a NodeWatcher that knows nothing before it runs.
+func NewNodeWatcher(log *slog.Logger, core corev1client.CoreV1Interface, name string) *NodeWatcher {
+	n := &NodeWatcher{pods: core.Pods(metav1.NamespaceAll)}
 	nodes := core.Nodes()
 	list := func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) { return nodes.List(ctx, o) }
 	n.Follower = client.Follower[*corev1.Node]{
@@ -67,7 +67,7 @@ func NewNode(log *slog.Logger, core corev1client.CoreV1Interface, name string) *
 
 // update records the Node's state. If the Node is deleted the addresses are kept, because the machine still has
 // them.
-func (n *Node) update(node *corev1.Node) {
+func (n *NodeWatcher) update(node *corev1.Node) {
 	if node == nil {
 		setIfChanged(&n.UID, "")
 		level := n.missing.Level(n.Name, slog.LevelWarn)
@@ -111,14 +111,14 @@ func setIfChanged[T comparable](v *concurrency.Watchable[T], to T) {
 }
 
 // Addresses returns the Node's current addresses, and a channel that is closed when they change.
-func (n *Node) Addresses() ([]netip.Addr, <-chan struct{}) {
+func (n *NodeWatcher) Addresses() ([]netip.Addr, <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.ips, n.changed.Changed()
 }
 
 // Assume sets saved addresses, which apply until the Node has been read.
-func (n *Node) Assume(ips []netip.Addr) {
+func (n *NodeWatcher) Assume(ips []netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.known {
@@ -127,14 +127,14 @@ func (n *Node) Assume(ips []netip.Addr) {
 }
 
 // Labels returns the Node's current labels.
-func (n *Node) Labels() labels.Set {
+func (n *NodeWatcher) Labels() labels.Set {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.set
 }
 
 // Wait returns once the Node is known, or the context has ended.
-func (n *Node) Wait(ctx context.Context) {
+func (n *NodeWatcher) Wait(ctx context.Context) {
 	n.mu.Lock()
 	known := n.known
 	changed := n.changed.Changed()
@@ -145,7 +145,7 @@ func (n *Node) Wait(ctx context.Context) {
 }
 
 // ListPods lists the pods of this node. It retries until it succeeds or the context ends.
-func (n *Node) ListPods(ctx context.Context) ([]*corev1.Pod, error) {
+func (n *NodeWatcher) ListPods(ctx context.Context) ([]*corev1.Pod, error) {
 	selector := fields.OneTermEqualSelector("spec.nodeName", n.Name).String()
 	var failing logging.Problems[metav1.StatusReason]
 	for {

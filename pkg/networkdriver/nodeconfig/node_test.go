@@ -28,7 +28,7 @@ func ownNode() *corev1.Node { return &corev1.Node{ObjectMeta: metav1.ObjectMeta{
 func TestNodeFollowsAddresses(t *testing.T) {
 	api := fake.NewClientset()
 	logs := &testenv.LogBuffer{}
-	n := NewNode(slog.New(slog.NewTextHandler(logs, nil)), api.CoreV1(), ownNodeName)
+	n := NewNodeWatcher(slog.New(slog.NewTextHandler(logs, nil)), api.CoreV1(), ownNodeName)
 	health, _ := cell.NewSimpleHealth()
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
@@ -88,7 +88,7 @@ func TestNodeFollowsAddresses(t *testing.T) {
 }
 
 func TestNodeFollowsUIDAndCordon(t *testing.T) {
-	n := NewNode(slog.New(slog.DiscardHandler), fake.NewClientset().CoreV1(), ownNodeName)
+	n := NewNodeWatcher(slog.New(slog.DiscardHandler), fake.NewClientset().CoreV1(), ownNodeName)
 	own := ownNode()
 	own.UID = "first"
 	n.update(own)

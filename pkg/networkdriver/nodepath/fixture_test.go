@@ -36,11 +36,11 @@ const (
 // site is a node with the NIC nic and a strict rp_filter, and a switch that is also its router.
 type site struct {
 	*testing.T
-	keeper    *Keeper
-	kind      types.DeviceManagerType
-	node, lan string
-	pods      int
-	events    []string
+	reconciler *Reconciler
+	kind       types.DeviceManagerType
+	node, lan  string
+	pods       int
+	events     []string
 	// isTableIncomplete is true while the agent has not compared the journal with the claims.
 	isTableIncomplete bool
 }
@@ -48,7 +48,9 @@ type site struct {
 func newSite(t *testing.T, kind types.DeviceManagerType) *site {
 	s := &site{T: t, kind: kind}
 	s.node, s.lan = s.newNamespace(), s.newNamespace()
-	s.keeper = &Keeper{Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), Events: s, Sysctls: "/proc/sys/net"}
+	s.reconciler = &Reconciler{
+		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), Events: s, Sysctls: "/proc/sys/net",
+	}
 	s.ip(s.node, "link add name nic index 100 up type veth peer name port netns "+s.lan)
 	s.ip(s.lan, "link add name switch up type bridge", "link set port master switch up",
 		"address add 192.0.2.1/24 dev switch", "address add 2001:db8::1/64 dev switch")
@@ -123,7 +125,7 @@ func (fakeDevice) Lower(h *rtlink.Conn, _ *types.Attachment) (netlink.Link, erro
 }
 
 func (s *site) mover() *podnet.Mover {
-	return podnet.New(s.keeper.Logger,
+	return podnet.New(s.reconciler.Logger,
 		podnet.Config{HostNetNS: s.node, Sysfs: s.TempDir(), NetSysctls: "/proc/sys/net"})
 }
 
@@ -160,7 +162,7 @@ func (s *site) newPod(addresses ...string) *tables.DRAAllocation {
 
 func (s *site) pass(rows ...*tables.DRAAllocation) (ok bool) {
 	return in(s, s.node, func() (bool, error) {
-		return s.keeper.Reconcile(s.Context(), rows, !s.isTableIncomplete), nil
+		return s.reconciler.Reconcile(s.Context(), rows, !s.isTableIncomplete), nil
 	})
 }
 

@@ -52,16 +52,16 @@ func removeLinks(h *rtlink.Conn, all segments) error {
 }
 
 // keepLink creates or repairs the segment's link. It returns nil if the segment needs none.
-func (k *Keeper) keepLink(h *rtlink.Conn, s *segment) (netlink.Link, error) {
+func (r *Reconciler) keepLink(h *rtlink.Conn, s *segment) (netlink.Link, error) {
 	if !s.needsLink() {
 		return nil, nil
 	}
 	link, err := h.ByName(s.linkName())
 	if err == nil && (link == nil || !s.hasLink(link)) {
-		link, err = k.addLink(h, s)
+		link, err = r.addLink(h, s)
 	}
 	if err == nil {
-		err = k.setSysctls(s)
+		err = r.setSysctls(s)
 	}
 	if err == nil {
 		err = bringUp(h, link.Attrs(), s.lower.Attrs().MTU)
@@ -87,7 +87,7 @@ func bringUp(h *rtlink.Conn, link *netlink.LinkAttrs, mtu int) error {
 }
 
 // addLink returns a link that is down and has no alias yet.
-func (k *Keeper) addLink(h *rtlink.Conn, s *segment) (netlink.Link, error) {
+func (r *Reconciler) addLink(h *rtlink.Conn, s *segment) (netlink.Link, error) {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = s.linkName()
 	attrs.ParentIndex = s.lower.Attrs().Index
@@ -108,14 +108,14 @@ func (k *Keeper) addLink(h *rtlink.Conn, s *segment) (netlink.Link, error) {
 		return link, err
 	}
 	if err := markReceived(link.Attrs().Index); err != nil {
-		k.Logger.Warn("Cannot mark the packets of the node's link, so other pods of the node no longer reach its "+
+		r.Logger.Warn("Cannot mark the packets of the node's link, so other pods of the node no longer reach its "+
 			"macvlan pods through a switch with hairpin forwarding", "interface", attrs.Name, "error", err)
 	}
 	return link, nil
 }
 
 // setSysctls keeps addresses off the link, and lets it accept IPv4 only from the addresses that it routes.
-func (k *Keeper) setSysctls(s *segment) error {
+func (r *Reconciler) setSysctls(s *segment) error {
 	disableIPv6 := "1"
 	if s.routesTo(netip.Addr.Is6) {
 		disableIPv6 = "0"
@@ -126,7 +126,7 @@ func (k *Keeper) setSysctls(s *segment) error {
 		{"ipv4", "arp_ignore", "8"},
 		{"ipv6", "accept_ra", "0"}, {"ipv6", "addr_gen_mode", "1"}, {"ipv6", "disable_ipv6", disableIPv6},
 	} {
-		err := os.WriteFile(filepath.Join(k.Sysctls, c.family, "conf", s.linkName(), c.name), []byte(c.value), 0)
+		err := os.WriteFile(filepath.Join(r.Sysctls, c.family, "conf", s.linkName(), c.name), []byte(c.value), 0)
 		if err != nil && (c.family == "ipv4" || !errors.Is(err, fs.ErrNotExist)) { // A kernel may lack IPv6.
 			return err
 		}

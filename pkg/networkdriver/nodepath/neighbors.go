@@ -61,11 +61,11 @@ func (wanted neighbors) keep(h *rtlink.Conn, link, mark int) error {
 
 // keepInPod points the pod's entries for the node at the node's link, which is nil if the pod has no path. It returns
 // the pod's MAC address, or nil if the device is not in the pod.
-func (k *Keeper) keepInPod(p *pod, nodeLink netlink.Link) (net.HardwareAddr, error) {
+func (r *Reconciler) keepInPod(p *pod, nodeLink netlink.Link) (net.HardwareAddr, error) {
 	if p.Attachment == nil || p.Attachment.Moved {
 		return nil, nil
 	}
-	h, err := rtlink.DialPath(k.Logger, p.Attachment.NetNS)
+	h, err := rtlink.DialPath(r.Logger, p.Attachment.NetNS)
 	if errors.Is(err, netnamespace.ErrNone) {
 		return nil, nil
 	} else if err != nil {

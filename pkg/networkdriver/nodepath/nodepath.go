@@ -29,8 +29,8 @@ import (
 // reasonNotReachable is the reason of the event for a pod with an address that its node does not reach.
 const reasonNotReachable = "NotReachableFromNode"
 
-// Keeper keeps the paths in the network namespace of the thread that runs it.
-type Keeper struct {
+// Reconciler keeps the paths in the network namespace of the thread that runs it.
+type Reconciler struct {
 	Logger *slog.Logger
 	Events types.Events
 	// Sysctls is a writable mount of /proc/sys/net.
@@ -57,17 +57,17 @@ func Concerns(row *tables.DRAAllocation) bool {
 // Reconcile gives the devices their paths, and removes all others. The rows are those that [Concerns] selects. If they
 // may be incomplete, it removes only the paths of devices that it has seen. It reports new problems, and returns
 // whether there are none at all.
-func (k *Keeper) Reconcile(ctx context.Context, rows []*tables.DRAAllocation, isComplete bool) (ok bool) {
+func (r *Reconciler) Reconcile(ctx context.Context, rows []*tables.DRAAllocation, isComplete bool) (ok bool) {
 	pods := make([]*pod, len(rows))
 	for i, row := range rows {
 		pods[i] = &pod{DRAAllocation: row}
 	}
-	err := k.reconcile(pods, isComplete)
+	err := r.reconcile(pods, isComplete)
 	if err != nil {
-		k.Logger.Log(ctx, k.failures.Level(err.Error(), slog.LevelWarn),
+		r.Logger.Log(ctx, r.failures.Level(err.Error(), slog.LevelWarn),
 			"Cannot update the node's paths to its pods, retrying", "error", err)
 	} else {
-		k.failures.Solved()
+		r.failures.Solved()
 	}
 	var warnings []warning
 	for _, p := range pods {
@@ -76,15 +76,15 @@ func (k *Keeper) Reconcile(ctx context.Context, rows []*tables.DRAAllocation, is
 				"network " + p.Config.Network + " has reachableFromNode, but " + cause.Error()})
 		}
 	}
-	for _, w := range k.warnings.Replace(warnings...) {
+	for _, w := range r.warnings.Replace(warnings...) {
 		pod := types.Sandbox{PodNamespace: w.namespace, PodName: w.pod, PodUID: w.uid}
-		k.Events.Warn(pod, reasonNotReachable, w.message)
+		r.Events.Warn(pod, reasonNotReachable, w.message)
 	}
 	return err == nil && len(warnings) == 0
 }
 
-func (k *Keeper) reconcile(pods []*pod, isComplete bool) error {
-	h, err := rtlink.DialPath(k.Logger, "")
+func (r *Reconciler) reconcile(pods []*pod, isComplete bool) error {
+	h, err := rtlink.DialPath(r.Logger, "")
 	if err != nil {
 		return err
 	}
@@ -93,13 +93,13 @@ func (k *Keeper) reconcile(pods []*pod, isComplete bool) error {
 	if err != nil {
 		return err
 	}
-	segments, err := k.plan(h, pods, present, isComplete)
+	segments, err := r.plan(h, pods, present, isComplete)
 	if err != nil {
 		return err
 	}
 	err = errors.Join(removeRoutes(h, present, segments), removeLinks(h, segments))
 	for _, s := range segments {
-		if failure := k.connect(h, s, present); failure != nil {
+		if failure := r.connect(h, s, present); failure != nil {
 			for _, p := range s.pods {
 				p.report(failure)
 			}
@@ -115,8 +115,8 @@ func (k *Keeper) reconcile(pods []*pod, isComplete bool) error {
 }
 
 // connect adds each route after the link and the neighbor entries that it needs.
-func (k *Keeper) connect(h *rtlink.Conn, s *segment, present routes) error {
-	link, err := k.keepLink(h, s)
+func (r *Reconciler) connect(h *rtlink.Conn, s *segment, present routes) error {
+	link, err := r.keepLink(h, s)
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (k *Keeper) connect(h *rtlink.Conn, s *segment, present routes) error {
 		wanted[to] = nil
 	}
 	for _, p := range s.pods {
-		mac, err := k.keepInPod(p, link)
+		mac, err := r.keepInPod(p, link)
 		if err != nil {
 			p.report(err)
 		}

@@ -251,7 +251,7 @@ func TestPassRepairs(t *testing.T) {
 func TestAdviceInVLAN(t *testing.T) {
 	for flags, advice := range map[uint32]string{0: "give it one", unix.IFF_NOARP: "create the VLAN's interface"} {
 		s := &segment{lower: &netlink.Vlan{LinkAttrs: netlink.LinkAttrs{Name: "nic.30", RawFlags: flags}}}
-		require.ErrorContains(t, (&Keeper{}).refusal(s, &pod{}, netip.MustParseAddr(pod4), false, false), advice)
+		require.ErrorContains(t, (&Reconciler{}).refusal(s, &pod{}, netip.MustParseAddr(pod4), false, false), advice)
 	}
 }
 
@@ -262,14 +262,14 @@ func TestStrictFilterOfIPvlanParent(t *testing.T) {
 	require.False(t, s.pass(row))
 	require.Contains(t, s.events[0], "sysctl net/ipv4/conf/nic/rp_filter=2")
 	s.sysctl(s.node, "ipv4/conf/nic/rp_filter", "2")
-	require.False(t, in(s, s.node, func() (bool, error) { return s.keeper.hasStrictFilter("nic"), nil }))
+	require.False(t, in(s, s.node, func() (bool, error) { return s.reconciler.hasStrictFilter("nic"), nil }))
 }
 
 func TestLinkIsNotTheNodesOwnNetwork(t *testing.T) {
 	s := newSite(t, types.DeviceManagerTypeMacvlan)
 	s.ip(s.node, "route del default")
 	s.mustPass(s.newPod(pod4 + "/24"))
-	h, err := rtlink.DialPath(s.keeper.Logger, s.node)
+	h, err := rtlink.DialPath(s.reconciler.Logger, s.node)
 	require.NoError(t, err)
 	defer h.Close()
 	reason := func() string {

@@ -47,10 +47,10 @@ func (p *pod) addresses() (addrs []netip.Prefix) {
 }
 
 // plan decides on the pods' paths, and returns their segments.
-func (k *Keeper) plan(h *rtlink.Conn, pods []*pod, present routes, isComplete bool) (segments, error) {
+func (r *Reconciler) plan(h *rtlink.Conn, pods []*pod, present routes, isComplete bool) (segments, error) {
 	all := segments{}
 	taken := map[netip.Addr]bool{}
-	undecided := k.undecided(pods, present, isComplete)
+	undecided := r.undecided(pods, present, isComplete)
 	for _, p := range pods {
 		if p.Attachment == nil || p.State.Releasing() {
 			continue
@@ -69,7 +69,7 @@ func (k *Keeper) plan(h *rtlink.Conn, pods []*pod, present routes, isComplete bo
 			continue
 		}
 		s.pods = append(s.pods, p)
-		k.planPaths(s, p, present, taken)
+		r.planPaths(s, p, present, taken)
 	}
 	for _, to := range undecided {
 		s, err := all.ofRoute(h, present[to])
@@ -84,18 +84,18 @@ func (k *Keeper) plan(h *rtlink.Conn, pods []*pod, present routes, isComplete bo
 }
 
 // planPaths decides on the paths of one pod, and adds their destinations to taken.
-func (k *Keeper) planPaths(s *segment, p *pod, present routes, taken map[netip.Addr]bool) {
+func (r *Reconciler) planPaths(s *segment, p *pod, present routes, taken map[netip.Addr]bool) {
 	for _, a := range p.addresses() {
 		to := a.Addr()
 		from := s.sourcesFor(a)
 		_, isRouted := present[to]
-		switch err := k.refusal(s, p, to, len(from) > 0, taken[to]); {
+		switch err := r.refusal(s, p, to, len(from) > 0, taken[to]); {
 		case err != nil:
 			p.report(fmt.Errorf("the node does not route %s: %w", to, err))
 		case isRouted || !p.AwaitsProbe():
 			p.paths = append(p.paths, path{to, from})
 			taken[to] = true
-			k.accounted[to] = true
+			r.accounted[to] = true
 		case p.Probe.Skipped != "":
 			p.report(fmt.Errorf("the node does not route %s until the pod can probe its addresses: %s",
 				to, p.Probe.Skipped))
@@ -104,7 +104,7 @@ func (k *Keeper) planPaths(s *segment, p *pod, present routes, taken map[netip.A
 }
 
 // refusal returns why the node must not or cannot route an address to the pod.
-func (k *Keeper) refusal(s *segment, p *pod, to netip.Addr, hasSource, isTaken bool) error {
+func (r *Reconciler) refusal(s *segment, p *pod, to netip.Addr, hasSource, isTaken bool) error {
 	const another = "give the pod another address"
 	name := s.lower.Attrs().Name
 	why := s.needed.Why(to)
@@ -123,7 +123,7 @@ func (k *Keeper) refusal(s *segment, p *pod, to netip.Addr, hasSource, isTaken b
 	case p.Probe.Conflicts != "":
 		return problem.Errorf(traffic.AddressInUse).Fix(another)
 	// ipvlan delivers the pod's replies through the parent, which is not where the route to the pod leads.
-	case s.kind == types.DeviceManagerTypeIPvlan.String() && to.Is4() && k.hasStrictFilter(name):
+	case s.kind == types.DeviceManagerTypeIPvlan.String() && to.Is4() && r.hasStrictFilter(name):
 		return problem.Errorf("the strict rp_filter of %s would drop the replies of an ipvlan pod", name).
 			Fix("on the node, run: sysctl net/ipv4/conf/%s/rp_filter=2", name)
 	}
@@ -131,9 +131,9 @@ func (k *Keeper) refusal(s *segment, p *pod, to netip.Addr, hasSource, isTaken b
 }
 
 // hasStrictFilter takes the higher of two values, as the kernel does.
-func (k *Keeper) hasStrictFilter(ifName string) bool {
+func (r *Reconciler) hasStrictFilter(ifName string) bool {
 	read := func(name string) string {
-		value, _ := os.ReadFile(filepath.Join(k.Sysctls, "ipv4/conf", name, "rp_filter")) // The interface may be gone.
+		value, _ := os.ReadFile(filepath.Join(r.Sysctls, "ipv4/conf", name, "rp_filter")) // The interface may be gone.
 		return strings.TrimSpace(string(value))
 	}
 	return max(read("all"), read(ifName)) == "1"

@@ -16,19 +16,19 @@ import (
 
 // undecided returns the destinations of the present routes that may be for a device that is not found in its pod yet,
 // or for one that an incomplete table lacks.
-func (k *Keeper) undecided(pods []*pod, present routes, isComplete bool) (addrs []netip.Addr) {
-	if isComplete || k.accounted == nil {
-		k.accounted = map[netip.Addr]bool{}
+func (r *Reconciler) undecided(pods []*pod, present routes, isComplete bool) (addrs []netip.Addr) {
+	if isComplete || r.accounted == nil {
+		r.accounted = map[netip.Addr]bool{}
 	}
 	for to := range present {
 		isUnlocated := false
 		for _, p := range pods {
 			if p.mayHave(to) {
-				k.accounted[to] = true
+				r.accounted[to] = true
 				isUnlocated = isUnlocated || p.State.Unlocated()
 			}
 		}
-		if isUnlocated || !isComplete && !k.accounted[to] {
+		if isUnlocated || !isComplete && !r.accounted[to] {
 			addrs = append(addrs, to)
 		}
 	}

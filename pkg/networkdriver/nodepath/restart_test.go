@@ -38,7 +38,7 @@ func unlocated(row *tables.DRAAllocation) *tables.DRAAllocation {
 }
 
 func (s *site) restartAgent() {
-	s.keeper = &Keeper{Logger: s.keeper.Logger, Events: s, Sysctls: s.keeper.Sysctls}
+	s.reconciler = &Reconciler{Logger: s.reconciler.Logger, Events: s, Sysctls: s.reconciler.Sysctls}
 }
 
 func TestNodeKeepsItsConnectionToHostWithThePodsAddress(t *testing.T) {

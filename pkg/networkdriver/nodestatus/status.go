@@ -155,7 +155,7 @@ func (v *View) ExplainPools(configs []v2alpha1.CiliumNetworkDriverDevicePoolConf
 	if v.Advertised == nil {
 		return
 	}
-	node := pools.Node{
+	node := pools.NodeState{
 		Devices: devices, Allocations: v.Allocations, Taints: v.Features[v2alpha1.FeatureDeviceTaints],
 		Sharing: v.Features[v2alpha1.FeatureConsumableCapacity], Skipped: map[types.DeviceManagerType][]types.Skipped{},
 	}

@@ -137,7 +137,7 @@ func TestCRIOHostNetworkPod(t *testing.T) {
 	pod.Linux.Namespaces[1].Path = t.TempDir()
 	host, err := os.Stat(pod.Linux.Namespaces[1].Path)
 	require.NoError(t, err)
-	guard := &consumers.Guard{DB: db, Allocations: allocations, HostNetNS: host, ClaimsToReprepare: func() []tables.ClaimRef {
+	guard := &consumers.Checker{DB: db, Allocations: allocations, HostNetNS: host, ClaimsToReprepare: func() []tables.ClaimRef {
 		return []tables.ClaimRef{{Namespace: pod.Namespace, Name: "claim"}}
 	}}
 	f := newFixture(t)

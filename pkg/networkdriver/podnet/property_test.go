@@ -104,7 +104,8 @@ func joinNetwork(t *testing.T, spec []byte) (types.DeviceConfig, error) {
 	found, err := ipam.NewResolver(api, func() labels.Set { return nil }, nil).
 		Resolve(t.Context(), []ipam.Query{{Network: "n"}})
 	require.NoError(t, err)
-	row, err := ipam.NewKeeper(ipam.Params{Logger: slog.New(slog.DiscardHandler), Objects: api}).Allocate(t.Context(),
+	row, err := ipam.NewAllocator(ipam.Params{Logger: slog.New(slog.DiscardHandler), Objects: api}).Allocate(
+		t.Context(),
 		&tables.DRAAllocation{Config: types.DeviceConfig{PodIfName: "net1", Network: "n", Joined: found[0]}},
 		func(*tables.DRAAllocation) error { return nil })
 	require.NoError(t, err)

@@ -47,8 +47,9 @@ type Rule interface {
 type Traits struct {
 	// Name identifies the rule. Messages have it after "cannot update the", as in "bandwidth limit".
 	Name string
-	// RetryLimit is the longest pause between two updates of an interface that stays outdated. The default is a minute.
-	RetryLimit time.Duration
+	// MaxRetryDelay is the longest pause between two updates of an interface that stays outdated. The default is a
+	// minute.
+	MaxRetryDelay time.Duration
 	// NoteFailure, if not nil, records a failed update in the interface's first row, for a rule that has a condition of
 	// its own.
 	NoteFailure func(row *tables.DRAAllocation, message string)

@@ -22,8 +22,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/problem"
 )
 
-// Node is the state of a node, as far as it decides the effect of a pool's settings.
-type Node struct {
+// NodeState is the state of a node, as far as it decides the effect of a pool's settings.
+type NodeState struct {
 	// Devices is the inventory, and Allocations are the prepared devices.
 	Devices     []*tables.DRADevice
 	Allocations []*tables.DRAAllocation
@@ -34,7 +34,7 @@ type Node struct {
 }
 
 // Explain returns a message for each pool that is empty or has a setting without effect on the node.
-func Explain(configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig, node Node) map[string]string {
+func Explain(configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig, node NodeState) map[string]string {
 	assignment, _ := Assign(slices.Values(node.Devices), slices.Values(node.Allocations), configs)
 	messages := map[string]string{}
 	for _, pool := range configs {
@@ -61,7 +61,7 @@ func Explain(configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig, node Node) 
 }
 
 // policyRouted names the devices that the pool lacks only because of their default routes.
-func (n Node) policyRouted(pool string) (notes []string) {
+func (n NodeState) policyRouted(pool string) (notes []string) {
 	var wanted []types.Skipped
 	for _, manager := range slices.Sorted(maps.Keys(n.Skipped)) {
 		for _, s := range n.Skipped[manager] {
@@ -91,7 +91,7 @@ func invalidRanges(f *filter) (notes []string) {
 }
 
 // whyEmpty explains why a pool with the filter has no device.
-func (n Node) whyEmpty(f *filter, assignment Assignment) string {
+func (n NodeState) whyEmpty(f *filter, assignment Assignment) string {
 	for _, other := range slices.Sorted(maps.Keys(assignment)) {
 		for _, row := range assignment[other] {
 			if row.Dev.Match(f) {
@@ -127,7 +127,7 @@ func (n Node) whyEmpty(f *filter, assignment Assignment) string {
 }
 
 // ifNames returns the values of a filter's ifNames that would match a device of these managers.
-func (n Node) ifNames(managers []string) (names []string) {
+func (n NodeState) ifNames(managers []string) (names []string) {
 	for _, row := range n.Devices {
 		info := device.InfoOf(row.Dev)
 		if slices.Contains(managers, info.Manager.String()) && !info.IsShared() && info.KernelIfName != "" {
@@ -166,7 +166,7 @@ func unusedValues(f *filter, members []*tables.DRADevice) (notes []string) {
 }
 
 // ineffective names the settings of a pool that have no effect on some of its devices.
-func (n Node) ineffective(
+func (n NodeState) ineffective(
 	pool v2alpha1.CiliumNetworkDriverDevicePoolConfig, members []*tables.DRADevice,
 ) (notes []string) {
 	note := func(format string, args ...any) {

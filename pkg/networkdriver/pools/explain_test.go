@@ -17,8 +17,8 @@ import (
 )
 
 // typicalNode has two PFs with two VFs each, a dummy interface, and an uplink that is not published.
-func typicalNode() Node {
-	node := Node{Taints: true, Skipped: map[types.DeviceManagerType][]types.Skipped{
+func typicalNode() NodeState {
+	node := NodeState{Taints: true, Skipped: map[types.DeviceManagerType][]types.Skipped{
 		"sr-iov": nil, "dummy": nil,
 		"netdev": {{Device: "0000-01-00-0", Reason: "its interface eno1 is part of the node's own network"}},
 	}}

@@ -35,7 +35,7 @@ const (
 )
 
 // Bridge returns the kind for ports of Linux bridges.
-func Bridge(managers *netmanager.Host, cilium *ciliumvlan.Node) device.Kind {
+func Bridge(managers *netmanager.Host, cilium *ciliumvlan.Detector) device.Kind {
 	return kind(managers, cilium, types.DeviceManagerTypeBridge, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
 		if all.Bridge == nil || !all.Bridge.Enabled {
 			return nil

@@ -166,7 +166,7 @@ func (k kernel) ciliumProblems(parents []scannedParent) (problems []v2alpha1.Pro
 			continue
 		}
 		found := groupVerdicts(untagged, tagged)
-		if warning := view.LimitWarning(); warning != "" {
+		if warning := view.TooManyWarning(); warning != "" {
 			found = append(found, v2alpha1.Problem{
 				Reason: problem.ReasonTooManyVLANs, Message: warning, VLANs: []v2alpha1.VLANRange{{From: 1, To: types.MaxVLAN}},
 			})

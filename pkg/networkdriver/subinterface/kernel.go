@@ -66,7 +66,7 @@ type state struct {
 	// namespaces finds the network namespaces that may have interfaces on a parent.
 	namespaces netnamespace.Search
 	managers   *netmanager.Host
-	cilium     *ciliumvlan.Node
+	cilium     *ciliumvlan.Detector
 	// locks serializes the changes in each VLAN, and is keyed by VLAN ID. The ID 0 stands for the parents themselves.
 	locks concurrency.KeyLocks[int]
 	// forcedMTUs maps the name of a subinterface to its MTU. See [observed.noteForcedMTU].

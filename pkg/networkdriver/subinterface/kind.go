@@ -61,7 +61,7 @@ func withHeldNames(manager types.DeviceManagerType, parents *[]Parent, held map[
 }
 
 // Macvlan returns the kind for macvlan subinterfaces.
-func Macvlan(managers *netmanager.Host, cilium *ciliumvlan.Node) device.Kind {
+func Macvlan(managers *netmanager.Host, cilium *ciliumvlan.Detector) device.Kind {
 	return kind(managers, cilium, types.DeviceManagerTypeMacvlan, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
 		if all.Macvlan == nil || !all.Macvlan.Enabled {
 			return nil
@@ -75,7 +75,7 @@ func Macvlan(managers *netmanager.Host, cilium *ciliumvlan.Node) device.Kind {
 }
 
 // IPvlan returns the kind for ipvlan subinterfaces.
-func IPvlan(managers *netmanager.Host, cilium *ciliumvlan.Node) device.Kind {
+func IPvlan(managers *netmanager.Host, cilium *ciliumvlan.Detector) device.Kind {
 	return kind(managers, cilium, types.DeviceManagerTypeIPvlan, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
 		if all.IPvlan == nil || !all.IPvlan.Enabled {
 			return nil
@@ -88,7 +88,7 @@ func IPvlan(managers *netmanager.Host, cilium *ciliumvlan.Node) device.Kind {
 	})
 }
 
-func kind(managers *netmanager.Host, cilium *ciliumvlan.Node, manager types.DeviceManagerType,
+func kind(managers *netmanager.Host, cilium *ciliumvlan.Detector, manager types.DeviceManagerType,
 	parentsOf func(v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent,
 ) device.Kind {
 	named := func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {

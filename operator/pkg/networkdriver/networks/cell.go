@@ -180,7 +180,7 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	if err := addAddressCheck(ctx, mgr, o.Logger, addresses); err != nil {
 		return err
 	}
-	if err := addLimits(ctx, mgr, addresses); err != nil {
+	if err := addAnnouncer(ctx, mgr, addresses); err != nil {
 		return err
 	}
 	if agentPods.Empty() {

@@ -67,7 +67,7 @@ type Settings struct {
 // Manager runs components while the driver's CRDs are usable.
 type Manager struct {
 	// CRDs is for work that depends on the CRDs but runs outside the manager.
-	CRDs crdschema.Guard
+	CRDs crdschema.Watcher
 
 	log        *slog.Logger
 	jobs       job.Group
@@ -179,7 +179,7 @@ func (m *Manager) newManager(components []Component) (manager.Manager, error) {
 	if err != nil {
 		return nil, err
 	}
-	restConfig := m.CRDs.LimitWrites(m.restConfig)
+	restConfig := m.CRDs.RestrictWrites(m.restConfig)
 	restConfig.QPS = float32(m.settings.QPS)
 	restConfig.Burst = m.settings.Burst
 	restConfig.RateLimiter = nil

@@ -54,13 +54,15 @@ func wantsSecretPath(webhook *admissionv1.MutatingWebhook) bool {
 }
 
 // Protect passes on only the requests for a secret path.
-func (k *Keeper) Protect(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		isAsked := func(path string) bool { return subtle.ConstantTimeCompare([]byte(path), []byte(r.URL.Path)) == 1 }
-		if current := k.current.Load(); current == nil || !slices.ContainsFunc(current.paths, isAsked) {
-			http.NotFound(w, r)
+func (r *Renewer) Protect(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+		isAsked := func(path string) bool {
+			return subtle.ConstantTimeCompare([]byte(path), []byte(request.URL.Path)) == 1
+		}
+		if current := r.current.Load(); current == nil || !slices.ContainsFunc(current.paths, isAsked) {
+			http.NotFound(w, request)
 			return
 		}
-		next.ServeHTTP(w, r)
+		next.ServeHTTP(w, request)
 	})
 }

@@ -40,8 +40,8 @@ const (
 	previousKey = "previous.crt"
 )
 
-// Keeper keeps a certificate valid and trusted.
-type Keeper struct {
+// Renewer keeps a certificate valid and trusted.
+type Renewer struct {
 	Logger *slog.Logger
 	Client kubernetes.Interface
 	// Name is the name of the webhook's Service, Secret and MutatingWebhookConfiguration.
@@ -56,22 +56,23 @@ type credentials struct {
 }
 
 // GetCertificate is for [tls.Config].
-func (k *Keeper) GetCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-	if current := k.current.Load(); current != nil {
+func (r *Renewer) GetCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+	if current := r.current.Load(); current != nil {
 		return &current.certificate, nil
 	}
-	return nil, fmt.Errorf("the certificate in Secret %s/%s is not loaded yet; see the operator's log", k.Namespace, k.Name)
+	return nil, fmt.Errorf("the certificate in Secret %s/%s is not loaded yet; see the operator's log",
+		r.Namespace, r.Name)
 }
 
 // Run syncs the certificate until ctx is canceled.
-func (k *Keeper) Run(ctx context.Context) {
+func (r *Renewer) Run(ctx context.Context) {
 	for logged := ""; ; {
-		switch err := retry.RetryOnConflict(retry.DefaultRetry, func() error { return k.sync(ctx, time.Now()) }); {
+		switch err := retry.RetryOnConflict(retry.DefaultRetry, func() error { return r.sync(ctx, time.Now()) }); {
 		case err == nil:
 			logged = ""
 		case ctx.Err() == nil && err.Error() != logged:
 			logged = err.Error()
-			k.Logger.Warn("Cannot sync the webhook's certificate; retrying. The chart creates its objects", "error", err)
+			r.Logger.Warn("Cannot sync the webhook's certificate; retrying. The chart creates its objects", "error", err)
 		}
 		if !concurrency.Sleep(ctx, syncInterval) {
 			return
@@ -80,36 +81,36 @@ func (k *Keeper) Run(ctx context.Context) {
 }
 
 // sync serves a certificate only after the webhook configuration trusts it.
-func (k *Keeper) sync(ctx context.Context, now time.Time) error {
-	secrets := k.Client.CoreV1().Secrets(k.Namespace)
-	secret, err := secrets.Get(ctx, k.Name, metav1.GetOptions{})
+func (r *Renewer) sync(ctx context.Context, now time.Time) error {
+	secrets := r.Client.CoreV1().Secrets(r.Namespace)
+	secret, err := secrets.Get(ctx, r.Name, metav1.GetOptions{})
 	if err != nil {
-		return fmt.Errorf("get Secret %s/%s: %w", k.Namespace, k.Name, err)
+		return fmt.Errorf("get Secret %s/%s: %w", r.Namespace, r.Name, err)
 	}
-	pair, err := k.load(secret, now)
+	pair, err := r.load(secret, now)
 	if err != nil {
-		k.Logger.Info("Issuing a certificate for the webhook", "reason", err)
-		pair, err = k.issue(secret)
+		r.Logger.Info("Issuing a certificate for the webhook", "reason", err)
+		pair, err = r.issue(secret)
 		if err != nil {
 			return fmt.Errorf("issue a certificate: %w", err)
 		}
 		if _, err = secrets.Update(ctx, secret, metav1.UpdateOptions{}); err != nil {
-			return fmt.Errorf("update Secret %s/%s: %w", k.Namespace, k.Name, err)
+			return fmt.Errorf("update Secret %s/%s: %w", r.Namespace, r.Name, err)
 		}
 	}
 	paths := pathsOf(secret)
 	bundle := slices.Concat(secret.Data[corev1.TLSCertKey], secret.Data[previousKey])
-	if err := k.trust(ctx, bundle, paths.present()); err != nil {
-		return fmt.Errorf("set the CA bundle and the path of MutatingWebhookConfiguration %s: %w", k.Name, err)
+	if err := r.trust(ctx, bundle, paths.present()); err != nil {
+		return fmt.Errorf("set the CA bundle and the path of MutatingWebhookConfiguration %s: %w", r.Name, err)
 	}
-	k.current.Store(&credentials{pair, paths})
+	r.current.Store(&credentials{pair, paths})
 	return nil
 }
 
-func (k *Keeper) host() string { return k.Name + "." + k.Namespace + ".svc" }
+func (r *Renewer) host() string { return r.Name + "." + r.Namespace + ".svc" }
 
 // load returns the Secret's certificate, or the reason to replace it.
-func (k *Keeper) load(secret *corev1.Secret, now time.Time) (tls.Certificate, error) {
+func (r *Renewer) load(secret *corev1.Secret, now time.Time) (tls.Certificate, error) {
 	pair, err := tls.X509KeyPair(secret.Data[corev1.TLSCertKey], secret.Data[corev1.TLSPrivateKeyKey])
 	switch {
 	case err != nil:
@@ -121,12 +122,12 @@ func (k *Keeper) load(secret *corev1.Secret, now time.Time) (tls.Certificate, er
 	case pair.Leaf.NotBefore.After(now):
 		return pair, errors.New("the certificate is not valid yet")
 	}
-	return pair, pair.Leaf.VerifyHostname(k.host())
+	return pair, pair.Leaf.VerifyHostname(r.host())
 }
 
 // issue puts a new certificate and a new path into the Secret object.
-func (k *Keeper) issue(secret *corev1.Secret) (tls.Certificate, error) {
-	chain, key, err := cert.GenerateSelfSignedCertKeyWithOptions(cert.SelfSignedCertKeyOptions{Host: k.host(), MaxAge: lifetime})
+func (r *Renewer) issue(secret *corev1.Secret) (tls.Certificate, error) {
+	chain, key, err := cert.GenerateSelfSignedCertKeyWithOptions(cert.SelfSignedCertKeyOptions{Host: r.host(), MaxAge: lifetime})
 	if err != nil {
 		return tls.Certificate{}, err
 	}
@@ -140,9 +141,9 @@ func (k *Keeper) issue(secret *corev1.Secret) (tls.Certificate, error) {
 	return tls.X509KeyPair(chain, key)
 }
 
-func (k *Keeper) trust(ctx context.Context, bundle []byte, path string) error {
-	configurations := k.Client.AdmissionregistrationV1().MutatingWebhookConfigurations()
-	configuration, err := configurations.Get(ctx, k.Name, metav1.GetOptions{})
+func (r *Renewer) trust(ctx context.Context, bundle []byte, path string) error {
+	configurations := r.Client.AdmissionregistrationV1().MutatingWebhookConfigurations()
+	configuration, err := configurations.Get(ctx, r.Name, metav1.GetOptions{})
 	if err != nil {
 		return err
 	}

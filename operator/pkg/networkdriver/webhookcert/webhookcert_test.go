@@ -18,21 +18,21 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 )
 
-func TestKeeper(t *testing.T) {
+func TestRenewer(t *testing.T) {
 	ctx := t.Context()
 	now := time.Now()
 	client := fake.NewSimpleClientset(&corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "hook"},
 		Data:       map[string][]byte{corev1.TLSCertKey: []byte("damaged")},
 	})
-	a := &Keeper{Logger: slog.New(slog.DiscardHandler), Client: client, Namespace: "ns", Name: "hook"}
-	b := &Keeper{Logger: a.Logger, Client: client, Namespace: "ns", Name: "hook"}
+	a := &Renewer{Logger: slog.New(slog.DiscardHandler), Client: client, Namespace: "ns", Name: "hook"}
+	b := &Renewer{Logger: a.Logger, Client: client, Namespace: "ns", Name: "hook"}
 	configurations := client.AdmissionregistrationV1().MutatingWebhookConfigurations()
 	rendered := &admissionv1.MutatingWebhookConfiguration{
 		ObjectMeta: metav1.ObjectMeta{Name: "hook"}, Webhooks: make([]admissionv1.MutatingWebhook, 1),
 	}
 	// trusted returns the certificate that a replica serves, after verifying it as the API server would.
-	trusted := func(k *Keeper) *x509.Certificate {
+	trusted := func(k *Renewer) *x509.Certificate {
 		t.Helper()
 		configuration, err := configurations.Get(ctx, "hook", metav1.GetOptions{})
 		require.NoError(t, err)
@@ -93,14 +93,14 @@ func TestSecretPath(t *testing.T) {
 				webhook(admissionv1.Ignore, nil), webhook(admissionv1.Fail, nil), webhook(admissionv1.Ignore, new("/own")),
 			},
 		})
-	a := &Keeper{Logger: slog.New(slog.DiscardHandler), Client: client, Namespace: "ns", Name: "hook"}
-	b := &Keeper{Logger: a.Logger, Client: client, Namespace: "ns", Name: "hook"}
-	answers := func(k *Keeper, path string) (isCalled bool) {
+	a := &Renewer{Logger: slog.New(slog.DiscardHandler), Client: client, Namespace: "ns", Name: "hook"}
+	b := &Renewer{Logger: a.Logger, Client: client, Namespace: "ns", Name: "hook"}
+	answers := func(k *Renewer, path string) (isCalled bool) {
 		k.Protect(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { isCalled = true })).
 			ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, path, nil))
 		return isCalled
 	}
-	sync := func(k *Keeper, at time.Time) string {
+	sync := func(k *Renewer, at time.Time) string {
 		require.NoError(t, k.sync(ctx, at))
 		configuration, err := client.AdmissionregistrationV1().MutatingWebhookConfigurations().
 			Get(ctx, "hook", metav1.GetOptions{})

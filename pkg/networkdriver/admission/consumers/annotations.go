@@ -20,27 +20,27 @@ import (
 // ReasonAnnotationNotApplied is the event reason for a pod whose address annotations have no effect.
 const ReasonAnnotationNotApplied = "AnnotationNotApplied"
 
-// Annotations reads the addresses that the pods of a guard choose.
-type Annotations struct{ guard *Guard }
+// Annotations reads the addresses that the pods of a checker choose.
+type Annotations struct{ checker *Checker }
 
-// WatchAnnotations makes the guard report annotations without effect. Call it before [Guard.Follow].
-func (g *Guard) WatchAnnotations() Annotations {
-	a := Annotations{g}
-	g.pods.review = a.reportEdits
-	g.pods.annotated = a.reviewNetworks
+// WatchAnnotations makes the checker report annotations without effect. Call it before [Checker.Follow].
+func (ch *Checker) WatchAnnotations() Annotations {
+	a := Annotations{ch}
+	ch.pods.review = a.reportEdits
+	ch.pods.annotated = a.reviewNetworks
 	return a
 }
 
 // Read returns the choices of the pod of a device that is about to be prepared.
 func (a Annotations) Read(ctx context.Context, row *tables.DRAAllocation) (map[string]podaddress.Choice, error) {
-	if kept, _ := a.guard.pods.of(row.PodUID); len(kept.uses) > 0 {
+	if kept, _ := a.checker.pods.of(row.PodUID); len(kept.uses) > 0 {
 		return kept.choices, nil
 	}
-	pod, err := a.guard.ask(ctx, row)
+	pod, err := a.checker.ask(ctx, row)
 	if err != nil {
 		return nil, err
 	}
-	a.guard.pods.anticipate(pod) // The later checks of this Prepare then need no request.
+	a.checker.pods.anticipate(pod) // The later checks of this Prepare then need no request.
 	return podaddress.Parse(pod), nil
 }
 
@@ -60,9 +60,9 @@ func wasRemoved(had *types.Annotated, choice podaddress.Choice) bool {
 }
 
 func (a Annotations) reportEdits(pod *corev1.Pod) {
-	g := a.guard
-	kept, _ := g.pods.of(pod.UID)
-	for row := range g.Allocations.List(g.DB.ReadTxn(), tables.AllocationsByPod(pod.UID)) {
+	ch := a.checker
+	kept, _ := ch.pods.of(pod.UID)
+	for row := range ch.Allocations.List(ch.DB.ReadTxn(), tables.AllocationsByPod(pod.UID)) {
 		choice := kept.choices[row.Config.Network]
 		if isTerminating(pod) || Has(row.Config, choice) && !wasRemoved(row.Config.Annotated, choice) {
 			continue
@@ -74,29 +74,29 @@ func (a Annotations) reportEdits(pod *corev1.Pod) {
 		if choice.Err != nil {
 			message = "the pod keeps its addresses, but could not start again: " + choice.Err.Error()
 		}
-		g.Events.Warn(types.Sandbox{PodNamespace: pod.Namespace, PodName: pod.Name, PodUID: pod.UID},
+		ch.Events.Warn(types.Sandbox{PodNamespace: pod.Namespace, PodName: pod.Name, PodUID: pod.UID},
 			ReasonAnnotationNotApplied, message)
 	}
 }
 
 // reviewNetworks reports the stray annotations of a pod that has begun to name a network. Until a pod with claims runs,
-// one of its claims may still be unprepared, so [Guard.CheckContainer] reports those.
+// one of its claims may still be unprepared, so [Checker.CheckContainer] reports those.
 func (a Annotations) reviewNetworks(pod *corev1.Pod) {
-	kept, _ := a.guard.pods.of(pod.UID)
+	kept, _ := a.checker.pods.of(pod.UID)
 	if !isTerminating(pod) && (len(kept.uses) == 0 || pod.Status.Phase == corev1.PodRunning) {
-		a.guard.reportStrayAnnotations(types.Sandbox{PodNamespace: pod.Namespace, PodName: pod.Name, PodUID: pod.UID}, kept)
+		a.checker.reportStrayAnnotations(types.Sandbox{PodNamespace: pod.Namespace, PodName: pod.Name, PodUID: pod.UID}, kept)
 	}
 }
 
 // reportStrayAnnotations reports an annotation for a network that the pod does not join. All claims of the pod must be
 // prepared. It reads only memory, and one event stands for all such annotations.
-func (g *Guard) reportStrayAnnotations(s types.Sandbox, pod spec) {
+func (ch *Checker) reportStrayAnnotations(s types.Sandbox, pod spec) {
 	if len(pod.choices) == 0 {
 		return
 	}
 	var joined []string
 	for _, u := range pod.uses {
-		for _, row := range g.rowsOf(s, u.claim) {
+		for _, row := range ch.rowsOf(s, u.claim) {
 			if network := row.Config.Network; network != "" && !slices.Contains(joined, network) {
 				joined = append(joined, network)
 			}
@@ -113,7 +113,7 @@ func (g *Guard) reportStrayAnnotations(s types.Sandbox, pod spec) {
 			message = cause.Fix("start the annotation with a network that the pod joins (%s), and recreate the pod",
 				advice.Similar(network, joined))
 		}
-		g.Events.Warn(s, ReasonAnnotationNotApplied, message)
+		ch.Events.Warn(s, ReasonAnnotationNotApplied, message)
 		return
 	}
 }

@@ -18,7 +18,7 @@ import (
 
 func TestAnnotationsAheadOfWatchAndEdited(t *testing.T) {
 	const mac = "02:00:5e:10:00:07"
-	g := newGuard(t, discoverytest.VF(0))
+	g := newChecker(t, discoverytest.VF(0))
 	pod := podWith("holder", "shared")
 	warned := events{}
 	pod.Annotations = map[string]string{podaddress.MACKey("lan"): mac}
@@ -58,7 +58,7 @@ func TestAnnotationWithoutEffect(t *testing.T) {
 		"no claim":             {network: "lan", want: ReasonAnnotationNotApplied},
 	} {
 		t.Run(name, func(t *testing.T) {
-			g := newGuard(t, discoverytest.VF(0))
+			g := newChecker(t, discoverytest.VF(0))
 			pod := podWith("holder", "shared")
 			warned := events{}
 			g.Events = warned

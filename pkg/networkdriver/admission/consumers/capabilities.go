@@ -98,35 +98,35 @@ func ofNetwork(row *tables.DRAAllocation) string {
 
 // PoolOf returns the device's pool. Networks share a pool that the agent has added, so its podCapabilities are those
 // of the device's own network.
-func (g *Guard) PoolOf(row *tables.DRAAllocation) v2alpha1.CiliumNetworkDriverDevicePoolConfig {
-	pool := g.Pool(g.poolName(row))
+func (ch *Checker) PoolOf(row *tables.DRAAllocation) v2alpha1.CiliumNetworkDriverDevicePoolConfig {
+	pool := ch.Pool(ch.poolName(row))
 	switch own := ofNetwork(row); {
 	case own != "" && (pool.Wished || pool.PoolName == ""):
 		pool.PodCapabilities = own
-	case pool.Wished && g.isOnNodeNIC(row):
+	case pool.Wished && ch.isOnNodeNIC(row):
 		pool.PodCapabilities = v2alpha1.CapabilitiesNone
 	}
 	return pool
 }
 
-func (g *Guard) poolName(row *tables.DRAAllocation) string {
-	if g.Governing == nil {
+func (ch *Checker) poolName(row *tables.DRAAllocation) string {
+	if ch.Governing == nil {
 		return row.Pool
 	}
-	return g.Governing(row)
+	return ch.Governing(row)
 }
 
 // isOnNodeNIC reports whether the device's pod could pose as the node. The device itself knows that only once it is set
 // up, and its parent only while the inventory has it.
-func (g *Guard) isOnNodeNIC(row *tables.DRAAllocation) bool {
-	parent, _, found := g.Devices.Get(g.DB.ReadTxn(), tables.DeviceByName(row.Inventoried()))
+func (ch *Checker) isOnNodeNIC(row *tables.DRAAllocation) bool {
+	parent, _, found := ch.Devices.Get(ch.DB.ReadTxn(), tables.DeviceByName(row.Inventoried()))
 	return found && parent.IsNodeNIC() || device.IsOnNodeNIC(row.PreparedDevice)
 }
 
 // allowed returns the highest capability that the device's pod may have, and the reason for that limit, if any. A
 // network can lower the limit of a pool that someone has written.
-func (g *Guard) allowed(row *tables.DRAAllocation) (most capability, why string) {
-	most, why = allowedBy(g.PoolOf(row), row)
+func (ch *Checker) allowed(row *tables.DRAAllocation) (most capability, why string) {
+	most, why = allowedBy(ch.PoolOf(row), row)
 	for lower := range most {
 		if lower.String() == ofNetwork(row) {
 			return lower, "the network's device.podCapabilities is " + lower.String()
@@ -163,8 +163,8 @@ func allowedBy(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig, row *tables.DR
 }
 
 // check returns an error if the container must not run in the device's pod.
-func (g *Guard) check(c container, row *tables.DRAAllocation) error {
-	most, why := g.allowed(row)
+func (ch *Checker) check(c container, row *tables.DRAAllocation) error {
+	most, why := ch.allowed(row)
 	if c.has <= most {
 		return nil
 	}
@@ -174,9 +174,9 @@ func (g *Guard) check(c container, row *tables.DRAAllocation) error {
 		name = "NET_RAW"
 		remedy = "name it in the container's securityContext.capabilities.drop"
 	}
-	pool := g.poolName(row)
+	pool := ch.poolName(row)
 	setting := "the pool's podCapabilities"
-	if g.Pool(pool).Wished || ofNetwork(row) == most.String() {
+	if ch.Pool(pool).Wished || ofNetwork(row) == most.String() {
 		setting = "the network's device.podCapabilities"
 	}
 	return problem.CapabilityRefused.Wrap(
@@ -187,14 +187,14 @@ func (g *Guard) check(c container, row *tables.DRAAllocation) error {
 // Permit returns an error if a container of the pod has a capability that the device's pool does not allow. It asks the
 // API server only if the pool sets a limit and the pod is not known yet. Ephemeral containers that are not running are
 // checked when they start.
-func (g *Guard) Permit(ctx context.Context, row *tables.DRAAllocation) error {
-	if most, _ := g.allowed(row); most == netAdmin {
+func (ch *Checker) Permit(ctx context.Context, row *tables.DRAAllocation) error {
+	if most, _ := ch.allowed(row); most == netAdmin {
 		return nil
 	}
-	kept, _ := g.pods.of(row.PodUID)
+	kept, _ := ch.pods.of(row.PodUID)
 	containers := kept.containers
 	if len(containers) == 0 {
-		pod, err := g.ask(ctx, row)
+		pod, err := ch.ask(ctx, row)
 		if err != nil {
 			return fmt.Errorf("read which capabilities pod %s has, which pool %s limits: %w", row.Pod(), row.Pool, err)
 		}
@@ -204,7 +204,7 @@ func (g *Guard) Permit(ctx context.Context, row *tables.DRAAllocation) error {
 		if c.idle {
 			continue
 		}
-		if err := g.check(c, row); err != nil {
+		if err := ch.check(c, row); err != nil {
 			return err
 		}
 	}
@@ -212,7 +212,7 @@ func (g *Guard) Permit(ctx context.Context, row *tables.DRAAllocation) error {
 }
 
 // permitLate checks a container that was added after Permit, or a container whose pod gets the device by reassignment.
-func (g *Guard) permitLate(pod spec, name string, row *tables.DRAAllocation) error {
+func (ch *Checker) permitLate(pod spec, name string, row *tables.DRAAllocation) error {
 	if err := checkStrictPolicy(pod, name, row); err != nil {
 		return err
 	}
@@ -224,9 +224,9 @@ func (g *Guard) permitLate(pod spec, name string, row *tables.DRAAllocation) err
 				"container %s has NET_ADMIN, with which it could take the node's addresses through ipvlan", name).
 				Fix("do without it"))
 		case c.ephemeral:
-			return g.check(c, row)
+			return ch.check(c, row)
 		}
-	} else if most, _ := g.allowed(row); most < netAdmin || device.IsOnNodeNIC(row.PreparedDevice) {
+	} else if most, _ := ch.allowed(row); most < netAdmin || device.IsOnNodeNIC(row.PreparedDevice) {
 		return fmt.Errorf("the agent has not yet read the capabilities of container %s from the API server, and pool %s limits them", name, row.Pool)
 	}
 	return nil

@@ -74,7 +74,7 @@ func TestPermit(t *testing.T) {
 				pod.Spec.InitContainers = []corev1.Container{{Name: "init", SecurityContext: context}}
 				pod.Spec.EphemeralContainers = ephemeral(contexts[netAdmin])
 				client := fake.NewClientset(pod)
-				g := &Guard{PriorityClient: client.CoreV1(), Pool: func(string) poolConfig { return c.pool }}
+				g := &Checker{PriorityClient: client.CoreV1(), Pool: func(string) poolConfig { return c.pool }}
 				if heard {
 					g.Assume([]*corev1.Pod{pod})
 				}
@@ -93,7 +93,7 @@ func TestPermit(t *testing.T) {
 		}
 	}
 
-	g := &Guard{PriorityClient: fake.NewClientset().CoreV1(), Pool: func(string) poolConfig { return poolConfig{} }}
+	g := &Checker{PriorityClient: fake.NewClientset().CoreV1(), Pool: func(string) poolConfig { return poolConfig{} }}
 	require.ErrorContains(t, g.Permit(t.Context(), &tables.DRAAllocation{PreparedDevice: share{vf}}), "is gone")
 }
 
@@ -102,7 +102,7 @@ func ephemeral(s *corev1.SecurityContext) []corev1.EphemeralContainer {
 }
 
 func TestEphemeralContainers(t *testing.T) {
-	g := newGuard(t, share{discoverytest.VF(0)})
+	g := newChecker(t, share{discoverytest.VF(0)})
 	pod := podWith("holder", "shared")
 	g.Assume([]*corev1.Pod{pod})
 	admit := func(container string) error {
@@ -153,7 +153,7 @@ func (i ipvlan) Info() device.Info {
 }
 
 func TestNoLateNetAdminOnNodeNIC(t *testing.T) {
-	g := &Guard{Pool: func(string) poolConfig { return poolConfig{PodCapabilities: v2alpha1.CapabilitiesNetAdmin} }}
+	g := &Checker{Pool: func(string) poolConfig { return poolConfig{PodCapabilities: v2alpha1.CapabilitiesNetAdmin} }}
 	pod := spec{containers: []container{{name: "debug", has: netAdmin, ephemeral: true}}}
 	for _, isOnNodeNIC := range []bool{false, true} {
 		row := &tables.DRAAllocation{PreparedDevice: ipvlan{isOnNodeNIC: isOnNodeNIC}}
@@ -184,7 +184,7 @@ func TestEachNetworkHasItsOwnCapabilities(t *testing.T) {
 		{poolConfig{}, netAdminName, false, netAdmin},
 	} {
 		for _, isSetUp := range []bool{false, true} {
-			g := &Guard{DB: statedb.New(), Pool: func(string) poolConfig { return c.pool }}
+			g := &Checker{DB: statedb.New(), Pool: func(string) poolConfig { return c.pool }}
 			devices, err := tables.NewDeviceTable(g.DB)
 			require.NoError(t, err)
 			g.Devices = devices

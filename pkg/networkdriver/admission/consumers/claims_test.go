@@ -16,7 +16,7 @@ func TestClaimsFollowThePodsPhase(t *testing.T) {
 	for phase, isListed := range map[corev1.PodPhase]bool{
 		corev1.PodPending: true, corev1.PodRunning: true, corev1.PodSucceeded: false, corev1.PodFailed: false,
 	} {
-		g := &Guard{}
+		g := &Checker{}
 		pod := &corev1.Pod{Status: corev1.PodStatus{Phase: phase}}
 		pod.Namespace = claim.Namespace
 		pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "a", ResourceClaimName: &claim.Name}}

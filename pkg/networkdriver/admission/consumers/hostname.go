@@ -11,11 +11,11 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// Hostnames returns a function that looks up the host name of a pod with claims. The name is empty while the guard does
-// not know the pod.
-func (g *Guard) Hostnames() func(pod kubetypes.UID) string {
+// Hostnames returns a function that looks up the host name of a pod with claims. The name is empty while the checker
+// does not know the pod.
+func (ch *Checker) Hostnames() func(pod kubetypes.UID) string {
 	return func(pod kubetypes.UID) string {
-		kept, _ := g.pods.of(pod)
+		kept, _ := ch.pods.of(pod)
 		return kept.hostname
 	}
 }

@@ -18,7 +18,7 @@ func TestHostnames(t *testing.T) {
 		"tv.home":    {Hostname: "media", HostnameOverride: new("tv.home")},
 	} {
 		spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "lan", ResourceClaimName: new("lan")}}
-		g := &Guard{}
+		g := &Checker{}
 		g.Assume([]*corev1.Pod{{ObjectMeta: metav1.ObjectMeta{Name: "media-7d9f", UID: "pod"}, Spec: spec}})
 		require.Equal(t, want, g.Hostnames()("pod"))
 		require.Empty(t, g.Hostnames()("unknown"))

@@ -10,7 +10,7 @@ import (
 )
 
 // MayUse reports whether the sandbox's pod lists the claim with the given name. It is true for an unknown pod.
-func (g *Guard) MayUse(s types.Sandbox, claim string) bool {
-	pod, known := g.pods.of(s.PodUID)
+func (ch *Checker) MayUse(s types.Sandbox, claim string) bool {
+	pod, known := ch.pods.of(s.PodUID)
 	return !known || slices.ContainsFunc(pod.uses, func(u use) bool { return u.claim == claim })
 }

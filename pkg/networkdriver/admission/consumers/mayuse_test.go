@@ -13,7 +13,7 @@ import (
 )
 
 func TestMayUse(t *testing.T) {
-	g := &Guard{}
+	g := &Checker{}
 	g.pods.specs = map[kubetypes.UID]spec{"user": {uses: []use{{claim: "c"}}}, "other": {uses: []use{{claim: "d"}}}, "none": {}}
 	for pod, want := range map[kubetypes.UID]bool{"user": true, "other": false, "none": false, "unknown": true} {
 		require.Equal(t, want, g.MayUse(types.Sandbox{PodUID: pod}, "c"), pod)

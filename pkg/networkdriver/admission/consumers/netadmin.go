@@ -72,15 +72,15 @@ func (s *store) administratorOf(pod kubetypes.UID) (container string, known bool
 // Administered returns the reason why the device's pod may have created links on top of the device, or "". Unless the
 // pod is terminating, Administered asks the API server, because the pod may have an ephemeral container that the
 // agent has not seen yet.
-func (g *Guard) Administered(ctx context.Context, row *tables.DRAAllocation) string {
-	container, known := g.pods.administratorOf(row.PodUID)
+func (ch *Checker) Administered(ctx context.Context, row *tables.DRAAllocation) string {
+	container, known := ch.pods.administratorOf(row.PodUID)
 	if !known {
 		ctx, cancel := context.WithTimeout(ctx, askTimeout)
 		defer cancel()
-		if pod, err := g.ask(ctx, row); err == nil {
+		if pod, err := ch.ask(ctx, row); err == nil {
 			container = administrator(pod)
 		} else {
-			container, known = g.pods.administratorOf(row.PodUID) // the pod may just have been deleted
+			container, known = ch.pods.administratorOf(row.PodUID) // the pod may just have been deleted
 			if !known {
 				return "its pod's capabilities are unknown: " + err.Error()
 			}
@@ -92,21 +92,21 @@ func (g *Guard) Administered(ctx context.Context, row *tables.DRAAllocation) str
 	return fmt.Sprintf("container %s of its pod had NET_ADMIN", container)
 }
 
-// MayStack returns a test like [Guard.Administered] that does not ask the API server. It is true for an unknown pod.
-func (g *Guard) MayStack() func(*tables.DRAAllocation) bool {
+// MayStack returns a test like [Checker.Administered] that does not ask the API server. It is true for an unknown pod.
+func (ch *Checker) MayStack() func(*tables.DRAAllocation) bool {
 	return func(row *tables.DRAAllocation) bool {
-		if container, ended := g.pods.administratorOf(row.PodUID); ended {
+		if container, ended := ch.pods.administratorOf(row.PodUID); ended {
 			return container != ""
 		}
-		pod, known := g.pods.of(row.PodUID)
+		pod, known := ch.pods.of(row.PodUID)
 		return !known || slices.ContainsFunc(pod.containers, func(c container) bool { return c.has == netAdmin })
 	}
 }
 
 // ask gets the device's pod from the API server.
-func (g *Guard) ask(ctx context.Context, row *tables.DRAAllocation) (*corev1.Pod, error) {
-	named := fields.Set{"spec.nodeName": g.Node, "metadata.name": row.PodName}
-	list, err := g.PriorityClient.Pods(row.ClaimNamespace).List(ctx, metav1.ListOptions{FieldSelector: named.String()})
+func (ch *Checker) ask(ctx context.Context, row *tables.DRAAllocation) (*corev1.Pod, error) {
+	named := fields.Set{"spec.nodeName": ch.Node, "metadata.name": row.PodName}
+	list, err := ch.PriorityClient.Pods(row.ClaimNamespace).List(ctx, metav1.ListOptions{FieldSelector: named.String()})
 	if err != nil {
 		return nil, fmt.Errorf("get the pod: %w", err)
 	}

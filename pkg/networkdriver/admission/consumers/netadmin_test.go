@@ -85,7 +85,7 @@ func TestAdministered(t *testing.T) {
 			}
 			return true, &corev1.PodList{Items: []corev1.Pod{*c.stored}}, nil
 		})
-		g := &Guard{PriorityClient: client.CoreV1()}
+		g := &Checker{PriorityClient: client.CoreV1()}
 		g.Assume(nil)
 		require.NoError(t, c.heard(&g.pods))
 		require.Equal(t, c.why, g.Administered(t.Context(), &tables.DRAAllocation{ClaimNamespace: "ns", PodName: "holder", PodUID: "holder"}), name)

@@ -102,11 +102,11 @@ func usesOf(pod *corev1.Pod) (uses []use) {
 }
 
 // Follow watches the node's pods until the context ends. It keeps each pod's claims and its containers' capabilities.
-func (g *Guard) Follow(ctx context.Context, health cell.Health, log *slog.Logger) error {
-	pods := g.Client.Pods(corev1.NamespaceAll)
+func (ch *Checker) Follow(ctx context.Context, health cell.Health, log *slog.Logger) error {
+	pods := ch.Client.Pods(corev1.NamespaceAll)
 	return client.Reflector{
 		Logger: log, What: "the node's pods", Resource: corev1.Resource("pods"),
-		Selector: fields.OneTermEqualSelector("spec.nodeName", g.Node), Store: &g.pods,
+		Selector: fields.OneTermEqualSelector("spec.nodeName", ch.Node), Store: &ch.pods,
 		ListWatcher: client.ListWatcher{
 			List:  func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) { return pods.List(ctx, o) },
 			Watch: pods.Watch,
@@ -114,9 +114,9 @@ func (g *Guard) Follow(ctx context.Context, health cell.Health, log *slog.Logger
 	}.Run(ctx, health)
 }
 
-// Assume sets the node's pods until [Guard.Follow], which may be backing off, has listed them.
-func (g *Guard) Assume(pods []*corev1.Pod) {
-	s := &g.pods
+// Assume sets the node's pods until [Checker.Follow], which may be backing off, has listed them.
+func (ch *Checker) Assume(pods []*corev1.Pod) {
+	s := &ch.pods
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.specs != nil {

@@ -29,8 +29,8 @@ func (c container) bypass() string {
 }
 
 // PolicyPod describes a pod with claims for network policy, and names the container with the worst bypass.
-func (g *Guard) PolicyPod(uid kubetypes.UID) (pod netpolicy.Pod, bypass netpolicy.Bypass, known bool) {
-	kept, _ := g.pods.of(uid)
+func (ch *Checker) PolicyPod(uid kubetypes.UID) (pod netpolicy.Pod, bypass netpolicy.Bypass, known bool) {
+	kept, _ := ch.pods.of(uid)
 	for _, c := range kept.containers {
 		next := netpolicy.Bypass{Cause: c.bypass(), OnlyNetRaw: !c.privileged && c.has == netRaw}
 		if !c.idle && next.Cause != "" && (bypass.Cause == "" || bypass.OnlyNetRaw && !next.OnlyNetRaw) {
@@ -40,8 +40,8 @@ func (g *Guard) PolicyPod(uid kubetypes.UID) (pod netpolicy.Pod, bypass netpolic
 	return kept.policy, bypass, len(kept.uses) > 0
 }
 
-// OnPodChange sets a function that gets the namespace of each changed pod with claims. Call it before [Guard.Follow].
-func (g *Guard) OnPodChange(changed func(namespace string)) { g.pods.changed = changed }
+// OnPodChange sets a function that gets the namespace of each changed pod with claims. Call it before [Checker.Follow].
+func (ch *Checker) OnPodChange(changed func(namespace string)) { ch.pods.changed = changed }
 
 // notify reports changed pods. The caller must not hold the store's lock.
 func (s *store) notify(pods ...any) {

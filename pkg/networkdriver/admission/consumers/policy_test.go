@@ -23,7 +23,7 @@ func TestPolicyBypasses(t *testing.T) {
 		pod.Labels = map[string]string{"role": "db"}
 		pod.Spec.Containers[0].SecurityContext = dropping("ALL")
 		pod.Spec.EphemeralContainers = ephemeral(context)
-		g := &Guard{Pool: func(string) poolConfig { return poolConfig{} }}
+		g := &Checker{Pool: func(string) poolConfig { return poolConfig{} }}
 		changes := 0
 		g.OnPodChange(func(string) { changes++ })
 		require.NoError(t, g.pods.Replace([]any{pod}, ""))

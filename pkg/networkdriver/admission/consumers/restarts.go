@@ -12,8 +12,8 @@ import (
 
 // Restarts reports whether kubelet restarts each of the pod's containers after a failure. It is false for an unknown
 // pod.
-func (g *Guard) Restarts(pod kubetypes.UID) bool {
-	kept, _ := g.pods.of(pod)
+func (ch *Checker) Restarts(pod kubetypes.UID) bool {
+	kept, _ := ch.pods.of(pod)
 	return kept.restarts
 }
 

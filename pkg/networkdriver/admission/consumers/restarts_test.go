@@ -16,5 +16,5 @@ func TestRestartsAll(t *testing.T) {
 	for _, spec := range []corev1.PodSpec{{RestartPolicy: corev1.RestartPolicyNever}, {Containers: never}, {InitContainers: never}} {
 		require.False(t, restartsAll(&corev1.Pod{Spec: spec}), "%+v", spec)
 	}
-	require.False(t, new(Guard).Restarts("unknown"))
+	require.False(t, new(Checker).Restarts("unknown"))
 }

@@ -10,9 +10,9 @@ import (
 )
 
 // MaySpoof names a container of a pod with claims that is privileged or has NET_ADMIN, or returns no cause. An init
-// container counts after it has exited too. [Guard.Permit] refuses the pods whose pool does not allow that.
-func (g *Guard) MaySpoof(pod kubetypes.UID) (cause string, known bool) {
-	kept, _ := g.pods.of(pod)
+// container counts after it has exited too. [Checker.Permit] refuses the pods whose pool does not allow that.
+func (ch *Checker) MaySpoof(pod kubetypes.UID) (cause string, known bool) {
+	kept, _ := ch.pods.of(pod)
 	known = len(kept.uses) > 0
 	for _, c := range kept.containers {
 		switch {
@@ -27,8 +27,8 @@ func (g *Guard) MaySpoof(pod kubetypes.UID) (cause string, known bool) {
 }
 
 // MayHaveNetRaw is false if the pod is known, and none of its containers can open a raw socket.
-func (g *Guard) MayHaveNetRaw(pod kubetypes.UID) bool {
-	kept, _ := g.pods.of(pod)
+func (ch *Checker) MayHaveNetRaw(pod kubetypes.UID) bool {
+	kept, _ := ch.pods.of(pod)
 	return len(kept.containers) == 0 ||
 		slices.ContainsFunc(kept.containers, func(c container) bool { return !c.idle && (c.privileged || c.has != none) })
 }

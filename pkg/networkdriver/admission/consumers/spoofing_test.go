@@ -23,7 +23,7 @@ func TestOnlyCapabilitiesLetAPodSpoof(t *testing.T) {
 	} {
 		for _, isInit := range []bool{false, true} {
 			pod := podWith("holder", "shared")
-			g := &Guard{}
+			g := &Checker{}
 			pod.Labels = map[string]string{"kubevirt.io": "virt-launcher"}
 			pod.Spec.Containers[0].SecurityContext = dropping("ALL")
 			if first := (corev1.Container{Name: "first", SecurityContext: test.context}); isInit {

@@ -40,31 +40,31 @@ func (l launcher) checkStatus(row *tables.DRAAllocation) error {
 	return nil
 }
 
-// VMs finds the virtual machines among the pods that a guard watches.
-type VMs struct{ Guard *Guard }
+// VMs finds the virtual machines among the pods that a checker watches.
+type VMs struct{ Checker *Checker }
 
 // Of returns the virtual machine that a pod with claims runs. It is zero for an unknown pod.
 func (v VMs) Of(pod kubetypes.UID) kubevirt.VM {
-	kept, _ := v.Guard.pods.of(pod)
+	kept, _ := v.Checker.pods.of(pod)
 	return kept.launcher.VM
 }
 
 // Read is [VMs.Of] for the pod of a device that is about to be prepared. If the watch has not delivered the pod yet,
 // Read asks the API server, and remembers a virtual machine's pod for the attach.
 func (v VMs) Read(ctx context.Context, row *tables.DRAAllocation) (kubevirt.VM, error) {
-	g := v.Guard
-	if kept, _ := g.pods.of(row.PodUID); len(kept.uses) > 0 {
+	ch := v.Checker
+	if kept, _ := ch.pods.of(row.PodUID); len(kept.uses) > 0 {
 		return kept.launcher.VM, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	pod, err := g.ask(ctx, row)
+	pod, err := ch.ask(ctx, row)
 	if err != nil {
 		return kubevirt.VM{}, err
 	}
 	vm := kubevirt.Of(pod)
 	if vm.Exists() {
-		g.pods.anticipate(pod)
+		ch.pods.anticipate(pod)
 	}
 	return vm, nil
 }

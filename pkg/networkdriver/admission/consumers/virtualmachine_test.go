@@ -26,7 +26,7 @@ type linkless struct{ types.Device }
 func (linkless) Link() nic.Identity { return nic.Identity{} }
 
 func TestGuestWithVFWaitsForStatus(t *testing.T) {
-	g := newGuard(t, linkless{discoverytest.VF(0)})
+	g := newChecker(t, linkless{discoverytest.VF(0)})
 	pod := podWith("holder", "shared")
 	pod.Spec.ReadinessGates = []corev1.PodReadinessGate{{ConditionType: multus.NetworkStatusGate}}
 	admit := func(pod *corev1.Pod) error {
@@ -42,7 +42,7 @@ func TestGuestWithVFWaitsForStatus(t *testing.T) {
 }
 
 func TestVirtualMachineAheadOfWatch(t *testing.T) {
-	g := newGuard(t, discoverytest.VF(0))
+	g := newChecker(t, discoverytest.VF(0))
 	pod := kubevirttest.Launcher(podWith("holder", "shared"), migrating)
 	g.PriorityClient = fake.NewClientset(pod).CoreV1()
 	require.NoError(t, g.pods.Replace(nil, ""))

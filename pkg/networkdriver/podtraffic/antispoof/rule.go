@@ -14,7 +14,7 @@ import (
 
 // Traits implements [podtraffic.Rule].
 func (*Filter) Traits() podtraffic.Traits {
-	return podtraffic.Traits{Name: "rules against forged frames", RetryLimit: 30 * time.Second}
+	return podtraffic.Traits{Name: "rules against forged frames", MaxRetryDelay: 30 * time.Second}
 }
 
 // Applies implements [podtraffic.Rule]. The rules need the link, and precede each address that the pod sends from.

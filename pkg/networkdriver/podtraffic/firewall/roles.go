@@ -53,8 +53,8 @@ func (u upperLayer) isUDPTo(first, last uint16) part {
 		between(bigEndian(first), bigEndian(last)))
 }
 
-// limitsRoles is false if the pod may act as the LAN's infrastructure, or has always been able to.
-func (f frames) limitsRoles() bool { return !f.Infrastructure && !f.former }
+// restrictsRoles is false if the pod may act as the LAN's infrastructure, or has always been able to.
+func (f frames) restrictsRoles() bool { return !f.Infrastructure && !f.former }
 
 // dropRouterProtocols drops the protocols with which routers announce routes, or elect one of them.
 func (f frames) dropRouterProtocols(chain *nftables.Chain, u upperLayer) {
@@ -78,7 +78,7 @@ func (f frames) rolesIPv4() *nftables.Chain {
 	if f.Infrastructure {
 		lastType = icmpRedirect
 	}
-	if f.limitsRoles() {
+	if f.restrictsRoles() {
 		f.dropRouterProtocols(chain, plain)
 		// A first fragment can end before the message's type, where the frame's padding would stand in for it.
 		f.rule(chain, plain.isUDPTo(dhcpServer, dhcpServer), hasWords(5), f.at(ipv4Fragment, 1), masked(0x20), equals(0),
@@ -98,16 +98,16 @@ func (f frames) rolesIPv4() *nftables.Chain {
 			f.rule(in, hasWords(words), u.isType(unix.IPPROTO_ICMP, lastType, lastType), f.drop(traffic.RouterRole))
 		}
 		f.rule(in, hasWords(words), u.isType(unix.IPPROTO_ICMP, icmpRedirect, lastType), differs(icmpEcho), f.drop(cause))
-		if f.limitsRoles() {
+		if f.restrictsRoles() {
 			f.rule(in, hasWords(words), u.isUDPTo(dhcpServer, dhcpClient), f.drop(traffic.DHCPServer))
 		}
-		if f.limitsRoles() && words <= 6 {
+		if f.restrictsRoles() && words <= 6 {
 			f.rule(in, hasWords(words), u.protocol, equals(unix.IPPROTO_IGMP), u.bytes(0, 1), differs(igmpQuery),
 				differs(igmpRouterAdvertisement), leave())
 		}
 	}
 	f.rule(chain, f.at(0, 1), masked(0x0f), differs(5), goTo(options))
-	if f.limitsRoles() {
+	if f.restrictsRoles() {
 		f.rule(chain, f.has(ipv4Protocol, unix.IPPROTO_IGMP), f.drop(traffic.MulticastQuery))
 		f.rule(options, f.has(ipv4Protocol, unix.IPPROTO_IGMP), f.drop(traffic.MulticastQuery))
 	}
@@ -170,7 +170,7 @@ func (f frames) extended(name string, u upperLayer) *nftables.Chain {
 
 func (f frames) dropRolesIPv6(chain *nftables.Chain, u upperLayer) {
 	const multicastRouterAdvertisement = 151
-	if !f.limitsRoles() {
+	if !f.restrictsRoles() {
 		return
 	}
 	f.rule(chain, u.isUDPTo(dhcpv6Client, dhcpv6Server), f.drop(traffic.DHCPServer))

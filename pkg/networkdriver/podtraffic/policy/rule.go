@@ -14,15 +14,15 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
-// retryLimit is short, because an interface whose address is held passes no traffic until its next update.
-const retryLimit = 2 * time.Second
+// maxRetryDelay is short, because an interface whose address is held passes no traffic until its next update.
+const maxRetryDelay = 2 * time.Second
 
 // Traits implements [podtraffic.Rule].
 func (*Enforcer) Traits() podtraffic.Traits {
 	noteFailure := func(row *tables.DRAAllocation, message string) {
 		row.Policy = tables.PolicyState{Reason: netpolicy.ReasonRulesOutdated, Message: message}
 	}
-	return podtraffic.Traits{Name: "network policy", RetryLimit: retryLimit, NoteFailure: noteFailure}
+	return podtraffic.Traits{Name: "network policy", MaxRetryDelay: maxRetryDelay, NoteFailure: noteFailure}
 }
 
 // Applies implements [podtraffic.Rule]. The rules precede the link, and each address that it gets later.

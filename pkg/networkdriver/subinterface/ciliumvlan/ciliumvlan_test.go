@@ -33,7 +33,7 @@ const (
 
 // host models a node whose NIC eth0 has Cilium's program, and whose NIC eth1 has none.
 type host struct {
-	*Node
+	*Detector
 	t          *testing.T
 	log        testenv.LogBuffer
 	eth0, eth1 netlink.Link
@@ -47,7 +47,7 @@ type host struct {
 
 func newHost(t *testing.T) *host {
 	h := &host{t: t}
-	h.Node = New(slog.New(slog.NewTextHandler(&h.log, nil)), false)
+	h.Detector = New(slog.New(slog.NewTextHandler(&h.log, nil)), false)
 	h.proc = t.TempDir()
 	h.join("thread-self", hostNetwork)
 	// The driver's own agent has the same name and flag.
@@ -161,10 +161,10 @@ func TestRemedyClearsEachVerdict(t *testing.T) {
 	h.addVLANs(h.eth0, 10, 11, 12, 13, 14, 15)
 	h.start("", "eth0 eth0.1+")
 	h.requireReasons(h.eth0, map[int]string{10: guess, 16: refuses, 30: drops})
-	require.Contains(t, h.View(h).LimitWarning(), "select 6 VLAN interfaces")
+	require.Contains(t, h.View(h).TooManyWarning(), "select 6 VLAN interfaces")
 	h.start("0", "eth0 eth0.1+")
 	h.requireReasons(h.eth0, map[int]string{10: passes, 16: passes, 30: passes})
-	require.Empty(t, h.View(h).LimitWarning())
+	require.Empty(t, h.View(h).TooManyWarning())
 	require.NoError(t, h.admit(h.eth0, 16))
 }
 
@@ -253,7 +253,7 @@ func TestSixthVLANIsRefused(t *testing.T) {
 	h.requireReasons(h.eth0, map[int]string{21: refuses, 31: refuses, 41: drops})
 	require.Error(t, h.admit(h.eth0, 21))
 	require.NoError(t, errors.Join(h.admit(h.eth0, 41), h.admit(h.eth1, 31)))
-	require.Empty(t, h.View(h).LimitWarning())
+	require.Empty(t, h.View(h).TooManyWarning())
 
 	h.stop()
 	require.ErrorContains(t, h.admit(h.eth0, 31), "would stop Cilium", "the settings outlast a restart")

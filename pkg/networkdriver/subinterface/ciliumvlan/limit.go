@@ -22,13 +22,13 @@ const (
 )
 
 // CreateIfSafe calls create, unless the new VLAN interface is known to stop Cilium. On a guess, it only warns.
-func (n *Node) CreateIfSafe(k Kernel, parent netlink.Link, vlan int, name string, create func() error) error {
-	if n == nil {
+func (d *Detector) CreateIfSafe(k Kernel, parent netlink.Link, vlan int, name string, create func() error) error {
+	if d == nil {
 		return create()
 	}
-	n.creating.Lock()
-	defer n.creating.Unlock()
-	v := n.View(k)
+	d.creating.Lock()
+	defer d.creating.Unlock()
+	v := d.View(k)
 	refusal := v.refusal(parent, vlan, name)
 	if err := cmp.Or(v.err, refusal); err != nil {
 		return err
@@ -47,8 +47,8 @@ func (v *View) refusal(parent netlink.Link, vlan int, name string) error {
 		return problem.Errorf("Cilium may still be starting, and more than %d VLAN interfaces can stop it", maxVLANs).
 			Fix("wait up to %.0f minutes after Cilium's start, or %s", startTime.Minutes(), passAll)
 	}
-	if warning := v.LimitWarning(); warning != "" {
-		v.node.log.Warn("A new VLAN interface may stop Cilium", "interface", name, "cause", warning)
+	if warning := v.TooManyWarning(); warning != "" {
+		v.detector.log.Warn("A new VLAN interface may stop Cilium", "interface", name, "cause", warning)
 	}
 	return nil
 }
@@ -63,18 +63,18 @@ func (v *View) isStarting(parent netlink.Link, vlan int) bool {
 	if s := v.settings(); s != nil { // Only its program shows that Cilium has found a device by itself.
 		return s.bypasses(vlan) && !v.isDevice(parent) && time.Since(s.run.ModTime()) < startTime
 	}
-	return !v.node.makesNoGuess && v.firstStart() == 0 && time.Since(v.node.expectedSince) < startTime
+	return !v.detector.makesNoGuess && v.firstStart() == 0 && time.Since(v.detector.expectedSince) < startTime
 }
 
-// LimitWarning describes existing VLAN interfaces that endanger Cilium, or returns "".
-func (v *View) LimitWarning() string {
+// TooManyWarning describes existing VLAN interfaces that endanger Cilium, or returns "".
+func (v *View) TooManyWarning() string {
 	const consequence = "With more than %d, no pod on the node gets eth0 after Cilium's next restart"
 	switch s := v.settings(); {
 	case s.bypasses(0):
 	case s != nil && v.counted() > maxVLANs:
 		return problem.Sprintf("Cilium's settings select %d VLAN interfaces. "+consequence, v.counted(), maxVLANs).
 			Fix(passAll)
-	case s == nil && v.counted() >= maxVLANs && !v.node.makesNoGuess:
+	case s == nil && v.counted() >= maxVLANs && !v.detector.makesNoGuess:
 		return problem.Sprintf("Cilium probably filters by %d VLAN interfaces; this is a guess, because the agent cannot "+
 			"read Cilium's settings. "+consequence, v.counted(), maxVLANs).Fix(passAllUnread)
 	}

@@ -23,8 +23,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// Node is the node's Cilium, if it has one. A nil Node finds nothing.
-type Node struct {
+// Detector finds the node's Cilium and reads its settings. A nil Detector finds nothing.
+type Detector struct {
 	log *slog.Logger
 	// makesNoGuess is true if an administrator has said that Cilium passes all VLANs.
 	makesNoGuess bool
@@ -44,40 +44,40 @@ type Node struct {
 }
 
 // New returns the Cilium of this node. Outside Cilium's pod, the agent needs hostPID and SYS_PTRACE to see it.
-func New(log *slog.Logger, passesAll bool) *Node {
-	return &Node{log: log, proc: "/proc", makesNoGuess: passesAll}
+func New(log *slog.Logger, passesAll bool) *Detector {
+	return &Detector{log: log, proc: "/proc", makesNoGuess: passesAll}
 }
 
 // NotePods takes the node's pods at the agent's start. After a reboot, only they show that Cilium is about to run.
-func (n *Node) NotePods(pods []*corev1.Pod) {
+func (d *Detector) NotePods(pods []*corev1.Pod) {
 	isCilium := func(p *corev1.Pod) bool { return p.Labels["k8s-app"] == "cilium" && p.Spec.HostNetwork }
-	if n != nil && slices.ContainsFunc(pods, isCilium) {
-		n.creating.Lock()
-		defer n.creating.Unlock()
-		n.expectedSince = time.Now()
+	if d != nil && slices.ContainsFunc(pods, isCilium) {
+		d.creating.Lock()
+		defer d.creating.Unlock()
+		d.expectedSince = time.Now()
 	}
 }
 
 // noteVLANs returns since when each VLAN interface is known to exist.
-func (n *Node) noteVLANs(vlans map[vlanOnLink]netlink.Link) map[int]time.Time {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+func (d *Detector) noteVLANs(vlans map[vlanOnLink]netlink.Link) map[int]time.Time {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	seen := map[int]time.Time{}
 	for _, l := range vlans {
-		seen[l.Attrs().Index] = cmp.Or(n.seen[l.Attrs().Index], time.Now())
+		seen[l.Attrs().Index] = cmp.Or(d.seen[l.Attrs().Index], time.Now())
 	}
-	n.seen = seen
+	d.seen = seen
 	return seen
 }
 
 // settings returns those of Cilium's latest run, or nil if the agent has seen none.
-func (n *Node) settings() *settings {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.last == nil || !n.last.isCurrent() {
-		if s := findSettings(n.proc); s != nil {
-			n.last = s
+func (d *Detector) settings() *settings {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.last == nil || !d.last.isCurrent() {
+		if s := findSettings(d.proc); s != nil {
+			d.last = s
 		}
 	}
-	return n.last
+	return d.last
 }

@@ -108,7 +108,7 @@ func (p Path) Judge(vlan int) (guess Verdict) {
 		case verdict.Reason == "":
 		case verdict.Reason != problem.ReasonVLANMaybeFiltered:
 			return verdict
-		case !p.view.node.makesNoGuess:
+		case !p.view.detector.makesNoGuess:
 			verdict.isUnread = p.view.settings() == nil
 			guess = cmp.Or(guess, verdict)
 		}

@@ -29,9 +29,9 @@ type Kernel interface {
 // View is the node at one moment. It reads only what a question needs, so a node without Cilium pays little. It is not
 // safe for concurrent use.
 type View struct {
-	node   *Node
-	kernel Kernel
-	err    error
+	detector *Detector
+	kernel   Kernel
+	err      error
 
 	programs map[int]bool
 	// seen is set by vlans.
@@ -46,15 +46,15 @@ type View struct {
 }
 
 // View returns a view that reads from the kernel.
-func (n *Node) View(k Kernel) *View {
-	v := &View{node: n, kernel: k, programs: map[int]bool{}}
+func (d *Detector) View(k Kernel) *View {
+	v := &View{detector: d, kernel: k, programs: map[int]bool{}}
 	v.links = sync.OnceValue(func() []netlink.Link {
 		links, err := k.List()
 		v.err = cmp.Or(v.err, err)
 		return links
 	})
 	v.vlans = sync.OnceValue(v.findVLANs)
-	v.settings = sync.OnceValue(n.settings)
+	v.settings = sync.OnceValue(d.settings)
 	v.counted = sync.OnceValue(v.count)
 	v.firstStart = sync.OnceValue(func() int {
 		if i := slices.IndexFunc(v.links(), func(l netlink.Link) bool { return l.Attrs().Name == hostInterface }); i >= 0 {
@@ -70,7 +70,7 @@ func (v *View) Err() error { return v.err }
 
 func (v *View) hasProgram(l netlink.Link) bool {
 	has, isKnown := v.programs[l.Attrs().Index]
-	if !isKnown && v.node != nil {
+	if !isKnown && v.detector != nil {
 		var err error
 		has, err = v.kernel.HasProgram(l.Attrs().Index)
 		if err != nil {
@@ -95,7 +95,7 @@ func (v *View) findVLANs() map[vlanOnLink]netlink.Link {
 			vlans[vlanOnLink{vlan.ParentIndex, vlan.VlanId}] = l
 		}
 	}
-	v.seen = v.node.noteVLANs(vlans)
+	v.seen = v.detector.noteVLANs(vlans)
 	return vlans
 }
 

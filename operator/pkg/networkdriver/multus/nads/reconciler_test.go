@@ -57,7 +57,7 @@ func newFixture(t *testing.T, policies bool) *fixture {
 	f.reconciler = &reconciler{
 		Settings: Settings{Namespaces: labels.Everything(), Isolation: true, Policies: policies},
 		cache:    f, api: f, nodeConfigs: noNodes{}, writer: f, dryRunner: client.NewDryRunClient(f),
-		reporter: reporter{events: f}, rejected: map[client.ObjectKey]rejection{}, crds: &crdschema.Guard{},
+		reporter: reporter{events: f}, rejected: map[client.ObjectKey]rejection{}, crds: &crdschema.Watcher{},
 		recentTemplates: recent{}, recentNetworks: recent{}, pausedUntil: map[string]time.Time{},
 	}
 	for _, name := range []string{"default", "red", "blue"} {

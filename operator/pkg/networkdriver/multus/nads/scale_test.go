@@ -43,7 +43,7 @@ func BenchmarkFirstPass(b *testing.B) {
 			}
 			pass := func(count int) time.Duration {
 				start := time.Now()
-				r := &reconciler{crds: &crdschema.Guard{}}
+				r := &reconciler{crds: &crdschema.Watcher{}}
 				c := &cluster{nads: r.convertAll(objects[:count], tenants, convert.Options{}), memos: &r.memos}
 				newPlan(r.Settings, c, map[client.ObjectKey]error{}, passLimits{paused: sets.New[string]()})
 				return time.Since(start)

@@ -137,7 +137,7 @@ func register(p params) error {
 type operator struct {
 	params
 	scheme      *runtime.Scheme
-	certificate *webhookcert.Keeper
+	certificate *webhookcert.Renewer
 	// host is the address on which the webhook listens; empty means all.
 	host          string
 	inputs        inputs
@@ -152,7 +152,7 @@ func newOperator(p params) (*operator, error) {
 	}
 	o := &operator{
 		params: p, scheme: runtime.NewScheme(), templateGrace: templateGrace,
-		certificate: &webhookcert.Keeper{
+		certificate: &webhookcert.Renewer{
 			Logger: p.Logger, Client: clientset, Namespace: p.Operator.K8sNamespace, Name: objectName,
 		},
 	}

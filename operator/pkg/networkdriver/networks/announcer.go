@@ -22,16 +22,16 @@ import (
 // liveField has the value "true" for a network with a setting that running pods follow.
 const liveField = "liveSettings"
 
-// limitReconciler announces the bandwidth limits and other live settings of a node's networks, as package announcement
+// announcer announces the bandwidth limits and other live settings of a node's networks, as package announcement
 // describes.
-type limitReconciler struct {
+type announcer struct {
 	client    client.Client
 	addresses *addressIndex
 }
 
-func addLimits(ctx context.Context, mgr manager.Manager, addresses *addressIndex) error {
+func addAnnouncer(ctx context.Context, mgr manager.Manager, addresses *addressIndex) error {
 	network := &v2alpha1.CiliumNetworkDriverNetwork{}
-	r := limitReconciler{mgr.GetClient(), addresses}
+	r := announcer{mgr.GetClient(), addresses}
 	if err := mgr.GetFieldIndexer().IndexField(ctx, network, liveField, hasLiveSetting); err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func hasLiveSetting(network client.Object) []string {
 }
 
 // affected gets a changed network in its former version too.
-func (r limitReconciler) affected(ctx context.Context, network client.Object) (requests []reconcile.Request) {
+func (r announcer) affected(ctx context.Context, network client.Object) (requests []reconcile.Request) {
 	configs := &nodeconfigs.List{}
 	if hasLiveSetting(network) != nil {
 		_ = r.client.List(ctx, configs, client.UnsafeDisableDeepCopy) // The cache fails only when the term ends.
@@ -64,7 +64,7 @@ func (r limitReconciler) affected(ctx context.Context, network client.Object) (r
 }
 
 // Reconcile implements [reconcile.Reconciler]. The request names a node.
-func (r limitReconciler) Reconcile(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
+func (r announcer) Reconcile(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
 	if !r.addresses.ready() {
 		return reconcile.Result{RequeueAfter: countDelay}, nil
 	}
@@ -107,7 +107,7 @@ func mayHavePods(config *nodeconfigs.NodeConfig, n *v2alpha1.CiliumNetworkDriver
 }
 
 // announce writes the annotations that differ from the settings, which are keyed by network.
-func (r limitReconciler) announce(ctx context.Context, config *nodeconfigs.NodeConfig,
+func (r announcer) announce(ctx context.Context, config *nodeconfigs.NodeConfig,
 	settings map[string]map[string]string,
 ) error {
 	for _, key := range announcement.Annotations() {

@@ -48,25 +48,25 @@ func (s State) isRepairOf(earlier State) bool {
 	return earlier.Problem != "" || slices.ContainsFunc(earlier.absent, isPresent)
 }
 
-// Guard follows the driver's CRDs with one watch, and keeps other components from using them while they are not
-// usable. The zero Guard is ready to use.
-type Guard struct {
+// Watcher follows the driver's CRDs with one watch, and keeps other components from using them while they are not
+// usable. The zero Watcher is ready to use.
+type Watcher struct {
 	state concurrency.Watchable[State]
 }
 
 // State returns the current result, and a channel that is closed when the result changes.
-func (g *Guard) State() (State, <-chan struct{}) { return g.state.Get() }
+func (w *Watcher) State() (State, <-chan struct{}) { return w.state.Get() }
 
 // Run follows the CRDs until ctx is canceled.
-func (g *Guard) Run(ctx context.Context, health cell.Health, log *slog.Logger, config *rest.Config) error {
+func (w *Watcher) Run(ctx context.Context, health cell.Health, log *slog.Logger, config *rest.Config) error {
 	api, err := newListWatcher(config)
 	if err != nil {
 		return err
 	}
-	return g.follow(ctx, health, log, api)
+	return w.follow(ctx, health, log, api)
 }
 
-func (g *Guard) follow(ctx context.Context, health cell.Health, log *slog.Logger, api client.ListWatcher) error {
+func (w *Watcher) follow(ctx context.Context, health cell.Health, log *slog.Logger, api client.ListWatcher) error {
 	types, err := kinds()
 	if err != nil {
 		return err
@@ -75,14 +75,14 @@ func (g *Guard) follow(ctx context.Context, health cell.Health, log *slog.Logger
 	list := func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 		found, err := api.List(ctx, options)
 		// A restarting API server briefly refuses everything, so a refusal does not replace an earlier result.
-		if state, _ := g.State(); apierrors.IsForbidden(err) && !state.Known {
+		if state, _ := w.State(); apierrors.IsForbidden(err) && !state.Known {
 			seen.state.Set(State{Known: true, Problem: "cannot check the CRDs; apply this release's RBAC rules: " + err.Error()})
 		}
 		return found, err
 	}
 	var publishing sync.WaitGroup
 	defer publishing.Wait()
-	publishing.Go(panics.Guard(func() { g.publish(ctx, log, &seen.state) }))
+	publishing.Go(panics.Guard(func() { w.publish(ctx, log, &seen.state) }))
 	return client.Reflector{
 		Logger: log, What: "the driver's CRDs", Resource: Resource.GroupResource(), Selector: fields.Everything(),
 		ListWatcher: client.ListWatcher{List: list, Watch: api.Watch}, Store: seen,
@@ -90,10 +90,10 @@ func (g *Guard) follow(ctx context.Context, health cell.Health, log *slog.Logger
 }
 
 // publish passes on a problem at once, and a repair after the recovery delay.
-func (g *Guard) publish(ctx context.Context, log *slog.Logger, seen *concurrency.Watchable[State]) {
+func (w *Watcher) publish(ctx context.Context, log *slog.Logger, seen *concurrency.Watchable[State]) {
 	for ctx.Err() == nil {
 		next, changed := seen.Get()
-		current, _ := g.State()
+		current, _ := w.State()
 		next.repairs = current.repairs
 		var recovered <-chan time.Time
 		switch {
@@ -102,33 +102,33 @@ func (g *Guard) publish(ctx context.Context, log *slog.Logger, seen *concurrency
 		case next.Problem == "" && next.isRepairOf(current):
 			recovered = time.After(recoveryDelay)
 		default:
-			g.set(log, next)
+			w.set(log, next)
 		}
 		select {
 		case <-recovered:
 			log.Info("The driver's CRDs were repaired")
 			next.repairs++
-			g.set(log, next)
+			w.set(log, next)
 		case <-changed:
 		case <-ctx.Done():
 		}
 	}
 }
 
-func (g *Guard) set(log *slog.Logger, state State) {
+func (w *Watcher) set(log *slog.Logger, state State) {
 	switch {
 	case state.Problem != "":
 		log.Error("The driver's CRDs are not usable; running pods keep their devices", "reason", state.Problem)
 	case state.Outdated != "":
 		log.Warn("The driver's CRDs are outdated; the driver keeps serving", "reason", state.Outdated)
 	}
-	g.state.Set(state)
+	w.state.Set(state)
 }
 
 // await waits for a state that accept approves.
-func (g *Guard) await(ctx context.Context, accept func(State) bool) (State, error) {
+func (w *Watcher) await(ctx context.Context, accept func(State) bool) (State, error) {
 	for {
-		state, changed := g.State()
+		state, changed := w.State()
 		if accept(state) {
 			return state, nil
 		}
@@ -139,8 +139,8 @@ func (g *Guard) await(ctx context.Context, accept func(State) bool) (State, erro
 }
 
 // Check waits for the first result, and returns an error unless the CRDs are usable. It makes no request.
-func (g *Guard) Check(ctx context.Context) error {
-	state, err := g.await(ctx, func(s State) bool { return s.Known })
+func (w *Watcher) Check(ctx context.Context) error {
+	state, err := w.await(ctx, func(s State) bool { return s.Known })
 	if state.Problem != "" {
 		return errors.New(state.Problem)
 	}
@@ -150,16 +150,16 @@ func (g *Guard) Check(ctx context.Context) error {
 // WhileUsable calls run each time the CRDs become usable or gain fields. It cancels run's context before that, and when
 // the CRDs are no longer usable. Each call must read its objects again. WhileUsable returns when ctx is canceled, or
 // with the result of a call that returns by itself.
-func (g *Guard) WhileUsable(ctx context.Context, run func(context.Context) error) error {
+func (w *Watcher) WhileUsable(ctx context.Context, run func(context.Context) error) error {
 	for ctx.Err() == nil {
-		start, err := g.await(ctx, func(s State) bool { return s.Known && s.Problem == "" })
+		start, err := w.await(ctx, func(s State) bool { return s.Known && s.Problem == "" })
 		if err != nil {
 			break
 		}
 		usable, cancel := context.WithCancel(ctx)
 		go panics.Guard(func() {
 			defer cancel()
-			_, _ = g.await(usable, func(s State) bool { return s.Problem != "" || s.repairs != start.repairs })
+			_, _ = w.await(usable, func(s State) bool { return s.Problem != "" || s.repairs != start.repairs })
 		})()
 		err = run(usable)
 		interrupted := usable.Err() != nil
@@ -171,21 +171,21 @@ func (g *Guard) WhileUsable(ctx context.Context, run func(context.Context) error
 	return nil
 }
 
-// Protect is [Guard.LimitWrites], but all requests also fail unless the CRDs are usable.
-func (g *Guard) Protect(config *rest.Config) *rest.Config {
-	config = g.LimitWrites(config)
-	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return protected{g, next} })
+// Protect is [Watcher.RestrictWrites], but all requests also fail unless the CRDs are usable.
+func (w *Watcher) Protect(config *rest.Config) *rest.Config {
+	config = w.RestrictWrites(config)
+	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return protected{w, next} })
 	return config
 }
 
 type protected struct {
-	guard *Guard
-	next  http.RoundTripper
+	watcher *Watcher
+	next    http.RoundTripper
 }
 
 // RoundTrip implements [http.RoundTripper].
 func (p protected) RoundTrip(request *http.Request) (*http.Response, error) {
-	if err := p.guard.Check(request.Context()); err != nil {
+	if err := p.watcher.Check(request.Context()); err != nil {
 		if request.Body != nil {
 			request.Body.Close()
 		}

@@ -66,10 +66,10 @@ type Objects interface {
 	Delete(ctx context.Context, address *v2alpha1.CiliumNetworkDriverAddress) error
 }
 
-// Keeper allocates and releases the IP addresses of the node's devices. While the node exists, no other component
+// Allocator allocates and releases the IP addresses of the node's devices. While the node exists, no other component
 // releases them, unless they were left to a migrated guest. Each address is one object, so the API server decides who
 // gets it: only one Create of a name succeeds.
-type Keeper struct {
+type Allocator struct {
 	// Metrics is set from [Params.Metrics] and may be nil.
 	Metrics *Metrics
 
@@ -86,7 +86,7 @@ type Keeper struct {
 	vmOf func(pod kubetypes.UID) kubevirt.VM
 
 	mu sync.Mutex // guards the fields below
-	// retained lists the devices that stayed in a pod after their claim was dropped. See [Keeper.Retain].
+	// retained lists the devices that stayed in a pod after their claim was dropped. See [Allocator.Retain].
 	retained map[claimDevice]bool
 	// pendingRelease lists the devices whose addresses could not be released. If the journal could not be written
 	// either, the journal may still list the address, so Run checks again until the object is gone.
@@ -101,7 +101,7 @@ type Keeper struct {
 	duplicates concurrency.Watchable[Duplicates]
 
 	full, crowded fullSubnets
-	// spares is nil unless a [BackgroundKeeper] searches for them.
+	// spares is nil unless a [BackgroundAllocator] searches for them.
 	spares *spares
 
 	// wake tells Run to reconcile soon, and doubt to do so only if an address of a device has lost its object.
@@ -114,7 +114,7 @@ type claimDevice struct {
 	device string
 }
 
-// Params are the dependencies of a [Keeper].
+// Params are the dependencies of an [Allocator].
 type Params struct {
 	Logger  *slog.Logger
 	Objects Objects
@@ -134,9 +134,9 @@ type Params struct {
 	VMOf func(pod kubetypes.UID) kubevirt.VM
 }
 
-// NewKeeper returns the Keeper of one node.
-func NewKeeper(p Params) *Keeper {
-	return &Keeper{
+// NewAllocator returns the Allocator of one node.
+func NewAllocator(p Params) *Allocator {
+	return &Allocator{
 		Metrics: p.Metrics, log: p.Logger, objects: p.Objects, node: p.Node, held: p.Held,
 		retained: map[claimDevice]bool{}, pendingRelease: map[claimDevice]bool{}, nodeAddresses: p.NodeAddresses,
 		restored: map[string]*v2alpha1.CiliumNetworkDriverAddress{}, cluster: p.Cluster, vmOf: p.VMOf,
@@ -144,7 +144,7 @@ func NewKeeper(p Params) *Keeper {
 }
 
 // object builds the Address object for one address of the row.
-func (k *Keeper) object(row *tables.DRAAllocation, addr netip.Addr) *v2alpha1.CiliumNetworkDriverAddress {
+func (al *Allocator) object(row *tables.DRAAllocation, addr netip.Addr) *v2alpha1.CiliumNetworkDriverAddress {
 	object := &v2alpha1.CiliumNetworkDriverAddress{
 		TypeMeta: metav1.TypeMeta{APIVersion: v2alpha1.SchemeGroupVersion.String(), Kind: v2alpha1.AddressKind},
 		ObjectMeta: metav1.ObjectMeta{
@@ -152,7 +152,7 @@ func (k *Keeper) object(row *tables.DRAAllocation, addr netip.Addr) *v2alpha1.Ci
 			Labels: map[string]string{v2alpha1.LabelNetwork: row.Config.Network, v2alpha1.LabelBlock: v2alpha1.AddressBlock(addr)},
 		},
 		Spec: v2alpha1.CiliumNetworkDriverAddressSpec{
-			Network: row.Config.Network, Address: addr.String(), Vlan: int32(row.Config.VLAN()), Pool: row.Pool, Node: k.node, Namespace: row.ClaimNamespace,
+			Network: row.Config.Network, Address: addr.String(), Vlan: int32(row.Config.VLAN()), Pool: row.Pool, Node: al.node, Namespace: row.ClaimNamespace,
 			State: v2alpha1.AddressInUse,
 			Claim: v2alpha1.AddressOwner{Name: row.ClaimName, UID: string(row.ClaimUID)},
 			Pod:   v2alpha1.AddressOwner{Name: row.PodName, UID: string(row.PodUID)}, Request: row.Request, Device: row.DeviceName,
@@ -167,7 +167,7 @@ func (k *Keeper) object(row *tables.DRAAllocation, addr netip.Addr) *v2alpha1.Ci
 	if owner := ownerLabel(row); owner != "" {
 		object.Labels[v2alpha1.LabelReservation] = owner
 	}
-	if vm := k.guestOf(row.PodUID); vm.Exists() {
+	if vm := al.guestOf(row.PodUID); vm.Exists() {
 		object.Labels[kubevirt.InstanceLabel] = vm.Label(row.ClaimNamespace)
 	}
 	return object
@@ -175,10 +175,10 @@ func (k *Keeper) object(row *tables.DRAAllocation, addr netip.Addr) *v2alpha1.Ci
 
 // CheckOwnership returns an error unless all addresses of the row belong to its device. If the API server did not
 // answer, the error satisfies [client.IsUnanswered].
-func (k *Keeper) CheckOwnership(ctx context.Context, row *tables.DRAAllocation) error {
+func (al *Allocator) CheckOwnership(ctx context.Context, row *tables.DRAAllocation) error {
 	for _, a := range row.Config.Joined.Addresses {
-		want := k.object(row, a.Addr())
-		present, err := k.objects.Get(ctx, want.Name)
+		want := al.object(row, a.Addr())
+		present, err := al.objects.Get(ctx, want.Name)
 		if err != nil {
 			return fmt.Errorf("read the owner of address %s: %w", a.Addr(), client.Unanswered(err))
 		}

@@ -33,12 +33,12 @@ func (o opened) Info() device.Info {
 	return info
 }
 
-// newGuard returns a guard for which the pod "holder" has the device of request "net" in the claim ns/shared.
-func newGuard(t *testing.T, dev types.Device) *Guard {
-	return newGuardWith(t, dev, types.DeviceConfig{})
+// newChecker returns a checker for which the pod "holder" has the device of request "net" in the claim ns/shared.
+func newChecker(t *testing.T, dev types.Device) *Checker {
+	return newCheckerWith(t, dev, types.DeviceConfig{})
 }
 
-func newGuardWith(t *testing.T, dev types.Device, config types.DeviceConfig) *Guard {
+func newCheckerWith(t *testing.T, dev types.Device, config types.DeviceConfig) *Checker {
 	db := statedb.New()
 	table, err := tables.NewAllocationTable(db)
 	require.NoError(t, err)
@@ -49,7 +49,7 @@ func newGuardWith(t *testing.T, dev types.Device, config types.DeviceConfig) *Gu
 		PodUID: "holder", PodName: "holder", Attachment: &types.Attachment{SandboxID: "holder"},
 	})
 	require.NoError(t, err)
-	return &Guard{Driver: "example.com", DB: db, Allocations: table, Events: events{}, Pool: func(string) poolConfig { return poolConfig{} },
+	return &Checker{Driver: "example.com", DB: db, Allocations: table, Events: events{}, Pool: func(string) poolConfig { return poolConfig{} },
 		ClaimsToReprepare: func() []tables.ClaimRef { return []tables.ClaimRef{{Namespace: "ns", Name: "pending"}} }}
 }
 
@@ -85,7 +85,7 @@ func TestAdmit(t *testing.T) {
 		"claim that is being passed on":  {pod: podWith("second", "pending"), refusal: "is not in the sandbox yet"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			g := newGuard(t, discoverytest.VF(0))
+			g := newChecker(t, discoverytest.VF(0))
 			require.NoError(t, g.pods.Replace([]any{c.pod}, ""))
 			devices, err := g.CheckContainer(sandboxOf(cmp.Or(c.namespace, "ns"), c.pod.UID), "app", nil)
 			require.Equal(t, c.devices, devices)
@@ -99,7 +99,7 @@ func TestAdmit(t *testing.T) {
 }
 
 func TestDeviceNodesNeedCDI(t *testing.T) {
-	g := newGuardWith(t, opened{discoverytest.VF(0)}, types.DeviceConfig{Driver: "vfio-pci"})
+	g := newCheckerWith(t, opened{discoverytest.VF(0)}, types.DeviceConfig{Driver: "vfio-pci"})
 	require.NoError(t, g.pods.Replace([]any{podWith("holder", "shared", "")}, ""))
 	s := sandboxOf("ns", "holder")
 	_, err := g.CheckContainer(s, "app", nil)
@@ -111,7 +111,7 @@ func TestDeviceNodesNeedCDI(t *testing.T) {
 }
 
 func TestUnknownPod(t *testing.T) {
-	g := newGuard(t, discoverytest.VF(0))
+	g := newChecker(t, discoverytest.VF(0))
 	admit := func(s types.Sandbox) error {
 		_, err := g.CheckContainer(s, "app", nil)
 		return err
@@ -139,7 +139,7 @@ func TestUnknownPod(t *testing.T) {
 }
 
 func TestReview(t *testing.T) {
-	g := newGuard(t, discoverytest.VF(0))
+	g := newChecker(t, discoverytest.VF(0))
 	require.NoError(t, g.pods.Replace([]any{
 		podWith("holder", "shared"), podWith("second", "shared"), podWith("another request", "shared", "gpu"), podWith("another claim", "gpu"),
 	}, ""))

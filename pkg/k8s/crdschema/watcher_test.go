@@ -79,13 +79,13 @@ func TestEveryFieldCounts(t *testing.T) {
 	}
 }
 
-func TestGuard(t *testing.T) {
+func TestWatcher(t *testing.T) {
 	// The default handler sleeps according to the real clock.
 	handlers := utilruntime.ErrorHandlers
 	utilruntime.ErrorHandlers = nil
 	t.Cleanup(func() { utilruntime.ErrorHandlers = handlers })
 	synctest.Test(t, func(t *testing.T) {
-		var g Guard
+		var g Watcher
 		var permitted atomic.Bool
 		var started, running atomic.Int32
 		ctx := t.Context()
@@ -113,7 +113,7 @@ func TestGuard(t *testing.T) {
 		requireRefused := func(text string) {
 			t.Helper()
 			synctest.Wait()
-			_, err := protected{guard: &g}.RoundTrip(httptest.NewRequest(http.MethodGet, "/", nil))
+			_, err := protected{watcher: &g}.RoundTrip(httptest.NewRequest(http.MethodGet, "/", nil))
 			require.ErrorContains(t, err, text)
 			require.Zero(t, running.Load())
 		}
