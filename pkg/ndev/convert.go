@@ -73,7 +73,6 @@ the command prints the rest and exits with status 1.`, manifest.MaxMiB),
 	flags.StringSliceVar(&c.KeepMasters, "keep-master", nil,
 		"Use a master such as lan.50 as the parent, instead of VLAN 50 of the link lan")
 	flags.StringVar(&c.DriverName, "driver", "", "The driver's name, if it is not "+v2alpha1.DefaultDriverName)
-	flags.StringVar(&c.DriverVersion, "driver-version", "", "Omit the fields that this release of the driver lacks")
 	return cmd
 }
 

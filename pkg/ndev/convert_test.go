@@ -16,8 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
-	"github.com/cilium/networkdriver/api/crds"
-	"github.com/cilium/networkdriver/pkg/k8s/crdschema/crdtest"
 	"github.com/cilium/networkdriver/pkg/multus/manifest"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
 	"github.com/cilium/networkdriver/test/lab"
@@ -104,36 +102,5 @@ func TestAPIConvert(t *testing.T) {
 			t.Logf("%s: %d objects, error: %v", file, strings.Count(out, "\nkind: "), err)
 		}
 		kubectl(strings.Join(all, "\n---\n"), "create --dry-run=server -f -")
-	}
-
-	installCRDsOf := func(release string) {
-		files, err := filepath.Glob("../../api/released/v" + release + "/cilium.io_*.yaml")
-		require.NoError(t, err)
-		// The API server can take five minutes to delete a CRD whose objects nobody has listed yet.
-		for _, crd := range crds.Objects() {
-			kubectl("", "get --raw /apis/cilium.io/v2alpha1/"+crd.Spec.Names.Plural)
-		}
-		kubectl("", "delete -f ../../api/crds")
-		kubectl("", "create -f "+strings.Join(files, ","))
-		kubectl("", "wait --for=condition=Established --timeout=1m crd --all")
-	}
-	previous, _ := crdtest.Previous(t, "../..")
-	installCRDsOf(previous)
-	forPrevious, _, err := runConvert(t, "", "-f", convertSample, "--driver-version", previous)
-	require.NoError(t, err)
-	kubectl(forPrevious, "create --dry-run=server -f -")
-
-	t.Log("The report names the release that the output needs, and the flag for an older one.")
-	installCRDsOf("0.6.0")
-	_, report, _ := runConvert(t, "", "-f", convertSample)
-	require.Contains(t, report, "waitForDrain needs release 0.7.0 of the driver. For an older one, set --driver-version")
-	require.Contains(t, report, "allowVFIO needs release 0.8.0")
-	older, report, err := runConvert(t, "", "-f", convertSample, "--driver-version", "v0.6.0")
-	require.NoError(t, err)
-	require.Contains(t, report, "Without it, all nodes begin")
-	kubectl(older, "create --dry-run=server -f -")
-	for _, bad := range []string{"latest", "0.5.0"} {
-		_, _, err = runConvert(t, "", "-f", convertSample, "--driver-version", bad)
-		require.ErrorContains(t, err, "is not a release from 0.6.0 on")
 	}
 }

@@ -52,6 +52,8 @@ func TestNames(t *testing.T) {
 	for reason := range strings.FieldsSeq("Attached Failed Moved Prepared Releasing OutdatedCRD") {
 		names = append(names, "reason "+reason+" in cilium-operator")
 	}
+	// The changelog has the upgrade step for this flag, which served only drivers that are too old for the plugin.
+	names = append(names, "flag kubectl-ndev convert --driver-version")
 	versions := releases(t)
 	version := versions[len(versions)-1]
 	for name := range strings.SplitSeq(strings.TrimSpace(read(t, "api/released", version, namesFile)), "\n") {

@@ -199,7 +199,7 @@ func (c *converter) assignResource(a *attachment) {
 		for _, p := range c.pools {
 			isKnown = isKnown || p.resourceKey == key
 			if p.resourceKey == key && a.takesAnyNIC() {
-				c.includePhysicalNICs(p)
+				p.includePhysicalNICs()
 			}
 		}
 		if !isKnown {

@@ -40,8 +40,6 @@ import (
 type Options struct {
 	// DriverName is the name of the DRA driver.
 	DriverName string
-	// DriverVersion is the driver's release in the cluster. It may be empty.
-	DriverVersion string
 	// Namespace is given to objects that have none. It may be empty.
 	Namespace string
 	// ResourcePrefix is the SR-IOV Network Operator's prefix for resource names.
@@ -151,9 +149,6 @@ var kinds = []kind{
 
 // Convert converts what it can and reports the rest. It returns an error only if it can produce nothing.
 func Convert(objects []manifest.Object, options Options) (Result, error) {
-	if err := checkRelease(options.DriverVersion); err != nil {
-		return Result{}, err
-	}
 	c := newConverter(options)
 	objects = c.readIsolation(objects)
 	for _, k := range kinds {

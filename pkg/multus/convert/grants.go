@@ -83,10 +83,7 @@ func (c *converter) grantToDefinition(a *attachment) {
 		c.allowChosenMAC(a.source, a, "it has the capability mac")
 	}
 	if why := a.whySpoofs(); why != "" {
-		c.allowSpoofing(a.source, a, why)
-	}
-	if slices.Contains(a.reservedParameters(), "cni") && c.isDriverOlderThan(releaseOfClassCNI) {
-		c.allowAnyClaim(a.source, a.resource, "its routes or tuning need that before release "+releaseOfClassCNI)
+		a.allowSpoofing(a.source, why)
 	}
 }
 
@@ -116,7 +113,7 @@ func (c *converter) grantToWorkload(w *workload) {
 			c.allowChosenMAC(report, a, "it chooses a MAC address")
 		}
 		if name := proxySysctl(s.Sysctls); name != "" {
-			c.allowSpoofing(report, a, "it sets "+name)
+			a.allowSpoofing(report, "it sets "+name)
 		}
 		if r := a.resource; w.hasNetAdmin && a.parent() != "" && !r.isNodeNIC {
 			r.netAdmin = true
@@ -155,9 +152,9 @@ func (c *converter) allowChosenMAC(report *source, a *attachment, because string
 	}
 }
 
-func (c *converter) allowSpoofing(report *source, a *attachment, because string) {
+func (a *attachment) allowSpoofing(report *source, because string) {
 	hasInterface := a.resource == nil || a.resource.driver == ""
-	if hasInterface && c.maySet(fieldAllowSpoofing) {
+	if hasInterface {
 		a.grants.spoofing = true
 		report.remarkf("loosened: the network of %s has allowSpoofing, because %s; its pods can then send any VLAN "+
 			"tag and source address", a.name.Name, because)

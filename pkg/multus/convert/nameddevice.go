@@ -40,7 +40,7 @@ func (c *converter) addGuest(a *attachment, host *pool) {
 	a.resourceName = host.resourceKey
 	a.resource.address, _ = devicematch.ParsePCIAddress(a.ownPool.filter.PciAddrs[0]) // The host lists it.
 	if a.takesAnyNIC() {
-		c.includePhysicalNICs(host)
+		host.includePhysicalNICs()
 	}
 	a.source.remarkf("its device is in the pool of %s, so it waits while a pod of that resource has the device",
 		host.resourceKey)

@@ -53,8 +53,8 @@ func (c *converter) readPolicy(root *fields, _ types.NamespacedName) {
 	}
 	if !spec.flag("externallyManaged") {
 		// The SR-IOV Network Operator drains one node after the other for these changes.
-		p.declarePFs(count, p.mtu, (count > 0 || p.mtu > 0) && c.maySet(fieldWaitForDrain))
-		p.isUnmanaged = c.maySet(fieldUnmanaged) // The operator hides these VFs with a udev rule.
+		p.declarePFs(count, p.mtu, count > 0 || p.mtu > 0)
+		p.isUnmanaged = true // The operator hides these VFs with a udev rule.
 		root.source.advise("Stop the SR-IOV Network Operator and its config daemon before you delete a policy. " +
 			"Otherwise it can turn SR-IOV off in a card's firmware, which shows at the next reboot.")
 		root.source.advise("The agent drains no node. It changes the number of VFs when no VF of the PF is in use.")

@@ -65,11 +65,11 @@ type pool struct {
 // isNamedDevice reports whether the pool is that of one device, which a CNI configuration names.
 func (p *pool) isNamedDevice() bool { return strings.HasPrefix(p.resourceKey, namedDevicePrefix) }
 
-func (c *converter) includePhysicalNICs(p *pool) {
+func (p *pool) includePhysicalNICs() {
 	if !p.mayBePhysical {
 		return
 	}
-	p.allowsVFIO = p.class.driver != "" && slices.Contains(p.filter.Drivers, vfioDriver) && c.maySet(fieldAllowVFIO)
+	p.allowsVFIO = p.class.driver != "" && slices.Contains(p.filter.Drivers, vfioDriver)
 	if p.class.driver == "" || p.allowsVFIO {
 		p.filter.DeviceManagers = []string{devicekind.SRIOV, devicekind.Netdev}
 	}

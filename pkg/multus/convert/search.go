@@ -65,7 +65,7 @@ func (c *converter) shortenSearches(attachments []*attachment) {
 	}
 	for _, w := range c.workloads {
 		draws := c.drawsOf(w)
-		if c.combinations(draws) <= maxCombinations || !c.maySet(fieldPublish) {
+		if c.combinations(draws) <= maxCombinations {
 			continue
 		}
 		for _, p := range c.pools {

@@ -19,15 +19,14 @@ func TestLongSearches(t *testing.T) {
 			strings.ReplaceAll(list, "r", "openshift.io/r") + "}}}]}}\n"
 	}
 	for name, c := range map[string]struct {
-		vfs, workloads, release string
-		want                    []string
-		warns                   bool
+		vfs, workloads string
+		want           []string
+		warns          bool
 	}{
 		"two networks":            {workloads: deployment("n0,n1")},
 		"three networks":          {workloads: deployment("n0,n1,n2"), want: []string{"r0", "r1", "r2"}},
 		"three networks, few VFs": {vfs: "#0-7", workloads: deployment("n0,n1,n2")},
 		"three networks on a PF":  {workloads: deployment("n0,n0,n0"), want: []string{"r0"}},
-		"three networks on 0.6.0": {release: "0.6.0", workloads: deployment("n0,n1,n2")},
 		"three limits":            {workloads: limits("r0: 1, r1: 1, r2: 1"), want: []string{"r0", "r1", "r2"}},
 		"two limits and a GPU":    {workloads: limits("r0: 1, r1: 1, nvidia.com/gpu: 1")},
 		"one limit of four":       {workloads: limits("r0: 4")},
@@ -43,9 +42,7 @@ func TestLongSearches(t *testing.T) {
 				input += strings.Replace(policy(fmt.Sprint("p", i), spec), "numVfs: 4", "numVfs: 64", 1) +
 					definition(fmt.Sprint("red/n", i), fmt.Sprint("openshift.io/r", i), "{type: sriov}")
 			}
-			options := defaults()
-			options.DriverVersion = c.release
-			result := mustConvert(t, options, input)
+			result := mustConvert(t, defaults(), input)
 			var got []string
 			configs := objectsOf[v2alpha1.CiliumNetworkDriverClusterConfig](t, result, v2alpha1.ClusterConfigKind)
 			for _, pool := range configs[0].Spec.Spec.Pools {

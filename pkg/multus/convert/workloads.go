@@ -279,7 +279,7 @@ func (c *converter) serveLimits() {
 		}
 		if r.extendedName != "" {
 			if !r.hasNetwork {
-				c.includePhysicalNICs(p)
+				p.includePhysicalNICs()
 			}
 			p.source.advise("A DeviceClass with extendedResourceName serves the limits of pods without a network. " +
 				"That needs the feature gate DRAExtendedResource.")

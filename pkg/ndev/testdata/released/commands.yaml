@@ -114,6 +114,7 @@
 - args: convert -f testdata/released/multus.yaml --restrict-claims -o json
 - args: create fast --nic ens2f0 --dpdk --dry-run=client -o json
 - args: convert -f testdata/released/dpdk.yaml --driver-version 0.7.0 -o json
+  wrongResult: The output was for a driver that is too old for this plugin. The flag was removed.
 - args: create lan --ipvlan default --subnet 192.168.1.0/24 --range 192.168.1.200-192.168.1.249 --dry-run=client -o json
 - args: create fabric --nic ens1f0 --subnet 10.5.0.0/24 --policy-routed --allow-shared-rdma --dry-run=client -o json
 - args: set storage --subnet 10.1.0.0/23 --vlan 101 --mtu 9000 --help
