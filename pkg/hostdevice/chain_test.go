@@ -20,8 +20,8 @@ func routeFields(offset, prefixLen int) string {
 	return fmt.Sprintf(`"nexthopNetAddrOffset": %d, "routeDstPrefixLen": %d`, offset, prefixLen)
 }
 
-// The test runs the specification's examples and checks the kernel's state. It also sends packets along the policy
-// route to a host behind the leaf switch and back.
+// The test runs the plugin in a chain and checks the kernel's state. It also sends packets along the policy route to a
+// host behind the leaf switch and back.
 func TestChain(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {

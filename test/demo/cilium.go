@@ -28,8 +28,8 @@ kubectl delete ndnc node1
 kubectl ndev create lan --macvlan mgmt0 --subnet 10.88.0.0/24 --range 10.88.0.200-10.88.0.209 --gateway 10.88.0.1
 kubectl ndev connectivity lan --timeout 5m`
 
-// runInsideCilium follows the specification's steps on a node whose CNI is Cilium. As a test, it has a cluster of its
-// own, and stops it.
+// runInsideCilium runs the driver inside Cilium, on a node whose CNI is Cilium. As a test, it has a cluster of its own,
+// and stops it.
 func runInsideCilium(ctx context.Context, isTest bool) (err error) {
 	options := lab.Options{
 		BuildOptions: lab.BuildOptions{Progress: os.Stderr, EmulatedOnly: true},

@@ -102,9 +102,13 @@ func (c *converter) readDefinition(root *fields, name types.NamespacedName) {
 		f.ignore("name", "cniVersion", "cniVersions", "logLevel", "logFile", "description", "disableCheck", "disableGC")
 	}
 	a.cniName = config.text("name")
+	earlyTuning, plugins := splitChain(plugins)
 	c.readMainPlugin(a, plugins[0])
 	a.readMainCapabilities(plugins[0].child("capabilities"))
 	c.readIPAM(a, plugins[0].child("ipam"))
+	for _, f := range earlyTuning {
+		a.readEarlyTuning(f)
+	}
 	for _, f := range plugins[1:] {
 		a.readChainedPlugin(f)
 	}

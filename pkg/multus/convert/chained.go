@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/api/v2alpha1/ifsysctl"
+	"github.com/cilium/networkdriver/api/v2alpha1/ifsysctl/confall"
 	"github.com/cilium/networkdriver/pkg/problem/advice"
 )
 
@@ -97,20 +98,28 @@ func (a *attachment) readTuning(f *fields) {
 	}
 	sysctls := f.child("sysctl")
 	for _, key := range sysctls.keys() {
-		a.readSysctl(sysctls, key)
+		a.readSysctl(sysctls, key, ownDirectory)
 	}
 }
 
 // interfaceSysctl matches a sysctl of an interface or of "all".
 var interfaceSysctl = regexp.MustCompile(`^net[./](ipv[46])[./]conf[./]([\w-]+)[./](\w+)$`)
 
-func (a *attachment) readSysctl(f *fields, key string) {
+// The directories in conf through which the plugin tuning sets a sysctl for the network's interface.
+const (
+	ownDirectory = "IFNAME"
+	// defaultDirectory has the values that a new interface starts with.
+	defaultDirectory = "default"
+)
+
+// readSysctl reads one sysctl of the plugin tuning. own is the directory that stands for the network's interface.
+func (a *attachment) readSysctl(f *fields, key, own string) {
 	value := f.rawText(key)
 	match := interfaceSysctl.FindStringSubmatch(key)
 	if strings.ReplaceAll(key, "/", ".") == "net.ipv4.ip_forward" { // Linux has two names for this switch.
 		match = interfaceSysctl.FindStringSubmatch("net.ipv4.conf.all.forwarding")
 	}
-	if match == nil || slices.Contains([]string{"default", "lo", "eth0"}, match[2]) {
+	if match == nil || match[2] != own && slices.Contains([]string{defaultDirectory, "lo", "eth0"}, match[2]) {
 		f.dropped(key, "the driver sets only sysctls in the conf directory of IFNAME; "+
 			"set others in the pod's securityContext.sysctls, or in an init container if they name the interface")
 		return
@@ -126,9 +135,12 @@ func (a *attachment) readSysctl(f *fields, key string) {
 		f.dropped(key, "%v", err)
 		return
 	}
-	if ifName == "all" {
+	switch {
+	case ifName == "all" && isOn(value) && confall.CombinationOf(match[1], name) == confall.SwitchedByAll:
+		// The agent sets conf/all too, so the sysctl has its effect on all interfaces.
+	case ifName == "all":
 		f.changed(key, "it applies to this network's interface, and to no other")
-	} else if ifName != "IFNAME" {
+	case ifName != ownDirectory:
 		a.source.remarkf("%s: %s is taken as this network's interface", f.path, ifName)
 	}
 	sysctls := &a.link().SysctlIPv6

@@ -318,6 +318,7 @@ var failures = map[string]string{
 	definition("red/a", "", "{type: ovs}"):                                   `no equivalent of "ovs"`,
 	definition("red/a", "", "{type: ipvlan}"):                                "--default-master",
 	definition("red/a", "", "{type: macvlan, master: eth1, mode: passthru}"): `"passthru"`,
+	definition("red/a", "", "{plugins: [{type: passthru}, {type: tuning}]}"): "creates no interface",
 	definition("red/a", "", "{type: sriov}"):                                 "names no single device",
 	definition("red/a", "x/r", "{type: sriov, vlan: 4095}"):                  "spec.vlan",
 	definition("red/a", "x/r", "{type: sriov, vlan: '010'}"):                 "leading zero",

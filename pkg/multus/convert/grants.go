@@ -156,8 +156,8 @@ func (a *attachment) allowSpoofing(report *source, because string) {
 	hasInterface := a.resource == nil || a.resource.driver == ""
 	if hasInterface {
 		a.grants.spoofing = true
-		report.remarkf("loosened: the network of %s has allowSpoofing, because %s; its pods can then send any VLAN "+
-			"tag and source address", a.name.Name, because)
+		report.remarkf("loosened: the network of %s has allowSpoofing, because %s; the agent then lets its pods "+
+			"send any VLAN tag and source address", a.name.Name, because)
 	}
 }
 

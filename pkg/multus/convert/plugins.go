@@ -52,6 +52,8 @@ func (c *converter) readMainPlugin(a *attachment, f *fields) {
 		a.readIPoIB(f)
 	case pluginBond:
 		a.readBond(f)
+	case "tuning", pluginPassthru:
+		f.fail("type", "%s creates no interface; put a plugin that does, such as macvlan, in its place", a.plugin)
 	default:
 		f.fail("type", "the driver has no equivalent of %.64q; it converts sriov, ib-sriov, macvlan, ipvlan, vlan, "+
 			"bridge, ipoib, host-device, amd-host-device and bond", a.plugin)

@@ -141,9 +141,10 @@ func (w *workload) judgeRules(a *attachment) {
 	}
 	prefix := "network " + a.name.Name + ": "
 	if w.addsNetRaw {
-		w.changes = append(w.changes, prefix+"it adds NET_RAW, but the agent drops VLAN tags, other source addresses, "+
-			"DHCP server replies, router advertisements and routing protocols; if it sends the first two, set "+
-			"allowSpoofing in the network, and for the others allowInfrastructure")
+		w.changes = append(w.changes, prefix+"it adds NET_RAW, but the agent drops tags of VLANs that the network "+
+			"lacks, other source MAC addresses, and other source IP addresses if it has assigned one; to send those, "+
+			"set allowSpoofing in the network; for DHCP server replies, router advertisements and routing protocols, "+
+			"set allowInfrastructure")
 	}
 	if w.servesDHCP {
 		w.changes = append(w.changes, prefix+"it has the port of a DHCP server, whose replies the agent drops; set "+
