@@ -26,7 +26,11 @@ func TestHangingDriftScanFailsLiveness(t *testing.T) {
 		node := claimtest.NewNode(t, "a")
 		log := slog.New(slog.DiscardHandler)
 		exec, checker := node.NewComponents(log)
-		manager := allocation.New(allocation.Params{Logger: log, Executor: exec, Admission: checker})
+		manager := allocation.New(claimtest.Complete(node, allocation.Params{
+			Executor: exec, Admission: checker,
+			Restorer: allocation.NewRestorer(allocation.RestorerParams{Journal: node.EmptyJournal()}),
+			Metrics:  allocation.NewMetrics(),
+		}))
 		_, err := manager.Prepare(t.Context(), claimtest.NewClaim("c", claimtest.With("net", "a")))
 		require.NoError(t, err)
 		a := &agent{

@@ -134,10 +134,10 @@ func (c *cluster) newAgent(name string, newAllocator newAllocator, requests *req
 
 	cache := claimstatus.NewCache()
 	claims := cache.Client(priority.ResourceV1())
-	writer := claimstatus.NewWriter(claimstatus.WriterParams{
+	writer := claimstatus.NewWriter(claimtest.Complete(a.node, claimstatus.WriterParams{
 		Logger: log, DB: a.node.DB, Allocations: a.node.Allocations, Cache: cache, Client: claims,
 		Background: cache.Client(background.ResourceV1()), DriverName: claimtest.Driver, NodeName: name, BootID: claimtest.BootID,
-	})
+	}))
 	allocator, inner := newAllocator(ipam.Params{Logger: log, Objects: a.networks, Node: name, Held: a.node.Rows})
 	a.node.Dependencies.StatusWriter = writer
 	a.node.Dependencies.Addresses = allocator
@@ -156,7 +156,9 @@ func (c *cluster) newAgent(name string, newAllocator newAllocator, requests *req
 	manager := allocation.New(allocation.Params{
 		Logger: log, Executor: exec, Admission: checker, Claims: claims, Status: writer,
 		Sandboxes: a.node.Host, SandboxesOf: a.node.Host.SandboxesOf, Events: a.node.Host,
-		MayUse: func(s types.Sandbox, claim string) bool { return s.PodName == "pod-"+claim },
+		Restorer: allocation.NewRestorer(allocation.RestorerParams{Journal: a.node.EmptyJournal()}),
+		Metrics:  allocation.NewMetrics(),
+		MayUse:   func(s types.Sandbox, claim string) bool { return s.PodName == "pod-"+claim },
 	})
 	manager.Enable(allocation.StepRelease, allocation.StepReassign, allocation.StepReleaseOrphan, allocation.StepForget)
 	a.manager = manager

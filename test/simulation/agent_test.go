@@ -28,6 +28,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimstatus"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/metadata"
@@ -106,6 +107,7 @@ func (s *sim) startAgent() {
 
 	a.devices = must(tables.NewDeviceTable(a.db))
 	a.allocations = must(tables.NewAllocationTable(a.db))
+	faults := must(tables.NewHealthTable(a.db))
 	reports := must(discovery.NewReportTable(a.db))
 	a.inventory = discovery.New(log, a.db, a.devices, reports, a.allocations)
 	a.journal = journal.New(journal.Params{
@@ -118,10 +120,11 @@ func (s *sim) startAgent() {
 		Logger:     log, Driver: driverName, Node: nodeName, PluginDir: s.pluginDir(), CDIDir: s.cdiDir(), Client: &kubernetes.Clientset{},
 		DB: a.db, Devices: a.devices, Allocations: a.allocations, ClaimsToReprepare: a.journal.ClaimsToReprepare, Attributes: func(string) pools.Attributes { return nil },
 	})
-	a.writer = claimstatus.NewWriter(claimstatus.WriterParams{
-		Logger: log, DB: a.db, Allocations: a.allocations, Client: a.client,
+	a.writer = claimstatus.NewWriter(fakenode.Complete(claimstatus.WriterParams{
+		Logger: log, DB: a.db, Allocations: a.allocations, Faults: faults,
+		Client: a.client, Background: a.client, Cache: claimstatus.NewCache(),
 		DriverName: driverName, NodeName: nodeName, BootID: s.bootID, JournalID: a.journal.ID,
-	})
+	}))
 	node := &simNode{a}
 	moves := must(executor.NewMetrics(prometheus.NewRegistry()))
 	exec := executor.New(log, a.db, a.allocations, node.dependencies(), moves)
@@ -136,14 +139,15 @@ func (s *sim) startAgent() {
 		Networks: a.resolver, Pools: node, Addresses: a.allocator,
 		NICs: func(names []string) (wishes.Node, error) { return nodestate.ReadNICs(log, names, nil) },
 	})
-	checker := admission.New(admission.Params{
+	checker := admission.New(fakenode.Complete(admission.Params{
 		Logger: log, DB: a.db, Devices: a.devices, Allocations: a.allocations, Reservations: a.Reservations, Node: exec,
 		DriverName: driverName, NodeName: nodeName, BootID: s.bootID, Sandboxes: a.Hooks,
 		Networks: a.resolver, Pools: node, RDMAMode: rdma.Mode, Events: fakenode.Node{},
-	})
+		Faults: faults, Classes: &claimtest.Networks{},
+	}))
 	a.Manager = allocation.New(allocation.Params{
 		Logger: log, Executor: exec, Admission: checker, Restorer: a.Restorer, Claims: a.client, Status: a.writer,
-		Sandboxes: a.Hooks, SandboxesOf: a.Hooks.KnownSandboxesOf, Events: node,
+		Sandboxes: a.Hooks, SandboxesOf: a.Hooks.KnownSandboxesOf, Events: node, Metrics: allocation.NewMetrics(),
 		MayUse: func(sb types.Sandbox, name string) bool {
 			p := s.api.pods[sb.PodUID]
 			return p == nil || slices.ContainsFunc(p.claims, func(c *claim) bool { return c.name == name })

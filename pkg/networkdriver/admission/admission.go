@@ -28,6 +28,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/pods/podaddress"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claiminfo"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
+	"github.com/cilium/networkdriver/pkg/networkdriver/required"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -39,9 +40,9 @@ type Params struct {
 	DB          *statedb.DB
 	Devices     statedb.Table[*tables.DRADevice]
 	Allocations statedb.Table[*tables.DRAAllocation]
-	// Faults lists the unhealthy devices. It may be nil.
+	// Faults lists the unhealthy devices.
 	Faults statedb.Table[*tables.DeviceHealth]
-	// Reservations has the VFs that no other claim's share may get. It may be nil.
+	// Reservations has the VFs that no other claim's share may get.
 	Reservations *pools.Reservations
 	Node         Node
 	// DriverName is the name under which the driver publishes devices.
@@ -57,9 +58,8 @@ type Params struct {
 	Pools    Pools
 	Classes  Classes
 	Events   Events
-	// Permit returns an error if the pod must not get the device that is about to be prepared. It may be nil.
-	Permit func(context.Context, *tables.DRAAllocation) error
-	// VirtualMachineOf and ChoicesOf may be nil.
+	// Permit returns an error if the pod must not get the device that is about to be prepared.
+	Permit           func(context.Context, *tables.DRAAllocation) error
 	VirtualMachineOf VirtualMachineOf
 	ChoicesOf        ChoicesOf
 	// Unhooked is true if the gate hook is disabled. A container gets a VFIO device file by IOMMU group number, and
@@ -70,11 +70,10 @@ type Params struct {
 	RDMAMode func() (string, error)
 	// SharedRDMA is the flag --allow-shared-rdma.
 	SharedRDMA bool
-	// Pool returns a pool's configuration, and Wishes the node's wishes. Both may be nil.
+	// Pool returns a pool's configuration, and Wishes the node's wishes.
 	Pool   func(name string) v2alpha1.CiliumNetworkDriverDevicePoolConfig
 	Wishes func() *wishes.Merged
-	// KnowsCluster reports whether the agent can keep the cluster reachable in a pod with a preferred route. If it is
-	// nil, the agent cannot.
+	// KnowsCluster reports whether the agent can keep the cluster reachable in a pod with a preferred route.
 	KnowsCluster func() bool
 	// HolderTimeout is the timeout of [Checker.AwaitDevices]. The default is 10 seconds.
 	HolderTimeout time.Duration
@@ -96,8 +95,9 @@ type Checker struct {
 	failed   failedVFs
 }
 
-// New returns a Checker.
+// New returns a Checker. It panics if a dependency is missing.
 func New(p Params) *Checker {
+	required.Fields(p)
 	p.HolderTimeout = cmp.Or(p.HolderTimeout, defaultHolderTimeout)
 	return &Checker{Params: p}
 }
@@ -252,7 +252,7 @@ func (c *Checker) plan(ctx context.Context, claim *resourceapi.ResourceClaim,
 			}
 		}
 		row.Config = row.ConfigWithInterfaceID()
-		if w.row == nil && c.Permit != nil {
+		if w.row == nil {
 			if err := c.Permit(ctx, row); err != nil {
 				return nil, problem.InStage("claim", fmt.Errorf("request %q: %w", w.request, err))
 			}

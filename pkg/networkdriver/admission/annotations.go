@@ -32,7 +32,7 @@ type ChoicesOf func(context.Context, *tables.DRAAllocation) (map[string]podaddre
 func (c *Checker) readChoices(ctx context.Context, claim tables.ClaimRef,
 	pod resourceapi.ResourceClaimConsumerReference, devices []*wanted, stale []*tables.DRAAllocation) error {
 	for _, w := range devices {
-		if c.ChoicesOf == nil || w.config.Network == "" || w.row != nil && !w.row.State.Releasing() {
+		if w.config.Network == "" || w.row != nil && !w.row.State.Releasing() {
 			continue
 		}
 		choices, err := c.ChoicesOf(ctx, newRow(claim, pod, w))

@@ -114,10 +114,8 @@ func (c *Checker) obstacleOfPF(claim *resourceapi.ResourceClaim, pool string,
 	if _, ended := c.Reservations.Get(); ended != nil {
 		watch.Add(ended)
 	}
-	if c.Faults != nil {
-		_, recovered := c.Faults.AllWatch(txn)
-		watch.Add(recovered)
-	}
+	_, recovered := c.Faults.AllWatch(txn)
+	watch.Add(recovered)
 	o := &obstacle{message: "Waiting for a free VF of a PF"}
 	for row := range rows {
 		if row.ClaimUID == claim.UID && row.Allocated() == claiminfo.DeviceName(result) {

@@ -36,9 +36,6 @@ func WaitingOf(claim *resourceapi.ResourceClaim, driver, node string) (w pools.W
 
 // governing is [pools.Governing].
 func (c *Checker) governing(held string, d *tables.DRADevice) string {
-	if c.Wishes == nil {
-		return held
-	}
 	return c.Pools.Of(d, func(yield func(*tables.DRAAllocation) bool) {
 		yield(&tables.DRAAllocation{DeviceName: d.Name, Pool: held})
 	})

@@ -99,7 +99,7 @@ func (c *Checker) checkInterface(w *wanted) error {
 		return permanentError{fmt.Errorf("request %q: parameters: %w", w.request, err)}
 	}
 	n := w.config.InPod()
-	knowsCluster := c.KnowsCluster != nil && c.KnowsCluster()
+	knowsCluster := c.KnowsCluster()
 	if n == nil || w.config.Userspace || knowsCluster || w.config.CNISettings().ReplaceDefaultRoutes {
 		return nil
 	}

@@ -63,7 +63,7 @@ func TestPreferredRouteOnDHCPNetwork(t *testing.T) {
 	w.config.Joined, err = withPreferredRoutes(&types.Network{DHCP: &v2alpha1.NetworkDHCP{}}, w.config.Routes)
 	require.NoError(t, err)
 	require.Len(t, w.config.MainRoutes(), 1, "the route conflicts with that of another interface")
-	require.ErrorIs(t, (&Checker{}).checkInterface(w), clusterranges.ErrUnknown)
+	require.ErrorIs(t, partialChecker(Params{}).checkInterface(w), clusterranges.ErrUnknown)
 }
 
 func TestMACInUse(t *testing.T) {
@@ -82,7 +82,7 @@ func TestMACInUse(t *testing.T) {
 	})
 	require.NoError(t, err)
 	txn.Commit()
-	c := New(Params{DB: db, Devices: inventory, Allocations: allocations})
+	c := partialChecker(Params{DB: db, Devices: inventory, Allocations: allocations})
 	check := func(devices ...*wanted) error { return c.checkMACs(db.ReadTxn(), tables.ClaimRef{UID: "own"}, devices) }
 
 	require.ErrorContains(t, check(wantVF(t, 1, "pf0", mac)), "mac: 02:00:5e:10:00:01 is in use")
@@ -115,6 +115,6 @@ func TestPreferredRoutesOfClaim(t *testing.T) {
 	subnet.Gateway = netip.MustParseAddr("192.0.2.1")
 	require.NoError(t, join())
 	require.Len(t, w.config.Joined.Offer.Routes, 1, "the claim's route replaces the network's")
-	require.ErrorContains(t, New(Params{}).checkInterface(w), "Helm value clusterCIDRs")
-	require.NoError(t, New(Params{KnowsCluster: func() bool { return true }}).checkInterface(w))
+	require.ErrorContains(t, partialChecker(Params{}).checkInterface(w), "Helm value clusterCIDRs")
+	require.NoError(t, partialChecker(Params{KnowsCluster: func() bool { return true }}).checkInterface(w))
 }

@@ -55,7 +55,7 @@ func TestMACInSeveralVLANs(t *testing.T) {
 			require.NoError(t, err)
 			allocations, err := tables.NewAllocationTable(db)
 			require.NoError(t, err)
-			checker := New(Params{DB: db, Devices: inventory, Allocations: allocations})
+			checker := partialChecker(Params{DB: db, Devices: inventory, Allocations: allocations})
 			allows := func(devices ...*wanted) bool {
 				return checker.checkMACs(db.ReadTxn(), tables.ClaimRef{UID: "own"}, devices) == nil
 			}

@@ -266,12 +266,12 @@ func (m *model) reboot() {
 	m.node = claimtest.NewNode(m.t)
 	m.vfs = 0
 	m.modes = wishes.ReportedModes(&m.config)
-	m.checker = admission.New(admission.Params{
+	m.checker = admission.New(claimtest.Complete(m.node, admission.Params{
 		Logger: slog.New(slog.DiscardHandler), DB: m.node.DB, Devices: m.node.Devices, Allocations: m.node.Allocations,
 		Reservations: &pools.Reservations{}, Node: m, DriverName: claimtest.Driver, NodeName: claimtest.NodeName,
 		Sandboxes: m.node.Host, Networks: m, Pools: m, Pool: m.pool, Wishes: func() *wishes.Merged { return m.merged },
 		Events: m.node.Host,
-	})
+	}))
 	old := slices.Clone(m.pods)
 	for _, pod := range old {
 		m.noteReturning(pod)

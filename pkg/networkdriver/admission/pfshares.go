@@ -138,7 +138,7 @@ func (c *Checker) isFreeFor(txn statedb.ReadTxn, claim kubetypes.UID, pool strin
 	if !own && c.Reservations.IsAwaited(vf.Name) {
 		return false
 	}
-	if own || c.Faults == nil {
+	if own {
 		return true
 	}
 	health, _, _ := c.Faults.Get(txn, tables.HealthByDevice(vf.Name))

@@ -29,7 +29,7 @@ func TestSameRouteInTwoVRFs(t *testing.T) {
 			}
 			devices = append(devices, w)
 		}
-		return New(Params{Allocations: allocations}).
+		return partialChecker(Params{Allocations: allocations}).
 			checkRoutes(db.ReadTxn(), tables.ClaimRef{}, resourceapi.ResourceClaimConsumerReference{}, devices)
 	}
 	require.NoError(t, check("red", "blue", ""))

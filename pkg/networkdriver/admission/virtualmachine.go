@@ -28,7 +28,7 @@ type VirtualMachineOf func(context.Context, *tables.DRAAllocation) (kubevirt.VM,
 // of what will not work for the guest.
 func (c *Checker) admitVirtualMachine(ctx context.Context, pod resourceapi.ResourceClaimConsumerReference,
 	w *wanted, row *tables.DRAAllocation) error {
-	if c.VirtualMachineOf == nil || w.config.BondMember > 0 || w.config.AllocateOnly {
+	if w.config.BondMember > 0 || w.config.AllocateOnly {
 		return nil
 	}
 	network := w.config.Joined

@@ -27,7 +27,7 @@ func TestGuestOnSubinterfaceIsWarned(t *testing.T) {
 		types.DeviceManagerTypeBridge: nil,
 	} {
 		var warned warnedReasons
-		c := New(Params{Events: &warned, VirtualMachineOf: func(context.Context, *tables.DRAAllocation) (kubevirt.VM, error) {
+		c := partialChecker(Params{Events: &warned, VirtualMachineOf: func(context.Context, *tables.DRAAllocation) (kubevirt.VM, error) {
 			return kubevirt.VM{Name: "db", UID: "1"}, nil
 		}})
 		require.NoError(t, c.admitVirtualMachine(t.Context(), resourceapi.ResourceClaimConsumerReference{},

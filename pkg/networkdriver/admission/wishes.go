@@ -40,10 +40,8 @@ func checkDevice(merged *wishes.Merged, wish *v2alpha1.Wish, pool string, d type
 
 // poolFor returns the pool with the rights that it gives to the device. Networks share a pool that the agent has added,
 // but each has only the rights of its own wish.
-func (c *Checker) poolFor(w *wanted) (pool v2alpha1.CiliumNetworkDriverDevicePoolConfig) {
-	if c.Pool != nil {
-		pool = c.Pool(w.pool)
-	}
+func (c *Checker) poolFor(w *wanted) v2alpha1.CiliumNetworkDriverDevicePoolConfig {
+	pool := c.Pool(w.pool)
 	pool.Claims, _ = c.Pools.ClaimParameters(w.pool)
 	if own := cmp.Or(w.wish, &v2alpha1.Wish{}); pool.Wished {
 		pool.AllowVFIO = own.AllowVFIO
@@ -54,10 +52,7 @@ func (c *Checker) poolFor(w *wanted) (pool v2alpha1.CiliumNetworkDriverDevicePoo
 
 // checkWish is [checkDevice], and also refuses what only another network of the pool has asked for.
 func (c *Checker) checkWish(w *wanted) error {
-	var merged *wishes.Merged
-	if c.Wishes != nil {
-		merged = c.Wishes()
-	}
+	merged := c.Wishes()
 	if err := checkDevice(merged, w.wish, w.pool, w.entry.Dev); err != nil {
 		return problem.InNetwork(w.config.Network, err)
 	}

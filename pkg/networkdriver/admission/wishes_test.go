@@ -46,7 +46,7 @@ func TestOneNetworksWishWidensNoOther(t *testing.T) {
 	config := &v2alpha1.CiliumNetworkDriverNodeConfig{Wishes: []v2alpha1.Wish{*shared, *dpdk, *plain, *otherNIC, *skipped}}
 	config.Spec.Default()
 	merged := wishes.Merge(config, wishes.Node{})
-	c := New(Params{
+	c := partialChecker(Params{
 		Pools: networkOnly{}, Wishes: func() *wishes.Merged { return merged },
 		Pool:     func(string) v2alpha1.CiliumNetworkDriverDevicePoolConfig { return merged.Spec.Pools[0] },
 		RDMAMode: func() (string, error) { return rdma.ModeShared, nil },

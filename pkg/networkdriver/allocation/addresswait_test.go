@@ -90,7 +90,7 @@ func TestRetriesDelayOnlyTheirNamespaceAndNetwork(t *testing.T) {
 
 func TestMoreNetworksGiveANamespaceNoMoreTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := New(Params{})
+		m := &Manager{retryLimiter: newRetryLimiter()}
 		for i := range 2 * maxClaims {
 			require.True(t, m.newAddressWait("busy").next(t.Context(), fmt.Sprint("network", i)))
 		}

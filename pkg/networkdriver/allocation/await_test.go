@@ -71,7 +71,10 @@ func TestAwaitDevices(t *testing.T) {
 // namedPool is a pool whose filter matches one interface name.
 type namedPool struct{ admission.Pools }
 
-func (namedPool) Of(device *tables.DRADevice, _ iter.Seq[*tables.DRAAllocation]) string {
+func (namedPool) Of(device *tables.DRADevice, rows iter.Seq[*tables.DRAAllocation]) string {
+	for row := range rows {
+		return row.Pool
+	}
 	if device.Dev.KernelIfName() == "ens1f0v0" {
 		return "pool"
 	}

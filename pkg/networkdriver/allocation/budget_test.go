@@ -29,6 +29,7 @@ import (
 
 	apiclient "github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimstatus"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
 )
 
 // kubeletTimeout is kubelet's timeout for Prepare. kubelet retries only after a minute or more.
@@ -130,11 +131,11 @@ func TestPrepareAfterReboot(t *testing.T) {
 				background, priority := clientsOf(t, server)
 				f := newFixture(t, devices...)
 				priorityClaims := claimstatus.NewClaimClient(priority.ResourceV1())
-				f.Dependencies.StatusWriter = claimstatus.NewWriter(claimstatus.WriterParams{
+				f.Dependencies.StatusWriter = claimstatus.NewWriter(claimtest.Complete(f.Node, claimstatus.WriterParams{
 					Logger: slog.New(slog.DiscardHandler), DB: f.DB, Allocations: f.Allocations,
 					Client: priorityClaims, Background: claimstatus.NewClaimClient(background.ResourceV1()),
-					DriverName: testDriver, NodeName: testNode, BootID: testBoot,
-				})
+					DriverName: testDriver, NodeName: testNode, BootID: testBoot, Cache: claimstatus.NewCache(),
+				}))
 
 				ctx, cancel := context.WithCancel(t.Context())
 				var others, calls sync.WaitGroup

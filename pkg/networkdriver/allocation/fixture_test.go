@@ -13,6 +13,7 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimstatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 const testDriver, testNode, testBoot = claimtest.Driver, claimtest.NodeName, claimtest.BootID
@@ -48,10 +49,12 @@ func fixtureOn(node *claimtest.Node) *fixture {
 	log := slog.New(slog.DiscardHandler)
 	exec, checker := node.NewComponents(log)
 	checker.HolderTimeout = time.Millisecond
-	return &fixture{Node: node, Manager: New(Params{
+	return &fixture{Node: node, Manager: New(claimtest.Complete(node, Params{
 		Logger: log, Executor: exec, Admission: checker, Metrics: NewMetrics(),
 		Sandboxes: node.Host, SandboxesOf: node.Host.SandboxesOf, Events: node.Host,
-	})}
+		Restorer: NewRestorer(RestorerParams{Journal: node.EmptyJournal()}),
+		MayUse:   func(types.Sandbox, string) bool { return true },
+	}))}
 }
 
 // statusClient adapts the fake API server to the status writer.
@@ -69,9 +72,10 @@ type writerFixture struct {
 
 func newWriterFixture(t testing.TB, api *claimtest.API, devices ...string) *writerFixture {
 	f := newFixture(t, devices...)
-	f.Dependencies.StatusWriter = claimstatus.NewWriter(claimstatus.WriterParams{
+	f.Dependencies.StatusWriter = claimstatus.NewWriter(claimtest.Complete(f.Node, claimstatus.WriterParams{
 		Logger: f.Logger, DB: f.DB, Allocations: f.Allocations, Client: statusClient{api},
+		Background: statusClient{api}, Cache: claimstatus.NewCache(),
 		DriverName: testDriver, NodeName: testNode, BootID: testBoot,
-	})
+	}))
 	return &writerFixture{f, api}
 }

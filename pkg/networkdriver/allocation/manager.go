@@ -18,6 +18,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
+	"github.com/cilium/networkdriver/pkg/networkdriver/required"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -45,22 +46,19 @@ type Params struct {
 	// Sandboxes and SandboxesOf list the node's sandboxes by namespace and by pod.
 	Sandboxes   admission.Sandboxes
 	SandboxesOf executor.SandboxesOf
-	// MayUse reports whether the sandbox's pod might list the claim with the given name. If MayUse is nil, every pod
-	// might.
-	MayUse func(s types.Sandbox, claim string) bool
-	// Status may be nil.
-	Status StatusHints
-	Events types.Events
-	// Metrics may be nil.
+	// MayUse reports whether the sandbox's pod might list the claim with the given name.
+	MayUse  func(s types.Sandbox, claim string) bool
+	Status  StatusHints
+	Events  types.Events
 	Metrics *Metrics
 	// PrepareSlots and UnprepareSlots are separate, because a Prepare may be waiting for what an Unprepare releases.
 	// Only the simulation sets them.
-	PrepareSlots, UnprepareSlots Slots
+	PrepareSlots, UnprepareSlots Slots `optional:"true"`
 	// Now is the clock for the schedule of steps. Nil means [time.Now].
-	Now func() time.Time
+	Now func() time.Time `optional:"true"`
 	// BeforeWork, if not nil, runs whenever a worker takes a key from the queue, and returns the context for that work.
 	// The simulation uses it to run the workers in an order that its seed chooses.
-	BeforeWork func(context.Context, Key) context.Context
+	BeforeWork func(context.Context, Key) context.Context `optional:"true"`
 }
 
 // Manager prepares and unprepares claims for kubelet, and runs their background steps. Work on different claims runs
@@ -83,8 +81,10 @@ type Manager struct {
 	queue workqueue.TypedDelayingInterface[Key]
 }
 
-// New returns a Manager. It runs no background step before [Manager.Run] and [Manager.Enable] are called.
+// New returns a Manager. It runs no background step before [Manager.Run] and [Manager.Enable] are called. It panics
+// if a dependency is missing.
 func New(p Params) *Manager {
+	required.Fields(p)
 	if p.Now == nil {
 		p.Now = time.Now
 	}

@@ -40,9 +40,6 @@ func (m *Metrics) Collectors() []prometheus.Collector {
 
 // done counts one call that began at start.
 func (m *Metrics) done(operation string, start time.Time, err error) {
-	if m == nil {
-		return
-	}
 	result := "success"
 	switch {
 	case err != nil && isRefusal(err):

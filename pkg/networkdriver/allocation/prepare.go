@@ -87,9 +87,7 @@ func (m *Manager) prepareLocked(ctx context.Context, claim *resourceapi.Resource
 	if err == nil {
 		defer request.Done()
 		if request.Plan != nil {
-			if m.Status != nil {
-				m.Status.Preparing(claim)
-			}
+			m.Status.Preparing(claim)
 			if slices.ContainsFunc(request.Plan.SetUp, mayAwaitHostAddress) {
 				freeSlot()
 			}
@@ -103,7 +101,7 @@ func (m *Manager) prepareLocked(ctx context.Context, claim *resourceapi.Resource
 		if admission.IsPermanent(err) {
 			err = problem.Permanent(err)
 		}
-		if m.Restorer != nil && len(held.Rows()) == 0 {
+		if len(held.Rows()) == 0 {
 			m.Restorer.reportUnprepared(claim, problem.Report(err).Error())
 		}
 		return admission.Result{}, problem.InClaim(claiminfo.Ref(claim).String(), err)

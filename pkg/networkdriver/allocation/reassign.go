@@ -41,7 +41,7 @@ func (m *Manager) reassign(ctx context.Context, ref tables.ClaimRef, state claim
 			return m.attach(ctx, *own)
 		}
 	}
-	mayWait := func(s types.Sandbox) bool { return m.MayUse == nil || m.MayUse(s, ref.Name) }
+	mayWait := func(s types.Sandbox) bool { return m.MayUse(s, ref.Name) }
 	// A released claim is read even if no pod waits, to detect its deletion. The first attempt leaves that out, because
 	// it often falls into an ordinary Unprepare.
 	mayBeDeleted := state.phase() == PhaseReleased && state.schedule[StepReassign].delay > 0

@@ -62,9 +62,7 @@ func (m *Manager) Unprepare(ctx context.Context, claim kubetypes.UID) (err error
 				rows[0].Claim(), claim, rows[0].Pod())
 		}
 		m.Executor.MarkNeedsReprepare(rows[0].ClaimRef()) // kubelet assumes "prepared" until it has the answer
-		if m.Status != nil {
-			m.Status.Unpreparing(claim)
-		}
+		m.Status.Unpreparing(claim)
 	}
 	if err := held.Release(ctx); err != nil {
 		return fmt.Errorf("unprepare claim %s (uid %s): %w", rows[0].Claim(), claim, err)

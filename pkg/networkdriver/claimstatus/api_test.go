@@ -140,7 +140,7 @@ func entriesOf(claim *resourceapi.ResourceClaim) (ours, others []resourceapi.All
 func (s *apiServer) testOtherDriversEntries(t *testing.T) {
 	claim := s.create(forBoth("shared"))
 	f := newFixture(t, "a", "b", "c", "d")
-	f.Dependencies.StatusWriter = NewWriter(WriterParams{
+	f.Dependencies.StatusWriter = newWriter(t, WriterParams{
 		Logger: f.Logger, DB: f.DB, Allocations: f.Allocations, Client: NewClaimClient(s.client.ResourceV1()),
 		DriverName: testDriver, NodeName: testNode, BootID: testBoot,
 	})
@@ -220,7 +220,7 @@ func (s *apiServer) testRestartWritesNothing(t *testing.T) {
 			DriverName: testDriver, NodeName: testNode, BootID: testBoot}
 	}
 	f := newFixture(t, "a", "b", "c", "d")
-	writer := NewWriter(params(f))
+	writer := newWriter(t, params(f))
 	f.Dependencies.StatusWriter = writer
 	_, err := f.Prepare(t.Context(), claim)
 	require.NoError(t, err)
@@ -234,7 +234,7 @@ func (s *apiServer) testRestartWritesNothing(t *testing.T) {
 
 	pod := podWith("pod-restart", "restart")
 	g := newFixture(t)
-	again := NewWriter(params(g))
+	again := newWriter(t, params(g))
 	require.NoError(t, allocation.NewRestorer(allocation.RestorerParams{
 		Logger: g.Logger, Executor: g.Executor, Claims: NewClaimClient(s.client.ResourceV1()),
 		Managers: []device.Manager{claimtest.DeviceManager{Host: g.Host}}, Observer: again, DriverName: testDriver, NodeName: testNode, BootID: testBoot,
@@ -276,7 +276,9 @@ func (s *apiServer) testParametersAsWritten(t *testing.T) {
 		claim = s.create(claim)
 		rows := []*tables.DRAAllocation{{DeviceName: "a", Pool: "pool", ClaimNamespace: "default", ClaimName: name, ClaimUID: claim.UID,
 			PodUID: "uid", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &claimtest.Device{Name: "a"}}}
-		writer := NewWriter(WriterParams{Client: NewClaimClient(s.client.ResourceV1()), DriverName: testDriver, NodeName: testNode, BootID: testBoot})
+		writer := newWriter(t, WriterParams{
+			Client: NewClaimClient(s.client.ResourceV1()), DriverName: testDriver, NodeName: testNode, BootID: testBoot,
+		})
 		require.NoError(t, writer.Apply(t.Context(), claiminfo.Ref(claim), rows), "%s", parameters)
 		rows[0] = rows[0].With(func(r *tables.DRAAllocation) { r.Attachment = &types.Attachment{IfName: "net0"} })
 		require.NoError(t, writer.Apply(t.Context(), claiminfo.Ref(claim), rows), "%s", parameters)
@@ -311,7 +313,9 @@ func (s *apiServer) testLimits(t *testing.T) {
 	row.PreparedDevice = &claimtest.Device{Name: "a"}
 	s0 := mustStatuses(t, []*tables.DRAAllocation{row})
 	row.PreparedDevice = &claimtest.Device{Name: "a", Pad: strings.Repeat("x", resourceapi.AllocatedDeviceStatusDataMaxLength-len(s0[0].Data)-len(`,"pad":""`))}
-	writer := NewWriter(WriterParams{Client: NewClaimClient(s.client.ResourceV1()), DriverName: testDriver, NodeName: testNode, BootID: testBoot})
+	writer := newWriter(t, WriterParams{
+		Client: NewClaimClient(s.client.ResourceV1()), DriverName: testDriver, NodeName: testNode, BootID: testBoot,
+	})
 	require.NoError(t, writer.Apply(t.Context(), claiminfo.Ref(claim), []*tables.DRAAllocation{row}))
 	entry := s.get("limits").Status.Devices[0]
 	require.Len(t, entry.NetworkData.IPs, 16)
@@ -323,7 +327,9 @@ func (s *apiServer) testClaimRecreated(t *testing.T) {
 	claim := s.create(newClaim("recreated", with("net", "a")))
 	rows := []*tables.DRAAllocation{{DeviceName: "a", Pool: "pool", ClaimNamespace: "default", ClaimName: "recreated", ClaimUID: claim.UID,
 		PodUID: "uid", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &claimtest.Device{Name: "a"}}}
-	writer := NewWriter(WriterParams{Client: NewClaimClient(s.client.ResourceV1()), DriverName: testDriver, NodeName: testNode, BootID: testBoot})
+	writer := newWriter(t, WriterParams{
+		Client: NewClaimClient(s.client.ResourceV1()), DriverName: testDriver, NodeName: testNode, BootID: testBoot,
+	})
 
 	require.NoError(t, s.client.ResourceV1().ResourceClaims("default").Delete(t.Context(), "recreated", metav1.DeleteOptions{}))
 	err := writer.Apply(t.Context(), claiminfo.Ref(claim), rows)
@@ -349,8 +355,10 @@ func (s *apiServer) testClaimRecreated(t *testing.T) {
 func (s *apiServer) testAllocationEnded(t *testing.T) {
 	claim := s.create(newClaim("ended", with("net", "a")))
 	f := newFixture(t, "a")
-	writer := NewWriter(WriterParams{Logger: f.Logger, DB: f.DB, Allocations: f.Allocations, Client: NewClaimClient(s.client.ResourceV1()),
-		DriverName: testDriver, NodeName: testNode, BootID: testBoot})
+	writer := newWriter(t, WriterParams{
+		DB: f.DB, Allocations: f.Allocations, Client: NewClaimClient(s.client.ResourceV1()),
+		DriverName: testDriver, NodeName: testNode, BootID: testBoot,
+	})
 	f.Dependencies.StatusWriter = writer
 	_, err := f.Prepare(t.Context(), claim)
 	require.NoError(t, err)
@@ -389,7 +397,9 @@ func (s *apiServer) testRights(t *testing.T) {
 		PodUID: "uid", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &claimtest.Device{Name: "a"}}}
 	config, err := s.plane.UserRESTConfig("driver")
 	require.NoError(t, err)
-	writer := NewWriter(WriterParams{Client: NewClaimClient(s.clientFor(config).ResourceV1()), DriverName: testDriver, NodeName: testNode, BootID: testBoot})
+	writer := newWriter(t, WriterParams{
+		Client: NewClaimClient(s.clientFor(config).ResourceV1()), DriverName: testDriver, NodeName: testNode, BootID: testBoot,
+	})
 
 	err = writer.Apply(t.Context(), claiminfo.Ref(claim), rows)
 	require.True(t, isRefused(err), "%v", err)

@@ -20,7 +20,7 @@ func (w *Writer) DropsChanged(claim tables.ClaimRef) {
 
 // dropsOf returns the content of the condition FramesDropped, which only the first member of a bond has.
 func (w *Writer) dropsOf(row *tables.DRAAllocation, rows []*tables.DRAAllocation) deviceHealth {
-	if i := podinterface.Containing(row, rows); w.Drops != nil && i.Stored() == row {
+	if i := podinterface.Containing(row, rows); i.Stored() == row {
 		if reason, message := w.Drops(i); reason != "" {
 			return deviceHealth{metav1.ConditionTrue, reason, problem.Truncate(message, maxMessageLen)}
 		}

@@ -12,8 +12,12 @@ import (
 	"go.uber.org/goleak"
 	resourceapply "k8s.io/client-go/applyconfigurations/resource/v1"
 
+	"github.com/cilium/statedb"
+
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 const waitFor, tick = 10 * time.Second, time.Millisecond
@@ -45,10 +49,13 @@ func newFixture(t testing.TB, devices ...string) *fixture {
 	node := claimtest.NewNode(t, devices...)
 	log := slog.New(slog.DiscardHandler)
 	exec, checker := node.NewComponents(log)
-	return &fixture{Node: node, Manager: allocation.New(allocation.Params{
+	return &fixture{Node: node, Manager: allocation.New(claimtest.Complete(node, allocation.Params{
 		Logger: log, Executor: exec, Admission: checker,
 		Sandboxes: node.Host, SandboxesOf: node.Host.SandboxesOf, Events: node.Host,
-	})}
+		Restorer: allocation.NewRestorer(allocation.RestorerParams{Journal: node.EmptyJournal()}),
+		Metrics:  allocation.NewMetrics(),
+		MayUse:   func(types.Sandbox, string) bool { return true },
+	}))}
 }
 
 // statusClient adapts the fake API server to the status writer.
@@ -56,4 +63,14 @@ type statusClient struct{ *claimtest.API }
 
 func (c statusClient) ApplyClaimStatus(ctx context.Context, config *resourceapply.ResourceClaimApplyConfiguration, owner Owner) error {
 	return c.Apply(ctx, config, owner.Driver, owner.Node)
+}
+
+// newWriter returns a writer with fakes for the dependencies that the test leaves out. No device is unhealthy.
+func newWriter(t testing.TB, p WriterParams) *Writer {
+	node := claimtest.NewNode(t)
+	if p.DB != nil {
+		node.DB = p.DB
+		node.Faults = p.DB.GetTable(p.DB.ReadTxn(), node.Faults.Name()).(statedb.RWTable[*tables.DeviceHealth])
+	}
+	return NewWriter(claimtest.Complete(node, p, p.Client, NewCache()))
 }

@@ -121,7 +121,9 @@ func testOwners(t *testing.T, getter resourceclient.ResourceClaimsGetter, prefix
 		return slices.Sorted(maps.Keys(have))
 	}
 	writer := func(node string) *Writer {
-		return NewWriter(WriterParams{Client: NewClaimClient(getter), DriverName: testDriver, NodeName: node, BootID: testBoot})
+		return newWriter(t, WriterParams{
+			Client: NewClaimClient(getter), DriverName: testDriver, NodeName: node, BootID: testBoot,
+		})
 	}
 	rows := func(claim tables.ClaimRef, attachment *types.Attachment) []*tables.DRAAllocation {
 		return []*tables.DRAAllocation{{DeviceName: "a", Pool: "pool", ClaimNamespace: claim.Namespace, ClaimName: claim.Name, ClaimUID: claim.UID,

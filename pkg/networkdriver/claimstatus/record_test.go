@@ -5,6 +5,7 @@ package claimstatus
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,10 +19,13 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
+// condition returns the condition Ready of an entry that has no other condition but Healthy.
 func condition(t *testing.T, entry resourceapi.AllocatedDeviceStatus) metav1.Condition {
 	t.Helper()
-	require.Len(t, entry.Conditions, 1)
-	c := entry.Conditions[0]
+	conditions := slices.DeleteFunc(slices.Clone(entry.Conditions),
+		func(c metav1.Condition) bool { return c.Type == conditionHealthy })
+	require.Len(t, conditions, 1)
+	c := conditions[0]
 	require.Equal(t, "Ready", c.Type)
 	require.False(t, c.LastTransitionTime.IsZero())
 	return c

@@ -93,7 +93,7 @@ func (s *apiServer) runPod(claim *resourceapi.ResourceClaim) {
 	require.NoError(t, err)
 
 	node := claimtest.NewNode(t, "a")
-	writer := NewWriter(WriterParams{
+	writer := newWriter(t, WriterParams{
 		Logger: log, DB: node.DB, Allocations: node.Allocations, Client: claims, Cache: cache,
 		DriverName: testDriver, NodeName: testNode, BootID: testBoot,
 	})
@@ -108,7 +108,9 @@ func (s *apiServer) runPod(claim *resourceapi.ResourceClaim) {
 	manager := allocation.New(allocation.Params{
 		Logger: log, Executor: exec, Admission: checker, Claims: claims, Status: writer,
 		Sandboxes: node.Host, SandboxesOf: node.Host.SandboxesOf, Events: node.Host,
-		MayUse: func(s types.Sandbox, _ string) bool { return s.PodName == podName },
+		Restorer: allocation.NewRestorer(allocation.RestorerParams{Journal: node.EmptyJournal()}),
+		Metrics:  allocation.NewMetrics(),
+		MayUse:   func(s types.Sandbox, _ string) bool { return s.PodName == podName },
 	})
 	manager.Enable(allocation.StepRelease, allocation.StepReassign, allocation.StepReleaseOrphan, allocation.StepForget)
 	ctx, stop := context.WithCancel(t.Context())
@@ -204,7 +206,7 @@ func (s *apiServer) testStaleCache(t *testing.T) {
 	claim.Status.Allocation.Devices.Results[1].Driver = otherDriver
 	claim = s.create(claim)
 	cache := NewCache()
-	writer := NewWriter(WriterParams{
+	writer := newWriter(t, WriterParams{
 		Client: cache.Client(s.client.ResourceV1()), Cache: cache, DriverName: testDriver, NodeName: testNode,
 	})
 	writer.Preparing(claim)

@@ -28,6 +28,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/claiminfo"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/required"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -55,24 +56,24 @@ type WriterParams struct {
 	Logger      *slog.Logger
 	DB          *statedb.DB
 	Allocations statedb.Table[*tables.DRAAllocation]
-	// Faults lists the unhealthy devices. If it is nil, no Healthy condition is written.
+	// Faults lists the unhealthy devices.
 	Faults statedb.Table[*tables.DeviceHealth]
 	// Client is for Apply, whose callers wait.
 	Client ClaimClient
-	// Background is the client for Run, with its own rate limit. The default is Client.
+	// Background is the client for Run, with its own rate limit.
 	Background ClaimClient
-	// Cache is the cache that both clients use. It may be nil.
+	// Cache is the cache that both clients use.
 	Cache *Cache
 	// DriverName is the name under which the driver publishes devices.
 	DriverName string
 	NodeName   string
 	// BootID is the kernel's boot ID, which is stored in each device's status data.
 	BootID string
-	// JournalID returns the ID of the node's journal, which is also stored there. It is nil if there is no journal.
+	// JournalID returns the ID of the node's journal, which is also stored there.
 	JournalID func() string
-	// Drops describes from memory what the rules have dropped of an interface's frames. It may be nil.
+	// Drops describes from memory what the rules have dropped of an interface's frames.
 	Drops func(podinterface.Interface) (reason, message string)
-	// Overlap describes a range of the cluster that a device's subnet overlaps, or returns "". It may be nil.
+	// Overlap describes a range of the cluster that a device's subnet overlaps, or returns "".
 	Overlap func(*tables.DRAAllocation) string
 }
 
@@ -110,14 +111,9 @@ type written struct {
 	since  transitions
 }
 
-// NewWriter makes a Writer.
+// NewWriter makes a Writer. It panics if a dependency is missing.
 func NewWriter(p WriterParams) *Writer {
-	if p.Background == nil {
-		p.Background = p.Client
-	}
-	if p.Cache == nil {
-		p.Cache = NewCache()
-	}
+	required.Fields(p)
 	return &Writer{
 		ending:       map[kubetypes.UID]bool{},
 		WriterParams: p,
@@ -199,9 +195,7 @@ func (w *Writer) Run(ctx context.Context) error {
 	}
 	defer running.Wait()
 	defer queue.ShutDown()
-	if w.Faults != nil {
-		running.Go(panics.Guard(func() { w.followFaults(ctx, queue) }))
-	}
+	running.Go(panics.Guard(func() { w.followFaults(ctx, queue) }))
 
 	for {
 		batch, watch := changes.Next(w.DB.ReadTxn())
@@ -346,11 +340,7 @@ func (w *Writer) update(ctx context.Context, claim tables.ClaimRef, rows []*tabl
 }
 
 func (w *Writer) statusesOf(rows []*tables.DRAAllocation) ([]deviceStatus, error) {
-	journal := ""
-	if w.JournalID != nil {
-		journal = w.JournalID()
-	}
-	statuses, err := statusesOf(rows, w.NodeName, w.BootID, journal)
+	statuses, err := statusesOf(rows, w.NodeName, w.BootID, w.JournalID())
 	if err != nil {
 		return nil, err
 	}
@@ -361,13 +351,9 @@ func (w *Writer) statusesOf(rows []*tables.DRAAllocation) ([]deviceStatus, error
 	for i := range statuses {
 		s := &statuses[i]
 		row := byName[types.ShareName(s.Device, s.Share)]
-		if w.Faults != nil {
-			s.Health = healthOf(tables.HealthOf(w.DB.ReadTxn(), w.Faults, row)).withLoss(row.Attachment).
-				withLease(row.Config.Lease()).withRules(row, rows)
-		}
-		if w.Overlap != nil {
-			s.Health = s.Health.withOverlap(w.Overlap(row))
-		}
+		s.Health = healthOf(tables.HealthOf(w.DB.ReadTxn(), w.Faults, row)).withLoss(row.Attachment).
+			withLease(row.Config.Lease()).withRules(row, rows)
+		s.Health = s.Health.withOverlap(w.Overlap(row))
 		s.Drops = w.dropsOf(row, rows)
 		if describe := w.duplicates.Load(); describe != nil {
 			s.Conflicts = cmp.Or(problem.Truncate((*describe)(row), maxMessageLen), s.Conflicts)

@@ -43,8 +43,9 @@ func newWriterFixture(t *testing.T, api *claimtest.API, names ...string) *writer
 }
 
 func (f *writerFixture) newWriter() {
-	f.writer = NewWriter(WriterParams{
-		Logger: slog.New(slog.NewTextHandler(f.log, nil)), DB: f.DB, Allocations: f.Allocations, Client: statusClient{f.api},
+	f.writer = newWriter(f.T, WriterParams{
+		Logger: slog.New(slog.NewTextHandler(f.log, nil)),
+		DB:     f.DB, Allocations: f.Allocations, Faults: f.Faults, Client: statusClient{f.api},
 		DriverName: testDriver, NodeName: testNode, BootID: testBoot,
 	})
 	f.Dependencies.StatusWriter = f.writer
@@ -235,7 +236,6 @@ func TestWriterHealth(t *testing.T) {
 	claim := newClaim("c", with("net", "a"))
 	f := newWriterFixture(t, claimtest.NewAPI(claim), "a")
 	faults := f.Faults
-	f.writer.Faults = faults
 	set := func(row *tables.DeviceHealth) {
 		txn := f.DB.WriteTxn(faults)
 		defer txn.Commit()
@@ -274,7 +274,6 @@ func TestWriterHealth(t *testing.T) {
 	restored := f.Row("a").With(func(r *tables.DRAAllocation) { r.Attachment = nil })
 	f.Insert(restored)
 	f.newWriter()
-	f.writer.Faults = faults
 	f.writer.Observe(f.api.Claims["default/c"].DeepCopy(), []*tables.DRAAllocation{restored})
 	f.run()
 	eventually("Ready True Attached interface net1 is in the pod; Healthy True Healthy ; ")
@@ -532,7 +531,7 @@ func TestIsHeld(t *testing.T) {
 		"reserved for nobody":  {claimtest.NewAPI(idle), false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := NewWriter(WriterParams{Client: statusClient{tt.api}, DriverName: testDriver, NodeName: testNode})
+			w := newWriter(t, WriterParams{Client: statusClient{tt.api}, DriverName: testDriver, NodeName: testNode})
 			held, err := w.IsHeld(t.Context(), claimtest.PreparedRow("a"))
 			require.NoError(t, err)
 			require.Equal(t, tt.want, held)

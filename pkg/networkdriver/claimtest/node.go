@@ -92,12 +92,12 @@ func (n *Node) NewComponents(log *slog.Logger) (*executor.Executor, *admission.C
 	metrics, err := executor.NewMetrics(prometheus.NewRegistry())
 	require.NoError(n.T, err)
 	exec := executor.New(log, n.DB, n.Allocations, n.ExecutorDependencies(), metrics)
-	return exec, admission.New(admission.Params{
+	return exec, admission.New(Complete(n, admission.Params{
 		Logger: log, DB: n.DB, Devices: n.Devices, Allocations: n.Allocations, Faults: n.Faults, Node: exec,
 		Reservations: &pools.Reservations{},
 		DriverName:   Driver, NodeName: NodeName, BootID: BootID, Sandboxes: n.Host,
 		Networks: n.Networks, Pools: n.Networks, Classes: n.Networks, Events: n.Host,
-	})
+	}))
 }
 
 // AddDevice adds a device to the inventory.

@@ -27,6 +27,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/pkg/concurrency"
+	"github.com/cilium/networkdriver/pkg/networkdriver/required"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -67,11 +68,7 @@ type Executor struct {
 // panics if a dependency is missing, which is a mistake in the program.
 func New(log *slog.Logger, db *statedb.DB, table statedb.RWTable[*tables.DRAAllocation], deps Dependencies,
 	metrics *Metrics) *Executor {
-	for field, value := range reflect.ValueOf(deps).Fields() {
-		if kind := value.Kind(); (kind == reflect.Interface || kind == reflect.Func) && value.IsNil() {
-			panic("executor.Dependencies." + field.Name + " is not set")
-		}
-	}
+	required.Fields(deps)
 	txn := db.WriteTxn(table)
 	defer txn.Commit()
 	return &Executor{

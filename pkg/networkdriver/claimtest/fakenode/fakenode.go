@@ -24,11 +24,12 @@ import (
 type row = *tables.DRAAllocation
 
 // Complete fills the nil fields of a struct of dependencies. A function returns zero values, and an interface gets the
-// fake that implements it. An interface that no fake implements stays nil.
+// fake that implements it. An optional field, and an interface that no fake implements, stay nil.
 func Complete[Dependencies any](deps Dependencies) Dependencies {
 	fakes := []any{Node{}, interfaces{}, leases{}, drops{}, rdmaFiles{}}
-	for _, field := range reflect.ValueOf(&deps).Elem().Fields() {
+	for declared, field := range reflect.ValueOf(&deps).Elem().Fields() {
 		switch t := field.Type(); {
+		case declared.Tag.Get("optional") == "true":
 		case t.Kind() == reflect.Func && field.IsNil():
 			field.Set(reflect.MakeFunc(t, func([]reflect.Value) (results []reflect.Value) {
 				for result := range t.Outs() {
