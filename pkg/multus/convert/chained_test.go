@@ -34,6 +34,7 @@ func TestChainBeginsWithPassthru(t *testing.T) {
 		"a default":                has(chain(passthru+early+", "+link), startsAsBefore, `"arp_ignore":"2"`),
 		"a later tuning wins":      has(chain(passthru+early+", "+link+", "+late), `"arp_ignore":"1"`),
 		"a default comes too late": has(chain(passthru+link+", "+early), "not carried", `!"arp_ignore":`),
-		"an MTU comes too early":   has(chain(passthru+"{type: tuning, mtu: 1400}, "+link), "does not exist yet", "!1400"),
+		"an MTU comes too early": has(chain(passthru+"{type: tuning, mtu: 1400}, "+link),
+			"does not exist yet", "!1400"),
 	})
 }

@@ -244,7 +244,9 @@ func (s *apiServer) testRestartWritesNothing(t *testing.T) {
 	for _, device := range []string{"a", "b", "c", "d"} {
 		g.MarkAttached(device)
 	}
-	require.True(t, equalStatuses(mustStatuses(t, g.Rows()), again.written[claim.UID].server))
+	wanted, err := again.statusesOf(g.Rows())
+	require.NoError(t, err)
+	require.True(t, equalStatuses(wanted, again.written[claim.UID].server))
 	require.NoError(t, again.reconcile(t.Context(), claiminfo.Ref(claim)))
 	require.Equal(t, before.ResourceVersion, s.get("restart").ResourceVersion)
 }
@@ -398,7 +400,8 @@ func (s *apiServer) testRights(t *testing.T) {
 	config, err := s.plane.UserRESTConfig("driver")
 	require.NoError(t, err)
 	writer := newWriter(t, WriterParams{
-		Client: NewClaimClient(s.clientFor(config).ResourceV1()), DriverName: testDriver, NodeName: testNode, BootID: testBoot,
+		Client:     NewClaimClient(s.clientFor(config).ResourceV1()),
+		DriverName: testDriver, NodeName: testNode, BootID: testBoot,
 	})
 
 	err = writer.Apply(t.Context(), claiminfo.Ref(claim), rows)
