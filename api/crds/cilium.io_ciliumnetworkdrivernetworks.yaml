@@ -171,7 +171,8 @@ spec:
                     x-kubernetes-validations:
                     - message: must be 1k to 1P bits per second, such as 100M
                       rule: '!string(self).matches(''[eE][-+]?0*[1-9][0-9]{2}'') &&
-                        !quantity(string(self)).isLessThan(quantity(''1k'')) && !quantity(string(self)).isGreaterThan(quantity(''1P''))'
+                        isQuantity(string(self)) && !quantity(string(self)).isLessThan(quantity(''1k''))
+                        && !quantity(string(self)).isGreaterThan(quantity(''1P''))'
                   ingress:
                     anyOf:
                     - type: integer
@@ -184,7 +185,8 @@ spec:
                     x-kubernetes-validations:
                     - message: must be 1k to 1P bits per second, such as 100M
                       rule: '!string(self).matches(''[eE][-+]?0*[1-9][0-9]{2}'') &&
-                        !quantity(string(self)).isLessThan(quantity(''1k'')) && !quantity(string(self)).isGreaterThan(quantity(''1P''))'
+                        isQuantity(string(self)) && !quantity(string(self)).isLessThan(quantity(''1k''))
+                        && !quantity(string(self)).isGreaterThan(quantity(''1P''))'
                 type: object
               device:
                 description: |-

@@ -729,14 +729,14 @@
   version: v2alpha1
   field: spec.bandwidth.egress
   what: >-
-    the validation rule "!string(self).matches('[eE][-+]?0*[1-9][0-9]{2}') && !quantity(string(self)).isLessThan(quantity('1k')) && !quantity(string(self)).isGreaterThan(quantity('1P'))" is new or changed
+    the validation rule "!string(self).matches('[eE][-+]?0*[1-9][0-9]{2}') && isQuantity(string(self)) && !quantity(string(self)).isLessThan(quantity('1k')) && !quantity(string(self)).isGreaterThan(quantity('1P'))" is new or changed
   reason: No rate of up to 64 characters with such an exponent was in the range. The rule only refuses it sooner.
 - from: v0.12.0
   crd: ciliumnetworkdrivernetworks.cilium.io
   version: v2alpha1
   field: spec.bandwidth.ingress
   what: >-
-    the validation rule "!string(self).matches('[eE][-+]?0*[1-9][0-9]{2}') && !quantity(string(self)).isLessThan(quantity('1k')) && !quantity(string(self)).isGreaterThan(quantity('1P'))" is new or changed
+    the validation rule "!string(self).matches('[eE][-+]?0*[1-9][0-9]{2}') && isQuantity(string(self)) && !quantity(string(self)).isLessThan(quantity('1k')) && !quantity(string(self)).isGreaterThan(quantity('1P'))" is new or changed
   reason: No rate of up to 64 characters with such an exponent was in the range. The rule only refuses it sooner.
 - from: v0.12.0
   crd: ciliumnetworkdrivernetworks.cilium.io

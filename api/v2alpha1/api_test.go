@@ -84,6 +84,13 @@ func TestAPI(t *testing.T) {
 				requireDryRunResult(t, networks, decode(t, v2alpha1.NetworkKind, test.Node(), test.YAML, "spec"), "", field)
 			})
 		}
+		t.Run("a rate with a unit gets the plain hint", func(t *testing.T) {
+			object := decode(t, v2alpha1.NetworkKind, "a",
+				`{namespaceSelector: {}, bandwidth: {egress: 100Mbit}}`, "spec")
+			_, err := networks.Create(t.Context(), &unstructured.Unstructured{Object: object}, metav1.CreateOptions{})
+			require.ErrorContains(t, err, "must be 1k to 1P bits per second, such as 100M")
+			require.NotContains(t, err.Error(), "regular expression")
+		})
 	})
 	t.Run("addresses", func(t *testing.T) {
 		addresses := client.Resource(v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.AddressResource))

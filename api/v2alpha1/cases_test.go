@@ -85,6 +85,8 @@ interface: {sysctlIPv4: {arp_filter: "1"}, sysctlIPv6: {router_solicitations: "-
   bandwidth: {egress: 1k, ingress: 1000000000000000}, addressReuse: {mode: PodName}, routes: [{to: "ff00::/8"}]}`},
 	{Name: "millibits", YAML: `{namespaceSelector: {}, bandwidth: {egress: 10m}}`, Field: "spec.bandwidth.egress"},
 	{Name: "rate too high", YAML: `{namespaceSelector: {}, bandwidth: {ingress: 2P}}`, Field: "spec.bandwidth.ingress"},
+	{Name: "rate with a unit", YAML: `{namespaceSelector: {}, bandwidth: {egress: 100Mbit}}`,
+		Field: "spec.bandwidth.egress", SchemaOnly: true},
 	{Name: "rate with an exponent", YAML: `{namespaceSelector: {}, bandwidth: {egress: "1e009", ingress: "1E+15"}}`},
 	{Name: "huge exponent", YAML: `{namespaceSelector: {}, bandwidth: {egress: "1e999999999"}}`,
 		Field: "spec.bandwidth.egress", SchemaOnly: true},

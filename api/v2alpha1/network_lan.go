@@ -19,7 +19,7 @@ type NetworkBandwidth struct {
 	// +optional
 	// +kubebuilder:validation:XIntOrString
 	// +kubebuilder:validation:MaxLength=64
-	// +kubebuilder:validation:XValidation:rule="!string(self).matches('[eE][-+]?0*[1-9][0-9]{2}') && !quantity(string(self)).isLessThan(quantity('1k')) && !quantity(string(self)).isGreaterThan(quantity('1P'))",message="must be 1k to 1P bits per second, such as 100M"
+	// +kubebuilder:validation:XValidation:rule="!string(self).matches('[eE][-+]?0*[1-9][0-9]{2}') && isQuantity(string(self)) && !quantity(string(self)).isLessThan(quantity('1k')) && !quantity(string(self)).isGreaterThan(quantity('1P'))",message="must be 1k to 1P bits per second, such as 100M"
 	Egress *resource.Quantity `json:"egress,omitempty"`
 
 	// ingress limits what the pod receives, in bits per second.
@@ -27,7 +27,7 @@ type NetworkBandwidth struct {
 	// +optional
 	// +kubebuilder:validation:XIntOrString
 	// +kubebuilder:validation:MaxLength=64
-	// +kubebuilder:validation:XValidation:rule="!string(self).matches('[eE][-+]?0*[1-9][0-9]{2}') && !quantity(string(self)).isLessThan(quantity('1k')) && !quantity(string(self)).isGreaterThan(quantity('1P'))",message="must be 1k to 1P bits per second, such as 100M"
+	// +kubebuilder:validation:XValidation:rule="!string(self).matches('[eE][-+]?0*[1-9][0-9]{2}') && isQuantity(string(self)) && !quantity(string(self)).isLessThan(quantity('1k')) && !quantity(string(self)).isGreaterThan(quantity('1P'))",message="must be 1k to 1P bits per second, such as 100M"
 	Ingress *resource.Quantity `json:"ingress,omitempty"`
 }
 
