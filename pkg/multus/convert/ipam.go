@@ -96,7 +96,7 @@ func (a *addressing) addRange(f *fields, key, cidr string, from, to netip.Addr) 
 		f.fail(key, "%s to %s is not a range in %s", r.From(), r.To(), s.cidr)
 	}
 	if prefix != s.cidr && !from.IsValid() {
-		f.changed(key, "%s is written as %s, and allocation starts at the beginning of that subnet", prefix, s.cidr)
+		f.changed(key, "%s is written as %s, so the range includes the beginning of that subnet", prefix, s.cidr)
 	}
 	s.ranges.AddRange(r)
 	return s
