@@ -9,20 +9,23 @@ VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo unknown)
 # exceptions are the race detector and the released agent.
 export CGO_ENABLED := 0
 # grpcnotrace omits the debug pages of gRPC, whose templates keep the linker from removing unused code.
-export GOFLAGS := $(GOFLAGS) -trimpath -tags=grpcnotrace
+# No program keeps its DWARF data, so the compiler writes none. The compiler and the linker collect garbage late, up to a
+# bound on their memory. Together, these two settings save a third of the time of a first build.
+export GOFLAGS := $(GOFLAGS) -trimpath -tags=grpcnotrace -gcflags=all=-dwarf=false '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB'
 GOBUILD := $(GO) build -ldflags "-s -w -funcalign 16 -X github.com/cilium/networkdriver/pkg/version.Version=$(VERSION)"
 # The agent runs on every node, is idle most of the time, and its code is most of its memory. SMALL turns off inlining
 # in libraries, which makes the code a tenth smaller. INLINED are the exceptions: libraries that compute; our own
 # packages, where inlining removes the crash points; and os and netlink, which would otherwise allocate 64 KiB on the
 # heap for each read from a netlink socket.
+NO_INLINING := '-gcflags=all=-l -dwarf=false'
 INLINED := runtime/... internal/... crypto/... sync/... math/... encoding/binary os github.com/vishvananda/netlink/... github.com/cilium/networkdriver/...
-SMALL := -gcflags=all=-l $(patsubst %,-gcflags=%=,$(INLINED))
+SMALL := $(NO_INLINING) $(patsubst %,-gcflags=%=-dwarf=false,$(INLINED))
 # $(call programs,FLAGS) builds all programs but those that match OMIT.
 OMIT :=
 programs = $(GOBUILD) $(1) $(SMALL) ./cmd/cilium-agent && $(GOBUILD) $(1) $(filter-out %/cilium-agent $(OMIT),$(wildcard ./cmd/*))
 # make lint runs go vet once for all packages.
 GOTEST := $(GO) test -vet=off
-# LAZY_GC saves CPU time in tests that run API servers or Helm. The compiler keeps its default, to limit its memory.
+# LAZY_GC saves CPU time in tests that run API servers or Helm.
 LAZY_GC := -exec 'env GOGC=400'
 LAB := bin/lab
 SUITE := bin/suite
@@ -218,10 +221,13 @@ setup-browser: ## Like setup, and install the browser for the tests of the devic
 check: ## Run the quick checks: lint, generated files, compatibility, unit tests and a short simulation. Needs no root.
 	@test/steps.sh lint check-generate test-compat "test-unit IF_ROOT=" test-simulation-short
 
+# The tests against an API server mostly wait, so they run beside the others. They start after lint, which compiles the
+# packages that both need, and after check-generate, which rewrites source files.
 .PHONY: test
 test: ## Run the quick checks, the tests against an API server, and the main job on one emulated node. Needs root.
 	@test/preflight.sh $@
-	@test/steps.sh setup-browser lint check-generate test-compat test-unit test-simulation-short test-integration test-main-job
+	@test/steps.sh setup-browser lint check-generate "test-integration lab &" test-compat test-unit test-simulation-short \
+		wait test-main-job
 
 .PHONY: test-all
 test-all: ## Test every feature once: make test, and then nodes that are namespaces, two emulated nodes, two servers, RDMA, and the real Cilium. Needs root.
@@ -312,7 +318,7 @@ test-unit: ## Run the unit, cell, manual and tool tests, and as root the privile
 # Without inlining, the compilation for the race detector takes a quarter less time.
 .PHONY: test-race
 test-race: ## Run the unit tests, or those of PACKAGES, with the race detector.
-	NETWORKDRIVER_REQUIRE=$(IF_ROOT) CGO_ENABLED=1 $(GOTEST) -race -gcflags=all=-l -p 3 $(or $(PACKAGES),$(UNIT))
+	NETWORKDRIVER_REQUIRE=$(IF_ROOT) CGO_ENABLED=1 $(GOTEST) -race $(NO_INLINING) -p 3 $(or $(PACKAGES),$(UNIT))
 
 # The emulator implements only a subset of netlink. The user namespace has no root user, so the privileged tests are
 # skipped; test-matrix runs them on an arm64 node.
@@ -414,8 +420,12 @@ test-cilium: $(HELM) $(LAB) ## Test the cells on Cilium's client, and the chart 
 .PHONY: lab-programs
 lab-programs: IMAGE_ARCHS = $(sort amd64 $(NETWORKDRIVER_LAB_ARCH))
 lab-programs: SMALL =
-lab-programs: images $(HELM) $(LAB)
+lab-programs: images $(HELM) lab
 	cp $(IMAGES)/linux-amd64/* bin/
+
+# Build Kubernetes, the container runtime and the nodes' disk.
+.PHONY: lab
+lab: $(LAB)
 	$(LAB) build
 
 # Install the chart on one emulated node and use the driver as a user does. Needs root.
@@ -441,10 +451,9 @@ last-release: bin/release
 .PHONY: faults-programs
 faults-programs: SMALL =
 faults-programs: TAGS := -tags=grpcnotrace,crashpoints
-faults-programs: bin/images $(HELM) $(LAB)
+faults-programs: bin/images $(HELM) lab
 	export GOOS=linux GOARCH=amd64 && $(call programs,$(TAGS) -buildvcs=false -o $(FAULTS)/linux-amd64/)
 	@bin/images --dir $(FAULTS) --tag $(IMAGE_TAG) --arch amd64
-	$(LAB) build
 
 .PHONY: test-faults
 test-faults: faults-programs ## Run the whole fault matrix, for hours. FAULTS_FLAGS="--only regexp --budget 20m --resume" runs a subset.
@@ -488,8 +497,7 @@ map-screenshot: ## Take the manual's picture of the device map in the lab.
 
 # Test the lab itself: reboots, power cuts and packet capture.
 .PHONY: test-lab
-test-lab: $(LAB)
-	$(LAB) build
+test-lab: lab
 	NETWORKDRIVER_REQUIRE=lab $(GOTEST) -count=1 -v -timeout 40m -run '^TestLab$$' ./test/lab
 
 ##@ Benchmarks
@@ -552,8 +560,7 @@ bench-node: ## On an emulated node: time to bind vfio-pci and to attach a physic
 	$(MAKE) test-e2e AREA=kernel E2E_FLAGS='-test.run NONE -test.bench OnNode -test.benchtime 1x'
 
 .PHONY: bench-lab
-bench-lab: build $(LAB) ## What the driver costs a pod, on an emulated node, as a table; BENCH_FLAGS="--compare DIR" for another build's agent beside it, "--kinds macvlan,none" for whereabouts alone. Half an hour.
-	$(LAB) build
+bench-lab: build lab ## What the driver costs a pod, on an emulated node, as a table; BENCH_FLAGS="--compare DIR" for another build's agent beside it, "--kinds macvlan,none" for whereabouts alone. Half an hour.
 	$(GO) run ./test/benchlab $(BENCH_FLAGS)
 
 ##@ Demo and clean-up

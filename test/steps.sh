@@ -3,19 +3,36 @@
 # Copyright Authors of the Cilium Network Driver
 #
 # steps.sh STEP...: run each step as the arguments of make, also after a failure, and print how long each step took.
+# A step that ends with "&" runs beside the following ones. The step "wait" awaits it, and prints its output.
 set -euo pipefail
 
-summary=()
-status=0
-row() { printf '%3d:%02d  %-6s %s' $(($1 / 60)) $(($1 % 60)) "$2" "$3"; }
-trap 'printf "\nmin:s   result step\n"; printf "%s\n" "${summary[@]}" "$(row $SECONDS "" total)"' EXIT
+summary=$(mktemp) beside=$(mktemp)
+row() { printf '%3d:%02d  %-6s %s\n' $(($1 / 60)) $(($1 % 60)) "$2" "$3"; }
+trap 'printf "\nmin:s   result step\n"; cat "$summary"; row $SECONDS "" total; rm -f "$summary" "$beside"' EXIT
 
-for step in "$@"; do
+# run STEP [PREFIX...]
+run() {
+  local step=$1 began=$SECONDS result=ok
+  shift
   echo "==> make $step"
-  began=$SECONDS
   # A step may set variables, as in "test-e2e AREA=gate", so it is split into words.
   # shellcheck disable=SC2086
-  if make --no-print-directory $step; then result=ok; else result=FAILED status=1; fi
-  summary+=("$(row $((SECONDS - began)) $result "$step")")
+  "$@" make --no-print-directory $step || result=FAILED
+  row $((SECONDS - began)) $result "$step" >>"$summary"
+}
+
+for step in "$@"; do
+  case $step in
+  *"&")
+    echo "==> make $step (its output follows later)"
+    # The shell makes a background command ignore Ctrl-C, and env undoes that.
+    run "${step% &}" env --default-signal=INT,QUIT >"$beside" 2>&1 &
+    ;;
+  wait)
+    wait
+    cat "$beside"
+    ;;
+  *) run "$step" ;;
+  esac
 done
-exit $status
+if grep -q FAILED "$summary"; then exit 1; fi

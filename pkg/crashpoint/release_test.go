@@ -29,10 +29,10 @@ func TestReleaseHasNone(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			program := filepath.Join(t.TempDir(), "cilium-agent")
-			// Use the Makefile's flags, but keep the symbols so that the test can inspect them.
-			cmd := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-tags="+tc.tags, "-o", program, "./cmd/cilium-agent")
+			// The Makefile's flags are in the environment. Keep the symbols, so that the test can inspect them.
+			cmd := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-ldflags=-w", "-tags="+tc.tags,
+				"-o", program, "./cmd/cilium-agent")
 			cmd.Dir = filepath.Join("..", "..")
-			cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-trimpath")
 			out, err := cmd.CombinedOutput()
 			require.NoError(t, err, string(out))
 			data, err := os.ReadFile(program)

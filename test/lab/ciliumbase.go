@@ -41,7 +41,7 @@ func (b *builder) ciliumBase(ctx context.Context, module ciliumModule, work stri
 		if err := run(ctx, filepath.Join(b.root, "tools"), goEnv, "go", "run", "./cilium/cmd/prepare", "--module", source); err != nil {
 			return err
 		}
-		build := []string{"build", "-trimpath", "-buildvcs=false", "-tags", buildTag, "-ldflags", "-s -w", "-o", dir + "/"}
+		build := []string{"build", "-buildvcs=false", "-ldflags", "-s -w", "-o", dir + "/"}
 		if err := errors.Join(
 			run(ctx, source, goEnv, "go", append(build, "./cilium-dbg", "./plugins/cilium-cni", "./cilium-health/responder")...),
 			run(ctx, b.root, goEnv, "go", append(build, "./test/lab/cmd/lab-clang")...)); err != nil {

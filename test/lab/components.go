@@ -65,7 +65,7 @@ func (b *builder) kube() component {
 		name:     "kube",
 		packages: []string{".", kubeletPackage},
 		// No other component uses these packages. Without inlining, some of them compile 40 % faster.
-		gcflags: "k8s.io/kubernetes/...=-l",
+		gcflags: "k8s.io/kubernetes/...=-l -dwarf=false",
 		ldflags: fmt.Sprintf("-X %s.gitVersion=v%s -X %s.gitMajor=1 -X %s.gitMinor=%s", pkg, v, pkg, pkg, minor),
 		links:   map[string]string{},
 	}
@@ -156,7 +156,10 @@ func (b *builder) build(ctx context.Context, c component) (string, error) {
 	}
 	return b.cache.Ensure(ctx, a, func(ctx context.Context, out string) error {
 		b.progress.step("compiling %s %s", c.name, c.version)
-		args := []string{"build", "-modfile", c.modfile(), "-trimpath", "-ldflags", strings.TrimSpace("-s -w " + c.ldflags), "-gcflags", c.gcflags, "-o", out + "/"}
+		args := []string{"build", "-modfile", c.modfile(), "-ldflags", strings.TrimSpace("-s -w " + c.ldflags), "-o", out + "/"}
+		if c.gcflags != "" {
+			args = append(args, "-gcflags", c.gcflags)
+		}
 		args = append(args, "-tags", strings.TrimSuffix(buildTag+","+c.tags, ","))
 		if err := run(ctx, b.source(c), slices.Concat(goEnv, c.env), "go", append(args, c.packages...)...); err != nil {
 			return err
@@ -170,9 +173,12 @@ func (b *builder) build(ctx context.Context, c component) (string, error) {
 	})
 }
 
-// buildTag is the tag that the Makefile uses for all programs. With the same flags and module versions, shared packages
-// are compiled only once.
-const buildTag = "grpcnotrace"
+// buildTag and buildFlags are those of the Makefile. With the same flags and module versions, shared packages are
+// compiled only once.
+const (
+	buildTag   = "grpcnotrace"
+	buildFlags = "-trimpath -tags=" + buildTag + " -gcflags=all=-dwarf=false '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB'"
+)
 
 // goEnv keeps the user's own Go settings out of the build.
-var goEnv = []string{"CGO_ENABLED=0", "GOFLAGS=", "GOWORK=off"}
+var goEnv = []string{"CGO_ENABLED=0", "GOFLAGS=" + buildFlags, "GOWORK=off"}

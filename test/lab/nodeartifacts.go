@@ -212,7 +212,7 @@ func (b *builder) program(ctx context.Context, pkg string) (string, error) {
 	dir := b.cache.Path(cache.Artifact{Name: "programs", Inputs: []string{b.root, b.opts.Arch}})
 	path := filepath.Join(dir, filepath.Base(pkg))
 	return path, run(ctx, b.root, append([]string{"GOARCH=" + b.opts.Arch}, goEnv...),
-		"go", "build", "-trimpath", "-buildvcs=false", "-tags", buildTag, "-ldflags", "-s -w", "-o", path, pkg)
+		"go", "build", "-buildvcs=false", "-ldflags", "-s -w", "-o", path, pkg)
 }
 
 // initrd packs the node's first program and the modules that it needs to find

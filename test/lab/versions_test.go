@@ -186,3 +186,12 @@ func TestFits(t *testing.T) {
 		require.ErrorContains(t, l.fits(opts), "stop it first", "%+v", opts)
 	}
 }
+
+// With other flags, the lab would compile Kubernetes' libraries a second time.
+func TestBuildFlagsAreThoseOfTheMakefile(t *testing.T) {
+	root, err := moduleRoot()
+	require.NoError(t, err)
+	makefile, err := os.ReadFile(filepath.Join(root, "Makefile"))
+	require.NoError(t, err)
+	require.Contains(t, string(makefile), "export GOFLAGS := $(GOFLAGS) "+buildFlags+"\n")
+}

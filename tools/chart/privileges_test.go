@@ -28,11 +28,15 @@ func TestCapabilities(t *testing.T) {
 		find = "TestNamespaceOfAnotherUsersProcess"
 	)
 	programs := map[string]string{}
-	for test, pkg := range map[string]string{
-		move: "pkg/networkdriver/podnet", tell: "pkg/networkdriver/podnet", hear: "pkg/networkdriver/podnet", find: "pkg/kernel/netnamespace",
+	for pkg, tests := range map[string][]string{
+		"pkg/networkdriver/podnet": {move, tell, hear},
+		"pkg/kernel/netnamespace":  {find},
 	} {
-		programs[test] = filepath.Join(t.TempDir(), test)
-		build := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", programs[test], "./"+pkg)
+		program := filepath.Join(t.TempDir(), "tests")
+		for _, test := range tests {
+			programs[test] = program
+		}
+		build := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", program, "./"+pkg)
 		build.Dir = "../.." // the packages' tests need their own module's dependencies
 		build.Env = append(os.Environ(), "CGO_ENABLED=0")
 		out, err := build.CombinedOutput()
