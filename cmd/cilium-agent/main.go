@@ -40,6 +40,8 @@ func main() {
 		infrastructure,
 		networkdriver.Cell,
 	)
+	cmd.AddCommand(networkdriver.CleanupCommand())
+	cmd.CompletionOptions.DisableDefaultCmd = true
 	if err := cmd.Execute(); err != nil {
 		os.Exit(1)
 	}

@@ -164,11 +164,10 @@ func newAgent(p Params) (_ *agent, err error) {
 	if err != nil {
 		return nil, err
 	}
-	bootID, err := os.ReadFile(bootIDPath)
+	a.bootID, err = readBootID()
 	if err != nil {
-		return nil, fmt.Errorf("read the kernel's boot id: %w", err)
+		return nil, err
 	}
-	a.bootID = strings.TrimSpace(string(bootID))
 	a.hostNetNS, err = executor.HostNetNS()
 	if err != nil {
 		return nil, err
@@ -225,6 +224,14 @@ func newAgent(p Params) (_ *agent, err error) {
 		Lock: journal.NewNodeLock(a.newJournal(""), phases), NewJournal: a.newJournal, NewSession: a.newSession,
 	})
 	return a, nil
+}
+
+func readBootID() (string, error) {
+	bootID, err := os.ReadFile(bootIDPath)
+	if err != nil {
+		return "", fmt.Errorf("read the kernel's boot id: %w", err)
+	}
+	return strings.TrimSpace(string(bootID)), nil
 }
 
 // observeAnnotations passes on what the operator has written on the NodeConfig, which may be nil.

@@ -8,6 +8,7 @@
 //   - agent.go builds the parts that need no NodeConfig, among them the main loop in package controller.
 //   - session.go builds the parts that need the driver's name. The controller calls it once that name is known.
 //   - jobs.go and session_jobs.go list the jobs, each with the phase of the start that it needs; see package phase.
+//   - cleanup.go has the command that removes an uninstalled driver from a node.
 //
 // Data flows one way. The node config selects the device managers, which fill the inventory. Pools turn the inventory
 // into ResourceSlices. kubelet's calls prepare the devices of claims, and the runtime's events move their links into
@@ -20,6 +21,7 @@ import (
 
 	"github.com/cilium/hive/cell"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dummy"
@@ -42,16 +44,7 @@ var Cell = cell.Module(
 
 	// The device kinds. The manager of each kind discovers its devices, sets them up for a claim, and frees them.
 	cell.ProvidePrivate(func(managers *netmanager.Host, cilium *ciliumvlan.Detector) builtinKindsOut {
-		bindings := &vfio.Node{}
-		return builtinKinds(
-			sriov.Kind(managers, bindings),         // SR-IOV virtual functions (VFs), and their VLANs
-			dummy.Kind(),                           // dummy interfaces, for tests
-			subinterface.Macvlan(managers, cilium), // macvlan subinterfaces of a shared NIC
-			subinterface.IPvlan(managers, cilium),  // ipvlan subinterfaces of a shared NIC
-			netdev.Kind(managers, bindings),        // physical NICs
-			subinterface.Bridge(managers, cilium),  // ports of a Linux bridge
-			subinterface.IPoIB(managers),           // child interfaces of an InfiniBand port
-		)
+		return builtinKinds(ownKinds(managers, cilium)...)
 	}),
 	// The node's network managers, such as NetworkManager, which the kinds keep off their interfaces.
 	cell.ProvidePrivate(func(c Config) *netmanager.Host { return netmanager.New(c.HostRunDir) }),
@@ -73,3 +66,17 @@ var Cell = cell.Module(
 	// starts its sandbox. The DRA plugin publishes ResourceSlices, and serves kubelet's Prepare and Unprepare.
 	cell.Invoke(register),
 )
+
+// ownKinds returns the driver's own kinds of devices, in the order in which their managers start.
+func ownKinds(managers *netmanager.Host, cilium *ciliumvlan.Detector) []device.Kind {
+	bindings := &vfio.Node{}
+	return []device.Kind{
+		sriov.Kind(managers, bindings),         // SR-IOV virtual functions (VFs), and their VLANs
+		dummy.Kind(),                           // dummy interfaces, for tests
+		subinterface.Macvlan(managers, cilium), // macvlan subinterfaces of a shared NIC
+		subinterface.IPvlan(managers, cilium),  // ipvlan subinterfaces of a shared NIC
+		netdev.Kind(managers, bindings),        // physical NICs
+		subinterface.Bridge(managers, cilium),  // ports of a Linux bridge
+		subinterface.IPoIB(managers),           // child interfaces of an InfiniBand port
+	}
+}

@@ -42,5 +42,5 @@ func TestWalk(t *testing.T) {
 func TestOrderOfTheManual(t *testing.T) {
 	files := walkedPages(t, root)
 	require.Equal(t, []string{"Documentation/install.md", "Documentation/quickstart.md"}, files[:2])
-	require.Equal(t, []string{"Documentation/operate/operate.md", "README.md"}, files[len(files)-2:])
+	require.Equal(t, []string{"Documentation/operate/uninstall.md", "README.md"}, files[len(files)-2:])
 }

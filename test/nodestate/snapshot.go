@@ -143,6 +143,18 @@ func readNode(ctx context.Context, n *lab.Node) (Snapshot, error) {
 	return s, nil
 }
 
+// ReadLeftovers lists what only the driver puts on a node: each path with its name, and kubelet's prepared claims. It
+// needs no agent.
+func ReadLeftovers(ctx context.Context, n *lab.Node) ([]string, error) {
+	out, err := n.Run(ctx, `find /run/cilium* /run/cdi /run/udev/rules.d /run/systemd/network /opt /sys/fs/bpf \
+  /var/lib/kubelet/plugins /var/lib/kubelet/plugins_registry 2>/dev/null | grep -E 'network-?driver' || true`)
+	if err != nil {
+		return nil, err
+	}
+	s, err := readNode(ctx, n)
+	return append(strings.Fields(out), s.Prepared...), err
+}
+
 // Slices returns the devices that the node publishes, by pool. It contacts only the API server.
 func (r *Reader) Slices(ctx context.Context) (map[string][]resourceapi.Device, error) {
 	list, err := r.Client.ResourceV1().ResourceSlices().List(ctx, metav1.ListOptions{

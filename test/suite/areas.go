@@ -111,6 +111,7 @@ func clusters() []cluster {
 			{name: "ndev", inChart: []string{"TestConnectivity", "TestClusterCheck", "TestDiagnosis"}},
 			{name: "policy", inChart: []string{"TestPolicy", "TestPolicyForGuest"}},
 			{name: "multus", inChart: []string{"TestMultus", "TestMigratedPods", "TestBridge"}},
+			{name: "uninstall", inChart: []string{"TestUninstall"}},
 			// The installer's first run needs a cluster without a release.
 			{name: "install", inChart: []string{"TestOwnCluster"}},
 		}},

@@ -109,7 +109,7 @@ var mayLack = map[string]bool{
 	"appArmorProfile": true, "seLinuxOptions": true, "updateStrategy": true, "nodeSelector": true, "affinity": true, "tolerations": true,
 	"namesInMetrics": true, "networkPolicy": true, "hostNetwork": true, "runbookBaseURL": true, "networkManagers": true,
 	"resources": true, "podAnnotations": true, "podLabels": true, "services": true, "multusAnnotations": true,
-	"clusterCIDRs": true, "talosDefaultDHCPOff": true,
+	"clusterCIDRs": true, "talosDefaultDHCPOff": true, "cleanup": true,
 	"securityContextConstraints": true, "ciliumVLANBypass": true, "refusedRuntimeHandlers": true,
 }
 

@@ -7,6 +7,13 @@ networkDriver:
   # Install the driver. If false, the chart creates no objects.
   enabled: false
 
+cleanup:
+  # Run a pod on each node that removes what an uninstalled driver has left. Not with `networkDriver.enabled`, and not
+  # inside Cilium.
+  enabled: false
+  # The PFs whose VFs the cleanup removes, whoever has created them.
+  removeVFs: []
+
 # Every `spec.driverName` that the cluster's NodeConfigs use. The admission policies limit the agents to these drivers
 # and validate claim parameters for them. An agent can register with kubelet only under these names and
 # the default one.

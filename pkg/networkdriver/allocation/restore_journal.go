@@ -12,7 +12,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/claiminfo"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -110,24 +109,7 @@ func (r *Restorer) rowOf(e *journal.Entry) (row *tables.DRAAllocation, err error
 		return nil, problem.Errorf("it belongs to driver %s, but this is %s", e.Driver, r.DriverName).
 			Fix("restart the agent under the former driverName until the pods that have its devices are gone")
 	}
-	manager := r.managers[e.Manager]
-	if manager == nil {
-		return nil, fmt.Errorf("it names device manager %.64q, which this agent does not have", e.Manager)
-	}
-	store := device.UncommittedJournal
-	if e.Committed {
-		store = device.Journal
-	}
-	dev, err := manager.Decode(e.Device, store)
-	if err != nil {
-		return nil, err
-	}
-	if name := dev.IfName(); name != e.Name {
-		return nil, fmt.Errorf("it has device %.64q", name)
-	}
-	row = e.Row(dev)
-	row.State = tables.StateUnlocated
-	return row, nil
+	return e.Restore(r.managers)
 }
 
 // isHeldByEntryPod reports whether the claim, which may be nil, holds the device for the pod that the entry names. The

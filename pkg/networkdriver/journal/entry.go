@@ -13,6 +13,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/strictjson"
@@ -117,6 +118,28 @@ func (e *Entry) Row(device types.Device) *tables.DRAAllocation {
 		PodClaim:          e.PodClaim,
 		IndexBeforeRebind: e.IndexBeforeRebind,
 	}
+}
+
+// Restore decodes the entry's device with its manager, and returns its row. It changes nothing on the node.
+func (e *Entry) Restore(managers map[types.DeviceManagerType]device.Manager) (*tables.DRAAllocation, error) {
+	manager := managers[e.Manager]
+	if manager == nil {
+		return nil, fmt.Errorf("it names device manager %.64q, which this agent does not have", e.Manager)
+	}
+	store := device.UncommittedJournal
+	if e.Committed {
+		store = device.Journal
+	}
+	dev, err := manager.Decode(e.Device, store)
+	if err != nil {
+		return nil, err
+	}
+	if name := dev.IfName(); name != e.Name {
+		return nil, fmt.Errorf("it has device %.64q", name)
+	}
+	row := e.Row(dev)
+	row.State = tables.StateUnlocated
+	return row, nil
 }
 
 // TableHeader implements [statedb.TableWritable].

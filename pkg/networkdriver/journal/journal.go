@@ -194,12 +194,25 @@ func (j *Journal) Entries() []*Entry { return statedb.Collect(j.Table.All(j.DB.R
 
 // Save writes the entry for the row's device and returns once the file is durable. For committed, see [Entry.Committed].
 func (j *Journal) Save(row *tables.DRAAllocation, committed bool) error {
+	return j.saveAs(j.DriverName, j.NodeName, row, committed)
+}
+
+// Uncommit saves the row of a device that has an entry as uncommitted, under the driver and the node of that entry.
+func (j *Journal) Uncommit(row *tables.DRAAllocation) error {
+	e, _, found := j.Table.Get(j.DB.ReadTxn(), ByName(row.DeviceName))
+	if !found {
+		return fmt.Errorf("device %s has no journal entry", row.DeviceName)
+	}
+	return j.saveAs(e.Driver, e.Node, row, false)
+}
+
+func (j *Journal) saveAs(driver, node string, row *tables.DRAAllocation, committed bool) error {
 	encoded, err := device.From(row.PreparedDevice).Encode(device.Journal)
 	if err != nil {
 		return fmt.Errorf("encode device %s for the journal: %w", row.DeviceName, err)
 	}
 	e := &Entry{
-		Version: version, Driver: j.DriverName, Node: j.NodeName, Pool: row.Pool, BootID: j.BootID,
+		Version: version, Driver: driver, Node: node, Pool: row.Pool, BootID: j.BootID,
 		Name: row.DeviceName, ShareID: row.ShareID, Manager: row.Manager, Device: encoded,
 		ClaimNamespace: row.ClaimNamespace, ClaimName: row.ClaimName, ClaimUID: row.ClaimUID,
 		PodName: row.PodName, PodUID: row.PodUID, Request: row.Request, Config: row.Config, PodClaim: row.PodClaim,

@@ -32,11 +32,14 @@ type lastUplinks struct {
 	known map[string]string
 }
 
+// UplinksDir is the subdirectory of the journal directory that has the files of [lastUplinks].
+const UplinksDir = "uplinks"
+
 func uplinksDir(journalDir string) string {
 	if journalDir == "" {
 		return ""
 	}
-	return filepath.Join(journalDir, "uplinks")
+	return filepath.Join(journalDir, UplinksDir)
 }
 
 // get returns "" for a bridge that has had no uplink.

@@ -11,6 +11,8 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/vishvananda/netlink"
+
 	"github.com/cilium/networkdriver/pkg/k8s/configs/poolfilter"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/rescan"
@@ -52,6 +54,26 @@ func (m *Manager) sweep(ctx context.Context) error {
 		return m.kernel.sweepBridges(ctx)
 	}
 	return m.kernel.sweepVLANs(ctx, m.resolvedParents())
+}
+
+// RemoveUnused deletes the driver's bridges or VLAN interfaces that nothing uses, on any parent. No other manager may
+// run meanwhile, because the kinds share no lock.
+func (m *Manager) RemoveUnused(ctx context.Context) error {
+	if m.kernel.isForBridges() {
+		return m.kernel.sweepBridges(ctx)
+	}
+	h, err := m.kernel.openHost()
+	if err != nil {
+		return err
+	}
+	defer h.Close()
+	links, err := h.List()
+	for _, l := range links {
+		if v, ok := l.(*netlink.Vlan); ok {
+			err = errors.Join(err, m.kernel.sweepVLAN(ctx, h, v))
+		}
+	}
+	return err
 }
 
 // scan finds the parents. A parent that is missing, down or without a carrier is skipped with a cause, so that the

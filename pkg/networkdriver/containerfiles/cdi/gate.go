@@ -6,6 +6,7 @@ package cdi
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -177,12 +178,25 @@ func (f *Files) write(claim kubetypes.UID, o *openGate) error {
 // CloseOtherGates closes the gates of all claims except the given ones. Such gates are left by an agent that was
 // killed, or by a previous boot if the directory is persistent.
 func (f *Files) CloseOtherGates(claims []kubetypes.UID) {
-	prefix, suffix, _ := strings.Cut(filepath.Base(f.path("*")), "*")
-	for _, claim := range append(f.claimsIn(f.Dir, prefix, suffix), f.claimsIn(f.GateDir, "", gatehook.Suffix)...) {
+	for _, claim := range append(f.claimsWithSpec(), f.claimsIn(f.GateDir, "", gatehook.Suffix)...) {
 		if !slices.Contains(claims, claim) {
 			f.CloseGate(claim)
 		}
 	}
+}
+
+// RemoveSpecs removes the CDI spec files of a driver that has no agent any more.
+func RemoveSpecs(log *slog.Logger, dir, driver string) (err error) {
+	f := NewFiles(Params{Logger: log, Dir: dir, Driver: driver})
+	for _, claim := range f.claimsWithSpec() {
+		err = errors.Join(err, os.Remove(f.path(claim)))
+	}
+	return err
+}
+
+func (f *Files) claimsWithSpec() []kubetypes.UID {
+	prefix, suffix, _ := strings.Cut(filepath.Base(f.path("*")), "*")
+	return f.claimsIn(f.Dir, prefix, suffix)
 }
 
 // claimsIn returns the claims that have a file named prefix + UID + suffix in dir.

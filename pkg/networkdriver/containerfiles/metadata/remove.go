@@ -31,6 +31,19 @@ func (f *Files) RemoveOthers(claims []tables.ClaimRef) {
 	})
 }
 
+// RemoveAll removes all files of a driver that has no agent any more.
+func RemoveAll(cdiDir, pluginDir, driver string) error {
+	f := New(Params{Driver: driver, CDIDir: cdiDir, PluginDir: pluginDir})
+	names, err := f.list(cdiDir)
+	for _, name := range names {
+		if _, ours := f.claimOf(strings.TrimPrefix(name, ".")); ours {
+			err = errors.Join(err, os.Remove(filepath.Join(cdiDir, name)))
+		}
+	}
+	return errors.Join(err,
+		os.RemoveAll(filepath.Join(pluginDir, metadataDir)), os.RemoveAll(filepath.Join(pluginDir, backupDir)))
+}
+
 // removeAll removes the claim directories whose names match dirs, and the CDI spec files whose claim UIDs match specs.
 func (f *Files) removeAll(dirs func(string) bool, specs func(kubetypes.UID) bool) {
 	var errs []error

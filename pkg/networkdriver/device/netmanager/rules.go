@@ -143,6 +143,16 @@ func (h *Host) CoverVFs(addresses []string) {
 	h.write(vfRules, rules.String())
 }
 
+// RemoveFiles removes the files that an agent has written, which it recognizes by their first line.
+func (h *Host) RemoveFiles() (err error) {
+	for _, file := range []string{linkRules, vfRules, networkFile} {
+		if strings.HasPrefix(h.read(file), header) {
+			err = errors.Join(err, os.Remove(filepath.Join(h.run, file)))
+		}
+	}
+	return err
+}
+
 // write gives a file its content, or removes the file if that is empty. A failure is a problem of the node.
 func (h *Host) write(file, content string) {
 	path := filepath.Join(h.run, file)

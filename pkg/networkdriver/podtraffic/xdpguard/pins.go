@@ -86,6 +86,15 @@ func (p *program) pin(dir string) error {
 	return p.link.Pin(filepath.Join(dir, linkPin))
 }
 
+// Unpin detaches the program that an agent has left in the first of the paths that is a BPF file system.
+func Unpin(bpffs ...string) error {
+	dir, err := findPinDir(bpffs)
+	if errors.Is(err, errNoBPFFS) {
+		return nil
+	}
+	return unpin(dir)
+}
+
 // unpin removes the pins and their directory.
 func unpin(dir string) error {
 	for _, name := range []string{linkPin, mapPin, ""} {
