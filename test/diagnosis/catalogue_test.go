@@ -118,7 +118,7 @@ func TestEveryReasonHasARow(t *testing.T) {
 	}
 	page, err := os.ReadFile("../../Documentation/reference/reference.md")
 	require.NoError(t, err)
-	tables := regexp.MustCompile(`(?s)\n## Conditions\n.*\n## What is restored\n`).Find(page)
+	tables := regexp.MustCompile(`(?s)\n## Conditions\n.*\n## Flags\n`).Find(page)
 	withoutMeaning := regexp.MustCompile(`(?m)^\|[^|]*\|( (\x60\w+\x60,? )+\|)?`).FindAllString(string(tables), -1)
 	var documented []string
 	for _, m := range regexp.MustCompile("`([a-z]*[A-Z]\\w+)`").FindAllStringSubmatch(strings.Join(withoutMeaning, ""), -1) {

@@ -1,6 +1,6 @@
 # The reasons of events and conditions that no row causes.
 - because: These are types of conditions, or report that something works.
-  reasons: [Degraded, ContainerGate, Untagged, SharedVLAN, OtherNamespaces,
+  reasons: [Degraded, Reconciling, Stalled, ContainerGate, Untagged, SharedVLAN, OtherNamespaces,
     PrefixesAssigned, Resolved, NotSeen, Configured, NoConflict, VLAN, Assigned,
     NoVLAN, DeviceHealthy, ConflictResolved, Converted, ConvertedWithChanges, TakenOver, LeaderElection, Enforced,
     LearnedAddresses, RouterAdvertisement, DNSServers, DHCPLease]
