@@ -160,12 +160,15 @@ func TestAPILeaderKilled(t *testing.T) {
 	require.LessOrEqual(t, len(seen["first"]), 2, "Configuring at most once, then Configured: %v", seen)
 	require.Equal(t, []string{v2alpha1.ReasonConfigurationConflict}, seen["second"], "%v", seen)
 	require.Equal(t, count, length())
-	events := map[watch.EventType]int{}
-	for range count {
-		events[(<-watched.ResultChan()).Type]++
+	// The operator also writes each status, which has the cluster's ranges, and may begin before the last creation.
+	for created := 0; created < count; {
+		event := <-watched.ResultChan()
+		require.Contains(t, []watch.EventType{watch.Added, watch.Modified}, event.Type, "no node config is deleted")
+		require.EqualValues(t, 1, event.Object.(metav1.Object).GetGeneration(), "no node config gets another spec")
+		if event.Type == watch.Added {
+			created++
+		}
 	}
-	require.Equal(t, map[watch.EventType]int{watch.Added: count}, events,
-		"each node config is created once, and never updated or deleted")
 
 	// The surviving replica serves its tables on its socket.
 	raw, err := debugapi.NewClient(other.socket).DumpTable(t.Context(), config.NodeConfigTableName)
