@@ -539,7 +539,7 @@ rules:
   verbs: [create]
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
-  resourceNames: [cilium-network-driver-operator, cilium-network-driver-networks, cilium-network-driver-services]
+  resourceNames: [cilium-network-driver-operator]
   verbs: [get, update]
 - apiGroups: ["", events.k8s.io]
   resources: [events]

@@ -1663,10 +1663,6 @@ rules:
   resources: [secrets]
   resourceNames: [cilium-network-driver-multus]
   verbs: [get, update]
-- apiGroups: [coordination.k8s.io]
-  resources: [leases]
-  resourceNames: [cilium-network-driver-multus]
-  verbs: [get, update]
 ---
 # Events about cluster-scoped objects, such as ClusterConfigs and NodeConfigs, go to the default namespace.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -1707,7 +1703,7 @@ rules:
   verbs: [create]
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
-  resourceNames: [cilium-network-driver-operator, cilium-network-driver-networks, cilium-network-driver-services]
+  resourceNames: [cilium-network-driver-operator]
   verbs: [get, update]
 - apiGroups: ["", events.k8s.io]
   resources: [events]

@@ -183,10 +183,6 @@ rules:
   resources: [secrets]
   resourceNames: [cilium-network-driver-multus]
   verbs: [get, update]
-- apiGroups: [coordination.k8s.io]
-  resources: [leases]
-  resourceNames: [cilium-network-driver-multus]
-  verbs: [get, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

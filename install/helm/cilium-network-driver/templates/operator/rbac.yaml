@@ -128,10 +128,9 @@ rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [create]
-{{- /* An operator of release 0.11.0 leads only while it holds all of these leases, and that of multus.yaml. */}}
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
-  resourceNames: [cilium-network-driver-operator, cilium-network-driver-networks, cilium-network-driver-services]
+  resourceNames: [cilium-network-driver-operator]
   verbs: [get, update]
 - apiGroups: ["", events.k8s.io]
   resources: [events]
