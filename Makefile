@@ -60,7 +60,7 @@ RELEASE := _out/release
 RELEASE_PROGRAMS := _out/release-programs
 # RELEASE_CACHE is the Go build cache for a release.
 RELEASE_CACHE ?= $(shell $(GO) env GOCACHE)
-LAST_RELEASE := _out/last-release
+RELEASED_TREE = _out/released$(RELEASED)
 FAULTS := _out/faults
 DOCS := _out/docs
 DOCS_BASE ?= /
@@ -113,7 +113,7 @@ INSTALL_BUILD = $(MAKE) --no-print-directory install-files VERSION=v$(PUSH_VERSI
 .PHONY: install
 install: need-registry bin/release ## Install or upgrade the driver in the current cluster through REGISTRY, and install the kubectl plugin.
 	@bin/release install --registry "$(REGISTRY)" --dir $(PUSH) --from "$(FROM)" --arch "$(IMAGE_ARCHS)" \
-		--values "$(VALUES)" --plugin bin/kubectl-ndev --plugin-dir "$(PLUGIN_DIR)" $(INSTALL_BUILD)
+		--values "$(VALUES)" --confirm "$(CONFIRM)" --plugin bin/kubectl-ndev --plugin-dir "$(PLUGIN_DIR)" $(INSTALL_BUILD)
 
 # This comes before bin/release, whose first build takes minutes.
 .PHONY: need-registry
@@ -221,13 +221,13 @@ setup-browser: ## Like setup, and install the browser for the tests of the devic
 check: ## Run the quick checks: lint, generated files, compatibility, unit tests and a short simulation. Needs no root.
 	@test/steps.sh lint check-generate test-compat "test-unit IF_ROOT=" test-simulation-short
 
-# The tests against an API server mostly wait, so they run beside the others. They start after lint, which compiles the
-# packages that both need, and after check-generate, which rewrites source files.
+# The lab is built in the time for which the unit tests wait. It starts after lint, which compiles the packages that both
+# need, and after check-generate, which rewrites source files.
 .PHONY: test
 test: ## Run the quick checks, the tests against an API server, and the main job on one emulated node. Needs root.
 	@test/preflight.sh $@
-	@test/steps.sh setup-browser lint check-generate "test-integration lab &" test-compat test-unit test-simulation-short \
-		wait test-main-job
+	@test/steps.sh setup-browser lint check-generate "lab &" test-compat test-unit test-simulation-short \
+		wait test-integration test-main-job
 
 .PHONY: test-all
 test-all: ## Test every feature once: make test, and then nodes that are namespaces, two emulated nodes, two servers, RDMA, and the real Cilium. Needs root.
@@ -392,9 +392,9 @@ test-diagnosis: setup build $(LAB) ## Cause each reason for which a pod can wait
 		-parallel 8 -timeout 20m ./test/diagnosis -programs $(CURDIR)/bin $(DIAGNOSIS_FLAGS)
 
 .PHONY: test-diagnosis-released
-test-diagnosis-released: last-release ## Run the catalogue of diagnoses with the agent of the last release. Needs root.
+test-diagnosis-released: released ## Run the catalogue of diagnoses with the agent of the last release. Needs root.
 	@$(MAKE) --no-print-directory test-diagnosis \
-		DIAGNOSIS_FLAGS="-released $(CURDIR)/$(LAST_RELEASE)/_out/images/linux-amd64 -run Catalogue $(DIAGNOSIS_FLAGS)"
+		DIAGNOSIS_FLAGS="-released $(CURDIR)/$(RELEASED_TREE)/_out/images/linux-amd64 -run Catalogue $(DIAGNOSIS_FLAGS)"
 
 .PHONY: test-model
 test-model: $(LAB) ## Run the operator's model test against a real kube-apiserver: SEEDS (200) seeds, or those from SEED.
@@ -441,11 +441,11 @@ test-areas: $(SUITE) ## List the clusters, the areas and the end-to-end tests.
 test-e2e: setup-browser lab-programs $(SUITE) ## Run the end-to-end tests of AREA: a cluster, an area or a test, or several with commas. Needs root.
 	$(SUITE) run "$(AREA)" $(E2E_FLAGS)
 
-# TestUpgrade makes this target.
-.PHONY: last-release
-last-release: bin/release
-	bin/release last --dir $(LAST_RELEASE)
-	$(MAKE) -C $(LAST_RELEASE) images IMAGE_ARCHS=amd64 IMAGE_TAG=released SMALL= >/dev/null
+# The tests of upgrades make this target. RELEASED names a release other than the last.
+.PHONY: released
+released: bin/release
+	bin/release checkout --version "$(RELEASED)" --dir $(RELEASED_TREE)
+	$(MAKE) -C $(RELEASED_TREE) images IMAGE_ARCHS=amd64 IMAGE_TAG=released$(RELEASED) SMALL= >/dev/null
 
 # Build the programs with the crash points at which the fault matrix kills them.
 .PHONY: faults-programs

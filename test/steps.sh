@@ -3,7 +3,8 @@
 # Copyright Authors of the Cilium Network Driver
 #
 # steps.sh STEP...: run each step as the arguments of make, also after a failure, and print how long each step took.
-# A step that ends with "&" runs beside the following ones. The step "wait" awaits it, and prints its output.
+# A step that ends with "&" runs beside the following ones, at a lower priority.
+# The step "wait" awaits it, and prints its output.
 set -euo pipefail
 
 summary=$(mktemp) beside=$(mktemp)
@@ -26,7 +27,7 @@ for step in "$@"; do
   *"&")
     echo "==> make $step (its output follows later)"
     # The shell makes a background command ignore Ctrl-C, and env undoes that.
-    run "${step% &}" env --default-signal=INT,QUIT >"$beside" 2>&1 &
+    run "${step% &}" env --default-signal=INT,QUIT nice >"$beside" 2>&1 &
     ;;
   wait)
     wait

@@ -55,10 +55,15 @@ func TestOwnCluster(t *testing.T) {
 	})
 }
 
-// makeInstall runs "make install" and returns its output.
-func (e *T) makeInstall(registry *lab.Registry, plugins string) string {
-	out := e.mustShell(fmt.Sprintf("SSL_CERT_FILE=%s make --no-print-directory install REGISTRY=%s/team IMAGE_ARCHS=%s "+
-		"PLUGIN_DIR=%s FROM=%q", registry.CAFile, registry.Host, e.Arch(), plugins, os.Getenv(releaseFilesEnv)))
+// installCommand is "make install" for the lab.
+func (e *T) installCommand(registry *lab.Registry, plugins string) string {
+	return fmt.Sprintf("SSL_CERT_FILE=%s make --no-print-directory install REGISTRY=%s/team IMAGE_ARCHS=%s "+
+		"PLUGIN_DIR=%s FROM=%q", registry.CAFile, registry.Host, e.Arch(), plugins, os.Getenv(releaseFilesEnv))
+}
+
+// makeInstall runs "make install" with further variables, and returns its output.
+func (e *T) makeInstall(registry *lab.Registry, plugins string, variables ...string) string {
+	out := e.mustShell(e.installCommand(registry, plugins) + " " + strings.Join(variables, " "))
 	e.Log(out)
 	return out
 }

@@ -28,8 +28,8 @@ import (
 	"github.com/cilium/networkdriver/test/nodestate"
 )
 
-// lastRelease has the last release's source, in which "make last-release" builds images with the tag "released".
-const lastRelease = "_out/last-release"
+// lastRelease has the last release's source, in which "make released" builds images with the tag "released".
+const lastRelease = "_out/released"
 
 // pingTarget is the address of a pod in VLAN 1001 on the second node. pinger runs in a pod on the first node: it
 // waits for the first reply, and then pings five times a second.
@@ -75,7 +75,7 @@ func (e *T) replaceMacvlanSandbox(pod, peer string) {
 // release the devices that the other prepared. The upgraded release stays for the other tests of the chart.
 func TestUpgrade(t *testing.T) {
 	e := startWithoutDriver(t)
-	e.mustShell("make last-release")
+	e.mustShell("make released")
 	e.importImages(filepath.Join(repository, lastRelease, "_out", "images"))
 	e.atEnd(func() {
 		if e.Failed() { // Later tests must not use the last release.

@@ -98,6 +98,7 @@ func clusters() []cluster {
 				"TestPhysicalNIC", "TestUnlikeNodes", "TestKeptLink", "TestSharedNIC", "TestSharedNICCapabilities",
 				"TestSubinterfacePath",
 			}},
+			{name: "as-cilium", inChart: []string{"TestAsCiliumTests"}},
 			{name: "traffic", inChart: []string{"TestTrafficIsVisible"}},
 			{name: "interfaces", inChart: []string{"TestDHCP", "TestInterfaces", "TestPodInterface", "TestRails"}},
 			{name: "teams", inChart: []string{"TestTwoTeamsWithVFs", "TestIndependentNetworksWithVFs"}},
@@ -112,8 +113,8 @@ func clusters() []cluster {
 			{name: "policy", inChart: []string{"TestPolicy", "TestPolicyForGuest"}},
 			{name: "multus", inChart: []string{"TestMultus", "TestMigratedPods", "TestBridge"}},
 			{name: "uninstall", inChart: []string{"TestUninstall"}},
-			// The installer's first run needs a cluster without a release.
-			{name: "install", inChart: []string{"TestOwnCluster"}},
+			// The installer's tests begin without a release, and leave none.
+			{name: "install", inChart: []string{"TestInstallOverRelease", "TestOwnCluster"}},
 		}},
 		{"servers", []string{lab.ServersEnv + "=1", lab.PFsEnv + "=2"}, 1, []area{
 			{name: "managers", inChart: []string{"TestServers"}},

@@ -64,6 +64,7 @@ func TestAPIInstall(t *testing.T) {
 
 		{"Tenant", (*env).testTenant},
 		{"Findings", (*env).testFindings},
+		{"Skip", (*env).testSkip},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.run(&env{t, c, server.Kubeconfig(), t.TempDir()}) }) {
 			return
@@ -95,7 +96,7 @@ func (e *env) chart(version string) *chartv2.Chart {
 
 func (e *env) options(c *chartv2.Chart, values string) Options {
 	o := Options{
-		Chart: c, Registry: registry, Architectures: architectures, Timeout: time.Minute,
+		Chart: c, Registry: registry, Architectures: architectures, Timeout: time.Minute, Changelog: changelog,
 		Plugin: program(e.T, e.TempDir(), "built"), PluginDir: e.pluginDir,
 		Publish: func(context.Context) (*chartv2.Chart, error) { return c, nil },
 	}
@@ -290,7 +291,9 @@ func (e *env) testFirstInstall() {
 }
 
 func (e *env) testUpgrade() {
-	e.requireRefused(e.options(e.chart("0.8.0"), ""), "would skip a release")
+	declined := e.options(e.chart("0.8.0"), "")
+	declined.Confirm = func(context.Context) (bool, error) { return false, nil }
+	e.requireRefused(declined, "the upgrade was not confirmed")
 	e.requireRefused(e.options(e.chart("0.5.0"), ""), "newer than 0.5.0")
 
 	c := e.chart("0.7.0")
@@ -316,6 +319,24 @@ agent: {kubeletRootDir: /data/kubelet, nodeSelector: {driver: "yes"}, appArmorPr
 	require.Equal(e, corev1.PullIfNotPresent, pod.Containers[0].ImagePullPolicy)
 	require.EqualValues(e, 31, *pod.TerminationGracePeriodSeconds, "the new chart's default")
 	require.Nil(e, pod.SecurityContext.AppArmorProfile, "a default that the user removed")
+}
+
+// testSkip asks a second time, because someone goes back by one release during the build.
+func (e *env) testSkip() {
+	o := e.options(e.chart("1.0.0"), "")
+	asked := 0
+	o.Confirm = func(context.Context) (bool, error) {
+		asked++
+		return true, nil
+	}
+	o.Publish = func(ctx context.Context) (*chartv2.Chart, error) {
+		p, err := e.plan(ctx, o.Chart, o)
+		require.NoError(e, err)
+		_, err = e.runHelm(ctx, e.chart("0.4.0"), p, apply)
+		return o.Chart, err
+	}
+	require.Contains(e, e.install(o), "- Old.")
+	require.Equal(e, 2, asked)
 }
 
 // testStalledRollout has an old agent that is available, and a new one that cannot start.

@@ -36,6 +36,10 @@ type Options struct {
 	Architectures []string
 	// ValuesFile optionally names a file with Helm values, which override those of the platform and the release.
 	ValuesFile string
+	// Changelog is the text of CHANGELOG.md, which has the steps of an upgrade.
+	Changelog string
+	// Confirm asks whether an upgrade that skips a release may go on.
+	Confirm func(context.Context) (bool, error)
 	// Plugin is the path of the built kubectl plugin.
 	Plugin string
 	// PluginDir is the directory for the plugin. If it is empty, the installer chooses one.
@@ -73,16 +77,25 @@ func run(ctx context.Context, c *cluster, o Options) error {
 	}
 	shown := map[string]bool{}
 	printNew(o.Out, shown, "", p.notes)
+	confirmed := p.span
+	if err := confirmSkip(ctx, o, confirmed); err != nil {
+		return fmt.Errorf("%w\nNothing was changed", err)
+	}
 	chart, err := o.Publish(ctx)
 	if err != nil {
 		return err
 	}
-	// A build can take many minutes, in which someone may change the release's values.
+	// A build can take many minutes, in which someone may change the release's values or its version.
 	p, err = c.plan(ctx, chart, o)
 	if err != nil {
 		return err
 	}
 	printNew(o.Out, shown, "", p.notes)
+	if p.span != confirmed {
+		if err := confirmSkip(ctx, o, p.span); err != nil {
+			return err
+		}
+	}
 	fmt.Fprintf(o.Out, "Running Helm for version %s.\n", chart.Metadata.Version)
 	if _, err := c.runHelm(ctx, chart, p, apply); apierrors.IsConflict(err) { // Helm's dry run sends no object.
 		return fmt.Errorf("%w\nSomeone has edited that field: undo the edit, or run helm upgrade once with --force-conflicts", err)

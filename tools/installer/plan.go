@@ -25,6 +25,8 @@ type plan struct {
 	name, namespace string
 	// upgrade is true if the release exists.
 	upgrade bool
+	// span has the releases of an upgrade, and is zero for a first installation.
+	span span
 	// takeOver is true if the release replaces the CRDs that Cilium created under the driver's names.
 	takeOver bool
 	values   map[string]any

@@ -18,7 +18,6 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/version"
 )
 
 // This file chooses the release to upgrade. An upgrade gives the release's namespace the driver's ClusterRoles, and any
@@ -77,7 +76,8 @@ func (c *cluster) chooseRelease(ctx context.Context, p *plan, chart *chartv2.Cha
 	}
 	p.values = current.Config
 	p.notef("Release: upgrading %s in %s from version %s.", p.name, p.namespace, current.Chart.Metadata.Version)
-	return checkUpgrade(current.Chart.Metadata.Version, chart.Metadata.Version)
+	p.span, err = newSpan(current.Chart.Metadata.Version, chart.Metadata.Version)
+	return err
 }
 
 // releases returns the last revision of each release in a namespace that is not uninstalled.
@@ -172,27 +172,4 @@ func (c *cluster) otherReleases(p *plan, chart string) (found []string, _ error)
 		}
 	}
 	return found, err
-}
-
-// checkUpgrade refuses the changes of version that Documentation/upgrade.md does not allow.
-func checkUpgrade(installed, wanted string) error {
-	from, err := version.ParseGeneric(installed)
-	if err != nil {
-		return fmt.Errorf("read the installed version: %w", err)
-	}
-	to, err := version.ParseGeneric(wanted)
-	if err != nil {
-		return fmt.Errorf("read the chart's version: %w", err)
-	}
-	from = version.MajorMinor(from.Major(), from.Minor())
-	to = version.MajorMinor(to.Major(), to.Minor())
-	switch {
-	case to.LessThan(from):
-		return fmt.Errorf("the cluster has version %s, which is newer than %s: update this checkout, or see "+
-			"Documentation/upgrade.md#roll-back", installed, wanted)
-	case to.GreaterThan(from.AddMinor(1)) && !to.EqualTo(version.MajorMinor(from.Major()+1, 0)):
-		return fmt.Errorf("the cluster has version %s, and an upgrade to %s would skip a release: upgrade by one minor "+
-			"release at a time", installed, wanted)
-	}
-	return nil
 }

@@ -13,24 +13,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-func TestCheckUpgrade(t *testing.T) {
-	for versions, refusal := range map[[2]string]string{
-		{"0.6.0-dev-gffff", "0.6.0-dev-g0000"}: "",
-		{"0.6.1", "0.6.0"}:                     "",
-		{"0.5.0", "0.6.0-dev"}:                 "",
-		{"0.9.3", "1.0.0"}:                     "",
-		{"0.4.0", "0.6.0-dev"}:                 "would skip a release",
-		{"0.9.3", "1.1.0"}:                     "would skip a release",
-		{"0.7.0-dev", "0.6.0"}:                 "is newer than 0.6.0",
-	} {
-		if err := checkUpgrade(versions[0], versions[1]); refusal == "" {
-			require.NoError(t, err, versions)
-		} else {
-			require.ErrorContains(t, err, refusal, versions)
-		}
-	}
-}
-
 func TestDriverRelease(t *testing.T) {
 	release := func(name, namespace, chart string) *releasev1.Release {
 		return &releasev1.Release{Name: name, Namespace: namespace, Chart: &chartv2.Chart{Metadata: &chartv2.Metadata{Name: chart}}}

@@ -12,7 +12,7 @@
 //	release push --registry HOST/PATH --dir DIR    # push the images and the chart; without --dir, only check
 //	release install --registry HOST/PATH --dir DIR ... COMMAND   # check the cluster, run COMMAND, push and install
 //	release push-cilium --registry HOST/PATH --version 1.2.3 --dir DIR ...   # build and push Cilium with the driver
-//	release last --dir DIR                         # check out the last release and print its version
+//	release checkout --dir DIR [--version 1.2.3]   # check out a release, by default the last, and print its version
 package main
 
 import (
@@ -24,6 +24,7 @@ import (
 	"net/url"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -61,7 +62,7 @@ func (s *source) baseURL() string { return cmp.Or(s.url, "https://"+product+".in
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 0 {
-		return errors.New("specify a command: check, pack, ndev, chart, push, push-cilium, install or last")
+		return errors.New("specify a command: check, pack, ndev, chart, push, push-cilium, install or checkout")
 	}
 	var s source
 	var programs, dir, registry string
@@ -78,6 +79,7 @@ func run(ctx context.Context, args []string) error {
 	flags.StringVar(&options.PluginDir, "plugin-dir", "", "directory to install the kubectl plugin in")
 	architectures := flags.String("arch", "", "space-separated architectures of the images to install")
 	from := flags.String("from", "", "directory with the files of a release to install, in place of those in --dir")
+	confirm := flags.String("confirm", "", `"yes" confirms an upgrade that skips a release`)
 	var inside ciliumOptions
 	flags.StringVar(&inside.checkout, "cilium", "", "checkout of Cilium to build, in place of its Go module")
 	flags.StringVar(&inside.mirror, "cilium-registry", "", "registry and path that mirror Cilium's images")
@@ -96,9 +98,15 @@ func run(ctx context.Context, args []string) error {
 		return push(ctx, os.Stdout, dir, registry)
 	case "install":
 		options.Architectures = strings.Fields(*architectures)
+		options.Confirm = confirmation(*confirm, os.Stdin, os.Stdout)
+		changelog, err := os.ReadFile(filepath.Join(s.repository, "CHANGELOG.md"))
+		if err != nil {
+			return err
+		}
+		options.Changelog = string(changelog)
 		return install(ctx, options, registry, cmp.Or(*from, dir), *from != "", flags.Args())
-	case "last":
-		version, err := checkOutLast(ctx, s.repository, dir)
+	case "checkout":
+		version, err := checkOut(ctx, s.repository, s.version, dir)
 		if err == nil {
 			fmt.Println(version)
 		}
@@ -118,6 +126,6 @@ func run(ctx context.Context, args []string) error {
 	case "ndev":
 		return s.packPlugin(dir, dir)
 	default:
-		return fmt.Errorf("unknown command %q; use check, pack, ndev, chart, push, push-cilium, install or last", args[0])
+		return fmt.Errorf("unknown command %q; use check, pack, ndev, chart, push, push-cilium, install or checkout", args[0])
 	}
 }

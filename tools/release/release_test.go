@@ -305,23 +305,24 @@ func TestCheckOutLast(t *testing.T) {
 	r.write("what", "later")
 	r.commit()
 
-	last := func(repository string) string {
+	checkedOut := func(wanted string) string {
 		dir := filepath.Join(t.TempDir(), "last")
-		version, err := checkOutLast(t.Context(), repository, dir)
+		version, err := checkOut(t.Context(), r.dir, wanted, dir)
 		require.NoError(t, err)
 		data, err := os.ReadFile(filepath.Join(dir, "what"))
 		require.NoError(t, err)
 		return version + " " + string(data)
 	}
-	require.Equal(t, "v0.10.0 v0.10.0", last(r.dir))
+	require.Equal(t, "v0.10.0 v0.10.0", checkedOut(""))
+	require.Equal(t, "v0.9.0 v0.9.0", checkedOut("0.9.0"))
 
 	shallow := filepath.Join(t.TempDir(), "shallow")
 	r.git("clone", "-q", "--depth=1", "file://"+r.dir, shallow)
-	_, err := checkOutLast(t.Context(), shallow, t.TempDir())
+	_, err := checkOut(t.Context(), shallow, "", t.TempDir())
 	require.ErrorContains(t, err, "of release v0.10.0; run git fetch --unshallow")
 
 	r.git("tag", "-a", "-m", "m", "v0.10.0")
-	require.Equal(t, "v0.10.0 v0.10.0", last(r.dir))
+	require.Equal(t, "v0.10.0 v0.10.0", checkedOut(""))
 }
 
 func TestReadCommit(t *testing.T) {
@@ -338,7 +339,7 @@ func TestReadCommit(t *testing.T) {
 
 func TestRun(t *testing.T) {
 	require.ErrorContains(t, run(t.Context(), []string{"check", "--url", "team/driver"}), "set PROJECT_URL")
-	require.EqualError(t, run(t.Context(), nil), "specify a command: check, pack, ndev, chart, push, push-cilium, install or last")
-	require.EqualError(t, run(t.Context(), []string{"sign", "--repository", repository}), `unknown command "sign"; use check, pack, ndev, chart, push, push-cilium, install or last`)
+	require.EqualError(t, run(t.Context(), nil), "specify a command: check, pack, ndev, chart, push, push-cilium, install or checkout")
+	require.EqualError(t, run(t.Context(), []string{"sign", "--repository", repository}), `unknown command "sign"; use check, pack, ndev, chart, push, push-cilium, install or checkout`)
 	require.ErrorContains(t, run(t.Context(), []string{"check", "--repository", repository, "--version", "x"}), "VERSION=x is not a version")
 }

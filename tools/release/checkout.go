@@ -13,19 +13,22 @@ import (
 	"github.com/cilium/networkdriver/tools/crdcompat"
 )
 
-// checkOutLast replaces dir with a checkout of the last release, and returns that release's version.
-func checkOutLast(ctx context.Context, repository, dir string) (string, error) {
+// checkOut replaces dir with a checkout of a release, by default the last one. It returns that release's version.
+func checkOut(ctx context.Context, repository, wanted, dir string) (string, error) {
 	versions, err := crdcompat.Versions(filepath.Join(repository, "api", "released"))
 	if err != nil {
 		return "", err
 	}
-	last := versions[len(versions)-1]
-	commit, err := releasedCommit(repository, last)
+	version := versions[len(versions)-1]
+	if wanted != "" {
+		version = "v" + wanted
+	}
+	commit, err := releasedCommit(repository, version)
 	if err != nil {
 		return "", err
 	}
 	if _, err := git(ctx, repository, "cat-file", "-e", commit+"^{commit}"); err != nil {
-		return "", fmt.Errorf("this clone lacks commit %s of release %s; run git fetch --unshallow: %w", commit, last, err)
+		return "", fmt.Errorf("this clone lacks commit %s of release %s; run git fetch --unshallow: %w", commit, version, err)
 	}
 	if err := os.RemoveAll(dir); err != nil {
 		return "", err
@@ -38,7 +41,7 @@ func checkOutLast(ctx context.Context, repository, dir string) (string, error) {
 		return "", err
 	}
 	_, err = git(ctx, dir, "checkout", "--quiet", "--detach", commit)
-	return last, err
+	return version, err
 }
 
 // releasedCommit returns the commit that api/released records for a version such as v1.2.3. A clone may have no tags.
