@@ -58,7 +58,7 @@ var defaultConfig = Config{
 	JournalDir:               "/run/cilium/networkdriver",
 
 	RefusedRuntimeHandlers:       "runsc*,gvisor*,kata*",
-	RenewInterfaces:              rebindAuto,
+	RenewInterfaces:              renewAuto,
 	AutoCreateCiliumNodeResource: true,
 }
 
@@ -66,23 +66,27 @@ var defaultConfig = Config{
 func (c Config) enabled() bool { return c.EnableNetworkDriver || c.EnableCiliumNetworkDriver }
 
 // The values of --renew-interfaces.
-const rebindAuto, rebindAlways, rebindNever = "auto", "always", "never"
+const (
+	renewAuto   = "auto"
+	renewAlways = "always"
+	renewNever  = "never"
+)
 
-// rebindReason applies --renew-interfaces. The parameter auto decides only if the flag is "auto".
-func (c Config) rebindReason(auto executor.RebindReason) executor.RebindReason {
+// rebindReason applies --renew-interfaces. With "auto", whenAuto decides.
+func (c Config) rebindReason(whenAuto executor.RebindReason) executor.RebindReason {
 	return func(ctx context.Context, row *tables.DRAAllocation) string {
 		switch c.RenewInterfaces {
-		case rebindAlways:
-			return "--renew-interfaces is " + rebindAlways
-		case rebindNever:
+		case renewAlways:
+			return "--renew-interfaces is " + renewAlways
+		case renewNever:
 			return ""
 		}
-		return auto(ctx, row)
+		return whenAuto(ctx, row)
 	}
 }
 
-// clusterEntries parses --cluster-cidrs. The result is nil if the flag is empty or invalid.
-func (c Config) clusterEntries() (entries []netip.Prefix, _ error) {
+// clusterPrefixes parses --cluster-cidrs. The result is nil if the flag is empty or invalid.
+func (c Config) clusterPrefixes() (entries []netip.Prefix, _ error) {
 	if c.ClusterCIDRs == "" {
 		return nil, nil
 	}
@@ -96,9 +100,9 @@ func (c Config) clusterEntries() (entries []netip.Prefix, _ error) {
 	return entries, nil
 }
 
-// clusterCIDRs merges the entries of --cluster-cidrs. The result is nil if the flag is empty or invalid.
-func (c Config) clusterCIDRs() (*netipx.IPSet, error) {
-	entries, err := c.clusterEntries()
+// clusterIPSet merges the entries of --cluster-cidrs. The result is nil if the flag is empty or invalid.
+func (c Config) clusterIPSet() (*netipx.IPSet, error) {
+	entries, err := c.clusterPrefixes()
 	if entries == nil {
 		return nil, err
 	}
@@ -121,17 +125,17 @@ func (c Config) bpffsPaths() []string {
 	return paths
 }
 
-// isCiliums reports whether Cilium's cleanup deletes the directory.
-func isCiliums(dir string) bool {
-	return strings.HasPrefix(strings.TrimPrefix(filepath.Clean(dir), "/var"), "/run/cilium/")
+// isInCiliumRunDir reports whether Cilium's cleanup deletes the directory.
+func isInCiliumRunDir(dir string) bool {
+	return strings.HasPrefix(strings.TrimPrefix(filepath.Clean(dir)+"/", "/var"), "/run/cilium/")
 }
 
 // complete fills in the defaults that depend on the host, and validates the flag values.
 func (c Config) complete() (Config, error) {
-	if !slices.Contains([]string{rebindAuto, rebindAlways, rebindNever}, c.RenewInterfaces) {
-		return c, fmt.Errorf("--renew-interfaces: %q must be %s, %s or %s", c.RenewInterfaces, rebindAuto, rebindAlways, rebindNever)
+	if !slices.Contains([]string{renewAuto, renewAlways, renewNever}, c.RenewInterfaces) {
+		return c, fmt.Errorf("--renew-interfaces: %q must be %s, %s or %s", c.RenewInterfaces, renewAuto, renewAlways, renewNever)
 	}
-	if _, err := c.clusterCIDRs(); err != nil {
+	if _, err := c.clusterIPSet(); err != nil {
 		return c, err
 	}
 	if err := executor.Handlers(c.RefusedRuntimeHandlers).Validate(); err != nil {
@@ -147,7 +151,7 @@ func (c Config) complete() (Config, error) {
 		}
 		c.NodeName = name
 	}
-	if c.JournalBackupDir == "" && isCiliums(c.JournalDir) {
+	if c.JournalBackupDir == "" && isInCiliumRunDir(c.JournalDir) {
 		c.JournalBackupDir = "/run/cilium-network-driver"
 	}
 	if c.JournalBackupDir != "" && filepath.Clean(c.JournalBackupDir) == filepath.Clean(c.JournalDir) {
@@ -192,7 +196,7 @@ func (c Config) Flags(flags *pflag.FlagSet) {
 	flags.Bool("network-driver-names-in-metrics", c.NetworkDriverNamesInMetrics,
 		"Export metrics that name pods, claims, namespaces and networks; whoever reaches the port can read them")
 	flags.Bool("report-unenforced-policies", c.ReportUnenforcedPolicies, "Report in a claim if a MultiNetworkPolicy is meant for a device that has no network")
-	flags.Bool("allow-shared-rdma", c.AllowSharedRDMA, "Give NICs' RDMA devices to pods although the kernel shares them among network namespaces; for pods that trust each other")
-	flags.String("renew-interfaces", c.RenewInterfaces, "When to rebind the driver of a released VF or physical NIC, to delete links that a pod stacked on it: auto (after pods with NET_ADMIN), always or never")
+	flags.Bool("allow-shared-rdma", c.AllowSharedRDMA, "In pools with claims: Any, give NICs' RDMA devices to pods although the kernel shares them among network namespaces; for pods that trust each other")
+	flags.String("renew-interfaces", c.RenewInterfaces, "When to rebind the driver of a released VF or physical NIC, to delete links that a pod stacked on it: auto (after pods that had NET_ADMIN or could change the PTP clock), always or never")
 	flags.Bool("auto-create-cilium-node-resource", c.AutoCreateCiliumNodeResource, "Create the node's CiliumNode and copy the Node's labels to it; disable if Cilium is installed")
 }

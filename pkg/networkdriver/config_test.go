@@ -27,10 +27,10 @@ func TestJournalBackupDefault(t *testing.T) {
 	for dir, want := range map[string]string{
 		"/run/cilium/networkdriver": "/run/cilium-network-driver", "/var/run/cilium/x/": "/run/cilium-network-driver", "/run/own": "",
 	} {
-		c, err := Config{JournalDir: dir, RenewInterfaces: rebindAuto}.complete()
+		c, err := Config{JournalDir: dir, RenewInterfaces: renewAuto}.complete()
 		require.NoError(t, err)
 		require.Equal(t, want, c.JournalBackupDir)
 	}
-	_, err := Config{JournalDir: "/run/own", JournalBackupDir: "/run/own/", RenewInterfaces: rebindAuto}.complete()
+	_, err := Config{JournalDir: "/run/own", JournalBackupDir: "/run/own/", RenewInterfaces: renewAuto}.complete()
 	require.ErrorContains(t, err, "name another directory")
 }

@@ -47,7 +47,7 @@ func (a *agent) jobs() []job.Job {
 			if a.Cluster.List() != nil { // The operator finds the API servers itself.
 				return nil
 			}
-			cidrs, _ := a.Config.clusterCIDRs() // Config.complete has checked the flag
+			cidrs, _ := a.Config.clusterIPSet() // Config.complete has checked the flag
 			nodestatus.CheckClusterCIDRs(ctx, a.Logger, a.Clientset, a.Events, cidrs)
 			return nil
 		}),

@@ -123,7 +123,7 @@ func (a *agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, fro
 	}
 	s.Consumers.OnPodChange(s.changes.Add)
 	s.Reservations = &pools.Reservations{IsListed: s.Consumers.Lists}
-	s.clocks = ptp.New(s.log, a.Config.GateHookPath != "", a.Config.RenewInterfaces != rebindNever)
+	s.clocks = ptp.New(s.log, a.Config.GateHookPath != "", a.Config.RenewInterfaces != renewNever)
 	s.numa = &numa.Checker{
 		Sysfs: a.Config.SysfsPath, Events: a.Events,
 		DevicesOf: func(pod kubetypes.UID) []numa.Device { return s.NUMADevices(spec.DriverName, pod) },
@@ -202,7 +202,7 @@ func (s *session) buildAddresses() addressing {
 	})
 	resolver := ipam.NewResolver(a.networks, a.Node.Labels, s.SharedSegment)
 	resolver.Prefixes = &ipam.Prefixes{Sets: a.networks, Node: s.NodeName, AddressesOf: hostnet.InterfaceAddresses(s.log)}
-	clusterCIDRs, _ := a.Config.clusterEntries() // Config.complete has checked the flag
+	clusterCIDRs, _ := a.Config.clusterPrefixes() // Config.complete has checked the flag
 	servers := dhcp.NewClient(s.log, clusterCIDRs)
 	prober := dad.Prober{Logger: s.log}
 	servers.Hostnames = s.Consumers.Hostnames()
@@ -224,7 +224,7 @@ func (s *session) buildHost(managers []device.Manager) *executor.Host {
 	for _, m := range managers {
 		checkers[m.Type()] = m
 	}
-	clusterCIDRs, _ := a.Config.clusterCIDRs() // Config.complete has checked the flag
+	clusterCIDRs, _ := a.Config.clusterIPSet() // Config.complete has checked the flag
 	s.mover = podnet.New(a.Logger, podnet.Config{
 		Sysfs: a.Config.SysfsPath, NetSysctls: a.Config.NetSysctlPath, Renames: s.Journal, ClusterCIDRs: clusterCIDRs,
 		FoundRanges: a.Cluster.List,

@@ -219,7 +219,7 @@ func (s *session) serveChecks(ctx context.Context, _ cell.Health) error {
 		Logger: s.log, DB: s.DB, Devices: s.Devices, Faults: s.agent.Faults, Managers: s.manager.Restorer.Managers,
 		Admission: s.manager.Admission, Executor: s.manager.Executor, Journal: s.Journal, HostIndex: s.mover.HostIndex,
 		OpenNode:  func() (devicecheck.Node, error) { return conformance.NewHost(s.log, s.agent.Config.SysfsPath, s.mover) },
-		Unpublish: s.checked.Set, NoRebind: s.agent.Config.RenewInterfaces == rebindNever,
+		Unpublish: s.checked.Set, NoRebind: s.agent.Config.RenewInterfaces == renewNever,
 	})
 	s.Tester.Store(tester)
 	return tester.Run(ctx)

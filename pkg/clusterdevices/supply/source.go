@@ -10,14 +10,14 @@ import (
 	"github.com/cilium/networkdriver/pkg/k8s/configs/managedby"
 )
 
-// EditClusterConfig says how to make a change of a ClusterConfig that lasts.
+// EditClusterConfig tells the user how to edit a ClusterConfig so that no tool reverts the edit.
 func EditClusterConfig(config *v2alpha1.CiliumNetworkDriverClusterConfig) string {
-	return edit(config, "ndcc", config.Name)
+	return editAdvice(config, "ndcc", config.Name)
 }
 
-// edit names the file of a config if a tool would revert kubectl's change. object is the config, or is generated from
-// it.
-func edit(object metav1.Object, shortKind, name string) string {
+// editAdvice returns a kubectl command or, if a tool manages the config, the advice to edit its file. object is the
+// config, or a NodeConfig that was generated from it.
+func editAdvice(object metav1.Object, shortKind, name string) string {
 	if tool := managedby.Tool(object); tool != "" {
 		kind := map[string]string{"ndcc": "ClusterConfig", "ndnc": "NodeConfig"}[shortKind]
 		return "edit the file from which " + tool + " applies " + kind + " " + name

@@ -35,9 +35,9 @@ func NoSlices() advice.Advice {
 // EditConfig says how to make a change of a node's config that lasts.
 func EditConfig(config *v2alpha1.CiliumNetworkDriverNodeConfig) string {
 	if source := config.Annotations[v2alpha1.AnnotationClusterConfig]; source != "" {
-		return edit(config, "ndcc", source)
+		return editAdvice(config, "ndcc", source)
 	}
-	return edit(config, "ndnc", config.Name)
+	return editAdvice(config, "ndnc", config.Name)
 }
 
 // Advise adds the fix to a verdict on a node. It returns the zero value for a node that serves.

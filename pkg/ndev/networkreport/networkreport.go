@@ -26,7 +26,7 @@ type List struct {
 // Network summarizes a network.
 type Network struct {
 	Name string `json:"name"`
-	// Managers are the kinds of its devices, and NICs are their interfaces on the nodes.
+	// Managers names the device managers of its devices, and NICs their interfaces on the nodes.
 	Managers []string `json:"managers,omitempty"`
 	NICs     []string `json:"nics,omitempty"`
 	// VLANs has more than one item only for a network with rails.
@@ -39,13 +39,15 @@ type Network struct {
 	// PodCount and NodeCount are nil if the caller may not read what they count.
 	PodCount  *int       `json:"podCount,omitempty"`
 	NodeCount *NodeCount `json:"nodeCount,omitempty"`
-	// Trouble is what the operator reports against the network.
+	// Trouble is what is wrong with the network as a whole, and how to fix it.
 	Trouble advice.Advice `json:"trouble,omitzero"`
 
-	// SharedVLAN says which network of other namespaces has its VLAN.
+	// SharedVLAN is the operator's message that a network for other namespaces uses the same VLAN.
 	SharedVLAN string `json:"sharedVLAN,omitempty"`
-	// hidden is true if the caller may not read the network itself. Its template may have a summary.
-	hidden, hasSummary bool
+	// hidden is true if the caller may not read the network itself.
+	hidden bool
+	// hasSummary is true if the VLANs and the addressing come from the summary in the network's claim template.
+	hasSummary bool
 }
 
 // NodeCount counts the nodes that are configured for a network, and those of them that have no trouble.

@@ -60,7 +60,7 @@ type Device struct {
 }
 
 // Holds reports whether the claim, which may be nil, is the device's claim, still has the device in its allocation, and
-// is reserved for a pod. The pod may have changed: the devices are then reassigned together with the claim.
+// is reserved for a pod. It does not check which pod, because a device follows its claim to a new pod.
 func Holds(claim *resourceapi.ResourceClaim, d Device) bool {
 	if claim == nil || claim.UID != d.Claim {
 		return false
@@ -72,7 +72,8 @@ func Holds(claim *resourceapi.ResourceClaim, d Device) bool {
 	return allocated && slices.ContainsFunc(claim.Status.ReservedFor, IsPod)
 }
 
-// RecordedVF is the VF that a claim's status names for a share of a PF, with the boot in which the share got it.
+// RecordedVF is the VF that a claim's status names for a share of a PF. BootID identifies the node's boot during
+// which the VF was assigned.
 type RecordedVF struct{ Name, BootID string }
 
 // RecordedVFOf returns the zero value if the status names no VF. Others can write the status, so the caller has to

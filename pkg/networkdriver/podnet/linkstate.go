@@ -14,7 +14,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// linkState shows whether a link is down, and hints at whether it has been down. The kernel has no counter for that.
+// linkState shows whether a link is down, and hints at whether it has been down. The kernel does not count how
+// often a link was set down.
 type linkState struct {
 	link                   linkInNamespace
 	up, running, hasMaster bool
@@ -23,10 +24,11 @@ type linkState struct {
 	carrierLosses uint32
 }
 
-// seemsCycledSince stands in for lost events. It also takes some changes of IPv6's settings for a link that was set
-// down and up, and notices nothing on a node without IPv6.
+// seemsCycledSince guesses whether the link was set down and up again, for when events may have been lost. Some changes
+// of IPv6's settings look the same, and it notices nothing on a node without IPv6.
 func (s linkState) seemsCycledSince(earlier linkState) bool {
-	// The first carrier advances the stamp too. A link that has to wait for one loses it when it is set down.
+	// The first carrier advances the stamp too. So a link that was not running before must also have lost its carrier,
+	// as it does when it is set down.
 	return s.stamp != earlier.stamp && (earlier.running || s.carrierLosses != earlier.carrierLosses)
 }
 

@@ -46,14 +46,14 @@ type Component struct {
 	Cache map[client.Object]cache.ByObject
 	// Claims is what the component reads of the ResourceClaims in the shared cache.
 	Claims claimcache.Parts
-	// Setup adds the controllers at the start of each term.
+	// Setup adds the controllers at the start of each term, which is one run of the controller manager.
 	Setup func(context.Context, manager.Manager) error
 	// Stopped is called after each term, with the reason for its end.
 	Stopped func(error)
 }
 
-func (c Component) isUnneeded(missing error) bool {
-	return c.IsOptional && errors.Is(missing, ErrNotServed)
+func (c Component) toleratesMissing(err error) bool {
+	return c.IsOptional && errors.Is(err, ErrNotServed)
 }
 
 // Settings are the operator's flags that apply to the manager.
@@ -85,7 +85,7 @@ func NewManager(s Settings, log *slog.Logger, jobs job.Group, restConfig *rest.C
 func (m *Manager) Add(c Component) {
 	m.components = append(m.components, c)
 	if len(m.components) > 1 {
-		return
+		return // The first component has added the jobs.
 	}
 	m.jobs.Add(
 		job.OneShot("crd-schemas", panics.Guard(func(ctx context.Context, health cell.Health) error {
@@ -112,7 +112,7 @@ func (m *Manager) term(ctx context.Context, health cell.Health) error {
 	for _, c := range m.components {
 		if c.Needs != nil {
 			if err := c.Needs(ctx); err != nil {
-				if !c.isUnneeded(err) {
+				if !c.toleratesMissing(err) {
 					health.Degraded("Waiting for the Kubernetes API", err)
 				}
 				group.Go(panics.Guard(func() error { return m.await(ctx, c, err) }))
@@ -134,12 +134,15 @@ func (m *Manager) term(ctx context.Context, health cell.Health) error {
 	return err
 }
 
+// errNowServed ends a term without a fault.
+var errNowServed = errors.New("the Kubernetes API now serves the resources")
+
 // await polls until the component can run, and then returns an error to end the term.
 func (m *Manager) await(ctx context.Context, c Component, missing error) error {
 	var logged logging.Problems[string]
 	for delays := concurrency.NewBackoff(minRestartDelay, maxRestartDelay); missing != nil; missing = c.Needs(ctx) {
 		level := logged.Level(missing.Error(), slog.LevelWarn)
-		if c.isUnneeded(missing) {
+		if c.toleratesMissing(missing) {
 			level = slog.LevelDebug
 		}
 		m.log.Log(ctx, level, "Waiting for the Kubernetes API", "component", c.Name, "error", missing)
@@ -147,7 +150,7 @@ func (m *Manager) await(ctx context.Context, c Component, missing error) error {
 			return err
 		}
 	}
-	return fmt.Errorf("the Kubernetes API now serves the resources of component %s", c.Name)
+	return fmt.Errorf("%w of component %s", errNowServed, c.Name)
 }
 
 func (m *Manager) start(ctx context.Context, components []Component) error {

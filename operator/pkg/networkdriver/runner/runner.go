@@ -38,8 +38,12 @@ func Restart(ctx context.Context, log *slog.Logger, health cell.Health, term fun
 			delays.Reset()
 		}
 		delay := delays.Next()
-		log.Warn("Starting over", "after", delay, "error", err)
-		health.Degraded("Starting over", err)
+		if errors.Is(err, errNowServed) {
+			log.Info("Starting over", "after", delay, "reason", err)
+		} else {
+			log.Warn("Starting over", "after", delay, "error", err)
+			health.Degraded("Starting over", err)
+		}
 		if !concurrency.Sleep(ctx, delay) {
 			return
 		}

@@ -25,8 +25,9 @@ import (
 )
 
 const (
-	// timeout begins with the carrier. It covers the 30 seconds for which a switch port with spanning tree forwards
-	// nothing, a solicitation, the router's delay of up to 3.5 seconds and the probe of the address.
+	// timeout limits the wait for a carrier, and then separately the wait for an address. The latter covers the 30 seconds
+	// for which a switch port with spanning tree forwards nothing, a solicitation, the router's delay of up to 3.5 seconds
+	// and the probe of the address.
 	timeout      = 38 * time.Second
 	pollInterval = 50 * time.Millisecond
 )
@@ -107,7 +108,11 @@ func (s Step) await(ctx context.Context, row *tables.DRAAllocation) (*types.Adve
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return nil, context.Cause(ctx)
 	}
-	if conf, _ := pod.IPConf(index); conf.HasHeardRouter {
+	conf, err := pod.IPConf(index)
+	if err != nil {
+		return nil, err
+	}
+	if conf.HasHeardRouter {
 		return nil, errNoAddress
 	}
 	return nil, errNoRouter
@@ -116,15 +121,20 @@ func (s Step) await(ctx context.Context, row *tables.DRAAllocation) (*types.Adve
 // usableAddresses returns none while the kernel still probes one, so that a pod starts with all of a router's prefixes.
 func usableAddresses(pod *rtlink.Conn, index int, s *types.SLAAC) (usable []types.AdvertisedAddress, _ error) {
 	addrs, err := pod.Addrs(index)
+	if err != nil {
+		return nil, err
+	}
 	after := func(seconds int) time.Time { return time.Now().Add(time.Duration(seconds) * time.Second) }
 	for _, a := range addrs {
-		switch prefix, _ := netipx.FromStdIPNet(a.IPNet); {
-		case !s.Gives(prefix):
-		case a.Flags&unix.IFA_F_TENTATIVE != 0:
-			return nil, err
-		default:
-			usable = append(usable, types.AdvertisedAddress{Prefix: prefix, Preferred: after(a.PreferedLft), Valid: after(a.ValidLft)})
+		prefix, _ := netipx.FromStdIPNet(a.IPNet)
+		if !s.Gives(prefix) {
+			continue
 		}
+		if a.Flags&unix.IFA_F_TENTATIVE != 0 {
+			return nil, nil
+		}
+		usable = append(usable,
+			types.AdvertisedAddress{Prefix: prefix, Preferred: after(a.PreferedLft), Valid: after(a.ValidLft)})
 	}
-	return usable, err
+	return usable, nil
 }

@@ -98,7 +98,11 @@ func (p *Publisher) Run(ctx context.Context, health cell.Health) error {
 		p.mu.Unlock()
 		var again <-chan time.Time
 		if node.events > 0 && published.events > 0 {
-			if err := p.publish(ctx, node.object, published); err != nil && ctx.Err() == nil {
+			err := p.publish(ctx, node.object, published)
+			if ctx.Err() != nil {
+				return nil
+			}
+			if err != nil {
 				delay := backoff.Step()
 				again = time.After(delay)
 				level := failing.Level(apierrors.ReasonForError(err), slog.LevelWarn)
@@ -107,7 +111,7 @@ func (p *Publisher) Run(ctx context.Context, health cell.Health) error {
 			} else {
 				backoff = retry
 				failing.Solved()
-				health.OK("Published")
+				health.OK("Up to date")
 			}
 		}
 		select {
@@ -177,7 +181,7 @@ func (p *Publisher) publish(ctx context.Context, node *metav1.PartialObjectMetad
 }
 
 // isPublished reports whether the CiliumNode is up to date. Extra labels may be left from a previous run or belong to
-// someone else. Only an apply can tell which, and one apply is enough.
+// someone else. An apply removes only ours, so they are accepted once this process has applied the same labels.
 func (p *Publisher) isPublished(want, published *metav1.PartialObjectMetadata) bool {
 	if published == nil {
 		return false
