@@ -38,8 +38,8 @@ func (c *checker) planWiring(ctx context.Context) (steps []step, _ error) {
 		}
 		steps = append(steps, step{
 			part: PartWiring, subject: network.Name,
-			plan: fmt.Sprintf("Network %s: start a pod in namespace %s on each port, which takes a free device, "+
-				"even a physical NIC, and an address, and pings the gateway and other nodes.",
+			plan: fmt.Sprintf("Network %s: start a pod in namespace %s on each port, which takes a free device "+
+				"and an address, and pings the gateway and other nodes. A network of whole NICs takes them from their hosts.",
 				network.Name, namespace.Name),
 			run: func(ctx context.Context) []Result { return c.checkWiring(ctx, network.Name) },
 		})
