@@ -119,7 +119,7 @@ func (c *converter) whyNoParent(a *attachment, link nodeLink) string {
 		return "is of the type " + link.kind + ", which cannot be a parent; name a NIC"
 	case link.controller != "" && link.kind != "ovs-interface":
 		return "is a port of " + link.controller + "; name that interface"
-	case unusableParents[0].name.MatchString(a.parent()):
+	case link.kind == "ethernet" && unusableParents[0].name.MatchString(a.parent()):
 		return "is " + unusableParents[0].what
 	case manager == devicekind.IPvlan && c.links.isNodesOwn(link) && !a.suitsNodeNIC():
 		return "has the node's address or default route, so the agent refuses ipvlan with these settings; " + a.nodeNICFix()

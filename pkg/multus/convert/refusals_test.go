@@ -35,6 +35,8 @@ func TestRefusals(t *testing.T) {
 	}
 	requireOutcomes(t, map[string]outcome{
 		"a VF as the parent":      has(on("type: macvlan, master: ens1f0v3"), may, "a VF; use its PF"),
+		"a VF in a state":         has(on("type: macvlan, master: eno1v3")+state("{name: eno1v3, type: ethernet}"), stops),
+		"a VLAN with a VF's name": has(on("type: macvlan, master: eno1v3")+state("{name: eno1v3, type: vlan}"), may),
 		"a PF as the parent":      has(on("type: macvlan, master: ens1f0np0"), starts),
 		"a macvlan as the parent": has(on("type: macvlan, master: macvlan0"), may, "the NIC below it"),
 		"a tunnel as the parent":  has(on("type: macvlan, master: wg0"), may, "no Ethernet"),

@@ -107,7 +107,11 @@ func (p namedPool) rivalry(pools []namedPool) (found shortage) {
 		if other.name >= p.name || other.resourceKey == p.resourceKey {
 			continue
 		}
-		switch o := overlapOf(other.filter, p.filter); {
+		o := overlapOf(other.filter, p.filter)
+		if p.allowsVFIO && !other.allowsVFIO { // The other pool can get the VFs, but no physical NIC that is bound.
+			o = min(o, overlapsSome)
+		}
+		switch {
 		case o == overlapsAll:
 			return takenBy(other.pool, p.pool)
 		case o == overlapsSome && !other.isNamedDevice(): // One device less does not empty a pool.

@@ -40,6 +40,9 @@ func TestPoolMustGetADevice(t *testing.T) {
 
 		"a wider pool first": has(of("all", both, "2")+of("one", first, "4")+one, stops,
 			"resource openshift.io/all gets all devices of openshift.io/one"),
+		"a wider pool without VFIO": has(pluginConfig(`{"resourceName": "a", "selectors": {"vendors": ["8086"]}}, `+
+			`{"resourceName": "r", "selectors": {"vendors": ["8086"], "drivers": ["vfio-pci"]}}`)+limit, may,
+			"may get the devices of", "!gets all devices"),
 		"a wider pool second": has(of("wide", both, "4")+of("one", first, "4")+one, starts),
 		"a part of the devices": has(of("a", first, "4")+of("one", both, "4")+one, may,
 			"resource openshift.io/a may get the devices of openshift.io/one"),
