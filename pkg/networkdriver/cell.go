@@ -49,7 +49,9 @@ var Cell = cell.Module(
 	// The node's network managers, such as NetworkManager, which the kinds keep off their interfaces.
 	cell.ProvidePrivate(func(c Config) *netmanager.Host { return netmanager.New(c.HostRunDir) }),
 	// The node's Cilium, whose VLAN filter applies to subinterfaces and bridge ports, but not to VFs.
-	cell.ProvidePrivate(func(log *slog.Logger, c Config) *ciliumvlan.Detector { return ciliumvlan.New(log, c.CiliumVLANBypass) }),
+	cell.ProvidePrivate(func(log *slog.Logger, c Config) *ciliumvlan.Detector {
+		return ciliumvlan.New(log, c.CiliumVLANBypass)
+	}),
 
 	// The StateDB tables.
 	cell.ProvidePrivate(

@@ -95,11 +95,13 @@ func newBuilder(opts BuildOptions) (*builder, error) {
 	if err != nil {
 		return nil, err
 	}
-	opts.Kubernetes, err = pinned(root, kubernetesPins, cmp.Or(opts.Kubernetes, os.Getenv(KubernetesEnv), DefaultKubernetes))
+	opts.Kubernetes, err = pinned(root, kubernetesPins,
+		cmp.Or(opts.Kubernetes, os.Getenv(KubernetesEnv), DefaultKubernetes))
 	if err != nil {
 		return nil, err
 	}
-	opts.Containerd, err = pinned(root, containerdPins, cmp.Or(opts.Containerd, os.Getenv(ContainerdEnv), DefaultContainerd))
+	opts.Containerd, err = pinned(root, containerdPins,
+		cmp.Or(opts.Containerd, os.Getenv(ContainerdEnv), DefaultContainerd))
 	if err != nil {
 		return nil, err
 	}

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of the Cilium Network Driver
 
-// Package headers is an analyzer for the statement that precedes the condition of an if or a switch. A reader takes that
-// line for a question, and overlooks a change in it.
+// Package headers is an analyzer for the statement that precedes the condition of an if or a switch. A reader takes
+// that line for a question, and overlooks a change in it.
 package headers
 
 import (

@@ -127,7 +127,8 @@ func (r *Renewer) load(secret *corev1.Secret, now time.Time) (tls.Certificate, e
 
 // issue puts a new certificate and a new path into the Secret object.
 func (r *Renewer) issue(secret *corev1.Secret) (tls.Certificate, error) {
-	chain, key, err := cert.GenerateSelfSignedCertKeyWithOptions(cert.SelfSignedCertKeyOptions{Host: r.host(), MaxAge: lifetime})
+	chain, key, err := cert.GenerateSelfSignedCertKeyWithOptions(
+		cert.SelfSignedCertKeyOptions{Host: r.host(), MaxAge: lifetime})
 	if err != nil {
 		return tls.Certificate{}, err
 	}
