@@ -17,6 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -125,10 +126,11 @@ func TestDerivedRoutesMatchTheDriver(t *testing.T) {
 			joined, err := ipam.NewResolver(api, func() labels.Set { return nil }, l2segment.NewTable().Between).Resolve(t.Context(), []ipam.Query{{Network: "fabric"}})
 			require.NoError(t, err)
 			log := slog.New(slog.DiscardHandler)
-			row, err := ipam.NewAllocator(ipam.Params{
+			row, err := ipam.NewAllocator(fakenode.Complete(ipam.Params{
 				Logger: log, Objects: api, Node: "node1",
-				Held: func() []*tables.DRAAllocation { return nil },
-			}).Allocate(t.Context(),
+				Held:    func() []*tables.DRAAllocation { return nil },
+				Metrics: ipam.NewMetrics(),
+			})).Allocate(t.Context(),
 				&tables.DRAAllocation{Config: drivertypes.DeviceConfig{PodIfName: b.ifName, Network: "fabric", Joined: joined[0]}},
 				func(*tables.DRAAllocation) error { return nil })
 			require.NoError(t, err)

@@ -28,8 +28,10 @@ func TestHangingDriftScanFailsLiveness(t *testing.T) {
 		exec, checker := node.NewComponents(log)
 		manager := allocation.New(claimtest.Complete(node, allocation.Params{
 			Executor: exec, Admission: checker,
-			Restorer: allocation.NewRestorer(allocation.RestorerParams{Journal: node.EmptyJournal()}),
-			Metrics:  allocation.NewMetrics(),
+			Restorer: allocation.NewRestorer(claimtest.Complete(node, allocation.RestorerParams{
+				Executor: exec, Journal: node.EmptyJournal(),
+			})),
+			Metrics: allocation.NewMetrics(),
 		}))
 		_, err := manager.Prepare(t.Context(), claimtest.NewClaim("c", claimtest.With("net", "a")))
 		require.NoError(t, err)

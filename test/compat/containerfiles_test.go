@@ -16,6 +16,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 
 	"github.com/cilium/networkdriver/pkg/kernel/netnamespace"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/gatehook"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/metadata"
@@ -106,10 +107,13 @@ func TestMetadataFile(t *testing.T) {
 		path := write(t, s.data, root, "dra-device-metadata", "team-a_app-net", "lan", s.name())
 		devices, err := tables.NewDeviceTable(db)
 		require.NoError(t, err)
-		files := metadata.New(metadata.Params{
+		allocations, err := tables.NewAllocationTable(db)
+		require.NoError(t, err)
+		files := metadata.New(fakenode.Complete(metadata.Params{
 			Logger: logger, Driver: driverName, Node: nodeName, PluginDir: root, CDIDir: filepath.Join(root, "cdi"),
 			Client: fake.NewClientset(), DB: db, Devices: devices,
-		})
+			Allocations: allocations, Governing: fakenode.OwnPool,
+		}))
 		for _, ifName := range []string{"other0", "net1"} {
 			require.NoError(t, files.Update([]*tables.DRAAllocation{{
 				DeviceName: "0000-03-00-1", Manager: types.DeviceManagerTypeSRIOV, Pool: "fast", Request: "lan",

@@ -39,6 +39,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimstatus"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
@@ -138,7 +139,10 @@ func (c *cluster) newAgent(name string, newAllocator newAllocator, requests *req
 		Logger: log, DB: a.node.DB, Allocations: a.node.Allocations, Cache: cache, Client: claims,
 		Background: cache.Client(background.ResourceV1()), DriverName: claimtest.Driver, NodeName: name, BootID: claimtest.BootID,
 	}))
-	allocator, inner := newAllocator(ipam.Params{Logger: log, Objects: a.networks, Node: name, Held: a.node.Rows})
+	allocator, inner := newAllocator(fakenode.Complete(ipam.Params{
+		Logger: log, Objects: a.networks, Node: name, Held: a.node.Rows,
+		Metrics: ipam.NewMetrics(),
+	}))
 	a.node.Dependencies.StatusWriter = writer
 	a.node.Dependencies.Addresses = allocator
 	a.allocator = inner
@@ -156,14 +160,18 @@ func (c *cluster) newAgent(name string, newAllocator newAllocator, requests *req
 	manager := allocation.New(allocation.Params{
 		Logger: log, Executor: exec, Admission: checker, Claims: claims, Status: writer,
 		Sandboxes: a.node.Host, SandboxesOf: a.node.Host.SandboxesOf, Events: a.node.Host,
-		Restorer: allocation.NewRestorer(allocation.RestorerParams{Journal: a.node.EmptyJournal()}),
-		Metrics:  allocation.NewMetrics(),
-		MayUse:   func(s types.Sandbox, claim string) bool { return s.PodName == "pod-"+claim },
+		Restorer: allocation.NewRestorer(claimtest.Complete(a.node, allocation.RestorerParams{
+			Executor: exec, Journal: a.node.EmptyJournal(),
+		})),
+		Metrics: allocation.NewMetrics(),
+		MayUse:  func(s types.Sandbox, claim string) bool { return s.PodName == "pod-"+claim },
 	})
 	manager.Enable(allocation.StepRelease, allocation.StepReassign, allocation.StepReleaseOrphan, allocation.StepForget)
 	a.manager = manager
 	a.exec = exec
-	a.driver = dra.New(dra.Params{
+	published, err := tables.NewPoolTable(a.node.DB)
+	require.NoError(tb, err)
+	a.driver = dra.New(fakenode.Complete(dra.Params{
 		Logger: log, DB: a.node.DB, Devices: a.node.Devices, Allocations: a.node.Allocations,
 		Client: background, PriorityClient: priority, Claims: manager, Metadata: noFiles{}, Runtime: connectedRuntime{},
 		Config: dra.Config{
@@ -171,7 +179,9 @@ func (c *cluster) newAgent(name string, newAllocator newAllocator, requests *req
 			RetryInterval: time.Second, Timeout: patience, MaxAttempts: 1,
 		},
 		Reconnected: reconnected.Changed,
-	})
+		Faults:      a.node.Faults, Health: healthy{}, Pools: published, Reservations: checker.Reservations,
+		Metrics: dra.NewMetrics(),
+	}))
 
 	health, _ := cell.NewSimpleHealth()
 	a.jobs = []func(context.Context) error{
@@ -313,6 +323,11 @@ func (c *cluster) awaitAllocated(agents []*agent, allocated int32) {
 		}, patience, tick, a.name)
 	}
 }
+
+// healthy finds no fault.
+type healthy struct{}
+
+func (healthy) Look(context.Context) (map[string]error, error) { return nil, nil }
 
 // noFiles writes no device metadata.
 type noFiles struct{}

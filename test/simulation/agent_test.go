@@ -101,9 +101,10 @@ func (s *sim) startAgent() {
 	log := slog.New(&logHandler{sim: s, process: a.process})
 	a.client = client{sim: s, process: a.process, node: nodeName}
 	a.resolver = ipam.NewResolver(objects{a.client}, func() labels.Set { return nil }, l2segment.NewTable().Between)
-	a.allocator = ipam.NewBackgroundAllocator(ipam.Params{
+	a.allocator = ipam.NewBackgroundAllocator(fakenode.Complete(ipam.Params{
 		Logger: log, Objects: objects{a.client}, Node: nodeName, Held: a.held,
-	})
+		Metrics: ipam.NewMetrics(),
+	}))
 
 	a.devices = must(tables.NewDeviceTable(a.db))
 	a.allocations = must(tables.NewAllocationTable(a.db))
@@ -115,11 +116,12 @@ func (s *sim) startAgent() {
 		DriverName: driverName, NodeName: nodeName,
 	})
 	a.gate = cdi.NewFiles(cdi.Params{Logger: log, Dir: s.cdiDir(), Driver: driverName})
-	a.metadata = metadata.New(metadata.Params{
+	a.metadata = metadata.New(fakenode.Complete(metadata.Params{
 		GateOpened: a.gate.WasOpened,
 		Logger:     log, Driver: driverName, Node: nodeName, PluginDir: s.pluginDir(), CDIDir: s.cdiDir(), Client: &kubernetes.Clientset{},
 		DB: a.db, Devices: a.devices, Allocations: a.allocations, ClaimsToReprepare: a.journal.ClaimsToReprepare, Attributes: func(string) pools.Attributes { return nil },
-	})
+		Governing: fakenode.OwnPool,
+	}))
 	a.writer = claimstatus.NewWriter(fakenode.Complete(claimstatus.WriterParams{
 		Logger: log, DB: a.db, Allocations: a.allocations, Faults: faults,
 		Client: a.client, Background: a.client, Cache: claimstatus.NewCache(),
@@ -132,13 +134,13 @@ func (s *sim) startAgent() {
 		Logger: log, Events: node, Devices: exec, PreparedPods: exec.PreparedPods,
 	}))
 	a.Reservations = &pools.Reservations{}
-	a.Restorer = allocation.NewRestorer(allocation.RestorerParams{
+	a.Restorer = allocation.NewRestorer(fakenode.Complete(allocation.RestorerParams{
 		Logger: log, Executor: exec, Claims: a.client, Observer: a.writer, Reservations: a.Reservations,
 		Managers: []agentdevice.Manager{manager{kernel: s.kernel}, virtualManager{}},
 		Journal:  restoredJournal{a.journal, node}, DriverName: driverName, NodeName: nodeName, BootID: s.bootID,
-		Networks: a.resolver, Pools: node, Addresses: a.allocator,
+		Networks: a.resolver, Pools: node, Classes: &claimtest.Networks{}, Addresses: a.allocator,
 		NICs: func(names []string) (wishes.Node, error) { return nodestate.ReadNICs(log, names, nil) },
-	})
+	}))
 	checker := admission.New(fakenode.Complete(admission.Params{
 		Logger: log, DB: a.db, Devices: a.devices, Allocations: a.allocations, Reservations: a.Reservations, Node: exec,
 		DriverName: driverName, NodeName: nodeName, BootID: s.bootID, Sandboxes: a.Hooks,

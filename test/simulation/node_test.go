@@ -439,7 +439,7 @@ func (w *simNode) dependencies() executor.Dependencies {
 		Metadata: simMetadata{w}, Events: w, Clock: executor.SystemClock{},
 		AddressSteps: []executor.AddressStep{leases, &dad.Preventer{
 			Probes: w, Networks: w.resolver,
-			Allocated: ipam.Replacer{Allocator: w.allocator.Allocator, Resolver: w.resolver},
+			Allocated: ipam.Replacer{Allocator: w.allocator.Allocator, Resolver: w.resolver, Governing: fakenode.OwnPool},
 			Leased:    leases, Events: w,
 		}},
 		Interfaces: w, EarlyGate: w, Restarts: w.restarts, Prober: w, Leases: leases, Rules: w.rules(),

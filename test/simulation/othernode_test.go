@@ -17,6 +17,7 @@ import (
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -72,14 +73,15 @@ func (n *otherNode) start() {
 	p := newProcess(n.name)
 	n.agent = p
 	p.kill = n.kill
-	allocator := ipam.NewAllocator(ipam.Params{
+	allocator := ipam.NewAllocator(fakenode.Complete(ipam.Params{
 		Logger: slog.New(&logHandler{sim: s, process: p}), Objects: objects{client{sim: s, process: p, node: n.name}}, Node: n.name,
 		Held: func() []*tables.DRAAllocation {
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			return sortedRows(n.journal)
 		},
-	})
+		Metrics: ipam.NewMetrics(),
+	}))
 	if !s.mutant.keepAll {
 		go func() { _ = allocator.Run(withActor(p.ctx, "addresses")) }()
 	}

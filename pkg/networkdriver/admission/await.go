@@ -111,9 +111,8 @@ func (c *Checker) obstacleOfPF(claim *resourceapi.ResourceClaim, pool string,
 	rows, released := c.Allocations.AllWatch(txn)
 	_, changed := c.Devices.AllWatch(txn)
 	watch.Add(released, changed)
-	if _, ended := c.Reservations.Get(); ended != nil {
-		watch.Add(ended)
-	}
+	_, ended := c.Reservations.Get()
+	watch.Add(ended)
 	_, recovered := c.Faults.AllWatch(txn)
 	watch.Add(recovered)
 	o := &obstacle{message: "Waiting for a free VF of a PF"}

@@ -52,8 +52,10 @@ func fixtureOn(node *claimtest.Node) *fixture {
 	return &fixture{Node: node, Manager: New(claimtest.Complete(node, Params{
 		Logger: log, Executor: exec, Admission: checker, Metrics: NewMetrics(),
 		Sandboxes: node.Host, SandboxesOf: node.Host.SandboxesOf, Events: node.Host,
-		Restorer: NewRestorer(RestorerParams{Journal: node.EmptyJournal()}),
-		MayUse:   func(types.Sandbox, string) bool { return true },
+		Restorer: NewRestorer(claimtest.Complete(node, RestorerParams{
+			Executor: exec, Journal: node.EmptyJournal(),
+		})),
+		MayUse: func(types.Sandbox, string) bool { return true },
 	}))}
 }
 

@@ -31,6 +31,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
+	"github.com/cilium/networkdriver/pkg/networkdriver/required"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -79,13 +80,13 @@ type RestorerParams struct {
 	Networks admission.Networks
 	Pools    admission.Pools
 	Classes  admission.Classes
-	// NICs describes the node's NICs that have one of the names. It may be nil.
+	// NICs describes the node's NICs that have one of the names.
 	NICs func(names []string) (wishes.Node, error)
 	// Addresses verifies a record's addresses, and retains those of a device that is left in its pod.
 	Addresses RestoredAddresses
-	// Reservations receives the VFs that were prepared and are not restored. It may be nil.
+	// Reservations receives the VFs that were prepared and are not restored.
 	Reservations *pools.Reservations
-	// Restored, if not nil, receives all restored devices before they appear in the table.
+	// Restored receives all restored devices before they appear in the table.
 	Restored func(rows []*tables.DRAAllocation)
 }
 
@@ -100,6 +101,7 @@ type Restorer struct {
 
 // NewRestorer returns a Restorer.
 func NewRestorer(p RestorerParams) *Restorer {
+	required.Fields(p)
 	r := &Restorer{RestorerParams: p, managers: map[types.DeviceManagerType]device.Manager{}}
 	for _, m := range p.Managers {
 		r.managers[m.Type()] = m
@@ -147,7 +149,7 @@ type podUse struct {
 //
 // Restore retries an unreachable API server. If the context ends first, Restore restores nothing.
 func (r *Restorer) Restore(ctx context.Context, pods []*corev1.Pod) error {
-	claims, err := r.readAll(ctx, withClaimsOf(r.Journal.Entries(), claimsOf(pods)))
+	claims, err := readClaims(ctx, r.Logger, r.Claims, withClaimsOf(r.Journal.Entries(), claimsOf(pods)))
 	if err != nil {
 		return err
 	}
@@ -261,9 +263,7 @@ func (r *Restorer) RestoreFromJournal() error {
 // released meanwhile and so has no journal entry.
 func (r *Restorer) insert(ctx context.Context, rows []*tables.DRAAllocation) error {
 	if !r.journalOnly {
-		if r.Restored != nil {
-			r.Restored(rows)
-		}
+		r.Restored(rows)
 		return r.Executor.Restore(rows)
 	}
 	for _, row := range rows {
@@ -285,12 +285,15 @@ func (r *Restorer) insert(ctx context.Context, rows []*tables.DRAAllocation) err
 // HasAllocatedClaims reports whether any of the node's pods uses a claim to which one of the driver's devices on this
 // node is allocated, whether or not the claim is prepared. It retries until the API server answers, and fails only if
 // the context ends.
-func (r *Restorer) HasAllocatedClaims(ctx context.Context, pods []*corev1.Pod) (bool, error) {
-	claims, err := r.readAll(ctx, claimsOf(pods))
+func HasAllocatedClaims(ctx context.Context, log *slog.Logger, api ClaimGetter, driver, node string,
+	pods []*corev1.Pod) (bool, error) {
+	claims, err := readClaims(ctx, log, api, claimsOf(pods))
 	if err != nil {
 		return false, err
 	}
-	return slices.ContainsFunc(claims, func(c *podClaim) bool { return r.isHere(c.object) }), nil
+	return slices.ContainsFunc(claims, func(c *podClaim) bool {
+		return claiminfo.IsAllocatedOn(c.object, driver, node)
+	}), nil
 }
 
 // isHere reports whether a device of the driver on this node is allocated to the claim.
@@ -298,13 +301,13 @@ func (r *Restorer) isHere(claim *resourceapi.ResourceClaim) bool {
 	return claiminfo.IsAllocatedOn(claim, r.DriverName, r.NodeName)
 }
 
-// readAll reads the claims, and omits those that no longer exist.
-func (r *Restorer) readAll(ctx context.Context, claims []*podClaim) ([]*podClaim, error) {
+// readClaims reads the claims, and omits those that no longer exist.
+func readClaims(ctx context.Context, log *slog.Logger, api ClaimGetter, claims []*podClaim) ([]*podClaim, error) {
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(readers)
 	for _, c := range claims {
 		group.Go(panics.Guard(func() (err error) {
-			c.object, err = r.read(groupCtx, c)
+			c.object, err = c.read(groupCtx, log, api)
 			return err
 		}))
 	}
@@ -342,10 +345,11 @@ func claimsOf(pods []*corev1.Pod) []*podClaim {
 }
 
 // read gets the claim. It returns nil if the claim does not exist.
-func (r *Restorer) read(ctx context.Context, c *podClaim) (claim *resourceapi.ResourceClaim, err error) {
-	log := r.Logger.With("claim", c.namespace+"/"+c.name)
+func (c *podClaim) read(ctx context.Context, log *slog.Logger, api ClaimGetter,
+) (claim *resourceapi.ResourceClaim, err error) {
+	log = log.With("claim", c.namespace+"/"+c.name)
 	asked := retryWithBackoff(ctx, func() (again bool) {
-		claim, err = r.Claims.GetClaim(ctx, c.namespace, c.name)
+		claim, err = api.GetClaim(ctx, c.namespace, c.name)
 		return err != nil && !apierrors.IsNotFound(err)
 	}, func(delay time.Duration) {
 		log.Warn("Claim of a pod cannot be read; retrying before the driver starts", "retryIn", delay, "error", err)

@@ -261,13 +261,9 @@ func (r *Restorer) isOnNICOf(wish *v2alpha1.Wish, d types.Device) bool {
 	if parent == "" {
 		return d.Match(wishes.Devices(wish))
 	}
-	var node wishes.Node
-	if r.NICs != nil {
-		var err error
-		node, err = r.NICs(append([]string{wishes.PortOf(wish).NIC}, wish.OtherIfNames...))
-		if err != nil {
-			r.Logger.Warn("Cannot resolve the names of a network's NIC", "error", err)
-		}
+	node, err := r.NICs(append([]string{wishes.PortOf(wish).NIC}, wish.OtherIfNames...))
+	if err != nil {
+		r.Logger.Warn("Cannot resolve the names of a network's NIC", "error", err)
 	}
 	return node.IsParentFor(wish, parent)
 }

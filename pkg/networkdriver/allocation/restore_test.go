@@ -55,13 +55,13 @@ func newRestored(t testing.TB, api *claimtest.API) *restored {
 
 func newRestoredWith(t testing.TB, api *claimtest.API, j Journal) *restored {
 	r := &restored{fixture: newFixture(t), log: &testenv.LogBuffer{}, observed: fakeObserver{}, api: api}
-	r.restorer = NewRestorer(RestorerParams{
+	r.restorer = NewRestorer(claimtest.Complete(r.Node, RestorerParams{
 		Logger: slog.New(slog.NewTextHandler(r.log, nil)), Executor: r.Executor, Claims: api,
 		Managers: []device.Manager{claimtest.DeviceManager{Host: r.Host}}, Observer: r.observed,
 		Journal:    j,
 		DriverName: testDriver, NodeName: testNode, BootID: testBoot, Networks: r.Networks, Addresses: r.Networks,
 		Pools: r.Networks, Classes: r.Networks, Reservations: r.Admission.Reservations,
-	})
+	}))
 	return r
 }
 

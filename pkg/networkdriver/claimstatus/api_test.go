@@ -235,11 +235,11 @@ func (s *apiServer) testRestartWritesNothing(t *testing.T) {
 	pod := podWith("pod-restart", "restart")
 	g := newFixture(t)
 	again := newWriter(t, params(g))
-	require.NoError(t, allocation.NewRestorer(allocation.RestorerParams{
+	require.NoError(t, allocation.NewRestorer(claimtest.Complete(g.Node, allocation.RestorerParams{
 		Logger: g.Logger, Executor: g.Executor, Claims: NewClaimClient(s.client.ResourceV1()),
 		Managers: []device.Manager{claimtest.DeviceManager{Host: g.Host}}, Observer: again, DriverName: testDriver, NodeName: testNode, BootID: testBoot,
 		Journal: claimtest.NewJournal(t, t.TempDir(), testDriver), Pools: g.Networks,
-	}).Restore(t.Context(), []*corev1.Pod{pod}))
+	})).Restore(t.Context(), []*corev1.Pod{pod}))
 	require.Len(t, g.Rows(), 4)
 	for _, device := range []string{"a", "b", "c", "d"} {
 		g.MarkAttached(device)

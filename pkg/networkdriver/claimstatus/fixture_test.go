@@ -52,9 +52,11 @@ func newFixture(t testing.TB, devices ...string) *fixture {
 	return &fixture{Node: node, Manager: allocation.New(claimtest.Complete(node, allocation.Params{
 		Logger: log, Executor: exec, Admission: checker,
 		Sandboxes: node.Host, SandboxesOf: node.Host.SandboxesOf, Events: node.Host,
-		Restorer: allocation.NewRestorer(allocation.RestorerParams{Journal: node.EmptyJournal()}),
-		Metrics:  allocation.NewMetrics(),
-		MayUse:   func(types.Sandbox, string) bool { return true },
+		Restorer: allocation.NewRestorer(claimtest.Complete(node, allocation.RestorerParams{
+			Executor: exec, Journal: node.EmptyJournal(),
+		})),
+		Metrics: allocation.NewMetrics(),
+		MayUse:  func(types.Sandbox, string) bool { return true },
 	}))}
 }
 

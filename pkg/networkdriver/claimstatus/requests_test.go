@@ -29,6 +29,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/allocation"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claiminfo"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -97,9 +98,10 @@ func (s *apiServer) runPod(claim *resourceapi.ResourceClaim) {
 		Logger: log, DB: node.DB, Allocations: node.Allocations, Client: claims, Cache: cache,
 		DriverName: testDriver, NodeName: testNode, BootID: testBoot,
 	})
-	allocator := ipam.NewBackgroundAllocator(ipam.Params{
+	allocator := ipam.NewBackgroundAllocator(fakenode.Complete(ipam.Params{
 		Logger: log, Objects: objects, Node: claim.Name, Held: node.Rows,
-	})
+		Metrics: ipam.NewMetrics(),
+	}))
 	node.Dependencies.StatusWriter = writer
 	node.Dependencies.Addresses = allocator
 	exec, checker := node.NewComponents(log)
@@ -108,9 +110,11 @@ func (s *apiServer) runPod(claim *resourceapi.ResourceClaim) {
 	manager := allocation.New(allocation.Params{
 		Logger: log, Executor: exec, Admission: checker, Claims: claims, Status: writer,
 		Sandboxes: node.Host, SandboxesOf: node.Host.SandboxesOf, Events: node.Host,
-		Restorer: allocation.NewRestorer(allocation.RestorerParams{Journal: node.EmptyJournal()}),
-		Metrics:  allocation.NewMetrics(),
-		MayUse:   func(s types.Sandbox, _ string) bool { return s.PodName == podName },
+		Restorer: allocation.NewRestorer(claimtest.Complete(node, allocation.RestorerParams{
+			Executor: exec, Journal: node.EmptyJournal(),
+		})),
+		Metrics: allocation.NewMetrics(),
+		MayUse:  func(s types.Sandbox, _ string) bool { return s.PodName == podName },
 	})
 	manager.Enable(allocation.StepRelease, allocation.StepReassign, allocation.StepReleaseOrphan, allocation.StepForget)
 	ctx, stop := context.WithCancel(t.Context())

@@ -14,13 +14,15 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
 // Complete fills the nil fields of a component's dependencies. Each gets the first value that fits its type: one of the
 // given fakes, a part of the node, or else what [fakenode.Complete] gives it.
 func Complete[Params any](n *Node, params Params, fakes ...any) Params {
 	fakes = append(fakes, slog.New(slog.DiscardHandler), n.DB, n.Devices, n.Allocations, n.Faults, n.Host, n.Networks,
-		withoutAPI{})
+		&pools.Reservations{}, withoutAPI{})
 	for _, field := range reflect.ValueOf(&params).Elem().Fields() {
 		for _, fake := range fakes {
 			if reflect.TypeOf(fake).AssignableTo(field.Type()) && field.IsZero() {
@@ -39,6 +41,10 @@ type withoutAPI struct{}
 
 func (withoutAPI) Preparing(*resourceapi.ResourceClaim) {}
 func (withoutAPI) Unpreparing(kubetypes.UID)            {}
+func (withoutAPI) Withdraw(tables.ClaimRef)             {}
+func (withoutAPI) NotPrepared(tables.ClaimRef, string)  {}
+
+func (withoutAPI) Observe(*resourceapi.ResourceClaim, []*tables.DRAAllocation) {}
 
 func (withoutAPI) GetClaim(context.Context, string, string) (*resourceapi.ResourceClaim, error) {
 	return nil, errors.New("the test has no API server")

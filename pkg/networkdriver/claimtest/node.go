@@ -18,7 +18,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/executor"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/podtraffic"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -94,8 +93,7 @@ func (n *Node) NewComponents(log *slog.Logger) (*executor.Executor, *admission.C
 	exec := executor.New(log, n.DB, n.Allocations, n.ExecutorDependencies(), metrics)
 	return exec, admission.New(Complete(n, admission.Params{
 		Logger: log, DB: n.DB, Devices: n.Devices, Allocations: n.Allocations, Faults: n.Faults, Node: exec,
-		Reservations: &pools.Reservations{},
-		DriverName:   Driver, NodeName: NodeName, BootID: BootID, Sandboxes: n.Host,
+		DriverName: Driver, NodeName: NodeName, BootID: BootID, Sandboxes: n.Host,
 		Networks: n.Networks, Pools: n.Networks, Classes: n.Networks, Events: n.Host,
 	}))
 }

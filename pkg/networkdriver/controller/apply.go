@@ -156,10 +156,8 @@ func (c *Controller) hasDevices(ctx context.Context, driverName string) (bool, e
 	if err != nil {
 		return false, err
 	}
-	return allocation.NewRestorer(allocation.RestorerParams{
-		Logger: c.Logger, Claims: claimstatus.NewClaimClient(c.Clientset.ResourceV1()),
-		DriverName: driverName, NodeName: c.NodeName,
-	}).HasAllocatedClaims(ctx, pods)
+	claims := claimstatus.NewClaimClient(c.Clientset.ResourceV1())
+	return allocation.HasAllocatedClaims(ctx, c.Logger, claims, driverName, c.NodeName, pods)
 }
 
 // registersAs reports whether spec has the driver name and registration settings that the session started with.

@@ -40,7 +40,7 @@ func startingController(t *testing.T, claims ...kubetypes.NamespacedName) (*Cont
 		Logger: slog.New(slog.DiscardHandler), PriorityClient: client, Phases: phase.NewTracker(),
 		State: nodestate.State{DB: db, Allocations: allocations, Pools: &pools.Applied{}},
 	})
-	c.session = &Session{Consumers: &consumers.Checker{}}
+	c.session = &Session{Consumers: &consumers.Checker{}, Reservations: &pools.Reservations{}}
 	c.Phases.Complete(phase.Alone, phase.Started, phase.Locked)
 	var pods []*corev1.Pod
 	for _, claim := range claims {

@@ -180,10 +180,10 @@ func (r *rig) afterCrash() *claimtest.Node {
 	node := claimtest.NewNode(r.t)
 	require.NoError(r.t, os.CopyFS(dir, os.DirFS(r.journal.Dir)))
 	exec, _ := node.NewComponents(r.Logger)
-	require.NoError(r.t, allocation.NewRestorer(allocation.RestorerParams{
+	require.NoError(r.t, allocation.NewRestorer(claimtest.Complete(node, allocation.RestorerParams{
 		Logger: r.Logger, Executor: exec, Claims: noClaims{}, Managers: r.Managers, DriverName: claimtest.Driver,
 		Journal: claimtest.NewJournal(r.t, dir, claimtest.Driver), NodeName: claimtest.NodeName, BootID: claimtest.BootID,
-	}).Restore(r.t.Context(), nil))
+	})).Restore(r.t.Context(), nil))
 	return node
 }
 

@@ -22,9 +22,7 @@ func (m *Monitor) reportFailedMembers(seen *observation) {
 			failed.Insert(name)
 		}
 	}
-	if m.FailedMembers != nil {
-		m.FailedMembers(failed)
-	}
+	m.FailedMembers(failed)
 }
 
 // bondPeers returns, for each member of a bond, the names of the other members.

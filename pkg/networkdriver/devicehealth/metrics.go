@@ -42,9 +42,6 @@ func (m *Metrics) Collectors() []prometheus.Collector {
 
 // changed updates the metrics for a change of a device's row. A nil row means a healthy device.
 func (m *Metrics) changed(before, after *tables.DeviceHealth) {
-	if m == nil {
-		return
-	}
 	was, is := causesOf(before), causesOf(after)
 	for cause := range was {
 		if !is[cause] {

@@ -20,6 +20,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/logging"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
+	"github.com/cilium/networkdriver/pkg/networkdriver/required"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -50,18 +51,17 @@ type Params struct {
 	// Examiners are the device managers that report health.
 	Examiners map[types.DeviceManagerType]types.Examiner
 	// ExamineShare returns conditions of a prepared share of a device, in addition to those that the device's manager
-	// reports. It may be nil.
+	// reports.
 	ExamineShare func(types.Prepared) ([]types.Fault, error)
 	// Pods checks the carrier of the examiners' devices inside pods.
 	Pods Pods
-	// FailedMembers gets the bond members that cannot pass traffic, after each observation. It may be nil.
+	// FailedMembers gets the bond members that cannot pass traffic, after each observation.
 	FailedMembers func(devices sets.Set[string])
 	// Quarantine returns the reason for each quarantined device, by name, and a channel that is closed when the result
 	// may have changed.
 	Quarantine func() (map[string]string, <-chan struct{})
 	Events     Events
-	// Metrics may be nil.
-	Metrics *Metrics
+	Metrics    *Metrics
 }
 
 // Monitor maintains the table of unhealthy devices. The table is initialized once every device has been examined.
@@ -85,6 +85,7 @@ type Monitor struct {
 
 // New returns a monitor that does nothing until [Monitor.Run] is called.
 func New(p Params) *Monitor {
+	required.Fields(p)
 	m := &Monitor{Params: p, requests: make(chan chan<- *observation), devices: map[string]conditions{}}
 	txn := p.DB.WriteTxn(p.Table)
 	m.initialized = p.Table.RegisterInitializer(txn, "health")

@@ -20,6 +20,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
@@ -133,7 +134,7 @@ func newWorld(t *testing.T, names ...string) *world {
 	require.NoError(t, err)
 	log := slog.New(slog.NewTextHandler(&w.log, nil))
 	w.inventory = discovery.New(log, w.db, devices, reports, w.allocations)
-	w.room = New(Params{
+	w.room = New(fakenode.Complete(Params{
 		Logger: log, DB: w.db, Table: w.faults, Devices: devices, Allocations: w.allocations, Reports: reports,
 		Examiners: map[types.DeviceManagerType]types.Examiner{types.DeviceManagerTypeSRIOV: w}, Pods: w,
 		Quarantine: func() (quarantined map[string]string, changed <-chan struct{}) {
@@ -141,7 +142,7 @@ func newWorld(t *testing.T, names ...string) *world {
 			return quarantined, nil
 		},
 		Events: w, Metrics: NewMetrics(),
-	})
+	}))
 	w.publish(names)
 	w.inventory.Expect(types.DeviceManagerTypeSRIOV)
 	return w

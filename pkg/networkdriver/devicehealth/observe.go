@@ -167,7 +167,7 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 // examineShare adds the result of [Params.ExamineShare], which queries the kernel. A share that has passed is skipped
 // until the next full examination, so that a change to one claim does not cause a query for every share.
 func (m *Monitor) examineShare(s *observation, name string, share types.Prepared) {
-	if m.ExamineShare == nil || m.passedShares.Has(name) {
+	if m.passedShares.Has(name) {
 		return
 	}
 	faults, err := m.ExamineShare(share)

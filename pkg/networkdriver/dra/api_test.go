@@ -44,6 +44,8 @@ func TestAPITaints(t *testing.T) {
 	require.NoError(t, err)
 	allocations, err := tables.NewAllocationTable(db)
 	require.NoError(t, err)
+	poolTable, err := tables.NewPoolTable(db)
+	require.NoError(t, err)
 	faults, err := tables.NewHealthTable(db)
 	require.NoError(t, err)
 	reports, err := discovery.NewReportTable(db)
@@ -52,10 +54,10 @@ func TestAPITaints(t *testing.T) {
 	inventory.Publish(types.DeviceManagerTypeSRIOV, types.Snapshot{Devices: discoverytest.Devices(types.DeviceManagerTypeSRIOV, "d", 65)})
 	inventory.Expect()
 	start := func() (stop func()) {
-		d := New(Params{
+		d := New(complete(t, Params{
 			Logger: slog.New(slog.DiscardHandler), Config: Config{DriverName: testDriver, NodeName: testNode}, Client: client,
-			Claims: fakeClaims{}, DB: db, Devices: devices, Allocations: allocations, Faults: faults,
-		})
+			Claims: fakeClaims{}, DB: db, Devices: devices, Allocations: allocations, Faults: faults, Pools: poolTable,
+		}))
 		d.SetPools(everything)
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)

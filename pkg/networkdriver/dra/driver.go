@@ -22,6 +22,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/k8s/configs/wishes"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
+	"github.com/cilium/networkdriver/pkg/networkdriver/required"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -63,15 +64,14 @@ type Params struct {
 	DB                     *statedb.DB
 	Devices                statedb.Table[*tables.DRADevice]
 	Allocations            statedb.Table[*tables.DRAAllocation]
-	// Faults lists the unhealthy devices, and Health checks the devices. Both may be nil.
+	// Faults lists the unhealthy devices, and Health checks the devices.
 	Faults statedb.Table[*tables.DeviceHealth]
 	Health Health
-	// Pools receives the published pools. It may be nil.
-	Pools statedb.RWTable[*tables.Pool]
-	// Metrics may be nil.
+	// Pools receives the published pools.
+	Pools   statedb.RWTable[*tables.Pool]
 	Metrics *Metrics
 
-	// The published slices also follow the fields below. Each may be nil.
+	// The published slices also follow the fields below.
 
 	// NodeUID returns the owner of the slices, or "" if no Node is known, and a channel that is closed when it changes.
 	NodeUID func() (kubetypes.UID, <-chan struct{})
@@ -80,7 +80,7 @@ type Params struct {
 	Reconnected func() <-chan struct{}
 	// Reservations are the VFs that pods had before a boot. The scheduler gets no capacity for them.
 	Reservations *pools.Reservations
-	// Wishes returns the wishes that belong to the last call of [Driver.SetPools]. It may be nil.
+	// Wishes returns the wishes that belong to the last call of [Driver.SetPools].
 	Wishes func() *wishes.Merged
 }
 
@@ -103,12 +103,7 @@ type Driver struct {
 
 // New returns a driver that does nothing before [Driver.Run].
 func New(p Params) *Driver {
-	if p.NodeUID == nil {
-		p.NodeUID = func() (kubetypes.UID, <-chan struct{}) { return "", nil }
-	}
-	if p.Reconnected == nil {
-		p.Reconnected = func() <-chan struct{} { return nil }
-	}
+	required.Fields(p)
 	state := &tracker{}
 	taintless := make(chan struct{})
 	writer := &sliceWriter{
@@ -124,8 +119,8 @@ func New(p Params) *Driver {
 	}
 	return &Driver{
 		log: p.Logger, config: p.Config, priority: p.PriorityClient, claims: p.Claims,
-		metadata: p.Metadata, runtime: p.Runtime, state: state, metrics: p.Metrics, reporter: newReporter(p), writer: writer,
-		lastWait: kubeletMaxBackoff,
+		metadata: p.Metadata, runtime: p.Runtime, state: state, metrics: p.Metrics, reporter: newReporter(p),
+		writer: writer, lastWait: kubeletMaxBackoff,
 		publisher: &publisher{
 			log: p.Logger, db: p.DB, devices: p.Devices, allocations: p.Allocations, faults: p.Faults,
 			taintless: taintless, table: p.Pools, reservations: p.Reservations, wishes: p.Wishes,

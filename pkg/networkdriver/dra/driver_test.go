@@ -216,7 +216,6 @@ func TestClaimsInParallel(t *testing.T) {
 		for uid, result := range results {
 			assert.NoError(t, result.Err, "claim %s", uid)
 		}
-		assert.ErrorIs(t, p.WatchHealthStatus(t.Context(), nil), kubeletplugin.ErrHealthNotSupported)
 	})
 }
 

@@ -250,7 +250,6 @@ func TestHealthReports(t *testing.T) {
 		cancel()
 		require.NoError(t, <-done)
 	})
-	require.ErrorIs(t, (&kubeletPlugin{}).WatchHealthStatus(t.Context(), nil), kubeletplugin.ErrHealthNotSupported)
 }
 
 // Missing health reports do not count as a failure of the server.

@@ -42,11 +42,7 @@ type reporter struct {
 	node        string
 }
 
-// newReporter returns nil if there is no health checker.
 func newReporter(p Params) *reporter {
-	if p.Health == nil {
-		return nil
-	}
 	return &reporter{p.DB, p.Allocations, p.Faults, p.Health, p.Config.NodeName}
 }
 

@@ -29,7 +29,9 @@ import (
 	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/admission"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/testutils/fakecluster"
 	"github.com/cilium/networkdriver/pkg/testutils/testenv"
@@ -158,11 +160,44 @@ func newFixture(t testing.TB, claims Claims, change func(*Config)) *fixture {
 	if change != nil {
 		change(&config)
 	}
-	f.Driver = New(Params{
-		Logger: log, Config: config, Client: f.client, PriorityClient: f.client, Claims: claims, Metadata: noMetadata{}, Runtime: fakeRuntime{},
-		DB: f.db, Devices: devices, Allocations: f.allocations, Faults: f.faults, Metrics: NewMetrics(),
-	})
+	f.Driver = New(complete(t, Params{
+		Logger: log, Config: config, Client: f.client, Claims: claims,
+		DB: f.db, Devices: devices, Allocations: f.allocations, Faults: f.faults,
+	}))
 	return f
+}
+
+// complete adds the dependencies that a test is not about. The tables that it adds are empty.
+func complete(t testing.TB, p Params) Params {
+	var err error
+	if p.DB == nil {
+		p.DB = statedb.New()
+		p.Devices, err = tables.NewDeviceTable(p.DB)
+		require.NoError(t, err)
+		p.Allocations, err = tables.NewAllocationTable(p.DB)
+		require.NoError(t, err)
+	}
+	if p.Faults == nil {
+		p.Faults, err = tables.NewHealthTable(p.DB)
+		require.NoError(t, err)
+	}
+	if p.Pools == nil {
+		p.Pools, err = tables.NewPoolTable(p.DB)
+		require.NoError(t, err)
+	}
+	if p.Client == nil {
+		p.Client = newClient()
+	}
+	if p.Claims == nil {
+		p.Claims = fakeClaims{}
+	}
+	p.PriorityClient = p.Client
+	p.Metadata = noMetadata{}
+	p.Runtime = fakeRuntime{}
+	p.Health = &fakeHealth{}
+	p.Metrics = NewMetrics()
+	p.Reservations = &pools.Reservations{}
+	return fakenode.Complete(p)
 }
 
 // start runs the driver; it is stopped at the end of the test.

@@ -53,9 +53,6 @@ func (m *Metrics) Collectors() []prometheus.Collector {
 }
 
 func (m *Metrics) attempted(err error) {
-	if m == nil {
-		return
-	}
 	result := "success"
 	if err != nil {
 		result = "error"
@@ -64,9 +61,6 @@ func (m *Metrics) attempted(err error) {
 }
 
 func (m *Metrics) setRegistered(registered bool) {
-	if m == nil {
-		return
-	}
 	m.registered.Set(0)
 	if registered {
 		m.registered.Set(1)
@@ -74,9 +68,6 @@ func (m *Metrics) setRegistered(registered bool) {
 }
 
 func (m *Metrics) setFailing(failing bool) {
-	if m == nil {
-		return
-	}
 	m.failing.Set(0)
 	if failing {
 		m.failing.Set(1)
@@ -85,9 +76,6 @@ func (m *Metrics) setFailing(failing bool) {
 
 // synced counts one attempt to sync a pool's ResourceSlices. p is nil for a success.
 func (m *Metrics) synced(p *PublicationProblem) {
-	if m == nil {
-		return
-	}
 	result := "success"
 	if p != nil {
 		result = p.Reason
@@ -99,9 +87,6 @@ func (m *Metrics) synced(p *PublicationProblem) {
 }
 
 func (m *Metrics) published(old, p *Publication) {
-	if m == nil {
-		return
-	}
 	if old != nil {
 		for pool := range old.Pools {
 			if _, ok := p.Pools[pool]; !ok {

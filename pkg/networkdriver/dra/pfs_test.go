@@ -50,7 +50,6 @@ func (n pfNode) start(t *testing.T) *fixture {
 		FaultEffect: v2alpha1.FaultEffectNoExecute,
 	}})
 	f.publisher.describer.Shares = !n.withoutSharing
-	f.publisher.reservations = &pools.Reservations{}
 	devices := f.publisher.devices.(statedb.RWTable[*tables.DRADevice])
 	txn := f.db.WriteTxn(devices, f.allocations, f.faults)
 	defer txn.Commit()

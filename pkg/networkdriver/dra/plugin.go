@@ -201,9 +201,6 @@ func (p *kubeletPlugin) HandleError(_ context.Context, err error, msg string) {
 
 // WatchHealthStatus implements [kubeletplugin.DRAPlugin].
 func (p *kubeletPlugin) WatchHealthStatus(ctx context.Context, reports chan<- kubeletplugin.DeviceHealthReport) error {
-	if p.reporter == nil {
-		return kubeletplugin.ErrHealthNotSupported
-	}
 	p.reporter.run(ctx, reports)
 	return nil
 }

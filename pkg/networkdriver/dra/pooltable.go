@@ -15,9 +15,6 @@ import (
 
 // updatePoolTable replaces the rows of the pool table with the published pools.
 func (p *publisher) updatePoolTable(published []*tables.Pool) error {
-	if p.table == nil {
-		return nil
-	}
 	txn := p.db.WriteTxn(p.table)
 	defer txn.Abort()
 	for row := range p.table.All(txn) {

@@ -42,13 +42,12 @@ const (
 // publisher builds ResourceSlices from the inventory, the allocations and the pool configuration whenever one of them
 // changes. It writes only if a slice changes, which attaching or detaching a device never causes.
 type publisher struct {
-	log         *slog.Logger
-	db          *statedb.DB
-	devices     statedb.Table[*tables.DRADevice]
-	allocations statedb.Table[*tables.DRAAllocation]
-	table       statedb.RWTable[*tables.Pool] // may be nil
-	node        string
-	// faults is nil if there is no health checker.
+	log          *slog.Logger
+	db           *statedb.DB
+	devices      statedb.Table[*tables.DRADevice]
+	allocations  statedb.Table[*tables.DRAAllocation]
+	table        statedb.RWTable[*tables.Pool]
+	node         string
 	faults       statedb.Table[*tables.DeviceHealth]
 	reservations *pools.Reservations
 	describer    *pools.Describer
@@ -108,9 +107,7 @@ func (p *publisher) run(ctx context.Context) error {
 	for {
 		watch.Clear()
 		waiting, waitingChanged := p.reservations.Waiting()
-		if waitingChanged != nil {
-			watch.Add(waitingChanged)
-		}
+		watch.Add(waitingChanged)
 		txn := p.db.ReadTxn()
 		resources, publication, published := p.build(txn, waiting, watch)
 		p.record(publication)
@@ -138,12 +135,8 @@ func (p *publisher) waitForInput(ctx context.Context) error {
 	txn := p.db.ReadTxn()
 	_, devices := p.devices.Initialized(txn)
 	_, allocations := p.allocations.Initialized(txn)
-	inputs := []<-chan struct{}{devices, allocations}
-	if p.faults != nil {
-		_, faults := p.faults.Initialized(txn)
-		inputs = append(inputs, faults)
-	}
-	for _, initialized := range inputs {
+	_, faults := p.faults.Initialized(txn)
+	for _, initialized := range []<-chan struct{}{devices, allocations, faults} {
 		if !concurrency.Wait(ctx, initialized) {
 			return ctx.Err()
 		}
@@ -193,9 +186,7 @@ func (p *publisher) build(txn statedb.ReadTxn, waiting map[kubetypes.UID]*pools.
 		grouped = pools.PublishingPFs(configs)
 	}
 	reserved, reservationsChanged := p.reservations.Get()
-	if reservationsChanged != nil {
-		watch.Add(reservationsChanged)
-	}
+	watch.Add(reservationsChanged)
 	use := pools.Use{Prepared: prepared, Reserved: reserved, Waiting: waiting, Faults: faults}.
 		WithWaitingReserved(assignment, configs)
 	p.describer.Held = use.PoolsByDevice()
@@ -220,9 +211,7 @@ func (p *publisher) build(txn statedb.ReadTxn, waiting map[kubetypes.UID]*pools.
 		}
 		defer func() { p.taintTimes = added }()
 	}
-	if p.wishes != nil {
-		p.describer.Wishes = p.wishes()
-	}
+	p.describer.Wishes = p.wishes()
 	resources, omissions := p.describer.Slices(offered, pools.AttributesOf(configs), taints)
 	publication := &Publication{
 		Pools: map[string]int{}, Free: map[string]int{}, PFs: pfs, Conflicts: conflicts, Omissions: omissions,

@@ -67,10 +67,10 @@ func newEngine(t testing.TB, _ []string) *script.Engine {
 				c.devices = devices
 				c.allocations = allocations
 				c.inventory = discovery.New(log, db, devices, reports, allocations)
-				c.driver = New(Params{
+				c.driver = New(complete(t, Params{
 					Logger: log, Config: Config{DriverName: testDriver, NodeName: testNode}, Client: c.client,
 					Claims: fakeClaims{}, DB: db, Devices: devices, Allocations: allocations,
-				})
+				}))
 				jobs.Add(job.OneShot("inventory", func(ctx context.Context, _ cell.Health) error { return c.inventory.Run(ctx) }))
 				jobs.Add(job.OneShot("publication", func(ctx context.Context, _ cell.Health) error {
 					defer c.driver.writer.stop()

@@ -127,7 +127,7 @@ func (d *Driver) startServer(ctx context.Context) (*server, error) {
 		kubeletplugin.PluginDataDirectoryPath(filepath.Dir(plugin)),
 		kubeletplugin.GRPCInterceptor(s.intercept),
 		kubeletplugin.Serialize(false),
-		kubeletplugin.HealthService(d.reporter != nil),
+		kubeletplugin.HealthService(true),
 		kubeletplugin.NodeV1beta1(false), // every supported kubelet calls v1, and intercept handles only v1
 	)...)
 	if err != nil {

@@ -69,10 +69,10 @@ func TestAPIShares(t *testing.T) {
 				Dev: shared{&discoverytest.Device{Name: "nic", Manager: types.DeviceManagerTypeMacvlan}}})
 			require.NoError(t, err)
 			txn.Commit()
-			d := New(Params{
+			d := New(complete(t, Params{
 				Logger: slog.New(slog.DiscardHandler), Config: Config{DriverName: testDriver, NodeName: testNode}, Client: client,
 				Claims: fakeClaims{}, DB: db, Devices: devices, Allocations: allocations,
-			})
+			}))
 			d.SetPools(everything)
 			ctx, cancel := context.WithCancel(t.Context())
 			done := make(chan error)

@@ -31,10 +31,10 @@ type ownedSlices struct {
 
 func startOwnedSlices(t *testing.T) *ownedSlices {
 	o := &ownedSlices{t: t, client: newClient()}
-	o.Driver = New(Params{
+	o.Driver = New(complete(t, Params{
 		Logger: slog.New(slog.DiscardHandler), Client: o.client, Config: Config{DriverName: testDriver, NodeName: testNode},
 		NodeUID: o.uid.Get,
-	})
+	}))
 	o.uid.Set("node-uid")
 	t.Cleanup(o.writer.stop)
 	require.NoError(t, o.writer.write(context.Background(), &resourceslice.DriverResources{

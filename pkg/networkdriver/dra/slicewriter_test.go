@@ -13,7 +13,9 @@ import (
 )
 
 func TestShutdownIsNotAPublicationProblem(t *testing.T) {
-	d := New(Params{Logger: slog.New(slog.DiscardHandler), Config: Config{DriverName: testDriver, NodeName: testNode}})
+	d := New(complete(t, Params{
+		Logger: slog.New(slog.DiscardHandler), Config: Config{DriverName: testDriver, NodeName: testNode},
+	}))
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	problemAfterFailure := func() *PublicationProblem {

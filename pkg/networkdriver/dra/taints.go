@@ -56,9 +56,6 @@ func timesIn(found []resourceapi.ResourceSlice) taintTimes {
 // faultsToPublish returns the health of unhealthy devices by name. It delays a change until [faultInterval] has passed
 // since the previous one.
 func (p *publisher) faultsToPublish(txn statedb.ReadTxn, watch *statedb.WatchSet) map[string]*tables.DeviceHealth {
-	if p.faults == nil {
-		return nil
-	}
 	rows, changed := p.faults.AllWatch(txn)
 	now := map[string]*tables.DeviceHealth{}
 	for row := range rows {

@@ -74,7 +74,7 @@ func (al *Allocator) mayHaveObject(row *tables.DRAAllocation) bool {
 	al.mu.Lock()
 	hasFailed := al.pendingRelease[claimDevice{row.ClaimUID, row.DeviceName}]
 	al.mu.Unlock()
-	return hasFailed || al.held != nil && slices.ContainsFunc(al.held(), func(held *tables.DRAAllocation) bool {
+	return hasFailed || slices.ContainsFunc(al.held(), func(held *tables.DRAAllocation) bool {
 		return held.ClaimUID == row.ClaimUID && held.DeviceName == row.DeviceName
 	})
 }

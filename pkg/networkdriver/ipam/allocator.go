@@ -20,6 +20,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/k8s/client"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
+	"github.com/cilium/networkdriver/pkg/networkdriver/required"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -70,7 +71,7 @@ type Objects interface {
 // releases them, unless they were left to a migrated guest. Each address is one object, so the API server decides who
 // gets it: only one Create of a name succeeds.
 type Allocator struct {
-	// Metrics is set from [Params.Metrics] and may be nil.
+	// Metrics is set from [Params.Metrics].
 	Metrics *Metrics
 
 	log     *slog.Logger
@@ -123,19 +124,18 @@ type Params struct {
 	// Held returns the node's devices that are in use, according to the journal and the allocation table. A device
 	// whose journal entry is unreadable has no claim UID. A device that is being set up or released has Releasing set.
 	Held func() []*tables.DRAAllocation
-	// NodeAddresses returns the addresses of the node's interfaces, which are never allocated dynamically. It may be
-	// nil.
+	// NodeAddresses returns the addresses of the node's interfaces, which are never allocated dynamically.
 	NodeAddresses func() ([]netip.Addr, error)
-	// Metrics may be nil.
-	Metrics *Metrics
-	// Cluster lets errors say why a static IP is still taken. It may be nil.
+	Metrics       *Metrics
+	// Cluster lets errors say why a static IP is still taken.
 	Cluster Cluster
-	// VMOf returns from memory the virtual machine that a pod of the node runs. It may be nil.
+	// VMOf returns from memory the virtual machine that a pod of the node runs. It is zero for an unknown pod.
 	VMOf func(pod kubetypes.UID) kubevirt.VM
 }
 
 // NewAllocator returns the Allocator of one node.
 func NewAllocator(p Params) *Allocator {
+	required.Fields(p)
 	return &Allocator{
 		Metrics: p.Metrics, log: p.Logger, objects: p.Objects, node: p.Node, held: p.Held,
 		retained: map[claimDevice]bool{}, pendingRelease: map[claimDevice]bool{}, nodeAddresses: p.NodeAddresses,
@@ -152,8 +152,8 @@ func (al *Allocator) object(row *tables.DRAAllocation, addr netip.Addr) *v2alpha
 			Labels: map[string]string{v2alpha1.LabelNetwork: row.Config.Network, v2alpha1.LabelBlock: v2alpha1.AddressBlock(addr)},
 		},
 		Spec: v2alpha1.CiliumNetworkDriverAddressSpec{
-			Network: row.Config.Network, Address: addr.String(), Vlan: int32(row.Config.VLAN()), Pool: row.Pool, Node: al.node, Namespace: row.ClaimNamespace,
-			State: v2alpha1.AddressInUse,
+			Network: row.Config.Network, Address: addr.String(), Vlan: int32(row.Config.VLAN()), Pool: row.Pool,
+			Node: al.node, Namespace: row.ClaimNamespace, State: v2alpha1.AddressInUse,
 			Claim: v2alpha1.AddressOwner{Name: row.ClaimName, UID: string(row.ClaimUID)},
 			Pod:   v2alpha1.AddressOwner{Name: row.PodName, UID: string(row.PodUID)}, Request: row.Request, Device: row.DeviceName,
 		},
@@ -167,7 +167,7 @@ func (al *Allocator) object(row *tables.DRAAllocation, addr netip.Addr) *v2alpha
 	if owner := ownerLabel(row); owner != "" {
 		object.Labels[v2alpha1.LabelReservation] = owner
 	}
-	if vm := al.guestOf(row.PodUID); vm.Exists() {
+	if vm := al.vmOf(row.PodUID); vm.Exists() {
 		object.Labels[kubevirt.InstanceLabel] = vm.Label(row.ClaimNamespace)
 	}
 	return object

@@ -25,20 +25,17 @@ func (al *Allocator) withoutUsedAddresses(n *types.Network, annotated *types.Ann
 	for _, route := range n.Offer.Routes {
 		used = append(used, route.Via)
 	}
-	if al.nodeAddresses != nil {
-		own, err := al.nodeAddresses()
-		if err != nil {
-			return nil, fmt.Errorf("read the node's own addresses: %w", err)
-		}
-		for _, a := range ptr.Deref(annotated, types.Annotated{}).Addresses {
-			if slices.Contains(own, a.Addr) {
-				return nil, problem.Errorf("address %s is the node's own", a).
-					Fix("choose another address in the pod's annotation")
-			}
-		}
-		used = append(used, own...)
+	own, err := al.nodeAddresses()
+	if err != nil {
+		return nil, fmt.Errorf("read the node's own addresses: %w", err)
 	}
-	return withoutAddresses(n, used)
+	for _, a := range ptr.Deref(annotated, types.Annotated{}).Addresses {
+		if slices.Contains(own, a.Addr) {
+			return nil, problem.Errorf("address %s is the node's own", a).
+				Fix("choose another address in the pod's annotation")
+		}
+	}
+	return withoutAddresses(n, append(used, own...))
 }
 
 // withoutNeededAddresses returns a copy of the network that does not allocate the addresses with which the row's device

@@ -16,6 +16,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/crashpoint"
+	"github.com/cilium/networkdriver/pkg/networkdriver/required"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -39,6 +40,7 @@ type BackgroundAllocator struct {
 
 // NewBackgroundAllocator returns the BackgroundAllocator of one node.
 func NewBackgroundAllocator(p Params) *BackgroundAllocator {
+	required.Fields(p)
 	created := &createdObjects{Objects: p.Objects, byName: map[string]*v2alpha1.CiliumNetworkDriverAddress{}}
 	p.Objects = created
 	allocator := NewAllocator(p)

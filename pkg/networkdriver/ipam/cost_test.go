@@ -18,6 +18,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/concurrency"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -209,7 +210,10 @@ func (o busyObjects) Delete(ctx context.Context, a *v2alpha1.CiliumNetworkDriver
 func TestBackgroundReleaseWaitsForBusyServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		objects := newObjects()
-		allocator := NewBackgroundAllocator(Params{Logger: slog.New(slog.DiscardHandler), Objects: busyObjects{objects}, Node: "node1"})
+		allocator := NewBackgroundAllocator(fakenode.Complete(Params{
+			Logger: slog.New(slog.DiscardHandler), Objects: busyObjects{objects}, Node: "node1",
+			Metrics: NewMetrics(),
+		}))
 		row, err := allocator.Allocate(t.Context(), rowFor("a", subnet(t, "192.0.2.0/24", "")),
 			func(*tables.DRAAllocation) error { return nil })
 		require.NoError(t, err)

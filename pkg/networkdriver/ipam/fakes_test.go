@@ -22,6 +22,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/pods/kubevirt"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -227,14 +228,14 @@ type node struct {
 
 func newNode(objects Objects, name string) *node {
 	n := &node{journal: map[string]*tables.DRAAllocation{}}
-	n.Allocator = NewAllocator(Params{
+	n.Allocator = NewAllocator(fakenode.Complete(Params{
 		Logger: slog.New(slog.DiscardHandler), Objects: objects, Node: name, Metrics: NewMetrics(),
 		Held: func() []*tables.DRAAllocation {
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			return slices.Collect(maps.Values(n.journal))
 		},
-	})
+	}))
 	return n
 }
 

@@ -24,17 +24,9 @@ import (
 // the address of any of them, and no quota counts those addresses.
 const maxFormerPods = 8
 
-// guestOf returns the virtual machine that a pod of this node runs. It is zero if the pod is unknown.
-func (al *Allocator) guestOf(pod kubetypes.UID) kubevirt.VM {
-	if al.vmOf == nil {
-		return kubevirt.VM{}
-	}
-	return al.vmOf(pod)
-}
-
 // checkFormerPods refuses another pod of a virtual machine that already keeps as many addresses as it may.
 func (a *allocation) checkFormerPods(ctx context.Context) error {
-	vm := a.guestOf(a.row.PodUID)
+	vm := a.vmOf(a.row.PodUID)
 	if !vm.Exists() || a.network.VirtualMachine != nil {
 		return nil
 	}
@@ -60,7 +52,7 @@ func (a *allocation) checkFormerPods(ctx context.Context) error {
 // has. It makes no request for the address of any other pod.
 func (al *Allocator) leaveToGuest(ctx context.Context, present *v2alpha1.CiliumNetworkDriverAddress) (bool, error) {
 	spec := &present.Spec
-	vm := al.guestOf(kubetypes.UID(spec.Pod.UID))
+	vm := al.vmOf(kubetypes.UID(spec.Pod.UID))
 	instance := present.Labels[kubevirt.InstanceLabel]
 	if vm.Exists() { // An earlier release sets no label.
 		instance = vm.Label(spec.Namespace)

@@ -35,7 +35,7 @@ type Cluster interface {
 func (al *Allocator) explainHolder(ctx context.Context, row *tables.DRAAllocation,
 	holder *v2alpha1.CiliumNetworkDriverAddress) string {
 	spec := &holder.Spec
-	if al.cluster == nil || spec.Namespace != row.ClaimNamespace {
+	if spec.Namespace != row.ClaimNamespace {
 		return ""
 	}
 	if spec.State == v2alpha1.AddressReleased {

@@ -38,9 +38,6 @@ func (m *Metrics) Collectors() []prometheus.Collector {
 
 // observe counts one allocation attempt that began at start.
 func (m *Metrics) observe(start time.Time, err error) {
-	if m == nil {
-		return
-	}
 	result := "success"
 	switch {
 	case errors.Is(err, errFull):

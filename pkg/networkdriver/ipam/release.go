@@ -63,9 +63,8 @@ func (al *Allocator) inUse(of v2alpha1.AddressUser, network string, addr netip.A
 // mayBeUsed reports whether a device of this node may send from the address: the device has it, the address is
 // retained, or the device's journal entry is unreadable.
 func (al *Allocator) mayBeUsed(user v2alpha1.AddressUser, network string, addr netip.Addr) bool {
-	return al.isRetained(user) || al.inUse(user, network, addr) || slices.ContainsFunc(al.held(), func(row *tables.DRAAllocation) bool {
-		return row.ClaimUID == "" && row.DeviceName == user.Device
-	})
+	isUnreadable := func(row *tables.DRAAllocation) bool { return row.ClaimUID == "" && row.DeviceName == user.Device }
+	return al.isRetained(user) || al.inUse(user, network, addr) || slices.ContainsFunc(al.held(), isUnreadable)
 }
 
 // Release releases the addresses of a row whose device no longer uses them. If that fails, [Allocator.Run] retries in
@@ -90,7 +89,8 @@ func (al *Allocator) Release(ctx context.Context, row *tables.DRAAllocation) {
 			al.log.Debug("Released address", "network", row.Config.Network, "address", a.Addr(), "claim", row.Claim())
 			continue
 		}
-		al.log.Warn("Cannot release address, retrying in the background", "network", row.Config.Network, "address", a.Addr(), "claim", row.Claim(), "error", err)
+		al.log.Warn("Cannot release address, retrying in the background",
+			"network", row.Config.Network, "address", a.Addr(), "claim", row.Claim(), "error", err)
 		al.setPendingRelease(row, true)
 		al.reconcileSoon()
 	}

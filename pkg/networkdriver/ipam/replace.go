@@ -18,7 +18,7 @@ import (
 type Replacer struct {
 	Allocator *Allocator
 	Resolver  *Resolver
-	// Governing returns the pool whose rules apply to a device. If it is nil, that is the pool of the allocation.
+	// Governing returns the pool whose rules apply to a device.
 	Governing func(*tables.DRAAllocation) string
 }
 
@@ -51,10 +51,7 @@ func (r Replacer) Replace(ctx context.Context, row *tables.DRAAllocation, addr n
 // offer returns the row's network without addresses, and with the current offer for the IP family of addr.
 func (r Replacer) offer(ctx context.Context, row *tables.DRAAllocation, addr netip.Addr, foreign []netip.Addr,
 ) (*types.Network, error) {
-	query := Query{Network: row.Config.Network, Namespace: row.ClaimNamespace, Pool: row.Pool}
-	if r.Governing != nil {
-		query.Pool = r.Governing(row)
-	}
+	query := Query{Network: row.Config.Network, Namespace: row.ClaimNamespace, Pool: r.Governing(row)}
 	found, err := r.Resolver.Resolve(ctx, []Query{query})
 	if err != nil {
 		return nil, err

@@ -18,6 +18,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/l2segment"
 	"github.com/cilium/networkdriver/pkg/k8s/networks/netsettings"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -50,7 +51,7 @@ func TestReplace(t *testing.T) {
 	}
 	objects := newObjects()
 	n := newNode(objects, "node1")
-	r := Replacer{Allocator: n.Allocator, Resolver: NewResolver(onlyNetwork{spec: spec},
+	r := Replacer{Allocator: n.Allocator, Governing: fakenode.OwnPool, Resolver: NewResolver(onlyNetwork{spec: spec},
 		func() labels.Set { return nil },
 		l2segment.NewTable().Between)}
 	found, err := r.Resolver.Resolve(t.Context(), []Query{{Network: "storage"}})

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -33,8 +34,8 @@ func discardRow(*tables.DRAAllocation) error { return nil }
 
 func newSpareNode(t *testing.T, name string, objects *fakeObjects, s types.Subnet) *spareNode {
 	n := &spareNode{t: t, objects: objects, subnet: s}
-	params := Params{Logger: slog.New(slog.DiscardHandler), Objects: objects, Node: name}
-	n.BackgroundAllocator = NewBackgroundAllocator(params)
+	params := Params{Logger: slog.New(slog.DiscardHandler), Objects: objects, Node: name, Metrics: NewMetrics()}
+	n.BackgroundAllocator = NewBackgroundAllocator(fakenode.Complete(params))
 	go n.keepSpares(t.Context())
 	return n
 }

@@ -152,10 +152,11 @@ func lend(b *testing.B, configs ...types.DeviceConfig) *lending {
 	l.plugin = b.TempDir()
 	devices, err := tables.NewDeviceTable(db)
 	require.NoError(b, err)
-	deps.Metadata = metadata.New(metadata.Params{
+	deps.Metadata = metadata.New(fakenode.Complete(metadata.Params{
 		Logger: log, Driver: "networkdriver.cilium.io", Node: "node", PluginDir: l.plugin, CDIDir: l.plugin, Client: fake.NewClientset(),
 		DB: db, Devices: devices, Allocations: table, ClaimsToReprepare: func() []tables.ClaimRef { return nil },
-	})
+		Governing: fakenode.OwnPool, GateOpened: func(kubetypes.UID, string) bool { return true },
+	}))
 	metrics, err := executor.NewMetrics(prometheus.NewRegistry())
 	require.NoError(b, err)
 	l.executor = executor.New(log, db, table, deps, metrics)

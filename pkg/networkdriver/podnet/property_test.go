@@ -25,6 +25,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/crdvalidation"
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -104,7 +105,10 @@ func joinNetwork(t *testing.T, spec []byte) (types.DeviceConfig, error) {
 	found, err := ipam.NewResolver(api, func() labels.Set { return nil }, nil).
 		Resolve(t.Context(), []ipam.Query{{Network: "n"}})
 	require.NoError(t, err)
-	row, err := ipam.NewAllocator(ipam.Params{Logger: slog.New(slog.DiscardHandler), Objects: api}).Allocate(
+	row, err := ipam.NewAllocator(fakenode.Complete(ipam.Params{
+		Logger: slog.New(slog.DiscardHandler), Objects: api,
+		Metrics: ipam.NewMetrics(),
+	})).Allocate(
 		t.Context(),
 		&tables.DRAAllocation{Config: types.DeviceConfig{PodIfName: "net1", Network: "n", Joined: found[0]}},
 		func(*tables.DRAAllocation) error { return nil })

@@ -50,7 +50,7 @@ type Waiting struct {
 
 // Await notes a claim until [Reservations.End], or until no pod of the node lists it.
 func (p *Reservations) Await(claim kubetypes.UID, w Waiting) {
-	if p == nil || len(w.Allocations) == 0 {
+	if len(w.Allocations) == 0 {
 		return
 	}
 	p.changeWaiting(func(all map[kubetypes.UID]*Waiting) {
@@ -103,9 +103,6 @@ func (p *Reservations) changeWaiting(change func(map[kubetypes.UID]*Waiting)) {
 // Waiting returns the claims of [Reservations.Await], and a channel that is closed when they change. Call it before reading
 // the prepared devices, because a claim gets those before it stops waiting.
 func (p *Reservations) Waiting() (map[kubetypes.UID]*Waiting, <-chan struct{}) {
-	if p == nil {
-		return nil, nil
-	}
 	return p.waiting.Get()
 }
 
@@ -131,9 +128,7 @@ func (p *Reservations) wishes() *lru.Cache {
 
 // NoteWish remembers the wish of a claim's network, which may be nil, because a NodeConfig names no network.
 func (p *Reservations) NoteWish(network string, wish *v2alpha1.Wish) {
-	if p != nil {
-		p.wishes().Add(network, wishes.IDOf(wish))
-	}
+	p.wishes().Add(network, wishes.IDOf(wish))
 }
 
 // WishOf returns what [Reservations.NoteWish] has got.

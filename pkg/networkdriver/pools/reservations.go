@@ -55,17 +55,11 @@ type Reservations struct {
 
 // Get returns the reservations, and a channel that is closed when they change.
 func (p *Reservations) Get() (Reserved, <-chan struct{}) {
-	if p == nil {
-		return nil, nil
-	}
 	return p.current.Get()
 }
 
 // Make adds a reservation, unless the VF has one.
 func (p *Reservations) Make(vf string, reservation Reservation) {
-	if p == nil {
-		return
-	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	before, _ := p.current.Get()
@@ -79,10 +73,8 @@ func (p *Reservations) Make(vf string, reservation Reservation) {
 
 // End removes the reservations of a claim that has been prepared or unprepared.
 func (p *Reservations) End(claim kubetypes.UID) {
-	if p != nil {
-		p.end(func(reservation Reservation) bool { return reservation.Claim == claim })
-		p.EndWait(claim)
-	}
+	p.end(func(reservation Reservation) bool { return reservation.Claim == claim })
+	p.EndWait(claim)
 }
 
 func (p *Reservations) end(matches func(Reservation) bool) {

@@ -276,7 +276,7 @@ func TestSettingsAreNotRecorded(t *testing.T) {
 func FuzzJournalData(f *testing.F) {
 	f.Add([]byte(goodRecord))
 	f.Add([]byte(`{"settings":{"flow rules":[],"features":[1,2,3,4]}}`))
-	m := newManager(Params{SysfsPath: filepath.Join(f.TempDir(), "none")}, &fakeKernel{})
+	m := newManager(withState(Params{SysfsPath: filepath.Join(f.TempDir(), "none")}), &fakeKernel{})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		dev, err := devicetest.From(m.Decode([]byte(goodRecord), device.ClaimStatus))
 		require.NoError(t, err)
@@ -299,7 +299,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte(strings.Replace(goodRecord, `["a"]`, `[]`, 1)))
 	f.Add([]byte(strings.Replace(goodRecord, `"up":true`, `"up":true,"alias":"x","group":7,"txQueueLen":10,"sizes":{"gso":65536,"gsoSegs":65535}`, 1)))
 	f.Add([]byte(strings.Replace(goodRecord, `"future":true`, `"settings":{"flow rules":[1]},"strayed":true,"manager":{}`, 1)))
-	m := newManager(Params{SysfsPath: filepath.Join(f.TempDir(), "none")}, &fakeKernel{})
+	m := newManager(withState(Params{SysfsPath: filepath.Join(f.TempDir(), "none")}), &fakeKernel{})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		dev, err := devicetest.From(m.Decode(data, device.ClaimStatus))
 		if err != nil {

@@ -4,6 +4,7 @@
 package sriov
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -189,7 +190,16 @@ func (t *tree) manager(p Params) *Manager {
 	if p.Owners.Dir == "" {
 		p.Owners = t.owners
 	}
-	return newManager(p, t.kernel)
+	return newManager(withState(p), t.kernel)
+}
+
+// withState adds what successive managers share, unless the test has its own.
+func withState(p Params) Params {
+	p.PFs = cmp.Or(p.PFs, &PFLocks{})
+	p.Drivers = cmp.Or(p.Drivers, &Drivers{})
+	p.Speeds = cmp.Or(p.Speeds, &nic.Speeds{})
+	p.Work = cmp.Or(p.Work, NewPFWork())
+	return p
 }
 
 // scan returns the snapshot's devices and the reasons for skipped devices, both by name.

@@ -50,14 +50,14 @@ type lab struct {
 func startLab(t testing.TB, log slog.Handler) *lab {
 	pf := testenv.LabPF(t)
 	l := &lab{pfName: pf, published: make(chan struct{})}
-	l.Manager = New(Params{
+	l.Manager = New(withState(Params{
 		Logger:    slog.New(log),
 		SysfsPath: "/sys",
 		Owners:    ownership.NICs{Dir: nicowner.Dir(t.TempDir())},
 		Config: &v2alpha1.SRIOVDeviceManagerConfig{Enabled: true, Ifaces: []v2alpha1.SRIOVDeviceConfig{
 			{IfName: pf, VfCount: labVFs}, {IfName: "nosuch0", VfCount: 1},
 		}},
-	})
+	}))
 	target, err := os.Readlink(filepath.Join("/sys/class/net", pf, "device"))
 	require.NoError(t, err)
 	l.pfAddr = filepath.Base(target)

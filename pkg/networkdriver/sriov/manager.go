@@ -49,15 +49,15 @@ type Params struct {
 	// is published only if a pool selects it. A nil function selects nothing.
 	Selected func(types.Device) bool
 	// PFs holds the locks of the node's PFs. Successive managers must share them, because a device keeps using the
-	// manager that found or decoded it. If PFs is nil, the manager creates its own.
+	// manager that found or decoded it.
 	PFs *PFLocks
 	// Owners records which program on the node owns each NIC. A VF that another program owns is not prepared.
 	Owners ownership.NICs
-	// Drivers tracks driver changes. Successive managers share it. It may be nil.
+	// Drivers tracks driver changes. Successive managers share it.
 	Drivers *Drivers
-	// Speeds records the highest link speed of each PF. Successive managers share it. It may be nil.
+	// Speeds records the highest link speed of each PF. Successive managers share it.
 	Speeds *nic.Speeds
-	// Work tracks the creation of VFs. Successive managers share it. It may be nil.
+	// Work tracks the creation of VFs. Successive managers share it.
 	Work *PFWork
 	// ReserveGUIDs is [types.Node.ReserveGUIDs]. It may be nil if Config has no range of GUIDs.
 	ReserveGUIDs func(ctx context.Context, from v2alpha1.GUIDRange, pfAddr string, firstVF int) (uint64, error)
@@ -126,15 +126,6 @@ func newManager(p Params, k kernel) *Manager {
 	if m.nodeIPs == nil {
 		m.nodeIPs = func() ([]netip.Addr, <-chan struct{}) { return nil, nil }
 	}
-	if m.pfs == nil {
-		m.pfs = &PFLocks{}
-	}
-	if m.drivers == nil {
-		m.drivers = &Drivers{}
-	}
-	if m.speeds == nil {
-		m.speeds = &nic.Speeds{}
-	}
 	m.provisioner = &provisioner{Manager: m, write: nicsysfs.SetAttribute, work: p.Work, shared: p.Shared}
 	m.provisioner.reserveGUIDs = p.ReserveGUIDs
 	m.provisioner.cordoned = p.cordoned
@@ -145,9 +136,6 @@ func newManager(p Params, k kernel) *Manager {
 	}
 	if p.pods == nil {
 		m.provisioner.pods = func(string) []string { return nil }
-	}
-	if p.Work == nil {
-		m.provisioner.work = NewPFWork()
 	}
 	if p.Config != nil {
 		m.provisioner.config = *p.Config

@@ -471,7 +471,7 @@ func TestLikelyCause(t *testing.T) {
 }
 
 func TestNewWithoutConfig(t *testing.T) {
-	m := New(Params{Logger: slog.New(slog.DiscardHandler), SysfsPath: t.TempDir()})
+	m := New(withState(Params{Logger: slog.New(slog.DiscardHandler), SysfsPath: t.TempDir()}))
 	require.Equal(t, types.DeviceManagerTypeSRIOV, m.Type())
 	require.Empty(t, provision(t, m))
 }

@@ -136,7 +136,7 @@ func newModel(t *testing.T, card cardmodel.Card, vfs int) *model {
 func (m *model) start(p Params) {
 	p.Logger = slog.New(slog.DiscardHandler)
 	p.SysfsPath = m.Sysfs
-	m.manager = newManager(p, m.kernel)
+	m.manager = newManager(withState(p), m.kernel)
 	m.manager.sysfs.write, m.manager.provisioner.write = m.WriteAttribute, m.WriteAttribute
 	m.manager.rdmaNames.Dial = func() (rdmaname.Socket, error) { return modelSocket{node: m.Node}, nil }
 }

@@ -107,8 +107,8 @@ func (l *lab) testProvisioned(t *testing.T) {
 	link, err := netlink.LinkByName(before.KernelIfaceName)
 	require.NoError(t, err)
 	for _, want := range []int32{2, 6, 200} {
-		m := newManager(Params{Logger: l.log, SysfsPath: l.sysfs.root,
-			Config: sriovConfig(v2alpha1.SRIOVDeviceConfig{IfName: l.pfName, VfCount: want})}, l.kernel)
+		m := newManager(withState(Params{Logger: l.log, SysfsPath: l.sysfs.root,
+			Config: sriovConfig(v2alpha1.SRIOVDeviceConfig{IfName: l.pfName, VfCount: want})}), l.kernel)
 		m.provisioner.write = func(path, value string) error { return fmt.Errorf("unexpected write of %s to %s", value, path) }
 		problems := provision(t, m)
 		require.Len(t, problems, 1)
@@ -386,7 +386,8 @@ func (l *lab) testRestore(t *testing.T) {
 	require.NoError(t, err)
 	data, err := dev.Encode(device.ClaimStatus)
 	require.NoError(t, err)
-	restored, err := devicetest.From(New(Params{Logger: l.log, SysfsPath: "/sys", Owners: l.owners}).Decode(data, device.ClaimStatus))
+	restarted := New(withState(Params{Logger: l.log, SysfsPath: "/sys", Owners: l.owners}))
+	restored, err := devicetest.From(restarted.Decode(data, device.ClaimStatus))
 	require.NoError(t, err)
 	require.NoError(t, release(t.Context(), restored, withVLAN(1001)))
 	require.Zero(t, l.settings(t, 0).Vlan)

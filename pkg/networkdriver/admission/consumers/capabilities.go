@@ -99,7 +99,7 @@ func ofNetwork(row *tables.DRAAllocation) string {
 // PoolOf returns the device's pool. Networks share a pool that the agent has added, so its podCapabilities are those
 // of the device's own network.
 func (ch *Checker) PoolOf(row *tables.DRAAllocation) v2alpha1.CiliumNetworkDriverDevicePoolConfig {
-	pool := ch.Pool(ch.poolName(row))
+	pool := ch.Pool(ch.Governing(row))
 	switch own := ofNetwork(row); {
 	case own != "" && (pool.Wished || pool.PoolName == ""):
 		pool.PodCapabilities = own
@@ -107,13 +107,6 @@ func (ch *Checker) PoolOf(row *tables.DRAAllocation) v2alpha1.CiliumNetworkDrive
 		pool.PodCapabilities = v2alpha1.CapabilitiesNone
 	}
 	return pool
-}
-
-func (ch *Checker) poolName(row *tables.DRAAllocation) string {
-	if ch.Governing == nil {
-		return row.Pool
-	}
-	return ch.Governing(row)
 }
 
 // isOnNodeNIC reports whether the device's pod could pose as the node. The device itself knows that only once it is set
@@ -174,7 +167,7 @@ func (ch *Checker) check(c container, row *tables.DRAAllocation) error {
 		name = "NET_RAW"
 		remedy = "name it in the container's securityContext.capabilities.drop"
 	}
-	pool := ch.poolName(row)
+	pool := ch.Governing(row)
 	setting := "the pool's podCapabilities"
 	if ch.Pool(pool).Wished || ofNetwork(row) == most.String() {
 		setting = "the network's device.podCapabilities"

@@ -12,6 +12,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -74,7 +75,11 @@ func TestPermit(t *testing.T) {
 				pod.Spec.InitContainers = []corev1.Container{{Name: "init", SecurityContext: context}}
 				pod.Spec.EphemeralContainers = ephemeral(contexts[netAdmin])
 				client := fake.NewClientset(pod)
-				g := &Checker{PriorityClient: client.CoreV1(), Pool: func(string) poolConfig { return c.pool }}
+				g := &Checker{
+					PriorityClient: client.CoreV1(),
+					Governing:      fakenode.OwnPool,
+					Pool:           func(string) poolConfig { return c.pool },
+				}
 				if heard {
 					g.Assume([]*corev1.Pod{pod})
 				}
@@ -93,7 +98,11 @@ func TestPermit(t *testing.T) {
 		}
 	}
 
-	g := &Checker{PriorityClient: fake.NewClientset().CoreV1(), Pool: func(string) poolConfig { return poolConfig{} }}
+	g := &Checker{
+		PriorityClient: fake.NewClientset().CoreV1(),
+		Governing:      fakenode.OwnPool,
+		Pool:           func(string) poolConfig { return poolConfig{} },
+	}
 	require.ErrorContains(t, g.Permit(t.Context(), &tables.DRAAllocation{PreparedDevice: share{vf}}), "is gone")
 }
 
@@ -153,7 +162,10 @@ func (i ipvlan) Info() device.Info {
 }
 
 func TestNoLateNetAdminOnNodeNIC(t *testing.T) {
-	g := &Checker{Pool: func(string) poolConfig { return poolConfig{PodCapabilities: v2alpha1.CapabilitiesNetAdmin} }}
+	g := &Checker{
+		Governing: fakenode.OwnPool,
+		Pool:      func(string) poolConfig { return poolConfig{PodCapabilities: v2alpha1.CapabilitiesNetAdmin} },
+	}
 	pod := spec{containers: []container{{name: "debug", has: netAdmin, ephemeral: true}}}
 	for _, isOnNodeNIC := range []bool{false, true} {
 		row := &tables.DRAAllocation{PreparedDevice: ipvlan{isOnNodeNIC: isOnNodeNIC}}
@@ -184,7 +196,11 @@ func TestEachNetworkHasItsOwnCapabilities(t *testing.T) {
 		{poolConfig{}, netAdminName, false, netAdmin},
 	} {
 		for _, isSetUp := range []bool{false, true} {
-			g := &Checker{DB: statedb.New(), Pool: func(string) poolConfig { return c.pool }}
+			g := &Checker{
+				DB:        statedb.New(),
+				Governing: fakenode.OwnPool,
+				Pool:      func(string) poolConfig { return c.pool },
+			}
 			devices, err := tables.NewDeviceTable(g.DB)
 			require.NoError(t, err)
 			g.Devices = devices

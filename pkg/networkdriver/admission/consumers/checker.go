@@ -44,9 +44,9 @@ type Checker struct {
 	Events            types.Events
 	// Pool returns a pool's configuration, or the zero value if the pool is not configured.
 	Pool func(name string) v2alpha1.CiliumNetworkDriverDevicePoolConfig
-	// Governing returns the pool whose rules apply to a device. If it is nil, that is the pool of the allocation.
+	// Governing returns the pool whose rules apply to a device.
 	Governing func(*tables.DRAAllocation) string
-	// HostNetNS is the host network namespace. It may be nil.
+	// HostNetNS is the host network namespace.
 	HostNetNS os.FileInfo
 
 	pods store
@@ -55,14 +55,16 @@ type Checker struct {
 // CheckContainer returns an error if a container with this environment must not start in the sandbox. The pod must not
 // be a static pod. Even with an error, CheckContainer returns the CDI devices that kubelet requested from the runtime.
 // It makes no API call, and a pod without claims costs one map lookup.
-func (ch *Checker) CheckContainer(s types.Sandbox, container string, environment []string) (devices []string, err error) {
+func (ch *Checker) CheckContainer(s types.Sandbox, container string, environment []string,
+) (devices []string, err error) {
 	pod, known := ch.pods.of(s.PodUID)
 	if !known {
 		return nil, cmp.Or(ch.admitUnknown(s), ch.permitDeleted(s, container))
 	}
 	for _, u := range pod.uses {
 		rows := ch.rowsOf(s, u.claim)
-		if len(rows) == 0 && slices.ContainsFunc(ch.ClaimsToReprepare(), func(c tables.ClaimRef) bool { return c.Namespace == s.PodNamespace && c.Name == u.claim }) {
+		isUsed := func(c tables.ClaimRef) bool { return c.Namespace == s.PodNamespace && c.Name == u.claim }
+		if len(rows) == 0 && slices.ContainsFunc(ch.ClaimsToReprepare(), isUsed) {
 			return devices, fmt.Errorf("a device of claim %s/%s is not in the sandbox yet", s.PodNamespace, u.claim)
 		}
 		for _, row := range rows {
@@ -117,7 +119,9 @@ func (ch *Checker) admitUnknown(s types.Sandbox) error {
 	if s.NetNS == "" || s.Ran {
 		return nil
 	}
-	near := slices.ContainsFunc(ch.ClaimsToReprepare(), func(c tables.ClaimRef) bool { return c.Namespace == s.PodNamespace })
+	near := slices.ContainsFunc(ch.ClaimsToReprepare(), func(c tables.ClaimRef) bool {
+		return c.Namespace == s.PodNamespace
+	})
 	listed := ch.pods.listed()
 	for row := range ch.Allocations.All(ch.DB.ReadTxn()) {
 		if row.PodUID == s.PodUID && !listed {

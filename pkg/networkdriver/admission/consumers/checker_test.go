@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -49,8 +50,12 @@ func newCheckerWith(t *testing.T, dev types.Device, config types.DeviceConfig) *
 		PodUID: "holder", PodName: "holder", Attachment: &types.Attachment{SandboxID: "holder"},
 	})
 	require.NoError(t, err)
-	return &Checker{Driver: "example.com", DB: db, Allocations: table, Events: events{}, Pool: func(string) poolConfig { return poolConfig{} },
-		ClaimsToReprepare: func() []tables.ClaimRef { return []tables.ClaimRef{{Namespace: "ns", Name: "pending"}} }}
+	return &Checker{
+		Driver: "example.com", DB: db, Allocations: table, Events: events{},
+		Governing:         fakenode.OwnPool,
+		Pool:              func(string) poolConfig { return poolConfig{} },
+		ClaimsToReprepare: func() []tables.ClaimRef { return []tables.ClaimRef{{Namespace: "ns", Name: "pending"}} },
+	}
 }
 
 func podWith(name, claim string, requests ...string) *corev1.Pod {

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery/discoverytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -23,7 +24,10 @@ func TestPolicyBypasses(t *testing.T) {
 		pod.Labels = map[string]string{"role": "db"}
 		pod.Spec.Containers[0].SecurityContext = dropping("ALL")
 		pod.Spec.EphemeralContainers = ephemeral(context)
-		g := &Checker{Pool: func(string) poolConfig { return poolConfig{} }}
+		g := &Checker{
+			Governing: fakenode.OwnPool,
+			Pool:      func(string) poolConfig { return poolConfig{} },
+		}
 		changes := 0
 		g.OnPodChange(func(string) { changes++ })
 		require.NoError(t, g.pods.Replace([]any{pod}, ""))

@@ -26,7 +26,7 @@ type row = *tables.DRAAllocation
 // Complete fills the nil fields of a struct of dependencies. A function returns zero values, and an interface gets the
 // fake that implements it. An optional field, and an interface that no fake implements, stay nil.
 func Complete[Dependencies any](deps Dependencies) Dependencies {
-	fakes := []any{Node{}, interfaces{}, leases{}, drops{}, rdmaFiles{}}
+	fakes := []any{Node{}, interfaces{}, leases{}, drops{}, rdmaFiles{}, cluster{}}
 	for declared, field := range reflect.ValueOf(&deps).Elem().Fields() {
 		switch t := field.Type(); {
 		case declared.Tag.Get("optional") == "true":
@@ -47,6 +47,9 @@ func Complete[Dependencies any](deps Dependencies) Dependencies {
 	}
 	return deps
 }
+
+// OwnPool stands for the function Governing on a node whose pools have not changed.
+func OwnPool(r row) string { return r.Pool }
 
 // Node implements the gates, the events and an IPAM without subnets. Of the executor's Links and Devices, it has the
 // methods that most fakes do not need to implement.

@@ -13,7 +13,7 @@ import (
 const attributeClock = "ptpClock"
 
 func (f *Files) addClock(attributes map[string]resourceapi.DeviceAttribute, row *tables.DRAAllocation) {
-	if row.Config.Clock == "" || f.FindClock == nil {
+	if row.Config.Clock == "" {
 		return
 	}
 	if clock, err := f.FindClock(row); err == nil { // without the clock, the gate stays closed

@@ -76,10 +76,7 @@ func (f *Files) metadataOf(row *tables.DRAAllocation) *kubeletplugin.DeviceMetad
 func (f *Files) published(row *tables.DRAAllocation) map[string]resourceapi.DeviceAttribute {
 	described := map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{}
 	if entry, _, found := f.Devices.Get(f.DB.ReadTxn(), tables.DeviceByName(row.Inventoried())); found {
-		pool := row.Pool
-		if f.Governing != nil {
-			pool = f.Governing(row)
-		}
+		pool := f.Governing(row)
 		described = pools.Describe(pool, f.Attributes(pool), entry)
 	} else if written, err := f.read(row.ClaimRef(), row.Request); err == nil {
 		for _, d := range written {

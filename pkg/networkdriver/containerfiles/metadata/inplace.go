@@ -21,7 +21,7 @@ import (
 func (f *Files) operationsFor(rows []*tables.DRAAllocation) kubeletplugin.MetadataFileOperations {
 	operations := f.Operations()
 	i := slices.IndexFunc(rows, func(row *tables.DRAAllocation) bool { return row.Attachment != nil })
-	if i >= 0 && f.GateOpened != nil && !f.GateOpened(rows[i].ClaimUID, rows[i].Attachment.SandboxID) {
+	if i >= 0 && !f.GateOpened(rows[i].ClaimUID, rows[i].Attachment.SandboxID) {
 		operations.WriteFile = f.withAlphaVersion(overwrite)
 	}
 	return operations

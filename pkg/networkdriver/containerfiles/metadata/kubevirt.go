@@ -23,7 +23,7 @@ type writeFunc = func(path string, data []byte, mode fs.FileMode) error
 // KubeVirt reads only that version. Other pods' files stay one JSON document, which is what simple readers expect.
 func (f *Files) withAlphaVersion(write writeFunc) writeFunc {
 	return func(path string, data []byte, mode fs.FileMode) error {
-		if f.VMOf == nil || filepath.Base(path) != fileName {
+		if filepath.Base(path) != fileName {
 			return write(path, data, mode)
 		}
 		var alpha v1alpha1.DeviceMetadata

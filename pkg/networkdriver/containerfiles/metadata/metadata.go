@@ -31,6 +31,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles"
 	"github.com/cilium/networkdriver/pkg/networkdriver/containerfiles/clockhold"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
+	"github.com/cilium/networkdriver/pkg/networkdriver/required"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/nic/rdma/rdmaport"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -79,17 +80,17 @@ type Params struct {
 	// ClaimsToReprepare returns the claims that need to be prepared again: they have no devices, but kubelet may consider them
 	// prepared. Their files must stay, because kubelet still mounts them into containers.
 	ClaimsToReprepare func() []tables.ClaimRef
-	// GateOpened reports whether the claim's gate lets the sandbox's containers start. It may be nil.
+	// GateOpened reports whether the claim's gate lets the sandbox's containers start.
 	GateOpened func(claim kubetypes.UID, sandbox string) bool
 	// Attributes returns the attributes that the administrator configured for a pool's devices.
 	Attributes func(pool string) pools.Attributes
-	// Governing returns the pool whose attributes a device has. If it is nil, that is the pool of the allocation.
+	// Governing returns the pool whose attributes a device has.
 	Governing func(*tables.DRAAllocation) string
-	// RDMADevices is [rdmaport.In]. If it is nil, the files have no GID index.
+	// RDMADevices is [rdmaport.In].
 	RDMADevices func(netns string, read func(rdmaport.Devices) error) error
-	// VMOf returns the virtual machine that a pod runs. If it is nil, no pod gets the version that KubeVirt reads.
+	// VMOf returns the virtual machine that a pod runs. Such a pod gets the version that KubeVirt reads.
 	VMOf func(pod kubetypes.UID) kubevirt.VM
-	// FindClock returns the PTP clock of a device. It is needed only for the parameter clock.
+	// FindClock returns the PTP clock of a device.
 	FindClock func(*tables.DRAAllocation) (clockhold.Clock, error)
 }
 
@@ -107,6 +108,12 @@ type Files struct {
 
 // New returns the metadata files of one driver.
 func New(p Params) *Files {
+	required.Fields(p)
+	return newFiles(p)
+}
+
+// newFiles accepts missing dependencies, because [RemoveAll] needs only the names.
+func newFiles(p Params) *Files {
 	return &Files{
 		Params: p, xattrs: kernelXattrs(), failed: map[string]error{},
 		specs: containerfiles.NewSet(p.Logger, func() {}),

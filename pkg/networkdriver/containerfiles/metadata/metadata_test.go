@@ -25,6 +25,7 @@ import (
 	"tags.cncf.io/container-device-interface/pkg/cdi"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/claimtest/fakenode"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -62,12 +63,13 @@ func newFixture(t *testing.T) *fixture {
 	allocations, err := tables.NewAllocationTable(db)
 	require.NoError(t, err)
 	f := &fixture{t: t, devices: devices, allocations: allocations}
-	f.Files = New(Params{
+	f.Files = New(fakenode.Complete(Params{
 		Logger: slog.New(slog.DiscardHandler), Driver: testDriver, Node: testNode,
 		PluginDir: filepath.Join(dir, "plugin"), CDIDir: filepath.Join(dir, "cdi"), Client: fake.NewClientset(),
 		DB: db, Devices: devices, Allocations: allocations, ClaimsToReprepare: func() []tables.ClaimRef { return f.needsReprepare },
 		Attributes: func(string) pools.Attributes { return pools.Attributes{"example.com/rack": "r7"} },
-	})
+		Governing:  fakenode.OwnPool, GateOpened: func(kubetypes.UID, string) bool { return true },
+	}))
 	f.publish("vf1")
 	f.publish("vf2")
 	return f

@@ -41,7 +41,7 @@ func (f *Files) addRDMA(attributes map[string]resourceapi.DeviceAttribute, row *
 	}
 	delete(attributes, attributeGIDIndex) // the attributes may come from the file of a former sandbox
 	addr := gidAddress(row)
-	if !addr.IsValid() || f.RDMADevices == nil {
+	if !addr.IsValid() {
 		return
 	}
 	if index, err := f.gidIndex(port, row.Attachment, addr); err != nil {

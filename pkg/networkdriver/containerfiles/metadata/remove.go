@@ -33,7 +33,7 @@ func (f *Files) RemoveOthers(claims []tables.ClaimRef) {
 
 // RemoveAll removes all files of a driver that has no agent any more.
 func RemoveAll(cdiDir, pluginDir, driver string) error {
-	f := New(Params{Driver: driver, CDIDir: cdiDir, PluginDir: pluginDir})
+	f := newFiles(Params{Driver: driver, CDIDir: cdiDir, PluginDir: pluginDir})
 	names, err := f.list(cdiDir)
 	for _, name := range names {
 		if _, ours := f.claimOf(strings.TrimPrefix(name, ".")); ours {

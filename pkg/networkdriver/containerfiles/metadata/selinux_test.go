@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+	"k8s.io/dynamic-resource-allocation/api/metadata/v1beta1"
 )
 
 // The model gives each new file the label of kubelet's directory.
@@ -35,7 +36,8 @@ func TestSELinuxLabel(t *testing.T) {
 				return nil
 			},
 		}
-		require.NoError(t, f.Operations().WriteFile(file, []byte("{}"), 0o644))
+		content := `{"apiVersion": "` + v1beta1.SchemeGroupVersion.String() + `", "kind": "DeviceMetadata"}`
+		require.NoError(t, f.Operations().WriteFile(file, []byte(content), 0o644))
 		require.Equal(t, c.want, labels[file+" security.selinux"], name)
 	}
 }
