@@ -4,10 +4,12 @@
 package chart
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 )
 
@@ -22,6 +24,12 @@ func renderCleanup(t *testing.T, values string) (*Rendered, appsv1.DaemonSet) {
 func TestCleanup(t *testing.T) {
 	rendered, pods := renderCleanup(t, "cleanup: {enabled: true}")
 	require.Empty(t, holding(hostMounts(t, rendered)))
+	// This init container can run for minutes.
+	for _, m := range pods.Spec.Template.Spec.InitContainers[0].VolumeMounts {
+		if !slices.Contains([]string{"kubelet-registry", "sys", "proc-sys-net"}, m.Name) {
+			require.Equal(t, new(corev1.MountPropagationHostToContainer), m.MountPropagation, m.Name)
+		}
+	}
 	for _, arg := range pods.Spec.Template.Spec.InitContainers[0].Args {
 		require.NotContains(t, arg, "--remove-vfs")
 	}

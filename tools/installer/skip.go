@@ -19,7 +19,10 @@ func confirmSkip(ctx context.Context, o Options, upgrade span) error {
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(sections, func(s section) bool { return s.release.isBefore(upgrade.to) }) {
+	isBetween := func(s section) bool { return s.release.isBefore(upgrade.to) }
+	// A chart that was built elsewhere can be newer than the changelog.
+	skipsByNumber := upgrade.to.major == upgrade.from.major && upgrade.to.minor > upgrade.from.minor+1
+	if !skipsByNumber && !slices.ContainsFunc(sections, isBetween) {
 		return nil
 	}
 	dangerous := printSteps(o.Out, sections, "Steps that prevent lost data, a failed boot or lost traffic", true)

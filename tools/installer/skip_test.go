@@ -110,6 +110,7 @@ func TestOnlyASkipNeedsConsent(t *testing.T) {
 		{"0.9.1", "0.9.0"}:                     false,
 		{"1.0.0", "1.1.0-dev"}:                 false,
 		{"0.9.3", "1.0.0"}:                     false,
+		{"1.0.0", "1.2.0"}:                     true,
 		{"0.7.0", "0.9.0"}:                     true,
 		{"0.8.0", "1.0.0"}:                     true,
 		{"0.9.3", "1.1.0-dev"}:                 true,

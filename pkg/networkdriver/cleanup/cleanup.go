@@ -3,9 +3,9 @@
 
 // Package cleanup removes the driver from a node on which no agent runs any more. It needs no API server.
 //
-// It checks that nothing is in use (inuse.go), restores the devices of the journal (devices.go), removes what the agent
-// kept for them in the kernel, and at last removes the agent's files (files.go). The journal goes last, so a run that
-// fails can be repeated.
+// It checks that nothing is in use (inuse.go, newuser.go), restores the devices of the journal (devices.go), removes
+// what the agent kept for them in the kernel, and at last removes the agent's files (files.go). The journal goes last,
+// so a run that fails can be repeated.
 package cleanup
 
 import (
@@ -87,6 +87,9 @@ func Run(ctx context.Context, p Params) error {
 	}
 	rows, unreadable := n.readJournal()
 	if err := n.checkNoPod(ctx, rows); err != nil {
+		return err
+	}
+	if err := n.checkNoNewUser(rows); err != nil {
 		return err
 	}
 	// The device of an unreadable entry may be in a pod, which still needs everything that the later steps remove.

@@ -258,6 +258,47 @@ func TestRefusesWhileAPodHasAProcess(t *testing.T) {
 	n.requireCleanup()
 }
 
+func TestRefusesADeviceThatTheNodeUses(t *testing.T) {
+	n := newTestNode(t)
+	n.ip("address add 198.51.100.1/24 dev " + n.link)
+	n.requireRefusal("has a new user: its interface " + n.link + " has the address 198.51.100.1")
+	n.ip("address flush dev "+n.link, "link add name br1 type bridge", "link set "+n.link+" master br1")
+	n.requireRefusal("has the upper device br1")
+	n.ip("link delete br1")
+	n.requireCleanup()
+}
+
+// TestFollowsItsAdviceForAUsedDevice removes the journal entry, as the refusal says.
+func TestFollowsItsAdviceForAUsedDevice(t *testing.T) {
+	n := newTestNode(t)
+	n.ip("address add 198.51.100.1/24 dev " + n.link)
+	n.requireRefusal("remove " + n.path(entry))
+	require.NoError(t, os.Remove(n.path(entry)))
+	require.NoError(t, n.run())
+	require.NoDirExists(t, n.params.JournalDir)
+}
+
+// pciDevice has only the attribute with its address.
+type pciDevice struct{ types.Device }
+
+func (pciDevice) Attrs() types.Attributes {
+	return types.Attributes{types.AttributeMultusDeviceID: {StringValue: new("0000:03:10.0")}}
+}
+
+func TestFindsAProgramOnVFIO(t *testing.T) {
+	isOpen := func(driver, enabled string) bool {
+		sysfs := t.TempDir()
+		dir := filepath.Join(sysfs, "bus/pci/devices/0000:03:10.0")
+		require.NoError(t, os.MkdirAll(dir, 0o700))
+		require.NoError(t, os.Symlink("../../drivers/"+driver, filepath.Join(dir, "driver")))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "enable"), []byte(enabled+"\n"), 0o600))
+		return isOpenInUserspace(sysfs, pciDevice{})
+	}
+	require.True(t, isOpen("vfio-pci", "1"))
+	require.False(t, isOpen("vfio-pci", "0"))
+	require.False(t, isOpen("igbvf", "1"))
+}
+
 func TestKeepsAnUnreadableEntry(t *testing.T) {
 	n := newTestNode(t)
 	n.write("journal/broken.json", "{")

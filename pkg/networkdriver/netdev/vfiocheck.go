@@ -4,7 +4,6 @@
 package netdev
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -57,9 +56,7 @@ func (m *Manager) checkFunction(c card) error {
 	if reason := refuseWithVFs(c); reason != "" {
 		return errors.New(reason)
 	}
-	// vfio-pci enables a function only while a process has it open.
-	users, _ := nicsysfs.Attribute(filepath.Join(m.sysfs.dir(c.addr), "enable"))
-	if c.driver == v2alpha1.DriverVFIO && cmp.Or(users, "0") != "0" {
+	if isOpen, _ := nicsysfs.IsOpen(m.sysfs.dir(c.addr)); isOpen && c.driver == v2alpha1.DriverVFIO {
 		return errors.New("a program on the node has it open")
 	}
 	switch err := m.binder().CheckUsable(c.addr); {

@@ -128,8 +128,7 @@ func (p *provisioner) userOf(vf *virtFn) string {
 	case vf.driver != "" && vf.linkMissing():
 		return "its interface is not in the host's network namespace"
 	case nic.IsUserspaceDriver(vf.driver):
-		// vfio-pci enables a device only while a program has it open (vfio_pci_core_enable).
-		if enabled, err := nicsysfs.Number(p.sysfs.path(vf.addr, "enable")); err != nil || enabled != 0 {
+		if isOpen, err := nicsysfs.IsOpen(p.sysfs.path(vf.addr)); err != nil || isOpen {
 			return "a program uses it through " + vf.driver
 		}
 	}

@@ -115,3 +115,10 @@ func SetAttribute(path, value string) error {
 	_, err = f.WriteString(value)
 	return errors.Join(err, f.Close())
 }
+
+// IsOpen reports whether a process uses the PCI function in dir, which is bound to a userspace driver. vfio-pci enables a
+// function only while a process has it open (vfio_pci_core_enable).
+func IsOpen(dir string) (bool, error) {
+	enabled, err := Number(filepath.Join(dir, "enable"))
+	return enabled != 0, err
+}

@@ -76,15 +76,16 @@ spec:
             drop: [ALL]
             add: {{ toJson $agent.capabilities }}
         resources: {{ toJson $agent.resources }}
-        # A mount point cannot be removed, so this container mounts the parents of the driver's directories.
+        # A mount point cannot be removed, so this container mounts the parents of the driver's directories. Those
+        # have other programs' mounts, such as CSI volumes, which it must not keep alive.
         volumeMounts:
-        - {name: run-cilium, mountPath: /run/cilium}
-        - {name: run, mountPath: /host/run}
-        - {name: kubelet-plugins, mountPath: /host/kubelet/plugins}
+        - {name: run-cilium, mountPath: /run/cilium, mountPropagation: HostToContainer}
+        - {name: run, mountPath: /host/run, mountPropagation: HostToContainer}
+        - {name: kubelet-plugins, mountPath: /host/kubelet/plugins, mountPropagation: HostToContainer}
         - {name: kubelet-registry, mountPath: /host/kubelet/plugins_registry}
-        - {name: cdi, mountPath: /host/cdi}
+        - {name: cdi, mountPath: /host/cdi, mountPropagation: HostToContainer}
         {{- if $agent.gateHook.enabled }}
-        - {name: gate-hook, mountPath: /host/gate-hook}
+        - {name: gate-hook, mountPath: /host/gate-hook, mountPropagation: HostToContainer}
         {{- end }}
         - {name: netns, mountPath: {{ $agent.netnsPath | quote }}, mountPropagation: HostToContainer, readOnly: true}
         - {name: sys, mountPath: /host/sys}
