@@ -65,6 +65,9 @@ find /run/cilium /run/cdi /var/lib/kubelet/plugins /var/lib/kubelet/plugins_regi
 sha256sum /run/cilium/networkdriver/*.json /run/cdi/*.json 2>/dev/null; echo ==
 cat /var/lib/kubelet/dra_manager_state 2>/dev/null; true`
 
+// sectionEnd also ends an empty section, such as that of the VFs on a node without any.
+var sectionEnd = regexp.MustCompile(`(?m)\n?^==$\n?`)
+
 var checkpointed = regexp.MustCompile(`ClaimUID\\*":\\*"([0-9a-f-]+)`)
 
 // Reader reads snapshots of a node.
@@ -107,11 +110,7 @@ func readNode(ctx context.Context, n *lab.Node) (Snapshot, error) {
 	if err != nil {
 		return Snapshot{}, err
 	}
-	parts := strings.Split(out, "\n==\n")
-	if len(parts) == 4 {
-		parts = append(parts, "") // kubelet has no checkpoint, and the final newline was trimmed
-		parts[3] = strings.TrimSuffix(parts[3], "\n==")
-	}
+	parts := sectionEnd.Split(out, -1)
 	if len(parts) != 5 {
 		return Snapshot{}, fmt.Errorf("node %s: the snapshot script printed %d sections instead of 5: %q", n.Name(),
 			len(parts), out)
