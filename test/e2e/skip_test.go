@@ -37,15 +37,18 @@ func installOver(t *testing.T, release string) {
 		"--set networkDriver.enabled=true,operator.replicas=1,image.tag=released" + release + rolledOut)
 	e.publishExamplesOf(tree)
 	e.mustShell("cd " + tree + "; " + applyExampleClasses + " -f examples/networks.yaml")
+	request := e.one("")
+	request[0].Exactly.DeviceClassName = "sriov-pool.networkdriver.cilium.io"
+	e.template("on-storage", request, config(`{"network": "storage", "podIfName": "sriov0"}`))
 	idle := e.networks()
 	first := e.nodes[0]
 	second := e.nodes[1]
 	e.vlanPod("pinged", second, 1002, "ip address add "+pingTarget+"/24 dev sriov0; exec sleep 1000000")
 	e.vlanPod("pinger", first, 1002, pinger)
-	e.pod("server", second.Name(), "storage")
+	e.pod("server", second.Name(), "on-storage")
 	e.waitRunning("server")
 	server := e.addressOn("server", "sriov0")
-	e.customPod("client", first.Name(), "storage", func(pod *corev1.Pod) {
+	e.customPod("client", first.Name(), "on-storage", func(pod *corev1.Pod) {
 		app := &pod.Spec.Containers[0]
 		app.SecurityContext = nil
 		app.Command = []string{"sh", "-c", "until ping -c 1 -W 1 $0 >/dev/null; do :; done; exec ping -i 0.2 $0", server}
@@ -73,7 +76,7 @@ func installOver(t *testing.T, release string) {
 	require.Empty(e, cmp.Diff(inUse, e.networks()))
 	e.Log(e.mustShell(plugins + "/kubectl-ndev status --wait"))
 
-	e.pod("new", first.Name(), "storage")
+	e.pod("new", first.Name(), "on-storage")
 	e.waitRunning("new")
 	e.waitReachable("new", server)
 	e.requireNoPingLost("pinger")
