@@ -12,6 +12,18 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
+// storageNetwork has only fields of the oldest release.
+const storageNetwork = `kubectl apply -f - <<END
+apiVersion: cilium.io/v2alpha1
+kind: CiliumNetworkDriverNetwork
+metadata: {name: storage}
+spec:
+  namespaceSelector: {}
+  pools: [sriov-pool]
+  vlan: 1001
+  subnets: [{cidr: 10.77.1.0/24}]
+END`
+
 // TestInstallOverRelease runs "make install" over the oldest release that it supports, and over the last one. Pods
 // with VFs ping across the nodes meanwhile, on a VLAN and on a network.
 func TestInstallOverRelease(t *testing.T) {
@@ -36,7 +48,8 @@ func installOver(t *testing.T, release string) {
 	e.mustShell("helm install network-driver " + filepath.Join(tree, chartDir) + " -n kube-system " +
 		"--set networkDriver.enabled=true,operator.replicas=1,image.tag=released" + release + rolledOut)
 	e.publishExamplesOf(tree)
-	e.mustShell("cd " + tree + "; " + applyExampleClasses + " -f examples/networks.yaml")
+	e.mustShell("cd " + tree + "; " + applyExampleClasses)
+	e.retryShell(storageNetwork)
 	request := e.one("")
 	request[0].Exactly.DeviceClassName = "sriov-pool.networkdriver.cilium.io"
 	e.template("on-storage", request, config(`{"network": "storage", "podIfName": "sriov0"}`))
