@@ -45,7 +45,11 @@ func (s *promiseSite) checkUndisturbed(check promises.Check, connection *echoCon
 func (s *promiseSite) podKernel() string {
 	all := s.inNetNSOf(s.app, `ip -d link; ip address | grep inet; ip route show table all; ip rule; ip -6 rule
 ip neighbor show nud permanent; tc qdisc; nft list tables | sort`)
-	return regexp.MustCompile(` expires -?\d+sec`).ReplaceAllString(all, "")
+	all = regexp.MustCompile(` expires -?\d+sec`).ReplaceAllString(all, "")
+	// An advertised route begins as a stand-in, which the agent removes some time after the router has repeated it.
+	advertised := regexp.MustCompile(`(?m)^(\S+( via \S+)? dev \S+) proto (ra|kernel) metric \d+ .*(pref \w+)$`)
+	lines := strings.Split(advertised.ReplaceAllString(all, "$1 $4"), "\n")
+	return strings.Join(slices.Compact(lines), "\n")
 }
 
 // checkRestarts kills the agent and restarts it gracefully, and watches until the last one has scanned for drops.
