@@ -41,9 +41,9 @@ const (
 	byService = "service"
 
 	firstRetry, lastRetry = 100 * time.Millisecond, time.Minute
-	// maxStaleRetries ends the wait for a write to appear in the cache after about two minutes. A slice that someone
-	// deleted right after its creation would otherwise be awaited indefinitely.
-	maxStaleRetries = 10
+	// maxCacheLag ends the wait for a write to appear in the cache. A slice that someone deleted right after its
+	// creation would otherwise be awaited indefinitely.
+	maxCacheLag = 2 * time.Minute
 
 	reasonInvalidService = "InvalidNetworkService"
 	reasonNotOnNetwork   = "NoPodOnNetwork"
@@ -63,9 +63,11 @@ type controller struct {
 	reconciler       *endpointslice.Reconciler
 	running          sync.WaitGroup
 
-	mu sync.Mutex // guards namespaces
+	mu sync.Mutex // guards namespaces and staleSince
 	// namespaces has an entry for each namespace with a valid annotated Service.
 	namespaces map[string]runningWatch
+	// staleSince has the Services that wait for the cache.
+	staleSince map[cache.ObjectName]time.Time
 }
 
 type runningWatch struct {
@@ -80,9 +82,10 @@ func runController(ctx context.Context, log *slog.Logger, client kubernetes.Inte
 	broadcaster.StartRecordingToSink(&coreclient.EventSinkImpl{Interface: client.CoreV1().Events(metav1.NamespaceAll)})
 	c := &controller{
 		log: log, client: client, namespaces: map[string]runningWatch{},
-		events:   broadcaster.NewRecorder(scheme.Scheme, corev1.EventSource{Component: "cilium-operator"}),
-		services: coreinformers.NewServiceInformer(client, metav1.NamespaceAll, 0, nil),
-		slices:   newSliceInformer(client, metav1.NamespaceAll, discoveryv1.LabelManagedBy+"="+managedBy),
+		staleSince: map[cache.ObjectName]time.Time{},
+		events:     broadcaster.NewRecorder(scheme.Scheme, corev1.EventSource{Component: "cilium-operator"}),
+		services:   coreinformers.NewServiceInformer(client, metav1.NamespaceAll, 0, nil),
+		slices:     newSliceInformer(client, metav1.NamespaceAll, discoveryv1.LabelManagedBy+"="+managedBy),
 		queue: fairqueue.New(
 			workqueue.NewTypedItemExponentialFailureRateLimiter[cache.ObjectName](firstRetry, lastRetry),
 			func(name cache.ObjectName) string { return name.Namespace }),
@@ -154,14 +157,13 @@ func (c *controller) work(ctx context.Context) {
 		if shutdown {
 			return
 		}
-		if err := c.sync(ctx, name); err == nil {
+		switch err := c.sync(ctx, name); {
+		case err == nil:
 			c.queue.Forget(name)
-		} else {
-			if !errors.Is(err, errStaleCache) {
-				c.log.Warn("Cannot update the EndpointSlices of a Service; retrying", "service", name, "error", err)
-			} else if c.queue.NumRequeues(name) >= maxStaleRetries {
-				c.tracker.DeleteService(name.Namespace, name.Name)
-			}
+		case errors.Is(err, errStaleCache):
+			c.queue.AddAfter(name, firstRetry) // Each change of a pod would double a backoff.
+		default:
+			c.log.Warn("Cannot update the EndpointSlices of a Service; retrying", "service", name, "error", err)
 			c.queue.AddRateLimited(name)
 		}
 		c.queue.Done(name)
@@ -188,7 +190,7 @@ func (c *controller) sync(ctx context.Context, name cache.ObjectName) error {
 	if err != nil || !watch.synced() {
 		return err // The watch queues the Service when its caches are filled.
 	}
-	if c.tracker.StaleSlices(service, slices) {
+	if c.awaitsCache(service, slices) {
 		return errStaleCache
 	}
 	if foreign := watch.foreignSliceOf(name); foreign != "" {
@@ -200,6 +202,24 @@ func (c *controller) sync(ctx context.Context, name cache.ObjectName) error {
 		c.events.Event(service, corev1.EventTypeWarning, reasonWriteFailed, err.Error())
 	}
 	return err
+}
+
+// awaitsCache reports whether the cached slices lack one of the controller's writes, until maxCacheLag has passed.
+func (c *controller) awaitsCache(service *corev1.Service, slices []*discoveryv1.EndpointSlice) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	name := cache.MetaObjectToName(service)
+	if c.tracker.StaleSlices(service, slices) {
+		if c.staleSince[name].IsZero() {
+			c.staleSince[name] = time.Now()
+		}
+		if time.Since(c.staleSince[name]) < maxCacheLag {
+			return true
+		}
+		c.tracker.DeleteService(name.Namespace, name.Name)
+	}
+	delete(c.staleSince, name)
+	return false
 }
 
 // endpoints returns the input of Kubernetes' reconciler. It warns if the Service seems to name the wrong network.
@@ -245,6 +265,7 @@ func (c *controller) remove(ctx context.Context, name cache.ObjectName, slices [
 		w.stop()
 		delete(c.namespaces, name.Namespace)
 	}
+	delete(c.staleSince, name)
 	c.mu.Unlock()
 	c.reconciler.DeleteService(name.Namespace, name.Name)
 	c.tracker.DeleteService(name.Namespace, name.Name)

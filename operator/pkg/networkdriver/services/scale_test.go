@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -29,6 +30,8 @@ type scaleCluster struct {
 	pods   []*corev1.Pod
 	// writes receives the verb of each write of an EndpointSlice.
 	writes chan string
+	// hidesWrites keeps the writes from the controller's cache.
+	hidesWrites atomic.Bool
 }
 
 func startScaleCluster(tb testing.TB, services, pods int) *scaleCluster {
@@ -70,7 +73,9 @@ func startScaleCluster(tb testing.TB, services, pods int) *scaleCluster {
 			slice.Name = fmt.Sprint(slice.GenerateName, created)
 			slice.UID = types.UID(slice.Name)
 		}
-		events <- watch.Event{Type: watch.Modified, Object: slice.DeepCopy()}
+		if !c.hidesWrites.Load() {
+			events <- watch.Event{Type: watch.Modified, Object: slice.DeepCopy()}
+		}
 		return true, slice, nil
 	})
 	ctx, cancel := context.WithCancel(tb.Context())
@@ -121,6 +126,20 @@ func TestOneWritePerPodChange(t *testing.T) {
 	c := startScaleCluster(t, 2, 600)
 	for i := range 10 {
 		c.flip(t, i*61)
+	}
+	require.Zero(t, c.furtherWrites())
+}
+
+// A controller that acts on an outdated cache creates a second set of slices, or undoes its last write.
+func TestManyChangesWaitForTheCache(t *testing.T) {
+	c := startScaleCluster(t, 1, maxEndpointsPerSlice)
+	c.hidesWrites.Store(true)
+	c.flip(t, 0)
+	for _, pod := range c.pods[1:40] {
+		pod.Status = podStatus(corev1.ConditionFalse)
+		_, err := c.client.CoreV1().Pods(pod.Namespace).UpdateStatus(t.Context(), pod, metav1.UpdateOptions{})
+		require.NoError(t, err)
+		time.Sleep(10 * time.Millisecond) // The queue would merge changes that arrive together.
 	}
 	require.Zero(t, c.furtherWrites())
 }
