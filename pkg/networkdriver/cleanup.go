@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/networkdriver/cleanup"
 	"github.com/cilium/networkdriver/pkg/networkdriver/device/netmanager"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
@@ -92,7 +93,7 @@ func (f *cleanupFlags) cleanUp(ctx context.Context, log *slog.Logger) error {
 func (f *cleanupFlags) confirm(ctx context.Context, log *slog.Logger) error {
 	group, ctx := errgroup.WithContext(ctx)
 	for _, name := range f.driverNames {
-		group.Go(func() error { return dra.ConfirmUnprepare(ctx, log, f.KubeletRootDir, name) })
+		group.Go(panics.Guard(func() error { return dra.ConfirmUnprepare(ctx, log, f.KubeletRootDir, name) }))
 	}
 	return group.Wait()
 }

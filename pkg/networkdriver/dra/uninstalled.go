@@ -17,6 +17,8 @@ import (
 	"google.golang.org/grpc"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
+
+	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 )
 
 // IsServed reports whether a program listens on the driver's registration socket.
@@ -56,7 +58,7 @@ func ConfirmUnprepare(ctx context.Context, log *slog.Logger, kubeletRootDir, dri
 	server := grpc.NewServer()
 	registerapi.RegisterRegistrationServer(server, plugin)
 	drapb.RegisterDRAPluginServer(server, plugin)
-	defer context.AfterFunc(ctx, server.Stop)()
+	defer context.AfterFunc(ctx, panics.Guard(server.Stop))()
 	if err := server.Serve(listener); ctx.Err() == nil {
 		return fmt.Errorf("serve kubelet as the driver %s: %w", driverName, err)
 	}
