@@ -318,7 +318,7 @@ test-unit: ## Run the unit, cell, manual and tool tests, and as root the privile
 # Without inlining, the compilation for the race detector takes a quarter less time.
 .PHONY: test-race
 test-race: ## Run the unit tests, or those of PACKAGES, with the race detector.
-	NETWORKDRIVER_REQUIRE=$(IF_ROOT) CGO_ENABLED=1 $(GOTEST) -race $(NO_INLINING) -p 3 $(or $(PACKAGES),$(UNIT))
+	NETWORKDRIVER_REQUIRE=$(IF_ROOT) CGO_ENABLED=1 $(GOTEST) -race $(NO_INLINING) -p 3 -timeout 20m $(or $(PACKAGES),$(UNIT))
 
 # The emulator implements only a subset of netlink. The user namespace has no root user, so the privileged tests are
 # skipped; test-matrix runs them on an arm64 node.

@@ -37,6 +37,10 @@ type writerFixture struct {
 }
 
 func newWriterFixture(t *testing.T, api *claimtest.API, names ...string) *writerFixture {
+	// The writer changes the stored claims in the background, while a test passes its own copies to Prepare.
+	for key, claim := range api.Claims {
+		api.Claims[key] = claim.DeepCopy()
+	}
 	f := &writerFixture{fixture: newFixture(t, names...), api: api, log: &testenv.LogBuffer{}}
 	f.newWriter()
 	return f
