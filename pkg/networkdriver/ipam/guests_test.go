@@ -57,7 +57,7 @@ func leaveAddressToGuest(m *migrationTest) {
 
 	// The next source is deleted while its agent is down.
 	m.allocateToPod(m.three, "c")
-	m.two.vmOf = nil
+	m.two.vmOf = func(kubetypes.UID) kubevirt.VM { return kubevirt.VM{} }
 	clear(m.two.journal)
 	require.NoError(m, m.two.reconcile(m.Context()))
 	m.requireLeft(second)
