@@ -276,6 +276,7 @@ func TestFollowsItsAdviceForAUsedDevice(t *testing.T) {
 	require.NoError(t, os.Remove(n.path(entry)))
 	require.NoError(t, n.run())
 	require.NoDirExists(t, n.params.JournalDir)
+	require.Contains(t, n.ip("address show dev "+n.link), "198.51.100.1", "the device stays as it is")
 }
 
 // pciDevice has only the attribute with its address.

@@ -10,7 +10,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// Metrics counts health conditions. A nil *Metrics counts nothing.
+// Metrics counts health conditions.
 type Metrics struct {
 	unhealthy *prometheus.GaugeVec
 	faults    *prometheus.CounterVec

@@ -5,7 +5,7 @@ package dra
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Metrics counts registrations and publications. A nil *Metrics counts nothing.
+// Metrics counts registrations and publications.
 type Metrics struct {
 	registrations *prometheus.CounterVec
 	registered    prometheus.Gauge

@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Metrics counts address allocations. A nil *Metrics counts nothing.
+// Metrics counts address allocations.
 type Metrics struct {
 	allocations *prometheus.CounterVec
 	duration    prometheus.Histogram

@@ -41,7 +41,7 @@ func (p Reserved) Of(vf *tables.DRADevice, pool string) (Reservation, bool) {
 	return reservation, found && reservation.Pool == pool && (reservation.PF == "" || reservation.PF == PFOf(vf.Dev))
 }
 
-// Reservations holds the node's reservations and its waiting claims. The zero value has none, and so has a nil pointer.
+// Reservations holds the node's reservations and its waiting claims. The zero value has none.
 type Reservations struct {
 	// IsListed reports whether a pod of the node that has not terminated lists the claim. It may be nil.
 	IsListed func(claim kubetypes.NamespacedName) bool
