@@ -277,6 +277,9 @@ func (g *Guard) forget(uid kubetypes.UID) {
 // remove also removes a program that an earlier agent has left.
 func (g *Guard) remove() {
 	if dir, err := findPinDir(g.bpffs); err == nil {
+		if g.program == nil {
+			g.adopt(dir) // for the list of its pods
+		}
 		if err := unpin(dir); err != nil && g.program != nil {
 			g.log.Warn("Cannot remove the BPF program that refuses AF_XDP sockets", "error", err)
 		}
