@@ -75,7 +75,7 @@ spec:
     macvlan: {enabled: true, parents: [{ifName: %[5]s}]}
   pools:
   - {name: sriov-pool, filter: {deviceManagers: [sr-iov], pfNames: [%[2]s]}}
-  - {name: macvlan, podCapabilities: %[7]s, filter: {parentIfNames: [%[5]s]}}
+  - {name: macvlan, podCapabilities: %[7]s, filter: {deviceManagers: [macvlan], parentIfNames: [%[5]s]}}
 ---
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNetwork
