@@ -18,7 +18,6 @@ import (
 	"github.com/cilium/networkdriver/pkg/concurrency"
 	"github.com/cilium/networkdriver/pkg/concurrency/panics"
 	"github.com/cilium/networkdriver/pkg/logging"
-	"github.com/cilium/networkdriver/pkg/networkdriver/device/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/required"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -81,12 +80,17 @@ type Monitor struct {
 	unknownLog logging.Problems[string]
 	// passedShares names the shares in which ExamineShare has found nothing since the last full examination.
 	passedShares sets.Set[string]
+	// answers has the last answer of each examiner that may still hold.
+	answers map[types.DeviceManagerType]*examined
 }
 
 // New returns a monitor that does nothing until [Monitor.Run] is called.
 func New(p Params) *Monitor {
 	required.Fields(p)
-	m := &Monitor{Params: p, requests: make(chan chan<- *observation), devices: map[string]conditions{}}
+	m := &Monitor{
+		Params: p, requests: make(chan chan<- *observation), devices: map[string]conditions{},
+		answers: map[types.DeviceManagerType]*examined{},
+	}
 	txn := p.DB.WriteTxn(p.Table)
 	m.initialized = p.Table.RegisterInitializer(txn, "health")
 	txn.Commit()
@@ -125,13 +129,16 @@ func (m *Monitor) Run(ctx context.Context) error {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer cancel()
-	links := make(chan struct{}, 1)
+	links := newLinkEvents()
 	unwatched := maps.Clone(m.Examiners)
 
 	full := time.NewTicker(examineInterval)
 	defer full.Stop()
 	var answers []chan<- *observation
 	for fresh := true; ctx.Err() == nil; {
+		for _, manager := range links.take() {
+			delete(m.answers, manager)
+		}
 		seen := m.observe(ctx, fresh)
 		if ctx.Err() != nil {
 			break
@@ -140,7 +147,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		for _, manager := range seen.examined {
 			if e, found := unwatched[manager]; found {
 				delete(unwatched, manager)
-				watching.Go(panics.Guard(func() { rescan.Follow(ctx, m.Logger, e.WatchLinks, links) }))
+				watching.Go(panics.Guard(func() { links.follow(ctx, m.Logger, manager, e) }))
 			}
 		}
 		m.reportFailedMembers(seen)
@@ -155,8 +162,9 @@ func (m *Monitor) Run(ctx context.Context) error {
 		case <-seen.changes[1]:
 		case <-seen.changes[2]:
 		case <-seen.changes[3]:
-		case <-links:
+		case <-links.changed:
 		case <-timerTo(until):
+			clear(m.answers) // A condition counts only if it has lasted.
 			continue
 		case <-full.C:
 			fresh = true
@@ -169,7 +177,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		}
 		concurrency.Sleep(ctx, batchDelay)
 		select {
-		case <-links: // the next observation covers these events
+		case <-links.changed: // the next observation covers these events
 		default:
 		}
 	}

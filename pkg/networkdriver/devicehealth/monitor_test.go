@@ -417,3 +417,35 @@ func TestVanishedVFOfShare(t *testing.T) {
 		})
 	}
 }
+
+// A pod with another kind of device does not make the monitor query this manager's cards.
+func TestOnlyAChangedManagerIsAsked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a")
+		w.run()
+		time.Sleep(time.Second)
+		looksAfter := func(change func()) (looks int) {
+			w.with(func() { clear(w.looks) })
+			change()
+			time.Sleep(2 * batchDelay)
+			w.with(func() { looks = w.looks[false] })
+			return looks
+		}
+		otherKind := func() {
+			dummy := &discoverytest.Device{Name: "b", Manager: types.DeviceManagerTypeDummy}
+			txn := w.db.WriteTxn(w.allocations)
+			_, _, err := w.allocations.Insert(txn,
+				&tables.DRAAllocation{DeviceName: dummy.Name, Manager: dummy.Manager, PreparedDevice: dummy})
+			require.NoError(t, err)
+			txn.Commit()
+		}
+		require.Zero(t, looksAfter(otherKind))
+		require.Equal(t, 1, looksAfter(func() { w.allocate("a", "") }))
+		require.Equal(t, 1, looksAfter(func() { w.publish([]string{"a", "c"}) }))
+		require.Equal(t, 1, looksAfter(func() { w.observe("a") }))
+
+		w.with(func() { w.err = errors.New("boom") })
+		require.Equal(t, 1, looksAfter(func() { w.observe("a") }))
+		require.Equal(t, 1, looksAfter(otherKind), "a failure is not an answer")
+	})
+}

@@ -4,6 +4,7 @@
 package devicehealth
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -60,10 +61,20 @@ func (s *observation) add(device string, faults ...types.Fault) {
 	}
 }
 
-// examined holds the devices that one manager is to examine, and their names.
+// examined holds the devices that one manager is to examine with their names, and then its answer.
 type examined struct {
 	names   []string
 	devices []types.Prepared
+	sources []source
+
+	faults [][]types.Fault
+	errs   []error
+}
+
+// source has the rows from which a device to examine was taken. Rows are immutable, so equal sources give equal devices.
+type source struct {
+	device     *tables.DRADevice
+	allocation *tables.DRAAllocation
 }
 
 // observe examines all devices.
@@ -77,6 +88,7 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 	s.changes = [4]<-chan struct{}{devicesChanged, allocationsChanged, reportsChanged, quarantineChanged}
 	if fresh {
 		m.passedShares = make(sets.Set[string], len(m.passedShares))
+		clear(m.answers)
 	}
 
 	skipped := map[string]types.Skipped{}
@@ -93,7 +105,7 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 	}
 	s.bondPeers = bondPeers(prepared)
 	byManager := map[types.DeviceManagerType]*examined{}
-	enlist := func(manager types.DeviceManagerType, name string, device types.Prepared) {
+	enlist := func(manager types.DeviceManagerType, name string, device types.Prepared, from source) {
 		e := byManager[manager]
 		if e == nil {
 			e = &examined{devices: make([]types.Prepared, 0, len(m.devices))}
@@ -101,6 +113,7 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 		}
 		e.names = append(e.names, name)
 		e.devices = append(e.devices, device)
+		e.sources = append(e.sources, from)
 	}
 	inventoried := map[string]bool{}
 	pfs := sets.New[string]()
@@ -116,7 +129,7 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 		if p := prepared[row.Name]; p != nil && p.Manager == row.Manager && !p.State.Releasing() {
 			device = types.Prepared{Device: p.PreparedDevice, Config: p.Config}
 		}
-		enlist(row.Manager, row.Name, device)
+		enlist(row.Manager, row.Name, device, source{row, prepared[row.Name]})
 	}
 	for name, row := range prepared {
 		s.add(name)
@@ -146,16 +159,16 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 			continue
 		}
 		share := types.Prepared{Device: row.PreparedDevice, Config: row.Config, Attachment: row.Attachment}
-		enlist(row.Manager, name, share)
+		enlist(row.Manager, name, share, source{allocation: row})
 		m.examineShare(s, name, share)
 	}
 	for name, why := range quarantined {
 		s.add(name, types.Fault{Cause: types.CauseQuarantined, Of: types.OfVF, Message: "it is quarantined: " + why})
 	}
 
-	for manager, examiner := range m.Examiners {
+	for manager := range m.Examiners {
 		if e := byManager[manager]; e != nil {
-			s.examine(ctx, examiner, e, fresh)
+			s.addAnswer(m.examine(ctx, manager, e, fresh))
 			s.examined = append(s.examined, manager)
 		}
 	}
@@ -203,15 +216,25 @@ func failing(row *tables.DRAAllocation) types.Fault {
 	return types.Fault{Cause: types.CauseFailing, Of: types.OfAttach, Message: message}
 }
 
-// examine adds the conditions that a manager reports for its devices.
-func (s *observation) examine(ctx context.Context, examiner types.Examiner, e *examined, fresh bool) {
-	faults, errs := examiner.Examine(ctx, e.devices, fresh)
+// examine returns a manager's answer for its devices. It repeats the last answer if the devices are the same, so that a
+// pod does not make the agent query the cards of other kinds of devices.
+func (m *Monitor) examine(ctx context.Context, manager types.DeviceManagerType, e *examined, fresh bool) *examined {
+	if last := m.answers[manager]; last != nil && slices.Equal(last.sources, e.sources) && cmp.Or(last.errs...) == nil {
+		return last
+	}
+	e.faults, e.errs = m.Examiners[manager].Examine(ctx, e.devices, fresh)
+	m.answers[manager] = e
+	return e
+}
+
+// addAnswer adds the conditions that a manager reports for its devices.
+func (s *observation) addAnswer(e *examined) {
 	for i, name := range e.names {
-		if errs[i] != nil {
-			s.unknown[name] = errs[i]
+		if e.errs[i] != nil {
+			s.unknown[name] = e.errs[i]
 			delete(s.faults, name)
 		} else {
-			s.add(name, faults[i]...)
+			s.add(name, e.faults[i]...)
 		}
 	}
 }
