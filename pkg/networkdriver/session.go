@@ -148,7 +148,7 @@ func (s *session) buildManagers() (managers []device.Manager) {
 			Quarantine: s.Quarantine, Checked: &s.checked,
 			NewManager: kind.Start(types.Node{
 				Logger: s.log, SysfsPath: a.Config.SysfsPath, NetSysctls: a.Config.NetSysctlPath,
-				Addresses: a.Node.Addresses, Prepared: s.Prepared, Shared: s.Shared, Pools: s.Pools.Get,
+				Addresses: a.Node.Addresses, Prepared: s.Prepared, InUse: s.InUse, Shared: s.Shared, Pools: s.Pools.Get,
 				PreparedShares: s.PreparedShares, ReserveGUIDs: a.guids.Reserve,
 				Cordoned: a.Node.Cordoned.Get, Pods: s.Pods, JournalDir: a.Config.JournalDir,
 				LastChange: a.survey.LastChange, TalosLeasesVFs: netmanager.RunsTalos() && !a.Config.TalosDefaultDHCPOff,

@@ -96,6 +96,14 @@ func (s State) Prepared(device string) bool {
 	return false
 }
 
+// InUse reports whether a device is prepared, and is in its pod or has yet to enter it.
+func (s State) InUse(device string) bool {
+	for row := range s.Allocations.List(s.DB.ReadTxn(), tables.AllocationsByDevice(device)) {
+		return row.Error == "" && !row.Leaving()
+	}
+	return false
+}
+
 // PCIAddresses returns the PCI addresses of a pod's devices by request.
 func (s State) PCIAddresses(pod kubetypes.UID) map[string]string {
 	addresses := map[string]string{}

@@ -16,13 +16,13 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
 )
 
-func (k rtnetlink) WatchLinks(ctx context.Context, ready func(), changed func(index int)) error {
+func (k rtnetlink) WatchLinks(ctx context.Context, ready func(), changed func(index int, pciAddr string)) error {
 	filter := eventFilter{sysfs: sysfs{root: k.sysfs}, prepared: k.prepared, pfs: map[string]string{}}
 	return rtlink.SubscribeRaw(ctx, k.netns, ready, func(m syscall.NetlinkMessage) {
 		if e := parseEvent(m); filter.matters(e) {
-			changed(e.index)
+			changed(e.index, e.pciAddr)
 			if e.lower != 0 { // the lower interface gets no event when an upper one changes namespace
-				changed(e.lower)
+				changed(e.lower, "")
 			}
 		}
 	})

@@ -278,6 +278,8 @@ type fakeKernel struct {
 	// changes are the VLANs and addresses that were set.
 	changes []string
 	events  chan error
+	// eventAddr is the PCI address in each event.
+	eventAddr string
 }
 
 // with changes the kernel while a manager runs on it.
@@ -508,7 +510,7 @@ func (k *fakeKernel) Shared(_ context.Context, searched []netnamespace.ID) (map[
 }
 
 // WatchLinks reads from events. nil is an event for the link with index 3, and an error closes the subscription.
-func (k *fakeKernel) WatchLinks(ctx context.Context, ready func(), changed func(int)) error {
+func (k *fakeKernel) WatchLinks(ctx context.Context, ready func(), changed func(int, string)) error {
 	ready()
 	for {
 		select {
@@ -518,7 +520,9 @@ func (k *fakeKernel) WatchLinks(ctx context.Context, ready func(), changed func(
 			if err != nil {
 				return err
 			}
-			changed(3)
+			var pciAddr string
+			k.with(func() { pciAddr = k.eventAddr })
+			changed(3, pciAddr)
 		}
 	}
 }

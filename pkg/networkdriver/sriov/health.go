@@ -257,7 +257,7 @@ func (m *Manager) ReportsHealth() bool { return true }
 
 // WatchLinks implements [device.Manager].
 func (m *Manager) WatchLinks(ctx context.Context, notify func()) error {
-	return m.kernel.WatchLinks(ctx, notify, func(int) { notify() })
+	return m.kernel.WatchLinks(ctx, notify, func(int, string) { notify() })
 }
 
 // vfTables caches the VF table of each PF, by PCI address.

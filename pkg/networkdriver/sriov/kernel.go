@@ -114,8 +114,9 @@ type kernel interface {
 	VFGUIDs(pfIndex int) (map[int]uint64, error)
 	SetVFGUID(pfIndex, vf int, guid uint64) error
 	// WatchLinks calls ready once it is subscribed to link events, and changed with the index of each interface whose
-	// change may concern a VF. It returns when the context ends or events were lost.
-	WatchLinks(ctx context.Context, ready func(), changed func(index int)) error
+	// change may concern a VF. pciAddr is empty if the event does not have it. WatchLinks returns when the context ends
+	// or events were lost.
+	WatchLinks(ctx context.Context, ready func(), changed func(index int, pciAddr string)) error
 }
 
 // PortState is the state of a PF's link.

@@ -67,6 +67,8 @@ type Params struct {
 	// cordoned and pods are [types.Node.Cordoned] and [types.Node.Pods]. They may be nil.
 	cordoned func() (bool, <-chan struct{})
 	pods     func(name string) []string
+	// inUse is [types.Node.InUse]. It may be nil.
+	inUse func(name string) bool
 	// managers, pools and sysctls are the node's network managers, [types.Node.Pools] and [types.Node.NetSysctls]. They
 	// may be zero.
 	managers *netmanager.Host
@@ -94,6 +96,7 @@ type Manager struct {
 	speeds       *nic.Speeds
 	tables       vfTables
 	stackedLinks stackedLinks
+	burst        burst
 	hider        *hider
 	sysctls      sysctls
 }
@@ -120,6 +123,7 @@ func newManager(p Params, k kernel) *Manager {
 		bindings:  p.bindings,
 		owners:    p.Owners,
 		speeds:    p.Speeds,
+		burst:     burst{inUse: p.inUse},
 		sysctls:   sysctls(p.sysctls),
 	}
 	m.hider = &hider{Manager: m, managers: p.managers, pools: p.pools, replugged: map[string]string{}}
@@ -150,7 +154,8 @@ func (m *Manager) Type() types.DeviceManagerType { return types.DeviceManagerTyp
 func (m *Manager) Run(ctx context.Context, publish func(types.Snapshot)) error {
 	defer m.hider.managers.Report(m.Type().String())
 	return rescan.Loop[types.Snapshot]{
-		Logger: m.log, What: "SR-IOV VFs", Watch: m.watch, RetryFirstScan: true, Changed: m.logChanges,
+		Logger: m.log, What: "SR-IOV VFs", Watch: m.watch, CanWait: m.burst.canWait,
+		RetryFirstScan: true, Changed: m.logChanges,
 		Scan: func(last *types.Snapshot) (types.Snapshot, error) { return m.scanAndProvision(ctx, last) },
 		After: func() {
 			m.searchStackedLinks(ctx)
@@ -160,7 +165,11 @@ func (m *Manager) Run(ctx context.Context, publish func(types.Snapshot)) error {
 }
 
 // watch reports link events, changes of the Node, and results of VF creation.
-func (m *Manager) watch(ctx context.Context, notify func()) error {
+func (m *Manager) watch(ctx context.Context, wake func()) error {
+	notify := func() {
+		m.burst.add("")
+		wake()
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	var others sync.WaitGroup
 	defer others.Wait()
@@ -184,7 +193,11 @@ func (m *Manager) watch(ctx context.Context, notify func()) error {
 	defer m.stackedLinks.reset(false)
 	return m.kernel.WatchLinks(ctx,
 		func() { m.stackedLinks.reset(true); notify() },
-		func(index int) { m.stackedLinks.forget(index); notify() })
+		func(index int, pciAddr string) {
+			m.stackedLinks.forget(index)
+			m.burst.add(pciAddr)
+			wake()
+		})
 }
 
 // scanAndProvision scans, and then starts the creation of missing VFs. A later scan finds the new VFs, because creating

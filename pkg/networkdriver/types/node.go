@@ -33,6 +33,8 @@ type Node struct {
 	// Prepared reports whether the named device is prepared for a claim. The interface of such a device may be in a
 	// pod, where a scan cannot see it.
 	Prepared func(device string) bool
+	// InUse reports whether the named device is prepared, and is in its pod or has yet to enter it.
+	InUse func(device string) bool
 	// Shared reports whether claims have shares of the named device, even if the device is no longer published.
 	Shared func(device string) bool
 	// PreparedShares returns the shares of all devices that are prepared for claims.

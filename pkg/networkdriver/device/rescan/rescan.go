@@ -31,8 +31,9 @@ const (
 // context ends, or the first error of scan.
 //
 // watch must call notify once it is subscribed and for every relevant event, and return when the context ends or events
-// were lost. Run then calls watch again.
-func Run(ctx context.Context, log *slog.Logger, watch func(ctx context.Context, notify func()) error, scan func() error) error {
+// were lost. Run then calls watch again. canWait, if set, is asked after each burst whether it can wait for the poll.
+func Run(ctx context.Context, log *slog.Logger, watch func(ctx context.Context, notify func()) error,
+	canWait func() bool, scan func() error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	changed := make(chan struct{}, 1)
 	var watcher sync.WaitGroup
@@ -49,6 +50,8 @@ func Run(ctx context.Context, log *slog.Logger, watch func(ctx context.Context, 
 		// quiet is nil while no change is waiting for a scan.
 		quiet  <-chan time.Time
 		scanBy time.Time
+		// isPollDue is true if a poll waits for the end of a burst.
+		isPollDue bool
 	)
 	for {
 		select {
@@ -62,11 +65,16 @@ func Run(ctx context.Context, log *slog.Logger, watch func(ctx context.Context, 
 			continue
 		case <-quiet:
 			quiet = nil
+			if canWait != nil && canWait() && !isPollDue {
+				continue
+			}
 		case <-poll.C:
 			if quiet != nil {
+				isPollDue = true
 				continue
 			}
 		}
+		isPollDue = false
 		if err := scan(); err != nil {
 			return err
 		}
