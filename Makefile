@@ -13,16 +13,9 @@ export CGO_ENABLED := 0
 # bound on their memory. Together, these two settings save a third of the time of a first build.
 export GOFLAGS := $(GOFLAGS) -trimpath -tags=grpcnotrace -gcflags=all=-dwarf=false '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB'
 GOBUILD := $(GO) build -ldflags "-s -w -funcalign 16 -X github.com/cilium/networkdriver/pkg/version.Version=$(VERSION)"
-# The agent runs on every node, is idle most of the time, and its code is most of its memory. SMALL turns off inlining
-# in libraries, which makes the code a tenth smaller. INLINED are the exceptions: libraries that compute; our own
-# packages, where inlining removes the crash points; and os and netlink, which would otherwise allocate 64 KiB on the
-# heap for each read from a netlink socket.
-NO_INLINING := '-gcflags=all=-l -dwarf=false'
-INLINED := runtime/... internal/... crypto/... sync/... math/... encoding/binary os github.com/vishvananda/netlink/... github.com/cilium/networkdriver/...
-SMALL := $(NO_INLINING) $(patsubst %,-gcflags=%=-dwarf=false,$(INLINED))
 # $(call programs,FLAGS) builds all programs but those that match OMIT.
 OMIT :=
-programs = $(GOBUILD) $(1) $(SMALL) ./cmd/cilium-agent && $(GOBUILD) $(1) $(filter-out %/cilium-agent $(OMIT),$(wildcard ./cmd/*))
+programs = $(GOBUILD) $(1) $(filter-out $(OMIT),$(wildcard ./cmd/*))
 # make lint runs go vet once for all packages.
 GOTEST := $(GO) test -vet=off
 # LAZY_GC saves CPU time in tests that run API servers or Helm.
@@ -69,8 +62,6 @@ CILIUM_BUILD := _out/cilium
 CILIUM_TAGS := grpcnotrace
 KIND_DIR := _out/kind
 IN_KIND = KUBECONFIG="$(abspath $(KIND_DIR))/kubeconfig"
-# The images of a trial are built without SMALL, which would compile every library a second time.
-TRIAL_IMAGES := SMALL= OMIT=%/kubectl-ndev
 # UNIT are the packages with unit tests.
 UNIT := ./api/... ./cmd/... ./operator/... ./pkg/... \
 	./test/benchlab ./test/cputime ./test/demo ./test/diagnosis ./test/e2e/promises ./test/faults ./test/lab/... \
@@ -318,7 +309,7 @@ test-unit: ## Run the unit, cell, manual and tool tests, and as root the privile
 # Without inlining, the compilation for the race detector takes a quarter less time.
 .PHONY: test-race
 test-race: ## Run the unit tests, or those of PACKAGES, with the race detector.
-	NETWORKDRIVER_REQUIRE=$(IF_ROOT) CGO_ENABLED=1 $(GOTEST) -race $(NO_INLINING) -p 3 -timeout 20m $(or $(PACKAGES),$(UNIT))
+	NETWORKDRIVER_REQUIRE=$(IF_ROOT) CGO_ENABLED=1 $(GOTEST) -race '-gcflags=all=-l -dwarf=false' -p 3 -timeout 20m $(or $(PACKAGES),$(UNIT))
 
 # The emulator implements only a subset of netlink. The user namespace has no root user, so the privileged tests are
 # skipped; test-matrix runs them on an arm64 node.
@@ -385,7 +376,6 @@ test-release:
 
 # The rows mostly wait, so eight run at a time. The new network namespace keeps the webhook's port off the machine.
 .PHONY: test-diagnosis
-test-diagnosis: SMALL =
 test-diagnosis: setup build $(LAB) ## Cause each reason for which a pod can wait, and check what kubectl ndev pod answers. Needs root.
 	$(LAB) build --control-plane
 	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -exec 'unshare --net' -count=1 \
@@ -415,11 +405,8 @@ test-cilium: $(HELM) $(LAB) ## Test the cells on Cilium's client, and the chart 
 
 ##@ Tests on nodes
 
-# The agent is built without SMALL here, because those flags compile every library a second time. TestOwnCluster runs
-# an agent that has them.
 .PHONY: lab-programs
 lab-programs: IMAGE_ARCHS = $(sort amd64 $(NETWORKDRIVER_LAB_ARCH))
-lab-programs: SMALL =
 lab-programs: images $(HELM) lab
 	cp $(IMAGES)/linux-amd64/* bin/
 
@@ -441,7 +428,8 @@ test-areas: $(SUITE) ## List the clusters, the areas and the end-to-end tests.
 test-e2e: setup-browser lab-programs $(SUITE) ## Run the end-to-end tests of AREA: a cluster, an area or a test, or several with commas. Needs root.
 	$(SUITE) run "$(AREA)" $(E2E_FLAGS)
 
-# The tests of upgrades make this target. RELEASED names a release other than the last.
+# The tests of upgrades make this target. RELEASED names a release other than the last. Without SMALL=, the Makefiles of
+# 0.12.0 and earlier would compile every library a second time.
 .PHONY: released
 released: bin/release
 	bin/release checkout --version "$(RELEASED)" --dir $(RELEASED_TREE)
@@ -449,7 +437,6 @@ released: bin/release
 
 # Build the programs with the crash points at which the fault matrix kills them.
 .PHONY: faults-programs
-faults-programs: SMALL =
 faults-programs: TAGS := -tags=grpcnotrace,crashpoints
 faults-programs: bin/images $(HELM) lab
 	export GOOS=linux GOARCH=amd64 && $(call programs,$(TAGS) -buildvcs=false -o $(FAULTS)/linux-amd64/)
@@ -573,7 +560,7 @@ demo: ## Boot a cluster with emulated SR-IOV, use the driver in it, and leave it
 	$(call step,1 of 5,check this machine)
 	@test/preflight.sh $@
 	$(call step,2 of 5,build the driver's images)
-	@$(MAKE) --no-print-directory images IMAGE_ARCHS=$(or $(NETWORKDRIVER_LAB_ARCH),amd64) $(TRIAL_IMAGES)
+	@$(MAKE) --no-print-directory images IMAGE_ARCHS=$(or $(NETWORKDRIVER_LAB_ARCH),amd64) OMIT=%/kubectl-ndev
 	$(call step,3 of 5,build Helm and the command-line tools)
 	@$(MAKE) --no-print-directory $(HELM) bin/kubectl-ndev $(LAB)
 	$(call step,4 of 5,build Kubernetes and the node's disk)
@@ -601,7 +588,7 @@ kind: ## Create a kind cluster, install the driver in it without a registry, and
 	@$(IN_KIND) test/demo/kind.sh create
 	$(call step,2 of 4,build and load the driver's images)
 	@$(MAKE) --no-print-directory images IMAGES=$(KIND_DIR) IMAGE_ARCHS=$$($(GO) env GOHOSTARCH) \
-		IMAGE_TAG=$(PUSH_VERSION) $(TRIAL_IMAGES)
+		IMAGE_TAG=$(PUSH_VERSION) OMIT=%/kubectl-ndev
 	@$(IN_KIND) test/demo/kind.sh load $(KIND_DIR)/*.tar
 	$(call step,3 of 4,build Helm and the kubectl plugin)
 	@$(MAKE) --no-print-directory $(HELM) bin/kubectl-ndev
