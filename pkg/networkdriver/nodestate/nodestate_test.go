@@ -115,3 +115,30 @@ func TestRetakeNICs(t *testing.T) {
 	require.Len(t, keys, 1)
 	require.Contains(t, keys[0], "03:00.1")
 }
+
+// A device manager scans at once for the events of a device that is not in use.
+func TestInUse(t *testing.T) {
+	db := statedb.New()
+	allocations, err := tables.NewAllocationTable(db)
+	require.NoError(t, err)
+	s := State{DB: db, Allocations: allocations}
+	require.False(t, s.InUse("vf"))
+	for name, c := range map[string]struct {
+		row   tables.DRAAllocation
+		inUse bool
+	}{
+		"prepared":     {tables.DRAAllocation{State: tables.StatePrepared}, true},
+		"probed":       {tables.DRAAllocation{State: tables.StateTried}, true},
+		"in its pod":   {tables.DRAAllocation{State: tables.StateHeld, Attachment: &types.Attachment{}}, true},
+		"back from it": {tables.DRAAllocation{State: tables.StateReturned}, false},
+		"releasing":    {tables.DRAAllocation{State: tables.StateReleasingPrepared}, false},
+		"failed":       {tables.DRAAllocation{State: tables.StateTried, Error: "boom"}, false},
+	} {
+		c.row.DeviceName = "vf"
+		txn := db.WriteTxn(allocations)
+		_, _, err := allocations.Insert(txn, &c.row)
+		require.NoError(t, err)
+		txn.Commit()
+		require.Equal(t, c.inUse, s.InUse("vf"), name)
+	}
+}

@@ -31,8 +31,8 @@ func (b *burst) add(pciAddr string) {
 	b.pciAddrs[pciAddr] = struct{}{}
 }
 
-// canWait ends the burst, and reports whether it was only about VFs that pods use.
-func (b *burst) canWait() bool {
+// end ends the burst, and reports whether it was only about VFs that pods use.
+func (b *burst) end() (isOfPods bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	defer clear(b.pciAddrs)

@@ -39,11 +39,13 @@ func TestEventsOfAStartingPodCauseNoScan(t *testing.T) {
 			return scans
 		}
 
+		_, isKnown := m.stackedLinks.unsharedIn(3)
+		require.True(t, isKnown)
 		require.Zero(t, scansDuring(func() {
 			send(used, used)
 			hasPod.Store(true)
 		}), "the row comes after the first events")
-		_, isKnown := m.stackedLinks.unsharedIn(3)
+		_, isKnown = m.stackedLinks.unsharedIn(3)
 		require.False(t, isKnown, "the pod may stack a link on its VF")
 		require.Equal(t, 1, scansDuring(func() { send(free, used) }))
 		require.Equal(t, 1, scansDuring(func() { send("", used) }))
@@ -59,4 +61,19 @@ func TestEventsOfAStartingPodCauseNoScan(t *testing.T) {
 		hasPod.Store(false)
 		require.Equal(t, 1, scansDuring(func() { send(used) }), "the VF has left its pod")
 	})
+}
+
+func TestPreparedVFIsHiddenWithoutAScan(t *testing.T) {
+	for unmanaged, hidden := range map[*bool][]string{nil: {firstVF}, new(false): nil} {
+		n := newManagedNode(t)
+		n.pool.Unmanaged = unmanaged
+		n.m.burst.inUse = n.m.prepared
+		n.addVFs()
+		n.round()
+		require.Empty(t, n.managers.VFs())
+		n.held = true
+		n.m.burst.add(firstVF)
+		require.True(t, n.m.canWait())
+		require.Equal(t, hidden, n.managers.VFs())
+	}
 }

@@ -154,7 +154,7 @@ func (m *Manager) Type() types.DeviceManagerType { return types.DeviceManagerTyp
 func (m *Manager) Run(ctx context.Context, publish func(types.Snapshot)) error {
 	defer m.hider.managers.Report(m.Type().String())
 	return rescan.Loop[types.Snapshot]{
-		Logger: m.log, What: "SR-IOV VFs", Watch: m.watch, CanWait: m.burst.canWait,
+		Logger: m.log, What: "SR-IOV VFs", Watch: m.watch, CanWait: m.canWait,
 		RetryFirstScan: true, Changed: m.logChanges,
 		Scan: func(last *types.Snapshot) (types.Snapshot, error) { return m.scanAndProvision(ctx, last) },
 		After: func() {
@@ -162,6 +162,15 @@ func (m *Manager) Run(ctx context.Context, publish func(types.Snapshot)) error {
 			m.hider.replugPending(ctx)
 		},
 	}.Run(ctx, publish)
+}
+
+// canWait reports whether the events that have just ended need no scan, and then does the one part of it that is due.
+func (m *Manager) canWait() bool {
+	if !m.burst.end() {
+		return false
+	}
+	m.hider.coverPrepared()
+	return true
 }
 
 // watch reports link events, changes of the Node, and results of VF creation.

@@ -25,12 +25,20 @@ type poolConfig = v2alpha1.CiliumNetworkDriverDevicePoolConfig
 // hidesAll reports whether the pool also hides its free VFs.
 func hidesAll(pool poolConfig) bool { return pool.Unmanaged != nil && *pool.Unmanaged }
 
+// hidesPrepared reports whether the pool hides the VFs that claims have. A VF that no claim has may be the node's own
+// after a reboot, so only an explicit choice hides that too.
+func hidesPrepared(pool poolConfig) bool {
+	return pool.PoolName != "" && (pool.Unmanaged == nil || *pool.Unmanaged)
+}
+
 // hider hides prepared VFs, and all VFs of unmanaged pools, from the node's network managers. It reports the VFs that a
 // manager has. Only the goroutine that scans changes it.
 type hider struct {
 	*Manager
 	managers *netmanager.Host
 	pools    func() []poolConfig
+	// seen are the VFs of the last scan.
+	seen []seenVF
 	// pending are the VFs that the last scan has unpublished for [hider.replugPending].
 	pending []seenVF
 	// replugged maps a PCI address to the incarnation that was replugged. That happens once, because the agent does
@@ -58,6 +66,7 @@ func (h *hider) review(s *types.Snapshot, seen []seenVF, listed []string, view *
 	if h.pools == nil {
 		return
 	}
+	h.seen = seen
 	before := h.managers.VFs()
 	covered := slices.DeleteFunc(slices.Clone(before), func(addr string) bool {
 		return h.prepared == nil || !h.prepared(device.PCIName(addr))
@@ -92,8 +101,7 @@ func (h *hider) review(s *types.Snapshot, seen []seenVF, listed []string, view *
 		}
 		isSpare := func() bool { return h.isSpare(vf, view, hasOtherRoute) }
 		isCovered := hidesAll(pool) && (slices.Contains(before, vf.addr) || isSpare())
-		// A VF that no claim has may be the node's own after a reboot, so only an explicit choice hides it.
-		if isCovered || pool.Unmanaged == nil && h.isPrepared(vf.virtFn) {
+		if isCovered || hidesPrepared(pool) && h.isPrepared(vf.virtFn) {
 			covered = append(covered, vf.addr)
 		}
 		if p, found := h.examine(s, vf, view, pool, isCovered, isSpare); found {
@@ -110,6 +118,21 @@ func (h *hider) review(s *types.Snapshot, seen []seenVF, listed []string, view *
 	}
 	h.managers.CoverVFs(covered)
 	h.managers.Report(h.Type().String(), problems...)
+}
+
+// coverPrepared adds the VFs that claims have got since the last scan to the rules. A VF can return from its pod before
+// the next scan.
+func (h *hider) coverPrepared() {
+	covered := h.managers.VFs()
+	before := len(covered)
+	for _, vf := range h.seen {
+		if !slices.Contains(covered, vf.addr) && h.isPrepared(vf.virtFn) && hidesPrepared(h.poolOf(vf.device)) {
+			covered = append(covered, vf.addr)
+		}
+	}
+	if len(covered) > before {
+		h.managers.CoverVFs(covered)
+	}
 }
 
 // isSpare reports whether the node certainly does not depend on what a manager has configured on a VF.
