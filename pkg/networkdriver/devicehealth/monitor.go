@@ -164,7 +164,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		case <-seen.changes[3]:
 		case <-links.changed:
 		case <-timerTo(until):
-			clear(m.answers) // A condition counts only if it has lasted.
+			clear(m.answers) // Ask again, to confirm that the condition has lasted.
 			continue
 		case <-full.C:
 			fresh = true

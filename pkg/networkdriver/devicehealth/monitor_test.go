@@ -442,6 +442,7 @@ func TestOnlyAChangedManagerIsAsked(t *testing.T) {
 		require.Zero(t, looksAfter(otherKind))
 		require.Equal(t, 1, looksAfter(func() { w.allocate("a", "") }))
 		require.Equal(t, 1, looksAfter(func() { w.publish([]string{"a", "c"}) }))
+		require.Equal(t, 1, looksAfter(func() { w.publish([]string{"a", "c"}, types.Skipped{Device: "d", Reason: "why"}) }))
 		require.Equal(t, 1, looksAfter(func() { w.observe("a") }))
 
 		w.with(func() { w.err = errors.New("boom") })

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/discovery"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/problem"
@@ -66,6 +67,8 @@ type examined struct {
 	names   []string
 	devices []types.Prepared
 	sources []source
+	// report is that of the manager's scan, which also tells an examiner about the node, such as its default route.
+	report *discovery.Report
 
 	faults [][]types.Fault
 	errs   []error
@@ -92,9 +95,9 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 	}
 
 	skipped := map[string]types.Skipped{}
-	reported := map[types.DeviceManagerType]bool{}
+	reported := map[types.DeviceManagerType]*discovery.Report{}
 	for report := range reports {
-		reported[report.Manager] = true
+		reported[report.Manager] = report
 		for _, left := range report.Skipped {
 			skipped[left.Device] = left
 		}
@@ -108,7 +111,7 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 	enlist := func(manager types.DeviceManagerType, name string, device types.Prepared, from source) {
 		e := byManager[manager]
 		if e == nil {
-			e = &examined{devices: make([]types.Prepared, 0, len(m.devices))}
+			e = &examined{report: reported[manager], devices: make([]types.Prepared, 0, len(m.devices))}
 			byManager[manager] = e
 		}
 		e.names = append(e.names, name)
@@ -142,7 +145,7 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 			s.add(name, types.Fault{Cause: left.Cause, Of: left.Of, Message: left.Reason})
 		case row.State.Releasing(): // the interface may be in the middle of being recreated
 		case isShare(row): // a share keeps working when its parent leaves the configuration
-		case !isSkipped && m.Examiners[row.Manager] != nil && reported[row.Manager]:
+		case !isSkipped && m.Examiners[row.Manager] != nil && reported[row.Manager] != nil:
 			fault := types.Fault{Cause: types.CauseLinkMissing, Of: types.OfVF, Message: "the node does not have it any more"}
 			// Only a fault of the PF can evict the pod of a share.
 			if row.Config.PFShare != nil && !pfs.Has(device.InfoOf(row.PreparedDevice).VF.PFName) {
@@ -219,7 +222,8 @@ func failing(row *tables.DRAAllocation) types.Fault {
 // examine returns a manager's answer for its devices. It repeats the last answer if the devices are the same, so that a
 // pod does not make the agent query the cards of other kinds of devices.
 func (m *Monitor) examine(ctx context.Context, manager types.DeviceManagerType, e *examined, fresh bool) *examined {
-	if last := m.answers[manager]; last != nil && slices.Equal(last.sources, e.sources) && cmp.Or(last.errs...) == nil {
+	last := m.answers[manager]
+	if last != nil && last.report == e.report && slices.Equal(last.sources, e.sources) && cmp.Or(last.errs...) == nil {
 		return last
 	}
 	e.faults, e.errs = m.Examiners[manager].Examine(ctx, e.devices, fresh)
