@@ -165,7 +165,12 @@ func (g *Guard) publish() {
 // attempt, which would read the kernel's BTF for each pod.
 func (g *Guard) load() {
 	dir, err := findPinDir(g.bpffs)
-	if g.program == nil && g.failure == nil && (err != nil || !g.adopt(dir)) {
+	if g.program == nil && g.failure == nil && err == nil {
+		if err := g.adopt(dir); err != nil && !errors.Is(err, os.ErrNotExist) {
+			g.log.Warn("Cannot take over the pinned BPF program; replacing it", "directory", dir, "error", err)
+		}
+	}
+	if g.program == nil && g.failure == nil {
 		g.program, g.failure = g.loader.attach()
 		if g.failure != nil {
 			g.log.Warn("Cannot load the BPF program that refuses AF_XDP sockets", "error", g.failure)
@@ -192,13 +197,10 @@ func (g *Guard) load() {
 	g.pinFailure = err
 }
 
-func (g *Guard) adopt(dir string) (found bool) {
+func (g *Guard) adopt(dir string) error {
 	earlier, listings, err := adopt(dir)
 	if err != nil {
-		if !errors.Is(err, os.ErrNotExist) {
-			g.log.Warn("Cannot take over the pinned BPF program; replacing it", "directory", dir, "error", err)
-		}
-		return false
+		return err
 	}
 	g.program = earlier
 	g.isPinned = true
@@ -213,7 +215,7 @@ func (g *Guard) adopt(dir string) (found bool) {
 			p.gap = openSocket()
 		}
 	}
-	return true
+	return nil
 }
 
 func openSocket() error {
@@ -277,8 +279,8 @@ func (g *Guard) forget(uid kubetypes.UID) {
 // remove also removes a program that an earlier agent has left.
 func (g *Guard) remove() {
 	if dir, err := findPinDir(g.bpffs); err == nil {
-		if g.program == nil {
-			g.adopt(dir) // for the list of its pods
+		if g.program == nil && hasPins(dir) {
+			_ = g.adopt(dir) // If this fails, its pods are refused until the kernel has detached it.
 		}
 		if err := unpin(dir); err != nil && g.program != nil {
 			g.log.Warn("Cannot remove the BPF program that refuses AF_XDP sockets", "error", err)
