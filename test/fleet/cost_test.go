@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"runtime"
 	"slices"
 	"testing"
 	"text/tabwriter"
@@ -82,13 +83,14 @@ func TestAPICostOfOnePod(t *testing.T) {
 	// The agent's periodic work adds to some samples, and so does a busy machine on which the attach meets the probe.
 	const maxSamples = 12
 	testenv.Privileged(t)
+	requireThreadsAreCounted(t)
 	driver := startCluster(t).installForMacvlan(defaultNetwork)
 	driver.hook = build(t, repository, "./cmd/networkdriver-hook")
 	node := driver.addMeteredNode("node", build(t, repository, "./cmd/cilium-agent"))
 
 	first, _ := node.runPod()
 	for item := range limits[ofStart] {
-		if item == threads { // Go may have an idle thread. The other system calls show that the counter works.
+		if item == threads { // The agent may have an idle thread, so this item has its own control.
 			continue
 		}
 		assert.Positive(t, first[item], "the node's first pod needs some of each, so the test cannot count %s", item)
@@ -101,6 +103,15 @@ func TestAPICostOfOnePod(t *testing.T) {
 		}
 	}
 	require.Empty(t, seen.exceeding(limits))
+}
+
+// requireThreadsAreCounted uses up this program's idle threads until Go has to start one.
+func requireThreadsAreCounted(t *testing.T) {
+	own := countSyscalls(t, os.Getpid())
+	require.Eventually(t, func() bool {
+		runtime.LockOSThread() // Each attempt has its own goroutine, and the thread ends with it.
+		return own.newThreads() > 0
+	}, 30*time.Second, time.Millisecond, "the test cannot count %s", threads)
 }
 
 // BenchmarkPodCost prints what one pod costs an agent, as the median and the mean of some pods. Programs take turns.

@@ -98,7 +98,7 @@ func (n *meteredNode) readKernel() usage {
 		sleeps:       n.syscalls.of(unix.SYS_FUTEX, unix.SYS_NANOSLEEP, unix.SYS_EPOLL_PWAIT),
 		systemCalls:  n.syscalls.ofWork(),
 		namespaces:   n.syscalls.of(unix.SYS_UNSHARE),
-		threads:      n.syscalls.of(unix.SYS_CLONE),
+		threads:      n.syscalls.newThreads(),
 		entries:      n.syscalls.of(unix.SYS_SETNS),
 		sockets:      n.syscalls.of(unix.SYS_SOCKET),
 		rtnetlink:    n.syscalls.of(unix.SYS_SENDTO),

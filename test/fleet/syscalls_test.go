@@ -80,3 +80,6 @@ func (c syscallCounter) ofWork() (sum float64) {
 	return sum - c.of(unix.SYS_FUTEX, unix.SYS_NANOSLEEP, unix.SYS_EPOLL_PWAIT, unix.SYS_SCHED_YIELD, unix.SYS_GETPID,
 		unix.SYS_TGKILL, unix.SYS_RT_SIGRETURN, unix.SYS_MADVISE, unix.SYS_SCHED_GETAFFINITY)
 }
+
+// newThreads includes clone3, which a program with cgo uses.
+func (c syscallCounter) newThreads() float64 { return c.of(unix.SYS_CLONE, unix.SYS_CLONE3) }
