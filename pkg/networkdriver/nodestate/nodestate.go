@@ -96,7 +96,8 @@ func (s State) Prepared(device string) bool {
 	return false
 }
 
-// InUse reports whether a device is prepared, and is in its pod or has yet to enter it.
+// InUse reports whether a device is prepared, and is in its pod or has yet to enter it. A device whose last step
+// has failed does not count.
 func (s State) InUse(device string) bool {
 	for row := range s.Allocations.List(s.DB.ReadTxn(), tables.AllocationsByDevice(device)) {
 		return row.Error == "" && !row.Leaving()

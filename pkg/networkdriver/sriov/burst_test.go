@@ -73,7 +73,7 @@ func TestPreparedVFIsHiddenWithoutAScan(t *testing.T) {
 		require.Empty(t, n.managers.VFs())
 		n.held = true
 		n.m.burst.add(firstVF)
-		require.True(t, n.m.canWait())
+		require.False(t, n.m.endBurst(), "a scan is needed")
 		require.Equal(t, hidden, n.managers.VFs())
 	}
 }

@@ -154,7 +154,7 @@ func (m *Manager) Type() types.DeviceManagerType { return types.DeviceManagerTyp
 func (m *Manager) Run(ctx context.Context, publish func(types.Snapshot)) error {
 	defer m.hider.managers.Report(m.Type().String())
 	return rescan.Loop[types.Snapshot]{
-		Logger: m.log, What: "SR-IOV VFs", Watch: m.watch, CanWait: m.canWait,
+		Logger: m.log, What: "SR-IOV VFs", Watch: m.watch, EndBurst: m.endBurst,
 		RetryFirstScan: true, Changed: m.logChanges,
 		Scan: func(last *types.Snapshot) (types.Snapshot, error) { return m.scanAndProvision(ctx, last) },
 		After: func() {
@@ -164,13 +164,13 @@ func (m *Manager) Run(ctx context.Context, publish func(types.Snapshot)) error {
 	}.Run(ctx, publish)
 }
 
-// canWait reports whether the events that have just ended need no scan, and then does the one part of it that is due.
-func (m *Manager) canWait() bool {
-	if !m.burst.end() {
-		return false
+// endBurst reports whether the latest events need a scan. Without one, it updates the udev rules as a scan would.
+func (m *Manager) endBurst() (needsScan bool) {
+	isOfPods := m.burst.end()
+	if isOfPods {
+		m.hider.coverPrepared()
 	}
-	m.hider.coverPrepared()
-	return true
+	return !isOfPods
 }
 
 // watch reports link events, changes of the Node, and results of VF creation.

@@ -18,8 +18,8 @@ type Loop[T any] struct {
 	What string
 	// Watch subscribes to link events, like the watch argument of [Run].
 	Watch func(ctx context.Context, notify func()) error
-	// CanWait is the canWait argument of [Run].
-	CanWait func() bool
+	// EndBurst, if set, is called after each burst of link events. If it returns false, the burst causes no scan.
+	EndBurst func() (needsScan bool)
 	// Scan returns the complete inventory. last is the previous result, or nil if there is none yet.
 	Scan func(last *T) (T, error)
 	// RetryFirstScan keeps the loop running if the first scan fails. Otherwise, Run returns that scan's error.
@@ -33,7 +33,7 @@ type Loop[T any] struct {
 // Run scans until the context ends. A failed scan publishes nothing, so the previous inventory stays.
 func (l Loop[T]) Run(ctx context.Context, publish func(T)) error {
 	var last *T
-	return Run(ctx, l.Logger, l.Watch, l.CanWait, func() error {
+	return Run(ctx, l.Logger, l.Watch, l.EndBurst, func() error {
 		switch next, err := l.Scan(last); {
 		case err != nil && last == nil && !l.RetryFirstScan:
 			return fmt.Errorf("scan for %s: %w", l.What, err)

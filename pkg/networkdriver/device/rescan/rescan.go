@@ -31,9 +31,11 @@ const (
 // context ends, or the first error of scan.
 //
 // watch must call notify once it is subscribed and for every relevant event, and return when the context ends or events
-// were lost. Run then calls watch again. canWait, if set, is asked after each burst whether it can wait for the poll.
+// were lost. Run then calls watch again.
+//
+// endBurst, if set, is called after each burst. If it returns false, the burst causes no scan.
 func Run(ctx context.Context, log *slog.Logger, watch func(ctx context.Context, notify func()) error,
-	canWait func() bool, scan func() error) error {
+	endBurst func() (needsScan bool), scan func() error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	changed := make(chan struct{}, 1)
 	var watcher sync.WaitGroup
@@ -65,7 +67,8 @@ func Run(ctx context.Context, log *slog.Logger, watch func(ctx context.Context, 
 			continue
 		case <-quiet:
 			quiet = nil
-			if canWait != nil && canWait() && !isPollDue {
+			needsScan := endBurst == nil || endBurst()
+			if !needsScan && !isPollDue {
 				continue
 			}
 		case <-poll.C:
